@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/bulkhead-firewall/bulkhead/test/lab"
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 )
 
 // agent is what `up` starts for the lab; nobody else needs it.

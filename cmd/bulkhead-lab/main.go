@@ -1,5 +1,5 @@
 // Command bulkhead-lab makes a cluster on one machine out of Kubernetes manifests: nodes and pods
-// as network namespaces, each node with its own bulkheadd. Package test/lab says how.
+// as network namespaces, each node with its own bulkheadd. Package internal/lab says how.
 package main
 
 import (
@@ -10,7 +10,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/bulkhead-firewall/bulkhead/test/lab"
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 )
 
 func main() {

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/count"
-	"github.com/bulkhead-firewall/bulkhead/test/lab"
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 )
 
 func up(w *which) *cobra.Command {

@@ -15,7 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// labFolder is where labs of test/lab keep their sockets: N/api.sock.
+// labFolder is where labs of internal/lab keep their sockets: N/api.sock.
 const labFolder = "/run/bulkhead-lab"
 
 // app is what every command works with: the streams it was started with and the global flags.

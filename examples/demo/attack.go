@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/examples/shop"
-	"github.com/bulkhead-firewall/bulkhead/test/lab"
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/policy"
-	"github.com/bulkhead-firewall/bulkhead/test/lab"
 )
 
 // benchChanges measures what a ruleset and a change of it cost, guard included, and what they hold in the

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/policy"
-	"github.com/bulkhead-firewall/bulkhead/test/lab"
 )
 
 // floor is the least that an ADD can take with rules like ours: a plugin that passes the result on, and the

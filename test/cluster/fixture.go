@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/test/lab"
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 )
 
 // Fixture is a lab of n nodes, n1 and so on, on each a pod of every service: shop/a1, shop/b1, shop/c1 on n1.

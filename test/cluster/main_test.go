@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
-	"github.com/bulkhead-firewall/bulkhead/test/lab"
 )
 
 // TestMain builds the programs that labs are made of, unless BULKHEAD_BIN names them, and takes the

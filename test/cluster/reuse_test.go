@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
-	"github.com/bulkhead-firewall/bulkhead/test/lab"
 )
 
 // mixed are three nodes whose pods' addresses lie in one block, so that any of them can have any.

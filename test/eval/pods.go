@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/bulkhead-firewall/bulkhead/test/lab"
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 )
 
 // start attaches new pods, as a kubelet does, lets Services lead to them, and lets them work.

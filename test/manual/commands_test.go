@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
-	"github.com/bulkhead-firewall/bulkhead/test/lab"
 )
 
 // elsewhere are commands that need a place of their own, by how they begin, with the file that runs them there and

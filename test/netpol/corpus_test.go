@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
-	"github.com/bulkhead-firewall/bulkhead/test/lab"
 )
 
 // testCase is one folder of the corpus.

@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/bulkhead-firewall/bulkhead/test/lab"
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 )
 
 // TestMain builds the programs that labs are made of, unless BULKHEAD_BIN names them.

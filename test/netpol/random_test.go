@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
-	"github.com/bulkhead-firewall/bulkhead/test/lab"
 )
 
 const (

@@ -16,10 +16,10 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/suite"
-	"github.com/bulkhead-firewall/bulkhead/test/lab"
 )
 
 // probe is one question of probes.json as both sides read it.

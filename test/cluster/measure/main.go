@@ -22,8 +22,8 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/test/cluster"
-	"github.com/bulkhead-firewall/bulkhead/test/lab"
 )
 
 func main() {
