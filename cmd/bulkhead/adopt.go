@@ -8,12 +8,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 func (a *app) adopt() *cobra.Command {
 	var r api.AdoptRequest
 	var yes bool
-	cmd := a.listing(&cobra.Command{
+	cmd := a.Listing(&cobra.Command{
 		Use:   "adopt [CONTAINER...]",
 		Short: "List containers that run without rules, or protect them without a restart",
 		Long: `List containers that run without rules, or protect them without a restart.
@@ -29,28 +30,28 @@ CONTAINER is namespace/name or the beginning of an id.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Containers = args
 			if r.All && len(args) > 0 {
-				return usage(cmd, "--all and containers both say what to adopt; give one of them")
+				return cli.Usage(cmd, "--all and containers both say what to adopt; give one of them")
 			}
-			if lists := !r.All && len(args) == 0; !lists && a.watch {
-				return usage(cmd, "--watch only lists; leave it out to adopt")
+			if lists := !r.All && len(args) == 0; !lists && a.Watch {
+				return cli.Usage(cmd, "--watch only lists; leave it out to adopt")
 			}
-			found, err := a.client().Unprotected(cmd.Context())
+			found, err := a.Client().Unprotected(cmd.Context())
 			if err != nil {
 				return err
 			}
 			if !r.All && len(args) == 0 {
-				return printList(a, found, found, func(u api.Unprotected) string { return u.Namespace + "/" + u.Name }, func() error { return a.listUnprotected(found) })
+				return cli.PrintList(a.Env, found, found, func(u api.Unprotected) string { return u.Namespace + "/" + u.Name }, func() error { return a.listUnprotected(found) })
 			}
 			if ends := endedBy(found, r); len(ends) > 0 && !yes {
-				if err := a.confirm(fmt.Sprintf("This ends %s that policy denies: %s", plural(len(ends), "open connection", "open connections"), strings.Join(ends, ", "))); err != nil {
+				if err := a.Confirm(fmt.Sprintf("This ends %s that policy denies: %s", cli.Plural(len(ends), "open connection", "open connections"), strings.Join(ends, ", "))); err != nil {
 					return err
 				}
 			}
-			done, err := a.client().Adopt(cmd.Context(), r)
+			done, err := a.Client().Adopt(cmd.Context(), r)
 			if err != nil {
 				return err
 			}
-			return a.print(done, func() error { return a.printAdopted(done) })
+			return a.Print(done, func() error { return a.printAdopted(done) })
 		},
 	})
 	cmd.Flags().BoolVar(&r.All, "all", false, "every container that can have rules")
@@ -73,7 +74,7 @@ func endedBy(found []api.Unprotected, r api.AdoptRequest) (ends []string) {
 
 func (a *app) listUnprotected(found []api.Unprotected) error {
 	if len(found) == 0 {
-		_, err := fmt.Fprintln(a.out, "every container of this node has its rules")
+		_, err := fmt.Fprintln(a.Out, "every container of this node has its rules")
 		return err
 	}
 	var rows [][]string
@@ -89,9 +90,9 @@ func (a *app) listUnprotected(found []api.Unprotected) error {
 		if u.Waits != "" {
 			why += "; " + u.Waits
 		}
-		rows = append(rows, []string{u.Namespace + "/" + u.Name, u.Service, u.Mode, age(u.Since), ends, why})
+		rows = append(rows, []string{u.Namespace + "/" + u.Name, u.Service, u.Mode, cli.Age(u.Since), ends, why})
 	}
-	return a.table("CONTAINER SERVICE MODE AGE WOULD-END WHY", rows)
+	return a.Table("CONTAINER SERVICE MODE AGE WOULD-END WHY", rows)
 }
 
 func (a *app) printAdopted(done []api.Unprotected) error {
@@ -99,13 +100,13 @@ func (a *app) printAdopted(done []api.Unprotected) error {
 	for _, u := range done {
 		if u.Error != "" {
 			failed++
-			fmt.Fprintf(a.out, "%s/%s: not adopted: %s; or start it anew: %s\n", u.Namespace, u.Name, u.Error, u.Restart)
+			fmt.Fprintf(a.Out, "%s/%s: not adopted: %s; or start it anew: %s\n", u.Namespace, u.Name, u.Error, u.Restart)
 			continue
 		}
-		fmt.Fprintf(a.out, "%s/%s: its rules are active (%s, mode %s)\n", u.Namespace, u.Name, u.Service, u.Mode)
+		fmt.Fprintf(a.Out, "%s/%s: its rules are active (%s, mode %s)\n", u.Namespace, u.Name, u.Service, u.Mode)
 	}
 	if failed > 0 {
-		return &codeError{code: exitError}
+		return cli.ExitWith(cli.ExitError)
 	}
 	return nil
 }
@@ -124,17 +125,17 @@ func (a *app) printUnprotected(list []api.Unprotected) {
 			continue
 		}
 		if named++; named <= maxNamed {
-			fmt.Fprintf(a.out, "no rules   %s: %s; bulkhead adopt %s, or start it anew: %s\n", name, u.Reason, name, u.Restart)
+			fmt.Fprintf(a.Out, "no rules   %s: %s; bulkhead adopt %s, or start it anew: %s\n", name, u.Reason, name, u.Restart)
 		}
 	}
 	if named > maxNamed {
-		fmt.Fprintf(a.out, "no rules   %d more; see: bulkhead adopt\n", named-maxNamed)
+		fmt.Fprintf(a.Out, "no rules   %d more; see: bulkhead adopt\n", named-maxNamed)
 	}
 	if len(host) > 0 {
 		more := ""
 		if len(host) > maxNamed {
 			more = fmt.Sprintf(" and %d more", len(host)-maxNamed)
 		}
-		fmt.Fprintf(a.out, "host net   %s%s: on the node's own network, which has no rules\n", strings.Join(host[:min(len(host), maxNamed)], ", "), more)
+		fmt.Fprintf(a.Out, "host net   %s%s: on the node's own network, which has no rules\n", strings.Join(host[:min(len(host), maxNamed)], ", "), more)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 var (
@@ -39,23 +40,23 @@ func (f *alertFilter) flags(a *app, cmd *cobra.Command) {
 	flags.StringVar(&f.since, "since", "", "only what was seen since then: a span (2h), a date (2026-12-18) or a time (2026-12-18T14:00:00Z)")
 	flags.BoolVar(&f.all, "all", false, "also those that were acknowledged or muted")
 	flags.IntVar(&f.limit, "limit", 0, "at most this many, the newest (0: all that the daemon keeps)")
-	complete(cmd, "kind", alertKinds...)
-	complete(cmd, "severity", severities...)
+	cli.Complete(cmd, "kind", alertKinds...)
+	cli.Complete(cmd, "severity", severities...)
 	a.completeServices(cmd, "service")
 }
 
 func (f *alertFilter) check(cmd *cobra.Command) (err error) {
 	if f.kind != "" && !slices.Contains(alertKinds, f.kind) {
-		return usage(cmd, "kind %q: want %s", f.kind, strings.Join(alertKinds, ", "))
+		return cli.Usage(cmd, "kind %q: want %s", f.kind, strings.Join(alertKinds, ", "))
 	}
 	if f.severity != "" && !slices.Contains(severities, f.severity) {
-		return usage(cmd, "severity %q: want %s", f.severity, strings.Join(severities, ", "))
+		return cli.Usage(cmd, "severity %q: want %s", f.severity, strings.Join(severities, ", "))
 	}
 	if f.service != "" {
-		f.service = end(f.service)
+		f.service = cli.Endpoint(f.service)
 	}
 	if f.from, err = parseSince(f.since, time.Now()); err != nil {
-		return usage(cmd, "%v", err)
+		return cli.Usage(cmd, "%v", err)
 	}
 	return nil
 }
@@ -89,13 +90,13 @@ func (f *alertFilter) wants(al *alert.Alert) bool {
 func (a *app) alerts() *cobra.Command {
 	var filter alertFilter
 	var follow bool
-	cmd := a.listing(&cobra.Command{
+	cmd := a.Listing(&cobra.Command{
 		Use:   "alerts",
 		Short: "List alerts: who, what, why",
 		Long: `List alerts: who, what, why. One line for each client and what it did, the newest last.
 
 With -o wide: the whole sentence. bulkhead alerts show ID tells everything about one.`,
-		Args: noArgs,
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := filter.check(cmd); err != nil {
 				return err
@@ -112,7 +113,7 @@ With -o wide: the whole sentence. bulkhead alerts show ID tells everything about
 					return err
 				}
 			}
-			return printList(a, all, all, func(al alert.Alert) string { return al.ID }, func() error { return a.printAlerts(all) })
+			return cli.PrintList(a.Env, all, all, func(al alert.Alert) string { return al.ID }, func() error { return a.printAlerts(all) })
 		},
 	})
 	filter.flags(a, cmd)
@@ -126,7 +127,7 @@ func (a *app) listAlerts(cmd *cobra.Command, f *alertFilter) ([]alert.Alert, err
 	if f.severity != "" || f.service != "" || f.since != "" {
 		limit = 0 // counted after the choice
 	}
-	raw, err := a.client().Alerts(cmd.Context(), f.kind, limit)
+	raw, err := a.Client().Alerts(cmd.Context(), f.kind, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -147,13 +148,13 @@ func (a *app) listAlerts(cmd *cobra.Command, f *alertFilter) ([]alert.Alert, err
 }
 
 func (a *app) followAlerts(cmd *cobra.Command, f *alertFilter) error {
-	return a.client().FollowAlerts(cmd.Context(), f.kind, f.limit, func(raw json.RawMessage) error {
+	return a.Client().FollowAlerts(cmd.Context(), f.kind, f.limit, func(raw json.RawMessage) error {
 		al, err := readAlert(raw)
 		if err != nil || !f.wants(&al) {
 			return err
 		}
-		return a.printNext(al, func() string {
-			return fmt.Sprintf("%s  %s  %s  %s  %s", date(al.Time), al.ID, a.word(string(al.Severity)), al.Kind, quoted(al.Reason))
+		return a.PrintNext(al, func() string {
+			return fmt.Sprintf("%s  %s  %s  %s  %s", date(al.Time), al.ID, a.Colorize(string(al.Severity)), al.Kind, quoted(al.Reason))
 		})
 	})
 }
@@ -186,9 +187,9 @@ func nameParty(p alert.Party) string {
 func alertPort(al alert.Alert) string {
 	switch {
 	case al.Kind == alert.PortScan && al.Ports > 0:
-		return plural(al.Ports, "port", "ports")
+		return cli.Plural(al.Ports, "port", "ports")
 	case al.Protocol == identity.AnyProtocol:
 		return ""
 	}
-	return portOf(al.Protocol.String(), al.Port)
+	return cli.PortOf(al.Protocol.String(), al.Port)
 }

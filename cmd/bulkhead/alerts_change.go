@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/policyedit"
 )
 
@@ -30,25 +31,25 @@ It shows what it adds to which policy, and asks. With -f it writes that into you
 comments and layout stay. With --confirm-within the change is rolled back after that time unless it is confirmed.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return usage(cmd, "which alert? give its ID")
+				return cli.Usage(cmd, "which alert? give its ID")
 			}
 			return nil
 		},
 		ValidArgsFunction: a.completeAlert,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := api.AlertChangeRequest{ID: args[0], Allow: allow, Servers: args[1:]}
-			plan, err := a.client().AlertChange(cmd.Context(), req)
+			plan, err := a.Client().AlertChange(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
-			if a.output == "table" {
+			if a.Output == "table" {
 				a.printAdditions(plan)
 			}
 			if c.dryRun {
-				return a.print(plan, func() error { return nil })
+				return a.Print(plan, func() error { return nil })
 			}
 			if len(plan.Rules)+len(plan.Learn) == 0 {
-				return refused("nothing to change")
+				return cli.Refused("nothing to change")
 			}
 			if !c.yes {
 				if plan, err = a.confirmRules(cmd, req, plan); err != nil {
@@ -72,7 +73,7 @@ func (a *app) completeAlert(cmd *cobra.Command, args []string, typed string) ([]
 }
 
 func (a *app) alertServers(ctx context.Context, id string) (servers []string) {
-	raw, err := a.client().Alerts(ctx, "", 0)
+	raw, err := a.Client().Alerts(ctx, "", 0)
 	if err != nil {
 		return nil
 	}
@@ -91,41 +92,41 @@ func (a *app) printAdditions(plan api.AlertChange) {
 	for _, r := range plan.Rules {
 		switch {
 		case r.Direction == "":
-			fmt.Fprintf(a.out, "a new %s %s/%s:\n", r.Kind, quoted(r.Namespace), quoted(r.Name))
+			fmt.Fprintf(a.Out, "a new %s %s/%s:\n", r.Kind, quoted(r.Namespace), quoted(r.Name))
 		default:
-			fmt.Fprintf(a.out, "to %s of %s %s/%s:\n", r.Direction, r.Kind, quoted(r.Namespace), quoted(r.Name))
+			fmt.Fprintf(a.Out, "to %s of %s %s/%s:\n", r.Direction, r.Kind, quoted(r.Namespace), quoted(r.Name))
 		}
 		for line := range strings.Lines(r.YAML) {
-			fmt.Fprint(a.out, "+ "+line)
+			fmt.Fprint(a.Out, "+ "+line)
 		}
 	}
 	for _, l := range plan.Learn {
-		fmt.Fprintf(a.out, "known behaviour from now on: %s\n", quoted(l))
+		fmt.Fprintf(a.Out, "known behaviour from now on: %s\n", quoted(l))
 	}
 	for _, n := range plan.Notes {
-		fmt.Fprintf(a.out, "note: %s\n", quoted(n))
+		fmt.Fprintf(a.Out, "note: %s\n", quoted(n))
 	}
 }
 
 // confirmRules asks, and fetches the policies again: somebody may have changed them since they were shown.
 func (a *app) confirmRules(cmd *cobra.Command, req api.AlertChangeRequest, shown api.AlertChange) (api.AlertChange, error) {
-	what := "this adds rules to " + plural(len(shown.Rules), "policy", "policies")
+	what := "this adds rules to " + cli.Plural(len(shown.Rules), "policy", "policies")
 	if len(shown.Rules) == 0 {
 		what = "this makes it known behaviour"
 	}
-	if err := a.confirm(what); err != nil {
+	if err := a.Confirm(what); err != nil {
 		return shown, err
 	}
-	plan, err := a.client().AlertChange(cmd.Context(), req)
+	plan, err := a.Client().AlertChange(cmd.Context(), req)
 	if err == nil && !slices.Equal(plan.Rules, shown.Rules) {
-		err = refused("the policies were changed meanwhile, and other rules are needed now; nothing was changed; ask again")
+		err = cli.Refused("the policies were changed meanwhile, and other rules are needed now; nothing was changed; ask again")
 	}
 	return plan, err
 }
 
 // carryOut applies the rules, and writes them to the user's files.
 func (a *app) carryOut(cmd *cobra.Command, c *change, plan api.AlertChange, of api.AlertChangeRequest, paths []string) error {
-	files, err := a.readFiles(paths)
+	files, err := a.ReadFiles(paths)
 	if err != nil {
 		return err
 	}
@@ -146,10 +147,10 @@ func (a *app) carryOut(cmd *cobra.Command, c *change, plan api.AlertChange, of a
 			if err := os.WriteFile(f.Name, []byte(f.Data), 0o644); err != nil {
 				return fmt.Errorf("the rules are active, and not in your file: %w", err)
 			}
-			fmt.Fprintf(a.err, "written  %s\n", f.Name)
+			fmt.Fprintf(a.Err, "written  %s\n", f.Name)
 		}
 	}
-	_, err = a.client().MarkAlert(cmd.Context(), api.AlertMark{ID: of.ID, Ack: true, Learn: len(plan.Learn) > 0, Servers: of.Servers, Message: c.req.Message})
+	_, err = a.Client().MarkAlert(cmd.Context(), api.AlertMark{ID: of.ID, Ack: true, Learn: len(plan.Learn) > 0, Servers: of.Servers, Message: c.req.Message})
 	return err
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 func (a *app) alertAck() *cobra.Command {
@@ -35,7 +36,7 @@ func (a *app) alertMute() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t, err := parseUntil(until, time.Now())
 			if err != nil {
-				return usage(cmd, "%v", err)
+				return cli.Usage(cmd, "%v", err)
 			}
 			return a.mark(cmd, args, api.AlertMark{Mute: &t, Message: why}, "muted until "+date(t))
 		},
@@ -59,7 +60,7 @@ func parseUntil(text string, now time.Time) (time.Time, error) {
 
 func someAlerts(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
-		return usage(cmd, "which alerts? give their IDs")
+		return cli.Usage(cmd, "which alerts? give their IDs")
 	}
 	return nil
 }
@@ -69,7 +70,7 @@ func (a *app) mark(cmd *cobra.Command, ids []string, m api.AlertMark, what strin
 	var errs []error
 	for _, id := range ids {
 		m.ID = id
-		r, err := a.client().MarkAlert(cmd.Context(), m)
+		r, err := a.Client().MarkAlert(cmd.Context(), m)
 		if err != nil {
 			errs = append(errs, err)
 			continue
@@ -78,8 +79,8 @@ func (a *app) mark(cmd *cobra.Command, ids []string, m api.AlertMark, what strin
 		if r.Alerts > 1 {
 			done += fmt.Sprintf(", all %d alerts with this ID", r.Alerts)
 		}
-		errs = append(errs, a.print(r, func() error {
-			_, err := fmt.Fprintf(a.out, "%s %s\n", id, done)
+		errs = append(errs, a.Print(r, func() error {
+			_, err := fmt.Fprintf(a.Out, "%s %s\n", id, done)
 			return err
 		}))
 	}

@@ -13,20 +13,21 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 func (a *app) alertShow() *cobra.Command {
 	return &cobra.Command{
 		Use:               "show ID",
 		Short:             "Show one alert: what happened, its timeline, and the rules that would allow it",
-		Args:              exactly(1, "one: the ID of an alert"),
+		Args:              cli.ExactArgs(1, "one: the ID of an alert"),
 		ValidArgsFunction: a.oneOf(a.alertIDs),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			list, err := a.alertsWith(cmd, args[0])
 			if err != nil {
 				return err
 			}
-			return a.print(list, func() error { return a.printIncident(cmd, list) })
+			return a.Print(list, func() error { return a.printIncident(cmd, list) })
 		},
 	}
 }
@@ -45,12 +46,12 @@ func (a *app) alertsWith(cmd *cobra.Command, id string) ([]alert.Alert, error) {
 }
 
 func (a *app) printIncident(cmd *cobra.Command, list []alert.Alert) error {
-	w := a.out
+	w := a.Out
 	for i, al := range list {
 		if i > 0 {
 			fmt.Fprintln(w)
 		}
-		fmt.Fprintf(w, "%s  %s  %s\n%s\n", al.ID, a.word(string(al.Severity)), al.Kind, quoted(al.Reason))
+		fmt.Fprintf(w, "%s  %s  %s\n%s\n", al.ID, a.Colorize(string(al.Severity)), al.Kind, quoted(al.Reason))
 		if d := al.Details; d != nil {
 			if len(d.Workloads) > 0 {
 				fmt.Fprintf(w, "by         %s\n", quoted(strings.Join(d.Workloads, ", ")))
@@ -65,7 +66,7 @@ func (a *app) printIncident(cmd *cobra.Command, list []alert.Alert) error {
 				fmt.Fprintf(w, "muted      until %s\n", date(d.Muted))
 			}
 		}
-		fmt.Fprintf(w, "seen       %s, %s to %s, on %s\n", plural(int(al.Count), "time", "times"), date(al.First), date(al.Last), al.Node)
+		fmt.Fprintf(w, "seen       %s, %s to %s, on %s\n", cli.Plural(int(al.Count), "time", "times"), date(al.First), date(al.Last), al.Node)
 		for _, p := range processesOf(&al) {
 			fmt.Fprintf(w, "process    %s\n", quoted(p))
 		}
@@ -97,17 +98,17 @@ func processesOf(al *alert.Alert) (out []string) {
 
 // printRules shows what would allow it, where a policy could.
 func (a *app) printRules(cmd *cobra.Command, id string) error {
-	change, err := a.client().AlertChange(cmd.Context(), api.AlertChangeRequest{ID: id, Allow: true})
+	change, err := a.Client().AlertChange(cmd.Context(), api.AlertChangeRequest{ID: id, Allow: true})
 	if err != nil || len(change.Rules) == 0 {
 		return nil
 	}
-	fmt.Fprintf(a.out, "\nbulkhead alerts allow %s would add\n", id)
+	fmt.Fprintf(a.Out, "\nbulkhead alerts allow %s would add\n", id)
 	a.printAdditions(change)
 	return nil
 }
 
 func (a *app) alertIDs(ctx context.Context) []string {
-	raw, err := a.client().Alerts(ctx, "", 0)
+	raw, err := a.Client().Alerts(ctx, "", 0)
 	if err != nil {
 		return nil
 	}

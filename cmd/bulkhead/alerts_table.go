@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -29,12 +30,12 @@ func date(t time.Time) string { return t.Local().Format("Jan _2 15:04:05") }
 // is of another kind; wide, a row for each alert.
 func (a *app) printAlerts(all []alert.Alert) error {
 	var rows [][]string
-	if a.output == "wide" {
+	if a.Output == "wide" {
 		for _, al := range all {
 			rows = append(rows, []string{al.ID, date(al.First), date(al.Last), string(al.Severity), string(al.Kind), nameParty(al.Client),
 				nameParty(al.Server), alertPort(al), al.Verdict.String(), strconv.FormatUint(al.Count, 10), al.Node, quoted(al.Reason)})
 		}
-		return a.table("ID FIRST LAST SEVERITY KIND CLIENT SERVER PORT VERDICT COUNT NODE WHY", rows)
+		return a.Table("ID FIRST LAST SEVERITY KIND CLIENT SERVER PORT VERDICT COUNT NODE WHY", rows)
 	}
 	for _, list := range incidents(all) {
 		worst := list[0]
@@ -55,13 +56,13 @@ func (a *app) printAlerts(all []alert.Alert) error {
 				more = fmt.Sprintf(" (+%d)", rest)
 			}
 			text := quoted(alert.TitleOf(&al))
-			if columns := columnsOf(a.out); columns > 0 {
+			if columns := cli.TerminalWidth(a.Out); columns > 0 {
 				text = shortened(text, max(columns-besideSentence, leastSentence)-len(more))
 			}
 			rows = append(rows, []string{al.ID, al.Last.Local().Format("Jan _2 15:04"), string(al.Severity), text + more})
 		}
 	}
-	if err := a.table("ID LAST SEVERITY ALERT", rows); err != nil {
+	if err := a.Table("ID LAST SEVERITY ALERT", rows); err != nil {
 		return err
 	}
 	return a.printChanges(all)
@@ -94,7 +95,7 @@ func (a *app) printChanges(all []alert.Alert) error {
 	}
 	order := func(x, y effect) int { return cmp.Or(cmp.Compare(x.change, y.change), cmp.Compare(x.what, y.what)) }
 	for _, x := range slices.SortedFunc(maps.Keys(clients), order) {
-		if _, err := fmt.Fprintf(a.out, "%s %s: %s\n", x.what, quoted(undo[x]), plural(len(clients[x]), "client", "clients")); err != nil {
+		if _, err := fmt.Fprintf(a.Out, "%s %s: %s\n", x.what, quoted(undo[x]), cli.Plural(len(clients[x]), "client", "clients")); err != nil {
 			return err
 		}
 	}

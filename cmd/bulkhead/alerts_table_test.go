@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 // TestShortened: of a long sentence people still read what became of it.
@@ -41,7 +42,7 @@ func TestAlertsOfOneClient(t *testing.T) {
 		{[]alert.Alert{db, cache}, "Dec  1 03:40  medium    much is sent to cache (+1)"},
 	} {
 		var out strings.Builder
-		if err := (&app{out: &out}).printAlerts(c.all); err != nil || !strings.HasSuffix(strings.TrimSpace(out.String()), "abc  "+c.want) {
+		if err := (&app{&cli.Env{Out: &out}}).printAlerts(c.all); err != nil || !strings.HasSuffix(strings.TrimSpace(out.String()), "abc  "+c.want) {
 			t.Errorf("%v\n%s\nwant\n%s", err, out.String(), c.want)
 		}
 	}

@@ -42,8 +42,8 @@ func (a *app) printTimeline(list []alert.Alert) error {
 		}
 		rows = append(rows, append(row, e.cells...))
 	}
-	fmt.Fprintln(a.out)
-	return a.table(header, rows)
+	fmt.Fprintln(a.Out)
+	return a.Table(header, rows)
 }
 
 // eventsOf gives what was not seen before of an alert.

@@ -9,31 +9,32 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/quote"
 )
 
 func (a *app) audit() *cobra.Command {
 	var limit int
-	cmd := a.listing(&cobra.Command{
+	cmd := a.Listing(&cobra.Command{
 		Use:   "audit [LINE]",
 		Short: "List who changed what, and from where",
 		Long:  `List who changed what, and from where. With the number of a LINE, show it with what was there before and after.`,
-		Args:  atMost(1, "one: LINE"),
+		Args:  cli.MaxArgs(1, "one: LINE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
 				return a.auditLine(cmd, args[0])
 			}
-			list, err := a.client().Audit(cmd.Context(), limit)
+			list, err := a.Client().Audit(cmd.Context(), limit)
 			if err != nil {
 				return err
 			}
 			name := func(e api.AuditEntry) string { return strconv.FormatUint(e.Line, 10) }
-			return printList(a, list, list, name, func() error {
+			return cli.PrintList(a.Env, list, list, name, func() error {
 				var rows [][]string
 				for _, e := range list {
 					rows = append(rows, []string{name(e), date(e.Time), e.From, e.Who, e.Action, changesText(e)})
 				}
-				return a.table("LINE TIME FROM WHO ACTION CHANGED", rows)
+				return a.Table("LINE TIME FROM WHO ACTION CHANGED", rows)
 			})
 		},
 	})
@@ -56,15 +57,15 @@ func changesText(e api.AuditEntry) string {
 func (a *app) auditLine(cmd *cobra.Command, text string) error {
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return usage(cmd, "line %q: want a number of bulkhead audit", text)
+		return cli.Usage(cmd, "line %q: want a number of bulkhead audit", text)
 	}
-	list, err := a.client().Audit(cmd.Context(), 0)
+	list, err := a.Client().Audit(cmd.Context(), 0)
 	if err != nil {
 		return err
 	}
 	for _, e := range list {
 		if e.Line == n {
-			return a.print(e, func() error { return a.printAuditLine(e) })
+			return a.Print(e, func() error { return a.printAuditLine(e) })
 		}
 	}
 	return fmt.Errorf("line %d: the audit log has no such line, or no more; bulkhead audit lists those that are kept", n)
@@ -75,21 +76,21 @@ func (a *app) printAuditLine(e api.AuditEntry) error {
 	if e.UID != nil {
 		who += fmt.Sprintf(" (uid %d, %s, pid %d)", *e.UID, e.Process, e.PID)
 	}
-	fmt.Fprintf(a.out, "line %d  %s by %s, from %s on %s at %s\n", e.Line, e.Action, who, e.From, e.Node, e.Time.Local().Format("2006-01-02 15:04:05"))
+	fmt.Fprintf(a.Out, "line %d  %s by %s, from %s on %s at %s\n", e.Line, e.Action, who, e.From, e.Node, e.Time.Local().Format("2006-01-02 15:04:05"))
 	if e.Generation > 0 {
-		fmt.Fprintf(a.out, "generation  %d\n", e.Generation)
+		fmt.Fprintf(a.Out, "generation  %d\n", e.Generation)
 	}
 	if e.Message != "" {
-		fmt.Fprintf(a.out, "message     %s\n", e.Message)
+		fmt.Fprintf(a.Out, "message     %s\n", e.Message)
 	}
 	for _, c := range e.Changes {
 		if !strings.Contains(c.Before+c.After, "\n") {
-			fmt.Fprintf(a.out, "%s: %s → %s\n", quote.Text(c.Name), orNone(c.Before), orNone(c.After))
+			fmt.Fprintf(a.Out, "%s: %s → %s\n", quote.Text(c.Name), orNone(c.Before), orNone(c.After))
 			continue
 		}
 		for line := range strings.Lines(string(diff.Diff(c.Name+" before", []byte(c.Before), c.Name+" after", []byte(c.After)))) {
 			if !strings.HasPrefix(line, "diff ") {
-				fmt.Fprintln(a.out, quote.Text(strings.TrimSuffix(line, "\n")))
+				fmt.Fprintln(a.Out, quote.Text(strings.TrimSuffix(line, "\n")))
 			}
 		}
 	}
@@ -111,22 +112,22 @@ func (a *app) auditVerify() *cobra.Command {
 
 Each line has the hash of the one before, and the daemon keeps the newest one in its store, too. The first line
 that was changed or is missing is named, and the exit code is 1.`,
-		Args: noArgs,
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			r, err := a.client().VerifyAudit(cmd.Context())
+			r, err := a.Client().VerifyAudit(cmd.Context())
 			if err != nil {
 				return err
 			}
-			err = a.print(r, func() error {
+			err = a.Print(r, func() error {
 				text := "unchanged"
 				if r.Fault != "" {
 					text = r.Fault
 				}
-				_, err := fmt.Fprintf(a.out, "audit log, lines %d to %d: %s\n", r.First, r.Last, text)
+				_, err := fmt.Fprintf(a.Out, "audit log, lines %d to %d: %s\n", r.First, r.Last, text)
 				return err
 			})
 			if err == nil && r.Fault != "" {
-				return &codeError{code: exitError}
+				return cli.ExitWith(cli.ExitError)
 			}
 			return err
 		},

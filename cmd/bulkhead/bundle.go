@@ -15,6 +15,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/cni"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/redact"
 )
 
 // bundleAlerts is how many alerts a bundle has, the newest.
@@ -32,7 +34,7 @@ Names, labels, addresses, paths and DNS names are replaced by others that are th
 nothing outside of it. Texts of policies are left out. Look through it before you give it away.
 
 FILE - is standard output, such as out of a pod.`,
-		Args: atMost(1, "a file"),
+		Args: cli.MaxArgs(1, "a file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			file := "bulkhead-support-" + time.Now().Format("20060102-150405") + ".tar.gz"
 			if len(args) > 0 {
@@ -40,7 +42,7 @@ FILE - is standard output, such as out of a pod.`,
 			}
 			parts := a.bundleParts(cmd.Context(), confDir)
 			if file == "-" {
-				return writeBundle(a.out, parts)
+				return writeBundle(a.Out, parts)
 			}
 			f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 			if err != nil {
@@ -49,7 +51,7 @@ FILE - is standard output, such as out of a pod.`,
 			if err := errors.Join(writeBundle(f, parts), f.Close()); err != nil {
 				return errors.Join(err, os.Remove(file))
 			}
-			_, err = fmt.Fprintf(a.out, "%s written; look through it before you give it away\n", file)
+			_, err = fmt.Fprintf(a.Out, "%s written; look through it before you give it away\n", file)
 			return err
 		},
 	}
@@ -66,12 +68,12 @@ type bundlePart struct {
 // bundleParts asks for everything. What cannot be had is an error in its place: a daemon that is away is a reason
 // for a report.
 func (a *app) bundleParts(ctx context.Context, confDir string) []bundlePart {
-	c := api.NewClient(a.socketPath())
+	c := api.NewClient(a.SocketPath())
 	defer c.Close()
 	d := &doctor{}
 	d.daemon(ctx, c)
 	d.conflist(ctx, confDir, d.hook(ctx, cni.HooksDir))
-	parts := []bundlePart{{"version", readBuild()}, {"doctor", d.findings}}
+	parts := []bundlePart{{"version", cli.ReadBuild()}, {"doctor", d.findings}}
 	add := func(name string, ask func() (any, error)) {
 		v, err := ask()
 		if err != nil {
@@ -90,7 +92,7 @@ func (a *app) bundleParts(ctx context.Context, confDir string) []bundlePart {
 
 // writeBundle redacts all parts with one key, so that a name is the same in each.
 func writeBundle(w io.Writer, parts []bundlePart) error {
-	r := newRedactor()
+	r := redact.New()
 	values := make([]any, len(parts))
 	for i, p := range parts {
 		data, err := json.Marshal(p.value)
@@ -100,12 +102,12 @@ func writeBundle(w io.Writer, parts []bundlePart) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", p.name, err)
 		}
-		r.learn("", values[i])
+		r.Learn("", values[i])
 	}
 	zip := gzip.NewWriter(w)
 	archive := tar.NewWriter(zip)
 	for i, p := range parts {
-		data, err := json.MarshalIndent(r.redact("", values[i]), "", "  ")
+		data, err := json.MarshalIndent(r.Redact("", values[i]), "", "  ")
 		if err != nil {
 			return err
 		}

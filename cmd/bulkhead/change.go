@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 // change is what every command that changes policies shares: it looks first, asks, does, tells, and
@@ -38,10 +39,10 @@ func (c *change) flags(cmd *cobra.Command) {
 // run carries the change out.
 func (a *app) run(cmd *cobra.Command, c *change) error {
 	if c.within < 0 || c.within > 0 && (c.within < time.Second || c.within > 24*time.Hour) {
-		return usage(cmd, "--confirm-within %v: want 1s to 24h", c.within)
+		return cli.Usage(cmd, "--confirm-within %v: want 1s to 24h", c.within)
 	}
 	if c.wait < 0 || c.wait > 10*time.Minute {
-		return usage(cmd, "--wait %v: want up to 10m", c.wait)
+		return cli.Usage(cmd, "--wait %v: want up to 10m", c.wait)
 	}
 	if c.wait > 0 {
 		c.req.Wait = c.wait.String()
@@ -49,12 +50,12 @@ func (a *app) run(cmd *cobra.Command, c *change) error {
 	if c.within > 0 {
 		c.req.ConfirmWithin = c.within.String()
 	}
-	p, err := a.client().Preview(cmd.Context(), c.req)
+	p, err := a.Client().Preview(cmd.Context(), c.req)
 	if err != nil && (c.dryRun || !c.yes) { // who has to act at once needs no preview
 		return err
 	}
 	if c.dryRun {
-		return a.print(p, func() error { return a.printPreview(p) })
+		return a.Print(p, func() error { return a.PrintPreview(p) })
 	}
 	if !c.yes {
 		a.warn(p.Warnings)
@@ -63,7 +64,7 @@ func (a *app) run(cmd *cobra.Command, c *change) error {
 		}
 		c.req.Token = p.Token
 	}
-	r, err := a.client().Apply(cmd.Context(), c.req)
+	r, err := a.Client().Apply(cmd.Context(), c.req)
 	if err != nil {
 		return err
 	}
@@ -73,7 +74,7 @@ func (a *app) run(cmd *cobra.Command, c *change) error {
 		a.warnRows("breaks", p.Breaks)
 		a.warn(told)
 	}
-	err = a.print(r, func() error {
+	err = a.Print(r, func() error {
 		r.Warnings = slices.DeleteFunc(r.Warnings, func(w string) bool { return slices.Contains(told, w) })
 		return errors.Join(a.printApplied(r), a.printWaited(r))
 	})
@@ -88,36 +89,36 @@ func (a *app) run(cmd *cobra.Command, c *change) error {
 
 func (a *app) warn(warnings []string) {
 	for _, w := range warnings {
-		fmt.Fprintf(a.err, "warning  %s\n", w)
+		fmt.Fprintf(a.Err, "warning  %s\n", w)
 	}
 }
 
 // agree asks when a change cuts what was seen, opens what was enforced, or removes policies where that is worth a question.
 // Scripts from before the second was asked have no answer to it: they get the warning alone.
 func (a *app) agree(p api.Preview, removals bool) error {
-	if !a.askable {
+	if !a.Interactive {
 		p.Opened = nil
 	}
 	if len(p.Breaks)+len(p.Opened) == 0 && !(removals && len(p.Removed) > 0) {
-		if fresh, text := denials(p.Denies); text != "" {
+		if fresh, text := cli.Denials(p.Denies); text != "" {
 			a.warnRows("denies", fresh)
-			fmt.Fprintf(a.err, "nothing breaks now; %s\n", text)
+			fmt.Fprintf(a.Err, "nothing breaks now; %s\n", text)
 		}
 		return nil
 	}
 	for _, name := range p.Removed {
-		fmt.Fprintf(a.err, "would remove  %s\n", name)
+		fmt.Fprintf(a.Err, "would remove  %s\n", name)
 	}
 	for _, m := range p.Modes {
-		fmt.Fprintf(a.err, "would set     %s\n", m)
+		fmt.Fprintf(a.Err, "would set     %s\n", m)
 	}
 	a.warnRows("breaks", p.Breaks)
 	var does []string
 	if n := len(p.Breaks); n > 0 {
-		does = append(does, "breaks "+plural(n, "seen edge", "seen edges"))
+		does = append(does, "breaks "+cli.Plural(n, "seen edge", "seen edges"))
 	}
 	if n := len(p.Removed); n > 0 {
-		does = append(does, "removes "+plural(n, "policy", "policies"))
+		does = append(does, "removes "+cli.Plural(n, "policy", "policies"))
 	} else if n := len(p.Opened); n > 0 {
 		more := ""
 		if n > 3 {
@@ -125,21 +126,21 @@ func (a *app) agree(p api.Preview, removals bool) error {
 		}
 		does = append(does, "opens "+strings.Join(p.Opened[:min(n, 3)], ", ")+more)
 	}
-	return a.confirm("this " + strings.Join(does, " and "))
+	return a.Confirm("this " + strings.Join(does, " and "))
 }
 
 // keep asks whether a change that waits for confirmation is to stay. Where nobody can be asked it says
 // how to confirm it. An answer that never comes needs nothing done: the daemon undoes the change.
 func (a *app) keep(cmd *cobra.Command, p api.Pending) error {
 	left := time.Duration(p.Seconds * float64(time.Second)).Round(time.Second)
-	fmt.Fprintf(a.err, "generation %d is undone in %v unless it is confirmed: bulkhead policy confirm\n", p.Generation, left)
-	if !a.askable || a.output != "table" {
+	fmt.Fprintf(a.Err, "generation %d is undone in %v unless it is confirmed: bulkhead policy confirm\n", p.Generation, left)
+	if !a.Interactive || a.Output != "table" {
 		return nil
 	}
-	fmt.Fprint(a.err, "Does everything still work? Keep it? [y/N] ")
+	fmt.Fprint(a.Err, "Does everything still work? Keep it? [y/N] ")
 	answers := make(chan string, 1) // the reader ends with the process: a terminal cannot be told to stop
 	go func() {
-		if line, err := bufio.NewReader(a.in).ReadString('\n'); err == nil {
+		if line, err := bufio.NewReader(a.In).ReadString('\n'); err == nil {
 			answers <- strings.ToLower(strings.TrimSpace(line))
 		}
 	}()
@@ -148,39 +149,39 @@ func (a *app) keep(cmd *cobra.Command, p api.Pending) error {
 		if answer == "y" || answer == "yes" {
 			return a.confirmGeneration(cmd, p.Generation)
 		}
-		if _, err := a.client().Apply(cmd.Context(), api.ApplyRequest{Do: api.DoRollback, Pending: p.Generation}); err != nil {
+		if _, err := a.Client().Apply(cmd.Context(), api.ApplyRequest{Do: api.DoRollback, Pending: p.Generation}); err != nil {
 			return err
 		}
-		return refused("generation %d was not wanted and is undone", p.Generation)
+		return cli.Refused("generation %d was not wanted and is undone", p.Generation)
 	case <-time.After(left):
-		fmt.Fprintln(a.err)
-		if g, err := a.client().Generation(cmd.Context(), p.Generation); err == nil && g.State == "confirmed" {
-			fmt.Fprintf(a.err, "generation %d was confirmed elsewhere and stays\n", p.Generation)
+		fmt.Fprintln(a.Err)
+		if g, err := a.Client().Generation(cmd.Context(), p.Generation); err == nil && g.State == "confirmed" {
+			fmt.Fprintf(a.Err, "generation %d was confirmed elsewhere and stays\n", p.Generation)
 			return nil
 		}
-		return refused("generation %d was not confirmed: it is undone", p.Generation)
+		return cli.Refused("generation %d was not confirmed: it is undone", p.Generation)
 	case <-cmd.Context().Done():
-		fmt.Fprintln(a.err)
-		return refused("generation %d is not confirmed yet; it is undone at %s unless: bulkhead policy confirm", p.Generation, clock(p.Deadline))
+		fmt.Fprintln(a.Err)
+		return cli.Refused("generation %d is not confirmed yet; it is undone at %s unless: bulkhead policy confirm", p.Generation, cli.Clock(p.Deadline))
 	}
 }
 
 func (a *app) confirmGeneration(cmd *cobra.Command, n uint64) error {
-	p, err := a.client().Confirm(cmd.Context(), api.ConfirmRequest{Generation: n})
+	p, err := a.Client().Confirm(cmd.Context(), api.ConfirmRequest{Generation: n})
 	if err != nil {
 		return err
 	}
-	return a.print(p, func() error {
-		_, err := fmt.Fprintf(a.out, "generation %d is confirmed and stays\n", p.Generation)
+	return a.Print(p, func() error {
+		_, err := fmt.Fprintf(a.Out, "generation %d is confirmed and stays\n", p.Generation)
 		return err
 	})
 }
 
 // warnRows lists what is denied on the error stream, so that -o json stays JSON.
 func (a *app) warnRows(verb string, rows []api.PreviewRow) {
-	on := *a
-	on.out, on.color = a.err, a.color && terminal(a.err)
-	on.printRows(verb, rows)
+	on := *a.Env
+	on.Out, on.Color = a.Err, a.Color && cli.IsTerminal(a.Err)
+	on.PrintRows(verb, rows)
 }
 
 func (a *app) printApplied(r api.ApplyResult) error {
@@ -189,15 +190,15 @@ func (a *app) printApplied(r api.ApplyResult) error {
 		names []string
 	}{{"created", r.Created}, {"changed", r.Changed}, {"unchanged", r.Unchanged}, {"removed", r.Removed}} {
 		for _, name := range part.names {
-			fmt.Fprintf(a.out, "%-9s  %s\n", part.word, name)
+			fmt.Fprintf(a.Out, "%-9s  %s\n", part.word, name)
 		}
 	}
 	for _, m := range r.Modes {
-		fmt.Fprintf(a.out, "mode       %s\n", m)
+		fmt.Fprintf(a.Out, "mode       %s\n", m)
 	}
 	for _, w := range r.Warnings {
-		fmt.Fprintf(a.out, "warning    %s\n", w)
+		fmt.Fprintf(a.Out, "warning    %s\n", w)
 	}
-	_, err := fmt.Fprintf(a.out, "generation %d is active in %s\n", r.Generation, plural(r.Workloads, "workload", "workloads"))
+	_, err := fmt.Fprintf(a.Out, "generation %d is active in %s\n", r.Generation, cli.Plural(r.Workloads, "workload", "workloads"))
 	return err
 }

@@ -6,17 +6,18 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 // whereInForce asks the cluster on how many nodes policies are active, and writes it into them. False:
 // the daemon is in no cluster.
 func (a *app) whereInForce(ctx context.Context, all []api.Policy) (api.ClusterForce, bool, error) {
-	force, err := a.client().ClusterForce(ctx)
+	force, err := a.Client().ClusterForce(ctx)
 	if api.HasCode(err, api.NotFound) {
 		return force, false, nil
 	}
 	for i := range all {
-		name := all[i].Kind + " " + nameOf(all[i])
+		name := all[i].Kind + " " + cli.PolicyName(all[i])
 		if all[i].Mode == "shadow" {
 			name += " (shadow)"
 		}
@@ -45,7 +46,7 @@ func (a *app) printForce(force api.ClusterForce) error {
 		}
 		of += n.Of
 	}
-	fmt.Fprintf(a.out, "active on %d of %s, in %d of %s\n", nodes, plural(len(force.Nodes), "node", "nodes"), workloads, plural(of, "workload", "workloads"))
+	fmt.Fprintf(a.Out, "active on %d of %s, in %d of %s\n", nodes, cli.Plural(len(force.Nodes), "node", "nodes"), workloads, cli.Plural(of, "workload", "workloads"))
 	return a.printLaggards(force.Nodes)
 }
 
@@ -53,7 +54,7 @@ func (a *app) printForce(force api.ClusterForce) error {
 func (a *app) printLaggards(nodes []api.NodeForce) error {
 	for _, n := range nodes {
 		if !n.InForce {
-			if _, err := fmt.Fprintf(a.out, "not on     %s: %s\n", n.Node, n.Error); err != nil {
+			if _, err := fmt.Fprintf(a.Out, "not on     %s: %s\n", n.Node, n.Error); err != nil {
 				return err
 			}
 		}
@@ -73,7 +74,7 @@ func (a *app) waited(r api.ApplyResult) error {
 	if lag == 0 {
 		return nil
 	}
-	return refused("generation %d is not active on %d of %s", r.Generation, lag, plural(len(r.Nodes), "other node", "other nodes"))
+	return cli.Refused("generation %d is not active on %d of %s", r.Generation, lag, cli.Plural(len(r.Nodes), "other node", "other nodes"))
 }
 
 // printWaited is the same for people.
@@ -88,7 +89,7 @@ func (a *app) printWaited(r api.ApplyResult) error {
 	if len(r.Nodes) == 0 {
 		return nil
 	}
-	fmt.Fprintf(a.out, "active on %d of %s after %v\n", held, plural(len(r.Nodes), "other node", "other nodes"),
+	fmt.Fprintf(a.Out, "active on %d of %s after %v\n", held, cli.Plural(len(r.Nodes), "other node", "other nodes"),
 		time.Duration(slowest*float64(time.Second)).Round(time.Millisecond))
 	return a.printLaggards(r.Nodes)
 }

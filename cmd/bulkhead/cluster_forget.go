@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 func (a *app) clusterForget() *cobra.Command {
@@ -17,24 +18,24 @@ func (a *app) clusterForget() *cobra.Command {
 refused. A machine that was installed anew under the same name has another key, and may join.
 
 A node that is alive is refused: stop its bulkheadd first.`,
-		Args:              exactly(1, "one: NODE"),
+		Args:              cli.ExactArgs(1, "one: NODE"),
 		ValidArgsFunction: a.oneOf(a.nodeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !undo && !yes {
-				if err := a.confirm(fmt.Sprintf("this removes node %s and all that it told", args[0])); err != nil {
+				if err := a.Confirm(fmt.Sprintf("this removes node %s and all that it told", args[0])); err != nil {
 					return err
 				}
 			}
-			r, err := a.client().ClusterForget(cmd.Context(), api.ClusterForget{Node: args[0], Back: undo})
+			r, err := a.Client().ClusterForget(cmd.Context(), api.ClusterForget{Node: args[0], Back: undo})
 			if err != nil {
 				return err
 			}
-			return a.print(r, func() error {
+			return a.Print(r, func() error {
 				what := "is forgotten"
 				if undo {
 					what = "may come back"
 				}
-				_, err := fmt.Fprintf(a.out, "node %s %s\n", args[0], what)
+				_, err := fmt.Fprintf(a.Out, "node %s %s\n", args[0], what)
 				return err
 			})
 		},

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 // newKey is how many bytes a generated key has: AES-256.
@@ -31,7 +32,7 @@ not finished the one before.
 
 No message is lost on the way, and each node writes its keyFile back (mode 0600). A node that is away
 must come back first, or be forgotten for good: bulkhead cluster forget.`,
-		Args: noArgs,
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(a.keysGenerate(),
@@ -46,13 +47,13 @@ func (a *app) keysGenerate() *cobra.Command {
 	return &cobra.Command{
 		Use:   "generate",
 		Short: "Generate a key (AES-256) and print it; needs no daemon",
-		Args:  noArgs,
+		Args:  cli.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			key := make([]byte, newKey)
 			if _, err := rand.Read(key); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintln(a.out, base64.StdEncoding.EncodeToString(key))
+			_, err := fmt.Fprintln(a.Out, base64.StdEncoding.EncodeToString(key))
 			return err
 		},
 	}
@@ -61,9 +62,9 @@ func (a *app) keysGenerate() *cobra.Command {
 // keysStep is a command that gives one order. fill puts its argument into the order; nil: it has none.
 func (a *app) keysStep(use, short string, fill func(a *app, o *api.KeyOrder, arg string) error) *cobra.Command {
 	do, arg, _ := strings.Cut(use, " ")
-	args := noArgs
+	args := cli.NoArgs
 	if fill != nil {
-		args = exactly(1, arg)
+		args = cli.ExactArgs(1, arg)
 	}
 	return &cobra.Command{
 		Use:   use,
@@ -76,15 +77,15 @@ func (a *app) keysStep(use, short string, fill func(a *app, o *api.KeyOrder, arg
 					return err
 				}
 			}
-			r, err := a.client().ClusterKeys(cmd.Context(), o)
+			r, err := a.Client().ClusterKeys(cmd.Context(), o)
 			if err != nil {
 				return err
 			}
-			if err := a.print(r, func() error { return a.printKeys(r) }); err != nil {
+			if err := a.Print(r, func() error { return a.printKeys(r) }); err != nil {
 				return err
 			}
 			if r.Refused != "" {
-				return refused("%s", r.Refused)
+				return cli.Refused("%s", r.Refused)
 			}
 			return nil
 		},
@@ -98,7 +99,7 @@ func fingerprint(_ *app, o *api.KeyOrder, arg string) error {
 
 // readNewKey reads the key from a file, never from the command line, which others can see.
 func readNewKey(a *app, o *api.KeyOrder, arg string) error {
-	from := a.in
+	from := a.In
 	if arg != "-" {
 		f, err := os.Open(arg)
 		if err != nil {
@@ -126,5 +127,5 @@ func (a *app) printKeys(r api.KeyReport) error {
 		}
 		rows = append(rows, []string{n.Node, n.Primary, strings.Join(also, ","), n.Error})
 	}
-	return a.table("NODE ENCRYPTS DECRYPTS-TOO ERROR", rows)
+	return a.Table("NODE ENCRYPTS DECRYPTS-TOO ERROR", rows)
 }

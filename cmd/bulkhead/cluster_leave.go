@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 func (a *app) clusterLeave() *cobra.Command {
@@ -18,18 +19,18 @@ nodes at once. Drain the node first. Without it a node that stops counts as fail
 their identity for cluster.grace, since they go on running.
 
 It comes back when bulkheadd is started again.`,
-		Args: noArgs,
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			r, err := a.client().ClusterLeave(cmd.Context(), api.ClusterLeave{Stay: undo})
+			r, err := a.Client().ClusterLeave(cmd.Context(), api.ClusterLeave{Stay: undo})
 			if err != nil {
 				return err
 			}
-			return a.print(r, func() error {
+			return a.Print(r, func() error {
 				what := "leaves the cluster when bulkheadd is stopped; stop it now"
 				if undo {
 					what = "stays"
 				}
-				_, err := fmt.Fprintf(a.out, "node %s %s\n", r.Node, what)
+				_, err := fmt.Fprintf(a.Out, "node %s %s\n", r.Node, what)
 				return err
 			})
 		},

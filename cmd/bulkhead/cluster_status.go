@@ -10,19 +10,20 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 func (a *app) clusterStatus() *cobra.Command {
-	return a.listing(&cobra.Command{
+	return a.Listing(&cobra.Command{
 		Use:   "status",
 		Short: "Show members, sync status, propagation times and keys",
-		Args:  noArgs,
+		Args:  cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := a.client().ClusterStatus(cmd.Context())
+			s, err := a.Client().ClusterStatus(cmd.Context())
 			if err != nil {
 				return err
 			}
-			return printList(a, s, s.Members, func(m api.ClusterMember) string { return m.Node }, func() error { return a.printCluster(s) })
+			return cli.PrintList(a.Env, s, s.Members, func(m api.ClusterMember) string { return m.Node }, func() error { return a.printCluster(s) })
 		},
 	})
 }
@@ -42,29 +43,29 @@ func (a *app) printCluster(s api.ClusterStatus) error {
 	if s.Encrypted != "" {
 		key = "encrypted with key " + s.Encrypted
 	}
-	fmt.Fprintf(a.out, "cluster    %s, %s, %s\n", s.Name, strings.Join(parts, ", "), key)
-	fmt.Fprintf(a.out, "this node  %s, signs with %s, holds %.8s\n", s.Node, s.Fingerprint, s.Registers)
+	fmt.Fprintf(a.Out, "cluster    %s, %s, %s\n", s.Name, strings.Join(parts, ", "), key)
+	fmt.Fprintf(a.Out, "this node  %s, signs with %s, holds %.8s\n", s.Node, s.Fingerprint, s.Registers)
 	if v := s.Convergence; v != nil {
-		fmt.Fprintf(a.out, "changes    active elsewhere after %s (half of them), %s (99 %%), %d answers missed\n", millis(v.P50), millis(v.P99), v.Missed)
+		fmt.Fprintf(a.Out, "changes    active elsewhere after %s (half of them), %s (99 %%), %d answers missed\n", millis(v.P50), millis(v.P99), v.Missed)
 	}
 	if n := s.Counters; n.Starts > 0 {
-		text := fmt.Sprintf("%s, %d before all nodes of their peers knew them", plural(int(n.Starts), "workload", "workloads"), n.Unheard)
+		text := fmt.Sprintf("%s, %d before all nodes of their peers knew them", cli.Plural(int(n.Starts), "workload", "workloads"), n.Unheard)
 		if v := s.StartWait; v != nil {
 			text += fmt.Sprintf("; else after %s (half of them), %s (99 %%)", millis(v.P50), millis(v.P99))
 		}
-		fmt.Fprintf(a.out, "starts     %s\n", text)
+		fmt.Fprintf(a.Out, "starts     %s\n", text)
 	}
 	if n := s.Counters; n.Refused+n.Overflow+n.Unsent > 0 {
-		fmt.Fprintf(a.out, "messages   %d refused, %d over the limit, %d answers not delivered\n", n.Refused, n.Overflow, n.Unsent)
+		fmt.Fprintf(a.Out, "messages   %d refused, %d over the limit, %d answers not delivered\n", n.Refused, n.Overflow, n.Unsent)
 	}
 	for _, text := range s.Refused {
-		fmt.Fprintf(a.out, "refused    %s\n", text)
+		fmt.Fprintf(a.Out, "refused    %s\n", text)
 	}
 	var rows [][]string
 	for _, m := range s.Members {
-		rows = append(rows, []string{m.Node, m.State, age(m.Since), cmp.Or(m.Address, "-"), heardAgo(m.Heard), strconv.Itoa(m.Workloads), lag(&m, s.Node), m.Fingerprint, m.Program})
+		rows = append(rows, []string{m.Node, m.State, cli.Age(m.Since), cmp.Or(m.Address, "-"), heardAgo(m.Heard), strconv.Itoa(m.Workloads), lag(&m, s.Node), m.Fingerprint, m.Program})
 	}
-	return a.table("NODE STATE SINCE ADDRESS HEARD WORKLOADS LAG KEY VERSION", rows)
+	return a.Table("NODE STATE SINCE ADDRESS HEARD WORKLOADS LAG KEY VERSION", rows)
 }
 
 // lag says how far a member is behind what this node knows, and the reverse.
@@ -95,7 +96,7 @@ func heardAgo(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
-	return age(t)
+	return cli.Age(t)
 }
 
 func millis(seconds float64) string {

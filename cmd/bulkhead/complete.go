@@ -10,13 +10,6 @@ import (
 // completeDeadline is how long the Tab key may wait for the daemon.
 const completeDeadline = 300 * time.Millisecond
 
-// complete offers fixed words for a flag. A flag that does not exist is a mistake of this program.
-func complete(cmd *cobra.Command, flag string, words ...string) {
-	if err := cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)); err != nil {
-		panic(err)
-	}
-}
-
 // completeServices offers the daemon's services for a flag.
 func (a *app) completeServices(cmd *cobra.Command, flag string) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, a.oneOf(a.serviceNames)); err != nil {
@@ -38,7 +31,7 @@ func (a *app) oneOf(names func(context.Context) []string) cobra.CompletionFunc {
 }
 
 func (a *app) serviceNames(ctx context.Context) []string {
-	modes, err := a.client().Modes(ctx)
+	modes, err := a.Client().Modes(ctx)
 	if err != nil {
 		return nil
 	}
@@ -52,7 +45,7 @@ func (a *app) serviceNames(ctx context.Context) []string {
 }
 
 func (a *app) workloadNames(ctx context.Context) []string {
-	all, err := a.client().Workloads(ctx)
+	all, err := a.Client().Workloads(ctx)
 	if err != nil {
 		return nil
 	}
@@ -66,7 +59,7 @@ func (a *app) workloadNames(ctx context.Context) []string {
 }
 
 func (a *app) policyNames(ctx context.Context) []string {
-	all, err := a.client().Policies(ctx)
+	all, err := a.Client().Policies(ctx)
 	if err != nil {
 		return nil
 	}
@@ -78,7 +71,7 @@ func (a *app) policyNames(ctx context.Context) []string {
 }
 
 func (a *app) nodeNames(ctx context.Context) []string {
-	s, err := a.client().ClusterStatus(ctx)
+	s, err := a.Client().ClusterStatus(ctx)
 	if err != nil {
 		return nil
 	}

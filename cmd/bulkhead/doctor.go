@@ -15,6 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/cni"
 	"github.com/bulkhead-firewall/bulkhead/cni/install"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/quote"
 )
 
@@ -55,18 +56,18 @@ func (a *app) doctor() *cobra.Command {
 workloads, policies, cluster and clock. Nothing is changed.
 
 Exit codes: 0 nothing fails, though there may be warnings; 1 something fails.`,
-		Args: noArgs,
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			d := &doctor{}
-			d.daemon(cmd.Context(), a.client())
-			if a.lab == "" { // no runtime of this machine starts a lab's pods
+			d.daemon(cmd.Context(), a.Client())
+			if a.Lab == "" { // no runtime of this machine starts a lab's pods
 				d.conflist(cmd.Context(), confDir, d.hook(cmd.Context(), hooksDir))
 			}
-			if err := a.print(d.findings, func() error { return a.printChecks(d.findings) }); err != nil {
+			if err := a.Print(d.findings, func() error { return a.printChecks(d.findings) }); err != nil {
 				return err
 			}
 			if slices.ContainsFunc(d.findings, func(f finding) bool { return f.State == checkFail }) {
-				return &codeError{code: exitError}
+				return cli.ExitWith(cli.ExitError)
 			}
 			return nil
 		},
@@ -78,9 +79,9 @@ Exit codes: 0 nothing fails, though there may be warnings; 1 something fails.`,
 
 func (a *app) printChecks(list []finding) error {
 	for _, f := range list {
-		fmt.Fprintf(a.out, "%-5s %-10s %s\n", f.State, f.Check, quote.Text(f.Text))
+		fmt.Fprintf(a.Out, "%-5s %-10s %s\n", f.State, f.Check, quote.Text(f.Text))
 		if f.Do != "" {
-			fmt.Fprintf(a.out, "%-16s → %s\n", "", quote.Text(f.Do))
+			fmt.Fprintf(a.Out, "%-16s → %s\n", "", quote.Text(f.Do))
 		}
 	}
 	return nil
@@ -166,7 +167,7 @@ func (d *doctor) cluster(m *api.Members) {
 	if len(m.Dead) > 0 {
 		d.say(checkWarn, "cluster", "bulkhead cluster status; if they are gone for good: bulkhead cluster forget NODE", "%s: no answer from %s", m.Name, strings.Join(m.Dead, ", "))
 	} else {
-		d.say(checkOK, "cluster", "", "%s: %s alive", m.Name, plural(m.Alive, "node", "nodes"))
+		d.say(checkOK, "cluster", "", "%s: %s alive", m.Name, cli.Plural(m.Alive, "node", "nodes"))
 	}
 	var t unix.Timex
 	if state, err := unix.Adjtimex(&t); err == nil && state == unix.TIME_ERROR { // it only reads

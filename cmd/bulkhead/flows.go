@@ -10,6 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 var verdicts = []string{"allow", "alert", "deny"}
@@ -17,48 +18,48 @@ var verdicts = []string{"allow", "alert", "deny"}
 func (a *app) flows() *cobra.Command {
 	var q api.FlowQuery
 	var follow bool
-	cmd := a.listing(&cobra.Command{
+	cmd := a.Listing(&cobra.Command{
 		Use:   "flows",
 		Short: "List connections recorded on this node, newest last",
-		Args:  noArgs,
+		Args:  cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if q.Verdict != "" && !slices.Contains(verdicts, q.Verdict) {
-				return usage(cmd, "verdict %q: want allow, alert or deny", q.Verdict)
+				return cli.Usage(cmd, "verdict %q: want allow, alert or deny", q.Verdict)
 			}
 			if q.Service != "" {
-				q.Service = qualified(q.Service)
+				q.Service = cli.Qualified(q.Service)
 			}
 			if follow {
-				show := func(f api.Flow) error { return a.printNext(f, func() string { return a.flowLine(f) }) }
-				if a.output == "table" || a.output == "wide" {
+				show := func(f api.Flow) error { return a.PrintNext(f, func() string { return a.flowLine(f) }) }
+				if a.Output == "table" || a.Output == "wide" {
 					show = oncePerConnection(show)
 				}
-				return a.client().FollowFlows(cmd.Context(), q, show)
+				return a.Client().FollowFlows(cmd.Context(), q, show)
 			}
-			flows, err := a.client().Flows(cmd.Context(), q)
+			flows, err := a.Client().Flows(cmd.Context(), q)
 			if err != nil {
 				return err
 			}
 			name := func(f api.Flow) string { return edgeArgs(f.Client, f.Server, f.Protocol, f.Port) }
 			connections := bothEnds(flows)
-			return printList(a, flows, connections, name, func() error {
+			return cli.PrintList(a.Env, flows, connections, name, func() error {
 				header := "TIME EVENT VERDICT CLIENT SERVER PORT COUNT REPORTED-BY RULE"
-				if a.output == "wide" {
+				if a.Output == "wide" {
 					header += " APP-PROTOCOL PROCESS"
 				}
 				var rows [][]string
 				for _, f := range connections {
-					row := []string{clock(f.Time), eventText(f.Event), f.Verdict + mannerText(f.Verdict, f.OnDeny), f.Client, serverOf(f), portOf(f.Protocol, f.Port),
+					row := []string{cli.Clock(f.Time), eventText(f.Event), f.Verdict + cli.OnDenyText(f.Verdict, f.OnDeny), f.Client, serverOf(f), cli.PortOf(f.Protocol, f.Port),
 						strconv.FormatUint(f.Count, 10), f.Workload, f.Rule}
-					if a.output == "wide" {
+					if a.Output == "wide" {
 						row = append(row, f.AppProtocol, processText(f.Process))
 					}
 					rows = append(rows, row)
 				}
-				if len(rows) == 0 && !a.watch {
-					fmt.Fprintln(a.err, "none was recorded on this node; what all nodes saw: bulkhead graph")
+				if len(rows) == 0 && !a.Watch {
+					fmt.Fprintln(a.Err, "none was recorded on this node; what all nodes saw: bulkhead graph")
 				}
-				return a.table(header, rows)
+				return a.Table(header, rows)
 			})
 		},
 	})
@@ -67,7 +68,7 @@ func (a *app) flows() *cobra.Command {
 	f.StringVar(&q.Service, "service", "", "only flows with this service at either end")
 	f.StringVar(&q.Verdict, "verdict", "", "only allow, alert or deny")
 	f.IntVar(&q.Limit, "limit", 0, "at most this many, the newest (0: all that the daemon keeps)")
-	complete(cmd, "verdict", verdicts...)
+	cli.Complete(cmd, "verdict", verdicts...)
 	a.completeServices(cmd, "service")
 	cmd.AddCommand(a.flowsExport(), a.flowsImport())
 	return cmd
@@ -75,15 +76,15 @@ func (a *app) flows() *cobra.Command {
 
 // edgeArgs is an edge as bulkhead explain takes it.
 func edgeArgs(client, server, protocol string, port uint16) string {
-	return client + " " + server + " " + portOf(protocol, port)
+	return client + " " + server + " " + cli.PortOf(protocol, port)
 }
 
 // spokenAt is "TCP/5432 (PostgreSQL)", where it is known what is spoken.
 func spokenAt(protocol string, port uint16, app string) string {
 	if app == "" {
-		return portOf(protocol, port)
+		return cli.PortOf(protocol, port)
 	}
-	return portOf(protocol, port) + " (" + app + ")"
+	return cli.PortOf(protocol, port) + " (" + app + ")"
 }
 
 // processText names a process; empty: none was looked for.
@@ -95,10 +96,10 @@ func processText(p *api.Process) string {
 }
 
 func (a *app) flowLine(f api.Flow) string {
-	verdict := fmt.Sprintf("%-5s", f.Verdict+mannerText(f.Verdict, f.OnDeny))
-	verdict = strings.Replace(verdict, f.Verdict, a.word(f.Verdict), 1)
-	return fmt.Sprintf("%s  %-6s  %s  %s → %s %s  x%d  %s", clock(f.Time), eventText(f.Event), verdict, f.Client, serverOf(f),
-		portOf(f.Protocol, f.Port), f.Count, f.Rule)
+	verdict := fmt.Sprintf("%-5s", f.Verdict+cli.OnDenyText(f.Verdict, f.OnDeny))
+	verdict = strings.Replace(verdict, f.Verdict, a.Colorize(f.Verdict), 1)
+	return fmt.Sprintf("%s  %-6s  %s  %s → %s %s  x%d  %s", cli.Clock(f.Time), eventText(f.Event), verdict, f.Client, serverOf(f),
+		cli.PortOf(f.Protocol, f.Port), f.Count, f.Rule)
 }
 
 // eventText calls the first packet of a connection what people do. Programs know it as birth.

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/quote"
 )
 
@@ -19,29 +20,29 @@ func (a *app) graph() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "graph",
 		Short: "Show the service graph as text, dot, mermaid or json",
-		Args:  noArgs,
+		Args:  cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !slices.Contains(graphFormats, format) {
-				return usage(cmd, "format %q: want text, dot, mermaid or json", format)
+				return cli.Usage(cmd, "format %q: want text, dot, mermaid or json", format)
 			}
 			if format == "json" {
-				a.output = format
+				a.Output = format
 			}
-			g, err := a.client().Graph(cmd.Context())
+			g, err := a.Client().Graph(cmd.Context())
 			if err != nil {
 				return err
 			}
 			switch {
 			case format == "dot":
-				return writeDot(a.out, g)
+				return writeDot(a.Out, g)
 			case format == "mermaid":
-				return writeMermaid(a.out, g)
+				return writeMermaid(a.Out, g)
 			}
-			return a.print(g, func() error { return a.writeText(g) })
+			return a.Print(g, func() error { return a.writeText(g) })
 		},
 	}
 	cmd.Flags().StringVar(&format, "format", "text", "text, dot (Graphviz), mermaid or json")
-	complete(cmd, "format", graphFormats...)
+	cli.Complete(cmd, "format", graphFormats...)
 	return cmd
 }
 
@@ -73,7 +74,7 @@ func (a *app) writeText(g api.Graph) error {
 	for _, e := range foldDenied(g.Edges) {
 		if e.Client != last {
 			last = e.Client
-			fmt.Fprintln(a.out, a.describe(nodes[e.Client], e.Client))
+			fmt.Fprintln(a.Out, a.describe(nodes[e.Client], e.Client))
 		}
 		line := fmt.Sprintf("  → %s %s", e.Server, e.label())
 		if e.VIP != "" {
@@ -82,13 +83,13 @@ func (a *app) writeText(g api.Graph) error {
 		if len(e.Names) > 0 {
 			line += " (" + strings.Join(e.Names, ", ") + ")"
 		}
-		line += fmt.Sprintf("  x%d, last %s ago", e.Count, age(e.Last))
+		line += fmt.Sprintf("  x%d, last %s ago", e.Count, cli.Age(e.Last))
 		if e.Denied > 0 {
-			line += fmt.Sprintf(", %s %d", a.word("deny"), e.Denied)
+			line += fmt.Sprintf(", %s %d", a.Colorize("deny"), e.Denied)
 		}
-		fmt.Fprintln(a.out, line)
+		fmt.Fprintln(a.Out, line)
 	}
-	_, err := fmt.Fprintf(a.out, "%s, %s\n", plural(len(g.Nodes), "node", "nodes"), plural(len(g.Edges), "edge", "edges"))
+	_, err := fmt.Fprintf(a.Out, "%s, %s\n", cli.Plural(len(g.Nodes), "node", "nodes"), cli.Plural(len(g.Edges), "edge", "edges"))
 	return err
 }
 
@@ -106,7 +107,7 @@ func (e arrow) label() string {
 	if e.ports > 1 {
 		return fmt.Sprintf("%s/%d and %d other ports", e.Protocol, e.Port, e.ports-1)
 	}
-	return portOf(e.Protocol, e.Port)
+	return cli.PortOf(e.Protocol, e.Port)
 }
 
 // foldDenied makes one arrow of all edges of a pair that were only ever denied, where they are
@@ -147,7 +148,7 @@ func (a *app) describe(n api.GraphNode, name string) string {
 	if n.Kind != "service" {
 		return name
 	}
-	return fmt.Sprintf("%s (%s, %s)", name, plural(n.Workloads, "workload", "workloads"), a.word(n.Mode))
+	return fmt.Sprintf("%s (%s, %s)", name, cli.Plural(n.Workloads, "workload", "workloads"), a.Colorize(n.Mode))
 }
 
 // writeDot writes Graphviz. Edges with denied connections are red.

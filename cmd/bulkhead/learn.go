@@ -10,24 +10,25 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/quote"
 )
 
 func (a *app) learn() *cobra.Command {
-	return a.listing(&cobra.Command{
+	return a.Listing(&cobra.Command{
 		Use:   "learn",
 		Short: "List services by whether they are ready to be enforced, and what is missing",
 		Long: `List services by whether they are ready to be enforced, and what is missing.
 
   UNSEEN  upper bound for the share of connections that will use an edge not seen yet; ready at 1 % or less
   ONCE    with -o wide: edges that were seen only once; where there are many, more are still to come`,
-		Args: noArgs,
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			l, err := a.client().Learning(cmd.Context())
+			l, err := a.Client().Learning(cmd.Context())
 			if err != nil {
 				return err
 			}
-			return printList(a, l, l.Services, func(s api.ServiceLearning) string { return s.Service }, func() error { return a.printLearning(l) })
+			return cli.PrintList(a.Env, l, l.Services, func(s api.ServiceLearning) string { return s.Service }, func() error { return a.printLearning(l) })
 		},
 	})
 }
@@ -46,22 +47,22 @@ func (a *app) printLearning(l api.Learning) error {
 			state += "; nobody called " + strings.Join(s.Uncalled, ", ")
 		}
 		row := []string{name, since(s.Since), strconv.Itoa(s.Edges)}
-		if a.output == "wide" {
+		if a.Output == "wide" {
 			row = append(row, strconv.Itoa(s.Once), since(s.LastNew), runs)
 		}
 		rows = append(rows, append(row, fmt.Sprintf("%.0f%%", math.Ceil(100*s.Unseen)), state))
 	}
 	header := "SERVICE WATCHED EDGES UNSEEN STATE"
-	if a.output == "wide" {
+	if a.Output == "wide" {
 		header = "SERVICE WATCHED EDGES ONCE LAST-NEW RUNS UNSEEN STATE"
 	}
-	if err := a.table(header, rows); err != nil {
+	if err := a.Table(header, rows); err != nil {
 		return err
 	}
 	if l.All.Since != nil && time.Since(*l.All.Since) < 24*time.Hour {
-		fmt.Fprintln(a.out, "watched for less than a day: what happens once a day or a week was not seen")
+		fmt.Fprintln(a.Out, "watched for less than a day: what happens once a day or a week was not seen")
 	}
-	_, err := fmt.Fprintf(a.out, "next: %s\n", l.Next)
+	_, err := fmt.Fprintf(a.Out, "next: %s\n", l.Next)
 	return err
 }
 
@@ -69,5 +70,5 @@ func since(t *time.Time) string {
 	if t == nil {
 		return ""
 	}
-	return age(*t)
+	return cli.Age(*t)
 }

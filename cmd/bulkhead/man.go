@@ -6,6 +6,8 @@ import (
 	"os"
 
 	"github.com/spf13/cobra/doc"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 // Built with the tag man this program writes its manual pages into the folder $BULKHEAD_MAN and ends. Packages
@@ -15,7 +17,7 @@ func init() {
 	if dir == "" {
 		return
 	}
-	root := (&app{}).root()
+	root := (&app{&cli.Env{}}).root()
 	root.DisableAutoGenTag = true // no date: the same commit gives the same pages
 	if err := doc.GenManTree(root, &doc.GenManHeader{Title: "BULKHEAD", Section: "1", Source: "Bulkhead", Manual: " "}, dir); err != nil {
 		panic(err)

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/nearest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -18,7 +19,7 @@ import (
 func (a *app) mode() *cobra.Command {
 	var all, yes bool
 	var within time.Duration
-	cmd := a.listing(&cobra.Command{
+	cmd := a.Listing(&cobra.Command{
 		Use:   "mode [SERVICE | --all] [learn|alert|enforce]",
 		Short: "Show or set the enforcement mode of a service: learn, alert, enforce",
 		Long: `Show or set the enforcement mode of a service.
@@ -30,26 +31,26 @@ func (a *app) mode() *cobra.Command {
 Before enforce it shows which recorded connections would be denied, and asks for confirmation. Without
 it, the exit code is 3.
 With --confirm-within the change is rolled back after that time unless it is confirmed.`,
-		Args:              atMost(2, "two: SERVICE and a mode"),
+		Args:              cli.MaxArgs(2, "two: SERVICE and a mode"),
 		ValidArgsFunction: a.completeMode,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			service := "*"
 			if !all && len(args) > 0 {
 				if _, err := policy.ParseMode(args[0]); err == nil {
-					return usage(cmd, "mode %s: of which service? name it, or give --all", args[0])
+					return cli.Usage(cmd, "mode %s: of which service? name it, or give --all", args[0])
 				}
-				service, args = qualified(args[0]), args[1:]
+				service, args = cli.Qualified(args[0]), args[1:]
 			}
 			if len(args) > 1 {
-				return usage(cmd, "--all takes no service, only a mode")
+				return cli.Usage(cmd, "--all takes no service, only a mode")
 			}
 			if len(args) == 0 {
 				return a.listModes(cmd, service)
 			}
-			if a.watch {
-				return usage(cmd, "--watch only lists; leave it out to set a mode")
+			if a.Watch {
+				return cli.Usage(cmd, "--watch only lists; leave it out to set a mode")
 			}
-			if err := checkMode(cmd, args[0]); err != nil {
+			if err := cli.CheckMode(cmd, args[0]); err != nil {
 				return err
 			}
 			if within != 0 {
@@ -72,7 +73,7 @@ func (a *app) completeMode(cmd *cobra.Command, args []string, typed string) ([]s
 }
 
 func (a *app) listModes(cmd *cobra.Command, service string) error {
-	modes, err := a.client().Modes(cmd.Context())
+	modes, err := a.Client().Modes(cmd.Context())
 	if err != nil {
 		return err
 	}
@@ -86,7 +87,7 @@ func (a *app) listModes(cmd *cobra.Command, service string) error {
 		return a.knows(cmd.Context(), service)
 	}
 	name := func(m api.ServiceMode) string { return strings.TrimPrefix(m.Service, "*") }
-	return printList(a, kept, kept, name, func() error {
+	return cli.PrintList(a.Env, kept, kept, name, func() error {
 		var rows [][]string
 		for _, m := range kept {
 			name := m.Service
@@ -95,13 +96,13 @@ func (a *app) listModes(cmd *cobra.Command, service string) error {
 			}
 			rows = append(rows, []string{name, m.Mode, strings.Join(m.Isolated, ","), strconv.Itoa(m.Workloads), strings.Join(m.Warnings, "; ")})
 		}
-		return a.table("SERVICE MODE ISOLATED WORKLOADS WARNING", rows)
+		return a.Table("SERVICE MODE ISOLATED WORKLOADS WARNING", rows)
 	})
 }
 
 // knows refuses the name of a service that the daemon does not know.
 func (a *app) knows(ctx context.Context, service string) error {
-	modes, err := a.client().Modes(ctx)
+	modes, err := a.Client().Modes(ctx)
 	if err != nil {
 		return err
 	}
@@ -117,34 +118,34 @@ func (a *app) knows(ctx context.Context, service string) error {
 
 func (a *app) setMode(cmd *cobra.Command, want api.ServiceMode, yes bool) error {
 	if want.Mode == policy.Enforce.String() && !yes {
-		p, err := a.client().Preview(cmd.Context(), api.ApplyRequest{Mode: want.Mode, Services: []string{want.Service}})
+		p, err := a.Client().Preview(cmd.Context(), api.ApplyRequest{Mode: want.Mode, Services: []string{want.Service}})
 		if err != nil {
 			return err
 		}
 		a.warnRows("breaks", p.Breaks)
 		if len(p.Breaks) > 0 {
 			for _, w := range p.Warnings {
-				fmt.Fprintf(a.err, "warning  %s\n", w)
+				fmt.Fprintf(a.Err, "warning  %s\n", w)
 			}
-			if err := a.confirm(fmt.Sprintf("enforce breaks %s", plural(len(p.Breaks), "seen edge", "seen edges"))); err != nil {
+			if err := a.Confirm(fmt.Sprintf("enforce breaks %s", cli.Plural(len(p.Breaks), "seen edge", "seen edges"))); err != nil {
 				return err
 			}
 		}
 		want.Token = p.Token
 	}
-	is, err := a.client().SetMode(cmd.Context(), want)
+	is, err := a.Client().SetMode(cmd.Context(), want)
 	if err != nil {
 		return err
 	}
-	return a.print(is, func() error {
+	return a.Print(is, func() error {
 		name := is.Service
 		if name == "*" {
 			name = "all services"
 		}
 		for _, w := range is.Warnings {
-			fmt.Fprintf(a.out, "warning  %s\n", w)
+			fmt.Fprintf(a.Out, "warning  %s\n", w)
 		}
-		_, err := fmt.Fprintf(a.out, "%s: %s, active in %s\n", name, a.word(is.Mode), plural(is.Workloads, "workload", "workloads"))
+		_, err := fmt.Fprintf(a.Out, "%s: %s, active in %s\n", name, a.Colorize(is.Mode), cli.Plural(is.Workloads, "workload", "workloads"))
 		return err
 	})
 }

@@ -9,35 +9,36 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 func (a *app) names() *cobra.Command {
 	var workload string
-	cmd := a.listing(&cobra.Command{
+	cmd := a.Listing(&cobra.Command{
 		Use:   "names",
 		Short: "List DNS names that containers looked up, and the addresses that policy opens for them",
-		Args:  noArgs,
+		Args:  cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			all, err := a.client().Names(cmd.Context())
+			all, err := a.Client().Names(cmd.Context())
 			if err != nil {
 				return err
 			}
 			kept := all[:0]
 			for _, n := range all {
-				if workload == "" || n.Workload == qualified(workload) {
+				if workload == "" || n.Workload == cli.Qualified(workload) {
 					kept = append(kept, n)
 				}
 			}
 			if workload != "" && len(kept) == 0 {
-				here, err := a.client().Workloads(cmd.Context())
+				here, err := a.Client().Workloads(cmd.Context())
 				if err != nil {
 					return err
 				}
-				if !slices.ContainsFunc(here, func(w api.Workload) bool { return w.Local && w.Namespace+"/"+w.Name == qualified(workload) }) {
-					return fmt.Errorf("workload %s: does not run on this node; bulkhead workloads lists those that do", qualified(workload))
+				if !slices.ContainsFunc(here, func(w api.Workload) bool { return w.Local && w.Namespace+"/"+w.Name == cli.Qualified(workload) }) {
+					return fmt.Errorf("workload %s: does not run on this node; bulkhead workloads lists those that do", cli.Qualified(workload))
 				}
 			}
-			return printList(a, kept, kept, func(n api.Name) string { return n.Name }, func() error {
+			return cli.PrintList(a.Env, kept, kept, func(n api.Name) string { return n.Name }, func() error {
 				var rows [][]string
 				for _, n := range kept {
 					opens := strings.Join(n.Opens, ",")
@@ -46,7 +47,7 @@ func (a *app) names() *cobra.Command {
 					}
 					rows = append(rows, []string{n.Workload, n.Name, n.IP, holds(n), opens})
 				}
-				return a.table("WORKLOAD NAME ADDRESS EXPIRES ALLOWS", rows)
+				return a.Table("WORKLOAD NAME ADDRESS EXPIRES ALLOWS", rows)
 			})
 		},
 	})

@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 func (a *app) policyApply() *cobra.Command {
@@ -22,44 +22,28 @@ here or with: bulkhead policy confirm. So a change that cuts you off is undone w
 
 With --shadow nothing is denied: the policies are audited beside the active ones, and
 bulkhead policy shadow shows what they would deny.`,
-		Args: noArgs,
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := needFiles(cmd, paths); err != nil {
+			if err := cli.NeedFiles(cmd, paths); err != nil {
 				return err
 			}
-			if err := checkMode(cmd, c.req.Mode); err != nil {
+			if err := cli.CheckMode(cmd, c.req.Mode); err != nil {
 				return err
 			}
 			if c.req.Shadow && c.req.Mode != "" {
-				return usage(cmd, "--shadow changes no mode; leave --mode away")
+				return cli.Usage(cmd, "--shadow changes no mode; leave --mode away")
 			}
 			var err error
-			if c.req.Files, err = a.readPolicies(paths); err != nil {
+			if c.req.Files, err = a.ReadPolicies(paths); err != nil {
 				return err
 			}
 			return a.run(cmd, &c)
 		},
 	}
-	a.filesFlag(cmd, &paths)
-	modeFlag(cmd, &c.req.Mode)
+	a.FilesFlag(cmd, &paths)
+	cli.ModeFlag(cmd, &c.req.Mode)
 	c.flags(cmd)
 	cmd.Flags().BoolVar(&c.req.Prune, "prune", false, "remove policies that were applied before and are not in the files")
 	cmd.Flags().BoolVar(&c.req.Shadow, "shadow", false, "as shadows: audit only, deny nothing")
 	return cmd
-}
-
-// modeFlag adds the --mode that apply and diff share.
-func modeFlag(cmd *cobra.Command, mode *string) {
-	cmd.Flags().StringVar(mode, "mode", "", "set the services that the files select to alert or enforce, in the same step")
-	complete(cmd, "mode", "learn", "alert", "enforce")
-}
-
-func checkMode(cmd *cobra.Command, mode string) error {
-	if mode == "" {
-		return nil
-	}
-	if _, err := policy.ParseMode(mode); err != nil {
-		return usage(cmd, "%v", err)
-	}
-	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 func (a *app) policyDelete() *cobra.Command {
@@ -19,7 +20,7 @@ which recorded connections would be denied, and asks first. Without a terminal i
 		ValidArgsFunction: a.oneOf(a.policyNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && len(paths) == 0 {
-				return usage(cmd, "%s: no policy named, want [KIND/][NAMESPACE/]NAME or -f FILE", cmd.CommandPath())
+				return cli.Usage(cmd, "%s: no policy named, want [KIND/][NAMESPACE/]NAME or -f FILE", cmd.CommandPath())
 			}
 			var err error
 			if len(args) > 0 {
@@ -28,7 +29,7 @@ which recorded connections would be denied, and asks first. Without a terminal i
 				}
 			}
 			if len(paths) > 0 {
-				if c.req.Files, err = a.readPolicies(paths); err != nil {
+				if c.req.Files, err = a.ReadPolicies(paths); err != nil {
 					return err
 				}
 			}
@@ -36,7 +37,7 @@ which recorded connections would be denied, and asks first. Without a terminal i
 			return a.run(cmd, &c)
 		},
 	}
-	a.filesFlag(cmd, &paths)
+	a.FilesFlag(cmd, &paths)
 	c.flags(cmd)
 	cmd.Flags().BoolVar(&c.req.Shadow, "shadow", false, "only shadows")
 	return cmd
@@ -44,7 +45,7 @@ which recorded connections would be denied, and asks first. Without a terminal i
 
 // named resolves what a person typed to whole names, all before anything is done.
 func (a *app) named(cmd *cobra.Command, args []string, shadows bool) ([]api.PolicyName, error) {
-	all, err := a.client().Policies(cmd.Context())
+	all, err := a.Client().Policies(cmd.Context())
 	if err != nil {
 		return nil, err
 	}

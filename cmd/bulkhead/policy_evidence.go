@@ -11,6 +11,9 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
+	"github.com/bulkhead-firewall/bulkhead/internal/flowfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/policy/suite"
 )
 
@@ -20,23 +23,23 @@ const besidePolicies = "beside"
 // evidence makes tests of what the daemon saw for policies that it generated, and gives the workloads
 // that they were made of.
 func (a *app) evidence(ctx context.Context, policies string) (tests, workloads []byte, err error) {
-	g, err := a.client().Graph(ctx)
+	g, err := a.Client().Graph(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	list, err := a.client().Workloads(ctx)
+	list, err := a.Client().Workloads(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	if workloads, err = json.MarshalIndent(known(list), "", "  "); err != nil {
 		return nil, nil, err
 	}
-	off, err := parseOffline([]api.File{{Name: "generated policies", Data: policies}, {Name: "workloads", Data: string(workloads)}})
+	off, err := offline.Parse([]api.File{{Name: "generated policies", Data: policies}, {Name: "workloads", Data: string(workloads)}})
 	if err != nil {
 		return nil, nil, err
 	}
-	set := off.current()
-	f, leftOut := suite.FromEvidence("evidence", seenBy(off, g.Edges), off.cluster, set)
+	set := off.Current()
+	f, leftOut := suite.FromEvidence("evidence", seenBy(off, g.Edges), off.Cluster, set)
 	comment := []string{"Made of what was seen: allowed is what was, denied what no evidence covers.", "bulkhead policy test holds policies against it."}
 	for _, line := range leftOut {
 		comment = append(comment, "Left out: "+line)
@@ -59,13 +62,13 @@ func known(list []api.Workload) []api.Workload {
 
 // seenBy lists the allowed edges that policies were made of: not those with the node or about DNS, which
 // need no policy, and not those of whom nobody is left.
-func seenBy(off *offline, edges []api.Edge) []suite.Seen {
+func seenBy(off *offline.Input, edges []api.Edge) []suite.Seen {
 	type pair struct{ client, server string }
 	sum := map[pair]api.Edge{}
 	for _, e := range edges {
 		p := pair{e.Client, e.Server}
 		x := sum[p]
-		x.Count, x.First, x.Clients = x.Count+e.Count, earlier(x.First, e.First), append(x.Clients, e.Clients...)
+		x.Count, x.First, x.Clients = x.Count+e.Count, flowfile.Earlier(x.First, e.First), append(x.Clients, e.Clients...)
 		sum[p] = x
 	}
 	var out []suite.Seen
@@ -96,11 +99,11 @@ func because(e api.Edge) string {
 	return text
 }
 
-func stands(off *offline, end string) bool {
+func stands(off *offline.Input, end string) bool {
 	if end == "node" || end == "dns" {
 		return false
 	}
-	_, err := off.cluster.Find(end, nil)
+	_, err := off.Cluster.Find(end, nil)
 	return err == nil
 }
 
@@ -109,12 +112,12 @@ func (a *app) writeEvidence(file, dir string, tests, workloads []byte) error {
 	if file == besidePolicies {
 		file = filepath.Join(dir, "tests", "evidence.yaml")
 	}
-	if err := a.writeGenerated(file, filepath.Base(file), nil, tests); err != nil {
+	if err := policyedit.WriteGenerated(a.Out, file, filepath.Base(file), nil, tests); err != nil {
 		return err
 	}
 	inventory := filepath.Join(filepath.Dir(file), "inventory.json") // what runs now: nobody edits it
 	word := "wrote"
-	switch old, err := readMaybe(inventory); {
+	switch old, err := policyedit.ReadIfExists(inventory); {
 	case err != nil:
 		return fmt.Errorf("write evidence: %w", err)
 	case old != nil && bytes.Equal(old, workloads):
@@ -123,10 +126,10 @@ func (a *app) writeEvidence(file, dir string, tests, workloads []byte) error {
 		word = "changed"
 	}
 	if word != "unchanged" {
-		if err := putFile(inventory, workloads); err != nil {
+		if err := policyedit.WriteFile(inventory, workloads); err != nil {
 			return err
 		}
 	}
-	fmt.Fprintf(a.out, "%s  %s\n", word, inventory)
+	fmt.Fprintf(a.Out, "%s  %s\n", word, inventory)
 	return nil
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -32,7 +34,7 @@ at the end names them, and how long they were watched; --open-silent leaves them
 evidence covers is denied, so that an edit which breaks or opens anything fails. With --out it goes to
 FOLDER/tests/evidence.yaml (or --with-evidence=FILE), with the workloads that it was made of beside it as
 inventory.json; without, it follows the policies.`,
-		Args: noArgs,
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.generate(cmd, &g) },
 	}
 	f := cmd.Flags()
@@ -43,7 +45,7 @@ inventory.json; without, it follows the policies.`,
 	f.StringVar(&g.dir, "out", "", "write one file per policy into this folder instead of standard output")
 	f.StringVar(&g.evidence, "with-evidence", "", "write tests of the evidence, too")
 	f.Lookup("with-evidence").NoOptDefVal = besidePolicies
-	complete(cmd, "format", policyFormats...)
+	cli.Complete(cmd, "format", policyFormats...)
 	a.completeServices(cmd, "service")
 	if err := cmd.MarkFlagDirname("out"); err != nil {
 		panic(err)
@@ -55,17 +57,17 @@ func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 	service := g.service
 	switch {
 	case !slices.Contains(policyFormats, g.format):
-		return usage(cmd, "format %q: want native or kubernetes", g.format)
+		return cli.Usage(cmd, "format %q: want native or kubernetes", g.format)
 	case g.namespace != "" && strings.ContainsRune(service, '/'):
-		return usage(cmd, "--service %s names its namespace already; leave --namespace out", service)
+		return cli.Usage(cmd, "--service %s names its namespace already; leave --namespace out", service)
 	case service != "" && g.namespace != "":
 		service = g.namespace + "/" + service
 	case service != "":
-		service = qualified(service)
+		service = cli.Qualified(service)
 	}
-	ask := a.client().Generate
+	ask := a.Client().Generate
 	if g.openSilent {
-		ask = a.client().GenerateOpen
+		ask = a.Client().GenerateOpen
 	}
 	text, err := ask(cmd.Context(), g.namespace, service, g.format)
 	if err != nil {
@@ -93,20 +95,20 @@ func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 
 // printPolicies shows the YAML as it came, comments and all; as JSON it is a list of documents.
 func (a *app) printPolicies(text string) error {
-	if a.output != "json" {
-		_, err := fmt.Fprint(a.out, text)
+	if a.Output != "json" {
+		_, err := fmt.Fprint(a.Out, text)
 		return err
 	}
 	docs, err := decodeDocuments(text)
 	if err != nil {
 		return err
 	}
-	return a.print(docs, nil)
+	return a.Print(docs, nil)
 }
 
 // writePolicies writes each policy to a file of its own, and says which files changed.
 func (a *app) writePolicies(dir, text string) error {
-	names, err := newFileNames(dir)
+	names, err := policyedit.NewFileNames(dir)
 	if err != nil {
 		return err
 	}
@@ -120,14 +122,14 @@ func (a *app) writePolicies(dir, text string) error {
 			summary += doc
 			continue
 		}
-		if err := a.writeGenerated(names.path(*key), key.Namespace+"_"+key.Name+".yaml", key, []byte(doc)); err != nil {
+		if err := policyedit.WriteGenerated(a.Out, names.Path(*key), key.Namespace+"_"+key.Name+".yaml", key, []byte(doc)); err != nil {
 			return err
 		}
 	}
 	for l := range strings.Lines(summary) { // comments: what the policies close, and who has none
-		fmt.Fprint(a.out, strings.TrimPrefix(l, "# "))
+		fmt.Fprint(a.Out, strings.TrimPrefix(l, "# "))
 	}
-	_, err = fmt.Fprintf(a.out, "next: bulkhead policy simulate -f %s\n", dir)
+	_, err = fmt.Fprintf(a.Out, "next: bulkhead policy simulate -f %s\n", dir)
 	return err
 }
 

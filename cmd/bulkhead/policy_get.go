@@ -10,17 +10,18 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 func (a *app) policyGet() *cobra.Command {
 	var shadow, stats bool
-	cmd := a.listing(&cobra.Command{
+	cmd := a.Listing(&cobra.Command{
 		Use:               "get [NAME]",
 		Short:             "List active policies and shadows; with a name, print that one",
-		Args:              atMost(1, "one: [KIND/][NAMESPACE/]NAME"),
+		Args:              cli.MaxArgs(1, "one: [KIND/][NAMESPACE/]NAME"),
 		ValidArgsFunction: a.oneOf(a.policyNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			all, err := a.client().Policies(cmd.Context())
+			all, err := a.Client().Policies(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -36,15 +37,15 @@ func (a *app) policyGet() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.print(p, func() error {
+				return a.Print(p, func() error {
 					if stats {
 						return a.printStats([]api.Policy{p})
 					}
-					_, err := fmt.Fprintln(a.out, strings.TrimSuffix(p.YAML, "\n")) // its file may end without a line's end
+					_, err := fmt.Fprintln(a.Out, strings.TrimSuffix(p.YAML, "\n")) // its file may end without a line's end
 					return err
 				})
 			}
-			return printList(a, all, all, refOf, func() error {
+			return cli.PrintList(a.Env, all, all, refOf, func() error {
 				if stats {
 					return a.printStats(all)
 				}
@@ -54,17 +55,17 @@ func (a *app) policyGet() *cobra.Command {
 					if state == "enforce" { // of the policy; its services have modes of their own
 						state = "active"
 					}
-					row := []string{p.Kind, nameOf(p), state, strings.Join(p.Types, ","), strings.Join(p.Selects, ","),
-						p.Source, until(p.Expires), age(p.Applied)}
+					row := []string{p.Kind, cli.PolicyName(p), state, strings.Join(p.Types, ","), strings.Join(p.Selects, ","),
+						p.Source, until(p.Expires), cli.Age(p.Applied)}
 					if clustered {
 						row = append(row, nodesOf(p.Force))
 					}
 					rows = append(rows, row)
 				}
 				if !clustered {
-					return a.table("KIND NAME STATE TYPES SELECTS SOURCE EXPIRES AGE", rows)
+					return a.Table("KIND NAME STATE TYPES SELECTS SOURCE EXPIRES AGE", rows)
 				}
-				return errors.Join(a.table("KIND NAME STATE TYPES SELECTS SOURCE EXPIRES AGE NODES", rows), a.printForce(force))
+				return errors.Join(a.Table("KIND NAME STATE TYPES SELECTS SOURCE EXPIRES AGE NODES", rows), a.printForce(force))
 			})
 		},
 	})
@@ -80,18 +81,15 @@ func until(t *time.Time) string {
 	}
 	// age counts from t; the way there is as long as the way back.
 	now := time.Now()
-	return "in " + age(now.Add(now.Sub(*t)))
+	return "in " + cli.Age(now.Add(now.Sub(*t)))
 }
 
 func onlyShadows(all []api.Policy) []api.Policy {
 	return slices.DeleteFunc(all, func(p api.Policy) bool { return p.Mode != "shadow" })
 }
 
-// nameOf is "shop/cart", or the name alone of a cluster-wide policy.
-func nameOf(p api.Policy) string { return strings.TrimPrefix(p.Namespace+"/"+p.Name, "/") }
-
 // refOf is a policy as commands take it: "Policy/shop/cart".
-func refOf(p api.Policy) string { return p.Kind + "/" + nameOf(p) }
+func refOf(p api.Policy) string { return p.Kind + "/" + cli.PolicyName(p) }
 
 // findPolicy finds [KIND/][NAMESPACE/]NAME. A bare name is looked for in every namespace and must
 // be the only one. Where an active policy has a shadow, the policy is found, not the shadow.
@@ -99,7 +97,7 @@ func findPolicy(all []api.Policy, name string) (api.Policy, error) {
 	parts := strings.Split(name, "/")
 	var found []api.Policy
 	for _, p := range all {
-		full := strings.Split(p.Kind+"/"+nameOf(p), "/")
+		full := strings.Split(p.Kind+"/"+cli.PolicyName(p), "/")
 		if len(parts) > len(full) || !strings.EqualFold(name, strings.Join(full[len(full)-len(parts):], "/")) {
 			continue
 		}
@@ -119,7 +117,7 @@ func findPolicy(all []api.Policy, name string) (api.Policy, error) {
 	}
 	var names []string
 	for _, p := range found {
-		names = append(names, p.Kind+"/"+nameOf(p))
+		names = append(names, p.Kind+"/"+cli.PolicyName(p))
 	}
 	return api.Policy{}, fmt.Errorf("policy %s: could be %s; give KIND/NAMESPACE/NAME", name, strings.Join(names, " or "))
 }

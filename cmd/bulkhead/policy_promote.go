@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/count"
 )
 
@@ -30,10 +31,10 @@ With --now it is enforced whatever was seen.`,
 				args = []string{args[0] + "/" + args[1]}
 			}
 			if len(args) == 0 {
-				return usage(cmd, "%s: no shadow named, want [KIND/][NAMESPACE/]NAME", cmd.CommandPath())
+				return cli.Usage(cmd, "%s: no shadow named, want [KIND/][NAMESPACE/]NAME", cmd.CommandPath())
 			}
 			if c.req.Now && c.req.After > 0 {
-				return usage(cmd, "--after waits for evidence and --now does not; give one of them")
+				return cli.Usage(cmd, "--after waits for evidence and --now does not; give one of them")
 			}
 			var err error
 			if c.req.Names, err = a.named(cmd, args, true); err != nil {
@@ -53,17 +54,17 @@ With --now it is enforced whatever was seen.`,
 
 // arm leaves shadows what they are until the evidence is there.
 func (a *app) arm(cmd *cobra.Command, req api.ApplyRequest) error {
-	r, err := a.client().Apply(cmd.Context(), req)
+	r, err := a.Client().Apply(cmd.Context(), req)
 	if err != nil {
 		return err
 	}
-	return a.print(r, func() error {
+	return a.Print(r, func() error {
 		for _, n := range req.Names {
 			name := strings.TrimPrefix(n.Namespace+"/"+n.Name, "/")
-			fmt.Fprintf(a.out, "armed    %s %s: is enforced once %s would pass and none would be denied\n", n.Kind, name, count.Of(req.After, "connection", "connections"))
+			fmt.Fprintf(a.Out, "armed    %s %s: is enforced once %s would pass and none would be denied\n", n.Kind, name, count.Of(req.After, "connection", "connections"))
 		}
 		for _, m := range r.Missing {
-			fmt.Fprintf(a.out, "missing  %s\n", m)
+			fmt.Fprintf(a.Out, "missing  %s\n", m)
 		}
 		return nil
 	})

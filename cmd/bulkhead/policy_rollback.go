@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 func (a *app) policyRollback() *cobra.Command {
@@ -16,7 +17,7 @@ before all. Without a number the newest change is undone, or the one that waits 
 
 Policies from files of the watched folder (policyDir) change only with their files: a rollback that would have
 to change one is refused and names it. With --keep-files the rest is rolled back.`,
-		Args: atMost(1, "one: GENERATION"),
+		Args: cli.MaxArgs(1, "one: GENERATION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
 				n, err := generation(cmd, args[0])
@@ -37,7 +38,7 @@ func (a *app) policyConfirm() *cobra.Command {
 	return &cobra.Command{
 		Use:   "confirm [GENERATION]",
 		Short: "Keep a change that was applied with --confirm-within",
-		Args:  atMost(1, "one: GENERATION"),
+		Args:  cli.MaxArgs(1, "one: GENERATION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var n uint64
 			if len(args) == 1 {

@@ -8,17 +8,18 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/count"
 )
 
 func (a *app) policyShadow() *cobra.Command {
-	return a.listing(&cobra.Command{
+	return a.Listing(&cobra.Command{
 		Use:               "shadow [NAME]",
 		Short:             "Show what shadows would do: connections that would pass, be denied, or be newly allowed",
-		Args:              atMost(1, "one: [KIND/][NAMESPACE/]NAME"),
+		Args:              cli.MaxArgs(1, "one: [KIND/][NAMESPACE/]NAME"),
 		ValidArgsFunction: a.oneOf(a.shadowNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			all, err := a.client().Policies(cmd.Context())
+			all, err := a.Client().Policies(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -28,9 +29,9 @@ func (a *app) policyShadow() *cobra.Command {
 				if err != nil {
 					return fmt.Errorf("policy %s: no shadow of it; bulkhead policy shadow lists those that are", args[0])
 				}
-				return a.print(p.Shadow, func() error { return a.printShadow(p) })
+				return a.Print(p.Shadow, func() error { return a.printShadow(p) })
 			}
-			return printList(a, all, all, refOf, func() error { return a.listShadows(all) })
+			return cli.PrintList(a.Env, all, all, refOf, func() error { return a.listShadows(all) })
 		},
 	})
 }
@@ -46,18 +47,18 @@ func (a *app) listShadows(all []api.Policy) error {
 		if s.After > 0 {
 			after = strconv.FormatUint(s.After, 10)
 		}
-		rows = append(rows, []string{p.Kind, nameOf(p), strconv.FormatUint(s.Passed, 10), strconv.FormatUint(s.Denied, 10),
-			strconv.FormatUint(s.Opened, 10), after, age(s.Since)})
+		rows = append(rows, []string{p.Kind, cli.PolicyName(p), strconv.FormatUint(s.Passed, 10), strconv.FormatUint(s.Denied, 10),
+			strconv.FormatUint(s.Opened, 10), after, cli.Age(s.Since)})
 	}
-	return a.table("KIND NAME PASS DENY OPEN PROMOTE-AFTER AGE", rows)
+	return a.Table("KIND NAME PASS DENY OPEN PROMOTE-AFTER AGE", rows)
 }
 
 func (a *app) printShadow(p api.Policy) error {
 	s := p.Shadow
 	if s == nil {
-		return fmt.Errorf("policy %s: nothing is kept of what it has seen yet; ask again", nameOf(p))
+		return fmt.Errorf("policy %s: nothing is kept of what it has seen yet; ask again", cli.PolicyName(p))
 	}
-	fmt.Fprintf(a.out, "%s %s, a shadow for %s\n", p.Kind, nameOf(p), age(s.Since))
+	fmt.Fprintf(a.Out, "%s %s, a shadow for %s\n", p.Kind, cli.PolicyName(p), cli.Age(s.Since))
 	for _, row := range []struct {
 		n    uint64
 		what string
@@ -66,20 +67,20 @@ func (a *app) printShadow(p api.Policy) error {
 		if row.n == 1 {
 			word = "connection"
 		}
-		fmt.Fprintf(a.out, "%8d %s %s\n", row.n, word, row.what)
+		fmt.Fprintf(a.Out, "%8d %s %s\n", row.n, word, row.what)
 	}
 	for _, e := range s.Edges {
-		fmt.Fprintf(a.out, "would %s  %s → %s %s  x%d, first %s ago, last %s ago: %s\n", a.word(e.Verdict), e.Client, e.Server,
-			portOf(e.Protocol, e.Port), e.Count, age(e.First), age(e.Last), e.Reason)
+		fmt.Fprintf(a.Out, "would %s  %s → %s %s  x%d, first %s ago, last %s ago: %s\n", a.Colorize(e.Verdict), e.Client, e.Server,
+			cli.PortOf(e.Protocol, e.Port), e.Count, cli.Age(e.First), cli.Age(e.Last), e.Reason)
 		for _, x := range e.Examples {
-			fmt.Fprintf(a.out, "             %s\n", x)
+			fmt.Fprintf(a.Out, "             %s\n", x)
 		}
 	}
 	if s.Beyond > 0 {
-		fmt.Fprintf(a.out, "%d more found no room to be kept apart\n", s.Beyond)
+		fmt.Fprintf(a.Out, "%d more found no room to be kept apart\n", s.Beyond)
 	}
 	for _, m := range s.Missing {
-		fmt.Fprintf(a.out, "missing      %s\n", m)
+		fmt.Fprintf(a.Out, "missing      %s\n", m)
 	}
 	verdict := "bulkhead policy promote applies it"
 	if len(s.Missing) > 0 {
@@ -88,18 +89,18 @@ func (a *app) printShadow(p api.Policy) error {
 	if s.After > 0 {
 		verdict += "; it is enforced by itself after " + count.Of(s.After, "connection", "connections")
 	}
-	_, err := fmt.Fprintln(a.out, verdict)
+	_, err := fmt.Fprintln(a.Out, verdict)
 	return err
 }
 
 func (a *app) shadowNames(ctx context.Context) []string {
-	all, err := a.client().Policies(ctx)
+	all, err := a.Client().Policies(ctx)
 	if err != nil {
 		return nil
 	}
 	var names []string
 	for _, p := range onlyShadows(all) {
-		names = append(names, nameOf(p))
+		names = append(names, cli.PolicyName(p))
 	}
 	return names
 }

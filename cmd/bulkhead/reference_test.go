@@ -4,6 +4,7 @@ import (
 	"flag"
 	"testing"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/manual"
 )
 
@@ -11,5 +12,5 @@ var update = flag.Bool("update", false, "write the commands into docs/commands.m
 
 // TestReference: docs/commands.md has the help of every command.
 func TestReference(t *testing.T) {
-	manual.Generated(t, "../../docs/commands.md", "go test ./cmd/bulkhead -run TestReference -update", manual.Commands((&app{}).root()), *update)
+	manual.Generated(t, "../../docs/commands.md", "go test ./cmd/bulkhead -run TestReference -update", manual.Commands((&app{&cli.Env{}}).root()), *update)
 }

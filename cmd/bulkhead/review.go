@@ -7,35 +7,36 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/quote"
 )
 
 func (a *app) review() *cobra.Command {
 	var service string
 	var all bool
-	cmd := a.listing(&cobra.Command{
+	cmd := a.Listing(&cobra.Command{
 		Use:   "review",
 		Short: "List connections seen while learning that wait for your decision",
 		Long: `List connections seen while learning that wait for your decision.
 
 An attack that happens while Bulkhead learns must not become policy. Connections that look like one are
 held: "policy generate" leaves them out until you accept them, and so does everything made of it.`,
-		Args: noArgs,
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			r, err := a.client().Review(cmd.Context())
+			r, err := a.Client().Review(cmd.Context())
 			if err != nil {
 				return err
 			}
-			about := func(client string) bool { return service == "" || client == qualified(service) }
+			about := func(client string) bool { return service == "" || client == cli.Qualified(service) }
 			r.Held = slices.DeleteFunc(r.Held, func(e api.HeldEdge) bool { return !all && e.State != "held" || !about(e.Client) })
 			r.Probes = slices.DeleteFunc(r.Probes, func(p api.Probe) bool { return !about(p.Service) })
 			if service != "" && len(r.Held)+len(r.Probes) == 0 {
-				if err := a.knows(cmd.Context(), qualified(service)); err != nil {
+				if err := a.knows(cmd.Context(), cli.Qualified(service)); err != nil {
 					return err
 				}
 			}
 			name := func(e api.HeldEdge) string { return edgeArgs(e.Client, e.Server, e.Protocol, e.Port) }
-			return printList(a, r, r.Held, name, func() error { return a.printReview(r) })
+			return cli.PrintList(a.Env, r, r.Held, name, func() error { return a.printReview(r) })
 		},
 	})
 	cmd.Flags().StringVar(&service, "service", "", "only what this service did")
@@ -48,28 +49,28 @@ held: "policy generate" leaves them out until you accept them, and so does every
 func (a *app) printReview(r api.Review) error {
 	waits := 0
 	for _, e := range r.Held {
-		fmt.Fprintf(a.out, "%s → %s  x%d, first %s ago", quote.Text(e.Client), quote.Text(heldServer(e)+" "+spokenAt(e.Protocol, e.Port, e.AppProtocol)), e.Count, age(e.First))
+		fmt.Fprintf(a.Out, "%s → %s  x%d, first %s ago", quote.Text(e.Client), quote.Text(heldServer(e)+" "+spokenAt(e.Protocol, e.Port, e.AppProtocol)), e.Count, cli.Age(e.First))
 		if len(e.Clients) > 0 {
-			fmt.Fprintf(a.out, ", by %s", quote.Text(e.Clients[0]))
+			fmt.Fprintf(a.Out, ", by %s", quote.Text(e.Clients[0]))
 		}
 		if e.State == "held" {
 			waits++
 		} else {
-			fmt.Fprintf(a.out, ", %s by %s", e.State, quote.Text(e.By))
+			fmt.Fprintf(a.Out, ", %s by %s", e.State, quote.Text(e.By))
 		}
-		fmt.Fprintf(a.out, "\n  %s\n", quote.Text(e.Reason))
+		fmt.Fprintf(a.Out, "\n  %s\n", quote.Text(e.Reason))
 		if e.Process != nil {
-			fmt.Fprintf(a.out, "  process: %s\n", quote.Text(processText(e.Process)))
+			fmt.Fprintf(a.Out, "  process: %s\n", quote.Text(processText(e.Process)))
 		}
 	}
 	for _, p := range r.Probes {
-		fmt.Fprintf(a.out, "%s tried %d ports at which nobody listens, first of %s, %s ago\n", quote.Text(p.Workload), p.Ports, quote.Text(p.Server), age(p.First))
+		fmt.Fprintf(a.Out, "%s tried %d ports at which nobody listens, first of %s, %s ago\n", quote.Text(p.Workload), p.Ports, quote.Text(p.Server), cli.Age(p.First))
 	}
 	if waits == 0 {
-		_, err := fmt.Fprintln(a.out, "nothing waits for a decision")
+		_, err := fmt.Fprintln(a.Out, "nothing waits for a decision")
 		return err
 	}
-	_, err := fmt.Fprintf(a.out, "%s held for your decision, and in no generated policy\nnext: bulkhead review accept|refuse CLIENT [SERVER PROTOCOL/PORT]\n", plural(waits, "connection is", "connections are"))
+	_, err := fmt.Fprintf(a.Out, "%s held for your decision, and in no generated policy\nnext: bulkhead review accept|refuse CLIENT [SERVER PROTOCOL/PORT]\n", cli.Plural(waits, "connection is", "connections are"))
 	return err
 }
 
@@ -91,27 +92,27 @@ func (a *app) decide(decision, short string) *cobra.Command {
 			if len(args) == 1 || len(args) == 3 {
 				return nil
 			}
-			return usage(cmd, "%s: %s given, want CLIENT, or CLIENT SERVER PROTOCOL/PORT", cmd.CommandPath(), plural(len(args), "argument", "arguments"))
+			return cli.Usage(cmd, "%s: %s given, want CLIENT, or CLIENT SERVER PROTOCOL/PORT", cmd.CommandPath(), cli.Plural(len(args), "argument", "arguments"))
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req := api.ReviewRequest{Decision: decision, Client: end(args[0])}
+			req := api.ReviewRequest{Decision: decision, Client: cli.Endpoint(args[0])}
 			if len(args) == 3 {
 				p, err := parsePort(args[2])
 				if err == nil && p.PortName != "" {
 					err = fmt.Errorf("port %q: want its number, as bulkhead review shows it", args[2])
 				}
 				if err != nil {
-					return usage(cmd, "%v", err)
+					return cli.Usage(cmd, "%v", err)
 				}
-				req.Server, req.Protocol, req.Port = end(args[1]), p.Protocol, p.Port
+				req.Server, req.Protocol, req.Port = cli.Endpoint(args[1]), p.Protocol, p.Port
 			}
-			r, err := a.client().Decide(cmd.Context(), req)
+			r, err := a.Client().Decide(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
-			return a.print(r, func() error {
+			return a.Print(r, func() error {
 				for _, e := range r.Held {
-					fmt.Fprintf(a.out, "%s  %s → %s\n", e.State, quote.Text(e.Client), quote.Text(heldServer(e)+" "+portOf(e.Protocol, e.Port)))
+					fmt.Fprintf(a.Out, "%s  %s → %s\n", e.State, quote.Text(e.Client), quote.Text(heldServer(e)+" "+cli.PortOf(e.Protocol, e.Port)))
 				}
 				return nil
 			})

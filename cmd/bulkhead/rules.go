@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 func (a *app) rules() *cobra.Command {
@@ -11,15 +13,15 @@ func (a *app) rules() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "rules WORKLOAD",
 		Short:             "Print the nftables rules in a workload's namespace, with names for addresses",
-		Args:              exactly(1, "WORKLOAD"),
+		Args:              cli.ExactArgs(1, "WORKLOAD"),
 		ValidArgsFunction: a.oneOf(a.workloadNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			text, err := a.client().Rules(cmd.Context(), args[0], guard)
+			text, err := a.Client().Rules(cmd.Context(), args[0], guard)
 			if err != nil {
 				return err
 			}
-			return a.print(map[string]string{"workload": args[0], "rules": text}, func() error {
-				_, err := fmt.Fprint(a.out, text)
+			return a.Print(map[string]string{"workload": args[0], "rules": text}, func() error {
+				_, err := fmt.Fprint(a.Out, text)
 				return err
 			})
 		},

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/count"
 )
 
@@ -15,13 +16,13 @@ func (a *app) status() *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "Show workloads, modes and policies of this node, and what reduces protection",
-		Args:  noArgs,
+		Args:  cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := a.client().Status(cmd.Context())
+			s, err := a.Client().Status(cmd.Context())
 			if err != nil {
 				return err
 			}
-			return a.print(s, func() error { return a.printStatus(s) })
+			return a.Print(s, func() error { return a.printStatus(s) })
 		},
 	}
 }
@@ -33,41 +34,41 @@ func (a *app) printStatus(s api.Status) error {
 	}
 	sort.Strings(modes)
 	c := s.Counters
-	fmt.Fprintf(a.out, "daemon     bulkheadd %s on %s, pid %d, up %s, kernel %s\n", s.Version, s.Node, s.PID, age(s.Started), s.Kernel)
+	fmt.Fprintf(a.Out, "daemon     bulkheadd %s on %s, pid %d, up %s, kernel %s\n", s.Version, s.Node, s.PID, cli.Age(s.Started), s.Kernel)
 	if s.Role != "" {
-		fmt.Fprintf(a.out, "your role  %s\n", s.Role)
+		fmt.Fprintf(a.Out, "your role  %s\n", s.Role)
 	}
 	shadows := ""
 	if s.Shadows > 0 {
-		shadows = ", " + plural(s.Shadows, "shadow", "shadows")
+		shadows = ", " + cli.Plural(s.Shadows, "shadow", "shadows")
 	}
-	fmt.Fprintf(a.out, "workloads  %d on this node\n", s.Workloads)
+	fmt.Fprintf(a.Out, "workloads  %d on this node\n", s.Workloads)
 	if len(modes) > 0 {
-		fmt.Fprintf(a.out, "services   %d: %s\n", s.Services, strings.Join(modes, ", "))
+		fmt.Fprintf(a.Out, "services   %d: %s\n", s.Services, strings.Join(modes, ", "))
 	}
-	fmt.Fprintf(a.out, "policies   %d active%s, generation %d\n", s.Policies, shadows, s.Generation)
-	fmt.Fprintf(a.out, "graph      %s seen on this node\n", plural(s.Edges, "edge", "edges"))
-	fmt.Fprintf(a.out, "verdicts   %d denied, %d would be denied in mode enforce, %s sent; on this node, since its daemon started\n", c.Denied, c.WouldDeny, count.Of(c.Alerts, "alert", "alerts"))
+	fmt.Fprintf(a.Out, "policies   %d active%s, generation %d\n", s.Policies, shadows, s.Generation)
+	fmt.Fprintf(a.Out, "graph      %s seen on this node\n", cli.Plural(s.Edges, "edge", "edges"))
+	fmt.Fprintf(a.Out, "verdicts   %d denied, %d would be denied in mode enforce, %s sent; on this node, since its daemon started\n", c.Denied, c.WouldDeny, count.Of(c.Alerts, "alert", "alerts"))
 	if m := s.Cluster; m != nil {
 		dead := ""
 		if len(m.Dead) > 0 {
 			dead = ", dead: " + strings.Join(m.Dead, ", ")
 		}
-		fmt.Fprintf(a.out, "cluster    %s, %s alive%s\n", m.Name, plural(m.Alive, "node", "nodes"), dead)
+		fmt.Fprintf(a.Out, "cluster    %s, %s alive%s\n", m.Name, cli.Plural(m.Alive, "node", "nodes"), dead)
 	}
 	a.printKubernetes(s.Kubernetes)
 	if p := s.Pending; p != nil {
-		fmt.Fprintf(a.out, "pending    generation %d by %s is rolled back in %.0fs unless confirmed: bulkhead policy confirm\n", p.Generation, p.Who, p.Seconds)
+		fmt.Fprintf(a.Out, "pending    generation %d by %s is rolled back in %.0fs unless confirmed: bulkhead policy confirm\n", p.Generation, p.Who, p.Seconds)
 	}
 	for _, e := range s.Expiring {
-		fmt.Fprintf(a.out, "expires    %s\n", e)
+		fmt.Fprintf(a.Out, "expires    %s\n", e)
 	}
 	a.printUnprotected(s.Unprotected)
 	for _, w := range s.Warnings {
-		fmt.Fprintf(a.out, "warning    %s\n", w)
+		fmt.Fprintf(a.Out, "warning    %s\n", w)
 	}
 	for _, e := range s.PolicyErrors {
-		fmt.Fprintf(a.out, "refused    %s\n", e)
+		fmt.Fprintf(a.Out, "refused    %s\n", e)
 	}
 	return nil
 }

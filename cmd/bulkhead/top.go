@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 // topEdge is what one edge carries now.
@@ -31,32 +32,32 @@ func (a *app) top() *cobra.Command {
 	var interval time.Duration
 	var before api.Graph
 	var at time.Time
-	cmd := a.listing(&cobra.Command{
+	cmd := a.Listing(&cobra.Command{
 		Use:   "top",
 		Short: "List the edges that carry traffic now, the busiest first",
 		Long: `List the edges that carry traffic now, the busiest first: bytes, new connections and denied ones a second.
 
 On a terminal it goes on until Ctrl-C; --watch=false lists once. The daemon reads the kernel's counters every
 10 seconds, so a shorter --interval shows bursts that are none.`,
-		Args: noArgs,
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if at.IsZero() {
 				var err error
 				if service != "" {
-					if err := a.knows(cmd.Context(), qualified(service)); err != nil {
+					if err := a.knows(cmd.Context(), cli.Qualified(service)); err != nil {
 						return err
 					}
 				}
-				if before, err = a.client().Graph(cmd.Context()); err != nil {
+				if before, err = a.Client().Graph(cmd.Context()); err != nil {
 					return err
 				}
 				at = time.Now()
-				fmt.Fprintf(a.err, "counting for %v\n", a.every)
-				if !sleep(cmd.Context(), a.every) {
+				fmt.Fprintf(a.Err, "counting for %v\n", a.WatchInterval)
+				if !cli.Sleep(cmd.Context(), a.WatchInterval) {
 					return nil
 				}
 			}
-			now, err := a.client().Graph(cmd.Context())
+			now, err := a.Client().Graph(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -69,9 +70,9 @@ On a terminal it goes on until Ctrl-C; --watch=false lists once. The daemon read
 		},
 	})
 	cmd.PreRun = func(cmd *cobra.Command, _ []string) {
-		a.every = interval
+		a.WatchInterval = interval
 		if !cmd.Flags().Changed("watch") {
-			a.watch = terminal(a.out)
+			a.Watch = cli.IsTerminal(a.Out)
 		}
 	}
 	cmd.Flags().DurationVar(&interval, "interval", counted, "count for this long")
@@ -99,7 +100,7 @@ func busiest(before, now api.Graph, took time.Duration, service string) []topEdg
 	}
 	out := []topEdge{}
 	for _, e := range now.Edges {
-		if service != "" && e.Client != qualified(service) && e.Server != qualified(service) {
+		if service != "" && e.Client != cli.Qualified(service) && e.Server != cli.Qualified(service) {
 			continue
 		}
 		o := old[key{e.Client, e.Server, e.Protocol, e.Port}]
@@ -117,15 +118,15 @@ func busiest(before, now api.Graph, took time.Duration, service string) []topEdg
 
 func (a *app) printTop(rows []topEdge) error {
 	name := func(e topEdge) string { return edgeArgs(e.Client, e.Server, e.Protocol, e.Port) }
-	return printList(a, rows, rows, name, func() error {
+	return cli.PrintList(a.Env, rows, rows, name, func() error {
 		var cells [][]string
 		for _, e := range rows {
-			cells = append(cells, []string{e.Client, e.Server, portOf(e.Protocol, e.Port), byteRate(e.Bytes), fmt.Sprintf("%.1f", e.Connections), fmt.Sprintf("%.1f", e.Denied)})
+			cells = append(cells, []string{e.Client, e.Server, cli.PortOf(e.Protocol, e.Port), byteRate(e.Bytes), fmt.Sprintf("%.1f", e.Connections), fmt.Sprintf("%.1f", e.Denied)})
 		}
-		if len(rows) == 0 && a.every < counted {
-			fmt.Fprintf(a.err, "nothing was counted in %v: the daemon reads the kernel's counters every %v\n", a.every, counted)
+		if len(rows) == 0 && a.WatchInterval < counted {
+			fmt.Fprintf(a.Err, "nothing was counted in %v: the daemon reads the kernel's counters every %v\n", a.WatchInterval, counted)
 		}
-		return a.table("CLIENT SERVER PORT BYTES/S CONNECTIONS/S DENIED/S", cells)
+		return a.Table("CLIENT SERVER PORT BYTES/S CONNECTIONS/S DENIED/S", cells)
 	})
 }
 

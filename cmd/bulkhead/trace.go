@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 func (a *app) trace() *cobra.Command {
@@ -23,26 +24,26 @@ that comes about is reset at once. The packet teaches nothing and raises no aler
 Exits with 3 where the packet was dropped, with 1 where the kernel does otherwise than explain
 predicts.`,
 		Example:           "  bulkhead trace shop/web-1 shop/db-0 TCP/5432\n  bulkhead trace shop/web-1 8.8.8.8 UDP/53",
-		Args:              exactly(3, "CLIENT SERVER PROTOCOL/PORT"),
+		Args:              cli.ExactArgs(3, "CLIENT SERVER PROTOCOL/PORT"),
 		ValidArgsFunction: a.twoEnds,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req, err := parsePort(args[2])
 			if err != nil {
-				return usage(cmd, "%v", err)
+				return cli.Usage(cmd, "%v", err)
 			}
-			req.Client, req.Server = end(args[0]), end(args[1])
-			t, err := a.client().Trace(cmd.Context(), req)
+			req.Client, req.Server = cli.Endpoint(args[0]), cli.Endpoint(args[1])
+			t, err := a.Client().Trace(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
-			if err := a.print(t, func() error { return a.printTrace(t) }); err != nil {
+			if err := a.Print(t, func() error { return a.printTrace(t) }); err != nil {
 				return err
 			}
 			switch {
 			case !t.Agrees:
 				return fmt.Errorf("the kernel did not do what explain predicts: %s", strings.Join(surprises(t), "; "))
 			case t.Outcome == api.FateDrop:
-				return &codeError{code: exitRefused}
+				return cli.ExitWith(cli.ExitRefused)
 			}
 			return nil
 		},
@@ -73,7 +74,7 @@ func (a *app) printTrace(t api.Trace) error {
 	if n := len(t.Steps); outcome == api.FatePass && n > 0 && t.Steps[n-1].Fate == api.FateNotHere { // somebody else may drop it
 		outcome = "pass as far as this node sees"
 	}
-	fmt.Fprintf(a.out, "%s (%s) → %s (%s) %s: %s\n", t.Client, t.ClientIP, t.Server, t.ServerIP, portOf(t.Protocol, t.Port), outcome)
+	fmt.Fprintf(a.Out, "%s (%s) → %s (%s) %s: %s\n", t.Client, t.ClientIP, t.Server, t.ServerIP, cli.PortOf(t.Protocol, t.Port), outcome)
 	var rows [][]string
 	for _, s := range t.Steps {
 		fate := fateOf(s)
@@ -85,16 +86,16 @@ func (a *app) printTrace(t api.Trace) error {
 		}
 		rows = append(rows, []string{s.Place, fate, s.Expected, ruleOf(s)})
 	}
-	if err := a.table("PLACE GOT PREDICTED RULE", rows); err != nil {
+	if err := a.Table("PLACE GOT PREDICTED RULE", rows); err != nil {
 		return err
 	}
 	for _, s := range t.Steps {
 		if s.Policy != "" {
-			fmt.Fprintf(a.out, "predicted at the %s: %s\n", s.Place, s.Policy)
+			fmt.Fprintf(a.Out, "predicted at the %s: %s\n", s.Place, s.Policy)
 		}
 	}
 	for _, n := range t.Notes {
-		fmt.Fprintf(a.out, "note: %s\n", n)
+		fmt.Fprintf(a.Out, "note: %s\n", n)
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/web"
 )
 
@@ -27,9 +28,9 @@ func (a *app) ui() *cobra.Command {
 
 It prints a link that opens the map once, in one browser, and serves it on 127.0.0.1 until you press Ctrl-C.
 Who has the map open may do what you may do at the daemon's socket. The daemon itself listens on no port unless its configuration has the key ui.`,
-		Args: noArgs,
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if _, err := a.client().Status(cmd.Context()); err != nil {
+			if _, err := a.Client().Status(cmd.Context()); err != nil {
 				return err
 			}
 			return a.serveUI(cmd.Context(), port, open)
@@ -45,16 +46,16 @@ func (a *app) serveUI(ctx context.Context, port uint16, open bool) error {
 	if err != nil {
 		return err
 	}
-	page := web.New(a.socketPath())
+	page := web.New(a.SocketPath())
 	link := "http://" + l.Addr().String() + page.Link()
-	fmt.Fprintf(a.out, "open this link; it works once: %s\n", link)
+	fmt.Fprintf(a.Out, "open this link; it works once: %s\n", link)
 	if at := strings.Fields(os.Getenv("SSH_CONNECTION")); len(at) == 4 {
 		bound := l.Addr().(*net.TCPAddr).Port
-		fmt.Fprintf(a.out, "from your own machine, first: ssh -N -L %d:127.0.0.1:%d %s\n", bound, bound, at[2])
+		fmt.Fprintf(a.Out, "from your own machine, first: ssh -N -L %d:127.0.0.1:%d %s\n", bound, bound, at[2])
 	}
 	if open {
 		if err := exec.CommandContext(ctx, "xdg-open", link).Start(); err != nil {
-			fmt.Fprintf(a.err, "warning  %v; open the link yourself\n", err)
+			fmt.Fprintf(a.Err, "warning  %v; open the link yourself\n", err)
 		}
 	}
 	s := &http.Server{Handler: page, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10}

@@ -7,34 +7,35 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 func (a *app) workloads() *cobra.Command {
 	var service string
-	cmd := a.listing(&cobra.Command{
+	cmd := a.Listing(&cobra.Command{
 		Use:   "workloads",
 		Short: "List workloads: service, mode, addresses, protection",
-		Args:  noArgs,
+		Args:  cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			all, err := a.client().Workloads(cmd.Context())
+			all, err := a.Client().Workloads(cmd.Context())
 			if err != nil {
 				return err
 			}
 			kept := all[:0]
 			for _, w := range all {
-				if service == "" || w.Service == qualified(service) {
+				if service == "" || w.Service == cli.Qualified(service) {
 					kept = append(kept, w)
 				}
 			}
 			if service != "" && len(kept) == 0 {
-				if err := a.knows(cmd.Context(), qualified(service)); err != nil {
+				if err := a.knows(cmd.Context(), cli.Qualified(service)); err != nil {
 					return err
 				}
 			}
-			return printList(a, kept, kept, func(w api.Workload) string { return w.Namespace + "/" + w.Name }, func() error {
+			return cli.PrintList(a.Env, kept, kept, func(w api.Workload) string { return w.Namespace + "/" + w.Name }, func() error {
 				var rows [][]string
 				for _, w := range kept {
-					guard, entries, since := "no", strconv.Itoa(w.Entries), age(w.Since)
+					guard, entries, since := "no", strconv.Itoa(w.Entries), cli.Age(w.Since)
 					if w.Unguarded != "" {
 						guard += ": " + w.Unguarded
 					}
@@ -47,19 +48,11 @@ func (a *app) workloads() *cobra.Command {
 					rows = append(rows, []string{w.Namespace + "/" + w.Name, w.Service, w.Mode, strings.Join(w.Isolated, ","),
 						entries, guard, strings.Join(w.Addrs, ","), since, w.Error})
 				}
-				return a.table("WORKLOAD SERVICE MODE ISOLATED ENTRIES GUARD ADDRESSES AGE ERROR", rows)
+				return a.Table("WORKLOAD SERVICE MODE ISOLATED ENTRIES GUARD ADDRESSES AGE ERROR", rows)
 			})
 		},
 	})
 	cmd.Flags().StringVar(&service, "service", "", "only workloads of this service")
 	a.completeServices(cmd, "service")
 	return cmd
-}
-
-// qualified gives namespace/name; a bare name is one of the namespace default.
-func qualified(service string) string {
-	if strings.ContainsRune(service, '/') || service == "*" {
-		return service
-	}
-	return "default/" + service
 }

@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/policy/translate"
 )
 
@@ -33,9 +34,9 @@ field of which nothing is known is listed as unknown, which promises nothing.
 Exit codes: 0, or with --engine 1 when one of these engines ignores or refuses a field; 2 wrong usage or
 bad input.`,
 		Example: "  bulkhead policy engines -f policies/ --engine cilium,calico",
-		Args:    noArgs,
+		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := needFiles(cmd, paths); err != nil {
+			if err := cli.NeedFiles(cmd, paths); err != nil {
 				return err
 			}
 			asked := names
@@ -44,34 +45,34 @@ bad input.`,
 			}
 			for _, name := range asked {
 				if !slices.Contains(names, name) {
-					return usage(cmd, "--engine %q: want one of %s", name, strings.Join(names, ", "))
+					return cli.Usage(cmd, "--engine %q: want one of %s", name, strings.Join(names, ", "))
 				}
 			}
 			off, err := a.readOffline(paths)
 			if err != nil {
 				return err
 			}
-			if err := off.needPolicies(paths); err != nil {
+			if err := needPolicies(off, paths); err != nil {
 				return err
 			}
 			var uses []translate.Use
-			for _, p := range slices.Concat(off.set.Policies(), off.set.Shadows()) {
+			for _, p := range slices.Concat(off.Set.Policies(), off.Set.Shadows()) {
 				uses = append(uses, translate.Uses(p)...)
 			}
 			reports, bad := askEngines(asked, uses)
-			a.showable(&reports)
-			if err := a.print(reports, func() error { return a.printEngines(reports) }); err != nil {
+			a.Sanitize(&reports)
+			if err := a.Print(reports, func() error { return a.printEngines(reports) }); err != nil {
 				return err
 			}
 			if bad > 0 && len(only) > 0 {
-				return fmt.Errorf("policy engines: %s ignored or refused", plural(bad, "use of a field is", "uses of fields are"))
+				return fmt.Errorf("policy engines: %s ignored or refused", cli.Plural(bad, "use of a field is", "uses of fields are"))
 			}
 			return nil
 		},
 	}
-	a.filesFlag(cmd, &paths)
+	a.FilesFlag(cmd, &paths)
 	cmd.Flags().StringSliceVar(&only, "engine", nil, "ask about these only: "+strings.Join(names, ", "))
-	complete(cmd, "engine", names...)
+	cli.Complete(cmd, "engine", names...)
 	return cmd
 }
 
@@ -96,9 +97,9 @@ func askEngines(names []string, uses []translate.Use) (reports []engineReport, b
 func (a *app) printEngines(reports []engineReport) error {
 	for i, r := range reports {
 		if i > 0 {
-			fmt.Fprintln(a.out)
+			fmt.Fprintln(a.Out)
 		}
-		fmt.Fprintf(a.out, "%s (%s)\n", r.Title, r.Engine)
+		fmt.Fprintf(a.Out, "%s (%s)\n", r.Title, r.Engine)
 		for _, v := range r.Trouble {
 			state := string(v.State)
 			if vs := v.Versions(); vs != "" {
@@ -108,7 +109,7 @@ func (a *app) printEngines(reports []engineReport) error {
 			if at == "" {
 				at = v.Use.Policy
 			}
-			fmt.Fprintf(a.out, "  %s: %s: %s: %s\n    as of %s: %s <%s>\n", at, v.Field, state, v.Note, v.AsOf, v.Title, v.Source)
+			fmt.Fprintf(a.Out, "  %s: %s: %s: %s\n    as of %s: %s <%s>\n", at, v.Field, state, v.Note, v.AsOf, v.Title, v.Source)
 		}
 		switch {
 		case len(r.Unknown) > 0:
@@ -116,9 +117,9 @@ func (a *app) printEngines(reports []engineReport) error {
 			for j, f := range r.Unknown {
 				names[j] = string(f)
 			}
-			fmt.Fprintf(a.out, "  unknown: %s\n", strings.Join(names, ", "))
+			fmt.Fprintf(a.Out, "  unknown: %s\n", strings.Join(names, ", "))
 		case len(r.Trouble) == 0:
-			fmt.Fprintln(a.out, "  nothing is known to be ignored or refused")
+			fmt.Fprintln(a.Out, "  nothing is known to be ignored or refused")
 		}
 	}
 	return nil

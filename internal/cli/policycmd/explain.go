@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"fmt"
@@ -8,6 +8,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/explain"
 	"github.com/bulkhead-firewall/bulkhead/policy/suite"
@@ -25,45 +27,45 @@ missing, and the one change that would allow what is denied, as YAML.
 "bulkhead policy test"; of a service's workloads one that is denied stands for all. "bulkhead explain" asks the same
 of the daemon, which knows modes and what was seen, too. Exits with 3 where the verdict is deny.`,
 		Example: "  bulkhead policy explain shop/web shop/cart TCP/8080 -f policies/ -f cluster.yaml",
-		Args:    exactly(3, "CLIENT SERVER PROTOCOL/PORT"),
+		Args:    cli.ExactArgs(3, "CLIENT SERVER PROTOCOL/PORT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := needFiles(cmd, paths); err != nil {
+			if err := cli.NeedFiles(cmd, paths); err != nil {
 				return err
 			}
 			port, err := suite.ParsePort(args[2])
 			if err != nil {
-				return usage(cmd, "%v", err)
+				return cli.Usage(cmd, "%v", err)
 			}
-			off, err := a.readJudged(paths)
+			off, err := a.readForEvaluation(paths)
 			if err != nil {
 				return err
 			}
-			x, err := explainOffline(off, end(args[0]), end(args[1]), port)
+			x, err := explainOffline(off, cli.Endpoint(args[0]), cli.Endpoint(args[1]), port)
 			if err != nil {
-				return badInput(err)
+				return cli.BadInput(err)
 			}
-			a.showable(&x)
-			if err := a.print(x, func() error { return a.printExplanation(x, args[2]) }); err != nil {
+			a.Sanitize(&x)
+			if err := a.Print(x, func() error { return a.PrintExplanation(x, args[2]) }); err != nil {
 				return err
 			}
 			if x.Verdict == policy.Deny.String() {
-				return &codeError{code: exitRefused}
+				return cli.ExitWith(cli.ExitRefused)
 			}
 			return nil
 		},
 	}
-	a.filesFlag(cmd, &paths)
+	a.FilesFlag(cmd, &paths)
 	return cmd
 }
 
-func explainOffline(off *offline, client, server string, port suite.Port) (api.Explanation, error) {
+func explainOffline(off *offline.Input, client, server string, port suite.Port) (api.Explanation, error) {
 	var x api.Explanation
-	c := off.cluster
+	c := off.Cluster
 	from, to, err := c.Ends(client, server)
 	if err != nil {
 		return x, err
 	}
-	set := off.current()
+	set := off.Current()
 	q, note, err := explain.StandIn(len(from), len(to), func(i, j int) (policy.Connection, error) { return c.Connection(from[i], to[j], port) },
 		func(q policy.Connection) policy.Verdict { return c.Evaluate(set, q).Verdict })
 	if err != nil {
@@ -77,7 +79,7 @@ func explainOffline(off *offline, client, server string, port suite.Port) (api.E
 		if q.Server.Workload != nil {
 			whose = explain.NameOf(q.Server)
 		}
-		x.Notes = append(x.Notes, fmt.Sprintf("port %q of %s is %s", port.Name, whose, portOf(q.Protocol.String(), q.Port)))
+		x.Notes = append(x.Notes, fmt.Sprintf("port %q of %s is %s", port.Name, whose, cli.PortOf(q.Protocol.String(), q.Port)))
 	}
 	why := explain.Explain(c.View(), set, c.Evaluate, q)
 	d := why.Decision
@@ -95,10 +97,10 @@ func explainOffline(off *offline, client, server string, port suite.Port) (api.E
 func behindText(v *identity.View, q policy.Connection) string {
 	var names []string
 	for _, b := range v.Backends(identity.VIPKey{Addr: q.Server.Addr, Protocol: q.Protocol, Port: q.Port}) {
-		names = append(names, fmt.Sprintf("%s/%s %s", b.Workload.Namespace, b.Workload.Name, portOf(q.Protocol.String(), b.Port)))
+		names = append(names, fmt.Sprintf("%s/%s %s", b.Workload.Namespace, b.Workload.Name, cli.PortOf(q.Protocol.String(), b.Port)))
 	}
 	if len(names) == 0 {
-		return fmt.Sprintf("service %s has no known workload behind %s", q.Server.Network, portOf(q.Protocol.String(), q.Port))
+		return fmt.Sprintf("service %s has no known workload behind %s", q.Server.Network, cli.PortOf(q.Protocol.String(), q.Port))
 	}
 	return fmt.Sprintf("behind service %s: %s", q.Server.Network, strings.Join(names, ", "))
 }

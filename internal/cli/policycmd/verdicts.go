@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"bufio"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/policy/suite"
 )
 
@@ -31,34 +32,34 @@ and the answer is the same array with "egress", "ingress" and "verdict" ("allow"
 real packets: the node may talk to its own pods, DNS needs a rule like everything else, an address that
 nobody has is the world. Exits with 1 where a name is nobody's.`,
 		Example: "  bulkhead policy verdicts -f policies/ -f cluster.yaml --probes probes.json",
-		Args:    noArgs,
+		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := needFiles(cmd, paths); err != nil {
+			if err := cli.NeedFiles(cmd, paths); err != nil {
 				return err
 			}
 			if probes == "" {
-				return usage(cmd, "%s: no probes given, want --probes FILE or --probes -", cmd.CommandPath())
+				return cli.Usage(cmd, "%s: no probes given, want --probes FILE or --probes -", cmd.CommandPath())
 			}
 			list, err := a.readProbes(probes)
 			if err != nil {
-				return badInput(err)
+				return cli.BadInput(err)
 			}
-			off, err := a.readJudged(paths)
+			off, err := a.readForEvaluation(paths)
 			if err != nil {
 				return err
 			}
-			set := off.current()
+			set := off.Current()
 			answers := make([]suite.Answer, len(list))
 			for i := range list {
-				answers[i] = off.cluster.Ask(set, &list[i])
+				answers[i] = off.Cluster.Ask(set, &list[i])
 			}
-			if err := writeAnswers(a.out, list, answers); err != nil {
+			if err := writeAnswers(a.Out, list, answers); err != nil {
 				return err
 			}
-			return nobody(list, answers)
+			return unknownEndpoints(list, answers)
 		},
 	}
-	a.filesFlag(cmd, &paths)
+	a.FilesFlag(cmd, &paths)
 	cmd.Flags().StringVar(&probes, "probes", "", "file of questions; - for standard input")
 	if err := cmd.MarkFlagFilename("probes", "json"); err != nil {
 		panic(err)
@@ -67,7 +68,7 @@ nobody has is the world. Exits with 1 where a name is nobody's.`,
 }
 
 func (a *app) readProbes(name string) ([]suite.Probe, error) {
-	data, err := a.readText(name, "probes", maxProbesFile)
+	data, err := a.ReadText(name, "probes", maxProbesFile)
 	if err != nil {
 		return nil, err
 	}
@@ -77,9 +78,9 @@ func (a *app) readProbes(name string) ([]suite.Probe, error) {
 // maxUnknown is how many probes to nobody are told.
 const maxUnknown = 20
 
-// nobody is the error of probes with an end that the inventory does not know, most likely a mistyped
+// unknownEndpoints is the error of probes with an end that the inventory does not know, most likely a mistyped
 // one. Their answers say so too, and the others have their verdicts.
-func nobody(probes []suite.Probe, answers []suite.Answer) error {
+func unknownEndpoints(probes []suite.Probe, answers []suite.Answer) error {
 	var errs []error
 	n := 0
 	for i := range answers {

@@ -1,4 +1,4 @@
-package main
+package policyedit
 
 import (
 	"bytes"
@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/manifest"
-	"github.com/bulkhead-firewall/bulkhead/internal/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -48,7 +47,7 @@ func permissions(p *policy.Policy, d policy.Direction) []permission {
 	return out
 }
 
-// without leaves out what other lists hold.
+// without returns the permissions of list that are in none of the others.
 func without(list []permission, others ...[]permission) []permission {
 	known := map[string]bool{}
 	for _, x := range slices.Concat(others...) {
@@ -57,11 +56,11 @@ func without(list []permission, others ...[]permission) []permission {
 	return slices.DeleteFunc(slices.Clone(list), func(x permission) bool { return known[x.key()] })
 }
 
-// addLearned gives a text in which the policy allows, by rules of their own, what is generated now and was not
-// before. Everything else in it stays. Nil: more than that has changed, or the text cannot be added to.
+// addLearned appends rules to mine for the permissions that fresh adds to base. It returns nil if fresh has other
+// changes or mine cannot be edited.
 func addLearned(base, mine, fresh []byte, key policy.Key) []byte {
 	was, is, now := find(base, key), find(mine, key), find(fresh, key)
-	if was == nil || is == nil || now == nil || frameOf(was) != frameOf(now) {
+	if was == nil || is == nil || now == nil || specWithoutRules(was) != specWithoutRules(now) {
 		return nil
 	}
 	text := string(mine)
@@ -76,7 +75,7 @@ func addLearned(base, mine, fresh []byte, key policy.Key) []byte {
 		}
 		rules, err := rulesOf(*now, d, add)
 		if err == nil {
-			text, err = policyedit.Add(text, key.Kind, key.Namespace, key.Name, d.String(), rules)
+			text, err = Add(text, key.Kind, key.Namespace, key.Name, d.String(), rules)
 		}
 		if err != nil {
 			return nil
@@ -88,18 +87,18 @@ func addLearned(base, mine, fresh []byte, key policy.Key) []byte {
 	return []byte(text)
 }
 
-// allowsAll says whether a text's policy allows at least what another's does, and is about the same workloads.
+// allowsAll reports whether mine selects the same workloads as fresh and allows at least as much.
 func allowsAll(mine, fresh []byte, key *policy.Key) bool {
 	if key == nil {
 		return false
 	}
 	is, now := find(mine, *key), find(fresh, *key)
-	return is != nil && now != nil && frameOf(is) == frameOf(now) &&
+	return is != nil && now != nil && specWithoutRules(is) == specWithoutRules(now) &&
 		len(without(permissions(now, policy.Ingress), permissions(is, policy.Ingress))) == 0 &&
 		len(without(permissions(now, policy.Egress), permissions(is, policy.Egress))) == 0
 }
 
-// documentOf is the part of a text that a policy is; all of it where there is no telling.
+// documentOf returns the YAML document of a policy, or the whole text if the policy is not found.
 func documentOf(text []byte, key *policy.Key) []byte {
 	for _, d := range manifest.Split(text) {
 		if key != nil && find(d.Text, *key) != nil {
@@ -109,8 +108,8 @@ func documentOf(text []byte, key *policy.Key) []byte {
 	return text
 }
 
-// frameOf is what a policy says beside its rules: whom it selects above all.
-func frameOf(p *policy.Policy) string {
+// specWithoutRules serializes the remaining fields of a policy, such as its selector, for comparison.
+func specWithoutRules(p *policy.Policy) string {
 	spec := p.Spec
 	spec.Ingress, spec.Egress = nil, nil
 	text, err := json.Marshal(spec)
@@ -120,7 +119,7 @@ func frameOf(p *policy.Policy) string {
 	return string(text)
 }
 
-// find reads one policy of a text; nil: it is not there, or the text is wrong.
+// find returns one policy of text, or nil if it is missing or the text is invalid.
 func find(text []byte, key policy.Key) *policy.Policy {
 	list, err := policy.ParseAmong("generated", text)
 	if i := slices.IndexFunc(list, func(p policy.Policy) bool { return p.Key() == key }); err == nil && i >= 0 {
@@ -156,7 +155,7 @@ func rulesOf(p policy.Policy, d policy.Direction, add []permission) (string, err
 	}
 	text, err := policy.MarshalShort(p)
 	if err == nil {
-		text, err = policyedit.Rules(text, d.String())
+		text, err = Rules(text, d.String())
 	}
 	return string(text), err
 }

@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"fmt"
@@ -9,6 +9,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/reach"
 	"github.com/bulkhead-firewall/bulkhead/policy/suite"
@@ -34,33 +36,33 @@ Without them the daemon is asked what applying the files would do to the connect
 			if len(args) == 0 || len(args) == 2 {
 				return nil
 			}
-			return usage(cmd, "%s: %s given, want FROM and TO, or none", cmd.CommandPath(), plural(len(args), "argument", "arguments"))
+			return cli.Usage(cmd, "%s: %s given, want FROM and TO, or none", cmd.CommandPath(), cli.Plural(len(args), "argument", "arguments"))
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 2 {
 				if req.Prune || req.Mode != "" {
-					return usage(cmd, "--prune and --mode are for what the daemon is asked; leave FROM and TO out")
+					return cli.Usage(cmd, "--prune and --mode are for what the daemon is asked; leave FROM and TO out")
 				}
 				return a.diffReach(args[0], args[1], paths)
 			}
-			if err := needFiles(cmd, paths); err != nil {
+			if err := cli.NeedFiles(cmd, paths); err != nil {
 				return err
 			}
-			files, err := a.readPolicies(paths)
+			files, err := a.ReadPolicies(paths)
 			if err != nil {
 				return err
 			}
 			req.Files = files
-			p, err := a.client().Preview(cmd.Context(), req)
+			p, err := a.Client().Preview(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
-			return a.print(p, func() error { return a.printPreview(p) })
+			return a.Print(p, func() error { return a.PrintPreview(p) })
 		},
 	}
-	a.filesFlag(cmd, &paths)
+	a.FilesFlag(cmd, &paths)
 	cmd.Flags().BoolVar(&req.Prune, "prune", false, "as if policies that were applied before and are not in the files were removed")
-	modeFlag(cmd, &req.Mode)
+	cli.ModeFlag(cmd, &req.Mode)
 	return cmd
 }
 
@@ -85,37 +87,37 @@ type reachChange struct {
 }
 
 func (a *app) diffReach(from, to string, paths []string) error {
-	common, err := a.readFiles(paths)
+	common, err := a.ReadFiles(paths)
 	if err != nil {
-		return badInput(err)
+		return cli.BadInput(err)
 	}
-	var off [2]*offline
+	var off [2]*offline.Input
 	for i, side := range []string{from, to} {
-		a.side = []string{"- " + to, from + " -"}[i]
-		files, err := a.readFiles(splitPaths(side))
+		a.StdinArgs = []string{"- " + to, from + " -"}[i]
+		files, err := a.ReadFiles(cli.SplitPaths(side))
 		if err != nil {
-			return badInput(err)
+			return cli.BadInput(err)
 		}
-		if off[i], err = parseOffline(slices.Concat(common, files)); err != nil {
-			return err
+		if off[i], err = offline.Parse(slices.Concat(common, files)); err != nil {
+			return cli.BadInput(err)
 		}
 	}
-	a.tellUnread(off[1].inventory)
-	a.tellDefault(off[1])
+	a.ReportSkipped(off[1].Inventory)
+	a.warnDefaultNamespace(off[1])
 	// Both are asked of the new workloads, the old policies with the labels that these had before.
-	now := off[1].cluster
+	now := off[1].Cluster
 	if len(now.View().Workloads) == 0 {
-		return badInput(fmt.Errorf("policy diff: %s holds no workloads to compare on; name an inventory with -f", to))
+		return cli.BadInput(fmt.Errorf("policy diff: %s holds no workloads to compare on; name an inventory with -f", to))
 	}
 	before := now
-	if inv, differs := off[1].inventory.As(off[0].inventory); differs {
+	if inv, differs := off[1].Inventory.As(off[0].Inventory); differs {
 		view, err := inv.View()
 		if err != nil {
-			return badInput(err)
+			return cli.BadInput(err)
 		}
 		before = suite.NewCluster(view)
 	}
-	was, will := off[0].current(), off[1].current()
+	was, will := off[0].Current(), off[1].Current()
 	d := reach.DiffViews(before.View(), now.View(), was, will, func(set *policy.Set, q policy.Connection) policy.Decision {
 		if set == was {
 			return before.Evaluate(set, q)
@@ -126,12 +128,12 @@ func (a *app) diffReach(from, to string, paths []string) error {
 	for _, c := range d.Changes {
 		out.Changes = append(out.Changes, newReachChange(&c))
 	}
-	a.showable(&out)
-	if err := a.print(out, func() error { return a.printReach(out) }); err != nil {
+	a.Sanitize(&out)
+	if err := a.Print(out, func() error { return a.printReach(out) }); err != nil {
 		return err
 	}
 	if len(out.Changes) > 0 {
-		return &codeError{code: exitError}
+		return cli.ExitWith(cli.ExitError)
 	}
 	return nil
 }
@@ -142,7 +144,7 @@ func newReachChange(c *reach.Change) reachChange {
 		out.Verdict = "allow"
 	}
 	if e := c.Example; e.Client.Addr.IsValid() {
-		out.Example = []string{endText(e.Client), endText(e.Server), portOf(e.Protocol.String(), e.Port)}
+		out.Example = []string{endText(e.Client), endText(e.Server), cli.PortOf(e.Protocol.String(), e.Port)}
 	}
 	return out
 }
@@ -150,10 +152,10 @@ func newReachChange(c *reach.Change) reachChange {
 const (
 	// maxRows is how many changes are shown to a person.
 	maxRows = 500
-	// alikeFrom is from how many ends on, with which one end changes alike, they share a line, and alikeNames how many of
+	// minGroupSize is from how many ends on, with which one end changes alike, they share a line, and alikeNames how many of
 	// them it names.
-	alikeFrom  = 4
-	alikeNames = 12
+	minGroupSize  = 4
+	maxGroupNames = 12
 )
 
 func (a *app) printReach(d reachDiff) error {
@@ -163,35 +165,35 @@ func (a *app) printReach(d reachDiff) error {
 			allowed++
 		}
 	}
-	rows := foldChanges(d.Changes)
+	rows := groupChanges(d.Changes)
 	for _, c := range rows[:min(len(rows), maxRows)] {
 		verb := "- deny "
 		if c.Verdict == "allow" {
 			verb = "+ allow"
 		}
-		fmt.Fprintf(a.out, "%s  %s → %s  %s", verb, c.Client, c.Server, c.What)
+		fmt.Fprintf(a.Out, "%s  %s → %s  %s", verb, c.Client, c.Server, c.What)
 		if c.Family != "" {
-			fmt.Fprintf(a.out, " (%s)", c.Family)
+			fmt.Fprintf(a.Out, " (%s)", c.Family)
 		}
 		if c.Pairs < c.Of {
-			fmt.Fprintf(a.out, " (%d of %d", c.Pairs, c.Of)
+			fmt.Fprintf(a.Out, " (%d of %d", c.Pairs, c.Of)
 			if len(c.Example) > 0 {
-				fmt.Fprintf(a.out, ", such as %s → %s", c.Example[0], c.Example[1])
+				fmt.Fprintf(a.Out, ", such as %s → %s", c.Example[0], c.Example[1])
 			}
-			fmt.Fprint(a.out, ")")
+			fmt.Fprint(a.Out, ")")
 		}
-		fmt.Fprintf(a.out, ": %s\n", c.Reason)
+		fmt.Fprintf(a.Out, ": %s\n", c.Reason)
 	}
 	if len(rows) > maxRows {
-		fmt.Fprintf(a.out, "and %d more; -o json tells all\n", len(rows)-maxRows)
+		fmt.Fprintf(a.Out, "and %d more; -o json tells all\n", len(rows)-maxRows)
 	}
-	_, err := fmt.Fprintf(a.out, "%d newly denied, %d newly allowed\n", len(d.Changes)-allowed, allowed)
+	_, err := fmt.Fprintf(a.Out, "%d newly denied, %d newly allowed\n", len(d.Changes)-allowed, allowed)
 	return err
 }
 
-// foldChanges puts those on one line by which many ends lose or get the same at one server, or one client with many: a
+// groupChanges puts those on one line by which many ends lose or get the same at one server, or one client with many: a
 // service that is isolated changes what it has with everybody.
-func foldChanges(all []reachChange) []reachChange {
+func groupChanges(all []reachChange) []reachChange {
 	type key struct{ verdict, what, family, client, server string }
 	keyOf := func(c *reachChange) key {
 		k := key{c.Verdict, c.What, c.Family, c.Client, c.Server}
@@ -212,7 +214,7 @@ func foldChanges(all []reachChange) []reachChange {
 	for i, c := range all {
 		k := keyOf(&c)
 		group := groups[k]
-		if c.Pairs < c.Of || len(group) < alikeFrom {
+		if c.Pairs < c.Of || len(group) < minGroupSize {
 			out = append(out, c)
 			continue
 		}
@@ -220,7 +222,7 @@ func foldChanges(all []reachChange) []reachChange {
 			continue
 		}
 		var names []string
-		for _, j := range group[:min(len(group), alikeNames)] {
+		for _, j := range group[:min(len(group), maxGroupNames)] {
 			if k.server == "" {
 				names = append(names, all[j].Server)
 			} else {

@@ -1,8 +1,9 @@
-package main
+package policycmd
 
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/policy/schema"
 )
 
@@ -15,9 +16,9 @@ completes and checks a file whose first line names it:
 
   # yaml-language-server: $schema=./` + schema.Name,
 		Example: "  bulkhead policy schema > " + schema.Name,
-		Args:    noArgs,
+		Args:    cli.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			_, err := a.out.Write(schema.Policy())
+			_, err := a.Out.Write(schema.Policy())
 			return err
 		},
 	}

@@ -1,4 +1,5 @@
-package main
+// Package redact replaces names and addresses in a support bundle with consistent pseudonyms.
+package redact
 
 import (
 	"crypto/hmac"
@@ -13,12 +14,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 )
 
-// plainKeys are fields whose values are words of Bulkhead's own, numbers or versions: they tell nothing of whom they
-// are about. What is not listed is replaced.
+// plainKeys are the fields that contain only keywords, numbers or versions. All other fields are redacted.
 var plainKeys = []string{"mode", "kind", "severity", "verdict", "protocol", "version", "commit", "go", "kernel", "state", "direction", "check", "do",
 	"technique", "cause", "runtime", "isolated", "from", "onDeny"}
 
-// sentenceKeys are fields with sentences of Bulkhead, which have others' names in them.
+// sentenceKeys are the fields that contain messages with embedded names.
 var sentenceKeys = []string{"text", "reason", "advice", "error", "warnings", "policyErrors", "unguarded", "waits", "missing", "wrong", "expiring"}
 
 var (
@@ -28,15 +28,16 @@ var (
 	english = regexp.MustCompile(`^(\pL+|[0-9.]+(s|m|h|ms|MiB)?|[0-9]{2}:[0-9]{2}|[0-9]+-[0-9]+)[.:]?$`)
 )
 
-// redactor replaces names by others that are the same for the same name, and cannot be traced back.
-type redactor struct {
+// Redactor replaces each name with a pseudonym that is consistent and cannot be reversed.
+type Redactor struct {
 	key   []byte
 	names map[string]bool // that stand somewhere by themselves: they may also stand in sentences
 	known []string        // words with a hyphen that are ours
 }
 
-func newRedactor() *redactor {
-	r := &redactor{key: make([]byte, 32), names: map[string]bool{}}
+// New returns a Redactor with a random key.
+func New() *Redactor {
+	r := &Redactor{key: make([]byte, 32), names: map[string]bool{}}
 	_, _ = rand.Read(r.key) // never fails
 	for _, k := range alert.Kinds {
 		r.known = append(r.known, string(k))
@@ -45,7 +46,7 @@ func newRedactor() *redactor {
 }
 
 // name gives the replacement; parts of "namespace/name" keep theirs.
-func (r *redactor) name(s string) string {
+func (r *Redactor) name(s string) string {
 	parts := strings.Split(s, "/")
 	for i, p := range parts {
 		if p != "" {
@@ -57,16 +58,17 @@ func (r *redactor) name(s string) string {
 	return strings.Join(parts, "/")
 }
 
-// learn takes down the names in v, which stands under key.
-func (r *redactor) learn(key string, v any) {
+// Learn records the names in v, the decoded JSON value of field key, so that they are also replaced inside
+// messages.
+func (r *Redactor) Learn(key string, v any) {
 	switch v := v.(type) {
 	case map[string]any:
 		for k, x := range v {
-			r.learn(k, x)
+			r.Learn(k, x)
 		}
 	case []any:
 		for _, x := range v {
-			r.learn(key, x)
+			r.Learn(key, x)
 		}
 	case string:
 		if !slices.Contains(plainKeys, key) && !slices.Contains(sentenceKeys, key) {
@@ -77,23 +79,23 @@ func (r *redactor) learn(key string, v any) {
 	}
 }
 
-// redact gives v with its names replaced.
-func (r *redactor) redact(key string, v any) any {
+// Redact returns a copy of v, the decoded JSON value of field key, with names replaced.
+func (r *Redactor) Redact(key string, v any) any {
 	switch v := v.(type) {
 	case map[string]any:
 		out := map[string]any{}
 		for k, x := range v {
 			if labels := key == "labels" || key == "namespaceLabels"; labels {
-				out[r.name(k)] = r.redact("", x)
+				out[r.name(k)] = r.Redact("", x)
 			} else {
-				out[k] = r.redact(k, x)
+				out[k] = r.Redact(k, x)
 			}
 		}
 		return out
 	case []any:
 		out := make([]any, len(v))
 		for i, x := range v {
-			out[i] = r.redact(key, x)
+			out[i] = r.Redact(key, x)
 		}
 		return out
 	case string:
@@ -108,8 +110,8 @@ func (r *redactor) redact(key string, v any) any {
 	return v
 }
 
-// inSentence replaces what is a name elsewhere, and what does not look like a word of a sentence.
-func (r *redactor) inSentence(s string) string {
+// inSentence replaces s if it is a known name or does not look like an ordinary word.
+func (r *Redactor) inSentence(s string) string {
 	bare := strings.TrimRight(s, ".:")
 	if r.names[bare] || !english.MatchString(s) && !slices.Contains(r.known, bare) || strings.Count(bare, ".") > 1 {
 		return r.name(bare) + s[len(bare):]

@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"bytes"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy/suite"
 )
@@ -51,23 +52,23 @@ func (a *app) policyTest() *cobra.Command {
 A test holds when every connection that it stands for gets the verdict: all workloads that the names
 mean, in all address families that both ends have. Exits with 1 when one fails.`,
 		Example: "  bulkhead policy test -f policies/ -f cluster.yaml -f tests/ --junit report.xml",
-		Args:    noArgs,
+		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := needFiles(cmd, paths); err != nil {
+			if err := cli.NeedFiles(cmd, paths); err != nil {
 				return err
 			}
-			off, err := a.readJudged(paths)
+			off, err := a.readForEvaluation(paths)
 			if err != nil {
 				return err
 			}
-			files := off.tests
+			files := off.Tests
 			if len(files) == 0 {
-				return badInput(fmt.Errorf("policy test: the files hold no tests; want a document of kind %s", suite.Kind))
+				return cli.BadInput(fmt.Errorf("policy test: the files hold no tests; want a document of kind %s", suite.Kind))
 			}
-			set := off.current()
+			set := off.Current()
 			results := make([][]suite.Result, len(files))
 			for i := range files {
-				results[i] = files[i].Run(off.cluster, set)
+				results[i] = files[i].Run(off.Cluster, set)
 			}
 			if junit != "" {
 				if err := writeJUnit(junit, files, results); err != nil {
@@ -77,7 +78,7 @@ mean, in all address families that both ends have. Exits with 1 when one fails.`
 			return a.printTested(files, results)
 		},
 	}
-	a.filesFlag(cmd, &paths)
+	a.FilesFlag(cmd, &paths)
 	cmd.Flags().StringVar(&junit, "junit", "", "write the results as JUnit XML to this file, too")
 	return cmd
 }
@@ -102,7 +103,7 @@ func (a *app) printTested(files []suite.File, results [][]suite.Result) error {
 		for j := range results[i] {
 			r := &results[i][j]
 			if r.Unserved != "" {
-				fmt.Fprintf(a.err, "bulkhead: %s: %s\n", r.Place, quote.Text(r.Unserved))
+				fmt.Fprintf(a.Err, "bulkhead: %s: %s\n", r.Place, quote.Text(r.Unserved))
 			}
 			if tests++; r.OK() {
 				t.Passed++
@@ -113,21 +114,21 @@ func (a *app) printTested(files []suite.File, results [][]suite.Result) error {
 		}
 		out = append(out, t)
 	}
-	a.showable(&out)
-	err := a.print(out, func() error {
+	a.Sanitize(&out)
+	err := a.Print(out, func() error {
 		for _, f := range out {
 			for _, t := range f.Failed {
-				fmt.Fprintf(a.out, "%s  %s\n    %s: %s\n", a.word("FAIL"), t.Test, t.Place, t.Message)
+				fmt.Fprintf(a.Out, "%s  %s\n    %s: %s\n", a.Colorize("FAIL"), t.Test, t.Place, t.Message)
 				for _, line := range t.Reasons {
-					fmt.Fprintf(a.out, "    %s\n", line)
+					fmt.Fprintf(a.Out, "    %s\n", line)
 				}
 			}
-			fmt.Fprintf(a.out, "%s: %d passed, %d failed\n", f.File, f.Passed, len(f.Failed))
+			fmt.Fprintf(a.Out, "%s: %d passed, %d failed\n", f.File, f.Passed, len(f.Failed))
 		}
 		return nil
 	})
 	if err == nil && failed > 0 {
-		err = &codeError{exitError, errors.New("policy test: " + plural(failed, "test", "tests") + fmt.Sprintf(" of %d failed", tests))}
+		err = errors.New("policy test: " + cli.Plural(failed, "test", "tests") + fmt.Sprintf(" of %d failed", tests))
 	}
 	return err
 }

@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"context"
@@ -9,33 +9,21 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/count"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
+	"github.com/bulkhead-firewall/bulkhead/internal/flowfile"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
 // simulation is what `policy simulate` prints.
 type simulation struct {
-	Breaks  []simulatedEdge `json:"breaks"`
-	Opens   []simulatedEdge `json:"opens"`
-	Unused  []unusedRule    `json:"unused"`  // rules that no seen edge needs
-	Allowed int             `json:"allowed"` // edges that stay allowed; of recorded ones only
-	Denied  int             `json:"denied"`  // edges that stay denied; of recorded ones only
-	Unknown []simulatedEdge `json:"unknown"` // edges with an end that nobody stands for any more: not judged
-}
-
-type simulatedEdge struct {
-	Client   string    `json:"client"`
-	Server   string    `json:"server"`
-	Protocol string    `json:"protocol"`
-	Port     uint16    `json:"port"`
-	Count    uint64    `json:"count"`
-	Denied   uint64    `json:"denied"`
-	First    time.Time `json:"first"`
-	Last     time.Time `json:"last"`
-	Side     string    `json:"side,omitempty"` // egress or ingress: whose policy decides
-	Rule     string    `json:"rule,omitempty"` // that decides; none: the default does
-	Reason   string    `json:"reason,omitempty"`
+	Breaks  []cli.Edge   `json:"breaks"`
+	Opens   []cli.Edge   `json:"opens"`
+	Unused  []unusedRule `json:"unused"`  // rules that no seen edge needs
+	Allowed int          `json:"allowed"` // edges that stay allowed; of recorded ones only
+	Denied  int          `json:"denied"`  // edges that stay denied; of recorded ones only
+	Unknown []cli.Edge   `json:"unknown"` // edges with an end that nobody stands for any more: not judged
 }
 
 type unusedRule struct {
@@ -64,16 +52,16 @@ count as allowed until now, unless --in-force names the policies that the files 
 
 Exits with 1 where an edge would break.`,
 		Example: "  bulkhead policy simulate -f policies/\n  bulkhead policy simulate -f policies/ -f cluster.yaml --flows graph.json --only",
-		Args:    noArgs,
+		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := needFiles(cmd, paths); err != nil {
+			if err := cli.NeedFiles(cmd, paths); err != nil {
 				return err
 			}
 			if flows == "" && len(inForce) > 0 {
-				return usage(cmd, "--in-force is for --flows: the daemon knows what is active")
+				return cli.Usage(cmd, "--in-force is for --flows: the daemon knows what is active")
 			}
 			if only && len(inForce) > 0 {
-				return usage(cmd, "--only leaves out what --in-force names; give one of them")
+				return cli.Usage(cmd, "--only leaves out what --in-force names; give one of them")
 			}
 			var out simulation
 			var err error
@@ -85,17 +73,17 @@ Exits with 1 where an edge would break.`,
 			if err != nil {
 				return err
 			}
-			a.showable(&out)
-			if err := a.print(out, func() error { return a.printSimulation(out) }); err != nil {
+			a.Sanitize(&out)
+			if err := a.Print(out, func() error { return a.printSimulation(out) }); err != nil {
 				return err
 			}
 			if len(out.Breaks) > 0 {
-				return &codeError{code: exitError}
+				return cli.ExitWith(cli.ExitError)
 			}
 			return nil
 		},
 	}
-	a.filesFlag(cmd, &paths)
+	a.FilesFlag(cmd, &paths)
 	f := cmd.Flags()
 	f.StringVar(&flows, "flows", "", "recorded edges or flows instead of the daemon's; - for standard input")
 	f.StringSliceVar(&inForce, "in-force", nil, "with --flows: policies that are active; a file or a folder")
@@ -105,23 +93,23 @@ Exits with 1 where an edge would break.`,
 
 // simulateLive is the daemon's preview.
 func (a *app) simulateLive(ctx context.Context, paths []string, only bool) (simulation, error) {
-	files, err := a.readPolicies(paths)
+	files, err := a.ReadPolicies(paths)
 	if err != nil {
-		return simulation{}, badInput(err)
+		return simulation{}, cli.BadInput(err)
 	}
-	p, err := a.client().Preview(ctx, api.ApplyRequest{Files: files, Prune: only})
+	p, err := a.Client().Preview(ctx, api.ApplyRequest{Files: files, Prune: only})
 	if err != nil {
 		return simulation{}, err
 	}
 	out := newSimulation(&simulate.Report{})
 	for _, r := range slices.Concat(p.Breaks, p.Denies) { // as if everything were enforced
-		out.Breaks = append(out.Breaks, edgeOfRow(&r))
+		out.Breaks = append(out.Breaks, cli.EdgeOfRow(&r))
 	}
 	for _, r := range p.Opens {
-		out.Opens = append(out.Opens, edgeOfRow(&r))
+		out.Opens = append(out.Opens, cli.EdgeOfRow(&r))
 	}
 	for _, e := range p.Unknown {
-		out.Unknown = append(out.Unknown, edgeOfRow(&api.PreviewRow{Edge: e}))
+		out.Unknown = append(out.Unknown, cli.EdgeOfRow(&api.PreviewRow{Edge: e}))
 	}
 	for _, rule := range p.Unused {
 		out.Unused = append(out.Unused, unusedRule{Rule: rule})
@@ -129,41 +117,34 @@ func (a *app) simulateLive(ctx context.Context, paths []string, only bool) (simu
 	return out, nil
 }
 
-func edgeOfRow(r *api.PreviewRow) simulatedEdge {
-	return simulatedEdge{
-		Client: r.Client, Server: r.Server, Protocol: r.Protocol, Port: r.Port, Count: r.Count, Denied: r.Denied,
-		First: r.First, Last: r.Last, Rule: r.Rule, Reason: r.Reason,
-	}
-}
-
 // simulateRecorded compares on what files say.
 func (a *app) simulateRecorded(paths, inForce []string, flows string) (simulation, error) {
-	edges, err := a.readSeen(flows)
+	edges, err := a.readEdges(flows)
 	if err != nil {
 		return simulation{}, err
 	}
-	off, err := a.readJudged(paths)
+	off, err := a.readForEvaluation(paths)
 	if err != nil {
 		return simulation{}, err
 	}
-	to, from := off.current(), (*simulate.World)(nil)
+	to, from := off.Current(), (*simulate.World)(nil)
 	if len(inForce) > 0 {
 		base, err := a.readOffline(inForce)
 		if err != nil {
 			return simulation{}, err
 		}
-		from = worldOf(off, base.current())
-		if to, err = base.set.With(valuesOf(off.set)...); err != nil {
-			return simulation{}, badInput(err)
+		from = worldOf(off, base.Current())
+		if to, err = base.Set.With(valuesOf(off.Set)...); err != nil {
+			return simulation{}, cli.BadInput(err)
 		}
 		to = to.At(time.Now())
 	}
-	r := simulate.Compare(from, *worldOf(off, to), cast(off.cluster, edges))
+	r := simulate.Compare(from, *worldOf(off, to), flowfile.Resolve(off.Cluster, edges))
 	return newSimulation(&r), nil
 }
 
-func worldOf(off *offline, set *policy.Set) *simulate.World {
-	return &simulate.World{Set: set, Judge: func(c policy.Connection) policy.Decision { return off.cluster.Evaluate(set, c) }}
+func worldOf(off *offline.Input, set *policy.Set) *simulate.World {
+	return &simulate.World{Set: set, Judge: func(c policy.Connection) policy.Decision { return off.Cluster.Evaluate(set, c) }}
 }
 
 // valuesOf lists a set's policies to be put in another, shadows too.
@@ -180,7 +161,7 @@ func valuesOf(set *policy.Set) []policy.Policy {
 
 func newSimulation(r *simulate.Report) simulation {
 	out := simulation{
-		Breaks: []simulatedEdge{}, Opens: []simulatedEdge{}, Unused: []unusedRule{}, Unknown: []simulatedEdge{},
+		Breaks: []cli.Edge{}, Opens: []cli.Edge{}, Unused: []unusedRule{}, Unknown: []cli.Edge{},
 		Allowed: r.Allowed, Denied: r.Denied,
 	}
 	for i := range r.Breaks {
@@ -200,8 +181,8 @@ func newSimulation(r *simulate.Report) simulation {
 	return out
 }
 
-func newSimulatedEdge(c *simulate.Change) simulatedEdge {
-	return simulatedEdge{
+func newSimulatedEdge(c *simulate.Change) cli.Edge {
+	return cli.Edge{
 		Client: c.Client, Server: c.Server, Protocol: c.Protocol.String(), Port: c.Port, Count: c.Count, Denied: c.Denied,
 		First: c.First, Last: c.Last, Side: c.Side.String(), Rule: c.Rule, Reason: c.Reason,
 	}
@@ -209,37 +190,26 @@ func newSimulatedEdge(c *simulate.Change) simulatedEdge {
 
 func (a *app) printSimulation(s simulation) error {
 	for _, e := range s.Breaks {
-		a.printSeen("breaks", e)
+		a.PrintEdge("breaks", e)
 	}
 	for _, e := range s.Opens {
-		a.printSeen("opens", e)
+		a.PrintEdge("opens", e)
 	}
 	for _, e := range s.Unknown {
 		e.Reason = "one of its ends no longer exists"
-		a.printSeen("unknown", e)
+		a.PrintEdge("unknown", e)
 	}
 	for _, u := range s.Unused {
 		where := ""
 		if u.Source != "" {
 			where = fmt.Sprintf(" (%s, %s)", u.Action, u.Source)
 		}
-		fmt.Fprintf(a.out, "unused  %s%s: nothing that was seen needs it\n", u.Rule, where)
+		fmt.Fprintf(a.Out, "unused  %s%s: nothing that was seen needs it\n", u.Rule, where)
 	}
-	text := plural(len(s.Breaks), "seen edge", "seen edges") + " would break, " + plural(len(s.Opens), "seen edge", "seen edges") + " would open"
+	text := cli.Plural(len(s.Breaks), "seen edge", "seen edges") + " would break, " + cli.Plural(len(s.Opens), "seen edge", "seen edges") + " would open"
 	if s.Allowed+s.Denied > 0 {
 		text += fmt.Sprintf(", %d stay allowed, %d stay denied", s.Allowed, s.Denied)
 	}
-	_, err := fmt.Fprintln(a.out, text)
+	_, err := fmt.Fprintln(a.Out, text)
 	return err
-}
-
-func seenText(e simulatedEdge) string {
-	text := "seen " + count.Of(e.Count, "time", "times")
-	if e.Count == 0 {
-		text = "denied " + count.Of(e.Denied, "time", "times")
-	}
-	if !e.Last.IsZero() {
-		text += fmt.Sprintf(", last %s ago", age(e.Last))
-	}
-	return text
 }

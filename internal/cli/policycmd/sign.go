@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"crypto/ed25519"
@@ -7,12 +7,13 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/sign"
 )
@@ -30,7 +31,7 @@ on every node alike:
     unsigned: refuse
 
 Keep the private key away from the nodes: whoever takes a node over must not find it there.`,
-		Args: exactly(1, "FILE"),
+		Args: cli.ExactArgs(1, "FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			public, key, err := ed25519.GenerateKey(rand.Reader)
 			if err != nil {
@@ -46,7 +47,7 @@ Keep the private key away from the nodes: whoever takes a node over must not fin
 			if err := writeNew(args[0]+".pub", []byte(sign.FormatPublic(public)+"\n"), 0o644); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintln(a.out, sign.FormatPublic(public))
+			_, err = fmt.Fprintln(a.Out, sign.FormatPublic(public))
 			return err
 		},
 	}
@@ -89,11 +90,11 @@ With the annotation ` + sign.ClusterAnnotation + `: NAME a document is good for 
   bulkhead policy sign --key team.key --mode shop/cart=enforce | bulkhead policy apply -f -`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if keyFile == "" {
-				return usage(cmd, "%s: no --key given", cmd.CommandPath())
+				return cli.Usage(cmd, "%s: no --key given", cmd.CommandPath())
 			}
 			args = append(paths, args...) // with -f or without it
 			if (len(args) == 0) == (len(removals)+len(modes) == 0) {
-				return usage(cmd, "%s: want -f FILE to sign, or --removal and --mode", cmd.CommandPath())
+				return cli.Usage(cmd, "%s: want -f FILE to sign, or --removal and --mode", cmd.CommandPath())
 			}
 			key, err := readKey(keyFile)
 			if err != nil {
@@ -105,7 +106,7 @@ With the annotation ` + sign.ClusterAnnotation + `: NAME a document is good for 
 			return a.signOrders(cmd, key, removals, modes)
 		},
 	}
-	a.filesFlag(cmd, &paths)
+	a.FilesFlag(cmd, &paths)
 	f := cmd.Flags()
 	f.StringVar(&keyFile, "key", "", "file of the private key, see: bulkhead policy keygen")
 	f.StringSliceVar(&removals, "removal", nil, "print a signed removal of this policy, KIND/[NAMESPACE/]NAME; /shadow behind it: of its shadow")
@@ -128,7 +129,7 @@ func readKey(name string) (ed25519.PrivateKey, error) {
 
 // signFiles signs all files, or writes none.
 func (a *app) signFiles(key ed25519.PrivateKey, paths []string, renew bool) error {
-	files, err := a.readFiles(paths)
+	files, err := a.ReadFiles(paths)
 	if err != nil {
 		return err
 	}
@@ -141,38 +142,17 @@ func (a *app) signFiles(key ed25519.PrivateKey, paths []string, renew bool) erro
 	}
 	for i, f := range files {
 		if f.Name == "-" {
-			if _, err := a.out.Write(texts[i]); err != nil {
+			if _, err := a.Out.Write(texts[i]); err != nil {
 				return err
 			}
 			continue
 		}
 		if counts[i] > 0 {
-			if err := replaceFile(f.Name, texts[i]); err != nil {
+			if err := policyedit.ReplaceFile(f.Name, texts[i]); err != nil {
 				return fmt.Errorf("sign: %w", err)
 			}
 		}
-		fmt.Fprintf(a.err, "%s: %s signed\n", f.Name, plural(counts[i], "document", "documents"))
-	}
-	return nil
-}
-
-// replaceFile puts a file in another's place, whole or not at all, with its mode.
-func replaceFile(name string, text []byte) error {
-	info, err := os.Stat(name)
-	if err != nil {
-		return err
-	}
-	f, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name)+".*")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	err = errors.Join(err, f.Chmod(info.Mode().Perm()), f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), name)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
+		fmt.Fprintf(a.Err, "%s: %s signed\n", f.Name, cli.Plural(counts[i], "document", "documents"))
 	}
 	return nil
 }
@@ -182,14 +162,14 @@ func (a *app) signOrders(cmd *cobra.Command, key ed25519.PrivateKey, removals, m
 	for _, text := range removals {
 		o, err := removalOf(text)
 		if err != nil {
-			return usage(cmd, "--removal %v", err)
+			return cli.Usage(cmd, "--removal %v", err)
 		}
 		orders = append(orders, o)
 	}
 	for _, text := range modes {
 		o, err := modeOrder(text)
 		if err != nil {
-			return usage(cmd, "--mode %v", err)
+			return cli.Usage(cmd, "--mode %v", err)
 		}
 		orders = append(orders, o)
 	}
@@ -199,9 +179,9 @@ func (a *app) signOrders(cmd *cobra.Command, key ed25519.PrivateKey, removals, m
 			return fmt.Errorf("sign: %w", err)
 		}
 		if i > 0 {
-			fmt.Fprintln(a.out, "---")
+			fmt.Fprintln(a.Out, "---")
 		}
-		if _, err := a.out.Write(text); err != nil {
+		if _, err := a.Out.Write(text); err != nil {
 			return err
 		}
 	}
@@ -232,7 +212,7 @@ func modeOrder(text string) (sign.Order, error) {
 	service, mode, ok := strings.Cut(text, "=")
 	o := sign.Order{Kind: sign.KindMode, Name: service, Mode: mode}
 	if service != "*" {
-		o.Namespace, o.Name, _ = strings.Cut(qualified(service), "/")
+		o.Namespace, o.Name, _ = strings.Cut(cli.Qualified(service), "/")
 	}
 	if _, err := policy.ParseMode(mode); !ok || err != nil && mode != sign.DefaultMode || o.Name == "" {
 		return o, fmt.Errorf("%q: want SERVICE=learn, alert, enforce or %s", text, sign.DefaultMode)

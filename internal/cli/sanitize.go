@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"reflect"
@@ -7,21 +7,20 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/quote"
 )
 
-// showable writes all text in what v points to so that it stays text on a terminal, where it goes there:
-// names, labels, reasons and messages come from others. JSON and YAML have quotes of their own.
-func (a *app) showable(v any) {
-	if a.output != "json" && a.output != "yaml" {
-		show(reflect.ValueOf(v))
+// Sanitize escapes control characters in all strings reachable from the pointer v, because names, labels and
+// messages are untrusted. JSON and YAML output is escaped by its encoder instead.
+func (env *Env) Sanitize(v any) {
+	if env.Output != "json" && env.Output != "yaml" {
+		sanitize(reflect.ValueOf(v))
 	}
 }
 
-// show changes what can be reached from v. Fields named YAML are documents, whose lines are lines, and so
-// are files, and texts before and after a change.
-func show(v reflect.Value) {
+// sanitize escapes strings in place. It skips multi-line documents: YAML fields, files and audit changes.
+func sanitize(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
 		if !v.IsNil() {
-			show(v.Elem())
+			sanitize(v.Elem())
 		}
 	case reflect.String:
 		if v.CanSet() {
@@ -34,7 +33,7 @@ func show(v reflect.Value) {
 		}
 		for i := range v.NumField() {
 			if f := v.Type().Field(i); f.IsExported() && f.Name != "YAML" {
-				show(v.Field(i))
+				sanitize(v.Field(i))
 			}
 		}
 	case reflect.Slice, reflect.Array:
@@ -42,16 +41,16 @@ func show(v reflect.Value) {
 			return // bytes: JSON that is decoded later
 		}
 		for i := range v.Len() {
-			show(v.Index(i))
+			sanitize(v.Index(i))
 		}
 	case reflect.Map:
 		for _, key := range v.MapKeys() {
 			value := reflect.New(v.Type().Elem()).Elem()
 			value.Set(v.MapIndex(key))
-			show(value)
+			sanitize(value)
 			shown := reflect.New(key.Type()).Elem()
 			shown.Set(key)
-			show(shown)
+			sanitize(shown)
 			v.SetMapIndex(key, reflect.Value{})
 			v.SetMapIndex(shown, value)
 		}

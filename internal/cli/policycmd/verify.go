@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"errors"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/sign"
 )
@@ -37,11 +38,11 @@ Exit codes: 0 all are good, 1 some are not, 2 wrong usage.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			args = append(paths, args...) // with -f or without it
 			if len(args) == 0 || len(trust) == 0 {
-				return usage(cmd, "%s: want --trust KEY and -f FILE", cmd.CommandPath())
+				return cli.Usage(cmd, "%s: want --trust KEY and -f FILE", cmd.CommandPath())
 			}
 			keys, err := readTrust(trust)
 			if err != nil {
-				return usage(cmd, "--trust: %v", err)
+				return cli.Usage(cmd, "--trust: %v", err)
 			}
 			rows, err := a.verify(keys, args)
 			if err != nil {
@@ -53,17 +54,17 @@ Exit codes: 0 all are good, 1 some are not, 2 wrong usage.`,
 					bad++
 				}
 			}
-			a.showable(&rows)
-			if err := a.print(rows, func() error { return a.printVerified(rows) }); err != nil {
+			a.Sanitize(&rows)
+			if err := a.Print(rows, func() error { return a.printVerified(rows) }); err != nil {
 				return err
 			}
 			if bad > 0 {
-				return fmt.Errorf("policy verify: %s not signed as wanted", plural(bad, "document is", "documents are"))
+				return fmt.Errorf("policy verify: %s not signed as wanted", cli.Plural(bad, "document is", "documents are"))
 			}
 			return nil
 		},
 	}
-	a.filesFlag(cmd, &paths)
+	a.FilesFlag(cmd, &paths)
 	cmd.Flags().StringSliceVar(&trust, "trust", nil, "a public key, or a file with one a line; may be repeated")
 	return cmd
 }
@@ -86,7 +87,7 @@ func readTrust(list []string) (sign.Trust, error) {
 }
 
 func (a *app) verify(keys sign.Trust, paths []string) ([]verified, error) {
-	files, err := a.readFiles(paths)
+	files, err := a.ReadFiles(paths)
 	if err != nil {
 		return nil, err
 	}
@@ -119,5 +120,5 @@ func (a *app) printVerified(rows []verified) error {
 		}
 		out = append(out, []string{fmt.Sprintf("%s#%d", r.File, r.Document), verdict, r.Key, signed, r.Why})
 	}
-	return a.table("DOCUMENT SIGNATURE KEY SIGNED WHY", out)
+	return a.Table("DOCUMENT SIGNATURE KEY SIGNED WHY", out)
 }

@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"encoding/json"
@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
 	"github.com/bulkhead-firewall/bulkhead/policy/lint"
 )
 
@@ -34,22 +36,22 @@ lints what is active. A policy's annotation ` + lint.IgnoreAnnotation + `: CHECK
 
 Exit codes: 0 nothing at or above --fail-on, 1 something, 2 wrong usage or a file that cannot be opened.`,
 		Example: "  bulkhead policy lint -f policies/ -f cluster.yaml\n  bulkhead policy lint -f policies/ -o sarif > lint.sarif",
-		Args:    noArgs,
+		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			options := lint.Options{Now: time.Now(), Idle: idle}
 			var held []api.Policy
 			if used {
 				var err error
-				if held, err = a.client().Policies(cmd.Context()); err != nil {
+				if held, err = a.Client().Policies(cmd.Context()); err != nil {
 					return err
 				}
 				options.Used = usedRules(held)
-			} else if err := needFiles(cmd, paths); err != nil {
+			} else if err := cli.NeedFiles(cmd, paths); err != nil {
 				return err
 			}
 			least, err := parseFailOn(failOn)
 			if err != nil {
-				return usage(cmd, "--fail-on %v", err)
+				return cli.Usage(cmd, "--fail-on %v", err)
 			}
 			found, policies, err := a.lint(paths, held, options)
 			if err != nil {
@@ -64,12 +66,12 @@ Exit codes: 0 nothing at or above --fail-on, 1 something, 2 wrong usage or a fil
 			return nil
 		},
 	}
-	a.filesFlag(cmd, &paths)
+	a.FilesFlag(cmd, &paths)
 	cmd.Flags().BoolVar(&used, "used", false, "ask the daemon which rules are used")
 	cmd.Flags().DurationVar(&idle, "idle", idle, "with --used: how long a rule may be without use")
 	cmd.Flags().StringVar(&failOn, "fail-on", failOn, "exit with 1 from this severity on: note, warning, error, or never")
-	complete(cmd, "fail-on", "note", "warning", "error", "never")
-	alsoPrints(cmd, "sarif")
+	cli.Complete(cmd, "fail-on", "note", "warning", "error", "never")
+	cli.AddOutputFormat(cmd, "sarif")
 	return cmd
 }
 
@@ -91,7 +93,7 @@ func parseFailOn(word string) (lint.Severity, error) {
 // only ones. Without files what is held by the daemon is linted.
 func (a *app) lint(paths []string, held []api.Policy, o lint.Options) (found []lint.Finding, policies int, err error) {
 	if len(paths) == 0 {
-		set, err := inForce(held)
+		set, err := activePolicies(held)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -105,16 +107,16 @@ func (a *app) lint(paths []string, held []api.Policy, o lint.Options) (found []l
 		}
 		return found, 0, nil
 	}
-	if err := off.needPolicies(paths); err != nil {
+	if err := needPolicies(off, paths); err != nil {
 		return nil, 0, err
 	}
-	view := off.cluster.View()
+	view := off.Cluster.View()
 	if len(view.Workloads) == 0 {
 		view = nil
 	}
-	o.Partial = off.partial
-	found = lint.Check(off.set, view, o)
-	return found, off.set.Len() + len(off.set.Shadows()), nil
+	o.Partial = off.Partial
+	found = lint.Check(off.Set, view, o)
+	return found, off.Set.Len() + len(off.Set.Shadows()), nil
 }
 
 // atLine is how a message begins that has a place in a file.
@@ -123,7 +125,7 @@ var atLine = regexp.MustCompile(`^(.+?):\d+(:\d+)?: `)
 // readingFindings makes findings of what was wrong with files; nil: something else was wrong.
 func readingFindings(err error) []lint.Finding {
 	var out []lint.Finding
-	for _, text := range sentences(errors.Unwrap(err)) {
+	for _, text := range offline.Messages(errors.Unwrap(err)) {
 		m := atLine.FindStringSubmatch(text)
 		if m == nil {
 			if len(out) == 0 {
@@ -141,19 +143,19 @@ func (a *app) printFindings(found []lint.Finding, policies int) error {
 	if found == nil {
 		found = []lint.Finding{}
 	}
-	if a.output == "sarif" {
-		e := json.NewEncoder(a.out)
+	if a.Output == "sarif" {
+		e := json.NewEncoder(a.Out)
 		e.SetIndent("", "  ")
 		e.SetEscapeHTML(false)
-		return e.Encode(lint.Report(found, readBuild().String()))
+		return e.Encode(lint.Report(found, cli.ReadBuild().String()))
 	}
-	a.showable(&found)
-	return a.print(found, func() error {
+	a.Sanitize(&found)
+	return a.Print(found, func() error {
 		for _, f := range found {
-			fmt.Fprintln(a.out, f)
+			fmt.Fprintln(a.Out, f)
 		}
 		if len(found) == 0 {
-			fmt.Fprintf(a.out, "%s, all well\n", plural(policies, "policy", "policies"))
+			fmt.Fprintf(a.Out, "%s, all well\n", cli.Plural(policies, "policy", "policies"))
 		}
 		return nil
 	})
@@ -170,24 +172,8 @@ func countFindings(found []lint.Finding) string {
 			}
 		}
 		if n > 0 {
-			parts = append(parts, plural(n, s.String(), s.String()+"s"))
+			parts = append(parts, cli.Plural(n, s.String(), s.String()+"s"))
 		}
 	}
 	return strings.Join(slices.Clip(parts), ", ")
-}
-
-// sentences takes a joined error apart.
-func sentences(err error) []string {
-	if err == nil {
-		return nil
-	}
-	joined, ok := err.(interface{ Unwrap() []error })
-	if !ok {
-		return []string{err.Error()}
-	}
-	var all []string
-	for _, e := range joined.Unwrap() {
-		all = append(all, sentences(e)...)
-	}
-	return all
 }

@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"fmt"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/translate"
 )
@@ -32,25 +33,25 @@ standard error, with file, line, field, the reason and the nearest thing that ca
 
 Exit codes: 0 all of it means the same, 1 something was lost, 2 wrong usage or bad input.`,
 		Example: "  bulkhead policy convert -f policies/ --to networkpolicy > networkpolicies.yaml",
-		Args:    noArgs,
+		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := needFiles(cmd, paths); err != nil {
+			if err := cli.NeedFiles(cmd, paths); err != nil {
 				return err
 			}
 			kind, ok := translate.Targets[to]
 			if !ok {
-				return usage(cmd, "--to %q: want one of %s", to, strings.Join(names, ", "))
+				return cli.Usage(cmd, "--to %q: want one of %s", to, strings.Join(names, ", "))
 			}
 			off, err := a.readOffline(paths)
 			if err != nil {
 				return err
 			}
-			if err := off.needPolicies(paths); err != nil {
+			if err := needPolicies(off, paths); err != nil {
 				return err
 			}
 			var out []policy.Policy
 			lost := []translate.Loss{}
-			for _, p := range slices.Concat(off.set.Policies(), off.set.Shadows()) {
+			for _, p := range slices.Concat(off.Set.Policies(), off.Set.Shadows()) {
 				r := translate.Convert(p, kind)
 				out = append(out, r.Policies...)
 				lost = append(lost, r.Losses...)
@@ -59,14 +60,14 @@ Exit codes: 0 all of it means the same, 1 something was lost, 2 wrong usage or b
 				return err
 			}
 			if len(lost) > 0 {
-				return fmt.Errorf("policy convert: %s could not be said by a %s", plural(len(lost), "thing", "things"), kind)
+				return fmt.Errorf("policy convert: %s could not be said by a %s", cli.Plural(len(lost), "thing", "things"), kind)
 			}
 			return nil
 		},
 	}
-	a.filesFlag(cmd, &paths)
+	a.FilesFlag(cmd, &paths)
 	cmd.Flags().StringVar(&to, "to", "", strings.Join(names, ", "))
-	complete(cmd, "to", names...)
+	cli.Complete(cmd, "to", names...)
 	return cmd
 }
 
@@ -79,12 +80,12 @@ func (a *app) printConverted(out []policy.Policy, lost []translate.Loss) error {
 		}
 		c.Policies = append(c.Policies, string(text))
 	}
-	if a.output != "table" {
-		return a.print(c, nil)
+	if a.Output != "table" {
+		return a.Print(c, nil)
 	}
 	for _, l := range lost {
-		fmt.Fprintln(a.err, l)
+		fmt.Fprintln(a.Err, l)
 	}
-	_, err := fmt.Fprint(a.out, strings.Join(c.Policies, "---\n"))
+	_, err := fmt.Fprint(a.Out, strings.Join(c.Policies, "---\n"))
 	return err
 }

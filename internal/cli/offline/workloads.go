@@ -1,4 +1,4 @@
-package main
+package offline
 
 import (
 	"bytes"
@@ -16,8 +16,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/kube"
 )
 
-// looksLikeExport says whether a file is a list, as `bulkhead workloads -o json` and -o yaml print it;
-// Kubernetes manifests are mappings. Only the first sign is looked at.
+// looksLikeExport reports whether data starts like a list, as "bulkhead workloads" output does. Kubernetes
+// manifests are mappings.
 func looksLikeExport(data []byte) bool {
 	for line := range bytes.Lines(data) {
 		line = bytes.TrimSpace(line)
@@ -29,13 +29,14 @@ func looksLikeExport(data []byte) bool {
 	return false
 }
 
-// isExport says whether it is such a list. Other lists of JSON belong to somebody else.
-func isExport(name string, data []byte) bool {
+// IsExport reports whether data is valid JSON or YAML output of "bulkhead workloads".
+func IsExport(name string, data []byte) bool {
 	return looksLikeExport(data) && importWorkloads(kube.NewReader(), name, data) == nil
 }
 
-// listing refuses what `bulkhead policy get -o yaml` and -o json print: rows about policies.
-func listing(name string, data []byte) error {
+// RejectListing returns an error if data is the output of "bulkhead policy get -o yaml" or -o json, which
+// describes policies but is not a policy file.
+func RejectListing(name string, data []byte) error {
 	var rows []api.Policy
 	if !looksLikeExport(data) || yaml.Unmarshal(data, &rows) != nil || len(rows) == 0 || rows[0].YAML == "" {
 		return nil
@@ -43,12 +44,11 @@ func listing(name string, data []byte) error {
 	return fmt.Errorf("%s:1: rows of a listing; for the policies: for p in $(bulkhead policy get -o name); do echo ---; bulkhead policy get $p; done", name)
 }
 
-// importWorkloads reads the daemon's list of workloads as the manifests that it stands for: a
-// Namespace with its labels and a Pod each. Errors: name: what, with the place in the list.
+// importWorkloads converts a workload list to Namespace, Pod and Service objects and adds them to in.
 func importWorkloads(in *kube.Reader, name string, data []byte) error {
 	var list []api.Workload
 	if err := yaml.UnmarshalStrict(data, &list); err != nil {
-		if err := listing(name, data); err != nil {
+		if err := RejectListing(name, data); err != nil {
 			return err
 		}
 		var objects []metav1.TypeMeta

@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// Qualified returns namespace/name. A bare name is in the default namespace.
+func Qualified(service string) string {
+	if strings.ContainsRune(service, '/') || service == "*" {
+		return service
+	}
+	return "default/" + service
+}
+
+// Endpoint normalizes a client or server argument. It qualifies bare names, leaves addresses and reserved names
+// unchanged, and accepts "internet", the graph's name for "world".
+func Endpoint(s string) string {
+	if s == "internet" {
+		return "world"
+	}
+	if s == "node" || s == "dns" || s == "world" || s == identity.MetadataNetwork || strings.ContainsAny(s, ".:") && !strings.ContainsRune(s, '/') {
+		return s
+	}
+	return Qualified(s)
+}
+
+// NoEmptyArgs rejects empty arguments, so that an unset shell variable cannot select everything. An empty flag
+// value counts as an omitted flag.
+func NoEmptyArgs(cmd *cobra.Command, args []string) error {
+	if slices.Contains(args, "") && !cmd.DisableFlagParsing { // completion: the word that is being typed
+		return Usage(cmd, "%s: an argument is empty, as where a variable is not set", cmd.CommandPath())
+	}
+	return nil
+}
+
+// NoArgs returns a usage error if there are positional arguments.
+func NoArgs(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	if cmd.HasSubCommands() {
+		return unknownCommand(cmd, args[0])
+	}
+	hint := ""
+	if f := cmd.Flags().ShorthandLookup("f"); f != nil && f.Name == "file" { // a shell made several of *.yaml
+		hint = ": each file wants a -f of its own, and -f FOLDER takes all of a folder"
+	}
+	return Usage(cmd, "%s: unexpected argument %q%s", cmd.CommandPath(), args[0], hint)
+}
+
+// unknownCommand returns a usage error that suggests similar commands.
+func unknownCommand(cmd *cobra.Command, name string) error {
+	what := fmt.Sprintf("unknown command %q", name)
+	if cmd.HasParent() {
+		what = cmd.CommandPath() + ": " + what
+	}
+	cmd.SuggestionsMinimumDistance = 2
+	if like := cmd.SuggestionsFor(name); len(like) > 0 {
+		what += "; did you mean " + strings.Join(like, " or ") + "?"
+	}
+	return Usage(cmd, "%s", what)
+}
+
+// ExactArgs requires exactly n arguments, described by names.
+func ExactArgs(n int, names string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) == n {
+			return nil
+		}
+		return Usage(cmd, "%s: %s given, want %s", cmd.CommandPath(), Plural(len(args), "argument", "arguments"), names)
+	}
+}
+
+// MaxArgs allows at most n arguments, described by names.
+func MaxArgs(n int, names string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) <= n {
+			return nil
+		}
+		return Usage(cmd, "%s: %s given, want at most %s", cmd.CommandPath(), Plural(len(args), "argument", "arguments"), names)
+	}
+}

@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"runtime/debug"
+	"strings"
+	"time"
+)
+
+// Build is the version information recorded by the Go linker.
+type Build struct {
+	Version  string    `json:"version"`
+	Commit   string    `json:"commit,omitempty"`
+	Date     time.Time `json:"date,omitzero"` // of the commit
+	Modified bool      `json:"modified,omitempty"`
+	Go       string    `json:"go,omitempty"`
+}
+
+// ReadBuild returns the version of the running program.
+func ReadBuild() Build {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return Build{Version: "unknown"}
+	}
+	return buildOf(info)
+}
+
+func buildOf(info *debug.BuildInfo) Build {
+	b := Build{Version: info.Main.Version, Go: info.GoVersion}
+	if b.Version == "" {
+		b.Version = "(devel)"
+	}
+	for _, s := range info.Settings {
+		switch s.Key {
+		case "vcs.revision":
+			b.Commit = s.Value
+		case "vcs.time":
+			b.Date, _ = time.Parse(time.RFC3339, s.Value) // none is left out
+		case "vcs.modified":
+			b.Modified = s.Value == "true"
+		}
+	}
+	return b
+}
+
+// String is "v1.2.0 (commit 0123456789ab, 2026-01-02, go1.26.8)", without what is not known.
+func (b Build) String() string {
+	var about []string
+	if b.Commit != "" {
+		about = append(about, "commit "+b.Commit[:min(12, len(b.Commit))])
+	}
+	if b.Modified {
+		about = append(about, "modified")
+	}
+	if !b.Date.IsZero() {
+		about = append(about, b.Date.Format(time.DateOnly))
+	}
+	if b.Go != "" {
+		about = append(about, b.Go)
+	}
+	if len(about) == 0 {
+		return b.Version
+	}
+	return b.Version + " (" + strings.Join(about, ", ") + ")"
+}

@@ -1,0 +1,95 @@
+// Package cli provides the parts that all bulkhead commands share: global flags, input files, output formats
+// and exit codes. [Env] is the state of one invocation.
+package cli
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+// labFolder contains the API socket of each lab, at NAME/api.sock.
+const labFolder = "/run/bulkhead-lab"
+
+// Env is the state of one invocation: its standard streams and the values of the shared flags.
+type Env struct {
+	In          io.Reader
+	Out, Err    io.Writer
+	Color       bool // Out is a terminal and NO_COLOR is not set
+	Interactive bool // In is a terminal, so the user can answer a prompt
+
+	socket string
+	Lab    string
+	Output string // table, wide, name, json or yaml
+
+	Watch         bool // --watch was given
+	WatchInterval time.Duration
+
+	command   string // path of the running command, such as "bulkhead policy lint"
+	StdinArgs string // arguments that make the command read stdin, for hints; empty means "-f -"
+	verbose   bool   // report each skipped file and object
+}
+
+// NewEnv returns the environment of a process with the given standard streams.
+func NewEnv(in io.Reader, out, err io.Writer) *Env {
+	return &Env{WatchInterval: watchInterval, In: in, Out: out, Err: err, Color: colorful(out), Interactive: IsTerminal(in)}
+}
+
+// CheckGlobals validates the global flags before cmd runs.
+func (env *Env) CheckGlobals(cmd *cobra.Command) error {
+	env.command = cmd.CommandPath()
+	formats, known := []string{"table", "wide", "json", "yaml"}, "table, wide, json or yaml"
+	if also := cmd.Annotations["output"]; also != "" {
+		formats, known = append(formats, also), "table, wide, json, yaml or "+also
+	}
+	if !slices.Contains(formats, env.Output) {
+		return Usage(nil, "output %q: want %s", env.Output, known)
+	}
+	if env.Lab != "" && env.socket != "" {
+		return Usage(nil, "--lab and --socket both name a daemon; give one of them")
+	}
+	if env.Lab != "" && (strings.ContainsRune(env.Lab, '/') || env.Lab == "." || env.Lab == "..") {
+		return Usage(nil, "lab %q: want the lab's name, not a path", env.Lab)
+	}
+	if _, err := os.Stat(filepath.Join(labFolder, env.Lab)); env.Lab != "" && os.IsNotExist(err) {
+		return fmt.Errorf("lab %s: not up; start it with: bulkhead-lab up --name %s -f FILES", env.Lab, env.Lab)
+	}
+	return nil
+}
+
+// Client returns a client for the selected daemon. It does not connect yet.
+func (env *Env) Client() *api.Client {
+	c := api.NewClient(env.SocketPath())
+	c.Each(env.Sanitize)
+	return c
+}
+
+// SocketPath returns the daemon socket selected by --lab, --socket or BULKHEAD_SOCKET.
+func (env *Env) SocketPath() string {
+	switch {
+	case env.Lab != "":
+		return filepath.Join(labFolder, env.Lab, "api.sock")
+	case env.socket != "":
+		return env.socket
+	case os.Getenv("BULKHEAD_SOCKET") != "":
+		return os.Getenv("BULKHEAD_SOCKET")
+	}
+	return api.DefaultSocket
+}
+
+// GlobalFlags registers the flags that every command accepts.
+func (env *Env) GlobalFlags(root *cobra.Command) {
+	f := root.PersistentFlags()
+	f.StringVar(&env.socket, "socket", "", "the daemon's socket (environment BULKHEAD_SOCKET; default "+api.DefaultSocket+")")
+	f.StringVar(&env.Lab, "lab", "", "talk to the daemon of this lab ("+labFolder+"/LAB/api.sock)")
+	f.StringVarP(&env.Output, "output", "o", "table", "table, wide, json or yaml; for lists also name: one a line, as other commands take it")
+	Complete(root, "output", "table", "wide", "name", "json", "yaml")
+}

@@ -1,0 +1,83 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/quote"
+)
+
+// Exit codes. Scripts rely on them, so they must not change.
+const (
+	exitOK      = 0
+	ExitError   = 1
+	exitUsage   = 2
+	ExitRefused = 3 // the daemon or the user declined, or the verdict is deny
+)
+
+// codeError is an error with an exit code. If cause is nil, no message is printed.
+type codeError struct {
+	code  int
+	cause error
+}
+
+func (e *codeError) Error() string {
+	if e.cause == nil {
+		return ""
+	}
+	return e.cause.Error()
+}
+
+func (e *codeError) Unwrap() error { return e.cause }
+
+// Usage returns an error for an invalid command line. If cmd is not nil, the message points to its help.
+func Usage(cmd *cobra.Command, format string, args ...any) error {
+	err := fmt.Errorf(format, args...)
+	if cmd != nil {
+		err = fmt.Errorf("%w; see: %s --help", err, cmd.CommandPath())
+	}
+	return &codeError{exitUsage, err}
+}
+
+// Refused returns an error for a valid request that was declined.
+func Refused(format string, args ...any) error {
+	return &codeError{ExitRefused, fmt.Errorf(format, args...)}
+}
+
+// Exit prints err and returns the exit code of the process.
+func (env *Env) Exit(ctx context.Context, err error) int {
+	if err == nil {
+		return exitOK
+	}
+	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
+		return exitOK // Ctrl-C is the normal way to stop --follow
+	}
+	if text := err.Error(); text != "" {
+		if !strings.HasPrefix(text, "bulkhead ") { // some messages already start with the command path
+			text = "bulkhead: " + text
+		}
+		for line := range strings.Lines(text) { // a joined error has a line for each
+			fmt.Fprintln(env.Err, quote.Text(strings.TrimSuffix(line, "\n")))
+		}
+	}
+	var coded *codeError
+	if errors.As(err, &coded) {
+		return coded.code
+	}
+	var answer *api.Error
+	if errors.As(err, &answer) && (answer.Code == "denied" || answer.Code == "conflict") {
+		return ExitRefused
+	}
+	return ExitError
+}
+
+// BadInput marks err as caused by invalid input, which has the exit code of a usage error.
+func BadInput(err error) error { return &codeError{exitUsage, err} }
+
+// ExitWith returns an error that only sets the exit code, for commands that have already printed their result.
+func ExitWith(code int) error { return &codeError{code: code} }

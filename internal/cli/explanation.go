@@ -1,0 +1,74 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+// PrintExplanation prints a verdict and the rules behind it for both endpoints.
+func (env *Env) PrintExplanation(x api.Explanation, port string) error {
+	fmt.Fprintf(env.Out, "%s → %s %s: %s%s\n", x.Client, x.Server, port, env.Colorize(x.Verdict), OnDenyText(x.Verdict, x.OnDeny))
+	if x.Policy != x.Verdict {
+		fmt.Fprintf(env.Out, "policy says %s; the services' modes make it %s\n", env.Colorize(x.Policy), env.Colorize(x.Verdict))
+	}
+	env.printSide("egress", x.Egress)
+	env.printSide("ingress", x.Ingress)
+	switch s := x.Seen; {
+	case x.Egress.Mode+x.Ingress.Mode == "": // asked of files, which saw nothing
+	case s == nil:
+		fmt.Fprintf(env.Out, "seen     never\n")
+	default:
+		fmt.Fprintf(env.Out, "seen     x%d, last %s ago, denied %d\n", s.Count, Age(s.Last), s.Denied)
+	}
+	for _, n := range x.Notes {
+		fmt.Fprintf(env.Out, "note     %s\n", n)
+	}
+	return nil
+}
+
+// OnDenyText returns the suffix that distinguishes a rejected connection from a dropped one.
+func OnDenyText(verdict, onDeny string) string {
+	switch {
+	case verdict != "deny" || onDeny == "":
+		return ""
+	case onDeny == "reject":
+		return ", rejected"
+	}
+	return ", dropped"
+}
+
+func (env *Env) printSide(name string, s api.ExplainSide) {
+	fmt.Fprintf(env.Out, "%-7s  %s%s: %s", name, env.Colorize(s.Verdict), OnDenyText(s.Verdict, s.OnDeny), s.Reason)
+	var about []string
+	if s.Workload != "" {
+		about = append(about, s.Workload)
+	}
+	if s.Mode != "" {
+		about = append(about, "mode "+env.Colorize(s.Mode))
+	}
+	if s.Rule != "" {
+		about = append(about, "rule "+s.Rule)
+	}
+	if len(s.Policies) > 0 {
+		about = append(about, "selected by "+strings.Join(s.Policies, ", "))
+	}
+	if len(about) > 0 {
+		fmt.Fprintf(env.Out, " (%s)", strings.Join(about, "; "))
+	}
+	fmt.Fprintln(env.Out)
+	for _, r := range s.Rules {
+		at := ""
+		if r.Source != "" {
+			at = " (" + r.Source + ")"
+		}
+		fmt.Fprintf(env.Out, "         %-7s  %s%s %s\n", r.Match, r.Rule, at, r.Why)
+	}
+	if f := s.Fix; f != nil {
+		fmt.Fprintf(env.Out, "         to allow it: %s\n", f.Text)
+		for line := range strings.Lines(f.YAML) {
+			fmt.Fprintf(env.Out, "           %s\n", strings.TrimSuffix(line, "\n"))
+		}
+	}
+}

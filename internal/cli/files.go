@@ -1,0 +1,193 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
+	"github.com/bulkhead-firewall/bulkhead/internal/manifest"
+	"github.com/bulkhead-firewall/bulkhead/internal/quote"
+	"github.com/bulkhead-firewall/bulkhead/kube"
+)
+
+// maxFile limits the size of an input file in bytes, so that a wrong path cannot exhaust memory.
+const maxFile = 64 << 20
+
+// pathList is a flag value that collects file names.
+type pathList []string
+
+func (l *pathList) String() string { return strings.Join(*l, ",") }
+func (l *pathList) Type() string   { return "strings" }
+
+func (l *pathList) Set(value string) error {
+	*l = append(*l, SplitPaths(value)...)
+	return nil
+}
+
+// SplitPaths splits a comma-separated list of paths, unless value is the name of an existing file.
+func SplitPaths(value string) []string {
+	if _, err := os.Stat(value); err == nil {
+		return []string{value}
+	}
+	return strings.Split(value, ",")
+}
+
+// ReadFiles reads files, directories (not recursively) or "-" for stdin, and converts them to UTF-8. Files in a
+// directory that belong to other tools are skipped. Names stay as the user typed them, so that the positions in
+// messages are clickable.
+func (env *Env) ReadFiles(paths []string) ([]api.File, error) {
+	var files []api.File
+	for _, path := range paths {
+		names, folder, err := env.expand(path)
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range names {
+			text, err := env.ReadText(name, "policies", maxFile)
+			if err != nil {
+				return nil, err
+			}
+			if folder && !offline.IsExport(name, text) && manifest.Neighbour(name, text) {
+				env.detail("%s: no Kubernetes object; left out", name)
+				continue
+			}
+			files = append(files, api.File{Name: name, Data: string(text)})
+		}
+	}
+	return files, nil
+}
+
+// detail prints a message to stderr if --verbose is set.
+func (env *Env) detail(format string, args ...any) {
+	if env.verbose {
+		fmt.Fprintf(env.Err, "bulkhead: "+format+"\n", args...)
+	}
+}
+
+// piped returns the form of the running command that reads stdin.
+func (env *Env) piped() string {
+	if env.StdinArgs != "" {
+		return env.command + " " + env.StdinArgs
+	}
+	return env.command + " -f -"
+}
+
+// expand returns the files that path refers to and whether it is a directory.
+func (env *Env) expand(path string) (names []string, folder bool, err error) {
+	if path == "-" {
+		return []string{path}, false, nil
+	}
+	info, err := os.Stat(path)
+	if err != nil && strings.Contains(path, "://") {
+		return nil, false, fmt.Errorf("read policies: %s is an address; run: curl -fsSL %s | %s", path, path, env.piped())
+	}
+	if err != nil {
+		return nil, false, fmt.Errorf("read policies: %w", err)
+	}
+	if !info.IsDir() {
+		return []string{path}, false, nil
+	}
+	names, err = manifest.Folder(path)
+	if chart := (*manifest.ChartError)(nil); errors.As(err, &chart) {
+		return nil, true, fmt.Errorf("%w | %s", err, env.piped())
+	}
+	if err != nil {
+		return nil, true, fmt.Errorf("read policies: %w", err)
+	}
+	var without []string
+	if others := manifest.Elsewhere(path); len(others) > 0 {
+		without = append(without, "what its kustomization takes in is not read: "+strings.Join(others, ", "))
+	}
+	if patches := manifest.Patches(path); len(patches) > 0 {
+		without = append(without, "patches are left out: "+strings.Join(patches, ", "))
+	}
+	if len(without) > 0 {
+		fmt.Fprintf(env.Err, "bulkhead: %s: %s; to have them applied: kustomize build %s | %s\n", path, strings.Join(without, "; "), path, env.piped())
+	}
+	if len(names) == 0 {
+		return nil, true, fmt.Errorf("read policies: %s holds no .yaml, .yml or .json file; folders in it are not looked into", path)
+	}
+	return names, true, nil
+}
+
+// ReadText reads a file or stdin and decodes it with [manifest.Text]. what describes the content in errors.
+func (env *Env) ReadText(name, what string, most int64) ([]byte, error) {
+	from := env.In
+	if name != "-" {
+		f, err := os.Open(name)
+		if err != nil {
+			return nil, fmt.Errorf("read %s: %w", what, err)
+		}
+		defer f.Close()
+		from = f
+	}
+	data, err := io.ReadAll(io.LimitReader(from, most+1))
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", what, err)
+	}
+	if int64(len(data)) > most {
+		return nil, fmt.Errorf("read %s: %s is larger than %d MiB; split it", what, name, most>>20)
+	}
+	if len(data) == 0 && name != os.DevNull {
+		return nil, fmt.Errorf("read %s: %s is empty; did what should have written it fail?", what, name)
+	}
+	return manifest.Text(name, data)
+}
+
+// ReadPolicies returns the files that contain policies or signed orders, for sending to the daemon. Other files
+// are validated but not returned.
+func (env *Env) ReadPolicies(paths []string) ([]api.File, error) {
+	files, err := env.ReadFiles(paths)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range files {
+		if err := offline.RejectListing(f.Name, []byte(f.Data)); err != nil {
+			return nil, err
+		}
+	}
+	in := kube.NewReader()
+	files = slices.DeleteFunc(files, func(f api.File) bool { return !in.Add(f.Name, []byte(f.Data)).Policies })
+	inv, err := in.Inventory()
+	if err != nil {
+		return nil, err
+	}
+	env.ReportSkipped(inv)
+	if len(files) == 0 {
+		return nil, fmt.Errorf("%s: no policy in it", strings.Join(paths, ", "))
+	}
+	return files, nil
+}
+
+// migrationGuide maps Calico and Cilium policy fields to ours.
+const migrationGuide = "https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/policy-tools.md#from-calico-and-cilium"
+
+// ReportSkipped lists ignored objects on stderr.
+func (env *Env) ReportSkipped(inv *kube.Inventory) {
+	for _, note := range inv.Notes {
+		env.detail("%s", note)
+	}
+	var others, engines []string
+	how := ""
+	for _, u := range inv.Unread {
+		if u.Policy {
+			engines = append(engines, fmt.Sprintf("%d %s of %s", u.Count, u.Kind, u.Group))
+			if strings.HasSuffix(u.Group, "projectcalico.org") || u.Group == "cilium.io" {
+				how = "; to write them here: " + migrationGuide
+			}
+		} else {
+			others = append(others, fmt.Sprintf("%d %s", u.Count, u.Kind))
+		}
+	}
+	if len(others) > 0 {
+		fmt.Fprintf(env.Err, "bulkhead: not read: %s\n", quote.Text(strings.Join(others, ", ")))
+	}
+	if len(engines) > 0 {
+		fmt.Fprintf(env.Err, "bulkhead: policies of other kinds are not judged: %s%s\n", quote.Text(strings.Join(engines, ", ")), how)
+	}
+}

@@ -1,0 +1,62 @@
+package cli
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Group adds commands under a heading in the help.
+func Group(parent *cobra.Command, title string, commands ...*cobra.Command) {
+	parent.AddGroup(&cobra.Group{ID: title, Title: title})
+	for _, c := range commands {
+		c.GroupID = title
+		parent.AddCommand(c)
+	}
+}
+
+// AddOutputFormat declares an additional value of --output that cmd supports.
+func AddOutputFormat(cmd *cobra.Command, format string) {
+	cmd.Annotations = map[string]string{"output": format}
+}
+
+// Complete registers fixed shell completions for a flag. It panics if the flag does not exist.
+func Complete(cmd *cobra.Command, flag string, words ...string) {
+	if err := cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)); err != nil {
+		panic(err)
+	}
+}
+
+// FilesFlag adds the --file and --verbose flags.
+func (env *Env) FilesFlag(cmd *cobra.Command, files *[]string) {
+	cmd.Flags().VarP((*pathList)(files), "file", "f", "a file, a folder of .yaml files, or - for standard input; may be repeated")
+	if err := cmd.MarkFlagFilename("file", "yaml", "yml", "json"); err != nil {
+		panic(err)
+	}
+	cmd.Flags().BoolVarP(&env.verbose, "verbose", "v", false, "report every file and object that was skipped")
+}
+
+// NeedFiles returns a usage error if no -f was given.
+func NeedFiles(cmd *cobra.Command, files []string) error {
+	if len(files) == 0 {
+		return Usage(cmd, "%s: no policies given, want -f FILE, -f FOLDER or -f -", cmd.CommandPath())
+	}
+	return nil
+}
+
+// ModeFlag adds the --mode flag.
+func ModeFlag(cmd *cobra.Command, mode *string) {
+	cmd.Flags().StringVar(mode, "mode", "", "set the services that the files select to alert or enforce, in the same step")
+	Complete(cmd, "mode", "learn", "alert", "enforce")
+}
+
+// CheckMode returns a usage error if mode is set and invalid.
+func CheckMode(cmd *cobra.Command, mode string) error {
+	if mode == "" {
+		return nil
+	}
+	if _, err := policy.ParseMode(mode); err != nil {
+		return Usage(cmd, "%v", err)
+	}
+	return nil
+}

@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/quote"
+)
+
+// watchInterval is how often --watch polls the daemon.
+const watchInterval = 2 * time.Second
+
+// Listing adds --watch and -o name to a command that prints a list.
+func (env *Env) Listing(cmd *cobra.Command) *cobra.Command {
+	AddOutputFormat(cmd, "name")
+	cmd.Flags().BoolVarP(&env.Watch, "watch", "w", false, "list again whenever something has changed, until Ctrl-C")
+	list := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if f := cmd.Flags().Lookup("follow"); f != nil && f.Changed && (env.Watch || env.Output == "name") {
+			return Usage(cmd, "--follow prints what comes, and neither lists again nor names; leave out --watch and -o name")
+		}
+		if !env.Watch {
+			return list(cmd, args)
+		}
+		return env.watching(cmd.Context(), func() error { return list(cmd, args) })
+	}
+	return cmd
+}
+
+// watching reprints a list whenever it changes, until ctx ends. On a terminal it clears the screen first.
+func (env *Env) watching(ctx context.Context, list func() error) error {
+	out := env.Out
+	defer func() { env.Out = out }()
+	before := ""
+	for {
+		var text bytes.Buffer
+		env.Out = &text
+		if err := list(); err != nil {
+			return err
+		}
+		if now := text.String(); now != before {
+			if IsTerminal(out) {
+				now = "\x1b[H\x1b[2J" + now // cursor to the corner, clear
+			}
+			if _, err := fmt.Fprint(out, now); err != nil {
+				return err
+			}
+			before = text.String()
+		}
+		if !Sleep(ctx, env.WatchInterval) {
+			return nil
+		}
+	}
+}
+
+// Sleep waits for d. It returns false if ctx ends first.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+// PrintList prints v, which contains list, in the selected format. With -o name it prints one distinct name per
+// line.
+func PrintList[T any](env *Env, v any, list []T, name func(T) string, table func() error) error {
+	if env.Output != "name" {
+		return env.Print(v, table)
+	}
+	printed := map[string]bool{"": true}
+	for _, x := range list {
+		if n := name(x); !printed[n] {
+			printed[n] = true
+			if _, err := fmt.Fprintln(env.Out, quote.Text(n)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

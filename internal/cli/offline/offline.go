@@ -1,0 +1,103 @@
+// Package offline parses policies, inventory and policy tests for commands that run without a daemon.
+package offline
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/kube"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/sign"
+	"github.com/bulkhead-firewall/bulkhead/policy/suite"
+)
+
+// Input is the combined content of a set of files.
+type Input struct {
+	Set     *policy.Set
+	Cluster *suite.Cluster
+	Tests   []suite.File
+	Partial bool // the inventory is of some namespaces, such as an application's own manifests
+
+	Inventory *kube.Inventory
+}
+
+// Current returns the policies without expired rules.
+func (o *Input) Current() *policy.Set { return o.Set.At(time.Now()) }
+
+// Parse reads any mixture of Kubernetes manifests, policies, policy tests and "bulkhead workloads" output. It
+// returns the errors of all files, joined, each with its position.
+func Parse(files []api.File) (*Input, error) {
+	var policies []policy.Policy
+	var tests []suite.File
+	var errs []error
+	exported := false
+	in := kube.NewReader()
+	for _, f := range files {
+		data, _, err := sign.Orders([]byte(f.Data))
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s:1: %w", f.Name, err))
+			continue
+		}
+		if looksLikeExport(data) {
+			exported = true
+			errs = append(errs, importWorkloads(in, f.Name, data))
+			continue
+		}
+		holds := in.Add(f.Name, data)
+		if holds.Tests {
+			found, err := suite.Parse(f.Name, data)
+			tests, errs = append(tests, found...), append(errs, err)
+		}
+		if !holds.Policies {
+			continue
+		}
+		list, err := policy.ParseAmong(f.Name, data)
+		policies = append(policies, list...)
+		errs = append(errs, err)
+	}
+	inv, err := in.Inventory()
+	if err := join(append(errs, err)); err != nil {
+		return nil, err
+	}
+	partial := len(inv.Namespaces) == 0 && !exported
+	set, err := policy.NewSet(policies...)
+	if err != nil {
+		return nil, err
+	}
+	view, err := inv.View()
+	if err != nil {
+		return nil, err
+	}
+	return &Input{Set: set, Cluster: suite.NewCluster(view), Tests: tests, Partial: partial, Inventory: inv}, nil
+}
+
+// join joins errors without duplicates. Both the policy and the inventory parser report invalid YAML.
+func join(errs []error) error {
+	said := map[string]bool{}
+	var out []error
+	for _, text := range Messages(errors.Join(errs...)) {
+		if !said[text] {
+			said[text] = true
+			out = append(out, errors.New(text))
+		}
+	}
+	return errors.Join(out...)
+}
+
+// Messages returns the individual messages of a joined error.
+func Messages(err error) []string {
+	if err == nil {
+		return nil
+	}
+	joined, ok := err.(interface{ Unwrap() []error })
+	if !ok {
+		return []string{err.Error()}
+	}
+	var all []string
+	for _, e := range joined.Unwrap() {
+		all = append(all, Messages(e)...)
+	}
+	return all
+}

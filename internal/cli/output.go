@@ -1,0 +1,179 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/mattn/go-isatty"
+	"golang.org/x/sys/unix"
+	"sigs.k8s.io/yaml"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/count"
+	"github.com/bulkhead-firewall/bulkhead/internal/quote"
+)
+
+// Print writes v as JSON or YAML, or calls table for human-readable output.
+func (env *Env) Print(v any, table func() error) error {
+	switch env.Output {
+	case "json":
+		return env.writeJSON(v, "  ")
+	case "yaml":
+		return env.writeYAML(v)
+	}
+	return table()
+}
+
+// PrintNext writes one item of a stream: a JSON line, a YAML document, or the result of line.
+func (env *Env) PrintNext(v any, line func() string) error {
+	var err error
+	switch env.Output {
+	case "json":
+		err = env.writeJSON(v, "")
+	case "yaml":
+		if _, err = fmt.Fprintln(env.Out, "---"); err == nil {
+			err = env.writeYAML(v)
+		}
+	default:
+		_, err = fmt.Fprintln(env.Out, line())
+	}
+	return err
+}
+
+func (env *Env) writeJSON(v any, indent string) error {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetIndent("", indent)
+	e.SetEscapeHTML(false)
+	if err := e.Encode(v); err != nil {
+		return err
+	}
+	_, err := env.Out.Write(quote.JSON(b.Bytes()))
+	return err
+}
+
+// writeYAML falls back to JSON, which is valid YAML, if the YAML encoder would leave control characters unescaped.
+func (env *Env) writeYAML(v any) error {
+	b, err := yaml.Marshal(v)
+	if err != nil || quote.Text(strings.ReplaceAll(string(b), "\n", "")) != strings.ReplaceAll(string(b), "\n", "") {
+		return env.writeJSON(v, "  ")
+	}
+	_, err = env.Out.Write(b)
+	return err
+}
+
+// maxCell is the maximum width of a table cell without -o wide.
+const maxCell = 60
+
+// cell escapes text for a table and elides the middle of long values.
+func (env *Env) cell(text string, last bool) string {
+	text = quote.Text(text)
+	if r := []rune(text); len(r) > maxCell && !last && env.Output != "wide" {
+		text = string(r[:maxCell*2/3]) + "…" + string(r[len(r)-maxCell/3+1:])
+	}
+	return text
+}
+
+// Table writes rows under a header. Columns named VERDICT, MODE and SEVERITY are coloured on a
+// IsTerminal.
+func (env *Env) Table(header string, rows [][]string) error {
+	names := strings.Fields(header)
+	w := tabwriter.NewWriter(env.Out, 0, 0, 2, ' ', 0)
+	for _, row := range append([][]string{names}, rows...) {
+		for i, cell := range row {
+			cell = env.cell(cell, i == len(row)-1)
+			if i > 0 {
+				fmt.Fprint(w, "\t")
+			}
+			if env.Color && painted(names[i]) {
+				cell = paint(cell)
+			} else if cell == "" && i < len(row)-1 {
+				cell = "-"
+			}
+			fmt.Fprint(w, cell)
+		}
+		fmt.Fprintln(w)
+	}
+	return w.Flush()
+}
+
+func painted(column string) bool {
+	return column == "VERDICT" || column == "MODE" || column == "SEVERITY"
+}
+
+// paint colours a word. Every word gets an escape of the same length, so that tabwriter, which
+// counts them, still lines the columns up.
+func paint(word string) string {
+	code := "39"
+	switch word {
+	case "deny", "breaks", "denies", "critical", "high":
+		code = "31"
+	case "alert", "medium":
+		code = "33"
+	case "allow", "opens", "enforce":
+		code = "32"
+	}
+	return "\x1b[" + code + "m" + word + "\x1b[0m"
+}
+
+// Colorize colours a single word outside of a table.
+func (env *Env) Colorize(s string) string {
+	if env.Color {
+		return paint(s)
+	}
+	return s
+}
+
+// colorful reports whether color may be written to w; see https://no-color.org.
+func colorful(w io.Writer) bool { return os.Getenv("NO_COLOR") == "" && IsTerminal(w) }
+
+// IsTerminal reports whether stream is a terminal.
+func IsTerminal(stream any) bool {
+	f, ok := stream.(*os.File)
+	return ok && isatty.IsTerminal(f.Fd())
+}
+
+// TerminalWidth returns the number of columns of a terminal, or 0 if it is unknown.
+func TerminalWidth(stream any) int {
+	if f, ok := stream.(*os.File); ok && IsTerminal(f) {
+		if size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ); err == nil {
+			return int(size.Col)
+		}
+	}
+	return 0
+}
+
+// Age formats the time since t, such as 45s, 12m, 7h or 3d. It is empty for the zero time.
+func Age(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	switch d := max(time.Since(t), 0); {
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%ds", int(d.Seconds()))
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%dm", int(d.Minutes()))
+	case d < 48*time.Hour:
+		return fmt.Sprintf("%dh", int(d.Hours()))
+	default:
+		return fmt.Sprintf("%dd", int(d.Hours()/24))
+	}
+}
+
+// Clock formats the time of day in the local time zone.
+func Clock(t time.Time) string { return t.Local().Format("15:04:05") }
+
+// PortOf formats a protocol and port, such as TCP/80.
+func PortOf(protocol string, port uint16) string { return fmt.Sprintf("%s/%d", protocol, port) }
+
+// Plural formats a count with its noun: "1 policy", "3 policies".
+var Plural = count.Of[int]
+
+// PolicyName returns the name that commands accept for p.
+func PolicyName(p api.Policy) string { return strings.TrimPrefix(p.Namespace+"/"+p.Name, "/") }

@@ -1,0 +1,70 @@
+package policycmd
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
+	"github.com/bulkhead-firewall/bulkhead/internal/flowfile"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// readOffline reads and parses the files at paths and reports skipped objects.
+func (a *app) readOffline(paths []string) (*offline.Input, error) {
+	files, err := a.ReadFiles(paths)
+	if err != nil {
+		return nil, cli.BadInput(err)
+	}
+	off, err := offline.Parse(files)
+	if err != nil {
+		return nil, cli.BadInput(err)
+	}
+	a.ReportSkipped(off.Inventory)
+	return off, nil
+}
+
+// readForEvaluation is [app.readOffline] for commands that evaluate connections.
+func (a *app) readForEvaluation(paths []string) (*offline.Input, error) {
+	off, err := a.readOffline(paths)
+	if err == nil {
+		a.warnDefaultNamespace(off)
+	}
+	return off, err
+}
+
+// warnDefaultNamespace warns about policies in the default namespace if it has no workloads. Many projects omit
+// the namespace and rely on the -n flag of kubectl or Helm.
+func (a *app) warnDefaultNamespace(off *offline.Input) {
+	view, n := off.Cluster.View(), 0
+	for _, p := range off.Set.Policies() {
+		if p.Namespace == policy.DefaultNamespace {
+			n++
+		}
+	}
+	if n > 0 && len(view.Workloads) > 0 && len(view.In(policy.DefaultNamespace)) == 0 {
+		fmt.Fprintf(a.Err, "bulkhead: %s in namespace default, as all that name none, and no workload there is known; add metadata.namespace\n", cli.Plural(n, "policy is", "policies are"))
+	}
+}
+
+// needPolicies returns an error if the input contains no policies.
+func needPolicies(o *offline.Input, paths []string) error {
+	if o.Set.Len()+len(o.Set.Shadows()) > 0 {
+		return nil
+	}
+	return cli.BadInput(fmt.Errorf("%s: no policy in it", strings.Join(paths, ", ")))
+}
+
+// readEdges reads saved output of "bulkhead graph -o json" or "bulkhead flows -o json".
+func (a *app) readEdges(name string) ([]api.Edge, error) {
+	data, err := a.ReadText(name, "flows", maxProbesFile)
+	if err != nil {
+		return nil, cli.BadInput(err)
+	}
+	edges, err := flowfile.Parse(data)
+	if err != nil {
+		return nil, cli.BadInput(fmt.Errorf("%s:%w", name, err))
+	}
+	return edges, nil
+}

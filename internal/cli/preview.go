@@ -1,0 +1,128 @@
+package cli
+
+import (
+	"bufio"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/count"
+)
+
+// PrintPreview prints the effect of a change on the observed edges.
+func (env *Env) PrintPreview(p api.Preview) error {
+	for _, part := range []struct {
+		verb  string
+		names []string
+	}{{"create", p.Created}, {"change", p.Changed}, {"remove", p.Removed}} {
+		for _, name := range part.names {
+			fmt.Fprintf(env.Out, "would %s  %s\n", part.verb, name)
+		}
+	}
+	for _, m := range p.Modes {
+		fmt.Fprintf(env.Out, "would set     %s\n", m)
+	}
+	env.PrintRows("breaks", p.Breaks)
+	fresh, until := Denials(p.Denies)
+	env.PrintRows("denies", fresh)
+	env.PrintRows("opens", p.Opens)
+	for _, e := range p.Unknown {
+		env.PrintEdge("unknown", EdgeOfRow(&api.PreviewRow{Edge: e, Reason: "too little is known of one of its ends"}))
+	}
+	for _, rule := range p.Unused {
+		fmt.Fprintf(env.Out, "unused  %s: nothing that was seen needs it\n", rule)
+	}
+	for _, w := range p.Warnings {
+		fmt.Fprintf(env.Out, "warning  %s\n", w)
+	}
+	if until != "" {
+		until = "; " + until
+	}
+	_, err := fmt.Fprintf(env.Out, "%s would break, %s would open%s\n", Plural(len(p.Breaks), "seen edge", "seen edges"),
+		Plural(len(p.Opens), "seen edge", "seen edges"), until)
+	return err
+}
+
+// Denials returns the edges that a change newly denies by policy while their mode still lets them pass, and a
+// summary that includes edges denied earlier. The summary is empty if there are none.
+func Denials(all []api.PreviewRow) (fresh []api.PreviewRow, text string) {
+	for _, r := range all {
+		if !r.Already {
+			fresh = append(fresh, r)
+		}
+	}
+	if len(all) == 0 {
+		return nil, ""
+	}
+	text = "mode enforce would deny " + Plural(len(all), "seen edge", "seen edges")
+	switch old := len(all) - len(fresh); {
+	case len(fresh) == 0:
+		text += ", as before this change"
+	case old > 0:
+		text += fmt.Sprintf(", %d of them as before this change", old)
+	}
+	return fresh, text
+}
+
+// PrintRows prints each row with [Env.PrintEdge].
+func (env *Env) PrintRows(verb string, rows []api.PreviewRow) {
+	for _, r := range rows {
+		env.PrintEdge(verb, EdgeOfRow(&r))
+	}
+}
+
+// PrintEdge prints the effect on one edge, followed by the reason. Scripts match on verb.
+func (env *Env) PrintEdge(verb string, e Edge) {
+	fmt.Fprintf(env.Out, "%s  %s → %s %s (%s)\n", env.Colorize(verb), e.Client, e.Server, PortOf(e.Protocol, e.Port), seenText(e))
+	for part := range strings.SplitSeq(e.Reason, "; ") {
+		fmt.Fprintf(env.Out, "         %s\n", part)
+	}
+}
+
+// Confirm prompts before a disruptive change. Without a terminal, the change is refused.
+func (env *Env) Confirm(why string) error {
+	if !env.Interactive {
+		return Refused("%s; nothing was changed; give --yes to do it anyway", why)
+	}
+	fmt.Fprintf(env.Err, "%s. Continue? [y/N] ", why)
+	line, err := bufio.NewReader(env.In).ReadString('\n')
+	if answer := strings.ToLower(strings.TrimSpace(line)); err == nil && (answer == "y" || answer == "yes") {
+		return nil
+	}
+	return Refused("%s; nothing was changed", why)
+}
+
+// Edge is an observed edge and the rule that would decide it.
+type Edge struct {
+	Client   string    `json:"client"`
+	Server   string    `json:"server"`
+	Protocol string    `json:"protocol"`
+	Port     uint16    `json:"port"`
+	Count    uint64    `json:"count"`
+	Denied   uint64    `json:"denied"`
+	First    time.Time `json:"first"`
+	Last     time.Time `json:"last"`
+	Side     string    `json:"side,omitempty"` // egress or ingress: whose policy decides
+	Rule     string    `json:"rule,omitempty"` // that decides; none: the default does
+	Reason   string    `json:"reason,omitempty"`
+}
+
+// EdgeOfRow converts a row of the daemon's preview.
+func EdgeOfRow(r *api.PreviewRow) Edge {
+	return Edge{
+		Client: r.Client, Server: r.Server, Protocol: r.Protocol, Port: r.Port, Count: r.Count, Denied: r.Denied,
+		First: r.First, Last: r.Last, Rule: r.Rule, Reason: r.Reason,
+	}
+}
+
+func seenText(e Edge) string {
+	text := "seen " + count.Of(e.Count, "time", "times")
+	if e.Count == 0 {
+		text = "denied " + count.Of(e.Denied, "time", "times")
+	}
+	if !e.Last.IsZero() {
+		text += fmt.Sprintf(", last %s ago", Age(e.Last))
+	}
+	return text
+}
