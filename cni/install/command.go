@@ -50,11 +50,12 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	flags.StringVar(&o.BinDir, "bin-dir", "", "`folder` of the runtime's plugins (default: likewise, else the first that is there of "+strings.Join(defaultBinDirs, ", ")+")")
 	flags.StringVar(&o.StateDir, "state-dir", "/var/lib/bulkhead", "the daemon's state `folder`, where the original is kept")
 	flags.StringVar(&o.Socket, "socket", api.DefaultSocket, "the daemon's `socket`")
-	flags.StringVar(&o.FailurePolicy, "failure-policy", "", "install: `closed` (the default) or open: what becomes of new containers while the daemon is away")
+	flags.StringVar(&o.FailurePolicy, "failure-policy", "", "install: `closed` or open: whether new containers start while the daemon is down (default: the previous choice, else closed)")
 	flags.BoolVar(&o.All, "all", false, "every network of the folder; else the one that pods get and those of nerdctl, or all where Podman has CNI")
 	flags.BoolVar(&o.DryRun, "dry-run", false, "print what would be changed, and change nothing")
 	flags.DurationVar(&o.Wait, "wait", 0, "install: how long to wait for a network and for the daemon")
 	flags.BoolVar(&watch, "watch", false, "install: never end; take the place again whenever the main plugin writes its list anew")
+	flags.BoolVar(&o.noCopy, "no-copy", false, "install: add no NAME"+copySuffix+", for runtimes that attach pods to every file of the folder (default: the previous choice)")
 	command := ""
 	if len(args) > 0 {
 		command, args = args[0], args[1:]
@@ -65,6 +66,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 		}
 		return exitUsage
 	}
+	flags.Visit(func(f *flag.Flag) { o.noCopySet = o.noCopySet || f.Name == "no-copy" })
 	if err := o.check(flags.Args(), watch); err != nil {
 		fmt.Fprintln(stderr, "bulkhead-cni:", err)
 		return exitUsage

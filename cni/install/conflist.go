@@ -192,9 +192,18 @@ func (e section) like(other []byte) []byte {
 // says whether our element in a list says the same as the section, where that says something.
 func (c *conflist) says(e section) bool {
 	var has section
-	p := c.plugins[c.ours()]
-	if json.Unmarshal(c.text[p.start:p.end], &has) != nil {
+	if json.Unmarshal(c.element(c.ours()), &has) != nil {
 		return false
 	}
 	return (e.Socket == "" || e.Socket == has.Socket) && (e.FailurePolicy == "" || e.FailurePolicy == has.FailurePolicy)
+}
+
+// element returns the text of the i-th plugin.
+func (c *conflist) element(i int) []byte { return c.text[c.plugins[i].start:c.plugins[i].end] }
+
+// failurePolicy returns that of our element, which must exist.
+func (c *conflist) failurePolicy() string {
+	var has section
+	_ = json.Unmarshal(c.element(c.ours()), &has) // a malformed value counts as unset
+	return has.FailurePolicy
 }

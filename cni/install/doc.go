@@ -8,6 +8,8 @@
 //	install     find the folders → is the daemon there? → copy the plugin → keep the original → rename the new list
 //	uninstall   the original, where the list is as we left it; else the list without our element
 //
+// Some networks also get a chained copy of their file; see copies.go.
+//
 // Where Podman has no CNI, the same commands write and remove its hook; see package cni.
 //
 // Ours stands last when it is put in: rules are made for what the plugins before it left, such as the MAC address

@@ -98,10 +98,13 @@ func (h host) lend(like string, f *os.File) error {
 	if err := unix.Stat(at, &st); err != nil {
 		return &fs.PathError{Op: "stat", Path: like, Err: err}
 	}
-	if err := f.Chown(int(st.Uid), int(st.Gid)); err != nil && !errors.Is(err, fs.ErrPermission) { // root without CAP_CHOWN
+	if err := f.Chmod(fs.FileMode(st.Mode & 0o777)); err != nil { // first: after the chown it would need CAP_FOWNER
 		return err
 	}
-	return f.Chmod(fs.FileMode(st.Mode & 0o777))
+	if err := f.Chown(int(st.Uid), int(st.Gid)); !errors.Is(err, fs.ErrPermission) { // root without CAP_CHOWN
+		return err
+	}
+	return nil
 }
 
 // remove removes a file of the node; one that is not there is no error.
@@ -133,7 +136,7 @@ func advice(err error) string {
 	case errors.Is(err, unix.EROFS):
 		return "; it is mounted read-only: mount it writable, or name another folder (--conf-dir, --bin-dir)"
 	case errors.Is(err, fs.ErrPermission):
-		return "; run it as root"
+		return "; run it as root, with CAP_DAC_OVERRIDE if another user owns the folder"
 	case errors.Is(err, fs.ErrNotExist): // the folder of plugins: that of networks was read
 		return "; name the folder of the runtime's plugins: --bin-dir"
 	}

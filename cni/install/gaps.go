@@ -47,7 +47,7 @@ func Chains(ctx context.Context, confDir string) ([]Chain, error) {
 	errs := []error{err}
 	var out []Chain
 	for _, f := range places {
-		networks, err := h.networks(f, o.All)
+		networks, err := o.networks(h, f)
 		if !errors.Is(err, errNoNetwork) {
 			errs = append(errs, err)
 		}

@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -38,7 +39,8 @@ func (o Options) hook(ctx context.Context, h host) (changed int, err error) {
 		fmt.Fprintf(o.Out, "would write %s\n", hookFile)
 		return 0, nil
 	}
-	if err := o.daemonAnswers(ctx, h); err != nil {
+	o.FailurePolicy = cmp.Or(o.FailurePolicy, h.kept(o.StateDir).record().FailurePolicy)
+	if err := o.daemonAnswers(ctx, h); err != nil && !(h.there(hookFile) && o.FailurePolicy == "open") {
 		return 0, err
 	}
 	c := cni.DefaultConfig()

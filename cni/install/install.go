@@ -2,6 +2,7 @@ package install
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,16 +21,18 @@ import (
 
 // Options are what the commands are told. Paths are the node's own, wherever its files are for us.
 type Options struct {
-	Root          string // where the node's files are; empty: here
-	ConfDir       string // of the runtime's networks; empty: what its configuration says
-	BinDir        string // of the runtime's plugins, likewise
-	StateDir      string // where originals are kept
-	Socket        string // of the daemon
-	FailurePolicy string // empty: closed in a new element, and what is there in an old one
-	All           bool   // every network of the folder, not only the one that a kubelet's containers get
-	DryRun        bool
-	Wait          time.Duration // for a network and a daemon, where one of them is missing
-	podman        string        // what makes its networks; see [cni.PodmanBackend]
+	Root              string // where the node's files are; empty: here
+	ConfDir           string // of the runtime's networks; empty: what its configuration says
+	BinDir            string // of the runtime's plugins, likewise
+	StateDir          string // where originals are kept
+	Socket            string // of the daemon
+	FailurePolicy     string // empty: the previous choice, else closed
+	All               bool   // every network of the folder, not only the one that a kubelet's containers get
+	DryRun            bool
+	Wait              time.Duration // for a network and a daemon, where one of them is missing
+	podman            string        // what makes its networks; see [cni.PodmanBackend]
+	noCopy, noCopySet bool          // the value of --no-copy, and whether it was given
+	watching          bool          // the installer keeps running, so it can keep mirrors current
 
 	Out io.Writer // what was done
 }
@@ -68,54 +71,100 @@ func missing(err error) bool {
 	return errors.Is(err, errNoNetwork) || errors.As(err, &daemon)
 }
 
-// install is Install without the lock; it says how many lists it changed.
+// install is Install without the lock. It returns the number of lists that it changed.
 func (o Options) install(ctx context.Context) (changed int, err error) {
 	h := host{o.Root}
-	if o.podman == "netavark" {
-		if changed, err = o.hook(ctx, h); err != nil || !h.runsPods() {
-			return changed, err
-		}
+	k := h.kept(o.StateDir)
+	if !o.noCopySet {
+		o.noCopy = k.record().NoCopy
 	}
+	if o.podman == "netavark" {
+		changed, err = o.hook(ctx, h)
+	}
+	if err == nil && (o.podman != "netavark" || h.runsPods()) {
+		var lists int
+		lists, err = o.installLists(ctx, h)
+		changed += lists
+	}
+	if err != nil || o.DryRun {
+		return changed, err
+	}
+	return changed, o.recordSuccess(k)
+}
+
+// installLists chains the networks of all runtimes.
+func (o Options) installLists(ctx context.Context, h host) (changed int, err error) {
 	places, err := h.findFolders(o.ConfDir, o.BinDir)
 	if err != nil {
 		return 0, err
 	}
 	var errs, absent []error
 	for _, f := range places {
-		o.clean(h, f)
-		networks, err := h.networks(f, o.All)
+		n, err := o.installIn(ctx, h, f)
 		if errors.Is(err, errNoNetwork) {
 			absent = append(absent, err)
-			continue
+		} else {
+			errs = append(errs, err)
 		}
-		if err != nil {
-			err = fmt.Errorf("%w; nothing was changed there", err)
-		}
-		for _, n := range networks {
-			did, chainErr := o.chain(ctx, h, n)
-			if did {
-				changed++
-			}
-			if chainErr != nil && (err == nil || !strings.Contains(err.Error(), chainErr.Error())) { // one folder fails alike for each list
-				err = errors.Join(err, chainErr)
-			}
-		}
-		errs = append(errs, err)
+		// Copies are removed last, when the list that takes over is chained.
+		_, err = o.removeCopies(h, f, o.noCopy && err == nil)
+		changed, errs = changed+n, append(errs, err)
 	}
 	if len(absent) == len(places) { // else one of several runtimes is in use
-		errs = absent
+		errs = append(errs, absent...)
 	}
 	return changed, errors.Join(errs...)
 }
 
-// chain puts the plugin into one list, and says whether that changed it.
+// installIn chains the networks of one directory.
+func (o Options) installIn(ctx context.Context, h host, f folders) (changed int, err error) {
+	o.clean(h, f)
+	if k := h.kept(o.StateDir); !o.DryRun {
+		if err = k.writeBack(f); err == nil && !o.noCopy {
+			err = k.undoRenames(f)
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	networks, err := o.networks(h, f)
+	if err != nil && !errors.Is(err, errNoNetwork) {
+		err = fmt.Errorf("%w; nothing was changed there", err)
+	}
+	for _, n := range networks {
+		did, chainErr := o.installNetwork(ctx, h, n)
+		if did {
+			changed++
+		}
+		if chainErr != nil && (err == nil || !strings.Contains(err.Error(), chainErr.Error())) { // one directory fails alike for each list
+			err = errors.Join(err, chainErr)
+		}
+	}
+	return changed, err
+}
+
+// installNetwork chains one network and updates its mirror. It reports whether the list changed.
+func (o Options) installNetwork(ctx context.Context, h host, n network) (bool, error) {
+	k := h.kept(o.StateDir)
+	o.FailurePolicy = cmp.Or(o.FailurePolicy, k.failurePolicyOf(n))
+	mirrored := o.wantsMirror(h, n) || isList(n.file) && h.there(copyOf(n.file))
+	changed, err := o.chain(ctx, h, n)
+	if err == nil && mirrored && !o.DryRun {
+		file := copyOf(n.file)
+		changed = changed || h.there(k.mirrored(file)) && !h.there(file) // another program removed it
+		err = k.mirror(n.file)
+	}
+	return changed, err
+}
+
+// chain puts the plugin into one list, and reports whether that changed it.
 func (o Options) chain(ctx context.Context, h host, n network) (bool, error) {
 	program, err := os.ReadFile("/proc/self/exe")
 	if err != nil {
 		return false, err
 	}
 	in := n.list.ours() >= 0
-	if !in { // else containers wait for the daemon already
+	if !in && !h.there(copyOf(n.file)) { // else containers wait for the daemon already
 		if err := o.daemonAnswers(ctx, h); err != nil {
 			return false, err
 		}
@@ -128,7 +177,7 @@ func (o Options) chain(ctx context.Context, h host, n network) (bool, error) {
 		}
 		copies = append(copies, bin)
 	}
-	if in && n.list.says(o.section()) {
+	if in && n.list.says(o.section()) && bytes.Equal(unchainDelegates(n.list.text), n.list.text) {
 		return false, nil
 	}
 	list := n.list
@@ -137,7 +186,7 @@ func (o Options) chain(ctx context.Context, h host, n network) (bool, error) {
 			return false, fmt.Errorf("%s: without our element: %w; nothing was changed there", n.file, err)
 		}
 	}
-	after := list.with(o.section())
+	after := unchainDelegates(list.with(o.section()))
 	if _, err := parseConflist(after); err != nil {
 		return false, fmt.Errorf("%s: with our element: %w; nothing was changed there", n.file, err)
 	}
@@ -161,7 +210,7 @@ func (o Options) putList(h host, n network, after []byte) error {
 	if err := h.replace(n.to, after, 0o644, n.file, nil); err != nil {
 		return err
 	}
-	if n.to != n.file {
+	if n.to != n.file && !isCopy(n.to) {
 		return h.remove(n.file)
 	}
 	return nil
@@ -223,10 +272,20 @@ func runs(file string) error {
 
 // daemonAnswers makes sure that containers can start once the plugin is in the chain.
 func (o Options) daemonAnswers(ctx context.Context, h host) error {
-	if o.FailurePolicy == "open" || o.DryRun {
+	if o.DryRun {
 		return nil
 	}
-	return o.askDaemon(ctx, h)
+	err := o.askDaemon(ctx, h)
+	if o.FailurePolicy == "open" && !isRefusal(err) {
+		return nil
+	}
+	return err
+}
+
+// isRefusal reports whether the daemon is running but does not accept containers.
+func isRefusal(err error) bool {
+	var response *api.Error
+	return errors.As(err, &response) && response.Code != api.Stopping
 }
 
 func (o Options) askDaemon(ctx context.Context, h host) error {

@@ -13,6 +13,8 @@ import (
 //
 //	STATE/cni/original/etc/cni/net.d/10-main.conf       as the main plugin wrote it, byte for byte
 //	STATE/cni/installed/etc/cni/net.d/10-main.conflist  as we left it
+//	STATE/cni/mirrored/etc/cni/net.d/…                  a mirror, when it last matched its source
+//	STATE/cni/record.json                               see [Record]
 type kept struct {
 	host
 	dir string
@@ -22,10 +24,14 @@ func (h host) kept(stateDir string) kept { return kept{h, filepath.Join(stateDir
 
 func (k kept) original(file string) string  { return filepath.Join(k.dir, "original", file) }
 func (k kept) installed(file string) string { return filepath.Join(k.dir, "installed", file) }
+func (k kept) mirrored(file string) string  { return filepath.Join(k.dir, "mirrored", file) }
 
 // put writes down what a list was and what it will be. The original comes first: a run that ends in between leaves
 // a list of which we know nothing yet, and in which we are not. Where we are in it already it is no original.
 func (k kept) put(n network, after []byte) error {
+	if isCopy(n.to) {
+		return k.write(k.installed(n.to), after) // the original stays in place
+	}
 	if n.list.ours() >= 0 {
 		if _, _, err := k.originalOf(n.to); err != nil {
 			return nil // chained by hand

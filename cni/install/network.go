@@ -34,26 +34,23 @@ const nerdctlLists = "nerdctl-*.conflist"
 
 // networks reads the list that a runtime uses for its containers: the first by name, which all of them take, or the
 // one that CRI-O is told. Podman and nerdctl choose by name for each container: of nerdctl every list is taken, and with
-// all every one of the folder.
+// All every one of the folder. So is every file that has a copy, which must stay current.
 //
 // Errors: errNoNetwork; a file that a runtime could not read either.
-func (h host) networks(f folders, all bool) ([]network, error) {
-	var files []string
-	for _, ending := range endings {
-		files = append(files, h.glob(filepath.Join(f.conf, "*"+ending))...)
-	}
-	slices.Sort(files)
-	for _, dir := range h.subfolders(f.conf) {
-		files = append(files, h.glob(filepath.Join(dir, nerdctlLists))...)
-	}
+func (o Options) networks(h host, f folders) ([]network, error) {
 	var out []network
 	var errs []error
 	pods := false // their list is found
-	for _, file := range files {
-		if pods && !all && !isOfNerdctl(file) {
+	for _, file := range h.networkFiles(f) {
+		copied := h.there(copyOf(file))
+		if isCopy(file) || copied && h.sourceOf(copyOf(file)) != file {
 			continue
 		}
-		n, err := h.readNetwork(f, file)
+		always := o.All || isOfNerdctl(file) || copied
+		if pods && !always {
+			continue
+		}
+		n, err := o.readNetwork(h, f, file)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s:%w", file, err))
 			if pods {
@@ -71,7 +68,7 @@ func (h host) networks(f folders, all bool) ([]network, error) {
 		if !isOfNerdctl(file) || forPods && !slices.Contains(f.bins, f.nerdctl) && h.there(f.bins...) {
 			n.programs = append(n.programs, f.bins)
 		}
-		if pods = pods || forPods; forPods || all || isOfNerdctl(file) {
+		if pods = pods || forPods; forPods || always {
 			out = append(out, n)
 		}
 	}
@@ -79,6 +76,18 @@ func (h host) networks(f folders, all bool) ([]network, error) {
 		return nil, fmt.Errorf("%s: %w", f.conf, errNoNetwork)
 	}
 	return out, errors.Join(errs...)
+}
+
+// networkFiles lists the files that runtimes load, in their order.
+func (h host) networkFiles(f folders) (files []string) {
+	for _, ending := range endings {
+		files = append(files, h.glob(filepath.Join(f.conf, "*"+ending))...)
+	}
+	slices.Sort(files)
+	for _, dir := range h.subfolders(f.conf) {
+		files = append(files, h.glob(filepath.Join(dir, nerdctlLists))...)
+	}
+	return files
 }
 
 func isOfNerdctl(file string) bool {
@@ -95,19 +104,15 @@ func (h host) subfolders(dir string) []string {
 	})
 }
 
-func (h host) readNetwork(f folders, file string) (n network, err error) {
+func (o Options) readNetwork(h host, f folders, file string) (n network, err error) {
 	n = network{folders: f, file: file, to: file}
 	if n.text, err = h.read(file); err != nil {
 		return n, err
 	}
-	if strings.HasSuffix(file, endings[0]) {
+	if isList(file) {
 		n.list, err = parseConflist(n.text)
-	} else {
-		n.list, err = listOf(n.text)
-		n.to = strings.TrimSuffix(file, filepath.Ext(file)) + endings[0]
-		if len(h.glob(n.to)) > 0 { // of somebody else, and not in use
-			n.to = file + endings[0]
-		}
+	} else if n.list, err = listOf(n.text); err == nil {
+		n.to, n.list = o.listFor(h, file, n.list)
 	}
 	if err != nil {
 		return n, err
@@ -117,4 +122,20 @@ func (h host) readNetwork(f folders, file string) (n network, err error) {
 			v, strings.Join(cni.Versions.SupportedVersions(), ", "))
 	}
 	return n, err
+}
+
+// listFor returns the path and current content of the list for a single plugin's file: a copy, or else a list that
+// replaces the file.
+func (o Options) listFor(h host, file string, single *conflist) (string, *conflist) {
+	if !o.noCopy && !single.isThinMultus() {
+		if current, err := h.readList(copyOf(file)); err == nil && sameMainPlugin(current, single) {
+			return copyOf(file), current
+		}
+		return copyOf(file), single
+	}
+	to := strings.TrimSuffix(file, filepath.Ext(file)) + endings[0]
+	if was, _, _ := h.kept(o.StateDir).originalOf(to); h.there(to) && was != file { // it belongs to another program
+		to = file + endings[0]
+	}
+	return to, single
 }

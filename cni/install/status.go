@@ -34,7 +34,7 @@ func (o Options) Status(ctx context.Context) (good bool, err error) {
 		say(false, "hook", "Podman has no CNI here, and nothing to call instead: bulkhead-cni install")
 	}
 	for _, f := range places {
-		networks, err := h.networks(f, o.All)
+		networks, err := o.networks(h, f)
 		if err != nil {
 			say(false, "chain", "%v", err)
 		}

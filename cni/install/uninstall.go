@@ -66,14 +66,32 @@ func (o Options) Uninstall() error {
 	return err
 }
 
-// unchain takes our element out of all lists of a folder, also of those that are not in use now, and says of how many.
+// unchain removes every reference to the plugin from a directory, and returns the number of files that it changed.
 func (o Options) unchain(h host, f folders) (changed int, err error) {
-	var errs []error
-	files := h.glob(filepath.Join(f.conf, "*"+endings[0]))
-	for _, dir := range h.subfolders(f.conf) {
-		files = append(files, h.glob(filepath.Join(dir, nerdctlLists))...)
+	if !o.DryRun {
+		if err := h.kept(o.StateDir).writeBack(f); err != nil {
+			return 0, err
+		}
 	}
-	for _, file := range files {
+	changed, listsErr := o.unchainLists(h, f)
+	removed, err := o.removeCopies(h, f, true)
+	if err = errors.Join(listsErr, err); err != nil || o.DryRun {
+		return changed + removed, err
+	}
+	embedding, err := h.editAll(f, unchainDelegates)
+	for _, file := range embedding {
+		fmt.Fprintf(o.Out, "%s: removing bulkhead-cni from its delegates\n", file)
+	}
+	return changed + removed + len(embedding), err
+}
+
+// unchainLists removes our element from all lists of a directory, including those that are not in use.
+func (o Options) unchainLists(h host, f folders) (changed int, err error) {
+	var errs []error
+	for _, file := range h.networkFiles(f) {
+		if !isList(file) || isCopy(file) {
+			continue
+		}
 		text, err := h.read(file)
 		if err != nil || !strings.Contains(string(text), pluginName) {
 			errs = append(errs, err)
@@ -109,8 +127,10 @@ func (o Options) restore(h host, file string, list *conflist) error {
 		fmt.Fprintf(o.Out, "%s", diff.Diff(file, list.text, was, before))
 		return nil
 	}
-	if err := h.replace(was, before, 0o644, file, nil); err != nil {
-		return err
+	if was == file || !h.there(was) { // else its owner has written a newer one
+		if err := h.replace(was, before, 0o644, file, nil); err != nil {
+			return err
+		}
 	}
 	if was != file {
 		if err := h.remove(file); err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/fsnotify/fsnotify"
@@ -26,28 +27,20 @@ const (
 // chain: main plugins write their whole list when they start. It ends with ctx and leaves everything in place, and
 // stands down when the plugin is uninstalled or another watch begins.
 func (o Options) Watch(ctx context.Context) error {
-	told := ""
-	tell := func(err error) {
-		text := ""
-		if err != nil {
-			text = err.Error()
-		}
-		if text != told && ctx.Err() == nil {
-			if told = text; text != "" {
-				fmt.Fprintf(o.Out, "%s; it is tried again\n", text)
-			}
+	logged := ""
+	report := func(err error) {
+		if err == nil {
+			logged = ""
+		} else if err.Error() != logged && ctx.Err() == nil {
+			logged = err.Error()
+			fmt.Fprintf(o.Out, "%s; it is tried again\n", logged)
 		}
 	}
-	// Without a daemon nothing is written: somebody may be taking a former installation off this node just now.
-	for err := o.askDaemon(ctx, host{o.Root}); err != nil; err = o.askDaemon(ctx, host{o.Root}) {
-		tell(err)
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(watchSoon):
-		}
+	if !o.awaitDaemon(ctx, report) {
+		return nil
 	}
 	o = o.withPodman(ctx)
+	o.watching = true
 	mine, err := o.beginWatch()
 	if err != nil {
 		return err
@@ -57,34 +50,22 @@ func (o Options) Watch(ctx context.Context) error {
 		return err
 	}
 	defer events.Close()
-	var fights []time.Time
+	var repairs conflicts
 	for {
-		o.follow(events) // first, or a change while we look would be missed
-		k := host{o.Root}.kept(o.StateDir)
-		k.forgetGone()
-		before := len(k.lists())
-		changed, err := o.again(ctx, mine)
-		if errors.Is(err, errStoodDown) {
+		o.follow(events) // first, so that no change during the pass is missed
+		err := o.again(ctx, mine, &repairs)
+		next, change := watchEvery, events.Events
+		switch {
+		case errors.Is(err, errStoodDown):
 			fmt.Fprintln(o.Out, err)
 			<-ctx.Done()
 			return nil
-		}
-		next := watchEvery
-		if err != nil {
+		case errors.Is(err, errConflict):
+			next, change = fightPause, nil
+		case err != nil:
 			next = watchSoon
 		}
-		tell(err)
-		if changed > len(k.lists())-before { // else networks are new
-			fights = append(fights, time.Now())
-		}
-		for len(fights) > 0 && time.Since(fights[0]) > time.Minute {
-			fights = fights[1:]
-		}
-		var change <-chan fsnotify.Event = events.Events
-		if len(fights) >= maxFights {
-			fmt.Fprintf(o.Out, "somebody takes bulkhead-cni out of the chain again and again; next try in %v. Cilium does so unless its setting cni.exclusive is false\n", fightPause)
-			next, change, fights = fightPause, nil, nil
-		}
+		report(err)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -93,6 +74,37 @@ func (o Options) Watch(ctx context.Context) error {
 		case <-time.After(next):
 		}
 	}
+}
+
+// awaitDaemon waits until the daemon responds, even with a refusal, and returns false if ctx ends first. Nothing is
+// written until then, because the cleanup of a previous installation may still be running.
+func (o Options) awaitDaemon(ctx context.Context, report func(error)) bool {
+	for {
+		err := o.askDaemon(ctx, host{o.Root})
+		if err == nil || isRefusal(err) {
+			return true
+		}
+		report(err)
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(watchSoon):
+		}
+	}
+}
+
+var errConflict = fmt.Errorf("another program keeps removing bulkhead-cni from the chain, as Cilium does unless cni.exclusive is false; pausing for %v", fightPause)
+
+// conflicts are the times of recent repairs of the chain.
+type conflicts []time.Time
+
+// add records a repair, and returns errConflict if there were too many within a minute.
+func (c *conflicts) add() error {
+	*c = append(slices.DeleteFunc(*c, func(t time.Time) bool { return time.Since(t) > time.Minute }), time.Now())
+	if len(*c) < maxFights {
+		return nil
+	}
+	return errConflict
 }
 
 // drain takes what has come together with an event.
@@ -145,19 +157,29 @@ func (o Options) beginWatch() (os.FileInfo, error) {
 	return os.Stat(file)
 }
 
-// again installs unless the watch is over.
-func (o Options) again(ctx context.Context, mine os.FileInfo) (changed int, err error) {
+// again installs unless the watch is over. It records a failure for the daemon to report.
+func (o Options) again(ctx context.Context, mine os.FileInfo, repairs *conflicts) error {
 	release, err := o.lock()
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer release()
 	file, err := o.watchFile()
 	if err != nil {
-		return 0, err
+		return err
 	}
 	if now, err := os.Stat(file); err != nil || !os.SameFile(now, mine) || !now.ModTime().Equal(mine.ModTime()) {
-		return 0, errStoodDown
+		return errStoodDown
 	}
-	return o.install(ctx)
+	k := host{o.Root}.kept(o.StateDir)
+	k.forgetGone()
+	before := len(k.lists())
+	changed, err := o.install(ctx)
+	if changed > max(len(k.lists())-before, 0) { // else the networks are new
+		err = errors.Join(err, repairs.add())
+	}
+	if err != nil && ctx.Err() == nil {
+		return errors.Join(err, k.update(func(r *Record) { r.Error = err.Error() }))
+	}
+	return err
 }

@@ -1,0 +1,152 @@
+package install
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// A copy is a chained list that sorts directly before the main plugin's file, its source, so that runtimes load it
+// instead. It follows its source and is removed with it. There are two reasons for a copy:
+//
+//   - The source configures a single plugin and cannot contain a chain. It keeps its name, so that its owner can still
+//     update and delete it.
+//   - The main plugin rewrites the source at boot, before Bulkhead runs. Such a copy is a mirror: both files have the
+//     same content, and an edit to either is carried over to the other.
+const copySuffix = ".bulkhead.conflist"
+
+func isCopy(file string) bool { return strings.HasSuffix(file, copySuffix) }
+
+func isList(file string) bool { return strings.HasSuffix(file, endings[0]) }
+
+func copyOf(source string) string {
+	return strings.TrimSuffix(source, filepath.Ext(source)) + copySuffix
+}
+
+func (h host) copies(f folders) []string { return h.glob(filepath.Join(f.conf, "*"+copySuffix)) }
+
+// sourceOf returns the file that a runtime would load without the copy, or "" if it is gone.
+func (h host) sourceOf(file string) string {
+	for _, ending := range slices.Sorted(slices.Values(endings)) {
+		if source := strings.TrimSuffix(file, copySuffix) + ending; h.there(source) {
+			return source
+		}
+	}
+	return ""
+}
+
+func (h host) readList(file string) (*conflist, error) {
+	text, err := h.read(file)
+	if err != nil {
+		return nil, err
+	}
+	return parseConflist(text)
+}
+
+// sameMainPlugin reports whether two lists start with the same configuration, ignoring formatting.
+func sameMainPlugin(a, b *conflist) bool {
+	var x, y any
+	return json.Unmarshal(a.element(0), &x) == nil && json.Unmarshal(b.element(0), &y) == nil && reflect.DeepEqual(x, y)
+}
+
+// wantsMirror reports whether a list is likely to be rewritten at boot. Lists of the reference bridge plugin are
+// usually static, so they get a mirror only after they were rewritten once.
+func (o Options) wantsMirror(h host, n network) bool {
+	if !o.watching || o.noCopy || o.All || o.FailurePolicy == "open" || !isList(n.file) || isOfNerdctl(n.file) || n.list.isThinMultus() {
+		return false
+	}
+	rewritten := n.list.ours() < 0 && h.there(h.kept(o.StateDir).installed(n.file))
+	return rewritten || n.list.plugins[0].kind != "bridge"
+}
+
+// mirror creates or updates the copy of a chained list.
+func (k kept) mirror(source string) error {
+	list, err := k.readList(source)
+	if err != nil || list.ours() < 0 {
+		return nil // it is being rewritten; the previous copy stays in use until the next pass
+	}
+	file := copyOf(source)
+	if !k.holds(file, list.text) {
+		if err := k.replace(file, list.text, 0o644, source, nil); err != nil {
+			return err
+		}
+	}
+	if k.holds(k.mirrored(file), list.text) {
+		return nil
+	}
+	return k.write(k.mirrored(file), list.text)
+}
+
+// writeBack carries edits of mirrors over to their sources: installers such as istio-cni edit only the first file of
+// the directory. If both files changed, the source wins.
+func (k kept) writeBack(f folders) error {
+	var errs []error
+	for _, file := range k.copies(f) {
+		source := k.sourceOf(file)
+		last, err := k.read(k.mirrored(file))
+		if err != nil || !isList(source) || !k.holds(source, last) {
+			continue
+		}
+		if list, err := k.readList(file); err == nil && !bytes.Equal(list.text, last) {
+			errs = append(errs, k.replace(source, list.text, 0o644, source, nil))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// removeCopies removes the copies whose source is gone, or all of them, and returns their number.
+func (o Options) removeCopies(h host, f folders, all bool) (removed int, err error) {
+	k := h.kept(o.StateDir)
+	for _, file := range h.copies(f) {
+		source := h.sourceOf(file)
+		if source != "" && !all {
+			continue
+		}
+		if o.DryRun {
+			fmt.Fprintf(o.Out, "would remove %s\n", file)
+			continue
+		}
+		if err := h.redirectReferences(f, file, source); err != nil {
+			return removed, err
+		}
+		if err := errors.Join(h.remove(file), h.remove(k.installed(file)), h.remove(k.mirrored(file))); err != nil {
+			return removed, err
+		}
+		removed++
+		fmt.Fprintf(o.Out, "%s: removed\n", file)
+		if source != "" && !isList(source) && !o.noCopy {
+			fmt.Fprintf(o.Out, "%s: as it was before\n", source)
+		}
+	}
+	return removed, nil
+}
+
+// undoRenames converts lists that replaced the file of a single plugin into copies, and restores that file.
+func (k kept) undoRenames(f folders) error {
+	for _, file := range k.lists() {
+		source, original, err := k.originalOf(file)
+		if err != nil || source == file || filepath.Dir(file) != filepath.Clean(f.conf) {
+			continue
+		}
+		list, err := k.readList(file)
+		if err != nil || list.isThinMultus() || !k.holds(k.installed(file), list.text) {
+			continue
+		}
+		err = errors.Join(k.write(k.installed(copyOf(source)), list.text), k.replace(copyOf(source), list.text, 0o644, file, nil))
+		if err == nil && !k.there(source) {
+			err = k.replace(source, original, 0o644, file, nil)
+		}
+		if err == nil {
+			err = errors.Join(k.remove(file), k.remove(k.installed(file)))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
