@@ -1,21 +1,37 @@
 #!/bin/sh
-# After an installation or upgrade, of a deb or rpm.
+# Runs after a deb ("configure [OLD-VERSION]") or rpm ("1", or more for an upgrade) is unpacked.
+# An upgrade leaves disabled units disabled and stopped units stopped.
 set -e
-if [ "$1" != 2 ] && command -v systemctl >/dev/null; then # an rpm's upgrade keeps what the owner has disabled
+new=false
+if [ "$1" = 1 ] || [ "$1 $2" = "configure " ] || [ -e /var/lib/bulkhead/reinstalled ]; then
+  new=true
+fi
+invoke=systemctl
+case "$1" in configure | abort-*)
+  if command -v deb-systemd-invoke >/dev/null; then
+    invoke=deb-systemd-invoke # respects policy-rc.d
+  fi
+  ;;
+esac
+
+if $new && command -v systemctl >/dev/null; then
   systemctl enable -q bulkhead-holder.service bulkheadd.service
 fi
-if [ -d /run/systemd/system ]; then # else it is an image's folder
+if [ -d /run/systemd/system ]; then # else an image is being built
   systemctl daemon-reload
-  if [ "$1" != 2 ]; then
-    systemctl start bulkhead-holder.service # an upgrade never restarts it: it keeps the rules in place meanwhile
-    systemctl restart bulkheadd.service
+  if $new; then
+    $invoke start bulkhead-holder.service
+    $invoke restart bulkheadd.service
   else
-    systemctl try-restart bulkheadd.service
+    $invoke try-restart bulkheadd.service # not the holder, which keeps the rules in place meanwhile
   fi
-  systemctl try-restart bulkhead-cni.service
+  $invoke try-restart bulkhead-cni.service
 fi
+rm -f /var/lib/bulkhead/reinstalled
+
 if [ -e /var/lib/bulkhead/cni ] || grep -qs '"bulkhead-cni"' /etc/cni/net.d/*.conflist /usr/share/containers/oci/hooks.d/bulkhead.json; then
-  bulkhead-cni install # the runtime may have a copy of the program
+  # This updates the runtime's copy of the plugin. A stopped daemon must not fail the upgrade.
+  bulkhead-cni install || echo "The CNI plugin was not updated. Fix the error above, then run: bulkhead-cni install" >&2
 else
   echo "To protect this host's containers: bulkhead-cni install"
 fi

@@ -68,6 +68,23 @@ func TestHost(t *testing.T) {
 	}
 }
 
+// TestHostUnits checks that the deb respects the administrator's choices about its units.
+func TestHostUnits(t *testing.T) {
+	t.Parallel()
+	h := boot(t)
+	const install = "dpkg -i --no-triggers /share/bulkhead.deb"
+	for _, step := range []struct{ name, script, want string }{
+		{"policy-rc.d forbids a start", "printf '#!/bin/sh\\nexit 101\\n' >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d; " + install, "enabled inactive"},
+		{"upgrade of a disabled daemon", "rm /usr/sbin/policy-rc.d; systemctl disable -q bulkheadd; " + install, "disabled inactive"},
+		{"installation after a removal", "dpkg -r --no-triggers bulkhead; " + install, "enabled active"},
+	} {
+		h.sh(step.script)
+		if got := h.sh("echo -n $(systemctl is-enabled bulkheadd) $(systemctl is-active bulkheadd)"); got != step.want {
+			t.Errorf("%s: the unit is %s, want %s", step.name, got, step.want)
+		}
+	}
+}
+
 // TestHostCNI: where Podman calls CNI plugins, ours stands in every network, and containers that were started with it can
 // be started anew after the package is gone.
 func TestHostCNI(t *testing.T) {

@@ -113,7 +113,7 @@ func pack(format, arch, root, built, common string, places map[string]string, r 
 		MTime:       r.date, DisableGlobbing: true,
 		Overridables: nfpm.Overridables{
 			Contents: contents, Recommends: []string{"nftables"}, Suggests: []string{"podman", "containernetworking-plugins"},
-			Scripts: nfpm.Scripts{PostInstall: script("postinstall"), PreRemove: script("preremove"), PostRemove: script("postremove")},
+			Scripts: nfpm.Scripts{PreInstall: script("preinstall"), PostInstall: script("postinstall"), PreRemove: script("preremove"), PostRemove: script("postremove")},
 			RPM:     nfpm.RPM{BuildHost: "bulkhead.dev", Compression: "zstd", Summary: "Micro-segmentation firewall for containers"},
 		},
 	})

@@ -28,6 +28,7 @@ cd /run/host
 mount -t overlay overlay -o lowerdir=/,upperdir=upper,workdir=work root
 # Only those services start that systemd itself needs, and Podman's.
 rm -rf root/etc/systemd/system root/etc/rc?.d root/etc/fstab root/var/lib/cni root/var/l*/bulkhead root/usr/share/containers/oci
+rm -f root/usr/sbin/policy-rc.d # container images have one that keeps packages from starting services
 mkdir -p root/etc/systemd/system/multi-user.target.wants
 ln -s /lib/systemd/system/podman{.socket,-restart.service} root/etc/systemd/system/multi-user.target.wants/
 echo 0123456789abcdef0123456789abcdef >root/etc/machine-id
