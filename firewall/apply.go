@@ -30,6 +30,9 @@ func (ns *Namespace) Apply(want *Ruleset) (int, error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	total, before, certain := 0, ns.applied, !ns.dirty
+	if before != nil && certain && !ns.closed {
+		ns.standby.prepare(ns.have, want)
+	}
 	for try := 1; ; try++ {
 		if err := errors.Join(ns.ready(), ns.interfacesThere(want)); err != nil {
 			return total, err
@@ -45,9 +48,11 @@ func (ns *Namespace) Apply(want *Ruleset) (int, error) {
 			if certain {
 				ns.stillVerified(before, want)
 			}
+			ns.syncStandby()
 			return total, nil
 		}
 		ns.dirty, certain = true, false
+		ns.standby.invalidate()
 		if again(err) && try < applyTries || stale(err) && try == 1 {
 			continue
 		}
@@ -61,7 +66,7 @@ func explain(err error) error {
 	case errors.Is(err, unix.EPERM):
 		return fmt.Errorf("%w; it needs CAP_NET_ADMIN, and nobody else may own the table", err)
 	case errors.Is(err, unix.EOPNOTSUPP):
-		return fmt.Errorf("%w; the kernel must know netdev egress chains (Linux 5.16) and set expressions (5.12)", err)
+		return fmt.Errorf("%w; the kernel lacks a feature that this table uses; see bulkhead doctor", err)
 	}
 	return err
 }
@@ -104,7 +109,7 @@ func (ns *Namespace) applyOnce(want *Ruleset) (int, error) {
 	rules, guards := apart(changes)
 	var err error
 	switch {
-	case len(ns.have.Tables) == 0 && ns.unconnected():
+	case len(ns.have.Tables) == 0 && ns.unconnected() && !ns.standby.covers(want.Tables[0]):
 		err = ns.commitMade(changes)
 	case loosens(ns.have, want):
 		err = ns.commitAll(guards.more, guards.rules, rules.more, rules.rules, rules.less, guards.less)
@@ -265,13 +270,30 @@ func (ns *Namespace) commit(changes []Change) error {
 		if !slices.ContainsFunc(changes, func(c Change) bool { return c.Table.Place == p }) {
 			continue
 		}
-		b := ns.transaction(p, changes)
-		err := ns.socket(p).commit(b)
-		b.empty()
-		if err != nil {
+		if err := ns.commitAt(p, changes); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// commitAt commits the changes of one place, and keeps the standby copies in step.
+func (ns *Namespace) commitAt(p Place, changes []Change) error {
+	send := func(changes []Change) error {
+		b := ns.transaction(p, changes)
+		defer b.empty()
+		return ns.socket(p).commit(b)
+	}
+	if p == AtNode {
+		return send(changes)
+	}
+	if state := ns.standby.inherit(changes); len(state) > 0 && send(slices.Concat(changes, state)) == nil {
+		return nil
+	}
+	if err := send(changes); err != nil {
+		return err
+	}
+	ns.standby.mirror(changes)
 	return nil
 }
 
@@ -290,21 +312,14 @@ func (ns *Namespace) commitMade(changes []Change) error {
 // transaction has those of the changes that are of one place. There is one at a time, to be emptied when it was carried out.
 func (ns *Namespace) transaction(p Place, changes []Change) *batch {
 	if ns.batches[p] == nil {
-		ns.batches[p] = ns.batch()
+		ns.batches[p] = ns.features.batch()
 	}
 	b := ns.batches[p]
 	for _, c := range changes {
 		if c.Table.Place == p {
-			c.encode(b, ns.features.tableFlags)
+			c.encode(b, ns.features.flags(p))
 		}
 	}
-	return b
-}
-
-// batch begins a transaction in the words that this kernel knows.
-func (ns *Namespace) batch() *batch {
-	b := newBatch()
-	b.compat, b.destroys, b.resizes = ns.features.compat, ns.features.destroys, ns.features.resizes
 	return b
 }
 

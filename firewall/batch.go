@@ -9,8 +9,9 @@ import (
 // batch is one transaction: messages that the kernel carries out together, or none of them.
 type batch struct {
 	buf    attrs
-	labels []any // what each message is, as a text or a [fmt.Stringer]: only errors need it
-	compat bool  // write rules in the form for older kernels
+	labels []any    // what each message is, as a text or a [fmt.Stringer]: only errors need it
+	tables []Change // that create, take over or delete a table
+	compat bool     // write rules in the form for older kernels
 
 	destroys bool // delete elements that end by themselves whether they are there or not
 	resizes  bool // the bound of a set can be changed
@@ -34,6 +35,7 @@ const keptRoom = 2048
 // empty makes a new batch of one that was carried out, and keeps nothing but its room.
 func (b *batch) empty() {
 	clear(b.labels)
+	b.tables = nil
 	b.buf, b.labels, b.ended, b.writes = b.buf[:0], b.labels[:0], false, false
 	if cap(b.buf) > keptRoom {
 		b.buf, b.labels = nil, nil

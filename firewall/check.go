@@ -84,6 +84,10 @@ func (ns *Namespace) check(trust time.Duration) error {
 		return fmt.Errorf("check rules: %w", err)
 	}
 	applied := ns.placed(ns.applied)
+	if now[InWorkload].others != ns.verified[InWorkload].others {
+		ns.standby.invalidate()
+	}
+	ns.syncStandby()
 	have, lost, err := ns.readDoubted(applied, &now, trust)
 	if err != nil {
 		return fmt.Errorf("check rules: %w", err)
@@ -139,10 +143,10 @@ func (ns *Namespace) readDoubted(applied *Ruleset, now *[2]verified, trust time.
 		if st == nil {
 			continue
 		}
-		if ns.features.tableFlags&tableOwner != 0 && st.owner != s.port {
+		if ns.features.flags(t.Place)&tableOwner != 0 && st.owner != s.port {
 			lost = append(lost, fmt.Sprintf("table %s %s: take ownership back", t.Family, t.Name))
 		}
-		have.Tables = append(have.Tables, st.checked(ns.features.tableFlags))
+		have.Tables = append(have.Tables, st.checked(ns.features.flags(t.Place)))
 	}
 	if trusted {
 		return nil, lost, nil

@@ -3,6 +3,7 @@ package firewall
 import (
 	"fmt"
 	"net/netip"
+	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,7 +15,11 @@ import (
 // tracking its hooks are not there, and it stays at zero whatever passes.
 func tracked(t testing.TB, path string) int {
 	t.Helper()
-	out := testIn(t, path, "cat", "/proc/sys/net/netfilter/nf_conntrack_count")
+	const counter = "/proc/sys/net/netfilter/nf_conntrack_count"
+	if _, err := os.Stat(counter); os.IsNotExist(err) {
+		return 0 // nothing has loaded nf_conntrack
+	}
+	out := testIn(t, path, "cat", counter)
 	n, err := strconv.Atoi(strings.TrimSpace(out))
 	if err != nil {
 		t.Fatal(err)

@@ -97,20 +97,6 @@ func target(q *expr.Queue) *expr.Target {
 	return &expr.Target{Name: "NFQUEUE", Rev: 3, Info: (*xt.Unknown)(&info)}
 }
 
-// probeQueue finds out in what form this kernel has a queue.
-func (f *features) probeQueue(s *socket) {
-	c := &Chain{Name: "queue", Rules: []*Rule{newRule("", queue(Spec{}))}}
-	if f.makes(s, c, false) == nil {
-		return
-	}
-	f.compat = true
-	if err := f.makes(s, c, true); err != nil {
-		f.noQueue = true
-		f.warnings = append(f.warnings, "this kernel has neither nft's queue nor the NFQUEUE target: DNS answers cannot be held, "+
-			"and what policy allows by DNS name stays closed ("+err.Error()+")")
-	}
-}
-
 // answerLogChain tells us of answers outside of the namespace, where nobody in it can forge one: the
 // queue says when an answer arrives, this what it says. It is on the way to the workload.
 func (g guard) answerLogChain() *Chain {

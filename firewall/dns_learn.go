@@ -47,6 +47,7 @@ func (ns *Namespace) Learn(list []Learned) error {
 	if err := ns.ready(); err != nil {
 		return err
 	}
+	defer ns.syncStandby()
 	c := ns.remember(list, time.Now())
 	if ns.applied == nil || !ns.applied.spec.names() || ns.dirty {
 		ns.names.sure = false

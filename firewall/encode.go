@@ -44,6 +44,7 @@ func (c Change) encode(b *batch, flags uint32) {
 	case CreateTable:
 		b.newTable(t, flags)
 	case DeleteTable:
+		b.tables = append(b.tables, c)
 		b.add(unix.NFT_MSG_DELTABLE, 0, t.Family, label, func(a *attrs) { a.name(unix.NFTA_TABLE_NAME, t.Name) })
 	case AddCounter:
 		b.add(unix.NFT_MSG_NEWOBJ, unix.NLM_F_CREATE, t.Family, label, func(a *attrs) {
@@ -137,6 +138,7 @@ func (b *batch) shrink(t *Table, s *Set, label any) {
 // newTable makes the table, or takes over one that is there and has no owner.
 func (b *batch) newTable(t *Table, flags uint32) {
 	label := fmt.Sprintf("table %s %s", t.Family, t.Name)
+	b.tables = append(b.tables, Change{Op: CreateTable, Table: t})
 	b.add(unix.NFT_MSG_NEWTABLE, unix.NLM_F_CREATE, t.Family, label, func(a *attrs) {
 		a.name(unix.NFTA_TABLE_NAME, t.Name)
 		a.u32(unix.NFTA_TABLE_FLAGS, flags)

@@ -68,6 +68,9 @@ func (ns *Namespace) cut(ctx context.Context, spec Spec, gone revoked) (int, err
 
 // sockets lists the TCP sockets of the namespace.
 func (ns *Namespace) sockets() (sockdiag.Sockets, error) {
+	if ns.features.noDiag {
+		return sockdiag.TCPFromProc(ns.file)
+	}
 	d, err := sockdiag.Open(ns.file, ns.path)
 	if err != nil {
 		return sockdiag.Sockets{}, err

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"runtime"
+	"slices"
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
@@ -19,7 +20,9 @@ type Guards struct {
 	mu      sync.Mutex
 	busy    bool // somebody commits what waits
 	waiting []*guardChange
-	left    map[string]bool // tables whose Namespace was closed and not removed
+	// inUse has the names of the tables that were created or taken over through these Guards, and whose Namespace is
+	// still open. Sweep spares them. The kernel's owner cannot be used for that: some kernels' guards have none.
+	inUse map[string]bool
 
 	kernel sync.Mutex // of sock
 }
@@ -49,7 +52,7 @@ func newGuards(node *os.File) (*Guards, error) {
 		return nil, errors.Join(err, s.close())
 	}
 	s.foreign = 0
-	return &Guards{sock: s, left: map[string]bool{}}, nil
+	return &Guards{sock: s, inUse: map[string]bool{}}, nil
 }
 
 // Untouched says that a generation, see [Generation], was the latest when the Guards were made.
@@ -78,6 +81,13 @@ func (g *Guards) others() (uint32, error) {
 func (g *Guards) commit(b *batch) error {
 	mine := &guardChange{b, make(chan error, 1)}
 	g.mu.Lock()
+	for _, c := range b.tables {
+		if c.Op == CreateTable {
+			g.inUse[c.Table.Name] = true
+		} else {
+			delete(g.inUse, c.Table.Name)
+		}
+	}
 	g.waiting = append(g.waiting, mine)
 	if g.busy {
 		g.mu.Unlock()
@@ -126,7 +136,7 @@ func (g *Guards) together(all []*guardChange) {
 	}
 }
 
-// take notes whose tables are somebody's again, or let go.
+// take marks the node's tables of a ruleset as in use, or as left behind.
 func (g *Guards) take(rs *Ruleset, left bool) {
 	if g == nil || rs == nil {
 		return
@@ -137,9 +147,9 @@ func (g *Guards) take(rs *Ruleset, left bool) {
 		switch {
 		case t.Place != AtNode:
 		case left:
-			g.left[t.Name] = true
+			delete(g.inUse, t.Name)
 		default:
-			delete(g.left, t.Name)
+			g.inUse[t.Name] = true
 		}
 	}
 }
@@ -150,15 +160,10 @@ func (g *Guards) Sweep(keep map[string]bool) ([]string, error) {
 	defer g.mu.Unlock()
 	g.kernel.Lock()
 	defer g.kernel.Unlock()
-	list, err := g.sock.orphans(keep, g.left)
+	list, err := g.sock.orphans(keep)
 	if err != nil {
 		return nil, err
 	}
-	removed, err := removeOrphans(list, g.sock.commit)
-	if err == nil {
-		for _, o := range list {
-			delete(g.left, o.table.Name)
-		}
-	}
-	return removed, err
+	list = slices.DeleteFunc(list, func(o orphan) bool { return g.inUse[o.table.Name] })
+	return removeOrphans(list, g.sock.commit)
 }

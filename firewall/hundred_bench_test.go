@@ -72,10 +72,10 @@ func BenchmarkHundred(b *testing.B) {
 
 // writeAlone adds entries to the exact sets of ingress or deletes them: a transaction for each namespace, and one for all guards.
 func writeAlone(b *testing.B, all []*Namespace, guards *Guards, op Op, v4, v6 policy.Entry) time.Duration {
-	atNode := all[0].batch()
+	atNode := all[0].features.batch()
 	inside := make([]*batch, len(all))
 	for i, ns := range all {
-		inside[i] = ns.batch()
+		inside[i] = ns.features.batch()
 		for _, t := range ns.have.Tables {
 			to := inside[i]
 			if t.Place == AtNode {

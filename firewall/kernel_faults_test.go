@@ -3,8 +3,6 @@ package firewall
 import (
 	"errors"
 	"fmt"
-	"net/netip"
-	"strings"
 	"testing"
 	"time"
 
@@ -125,57 +123,4 @@ func TestNobodyFillsOurBuffer(t *testing.T) {
 	if !errors.Is(err, unix.ECONNREFUSED) {
 		t.Errorf("a message to our socket: %v; want it refused", err)
 	}
-}
-
-// TestOldKernels runs on what the probe finds of older kernels: without persist, without owner.
-func TestOldKernels(t *testing.T) {
-	node := newTestNode(t)
-	w, peer := node.workload(t), node.workload(t)
-	peer.serve(t, 80, 53)
-	w.unguarded()
-	sides := egress(testEntry(peer.v4.String(), identity.TCP, 81, 81))
-	w.apply(t, policy.Learn, sides) // the probe has run
-	denied := func(what string) {
-		t.Helper()
-		if err := w.ns.Check(); err != nil {
-			t.Errorf("%s: %v", what, err)
-		}
-		if w.talks("tcp", netip.AddrPortFrom(peer.v4, 80), 200*time.Millisecond) {
-			t.Errorf("%s: what is denied got through", what)
-		}
-	}
-	kernel.Lock()
-	real := *kernel.known
-	kernel.Unlock()
-	t.Cleanup(func() {
-		kernel.Lock()
-		*kernel.known = real
-		kernel.Unlock()
-	})
-	for i, c := range []struct{ name, warning string }{
-		{"without persist", "vanish when bulkheadd stops"}, {"without owner", "can change its own rules"},
-	} {
-		kernel.Lock()
-		kernel.known.tableFlags, kernel.known.warnings = tableKinds[i+1].tableFlags, tableKinds[i+1].warnings
-		kernel.Unlock()
-		for range 2 { // what was there before, and what this one leaves
-			if err := w.ns.Close(); err != nil {
-				t.Fatal(err)
-			}
-			w.open(t)
-			w.apply(t, policy.Enforce, sides)
-			denied(c.name)
-		}
-		if got := strings.Join(w.ns.Warnings(), "\n"); !strings.Contains(got, c.warning) {
-			t.Errorf("%s: warnings %q", c.name, got)
-		}
-	}
-	// Anybody may flush now: it is found, and put back.
-	testIn(t, w.path, "nft", "flush", "ruleset")
-	var drift *Drift
-	if err := w.ns.Check(); !errors.As(err, &drift) {
-		t.Errorf("a flush is not found: %v", err)
-	}
-	w.apply(t, policy.Enforce, sides)
-	denied("after a flush")
 }

@@ -2,137 +2,93 @@ package firewall
 
 import (
 	"errors"
-	"fmt"
-	"os"
+	"slices"
 	"sync"
-	"time"
-
-	"golang.org/x/sys/unix"
-
-	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
 )
 
-// features is what this kernel can do. It is asked once, by doing it: a conclusive answer is kept.
+// ErrUnsupported means that the kernel lacks a feature without which policy cannot be enforced.
+var ErrUnsupported = errors.New("this kernel cannot run Bulkhead")
+
+// features describes the running kernel. Every field is the result of a probe, never of a version number:
+// distributions backport some features and leave out others.
 type features struct {
-	tableFlags uint32
+	tableFlags uint32 // the flags that tables support; see flags
 	warnings   []string
-	compat     bool // no nft queue: the NFQUEUE target stands in for it
-	noQueue    bool // neither
-	noReject   bool // what is denied can only be dropped
-	destroys   bool // elements may be deleted that are gone
-	resizes    bool // the bound of a set can be changed (Linux 6.11)
-	noCut      bool // connections cannot be ended
+	compat     bool // there is no queue expression; the NFQUEUE target replaces it
+	noQueue    bool // there is neither
+	noReject   bool // denied packets can only be dropped
+	destroys   bool // deleting a missing element can succeed
+	resizes    bool // the size limit of a set can be changed
+	noDiag     bool // sockets can be listed through /proc only
+	noCut      bool // connections cannot be closed
+	noNetdev   bool // the netdev family or one of its two hooks is missing
+	noBridge   bool // the bridge family is missing
 }
 
+// kernel caches the result of the first successful probe.
 var kernel struct {
 	sync.Mutex
 	known *features
 }
 
-// tableKinds are what tables can be, best first.
-var tableKinds = []features{
-	{tableFlags: tableOwner | tablePersist},
-	{tableFlags: tableOwner, warnings: []string{"this kernel cannot keep owned tables when their owner ends (persist, Linux 6.9): " +
-		"the rules of every workload vanish when bulkheadd stops; do not stop it without draining the node"}},
-	{warnings: []string{"this kernel knows no table owner (Linux 5.12): a container with CAP_NET_ADMIN can change its own rules"}},
+// CheckKernel loads a full ruleset and its guards in a scratch network namespace. Each warning names an optional
+// feature that is missing and the consequence.
+//
+// Errors: [ErrUnsupported], with the missing modules or options; any other error means that the check could not run.
+func CheckKernel() (warnings []string, err error) {
+	f, err := kernelFeatures()
+	return slices.Clone(f.warnings), err
 }
 
-// probe tries what tables can be, best first, with a table that is made and deleted in one
-// transaction. That is done in the node's namespace: in a workload's somebody may lay a table of that name
-// in the way, and the answer counts for all workloads.
-func probe(s *socket, node *os.File) (features, error) {
+func kernelFeatures() (features, error) {
 	kernel.Lock()
 	defer kernel.Unlock()
-	if kernel.known != nil {
-		return *kernel.known, nil
-	}
-	var err error
-	for _, f := range tableKinds {
-		if err = f.does(s, func(*batch, *Table) {}); err == nil {
-			f.destroys = f.forgives(s)
-			f.resizes = f.resized(s)
-			f.probeQueue(s)
-			f.probeReject(func(c *Chain) error { return f.makes(s, c, false) })
-			if err := f.probeCut(node); err != nil {
-				return features{}, err
-			}
-			kernel.known = &f
-			return f, nil
+	if kernel.known == nil {
+		f, err := probeKernel()
+		if err != nil {
+			return features{}, err
 		}
-		if !errors.Is(err, unix.EOPNOTSUPP) && !errors.Is(err, unix.EINVAL) {
-			break
-		}
+		kernel.known = &f
 	}
-	return features{}, fmt.Errorf("try nftables: %w; it needs CAP_NET_ADMIN and a kernel with nf_tables", err)
+	return *kernel.known, nil
 }
 
-// probeCut finds out whether this kernel can end connections, by one that is not there.
-func (f *features) probeCut(node *os.File) error {
-	d, err := sockdiag.Open(node, "the node's namespace")
-	if err != nil {
-		return err
+// volatile reports whether the kernel deletes an owned table when its socket is closed.
+func (f *features) volatile() bool { return f.tableFlags == tableOwner }
+
+// flags returns the flags for tables in one place. Containers cannot reach the node's tables, so those do without
+// an owner if having one would tie their lifetime to the daemon's.
+func (f *features) flags(p Place) uint32 {
+	if p == AtNode && f.volatile() {
+		return 0
 	}
-	defer d.Close()
-	if _, err := d.Destroy([]sockdiag.Socket{{Family: unix.AF_INET}}); errors.Is(err, unix.EOPNOTSUPP) {
-		f.noCut = true
-		f.warnings = append(f.warnings, "this kernel cannot end connections (CONFIG_INET_DIAG_DESTROY): those that lose their right "+
-			"fall silent at the guard where both directions are isolated, and go on elsewhere until a program closes them")
-	}
-	return nil
+	return f.tableFlags
 }
 
-// forgives tries whether this kernel deletes an element that is not there.
-func (f *features) forgives(s *socket) bool {
-	set := &Set{Name: "gone", Key: Key{IPv4Addr}, Timeout: time.Second}
-	return f.does(s, func(b *batch, t *Table) {
-		b.destroys = true
-		for _, op := range []Op{AddSet, DeleteElements} {
-			Change{Op: op, Table: t, Name: set.Name, Set: set, Elements: []Element{{Key: "gone"}}}.encode(b, 0)
-		}
-	}) == nil
+// loadable returns the ruleset without the guards inside the workload if the kernel has no hooks for them.
+func (f *features) loadable(rs *Ruleset) *Ruleset {
+	inside := func(t *Table) bool { return t.Place == InWorkload && t.Family == FamilyNetdev }
+	if !f.noNetdev || !slices.ContainsFunc(rs.Tables, inside) {
+		return rs
+	}
+	out := *rs
+	out.Tables = slices.DeleteFunc(slices.Clone(rs.Tables), inside)
+	return &out
 }
 
-// resized tries whether this kernel changes the bound of a set: an older one says yes and does not. So the
-// table is there for a moment.
-func (f *features) resized(s *socket) bool {
-	t := &Table{Family: FamilyINet, Name: TableName + "-probe"}
-	set := &Set{Name: "bound", Key: Key{IPv4Addr}, Dynamic: true, Timeout: time.Second, Size: 2}
-	t.Sets = []*Set{set}
+// Supported reports whether the kernel has the hooks that a guard with this detour uses.
+func (d Detour) Supported() bool {
+	f, err := kernelFeatures()
+	return err == nil && f.supports(d)
+}
+
+func (f *features) supports(d Detour) bool {
+	return !(d == NoDetour && f.noNetdev || d == ToBridge && f.noBridge)
+}
+
+// batch begins a transaction in the encoding that this kernel supports.
+func (f *features) batch() *batch {
 	b := newBatch()
-	b.resizes = true
-	b.newTable(t, f.tableFlags&^tablePersist) // it goes with the socket, whatever happens
-	b.makeSet(t, set, "bound")
-	if s.commit(b) != nil {
-		return false
-	}
-	st, err := s.readTable(t)
-	b = newBatch()
-	Change{Op: DeleteTable, Table: t}.encode(b, 0)
-	return s.commit(b) == nil && err == nil && st != nil && len(st.table.Sets) == 1 && st.table.Sets[0].Size == set.Size
-}
-
-// makes tries whether this kernel can make a chain.
-func (f *features) makes(s *socket, c *Chain, compat bool) error {
-	return f.does(s, func(b *batch, t *Table) {
-		b.compat = compat
-		for _, op := range []Op{AddChain, AddRules} {
-			Change{Op: op, Table: t, Name: c.Name, Chain: c}.encode(b, 0)
-		}
-	})
-}
-
-// does tries something with a table that is made and deleted in one transaction. What fails for the moment
-// is tried again: the answer is kept.
-func (f *features) does(s *socket, fill func(*batch, *Table)) (err error) {
-	t := &Table{Family: FamilyINet, Name: TableName + "-probe"}
-	for range applyTries {
-		b := newBatch()
-		b.newTable(t, f.tableFlags)
-		fill(b, t)
-		Change{Op: DeleteTable, Table: t}.encode(b, 0)
-		if err = s.commit(b); !again(err) {
-			break
-		}
-	}
-	return err
+	b.compat, b.destroys, b.resizes = f.compat, f.destroys, f.resizes
+	return b
 }

@@ -1,26 +1,135 @@
 package firewall
 
-import "testing"
+import (
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
 
-// TestProbeIsNotFooled: what this kernel can do is asked once for all workloads. Root in a container, who may
-// lay tables of any name in his own namespace, has no say in it.
-func TestProbeIsNotFooled(t *testing.T) {
-	node := newTestNode(t)
-	w := node.workload(t)
-	w.open(t)
-	want := w.ns.features
-	testLoad(t, w.path, "table inet "+TableName+"-probe { }")
+	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// kernelWithout turns features off until the test ends, and discards the cached probe. The test cannot be parallel.
+func kernelWithout(t *testing.T, names string) {
+	roottest.Need(t)
+	t.Setenv(simulationVariable, names)
 	kernel.Lock()
+	defer kernel.Unlock()
 	before := kernel.known
 	kernel.known = nil
-	kernel.Unlock()
 	t.Cleanup(func() {
 		kernel.Lock()
 		defer kernel.Unlock()
 		kernel.known = before
 	})
-	again := testOpen(t, Config{NetNS: w.path, Node: node.path})
-	if got := again.features; got.tableFlags != want.tableFlags || len(got.warnings) != len(want.warnings) {
-		t.Errorf("with a table in its way: %+v; without: %+v", got, want)
+}
+
+func TestCheckKernelRefuses(t *testing.T) {
+	for without, names := range map[string][]string{
+		"inet":                        {"nf_tables"},
+		"log,limit":                   {"nft_log", "nft_limit"},
+		"netdev,bridge,objref":        {"nft_objref"},      // Photon 5
+		"cookie,owner,persist,egress": {"SO_NETNS_COOKIE"}, // Linux 5.10
+		"dynset":                      {"rejects the ruleset", "dynset"},
+	} {
+		t.Run(without, func(t *testing.T) {
+			kernelWithout(t, without)
+			_, err := CheckKernel()
+			if !errors.Is(err, ErrUnsupported) {
+				t.Fatalf("got %v, want ErrUnsupported", err)
+			}
+			for _, name := range names {
+				if !strings.Contains(err.Error(), name) {
+					t.Errorf("%q does not name %s", err, name)
+				}
+			}
+		})
 	}
+	t.Run("typo", func(t *testing.T) {
+		kernelWithout(t, "egres")
+		if _, err := CheckKernel(); err == nil || errors.Is(err, ErrUnsupported) || !strings.Contains(err.Error(), `"egres"`) {
+			t.Errorf("got %v, want an error about the variable", err)
+		}
+	})
+}
+
+func TestCheckKernelWarns(t *testing.T) {
+	for without, want := range map[string]string{
+		"persist,bridge": "",
+		"owner":          "can change its own rules",
+		"egress":         "CONFIG_NETFILTER_EGRESS",
+		"netdev":         "CONFIG_NF_TABLES_NETDEV",
+		"netdev,bridge":  "CONFIG_NF_TABLES_BRIDGE",
+		"queue":          "nft_queue",
+		"reject":         "nft_reject_inet",
+		"diag":           "inet_diag",
+		"destroy":        "CONFIG_INET_DIAG_DESTROY",
+	} {
+		t.Run(without, func(t *testing.T) {
+			kernelWithout(t, without)
+			got, err := CheckKernel()
+			if err != nil || len(got) != min(1, len(want)) || !strings.Contains(strings.Join(got, ""), want) {
+				t.Errorf("got %q, %v; want a warning about %q only", got, err, want)
+			}
+			if NoReject() != (without == "reject") || NoAnswerQueue() != (without == "queue") {
+				t.Errorf("NoReject is %v and NoAnswerQueue is %v", NoReject(), NoAnswerQueue())
+			}
+		})
+	}
+}
+
+// TestProbeIsNotFooled checks that a container cannot affect the probe, whose result applies to all workloads.
+func TestProbeIsNotFooled(t *testing.T) {
+	node := newTestNode(t)
+	w := node.workload(t)
+	want := w.open(t).features
+	testLoad(t, w.path, "table inet probe1 { }")
+	kernelWithout(t, strings.Join(disabledFeatures(), ","))
+	got := testOpen(t, Config{NetNS: w.path, Node: node.path}).features
+	if got.tableFlags != want.tableFlags || !slices.Equal(got.warnings, want.warnings) {
+		t.Errorf("with a conflicting table: %+v; without: %+v", got, want)
+	}
+}
+
+func TestKernelWithoutTableOwner(t *testing.T) {
+	kernelWithout(t, "owner")
+	node := newTestNode(t)
+	w, peer := node.workload(t), node.workload(t)
+	peer.serve(t, 80, 53)
+	w.unguarded()
+	w.apply(t, policy.Enforce, egress())
+	w.close(t)
+	wantTraffic(t, "without a daemon", w, peer, false)
+	w.open(t)
+	w.apply(t, policy.Enforce, egress())
+	testIn(t, w.path, "nft", "flush", "ruleset")
+	if err := w.ns.Check(); !errors.As(err, new(*Drift)) {
+		t.Errorf("a flush is not detected: %v", err)
+	}
+	w.apply(t, policy.Enforce, egress())
+	wantTraffic(t, "after the repair", w, peer, false)
+}
+
+// TestKernelWithoutDiag checks that enforcement starts and finds the open connections that the guard must let pass.
+func TestKernelWithoutDiag(t *testing.T) {
+	kernelWithout(t, "diag")
+	node := newTestNode(t)
+	client, server := node.workload(t), node.workload(t)
+	server.serve(t, 80, 53)
+	client.serve(t, 80, 53)
+	for _, v6 := range []bool{false, true} {
+		server.apply(t, policy.Learn, policy.Sides{})
+		c, err := client.dial("tcp", netip.AddrPortFrom(server.addr(v6), 80), patience(true))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		server.apply(t, policy.Enforce, egress())
+		if !exchange(c, []byte("hello"), patience(true)) {
+			t.Errorf("%s: an allowed connection stalled", familyName(v6))
+		}
+	}
+	wantTraffic(t, "enforcing", server, client, false)
 }

@@ -56,11 +56,11 @@ func NewMasquerade() (*Masquerade, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := probe(s, node)
+	f, err := kernelFeatures()
 	if err != nil {
 		return nil, errors.Join(err, s.close())
 	}
-	return &Masquerade{sock: s, flags: f.tableFlags, table: masqueradeTable(), of: map[string]func() masqueradedSets{},
+	return &Masquerade{sock: s, flags: f.flags(AtNode), table: masqueradeTable(), of: map[string]func() masqueradedSets{},
 		last: map[string]map[string]uint64{}}, nil
 }
 
@@ -77,6 +77,7 @@ func (m *Masquerade) Needed() (bool, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.on {
+		m.on = !m.sock.lost(m.table, m.flags) // Begin restores it
 		return true, nil
 	}
 	if n, err := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_count"); err == nil && strings.TrimSpace(string(n)) != "0" {

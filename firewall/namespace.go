@@ -42,10 +42,13 @@ type Namespace struct {
 	stat unix.Stat_t // of file
 	node *os.File
 
+	missing []string // see Missing; constant after Open
+
 	mu             sync.Mutex
 	in             *socket // in the workload's namespace
 	at             *socket // in the node's
 	features       features
+	standby        *standby    // nil on kernels that need none
 	batches        [2]*batch   // by place, see [Namespace.transaction]
 	have           *Ruleset    // what is active, as far as we know
 	dirty          bool        // something failed: read before the next change
@@ -103,13 +106,16 @@ func (ns *Namespace) open(cfg Config) (err error) {
 	if ns.at, err = openSocket(ns.node, name); err != nil {
 		return err
 	}
-	if ns.features, err = probe(ns.at, ns.node); err != nil {
+	if ns.features, err = kernelFeatures(); err != nil {
 		return err
+	}
+	if ns.features.volatile() {
+		ns.standby = &standby{sock: ns.in, features: &ns.features}
 	}
 	if cfg.Guards != nil {
 		ns.at.guards, ns.at.port = cfg.Guards, cfg.Guards.sock.port
 	}
-	if cfg.Want != nil && cfg.Left != "" && cfg.Left == ns.digest(cfg.Want) {
+	if cfg.Want != nil && cfg.Left != "" && cfg.Left == ns.digest(ns.placed(cfg.Want)) {
 		ns.trusted = [2]bool{InWorkload: ns.kept && ns.features.tableFlags&tableOwner != 0, AtNode: cfg.Untouched}
 	}
 	defer func() { ns.trusted = [2]bool{} }()
@@ -141,6 +147,9 @@ func (ns *Namespace) takeTables(cfg Config) error {
 		cfg.Guards.take(like, false)
 		if err == nil {
 			err = ns.read(&Ruleset{Tables: slices.Concat(like.Tables, strays)})
+		}
+		if err == nil {
+			ns.missing = ns.findMissing(like)
 		}
 		if !again(err) || try == applyTries {
 			return err
@@ -220,7 +229,7 @@ func (ns *Namespace) ready() error {
 func (ns *Namespace) Warnings() []string {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	out := slices.Clone(ns.features.warnings)
+	out := slices.Concat(ns.features.warnings, ns.standby.warnings())
 	for _, name := range slices.Sorted(maps.Keys(ns.fallback)) {
 		out = append(out, fmt.Sprintf("table %s is held by somebody in the namespace; the rules are active in table %s", name, ns.fallback[name]))
 	}
@@ -230,7 +239,11 @@ func (ns *Namespace) Warnings() []string {
 	for _, ifc := range ns.applied.spec.Interfaces {
 		if ifc.Host == "" {
 			why := cmp.Or(ifc.Unseen, "has no end on the host")
-			out = append(out, fmt.Sprintf("interface %s %s: frames sent through AF_XDP are not seen, and its guard stands inside the namespace", ifc.Name, why))
+			effect := "frames sent through AF_XDP are not seen, and its guard stands inside the namespace"
+			if ns.features.noNetdev {
+				effect = "it has no guard on this kernel, so a process with CAP_NET_RAW can bypass its policy and forge source addresses"
+			}
+			out = append(out, fmt.Sprintf("interface %s %s: %s", ifc.Name, why, effect))
 			if ifc.Machine {
 				out = append(out, fmt.Sprintf("interface %s belongs to a virtual machine and has no end on the host that sees its frames: policy for what it gets has no effect", ifc.Name))
 			}
@@ -282,6 +295,7 @@ func (ns *Namespace) Remove() error {
 			ns.have = nil
 		}
 	}
+	err = errors.Join(err, ns.standby.remove())
 	ns.mu.Unlock()
 	return errors.Join(err, ns.Close())
 }

@@ -11,8 +11,8 @@ import (
 )
 
 // SweepGuards deletes guards that nobody owns and whose interface is not in keep, in the node's
-// namespace, which is the caller's own. It returns their interfaces, sorted. Guards of a daemon that
-// runs are owned and stay, whatever keep says.
+// namespace, which is the caller's own. It returns their interfaces, sorted. Call it only while no daemon
+// runs: on kernels without persistent tables, its guards have no owner either.
 func SweepGuards(keep map[string]bool) ([]string, error) {
 	node, err := openNode(netns.OwnPath)
 	if err != nil {
@@ -24,7 +24,7 @@ func SweepGuards(keep map[string]bool) ([]string, error) {
 		return nil, err
 	}
 	defer s.close()
-	list, err := s.orphans(keep, nil)
+	list, err := s.orphans(keep)
 	if err != nil {
 		return nil, err
 	}
@@ -37,14 +37,14 @@ type orphan struct {
 	table *Table
 }
 
-// orphans lists them: nobody's, and those that this socket owns and of which left says that they were let go.
-func (s *socket) orphans(keep, left map[string]bool) (out []orphan, err error) {
+// orphans lists the guards whose interface is not in keep and that no other socket owns.
+func (s *socket) orphans(keep map[string]bool) (out []orphan, err error) {
 	err = s.dump(unix.NFT_MSG_GETTABLE, 0, "tables", nil, func(f Family, at []byte) {
 		name := cstring(find(at, unix.NFTA_TABLE_NAME))
 		host, ours := strings.CutPrefix(name, GuardPrefix)
 		host = strings.TrimSuffix(host, machineSuffix)
 		owner := be32(find(at, nftaTableOwner))
-		if ours && slices.Contains(guardFamilies, f) && !keep[host] && (owner == 0 || owner == s.port && left[name]) {
+		if ours && slices.Contains(guardFamilies, f) && !keep[host] && (owner == 0 || owner == s.port) {
 			out = append(out, orphan{host, &Table{Place: AtNode, Family: f, Name: name}})
 		}
 	})

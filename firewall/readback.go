@@ -53,7 +53,7 @@ func (s *socket) readTable(like *Table) (*tableState, error) {
 func (s *socket) readBody(st *tableState, like *Table) error {
 	t := st.table
 	what := fmt.Sprintf("table %s %s", t.Family, t.Name)
-	s.ignoreInterrupted = st.owner == s.port
+	s.ignoreInterrupted = st.owner == s.port || t.Place == AtNode // other guards change all the time
 	defer func() { s.ignoreInterrupted = false }()
 	steps := []func(*Table, string) error{s.readCounters, s.readSets, s.readChains, s.readRules}
 	if t.Place == AtNode && len(like.Chains) > 0 {

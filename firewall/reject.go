@@ -1,12 +1,10 @@
 package firewall
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/google/nftables/expr"
-	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -37,16 +35,6 @@ func NoReject() bool {
 	kernel.Lock()
 	defer kernel.Unlock()
 	return kernel.known != nil && kernel.known.noReject
-}
-
-// probeReject finds out whether this kernel can answer what is denied. make tries a chain.
-func (f *features) probeReject(make func(*Chain) error) {
-	err := make(rejectChain(Spec{}, policy.Egress))
-	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EINVAL) {
-		f.noReject = true
-		f.warnings = append(f.warnings, "this kernel has no nft reject (CONFIG_NFT_REJECT, module nft_reject_inet): "+
-			"what policy would reject is dropped, and programs wait for an answer instead of failing at once ("+err.Error()+")")
-	}
 }
 
 // rejects says that who is denied in a direction is told.

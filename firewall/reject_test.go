@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"strings"
 	"testing"
 	"time"
 
@@ -242,36 +241,4 @@ func TestRejectOrDrop(t *testing.T) {
 // every are entries for everything with one peer.
 func every(w *testWorkload) []policy.Entry {
 	return []policy.Entry{testEntry(w.v4.String(), identity.AnyProtocol, 0, 0), testEntry(w.v6.String(), identity.AnyProtocol, 0, 0)}
-}
-
-// TestProbeReject: kernels are built with and without nft's reject. Ours has it for inet; for tables of
-// family bridge it is a module of its own, which is how a kernel without one answers.
-func TestProbeReject(t *testing.T) {
-	t.Parallel()
-	w := newTestNode(t).workload(t)
-	w.apply(t, policy.Learn, policy.Sides{}) // opens it
-	for _, row := range []struct {
-		family  Family
-		without bool
-	}{{FamilyINet, false}, {unix.NFPROTO_BRIDGE, true}} {
-		f := features{tableFlags: tableOwner}
-		f.probeReject(func(c *Chain) error {
-			table := &Table{Family: row.family, Name: "probed"}
-			b := newBatch()
-			b.newTable(table, f.tableFlags)
-			for _, op := range []Op{AddChain, AddRules, DeleteTable} {
-				Change{Op: op, Table: table, Name: c.Name, Chain: c}.encode(b, 0)
-			}
-			return w.ns.in.commit(b)
-		})
-		if f.noReject != row.without || len(f.warnings) > 0 != row.without {
-			t.Errorf("family %d: no reject %v, warnings %q, want %v", row.family, f.noReject, f.warnings, row.without)
-		}
-		if row.without && !strings.Contains(f.warnings[0], "nft_reject_inet") {
-			t.Errorf("the warning does not say what is missing: %s", f.warnings[0])
-		}
-	}
-	if NoReject() {
-		t.Error("this kernel can reject, and the probe says that it cannot")
-	}
 }

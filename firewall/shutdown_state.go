@@ -20,10 +20,10 @@ func (ns *Namespace) Left() string {
 
 // digest is that of the transaction which would make a ruleset from nothing.
 func (ns *Namespace) digest(rs *Ruleset) string {
-	b, sum := ns.batch(), sha256.New()
+	b, sum := ns.features.batch(), sha256.New()
 	for _, c := range Diff(nil, rs) {
 		b.buf = b.buf[:0]
-		c.encode(b, ns.features.tableFlags)
+		c.encode(b, ns.features.flags(c.Table.Place))
 		sum.Write(b.buf)
 	}
 	return string(sum.Sum(nil))

@@ -179,6 +179,9 @@ func (s *socket) following(before uint32) uint32 {
 
 func (s *socket) transact(b *batch) error {
 	last := b.finish(s.seq)
+	if err := s.simulate(b); err != nil {
+		return err
+	}
 	first := s.seq
 	s.seq += uint32(len(b.labels))
 	if err := s.makeRoom(len(b.buf) + 4096); err != nil {

@@ -87,3 +87,13 @@ func again(err error) bool {
 
 // stale says whether an error can come from a snapshot of the kernel that is no longer true.
 func stale(err error) bool { return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EEXIST) }
+
+// lost reports whether another program deleted a table that was created with these flags, for example with
+// "nft flush ruleset". That can happen only to tables without an owner.
+func (s *socket) lost(t *Table, flags uint32) bool {
+	if flags&tableOwner != 0 {
+		return false
+	}
+	st, err := s.readHead(t)
+	return err == nil && st == nil
+}

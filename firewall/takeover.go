@@ -54,7 +54,7 @@ const reclaimTries = 20
 // container it is taken back, and where that does not succeed our rules go to a table beside.
 func (ns *Namespace) take(like *Table) (*Table, error) {
 	s := ns.socket(like.Place)
-	got, err := s.takeOver(like, ns.features.tableFlags, ns.trusted[like.Place])
+	got, err := s.takeOver(like, ns.features.flags(like.Place), ns.trusted[like.Place])
 	var owned *ownedError
 	if like.Place == AtNode || !errors.As(err, &owned) {
 		if err == nil {
@@ -111,8 +111,9 @@ func randomName() string {
 	return hex.EncodeToString(b[:])
 }
 
-// placed is a ruleset with the names under which its tables stand.
+// placed returns the ruleset as it is loaded: only tables that the kernel supports, under their fallback names.
 func (ns *Namespace) placed(rs *Ruleset) *Ruleset {
+	rs = ns.features.loadable(rs)
 	if len(ns.fallback) == 0 {
 		return rs
 	}

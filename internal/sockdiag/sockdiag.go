@@ -82,6 +82,9 @@ func (d *Conn) ask(request []byte, f func(body []byte)) error {
 		case m.Seq != d.seq:
 		case m.Kind == unix.NLMSG_DONE:
 			complete = true
+			if len(m.Body) >= 4 { // a dump reports its error here, for example that tcp_diag is missing
+				refused = unix.Errno(max(0, -int32(binary.NativeEndian.Uint32(m.Body))))
+			}
 		case m.Kind == unix.NLMSG_ERROR:
 			refused, _ = m.Errno()
 		case len(m.Body) >= diagMessage:

@@ -1,0 +1,186 @@
+package firewall
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const scratchName = "scratch namespace"
+
+// prober tries kernel features in a scratch network namespace, where it cannot affect traffic and no container can
+// affect the result. Its tables are deleted with the namespace.
+type prober struct {
+	features
+	ns     *os.File
+	sock   *socket
+	tables int   // created so far
+	err    error // the first inconclusive result, which invalidates the whole probe
+}
+
+func probeKernel() (features, error) {
+	if err := checkSimulation(); err != nil {
+		return features{}, err
+	}
+	ns, err := netns.Scratch()
+	if err != nil {
+		return features{}, fmt.Errorf("probe the kernel: %w; Bulkhead needs CAP_SYS_ADMIN", err)
+	}
+	defer ns.Close()
+	p := &prober{ns: ns}
+	p.sock, err = openSocket(ns, scratchName)
+	if errors.Is(err, unix.EPROTONOSUPPORT) {
+		return features{}, unsupported("module nfnetlink (CONFIG_NETFILTER_NETLINK), needed for all rules")
+	}
+	if err == nil {
+		defer p.sock.close()
+		err = p.run()
+	}
+	if err != nil && !errors.Is(err, ErrUnsupported) {
+		err = fmt.Errorf("probe the kernel: %w", explain(err))
+	}
+	return p.features, err
+}
+
+func (p *prober) run() error {
+	if missing := p.missingRequirements(); p.err == nil && len(missing) > 0 {
+		return unsupported(missing...)
+	}
+	p.probeTableFlags()
+	p.probeHooks()
+	p.probeSets()
+	p.probeVerdicts()
+	p.probeSockets()
+	if p.err != nil {
+		return p.err
+	}
+	return p.loadRulesets()
+}
+
+// featureErrors are the errors by which the kernel reports an unknown family, hook, flag, expression or request.
+var featureErrors = []error{unix.ENOENT, unix.EOPNOTSUPP, unix.EINVAL, unix.EAFNOSUPPORT, unix.EPROTONOSUPPORT, unix.ENOPROTOOPT}
+
+func featureMissing(err error) bool {
+	return slices.ContainsFunc(featureErrors, func(e error) bool { return errors.Is(err, e) })
+}
+
+// works reports whether an attempt succeeded, and records errors that do not indicate a missing feature.
+func (p *prober) works(err error) bool {
+	if err != nil && p.err == nil && !featureMissing(err) {
+		p.err = err
+	}
+	return err == nil
+}
+
+// load creates a table under a new name, and applies further changes in the same transaction.
+func (p *prober) load(t *Table, flags uint32, more ...Change) (err error) {
+	p.tables++
+	t.Name = fmt.Sprintf("probe%d", p.tables)
+	for range applyTries {
+		b := p.batch()
+		for _, c := range append(Diff(nil, &Ruleset{Tables: []*Table{t}}), more...) {
+			c.encode(b, flags)
+		}
+		if err = p.sock.commit(b); !again(err) {
+			break
+		}
+	}
+	return err
+}
+
+func (p *prober) hasChain(f Family, c *Chain) bool {
+	return p.works(p.load(&Table{Family: f, Chains: []*Chain{c}}, 0))
+}
+
+func (p *prober) hasHook(f Family, h Hook) bool { return p.hasChain(f, &Chain{Name: "hook", Hook: &h}) }
+
+func (p *prober) hasRule(cl clause, counters ...string) bool {
+	c := &Chain{Name: "rule"}
+	c.add("", cl)
+	return p.works(p.load(&Table{Family: FamilyINet, Counters: counters, Chains: []*Chain{c}}, 0))
+}
+
+func (p *prober) warn(feature, consequence string) {
+	p.warnings = append(p.warnings, "this kernel lacks "+feature+": "+consequence)
+}
+
+func (p *prober) probeTableFlags() {
+	for _, flags := range []uint32{tableOwner | tablePersist, tableOwner} {
+		if p.works(p.load(&Table{Family: FamilyINet}, flags)) {
+			p.tableFlags = flags
+			return
+		}
+	}
+	p.warn("table ownership (Linux 5.12)", "a container with CAP_NET_ADMIN can change its own rules")
+}
+
+func (p *prober) probeHooks() {
+	p.noBridge = !p.hasHook(FamilyBridge, Hook{Number: hookPrerouting})
+	var feature string
+	switch {
+	case !p.hasHook(FamilyNetdev, Hook{Number: hookIngress, Device: "lo"}):
+		feature = "the netdev family (CONFIG_NF_TABLES_NETDEV, CONFIG_NETFILTER_INGRESS)"
+	case !p.hasHook(FamilyNetdev, Hook{Number: hookEgress, Device: "lo"}):
+		feature = "the egress hook (CONFIG_NETFILTER_EGRESS)"
+	default:
+		return // the few workloads that need the bridge family get their own warning
+	}
+	p.noNetdev = true
+	if p.noBridge {
+		p.warn(feature+" and the bridge family (CONFIG_NF_TABLES_BRIDGE)", "guards use the slower inet hooks, and only routed veth interfaces have one")
+	} else {
+		p.warn(feature, "guards use the slower inet and bridge hooks, and only veth interfaces have one")
+	}
+}
+
+// probeSets turns each feature on for its own attempt.
+func (p *prober) probeSets() {
+	set := &Set{Name: "set", Key: Key{IPv4Addr}, Dynamic: true, Timeout: time.Second, Size: 2}
+	t := &Table{Family: FamilyINet, Sets: []*Set{set}}
+	p.destroys = true
+	p.destroys = p.works(p.load(t, 0, Change{Op: DeleteElements, Table: t, Name: set.Name, Set: set, Elements: []Element{{Key: "none"}}}))
+
+	// Older kernels either reject the new size or ignore it.
+	p.resizes = true
+	if p.resizes = p.load(t, 0) == nil; p.resizes {
+		st, err := p.sock.readTable(t)
+		p.resizes = p.works(err) && st != nil && len(st.table.Sets) == 1 && st.table.Sets[0].Size == set.Size
+	}
+}
+
+func (p *prober) probeVerdicts() {
+	p.compat = !p.hasRule(queue(Spec{}))
+	if p.noQueue = p.compat && !p.hasRule(queue(Spec{})) || !p.hasSubsystem(unix.NFNL_SUBSYS_QUEUE, queueConfigMessage); p.noQueue {
+		p.warn("module nft_queue or nfnetlink_queue (CONFIG_NFT_QUEUE, CONFIG_NETFILTER_NETLINK_QUEUE)",
+			"DNS responses cannot be delayed, so the first packet to an address that is allowed by name may be dropped")
+	}
+	if p.noReject = !p.hasChain(FamilyINet, rejectChain(Spec{}, policy.Egress)); p.noReject {
+		p.warn("module nft_reject_inet (CONFIG_NFT_REJECT)", "denied connections time out even where policy says reject")
+	}
+}
+
+func (p *prober) probeSockets() {
+	const stayOpen = "revoked connections are not closed; they are blocked if the workload's egress is isolated, and continue otherwise"
+	d, err := sockdiag.Open(p.ns, scratchName)
+	if err == nil {
+		defer d.Close()
+		_, err = d.TCP()
+	}
+	if !p.works(err) || simulatedWithout("diag") {
+		p.noDiag, p.noCut = true, true
+		p.warn("module inet_diag or tcp_diag (CONFIG_INET_DIAG)", "alerts name no process, and "+stayOpen)
+		return
+	}
+	_, err = d.Destroy([]sockdiag.Socket{{Family: unix.AF_INET}})
+	if p.noCut = errors.Is(err, unix.EOPNOTSUPP) || simulatedWithout("destroy"); p.noCut {
+		p.warn("CONFIG_INET_DIAG_DESTROY", stayOpen)
+	}
+}

@@ -1,0 +1,92 @@
+package firewall
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
+	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+func unsupported(missing ...string) error {
+	return fmt.Errorf("%w: it lacks %s; install the missing modules or boot another kernel", ErrUnsupported, strings.Join(missing, ", and "))
+}
+
+// missingRequirements lists the missing features that have no fallback, each with its purpose.
+func (p *prober) missingRequirements() (missing []string) {
+	need := func(present bool, feature string) bool {
+		if !present {
+			missing = append(missing, feature)
+		}
+		return present
+	}
+	_, err := netns.CookieFile(p.ns)
+	need(p.works(err) && !simulatedWithout("cookie"), "network namespace cookies (SO_NETNS_COOKIE, Linux 5.14), needed to identify containers")
+	if !need(p.hasHook(FamilyINet, Hook{Number: hookInput}), "module nf_tables (CONFIG_NF_TABLES, CONFIG_NF_TABLES_INET), needed for all rules") {
+		return missing
+	}
+	if need(p.hasSubsystem(unix.NFNL_SUBSYS_ULOG, logConfigMessage), "module nfnetlink_log (CONFIG_NETFILTER_NETLINK_LOG), needed to record connections") {
+		need(p.hasRule(logTo(PrefixRaw)), "module nft_log (CONFIG_NFT_LOG), needed to record connections")
+	}
+	need(p.hasRule(atMost(1)), "module nft_limit (CONFIG_NFT_LIMIT), needed to limit the rate of logging")
+	if need(p.works(p.load(&Table{Family: FamilyINet, Counters: []string{CounterRaw}}, 0)), "module nft_counter (CONFIG_NFT_COUNTER), needed to count packets") {
+		need(p.hasRule(count(CounterRaw), CounterRaw), "module nft_objref (CONFIG_NFT_OBJREF), needed to count dropped packets")
+	}
+	return missing
+}
+
+// NFULNL_MSG_CONFIG and NFQNL_MSG_CONFIG in uapi/linux/netfilter.
+const (
+	logConfigMessage   = 1
+	queueConfigMessage = 2
+)
+
+// hasSubsystem binds group or queue 0 of the packet log or the packet queue. Both use the same command.
+func (p *prober) hasSubsystem(subsystem, message uint16) bool {
+	const command, bind = 1, 1
+	body := netlink.AppendAttribute(make([]byte, genSize), command, []byte{bind, 0, 0, 0})
+	p.sock.seq++
+	p.sock.drain()
+	if !p.works(p.sock.send(netlink.AppendMessage(nil, subsystem<<8|message, unix.NLM_F_REQUEST, p.sock.seq, body))) {
+		return false
+	}
+	var refusal error
+	err := p.sock.receive(func(m netlink.Message) bool {
+		if m.Kind == unix.NLMSG_ERROR {
+			refusal, _ = m.Errno()
+		}
+		return true
+	})
+	return p.works(err) && p.works(refusal)
+}
+
+// loadRulesets loads the rules of an enforcing workload with the guards that ordinary workloads get on this kernel.
+// It catches requirements that the individual probes do not cover.
+func (p *prober) loadRulesets() error {
+	peers := policy.ListOf(
+		policy.Entry{Peer: netip.MustParsePrefix("192.0.2.2/32"), Protocol: identity.TCP, Port: 80, EndPort: 80},
+		policy.Entry{Peer: netip.MustParsePrefix("2001:db8:1::/48"), Protocol: identity.UDP, Port: 1, EndPort: 1023})
+	side := policy.Side{Isolated: true, Entries: peers}
+	spec := Spec{Mode: policy.Enforce, Sides: policy.Sides{Egress: side, Ingress: side},
+		Hear: true, Resolvers: []netip.Addr{netip.MustParseAddr("192.0.2.53")}}
+	for _, d := range []Detour{NoDetour, ToBridge, ToRouting} {
+		if p.supports(d) && (d == NoDetour || p.noNetdev) {
+			spec.Interfaces = append(spec.Interfaces, Interface{Name: "eth0", Host: "lo", HostIndex: loopbackIndex, Detour: d,
+				MAC: net.HardwareAddr{2, 0, 0, 0, 0, 1}, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")}})
+		}
+	}
+	for _, t := range Compile(spec).Tables {
+		if err := p.load(t, 0); featureMissing(err) {
+			return fmt.Errorf("%w: it rejects the ruleset: %w; boot another kernel", ErrUnsupported, err)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,215 @@
+package firewall
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// standby keeps policy enforced on kernels that delete an owned table when its socket is closed, which happens
+// when the daemon and the holder are down at the same time.
+//
+// Each table in the namespace of an enforcing workload gets a copy without an owner. The copy runs right after the
+// original, so it sees only accepted packets and builds the same reply state. When the original disappears, the copy
+// is already filtering.
+//
+// Root in the container can change the copy. That cannot loosen policy while the original exists, and it must not
+// block updates either: copies have their own transactions, and their errors are only warnings.
+//
+// A standby is protected by the mutex of its Namespace. A nil standby does nothing.
+type standby struct {
+	sock     *socket
+	features *features
+	state    standbyState
+	err      error // of the last sync
+}
+
+type standbyState uint8
+
+const (
+	standbyUnknown standbyState = iota // the next sync reads the kernel
+	standbyAbsent
+	standbyCurrent // the copies match the originals and receive every change
+)
+
+// enforcesPolicy reports whether the spec's policy drops any traffic.
+func (spec Spec) enforcesPolicy() bool {
+	return spec.Mode == policy.Enforce && (spec.judges(policy.Ingress) || spec.judges(policy.Egress))
+}
+
+// prepare copies the active rules before they begin to enforce, so that the copies miss no request.
+func (s *standby) prepare(active, next *Ruleset) {
+	if s != nil && s.state == standbyAbsent && next.spec.enforcesPolicy() {
+		s.become(standbyCurrent, active.Tables)
+	}
+}
+
+// sync creates, repairs or deletes the copies of the active rules.
+func (s *standby) sync(active *Ruleset) {
+	switch {
+	case s == nil:
+	case active.spec.enforcesPolicy():
+		s.become(standbyCurrent, active.Tables)
+	default:
+		s.become(standbyAbsent, nil)
+	}
+}
+
+// invalidate makes the next sync read the kernel.
+func (s *standby) invalidate() {
+	if s != nil {
+		s.state = standbyUnknown
+	}
+}
+
+// remove deletes the copies.
+func (s *standby) remove() error {
+	if s == nil {
+		return nil
+	}
+	s.become(standbyAbsent, nil)
+	return s.err
+}
+
+func (s *standby) become(state standbyState, originals []*Table) {
+	for try := 0; s.state != state && try < applyTries; try++ {
+		s.state = standbyUnknown
+		if s.err = s.reconcile(originals); s.err == nil {
+			s.state = state
+		}
+	}
+}
+
+// reconcile leaves exactly the copies of the given tables in the namespace.
+func (s *standby) reconcile(originals []*Table) error {
+	obsolete, err := s.list()
+	if err != nil {
+		return err
+	}
+	for _, t := range originals {
+		if t.Place == InWorkload {
+			want := standbyTable(t)
+			obsolete = slices.DeleteFunc(obsolete, want.sameAs)
+			err = errors.Join(err, s.reconcileTable(t, want))
+		}
+	}
+	return errors.Join(err, s.commit(Diff(&Ruleset{Tables: obsolete}, &Ruleset{})))
+}
+
+func (s *standby) list() (tables []*Table, err error) {
+	err = s.sock.dump(unix.NFT_MSG_GETTABLE, 0, "tables", nil, func(f Family, at []byte) {
+		name := cstring(find(at, unix.NFTA_TABLE_NAME))
+		if strings.HasPrefix(name, TableName) && strings.HasSuffix(name, standbySuffix) && len(tables) < mostParts {
+			tables = append(tables, &Table{Family: f, Name: name})
+		}
+	})
+	return tables, err
+}
+
+// reconcileTable brings one copy up to date, including the elements that packets and DNS responses added.
+func (s *standby) reconcileTable(original, want *Table) error {
+	have := &Ruleset{}
+	if st, err := s.sock.readTable(want); err != nil {
+		return err
+	} else if st != nil {
+		have.Tables = []*Table{st.checked(0)}
+	}
+	changes := Diff(have, &Ruleset{Tables: []*Table{want}})
+	for _, set := range want.Sets {
+		if set.filled() && !set.Dynamic {
+			changes = append(changes, Change{Op: FlushSet, Table: want, Name: set.Name, Set: set})
+		}
+	}
+	// The second pass adds the requests that were sent between reading the state and activating the rules.
+	for range 2 {
+		state, err := s.sock.copyElements(original, want, holdsState)
+		if err != nil {
+			return err
+		}
+		if err = s.commit(slices.Concat(changes, state)); errors.Is(err, unix.ENFILE) && len(changes) > 0 {
+			// The copy is full of other elements. Start again with an empty one.
+			return errors.Join(err, s.commit([]Change{{Op: DeleteTable, Table: want}}))
+		} else if err != nil && !errors.Is(err, unix.ENFILE) {
+			return err
+		}
+		if len(changes) == 0 {
+			break
+		}
+		changes = nil
+	}
+	return nil
+}
+
+// mirror repeats changes that were just made to the originals.
+func (s *standby) mirror(changes []Change) {
+	if s == nil || s.state != standbyCurrent {
+		return
+	}
+	var copies []Change
+	for _, c := range changes {
+		if c.Table.Place != InWorkload || c.Table.stray {
+			continue
+		}
+		c.Table = standbyName(c.Table)
+		if c.Op == AddChain || c.Op == AddRules {
+			c.Chain = standbyChain(c.Chain)
+		}
+		copies = append(copies, c)
+	}
+	if s.commit(copies) != nil {
+		s.invalidate()
+	}
+}
+
+// inherit returns the reply state that the copies hold for originals that the changes create. The container may
+// have changed that state, but Apply then removes every element that policy does not permit.
+func (s *standby) inherit(changes []Change) (state []Change) {
+	if s == nil || s.state != standbyUnknown {
+		return nil
+	}
+	for _, c := range changes {
+		if c.Op == CreateTable && s.covers(c.Table) {
+			// Unreadable state costs some replies; it must not keep the rules from being restored.
+			some, _ := s.sock.copyElements(standbyName(c.Table), c.Table, func(set *Set) bool { return set.Dynamic && holdsState(set) })
+			state = append(state, some...)
+		}
+	}
+	return state
+}
+
+// covers reports whether a table has a copy that filters packets.
+func (s *standby) covers(t *Table) bool {
+	if s == nil || t.Place != InWorkload {
+		return false
+	}
+	st, err := s.sock.readTable(standbyName(t))
+	return err == nil && st != nil && st.flags == 0 &&
+		slices.ContainsFunc(st.table.Chains, func(c *Chain) bool { return c.Hook != nil && len(c.Rules) > 0 })
+}
+
+func (s *standby) commit(changes []Change) error {
+	b := s.features.batch()
+	for _, c := range changes {
+		c.encode(b, 0)
+	}
+	return s.sock.commit(b)
+}
+
+func (s *standby) warnings() []string {
+	if s == nil || s.err == nil {
+		return nil
+	}
+	return []string{fmt.Sprintf("the standby copy of its rules is out of date, so do not stop bulkheadd and the holder together: %v", s.err)}
+}
+
+// syncStandby updates the standby copies unless the state of the originals is unknown.
+func (ns *Namespace) syncStandby() {
+	if ns.applied != nil && !ns.dirty {
+		ns.standby.sync(ns.have)
+	}
+}

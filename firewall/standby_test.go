@@ -1,0 +1,155 @@
+package firewall
+
+import (
+	"net/netip"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// wantTraffic checks TCP, UDP and ICMP over IPv4 and IPv6.
+func wantTraffic(t *testing.T, when string, client, server *testWorkload, want bool) {
+	t.Helper()
+	var all sync.WaitGroup
+	for _, v6 := range []bool{false, true} {
+		for _, p := range probes {
+			all.Go(func() {
+				if got := p.try(client, server, v6, patience(want)); got != want {
+					t.Errorf("%s: %s from %s to %s: passed %v, want %v", when, p.name, client.addr(v6), server.addr(v6), got, want)
+				}
+			})
+		}
+	}
+	all.Wait()
+}
+
+// stop closes the workload's sockets and waits until the kernel has deleted the table that they owned.
+func (w *testWorkload) stop(t *testing.T) {
+	t.Helper()
+	w.close(t)
+	until(t, "the owned table is deleted", func() bool { return !strings.Contains(w.tables(t), " "+TableName+"\n") })
+	w.ns = nil
+}
+
+func (w *testWorkload) tables(t *testing.T) string { return testIn(t, w.path, "nft", "list", "tables") }
+
+func TestStandbyEnforces(t *testing.T) {
+	kernelWithout(t, "persist")
+	node := newTestNode(t)
+	w, current, former := node.workload(t), node.workload(t), node.workload(t)
+	for _, each := range []*testWorkload{w, current, former} {
+		each.serve(t, 80, 53)
+	}
+	only := func(peer *testWorkload) policy.Sides { return both(egress(allows(peer)...), ingress(allows(peer)...)) }
+	for _, kind := range []string{"veth", "macvlan"} {
+		w.apply(t, policy.Enforce, only(former))
+		w.apply(t, policy.Enforce, only(current))
+		w.stop(t)
+		wantTraffic(t, kind, current, w, true)
+		wantTraffic(t, kind, w, current, true)
+		wantTraffic(t, kind, former, w, false)
+		wantTraffic(t, kind, w, former, false)
+		if missing := w.open(t).Missing(); len(missing) > 0 {
+			t.Errorf("%s: missing tables: %q", kind, missing)
+		}
+
+		w.apply(t, policy.Enforce, only(former))
+		wantTraffic(t, kind+", policy changed during the restart", former, w, true)
+		w.apply(t, policy.Learn, only(former))
+		if tables := w.tables(t); strings.Contains(tables, standbySuffix) {
+			t.Errorf("%s: learn mode has a standby copy:\n%s", kind, tables)
+		}
+		w.apply(t, policy.Enforce, only(former))
+		w.unguarded()
+		if tables := w.tables(t); tables != "" {
+			t.Errorf("%s: Remove left tables:\n%s", kind, tables)
+		}
+	}
+}
+
+// TestStandbyKeepsReplyState sends one UDP request, and responses to it whenever one of the two tables is new.
+func TestStandbyKeepsReplyState(t *testing.T) {
+	kernelWithout(t, "persist")
+	node := newTestNode(t)
+	w, server := node.workload(t), node.workload(t)
+	sides := both(egress(allows(server)...), ingress())
+	w.apply(t, policy.Learn, sides)
+	from, to := udpSocket(t, w, 40000), udpSocket(t, server, 53)
+	if _, err := from.WriteToUDPAddrPort([]byte("request"), netip.AddrPortFrom(server.v4, 53)); err != nil || !receives(to, "request", true) {
+		t.Fatalf("the request did not arrive: %v", err)
+	}
+	respond := func(when string) {
+		t.Helper()
+		if _, err := to.WriteToUDPAddrPort([]byte(when), netip.AddrPortFrom(w.v4, 40000)); err != nil || !receives(from, when, true) {
+			t.Fatalf("%s: the response did not arrive: %v", when, err)
+		}
+	}
+	w.apply(t, policy.Enforce, sides)
+	respond("enforcing")
+	testIn(t, w.path, "nft", "flush", "ruleset")
+	if err := w.ns.Sweep(); err != nil || !strings.Contains(w.tables(t), standbySuffix) {
+		t.Fatalf("the copy was not restored: %v", err)
+	}
+	respond("repaired")
+	w.stop(t)
+	respond("stopped")
+	w.apply(t, policy.Enforce, sides)
+	respond("restarted")
+}
+
+func TestStandbyFollowsNames(t *testing.T) {
+	kernelWithout(t, "persist")
+	node := newTestNode(t)
+	w, before, after := node.workload(t), node.workload(t), node.workload(t)
+	sides := shopNamed(Spec{Sides: egress()}).Sides
+	for _, peer := range []*testWorkload{before, after} { // the copy is created
+		peer.serve(t, 80, 0)
+		if w.ns == nil {
+			w.open(t)
+		}
+		entries := []policy.Entry{testEntry(peer.v4.String(), identity.TCP, 80, 80)}
+		if err := w.ns.Learn([]Learned{{Addr: peer.v4, Entries: entries, Until: time.Now().Add(time.Hour)}}); err != nil {
+			t.Fatal(err)
+		}
+		w.apply(t, policy.Enforce, sides)
+	}
+	w.stop(t)
+	for _, peer := range []*testWorkload{before, after} {
+		if !w.talks("tcp", netip.AddrPortFrom(peer.v4, 80), patience(true)) {
+			t.Errorf("%s is allowed by name and unreachable", peer.v4)
+		}
+	}
+}
+
+// TestStandbyCannotBlockUpdates lets a process in the container own the table of the copy.
+func TestStandbyCannotBlockUpdates(t *testing.T) {
+	kernelWithout(t, "persist")
+	node := newTestNode(t)
+	w, peer := node.workload(t), node.workload(t)
+	w.serve(t, 80, 53)
+	w.apply(t, policy.Enforce, ingress(allows(peer)...))
+	other, err := openSocket(w.ns.file, w.path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.close()
+	b, table := newBatch(), standbyName(w.ns.have.Tables[0])
+	Change{Op: DeleteTable, Table: table}.encode(b, 0)
+	b.newTable(table, tableOwner)
+	if err := other.commit(b); err != nil {
+		t.Fatal(err)
+	}
+	w.apply(t, policy.Enforce, ingress())
+	wantTraffic(t, "revoked", peer, w, false)
+	if got := w.ns.Warnings(); len(got) != 1 || !strings.Contains(got[0], "standby") {
+		t.Errorf("warnings: %q", got)
+	}
+	w.stop(t)
+	if got := w.open(t).Missing(); len(got) != 1 || got[0] != "inet "+TableName {
+		t.Errorf("missing tables: %q", got)
+	}
+}
