@@ -97,11 +97,12 @@ func namespaceTable(spec Spec, sets []*Set) *Table {
 	t.Sets = slices.Clone(sets)
 	for _, s := range families {
 		t.Sets = append(t.Sets, s.remembered()...)
+		t.Sets = append(t.Sets, s.ownSet(spec))
 		if spec.reads() {
 			t.Sets = append(t.Sets, s.resolverSet(spec))
 		}
 	}
-	t.Chains = slices.Clone(namespaceChains(spec))
+	t.Chains = slices.Concat(namespaceChains(spec), spec.boundaryChains())
 	t.keepUsedSets()
 	t.sort()
 	return t
@@ -114,7 +115,7 @@ type shape struct {
 	egress, ingress  sideShape
 	guarded, atGuard bool
 	machine          bool
-	redirected       bool
+	atBoundary       bool
 	names            bool
 	reads, closed    bool // DNS answers
 	ipv6Later        bool
@@ -137,7 +138,7 @@ func (spec Spec) shape() shape {
 		return out
 	}
 	return shape{mode: spec.Mode, egress: side(policy.Egress), ingress: side(policy.Ingress), guarded: spec.guarded(),
-		redirected: spec.Redirected, machine: spec.machine,
+		atBoundary: spec.atBoundary(), machine: spec.machine,
 		names: spec.names(), reads: spec.reads(), closed: spec.AnswersClosed, ipv6Later: spec.IPv6Later}
 }
 
@@ -192,16 +193,11 @@ func buildNamespaceChains(spec Spec) []*Chain {
 // connections that were judged when they were opened, so that question comes first, and then whether a
 // datagram was judged a moment ago.
 func baseChain(spec Spec, d policy.Direction) *Chain {
-	c := &Chain{Name: "output", Hook: &Hook{Number: hookOutput, Drop: true}}
-	if d == policy.Ingress {
-		c = &Chain{Name: "input", Hook: &Hook{Number: hookInput, Drop: true}}
-		if spec.Redirected {
-			c = &Chain{Name: arrivalChain, Hook: &Hook{Number: hookPrerouting, Priority: beforeNAT, Drop: true}}
-		}
-		if spec.reads() {
-			c.Rules = append(c.Rules, newRule("", fromPort53(), jumpTo("answers")))
-		}
+	c := spec.entryChain(d)
+	if d == policy.Ingress && spec.reads() {
+		c.add("", fromPort53(), jumpTo("answers"))
 	}
+	local := !spec.machine && !spec.atBoundary() // the chain sees loopback traffic
 	if spec.newConnectionsOnly(d) {
 		c.Rules = append(c.Rules, newRule("judged when opened", tcpLater(), accept()))
 	}
@@ -211,17 +207,23 @@ func baseChain(spec Spec, d policy.Direction) *Chain {
 	for _, s := range spec.ruleFamilies() {
 		w := chainBuilder{ruleFamily: s, spec: spec, dir: d}
 		w.udpCacheRules(func(comment string, cl ...clause) { c.Rules = append(c.Rules, newRule(comment, cl...)) })
-		if !s.v6 && !spec.machine {
+		if !s.v6 && local {
 			c.Rules = append(c.Rules, newRule("", onLoopback(d == policy.Egress), accept()))
 		}
-		if d == policy.Egress && !spec.machine {
+		if d == policy.Egress && local {
 			// A mesh redirects to its proxy: the address is loopback's already, the interface not yet.
 			c.Rules = append(c.Rules, newRule("", s.loopback(), accept()))
 		}
-		if d == policy.Ingress && (s.v6 || spec.Redirected) || spec.machine {
+		if d == policy.Ingress && s.v6 || !local {
 			c.add("nobody can use it without the first", s.laterFragment(), accept())
 		}
 		c.Rules = append(c.Rules, newRule("", s.isFamily(), goTo(w.first())))
+	}
+	switch {
+	case spec.Mode != policy.Enforce && (spec.machine || spec.IPv6Later):
+		c.add("not enforced", accept())
+	case spec.atBoundary():
+		c.add("", drop())
 	}
 	return c
 }

@@ -34,6 +34,8 @@ func decodePrefix(prefix []byte) (o decodeOrigin, known bool) {
 		return decodeOrigin{flow.InNamespace, flow.Denied, policy.Ingress, policy.Deny}, true
 	case PrefixSpoof:
 		return decodeOrigin{flow.AtGuard, flow.Spoof, policy.Egress, policy.Deny}, true
+	case prefixForeign:
+		return decodeOrigin{flow.AtGuard, flow.Spoof, policy.Egress, policy.Alert}, true
 	case PrefixRaw:
 		return decodeOrigin{flow.AtGuard, flow.Raw, policy.Egress, policy.Deny}, true
 	}

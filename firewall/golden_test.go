@@ -121,7 +121,7 @@ var goldens = []struct {
 	name string
 	spec Spec
 }{
-	{"learn", Spec{Mode: policy.Learn, Sides: shopSides(), Interfaces: []Interface{shopInterface("host0")}}},
+	{"learn", Spec{Mode: policy.Learn, Protected: &Protected{}, Sides: shopSides(), Interfaces: []Interface{shopInterface("host0")}}},
 	{"learn-at-first", Spec{Mode: policy.Learn, Sides: shopSides(), Interfaces: []Interface{shopInterface("host0")}, Hear: true, IPv6Later: true}},
 	{"alert", Spec{Mode: policy.AlertMode, Sides: shopSides(), Interfaces: []Interface{shopInterface("host0")}}},
 	{"enforce", Spec{Mode: policy.Enforce, Sides: shopSides(), Interfaces: []Interface{shopInterface("host0")}}},
@@ -139,6 +139,12 @@ var goldens = []struct {
 	{"reject", Spec{Mode: policy.Enforce, Sides: rejecting(shopSides()), Interfaces: []Interface{shopInterface("host0")}}},
 	{"reject-unguarded", Spec{Mode: policy.Enforce, Sides: rejecting(shopDenied(policy.Sides{})), Interfaces: []Interface{shopInterface("")}}},
 	{"redirected", Spec{Mode: policy.Enforce, Sides: shopSides(), Interfaces: []Interface{shopInterface("host0")}, Redirected: true}},
+	{"gateway", Spec{Mode: policy.Enforce, Sides: rejecting(shopSides()), Interfaces: []Interface{shopInterface("host0")}, Boundary: []int{77},
+		Sources: []netip.Prefix{netip.MustParsePrefix("198.51.100.0/24"), netip.MustParsePrefix("2001:db8::/32")},
+		Shared:  []netip.Addr{netip.MustParseAddr("10.1.0.200")}}},
+	{"learn-beside-enforce", Spec{Mode: policy.Learn, Interfaces: []Interface{shopInterface("host0")}, Protected: &Protected{
+		Addrs: []netip.Addr{netip.MustParseAddr("10.1.0.8"), netip.MustParseAddr("fd00:1::8")}, MACs: []net.HardwareAddr{{2, 0, 0, 0, 0, 8}},
+		Nodes: []netip.Addr{netip.MustParseAddr("10.1.0.1")}, Neighbours: []netip.Addr{netip.MustParseAddr("10.1.0.7")}}}},
 	{"enforce-exact", Spec{Mode: policy.Enforce, Sides: exactSides(), Interfaces: []Interface{shopInterface("host0")},
 		Resolvers: []netip.Addr{netip.MustParseAddr("10.1.0.53")}, Hear: true}},
 	{"detour-bridge", Spec{Mode: policy.Enforce, Sides: shopSides(), Interfaces: []Interface{detoured("host0", ToBridge)}}},

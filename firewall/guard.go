@@ -58,13 +58,17 @@ func guardTable(spec Spec, ifc Interface, sets []*Set) *Table {
 			t.Sets = append(t.Sets, s.resolverSet(g.spec))
 		}
 	}
+	t.Sets = append(t.Sets, g.foreignSets()...)
+	if len(spec.Sources) > 0 {
+		t.Sets = append(t.Sets, families[0].grantedSet(spec), families[1].grantedSet(spec))
+	}
 	t.keepUsedSets()
 	t.sort()
 	return t
 }
 
 func (g guard) buildChains() []*Chain {
-	out := []*Chain{g.senderChain(), g.spoofChain()}
+	out := append(g.spoofChains(), g.senderChain())
 	if !g.spec.IPv6Later {
 		out = append(out, g.neighbourChain())
 	}
@@ -123,10 +127,10 @@ func (g guard) hook(sent bool) *Hook {
 	return h
 }
 
-// addrs are the workload's own addresses of one family on this interface, link-local included.
+// addrs are the workload's own addresses of one family on this interface, link-local and shared ones included.
 func (g guard) addrs(v6 bool) []netip.Addr {
 	var out []netip.Addr
-	for _, a := range g.ifc.Addrs {
+	for _, a := range slices.Concat(g.ifc.Addrs, g.spec.Shared) {
 		if a = a.Unmap().WithZone(""); a.Is6() == v6 {
 			out = append(out, a)
 		}
@@ -165,7 +169,11 @@ func (g guard) senderChain() *Chain {
 	if g.spec.IPv6Later {
 		ipv6 := g.etherType(0x86dd)
 		ipv6.text = cmp.Or(ipv6.text, "ether type ip6")
-		add("IPv6 is judged later", ipv6, drop())
+		verdict := drop()
+		if g.spec.foreignAction() == passForeign {
+			verdict = accept()
+		}
+		add("IPv6 is judged later", ipv6, verdict)
 	} else {
 		for _, a := range g.senders(true) {
 			add(g.from(a), g.ownFrame(0x86dd, a), goTo("sent6"))
@@ -179,6 +187,7 @@ func (g guard) senderChain() *Chain {
 	if !g.spec.IPv6Later {
 		g.unaddressedRules(add)
 	}
+	g.grantRules(add, next)
 	add("", goTo("spoof"))
 	return c
 }
@@ -191,9 +200,7 @@ func (g guard) unaddressedRules(add func(string, ...clause)) {
 	}
 	add("", g.etherType(0x86dd), nobody, s.icmpType(mldReport, mldReport), s.toMulticast(), accept())
 	add("", g.etherType(0x86dd), nobody, s.icmpType(mld2Report, mld2Report), s.toMulticast(), accept())
-	// The kernel asks for an address that it forms before anybody can know of it. Without an answer it is free.
-	// So this is counted, but not logged as a false sender.
-	add("", g.etherType(0x86dd), nobody, s.icmpType(neighbourAsk, neighbourAsk), s.toMulticast(), count(CounterSpoofed), drop())
+	g.duplicateAddressRules(add, g.etherType(0x86dd), nobody, s.icmpType(neighbourAsk, neighbourAsk), s.toMulticast())
 }
 
 // otherMAC matches frames whose sender is not the interface's own MAC.
@@ -277,18 +284,12 @@ func arpFrom(mac net.HardwareAddr, a netip.Addr) clause {
 			at(8, 6), equal(mac...), at(14, 4), equal(a.AsSlice()...)}}
 }
 
-func (g guard) spoofChain() *Chain {
-	return &Chain{Name: "spoof", Rules: []*Rule{
-		newRule("", count(CounterSpoofed), atMost(guardLogs), logTo(PrefixSpoof)),
-		newRule("", drop()),
-	}}
-}
-
 // rawChain is where frames end that the namespace's own rules never let out. The kernel answers
 // stray segments with resets by itself: that is nobody's doing.
 func rawChain() *Chain {
 	c := &Chain{Name: "raw"}
 	renewalRules(c.add)
+	c.add("group membership", frameFamilies[0].igmp(), notQuery(), accept())
 	c.add("", tcpReset(), count(CounterLate), drop())
 	c.add("", count(CounterRaw), atMost(guardLogs), logTo(PrefixRaw))
 	c.add("", drop())

@@ -1,11 +1,16 @@
 package firewall
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // guardShape is all that the chains of one interface's guard depend on.
 type guardShape struct {
 	shape
 	hears     bool
+	foreign   foreignAction
+	granted   bool
 	name      string
 	host      string
 	hostIndex int
@@ -25,7 +30,8 @@ var guards shared[guardShape, guardChains]
 func (g guard) shape() guardShape {
 	out := guardShape{shape: g.spec.shape(), hears: g.hears(), name: g.ifc.Name, host: g.ifc.Host,
 		hostIndex: g.ifc.HostIndex, detour: g.ifc.Detour, mac: string(g.ifc.MAC)}
-	for _, a := range g.ifc.Addrs {
+	out.foreign, out.granted = g.spec.foreignAction(), len(g.spec.Sources) > 0
+	for _, a := range slices.Concat(g.ifc.Addrs, g.spec.Shared) {
 		out.addrs += a.String() + " "
 	}
 	for _, a := range g.ifc.Others {

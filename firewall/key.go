@@ -2,6 +2,7 @@ package firewall
 
 import (
 	"encoding/binary"
+	"net"
 	"net/netip"
 	"strconv"
 	"strings"
@@ -19,6 +20,7 @@ const (
 	ICMPType
 	ICMPv6Type
 	FragmentID // IPv6's; nft has no name for it, a mark is as long
+	etherAddr  // only as the single part of a key
 )
 
 // parts says for each part: nft's name and number of the type (nftables, include/datatype.h), and
@@ -35,12 +37,18 @@ var parts = [...]struct {
 	ICMPType:    {"icmp_type", 14, 1},
 	ICMPv6Type:  {"icmpv6_type", 29, 1},
 	FragmentID:  {"mark", 19, 4},
+	etherAddr:   {"ether_addr", 9, 6},
 }
 
 // Key is the type of a set's key: one part, or several that are looked up together.
 type Key []Part
 
-func (p Part) padded() int { return (parts[p].size + 3) &^ 3 }
+func (p Part) padded() int {
+	if p == etherAddr {
+		return parts[p].size
+	}
+	return (parts[p].size + 3) &^ 3
+}
 
 // size is how long a key is in bytes, padding included.
 func (k Key) size() int {
@@ -114,6 +122,8 @@ func (p Part) text(from, to string) string {
 			return pfx.String()
 		}
 		return a.String() + "-" + b.String()
+	case etherAddr:
+		return net.HardwareAddr(from).String()
 	case InetService:
 		a, b := binary.BigEndian.Uint16([]byte(from)), binary.BigEndian.Uint16([]byte(to))
 		return numberRange(int(a), int(b), nil)

@@ -17,6 +17,8 @@ type chainBuilder struct {
 	ruleFamily
 	spec Spec
 	dir  policy.Direction
+
+	beforePostrouting bool // see connectChains
 }
 
 func (w chainBuilder) out() bool { return w.dir == policy.Egress }
@@ -132,6 +134,7 @@ func (w chainBuilder) judgeChain() *Chain {
 
 // denyRules end a chain of packets that nothing allowed.
 func (w chainBuilder) denyRules(add func(string, ...clause)) {
+	w.multicastRules(add)
 	if w.enforces() {
 		w.denyBy(add, w.asks("th"))
 		return

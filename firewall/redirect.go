@@ -15,17 +15,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Where somebody rewrites what comes in, as a mesh's sidecar does (everything to its port 15006), the
-// input hook sees the proxy's port. There ingress is judged before: at prerouting, after connection
-// tracking has put fragments together for that NAT (-400, -200), before anything that rewrites (mangle
-// -150, dstnat -100). What is redirected on the way out needs no such thing: it goes to loopback, and
-// the proxy's own packets are judged.
-const (
-	hookPrerouting = 0 // NF_INET_PRE_ROUTING
-	beforeNAT      = -170
-	arrivalChain   = "arrival"
-)
-
 // rewriting is what is known of who rewrites what comes into the namespace.
 type rewriting struct {
 	generation uint32 // of nftables, when its chains were listed last

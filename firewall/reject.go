@@ -59,7 +59,8 @@ func rejectChainName(d policy.Direction) string {
 
 // refuse ends a rule for what is denied.
 func (w chainBuilder) refuse() clause {
-	if w.spec.rejects(w.dir) {
+	atPostrouting := w.out() && w.spec.atBoundary() && !w.beforePostrouting
+	if w.spec.rejects(w.dir) && !atPostrouting {
 		return goTo(rejectChainName(w.dir))
 	}
 	return drop()

@@ -27,6 +27,7 @@ func (w chainBuilder) seenChain() *Chain {
 // newChain remembers new connections and first datagrams, and logs each (peer, protocol, port) when it is new.
 func (w chainBuilder) newChain() *Chain {
 	c := &Chain{Name: w.name("_new")}
+	w.multicastRules(c.add)
 	w.firstSight(c.add, w.asks("th"))
 	c.add("", count(CounterOverflow), accept())
 	return c

@@ -30,6 +30,17 @@ type Spec struct {
 	// Redirected says that somebody rewrites what comes in, see [Namespace.Redirects]: ingress is judged
 	// before that.
 	Redirected bool
+	// Boundary lists the indexes of the interfaces that lead out of a workload that forwards packets or has
+	// interfaces of its own. Packets on other interfaces are not filtered. If it is empty, all interfaces but
+	// loopback are filtered.
+	Boundary []int
+	// Sources are addresses from which the workload may send in addition to its own, as a gateway does.
+	Sources []netip.Prefix
+	// Shared are addresses that the workload may use and announce as its own, such as a floating address.
+	Shared []netip.Addr
+	// Protected limits the frames with a foreign source that are dropped in learn and alert mode. If it is
+	// nil, all of them are dropped, as in enforce mode.
+	Protected *Protected
 	// Resolvers are the DNS servers that the workload was configured with. Where its egress side names
 	// names, their answers wait until they are read; no others teach anything.
 	Resolvers []netip.Addr
@@ -39,7 +50,7 @@ type Spec struct {
 	// NoQueue says that answers cannot wait on this kernel, see NoAnswerQueue: names are learned from what
 	// the guards tell, and the first packet may come too early.
 	NoQueue bool
-	// IPv6Later drops IPv6 and judges none of it: for the moment in which a new workload cannot have an address of
+	// IPv6Later leaves out the rules for IPv6, which is dropped if anything enforces: for the moment in which a new workload cannot have an address of
 	// that family yet. Half of the rules wait then until nobody waits for them.
 	IPv6Later bool
 	machine   bool // see machineSpec
@@ -54,7 +65,8 @@ func (spec Spec) Equal(o Spec) bool {
 	return spec.Mode == o.Mode && spec.Redirected == o.Redirected && spec.Hear == o.Hear && spec.NoQueue == o.NoQueue &&
 		spec.IPv6Later == o.IPv6Later && spec.machine == o.machine && spec.AnswersClosed == o.AnswersClosed &&
 		slices.Equal(spec.Resolvers, o.Resolvers) && slices.EqualFunc(spec.Interfaces, o.Interfaces, Interface.Equal) &&
-		spec.Sides.Equal(o.Sides)
+		slices.Equal(spec.Boundary, o.Boundary) && slices.Equal(spec.Sources, o.Sources) && slices.Equal(spec.Shared, o.Shared) &&
+		spec.Protected.Equal(o.Protected) && spec.Sides.Equal(o.Sides)
 }
 
 // Equal says whether two interfaces are described in the same way.

@@ -117,7 +117,7 @@ func (c *Chain) print(b *strings.Builder) {
 
 // String prints the hook as nft does; on netdev the numbers are ingress and egress.
 func (h *Hook) String() string {
-	names := map[uint32]string{hookPrerouting: "prerouting", hookInput: "input", hookOutput: "output", hookPostrouting: "postrouting"}
+	names := map[uint32]string{hookPrerouting: "prerouting", hookInput: "input", hookForward: "forward", hookOutput: "output", hookPostrouting: "postrouting"}
 	dev := ""
 	if h.Device != "" {
 		names = map[uint32]string{hookIngress: "ingress", hookEgress: "egress"}
@@ -128,7 +128,7 @@ func (h *Hook) String() string {
 		policy = "drop"
 	}
 	prio := "filter"
-	if h.Priority < -10 {
+	if h.Priority < -10 || h.Priority > 10 {
 		prio = strconv.Itoa(int(h.Priority))
 	} else if h.Priority != 0 {
 		prio = fmt.Sprintf("filter %c %d", "+-"[h.Priority>>31&1], max(h.Priority, -h.Priority))

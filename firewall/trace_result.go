@@ -55,7 +55,7 @@ func stepOf(path []traceEvent) Step {
 			step.Fate, step.Rejected = Dropped, strings.Contains(e.rule.Text, rejectText)
 			use(e)
 			return step
-		case e.ours && !bookkeeping(e.chain):
+		case e.ours && !bookkeeping(e.chain) && (step.Rule == "" || e.rule.Comment != filteredElsewhere):
 			use(e)
 			step.Alerted = alerted(e.rule)
 		}

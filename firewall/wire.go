@@ -31,6 +31,8 @@ const (
 	PrefixInDeny   = "bh in deny"
 	PrefixSpoof    = "bh spoof"
 	PrefixRaw      = "bh raw"
+
+	prefixForeign = "bh foreign" // as PrefixSpoof, for a frame that passed
 )
 
 // Named counters. Overflow counts packets that were judged but not remembered, because a dynamic set

@@ -1,0 +1,70 @@
+package firewall
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+)
+
+// igmpQuery is the type of a membership query (RFC 3376, 4).
+const igmpQuery = 0x11
+
+// multicastRules accept, without a record, group membership messages and the copy of its own multicast or
+// broadcast that the kernel delivers to a sender. They precede only the rules that record or deny a packet,
+// so known peers do not pay for them. MLD is in alwaysRules.
+func (w chainBuilder) multicastRules(add func(string, ...clause)) {
+	s := w.ruleFamily
+	s.familyKnown = false
+	switch {
+	case s.v6:
+	case w.out():
+		add("group membership", s.igmp(), notQuery(), accept())
+	default:
+		add("group membership", s.igmp(), accept())
+	}
+	if !w.out() && !w.spec.machine {
+		notUnicast := clause{"meta pkttype != host", []expr.Any{load(expr.MetaKeyPKTTYPE), unequal(unix.PACKET_HOST)}}
+		add("own copy", notUnicast, s.key(s.addr(true)).in("own"+s.digit()), accept())
+	}
+}
+
+// ownSet holds the workload's addresses of one family.
+func (s ruleFamily) ownSet(spec Spec) *Set {
+	var addrs []netip.Addr
+	for _, ifc := range spec.Interfaces {
+		addrs = append(addrs, guard{spec: spec, ifc: ifc}.addrs(s.v6)...)
+	}
+	return s.addrSet("own", addrs, nil)
+}
+
+// addrSet returns a set of the addresses that are of this family and not excepted.
+func (s ruleFamily) addrSet(name string, addrs, except []netip.Addr) *Set {
+	var p packing
+	for _, a := range addrs {
+		if a.Is6() == s.v6 && !slices.Contains(except, a) {
+			p.addr(a)
+			p.done()
+		}
+	}
+	return &Set{Name: name + s.digit(), Key: Key{s.addrPart()}, elements: p.keys(false)}
+}
+
+// igmp matches IGMP messages that are sent to a group and cannot leave the link.
+func (s ruleFamily) igmp() clause {
+	return clause{"ip ttl 1 ip protocol igmp ip daddr 224.0.0.0/4", slices.Concat(s.family("").exprs,
+		[]expr.Any{payload(expr.PayloadBaseNetworkHeader, 8, 2), equal(1, unix.IPPROTO_IGMP),
+			payload(expr.PayloadBaseNetworkHeader, 16, 4),
+			&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: []byte{0xf0, 0, 0, 0}, Xor: make([]byte, 4)},
+			equal(224, 0, 0, 0)})}
+}
+
+// notQuery excludes IGMP queries: a bridge forwards all groups to the port of a querier.
+func notQuery() clause {
+	return clause{"igmp type != membership-query", []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 1), unequal(igmpQuery)}}
+}
+
+func multicastFrame() clause {
+	return clause{"meta pkttype multicast", []expr.Any{load(expr.MetaKeyPKTTYPE), equal(unix.PACKET_MULTICAST)}}
+}
