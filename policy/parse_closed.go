@@ -87,8 +87,13 @@ func (c *closing) try(key string, value any) bool {
 
 // subject begins with the workloads that it is about, isolated as the whole says.
 func (c *closing) subject(spec map[string]any) bool {
-	if c.doc["kind"] == KindClusterNetworkPolicy {
+	switch c.doc["kind"] {
+	case KindClusterNetworkPolicy:
 		return c.reads(map[string]any{"tier": spec["tier"], "priority": spec["priority"], "subject": spec["subject"]})
+	case KindAdminNetworkPolicy:
+		return c.reads(map[string]any{"priority": spec["priority"], "subject": spec["subject"]})
+	case KindBaselineAdminNetworkPolicy:
+		return c.reads(map[string]any{"subject": spec["subject"]})
 	}
 	if spec["policyTypes"] != nil && c.reads(map[string]any{"podSelector": spec["podSelector"], "policyTypes": spec["policyTypes"]}) {
 		return true
@@ -113,7 +118,7 @@ func (c *closing) rule(dir string, r any) {
 
 // denial is a rule that denies everybody.
 func (c *closing) denial(dir string) any {
-	if c.doc["kind"] != KindClusterNetworkPolicy {
+	if c.spec["subject"] == nil {
 		return map[string]any{"action": "Deny"}
 	}
 	all := []any{map[string]any{"namespaces": map[string]any{}}}

@@ -8,6 +8,7 @@ import (
 func TestParseClosed(t *testing.T) {
 	const np = "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {name: cart, namespace: shop}\nspec:\n"
 	const cnp = "apiVersion: policy.networking.k8s.io/v1alpha2\nkind: ClusterNetworkPolicy\nmetadata: {name: admins}\nspec:\n  tier: Admin\n  priority: 5\n"
+	const older = "apiVersion: policy.networking.k8s.io/v1alpha1\nmetadata: {name: default}\nspec:\n  subject: {namespaces: {}}\n  egress: [{action: Deny, to: [{moons: [x]}]}]\n"
 	for _, tt := range []struct {
 		name, text      string
 		wrong           string // part of what is said; empty: nothing
@@ -23,6 +24,8 @@ func TestParseClosed(t *testing.T) {
 		{"unknown direction", np + "  podSelector: {}\n  policyTypes: [Ingress, Forward]\n  ingress: [{}]\n", "Forward", 1, 0, "ingress egress", false},
 		{"unknown workloads", np + "  podSelector: {matchNames: [x]}\n", "matchNames", 0, 0, "", true},
 		{"unknown denial of a cluster's policy", cnp + "  subject: {namespaces: {}}\n  egress: [{action: Deny, to: [{moons: [x]}]}, {action: Accept, to: [{moons: [x]}]}]\n", "moons", 0, 1, "", false},
+		{"unknown denial of an AdminNetworkPolicy", older + "  priority: 5\nkind: AdminNetworkPolicy\n", "moons", 0, 1, "", false},
+		{"unknown denial of the baseline", older + "kind: BaselineAdminNetworkPolicy\n", "moons", 0, 1, "", false},
 		{"no policy", "kind: [", "", 0, 0, "", true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

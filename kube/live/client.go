@@ -69,34 +69,6 @@ func (f *follower) ask(ctx context.Context, o metav1.ListOptions, watching bool)
 	return r.Stream(ctx)
 }
 
-// version finds out which version of a kind the server has. Only kinds with several are asked for.
-func (f *follower) version(ctx context.Context) (string, error) {
-	known := f.place.versions
-	if len(known) == 1 {
-		return known[0], nil
-	}
-	raw, err := f.client.Get().AbsPath("/apis", f.place.group).SetHeader("Accept", runtime.ContentTypeJSON).Do(ctx).Raw()
-	if err != nil {
-		return "", err
-	}
-	var group metav1.APIGroup
-	if err := json.Unmarshal(raw, &group); err != nil {
-		return "", err
-	}
-	var served []string
-	for _, v := range group.Versions {
-		served = append(served, v.Version)
-	}
-	for _, v := range known {
-		for _, s := range served {
-			if v == s {
-				return v, nil
-			}
-		}
-	}
-	return "", fmt.Errorf("%s: the server has versions %q, this program reads %q", f.kind, served, known)
-}
-
 // list is what a reflector takes for the answer to a list.
 type list struct {
 	metav1.TypeMeta

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/fnv"
+	"path"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -132,11 +133,8 @@ func (s *Source) Accept(o *Object, wrong string) error {
 	if wrong != "" {
 		c.Status, c.Reason, c.Message = metav1.ConditionFalse, "Invalid", wrong
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), writeWait)
-	defer cancel()
 	p := places[Policies]
-	patch := marshal(map[string]any{"status": map[string]any{"conditions": []metav1.Condition{c}}})
-	err := s.client.Patch(types.MergePatchType).AbsPath(p.path(p.versions[0]), "namespaces", o.Namespace, string(Policies), o.Name, "status").
-		SetHeader("Accept", runtime.ContentTypeJSON).Body([]byte(patch)).Do(ctx).Error()
+	err := patch(context.Background(), s.client, path.Join(p.path(p.versions[0]), "namespaces", o.Namespace, string(Policies), o.Name, "status"),
+		map[string]any{"status": map[string]any{"conditions": []metav1.Condition{c}}})
 	return s.wrote(Policies.String()+"/status", "patch", err)
 }

@@ -42,7 +42,7 @@ var places = map[Kind]place{
 	EndpointSlices:         {"discovery.k8s.io", []string{"v1"}, "EndpointSlice", "endpointslice.kubernetes.io/managed-by!=endpointslice-controller.k8s.io", false},
 	Pods:                   {"", []string{"v1"}, "Pod", "", false},
 	NetworkPolicies:        {"networking.k8s.io", []string{"v1"}, "NetworkPolicy", "", false},
-	ClusterNetworkPolicies: {"policy.networking.k8s.io", []string{"v1beta1", "v1alpha2"}, "ClusterNetworkPolicy", "", true},
+	ClusterNetworkPolicies: {policyGroup, []string{"v1beta1", "v1alpha2"}, "ClusterNetworkPolicy", "", true},
 	Policies:               {"bulkhead.dev", []string{"v1alpha1"}, "Policy", "", true},
 }
 

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -68,26 +69,32 @@ func (s *Source) Run(ctx context.Context) {
 	ctx = klog.NewContext(ctx, klog.New(nil)) // what matters is in Status
 	var all sync.WaitGroup
 	for _, f := range s.followers {
-		all.Add(1)
-		go func() {
-			defer all.Done()
-			lw := &cache.ListWatch{
-				ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
-					out, err := f.list(ctx, o)
-					if err = f.told(err); f.place.custom && apierrors.IsNotFound(err) {
-						return &list{}, nil // where a kind is not defined, or no more, there is nothing of it
-					}
-					return out, err
-				},
-				WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
-					out, err := f.watch(ctx, o)
-					return out, f.told(err)
-				},
-			}
-			cache.NewReflectorWithOptions(lw, &item{}, f, cache.ReflectorOptions{Name: string(f.kind), TypeDescription: f.kind.String(), Clock: sooner{source: s}}).RunWithContext(ctx)
-		}()
+		all.Go(func() { f.run(ctx) })
 	}
 	all.Wait()
+}
+
+// run lists and watches one kind until ctx ends.
+func (f *follower) run(ctx context.Context) {
+	var undefined atomic.Bool // as of the latest list
+	lw := &cache.ListWatch{
+		ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
+			out, err := f.list(ctx, o)
+			undefined.Store(apierrors.IsNotFound(f.told(err)) && f.place.custom)
+			if undefined.Load() {
+				return &list{}, nil
+			}
+			return out, err
+		},
+		WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
+			if undefined.Load() {
+				return nil, f.awaitDefinition(ctx)
+			}
+			out, err := f.watch(ctx, o)
+			return out, f.told(err)
+		},
+	}
+	cache.NewReflectorWithOptions(lw, &item{}, f, cache.ReflectorOptions{Name: string(f.kind), TypeDescription: f.kind.String(), Clock: sooner{source: f.source}}).RunWithContext(ctx)
 }
 
 // follower hands what a reflector tells of one kind on to the store.

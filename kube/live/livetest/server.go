@@ -67,7 +67,8 @@ var collections = map[string]string{
 	"Namespace": "/api/v1/namespaces", "Node": "/api/v1/nodes", "Service": "/api/v1/services", "Pod": "/api/v1/pods",
 	"EndpointSlice": "/apis/discovery.k8s.io/v1/endpointslices", "NetworkPolicy": "/apis/networking.k8s.io/v1/networkpolicies",
 	"ClusterNetworkPolicy": "/apis/policy.networking.k8s.io/v1alpha2/clusternetworkpolicies", "Policy": "/apis/bulkhead.dev/v1alpha1/policies",
-	"Event": "/api/v1/namespaces/shop/events",
+	"Event": "/api/v1/namespaces/shop/events", "Secret": "/api/v1/namespaces/shop/secrets",
+	"AdminNetworkPolicy": policyGroup + "/v1alpha1/adminnetworkpolicies", "BaselineAdminNetworkPolicy": policyGroup + "/v1alpha1/baselineadminnetworkpolicies",
 }
 
 // Apply puts objects in, as YAML documents.
@@ -139,6 +140,9 @@ func (s *Server) Refuse(kind string, status int) {
 	if s.refused == nil {
 		s.refused = map[string]int{}
 	}
+	if s.refused[collections[kind]] == http.StatusNotFound && status == 0 {
+		s.defineLocked(kind)
+	}
 	s.refused[collections[kind]] = status
 }
 
@@ -167,8 +171,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case refused != 0:
 		fail(w, refused, "refused by the test")
-	case r.URL.Path == "/apis/policy.networking.k8s.io":
-		fmt.Fprint(w, `{"kind":"APIGroup","versions":[{"version":"v1alpha2"}]}`)
+	case r.URL.Path == policyGroup || filepath.Dir(r.URL.Path) == policyGroup:
+		s.discover(w, r)
 	case r.Method != http.MethodGet:
 		s.write(w, r)
 	case r.URL.Query().Get("watch") == "true":

@@ -1,0 +1,58 @@
+package live
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+)
+
+// policyGroup has several kinds, each in its own versions, and a cluster may define any subset of them.
+const policyGroup = "policy.networking.k8s.io"
+
+// version returns the best version in which the server has the follower's kind. It uses discovery, which needs no
+// permission, so that a kind that the cluster does not define is never reported as forbidden.
+//
+// Errors: NotFound if the kind is not defined; NotAcceptable if it is served only in unsupported versions.
+func (f *follower) version(ctx context.Context) (string, error) {
+	known := f.place.versions
+	if f.place.group != policyGroup {
+		return known[0], nil
+	}
+	var group metav1.APIGroup
+	if err := get(ctx, f.client, "/apis/"+f.place.group, &group); err != nil {
+		return "", err
+	}
+	var served []string
+	for _, v := range group.Versions {
+		var list metav1.APIResourceList
+		if err := get(ctx, f.client, f.place.path(v.Version), &list); err != nil && !apierrors.IsNotFound(err) {
+			return "", err
+		}
+		if slices.ContainsFunc(list.APIResources, func(r metav1.APIResource) bool { return r.Name == string(f.kind) }) {
+			served = append(served, v.Version)
+		}
+	}
+	if len(served) == 0 {
+		return "", apierrors.NewNotFound(schema.GroupResource{Group: f.place.group, Resource: string(f.kind)}, "")
+	}
+	if i := slices.IndexFunc(known, func(v string) bool { return slices.Contains(served, v) }); i >= 0 {
+		return known[i], nil
+	}
+	return "", &apierrors.StatusError{ErrStatus: metav1.Status{Code: http.StatusNotAcceptable, Reason: metav1.StatusReasonNotAcceptable,
+		Message: fmt.Sprintf("not enforced: the server has versions %q, and this release supports %q; upgrade Bulkhead", served, known)}}
+}
+
+var errDefined = errors.New("the kind is defined")
+
+// awaitDefinition blocks until the CustomResourceDefinition of an absent kind exists. It returns early if the watch
+// times out or is forbidden, and the reflector then polls. The error is never nil, so that the reflector lists again.
+func (f *follower) awaitDefinition(ctx context.Context) error {
+	return watchObject(ctx, f.client, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", f.kind.String(),
+		func(*struct{}) error { return errDefined })
+}

@@ -1,0 +1,44 @@
+package live
+
+import (
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
+)
+
+// Calico defines only the v1alpha1 kinds of the group.
+func TestOnlyAdminNetworkPolicyDefined(t *testing.T) {
+	server := &livetest.Server{}
+	server.Refuse("ClusterNetworkPolicy", http.StatusNotFound)
+	s, store := follow(t, server)
+	eventually(t, "all kinds are read", func() bool { return s.Status().Synced })
+	if st := s.Status(); !st.Reached || len(st.Missing) > 0 {
+		t.Errorf("status: %+v", st)
+	}
+	server.Apply(t, "apiVersion: policy.networking.k8s.io/v1alpha2\nkind: ClusterNetworkPolicy\nmetadata: {name: later}")
+	server.Refuse("ClusterNetworkPolicy", 0)
+	eventually(t, "a kind that is defined later", func() bool { return store.keys() == "clusternetworkpolicies later" })
+}
+
+func TestUnsupportedVersion(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"versions":[{"version":"v9"}],"resources":[{"name":"clusternetworkpolicies"}]}`)
+	}))
+	defer server.Close()
+	s, err := New(Config{Kubeconfig: livetest.Kubeconfig(t, server.URL)}, nil, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range s.followers {
+		_, err := f.version(t.Context())
+		_ = f.told(err)
+	}
+	if st := s.Status(); !st.Reached || len(st.Missing) != 1 || !strings.Contains(st.Missing[0], `not enforced: the server has versions ["v9"]`) {
+		t.Errorf("status: %+v", st)
+	}
+}

@@ -1,0 +1,85 @@
+package live
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// DaemonSetCreated returns the creation time of a DaemonSet.
+func (s *Source) DaemonSetCreated(ctx context.Context, namespace, name string) (time.Time, error) {
+	var o metav1.PartialObjectMetadata
+	err := get(ctx, s.client, "/apis/apps/v1/namespaces/"+namespace+"/daemonsets/"+name, &o)
+	return o.CreationTimestamp.Time, err
+}
+
+// RemoveTaint watches a node and removes the taints with the given key whenever it has any, provided that ready returns
+// true. It returns nil when the watch ends or the node is not ready; the caller then calls it again.
+func (s *Source) RemoveTaint(ctx context.Context, node, key string, ready func() bool) error {
+	type taintedNode struct {
+		Metadata metav1.ObjectMeta
+		Spec     corev1.NodeSpec
+	}
+	err := watchObject(ctx, s.client, "/api/v1/nodes", node, func(n *taintedNode) error {
+		rest := slices.DeleteFunc(slices.Clone(n.Spec.Taints), func(t corev1.Taint) bool { return t.Key == key })
+		if len(rest) == len(n.Spec.Taints) {
+			return nil
+		}
+		if !ready() {
+			return io.EOF
+		}
+		s.log.Info("removing startup taint", "node", node, "taint", key)
+		return ignoreConflict(patch(ctx, s.client, "/api/v1/nodes/"+node, unlessChanged(n.Metadata, "spec", map[string]any{"taints": rest})))
+	})
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return fmt.Errorf("remove taint %s from node %s: %w", key, node, err)
+}
+
+// FillSecret watches a Secret of the DaemonSet's namespace until ctx ends, and stores value under key whenever the key
+// is missing. If several nodes try concurrently, the first one wins.
+func (r *Removal) FillSecret(ctx context.Context, name, key string, value []byte) {
+	type secret struct {
+		Metadata metav1.ObjectMeta
+		Data     map[string][]byte
+	}
+	secrets := "/api/v1/namespaces/" + r.namespace + "/secrets"
+	for logged := ""; ctx.Err() == nil; {
+		err := watchObject(ctx, r.client, secrets, name, func(s *secret) error {
+			if len(s.Data[key]) > 0 {
+				value = s.Data[key] // restored if a deployment tool empties the Secret
+				return nil
+			}
+			return ignoreConflict(patch(ctx, r.client, secrets+"/"+name, unlessChanged(s.Metadata, "data", map[string]any{key: value})))
+		})
+		if !errors.Is(err, io.EOF) && ctx.Err() == nil && plain(err) != logged {
+			logged = plain(err)
+			r.log.Warn("cannot fill Secret; daemons do not start while it is empty", "secret", name, "err", logged)
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(removalPause):
+		}
+	}
+}
+
+// unlessChanged returns a merge patch of one field that fails with a conflict if the object has changed.
+func unlessChanged(m metav1.ObjectMeta, field string, value any) map[string]any {
+	return map[string]any{"metadata": map[string]string{"resourceVersion": m.ResourceVersion}, field: value}
+}
+
+// ignoreConflict drops a conflict, because the watch then delivers the newer object.
+func ignoreConflict(err error) error {
+	if apierrors.IsConflict(err) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,37 @@
+package livetest
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"path"
+	"strings"
+)
+
+const (
+	policyGroup = "/apis/policy.networking.k8s.io"
+	definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
+)
+
+// discover serves the discovery documents of the policy group. A kind that is refused with 404 is not defined.
+func (s *Server) discover(w http.ResponseWriter, r *http.Request) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var versions, resources []map[string]string
+	for _, collection := range collections {
+		if !strings.HasPrefix(collection, r.URL.Path) || s.refused[collection] == http.StatusNotFound {
+			continue
+		}
+		versions = append(versions, map[string]string{"version": path.Base(path.Dir(collection))})
+		resources = append(resources, map[string]string{"name": path.Base(collection)})
+	}
+	_ = json.NewEncoder(w).Encode(map[string]any{"versions": versions, "resources": resources})
+}
+
+// defineLocked notifies the watches of CustomResourceDefinitions that a kind was defined.
+func (s *Server) defineLocked(kind string) {
+	if s.more != nil {
+		s.version++
+		s.tell("ADDED", definitions, fmt.Appendf(nil, `{"spec":{"names":{"kind":%q}}}`, kind))
+	}
+}

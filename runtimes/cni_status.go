@@ -1,0 +1,55 @@
+package runtimes
+
+import (
+	"context"
+	"encoding/json"
+
+	cri "k8s.io/cri-api/pkg/apis/runtime/v1"
+)
+
+// LoadedCNI is the CNI configuration that a runtime uses for new pods.
+type LoadedCNI struct {
+	Dir     string   // that the runtime reads
+	Plugins []string // types, in order; empty if no network is loaded
+}
+
+// LoadedCNI queries the CRI runtimes. It returns nil if none reports its configuration; only containerd does.
+func (s *Sources) LoadedCNI(ctx context.Context) *LoadedCNI {
+	for _, r := range s.cri {
+		if loaded := r.loadedCNI(ctx); loaded != nil {
+			return loaded
+		}
+	}
+	return nil
+}
+
+func (r podRuntime) loadedCNI(ctx context.Context) *LoadedCNI {
+	ctx, cancel := context.WithTimeout(ctx, answerWait)
+	defer cancel()
+	conn, err := dial(ctx, r.socket)
+	if err != nil || conn == nil {
+		return nil
+	}
+	defer conn.Close()
+	status, err := cri.NewRuntimeServiceClient(conn).Status(ctx, &cri.StatusRequest{Verbose: true})
+	var config struct { // ConfigResult of github.com/containerd/go-cni
+		PluginConfDir string
+		Networks      []struct {
+			Config struct {
+				Plugins []struct{ Network struct{ Type string } }
+			}
+		}
+	}
+	if err != nil || json.Unmarshal([]byte(status.GetInfo()["cniconfig"]), &config) != nil || config.PluginConfDir == "" {
+		return nil
+	}
+	loaded := &LoadedCNI{Dir: config.PluginConfDir}
+	for _, network := range config.Networks {
+		for _, p := range network.Config.Plugins {
+			if p.Network.Type != "loopback" {
+				loaded.Plugins = append(loaded.Plugins, p.Network.Type)
+			}
+		}
+	}
+	return loaded
+}
