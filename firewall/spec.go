@@ -17,6 +17,7 @@ type Interface struct {
 	Addrs     []netip.Addr     // of Name, as CNI assigned them; link-local IPv6 is added from the MAC
 	Others    []netip.Addr     // of the workload's other interfaces: with two ways out, Linux takes either for any of them
 	Detour    Detour           // who takes frames at Host before a chain there
+	Gateways  []netip.Addr     // addresses of the bridge, for Detour ToBridge
 	Unseen    string           // why nothing on the node sees its frames, where that is so though it has a host's end; Host is empty then
 	Machine   bool             // a virtual machine gets its frames, past the namespace's own hooks
 }
@@ -72,5 +73,6 @@ func (spec Spec) Equal(o Spec) bool {
 // Equal says whether two interfaces are described in the same way.
 func (i Interface) Equal(o Interface) bool {
 	return i.Name == o.Name && i.Host == o.Host && i.HostIndex == o.HostIndex && i.Detour == o.Detour && i.Unseen == o.Unseen &&
-		i.Machine == o.Machine && slices.Equal(i.MAC, o.MAC) && slices.Equal(i.Addrs, o.Addrs) && slices.Equal(i.Others, o.Others)
+		i.Machine == o.Machine && slices.Equal(i.MAC, o.MAC) && slices.Equal(i.Addrs, o.Addrs) && slices.Equal(i.Others, o.Others) &&
+		slices.Equal(i.Gateways, o.Gateways)
 }

@@ -9,23 +9,25 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Detour says who takes frames at the host's end of a veth before the chain that hangs there. Traffic control
-// comes first: the plugin bandwidth sends every frame through another device, and it comes back behind that hook.
+// Detour selects the hooks of a guard on the node. The netdev hooks of the veth are the default. Others are needed
+// if the kernel lacks them, or if traffic control bypasses them: the bandwidth plugin sends every frame through
+// another device, and the frame returns after the ingress hook.
 type Detour uint8
 
 const (
 	NoDetour Detour = iota
-	// ToBridge: frames come back, and the bridge that Host is a port of sees them next.
+	// ToBridge uses the hooks of the bridge that Host is a port of.
 	ToBridge
-	// ToRouting: frames come back, and are routed next: Host is no port.
+	// ToRouting uses the inet hooks, for a Host that is not a port.
 	ToRouting
 )
 
-// Hooks of the families bridge and inet, which have the same numbers. They come before anything that rewrites
-// addresses, and before connection tracking puts fragments together (-400).
+// The bridge and inet families use the same hook numbers. The priorities let a guard see the same addresses as its
+// workload.
 const (
 	hookPostrouting = 4
-	beforeAll       = -450
+	beforeAll       = -450 // before defragmentation (-400) and destination NAT
+	afterAll        = 200  // after source NAT (100) and the filter for masqueraded clients
 )
 
 // machineSuffix ends the name of a table that judges for a virtual machine.
@@ -65,14 +67,12 @@ func (ifc Interface) moveHook(chains []*Chain) []*Chain {
 			out = append(out, c)
 			continue
 		}
-		base := &Chain{Name: "from", Hook: &Hook{Number: hookPrerouting, Priority: beforeAll}, records: c.records}
-		key, text := expr.MetaKeyIIF, "iif"
-		if c.Hook.Number == hookEgress {
-			base.Name, base.Hook.Number = "to", hookPostrouting
-			key, text = expr.MetaKeyOIF, "oif"
+		hook, on := ifc.sharedHook(c.Hook)
+		base := &Chain{Name: fromChain, Hook: hook, records: c.records}
+		if hook.Number == hookPostrouting {
+			base.Name = toChain
 		}
-		base.add("", clause{fmt.Sprintf("%s %q", text, ifc.Host),
-			[]expr.Any{load(key), equal(binary.NativeEndian.AppendUint32(nil, uint32(ifc.HostIndex))...)}}, goTo(c.Name))
+		base.add("", on, goTo(c.Name))
 		rules := c.Rules
 		if c.Hook.Drop {
 			rules = append(rules[:len(rules):len(rules)], newRule("", drop()))
@@ -80,6 +80,23 @@ func (ifc Interface) moveHook(chains []*Chain) []*Chain {
 		out = append(out, &Chain{Name: c.Name, Rules: rules, records: c.records, remembering: c.remembering}, base)
 	}
 	return out
+}
+
+// Names of the base chains on hooks that all interfaces share.
+const (
+	fromChain = "from"
+	toChain   = "to"
+)
+
+// sharedHook returns the bridge or inet hook that replaces a netdev hook, and the match for this interface's frames.
+func (ifc Interface) sharedHook(netdev *Hook) (*Hook, clause) {
+	hook, key, text := &Hook{Number: hookPrerouting, Priority: beforeAll}, expr.MetaKeyIIF, "iif"
+	if netdev.Number == hookEgress {
+		hook, key, text = &Hook{Number: hookPostrouting, Priority: afterAll}, expr.MetaKeyOIF, "oif"
+	}
+	hook.Priority += netdev.Priority
+	return hook, clause{fmt.Sprintf("%s %q", text, ifc.Host),
+		[]expr.Any{load(key), equal(binary.NativeEndian.AppendUint32(nil, uint32(ifc.HostIndex))...)}}
 }
 
 // machineSpec is a spec for frames that the namespace's own hooks never see: a virtual machine gets them from

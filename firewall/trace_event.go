@@ -77,8 +77,11 @@ func (p *tracePart) event(family Family, body []byte) (e traceEvent, ok bool) {
 		}
 	}
 	stage, ours := p.stages[e.table]
+	if p.at == AtNode && ours && (e.chain == fromChain || e.chain == toChain) {
+		return e, false // these chains see the packets of all interfaces
+	}
 	last, known := p.known[id]
-	if mine, is := p.stages[e.table+" "+e.chain]; is {
+	if mine, is := p.stages[e.table+" "+e.chain]; is && kind == traceByRule {
 		stage, known = mine, true // the rule that turned tracing on
 	} else if !ours && p.at == AtNode {
 		stage = onNode

@@ -41,7 +41,7 @@ func (t *Trace) listen() error {
 		inet := &Table{Family: FamilyINet, Name: TraceTable}
 		p.add(inet, chain, Hook{Number: hook, Priority: traceFirst}, stage, m(ruleFamily{v6: t.probe.Server.Is6()}))
 		for _, ifc := range ns.interfaces() {
-			if ifc.Host == "" {
+			if ifc.Host == "" && !ns.features.noNetdev {
 				p.guard(ifc, guard, m)
 			}
 		}
@@ -118,7 +118,7 @@ func (p *tracePart) add(t *Table, chain string, hook Hook, stage Stage, match []
 		p.tables = append(p.tables, t)
 	}
 	t.Chains = append(t.Chains, &Chain{Name: chain, Hook: &hook, Rules: []*Rule{newRule("", append(match, traceOn())...)}})
-	if t.Family == FamilyINet {
+	if t.Family == FamilyINet && p.at == InWorkload {
 		p.stages["inet "+TableName] = stage
 	}
 }
@@ -128,17 +128,24 @@ func (p *tracePart) guard(ifc Interface, stage Stage, m func(ruleFamily) []claus
 	g := guard{ifc: ifc, inside: ifc.Host == ""}
 	hook := g.hook(stage == AtClientGuard)
 	hook.Priority, hook.Drop = traceFirst, false
+	family, device, match := ifc.guardFamily(), hook.Device, m(ruleFamily{netdev: true})
+	if family != FamilyNetdev {
+		var on clause
+		hook.Priority = -2 // before the guard and the table of a virtual machine
+		hook, on = ifc.sharedHook(hook)
+		match = append(match, on)
+	}
 	var t *Table
 	for _, have := range p.tables {
-		if have.Family == FamilyNetdev {
+		if have.Family == family {
 			t = have
 		}
 	}
 	if t == nil {
-		t = &Table{Family: FamilyNetdev, Name: TraceTable}
+		t = &Table{Family: family, Name: TraceTable}
 	}
-	p.add(t, fmt.Sprintf("%s_%s", []string{"", "sent", "came"}[stage], hook.Device), *hook, stage, m(ruleFamily{netdev: true}))
-	p.stages["netdev "+GuardPrefix+hook.Device] = stage
+	p.add(t, fmt.Sprintf("%s_%s", []string{"", "sent", "came"}[stage], device), *hook, stage, match)
+	p.stages[family.String()+" "+GuardPrefix+device] = stage
 }
 
 // open makes the tables. They belong to the socket by which the namespace's own rules are written, so

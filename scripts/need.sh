@@ -30,6 +30,7 @@ PATH=$PATH:/usr/sbin:/sbin
 need ip iproute2
 need nft nftables
 need nsenter util-linux
+[ -d /proc/sys/net/bridge ] || need modprobe kmod # for br_netfilter
 if [ "$1" = test ]; then
   need curl curl
 fi

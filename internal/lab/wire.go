@@ -12,6 +12,7 @@ import (
 	vnetns "github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kmod"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 )
 
@@ -163,6 +164,9 @@ func (s *State) wire() error {
 	}
 	for i, n := range s.Nodes {
 		if err := makeNamespace(n.NetNS, hostSettings); err != nil {
+			return err
+		}
+		if err := kmod.LoadBridgeNetfilter(); err != nil {
 			return err
 		}
 		if err := netns.Enter(n.Path(), func() error { return setSysctls(routerSettings) }); err != nil {

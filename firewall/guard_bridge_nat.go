@@ -1,0 +1,96 @@
+package firewall
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/google/nftables/expr"
+)
+
+// With br_netfilter, the node rewrites the source address of a bridged packet after the last bridge hook. A guard in
+// the bridge family therefore sees a different sender than its workload does in two cases:
+//
+//   - A masqueraded request, such as one from a pod to its own Service, is answered to the bridge's address.
+//   - A DNS response from a Service backend on the same bridge does not have the resolver's address yet.
+//
+// Connection tracking could tell, but using it in the bridge family would turn it on for all bridged traffic.
+
+// withBridgeNAT returns the tables that make up a guard, adapted to both cases if it is in the bridge family.
+func (g guard) withBridgeNAT(t *Table) []*Table {
+	if t.Family != FamilyBridge || len(g.ifc.Gateways) == 0 {
+		return []*Table{t}
+	}
+	if g.judges() {
+		g.allowMasqueradedReplies(t)
+	}
+	remote := func(a netip.Addr) bool { return !a.IsLoopback() && !slices.Contains(g.ifc.Gateways, a) }
+	if g.hears() && slices.ContainsFunc(g.spec.Resolvers, remote) {
+		return []*Table{t, g.bridgedDNSTable()}
+	}
+	return []*Table{t}
+}
+
+// allowMasqueradedReplies lets the workload reply to the bridge's addresses from ports that received a request.
+func (g guard) allowMasqueradedReplies(t *Table) {
+	const tcpPorts, udpPorts, allPorts = "requested_tcp", "requested_udp", 1 << 16
+	for name, timeout := range map[string]time.Duration{tcpPorts: replyAllowedTime, udpPorts: answerTime} {
+		t.Sets = append(t.Sets, &Set{Name: name, Key: Key{InetService}, Dynamic: true, Size: allPorts, Timeout: timeout})
+	}
+	portKey := func(source bool, proto string) key { return ruleFamily{}.known().key(port(source, proto)) }
+	var requests, replies Chain
+	requests.add("", tcpOpens(), portKey(false, "tcp").addTo(tcpPorts, synTime))
+	notDNS := portKey(true, "udp").isNot("53", []byte{0, 53})
+	requests.add("", udp(), notDNS, portKey(false, "udp").refresh(udpPorts, 0))
+	for _, s := range g.ruleFamilies() {
+		first := inFragments()
+		if s.v6 {
+			first = moreFragments()
+		}
+		for _, to := range s.toEach(g.ifc.Gateways) {
+			replies.add("masqueraded", to, tcpLater(), portKey(true, "tcp").in(tcpPorts), portKey(true, "tcp").refresh(tcpPorts, 0), accept())
+			replies.add("masqueraded", to, first, udp(), portKey(true, "udp").in(udpPorts), s.packet().refresh(s.fragments().Name, 0))
+			replies.add("masqueraded", to, udp(), portKey(true, "udp").in(udpPorts), accept())
+			replies.add("masqueraded", to, sctpLater("meta l4proto sctp @th,96,8 != 0x1"), accept())
+		}
+	}
+	t.prepend("served", requests.Rules)
+	t.prepend("raw", replies.Rules)
+	t.sort()
+}
+
+// bridgedDNSTable logs bridged DNS responses to the workload after their source address was rewritten.
+func (g guard) bridgedDNSTable() *Table {
+	t := &Table{Place: AtNode, Family: FamilyINet, Name: GuardPrefix + g.ifc.Host}
+	to := &Chain{Name: toChain, Hook: &Hook{Number: hookPostrouting, Priority: afterAll}, records: true}
+	responses := g.answerLogChain()
+	// Routed packets have an input interface, and reach the guard with their final address.
+	notRouted := clause{"iif 0", []expr.Any{load(expr.MetaKeyIIF), equal(0, 0, 0, 0)}}
+	for _, s := range g.ruleFamilies() {
+		t.Sets = append(t.Sets, s.resolverSet(g.spec))
+		for _, own := range s.toEach(g.ifc.Addrs) {
+			to.add("", fromPort53(), notRouted, own, jumpTo(responses.Name))
+		}
+	}
+	t.Chains = []*Chain{responses, to}
+	t.sort()
+	return t
+}
+
+// toEach returns a destination match for each address of this family.
+func (s ruleFamily) toEach(addrs []netip.Addr) (out []clause) {
+	for _, a := range addrs {
+		if a.Is6() == s.v6 {
+			out = append(out, s.key(s.addr(false)).is(a.String(), a.AsSlice()))
+		}
+	}
+	return out
+}
+
+// prepend inserts rules at the start of a chain. It replaces the chain, which other tables may share.
+func (t *Table) prepend(chain string, rules []*Rule) {
+	i := slices.Index(t.Chains, t.chain(chain))
+	c := *t.Chains[i]
+	c.Rules = slices.Concat(rules, c.Rules)
+	t.Chains[i] = &c
+}
