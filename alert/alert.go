@@ -23,7 +23,7 @@ const (
 	ProtocolMismatch Kind = "protocol-mismatch" // high: an edge speaks another protocol than always before, such as SSH on PostgreSQL's port
 	NewDestination   Kind = "new-destination"   // medium: a service that may call any outside host calls a new one, which it hardly ever does
 	Volume           Kind = "volume"            // medium: a workload sends far more than its service ever did
-	Spoof            Kind = "spoof"             // high: the guard dropped a frame with a false sender, a router advertisement or a redirect
+	Spoof            Kind = "spoof"             // high, medium if it passed and impersonates no workload or node: a frame with a foreign source, a router advertisement or a redirect
 	RawSocket        Kind = "raw-socket"        // high: the guard dropped a frame that went round the rules in the namespace
 	Tamper           Kind = "tamper"            // medium to critical: somebody changed nftables, interfaces, routes or sysctls in a workload's namespace
 	Shadow           Kind = "shadow"            // low: a shadow policy would deny a connection
@@ -105,6 +105,7 @@ type Details struct {
 	Version   string    `json:"version,omitempty"`   // of the client's service, where its labels tell
 	Workloads []string  `json:"workloads,omitempty"` // clients that did it, the first of them
 	Edges     []Edge    `json:"edges,omitempty"`     // by the time at which they were first met
+	Frames    []Frame   `json:"frames,omitempty"`    // spoof: the frames by source and destination
 	More      int       `json:"more,omitempty"`      // connections beyond the bound of edges
 	Acked     time.Time `json:"acked,omitzero"`      // when somebody took notice
 	Muted     time.Time `json:"muted,omitzero"`      // until when nothing is sent

@@ -53,6 +53,7 @@ type toldOthers struct {
 	responses    int
 	with         string
 	grown        int
+	frames       int
 }
 
 func toldOf(r *folded) toldOthers {
@@ -62,7 +63,7 @@ func toldOf(r *folded) toldOthers {
 			passed++
 		}
 	}
-	return toldOthers{a.Count, len(a.Details.Edges), passed, !r.due.IsZero(), a.Severity, a.Last, r.Sent, a.Details.Acked, a.Details.Muted, len(a.Details.Responses), r.With, r.grown}
+	return toldOthers{a.Count, len(a.Details.Edges), passed, !r.due.IsZero(), a.Severity, a.Last, r.Sent, a.Details.Acked, a.Details.Muted, len(a.Details.Responses), r.With, r.grown, len(a.Details.Frames)}
 }
 
 // worth says whether an alert is worth telling again: counts change all the time.
@@ -146,7 +147,7 @@ func (f *Folder) Hear(node, key string, s *Shared) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.defaultsLocked()
-	if s == nil || s.Alert.Details == nil || s.Alert.Client.Service == "" || len(s.Alert.Details.Edges) > maxEdges {
+	if s == nil || s.Alert.Details == nil || s.Alert.Client.Service == "" || len(s.Alert.Details.Edges) > maxEdges || len(s.Alert.Details.Frames) > maxFrames {
 		if delete(f.heard[key], node); len(f.heard[key]) == 0 {
 			delete(f.heard, key)
 		}

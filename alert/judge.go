@@ -25,14 +25,15 @@ type Case struct {
 	Known      bool             // no locked baseline is broken, see flow.Baseline.Knows
 	Baseline   identity.Service // whose locked baseline is broken, where Known is false
 
-	Answer    bool          // the datagram is an answer that came too late: the server asked for it before
-	Elsewhere bool          // and it comes from a port or address that was not asked
-	Expired   string        // DNS name under which the client knew the server's address until a while ago
-	OwnMAC    bool          // of a frame: its MAC is the workload's own
-	NewHost   bool          // a new outside host of a service that may call any, and hardly ever calls a new one
-	Process   *flow.Process // that opened the connection; nil: not looked for
-	Until     string        // the change of policies or modes until which it passed, and what undoes it
-	Repeat    bool          // counts what was told when it began; it begins nothing
+	Answer     bool          // the datagram is an answer that came too late: the server asked for it before
+	Elsewhere  bool          // and it comes from a port or address that was not asked
+	Expired    string        // DNS name under which the client knew the server's address until a while ago
+	OwnMAC     bool          // of a frame: its MAC is the workload's own
+	Configured bool          // of a frame: its source address is configured on the workload's interface
+	NewHost    bool          // a new outside host of a service that may call any, and hardly ever calls a new one
+	Process    *flow.Process // that opened the connection; nil: not looked for
+	Until      string        // the change of policies or modes until which it passed, and what undoes it
+	Repeat     bool          // counts what was told when it began; it begins nothing
 }
 
 // Judge decides which cases are odd, and why. Methods may be called from any goroutine.

@@ -216,7 +216,7 @@ func TestJudge(t *testing.T) {
 			c.Workload = s.view.Peer(netip.MustParseAddr(evil)).Workload
 			return c
 		}, "high spoof shop/evil → shop/db deny: shop/evil-1 sent an IPv4 frame with sender MAC 02:00:00:00:00:09 and address 10.1.0.10, neither of which is its own; the guard dropped it; the address belongs to shop/web\n" +
-			"  find out what runs in shop/evil-1; honest programs do not need it, and CAP_NET_RAW, which it takes, can be dropped"},
+			"  find out what runs in shop/evil-1; dropping CAP_NET_RAW and CAP_NET_ADMIN prevents such frames"},
 
 		{"a frame past the namespace's rules", "", nil, func(s *scene) Case {
 			c := s.makeCase(flow.Record{Time: morning, Event: flow.Raw, Sensor: flow.AtGuard, Direction: policy.Egress,

@@ -23,6 +23,9 @@ func (a *Alert) gather(o *Alert) {
 			d.Workloads = append(d.Workloads, w)
 		}
 	}
+	for _, f := range o.Details.Frames {
+		d.addFrame(f)
+	}
 	a.Client.Process = rather(a.Client.Process, o.Client.Process)
 	d.Version = cmp.Or(o.Details.Version, d.Version)
 }

@@ -261,11 +261,7 @@ func spoof(c *Case) Alert {
 		a.Reason = fmt.Sprintf("%s sent %s with sender %s and address %s, neither of which is its own", a.Client.name(), frame(r), mac, r.Client)
 	}
 	a.cause = cmp.Or(message, "sender") // they are one, whatever senders it makes up
-	a.Reason += "; the guard dropped it"
-	if p := c.Client; !own && r.Client.IsValid() && p.Kind != identity.World && p.Workload != c.Workload {
-		a.Reason += "; the address belongs to " + p.String()
-	}
-	a.Advice = "find out what runs in " + a.Client.name() + "; honest programs do not need it, and CAP_NET_RAW, which it takes, can be dropped"
+	a.describeFrame(c, own)
 	return a
 }
 

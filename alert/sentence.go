@@ -16,7 +16,7 @@ const maxNamed = 4
 // copied shares nothing that changes.
 func (a Alert) copied() Alert {
 	d := *a.Details
-	d.Workloads, d.Edges = slices.Clone(d.Workloads), slices.Clone(d.Edges)
+	d.Workloads, d.Edges, d.Frames = slices.Clone(d.Workloads), slices.Clone(d.Edges), slices.Clone(d.Frames)
 	a.Details = &d
 	return a
 }

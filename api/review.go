@@ -14,6 +14,7 @@ const PathReview = "/v1/review"
 type Review struct {
 	Held   []HeldEdge `json:"held"`
 	Probes []Probe    `json:"probes,omitempty"`
+	Grants []Grant    `json:"grants,omitempty"`
 }
 
 // HeldEdge is an edge that `policy generate` leaves out until somebody accepts it.

@@ -57,6 +57,8 @@ func check(p *Policy) []problem {
 	default:
 		c.name("metadata.namespace", p.Namespace, validation.IsDNS1123Label(p.Namespace))
 	}
+	_, badGrant := parseGrant(p)
+	c.bad = append(c.bad, badGrant...)
 	c.spec(p)
 	for i, r := range p.Spec.Ingress {
 		c.rule(fmt.Sprintf("spec.ingress[%d]", i), Ingress, r)

@@ -27,6 +27,7 @@ func read(p *Policy) *compiled {
 	c := &compiled{Policy: p, selects: compileSelector(&p.Spec.PodSelector)}
 	if p.clusterWide() {
 		c.spaces = &selector{}
+		c.grant, _ = parseGrant(p)
 		if p.Spec.NamespaceSelector != nil {
 			c.spaces = compileSelector(p.Spec.NamespaceSelector)
 		}

@@ -25,6 +25,7 @@ func ParseClosed(name string, data []byte) (p Policy, wrong error, ok bool) {
 	if yaml.Unmarshal(data, &c.doc) != nil {
 		return Policy{}, wrong, false
 	}
+	removeGrants(c.doc)
 	spec, isMap := c.doc["spec"].(map[string]any)
 	if !isMap || !c.subject(spec) {
 		return Policy{}, wrong, false

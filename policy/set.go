@@ -18,6 +18,7 @@ type Set struct {
 	spaces   map[string][]*compiled // the namespaced ones of them by namespace, in the order of their tier
 	tiers    [3][]*compiled         // the cluster-wide ones by tier, in its order
 	shadows  []*compiled            // judged beside, by namespace, name, kind
+	grants   []*compiled            // the active ones that grant addresses
 	links    links                  // see linked
 }
 
@@ -28,6 +29,7 @@ type compiled struct {
 	spaces  *selector // of a cluster-wide policy: the namespaces; nil: the policy's own
 	egress  *half     // nil: the policy says nothing of egress
 	ingress *half
+	grant   *Grant // nil: it grants no addresses
 }
 
 // half is what a policy says of one direction.
@@ -126,6 +128,9 @@ func newSet(list []*compiled) *Set {
 			s.spaces[c.Namespace] = append(s.spaces[c.Namespace], c)
 		}
 		s.policies = append(s.policies, c)
+		if c.grant != nil {
+			s.grants = append(s.grants, c)
+		}
 	}
 	for _, tier := range s.tiers {
 		slices.SortStableFunc(tier, comparePriorities)

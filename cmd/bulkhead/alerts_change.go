@@ -91,6 +91,8 @@ func (a *app) alertServers(ctx context.Context, id string) (servers []string) {
 func (a *app) printAdditions(plan api.AlertChange) {
 	for _, r := range plan.Rules {
 		switch {
+		case r.Namespace == "":
+			fmt.Fprintf(a.Out, "a new %s %s:\n", r.Kind, quoted(r.Name))
 		case r.Direction == "":
 			fmt.Fprintf(a.Out, "a new %s %s/%s:\n", r.Kind, quoted(r.Namespace), quoted(r.Name))
 		default:

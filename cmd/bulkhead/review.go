@@ -30,6 +30,7 @@ held: "policy generate" leaves them out until you accept them, and so does every
 			about := func(client string) bool { return service == "" || client == cli.Qualified(service) }
 			r.Held = slices.DeleteFunc(r.Held, func(e api.HeldEdge) bool { return !all && e.State != "held" || !about(e.Client) })
 			r.Probes = slices.DeleteFunc(r.Probes, func(p api.Probe) bool { return !about(p.Service) })
+			r.Grants = slices.DeleteFunc(r.Grants, func(g api.Grant) bool { return !about(g.Service) })
 			if service != "" && len(r.Held)+len(r.Probes) == 0 {
 				if err := a.knows(cmd.Context(), cli.Qualified(service)); err != nil {
 					return err
@@ -65,6 +66,9 @@ func (a *app) printReview(r api.Review) error {
 	}
 	for _, p := range r.Probes {
 		fmt.Fprintf(a.Out, "%s tried %d ports at which nobody listens, first of %s, %s ago\n", quote.Text(p.Workload), p.Ports, quote.Text(p.Server), cli.Age(p.First))
+	}
+	if a.printGrants(r.Grants) > 0 && waits == 0 {
+		return nil
 	}
 	if waits == 0 {
 		_, err := fmt.Fprintln(a.Out, "nothing waits for a decision")

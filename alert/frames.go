@@ -1,0 +1,127 @@
+package alert
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// FrameKind is the reason why a frame does not count as its sender's own.
+type FrameKind string
+
+// An operator can grant the source addresses of the first two kinds.
+const (
+	ForwardedFrame FrameKind = "forwarded" // it has another host's source address
+	SharedFrame    FrameKind = "shared"    // the workload uses an additional address as its own
+	OtherFrame     FrameKind = "other"     // a foreign MAC, a VLAN tag, another EtherType or a router's message
+)
+
+// Frame aggregates the frames of a spoof alert that have the same source and destination.
+type Frame struct {
+	Kind        FrameKind         `json:"kind"`               // forwarded, shared or other
+	Source      netip.Addr        `json:"source"`             // source address; the first one if Many is set
+	Many        bool              `json:"many,omitempty"`     // it stands for any number of outside source addresses
+	Destination netip.Addr        `json:"destination"`        // the latest destination address
+	Server      string            `json:"server"`             // the destination's service, "node", "world" or "multicast"; "link" for address resolution
+	Protocol    identity.Protocol `json:"protocol,omitempty"` // of the first frame
+	Port        uint16            `json:"port,omitempty"`     // of the first frame
+	Count       uint64            `json:"count"`              // how often it was logged
+	First       time.Time         `json:"first"`              // when first
+	Last        time.Time         `json:"last"`               // and last
+
+	outside bool // the source is not in the cluster
+}
+
+// Values of [Frame.Server] for frames to all neighbours.
+const (
+	ToMulticast = "multicast"
+	ToLink      = "link"
+)
+
+const (
+	// maxFrames limits the frames of one alert, so that it fits in a gossip entry. The oldest is replaced.
+	maxFrames = 40
+	// maxOutsideSources is the number of forwarded outside sources after which further ones are aggregated.
+	maxOutsideSources = 8
+)
+
+// frameOf describes the frame of a case. own reports that its source address is the sender's.
+func frameOf(c *Case, server string, own bool) Frame {
+	r := &c.Record
+	f := Frame{Kind: ForwardedFrame, Source: r.Client, Destination: r.Server, Server: server, Protocol: r.Protocol, Port: r.Port,
+		Count: max(r.Count, 1), First: r.Time, Last: r.Time, outside: c.Client.Kind == identity.World}
+	icmp6 := func(types ...uint16) bool { return r.Protocol == identity.ICMPv6 && slices.Contains(types, r.Port) }
+	resolves := r.EtherType == 0x0806 || icmp6(135, 136)
+	switch {
+	case own || !c.OwnMAC || !r.Client.IsValid() || r.Client.IsUnspecified() || icmp6(134, 137):
+		f.Kind = OtherFrame
+	case resolves || c.Configured:
+		f.Kind = SharedFrame
+	}
+	switch {
+	case resolves && c.Server.Kind != identity.Pod, !r.Server.IsValid():
+		f.Server = ToLink
+	case r.Server.IsMulticast() || r.Server == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
+		f.Server = ToMulticast
+	}
+	return f
+}
+
+// addFrame counts a frame.
+func (d *Details) addFrame(f Frame) {
+	same := func(o Frame) bool {
+		return o.Kind == f.Kind && o.Server == f.Server && o.Many == f.Many && (f.Many || o.Source == f.Source)
+	}
+	if f.Kind == ForwardedFrame && f.outside && !slices.ContainsFunc(d.Frames, same) {
+		others := map[netip.Addr]bool{}
+		for _, o := range d.Frames {
+			if o.Kind == ForwardedFrame && o.Source != f.Source {
+				others[o.Source] = true
+			}
+		}
+		f.Many = f.Many || len(others) >= maxOutsideSources
+	}
+	if i := slices.IndexFunc(d.Frames, same); i >= 0 {
+		known := &d.Frames[i]
+		if f.Last.After(known.Last) {
+			known.Last, known.Destination = f.Last, f.Destination
+		}
+		known.First, known.Count = earlier(known.First, f.First), known.Count+f.Count
+		return
+	}
+	if len(d.Frames) >= maxFrames {
+		oldest := slices.MinFunc(d.Frames, func(a, b Frame) int { return a.Last.Compare(b.Last) })
+		d.Frames[slices.Index(d.Frames, oldest)] = f
+		d.More++
+		return
+	}
+	d.Frames = append(d.Frames, f)
+}
+
+// describeFrame completes a spoof alert with its frame, the guard's verdict and the remedy.
+func (a *Alert) describeFrame(c *Case, own bool) {
+	f, owner := frameOf(c, a.Server.Service, own), c.Client
+	a.Details = &Details{Frames: []Frame{f}}
+	known := !own && f.Source.IsValid() && owner.Kind != identity.World && owner.Workload != c.Workload
+	impersonates := known && (owner.Kind == identity.Pod || owner.Kind == identity.Node)
+	if c.Record.Verdict == policy.Alert {
+		a.Verdict, a.cause = policy.Alert, a.cause+", passed" // a later drop is a new alert
+		a.Reason += "; it passed, and mode enforce would drop it"
+		if !impersonates {
+			a.Severity = Medium
+		}
+	} else {
+		a.Reason += "; the guard dropped it"
+	}
+	if known {
+		a.Reason += "; the address belongs to " + owner.String()
+	}
+	a.Advice = "find out what runs in " + a.Client.name() + "; dropping CAP_NET_RAW and CAP_NET_ADMIN prevents such frames"
+	if f.Kind != OtherFrame && !impersonates {
+		a.Advice = fmt.Sprintf("if it is a gateway or has a floating address: bulkhead alerts allow %s; otherwise %s", idOf(actor(a)), a.Advice)
+	}
+}

@@ -1,0 +1,161 @@
+package sources
+
+import (
+	"bytes"
+	"math"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/subnet"
+)
+
+const (
+	// eagerWorkloads is the number of enforcing workloads up to which every guard lists them. With more, a list
+	// in every guard would cost too much memory and too many updates. Only services that have sent a foreign
+	// frame get one then, and the guards of the others drop such frames until the first one is logged.
+	eagerWorkloads = 64
+	// maxSenders limits the services that are remembered to have sent foreign frames.
+	maxSenders = 4096
+)
+
+// Enforcement says which workloads enforce. Values are compared with ==, and equal ones must agree.
+type Enforcement interface {
+	Enforces(*identity.Workload) bool
+}
+
+// Protector caches the [firewall.Protected] of a node. It is safe for concurrent use.
+type Protector struct {
+	// MACs returns the hardware addresses of a local workload.
+	MACs func(id string) []net.HardwareAddr
+
+	mu         sync.Mutex
+	senders    map[identity.Service]bool
+	modes      Enforcement
+	generation uint64              // of the view
+	protected  *firewall.Protected // nil: not computed
+	large      bool                // more than eagerWorkloads enforce
+}
+
+// AddSender records that a service sends foreign frames, and reports whether that is new.
+func (p *Protector) AddSender(s identity.Service) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.senders[s] || len(p.senders) >= maxSenders {
+		return false
+	}
+	if p.senders == nil {
+		p.senders = map[identity.Service]bool{}
+	}
+	p.senders[s] = true
+	return true
+}
+
+// IsSender reports whether a service has sent foreign frames.
+func (p *Protector) IsSender(s identity.Service) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.senders[s]
+}
+
+// For returns the value of [firewall.Spec.Protected] for a workload.
+func (p *Protector) For(view *identity.View, modes Enforcement, w *identity.Workload) *firewall.Protected {
+	if modes.Enforces(w) {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if modes != p.modes || p.affectedLocked(view, modes, p.generation) {
+		p.protected, p.large = nil, false
+	}
+	p.modes, p.generation = modes, view.Generation
+	sender := p.senders[w.Service]
+	if p.protected == nil && (sender || !p.large) {
+		limit := eagerWorkloads + 1
+		if sender {
+			limit = math.MaxInt
+		}
+		list := enforcing(view, modes, limit)
+		if p.large = len(list) > eagerWorkloads; sender || !p.large {
+			p.protected = p.protect(view, list)
+		}
+	}
+	if p.large && !sender {
+		return nil
+	}
+	return p.protected
+}
+
+// Affected reports whether the result of For may have changed since a generation of the view.
+func (p *Protector) Affected(view *identity.View, modes Enforcement, since uint64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.affectedLocked(view, modes, since)
+}
+
+func (p *Protector) affectedLocked(view *identity.View, modes Enforcement, since uint64) bool {
+	delta := view.Since(since)
+	listsNeighbours := p.protected != nil && len(p.protected.Addrs) > 0
+	matters := func(w *identity.Workload) bool { return w != nil && (w.Local && listsNeighbours || modes.Enforces(w)) }
+	return delta.Whole || listsNeighbours && len(delta.VIPs) > 0 && len(delta.Changes) == 0 ||
+		slices.ContainsFunc(delta.Changes, func(c identity.Change) bool { return matters(c.Before) || matters(c.After) })
+}
+
+// enforcing returns up to limit running workloads that enforce.
+func enforcing(view *identity.View, modes Enforcement, limit int) (out []*identity.Workload) {
+	for _, w := range view.Workloads {
+		if !w.HostNetwork && len(w.Addrs) > 0 && modes.Enforces(w) {
+			if out = append(out, w); len(out) == limit {
+				break
+			}
+		}
+	}
+	return out
+}
+
+func (p *Protector) protect(view *identity.View, enforcing []*identity.Workload) *firewall.Protected {
+	out := &firewall.Protected{}
+	if len(enforcing) == 0 {
+		return out
+	}
+	for _, w := range enforcing {
+		out.Addrs = append(out.Addrs, reachedAt(view, w)...)
+		if !w.Local {
+			continue
+		}
+		for _, mac := range p.MACs(w.ID) {
+			if a := subnet.LinkLocal(mac); a.IsValid() {
+				out.MACs, out.Addrs = append(out.MACs, mac), append(out.Addrs, a)
+			}
+		}
+	}
+	for _, w := range view.Workloads {
+		if w.Local {
+			out.Neighbours = append(out.Neighbours, w.Addrs...)
+		}
+	}
+	slices.SortFunc(out.MACs, func(a, b net.HardwareAddr) int { return bytes.Compare(a, b) })
+	out.Addrs, out.Neighbours, out.Nodes = sorted(out.Addrs), sorted(out.Neighbours), nodeAddrs(view)
+	return out
+}
+
+// reachedAt returns the addresses of a workload and of the Services in front of it.
+func reachedAt(view *identity.View, w *identity.Workload) []netip.Addr {
+	out := slices.Clone(w.Addrs)
+	for _, a := range w.Addrs {
+		view.Fronts(identity.Single(a), func(key identity.VIPKey) { out = append(out, key.Addr) })
+	}
+	return out
+}
+
+func nodeAddrs(view *identity.View) []netip.Addr {
+	return view.NodesWith(func(identity.Labels) bool { return true })
+}
+
+func sorted(addrs []netip.Addr) []netip.Addr {
+	slices.SortFunc(addrs, netip.Addr.Compare)
+	return slices.Compact(addrs)
+}

@@ -1,0 +1,125 @@
+package policy
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// Annotations by which a cluster-wide policy grants source addresses to the workloads that it selects. Their
+// values are comma-separated lists. Namespaced policies cannot grant addresses: a namespace's owner could
+// otherwise impersonate other namespaces.
+const (
+	// SourceAddressesAnnotation lists addresses, CIDR blocks or "world".
+	SourceAddressesAnnotation = "bulkhead.dev/source-addresses"
+	// SharedAddressesAnnotation lists single addresses.
+	SharedAddressesAnnotation = "bulkhead.dev/shared-addresses"
+)
+
+// maxGranted limits the items of one annotation.
+const maxGranted = 256
+
+// Grant is the addresses that a workload may use in addition to its own.
+type Grant struct {
+	// Sources may be the source of packets that the workload sends. They keep their identity.
+	Sources []netip.Prefix
+	// Shared may also be announced to neighbours, and have the workload's identity.
+	Shared []netip.Addr
+
+	world bool
+}
+
+// HasGrants reports whether an active policy grants addresses.
+func (s *Set) HasGrants() bool { return len(s.grants) > 0 }
+
+// Grant returns the addresses that the active policies grant to a workload, sorted.
+func (s *Set) Grant(v *identity.View, w *identity.Workload) (out Grant) {
+	for _, c := range s.grants {
+		if !c.selected(w) {
+			continue
+		}
+		out.Sources, out.Shared = append(out.Sources, c.grant.Sources...), append(out.Shared, c.grant.Shared...)
+		if c.grant.world {
+			out.Sources = append(out.Sources, worldWithoutNodes(v)...)
+		}
+	}
+	slices.SortFunc(out.Shared, netip.Addr.Compare)
+	return Grant{Sources: identity.Union(out.Sources), Shared: slices.Compact(out.Shared)}
+}
+
+// worldWithoutNodes leaves out all known nodes, because workloads trust the address of theirs.
+func worldWithoutNodes(v *identity.View) (out []netip.Prefix) {
+	var nodes []netip.Prefix
+	for _, a := range v.NodesWith(func(identity.Labels) bool { return true }) {
+		nodes = append(nodes, identity.Single(a))
+	}
+	for _, p := range v.World() {
+		out = append(out, identity.Subtract(p, nodes)...)
+	}
+	return out
+}
+
+// parseGrant reads the annotations of a policy. The grant is nil if there are none.
+func parseGrant(p *Policy) (g *Grant, bad []problem) {
+	for _, name := range []string{SourceAddressesAnnotation, SharedAddressesAnnotation} {
+		value, ok := p.Annotations[name]
+		if !ok {
+			continue
+		}
+		if g == nil {
+			g = &Grant{}
+		}
+		err := g.parse(name, strings.Split(value, ","))
+		if !isCluster(p.Kind) {
+			err = fmt.Errorf("a namespaced policy cannot grant addresses; ask a cluster operator for a %s", KindClusterNetworkPolicy)
+		}
+		if err != nil {
+			bad = append(bad, problem{"metadata.annotations[" + name + "]", name + ": " + err.Error()})
+		}
+	}
+	if len(bad) > 0 {
+		return nil, bad
+	}
+	return g, nil
+}
+
+func (g *Grant) parse(annotation string, items []string) error {
+	if len(items) > maxGranted {
+		return fmt.Errorf("%d items, limit %d; split them over several policies", len(items), maxGranted)
+	}
+	shared := annotation == SharedAddressesAnnotation
+	for _, item := range items {
+		item = strings.TrimSpace(item)
+		addr, _ := netip.ParseAddr(item)
+		block, _ := netip.ParsePrefix(item)
+		unicast := addr.IsGlobalUnicast() || addr.IsLinkLocalUnicast()
+		switch {
+		case shared && unicast:
+			g.Shared = append(g.Shared, identity.Normal(addr))
+		case shared:
+			return fmt.Errorf("%q: want a single unicast address, such as 192.0.2.10", shorten(item))
+		case item == NetworkWorld:
+			g.world = true
+		case unicast:
+			g.Sources = append(g.Sources, identity.Single(identity.Normal(addr)))
+		case !block.IsValid() || block.Addr().Is4In6():
+			return fmt.Errorf("%q: want a unicast address, a CIDR block or %s", shorten(item), NetworkWorld)
+		case block != block.Masked():
+			return fmt.Errorf("%q has host bits set; write %s or %s", item, block.Addr(), block.Masked())
+		default:
+			g.Sources = append(g.Sources, block)
+		}
+	}
+	return nil
+}
+
+// removeGrants deletes the annotations from a decoded document, so that an invalid one does not disable its rules.
+func removeGrants(document map[string]any) {
+	metadata, _ := document["metadata"].(map[string]any)
+	annotations, _ := metadata["annotations"].(map[string]any)
+	delete(annotations, SourceAddressesAnnotation)
+	delete(annotations, SharedAddressesAnnotation)
+}
