@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -19,8 +20,9 @@ type Container struct {
 	NetNS       string // a path to its network namespace; "" with HostNetwork
 	HostNetwork bool   // it shares the node's
 	Interfaces  []string
-	Resolvers   []string  // addresses; nil: as the runtime has written them down
-	Since       time.Time // when it was made; zero: not known
+	Addrs       []netip.Addr // that Docker or Podman assigned; they identify interfaces on overlay networks
+	Resolvers   []string     // addresses; nil: as the runtime has written them down
+	Since       time.Time    // when it was made; zero: not known
 }
 
 const (

@@ -103,7 +103,8 @@ func (e engine) container(ctx context.Context, id string) (c Container, ok bool,
 	}
 	return Container{
 		Found: Found{Labels: ofContainer(i.Config.Labels), Name: strings.TrimPrefix(i.Name, "/"), Source: e.name},
-		ID:    i.ID, NetNS: fmt.Sprintf("/proc/%d/ns/net", i.State.Pid), HostNetwork: mode == "host", Resolvers: i.resolvers(), Since: i.State.StartedAt,
+		ID:    i.ID, NetNS: fmt.Sprintf("/proc/%d/ns/net", i.State.Pid), HostNetwork: mode == "host", Resolvers: i.resolvers(),
+		Addrs: i.addrs(), Since: i.State.StartedAt,
 	}, true, nil
 }
 
@@ -134,6 +135,10 @@ func (e engine) addresses(ctx context.Context, id string) (addrs []netip.Addr, k
 	if known, err = e.get(ctx, "/containers/"+url.PathEscape(id)+"/json", &i); !known || err != nil {
 		return nil, false, err
 	}
+	return i.addrs(), true, nil
+}
+
+func (i *inspected) addrs() (addrs []netip.Addr) {
 	for _, n := range i.NetworkSettings.Networks {
 		for _, s := range []string{n.IPAddress, n.GlobalIPv6Address} {
 			if a, err := netip.ParseAddr(s); err == nil { // there may be none
@@ -141,7 +146,7 @@ func (e engine) addresses(ctx context.Context, id string) (addrs []netip.Addr, k
 			}
 		}
 	}
-	return addrs, true, nil
+	return addrs
 }
 
 // running lists the ids of containers that run.

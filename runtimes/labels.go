@@ -22,7 +22,8 @@ const (
 
 // bookkeeping are the prefixes of labels by which runtimes keep their own books. They hold paths,
 // ids and digests: an identity made of them would be another one for each container.
-var bookkeeping = []string{"io.cri-containerd.", "io.kubernetes.", "io.containerd.", "containerd.io/", "nerdctl/", "io.buildah."}
+var bookkeeping = []string{"io.cri-containerd.", "io.kubernetes.", "io.containerd.", "containerd.io/", "nerdctl/", "io.buildah.",
+	"com.docker.swarm.task", "com.docker.swarm.node.id", "com.docker.swarm.service.id"}
 
 // ofContainer is labels without bookkeeping and within bounds. What is too long for a selector
 // is left out, and of too many labels the first in order stay, so that asking again gives the same.
