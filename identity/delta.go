@@ -16,6 +16,8 @@ const (
 type Delta struct {
 	Changes []Change // of workloads, sorted by ID
 	VIPs    []VIPKey // ports of Services behind which there are others now; sorted
+	// EmptyPorts are the Service ports that became or stopped being empty, as they were while empty.
+	EmptyPorts []*EmptyPort
 	// Whole says that something else changed, or too much: nodes, resolvers, networks, Services, the
 	// world. Nothing of the former view can be relied on; the rest of the Delta is empty.
 	Whole bool
@@ -87,6 +89,7 @@ func join(steps []step, from uint64) Delta {
 		return steps[0].Delta
 	}
 	first, last := map[string]Change{}, map[string]Change{}
+	var d Delta
 	vips := map[VIPKey]bool{}
 	for _, s := range steps {
 		if s.Whole {
@@ -99,11 +102,11 @@ func join(steps []step, from uint64) Delta {
 			}
 			last[id] = c
 		}
+		d.EmptyPorts = append(d.EmptyPorts, s.EmptyPorts...)
 		for _, key := range s.VIPs {
 			vips[key] = true
 		}
 	}
-	var d Delta
 	for id, c := range first {
 		if c.After = last[id].After; c.Before != c.After {
 			d.Changes = append(d.Changes, c)

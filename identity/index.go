@@ -48,6 +48,7 @@ type Index struct {
 	spaces     map[string]Labels         // namespace labels
 	services   []KubeService             //
 	nodeAddrs  []netip.Addr              //
+	proxyAddrs []netip.Addr              //
 	resolvers  []netip.Addr              //
 	networks   map[string][]netip.Prefix //
 	podBlocks  []netip.Prefix            //
@@ -116,7 +117,7 @@ func NewIndex(node string) *Index {
 		spaces:   map[string]Labels{},
 		services: []KubeService{}, nodeAddrs: []netip.Addr{}, resolvers: []netip.Addr{}, podBlocks: []netip.Prefix{},
 		networks: map[string][]netip.Prefix{MetadataNetwork: metadataPrefixes},
-		nodes:    map[string]NodeInfo{},
+		nodes:    map[string]NodeInfo{}, proxyAddrs: []netip.Addr{},
 	}
 }
 
@@ -229,7 +230,7 @@ func (ix *Index) SetServices(services []KubeService) {
 	for i, s := range services {
 		s.Selector = maps.Clone(s.Selector)
 		s.Ports = slices.Clone(s.Ports)
-		s.Addrs = normalAddrs(s.Addrs)
+		s.Addrs, s.ClusterIPs = normalAddrs(s.Addrs), normalAddrs(s.ClusterIPs)
 		clean[i] = s
 	}
 	if set(ix, &ix.services, clean) {
@@ -247,6 +248,7 @@ func (ix *Index) SetNamespaceLabels(spaces map[string]Labels) {
 		clean[name] = maps.Clone(l)
 	}
 	if set(ix, &ix.spaces, clean) {
+		ix.pending.services = ix.pending.services || ix.emptyPortsOutdatedLocked()
 		for name := range ix.groups {
 			ix.mergeLocked(name)
 		}

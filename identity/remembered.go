@@ -181,6 +181,12 @@ func (ix *Index) Remember(list []Remembered) {
 			ix.memory.put(r, func() map[Service]bool { return nil })
 		}
 	}
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	if len(ix.services) > 0 { // see EmptyPort.Remembered
+		ix.pending.services = true
+		ix.changedLocked()
+	}
 	ix.memory.mu.Lock()
 	defer ix.memory.mu.Unlock()
 	clear(ix.memory.dirty)

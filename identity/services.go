@@ -16,6 +16,9 @@ type plan struct {
 	ports    [][]servicePort       // of each service: the ports that are its own; the first Service to name one has it
 	byName   map[listKey][]int     // namespace and name: services
 	byLabel  map[label][]int       // one label of the selector: services
+
+	serviceOf  map[VIPKey]int // index in services
+	clusterIPs map[netip.Addr]bool
 }
 
 // servicePort is one port of one address of a Service.
@@ -31,8 +34,8 @@ func newPlan(services []KubeService) *plan {
 	p := &plan{
 		services: services, names: map[netip.Addr]string{}, ports: make([][]servicePort, len(services)),
 		byName: map[listKey][]int{}, byLabel: map[label][]int{},
+		serviceOf: map[VIPKey]int{}, clusterIPs: map[netip.Addr]bool{},
 	}
-	taken := map[VIPKey]bool{}
 	for i, s := range services {
 		name := listKey{s.Namespace, s.Name}
 		p.byName[name] = append(p.byName[name], i)
@@ -41,14 +44,17 @@ func newPlan(services []KubeService) *plan {
 			l := label{s.Namespace, k, s.Selector[k]}
 			p.byLabel[l] = append(p.byLabel[l], i)
 		}
+		for _, a := range s.ClusterIPs {
+			p.clusterIPs[a] = true
+		}
 		for _, a := range s.Addrs {
 			if _, named := p.names[a]; !named {
 				p.names[a] = s.Namespace + "/" + s.Name
 			}
 			for _, port := range s.Ports {
 				key := VIPKey{Addr: a, Protocol: port.protocol(), Port: port.Port}
-				if !taken[key] {
-					taken[key] = true
+				if _, taken := p.serviceOf[key]; !taken {
+					p.serviceOf[key] = i
 					p.keys = append(p.keys, key)
 					p.ports[i] = append(p.ports[i], servicePort{key, port})
 				}

@@ -23,6 +23,8 @@ type snapshot struct {
 	served  *btree.BTreeG[workloadList] // by namespace and name of a Service: the workloads that it selects
 	vips    *btree.BTreeG[backing]      // the workloads behind every port of every Service
 	fronts  *btree.BTreeG[front]
+	former  *btree.BTreeG[backing]   // the backends that have left each port
+	empty   *btree.BTreeG[emptyItem] // the ports without backends
 }
 
 type owning struct {
@@ -61,6 +63,8 @@ func newSnapshot() snapshot {
 		labels: btree.NewG(degree, rolls),
 		served: btree.NewG(degree, rolls),
 		vips:   btree.NewG(degree, func(a, b backing) bool { return compareVIPs(a.key, b.key) < 0 }),
+		former: btree.NewG(degree, func(a, b backing) bool { return compareVIPs(a.key, b.key) < 0 }),
+		empty:  btree.NewG(degree, func(a, b emptyItem) bool { return compareVIPs(a.key, b.key) < 0 }),
 		fronts: btree.NewG(degree, func(a, b front) bool {
 			if c := a.addr.Compare(b.addr); c != 0 {
 				return c < 0
@@ -74,7 +78,7 @@ func newSnapshot() snapshot {
 func (p snapshot) clone() snapshot {
 	return snapshot{
 		atHosts: p.atHosts, owners: p.owners.Clone(), local: p.local.Clone(), shared: p.shared, spaces: p.spaces.Clone(), labels: p.labels.Clone(),
-		served: p.served.Clone(), vips: p.vips.Clone(), fronts: p.fronts.Clone(),
+		served: p.served.Clone(), vips: p.vips.Clone(), fronts: p.fronts.Clone(), former: p.former.Clone(), empty: p.empty.Clone(),
 	}
 }
 

@@ -45,6 +45,7 @@ type View struct {
 	world   []netip.Prefix          // see World
 	nets    []namedPrefix           // of Networks, the longest first
 	hosts   map[string][]netip.Addr // node: its addresses
+	proxied []netip.Addr            // Service addresses on this node's interfaces, sorted
 	news    news
 	memory  *memory
 }
@@ -216,6 +217,7 @@ func better(a, b *Workload) bool {
 func (v *View) On(node string, addrs []netip.Addr) *View {
 	out := *v
 	out.Node, out.NodeAddrs, out.news = node, addrs, news{}
+	out.proxied = nil
 	out.hosts = hostAddrs(&out)
 	out.cluster = clusterBlocks(&out)
 	out.world = worldBlocks(&out)

@@ -43,7 +43,7 @@ func (p *pending) touch(id string) {
 func (ix *Index) snapshotLocked(last *View, p pending) *View {
 	v := &View{
 		Generation: ix.generation, Node: ix.node,
-		NodeAddrs: ix.nodeAddrs, Resolvers: ix.resolvers, Networks: ix.networks, PodBlocks: ix.podBlocks,
+		Resolvers: ix.resolvers, Networks: ix.networks, PodBlocks: ix.podBlocks,
 		Services: ix.services, Nodes: ix.nodes, NoNode: ix.noBuiltIn[0], NoDNS: ix.noBuiltIn[1],
 		news: news{memo: &memo{}}, memory: ix.memory,
 	}
@@ -61,13 +61,19 @@ func (ix *Index) snapshotLocked(last *View, p pending) *View {
 	var keys []VIPKey
 	if v.plan = before.plan; p.services {
 		v.serveAnew(newPlan(ix.services))
+		keys = v.plan.keys
 	} else {
 		keys = v.plan.serve(&v.snapshot, changes)
 	}
 	v.VIPNames = v.plan.names
+	empty := ix.trackEmptyLocked(v, before, keys)
+	if v.NodeAddrs, v.proxied = before.NodeAddrs, before.proxied; p.told || p.services {
+		v.NodeAddrs, v.proxied = ix.splitNodeAddrsLocked(v.plan)
+		p.told = p.told || !slices.Equal(v.NodeAddrs, before.NodeAddrs)
+	}
 	other := v.settle(before, p)
 	if last != nil {
-		v.news = last.news.follow(step{last.Generation, Delta{Changes: changes, VIPs: keys, Whole: other}})
+		v.news = last.news.follow(step{last.Generation, Delta{Changes: changes, VIPs: keys, EmptyPorts: empty, Whole: other}})
 	}
 	return v
 }
@@ -117,6 +123,8 @@ func (v *View) serveAnew(p *plan) {
 	v.served.Clear(false)
 	v.vips.Clear(false)
 	v.fronts.Clear(false)
+	v.former.Clear(false)
+	v.empty.Clear(false)
 	p.front(&v.snapshot)
 	all := make([]Change, len(v.Workloads))
 	for i, w := range v.Workloads {

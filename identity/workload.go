@@ -115,6 +115,8 @@ type KubeService struct {
 	Addrs     []netip.Addr // clusterIPs, externalIPs, load balancer addresses
 	Ports     []ServicePort
 	Endpoints []Endpoint // who is behind a Service without selector
+
+	ClusterIPs []netip.Addr // the Addrs that the cluster allocated, which no host can own
 }
 
 // Endpoint is one port of one address that somebody put behind a Service.

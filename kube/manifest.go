@@ -362,6 +362,9 @@ func serviceOf(s *corev1.Service) (out identity.KubeService, wrong []misplaced) 
 			wrong = append(wrong, misplaced{path, err})
 		} else if !slices.Contains(out.Addrs, a) {
 			out.Addrs = append(out.Addrs, a)
+			if strings.HasPrefix(path, "spec.clusterIP") {
+				out.ClusterIPs = append(out.ClusterIPs, a)
+			}
 		}
 	}
 	for i, p := range s.Spec.Ports {

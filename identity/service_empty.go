@@ -1,0 +1,131 @@
+package identity
+
+import (
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// maxFormerBackends limits the former backends that are kept for one Service port. Replicas count as one.
+const maxFormerBackends = 8
+
+// EmptyPort is a Service port without backends. It is immutable.
+type EmptyPort struct {
+	Key     VIPKey
+	Service *KubeService
+	Port    ServicePort
+
+	NamespaceLabels Labels
+	// Former are the most recent backends of the port. Their addresses may have other owners by now.
+	Former []Backend
+	// Remembered are the labels of remembered services that the Service selects. Unlike Former, they survive a restart.
+	Remembered []Labels
+}
+
+// EmptyPort returns the Service port if it has no backends, and nil otherwise.
+func (v *View) EmptyPort(key VIPKey) *EmptyPort {
+	x, _ := v.empty.Get(emptyItem{key: key})
+	return x.port
+}
+
+// EmptyPorts iterates over all Service ports without backends, in order.
+func (v *View) EmptyPorts() iter.Seq[*EmptyPort] {
+	return func(yield func(*EmptyPort) bool) {
+		v.empty.Ascend(func(x emptyItem) bool { return yield(x.port) })
+	}
+}
+
+type emptyItem struct {
+	key  VIPKey
+	port *EmptyPort
+}
+
+// trackEmptyLocked updates the former backends of the given ports, and whether they are empty. It returns the ports
+// that became or stopped being empty.
+func (ix *Index) trackEmptyLocked(v, before *View, keys []VIPKey) (changed []*EmptyPort) {
+	for _, key := range keys {
+		former := v.formerBackends(before, key)
+		if len(former) > 0 {
+			v.former.ReplaceOrInsert(backing{key, former})
+		}
+		if old, found := v.empty.Delete(emptyItem{key: key}); found {
+			changed = append(changed, old.port)
+		}
+		if len(v.Backends(key)) > 0 {
+			continue
+		}
+		i := v.plan.serviceOf[key]
+		s, ports := &v.plan.services[i], v.plan.ports[i]
+		port := ports[slices.IndexFunc(ports, func(p servicePort) bool { return p.key == key })]
+		e := &EmptyPort{Key: key, Service: s, Port: port.ServicePort, Former: former, Remembered: ix.memory.selectedBy(s),
+			NamespaceLabels: ix.namespaceLabels(s.Namespace, nil)}
+		v.empty.ReplaceOrInsert(emptyItem{key, e})
+		changed = append(changed, e)
+	}
+	return changed
+}
+
+// formerBackends returns the backends that have left a port, the most recent first.
+func (v *View) formerBackends(before *View, key VIPKey) []Backend {
+	if before.VIPNames[key.Addr] != v.VIPNames[key.Addr] {
+		return nil // the address was assigned to another Service
+	}
+	x, _ := before.former.Get(backing{key: key})
+	former := x.backends
+	missing(before.Backends(key), v.Backends(key), func(gone Backend) {
+		if !gone.Known() {
+			if pod := before.Owner(gone.Workload.Addrs[0]); pod != nil {
+				gone.Workload = pod
+			}
+		}
+		next := []Backend{gone}
+		for _, b := range former {
+			if len(next) < maxFormerBackends && !replicas(b, gone) {
+				next = append(next, b)
+			}
+		}
+		former = next
+	})
+	return former
+}
+
+// replicas reports whether selectors cannot distinguish two backends.
+func replicas(a, b Backend) bool {
+	x, y := a.Workload, b.Workload
+	if x.HostNetwork || y.HostNetwork { // policies match these by address
+		return a.Port == b.Port && x.ID == y.ID
+	}
+	return a.Port == b.Port && maps.Equal(x.Labels, y.Labels)
+}
+
+// selectedBy returns the labels of the remembered services that s selects.
+func (m *memory) selectedBy(s *KubeService) (out []Labels) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	var found []*Remembered
+	for _, r := range m.spaces[s.Namespace] {
+		if s.Selects(&Workload{Namespace: r.Namespace, Labels: r.Labels}) {
+			found = append(found, r)
+		}
+	}
+	slices.SortFunc(found, func(a, b *Remembered) int { return strings.Compare(a.Name, b.Name) })
+	for _, r := range found[:min(len(found), maxFormerBackends)] {
+		out = append(out, r.Labels)
+	}
+	return out
+}
+
+// emptyPortsOutdatedLocked reports whether the namespace of an empty port was relabeled. Such a namespace may have no
+// workload whose change would show it.
+func (ix *Index) emptyPortsOutdatedLocked() bool {
+	if ix.last == nil {
+		return false
+	}
+	for e := range ix.last.EmptyPorts() {
+		if !maps.Equal(e.NamespaceLabels, ix.namespaceLabels(e.Service.Namespace, nil)) {
+			return true
+		}
+	}
+	return false
+}
