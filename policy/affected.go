@@ -17,6 +17,10 @@ type Affected struct {
 	spaces  map[string][]selectedBy // policies of a namespace that are about the change
 	cluster []selectedBy
 	open    map[selectedBy]bool // those that are in spaces or cluster
+
+	set   *Set
+	view  *identity.View
+	empty []*identity.EmptyPort // that became or stopped being empty
 }
 
 // selectedBy is a policy with the direction in which it is about the change.
@@ -33,7 +37,8 @@ func (s *Set) Affected(v *identity.View, d identity.Delta) *Affected {
 	if d.Whole {
 		return a
 	}
-	f := &finder{Affected: a, links: s.linked(), view: v}
+	a.set, a.view, a.empty = s, v, slices.Clone(d.EmptyPorts)
+	f := &finder{Affected: a, links: s.linked()}
 	for _, c := range d.Changes {
 		f.change(c)
 		if len(d.VIPs) > 0 { // it may be the one that has left
@@ -59,14 +64,13 @@ func (a *Affected) Includes(w *identity.Workload) bool {
 		return true
 	}
 	about := func(p selectedBy) bool { return p.selected(w) }
-	return slices.ContainsFunc(a.spaces[w.Namespace], about) || slices.ContainsFunc(a.cluster, about)
+	return slices.ContainsFunc(a.spaces[w.Namespace], about) || slices.ContainsFunc(a.cluster, about) || a.reachesEmpty(w)
 }
 
 // finder is at work on one Affected.
 type finder struct {
 	*Affected
 	*links
-	view     *identity.View
 	services map[string]*identity.KubeService // by "namespace/name", once needed
 }
 
@@ -163,6 +167,9 @@ func (f *finder) addresses(w *identity.Workload) {
 		if _, virtual := f.view.VIPNames[a]; virtual { // a workload's address is no Service's
 			for _, key := range f.view.PortsOf(a) {
 				f.port(key)
+				if e := f.view.EmptyPort(key); e != nil {
+					f.empty = append(f.empty, e)
+				}
 			}
 		}
 	}

@@ -26,8 +26,8 @@ type compiledSide struct {
 	blocks       *lookup // without matches of single addresses
 }
 
-// compileSide makes a side from nothing.
-func compileSide(v *identity.View, w *identity.Workload, l *orderedRules) *compiledSide {
+// compileSide makes a side from nothing. For admitted, see [Set.EgressAdmitting].
+func compileSide(v *identity.View, w *identity.Workload, l *orderedRules, admitted ...identity.VIPKey) *compiledSide {
 	if l.silent {
 		return &compiledSide{orderedRules: *l}
 	}
@@ -37,9 +37,10 @@ func compileSide(v *identity.View, w *identity.Workload, l *orderedRules) *compi
 	if l.dir == Egress && len(v.VIPKeys()) > 0 {
 		b.virtual(have)
 	}
+	b.admit(admitted)
 	out := &compiledSide{orderedRules: *l, blocks: have}
 	out.flat, out.Side = resolve(b.raw, b.names, l.isolated())
-	out.OnDeny = l.onDeny()
+	out.OnDeny, out.DeniedBackends = l.onDeny(), sortDenied(b.deniedBackends)
 	out.flat.allowed, out.flat.denied = nil, nil
 	have.singles = nil
 	return out
@@ -120,11 +121,13 @@ func (s *compiledSide) follow(c *identityChange) (*compiledSide, bool) {
 		entries.add(s.Entries, a, allow)
 		denied.add(s.Denied, a, deny)
 	}
-	if len(entries.at) == 0 && len(denied.at) == 0 {
+	backends := replaceDenied(s.DeniedBackends, addrs, p.deniedBackends)
+	if len(entries.at) == 0 && len(denied.at) == 0 && slices.Equal(backends, s.DeniedBackends) {
 		return s, true
 	}
 	out := *s
 	out.Entries, out.Denied = entries.apply(s.Entries), denied.apply(s.Denied)
+	out.DeniedBackends = backends
 	return &out, true
 }
 
@@ -159,6 +162,8 @@ type patcher struct {
 	change *identityChange
 	have   *lookup
 	known  map[netip.Addr][]ruleMatch
+
+	deniedBackends []DeniedBackend // of the addresses processed so far
 }
 
 // singles gives the matches of one address, those of Service ports aside.
@@ -179,11 +184,13 @@ func (p *patcher) single(a netip.Addr) (allowed, denied []Entry, ok bool) {
 	if p.side.orderedRules.dir == Egress {
 		b := builder{view: p.change.now, subject: p.change.subject, dir: Egress, orderedRules: &p.side.orderedRules, raw: raw}
 		for _, key := range p.change.now.PortsOf(a) {
-			if b.concerns(p.have, key) {
+			if e := b.view.EmptyPort(key); e != nil {
+				b.emptyPort(p.have, e)
+			} else if b.concerns(p.have, key) {
 				b.port(p.have, key)
 			}
 		}
-		raw = b.raw
+		raw, p.deniedBackends = b.raw, append(p.deniedBackends, b.deniedBackends...)
 	}
 	slices.SortFunc(raw, compareMatches)
 	f := p.side.flat

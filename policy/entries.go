@@ -67,6 +67,8 @@ type builder struct {
 	at           standing   // of the rule at hand
 	raw          []ruleMatch
 	names        []nameMatch
+
+	deniedBackends []DeniedBackend
 }
 
 // nameMatch is what a rule says of a DNS name.
@@ -91,7 +93,7 @@ func (b *builder) builtIn(l *orderedRules) {
 	switch {
 	case b.dir == Ingress && !b.view.NoNode:
 		b.at = standing{rank: rankNode, admin: true, rule: BuiltInNode}
-		for _, a := range b.view.NodeOf(b.subject) {
+		for _, a := range slices.Concat(b.view.NodeOf(b.subject), b.view.ProxySources(b.subject)) {
 			b.add(identity.Single(a), everyPort, byName)
 		}
 	case b.dir == Egress && !b.view.NoDNS && l.isolated():

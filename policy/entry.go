@@ -128,11 +128,16 @@ type Side struct {
 	Denied   List        // sorted and disjoint as Entries are; where isolated, only what Entries or Names would let through
 	Names    []NameEntry // egress only; sorted, free of doubles
 	OnDeny   OnDeny      // how its denials are told
+
+	// DeniedBackends are the denied backends of the Service ports that an egress side allows, sorted. The node filters
+	// them after address translation.
+	DeniedBackends []DeniedBackend
 }
 
 // Equal says whether two sides allow and deny the same in the same words.
 func (s Side) Equal(o Side) bool {
-	return s.Isolated == o.Isolated && s.OnDeny == o.OnDeny && s.Entries.Equal(o.Entries) && s.Denied.Equal(o.Denied) && slices.Equal(s.Names, o.Names)
+	return s.Isolated == o.Isolated && s.OnDeny == o.OnDeny && s.Entries.Equal(o.Entries) && s.Denied.Equal(o.Denied) && slices.Equal(s.Names, o.Names) &&
+		slices.Equal(s.DeniedBackends, o.DeniedBackends)
 }
 
 // Equal says whether both sides are.

@@ -11,7 +11,7 @@ import (
 // the message type.
 type Connection struct {
 	Client   identity.Peer
-	Server   identity.Peer // a virtual address counts as all workloads behind that port
+	Server   identity.Peer // a Service address is allowed if any backend of that port is
 	Protocol identity.Protocol
 	Port     uint16
 	Names    []string // DNS names under which the client knows the server's address, lower case
@@ -128,14 +128,18 @@ func complete(p identity.Peer) identity.Peer {
 	return p
 }
 
+func egressQuery(v *identity.View, c Connection) *ask {
+	return &ask{view: v, dir: Egress, subject: c.Client.Workload, other: c.Server, protocol: c.Protocol, port: c.Port, names: c.Names}
+}
+
 func (s *Set) egress(v *identity.View, c Connection) SideDecision {
-	q := &ask{view: v, dir: Egress, subject: c.Client.Workload, other: c.Server, protocol: c.Protocol, port: c.Port, names: c.Names}
+	q := egressQuery(v, c)
 	side, open := s.newSide(q, c.Client)
 	switch {
 	case open:
 		return side.SideDecision
 	case isVIP(v, c.Server):
-		return side.judgeVIP(q)
+		return side.evaluateVIP(q)
 	}
 	return side.judge(q)
 }
@@ -144,38 +148,10 @@ func (s *Set) ingress(v *identity.View, c Connection) SideDecision {
 	if !isVIP(v, c.Server) {
 		return s.ingressOf(v, c, false)
 	}
-	if side, known := s.BehindService(v, c, func(string) *identity.View { return v }); known {
+	if side, known := s.BehindService(v, c, nil); known {
 		return side
 	}
 	return SideDecision{Verdict: Allow, Reason: fmt.Sprintf("service %s has no known workload behind %s/%d", v.VIPNames[c.Server.Addr], c.Protocol, c.Port)}
-}
-
-// BehindService judges the ingress of a connection to a Service's address at every workload behind it, each with the
-// view of its node: any of them may get it, so all must allow it. False: nobody is known behind it.
-func (s *Set) BehindService(v *identity.View, c Connection, on func(node string) *identity.View) (out SideDecision, known bool) {
-	c.Client, c.Server = complete(c.Client), complete(c.Server)
-	for _, b := range v.Backends(identity.VIPKey{Addr: c.Server.Addr, Protocol: c.Protocol, Port: c.Port}) {
-		there := on(b.Workload.Node)
-		for _, a := range familyOf(b.Workload, c.Server.Addr) {
-			to := c
-			to.Port, to.Server = b.Port, there.Peer(a)
-			if b.Known() {
-				to.Server = identity.Peer{Kind: identity.Pod, Addr: a, Workload: b.Workload}
-			}
-			if c.Client.Workload == nil {
-				to.Client = there.Peer(c.Client.Addr)
-			}
-			side := s.ingressOf(there, to, true)
-			side.Reason = fmt.Sprintf("behind service %s: %s", v.VIPNames[c.Server.Addr], side.Reason)
-			if side.Verdict != Allow {
-				return side, true
-			}
-			if !known || side.Isolated && !out.Isolated {
-				out, known = side, true
-			}
-		}
-	}
-	return out, known
 }
 
 func (s *Set) ingressOf(v *identity.View, c Connection, service bool) SideDecision {

@@ -27,6 +27,8 @@ type ask struct {
 	port     uint16
 	names    []string // DNS names of the other end
 	service  bool     // the other end is behind the address of a Service that is asked for
+
+	emptyService *identity.KubeService // set if the other end is a stand-in for the pods of this Service
 }
 
 // match says whether and how the rule allows it. "The traffic must match both ports and from."
@@ -138,7 +140,13 @@ func (p *peer) matchService(q *ask) manner {
 	if w == nil || w.HostNetwork {
 		return no
 	}
-	if slices.Contains(q.view.Behind(p.service.Namespace, p.service.Name), w) {
+	if s := q.emptyService; s != nil {
+		if s.Namespace == p.service.Namespace && s.Name == p.service.Name && len(s.Selector) > 0 {
+			return byName
+		}
+		return no
+	}
+	if q.view.IsBehind(p.service.Namespace, p.service.Name, w) {
 		return byName
 	}
 	return no
@@ -266,7 +274,7 @@ func alwaysAllowed(q *ask) string {
 	case q.other.Workload != nil && q.other.Workload.ID == q.subject.ID,
 		q.other.Addr.IsValid() && slices.Contains(q.subject.Addrs, q.other.Addr):
 		return BuiltInSelf
-	case q.dir == Ingress && !q.view.NoNode && fromNode(q):
+	case q.dir == Ingress && !q.view.NoNode && (fromNode(q) || slices.Contains(q.view.ProxySources(q.subject), q.other.Addr)):
 		return BuiltInNode
 	}
 	return ""

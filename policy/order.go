@@ -77,9 +77,10 @@ func denyFirst(policies []*compiled, d Direction) []*rule {
 
 // Ranks of what is no written rule. Lower is asked first.
 const (
-	rankVIP  = -2
-	rankNode = -1
-	rankLast = 1 << 30
+	rankAdmitted = -3
+	rankVIP      = -2
+	rankNode     = -1
+	rankLast     = 1 << 30
 )
 
 // rank is a rule's place. The admin tier has places of its own, since a pass leaves it.

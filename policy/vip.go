@@ -3,23 +3,24 @@ package policy
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// A Service's address is seen in the client's namespace before the node translates it to a backend.
-// What holds for it, at the client's egress:
+// The client's namespace sees a Service's address before the node translates it to a backend. At the client's egress:
 //
-//   - A port of the Service with known workloads behind it is allowed exactly when each of them is,
-//     on its own port, whatever rules say of the virtual address itself.
-//   - Rules by name still apply: a resolver stays one where it is reached through a virtual address.
-//     One that denies counts where it is asked before what allows a workload behind the address, one
-//     that allows where no rule denies any of them.
-//   - A port without known workloads is as any address: rules by address apply.
+//   - Each backend is evaluated on its own address and port. The Service port is allowed if any backend is, and the
+//     node drops connections to the others (see [Side.DeniedBackends]). Address rules for the Service do not apply.
+//   - Rules by name do apply: a resolver is still a resolver behind a Service. A denying one counts if it precedes
+//     the rule that allows a backend, and an allowing one if no rule denies the backend.
+//   - A client that is itself a backend needs a rule like any other if all other backends are denied. Otherwise every
+//     isolated replica would need a node filter for each of its siblings.
+//   - A port without backends is allowed if its address is, or if its pods would be (see vip_empty.go).
 //
-// An address that a workload owns is no virtual address.
+// An address that a workload owns is not a Service address.
 
-// isVIP says whether the address is a Service's.
+// isVIP reports whether the peer is a Service address.
 func isVIP(v *identity.View, p identity.Peer) bool {
 	if p.Workload != nil || !p.Addr.IsValid() || v.Owner(p.Addr) != nil {
 		return false
@@ -28,56 +29,109 @@ func isVIP(v *identity.View, p identity.Peer) bool {
 	return known
 }
 
-// judgeVIP decides the egress to a virtual address.
-func (s side) judgeVIP(q *ask) SideDecision {
-	service := q.view.VIPNames[q.other.Addr]
-	backends := q.view.Backends(identity.VIPKey{Addr: q.other.Addr, Protocol: q.protocol, Port: q.port})
-	if len(backends) == 0 {
-		return s.judge(q)
-	}
-	best, denied := s.behind(q, backends)
-	out := s
-	if denied == nil {
-		out.explain(&best.ask, best.found)
-		out.Reason = fmt.Sprintf("service %s, all workloads behind it are allowed: %s", service, out.Reason)
-		return out.SideDecision
-	}
-	if f := s.decide(q, byName); denied.rule == nil && f.allow {
-		out.explain(q, f)
-		return out.SideDecision
-	}
-	out.explain(&denied.ask, denied.found)
-	out.Reason = fmt.Sprintf("service %s: a workload behind it is not allowed: %s", service, out.Reason)
-	return out.SideDecision
+func (q *ask) vipKey() identity.VIPKey {
+	return identity.VIPKey{Addr: q.other.Addr, Protocol: q.protocol, Port: q.port}
 }
 
-// judged is a question with what decided it.
-type judged struct {
+// evaluateVIP decides the egress to a Service address.
+func (s side) evaluateVIP(q *ask) SideDecision {
+	results := s.backendResults(q)
+	if len(results) == 0 {
+		return s.evaluateEmpty(q)
+	}
+	best, allowed := &results[0], 0
+	for i := range results {
+		x := &results[i]
+		if x.allow {
+			allowed++
+		}
+		if !best.allow && (x.allow || best.rule == nil && x.rule != nil) {
+			best = x
+		}
+	}
+	if i := slices.IndexFunc(results, func(x backendResult) bool { return !x.allow }); i >= 0 && best.allow { // until the daemon runs the node filter
+		best, allowed = &results[i], 0
+	}
+	s.explain(&best.ask, best.found)
+	switch service := q.view.VIPNames[q.other.Addr]; {
+	case allowed == 0:
+		s.Reason = fmt.Sprintf("service %s: a workload behind it is not allowed: %s", service, s.Reason)
+	case allowed < len(results):
+		s.Reason = fmt.Sprintf("service %s, %d of %d backends allowed: %s", service, allowed, len(results), s.Reason)
+	case best.service: // otherwise a rule by name allows the address itself
+		s.Reason = fmt.Sprintf("service %s, all workloads behind it are allowed: %s", service, s.Reason)
+	}
+	return s.SideDecision
+}
+
+// backendResult is the query that decided the egress to one backend, with its result.
+type backendResult struct {
 	ask
 	found
 }
 
-// behind judges every workload behind a port: gives the first one's decision, and the one that denies,
-// if any does: rather one that a rule denies than one that nothing allows.
-func (s side) behind(q *ask, backends []identity.Backend) (best judged, denied *judged) {
-	named := s.decide(q, byName)
-	for i, b := range backends {
-		for j, a := range familyOf(b.Workload, q.other.Addr) {
-			to := *q
-			to.other, to.port, to.service = backendPeer(q.view, b.Workload, a), b.Port, true
-			x := judged{to, s.decide(&to, byAddress)}
-			if x.allow && x.builtIn != BuiltInSelf && named.rule != nil && !named.allow && s.asksFirst(named.rule, x.rule) {
-				x = judged{*q, named}
-			}
-			if i == 0 && j == 0 {
-				best = x
-			}
-			if !x.allow && (denied == nil || denied.rule == nil && x.rule != nil) {
-				denied = &x
+// backendResults decides the egress to each of the [targets] of a Service port.
+func (l *orderedRules) backendResults(q *ask) []backendResult {
+	list := targets(q.view, q.vipKey())
+	named := l.decide(q, byName)
+	out := make([]backendResult, len(list))
+	for i, t := range list {
+		out[i] = l.backendResult(q, named, t.peer(q.view), t.Port)
+	}
+	if slices.ContainsFunc(out, func(x backendResult) bool { return x.allow && x.builtIn != BuiltInSelf }) ||
+		!slices.ContainsFunc(out, func(x backendResult) bool { return !x.allow }) {
+		return out
+	}
+	replica := *q.subject
+	replica.ID, replica.Addrs = "", nil
+	asReplica := *q
+	asReplica.subject = &replica
+	for i, t := range list {
+		if out[i].allow {
+			out[i] = l.backendResult(&asReplica, named, t.peer(q.view), t.Port)
+		}
+	}
+	return out
+}
+
+// backendResult decides the egress to one backend. named is the result of the rules by name for the Service address.
+func (l *orderedRules) backendResult(q *ask, named found, backend identity.Peer, port uint16) backendResult {
+	to := *q
+	to.other, to.port, to.service, to.names = backend, port, true, nil
+	f := l.decide(&to, byAddress)
+	deniedByName := f.allow && f.builtIn != BuiltInSelf && named.rule != nil && !named.allow && l.asksFirst(named.rule, f.rule)
+	if deniedByName || !f.allow && f.rule == nil && named.allow {
+		return backendResult{*q, named}
+	}
+	return backendResult{to, f}
+}
+
+// target is one address of a backend.
+type target struct {
+	identity.Backend
+	addr netip.Addr
+}
+
+// targets lists the addresses to which a Service port may be translated.
+func targets(v *identity.View, key identity.VIPKey) []target {
+	backends := v.Backends(key)
+	out := make([]target, 0, len(backends))
+	for _, b := range backends {
+		for _, a := range b.Workload.Addrs {
+			if a.Is4() == key.Addr.Is4() {
+				out = append(out, target{b, a})
 			}
 		}
 	}
-	return best, denied
+	return out
+}
+
+// peer identifies the backend, by address if it has no network namespace of its own.
+func (t target) peer(v *identity.View) identity.Peer {
+	if t.Workload.HostNetwork {
+		return v.Peer(t.addr)
+	}
+	return identity.Peer{Kind: identity.Pod, Addr: t.addr, Workload: t.Workload}
 }
 
 // familyOf lists a workload's addresses of the same family as a.
@@ -89,12 +143,4 @@ func familyOf(w *identity.Workload, a netip.Addr) []netip.Addr {
 		}
 	}
 	return out
-}
-
-// backendPeer names a backend: by address where it shares its node's.
-func backendPeer(v *identity.View, w *identity.Workload, a netip.Addr) identity.Peer {
-	if w.HostNetwork {
-		return v.Peer(a)
-	}
-	return identity.Peer{Kind: identity.Pod, Addr: a, Workload: w}
 }

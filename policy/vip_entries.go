@@ -7,31 +7,64 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// virtual adds what holds for the ports of Service addresses (see vip.go), before all rules.
+// virtual adds the matches for Service ports (see vip.go), which precede all rules.
 func (b *builder) virtual(have *lookup) {
 	for _, key := range b.concerned() {
 		b.port(have, key)
 	}
+	for e := range b.view.EmptyPorts() {
+		b.emptyPort(have, e)
+	}
 }
 
-// port adds what holds for one port of a Service address.
+// port adds the match for a Service port with backends. If only some are allowed, it records the others.
 func (b *builder) port(have *lookup, key identity.VIPKey) {
-	backends := b.view.Backends(key)
-	if len(backends) == 0 || b.view.Owner(key.Addr) != nil {
+	list := targets(b.view, key)
+	if len(list) == 0 || b.view.Owner(key.Addr) != nil {
 		return
 	}
-	x := b.behind(have, key, backends)
-	if !x.allow && !x.written {
-		// Rules by name: a resolver, say.
-		if y := have.decide(key.Addr, key.Protocol, key.Port, byName); y.allow && y.rule != "" {
-			x = y
+	results := b.behind(have, key, list)
+	best := results[0]
+	for _, x := range results {
+		if !best.allow && (x.allow || !best.written && x.written) {
+			best = x
 		}
 	}
+	if i := slices.IndexFunc(results, func(x decided) bool { return !x.allow }); i >= 0 && best.allow { // until the daemon runs the node filter
+		best = results[i]
+	}
+	b.addPort(key, best)
+	for i, t := range list {
+		if best.allow && !results[i].allow {
+			b.deniedBackends = append(b.deniedBackends, DeniedBackend{key, netip.AddrPortFrom(t.addr, t.Port)})
+		}
+	}
+}
+
+// emptyPort allows a Service port without backends if its pods would be allowed.
+func (b *builder) emptyPort(have *lookup, e *identity.EmptyPort) {
+	if b.view.Owner(e.Key.Addr) != nil || have.decide(e.Key.Addr, e.Key.Protocol, e.Key.Port, byAddress).allow {
+		return
+	}
+	if x, ok := b.orderedRules.allowedStandIn(b.view, b.subject, e); ok {
+		b.addPort(e.Key, x.decided())
+	}
+}
+
+func (b *builder) addPort(key identity.VIPKey, x decided) {
 	b.at = standing{rank: rankVIP, admin: true, rule: x.rule + " (service " + b.view.VIPNames[key.Addr] + ")"}
 	if !x.allow {
 		b.at.action = ActionDeny
 	}
 	b.add(identity.Single(key.Addr), ports{protocol: key.Protocol, low: key.Port, high: key.Port}, byName)
+}
+
+// admit allows Service ports regardless of policy.
+func (b *builder) admit(keys []identity.VIPKey) {
+	b.at = standing{rank: rankAdmitted, admin: true, rule: "open connections to allowed backends"}
+	for _, key := range keys {
+		b.add(identity.Single(key.Addr), ports{protocol: key.Protocol, low: key.Port, high: key.Port}, byName)
+	}
 }
 
 // concerns says whether any match has to do with a port of a Service, as [builder.concerned] has it.
@@ -68,48 +101,34 @@ func (b *builder) concerned() []identity.VIPKey {
 	return out
 }
 
-// behind decides about all workloads behind a port: what the first of them gets, or the one that is
-// denied, by a rule if there is one.
-func (b *builder) behind(have *lookup, key identity.VIPKey, backends []identity.Backend) decided {
-	var out decided
-	asked := false
-	named := have.decide(key.Addr, key.Protocol, key.Port, byName)
-	for _, x := range backends {
-		for _, a := range x.Workload.Addrs {
-			if a.Is4() != key.Addr.Is4() {
-				continue
-			}
-			var d decided
-			if slices.Contains(b.subject.Addrs, a) {
-				d = b.itself(a, key.Protocol, x.Port)
-			} else {
-				d = have.decide(a, key.Protocol, x.Port, byAddress)
-			}
-			if d.allow && d.rule != BuiltInSelf && named.written && !named.allow && named.place < d.place {
-				d = named
-			}
-			switch {
-			case !d.allow && d.written:
-				return d
-			case !asked, out.allow && !d.allow:
-				out, asked = d, true
-			}
+// behind decides the egress to each target of a port. It is [orderedRules.backendResults] with a lookup in place of
+// a pass over the rules.
+func (b *builder) behind(have *lookup, key identity.VIPKey, list []target) []decided {
+	out := make([]decided, len(list))
+	if slices.ContainsFunc(list, func(t target) bool { return slices.Contains(b.subject.Addrs, t.addr) }) {
+		// The lookup has no matches for the subject itself.
+		q := &ask{view: b.view, dir: Egress, subject: b.subject, other: b.view.Peer(key.Addr), protocol: key.Protocol, port: key.Port}
+		for i, x := range b.orderedRules.backendResults(q) {
+			out[i] = x.decided()
 		}
+		return out
+	}
+	named := have.decide(key.Addr, key.Protocol, key.Port, byName)
+	for i, t := range list {
+		d := have.decide(t.addr, key.Protocol, t.Port, byAddress)
+		if d.allow && named.written && !named.allow && named.place < d.place || !d.allow && !d.written && named.allow {
+			d = named
+		}
+		out[i] = d
 	}
 	return out
 }
 
-// itself decides about the subject behind a port that it asks.
-func (b *builder) itself(a netip.Addr, protocol identity.Protocol, port uint16) decided {
-	f := b.orderedRules.itself(&ask{view: b.view, dir: b.dir, subject: b.subject, protocol: protocol, port: port, service: true,
-		other: identity.Peer{Kind: identity.Pod, Addr: a, Workload: b.subject}}, byAddress)
-	out := decided{allow: f.allow, rule: f.builtIn}
-	b.orderedRules.each(func(r *rule, admin bool, rank int32) {
-		if r == f.rule {
-			out = decided{allow: f.allow, rule: r.name, written: true, place: placeOf(admin, rank)}
-		}
-	})
-	return out
+func (f found) decided() decided {
+	if f.rule != nil {
+		return decided{allow: f.allow, rule: f.rule.name, written: true}
+	}
+	return decided{allow: f.allow, rule: f.builtIn}
 }
 
 // lookup answers what many matches say of an address, protocol and port: what [orderedRules.decide] would.

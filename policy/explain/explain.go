@@ -49,10 +49,10 @@ const maxRules = 50
 type Judge func(*policy.Set, policy.Connection) policy.Decision
 
 // Explain explains what a set says of a connection between ends of a view. A connection to a Service's
-// address is explained by the workload behind it that is denied, or the first.
+// address is explained by a backend with the same decision.
 func Explain(view *identity.View, set *policy.Set, judge Judge, c policy.Connection) Explanation {
 	out := Explanation{Decision: judge(set, c)}
-	c = behind(view, set, judge, c)
+	c = representative(view, set, c, out.Decision)
 	for _, end := range []struct {
 		side     *Side
 		dir      policy.Direction
@@ -67,32 +67,6 @@ func Explain(view *identity.View, set *policy.Set, judge Judge, c policy.Connect
 		}
 		a := &asker{view: view, set: set, judge: judge, c: c, dir: end.dir, subject: end.subject}
 		*end.side = a.side(end.decision)
-	}
-	return out
-}
-
-// behind puts a workload in the place of the Service that it stands behind.
-func behind(view *identity.View, set *policy.Set, judge Judge, c policy.Connection) policy.Connection {
-	if c.Server.Kind != identity.VIP {
-		return c
-	}
-	out := c
-	for i, b := range view.Backends(identity.VIPKey{Addr: c.Server.Addr, Protocol: c.Protocol, Port: c.Port}) {
-		to := c
-		to.Server = identity.Peer{Kind: identity.Pod, Workload: b.Workload}
-		for _, a := range b.Workload.Addrs {
-			if a.Is4() == c.Server.Addr.Is4() && !to.Server.Addr.IsValid() {
-				to.Server.Addr = a
-			}
-		}
-		to.Port = b.Port
-		denied := judge(set, to).Verdict != policy.Allow
-		if i == 0 || denied {
-			out = to
-		}
-		if denied {
-			break
-		}
 	}
 	return out
 }

@@ -141,6 +141,11 @@ func (c *Cluster) Evaluate(set *policy.Set, q policy.Connection) policy.Decision
 	return c.judge(set, c.on(c.nodeOfPeer(q.Client)), c.on(c.nodeOfPeer(q.Server)), func(*identity.View) policy.Connection { return q })
 }
 
+// EvaluateBackends is [policy.Set.EvaluateBackends] on the views of the client's and the backends' nodes.
+func (c *Cluster) EvaluateBackends(set *policy.Set, q policy.Connection) []policy.BackendDecision {
+	return set.EvaluateBackends(c.on(c.nodeOfPeer(q.Client)), q, c.on)
+}
+
 // judge asks each end's policy with the view of its node; q is the connection as a view sees it.
 func (c *Cluster) judge(set *policy.Set, here, there *identity.View, q func(*identity.View) policy.Connection) policy.Decision {
 	ingress, known := set.BehindService(here, q(here), c.on)

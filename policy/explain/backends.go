@@ -1,0 +1,53 @@
+package explain
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// BackendsNote describes the backends of the Service that c is addressed to, and marks those that policy denies.
+func BackendsNote(view *identity.View, c policy.Connection, backends []policy.BackendDecision) string {
+	service := view.VIPNames[c.Server.Addr]
+	if len(backends) == 0 {
+		return fmt.Sprintf("service %s has no known workload behind %s", service, portName(c))
+	}
+	var names []string
+	allowed := 0
+	for _, b := range backends {
+		c.Port = b.Port
+		name := NameOf(b.Server) + " " + portName(c)
+		switch {
+		case b.Egress.Verdict != policy.Allow:
+			name += " (egress denied)"
+		case b.Ingress.Verdict != policy.Allow:
+			name += " (ingress denied)"
+		default:
+			allowed++
+		}
+		names = append(names, name)
+	}
+	if allowed < len(backends) {
+		service += fmt.Sprintf(", %d of %d backends allowed", allowed, len(backends))
+	}
+	return fmt.Sprintf("behind service %s: %s", service, strings.Join(names, ", "))
+}
+
+// representative replaces a Service address with a backend that has the same decision as the Service.
+func representative(view *identity.View, set *policy.Set, c policy.Connection, d policy.Decision) policy.Connection {
+	if c.Server.Kind != identity.VIP {
+		return c
+	}
+	backends := set.EvaluateBackends(view, c, nil)
+	if len(backends) == 0 {
+		return c
+	}
+	i := max(0, slices.IndexFunc(backends, func(b policy.BackendDecision) bool {
+		return b.Egress.Verdict == d.Egress.Verdict && b.Ingress.Verdict == d.Ingress.Verdict
+	}))
+	c.Server, c.Port = backends[i].Server, backends[i].Port
+	return c
+}

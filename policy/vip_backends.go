@@ -1,0 +1,141 @@
+package policy
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// BackendDecision is the decision for the connections to a Service that reach one of its backends.
+type BackendDecision struct {
+	Server identity.Peer
+	Port   uint16
+	Decision
+}
+
+// EvaluateBackends decides a connection to a Service address for each backend that it may reach. on returns the view
+// of a backend's node; if it is nil, v is used. The result is empty if the server is not a Service port with backends.
+func (s *Set) EvaluateBackends(v *identity.View, c Connection, on func(node string) *identity.View) []BackendDecision {
+	return s.evaluateBackends(v, c, on, true)
+}
+
+// evaluateBackends gives only the verdict of each egress side unless explainEgress is set.
+func (s *Set) evaluateBackends(v *identity.View, c Connection, on func(node string) *identity.View, explainEgress bool) []BackendDecision {
+	c.Client, c.Server = complete(c.Client), complete(c.Server)
+	if !isVIP(v, c.Server) {
+		return nil
+	}
+	q := egressQuery(v, c)
+	client, open := s.newSide(q, c.Client)
+	var results []backendResult
+	if !open {
+		results = client.backendResults(q)
+	}
+	list := targets(v, q.vipKey())
+	out := make([]BackendDecision, len(list))
+	for i, t := range list {
+		egress, there := client, v
+		switch {
+		case open:
+		case explainEgress:
+			egress.explain(&results[i].ask, results[i].found)
+		case results[i].allow:
+			egress.Verdict = Allow
+		}
+		if on != nil {
+			there = on(t.Workload.Node)
+		}
+		to := t.connection(there, c)
+		ingress := s.ingressOf(there, to, true)
+		out[i] = BackendDecision{to.Server, t.Port, Decision{Verdict: min(egress.Verdict, ingress.Verdict), Egress: egress.SideDecision, Ingress: ingress}}
+	}
+	return out
+}
+
+// connection returns c as the backend's node sees it.
+func (t target) connection(there *identity.View, c Connection) Connection {
+	c.Port, c.Server = t.Port, there.Peer(t.addr)
+	if t.Known() {
+		c.Server = identity.Peer{Kind: identity.Pod, Addr: t.addr, Workload: t.Workload}
+	}
+	if c.Client.Workload == nil {
+		c.Client = there.Peer(c.Client.Addr)
+	}
+	return c
+}
+
+// BehindService decides the ingress of a connection to a Service address, using the view of each backend's node. It is
+// allowed if a backend that the client may call accepts it. known is false if the port has no backends.
+func (s *Set) BehindService(v *identity.View, c Connection, on func(node string) *identity.View) (out SideDecision, known bool) {
+	backends := s.evaluateBackends(v, c, on, false)
+	callable := slices.ContainsFunc(backends, func(b BackendDecision) bool { return b.Egress.Verdict == Allow })
+	accepting := 0
+	for _, b := range backends {
+		in := b.Ingress
+		if in.Verdict == Allow {
+			accepting++
+		}
+		if callable && b.Egress.Verdict != Allow {
+			continue
+		}
+		if !known || in.Verdict > out.Verdict || in.Verdict == Allow && in.Isolated && !out.Isolated {
+			out, known = in, true
+		}
+	}
+	if !known {
+		return out, false
+	}
+	service := v.VIPNames[identity.Normal(c.Server.Addr)]
+	if out.Verdict == Allow && accepting < len(backends) {
+		service += fmt.Sprintf(", %d of %d backends allowed", accepting, len(backends))
+	}
+	out.Reason = fmt.Sprintf("behind service %s: %s", service, out.Reason)
+	return out, true
+}
+
+// EvaluateTranslated decides the egress of a connection to a Service address that the node has translated to backend.
+// The Service need not select that backend any more.
+func (s *Set) EvaluateTranslated(v *identity.View, c Connection, backend netip.AddrPort) SideDecision {
+	c.Client, c.Server = complete(c.Client), complete(c.Server)
+	q := egressQuery(v, c)
+	client, open := s.newSide(q, c.Client)
+	if !open {
+		x := client.backendResult(q, client.decide(q, byName), v.Peer(backend.Addr()), backend.Port())
+		client.explain(&x.ask, x.found)
+	}
+	return client.SideDecision
+}
+
+// EgressAdmitting is the egress side of [Set.Entries] with some Service ports allowed regardless of policy. It keeps
+// open connections alive when their backend is still allowed but their Service is not.
+func (s *Set) EgressAdmitting(v *identity.View, w *identity.Workload, keys []identity.VIPKey) Side {
+	l := s.orderedRules(w, Egress)
+	return compileSide(v, w, &l, keys...).Side
+}
+
+// DeniedBackend is a backend that a workload may not reach through a Service address that it may call.
+type DeniedBackend struct {
+	Service identity.VIPKey
+	Backend netip.AddrPort
+}
+
+// replaceDenied returns a copy of list in which the backends of the given sorted addresses are replaced by those in now.
+func replaceDenied(list []DeniedBackend, addrs []netip.Addr, now []DeniedBackend) []DeniedBackend {
+	for _, d := range list {
+		if _, replaced := slices.BinarySearchFunc(addrs, d.Service.Addr, netip.Addr.Compare); !replaced {
+			now = append(now, d)
+		}
+	}
+	return sortDenied(now)
+}
+
+func sortDenied(list []DeniedBackend) []DeniedBackend {
+	slices.SortFunc(list, func(a, b DeniedBackend) int {
+		return cmp.Or(a.Service.Addr.Compare(b.Service.Addr), cmp.Compare(a.Service.Protocol, b.Service.Protocol),
+			cmp.Compare(a.Service.Port, b.Service.Port), a.Backend.Compare(b.Backend))
+	})
+	return slices.Compact(list)
+}

@@ -1,0 +1,137 @@
+package policy
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// The Service proxy refuses connections to a port without backends. A client that may reach the Service's pods must
+// receive that refusal, not a timeout and an alert. Since the pods do not exist, stand-ins are evaluated instead.
+// Guesses about them err toward allowing: the port leads nowhere, and real backends are evaluated when they appear.
+
+// evaluateEmpty decides the egress to a Service address that has no backends on the requested port.
+func (s side) evaluateEmpty(q *ask) SideDecision {
+	if e := q.view.EmptyPort(q.vipKey()); e != nil && !s.decide(q, byAddress).allow {
+		if x, ok := s.allowedStandIn(q.view, q.subject, e); ok {
+			s.explain(&x.ask, x.found)
+			s.Reason = fmt.Sprintf("service %s has no backends, but its pods are allowed: %s", q.view.VIPNames[q.other.Addr], s.Reason)
+			return s.SideDecision
+		}
+	}
+	return s.judge(q)
+}
+
+// allowedStandIn finds a stand-in for the pods of an empty port that a written rule allows the subject to reach.
+func (l *orderedRules) allowedStandIn(v *identity.View, subject *identity.Workload, e *identity.EmptyPort) (backendResult, bool) {
+	q := &ask{view: v, dir: Egress, subject: subject, other: v.Peer(e.Key.Addr), protocol: e.Key.Protocol, port: e.Key.Port, emptyService: e.Service}
+	named := l.decide(q, byName)
+	for _, b := range l.standIns(e) {
+		peer := identity.Peer{Kind: identity.Pod, Workload: b.Workload}
+		if addrs := familyOf(b.Workload, e.Key.Addr); len(addrs) > 0 {
+			peer.Addr = addrs[0]
+		}
+		if x := l.backendResult(q, named, peer, b.Port); x.allow && x.rule != nil {
+			return x, true
+		}
+	}
+	return backendResult{}, false
+}
+
+// standIns lists the former backends of an empty port, and the pods that it can be expected to select.
+func (l *orderedRules) standIns(e *identity.EmptyPort) []identity.Backend {
+	out := slices.Clone(e.Former)
+	s := e.Service
+	if len(s.Selector) == 0 {
+		return out
+	}
+	labels := append([]identity.Labels{s.Selector}, e.Remembered...)
+	l.each(func(r *rule, _ bool, _ int32) {
+		for i := range r.peers {
+			if narrower := r.peers[i].pods.narrowing(s.Selector); narrower != nil {
+				labels = append(labels, narrower)
+			}
+		}
+	})
+	for _, port := range l.standInPorts(e) {
+		for _, set := range labels {
+			out = append(out, identity.Backend{Port: port.Port, Workload: &identity.Workload{
+				ID: "stand-in", Namespace: s.Namespace, Name: s.Name, Service: identity.Service{Namespace: s.Namespace, Name: s.Name},
+				Labels: set, NamespaceLabels: e.NamespaceLabels, Ports: []identity.ContainerPort{port},
+			}})
+		}
+	}
+	return out
+}
+
+// standInPorts lists the ways in which a pod might declare the target port. The Service has only its name or only its
+// number, and a rule may use the other.
+func (l *orderedRules) standInPorts(e *identity.EmptyPort) []identity.ContainerPort {
+	known := identity.ContainerPort{Name: e.Port.TargetName, Protocol: e.Key.Protocol, Port: cmp.Or(e.Port.Target, e.Port.Port)}
+	if len(e.Former) > 0 && known.Name != "" {
+		known.Port = e.Former[0].Port
+	}
+	out := []identity.ContainerPort{known}
+	if len(e.Former) > 0 {
+		return out
+	}
+	l.each(func(r *rule, _ bool, _ int32) {
+		if !slices.ContainsFunc(r.peers, func(p peer) bool { return p.service != nil || p.pods != nil && !p.pods.empty() }) {
+			return // a rule for all pods is no evidence of the ports of these
+		}
+		for _, p := range r.ports {
+			guess := known
+			if known.Name == "" {
+				guess.Name = p.name
+			} else if p.low != 0 {
+				guess.Port = p.low
+			}
+			if p.protocol == known.Protocol && !slices.Contains(out, guess) {
+				out = append(out, guess)
+			}
+		}
+	})
+	return out
+}
+
+// narrowing returns example labels for a selector that requires all the given labels and more, and nil for any other.
+func (s *selector) narrowing(labels identity.Labels) identity.Labels {
+	if s == nil || len(s.terms) <= len(labels) {
+		return nil
+	}
+	for key, value := range labels {
+		if !slices.ContainsFunc(s.terms, func(t term) bool {
+			return t.key == key && t.op == metav1.LabelSelectorOpIn && slices.Contains(t.values, value)
+		}) {
+			return nil
+		}
+	}
+	out := identity.Labels{}
+	for _, t := range s.terms {
+		switch t.op {
+		case metav1.LabelSelectorOpIn:
+			out[t.key] = t.values[0]
+		case metav1.LabelSelectorOpExists:
+			out[t.key] = ""
+		}
+	}
+	maps.Copy(out, labels)
+	return out
+}
+
+// reachesEmpty reports whether a workload may reach the pods of a port that became or stopped being empty.
+func (a *Affected) reachesEmpty(w *identity.Workload) bool {
+	if len(a.empty) == 0 {
+		return false
+	}
+	l := a.set.orderedRules(w, Egress)
+	return !l.silent && slices.ContainsFunc(a.empty, func(e *identity.EmptyPort) bool {
+		_, ok := l.allowedStandIn(a.view, w, e)
+		return ok
+	})
+}
