@@ -45,17 +45,13 @@ func (s *State) configure(n *Node, inv *kube.Inventory, more map[string]any) err
 	if s.Joined {
 		config["cluster"] = s.cluster(n, more["cluster"])
 	}
-	inventory, err := s.inventory(n, inv)
-	if err != nil {
-		return err
-	}
 	b, err := yaml.Marshal(config)
 	if err != nil {
 		return err
 	}
 	errs := []error{
 		os.WriteFile(n.config(), b, 0o644),
-		os.WriteFile(filepath.Join(n.Dir, "inventory", "lab.json"), inventory, 0o644),
+		s.writeInventory(n, inv),
 	}
 	for i, d := range inv.Policies {
 		// Blank lines in front keep the line numbers of the file that the user wrote.
@@ -105,6 +101,7 @@ func (s *State) inventory(n *Node, inv *kube.Inventory) ([]byte, error) {
 	}
 	for _, svc := range inv.Services {
 		items = append(items, service(svc))
+		items = append(items, endpointSlices(svc)...)
 	}
 	return json.MarshalIndent(map[string]any{"apiVersion": "v1", "kind": "List", "items": items}, "", " ")
 }
@@ -304,8 +301,7 @@ func node(n *Node, labels identity.Labels) *corev1.Node {
 	return out
 }
 
-// service writes a Service back as a manifest. Of which kind its addresses are makes no difference
-// to a reader.
+// service writes a Service back as a manifest. Load balancer addresses become external IPs.
 func service(svc identity.KubeService) *corev1.Service {
 	out := &corev1.Service{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Service"},
@@ -313,7 +309,11 @@ func service(svc identity.KubeService) *corev1.Service {
 		Spec:       corev1.ServiceSpec{Selector: svc.Selector},
 	}
 	for _, a := range svc.Addrs {
-		out.Spec.ClusterIPs = append(out.Spec.ClusterIPs, a.String())
+		if len(svc.ClusterIPs) == 0 || slices.Contains(svc.ClusterIPs, a) {
+			out.Spec.ClusterIPs = append(out.Spec.ClusterIPs, a.String())
+		} else {
+			out.Spec.ExternalIPs = append(out.Spec.ExternalIPs, a.String())
+		}
 	}
 	for _, p := range svc.Ports {
 		target := intstr.FromInt32(int32(p.Target))

@@ -29,8 +29,10 @@ func (l *Lab) make(ctx context.Context, inv *kube.Inventory, o Options, progress
 	if err := l.wire(); err != nil {
 		return err
 	}
-	if err := l.serve(); err != nil {
-		return err
+	if len(l.VIPs) > 0 { // otherwise the nodes track no connections
+		if err := l.serve(); err != nil {
+			return err
+		}
 	}
 	progress("%s, %s, %.1f s", count.Of(len(l.Nodes), "node", "nodes"), count.Of(len(l.VIPs), "Service port", "Service ports"), time.Since(start).Seconds())
 	if err := l.files(inv, o.Config); err != nil {

@@ -29,6 +29,8 @@ const (
 	// allowed probe was once called denied at load 14 on two cores.
 	quiet      = 2
 	mostRounds = 8
+	// triesPerBackend makes the quiet rounds miss a backend less than once in 100,000 probes.
+	triesPerBackend = 6
 	// canaryEvery is the pause between two canaries.
 	canaryEvery = 5 * time.Millisecond
 )
@@ -61,7 +63,7 @@ func runProbes(ctx context.Context, shots []*probeSocket, canary *probeSocket, g
 		wait = patience / 2
 	}
 	for round := 0; round < mostRounds && calm < quiet && len(todo) > 0 && ctx.Err() == nil; round++ {
-		worst := canary.during(ctx, func() { probeBatch(ctx, shots, out, todo, at, wait) })
+		worst := canary.during(ctx, func() { probeRound(ctx, shots, out, todo, at, wait, round > 0) })
 		var silent []int
 		for _, i := range todo {
 			if !out[i].allowed && out[i].err == nil {
@@ -84,6 +86,29 @@ func runProbes(ctx context.Context, shots []*probeSocket, canary *probeSocket, g
 		todo = silent
 	}
 	return out
+}
+
+// probeRound is probeBatch. With repeat, it sends each probe of a Service with several backends many times, because the
+// proxy picks one at random and the probe is allowed if any of them answers.
+func probeRound(ctx context.Context, shots []*probeSocket, out []outcome, todo []int, at int, wait time.Duration, repeat bool) {
+	var copies []*probeSocket
+	var all, origin []int
+	for _, i := range todo {
+		n := 1
+		if backends := len(shots[i].doors); repeat && backends > 1 {
+			n = triesPerBackend * backends
+		}
+		for range n {
+			copies, all, origin = append(copies, shots[i]), append(all, len(all)), append(origin, i)
+		}
+	}
+	results := make([]outcome, len(copies))
+	probeBatch(ctx, copies, results, all, at, wait)
+	for k, i := range origin {
+		if !out[i].allowed {
+			out[i] = results[k]
+		}
+	}
 }
 
 // during sends the canary again and again while do runs, and gives its longest way there and back.

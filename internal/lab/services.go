@@ -21,10 +21,14 @@ func natRules(vips []VIP, local []netip.Addr) string {
 		if !v4 {
 			family, typ = "ip6", "ipv6_addr"
 		}
-		fmt.Fprintf(&b, "table %s services {\n", family)
-		var keys, selves []string
+		fmt.Fprintf(&b, "table %[1]s services\ndelete table %[1]s services\ntable %[1]s services {\n", family)
+		var keys, empty, selves []string
 		for i, v := range vips {
 			if v.Addr.Is4() != v4 {
+				continue
+			}
+			if len(v.Backends) == 0 {
+				empty = append(empty, fmt.Sprintf("%s . %d . %d", v.Addr, v.Protocol, v.Port))
 				continue
 			}
 			keys = append(keys, fmt.Sprintf("%s . %d . %d : goto service%d", v.Addr, v.Protocol, v.Port, i))
@@ -41,19 +45,24 @@ func natRules(vips []VIP, local []netip.Addr) string {
 			fmt.Fprintf(&b, "\tchain %s {\n\t\ttype nat hook %s priority -100; policy accept;\n", hook, hook)
 			fmt.Fprintf(&b, "\t\t%s daddr . meta l4proto . th dport vmap @services\n\t}\n", family)
 		}
+		refusalChains(&b, family, typ, empty)
 		b.WriteString("\tchain postrouting {\n\t\ttype nat hook postrouting priority 100; policy accept;\n")
 		fmt.Fprintf(&b, "\t\t%s saddr . %s daddr @selves ct status dnat masquerade\n\t}\n}\n", family, family)
 	}
 	return b.String()
 }
 
-// serviceChains writes the chain of one Service port and one for each backend. A port without
-// backends drops: it has nobody to answer.
-func serviceChains(b *strings.Builder, family string, i int, v VIP) {
-	if len(v.Backends) == 0 {
-		fmt.Fprintf(b, "\tchain service%d {\n\t\tdrop\n\t}\n", i)
-		return
+// refusalChains writes the chains that refuse new connections to ports without backends.
+func refusalChains(b *strings.Builder, family, typ string, empty []string) {
+	fmt.Fprintf(b, "\tset empty {\n\t\ttype %s . inet_proto . inet_service\n%s\t}\n", typ, elements(empty))
+	for _, hook := range []string{"input", "forward", "output"} {
+		fmt.Fprintf(b, "\tchain refuse-%[1]s {\n\t\ttype filter hook %[1]s priority 0; policy accept;\n", hook)
+		fmt.Fprintf(b, "\t\tct state new %s daddr . meta l4proto . th dport @empty reject\n\t}\n", family)
 	}
+}
+
+// serviceChains writes the chain of one Service port and one for each backend.
+func serviceChains(b *strings.Builder, family string, i int, v VIP) {
 	var choice []string
 	for j, backend := range v.Backends {
 		fmt.Fprintf(b, "\tchain backend%d-%d {\n\t\tmeta l4proto %d dnat to %s\n\t}\n", i, j, v.Protocol, backend)
@@ -71,9 +80,6 @@ func elements(list []string) string {
 
 // serve loads the NAT into every node and into the outside network.
 func (s *State) serve() error {
-	if len(s.VIPs) == 0 {
-		return nil
-	}
 	if err := nft(nsPath(s.Outside.NetNS), natRules(s.VIPs, nil)); err != nil {
 		return err
 	}

@@ -100,7 +100,7 @@ type VIP struct {
 	Protocol identity.Protocol
 	Port     uint16
 	PortName string
-	Backends []netip.AddrPort // of the same family; none: connections are dropped
+	Backends []netip.AddrPort // of the same family; none: connections are refused
 }
 
 func (s *State) file() string { return filepath.Join(s.Dir, "state.json") }
