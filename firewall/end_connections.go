@@ -2,7 +2,6 @@ package firewall
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -52,18 +51,9 @@ func (ns *Namespace) cut(ctx context.Context, spec Spec, gone revoked) (int, err
 		server := sockets.Listening[s.Local.Port()]
 		return rights.allowSocket(s, server) || server && spec.Redirected && rights.ingress.allowsPeer(s.Remote.Addr())
 	})
-	n := 0
-	for some := range slices.Chunk(revoked, sockdiag.AtOnce) {
-		if ctx.Err() != nil {
-			return n, ctx.Err()
-		}
-		gone, err := d.Destroy(some)
-		n += gone
-		if err != nil {
-			return n, fmt.Errorf("network namespace %s: cut connections: %w; they go on until one end closes them", ns.path, err)
-		}
-	}
-	return n, nil
+	ended, err := ns.destroy(ctx, d, revoked)
+	ns.reportEnded(ended, sockets.Listening)
+	return len(ended), err
 }
 
 // sockets lists the TCP sockets of the namespace.

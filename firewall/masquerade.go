@@ -47,21 +47,29 @@ const behindNAT = 150
 
 // NewMasquerade makes one for the caller's namespace. Nothing is active before Begin.
 func NewMasquerade() (*Masquerade, error) {
-	node, err := openNode(netns.OwnPath)
+	s, flags, err := openNodeSocket()
 	if err != nil {
 		return nil, err
 	}
-	defer node.Close()
-	s, err := openSocket(node, "the node's namespace")
+	return &Masquerade{sock: s, flags: flags, table: masqueradeTable(), of: map[string]func() masqueradedSets{},
+		last: map[string]map[string]uint64{}}, nil
+}
+
+// openNodeSocket opens a socket in the caller's namespace, and returns the flags for tables there.
+func openNodeSocket() (s *socket, tableFlags uint32, err error) {
+	node, err := openNode(netns.OwnPath)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
+	}
+	defer node.Close()
+	if s, err = openSocket(node, "the node's namespace"); err != nil {
+		return nil, 0, err
 	}
 	f, err := kernelFeatures()
 	if err != nil {
-		return nil, errors.Join(err, s.close())
+		return nil, 0, errors.Join(err, s.close())
 	}
-	return &Masquerade{sock: s, flags: f.flags(AtNode), table: masqueradeTable(), of: map[string]func() masqueradedSets{},
-		last: map[string]map[string]uint64{}}, nil
+	return s, f.flags(AtNode), nil
 }
 
 // Join has the guards' owner write the table, too. It is for before Begin.
@@ -299,5 +307,7 @@ func (s *Set) rekey(own string, e Element) Element {
 // Keys that the library does not know (uapi/linux/netfilter/nf_tables.h).
 const (
 	ctSourceIP  expr.CtKey = 19 // NFT_CT_SRC_IP
+	ctDestIP    expr.CtKey = 20 // NFT_CT_DST_IP
 	ctSourceIP6 expr.CtKey = 21 // NFT_CT_SRC_IP6
+	ctDestIP6   expr.CtKey = 22 // NFT_CT_DST_IP6
 )

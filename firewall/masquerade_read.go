@@ -27,7 +27,7 @@ func (m *Masquerade) Read(whose func(netip.Addr) string) ([]flow.Record, error) 
 		for _, name := range []string{"passed", "refused"} {
 			now := map[string]uint64{}
 			set := m.table.set(name + s.digit())
-			err := m.counts(set, func(key string, packets uint64) {
+			err := m.sock.eachElement(m.table, set, func(key string, packets uint64) {
 				now[key] = packets
 				before, known := m.last[set.Name][key]
 				if packets > before || !known {
@@ -64,18 +64,18 @@ func (s ruleFamily) masqueradedRecord(key string, refused, known bool, count uin
 	return r
 }
 
-// counts hands over the elements of a counted set.
-func (m *Masquerade) counts(set *Set, f func(key string, packets uint64)) error {
-	m.sock.ignoreInterrupted = true // the table belongs to this socket: what changes meanwhile is not ours
-	defer func() { m.sock.ignoreInterrupted = false }()
-	return m.sock.dump(unix.NFT_MSG_GETSETELEM, FamilyINet, "elements of set "+set.Name, func(a *attrs) {
-		a.name(unix.NFTA_SET_ELEM_LIST_TABLE, m.table.Name)
+// eachElement calls f for each element of a set in one of our tables. packets is zero if the set has no counters.
+func (s *socket) eachElement(t *Table, set *Set, f func(key string, packets uint64)) error {
+	s.ignoreInterrupted = true // concurrent transactions change other tables
+	defer func() { s.ignoreInterrupted = false }()
+	return s.dump(unix.NFT_MSG_GETSETELEM, t.Family, "elements of set "+set.Name, func(a *attrs) {
+		a.name(unix.NFTA_SET_ELEM_LIST_TABLE, t.Name)
 		a.name(unix.NFTA_SET_ELEM_LIST_SET, set.Name)
 	}, func(_ Family, at []byte) {
 		for _, e := range netlink.Attributes(find(at, unix.NFTA_SET_ELEM_LIST_ELEMENTS)) {
 			key := find(find(e, unix.NFTA_SET_ELEM_KEY), unix.NFTA_DATA_VALUE)
 			counter, ok := usageExpression(find(e, unix.NFTA_SET_ELEM_EXPR))
-			if len(key) == set.Key.size() && ok {
+			if len(key) == set.Key.size() && (ok || !set.Counted) {
 				f(string(key), counter.packets)
 			}
 		}

@@ -28,6 +28,13 @@ func masqueradeTable() *Table {
 	return t
 }
 
+// ctStateNew matches the packets of a connection until the first reply.
+func ctStateNew() clause {
+	const stateNew = 1 << 3
+	return clause{"ct state new", []expr.Any{&expr.Ct{Key: expr.CtKeySTATE, Register: 1},
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: native32(stateNew), Xor: native32(0)}, unequal(native32(0)...)}}
+}
+
 func native32(n uint32) []byte { return []byte{byte(n), byte(n >> 8), byte(n >> 16), byte(n >> 24)} }
 
 func (s ruleFamily) masqueradeSets() []*Set {
@@ -102,9 +109,7 @@ func (s ruleFamily) masqueradeChains() []*Chain {
 	c.add("", s.key(own).in(openSet+s.digit()), passed)
 	c.add("", refused)
 
-	const stateNew = 1 << 3
-	begins := clause{"ct state new", []expr.Any{&expr.Ct{Key: expr.CtKeySTATE, Register: 1},
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: native32(stateNew), Xor: native32(0)}, unequal(native32(0)...)}}
+	begins := ctStateNew()
 	seen := s.key(own, protocolField(), port(false, "th"), port(true, "th")).refresh(portsSet+s.digit(), 0)
 	yes, no := &Chain{Name: "passed" + s.digit()}, &Chain{Name: "refused" + s.digit()}
 	yes.add("", begins, seen)

@@ -68,7 +68,7 @@ func newRule(comment string, clauses ...clause) *Rule {
 }
 
 func marshal(e expr.Any, text []string) []byte {
-	if ct, ok := e.(*expr.Ct); ok && ct.Key >= ctSourceIP {
+	if ct, ok := e.(*expr.Ct); ok && (ct.Key >= ctSourceIP || ct.Key == expr.CtKeyPROTODST) {
 		return marshalClient(ct)
 	}
 	data, err := expr.Marshal(unix.NFPROTO_INET, e)

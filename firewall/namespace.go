@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 )
 
@@ -61,6 +62,7 @@ type Namespace struct {
 	takeovers      []Takeover        // not told yet
 	reader         *Reader           // see LogTo; nil: none
 	rewriting      rewriting
+	onEnded        func(flow.Record) // nil: ended connections are not reported
 
 	kept    bool    // the socket is a former daemon's: what is in the tables is ours and nobody else's
 	trusted [2]bool // by place, while the namespace is opened: what is wanted is there, and need not be read

@@ -146,6 +146,7 @@ const AtOnce = 64
 // Destroy ends connections, AtOnce at most, and says how many (CONFIG_INET_DIAG_DESTROY). The
 // kernel is done with all of them when send returns, and answers only for those that it did not end. One
 // that had ended already is none.
+// It moves the n sockets that it destroyed to the front of list.
 func (d *Conn) Destroy(list []Socket) (n int, err error) {
 	var b []byte
 	first := d.seq + 1
@@ -155,14 +156,14 @@ func (d *Conn) Destroy(list []Socket) (n int, err error) {
 	if err := netlink.Send(d.fd, b); err != nil {
 		return 0, err
 	}
-	n = len(list)
+	failed := make([]bool, len(list))
 	lost := netlink.Receive(d.fd, func(m netlink.Message) bool {
 		i := int(m.Seq - first)
 		if i < 0 || i >= len(list) || m.Kind != unix.NLMSG_ERROR {
 			return true
 		}
 		if errno, _ := m.Errno(); errno != 0 {
-			n--
+			failed[i] = true
 			if errno != unix.ENOENT && err == nil {
 				err = fmt.Errorf("%s to %s: %w", list[i].Local, list[i].Remote, errno)
 			}
@@ -171,6 +172,12 @@ func (d *Conn) Destroy(list []Socket) (n int, err error) {
 	})
 	if lost != unix.EAGAIN { // the end of what waits
 		err = errors.Join(err, lost)
+	}
+	for i := range list {
+		if !failed[i] {
+			list[n], list[i] = list[i], list[n]
+			n++
+		}
 	}
 	return n, err
 }

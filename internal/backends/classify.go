@@ -1,0 +1,69 @@
+package backends
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/conntrack"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// evaluator evaluates one client's egress policy.
+type evaluator struct {
+	set    *policy.Set
+	view   *identity.View
+	client *identity.Workload
+	names  func(netip.Addr) []string // the DNS names by which the client knows an address
+}
+
+func (e evaluator) connection(key identity.VIPKey) policy.Connection {
+	return policy.Connection{Client: identity.Peer{Kind: identity.Pod, Workload: e.client}, Server: e.view.Peer(key.Addr), Protocol: key.Protocol, Port: key.Port,
+		Names: e.names(key.Addr)}
+}
+
+func (e evaluator) allowsPort(key identity.VIPKey) bool {
+	return e.set.EvaluateSide(e.view, e.connection(key), policy.Egress).Verdict == policy.Allow
+}
+
+// classify returns the denied ports that have connections to allowed backends, and the connections to denied backends
+// that the workload's ruleset would not stop.
+func (e evaluator) classify(open []conntrack.Connection) (draining []identity.VIPKey, denied []conntrack.Connection) {
+	byPort := map[identity.VIPKey]map[netip.AddrPort][]conntrack.Connection{}
+	for _, c := range open {
+		key := identity.VIPKey{Addr: c.Dialed.Addr(), Protocol: identity.Protocol(c.Protocol), Port: c.Dialed.Port()}
+		if byPort[key] == nil {
+			byPort[key] = map[netip.AddrPort][]conntrack.Connection{}
+		}
+		byPort[key][c.Backend] = append(byPort[key][c.Backend], c)
+	}
+	for key, backends := range byPort {
+		portAllowed, anyAllowed := e.allowsPort(key), false
+		var toDenied []conntrack.Connection
+		for backend, list := range backends {
+			if e.set.EvaluateTranslated(e.view, e.connection(key), backend).Verdict == policy.Allow {
+				anyAllowed = true
+			} else if !portAllowed || e.isKnownBackend(key, backend.Addr()) {
+				toDenied = append(toDenied, list...)
+			}
+		}
+		if !portAllowed && anyAllowed {
+			draining = append(draining, key)
+		}
+		if portAllowed || anyAllowed {
+			denied = append(denied, toDenied...)
+		}
+	}
+	return draining, denied
+}
+
+// isKnownBackend reports whether policy for the address decides connections to the port. That is not so for a pod that
+// this node has not heard of yet, nor for a port that only address rules can allow, such as a NodePort.
+func (e evaluator) isKnownBackend(key identity.VIPKey, a netip.Addr) bool {
+	backends := e.view.Backends(key)
+	if empty := e.view.EmptyPort(key); empty != nil {
+		backends = empty.Former
+	}
+	return len(backends) > 0 && e.view.Owner(a) != nil ||
+		slices.ContainsFunc(backends, func(b identity.Backend) bool { return b.Workload.HostNetwork && slices.Contains(b.Workload.Addrs, a) })
+}

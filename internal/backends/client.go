@@ -1,0 +1,142 @@
+package backends
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/conntrack"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// drainInterval is the shortest time between two checks of whether a draining port still has connections.
+const drainInterval = 20 * time.Second
+
+// Client is one workload as a client of Services. Call Prepare before its ruleset is applied, and Finish afterward.
+// It is not safe for concurrent use.
+type Client struct {
+	node  *Node
+	id    string
+	names func(netip.Addr) []string
+
+	egress      policy.Side // that was enforced last, without draining ports
+	enforcing   bool
+	unstarted   bool
+	hadServices bool // the cluster has had a Service
+	recheck     bool // the open connections must be evaluated
+	checkedAt   time.Time
+
+	applied, wanted firewall.BackendRules
+	unfinished      bool                   // the filter has both of them
+	denied          []conntrack.Connection // for Finish to end
+}
+
+// Client returns the state for a workload. A workload that has not started yet has no connections to evaluate.
+// names returns the DNS names by which the workload knows an address.
+func (n *Node) Client(id string, started bool, names func(netip.Addr) []string) *Client {
+	return &Client{node: n, id: id, names: names, unstarted: !started}
+}
+
+// Prepare adds the filter rules that spec needs, and returns the egress side to apply. That side also allows the
+// draining ports: those that policy no longer allows, but that have open connections to allowed backends.
+func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spec) policy.Side {
+	e := evaluator{set, view, view.Workload(c.id), c.names}
+	egress := spec.Sides.Egress
+	enforcing := spec.Mode == policy.Enforce && egress.Judged()
+	c.hadServices = c.hadServices || len(view.VIPKeys()) > 0
+	c.recheck = enforcing && c.hadServices && !c.unstarted && (c.recheck || !c.enforcing || c.revokes(egress))
+	c.egress, c.enforcing, c.unstarted, c.denied = egress, enforcing, false, nil
+
+	rules := firewall.BackendRules{Clients: sources(spec), AlertOnly: spec.Mode != policy.Enforce}
+	if spec.Mode != policy.Learn {
+		rules.Denied = egress.DeniedBackends
+	}
+	if enforcing {
+		rules.Draining = slices.DeleteFunc(slices.Clone(c.wanted.Draining), e.allowsPort)
+	}
+	c.want(rules) // first, so that no connection to a denied backend opens after the listing
+	if c.recheck || len(rules.Draining) > 0 && time.Since(c.checkedAt) > drainInterval {
+		if open, err := c.node.connections(rules.Clients); err == nil { // otherwise the node has warned
+			rules.Draining, c.denied = e.classify(open)
+			c.recheck, c.checkedAt = len(c.denied) > 0, time.Now()
+			c.want(rules)
+		}
+	}
+	if len(rules.Draining) > 0 {
+		egress = set.EgressAdmitting(view, e.client, rules.Draining)
+		egress.OnDeny = spec.Sides.Egress.OnDeny
+	}
+	return egress
+}
+
+// want adds rules to the filter. The previous ones stay, because the active ruleset still depends on them.
+func (c *Client) want(rules firewall.BackendRules) {
+	old := c.wanted
+	c.wanted = rules
+	if old.AlertOnly == rules.AlertOnly && slices.Equal(old.Clients, rules.Clients) && slices.Equal(old.Denied, rules.Denied) && slices.Equal(old.Draining, rules.Draining) {
+		return
+	}
+	c.unfinished = true
+	c.node.warnFilter(c.node.filter.Put(c.id, c.applied, rules))
+}
+
+// revokes reports whether next may deny a Service port or a backend that was allowed. It ignores pods that have ended,
+// which is the usual change, because listing connections is expensive.
+func (c *Client) revokes(next policy.Side) bool {
+	lost, _ := c.egress.Entries.Diff(next.Entries)
+	_, denied := c.egress.Denied.Diff(next.Denied)
+	return next.Isolated && !c.egress.Isolated || len(denied) > 0 ||
+		len(next.DeniedBackends) > 0 && !slices.Equal(next.DeniedBackends, c.egress.DeniedBackends) ||
+		slices.ContainsFunc(lost, func(e policy.Entry) bool {
+			return !e.Peer.IsSingleIP() || c.node.cfg.Index.LastOwner(e.Peer.Addr(), time.Now()) == nil
+		})
+}
+
+// Finish removes the filter rules that only the previous ruleset needed, and ends the connections to denied backends.
+func (c *Client) Finish(ctx context.Context, ns *firewall.Namespace) {
+	if c.unfinished {
+		c.node.warnFilter(c.node.filter.Put(c.id, c.wanted))
+		c.applied, c.unfinished = c.wanted, false
+	}
+	if len(c.denied) == 0 {
+		return
+	}
+	sockets, counts := map[[2]netip.AddrPort]bool{}, map[flow.Record]uint64{}
+	for _, x := range c.denied {
+		protocol := identity.Protocol(x.Protocol)
+		if protocol == identity.TCP {
+			sockets[[2]netip.AddrPort{x.Client, x.Dialed}] = true
+		}
+		counts[flow.Record{Event: flow.Denied, Direction: policy.Egress, Client: x.Client.Addr(), Server: x.Backend.Addr(), Protocol: protocol, Port: x.Backend.Port()}]++
+	}
+	// The sockets go first: their resets need the translation to reach the backend.
+	err := ns.EndConnections(ctx, func(local, remote netip.AddrPort) bool { return sockets[[2]netip.AddrPort{local, remote}] })
+	err = errors.Join(err, conntrack.Delete(c.denied))
+	c.node.warnConnections(err)
+	c.denied, c.recheck = nil, err != nil
+	for r, n := range counts {
+		r.Time, r.Count = time.Now(), n
+		c.node.cfg.Ended(c.id, r)
+	}
+}
+
+// sources lists the addresses from which a workload sends. Granted ranges are left out, because other workloads
+// may have addresses in them.
+func sources(spec firewall.Spec) (out []netip.Addr) {
+	for _, ifc := range spec.Interfaces {
+		for _, a := range ifc.Addrs {
+			out = append(out, identity.Normal(a))
+		}
+	}
+	for _, p := range spec.Sources {
+		if p.IsSingleIP() {
+			out = append(out, p.Addr())
+		}
+	}
+	return append(out, spec.Shared...)
+}
