@@ -131,7 +131,7 @@ func (c *Client) History(ctx context.Context, limit int) ([]Generation, error) {
 func (c *Client) Generation(ctx context.Context, n uint64) (Generation, error) {
 	list, err := get[[]Generation](ctx, c, PathHistory, url.Values{"generation": {strconv.FormatUint(n, 10)}})
 	if err == nil && len(list) != 1 {
-		err = fmt.Errorf("generation %d: the daemon answered with %d generations", n, len(list))
+		err = fmt.Errorf("generation %d: the daemon returned %d generations", n, len(list))
 	}
 	if err != nil {
 		return Generation{}, err
@@ -217,7 +217,7 @@ func (c *Client) do(ctx context.Context, method, path string, q url.Values, body
 		return nil
 	}
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(answer); err != nil {
-		return c.wrap(method, path, fmt.Errorf("decode the answer: %w", err))
+		return c.wrap(method, path, fmt.Errorf("decode the response: %w", err))
 	}
 	c.received(answer)
 	return nil

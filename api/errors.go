@@ -72,13 +72,13 @@ func (e *DialError) Unwrap() error { return e.Err }
 func (e *DialError) advice() string {
 	switch {
 	case errors.Is(e.Err, os.ErrPermission):
-		return "you have neither role, viewer nor operator: run as root, or join the group that bulkheadd.yaml names as viewerGroup or group"
+		return "you have neither the viewer nor the operator role; run as root, or join the viewerGroup or group set in bulkheadd.yaml"
 	case os.Getenv("KUBERNETES_SERVICE_HOST") != "": // in the daemon's own container
-		return "it starts or ends just now; see its log: kubectl logs"
+		return "it is starting or stopping; see its log: kubectl logs"
 	case e.Socket == DefaultSocket:
 		return "start it with: systemctl start bulkheadd"
 	}
-	return "start the bulkheadd whose configuration names this socket"
+	return "start the bulkheadd that is configured with this socket"
 }
 
 // dialError digs the errno out of what the HTTP transport made of a failed dial; nil when err is

@@ -24,7 +24,7 @@ const (
 const maxEvent = 1 << 20
 
 // errStreamCut is what a stream without an end event means.
-var errStreamCut = errors.New("the stream broke off: the daemon is gone")
+var errStreamCut = errors.New("the stream ended unexpectedly: lost the connection to the daemon")
 
 // follow opens a stream and calls fn for each item until ctx ends, fn fails, or the daemon ends it.
 func follow[T any](ctx context.Context, c *Client, path string, q url.Values, fn func(T) error) error {

@@ -70,7 +70,7 @@ func New(socket string) *Page {
 			return d.DialContext(ctx, "unix", socket)
 		}},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-			refuse(w, api.Errorf(api.NotReady, "the daemon at %s does not answer: %v", socket, err))
+			refuse(w, api.Errorf(api.NotReady, "the daemon at %s is not responding: %v", socket, err))
 		},
 	})
 	return p
@@ -109,7 +109,7 @@ func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	keepApart(w.Header())
 	switch {
 	case !loopback(r.Host):
-		http.Error(w, "this page is reached as localhost or a loopback address, also through a forwarded port", http.StatusMisdirectedRequest)
+		http.Error(w, "open this page through localhost or a loopback address; a forwarded port also works", http.StatusMisdirectedRequest)
 	case strings.HasPrefix(r.URL.Path, linkAt):
 		p.open(w, r)
 	case !p.mayCall(r):
@@ -144,7 +144,7 @@ func loopback(host string) bool {
 // link's address does not stay in the history either way.
 func (p *Page) open(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodGet || !same(strings.TrimPrefix(r.URL.Path, linkAt), p.link) || !p.used.CompareAndSwap(false, true) {
-		http.Error(w, "this link was used, or never was one; run: bulkhead ui, for a new one", http.StatusForbidden)
+		http.Error(w, "this link is invalid or was already used; to get a new one, run: bulkhead ui", http.StatusForbidden)
 		return
 	}
 	http.SetCookie(w, &http.Cookie{Name: cookie, Value: p.session, Path: p.home, HttpOnly: true, SameSite: http.SameSiteStrictMode})

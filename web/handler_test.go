@@ -92,7 +92,7 @@ func TestWhoMayCall(t *testing.T) {
 		{"reading by another port", "GET", "v1/graph", known, header("Origin", "http://localhost:3000"), 403, "no session"},
 		{"a forwarded port", "GET", "", known, host("localhost:8080"), 200, "<!doctype html>"},
 		{"IPv6", "GET", "", known, host("[::1]:8080"), 200, "<!doctype html>"},
-		{"a name that was made to point here", "GET", "", known, host("map.example.com:4711"), 421, "this page is reached as localhost"},
+		{"a name that was made to point here", "GET", "", known, host("map.example.com:4711"), 421, "open this page through localhost"},
 		{"the container runtime's call", "POST", "v1/cni", known, header("Origin", "http://127.0.0.1:4711"), 404, "404"},
 		{"the cluster's keys", "POST", "v1/cluster/keys", known, header("Origin", "http://127.0.0.1:4711"), 404, "404"},
 	} {

@@ -50,7 +50,7 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	w.WriteHeader(e.HTTPStatus())
 	w.Write(append(body, '\n'))
 	if e.HTTPStatus() == http.StatusInternalServerError {
-		s.log.Warn("call ended in an error", "method", r.Method, "path", r.URL.Path, "err", err)
+		s.log.Warn("API request failed", "method", r.Method, "path", r.URL.Path, "err", err)
 	}
 }
 

@@ -146,7 +146,7 @@ func (s *Server) reserve(r *http.Request, limit int64) (int64, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), roomTimeout)
 	defer cancel()
 	if s.bodies.Acquire(ctx, size) != nil {
-		return 0, api.Errorf(api.NotReady, "%s %s: other large requests are under way; ask again", r.Method, r.URL.Path)
+		return 0, api.Errorf(api.NotReady, "%s %s: too many large requests in progress; try again", r.Method, r.URL.Path)
 	}
 	return size, nil
 }
@@ -181,7 +181,7 @@ func (s *Server) graph(w http.ResponseWriter, r *http.Request) {
 	case timeErr != nil:
 		err = api.Errorf(api.BadRequest, "at %q: want a time such as 2026-01-31T23:59:00Z", q.Get("at"))
 	case !knows:
-		err = api.Errorf(api.BadRequest, "at: not known here")
+		err = api.Errorf(api.BadRequest, "at: not supported by this server")
 	default:
 		g, err = b.GraphAt(r.Context(), at)
 	}
@@ -202,7 +202,7 @@ func (s *Server) generate(w http.ResponseWriter, r *http.Request) {
 		if b, ok := s.backend.(openGenerator); ok {
 			generate = b.GenerateOpen
 		} else if err == nil {
-			err = api.Errorf(api.BadRequest, "open-silent: not known here")
+			err = api.Errorf(api.BadRequest, "open-silent: not supported by this server")
 		}
 	}
 	var text string

@@ -101,7 +101,7 @@ func (s *Server) admit(r *http.Request, pattern string) (context.Context, error)
 	}
 	p, ok := r.Context().Value(peerKey{}).(peer)
 	if !ok || p.err != nil {
-		return nil, api.Errorf(api.Denied, "who calls is not known: %v", p.err)
+		return nil, api.Errorf(api.Denied, "cannot identify the caller: %v", p.err)
 	}
 	has := s.roleOf(&p)
 	if has < needs {
@@ -121,11 +121,11 @@ func (s *Server) whoHas(r Role) string {
 	case r == Runtime:
 		return "only root has it"
 	case gid <= 0:
-		return fmt.Sprintf("root has it, and members of the group that bulkheadd.yaml names as %s: none is named", key)
+		return fmt.Sprintf("only root has it; to grant it to a group, set %s in bulkheadd.yaml", key)
 	}
 	name := strconv.Itoa(gid)
 	if g, err := user.LookupGroupId(name); err == nil {
 		name = g.Name
 	}
-	return fmt.Sprintf("root has it, and members of group %s: usermod -aG %[1]s USER", name)
+	return fmt.Sprintf("root and members of group %s have it: usermod -aG %[1]s USER", name)
 }

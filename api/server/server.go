@@ -81,7 +81,7 @@ func Open(cfg Config, b Backend) (*Server, error) {
 	}
 	if cfg.ViewerGID > 0 {
 		if err := admitGroup(cfg.Socket, uint32(cfg.ViewerGID)); err != nil { // no reason for a node without firewall
-			cfg.Log.Error("viewers cannot connect; put the socket where files have ACLs", "err", err)
+			cfg.Log.Error("viewers cannot connect; put the socket on a file system that supports ACLs", "err", err)
 		}
 	}
 	s := &Server{
@@ -162,7 +162,7 @@ func (s *Server) Close() (err error) {
 		ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 		defer cancel()
 		if err = s.http.Shutdown(ctx); errors.Is(err, context.DeadlineExceeded) {
-			err = fmt.Errorf("close %s: calls still under way after %v were cut", s.cfg.Socket, shutdownTimeout)
+			err = fmt.Errorf("close %s: aborted requests that were still running after %v", s.cfg.Socket, shutdownTimeout)
 			s.http.Close()
 		}
 		s.listener.Close()

@@ -140,12 +140,12 @@ func stale(socket string) error {
 		return fmt.Errorf("own %s: %w", socket, err)
 	}
 	if fi.Mode().Type() != fs.ModeSocket {
-		return fmt.Errorf("own %s: there is something that is not a socket; move it away, or name another socket", socket)
+		return fmt.Errorf("own %s: the file exists and is not a socket; move it or configure another path", socket)
 	}
 	c, err := net.DialTimeout("unix", socket, time.Second)
 	if err == nil {
 		c.Close()
-		return fmt.Errorf("own %s: another process answers there; stop it", socket)
+		return fmt.Errorf("own %s: another process is listening on it; stop it", socket)
 	}
 	if !errors.Is(err, unix.ECONNREFUSED) {
 		return fmt.Errorf("own %s: %w", socket, err)

@@ -101,7 +101,7 @@ func TestSomebodyElseAnswers(t *testing.T) {
 	}
 	defer l.Close()
 	_, err = server.Open(server.Config{Socket: socket}, newBackend())
-	if want := "own " + socket + ": another process answers there; stop it"; err == nil || err.Error() != want {
+	if want := "own " + socket + ": another process is listening on it; stop it"; err == nil || err.Error() != want {
 		t.Errorf("got  %v\nwant %s", err, want)
 	}
 }
@@ -114,7 +114,7 @@ func TestBadSockets(t *testing.T) {
 	}
 	long := "/" + strings.Repeat("x", 104)
 	for socket, want := range map[string]string{
-		file:            "own " + file + ": there is something that is not a socket; move it away, or name another socket",
+		file:            "own " + file + ": the file exists and is not a socket; move it or configure another path",
 		"api.sock":      `socket "api.sock": want an absolute path`,
 		long:            "socket " + long + ": 105 bytes, at most 103",
 		"/proc/no/sock": "own /proc/no/sock: mkdir /proc/no: no such file or directory",
@@ -158,8 +158,8 @@ func TestConnectBeforeRun(t *testing.T) {
 func TestDialErrors(t *testing.T) {
 	dir := t.TempDir()
 	for socket, want := range map[string]string{
-		dir + "/none.sock": "dial " + dir + "/none.sock: no such file or directory; start the bulkheadd whose configuration names this socket",
-		dir:                "dial " + dir + ": connection refused; start the bulkheadd whose configuration names this socket",
+		dir + "/none.sock": "dial " + dir + "/none.sock: no such file or directory; start the bulkheadd that is configured with this socket",
+		dir:                "dial " + dir + ": connection refused; start the bulkheadd that is configured with this socket",
 	} {
 		_, err := api.NewClient(socket).Status(context.Background())
 		if err == nil || err.Error() != want {
@@ -172,7 +172,7 @@ func TestDialErrors(t *testing.T) {
 		t.Errorf("got %s, want %s", e, want)
 	}
 	t.Setenv("KUBERNETES_SERVICE_HOST", "10.96.0.1")
-	if want := "dial /run/bulkhead/api.sock: connection refused; it starts or ends just now; see its log: kubectl logs"; e.Error() != want {
+	if want := "dial /run/bulkhead/api.sock: connection refused; it is starting or stopping; see its log: kubectl logs"; e.Error() != want {
 		t.Errorf("got %s, want %s", e, want)
 	}
 }
@@ -190,15 +190,15 @@ func TestRoles(t *testing.T) {
 	}{
 		"root": {&syscall.Credential{}, 0, 0, "status: <nil>\nmode: <nil>\ncni: <nil>\n"},
 		"stranger, no groups": {&syscall.Credential{Uid: uid, Gid: other}, 0, 0,
-			"status: GET /v1/status needs the role viewer, uid 64321 has none; root has it, and members of the group that bulkheadd.yaml names as group: none is named\n" +
-				"mode: PUT /v1/modes needs the role operator, uid 64321 has none; root has it, and members of the group that bulkheadd.yaml names as group: none is named\n" +
+			"status: GET /v1/status needs the role viewer, uid 64321 has none; only root has it; to grant it to a group, set group in bulkheadd.yaml\n" +
+				"mode: PUT /v1/modes needs the role operator, uid 64321 has none; only root has it; to grant it to a group, set group in bulkheadd.yaml\n" +
 				fmt.Sprintf(onlyRoot, "none")},
 		"stranger": {&syscall.Credential{Uid: uid, Gid: other}, operators, viewers,
-			"status: GET /v1/status needs the role viewer, uid 64321 has none; root has it, and members of group 64323: usermod -aG 64323 USER\n" +
-				"mode: PUT /v1/modes needs the role operator, uid 64321 has none; root has it, and members of group 64322: usermod -aG 64322 USER\n" +
+			"status: GET /v1/status needs the role viewer, uid 64321 has none; root and members of group 64323 have it: usermod -aG 64323 USER\n" +
+				"mode: PUT /v1/modes needs the role operator, uid 64321 has none; root and members of group 64322 have it: usermod -aG 64322 USER\n" +
 				fmt.Sprintf(onlyRoot, "none")},
 		"viewer": {&syscall.Credential{Uid: uid, Gid: viewers}, operators, viewers,
-			"status: <nil>\nmode: PUT /v1/modes needs the role operator, uid 64321 has viewer; root has it, and members of group 64322: usermod -aG 64322 USER\n" +
+			"status: <nil>\nmode: PUT /v1/modes needs the role operator, uid 64321 has viewer; root and members of group 64322 have it: usermod -aG 64322 USER\n" +
 				fmt.Sprintf(onlyRoot, "viewer")},
 		"operator": {&syscall.Credential{Uid: uid, Gid: operators}, operators, 0,
 			"status: <nil>\nmode: <nil>\n" + fmt.Sprintf(onlyRoot, "operator")},

@@ -25,7 +25,7 @@ func stream[T any](s *Server, w http.ResponseWriter, r *http.Request, run func(c
 	case s.streams <- struct{}{}:
 		defer func() { <-s.streams }()
 	default:
-		s.fail(w, r, api.Errorf(api.NotReady, "%d streams are open, the most there may be; end one", cap(s.streams)))
+		s.fail(w, r, api.Errorf(api.NotReady, "the limit of %d open streams is reached; close one", cap(s.streams)))
 		return
 	}
 	ctx, cancel := context.WithCancelCause(r.Context())
@@ -134,9 +134,9 @@ func (ew *eventWriter) end(why error) {
 	case ew.broken:
 		return
 	case errors.Is(why, errTooSlow):
-		e = api.Errorf(api.TooSlow, "the reader fell too far behind; what followed is lost")
+		e = api.Errorf(api.TooSlow, "the reader fell too far behind; later events were dropped")
 	case errors.Is(why, errStopping):
-		e = api.Errorf(api.Stopping, "the daemon stops")
+		e = api.Errorf(api.Stopping, "the daemon is shutting down")
 	case errors.Is(why, context.Canceled):
 		return // the reader hung up
 	default:

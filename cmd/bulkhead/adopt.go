@@ -16,24 +16,24 @@ func (a *app) adopt() *cobra.Command {
 	var yes bool
 	cmd := a.Listing(&cobra.Command{
 		Use:   "adopt [CONTAINER...]",
-		Short: "List containers that run without rules, or protect them without a restart",
-		Long: `List containers that run without rules, or protect them without a restart.
+		Short: "List unprotected containers, or protect them without a restart",
+		Long: `List unprotected containers, or protect them without a restart.
 
-Without arguments nothing is changed: the list says why each has no rules, and which of its open
-connections policy would end. Containers whose connections policy allows are adopted automatically within
-seconds. Containers on the host network can have no rules.
+Without arguments, nothing is changed. The list shows why each container has no rules and which of its
+open connections policy would close. Containers whose connections are all allowed are adopted
+automatically within seconds. Containers on the host network cannot be protected.
 
-CONTAINER is namespace/name or the beginning of an id.`,
+CONTAINER is namespace/name or a container ID prefix.`,
 		Example: `  bulkhead adopt
   bulkhead adopt shop/db-0
   bulkhead adopt --all`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Containers = args
 			if r.All && len(args) > 0 {
-				return cli.Usage(cmd, "--all and containers both say what to adopt; give one of them")
+				return cli.Usage(cmd, "--all cannot be combined with container names")
 			}
 			if lists := !r.All && len(args) == 0; !lists && a.Watch {
-				return cli.Usage(cmd, "--watch only lists; leave it out to adopt")
+				return cli.Usage(cmd, "--watch only applies to listing; omit it to adopt containers")
 			}
 			found, err := a.Client().Unprotected(cmd.Context())
 			if err != nil {
@@ -43,7 +43,7 @@ CONTAINER is namespace/name or the beginning of an id.`,
 				return cli.PrintList(a.Env, found, found, func(u api.Unprotected) string { return u.Namespace + "/" + u.Name }, func() error { return a.listUnprotected(found) })
 			}
 			if ends := endedBy(found, r); len(ends) > 0 && !yes {
-				if err := a.Confirm(fmt.Sprintf("This ends %s that policy denies: %s", cli.Plural(len(ends), "open connection", "open connections"), strings.Join(ends, ", "))); err != nil {
+				if err := a.Confirm(fmt.Sprintf("This closes %s that policy denies: %s", cli.Plural(len(ends), "open connection", "open connections"), strings.Join(ends, ", "))); err != nil {
 					return err
 				}
 			}
@@ -54,8 +54,8 @@ CONTAINER is namespace/name or the beginning of an id.`,
 			return a.Print(done, func() error { return a.printAdopted(done) })
 		},
 	})
-	cmd.Flags().BoolVar(&r.All, "all", false, "every container that can have rules")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask where connections end")
+	cmd.Flags().BoolVar(&r.All, "all", false, "adopt all containers that can be protected")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt before closing connections")
 	return cmd
 }
 
@@ -74,7 +74,7 @@ func endedBy(found []api.Unprotected, r api.AdoptRequest) (ends []string) {
 
 func (a *app) listUnprotected(found []api.Unprotected) error {
 	if len(found) == 0 {
-		_, err := fmt.Fprintln(a.Out, "every container of this node has its rules")
+		_, err := fmt.Fprintln(a.Out, "all containers on this node have rules")
 		return err
 	}
 	var rows [][]string
@@ -100,7 +100,7 @@ func (a *app) printAdopted(done []api.Unprotected) error {
 	for _, u := range done {
 		if u.Error != "" {
 			failed++
-			fmt.Fprintf(a.Out, "%s/%s: not adopted: %s; or start it anew: %s\n", u.Namespace, u.Name, u.Error, u.Restart)
+			fmt.Fprintf(a.Out, "%s/%s: not adopted: %s; or restart it: %s\n", u.Namespace, u.Name, u.Error, u.Restart)
 			continue
 		}
 		fmt.Fprintf(a.Out, "%s/%s: its rules are active (%s, mode %s)\n", u.Namespace, u.Name, u.Service, u.Mode)
@@ -125,7 +125,7 @@ func (a *app) printUnprotected(list []api.Unprotected) {
 			continue
 		}
 		if named++; named <= maxNamed {
-			fmt.Fprintf(a.Out, "no rules   %s: %s; bulkhead adopt %s, or start it anew: %s\n", name, u.Reason, name, u.Restart)
+			fmt.Fprintf(a.Out, "no rules   %s: %s; bulkhead adopt %s, or restart it: %s\n", name, u.Reason, name, u.Restart)
 		}
 	}
 	if named > maxNamed {
@@ -136,6 +136,6 @@ func (a *app) printUnprotected(list []api.Unprotected) {
 		if len(host) > maxNamed {
 			more = fmt.Sprintf(" and %d more", len(host)-maxNamed)
 		}
-		fmt.Fprintf(a.Out, "host net   %s%s: on the node's own network, which has no rules\n", strings.Join(host[:min(len(host), maxNamed)], ", "), more)
+		fmt.Fprintf(a.Out, "host net   %s%s: on the host network, which is not filtered\n", strings.Join(host[:min(len(host), maxNamed)], ", "), more)
 	}
 }

@@ -34,12 +34,12 @@ type alertFilter struct {
 
 func (f *alertFilter) flags(a *app, cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.kind, "kind", "", "only this kind: "+strings.Join(alertKinds, ", "))
-	flags.StringVar(&f.severity, "severity", "", "only this severity and worse: "+strings.Join(severities, ", "))
-	flags.StringVar(&f.service, "service", "", "only alerts that a service has to do with")
-	flags.StringVar(&f.since, "since", "", "only what was seen since then: a span (2h), a date (2026-12-18) or a time (2026-12-18T14:00:00Z)")
-	flags.BoolVar(&f.all, "all", false, "also those that were acknowledged or muted")
-	flags.IntVar(&f.limit, "limit", 0, "at most this many, the newest (0: all that the daemon keeps)")
+	flags.StringVar(&f.kind, "kind", "", "only alerts of this kind: "+strings.Join(alertKinds, ", "))
+	flags.StringVar(&f.severity, "severity", "", "minimum severity: "+strings.Join(severities, ", "))
+	flags.StringVar(&f.service, "service", "", "only alerts involving this service")
+	flags.StringVar(&f.since, "since", "", "only alerts since a duration ago (2h), a date (2026-12-18) or a time (2026-12-18T14:00:00Z)")
+	flags.BoolVar(&f.all, "all", false, "include acknowledged and muted alerts")
+	flags.IntVar(&f.limit, "limit", 0, "maximum number of recent alerts (0 for all)")
 	cli.Complete(cmd, "kind", alertKinds...)
 	cli.Complete(cmd, "severity", severities...)
 	a.completeServices(cmd, "service")
@@ -74,7 +74,7 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("--since %q: want a span (2h), a date (2026-12-18) or a time (2026-12-18T14:00:00Z)", text)
+	return time.Time{}, fmt.Errorf("--since %q: want a duration (2h), a date (2026-12-18) or a time (2026-12-18T14:00:00Z)", text)
 }
 
 // wants says whether an alert is to be shown.
@@ -92,10 +92,10 @@ func (a *app) alerts() *cobra.Command {
 	var follow bool
 	cmd := a.Listing(&cobra.Command{
 		Use:   "alerts",
-		Short: "List alerts: who, what, why",
-		Long: `List alerts: who, what, why. One line for each client and what it did, the newest last.
+		Short: "List alerts",
+		Long: `List alerts, one line for each client and behavior, newest last.
 
-With -o wide: the whole sentence. bulkhead alerts show ID tells everything about one.`,
+Use -o wide for the full message, and "bulkhead alerts show ID" for the details of one alert.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := filter.check(cmd); err != nil {
@@ -117,7 +117,7 @@ With -o wide: the whole sentence. bulkhead alerts show ID tells everything about
 		},
 	})
 	filter.flags(a, cmd)
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "follow: print new ones as they come")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "stream new alerts")
 	cmd.AddCommand(a.alertShow(), a.alertChange(true), a.alertChange(false), a.alertAck(), a.alertMute())
 	return cmd
 }
@@ -164,7 +164,7 @@ func (a *app) followAlerts(cmd *cobra.Command, f *alertFilter) error {
 func readAlert(raw json.RawMessage) (alert.Alert, error) {
 	var al alert.Alert
 	if err := json.Unmarshal(raw, &al); err != nil {
-		return al, fmt.Errorf("read an alert of the daemon: %w", err)
+		return al, fmt.Errorf("decode alert: %w", err)
 	}
 	return al, nil
 }

@@ -25,13 +25,13 @@ func (a *app) alertChange(allow bool) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   word + " ID [SERVER...]",
 		Short: short,
-		Long: short + `, all of it or only the connections to some servers.
+		Long: short + `. Name servers to limit the change to those connections.
 
-It shows what it adds to which policy, and asks. With -f it writes that into your own policy files, too;
-comments and layout stay. With --confirm-within the change is rolled back after that time unless it is confirmed.`,
+The command shows the new rules and asks for confirmation. With -f, it also adds them to your policy files,
+preserving comments and layout. With --confirm-within, the change is rolled back unless it is confirmed in time.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return cli.Usage(cmd, "which alert? give its ID")
+				return cli.Usage(cmd, "an alert ID is required")
 			}
 			return nil
 		},
@@ -59,7 +59,7 @@ comments and layout stay. With --confirm-within the change is rolled back after 
 			return a.carryOut(cmd, &c, plan, req, paths)
 		},
 	}
-	cmd.Flags().StringArrayVarP(&paths, "filename", "f", nil, "your policy file or folder, which gets the rules, too; may be given again")
+	cmd.Flags().StringArrayVarP(&paths, "filename", "f", nil, "policy file or directory to update as well; may be repeated")
 	c.flags(cmd)
 	return cmd
 }
@@ -103,7 +103,7 @@ func (a *app) printAdditions(plan api.AlertChange) {
 		}
 	}
 	for _, l := range plan.Learn {
-		fmt.Fprintf(a.Out, "known behaviour from now on: %s\n", quoted(l))
+		fmt.Fprintf(a.Out, "add to the baseline: %s\n", quoted(l))
 	}
 	for _, n := range plan.Notes {
 		fmt.Fprintf(a.Out, "note: %s\n", quoted(n))
@@ -114,14 +114,14 @@ func (a *app) printAdditions(plan api.AlertChange) {
 func (a *app) confirmRules(cmd *cobra.Command, req api.AlertChangeRequest, shown api.AlertChange) (api.AlertChange, error) {
 	what := "this adds rules to " + cli.Plural(len(shown.Rules), "policy", "policies")
 	if len(shown.Rules) == 0 {
-		what = "this makes it known behaviour"
+		what = "this adds the connections to the baseline"
 	}
 	if err := a.Confirm(what); err != nil {
 		return shown, err
 	}
 	plan, err := a.Client().AlertChange(cmd.Context(), req)
 	if err == nil && !slices.Equal(plan.Rules, shown.Rules) {
-		err = cli.Refused("the policies were changed meanwhile, and other rules are needed now; nothing was changed; ask again")
+		err = cli.Refused("the policies changed after the preview; nothing was changed; run the command again")
 	}
 	return plan, err
 }
@@ -147,7 +147,7 @@ func (a *app) carryOut(cmd *cobra.Command, c *change, plan api.AlertChange, of a
 	for i, f := range written {
 		if f.Data != files[i].Data {
 			if err := os.WriteFile(f.Name, []byte(f.Data), 0o644); err != nil {
-				return fmt.Errorf("the rules are active, and not in your file: %w", err)
+				return fmt.Errorf("the rules are active, but your file was not updated: %w", err)
 			}
 			fmt.Fprintf(a.Err, "written  %s\n", f.Name)
 		}
@@ -181,9 +181,9 @@ func addRules(files []api.File, rules []api.AlertRules) ([]api.File, error) {
 		switch {
 		case found || r.HeldBy == "":
 		case strings.HasPrefix(r.HeldBy, "/"):
-			return nil, fmt.Errorf("%s %s/%s is held by a file; give it: -f %s", r.Kind, r.Namespace, r.Name, r.HeldBy)
+			return nil, fmt.Errorf("%s %s/%s is managed by a file; pass it with -f %s", r.Kind, r.Namespace, r.Name, r.HeldBy)
 		default:
-			return nil, fmt.Errorf("%s %s/%s is held by %s; add the rules there", r.Kind, r.Namespace, r.Name, r.HeldBy)
+			return nil, fmt.Errorf("%s %s/%s is managed by %s; add the rules there", r.Kind, r.Namespace, r.Name, r.HeldBy)
 		}
 	}
 	return out, nil

@@ -15,14 +15,14 @@ func (a *app) alertAck() *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
 		Use:               "ack ID...",
-		Short:             "Acknowledge alerts: they are not sent again unless they get worse",
+		Short:             "Acknowledge alerts, so that they are sent again only if they escalate",
 		Args:              someAlerts,
 		ValidArgsFunction: a.oneOf(a.alertIDs),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.mark(cmd, args, api.AlertMark{Ack: true, Message: why}, "acknowledged")
 		},
 	}
-	cmd.Flags().StringVarP(&why, "message", "m", "", "why, for the audit log")
+	cmd.Flags().StringVarP(&why, "message", "m", "", "reason to record in the audit log")
 	return cmd
 }
 
@@ -30,7 +30,7 @@ func (a *app) alertMute() *cobra.Command {
 	var until, why string
 	cmd := &cobra.Command{
 		Use:               "mute ID... --until TIME",
-		Short:             "Mute alerts until a time",
+		Short:             "Mute alerts until a given time",
 		Args:              someAlerts,
 		ValidArgsFunction: a.oneOf(a.alertIDs),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -41,8 +41,8 @@ func (a *app) alertMute() *cobra.Command {
 			return a.mark(cmd, args, api.AlertMark{Mute: &t, Message: why}, "muted until "+date(t))
 		},
 	}
-	cmd.Flags().StringVar(&until, "until", "", "a span from now (8h), a date (2026-12-18) or a time (2026-12-18T14:00:00Z)")
-	cmd.Flags().StringVarP(&why, "message", "m", "", "why, for the audit log")
+	cmd.Flags().StringVar(&until, "until", "", "end of the mute: a duration (8h), a date (2026-12-18) or a time (2026-12-18T14:00:00Z)")
+	cmd.Flags().StringVarP(&why, "message", "m", "", "reason to record in the audit log")
 	return cmd
 }
 
@@ -53,14 +53,14 @@ func parseUntil(text string, now time.Time) (time.Time, error) {
 	}
 	t, err := parseSince(text, now)
 	if err != nil || !t.After(now) {
-		return t, fmt.Errorf("--until %q: want a span from now (8h), a date (2026-12-18) or a time to come", text)
+		return t, fmt.Errorf("--until %q: want a duration (8h), or a future date (2026-12-18) or time", text)
 	}
 	return t, nil
 }
 
 func someAlerts(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
-		return cli.Usage(cmd, "which alerts? give their IDs")
+		return cli.Usage(cmd, "at least one alert ID is required")
 	}
 	return nil
 }

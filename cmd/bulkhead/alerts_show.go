@@ -19,8 +19,8 @@ import (
 func (a *app) alertShow() *cobra.Command {
 	return &cobra.Command{
 		Use:               "show ID",
-		Short:             "Show one alert: what happened, its timeline, and the rules that would allow it",
-		Args:              cli.ExactArgs(1, "one: the ID of an alert"),
+		Short:             "Show an alert's details, its timeline and the rules that would allow it",
+		Args:              cli.ExactArgs(1, "one alert ID"),
 		ValidArgsFunction: a.oneOf(a.alertIDs),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			list, err := a.alertsWith(cmd, args[0])
@@ -40,7 +40,7 @@ func (a *app) alertsWith(cmd *cobra.Command, id string) ([]alert.Alert, error) {
 	}
 	all = slices.DeleteFunc(all, func(al alert.Alert) bool { return al.ID != id && (al.Details == nil || al.Details.ClientID != id) })
 	if len(all) == 0 {
-		return nil, fmt.Errorf("alert %s: not known; bulkhead alerts --all lists those that are", quoted(id))
+		return nil, fmt.Errorf("alert %s: not known; list alerts with: bulkhead alerts --all", quoted(id))
 	}
 	return all, nil
 }

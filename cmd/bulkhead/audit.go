@@ -17,8 +17,9 @@ func (a *app) audit() *cobra.Command {
 	var limit int
 	cmd := a.Listing(&cobra.Command{
 		Use:   "audit [LINE]",
-		Short: "List who changed what, and from where",
-		Long:  `List who changed what, and from where. With the number of a LINE, show it with what was there before and after.`,
+		Short: "List the entries of the audit log",
+		Long:  `List the entries of the audit log: each change, its author and its source. With a LINE number, show the state
+before and after that change.`,
 		Args:  cli.MaxArgs(1, "one: LINE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
@@ -38,7 +39,7 @@ func (a *app) audit() *cobra.Command {
 			})
 		},
 	})
-	cmd.Flags().IntVar(&limit, "limit", 100, "at most this many, the newest (0: all that are kept)")
+	cmd.Flags().IntVar(&limit, "limit", 100, "maximum number of recent entries (0 for all)")
 	cmd.AddCommand(a.auditVerify())
 	return cmd
 }
@@ -57,7 +58,7 @@ func changesText(e api.AuditEntry) string {
 func (a *app) auditLine(cmd *cobra.Command, text string) error {
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return cli.Usage(cmd, "line %q: want a number of bulkhead audit", text)
+		return cli.Usage(cmd, "line %q: want a line number from bulkhead audit", text)
 	}
 	list, err := a.Client().Audit(cmd.Context(), 0)
 	if err != nil {
@@ -68,7 +69,7 @@ func (a *app) auditLine(cmd *cobra.Command, text string) error {
 			return a.Print(e, func() error { return a.printAuditLine(e) })
 		}
 	}
-	return fmt.Errorf("line %d: the audit log has no such line, or no more; bulkhead audit lists those that are kept", n)
+	return fmt.Errorf("line %d: not in the audit log; list the retained lines with: bulkhead audit", n)
 }
 
 func (a *app) printAuditLine(e api.AuditEntry) error {
@@ -110,8 +111,8 @@ func (a *app) auditVerify() *cobra.Command {
 		Short: "Check that no line of the audit log was changed or removed",
 		Long: `Check that no line of the audit log was changed or removed.
 
-Each line has the hash of the one before, and the daemon keeps the newest one in its store, too. The first line
-that was changed or is missing is named, and the exit code is 1.`,
+Each line contains the hash of the previous line, and the daemon stores the latest hash separately. If a
+line was changed or is missing, the command reports the first such line and exits with 1.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := a.Client().VerifyAudit(cmd.Context())

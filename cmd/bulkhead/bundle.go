@@ -26,14 +26,14 @@ func (a *app) supportBundle() *cobra.Command {
 	var confDir string
 	cmd := &cobra.Command{
 		Use:   "support-bundle [FILE]",
-		Short: "Collect what a bug report needs into an archive, with names and addresses replaced",
-		Long: `Write what a bug report needs into an archive (tar.gz): the findings of doctor, status, workloads, modes, policy
-history, cluster and the newest alerts.
+		Short: "Create a redacted diagnostics archive for a bug report",
+		Long: `Create a diagnostics archive (tar.gz) for a bug report. It contains the doctor results, status, workloads,
+modes, policy history, cluster state and recent alerts.
 
-Names, labels, addresses, paths and DNS names are replaced by others that are the same throughout the archive and mean
-nothing outside of it. Texts of policies are left out. Look through it before you give it away.
+Names, labels, addresses, paths and DNS names are replaced with pseudonyms that are consistent within the
+archive. Policy documents are omitted. Review the archive before you share it.
 
-FILE - is standard output, such as out of a pod.`,
+Use - as FILE to write to stdout, for example from inside a pod.`,
 		Args: cli.MaxArgs(1, "a file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			file := "bulkhead-support-" + time.Now().Format("20060102-150405") + ".tar.gz"
@@ -51,11 +51,11 @@ FILE - is standard output, such as out of a pod.`,
 			if err := errors.Join(writeBundle(f, parts), f.Close()); err != nil {
 				return errors.Join(err, os.Remove(file))
 			}
-			_, err = fmt.Fprintf(a.Out, "%s written; look through it before you give it away\n", file)
+			_, err = fmt.Fprintf(a.Out, "%s written; review it before you share it\n", file)
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&confDir, "cni-conf-dir", defaultConfDir, "`folder` of the runtime's CNI configuration")
+	cmd.Flags().StringVar(&confDir, "cni-conf-dir", defaultConfDir, "`folder` that contains the runtime's CNI configuration")
 	return cmd
 }
 

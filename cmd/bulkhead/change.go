@@ -28,12 +28,12 @@ type change struct {
 // flags adds those that every such command has.
 func (c *change) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.BoolVar(&c.dryRun, "dry-run", false, "only show what would change")
-	f.BoolVar(&c.yes, "yes", false, "do not ask")
+	f.BoolVar(&c.dryRun, "dry-run", false, "preview the change without applying it")
+	f.BoolVar(&c.yes, "yes", false, "do not prompt for confirmation")
 	f.DurationVar(&c.within, "confirm-within", 0, "roll back after this time (1s to 24h) unless confirmed")
-	f.DurationVar(&c.wait, "wait", 0, "wait this long (up to 10m; without a value 30s) until it is active on all nodes of the cluster, and name those where it is not")
+	f.DurationVar(&c.wait, "wait", 0, "wait this long for the change to be active on all nodes, and list those that lack it (at most 10m)")
 	f.Lookup("wait").NoOptDefVal = "30s"
-	f.StringVarP(&c.req.Message, "message", "m", "", "why, for policy history and the audit log")
+	f.StringVarP(&c.req.Message, "message", "m", "", "reason to record in the policy history and the audit log")
 }
 
 // run carries the change out.
@@ -42,7 +42,7 @@ func (a *app) run(cmd *cobra.Command, c *change) error {
 		return cli.Usage(cmd, "--confirm-within %v: want 1s to 24h", c.within)
 	}
 	if c.wait < 0 || c.wait > 10*time.Minute {
-		return cli.Usage(cmd, "--wait %v: want up to 10m", c.wait)
+		return cli.Usage(cmd, "--wait %v: want at most 10m", c.wait)
 	}
 	if c.wait > 0 {
 		c.req.Wait = c.wait.String()
@@ -133,11 +133,11 @@ func (a *app) agree(p api.Preview, removals bool) error {
 // how to confirm it. An answer that never comes needs nothing done: the daemon undoes the change.
 func (a *app) keep(cmd *cobra.Command, p api.Pending) error {
 	left := time.Duration(p.Seconds * float64(time.Second)).Round(time.Second)
-	fmt.Fprintf(a.Err, "generation %d is undone in %v unless it is confirmed: bulkhead policy confirm\n", p.Generation, left)
+	fmt.Fprintf(a.Err, "generation %d will be rolled back in %v unless it is confirmed: bulkhead policy confirm\n", p.Generation, left)
 	if !a.Interactive || a.Output != "table" {
 		return nil
 	}
-	fmt.Fprint(a.Err, "Does everything still work? Keep it? [y/N] ")
+	fmt.Fprint(a.Err, "Keep this change? [y/N] ")
 	answers := make(chan string, 1) // the reader ends with the process: a terminal cannot be told to stop
 	go func() {
 		if line, err := bufio.NewReader(a.In).ReadString('\n'); err == nil {
@@ -152,17 +152,17 @@ func (a *app) keep(cmd *cobra.Command, p api.Pending) error {
 		if _, err := a.Client().Apply(cmd.Context(), api.ApplyRequest{Do: api.DoRollback, Pending: p.Generation}); err != nil {
 			return err
 		}
-		return cli.Refused("generation %d was not wanted and is undone", p.Generation)
+		return cli.Refused("generation %d was declined and has been rolled back", p.Generation)
 	case <-time.After(left):
 		fmt.Fprintln(a.Err)
 		if g, err := a.Client().Generation(cmd.Context(), p.Generation); err == nil && g.State == "confirmed" {
-			fmt.Fprintf(a.Err, "generation %d was confirmed elsewhere and stays\n", p.Generation)
+			fmt.Fprintf(a.Err, "generation %d was confirmed by another client\n", p.Generation)
 			return nil
 		}
-		return cli.Refused("generation %d was not confirmed: it is undone", p.Generation)
+		return cli.Refused("generation %d was not confirmed and has been rolled back", p.Generation)
 	case <-cmd.Context().Done():
 		fmt.Fprintln(a.Err)
-		return cli.Refused("generation %d is not confirmed yet; it is undone at %s unless: bulkhead policy confirm", p.Generation, cli.Clock(p.Deadline))
+		return cli.Refused("generation %d will be rolled back at %s unless you run: bulkhead policy confirm", p.Generation, cli.Clock(p.Deadline))
 	}
 }
 
@@ -172,7 +172,7 @@ func (a *app) confirmGeneration(cmd *cobra.Command, n uint64) error {
 		return err
 	}
 	return a.Print(p, func() error {
-		_, err := fmt.Fprintf(a.Out, "generation %d is confirmed and stays\n", p.Generation)
+		_, err := fmt.Fprintf(a.Out, "generation %d is confirmed\n", p.Generation)
 		return err
 	})
 }

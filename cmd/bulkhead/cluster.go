@@ -9,7 +9,7 @@ import (
 func (a *app) cluster() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cluster",
-		Short: "Show cluster members and their sync status; manage keys",
+		Short: "Manage cluster members and encryption keys",
 		Args:  cli.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}

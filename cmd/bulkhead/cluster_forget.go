@@ -13,16 +13,16 @@ func (a *app) clusterForget() *cobra.Command {
 	var undo, yes bool
 	cmd := &cobra.Command{
 		Use:   "forget NODE",
-		Short: "Remove a node that will not return, on all nodes",
-		Long: `Remove a node that will not return, on all nodes: its workloads lose their identity at once, and its key is
-refused. A machine that was installed anew under the same name has another key, and may join.
+		Short: "Permanently remove a node from the cluster",
+		Long: `Permanently remove a node from the cluster. Its workloads lose their identity immediately, and all nodes
+reject its key. A machine that is reinstalled under the same name has a new key and can join.
 
-A node that is alive is refused: stop its bulkheadd first.`,
+A running node cannot be removed; stop its bulkheadd first.`,
 		Args:              cli.ExactArgs(1, "one: NODE"),
 		ValidArgsFunction: a.oneOf(a.nodeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !undo && !yes {
-				if err := a.Confirm(fmt.Sprintf("this removes node %s and all that it told", args[0])); err != nil {
+				if err := a.Confirm(fmt.Sprintf("this removes node %s and the identities of its workloads", args[0])); err != nil {
 					return err
 				}
 			}
@@ -33,14 +33,14 @@ A node that is alive is refused: stop its bulkheadd first.`,
 			return a.Print(r, func() error {
 				what := "is forgotten"
 				if undo {
-					what = "may come back"
+					what = "may rejoin"
 				}
 				_, err := fmt.Fprintf(a.Out, "node %s %s\n", args[0], what)
 				return err
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&undo, "undo", false, "let the node join again")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&undo, "undo", false, "allow the node to rejoin")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
 	return cmd
 }

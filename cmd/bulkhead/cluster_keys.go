@@ -22,31 +22,31 @@ func (a *app) clusterKeys() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "keys",
 		Short: "Rotate the gossip encryption key without downtime",
-		Long: `Rotate the gossip encryption key without downtime, in three steps. Each step is refused while a node has
-not finished the one before.
+		Long: `Rotate the gossip encryption key without downtime. Each step is refused until all nodes have completed the
+previous one.
 
-  bulkhead cluster keys generate > new.key     make one
+  bulkhead cluster keys generate > new.key     create a key
   bulkhead cluster keys install new.key        all nodes accept it
-  bulkhead cluster keys use FINGERPRINT        all nodes send with it
-  bulkhead cluster keys remove FINGERPRINT     all nodes refuse the old one
+  bulkhead cluster keys use FINGERPRINT        all nodes encrypt with it
+  bulkhead cluster keys remove FINGERPRINT     all nodes reject the old key
 
-No message is lost on the way, and each node writes its keyFile back (mode 0600). A node that is away
-must come back first, or be forgotten for good: bulkhead cluster forget.`,
+No messages are lost, and each node updates its keyFile (mode 0600). If a node is down, wait for it to
+return or remove it with "bulkhead cluster forget".`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(a.keysGenerate(),
-		a.keysStep("list", "Show which keys each node has, by fingerprint", nil),
-		a.keysStep("install FILE", "Give all nodes a further key, from a file or - for standard input", readNewKey),
-		a.keysStep("use FINGERPRINT", "Make all nodes encrypt with a key that all have", fingerprint),
-		a.keysStep("remove FINGERPRINT", "Make all nodes forget a key that none encrypts with", fingerprint))
+		a.keysStep("list", "Show the key fingerprints of each node", nil),
+		a.keysStep("install FILE", "Install an additional key on all nodes, from a file or - for stdin", readNewKey),
+		a.keysStep("use FINGERPRINT", "Switch all nodes to an installed key", fingerprint),
+		a.keysStep("remove FINGERPRINT", "Remove an unused key from all nodes", fingerprint))
 	return cmd
 }
 
 func (a *app) keysGenerate() *cobra.Command {
 	return &cobra.Command{
 		Use:   "generate",
-		Short: "Generate a key (AES-256) and print it; needs no daemon",
+		Short: "Generate and print an AES-256 key, without a daemon",
 		Args:  cli.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			key := make([]byte, newKey)

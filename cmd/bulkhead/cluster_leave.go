@@ -14,11 +14,11 @@ func (a *app) clusterLeave() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "leave",
 		Short: "Make this node leave the cluster when bulkheadd is stopped",
-		Long: `Make this node leave the cluster when bulkheadd is stopped: its workloads lose their identity on the other
-nodes at once. Drain the node first. Without it a node that stops counts as failed, and its workloads keep
-their identity for cluster.grace, since they go on running.
+		Long: `Make this node leave the cluster when bulkheadd is stopped. Its workloads then lose their identity on the
+other nodes immediately, so drain the node first. Without this command, a stopped node counts as failed, and
+its workloads keep their identity for cluster.grace because they may still be running.
 
-It comes back when bulkheadd is started again.`,
+The node rejoins when bulkheadd starts again.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := a.Client().ClusterLeave(cmd.Context(), api.ClusterLeave{Stay: undo})
@@ -35,6 +35,6 @@ It comes back when bulkheadd is started again.`,
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&undo, "undo", false, "stay in the cluster after all")
+	cmd.Flags().BoolVar(&undo, "undo", false, "cancel the request to leave")
 	return cmd
 }

@@ -39,24 +39,24 @@ func (a *app) printCluster(s api.ClusterStatus) error {
 			parts = append(parts, fmt.Sprintf("%d %s", states[state], state))
 		}
 	}
-	key := "in the clear"
+	key := "unencrypted"
 	if s.Encrypted != "" {
 		key = "encrypted with key " + s.Encrypted
 	}
 	fmt.Fprintf(a.Out, "cluster    %s, %s, %s\n", s.Name, strings.Join(parts, ", "), key)
-	fmt.Fprintf(a.Out, "this node  %s, signs with %s, holds %.8s\n", s.Node, s.Fingerprint, s.Registers)
+	fmt.Fprintf(a.Out, "this node  %s, signs with %s, state %.8s\n", s.Node, s.Fingerprint, s.Registers)
 	if v := s.Convergence; v != nil {
-		fmt.Fprintf(a.Out, "changes    active elsewhere after %s (half of them), %s (99 %%), %d answers missed\n", millis(v.P50), millis(v.P99), v.Missed)
+		fmt.Fprintf(a.Out, "changes    active on other nodes after %s (p50), %s (p99), %d acknowledgements missed\n", millis(v.P50), millis(v.P99), v.Missed)
 	}
 	if n := s.Counters; n.Starts > 0 {
-		text := fmt.Sprintf("%s, %d before all nodes of their peers knew them", cli.Plural(int(n.Starts), "workload", "workloads"), n.Unheard)
+		text := fmt.Sprintf("%s, %d before all peer nodes had received them", cli.Plural(int(n.Starts), "workload", "workloads"), n.Unheard)
 		if v := s.StartWait; v != nil {
-			text += fmt.Sprintf("; else after %s (half of them), %s (99 %%)", millis(v.P50), millis(v.P99))
+			text += fmt.Sprintf("; the others after %s (p50), %s (p99)", millis(v.P50), millis(v.P99))
 		}
 		fmt.Fprintf(a.Out, "starts     %s\n", text)
 	}
 	if n := s.Counters; n.Refused+n.Overflow+n.Unsent > 0 {
-		fmt.Fprintf(a.Out, "messages   %d refused, %d over the limit, %d answers not delivered\n", n.Refused, n.Overflow, n.Unsent)
+		fmt.Fprintf(a.Out, "messages   %d refused, %d over the limit, %d responses not delivered\n", n.Refused, n.Overflow, n.Unsent)
 	}
 	for _, text := range s.Refused {
 		fmt.Fprintf(a.Out, "refused    %s\n", text)

@@ -18,9 +18,10 @@ func (a *app) explain() *cobra.Command {
 		Short: "Show whether CLIENT may connect to SERVER, and which rule decides",
 		Long: `Show whether CLIENT may connect to SERVER, and which rule decides.
 
-CLIENT and SERVER are a service or workload (namespace/name; without namespace: default), node, dns,
-or an address. PORT is a number or a port's name; ICMP takes its type (ICMP/8).
-Exits with 3 where the packet would be dropped.`,
+CLIENT and SERVER are each a service or workload ([namespace/]name), "node", "dns" or an IP address. PORT is
+a port number or name; for ICMP it is the message type (ICMP/8).
+
+Exits with 3 if the connection would be blocked.`,
 		Example:           "  bulkhead explain frontend redis-cart TCP/6379\n  bulkhead explain node shop/cart TCP/grpc",
 		Args:              cli.ExactArgs(3, "CLIENT SERVER PROTOCOL/PORT"),
 		ValidArgsFunction: a.twoEnds,
@@ -61,7 +62,7 @@ func parsePort(s string) (api.ExplainRequest, error) {
 	case err != nil && p.HasPorts():
 		req.PortName = port
 	case err != nil, n > 65535, n < 0, n == 0 && p.HasPorts(), n > 255 && p.IsICMP():
-		return api.ExplainRequest{}, fmt.Errorf("port %q: %q is no port of %s", s, port, p)
+		return api.ExplainRequest{}, fmt.Errorf("port %q: %q is not a valid port for %s", s, port, p)
 	default:
 		req.Port = uint16(n)
 	}

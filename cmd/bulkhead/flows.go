@@ -57,17 +57,17 @@ func (a *app) flows() *cobra.Command {
 					rows = append(rows, row)
 				}
 				if len(rows) == 0 && !a.Watch {
-					fmt.Fprintln(a.Err, "none was recorded on this node; what all nodes saw: bulkhead graph")
+					fmt.Fprintln(a.Err, "no flows were recorded on this node; for the whole cluster, run: bulkhead graph")
 				}
 				return a.Table(header, rows)
 			})
 		},
 	})
 	f := cmd.Flags()
-	f.BoolVarP(&follow, "follow", "f", false, "follow: print new ones as they come")
-	f.StringVar(&q.Service, "service", "", "only flows with this service at either end")
-	f.StringVar(&q.Verdict, "verdict", "", "only allow, alert or deny")
-	f.IntVar(&q.Limit, "limit", 0, "at most this many, the newest (0: all that the daemon keeps)")
+	f.BoolVarP(&follow, "follow", "f", false, "stream new flows")
+	f.StringVar(&q.Service, "service", "", "only flows involving this service")
+	f.StringVar(&q.Verdict, "verdict", "", "only flows with this verdict: allow, alert or deny")
+	f.IntVar(&q.Limit, "limit", 0, "maximum number of recent flows (0 for all)")
 	cli.Complete(cmd, "verdict", verdicts...)
 	a.completeServices(cmd, "service")
 	cmd.AddCommand(a.flowsExport(), a.flowsImport())

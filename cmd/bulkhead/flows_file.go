@@ -16,11 +16,11 @@ func (a *app) flowsExport() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "export",
-		Short: "Export learned edges to a file, for another cluster",
-		Long: `Write what was learned to a file, for another cluster: learn in staging, enforce in production.
+		Short: "Export learned edges for use in another cluster",
+		Long: `Export learned edges for use in another cluster, for example to learn in staging and enforce in production.
 
-It has one JSON object a line: edges between services, not single connections, with what is held and what
-you decided.`,
+The file has one JSON object per line. It contains the edges between services and their review state, not
+individual connections.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			text, err := a.Client().ExportEdges(cmd.Context())
@@ -37,7 +37,7 @@ you decided.`,
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&file, "out", "", "the file; without, standard output")
+	cmd.Flags().StringVar(&file, "out", "", "output file (default: stdout)")
 	return cmd
 }
 
@@ -45,7 +45,7 @@ func (a *app) flowsImport() *cobra.Command {
 	return &cobra.Command{
 		Use:     "import FILE",
 		Short:   "Import edges that another cluster learned",
-		Long:    "Add what another cluster learned: all of the file (- is standard input), or nothing. Importing it again changes nothing.",
+		Long:    "Import edges that another cluster learned. Use - to read stdin. The import is atomic, and importing the same\nfile again has no effect.",
 		Example: "  bulkhead flows import staging.jsonl && bulkhead policy generate",
 		Args:    cli.ExactArgs(1, "FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -66,7 +66,7 @@ func (a *app) flowsImport() *cobra.Command {
 			return a.Print(r, func() error {
 				fmt.Fprintf(a.Out, "%s from node %s, %d of them new\n", cli.Plural(r.Edges, "edge", "edges"), quote.Text(r.Node), r.New)
 				if r.Refused > 0 {
-					fmt.Fprintf(a.Out, "no room for %s: a service has too many\n", cli.Plural(r.Refused, "edge", "edges"))
+					fmt.Fprintf(a.Out, "skipped %s: a service has reached its edge limit\n", cli.Plural(r.Refused, "edge", "edges"))
 				}
 				return nil
 			})

@@ -41,7 +41,7 @@ func (a *app) graph() *cobra.Command {
 			return a.Print(g, func() error { return a.writeText(g) })
 		},
 	}
-	cmd.Flags().StringVar(&format, "format", "text", "text, dot (Graphviz), mermaid or json")
+	cmd.Flags().StringVar(&format, "format", "text", "graph format: text, dot (Graphviz), mermaid or json")
 	cli.Complete(cmd, "format", graphFormats...)
 	return cmd
 }

@@ -17,11 +17,11 @@ import (
 func (a *app) learn() *cobra.Command {
 	return a.Listing(&cobra.Command{
 		Use:   "learn",
-		Short: "List services by whether they are ready to be enforced, and what is missing",
-		Long: `List services by whether they are ready to be enforced, and what is missing.
+		Short: "List each service's learning progress and readiness for enforcement",
+		Long: `List each service's learning progress and readiness for enforcement.
 
-  UNSEEN  upper bound for the share of connections that will use an edge not seen yet; ready at 1 % or less
-  ONCE    with -o wide: edges that were seen only once; where there are many, more are still to come`,
+  UNSEEN  upper bound on the share of future connections that will use a new edge; ready at 1% or less
+  ONCE    edges seen only once (-o wide); a high count suggests that more edges will appear`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := a.Client().Learning(cmd.Context())
@@ -44,7 +44,7 @@ func (a *app) printLearning(l api.Learning) error {
 			state = strings.Join(s.Missing, "; ")
 		}
 		if len(s.Uncalled) > 0 {
-			state += "; nobody called " + strings.Join(s.Uncalled, ", ")
+			state += "; no connections to " + strings.Join(s.Uncalled, ", ")
 		}
 		row := []string{name, since(s.Since), strconv.Itoa(s.Edges)}
 		if a.Output == "wide" {
@@ -60,7 +60,7 @@ func (a *app) printLearning(l api.Learning) error {
 		return err
 	}
 	if l.All.Since != nil && time.Since(*l.All.Since) < 24*time.Hour {
-		fmt.Fprintln(a.Out, "watched for less than a day: what happens once a day or a week was not seen")
+		fmt.Fprintln(a.Out, "observed for less than a day; daily and weekly traffic may be missing")
 	}
 	_, err := fmt.Fprintf(a.Out, "next: %s\n", l.Next)
 	return err

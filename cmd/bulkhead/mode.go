@@ -24,20 +24,19 @@ func (a *app) mode() *cobra.Command {
 		Short: "Show or set the enforcement mode of a service: learn, alert, enforce",
 		Long: `Show or set the enforcement mode of a service.
 
-  learn    everything passes and is recorded
-  alert    everything passes; what policy would deny raises an alert
-  enforce  what policy denies is dropped and raises an alert
+  learn    all traffic passes and is recorded
+  alert    all traffic passes; connections that policy would deny raise an alert
+  enforce  connections that policy denies are blocked and raise an alert
 
-Before enforce it shows which recorded connections would be denied, and asks for confirmation. Without
-it, the exit code is 3.
-With --confirm-within the change is rolled back after that time unless it is confirmed.`,
+If enforce would block recorded connections, the command lists them and asks for confirmation. It exits
+with 3 if you decline. With --confirm-within, the change is rolled back unless it is confirmed in time.`,
 		Args:              cli.MaxArgs(2, "two: SERVICE and a mode"),
 		ValidArgsFunction: a.completeMode,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			service := "*"
 			if !all && len(args) > 0 {
 				if _, err := policy.ParseMode(args[0]); err == nil {
-					return cli.Usage(cmd, "mode %s: of which service? name it, or give --all", args[0])
+					return cli.Usage(cmd, "mode %s: a service name or --all is required", args[0])
 				}
 				service, args = cli.Qualified(args[0]), args[1:]
 			}
@@ -48,7 +47,7 @@ With --confirm-within the change is rolled back after that time unless it is con
 				return a.listModes(cmd, service)
 			}
 			if a.Watch {
-				return cli.Usage(cmd, "--watch only lists; leave it out to set a mode")
+				return cli.Usage(cmd, "--watch only applies to listing; omit it to set a mode")
 			}
 			if err := cli.CheckMode(cmd, args[0]); err != nil {
 				return err
@@ -59,9 +58,9 @@ With --confirm-within the change is rolled back after that time unless it is con
 			return a.setMode(cmd, api.ServiceMode{Service: service, Mode: args[0]}, yes)
 		},
 	})
-	cmd.Flags().BoolVar(&all, "all", false, "every service, and those to come")
+	cmd.Flags().BoolVar(&all, "all", false, "all current and future services")
 	cmd.Flags().DurationVar(&within, "confirm-within", 0, "roll back after this time (1s to 24h) unless confirmed")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask before enforce")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt before enforcing")
 	return cmd
 }
 

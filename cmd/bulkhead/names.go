@@ -16,7 +16,7 @@ func (a *app) names() *cobra.Command {
 	var workload string
 	cmd := a.Listing(&cobra.Command{
 		Use:   "names",
-		Short: "List DNS names that containers looked up, and the addresses that policy opens for them",
+		Short: "List resolved DNS names and the addresses that policy allows for them",
 		Args:  cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := a.Client().Names(cmd.Context())
@@ -35,7 +35,7 @@ func (a *app) names() *cobra.Command {
 					return err
 				}
 				if !slices.ContainsFunc(here, func(w api.Workload) bool { return w.Local && w.Namespace+"/"+w.Name == cli.Qualified(workload) }) {
-					return fmt.Errorf("workload %s: does not run on this node; bulkhead workloads lists those that do", cli.Qualified(workload))
+					return fmt.Errorf("workload %s: does not run on this node; list workloads with: bulkhead workloads", cli.Qualified(workload))
 				}
 			}
 			return cli.PrintList(a.Env, kept, kept, func(n api.Name) string { return n.Name }, func() error {
@@ -51,7 +51,7 @@ func (a *app) names() *cobra.Command {
 			})
 		},
 	})
-	cmd.Flags().StringVar(&workload, "workload", "", "only names of this container (namespace/name)")
+	cmd.Flags().StringVar(&workload, "workload", "", "only names resolved by this workload (namespace/name)")
 	return cmd
 }
 

@@ -14,7 +14,7 @@ func (a *app) policy() *cobra.Command {
 		Args:  cli.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cli.Group(cmd, "Change what is active, with the daemon:", a.policyGenerate(), policycmd.Simulate(a.Env), a.policyApply(), a.policyConfirm(), a.policyRollback(),
+	cli.Group(cmd, "Manage active policies:", a.policyGenerate(), policycmd.Simulate(a.Env), a.policyApply(), a.policyConfirm(), a.policyRollback(),
 		a.policyHistory(), a.policyGet(), a.policyDelete(), a.policyShadow(), a.policyPromote())
 	policycmd.AddFileCommands(cmd, a.Env)
 	return cmd

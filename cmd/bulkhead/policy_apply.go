@@ -11,17 +11,17 @@ func (a *app) policyApply() *cobra.Command {
 	c := change{removals: true}
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE",
-		Short: "Apply policies: all of them, or none",
-		Long: `Apply policies: all of them, or none.
+		Short: "Apply policies atomically",
+		Long: `Apply policies atomically: if one is invalid, none is applied.
 
-Where recorded connections would be denied, services that are enforced would be open, or policies would be
-removed, it says so and asks first.
+The command asks for confirmation if the change would block recorded connections, leave an enforced
+service unrestricted, or remove policies.
 
-With --confirm-within it is applied at once, and rolled back after that time unless somebody confirms it,
-here or with: bulkhead policy confirm. So a change that cuts you off is undone without you.
+With --confirm-within, the change is applied immediately and rolled back unless you confirm it in time, at
+the prompt or with "bulkhead policy confirm". This protects you from a change that locks you out.
 
-With --shadow nothing is denied: the policies are audited beside the active ones, and
-bulkhead policy shadow shows what they would deny.`,
+With --shadow, the policies are evaluated alongside the active ones but block nothing. Use
+"bulkhead policy shadow" to see the results.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := cli.NeedFiles(cmd, paths); err != nil {
@@ -31,7 +31,7 @@ bulkhead policy shadow shows what they would deny.`,
 				return err
 			}
 			if c.req.Shadow && c.req.Mode != "" {
-				return cli.Usage(cmd, "--shadow changes no mode; leave --mode away")
+				return cli.Usage(cmd, "--shadow cannot be combined with --mode")
 			}
 			var err error
 			if c.req.Files, err = a.ReadPolicies(paths); err != nil {
@@ -43,7 +43,7 @@ bulkhead policy shadow shows what they would deny.`,
 	a.FilesFlag(cmd, &paths)
 	cli.ModeFlag(cmd, &c.req.Mode)
 	c.flags(cmd)
-	cmd.Flags().BoolVar(&c.req.Prune, "prune", false, "remove policies that were applied before and are not in the files")
-	cmd.Flags().BoolVar(&c.req.Shadow, "shadow", false, "as shadows: audit only, deny nothing")
+	cmd.Flags().BoolVar(&c.req.Prune, "prune", false, "remove previously applied policies that are not in the files")
+	cmd.Flags().BoolVar(&c.req.Shadow, "shadow", false, "apply as shadow policies, which are evaluated but not enforced")
 	return cmd
 }

@@ -12,11 +12,12 @@ func (a *app) policyDelete() *cobra.Command {
 	c := change{req: api.ApplyRequest{Do: api.DoDelete}}
 	cmd := &cobra.Command{
 		Use:   "delete NAME... | -f FILE",
-		Short: "Delete policies: all that are named, or none; workloads that only they isolated are open again",
-		Long: `Delete policies: all that are named, or that the files hold, or none.
+		Short: "Delete policies atomically",
+		Long: `Delete the named policies, or those in the given files, atomically. A workload that no other policy selects
+becomes unrestricted.
 
-A policy is deleted with its shadow; with --shadow only the shadow is. It shows what would be removed, and
-which recorded connections would be denied, and asks first. Without a terminal it needs --yes.`,
+Deleting a policy also deletes its shadow; --shadow deletes only the shadow. The command shows the effect
+on recorded connections and asks for confirmation. Without a terminal, --yes is required.`,
 		ValidArgsFunction: a.oneOf(a.policyNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 && len(paths) == 0 {
@@ -39,7 +40,7 @@ which recorded connections would be denied, and asks first. Without a terminal i
 	}
 	a.FilesFlag(cmd, &paths)
 	c.flags(cmd)
-	cmd.Flags().BoolVar(&c.req.Shadow, "shadow", false, "only shadows")
+	cmd.Flags().BoolVar(&c.req.Shadow, "shadow", false, "delete only shadow policies")
 	return cmd
 }
 

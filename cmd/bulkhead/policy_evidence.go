@@ -40,7 +40,7 @@ func (a *app) evidence(ctx context.Context, policies string) (tests, workloads [
 	}
 	set := off.Current()
 	f, leftOut := suite.FromEvidence("evidence", seenBy(off, g.Edges), off.Cluster, set)
-	comment := []string{"Made of what was seen: allowed is what was, denied what no evidence covers.", "bulkhead policy test holds policies against it."}
+	comment := []string{"Generated from observed traffic: observed connections must be allowed, all others denied.", "Run these tests with: bulkhead policy test"}
 	for _, line := range leftOut {
 		comment = append(comment, "Left out: "+line)
 	}

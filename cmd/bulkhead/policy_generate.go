@@ -26,24 +26,24 @@ func (a *app) policyGenerate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "generate",
 		Short: "Generate least-privilege policies from recorded connections",
-		Long: `Generate least-privilege policies from recorded connections: what was seen is allowed, and little else. A service
-that was never seen to call others may not from then on, and one that nobody called may not be called. The summary
-at the end names them, and how long they were watched; --open-silent leaves them open.
+		Long: `Generate least-privilege policies from recorded connections. A service with no observed egress has all egress
+denied, and likewise for ingress. The final summary lists these services and how long they were observed.
+Use --open-silent to leave such directions unrestricted.
 
---with-evidence writes a file of tests for "bulkhead policy test", too: what was seen is allowed, what no
-evidence covers is denied, so that an edit which breaks or opens anything fails. With --out it goes to
-FOLDER/tests/evidence.yaml (or --with-evidence=FILE), with the workloads that it was made of beside it as
-inventory.json; without, it follows the policies.`,
+--with-evidence also generates tests for "bulkhead policy test". They expect observed connections to be
+allowed and others to be denied, so they catch edits that block or open traffic. With --out, the tests are
+written to FOLDER/tests/evidence.yaml (or to --with-evidence=FILE), and the current workloads to
+inventory.json in the same directory. Without --out, the tests are printed after the policies.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.generate(cmd, &g) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&g.namespace, "namespace", "", "only services of this namespace")
+	f.StringVar(&g.namespace, "namespace", "", "only services in this namespace")
 	f.StringVar(&g.service, "service", "", "only this service")
 	f.StringVar(&g.format, "format", "native", "native, or kubernetes for networking.k8s.io/v1 NetworkPolicy")
-	f.BoolVar(&g.openSilent, "open-silent", false, "leave open a direction in which a service was never seen to call or be called")
-	f.StringVar(&g.dir, "out", "", "write one file per policy into this folder instead of standard output")
-	f.StringVar(&g.evidence, "with-evidence", "", "write tests of the evidence, too")
+	f.BoolVar(&g.openSilent, "open-silent", false, "do not restrict a direction in which a service had no traffic")
+	f.StringVar(&g.dir, "out", "", "write one file per policy to this directory (default: stdout)")
+	f.StringVar(&g.evidence, "with-evidence", "", "also generate policy tests from the observed traffic")
 	f.Lookup("with-evidence").NoOptDefVal = besidePolicies
 	cli.Complete(cmd, "format", policyFormats...)
 	a.completeServices(cmd, "service")
@@ -59,7 +59,7 @@ func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 	case !slices.Contains(policyFormats, g.format):
 		return cli.Usage(cmd, "format %q: want native or kubernetes", g.format)
 	case g.namespace != "" && strings.ContainsRune(service, '/'):
-		return cli.Usage(cmd, "--service %s names its namespace already; leave --namespace out", service)
+		return cli.Usage(cmd, "--service %s already includes a namespace; omit --namespace", service)
 	case service != "" && g.namespace != "":
 		service = g.namespace + "/" + service
 	case service != "":
@@ -150,7 +150,7 @@ func keyOf(doc string) (*policy.Key, error) {
 		key.Namespace = namespace
 	}
 	if !documentName.MatchString(key.Name) || !documentName.MatchString(key.Namespace) {
-		return nil, fmt.Errorf("write policies: %q in namespace %q is no name for a file; leave --out away to see it", key.Name, key.Namespace)
+		return nil, fmt.Errorf("write policies: %q in namespace %q is not a valid file name; omit --out to print the policy", key.Name, key.Namespace)
 	}
 	return key, nil
 }

@@ -17,7 +17,7 @@ func (a *app) policyGet() *cobra.Command {
 	var shadow, stats bool
 	cmd := a.Listing(&cobra.Command{
 		Use:               "get [NAME]",
-		Short:             "List active policies and shadows; with a name, print that one",
+		Short:             "List active and shadow policies, or print one by name",
 		Args:              cli.MaxArgs(1, "one: [KIND/][NAMESPACE/]NAME"),
 		ValidArgsFunction: a.oneOf(a.policyNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -69,8 +69,8 @@ func (a *app) policyGet() *cobra.Command {
 			})
 		},
 	})
-	cmd.Flags().BoolVar(&shadow, "shadow", false, "only shadows")
-	cmd.Flags().BoolVar(&stats, "stats", false, "what each rule was used for on this node, and when last")
+	cmd.Flags().BoolVar(&shadow, "shadow", false, "only shadow policies")
+	cmd.Flags().BoolVar(&stats, "stats", false, "show each rule's hit counts and last use on this node")
 	return cmd
 }
 
@@ -113,11 +113,11 @@ func findPolicy(all []api.Policy, name string) (api.Policy, error) {
 	case 1:
 		return found[0], nil
 	case 0:
-		return api.Policy{}, fmt.Errorf("policy %s: not active; bulkhead policy get lists those that are", name)
+		return api.Policy{}, fmt.Errorf("policy %s: not active; list policies with: bulkhead policy get", name)
 	}
 	var names []string
 	for _, p := range found {
 		names = append(names, p.Kind+"/"+cli.PolicyName(p))
 	}
-	return api.Policy{}, fmt.Errorf("policy %s: could be %s; give KIND/NAMESPACE/NAME", name, strings.Join(names, " or "))
+	return api.Policy{}, fmt.Errorf("policy %s: could be %s; specify KIND/NAMESPACE/NAME", name, strings.Join(names, " or "))
 }

@@ -14,7 +14,7 @@ func (a *app) policyHistory() *cobra.Command {
 	var limit int
 	cmd := a.Listing(&cobra.Command{
 		Use:   "history [GENERATION]",
-		Short: "List changes of policies and modes; with a generation, all that it changed",
+		Short: "List policy and mode changes, or show one generation in detail",
 		Args:  cli.MaxArgs(1, "one: GENERATION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
@@ -42,7 +42,7 @@ func (a *app) policyHistory() *cobra.Command {
 			})
 		},
 	})
-	cmd.Flags().IntVar(&limit, "limit", 0, "only the newest N")
+	cmd.Flags().IntVar(&limit, "limit", 0, "maximum number of recent changes")
 	return cmd
 }
 
@@ -70,7 +70,7 @@ func (a *app) printGeneration(g api.Generation) error {
 func generation(cmd *cobra.Command, text string) (uint64, error) {
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return 0, cli.Usage(cmd, "generation %q: want a number of bulkhead policy history", text)
+		return 0, cli.Usage(cmd, "generation %q: want a number from bulkhead policy history", text)
 	}
 	return n, nil
 }

@@ -15,16 +15,16 @@ func (a *app) policyPromote() *cobra.Command {
 	c := change{req: api.ApplyRequest{Do: api.DoPromote}, removals: false}
 	cmd := &cobra.Command{
 		Use:   "promote NAME...",
-		Short: "Enforce shadows that have seen enough",
-		Long: `Enforce shadows that have seen enough.
+		Short: "Activate shadow policies that have enough evidence",
+		Long: `Activate shadow policies that have enough evidence. A shadow is ready when:
 
-That is: enough connections would pass (promoteConnections of the daemon's configuration, 1000 unless
-set), nothing that was seen would be denied, it has been there for long enough (promoteAge, 1 hour),
-and the selected services were seen in both phases of their life: each has started since, and
-connections were seen of workloads that ran for more than a minute. Otherwise it says what is missing.
+  - it would allow at least promoteConnections connections (default 1000)
+  - it would deny no observed connection
+  - it is at least promoteAge old (default 1 hour)
+  - each selected service has been observed both starting and running for more than a minute
 
-With --after it stays a shadow until it has seen enough, with N connections, and is then enforced automatically.
-With --now it is enforced whatever was seen.`,
+Otherwise the command reports the unmet conditions. With --after N, the shadow is promoted automatically
+once it is ready, with N as the connection threshold. With --now, it is promoted without these checks.`,
 		ValidArgsFunction: a.oneOf(a.shadowNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 2 && !strings.Contains(args[0], "/") && strings.HasSuffix(strings.ToLower(args[0]), "policy") {
@@ -34,7 +34,7 @@ With --now it is enforced whatever was seen.`,
 				return cli.Usage(cmd, "%s: no shadow named, want [KIND/][NAMESPACE/]NAME", cmd.CommandPath())
 			}
 			if c.req.Now && c.req.After > 0 {
-				return cli.Usage(cmd, "--after waits for evidence and --now does not; give one of them")
+				return cli.Usage(cmd, "--after cannot be combined with --now")
 			}
 			var err error
 			if c.req.Names, err = a.named(cmd, args, true); err != nil {
@@ -47,8 +47,8 @@ With --now it is enforced whatever was seen.`,
 		},
 	}
 	c.flags(cmd)
-	cmd.Flags().Uint64Var(&c.req.After, "after", 0, "enforce it by itself once N connections would pass and none would be denied")
-	cmd.Flags().BoolVar(&c.req.Now, "now", false, "whatever was seen")
+	cmd.Flags().Uint64Var(&c.req.After, "after", 0, "promote automatically once N connections would pass and none would be denied")
+	cmd.Flags().BoolVar(&c.req.Now, "now", false, "promote without checking the evidence")
 	return cmd
 }
 
@@ -61,7 +61,7 @@ func (a *app) arm(cmd *cobra.Command, req api.ApplyRequest) error {
 	return a.Print(r, func() error {
 		for _, n := range req.Names {
 			name := strings.TrimPrefix(n.Namespace+"/"+n.Name, "/")
-			fmt.Fprintf(a.Out, "armed    %s %s: is enforced once %s would pass and none would be denied\n", n.Kind, name, count.Of(req.After, "connection", "connections"))
+			fmt.Fprintf(a.Out, "armed    %s %s: will be promoted once %s would pass and none would be denied\n", n.Kind, name, count.Of(req.After, "connection", "connections"))
 		}
 		for _, m := range r.Missing {
 			fmt.Fprintf(a.Out, "missing  %s\n", m)

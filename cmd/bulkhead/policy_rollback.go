@@ -11,12 +11,13 @@ func (a *app) policyRollback() *cobra.Command {
 	c := change{req: api.ApplyRequest{Do: api.DoRollback}, removals: true}
 	cmd := &cobra.Command{
 		Use:   "rollback [GENERATION]",
-		Short: "Roll back to the policies and modes of a generation, as a new one",
-		Long: `Roll back to the policies and modes that were active after a generation, as a new generation. Generation 0 is
-before all. Without a number the newest change is undone, or the one that waits for confirmation.
+		Short: "Restore the policies and modes of an earlier generation",
+		Long: `Restore the policies and modes of an earlier generation. The rollback creates a new generation. Generation 0
+is the initial state. Without a number, the command reverts the change that awaits confirmation, or else the
+latest change.
 
-Policies from files of the watched folder (policyDir) change only with their files: a rollback that would have
-to change one is refused and names it. With --keep-files the rest is rolled back.`,
+Policies in the watched directory (policyDir) can be changed only by editing their files, so a rollback that
+affects them is refused. Use --keep-files to roll back everything else.`,
 		Args: cli.MaxArgs(1, "one: GENERATION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
@@ -30,14 +31,14 @@ to change one is refused and names it. With --keep-files the rest is rolled back
 		},
 	}
 	c.flags(cmd)
-	cmd.Flags().BoolVar(&c.req.KeepFiles, "keep-files", false, "leave what files of policyDir hold as it is")
+	cmd.Flags().BoolVar(&c.req.KeepFiles, "keep-files", false, "leave policies from policyDir unchanged")
 	return cmd
 }
 
 func (a *app) policyConfirm() *cobra.Command {
 	return &cobra.Command{
 		Use:   "confirm [GENERATION]",
-		Short: "Keep a change that was applied with --confirm-within",
+		Short: "Confirm a change that was applied with --confirm-within",
 		Args:  cli.MaxArgs(1, "one: GENERATION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var n uint64

@@ -15,7 +15,7 @@ import (
 func (a *app) policyShadow() *cobra.Command {
 	return a.Listing(&cobra.Command{
 		Use:               "shadow [NAME]",
-		Short:             "Show what shadows would do: connections that would pass, be denied, or be newly allowed",
+		Short:             "Show which connections shadow policies would allow or deny",
 		Args:              cli.MaxArgs(1, "one: [KIND/][NAMESPACE/]NAME"),
 		ValidArgsFunction: a.oneOf(a.shadowNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -27,7 +27,7 @@ func (a *app) policyShadow() *cobra.Command {
 			if len(args) == 1 {
 				p, err := findPolicy(all, args[0])
 				if err != nil {
-					return fmt.Errorf("policy %s: no shadow of it; bulkhead policy shadow lists those that are", args[0])
+					return fmt.Errorf("policy %s: has no shadow; list shadows with: bulkhead policy shadow", args[0])
 				}
 				return a.Print(p.Shadow, func() error { return a.printShadow(p) })
 			}
@@ -56,13 +56,13 @@ func (a *app) listShadows(all []api.Policy) error {
 func (a *app) printShadow(p api.Policy) error {
 	s := p.Shadow
 	if s == nil {
-		return fmt.Errorf("policy %s: nothing is kept of what it has seen yet; ask again", cli.PolicyName(p))
+		return fmt.Errorf("policy %s: no evidence has been recorded yet; try again later", cli.PolicyName(p))
 	}
 	fmt.Fprintf(a.Out, "%s %s, a shadow for %s\n", p.Kind, cli.PolicyName(p), cli.Age(s.Since))
 	for _, row := range []struct {
 		n    uint64
 		what string
-	}{{s.Passed, "would pass"}, {s.Denied, "would be denied"}, {s.Opened, "are denied now and would pass"}, {s.Refused, "are denied now and would be"}} {
+	}{{s.Passed, "would pass"}, {s.Denied, "would be denied"}, {s.Opened, "are denied now and would pass"}, {s.Refused, "are denied now and would stay denied"}} {
 		word := "connections"
 		if row.n == 1 {
 			word = "connection"
@@ -77,17 +77,17 @@ func (a *app) printShadow(p api.Policy) error {
 		}
 	}
 	if s.Beyond > 0 {
-		fmt.Fprintf(a.Out, "%d more found no room to be kept apart\n", s.Beyond)
+		fmt.Fprintf(a.Out, "%d more were not recorded individually because the limit was reached\n", s.Beyond)
 	}
 	for _, m := range s.Missing {
 		fmt.Fprintf(a.Out, "missing      %s\n", m)
 	}
-	verdict := "bulkhead policy promote applies it"
+	verdict := "ready for bulkhead policy promote"
 	if len(s.Missing) > 0 {
 		verdict = "not ready for bulkhead policy promote"
 	}
 	if s.After > 0 {
-		verdict += "; it is enforced by itself after " + count.Of(s.After, "connection", "connections")
+		verdict += "; it will be promoted automatically after " + count.Of(s.After, "connection", "connections")
 	}
 	_, err := fmt.Fprintln(a.Out, verdict)
 	return err

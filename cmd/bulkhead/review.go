@@ -16,11 +16,11 @@ func (a *app) review() *cobra.Command {
 	var all bool
 	cmd := a.Listing(&cobra.Command{
 		Use:   "review",
-		Short: "List connections seen while learning that wait for your decision",
-		Long: `List connections seen while learning that wait for your decision.
+		Short: "List suspicious learned connections that need review",
+		Long: `List suspicious learned connections that need review.
 
-An attack that happens while Bulkhead learns must not become policy. Connections that look like one are
-held: "policy generate" leaves them out until you accept them, and so does everything made of it.`,
+An attack during learning must not become policy. Suspicious connections are therefore held for review,
+and "bulkhead policy generate" omits them until you accept them.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := a.Client().Review(cmd.Context())
@@ -40,10 +40,10 @@ held: "policy generate" leaves them out until you accept them, and so does every
 			return cli.PrintList(a.Env, r, r.Held, name, func() error { return a.printReview(r) })
 		},
 	})
-	cmd.Flags().StringVar(&service, "service", "", "only what this service did")
-	cmd.Flags().BoolVar(&all, "all", false, "also those that were accepted or refused before")
+	cmd.Flags().StringVar(&service, "service", "", "only connections from this service")
+	cmd.Flags().BoolVar(&all, "all", false, "include connections that were already accepted or refused")
 	a.completeServices(cmd, "service")
-	cmd.AddCommand(a.decide("accept", "Let held connections become policy"), a.decide("refuse", "Keep held connections out of policy for good"))
+	cmd.AddCommand(a.decide("accept", "Include held connections in generated policies"), a.decide("refuse", "Permanently exclude held connections from generated policies"))
 	return cmd
 }
 
@@ -65,16 +65,16 @@ func (a *app) printReview(r api.Review) error {
 		}
 	}
 	for _, p := range r.Probes {
-		fmt.Fprintf(a.Out, "%s tried %d ports at which nobody listens, first of %s, %s ago\n", quote.Text(p.Workload), p.Ports, quote.Text(p.Server), cli.Age(p.First))
+		fmt.Fprintf(a.Out, "%s tried %d closed ports, starting with %s, %s ago\n", quote.Text(p.Workload), p.Ports, quote.Text(p.Server), cli.Age(p.First))
 	}
 	if a.printGrants(r.Grants) > 0 && waits == 0 {
 		return nil
 	}
 	if waits == 0 {
-		_, err := fmt.Fprintln(a.Out, "nothing waits for a decision")
+		_, err := fmt.Fprintln(a.Out, "no connections need review")
 		return err
 	}
-	_, err := fmt.Fprintf(a.Out, "%s held for your decision, and in no generated policy\nnext: bulkhead review accept|refuse CLIENT [SERVER PROTOCOL/PORT]\n", cli.Plural(waits, "connection is", "connections are"))
+	_, err := fmt.Fprintf(a.Out, "%s held for review and excluded from generated policies\nnext: bulkhead review accept|refuse CLIENT [SERVER PROTOCOL/PORT]\n", cli.Plural(waits, "connection is", "connections are"))
 	return err
 }
 
@@ -89,7 +89,7 @@ func (a *app) decide(decision, short string) *cobra.Command {
 	return &cobra.Command{
 		Use:               decision + " CLIENT [SERVER PROTOCOL/PORT]",
 		Short:             short,
-		Long:              short + ": one, or all of a client.",
+		Long:              short + ". Name one connection, or only a client to select all of its connections.",
 		Example:           fmt.Sprintf("  bulkhead review %s shop/web shop/db TCP/5432\n  bulkhead review %s shop/web", decision, decision),
 		ValidArgsFunction: a.twoEnds,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -103,7 +103,7 @@ func (a *app) decide(decision, short string) *cobra.Command {
 			if len(args) == 3 {
 				p, err := parsePort(args[2])
 				if err == nil && p.PortName != "" {
-					err = fmt.Errorf("port %q: want its number, as bulkhead review shows it", args[2])
+					err = fmt.Errorf("port %q: want the port number shown by bulkhead review", args[2])
 				}
 				if err != nil {
 					return cli.Usage(cmd, "%v", err)

@@ -27,13 +27,13 @@ func run(ctx context.Context, args []string, in io.Reader, out, err io.Writer) i
 func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "bulkhead",
-		Short: "Control the Bulkhead daemon of this machine",
-		Long: `Learn which service connects to which, write that as policy, and enforce it. Most commands ask the
-daemon of this machine.
+		Short: "Control the local Bulkhead daemon",
+		Long: `Bulkhead learns which services connect to each other, generates network policies and enforces them. Most
+commands use the daemon on this machine.
 
-Modes learn and alert block nothing. To let everything pass at once: bulkhead mode --all learn
+The learn and alert modes block nothing. To allow all traffic immediately, run: bulkhead mode --all learn
 
-Exit codes: 0 done, 1 an error, 2 wrong usage, 3 refused or denied.`,
+Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied.`,
 		Version:       cli.ReadBuild().String(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
@@ -57,8 +57,8 @@ Exit codes: 0 done, 1 an error, 2 wrong usage, 3 refused or denied.`,
 	})
 	a.GlobalFlags(root)
 	cli.Group(root, "Roll out policy:", a.learn(), a.review(), a.policy(), a.mode())
-	cli.Group(root, "See what happens, and why:", a.status(), a.workloads(), a.graph(), a.flows(), a.top(), a.names(), a.alerts(), a.explain(), a.trace(), a.rules(), a.ui())
-	cli.Group(root, "Run the installation:", a.doctor(), a.adopt(), a.cluster(), a.audit(), a.supportBundle())
+	cli.Group(root, "Inspect traffic and verdicts:", a.status(), a.workloads(), a.graph(), a.flows(), a.top(), a.names(), a.alerts(), a.explain(), a.trace(), a.rules(), a.ui())
+	cli.Group(root, "Manage the installation:", a.doctor(), a.adopt(), a.cluster(), a.audit(), a.supportBundle())
 	root.AddCommand(a.version())
 	return root
 }

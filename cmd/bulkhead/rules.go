@@ -12,7 +12,7 @@ func (a *app) rules() *cobra.Command {
 	var guard bool
 	cmd := &cobra.Command{
 		Use:               "rules WORKLOAD",
-		Short:             "Print the nftables rules in a workload's namespace, with names for addresses",
+		Short:             "Print a workload's nftables rules, annotated with peer names",
 		Args:              cli.ExactArgs(1, "WORKLOAD"),
 		ValidArgsFunction: a.oneOf(a.workloadNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -26,6 +26,6 @@ func (a *app) rules() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&guard, "guard", false, "also the guard on the host's end of the veth")
+	cmd.Flags().BoolVar(&guard, "guard", false, "include the guard rules on the host side of the veth pair")
 	return cmd
 }

@@ -15,7 +15,7 @@ import (
 func (a *app) status() *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "Show workloads, modes and policies of this node, and what reduces protection",
+		Short: "Show this node's workloads, modes, policies and warnings",
 		Args:  cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			s, err := a.Client().Status(cmd.Context())

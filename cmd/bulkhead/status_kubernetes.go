@@ -14,9 +14,9 @@ func (a *app) printKubernetes(k *api.Kubernetes) {
 	}
 	state := fmt.Sprintf("reached for %s", cli.Age(k.Since))
 	if !k.Reached {
-		state = fmt.Sprintf("not reached for %s (%s); what it said last holds", cli.Age(k.Since), k.Error)
+		state = fmt.Sprintf("not reached for %s (%s); using the last known state", cli.Age(k.Since), k.Error)
 	} else if !k.Synced {
-		state += ", not read whole yet"
+		state += ", initial sync not complete"
 	}
 	o := k.Objects
 	fmt.Fprintf(a.Out, "kubernetes %s %s: %s, %s, %s, %s, %s\n", k.Server, state, cli.Plural(o["pods"], "pod", "pods"),

@@ -34,11 +34,11 @@ func (a *app) top() *cobra.Command {
 	var at time.Time
 	cmd := a.Listing(&cobra.Command{
 		Use:   "top",
-		Short: "List the edges that carry traffic now, the busiest first",
-		Long: `List the edges that carry traffic now, the busiest first: bytes, new connections and denied ones a second.
+		Short: "List the edges with the most traffic",
+		Long: `List the edges with the most traffic, in bytes, new connections and denied connections per second.
 
-On a terminal it goes on until Ctrl-C; --watch=false lists once. The daemon reads the kernel's counters every
-10 seconds, so a shorter --interval shows bursts that are none.`,
+On a terminal, the list refreshes until you press Ctrl-C; use --watch=false to print it once. The daemon reads
+the kernel's counters every 10 seconds, so a shorter --interval shows spurious bursts.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if at.IsZero() {
@@ -75,9 +75,9 @@ On a terminal it goes on until Ctrl-C; --watch=false lists once. The daemon read
 			a.Watch = cli.IsTerminal(a.Out)
 		}
 	}
-	cmd.Flags().DurationVar(&interval, "interval", counted, "count for this long")
-	cmd.Flags().StringVar(&service, "service", "", "only edges with this service at either end")
-	cmd.Flags().IntVar(&limit, "limit", 20, "at most this many (0: all)")
+	cmd.Flags().DurationVar(&interval, "interval", counted, "sampling interval")
+	cmd.Flags().StringVar(&service, "service", "", "only edges involving this service")
+	cmd.Flags().IntVar(&limit, "limit", 20, "maximum number of edges (0 for all)")
 	a.completeServices(cmd, "service")
 	return cmd
 }

@@ -13,16 +13,17 @@ import (
 func (a *app) trace() *cobra.Command {
 	return &cobra.Command{
 		Use:   "trace CLIENT SERVER PROTOCOL/PORT",
-		Short: "Send one packet from CLIENT to SERVER, and show which rules it met",
-		Long: `Send one packet from CLIENT to SERVER, and show which rules it met.
+		Short: "Send one packet from CLIENT to SERVER and show the rules it matches",
+		Long: `Send one packet from CLIENT to SERVER and show the rules it matches.
 
-explain predicts, trace proves: a packet that opens a connection leaves the client's namespace, and
-the kernel tells which rule of which place let it through or dropped it, beside what explain
-predicts. CLIENT is a workload of the daemon's node; where SERVER is not, only the client's places
-are shown. PROTOCOL is TCP, UDP, or ICMP (an echo request: ICMP/8, ICMPv6/128). A TCP connection
-that comes about is reset at once. The packet teaches nothing and raises no alert.
-Exits with 3 where the packet was dropped, with 1 where the kernel does otherwise than explain
-predicts.`,
+The packet is sent from the client's network namespace. The output shows which kernel rule accepted or
+dropped it at each step, next to the prediction of "bulkhead explain". CLIENT must run on this node. If SERVER
+runs on another node, only the client's steps are shown.
+
+PROTOCOL is TCP, UDP or ICMP (an echo request: ICMP/8, ICMPv6/128). An established TCP connection is reset
+immediately. The packet is not learned and raises no alert.
+
+Exits with 3 if the packet was dropped, and with 1 if the result differs from the prediction.`,
 		Example:           "  bulkhead trace shop/web-1 shop/db-0 TCP/5432\n  bulkhead trace shop/web-1 8.8.8.8 UDP/53",
 		Args:              cli.ExactArgs(3, "CLIENT SERVER PROTOCOL/PORT"),
 		ValidArgsFunction: a.twoEnds,
@@ -41,7 +42,7 @@ predicts.`,
 			}
 			switch {
 			case !t.Agrees:
-				return fmt.Errorf("the kernel did not do what explain predicts: %s", strings.Join(surprises(t), "; "))
+				return fmt.Errorf("the kernel's verdict differs from the prediction: %s", strings.Join(surprises(t), "; "))
 			case t.Outcome == api.FateDrop:
 				return cli.ExitWith(cli.ExitRefused)
 			}
@@ -72,7 +73,7 @@ func fateOf(s api.TraceStep) string {
 func (a *app) printTrace(t api.Trace) error {
 	outcome := t.Outcome
 	if n := len(t.Steps); outcome == api.FatePass && n > 0 && t.Steps[n-1].Fate == api.FateNotHere { // somebody else may drop it
-		outcome = "pass as far as this node sees"
+		outcome = "pass on this node"
 	}
 	fmt.Fprintf(a.Out, "%s (%s) → %s (%s) %s: %s\n", t.Client, t.ClientIP, t.Server, t.ServerIP, cli.PortOf(t.Protocol, t.Port), outcome)
 	var rows [][]string
@@ -104,13 +105,13 @@ func (a *app) printTrace(t api.Trace) error {
 func ruleOf(s api.TraceStep) string {
 	switch {
 	case s.Table == "" && s.Fate == api.FatePass:
-		return "no rule looks here"
+		return "no rule applies here"
 	case s.Table == "":
 		return ""
 	case s.Rule == "" && strings.Contains(s.Table, " bulkhead"): // inet in the namespace, netdev and others for guards
-		return fmt.Sprintf("%s: policy of the chain", s.Chain)
+		return fmt.Sprintf("%s: default policy of the chain", s.Chain)
 	case s.Rule == "":
-		return fmt.Sprintf("table %s, chain %s: not a rule of Bulkhead's", s.Table, s.Chain)
+		return fmt.Sprintf("table %s, chain %s: not a Bulkhead rule", s.Table, s.Chain)
 	}
 	text := s.Chain + ": " + s.Rule
 	if s.Comment != "" {

@@ -26,8 +26,9 @@ func (a *app) ui() *cobra.Command {
 		Short: "Show the service map in a browser",
 		Long: `Show the service map in a browser.
 
-It prints a link that opens the map once, in one browser, and serves it on 127.0.0.1 until you press Ctrl-C.
-Who has the map open may do what you may do at the daemon's socket. The daemon itself listens on no port unless its configuration has the key ui.`,
+The command prints a single-use link and serves the map on 127.0.0.1 until you press Ctrl-C. The browser
+session has your permissions on the daemon's socket. The daemon serves the map itself only if "ui" is set in
+its configuration.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if _, err := a.Client().Status(cmd.Context()); err != nil {
@@ -36,7 +37,7 @@ Who has the map open may do what you may do at the daemon's socket. The daemon i
 			return a.serveUI(cmd.Context(), port, open)
 		},
 	}
-	cmd.Flags().Uint16Var(&port, "port", 0, "listen on this port of 127.0.0.1 (0: a free one)")
+	cmd.Flags().Uint16Var(&port, "port", 0, "port to listen on at 127.0.0.1 (0 picks a free port)")
 	cmd.Flags().BoolVar(&open, "open", false, "open the link with xdg-open")
 	return cmd
 }
@@ -51,7 +52,7 @@ func (a *app) serveUI(ctx context.Context, port uint16, open bool) error {
 	fmt.Fprintf(a.Out, "open this link; it works once: %s\n", link)
 	if at := strings.Fields(os.Getenv("SSH_CONNECTION")); len(at) == 4 {
 		bound := l.Addr().(*net.TCPAddr).Port
-		fmt.Fprintf(a.Out, "from your own machine, first: ssh -N -L %d:127.0.0.1:%d %s\n", bound, bound, at[2])
+		fmt.Fprintf(a.Out, "for remote access, first run: ssh -N -L %d:127.0.0.1:%d %s\n", bound, bound, at[2])
 	}
 	if open {
 		if err := exec.CommandContext(ctx, "xdg-open", link).Start(); err != nil {

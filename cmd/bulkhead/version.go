@@ -11,7 +11,7 @@ import (
 func (a *app) version() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
-		Short: "Print the version of this program; the daemon's: bulkhead status",
+		Short: "Print the client version (for the daemon's, see \"bulkhead status\")",
 		Args:  cli.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			b := cli.ReadBuild()

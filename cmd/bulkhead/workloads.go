@@ -14,7 +14,7 @@ func (a *app) workloads() *cobra.Command {
 	var service string
 	cmd := a.Listing(&cobra.Command{
 		Use:   "workloads",
-		Short: "List workloads: service, mode, addresses, protection",
+		Short: "List workloads with their service, mode, addresses and protection",
 		Args:  cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := a.Client().Workloads(cmd.Context())

@@ -51,7 +51,7 @@ func firstLine(path string) (uint64, error) {
 func (l *Log) Verify() (api.AuditReport, error) {
 	r := api.AuditReport{First: l.last.First, Last: l.last.Line}
 	if len(l.waiting) > 0 {
-		return r, fmt.Errorf("the newest lines wait: %w", l.failed)
+		return r, fmt.Errorf("the newest lines are not written yet: %w", l.failed)
 	}
 	c := chain{next: r.First}
 	for n := l.keep + 1; n >= 0 && c.fault == ""; n-- {

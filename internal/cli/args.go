@@ -34,7 +34,7 @@ func Endpoint(s string) string {
 // value counts as an omitted flag.
 func NoEmptyArgs(cmd *cobra.Command, args []string) error {
 	if slices.Contains(args, "") && !cmd.DisableFlagParsing { // completion: the word that is being typed
-		return Usage(cmd, "%s: an argument is empty, as where a variable is not set", cmd.CommandPath())
+		return Usage(cmd, "%s: an argument is empty; check for an unset shell variable", cmd.CommandPath())
 	}
 	return nil
 }
@@ -49,7 +49,7 @@ func NoArgs(cmd *cobra.Command, args []string) error {
 	}
 	hint := ""
 	if f := cmd.Flags().ShorthandLookup("f"); f != nil && f.Name == "file" { // a shell made several of *.yaml
-		hint = ": each file wants a -f of its own, and -f FOLDER takes all of a folder"
+		hint = ": repeat -f for each file, or use -f FOLDER"
 	}
 	return Usage(cmd, "%s: unexpected argument %q%s", cmd.CommandPath(), args[0], hint)
 }

@@ -54,7 +54,7 @@ func (env *Env) CheckGlobals(cmd *cobra.Command) error {
 		return Usage(nil, "output %q: want %s", env.Output, known)
 	}
 	if env.Lab != "" && env.socket != "" {
-		return Usage(nil, "--lab and --socket both name a daemon; give one of them")
+		return Usage(nil, "--lab cannot be combined with --socket")
 	}
 	if env.Lab != "" && (strings.ContainsRune(env.Lab, '/') || env.Lab == "." || env.Lab == "..") {
 		return Usage(nil, "lab %q: want the lab's name, not a path", env.Lab)
@@ -88,8 +88,8 @@ func (env *Env) SocketPath() string {
 // GlobalFlags registers the flags that every command accepts.
 func (env *Env) GlobalFlags(root *cobra.Command) {
 	f := root.PersistentFlags()
-	f.StringVar(&env.socket, "socket", "", "the daemon's socket (environment BULKHEAD_SOCKET; default "+api.DefaultSocket+")")
-	f.StringVar(&env.Lab, "lab", "", "talk to the daemon of this lab ("+labFolder+"/LAB/api.sock)")
-	f.StringVarP(&env.Output, "output", "o", "table", "table, wide, json or yaml; for lists also name: one a line, as other commands take it")
+	f.StringVar(&env.socket, "socket", "", "path of the daemon's socket (environment BULKHEAD_SOCKET; default "+api.DefaultSocket+")")
+	f.StringVar(&env.Lab, "lab", "", "use the daemon of this lab ("+labFolder+"/LAB/api.sock)")
+	f.StringVarP(&env.Output, "output", "o", "table", "output format: table, wide, json or yaml; lists also support name")
 	Complete(root, "output", "table", "wide", "name", "json", "yaml")
 }

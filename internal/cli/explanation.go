@@ -11,7 +11,7 @@ import (
 func (env *Env) PrintExplanation(x api.Explanation, port string) error {
 	fmt.Fprintf(env.Out, "%s → %s %s: %s%s\n", x.Client, x.Server, port, env.Colorize(x.Verdict), OnDenyText(x.Verdict, x.OnDeny))
 	if x.Policy != x.Verdict {
-		fmt.Fprintf(env.Out, "policy says %s; the services' modes make it %s\n", env.Colorize(x.Policy), env.Colorize(x.Verdict))
+		fmt.Fprintf(env.Out, "the policy verdict is %s; the services' modes change it to %s\n", env.Colorize(x.Policy), env.Colorize(x.Verdict))
 	}
 	env.printSide("egress", x.Egress)
 	env.printSide("ingress", x.Ingress)

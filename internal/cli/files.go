@@ -53,7 +53,7 @@ func (env *Env) ReadFiles(paths []string) ([]api.File, error) {
 				return nil, err
 			}
 			if folder && !offline.IsExport(name, text) && manifest.Neighbour(name, text) {
-				env.detail("%s: no Kubernetes object; left out", name)
+				env.detail("%s: not a Kubernetes object; skipped", name)
 				continue
 			}
 			files = append(files, api.File{Name: name, Data: string(text)})
@@ -84,7 +84,7 @@ func (env *Env) expand(path string) (names []string, folder bool, err error) {
 	}
 	info, err := os.Stat(path)
 	if err != nil && strings.Contains(path, "://") {
-		return nil, false, fmt.Errorf("read policies: %s is an address; run: curl -fsSL %s | %s", path, path, env.piped())
+		return nil, false, fmt.Errorf("read policies: %s is a URL; run: curl -fsSL %s | %s", path, path, env.piped())
 	}
 	if err != nil {
 		return nil, false, fmt.Errorf("read policies: %w", err)
@@ -101,16 +101,16 @@ func (env *Env) expand(path string) (names []string, folder bool, err error) {
 	}
 	var without []string
 	if others := manifest.Elsewhere(path); len(others) > 0 {
-		without = append(without, "what its kustomization takes in is not read: "+strings.Join(others, ", "))
+		without = append(without, "resources referenced by its kustomization are not read: "+strings.Join(others, ", "))
 	}
 	if patches := manifest.Patches(path); len(patches) > 0 {
-		without = append(without, "patches are left out: "+strings.Join(patches, ", "))
+		without = append(without, "patches are skipped: "+strings.Join(patches, ", "))
 	}
 	if len(without) > 0 {
-		fmt.Fprintf(env.Err, "bulkhead: %s: %s; to have them applied: kustomize build %s | %s\n", path, strings.Join(without, "; "), path, env.piped())
+		fmt.Fprintf(env.Err, "bulkhead: %s: %s; to include them, run: kustomize build %s | %s\n", path, strings.Join(without, "; "), path, env.piped())
 	}
 	if len(names) == 0 {
-		return nil, true, fmt.Errorf("read policies: %s holds no .yaml, .yml or .json file; folders in it are not looked into", path)
+		return nil, true, fmt.Errorf("read policies: %s contains no .yaml, .yml or .json file; subdirectories are not searched", path)
 	}
 	return names, true, nil
 }
@@ -134,7 +134,7 @@ func (env *Env) ReadText(name, what string, most int64) ([]byte, error) {
 		return nil, fmt.Errorf("read %s: %s is larger than %d MiB; split it", what, name, most>>20)
 	}
 	if len(data) == 0 && name != os.DevNull {
-		return nil, fmt.Errorf("read %s: %s is empty; did what should have written it fail?", what, name)
+		return nil, fmt.Errorf("read %s: %s is empty; check the command that generated it", what, name)
 	}
 	return manifest.Text(name, data)
 }
@@ -178,7 +178,7 @@ func (env *Env) ReportSkipped(inv *kube.Inventory) {
 		if u.Policy {
 			engines = append(engines, fmt.Sprintf("%d %s of %s", u.Count, u.Kind, u.Group))
 			if strings.HasSuffix(u.Group, "projectcalico.org") || u.Group == "cilium.io" {
-				how = "; to write them here: " + migrationGuide
+				how = "; to convert them, see " + migrationGuide
 			}
 		} else {
 			others = append(others, fmt.Sprintf("%d %s", u.Count, u.Kind))
@@ -188,6 +188,6 @@ func (env *Env) ReportSkipped(inv *kube.Inventory) {
 		fmt.Fprintf(env.Err, "bulkhead: not read: %s\n", quote.Text(strings.Join(others, ", ")))
 	}
 	if len(engines) > 0 {
-		fmt.Fprintf(env.Err, "bulkhead: policies of other kinds are not judged: %s%s\n", quote.Text(strings.Join(engines, ", ")), how)
+		fmt.Fprintf(env.Err, "bulkhead: policies of other kinds are not evaluated: %s%s\n", quote.Text(strings.Join(engines, ", ")), how)
 	}
 }

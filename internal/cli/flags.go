@@ -29,7 +29,7 @@ func Complete(cmd *cobra.Command, flag string, words ...string) {
 
 // FilesFlag adds the --file and --verbose flags.
 func (env *Env) FilesFlag(cmd *cobra.Command, files *[]string) {
-	cmd.Flags().VarP((*pathList)(files), "file", "f", "a file, a folder of .yaml files, or - for standard input; may be repeated")
+	cmd.Flags().VarP((*pathList)(files), "file", "f", "file, directory of .yaml files, or - for stdin; may be repeated")
 	if err := cmd.MarkFlagFilename("file", "yaml", "yml", "json"); err != nil {
 		panic(err)
 	}
@@ -46,7 +46,7 @@ func NeedFiles(cmd *cobra.Command, files []string) error {
 
 // ModeFlag adds the --mode flag.
 func ModeFlag(cmd *cobra.Command, mode *string) {
-	cmd.Flags().StringVar(mode, "mode", "", "set the services that the files select to alert or enforce, in the same step")
+	cmd.Flags().StringVar(mode, "mode", "", "also set the mode of the services that the policies select")
 	Complete(cmd, "mode", "learn", "alert", "enforce")
 }
 

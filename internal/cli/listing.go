@@ -17,11 +17,11 @@ const watchInterval = 2 * time.Second
 // Listing adds --watch and -o name to a command that prints a list.
 func (env *Env) Listing(cmd *cobra.Command) *cobra.Command {
 	AddOutputFormat(cmd, "name")
-	cmd.Flags().BoolVarP(&env.Watch, "watch", "w", false, "list again whenever something has changed, until Ctrl-C")
+	cmd.Flags().BoolVarP(&env.Watch, "watch", "w", false, "reprint the list whenever it changes")
 	list := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if f := cmd.Flags().Lookup("follow"); f != nil && f.Changed && (env.Watch || env.Output == "name") {
-			return Usage(cmd, "--follow prints what comes, and neither lists again nor names; leave out --watch and -o name")
+			return Usage(cmd, "--follow cannot be combined with --watch or -o name")
 		}
 		if !env.Watch {
 			return list(cmd, args)

@@ -28,10 +28,10 @@ func (env *Env) PrintPreview(p api.Preview) error {
 	env.PrintRows("denies", fresh)
 	env.PrintRows("opens", p.Opens)
 	for _, e := range p.Unknown {
-		env.PrintEdge("unknown", EdgeOfRow(&api.PreviewRow{Edge: e, Reason: "too little is known of one of its ends"}))
+		env.PrintEdge("unknown", EdgeOfRow(&api.PreviewRow{Edge: e, Reason: "one of its endpoints cannot be identified"}))
 	}
 	for _, rule := range p.Unused {
-		fmt.Fprintf(env.Out, "unused  %s: nothing that was seen needs it\n", rule)
+		fmt.Fprintf(env.Out, "unused  %s: no observed connection needs it\n", rule)
 	}
 	for _, w := range p.Warnings {
 		fmt.Fprintf(env.Out, "warning  %s\n", w)
@@ -83,7 +83,7 @@ func (env *Env) PrintEdge(verb string, e Edge) {
 // Confirm prompts before a disruptive change. Without a terminal, the change is refused.
 func (env *Env) Confirm(why string) error {
 	if !env.Interactive {
-		return Refused("%s; nothing was changed; give --yes to do it anyway", why)
+		return Refused("%s; nothing was changed; use --yes to proceed", why)
 	}
 	fmt.Fprintf(env.Err, "%s. Continue? [y/N] ", why)
 	line, err := bufio.NewReader(env.In).ReadString('\n')

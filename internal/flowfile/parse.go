@@ -29,7 +29,7 @@ func Parse(data []byte) ([]api.Edge, error) {
 			err = fold.take(raw)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%d: want what `bulkhead graph -o json` or `bulkhead flows -o json` prints: %w", line, err)
+			return nil, fmt.Errorf("%d: want the output of `bulkhead graph -o json` or `bulkhead flows -o json`: %w", line, err)
 		}
 	}
 }

@@ -95,7 +95,7 @@ func readBounded(path string) ([]byte, error) {
 	case !info.Mode().IsRegular():
 		return nil, fmt.Errorf("%s: want a regular file", path)
 	case info.Size() > maxFolderFile:
-		return nil, fmt.Errorf("%s: %d bytes, bound %d; split it", path, info.Size(), maxFolderFile)
+		return nil, fmt.Errorf("%s: %d bytes exceed the limit of %d; split it", path, info.Size(), maxFolderFile)
 	}
 	return os.ReadFile(path)
 }
@@ -108,7 +108,7 @@ var newWatcher = fsnotify.NewWatcher
 func (f Folder) Watch(ctx context.Context, reload func()) error {
 	watcher, err := newWatcher()
 	if err != nil { // a node's other programs may have used up what there is for root
-		f.Log.Warn("changes of a folder are found some seconds late: the kernel does not tell of them; raise fs.inotify.max_user_instances",
+		f.Log.Warn("inotify is unavailable, so directory changes are detected a few seconds late; raise fs.inotify.max_user_instances",
 			"dir", f.Dir, "err", err)
 		sweep := time.NewTicker(folderSweep)
 		defer sweep.Stop()

@@ -14,11 +14,11 @@ var mark = []byte("\uFEFF")
 
 // instead is how files begin that came in the place of what was fetched.
 var instead = map[string]string{
-	"<!DOCTYPE":               "a web page; fetch the file itself, which code hosts call raw",
-	"<!doctype":               "a web page; fetch the file itself, which code hosts call raw",
-	"<html":                   "a web page; fetch the file itself, which code hosts call raw",
-	"404: Not Found":          "a server's answer that there is no such file; correct the address that it was fetched from",
-	"version https://git-lfs": "a pointer to the file, which Git LFS keeps; run: git lfs pull",
+	"<!DOCTYPE":               "a web page; download the raw file instead",
+	"<!doctype":               "a web page; download the raw file instead",
+	"<html":                   "a web page; download the raw file instead",
+	"404: Not Found":          "a server's \"not found\" response; check the download URL",
+	"version https://git-lfs": "a Git LFS pointer; run: git lfs pull",
 }
 
 // Text gives a file's text in UTF-8, as the YAML reader wants it: without byte-order marks, wherever files
@@ -36,9 +36,9 @@ func Text(name string, data []byte) ([]byte, error) {
 		line := 1 + bytes.Count(data[:i], []byte{'\n'})
 		column := 1 + utf8.RuneCount(data[bytes.LastIndexByte(data[:i], '\n')+1:i])
 		if data[i] == 0 {
-			return nil, fmt.Errorf("%s:%d:%d: a zero byte: part of the file is UTF-16, or it is no text; save it as UTF-8", name, line, column)
+			return nil, fmt.Errorf("%s:%d:%d: a zero byte: the file is binary or partly UTF-16; save it as UTF-8", name, line, column)
 		}
-		return nil, fmt.Errorf("%s:%d:%d: byte 0x%02x is no UTF-8: the file is in a legacy code page such as Windows-1252; save it as UTF-8", name, line, column, data[i])
+		return nil, fmt.Errorf("%s:%d:%d: byte 0x%02x is not valid UTF-8: the file is in a legacy code page such as Windows-1252; save it as UTF-8", name, line, column, data[i])
 	}
 	data = withoutMarks(data)
 	for begins, what := range instead {
@@ -69,7 +69,7 @@ func decode(data []byte) ([]byte, error) {
 		return data, nil
 	}
 	if len(data)%2 != 0 {
-		return nil, errors.New("the file is UTF-16 with half a character at its end; save it as UTF-8")
+		return nil, errors.New("the file is truncated UTF-16; save it as UTF-8")
 	}
 	return unicode.UTF16(order, unicode.IgnoreBOM).NewDecoder().Bytes(data)
 }

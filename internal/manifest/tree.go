@@ -35,7 +35,7 @@ func (d Document) Root() (*yaml.Node, error) {
 	}
 	if err := dec.Decode(&more); !errors.Is(err, io.EOF) {
 		if err == nil { // the reader takes some characters for line ends that are none in YAML 1.2
-			return nil, &SyntaxError{d.Line + more.Line - 1, 1, "not YAML: another document begins here without a line of --- before it"}
+			return nil, &SyntaxError{d.Line + more.Line - 1, 1, "not YAML: another document begins here without a --- separator"}
 		}
 		return nil, d.Place(err)
 	}
@@ -88,7 +88,7 @@ func (d Document) control(err error) error {
 	}
 	what := fmt.Sprintf("not YAML: a control character, 0x%02x; remove it", d.Text[at])
 	if d.Text[at] == 0x1b {
-		what = "not YAML: colours of a terminal are in the text; have it written without them"
+		what = "not YAML: the text contains terminal color codes; generate it without color"
 	}
 	start := bytes.LastIndexByte(d.Text[:at], '\n') + 1
 	return &SyntaxError{d.Line + bytes.Count(d.Text[:at], []byte{'\n'}), utf8.RuneCount(d.Text[start:at]) + 1, what}
@@ -129,21 +129,21 @@ func (d Document) Place(err error) error {
 	letter := bytes.TrimLeft(row, " \t")
 	switch {
 	case bytes.HasPrefix(d.Text, []byte("<<<<<<< ")), bytes.Contains(d.Text, []byte("\n<<<<<<< ")):
-		what += "; the file has a merge conflict in it, at the line that begins with <<<<<<<; resolve it"
+		what += "; the file has a merge conflict at the line that begins with <<<<<<<; resolve it"
 	case bytes.IndexByte(row[:len(row)-len(letter)], '\t') >= 0:
-		what += "; the line is indented with a tab, and YAML wants spaces"
+		what += "; the line is indented with a tab, but YAML requires spaces"
 	case bytes.Contains(bytes.Join(lines[max(line-2, 0):line], nil), []byte("\u00a0")):
-		what += "; there is a no-break space, as copied from a web page; write a plain one"
+		what += "; the line contains a no-break space, often copied from a web page; use a plain space"
 	case bytes.HasPrefix(letter, []byte("```")):
-		what += "; the line is a fence of Markdown; remove it"
+		what += "; the line is a Markdown code fence; remove it"
 	case bytes.Contains(d.Text, []byte("{{")):
-		what += "; a template must be rendered first, a Helm chart by: helm template"
+		what += "; a template must be rendered first; for a Helm chart, run: helm template"
 	case strings.Contains(what, "'-' indicator"):
-		what += `; the line is indented as the list above it and has no "- "`
+		what += `; the line is indented like the list above it but has no "- "`
 	case strings.Contains(what, "unknown anchor"), strings.Contains(what, "cannot start"), strings.Contains(what, "alphabetic or numeric"):
 		what += "; put quotes around text that begins with one of * & ! % @ `"
 	case strings.Contains(what, "expected ':'"):
-		what += "; the line is no \"key: value\": is a space missing behind the colon?"
+		what += "; the line is not \"key: value\": is a space missing after the colon?"
 	case strings.Contains(what, "end of stream"):
 		what += "; a quote is not closed"
 	case strings.Contains(what, "expected ',' or"):
@@ -151,9 +151,9 @@ func (d Document) Place(err error) error {
 	case strings.Contains(what, "expected key") && bytes.ContainsAny(row, `"'`):
 		what += "; a quote ends before the text does"
 	case strings.Contains(what, "expected key"):
-		what += "; the line's indentation fits none above it"
+		what += "; the line's indentation matches no line above it"
 	case strings.HasPrefix(what, "mapping values") && line > 1 && !hasKey(lines[line-2]):
-		what += `; the line above is no "key: value": is a space missing behind the colon?`
+		what += `; the line above is not "key: value": is a space missing after the colon?`
 	case strings.HasPrefix(what, "mapping values"):
 		what += `; the line is indented deeper than the one above, or has a second ": "`
 	}

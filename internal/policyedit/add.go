@@ -31,7 +31,7 @@ func Add(text, kind, namespace, name, direction, rules string) (string, error) {
 		}
 		_, spec := field(doc.Content[0], "spec")
 		if spec == nil || spec.Kind != yaml.MappingNode || spec.Style&yaml.FlowStyle != 0 {
-			return "", fmt.Errorf("%s %s/%s: spec is not written in lines of its own; add the rule by hand", kind, namespace, name)
+			return "", fmt.Errorf("%s %s/%s: spec is not in YAML block style; add the rule by hand", kind, namespace, name)
 		}
 		line, indent, err := place(spec, direction)
 		if err != nil {
@@ -92,7 +92,7 @@ func place(spec *yaml.Node, direction string) (line, indent int, err error) {
 	case len(list.Content) == 0:
 		return key.Line, key.Column - 1, nil
 	case list.Kind != yaml.SequenceNode || list.Style&yaml.FlowStyle != 0:
-		return 0, 0, fmt.Errorf("spec.%s is not written in lines of its own; add the rule by hand", direction)
+		return 0, 0, fmt.Errorf("spec.%s is not in YAML block style; add the rule by hand", direction)
 	}
 	return last(list), list.Column - 1, nil
 }

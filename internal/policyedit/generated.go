@@ -44,14 +44,14 @@ func WriteGenerated(out io.Writer, path, name string, key *policy.Key, fresh []b
 	case base == nil && allowsAll(mine, fresh, key):
 		next, word = mine, "unchanged (edited by hand)"
 	case base == nil:
-		next, word = mine, "kept (nobody knows what was generated and what was not; remove it to have it written anew)"
+		next, word = mine, "kept (no earlier generated version to merge with; remove the file to regenerate it)"
 	case bytes.Equal(mine, base):
 		word = "changed"
 	case bytes.Equal(base, fresh):
 		next, word = mine, "unchanged (edited by hand)"
 	default:
 		if next, word = merge(base, mine, fresh, key), "merged"; next == nil {
-			next, word = mine, "kept (edited by hand where traffic changes it)"
+			next, word = mine, "kept (manual edits conflict with the generated changes)"
 		}
 	}
 	if next != nil && !bytes.Equal(next, mine) {

@@ -185,7 +185,7 @@ export ID
 const each = `for i in $(seq 0 %d); do
   timeout 30 bash $W/$i.sh >$W/$i.out 2>&1 </dev/null
   echo $? >$W/$i.code
-  if grep -q 'give --yes to do it' $W/$i.out; then
+  if grep -q 'use --yes to proceed' $W/$i.out; then
     printf ' --yes' >>$W/$i.sh
     timeout 30 bash $W/$i.sh >>$W/$i.out 2>&1 </dev/null
     echo $? >$W/$i.code

@@ -41,7 +41,7 @@ func RejectListing(name string, data []byte) error {
 	if !looksLikeExport(data) || yaml.Unmarshal(data, &rows) != nil || len(rows) == 0 || rows[0].YAML == "" {
 		return nil
 	}
-	return fmt.Errorf("%s:1: rows of a listing; for the policies: for p in $(bulkhead policy get -o name); do echo ---; bulkhead policy get $p; done", name)
+	return fmt.Errorf("%s:1: this is a policy listing, not a policy file; to export the policies, run: for p in $(bulkhead policy get -o name); do echo ---; bulkhead policy get $p; done", name)
 }
 
 // importWorkloads converts a workload list to Namespace, Pod and Service objects and adds them to in.
@@ -53,9 +53,9 @@ func importWorkloads(in *kube.Reader, name string, data []byte) error {
 		}
 		var objects []metav1.TypeMeta
 		if yaml.Unmarshal(data, &objects) == nil && len(objects) > 0 && objects[0].APIVersion != "" {
-			return fmt.Errorf("%s:1: a list of Kubernetes objects without a head; write {apiVersion: v1, kind: List, items: [...]} around it, as kubectl wants it", name)
+			return fmt.Errorf("%s:1: a bare list of Kubernetes objects; wrap it in {apiVersion: v1, kind: List, items: [...]}", name)
 		}
-		return fmt.Errorf("%s:1: not what `bulkhead workloads -o json` prints, nor a Kubernetes object: %w", name, err)
+		return fmt.Errorf("%s:1: neither a Kubernetes object nor the output of `bulkhead workloads -o json`: %w", name, err)
 	}
 	var items []any
 	told := map[string]bool{}

@@ -25,13 +25,13 @@ func (a *app) policyConvert() *cobra.Command {
 	names := slices.Sorted(maps.Keys(translate.Targets))
 	cmd := &cobra.Command{
 		Use:   "convert -f FILE --to KIND",
-		Short: "Convert policies to another kind, and report what it cannot express",
-		Long: `Write policies as another kind: native (bulkhead.dev/v1alpha1 Policy), networkpolicy
+		Short: "Convert policies to another kind and report unsupported fields",
+		Long: `Convert policies to another kind: native (bulkhead.dev/v1alpha1 Policy), networkpolicy
 (networking.k8s.io/v1) or clusternetworkpolicy (policy.networking.k8s.io/v1alpha2, also from
-AdminNetworkPolicy and BaselineAdminNetworkPolicy). The YAML goes to standard output; what is lost goes to
-standard error, with file, line, field, the reason and the nearest thing that can be said.
+AdminNetworkPolicy and BaselineAdminNetworkPolicy). The YAML is written to stdout. Each field that cannot
+be converted is reported on stderr with its position, the reason and the closest equivalent.
 
-Exit codes: 0 all of it means the same, 1 something was lost, 2 wrong usage or bad input.`,
+Exit codes: 0 exact conversion, 1 lossy conversion, 2 invalid usage or input.`,
 		Example: "  bulkhead policy convert -f policies/ --to networkpolicy > networkpolicies.yaml",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -60,7 +60,7 @@ Exit codes: 0 all of it means the same, 1 something was lost, 2 wrong usage or b
 				return err
 			}
 			if len(lost) > 0 {
-				return fmt.Errorf("policy convert: %s could not be said by a %s", cli.Plural(len(lost), "thing", "things"), kind)
+				return fmt.Errorf("policy convert: %s cannot be expressed in a %s", cli.Plural(len(lost), "thing", "things"), kind)
 			}
 			return nil
 		},

@@ -21,16 +21,15 @@ func (a *app) policyDiff() *cobra.Command {
 	var req api.ApplyRequest
 	cmd := &cobra.Command{
 		Use:   "diff [FROM TO] -f FILE",
-		Short: "Show how a change of policies changes who may reach whom",
-		Long: `Show how a change of policies changes who may reach whom.
+		Short: "Show how a policy change affects connectivity",
+		Long: `Show how a policy change affects connectivity.
 
-With FROM and TO, files or folders of policies, no daemon is asked: the difference is computed for all
-ports and addresses over an inventory, which -f names (see "bulkhead policy verdicts"; policies among
-these files hold on both sides). Rows are services, the world, blocks of addresses that the policies
-write, and nodes. A list of files is separated by commas. With /dev/null as FROM it shows what the policies
-close all in all. Exits with 1 where they differ.
+FROM and TO are policy files, directories or comma-separated lists of them. They are compared without a
+daemon, for all ports and addresses, over the inventory given with -f (see "bulkhead policy verdicts").
+Policies given with -f apply to both sides. The result covers services, nodes, the world and the CIDR blocks
+in the policies. Use /dev/null as FROM to see everything that the policies deny. Exits with 1 if they differ.
 
-Without them the daemon is asked what applying the files would do to the connections that it saw.`,
+Without FROM and TO, the daemon previews the effect of the files on the recorded connections.`,
 		Example: "  bulkhead policy diff main/policies/ policies/ -f cluster.yaml\n  bulkhead policy diff -f policies/",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || len(args) == 2 {
@@ -41,7 +40,7 @@ Without them the daemon is asked what applying the files would do to the connect
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 2 {
 				if req.Prune || req.Mode != "" {
-					return cli.Usage(cmd, "--prune and --mode are for what the daemon is asked; leave FROM and TO out")
+					return cli.Usage(cmd, "--prune and --mode cannot be combined with FROM and TO")
 				}
 				return a.diffReach(args[0], args[1], paths)
 			}
@@ -61,7 +60,7 @@ Without them the daemon is asked what applying the files would do to the connect
 		},
 	}
 	a.FilesFlag(cmd, &paths)
-	cmd.Flags().BoolVar(&req.Prune, "prune", false, "as if policies that were applied before and are not in the files were removed")
+	cmd.Flags().BoolVar(&req.Prune, "prune", false, "also preview removing applied policies that are not in the files")
 	cli.ModeFlag(cmd, &req.Mode)
 	return cmd
 }
@@ -107,7 +106,7 @@ func (a *app) diffReach(from, to string, paths []string) error {
 	// Both are asked of the new workloads, the old policies with the labels that these had before.
 	now := off[1].Cluster
 	if len(now.View().Workloads) == 0 {
-		return cli.BadInput(fmt.Errorf("policy diff: %s holds no workloads to compare on; name an inventory with -f", to))
+		return cli.BadInput(fmt.Errorf("policy diff: %s contains no workloads; pass an inventory with -f", to))
 	}
 	before := now
 	if inv, differs := off[1].Inventory.As(off[0].Inventory); differs {
@@ -185,7 +184,7 @@ func (a *app) printReach(d reachDiff) error {
 		fmt.Fprintf(a.Out, ": %s\n", c.Reason)
 	}
 	if len(rows) > maxRows {
-		fmt.Fprintf(a.Out, "and %d more; -o json tells all\n", len(rows)-maxRows)
+		fmt.Fprintf(a.Out, "and %d more; use -o json to list all\n", len(rows)-maxRows)
 	}
 	_, err := fmt.Fprintf(a.Out, "%d newly denied, %d newly allowed\n", len(d.Changes)-allowed, allowed)
 	return err

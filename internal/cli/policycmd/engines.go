@@ -27,12 +27,11 @@ func (a *app) policyEngines() *cobra.Command {
 	}
 	cmd := &cobra.Command{
 		Use:   "engines -f FILE",
-		Short: "Show which fields of policies other engines ignore or refuse",
-		Long: `Show which fields of these policies other engines ignore, refuse or support in part, each with its source. A
-field of which nothing is known is listed as unknown, which promises nothing.
+		Short: "Show which policy fields other engines ignore or reject",
+		Long: `Show which fields of these policies other engines ignore, reject or partly support, with a source for each.
+A field that is listed as unknown may or may not be supported.
 
-Exit codes: 0, or with --engine 1 when one of these engines ignores or refuses a field; 2 wrong usage or
-bad input.`,
+Exit codes: 0 success, 1 an engine named with --engine ignores or rejects a field, 2 invalid usage or input.`,
 		Example: "  bulkhead policy engines -f policies/ --engine cilium,calico",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -71,7 +70,7 @@ bad input.`,
 		},
 	}
 	a.FilesFlag(cmd, &paths)
-	cmd.Flags().StringSliceVar(&only, "engine", nil, "ask about these only: "+strings.Join(names, ", "))
+	cmd.Flags().StringSliceVar(&only, "engine", nil, "only these engines: "+strings.Join(names, ", "))
 	cli.Complete(cmd, "engine", names...)
 	return cmd
 }

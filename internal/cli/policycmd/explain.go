@@ -19,13 +19,13 @@ func (a *app) policyExplain() *cobra.Command {
 	var paths []string
 	cmd := &cobra.Command{
 		Use:   "explain CLIENT SERVER PROTOCOL/PORT -f FILE",
-		Short: "Explain a verdict from files, without a daemon: rules that match or nearly do, and what would allow it",
-		Long: `Explain a verdict from files, without a daemon: every rule that matches or nearly does, with what is
-missing, and the one change that would allow what is denied, as YAML.
+		Short: "Explain a verdict using policy files, without a daemon",
+		Long: `Explain a verdict using policy files, without a daemon. The output lists the rules that match or nearly
+match and, for a denied connection, the YAML change that would allow it.
 
--f names policies and the inventory (see "bulkhead policy verdicts"). Ends are named as in
-"bulkhead policy test"; of a service's workloads one that is denied stands for all. "bulkhead explain" asks the same
-of the daemon, which knows modes and what was seen, too. Exits with 3 where the verdict is deny.`,
+Pass the policies and the inventory with -f (see "bulkhead policy verdicts"). Endpoints are written as in
+"bulkhead policy test". If any workload of a service is denied, that workload is shown. To take modes and
+observed traffic into account, use "bulkhead explain". Exits with 3 if the verdict is deny.`,
 		Example: "  bulkhead policy explain shop/web shop/cart TCP/8080 -f policies/ -f cluster.yaml",
 		Args:    cli.ExactArgs(3, "CLIENT SERVER PROTOCOL/PORT"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -44,7 +44,7 @@ func (a *app) warnDefaultNamespace(off *offline.Input) {
 		}
 	}
 	if n > 0 && len(view.Workloads) > 0 && len(view.In(policy.DefaultNamespace)) == 0 {
-		fmt.Fprintf(a.Err, "bulkhead: %s in namespace default, as all that name none, and no workload there is known; add metadata.namespace\n", cli.Plural(n, "policy is", "policies are"))
+		fmt.Fprintf(a.Err, "bulkhead: %s in namespace default, which has no known workloads; set metadata.namespace\n", cli.Plural(n, "policy is", "policies are"))
 	}
 }
 

@@ -25,16 +25,16 @@ func (a *app) policyLint() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lint -f FILE | --used",
 		Short: "Check policies for mistakes, without a daemon",
-		Long: `Check policies for mistakes, without a daemon: errors, each with its line, and what is valid but probably not
-intended: rules that never match or never decide, selectors that select nobody, ports and
-names that nobody has, peers that are wider than needed, forgotten DNS.
+		Long: `Check policies for mistakes, without a daemon. Besides errors, the command reports valid but probably
+unintended constructs: rules that never apply, selectors that match nothing, unknown ports and names,
+overly broad peers and missing DNS rules.
 
--f names policies and, as another file, the inventory that they are for (Namespace, Pod, Service and Node
-manifests, or what "bulkhead workloads -o json" prints). Without an inventory the checks that need one
-are silent. --used asks the daemon which rules nothing has used for the time of --idle; without -f it
-lints what is active. A policy's annotation ` + lint.IgnoreAnnotation + `: CHECK,CHECK silences what is meant.
+Pass the policies and their inventory with -f. An inventory consists of Namespace, Pod, Service and Node
+manifests, or the output of "bulkhead workloads -o json". Checks that need an inventory are skipped without
+one. --used queries the daemon for rules that have been unused for --idle; without -f, it lints the active
+policies. To suppress checks, annotate a policy with ` + lint.IgnoreAnnotation + `: CHECK,CHECK.
 
-Exit codes: 0 nothing at or above --fail-on, 1 something, 2 wrong usage or a file that cannot be opened.`,
+Exit codes: 0 no findings at or above --fail-on, 1 findings, 2 invalid usage or an unreadable file.`,
 		Example: "  bulkhead policy lint -f policies/ -f cluster.yaml\n  bulkhead policy lint -f policies/ -o sarif > lint.sarif",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -67,9 +67,9 @@ Exit codes: 0 nothing at or above --fail-on, 1 something, 2 wrong usage or a fil
 		},
 	}
 	a.FilesFlag(cmd, &paths)
-	cmd.Flags().BoolVar(&used, "used", false, "ask the daemon which rules are used")
-	cmd.Flags().DurationVar(&idle, "idle", idle, "with --used: how long a rule may be without use")
-	cmd.Flags().StringVar(&failOn, "fail-on", failOn, "exit with 1 from this severity on: note, warning, error, or never")
+	cmd.Flags().BoolVar(&used, "used", false, "query the daemon for unused rules")
+	cmd.Flags().DurationVar(&idle, "idle", idle, "with --used, report rules that have been unused for this long")
+	cmd.Flags().StringVar(&failOn, "fail-on", failOn, "minimum severity that causes exit code 1: note, warning, error or never")
 	cli.Complete(cmd, "fail-on", "note", "warning", "error", "never")
 	cli.AddOutputFormat(cmd, "sarif")
 	return cmd
@@ -155,7 +155,7 @@ func (a *app) printFindings(found []lint.Finding, policies int) error {
 			fmt.Fprintln(a.Out, f)
 		}
 		if len(found) == 0 {
-			fmt.Fprintf(a.Out, "%s, all well\n", cli.Plural(policies, "policy", "policies"))
+			fmt.Fprintf(a.Out, "%s, no problems found\n", cli.Plural(policies, "policy", "policies"))
 		}
 		return nil
 	})

@@ -10,9 +10,9 @@ import (
 func (a *app) policySchema() *cobra.Command {
 	return &cobra.Command{
 		Use:   "schema",
-		Short: "Print the JSON Schema of the native kind, for editors and other checks",
+		Short: "Print the JSON Schema of the native Policy kind",
 		Long: `Print the JSON Schema (draft-07) of bulkhead.dev/v1alpha1 Policy. An editor with yaml-language-server
-completes and checks a file whose first line names it:
+provides completion and validation for files that start with this line:
 
   # yaml-language-server: $schema=./` + schema.Name,
 		Example: "  bulkhead policy schema > " + schema.Name,

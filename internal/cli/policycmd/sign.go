@@ -21,16 +21,15 @@ import (
 func (a *app) policyKeygen() *cobra.Command {
 	return &cobra.Command{
 		Use:   "keygen FILE",
-		Short: "Generate a key that signs policies",
-		Long: `Generate an ed25519 key that signs policies. FILE gets the private key (PEM, mode 0600) and is never
-overwritten, FILE.pub the public one, which is printed as well: it goes into the daemons' configuration,
-on every node alike:
+		Short: "Generate a policy signing key",
+		Long: `Generate an ed25519 policy signing key. The private key is written to FILE (PEM, mode 0600), which must not
+exist. The public key is written to FILE.pub and printed. Add it to the daemon configuration of every node:
 
   cluster:
     trust: [PUBLIC KEY]
     unsigned: refuse
 
-Keep the private key away from the nodes: whoever takes a node over must not find it there.`,
+Do not store the private key on a node, where an attacker who compromises the node could read it.`,
 		Args: cli.ExactArgs(1, "FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			public, key, err := ed25519.GenerateKey(rand.Reader)
@@ -72,19 +71,19 @@ func (a *app) policySign() *cobra.Command {
 	var renew bool
 	cmd := &cobra.Command{
 		Use:   "sign --key FILE -f FILE",
-		Short: "Sign policies, so that nodes accept them whoever delivers them",
-		Long: `Sign policies, so that nodes accept them whoever delivers them.
+		Short: "Sign policies so that nodes can verify their origin",
+		Long: `Sign policies so that nodes can verify their origin.
 
-The signature goes into each document as the annotation ` + sign.Annotation + `. It covers what the
-document says, so comments, layout and what kubectl adds do not matter; any other change needs a new one.
-Files are changed in place, nothing but that line; folders stand for their .yaml, .yml and .json files,
-and - signs standard input to standard output. What holds a good signature of the key is left alone.
+The signature is stored in each document as the annotation ` + sign.Annotation + `. It does not cover comments,
+layout or fields that kubectl adds; any other change requires a new signature. Files are updated in place.
+A directory selects its .yaml, .yml and .json files, and - signs stdin to stdout. Documents that already have
+a valid signature from this key are unchanged.
 
-A signature holds its time: where two signed versions of a policy meet, the later one holds, so an old
-one cannot be brought back. That is also why a deletion is signed, and a mode: with --removal and --mode a
-document is printed that "bulkhead policy apply -f" takes where signatures are asked for.
+A signature includes a timestamp, and the newest version of a policy wins, so an old version cannot be
+replayed. Deletions and modes are signed too: --removal and --mode print a signed document that you pass to
+"bulkhead policy apply -f".
 
-With the annotation ` + sign.ClusterAnnotation + `: NAME a document is good for the cluster of that name only.`,
+The annotation ` + sign.ClusterAnnotation + `: NAME restricts a document to the named cluster.`,
 		Example: `  bulkhead policy sign --key team.key -f policies/
   bulkhead policy sign --key team.key --removal NetworkPolicy/shop/cart | bulkhead policy apply -f -
   bulkhead policy sign --key team.key --mode shop/cart=enforce | bulkhead policy apply -f -`,
@@ -108,10 +107,10 @@ With the annotation ` + sign.ClusterAnnotation + `: NAME a document is good for 
 	}
 	a.FilesFlag(cmd, &paths)
 	f := cmd.Flags()
-	f.StringVar(&keyFile, "key", "", "file of the private key, see: bulkhead policy keygen")
-	f.StringSliceVar(&removals, "removal", nil, "print a signed removal of this policy, KIND/[NAMESPACE/]NAME; /shadow behind it: of its shadow")
-	f.StringSliceVar(&modes, "mode", nil, "print a signed mode, SERVICE=learn|alert|enforce|default; service *: all")
-	f.BoolVar(&renew, "renew", false, "sign anew what is signed already: it wins over what was signed before")
+	f.StringVar(&keyFile, "key", "", "private key file, from \"bulkhead policy keygen\"")
+	f.StringSliceVar(&removals, "removal", nil, "print a signed removal of KIND/[NAMESPACE/]NAME; append /shadow to remove its shadow")
+	f.StringSliceVar(&modes, "mode", nil, "print a signed mode change, SERVICE=learn|alert|enforce|default; use * for all services")
+	f.BoolVar(&renew, "renew", false, "re-sign signed documents so that they supersede earlier versions")
 	return cmd
 }
 

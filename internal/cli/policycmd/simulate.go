@@ -39,18 +39,18 @@ func (a *app) policySimulate() *cobra.Command {
 	var only bool
 	cmd := &cobra.Command{
 		Use:   "simulate -f FILE",
-		Short: "Show what proposed policies would do to the recorded connections",
-		Long: `Show what proposed policies would do to the recorded connections: which seen edges would break
-(be denied), which would open (be newly allowed), and which rules no seen edge needs.
+		Short: "Evaluate proposed policies against recorded connections",
+		Long: `Evaluate proposed policies against recorded connections, as if every service were in enforce mode. The output
+lists the edges that would break (be denied), those that would open (be newly allowed), and unused rules.
 
-Without --flows the daemon is asked, which knows what it saw, the modes, and the active policies: the
-files are put on top of these (those of the same name are replaced). --only leaves out those that were
-applied before and are not in the files. It judges as if every service were in mode enforce.
-With --flows no daemon is asked: FILE is what "bulkhead graph -o json" or "bulkhead flows -o json"
-printed, and -f names the policies and the inventory (see "bulkhead policy verdicts"). Seen edges then
-count as allowed until now, unless --in-force names the policies that the files are put on top of.
+By default, the daemon adds the files to the active policies, replacing those with the same name. Use --only
+to ignore previously applied policies.
 
-Exits with 1 where an edge would break.`,
+With --flows, no daemon is needed. FILE is the output of "bulkhead graph -o json" or "bulkhead flows -o json",
+and -f provides the policies and the inventory (see "bulkhead policy verdicts"). Recorded edges are assumed to
+be allowed today, unless you pass the current policies with --in-force.
+
+Exits with 1 if an edge would break.`,
 		Example: "  bulkhead policy simulate -f policies/\n  bulkhead policy simulate -f policies/ -f cluster.yaml --flows graph.json --only",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -58,10 +58,10 @@ Exits with 1 where an edge would break.`,
 				return err
 			}
 			if flows == "" && len(inForce) > 0 {
-				return cli.Usage(cmd, "--in-force is for --flows: the daemon knows what is active")
+				return cli.Usage(cmd, "--in-force requires --flows")
 			}
 			if only && len(inForce) > 0 {
-				return cli.Usage(cmd, "--only leaves out what --in-force names; give one of them")
+				return cli.Usage(cmd, "--only cannot be combined with --in-force")
 			}
 			var out simulation
 			var err error
@@ -85,9 +85,9 @@ Exits with 1 where an edge would break.`,
 	}
 	a.FilesFlag(cmd, &paths)
 	f := cmd.Flags()
-	f.StringVar(&flows, "flows", "", "recorded edges or flows instead of the daemon's; - for standard input")
-	f.StringSliceVar(&inForce, "in-force", nil, "with --flows: policies that are active; a file or a folder")
-	f.BoolVar(&only, "only", false, "the files alone, not on top of what is active")
+	f.StringVar(&flows, "flows", "", "file of recorded edges or flows to use instead of the daemon; - for stdin")
+	f.StringSliceVar(&inForce, "in-force", nil, "with --flows, file or directory of the currently active policies")
+	f.BoolVar(&only, "only", false, "evaluate only the files and ignore previously applied policies")
 	return cmd
 }
 
@@ -196,7 +196,7 @@ func (a *app) printSimulation(s simulation) error {
 		a.PrintEdge("opens", e)
 	}
 	for _, e := range s.Unknown {
-		e.Reason = "one of its ends no longer exists"
+		e.Reason = "one of its endpoints no longer exists"
 		a.PrintEdge("unknown", e)
 	}
 	for _, u := range s.Unused {
@@ -204,7 +204,7 @@ func (a *app) printSimulation(s simulation) error {
 		if u.Source != "" {
 			where = fmt.Sprintf(" (%s, %s)", u.Action, u.Source)
 		}
-		fmt.Fprintf(a.Out, "unused  %s%s: nothing that was seen needs it\n", u.Rule, where)
+		fmt.Fprintf(a.Out, "unused  %s%s: no observed connection needs it\n", u.Rule, where)
 	}
 	text := cli.Plural(len(s.Breaks), "seen edge", "seen edges") + " would break, " + cli.Plural(len(s.Opens), "seen edge", "seen edges") + " would open"
 	if s.Allowed+s.Denied > 0 {

@@ -33,10 +33,10 @@ func (a *app) policyTest() *cobra.Command {
 	var junit string
 	cmd := &cobra.Command{
 		Use:   "test -f FILE",
-		Short: "Run tests of policies from files, without a daemon",
-		Long: `Run tests of policies from files, without a daemon.
+		Short: "Run policy tests, without a daemon",
+		Long: `Run policy tests, without a daemon.
 
--f names policies, the inventory (see "bulkhead policy verdicts") and tests, in any mixture of files:
+Pass the policies, the inventory (see "bulkhead policy verdicts") and the tests with -f:
 
   apiVersion: bulkhead.dev/v1alpha1
   kind: PolicyTest
@@ -49,8 +49,8 @@ func (a *app) policyTest() *cobra.Command {
     expect: allow             # or deny
     because: carts are filled from the web pages
 
-A test holds when every connection that it stands for gets the verdict: all workloads that the names
-mean, in all address families that both ends have. Exits with 1 when one fails.`,
+A test passes if every matching pair of workloads gets the expected verdict, in every address family that
+they share. Exits with 1 if a test fails.`,
 		Example: "  bulkhead policy test -f policies/ -f cluster.yaml -f tests/ --junit report.xml",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -63,7 +63,7 @@ mean, in all address families that both ends have. Exits with 1 when one fails.`
 			}
 			files := off.Tests
 			if len(files) == 0 {
-				return cli.BadInput(fmt.Errorf("policy test: the files hold no tests; want a document of kind %s", suite.Kind))
+				return cli.BadInput(fmt.Errorf("policy test: the files contain no tests; want a document of kind %s", suite.Kind))
 			}
 			set := off.Current()
 			results := make([][]suite.Result, len(files))
@@ -79,7 +79,7 @@ mean, in all address families that both ends have. Exits with 1 when one fails.`
 		},
 	}
 	a.FilesFlag(cmd, &paths)
-	cmd.Flags().StringVar(&junit, "junit", "", "write the results as JUnit XML to this file, too")
+	cmd.Flags().StringVar(&junit, "junit", "", "also write the results to this file as JUnit XML")
 	return cmd
 }
 

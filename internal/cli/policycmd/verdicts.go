@@ -23,14 +23,16 @@ func (a *app) policyVerdicts() *cobra.Command {
 		Short: "Evaluate a list of connections against policies in files, without a daemon",
 		Long: `Evaluate a list of connections (probes) against policies in files, without a daemon.
 
--f names policies (NetworkPolicy, Policy, ClusterNetworkPolicy and the older admin kinds) and the
-inventory (Namespace, Pod, Service and Node manifests, or what "bulkhead workloads -o json" prints), in
-any mixture of files. Probes are a JSON array of
+Pass the policies (NetworkPolicy, Policy, ClusterNetworkPolicy and the older admin kinds) and the inventory
+with -f. An inventory consists of Namespace, Pod, Service and Node manifests, or the output of
+"bulkhead workloads -o json". The probes are a JSON array of
   {"client": "ns/pod or IP", "server": "ns/pod or IP", "protocol": "TCP|UDP|SCTP|ICMP", "port": 80, "name" or "TCP/80"}
-and the answer is the same array with "egress", "ingress" and "verdict" ("allow" or "deny"), "onDeny"
-("reject" or "drop") where a policy says how a denial is told, and the "reasons", or with "error" where there can be no verdict. It is what "bulkhead-lab probe" finds with
-real packets: the node may talk to its own pods, DNS needs a rule like everything else, an address that
-nobody has is the world. Exits with 1 where a name is nobody's.`,
+
+The output is the same array with "egress", "ingress" and "verdict" ("allow" or "deny"), "reasons", and
+"onDeny" ("reject" or "drop") if a policy sets it. A probe that cannot be evaluated has "error" instead.
+
+The verdicts match those that "bulkhead-lab probe" measures with real packets: a node can reach its own pods,
+DNS needs a rule, and an unknown address belongs to the world. Exits with 1 if a name is not in the inventory.`,
 		Example: "  bulkhead policy verdicts -f policies/ -f cluster.yaml --probes probes.json",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -60,7 +62,7 @@ nobody has is the world. Exits with 1 where a name is nobody's.`,
 		},
 	}
 	a.FilesFlag(cmd, &paths)
-	cmd.Flags().StringVar(&probes, "probes", "", "file of questions; - for standard input")
+	cmd.Flags().StringVar(&probes, "probes", "", "JSON file of probes; - for stdin")
 	if err := cmd.MarkFlagFilename("probes", "json"); err != nil {
 		panic(err)
 	}
@@ -92,7 +94,7 @@ func unknownEndpoints(probes []suite.Probe, answers []suite.Answer) error {
 		}
 	}
 	if n > maxUnknown {
-		errs = append(errs, fmt.Errorf("and %d more probes with an end that nobody has", n-maxUnknown))
+		errs = append(errs, fmt.Errorf("and %d more probes with an unknown endpoint", n-maxUnknown))
 	}
 	return errors.Join(errs...)
 }

@@ -29,11 +29,11 @@ func (a *app) policyVerify() *cobra.Command {
 	var paths, trust []string
 	cmd := &cobra.Command{
 		Use:   "verify --trust KEY -f FILE",
-		Short: "Verify signatures of policies, and whether a node that trusts these keys accepts them",
-		Long: `Verify the signature of each document: who signed it, and whether a node that trusts these keys accepts it.
-It needs no daemon: a check for the repository that policies are reviewed in.
+		Short: "Verify policy signatures against trusted keys",
+		Long: `Verify the signature of each document against trusted keys, and show the signer. No daemon is needed, so you
+can run this check in the CI of a policy repository.
 
-Exit codes: 0 all are good, 1 some are not, 2 wrong usage.`,
+Exit codes: 0 all signatures are valid, 1 some are not, 2 invalid usage.`,
 		Example: "  bulkhead policy verify --trust team.key.pub -f policies/",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			args = append(paths, args...) // with -f or without it
@@ -59,13 +59,13 @@ Exit codes: 0 all are good, 1 some are not, 2 wrong usage.`,
 				return err
 			}
 			if bad > 0 {
-				return fmt.Errorf("policy verify: %s not signed as wanted", cli.Plural(bad, "document is", "documents are"))
+				return fmt.Errorf("policy verify: %s not signed with a valid, trusted signature", cli.Plural(bad, "document is", "documents are"))
 			}
 			return nil
 		},
 	}
 	a.FilesFlag(cmd, &paths)
-	cmd.Flags().StringSliceVar(&trust, "trust", nil, "a public key, or a file with one a line; may be repeated")
+	cmd.Flags().StringSliceVar(&trust, "trust", nil, "public key, or file with one key per line; may be repeated")
 	return cmd
 }
 
@@ -79,7 +79,7 @@ func readTrust(list []string) (sign.Trust, error) {
 		}
 		data, err := os.ReadFile(text)
 		if err != nil {
-			return sign.Trust{}, fmt.Errorf("neither a public key nor a file that can be read: %w", err)
+			return sign.Trust{}, fmt.Errorf("neither a public key nor a readable file: %w", err)
 		}
 		keys = append(keys, strings.Fields(string(data))...)
 	}
