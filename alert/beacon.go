@@ -101,8 +101,8 @@ func quantile(values []float64, share float64) float64 {
 func Beacon(c *Case, calls int, interval time.Duration) Alert {
 	a, k := connection(c)
 	a.Kind, a.Severity, a.Verdict, a.cause = Beaconing, High, c.Record.Verdict, "calls "+k.String()
-	a.Reason = quote.Text(fmt.Sprintf("%s calls %s about every %s, %d times now, as a program does that waits for orders; %s did not while it learned",
+	a.Reason = quote.Text(fmt.Sprintf("%s connects to %s about every %s (%d times so far), which resembles command-and-control traffic; %s did not do this during learning",
 		a.Client.name(), a.target(k), interval, calls, k.Client))
-	a.Advice = "find out which program it is; if it belongs there (telemetry, a licence check), name that host in a rule: bulkhead policy generate --service " + quote.Shell(k.Client.String())
+	a.Advice = "identify the program; if it belongs there (telemetry, a licence check), name that host in a rule: bulkhead policy generate --service " + quote.Shell(k.Client.String())
 	return a
 }

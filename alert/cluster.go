@@ -22,15 +22,15 @@ type Misconduct struct {
 func (m Misconduct) Alert(node string) Alert {
 	a := Alert{Kind: Cluster, Severity: Critical, Time: m.Time, First: m.Time, Last: m.Time, Count: max(m.Count, 1), Node: node,
 		Client: Party{Service: "node"}, Verdict: policy.Deny}
-	from := "somebody in the cluster"
+	from := "an unknown cluster member"
 	if m.Other != "" {
 		from = fmt.Sprintf("node %q", m.Other)
 	}
 	a.Reason = fmt.Sprintf("from %s: %s; refused, nothing was changed", from, m.What)
-	a.Advice = "treat that node as taken over until you know better: look at it, replace the cluster's key without it (bulkhead cluster keys), then bulkhead cluster forget"
+	a.Advice = "treat that node as compromised: investigate it, rotate the cluster key without it (bulkhead cluster keys), then run bulkhead cluster forget"
 	if m.Mistaken {
 		a.Severity = High
-		a.Advice = "compare the configuration of the nodes that it names; if it is right, treat the claimant as taken over"
+		a.Advice = "compare the configuration of the named nodes; if it is correct, treat the claiming node as compromised"
 	}
 	return a
 }

@@ -43,8 +43,8 @@ func (t DestinationTest) Odd(met []uint64) bool {
 func newDestination(c *Case) Alert {
 	a, k := connection(c)
 	a.Kind, a.Severity = NewDestination, Medium
-	a.Reason = fmt.Sprintf("%s called %s for the first time; %s may call any outside host (%s), and hardly ever calls a new one",
+	a.Reason = fmt.Sprintf("%s called %s for the first time; %s may call any external host (%s) but rarely calls a new one",
 		a.Client.name(), a.target(k), k.Client, c.Decision.Egress.Rule)
-	a.Advice = "if it belongs there, nothing; narrow that rule to the hosts that the service needs: bulkhead policy generate --service " + quote.Shell(k.Client.String())
+	a.Advice = "narrow that rule to the hosts that the service needs: bulkhead policy generate --service " + quote.Shell(k.Client.String())
 	return a
 }

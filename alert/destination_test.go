@@ -38,8 +38,8 @@ spec:
 	c := s.seen(policy.Egress, web, outside, identity.TCP, 443, policy.Allow)
 	c.NewHost = true
 	a := s.judge().Judge(c)
-	const want = "medium new-destination shop/web → world allow: shop/web-1 called 198.51.100.7 on TCP/443 for the first time; shop/web may call any outside host (shop/web egress[0]), and hardly ever calls a new one\n" +
-		"  if it belongs there, nothing; narrow that rule to the hosts that the service needs: bulkhead policy generate --service shop/web"
+	const want = "medium new-destination shop/web → world allow: shop/web-1 called 198.51.100.7 on TCP/443 for the first time; shop/web may call any external host (shop/web egress[0]) but rarely calls a new one\n" +
+		"  narrow that rule to the hosts that the service needs: bulkhead policy generate --service shop/web"
 	if a == nil || line(*a) != want {
 		t.Errorf("got %+v", a)
 	}

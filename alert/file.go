@@ -93,7 +93,7 @@ func (w *File) write(data []byte) error {
 		w.size += int64(n)
 		return nil
 	}
-	err = fmt.Errorf("write alert log: %w; alerts go on in memory only", err)
+	err = fmt.Errorf("write alert log: %w; alerts are kept in memory only", err)
 	if n > 0 {
 		err = errors.Join(err, w.f.Truncate(w.size))
 	}

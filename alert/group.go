@@ -70,7 +70,7 @@ func hashOf(text string, length int) string {
 
 // rest is the alert that stands for itself and all of its sort that follow.
 func (a Alert) rest(after int) Alert {
-	a.Reason += fmt.Sprintf("; it is one of more than %d different things of this sort within a minute: those that follow are only counted", after)
+	a.Reason += fmt.Sprintf("; more than %d distinct events of this kind occurred within a minute, so further ones are only counted", after)
 	a.cause, a.Breaks = fmt.Sprintf("the rest, %s: %s", a.Severity, a.why), ""
 	a.Server, a.Protocol, a.Port = Party{}, 0, 0
 	return a

@@ -110,12 +110,12 @@ func lateral(from Party, way []Edge, a *Alert) Alert {
 		}
 		steps = append(steps, step)
 	}
-	end := "all of it new, and let through"
+	end := "all of these connections are new and were let through"
 	if a.Verdict == policy.Deny {
-		end = "all of it new; the last was stopped"
+		end = "all of these connections are new; the last was stopped"
 	}
 	out.Reason = strings.Join(steps, ", ") + ": " + end
-	out.Advice = "find out what runs in " + a.Client.name() + ", and who told it to call others; if a new feature does, allow it"
+	out.Advice = "find out what runs in " + a.Client.name() + " and what triggered these connections; if they belong to a new feature, allow them"
 	return out
 }
 

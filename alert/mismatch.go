@@ -24,7 +24,7 @@ func (t ProtocolTest) Odd(was flow.Application) bool {
 func Mismatch(c *Case, was, now string) Alert {
 	a, k := connection(c)
 	a.Kind, a.Severity, a.cause = ProtocolMismatch, High, "protocol of "+k.String()
-	a.Reason = fmt.Sprintf("%s speaks %s with %s, where %s always spoke %s", a.Client.name(), now, a.target(k), k.Client, was)
-	a.Advice = fmt.Sprintf("find out which program it is; if the service was replaced by another one: bulkhead alerts ack %s", quote.Shell(idOf(actor(&a))))
+	a.Reason = fmt.Sprintf("%s uses %s with %s, where %s previously always used %s", a.Client.name(), now, a.target(k), k.Client, was)
+	a.Advice = fmt.Sprintf("identify the program; if the service was replaced intentionally: bulkhead alerts ack %s", quote.Shell(idOf(actor(&a))))
 	return a
 }

@@ -42,7 +42,7 @@ func (t *ScanTest) defaults() {
 func (t ScanTest) Check() error {
 	for _, p := range []float64{t.HonestSuccess, t.ScannerSuccess, t.FalseAlarms, t.Detection} {
 		if !(p > 0 && p < 1) {
-			return fmt.Errorf("%v: want shares between 0 and 1", p)
+			return fmt.Errorf("%v: want probabilities between 0 and 1", p)
 		}
 	}
 	if t.HonestSuccess <= t.ScannerSuccess || t.Detection <= t.FalseAlarms {
@@ -246,9 +246,9 @@ func (s *suspect) alert(a *Alert, nodes []string) Alert {
 	took := max(out.Last.Sub(out.First).Round(time.Second), time.Second)
 	out.Reason = fmt.Sprintf("%s tried %s in %s, where nothing listens", a.Client.name(), what, took)
 	if len(nodes) > 0 {
-		out.Reason += "; it did the like on " + strings.Join(nodes, ", ")
+		out.Reason += "; it also scanned " + strings.Join(nodes, ", ")
 	}
-	out.Advice = "find out what runs in " + a.Client.name() + "; all that it tried: bulkhead flows --service " + quote.Shell(a.Client.Service)
+	out.Advice = "find out what runs in " + a.Client.name() + "; to list its attempts: bulkhead flows --service " + quote.Shell(a.Client.Service)
 	return out
 }
 

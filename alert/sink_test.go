@@ -156,7 +156,7 @@ func TestFileOnAFullDisk(t *testing.T) {
 		sent++
 		err = f.Send(sample("shop/evil", "shop/db", sent))
 	}
-	if !errors.Is(err, unix.ENOSPC) || !strings.Contains(err.Error(), "alerts go on in memory only") {
+	if !errors.Is(err, unix.ENOSPC) || !strings.Contains(err.Error(), "alerts are kept in memory only") {
 		t.Fatalf("after %d alerts: %v; want no space left", sent, err)
 	}
 	if got := strings.Count(portsIn(t, path), " ") + 1; got != int(sent)-1 {

@@ -43,7 +43,7 @@ func (t Tampering) Alert(node string) Alert {
 	case t.Process != "" || t.PID != 0:
 		a.Reason += fmt.Sprintf(", by %s (pid %d)", orUnknown(t.Process), t.PID)
 	case len(t.Others) > 0:
-		a.Reason += "; in there now: " + strings.Join(t.Others, ", ")
+		a.Reason += "; processes in the namespace: " + strings.Join(t.Others, ", ")
 	}
 	if t.Why != "" {
 		a.Reason += "; " + t.Why
@@ -52,7 +52,7 @@ func (t Tampering) Alert(node string) Alert {
 		a.Verdict = policy.Deny
 		a.Reason += "; Bulkhead's rules were not changed"
 	} else {
-		a.Reason += "; Bulkhead's rules are being put back"
+		a.Reason += "; Bulkhead's rules are being restored"
 	}
 	a.why = t.Why
 	a.Breaks = t.Table

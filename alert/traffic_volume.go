@@ -109,7 +109,7 @@ type Sent struct {
 func (s Sent) Alert(node string) Alert {
 	a := Alert{Kind: Volume, Severity: Medium, Client: workloadParty(s.Workload), Verdict: policy.Allow, Count: 1,
 		Time: s.Time, First: s.Time.Add(-s.Span), Last: s.Time, Node: node, cause: "volume"}
-	a.Reason = fmt.Sprintf("%s sent %s in %s; the most that %s sent in so short a time in the last week is %s",
+	a.Reason = fmt.Sprintf("%s sent %s in %s; the most that %s sent in an equal interval during the last week is %s",
 		a.Client.name(), size(s.Bytes), s.Span.Round(time.Second), a.Client.Service, size(s.Usual))
 	var peers []string
 	for _, e := range s.Peers[:min(len(s.Peers), maxNamed)] {
@@ -117,9 +117,9 @@ func (s Sent) Alert(node string) Alert {
 	}
 	if len(peers) > 0 {
 		a.Server, a.Protocol, a.Port = Party{Service: s.Peers[0].Server}, s.Peers[0].Protocol, s.Peers[0].Port
-		a.Reason += "; it was in touch with " + strings.Join(peers, ", ")
+		a.Reason += "; its peers were " + strings.Join(peers, ", ")
 	}
-	a.Advice = "find out what " + a.Client.name() + " sent: a backup, a migration, or somebody who takes data away"
+	a.Advice = "find out what " + a.Client.name() + " sent; it may be a backup, a migration or data exfiltration"
 	return a
 }
 

@@ -49,8 +49,8 @@ func repeated(n int, of uint64) (out []uint64) {
 func TestVolumeSentence(t *testing.T) {
 	a := Sent{Time: morning, Span: 10 * time.Second, Workload: shop(t).Find("shop", "web-1"), Bytes: 200 << 20, Usual: 90 << 10,
 		Peers: []Edge{{Server: "shop/db", Protocol: identity.TCP, Port: 5432}}}.Alert("n1")
-	want := "medium volume shop/web → shop/db allow: shop/web-1 sent 200 MiB in 10s; the most that shop/web sent in so short a time in the last week is 90 KiB; it was in touch with shop/db TCP/5432\n" +
-		"  find out what shop/web-1 sent: a backup, a migration, or somebody who takes data away"
+	want := "medium volume shop/web → shop/db allow: shop/web-1 sent 200 MiB in 10s; the most that shop/web sent in an equal interval during the last week is 90 KiB; its peers were shop/db TCP/5432\n" +
+		"  find out what shop/web-1 sent; it may be a backup, a migration or data exfiltration"
 	if line(a) != want {
 		t.Errorf("got\n%s\nwant\n%s", line(a), want)
 	}

@@ -91,9 +91,9 @@ func (q *Questions) Ask(name string, w *identity.Workload, now time.Time) *Alert
 	a := Alert{Kind: DNSTunnel, Severity: High, Server: Party{Service: "dns", Name: domain}, Verdict: policy.Allow,
 		Time: now, First: d.since, Last: now, Count: uint64(len(d.names)), cause: "names under " + domain}
 	a.Client = workloadParty(w)
-	a.Reason = fmt.Sprintf("%s asked for %d names under %s: they can carry %.1f KiB to whoever answers for it; the last was %s",
+	a.Reason = fmt.Sprintf("%s queried %d names under %s, which can carry %.1f KiB to that domain's name server; the last was %s",
 		a.Client.name(), len(d.names), domain, told/1024, name)
-	a.Advice = "find out what runs in " + a.Client.name() + "; where the service has to ask so much, list the domain under alerts.dnsTunnel.ignore in the daemon's configuration"
+	a.Advice = "find out what runs in " + a.Client.name() + "; if these queries are expected, list the domain under alerts.dnsTunnel.ignore in the daemon's configuration"
 	return &a
 }
 

@@ -21,11 +21,11 @@ func TestDNSTunnel(t *testing.T) {
 		want  string // of the first alert
 	}{
 		{"random names", time.Second, 300, func(int) string { return fmt.Sprintf("%016x%016x.t.evil.example", r.Uint64(), r.Uint64()) },
-			"shop/web-1 asked for 233 names under evil.example: they can carry 4.0 KiB"},
+			"shop/web-1 queried 233 names under evil.example, which can carry 4.0 KiB"},
 		{"the same, one in four minutes", 4 * time.Minute, 300, func(int) string { return fmt.Sprintf("%016x%016x.t.evil.example", r.Uint64(), r.Uint64()) },
-			"shop/web-1 asked for 233 names"},
+			"shop/web-1 queried 233 names"},
 		{"short ones", time.Second, 3000, func(i int) string { return fmt.Sprintf("%06x.evil.example", r.Uint32()&0xffffff) },
-			"shop/web-1 asked for 1"},
+			"shop/web-1 queried 1"},
 		{"one name, ever again", time.Second, 100000, func(int) string { return "0123456789abcdef0123456789abcdef.evil.example" }, ""},
 		{"a cloud's endpoints", time.Second, 5000, func(i int) string { return fmt.Sprintf("svc%d.%s.cloud.example", i%40, regions[i%5]) }, ""},
 		{"names of the cluster", time.Second, 5000, func(i int) string { return fmt.Sprintf("%x.shop.svc.cluster.local", r.Uint64()) }, ""},

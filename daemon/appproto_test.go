@@ -79,7 +79,7 @@ func TestProtocolOfEdge(t *testing.T) {
 		n.must(err)
 	}
 	a := d.wantAlert(alert.ProtocolMismatch, "of SSH", func(a alert.Alert) bool {
-		return a.Reason == "shop/web-2 speaks SSH with shop/db on TCP/5432, where shop/web always spoke PostgreSQL"
+		return a.Reason == "shop/web-2 uses SSH with shop/db on TCP/5432, where shop/web previously always used PostgreSQL"
 	})
 	if a.Technique != "T1571" || a.Severity != alert.High {
 		t.Errorf("alert %+v", a)

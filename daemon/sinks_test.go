@@ -113,7 +113,7 @@ func TestSinkAway(t *testing.T) {
 	here.has(t, "a", "b", "c")
 	eventually(t, "warning", func() error {
 		if w := d.sinks.warnings(); len(w) != 1 || !strings.HasPrefix(w[0], "4 alerts cannot be delivered to webhook 127.0.0.1:") ||
-			!strings.HasSuffix(w[0], "it answers 503 Service Unavailable: ; they wait on disk") {
+			!strings.HasSuffix(w[0], "the receiver returned 503 Service Unavailable: ; they wait on disk") {
 			return fmt.Errorf("%q", w)
 		}
 		return nil

@@ -36,7 +36,7 @@ func (c *Config) tls() (*tls.Config, error) {
 		}
 		out.RootCAs = x509.NewCertPool()
 		if !out.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("%s: no certificate in PEM", c.CAFile)
+			return nil, fmt.Errorf("%s: contains no PEM certificate", c.CAFile)
 		}
 	}
 	if c.CertFile != "" {
@@ -103,7 +103,7 @@ func judge(answer *http.Response, text []byte) error {
 	if answer.StatusCode/100 == 2 {
 		return nil
 	}
-	err := fmt.Errorf("it answers %s: %s", answer.Status, quote.Text(string(text[:min(len(text), saidOfAnswer)])))
+	err := fmt.Errorf("the receiver returned %s: %s", answer.Status, quote.Text(string(text[:min(len(text), saidOfAnswer)])))
 	switch answer.StatusCode {
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
 		return fmt.Errorf("%w: %w", ErrRejected, err)
@@ -114,7 +114,7 @@ func judge(answer *http.Response, text []byte) error {
 // withoutURL takes out of an error where the request went: a URL may hold a secret.
 func withoutURL(err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("it did not answer within %v", sendTimeout)
+		return fmt.Errorf("the receiver did not respond within %v", sendTimeout)
 	}
 	var u *url.Error
 	if errors.As(err, &u) {

@@ -100,16 +100,16 @@ func (c *Config) Check(bad func(key, format string, args ...any)) {
 		switch {
 		case f.path == "":
 		case !slices.Contains(f.kinds, c.Kind):
-			bad(f.key, "not for %s", c.Kind)
+			bad(f.key, "not supported for %s", c.Kind)
 		case !filepath.IsAbs(f.path):
 			bad(f.key, "%q: want an absolute path", f.path)
 		}
 	}
 	if (c.CertFile == "") != (c.KeyFile == "") {
-		bad("certFile", "certFile and keyFile go together")
+		bad("certFile", "certFile and keyFile must be set together")
 	}
 	if c.Format != FormatAlert && c.Kind != Syslog && c.Kind != Webhook {
-		bad("format", "not for %s", c.Kind)
+		bad("format", "not supported for %s", c.Kind)
 	}
 }
 

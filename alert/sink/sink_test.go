@@ -134,8 +134,8 @@ func TestCloudEvent(t *testing.T) {
 // TestAnswers: what a receiver never takes is told apart from what it may take later, and no URL is repeated.
 func TestAnswers(t *testing.T) {
 	for status, want := range map[int]string{
-		200: "", 202: "", 400: "rejected: it answers 400 Bad Request: ", 422: "rejected: it answers 422 Unprocessable Entity: ",
-		302: "it answers 302 Found: ", 401: "it answers 401 Unauthorized: ", 429: "it answers 429 Too Many Requests: ", 503: "it answers 503 Service Unavailable: ",
+		200: "", 202: "", 400: "rejected: the receiver returned 400 Bad Request: ", 422: "rejected: the receiver returned 422 Unprocessable Entity: ",
+		302: "the receiver returned 302 Found: ", 401: "the receiver returned 401 Unauthorized: ", 429: "the receiver returned 429 Too Many Requests: ", 503: "the receiver returned 503 Service Unavailable: ",
 	} {
 		url, got := receive(t, status)
 		err := open(t, Config{Kind: Webhook, URL: url}).Deliver(t.Context(), scan())
@@ -153,7 +153,7 @@ func TestAnswers(t *testing.T) {
 	defer silent.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	if err := open(t, Config{Kind: Webhook, URL: silent.URL}).Deliver(ctx, scan()); err == nil || err.Error() != "it did not answer within 15s" {
+	if err := open(t, Config{Kind: Webhook, URL: silent.URL}).Deliver(ctx, scan()); err == nil || err.Error() != "the receiver did not respond within 15s" {
 		t.Errorf("a silent receiver: %v", err)
 	}
 	s := httptest.NewServer(nil)
@@ -283,9 +283,9 @@ func TestCheck(t *testing.T) {
 		{Config{Kind: Syslog, URL: "http://logs:514"}, "syslog: want a URL that begins with unix://, udp://, tcp://, tls://"},
 		{Config{Kind: Webhook, URL: "https://x/%zz-secret"}, "webhook: not a URL"},
 		{Config{Kind: Alertmanager, URL: "http:///x"}, "alertmanager: no host"},
-		{Config{Kind: OTLP, URL: "http://x", SecretFile: "/s"}, "secretFile: not for otlp"},
-		{Config{Kind: OTLP, URL: "http://x", Format: FormatOCSF}, "format: not for otlp"},
-		{Config{Kind: OTLP, URL: "https://x", CertFile: "/c"}, "certFile: certFile and keyFile go together"},
+		{Config{Kind: OTLP, URL: "http://x", SecretFile: "/s"}, "secretFile: not supported for otlp"},
+		{Config{Kind: OTLP, URL: "http://x", Format: FormatOCSF}, "format: not supported for otlp"},
+		{Config{Kind: OTLP, URL: "https://x", CertFile: "/c"}, "certFile: certFile and keyFile must be set together"},
 		{Config{Kind: Webhook, URL: "https://x", TokenFile: "t"}, `tokenFile: "t": want an absolute path`},
 	} {
 		c.cfg.Severity = alert.Low

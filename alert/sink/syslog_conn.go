@@ -16,7 +16,7 @@ import (
 )
 
 // errHungUp says that the receiver ended the connection: what it had not read yet is lost there.
-var errHungUp = errors.New("it ended the connection")
+var errHungUp = errors.New("the receiver closed the connection")
 
 // ackEvery is how often it is looked whether the receiver's machine has what was sent.
 const ackEvery = 2 * time.Millisecond

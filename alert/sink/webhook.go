@@ -44,7 +44,7 @@ func (w *webhookSink) sign(id string, now time.Time, body []byte) (string, error
 	}
 	key, err := standardwebhooks.NewWebhook(strings.TrimSpace(string(secret)))
 	if err != nil {
-		return "", fmt.Errorf("%s: want a key in base64, such as of: openssl rand -base64 32", w.cfg.SecretFile)
+		return "", fmt.Errorf("%s: want a key in base64, for example from: openssl rand -base64 32", w.cfg.SecretFile)
 	}
 	return key.Sign(id, now, body)
 }

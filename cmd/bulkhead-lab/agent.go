@@ -12,7 +12,7 @@ import (
 func agent(w *which) *cobra.Command {
 	return &cobra.Command{
 		Use:    "agent",
-		Short:  "The lab's process of listeners and probes",
+		Short:  "Run the lab's listeners and probes",
 		Hidden: true,
 		Args:   cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

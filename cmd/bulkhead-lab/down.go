@@ -13,9 +13,8 @@ func down(w *which) *cobra.Command {
 	return &cobra.Command{
 		Use:   "down",
 		Short: "Remove a lab: processes, namespaces, files",
-		Long: `Remove a lab: processes, namespaces, files. Works on one that is half made or half gone as well, and
-twice.`,
-		Args: cobra.NoArgs,
+		Long:  `Remove a lab's processes, namespaces and files. The command is idempotent and also removes incomplete labs.`,
+		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			name, err := w.existing()
 			if errors.Is(err, lab.ErrNoLab) {

@@ -15,23 +15,23 @@ import (
 func nodes(w *which) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "node",
-		Short: "Simulate faults of nodes: stop, kill, freeze, partition, delay",
-		Long: `Simulate faults of nodes. Daemons: stop (SIGTERM), start, kill (SIGKILL), freeze and thaw
-(SIGSTOP, SIGCONT); rules stay active meanwhile. The LAN between nodes: cut and lose (nftables on
-its bridge), unplug and plug (the link), bend (a relay that delays, doubles and reorders frames);
-heal ends all that.`,
+		Short: "Simulate node failures: stop, kill, freeze, partition, delay",
+		Long: `Simulate node failures.
+
+The commands stop, start, kill, freeze and thaw act on daemons; their rules stay active. The commands cut,
+lose, unplug, plug and bend act on the network between nodes, and heal reverts them.`,
 	}
 	for _, d := range []struct {
 		use, short string
 		do         func(context.Context, *lab.Lab, string) error
 	}{
-		{"stop", "End daemons with SIGTERM; rules stay", func(_ context.Context, l *lab.Lab, n string) error { return l.StopDaemon(n) }},
-		{"start", "Start daemons again and wait until they answer", func(ctx context.Context, l *lab.Lab, n string) error { return l.StartDaemon(ctx, n) }},
-		{"kill", "End daemons with SIGKILL; rules stay", func(_ context.Context, l *lab.Lab, n string) error { return l.KillDaemon(n) }},
-		{"freeze", "Stop daemons where they are (SIGSTOP)", func(_ context.Context, l *lab.Lab, n string) error { return l.FreezeDaemon(n) }},
-		{"thaw", "Let frozen daemons go on", func(_ context.Context, l *lab.Lab, n string) error { return l.ThawDaemon(n) }},
-		{"unplug", "Pull the nodes' cables", func(_ context.Context, l *lab.Lab, n string) error { return l.Unplug(n) }},
-		{"plug", "Put the nodes' cables in again", func(_ context.Context, l *lab.Lab, n string) error { return l.Plug(n) }},
+		{"stop", "Stop daemons with SIGTERM; rules stay active", func(_ context.Context, l *lab.Lab, n string) error { return l.StopDaemon(n) }},
+		{"start", "Restart daemons and wait until they respond", func(ctx context.Context, l *lab.Lab, n string) error { return l.StartDaemon(ctx, n) }},
+		{"kill", "Kill daemons with SIGKILL; rules stay active", func(_ context.Context, l *lab.Lab, n string) error { return l.KillDaemon(n) }},
+		{"freeze", "Suspend daemons (SIGSTOP)", func(_ context.Context, l *lab.Lab, n string) error { return l.FreezeDaemon(n) }},
+		{"thaw", "Resume suspended daemons (SIGCONT)", func(_ context.Context, l *lab.Lab, n string) error { return l.ThawDaemon(n) }},
+		{"unplug", "Take the nodes' network links down", func(_ context.Context, l *lab.Lab, n string) error { return l.Unplug(n) }},
+		{"plug", "Bring the nodes' network links up", func(_ context.Context, l *lab.Lab, n string) error { return l.Plug(n) }},
 	} {
 		cmd.AddCommand(&cobra.Command{
 			Use: d.use + " NODE...", Short: d.short, Args: cobra.MinimumNArgs(1),
@@ -77,7 +77,7 @@ func cut(w *which) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringSliceVar(&from, "from", nil, "the other side (default: all others)")
-	cmd.Flags().BoolVar(&gossip, "gossip", false, "only what daemons say to each other; pods' connections pass")
+	cmd.Flags().BoolVar(&gossip, "gossip", false, "affect only gossip, not pod traffic")
 	return cmd
 }
 
@@ -99,24 +99,24 @@ func lose(w *which) *cobra.Command {
 			return l.Lose(traffic(gossip), percent, args[1:]...)
 		},
 	}
-	cmd.Flags().BoolVar(&gossip, "gossip", false, "only what daemons say to each other")
+	cmd.Flags().BoolVar(&gossip, "gossip", false, "affect only gossip, not pod traffic")
 	return cmd
 }
 
 func shapeFlags(cmd *cobra.Command) *lab.Shape {
 	s := &lab.Shape{}
 	f := cmd.Flags()
-	f.DurationVar(&s.Delay, "delay", 0, "how late each frame comes, in each direction")
-	f.DurationVar(&s.Jitter, "jitter", 0, "up to how much later; frames overtake each other")
-	f.IntVar(&s.Duplicate, "duplicate", 0, "how many frames in a hundred come twice")
-	f.IntVar(&s.Lose, "lose", 0, "how many frames in a hundred get lost")
+	f.DurationVar(&s.Delay, "delay", 0, "delay of each frame, in each direction")
+	f.DurationVar(&s.Jitter, "jitter", 0, "maximum additional random delay, which reorders frames")
+	f.IntVar(&s.Duplicate, "duplicate", 0, "percentage of frames to duplicate")
+	f.IntVar(&s.Lose, "lose", 0, "percentage of frames to drop")
 	return s
 }
 
 func bend(w *which) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "bend NODE...",
-		Short:   "Delay, double, reorder and lose the nodes' frames, until heal",
+		Short:   "Delay, duplicate, reorder and drop the nodes' frames, until heal",
 		Example: "  bulkhead-lab node bend n1 n2 --delay 20ms --jitter 30ms --duplicate 5",
 		Args:    cobra.MinimumNArgs(1),
 	}
@@ -139,7 +139,7 @@ func bend(w *which) *cobra.Command {
 func heal(w *which) *cobra.Command {
 	return &cobra.Command{
 		Use:   "heal [NODE...]",
-		Short: "End every fault of the LAN at these nodes; without any, all",
+		Short: "Remove all network faults from these nodes (default: all nodes)",
 		RunE: func(_ *cobra.Command, args []string) error {
 			l, err := w.open()
 			if err != nil {
@@ -153,7 +153,7 @@ func heal(w *which) *cobra.Command {
 // relay is the process behind bend; nobody else needs it.
 func relay() *cobra.Command {
 	var port string
-	cmd := &cobra.Command{Use: "relay", Short: "A node's cable, in user space", Hidden: true, Args: cobra.NoArgs}
+	cmd := &cobra.Command{Use: "relay", Short: "Relay a node's frames in user space", Hidden: true, Args: cobra.NoArgs}
 	s := shapeFlags(cmd)
 	cmd.Flags().StringVar(&port, "port", "", "the node's end on the LAN")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

@@ -21,14 +21,14 @@ func probe(w *which) *cobra.Command {
 		Short: "Send real packets and print the verdicts",
 		Long: `Send real packets and print the verdicts. FILE is a JSON array of
   {"client": "ns/pod or IP", "server": "ns/pod or IP", "protocol": "TCP|UDP|SCTP|ICMP", "port": 80, "name" or "TCP/80"}
-and the answer is the same array with "verdict" ("allow" when an answer came back, else "deny"),
-"latency_ms", and "error" where there can be no verdict. An address that nobody has becomes a host
-of the outside network; a server may be a Service's address; ports where nobody listens get a
-listener for the time.`,
+
+The output is the same array with "verdict" ("allow" if a reply arrived, otherwise "deny"),
+"latency_ms", and "error" if the probe could not be sent. An unknown address becomes an external host.
+A server may be a Service address. A closed port gets a temporary listener.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if file == "" {
-				return errors.New("probe: want questions: --probes FILE")
+				return errors.New("probe: --probes FILE is required")
 			}
 			probes, err := readProbes(file, cmd.InOrStdin())
 			if err != nil {
@@ -47,8 +47,8 @@ listener for the time.`,
 			return writeProbes(answers, output, cmd.OutOrStdout())
 		},
 	}
-	cmd.Flags().StringVar(&file, "probes", "", "file of questions; - for standard input")
-	cmd.Flags().StringVarP(&output, "output", "o", "", "file for the answers (default standard output)")
+	cmd.Flags().StringVar(&file, "probes", "", "JSON file of probes; - for stdin")
+	cmd.Flags().StringVarP(&output, "output", "o", "", "output file (default: stdout)")
 	return cmd
 }
 

@@ -23,16 +23,16 @@ func root() *cobra.Command {
 	w := &which{}
 	cmd := &cobra.Command{
 		Use:   "bulkhead-lab",
-		Short: "A cluster on one machine, made of network namespaces",
-		Long: `A cluster on one machine, made of network namespaces. Each node of the manifests is a namespace
-with its own bulkheadd; each pod is one behind it, made by a real CNI chain and listening on its
-container ports; every other address is a host of an outside network. Nothing of it touches the
-machine's own network, and 'down' leaves nothing. Needs root.`,
+		Short: "Run a test cluster in network namespaces on one machine",
+		Long: `Run a test cluster in network namespaces on one machine. Each node is a namespace with its own bulkheadd.
+Each pod is a namespace that is attached by a real CNI chain and listens on its container ports. All other
+addresses are hosts on a simulated external network. The lab does not change the machine's own network, and
+"down" removes it completely. Requires root.`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
 	f := cmd.PersistentFlags()
-	f.StringVar(&w.name, "name", os.Getenv("BULKHEAD_LAB"), "the lab's name (environment BULKHEAD_LAB; default: made of the working directory)")
+	f.StringVar(&w.name, "name", os.Getenv("BULKHEAD_LAB"), "the lab's name (environment BULKHEAD_LAB; default: derived from the working directory)")
 	f.StringVar(&w.dir, "dir", "", "the lab's folder (default /run/bulkhead-lab/NAME)")
 	cmd.AddCommand(up(w), execute(w), probe(w), nodes(w), status(w), down(w), agent(w), relay(), play(), shop())
 	return cmd
@@ -89,7 +89,7 @@ func (w *which) existing() (string, error) {
 			return list[0], nil
 		}
 		if len(list) > 1 {
-			return "", fmt.Errorf("several labs: %s; say which with --name", strings.Join(list, ", "))
+			return "", fmt.Errorf("several labs: %s; select one with --name", strings.Join(list, ", "))
 		}
 	}
 	return "", fmt.Errorf("%w; make one with: bulkhead-lab up -f FILES", lab.ErrNoLab)

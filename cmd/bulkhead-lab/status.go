@@ -11,7 +11,7 @@ func status(w *which) *cobra.Command {
 	var output string
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the lab's nodes and pods, and what runs",
+		Short: "Show the lab's nodes, pods and processes",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := w.open()

@@ -19,9 +19,9 @@ func up(w *which) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "up -f FILES",
 		Short: "Create a lab from Kubernetes manifests",
-		Long: `Create a lab from Kubernetes manifests: Namespace, Node, Pod and Service; NetworkPolicy, Policy and
-ClusterNetworkPolicy, which are applied on every node. Pods keep their podIPs and nodes; those without get some.
-Ready when every pod answers on its ports and every policy is active.`,
+		Long: `Create a lab from Namespace, Node, Pod and Service manifests. NetworkPolicy, Policy and ClusterNetworkPolicy
+objects are applied on every node. Pods keep their podIPs and nodes; missing ones are assigned. The command
+returns when every pod responds on its ports and every policy is active.`,
 		Example: "  bulkhead-lab up -f examples/shop/shop.yaml\n  bulkhead-lab up -f cluster.yaml -f policies/ --name test --mode alert",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Files = append(o.Files, args...) // -f *.yaml, expanded by the shell
@@ -50,15 +50,15 @@ Ready when every pod answers on its ports and every policy is active.`,
 	f := cmd.Flags()
 	f.StringArrayVarP(&o.Files, "file", "f", nil, "manifests, or a directory of manifests (repeatable)")
 	f.StringVar(&o.Mode, "mode", "", "learn, alert or enforce (default: enforce with policies, learn without)")
-	f.StringVar(&o.Bin, "bin", "", "folder of the programs (environment BULKHEAD_BIN; default: where this one is)")
-	f.StringVar(&o.Chain, "chain", "", "CNI chain of the pods: a file, or one of "+strings.Join(lab.ChainNames(), ", ")+" (environment BULKHEAD_CHAIN; default: bridge and ours)")
+	f.StringVar(&o.Bin, "bin", "", "directory of the Bulkhead programs (environment BULKHEAD_BIN; default: this program's directory)")
+	f.StringVar(&o.Chain, "chain", "", "CNI chain of the pods: a file, or one of "+strings.Join(lab.ChainNames(), ", ")+" (environment BULKHEAD_CHAIN; default: bridge and bulkhead-cni)")
 	f.StringArrayVar(&resolvers, "resolver", nil, "address for the pods' resolv.conf (default: Service kube-system/kube-dns)")
-	f.BoolVar(&o.AllowDNS, "allow-dns", false, "pods may always ask their resolvers (default: only where policy allows it, as in Kubernetes)")
-	f.IntVar(&o.Parallel, "parallel", 0, "pods attached at a time (default 4)")
-	f.BoolVar(&o.Alone, "alone", false, "tell each daemon of all pods (default: several nodes are a cluster and tell each other)")
-	f.BoolVar(&o.Over6, "over6", false, "the cluster's daemons reach each other over IPv6")
-	f.BoolVar(&o.NoBulkhead, "no-bulkhead", false, "bridge alone: neither plugin nor daemon")
-	f.BoolVar(&o.NoListen, "no-listen", false, "nobody listens on container ports")
+	f.BoolVar(&o.AllowDNS, "allow-dns", false, "always allow DNS to the pods' resolvers (default: only if policy allows it, as in Kubernetes)")
+	f.IntVar(&o.Parallel, "parallel", 0, "number of pods to attach concurrently (default 4)")
+	f.BoolVar(&o.Alone, "alone", false, "give each daemon the full inventory instead of forming a cluster")
+	f.BoolVar(&o.Over6, "over6", false, "use IPv6 between the daemons")
+	f.BoolVar(&o.NoBulkhead, "no-bulkhead", false, "use only the bridge plugin, without Bulkhead")
+	f.BoolVar(&o.NoListen, "no-listen", false, "do not listen on container ports")
 	_ = f.MarkHidden("no-bulkhead") // fails for a flag that is not there
 	_ = f.MarkHidden("no-listen")
 	return cmd

@@ -18,9 +18,9 @@ func (a *app) audit() *cobra.Command {
 	cmd := a.Listing(&cobra.Command{
 		Use:   "audit [LINE]",
 		Short: "List the entries of the audit log",
-		Long:  `List the entries of the audit log: each change, its author and its source. With a LINE number, show the state
+		Long: `List the entries of the audit log: each change, its author and its source. With a LINE number, show the state
 before and after that change.`,
-		Args:  cli.MaxArgs(1, "one: LINE"),
+		Args: cli.MaxArgs(1, "one: LINE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
 				return a.auditLine(cmd, args[0])

@@ -58,7 +58,7 @@ func StandIn(clients, servers int, connect func(client, server int) (policy.Conn
 	case denied > 0 && denied < len(all):
 		return all[at], fmt.Sprintf("%d of %s are denied; this is %s", denied, compared, pair), nil
 	}
-	return all[at], fmt.Sprintf("%s stands for %s with the same verdict", pair, compared), nil
+	return all[at], fmt.Sprintf("%s represents %s with the same verdict", pair, compared), nil
 }
 
 // pairs gives all pairs of so many clients and servers, or, where there are too many, some with each of them.

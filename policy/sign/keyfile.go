@@ -23,7 +23,7 @@ func FormatPrivate(key ed25519.PrivateKey) ([]byte, error) {
 func ParsePrivate(text []byte) (ed25519.PrivateKey, error) {
 	block, _ := pem.Decode(text)
 	if block == nil || block.Type != pemType {
-		return nil, errors.New("no private key in it: want PEM with BEGIN PRIVATE KEY, as bulkhead policy keygen writes it")
+		return nil, errors.New("no private key found: want a PEM file with BEGIN PRIVATE KEY, from bulkhead policy keygen")
 	}
 	key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {

@@ -110,7 +110,7 @@ func (d *Document) Order() (*Order, error) {
 		o.Of = f.text("spec.", spec, "kind")
 		o.Shadow, _ = spec["shadow"].(bool)
 		if o.Of == "" {
-			f.bad("spec.kind: want the kind of the policy that goes")
+			f.bad("spec.kind: want the kind of the policy to remove")
 		}
 	}
 	if o.Name == "" {
@@ -134,7 +134,7 @@ func (f *fields) bad(format string, args ...any) {
 func (f *fields) mapping(in map[string]any, key string) map[string]any {
 	m, ok := in[key].(map[string]any)
 	if !ok {
-		f.bad("%s: want keys with values", key)
+		f.bad("%s: want a mapping", key)
 	}
 	return m
 }
@@ -154,7 +154,7 @@ func (f *fields) only(path string, in map[string]any, known ...string) {
 			found = found || k == key
 		}
 		if !found {
-			f.bad("%s%.40s: unknown field; known are %s", path, key, strings.Join(known, ", "))
+			f.bad("%s%.40s: unknown field; valid fields are %s", path, key, strings.Join(known, ", "))
 		}
 	}
 }

@@ -158,8 +158,8 @@ func TestNotSigned(t *testing.T) {
 		{"metadata: {name: a}\n...\nmetadata: {name: b}\n", "two documents without --- between them"},
 		{"- a\n", "want a policy, got no mapping"},
 		{"kind: Policy\n", "metadata is missing"},
-		{"kind: NetworkPolicyList\nmetadata: {}\nitems: []\n", "a NetworkPolicyList: sign its items as documents of their own"},
-		{"kind: List\nitems: []\n", "a List: sign its items as documents of their own"},
+		{"kind: NetworkPolicyList\nmetadata: {}\nitems: []\n", "a NetworkPolicyList: sign its items as separate documents"},
+		{"kind: List\nitems: []\n", "a List: sign its items as separate documents"},
 		{"metadata: {annotations: x}\n", "metadata.annotations: want keys with values"},
 		{"a: " + strings.Repeat("[", 100) + strings.Repeat("]", 100) + "\nmetadata: {}\n", "line 1: values nested more than 64 deep"},
 	} {
@@ -205,10 +205,10 @@ func TestOrders(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"kind: Mode\nmetadata: {name: a}\nspec: {mode: 'off'}\n":                    `Mode: spec.mode "off": want learn, alert, enforce or default`,
-		"kind: Removal\nmetadata: {name: a}\nspec: {kind: Policy, all: true}\n":     `Removal: spec.all: unknown field; known are kind, shadow`,
-		"kind: Removal\nmetadata: {name: a}\nspec: {}\n":                            `Removal: spec.kind: want the kind of the policy that goes`,
+		"kind: Removal\nmetadata: {name: a}\nspec: {kind: Policy, all: true}\n":     `Removal: spec.all: unknown field; valid fields are kind, shadow`,
+		"kind: Removal\nmetadata: {name: a}\nspec: {}\n":                            `Removal: spec.kind: want the kind of the policy to remove`,
 		"kind: Removal\nmetadata: {namespace: a}\nspec: {kind: Policy}\n":           `Removal: metadata.name: missing`,
-		"kind: Removal\nmetadata: {name: a}\nspec: {kind: Policy}\nwhen: tonight\n": `Removal: when: unknown field; known are apiVersion, kind, metadata, spec`,
+		"kind: Removal\nmetadata: {name: a}\nspec: {kind: Policy}\nwhen: tonight\n": `Removal: when: unknown field; valid fields are apiVersion, kind, metadata, spec`,
 	} {
 		if _, err := ReadOrder([]byte("apiVersion: bulkhead.dev/v1alpha1\n" + text)); err == nil || err.Error() != want {
 			t.Errorf("%q: %v, want %s", text, err, want)

@@ -27,7 +27,7 @@ const (
 var (
 	ErrUnsigned  = errors.New("not signed")
 	ErrUntrusted = errors.New("signed with a key that is not trusted")
-	ErrForged    = errors.New("not what was signed: it was changed since, or the signature is another document's")
+	ErrForged    = errors.New("signature mismatch: the document was modified, or the signature belongs to another document")
 )
 
 // Serial orders the versions of one document.

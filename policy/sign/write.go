@@ -74,10 +74,10 @@ func Text(text []byte, key ed25519.PrivateKey, now time.Time, renew bool) ([]byt
 }
 
 func (d *Document) isList() error {
-	return fmt.Errorf("a %s: sign its items as documents of their own", d.kind)
+	return fmt.Errorf("a %s: sign its items as separate documents", d.kind)
 }
 
-var errLayout = errors.New("not a layout that lines can be added to")
+var errLayout = errors.New("the YAML layout does not allow adding lines")
 
 // insert writes the annotation as a line of its own, and leaves all others as they are.
 func (d *Document) insert(s Signature) ([]byte, error) {

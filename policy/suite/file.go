@@ -106,7 +106,7 @@ func ParsePort(s string) (Port, error) {
 	case err != nil && p.HasPorts():
 		return Port{Protocol: p, Name: port}, nil
 	case err != nil || n < low || n > high:
-		return Port{}, fmt.Errorf("port %q: %s is no number from %d to %d", s, port, low, high)
+		return Port{}, fmt.Errorf("port %q: %s is not a number from %d to %d", s, port, low, high)
 	}
 	return Port{Protocol: p, Number: uint16(n)}, nil
 }
@@ -221,7 +221,7 @@ func (r *reader) texts(n *yaml.Node, field string) []string {
 		r.bad(n, "%s: want at least one", field)
 	}
 	if len(items) > maxNames {
-		r.bad(n, "%s: %d items, bound %d", field, len(items), maxNames)
+		r.bad(n, "%s: %d items exceed the limit of %d", field, len(items), maxNames)
 		return nil
 	}
 	var out []string

@@ -83,7 +83,7 @@ func ParseProbes(name string, data []byte) ([]Probe, error) {
 		return nil, r.syntax(err)
 	}
 	if _, err := r.dec.Token(); err == nil {
-		return nil, r.errorf(r.dec.InputOffset(), "something follows the array of probes")
+		return nil, r.errorf(r.dec.InputOffset(), "unexpected data after the array of probes")
 	}
 	return out, nil
 }
@@ -233,7 +233,7 @@ func (p *Probe) readPort(value json.RawMessage) error {
 		given := slices.ContainsFunc(p.fields, func(f field) bool { return f.key == `"protocol"` })
 		if was := p.Protocol; p.readProtocol(quoted) == nil {
 			if s = rest; given && was != p.Protocol {
-				return fmt.Errorf("%s: protocol says %s", value, was)
+				return fmt.Errorf("%s: conflicts with protocol %s", value, was)
 			}
 		}
 	}
@@ -286,7 +286,7 @@ func (c *Cluster) ask(set *policy.Set, p *Probe) (policy.Decision, error) {
 		return none, fmt.Errorf("server: %w", err)
 	}
 	if client.VIP {
-		return none, fmt.Errorf("client: %s: a Service's address opens no connections", p.Client)
+		return none, fmt.Errorf("client: %s: a Service address cannot be a client", p.Client)
 	}
 	from, to, ok := Family(client, server)
 	if !ok {

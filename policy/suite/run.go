@@ -78,7 +78,7 @@ func (c *Cluster) Ends(client, server string) (from, to []Member, err error) {
 		return nil, nil, fmt.Errorf("client: %w", err)
 	}
 	if len(from) > 0 && from[0].VIP {
-		return nil, nil, fmt.Errorf("client: %s: a Service's address opens no connections", client)
+		return nil, nil, fmt.Errorf("client: %s: a Service address cannot be a client", client)
 	}
 	if to == nil {
 		if to, err = c.Find(server, from); err != nil {

@@ -163,7 +163,7 @@ func TestProbePorts(t *testing.T) {
 		`"port": "ICMP/8"`:                    "ICMP/8",
 		`"protocol": "ICMP"`:                  "ICMP/8",
 		`"port": "UDP/53", "protocol": "UDP"`: "UDP/53",
-		`"port": "UDP/53", "protocol": "TCP"`: `p:1: probe 0: port: "UDP/53": protocol says TCP`,
+		`"port": "UDP/53", "protocol": "TCP"`: `p:1: probe 0: port: "UDP/53": conflicts with protocol TCP`,
 		`"port": "TCP/70000"`:                 `p:1: probe 0: port: 70000: out of range 1-65535`,
 	} {
 		list, err := ParseProbes("p", []byte(`[{"client": "a/b", "server": "a/c", `+fields+`}]`))
