@@ -36,7 +36,7 @@ func (s *State) configure(n *Node, inv *kube.Inventory, more map[string]any) err
 		"stateDir": filepath.Join(n.Dir, "state"), "policyDir": n.policyDir(), "inventoryDir": filepath.Join(n.Dir, "inventory"),
 		"holder":   n.holder(),
 		"alertLog": filepath.Join(n.Dir, "alerts.jsonl"), "defaultMode": s.Mode, "allowDNS": s.AllowDNS,
-		"containerd": "", "podman": "", "crio": "", // no runtime makes a lab's pods
+		"containerd": "", "podman": "", "docker": "", "crio": "", // never attach the machine's own containers
 	}
 	if len(s.Resolvers) > 0 {
 		config["resolvers"] = s.Resolvers
