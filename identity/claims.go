@@ -225,6 +225,7 @@ func (ix *Index) completeLocked(r *record) Workload {
 		if len(w.NamespaceLabels) == 0 {
 			w.NamespaceLabels = d.told.NamespaceLabels
 		}
+		w.Operated = w.Operated || d.told.Operated
 		if len(w.Ports) == 0 {
 			w.Ports = d.told.Ports
 		}

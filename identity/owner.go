@@ -14,7 +14,7 @@ var (
 	ordinalSuffix = regexp.MustCompile(`-[0-9]{1,4}$`)
 	// A CronJob's Jobs have the scheduled minute behind their name; others a number, or a random or hashed end.
 	cronSuffix = regexp.MustCompile(`-[0-9]{8,10}$`)
-	runSuffix  = regexp.MustCompile(`-([0-9]{1,10}|[bcdfghjklmnpqrstvwxz2456789]{5,10})$`)
+	runSuffix  = regexp.MustCompile(`-([0-9]{1,14}|[bcdfghjklmnpqrstvwxz2456789]{5,10}|[0-9a-f]{7,40}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$`)
 )
 
 // words are what people write that looks as if it were random.
@@ -122,4 +122,10 @@ func jobOwner(job string) string {
 		return job
 	}
 	return strings.TrimSuffix(strip(runSuffix, job), "-manual")
+}
+
+// IsStateful reports whether the workload is a member of a stateful set: a pod of a StatefulSet, or one that an
+// operator manages individually.
+func (w *Workload) IsStateful() bool {
+	return w.Operated || w.Labels["statefulset.kubernetes.io/pod-name"] != ""
 }

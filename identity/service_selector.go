@@ -3,6 +3,7 @@ package identity
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
@@ -15,78 +16,67 @@ import (
 // exact is false where no labels do: the selector is then what the workloads have in common, and empty
 // where nothing is known of them.
 func (v *View) SelectorOf(s Service, order []string) (sel metav1.LabelSelector, exact bool) {
-	if len(order) == 0 {
-		order = DefaultLabelOrder
-	}
-	c := v.choiceOf(s, order)
-	// Who has ended may come again. Where the others that are gone stand in the way, only those count that
-	// are there.
-	for _, others := range [][]Labels{append(slices.Clone(c.running), c.ended...), c.running} {
-		c.others = others
-		if sel, ok := c.choose(s, order); ok {
+	return v.Selectors(s.Namespace, order).Of(s)
+}
+
+// Of is [View.SelectorOf] for a service of the indexed namespace.
+func (x *Selectors) Of(s Service) (sel metav1.LabelSelector, exact bool) {
+	c := x.choiceOf(s)
+	// A service that has ended may run again. It is ignored only if no selector can exclude it.
+	for _, c.withEnded = range []bool{true, false} {
+		if sel, ok := c.choose(); ok {
 			return sel, true
 		}
 	}
 	return metav1.LabelSelector{MatchLabels: c.stable}, false
 }
 
-// choice is what a selector of a service is made of.
+// choice holds the candidates for a service's selector.
 type choice struct {
-	stable, changing map[string]string // what its workloads share: labels that last, and those of a version
+	*Selectors
+	service          Service
+	stable, changing map[string]string // shared by its workloads: labels that last, and those of a version, role or member
 	has              map[string]bool   // labels that any of them has
-	running, ended   []Labels          // of other services of the namespace
-	others           []Labels          // that must not be selected
+	withEnded        bool              // services without a running workload must not be selected either
 }
 
-func (v *View) choiceOf(s Service, order []string) *choice {
-	c := &choice{stable: map[string]string{}, changing: map[string]string{}, has: map[string]bool{}}
-	var shared Labels
-	known, living := false, map[Service]Labels{}
-	for _, w := range v.In(s.Namespace) {
-		before, more := living[w.Service]
-		living[w.Service] = w.Labels
-		switch {
-		case w.HostNetwork, more && maps.Equal(before, w.Labels): // replicas have the same
-		case w.Service != s:
-			c.running = append(c.running, w.Labels)
-		case !known:
-			known, shared = true, w.Labels
-		default:
-			shared = both(shared, w.Labels)
-		}
-		if w.Service == s {
-			for k := range w.Labels {
-				c.has[k] = true
-			}
+func (x *Selectors) choiceOf(s Service) *choice {
+	c := &choice{Selectors: x, service: s, stable: map[string]string{}, changing: map[string]string{}, has: map[string]bool{}}
+	for _, set := range x.byService[s] {
+		for k := range set.labels {
+			c.has[k] = true
 		}
 	}
-	if v.memory != nil {
-		for _, r := range v.memory.in(s.Namespace) {
-			_, runs := living[r.Service()]
-			switch {
-			case r.Service() != s && !runs:
-				c.ended = append(c.ended, r.Labels)
-			case r.Service() != s:
-			case !known:
-				shared = r.Labels
-			default:
-				if was := both(shared, r.Labels); len(was) > 0 {
-					shared = was
-				}
-			}
-		}
-	}
+	shared := x.shared(s)
 	for k, val := range shared {
-		c.has[k] = true
+		namesMember := val != s.Name && series(val) == s.Name
 		switch {
 		case perWorkload[k], len(validation.IsQualifiedName(k)) > 0, len(validation.IsValidLabelValue(val)) > 0:
-		case (changing(k, val) || ofImage(k, shared)) && !slices.Contains(order, k):
+		case (changing(k, val) || ofImage(k, shared) || runtimeRole(k, val) || namesMember) && !slices.Contains(x.order, k):
 			c.changing[k] = val
 		default:
 			c.stable[k] = val
 		}
 	}
 	return c
+}
+
+// ownerLabels returns the labels that distinguish this installation from a second one of the same software. They
+// are part of the selector even while there is no second one.
+func (c *choice) ownerLabels() map[string]string {
+	out, operated := map[string]string{}, false
+	for k, val := range c.stable {
+		cluster := clusterKey.MatchString(k)
+		if cluster || slices.Contains(installationLabels, k) && strings.HasPrefix(c.service.Name+"-", val+"-") {
+			out[k], operated = val, operated || cluster
+		}
+	}
+	for k, val := range c.stable {
+		if operated && kindKey.MatchString(k) { // an operator's jobs and proxies have the cluster label too
+			out[k] = val
+		}
+	}
+	return out
 }
 
 // both are the labels that two have alike.
@@ -102,14 +92,17 @@ func both(a, b Labels) Labels {
 
 // choose tries the plainest first: the label that says the service's name; those by which charts tell
 // their parts apart; the fewest that do; those, less what only others have; the labels of a version.
-func (c *choice) choose(s Service, order []string) (metav1.LabelSelector, bool) {
+func (c *choice) choose() (metav1.LabelSelector, bool) {
+	name, order, named := c.service.Name, c.order, c.ownerLabels()
 	parts := slices.Concat(installationLabels, partLabels, composeLabels) // say little alone: other charts have parts of that name
 	for _, key := range append(slices.Clone(order), sortedKeys(c.stable)...) {
-		if one := map[string]string{key: s.Name}; c.stable[key] == s.Name && !slices.Contains(parts, key) && c.only(one) {
-			return metav1.LabelSelector{MatchLabels: one}, true
+		if c.stable[key] != name || slices.Contains(parts, key) {
+			continue
+		}
+		if named[key] = name; c.only(named) {
+			return metav1.LabelSelector{MatchLabels: named}, true
 		}
 	}
-	named := map[string]string{}
 	for _, keys := range [][]string{order, installationLabels, partLabels, composeLabels} {
 		for _, key := range keys {
 			if val, ok := c.stable[key]; ok {
@@ -143,9 +136,18 @@ func (c *choice) choose(s Service, order []string) (metav1.LabelSelector, bool) 
 // composeLabels are those by which Compose tells its services apart.
 var composeLabels = []string{"com.docker.compose.project", "com.docker.compose.service", "io.podman.compose.project", "io.podman.compose.service"}
 
-// only says that no other has these labels. The service's own workloads have them.
+// only reports whether no other service has these labels.
 func (c *choice) only(labels map[string]string) bool {
-	return len(labels) > 0 && !slices.ContainsFunc(c.others, func(o Labels) bool { return o.hasAll(labels) })
+	for set := range c.matching(labels) {
+		if c.excludes(set) {
+			return false
+		}
+	}
+	return len(labels) > 0
+}
+
+func (c *choice) excludes(set *labelSet) bool {
+	return set.service != c.service && (c.withEnded || !set.remembered)
 }
 
 func (l Labels) hasAll(want map[string]string) bool {
@@ -178,8 +180,9 @@ func (c *choice) without(labels map[string]string) (metav1.LabelSelector, bool) 
 	if len(labels) == 0 {
 		return sel, false
 	}
-	for _, o := range c.others {
-		if !o.hasAll(labels) || slices.ContainsFunc(sel.MatchExpressions, func(x metav1.LabelSelectorRequirement) bool { _, has := o[x.Key]; return has }) {
+	for set := range c.matching(labels) {
+		o := set.labels
+		if !c.excludes(set) || slices.ContainsFunc(sel.MatchExpressions, func(x metav1.LabelSelectorRequirement) bool { _, has := o[x.Key]; return has }) {
 			continue
 		}
 		at := slices.IndexFunc(sortedKeys(o), func(k string) bool { return !c.has[k] && lasts(k, o) })

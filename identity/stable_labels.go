@@ -46,6 +46,26 @@ func changing(key, value string) bool {
 	return perWorkload[key] || changingKey.MatchString(key) || changingValue.MatchString(value) && strings.ContainsAny(value, "0123456789")
 }
 
+// Conventions of operators and release tools.
+var (
+	clusterKey = regexp.MustCompile(`(?i)cluster([-_.]?name)?$`)
+	kindKey    = regexp.MustCompile(`(?i)(application|role|component|kind|type)$`)
+	roleKey    = regexp.MustCompile(`(?i)(role|state|status|leader|primary|master|active|standby|sealed|initialized|ready|healthy)$`)
+	roleValue  = regexp.MustCompile(`(?i)^(true|false|yes|no|primary|secondary|master|slave|replica|leader|follower|candidate|active|passive|promoted|online|offline|ready|.*standby.*)$`)
+	trackKey   = regexp.MustCompile(`(?i)(^|[^a-z])(track|canary|slot|variant|version|revision|template-hash)$`)
+	trackValue = regexp.MustCompile(`^(blue|green|canary|stable)$`)
+)
+
+// runtimeRole reports whether a label describes a role that moves between pods on failover.
+func runtimeRole(key, value string) bool {
+	return roleKey.MatchString(key) && roleValue.MatchString(value)
+}
+
+// trackLabel reports whether a label distinguishes releases of one application that run side by side.
+func trackLabel(key, value string) bool {
+	return trackKey.MatchString(key) || trackValue.MatchString(value) && !slices.Contains(DefaultLabelOrder, key)
+}
+
 // ofImage says whether a container has a label from its image: a plain "name" beside a vendor's, too.
 func ofImage(key string, l Labels) bool {
 	return imageKeys[key] || key == "name" && l["vendor"] != "" ||

@@ -22,6 +22,12 @@ var controllerKinds = map[string]string{
 	"Job": "batch", "CronJob": "batch",
 }
 
+// isOperator reports whether the kind of a pod's owner is a custom controller. A Node owns static pods.
+func isOperator(kind string) bool {
+	_, builtIn := controllerKinds[kind]
+	return !builtIn && kind != "" && kind != "Node"
+}
+
 // controller is one of them: the fields that they have in common, and where each has its template.
 type controller struct {
 	metav1.ObjectMeta `json:"metadata"`

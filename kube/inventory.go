@@ -112,6 +112,7 @@ func workload(p *corev1.Pod, ns identity.Labels) identity.Workload {
 		Service:         identity.ServiceOfPod(p.Namespace, p.Name, owner(p), identity.Labels(p.Labels), nil),
 		Ports:           containerPorts(p),
 		HostNetwork:     p.Spec.HostNetwork,
+		Operated:        isOperator(owner(p).Kind),
 		Source:          identity.SourceInventory,
 	}
 	if w.Labels == nil {
