@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// Dirty returns the known edges that changed since it was last called, sorted. Nothing is ever taken
-// out of a baseline.
+// Dirty returns the known edges that changed since it was last called, sorted.
 func (b *Baseline) Dirty() []Known {
 	b.mu.Lock()
 	defer b.mu.Unlock()

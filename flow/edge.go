@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -75,13 +76,10 @@ func (e End) Compare(o End) int {
 		}
 		return int(k)
 	}
-	return cmp.Or(
-		cmp.Compare(rank(e.Kind), rank(o.Kind)),
-		cmp.Compare(e.Service.Namespace, o.Service.Namespace),
-		cmp.Compare(e.Service.Name, o.Service.Name),
-		cmp.Compare(e.Name, o.Name),
-		e.Addr.Compare(o.Addr),
-	)
+	if e.Service != o.Service && e.Kind == o.Kind { // the usual case: cmp.Or would evaluate every comparison
+		return cmp.Or(strings.Compare(e.Service.Namespace, o.Service.Namespace), strings.Compare(e.Service.Name, o.Service.Name))
+	}
+	return cmp.Or(rank(e.Kind)-rank(o.Kind), strings.Compare(e.Name, o.Name), e.Addr.Compare(o.Addr))
 }
 
 // Key tells edges apart: who calls whom, over which protocol, at which port of the server. The
@@ -101,8 +99,10 @@ func (k Key) Wide() Key {
 
 // Compare orders keys by client, server, protocol, port.
 func (k Key) Compare(o Key) int {
+	if k.Client != o.Client {
+		return k.Client.Compare(o.Client)
+	}
 	return cmp.Or(
-		k.Client.Compare(o.Client),
 		k.Server.Compare(o.Server),
 		cmp.Compare(k.Protocol, o.Protocol),
 		cmp.Compare(k.Port, o.Port),
@@ -154,6 +154,8 @@ type Edge struct {
 	Names    Earliest[DNSName]    // under which clients knew an address of the world, the first ones
 	Times    Occasions            // on which it was used
 	Early    bool                 // a client called it when it started
+	Adopted  bool                 // it was in use when observation of an already running client began
+	Activity uint64               // the highest [Record.Activity] of its long-lived connections
 	Held     string               // why it waits for a person's decision, see Review; empty: it does not
 	Decision Decision             // what a person said of it
 	Addrs    Earliest[netip.Addr] // behind an end of the world that has none of its own, the first ones
@@ -169,6 +171,14 @@ type Edge struct {
 // answered, and it does not wait for a decision. Only such edges teach.
 func (e *Edge) Allowed() bool {
 	return e.Count() > 0 && (e.Held == "" && e.Decision.At.IsZero() || e.Decision.Accepted)
+}
+
+// acceptedUnseen reports whether the edge is a declared dependency that a person accepted before it was used.
+func (e *Edge) acceptedUnseen() bool { return e.Decision.Accepted && e.Count() == 0 }
+
+// habitual reports whether the edge is more than a late act of a single workload.
+func (e *Edge) habitual() bool {
+	return e.Early || e.Adopted || e.Clients.More || len(e.Clients.Items) > 1
 }
 
 // Waits says that the edge is held and nobody decided yet.
@@ -224,7 +234,7 @@ func (e *Edge) merge(o *Edge, lim Limits) {
 	e.VIPs.merge(o.VIPs, lim.VIPs)
 	e.Names.merge(o.Names, lim.Names)
 	e.Times = append(e.Times[:len(e.Times):len(e.Times)], o.Times...).first()
-	e.Early = e.Early || o.Early
+	e.Early, e.Adopted, e.Activity = e.Early || o.Early, e.Adopted || o.Adopted, max(e.Activity, o.Activity)
 	e.Held = cmp.Or(e.Held, o.Held)
 	if o.Decision.At.After(e.Decision.At) {
 		e.Decision = o.Decision

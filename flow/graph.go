@@ -1,6 +1,7 @@
 package flow
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -60,6 +61,8 @@ type Graph struct {
 	removed map[Key]struct{} // saved edges folded away since Dirty was called
 	stats   Stats
 	news    uint64 // see News
+
+	fruitless map[bool]time.Time // when makeRoomLocked last found nothing: for one client (true), and for all
 }
 
 // node is an edge with its bookkeeping.
@@ -78,6 +81,8 @@ func NewGraph(lim Limits) *Graph {
 		closed:  make(map[End][]Key),
 		world:   make(map[groupKey]*group),
 		removed: make(map[Key]struct{}),
+
+		fruitless: make(map[bool]time.Time),
 	}
 }
 
@@ -182,6 +187,10 @@ func (g *Graph) foldLocked(r *Record, key Key, client, server identity.Peer, via
 	at, isFolded := g.placeLocked(key)
 	s.Folded = isFolded
 	n := g.edges[at]
+	if n != nil && r.Activity > 0 && n.end(r).Allowed+n.end(r).WouldDeny > 0 {
+		g.refreshLocked(n, r, client, server, via)
+		return s, false
+	}
 	if n != nil && r.Late && n.end(r).Heard >= r.Time.UnixNano() {
 		return s, false
 	}
@@ -190,6 +199,7 @@ func (g *Graph) foldLocked(r *Record, key Key, client, server identity.Peer, via
 			return s, false
 		}
 		s.New = true
+		g.makeRoomLocked(at, r.Time)
 		if n, s.Folded = g.addLocked(at); n == nil {
 			g.stats.Refused++
 			s.Refused = true
@@ -214,6 +224,16 @@ func (g *Graph) foldLocked(r *Record, key Key, client, server identity.Peer, via
 	}
 	g.markLocked(n)
 	return s, true
+}
+
+// refreshLocked records that a known edge has an open connection.
+func (g *Graph) refreshLocked(n *node, r *Record, client, server identity.Peer, via Dialled) {
+	was := n.shape()
+	n.meet(r, client, server, via, g.lim)
+	if n.shape() != was {
+		g.news++
+	}
+	g.markLocked(n)
 }
 
 // end is the one that reported a record.
@@ -260,9 +280,12 @@ func (e *Edge) meet(r *Record, client, server identity.Peer, via Dialled, lim Li
 	if r.Time.After(e.Last) {
 		e.Last = r.Time
 	}
+	e.Activity = max(e.Activity, r.Activity)
 	if w := client.Workload; w != nil && client.Kind == identity.Pod {
 		e.Clients.note(Member{w.Namespace, w.Name}, r.Time, lim.Workloads)
-		e.Early = e.Early || !w.Since.IsZero() && r.Time.Sub(w.Since) < starting
+		if !w.Since.IsZero() && r.Time.Sub(w.Since) < starting {
+			e.Early, e.Adopted = e.Early || !w.Adopted, e.Adopted || w.Adopted
+		}
 	}
 	if w := server.Workload; w != nil && server.Kind == identity.Pod {
 		e.Servers.note(Member{w.Namespace, w.Name}, r.Time, lim.Workloads)
@@ -300,12 +323,15 @@ func (g *Graph) markLocked(n *node) {
 // Edges returns a copy of all edges, sorted by Key.
 func (g *Graph) Edges() []Edge {
 	g.mu.Lock()
-	out := make([]Edge, 0, len(g.edges))
-	for _, n := range g.edges {
-		out = append(out, n.clone())
-	}
+	nodes := slices.AppendSeq(make([]*node, 0, len(g.edges)), maps.Values(g.edges))
 	g.mu.Unlock()
-	slices.SortFunc(out, func(a, b Edge) int { return a.Key.Compare(b.Key) })
+	slices.SortFunc(nodes, func(a, b *node) int { return a.Key.Compare(b.Key) }) // keys never change
+	out := make([]Edge, len(nodes))
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for i, n := range nodes {
+		out[i] = n.clone()
+	}
 	return out
 }
 

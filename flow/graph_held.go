@@ -13,7 +13,7 @@ type shape struct {
 }
 
 func (e *Edge) shape() shape {
-	return shape{len(e.Clients.Items), len(e.VIPs.Items), len(e.Names.Items), e.Clients.More, e.Early, e.Count() > 0, e.Unanswered()}
+	return shape{len(e.Clients.Items), len(e.VIPs.Items), len(e.Names.Items), e.Clients.More, e.Early || e.Adopted, e.Count() > 0, e.Unanswered()}
 }
 
 // News counts changes that may change what Review says.

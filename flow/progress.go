@@ -17,6 +17,11 @@ const (
 	// leastWatched is how long a service is watched at least: what it does when it starts says nothing of
 	// what it does later.
 	leastWatched = 2 * starting
+	// quietEnough is the time without a new edge after which a service is ready however little traffic it has.
+	// It covers a weekly cycle.
+	quietEnough = 8 * 24 * time.Hour
+	// idleUse is the time for which an open connection counts as one use of its edge.
+	idleUse = time.Minute
 )
 
 // Progress is how much of what a service does was seen.
@@ -38,7 +43,7 @@ type Progress struct {
 	// Source: I. J. Good, The population frequencies of species and the estimation of population parameters,
 	// Biometrika 40 (1953), 237-264.
 	Unseen float64
-	Ready  bool // Unseen is at most one percent, a start was seen, and long enough
+	Ready  bool // a start was seen, and Unseen is at most one percent or no edge is new for eight days
 }
 
 // ProgressOf tells how far learning has come: of all services together, and of each, sorted. started are
@@ -52,8 +57,8 @@ func ProgressOf(edges []Edge, started map[identity.Service]bool, now time.Time) 
 			continue
 		}
 		total.add(e, now, false)
-		for _, end := range []End{e.Client, e.Server} {
-			if end.Kind != identity.Pod || end == e.Server && e.Client == e.Server {
+		for _, end := range slices.Compact([]End{e.Client, e.Server}) {
+			if end.Kind != identity.Pod {
 				continue
 			}
 			s := of[end.Service]
@@ -80,6 +85,7 @@ func ProgressOf(edges []Edge, started map[identity.Service]bool, now time.Time) 
 // sample is a Progress while it is counted.
 type sample struct {
 	Progress
+	uses  uint64           // connections, and exchanges on long-lived ones
 	few   [fewTimes]weight // edges seen once, twice, …
 	fresh []fresh
 	runs  map[Member]bool
@@ -120,6 +126,12 @@ func (s *sample) add(e *Edge, now time.Time, serves bool) {
 	}
 	s.Calls += calls
 	times := e.times()
+	if e.Activity > 0 { // a pool opens its connections once, and uses them all the time
+		open := uint64(max(e.Last.Sub(e.First), 0))
+		calls = max(calls, e.Activity, open/uint64(idleUse))
+		times = max(times, min(calls, open/uint64(occasion)))
+	}
+	s.uses += calls
 	if times == 1 {
 		s.Once++
 	}
@@ -161,10 +173,10 @@ func (s *sample) met(e *Edge, end End) {
 func (s *sample) finish(now time.Time) Progress {
 	s.Runs = len(s.runs)
 	s.Unseen = 1
-	if s.Calls > 0 {
-		s.Unseen = min(1, s.unseen(now)/float64(s.Calls))
+	if s.uses > 0 {
+		s.Unseen = min(1, s.unseen(now)/float64(s.uses))
 	}
-	s.Ready = s.Unseen <= enough && s.StartSeen && !s.Since.IsZero() && now.Sub(s.Since) >= leastWatched
+	s.Ready = (s.Unseen <= enough || now.Sub(s.LastNew) >= quietEnough) && s.StartSeen && !s.Since.IsZero() && now.Sub(s.Since) >= leastWatched
 	return s.Progress
 }
 

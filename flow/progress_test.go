@@ -140,3 +140,35 @@ func TestProgressOfResolver(t *testing.T) {
 		t.Errorf("who asks it: %+v", p)
 	}
 }
+
+// TestProgressWithOpenConnections: a service whose only edge is one long-lived connection to itself.
+func TestProgressWithOpenConnections(t *testing.T) {
+	for _, tt := range []struct {
+		name     string
+		adopted  bool
+		after    time.Duration
+		activity uint64 // 0: the connection was closed
+		ready    bool
+	}{
+		{"a busy pool", false, 2 * time.Minute, 500, true},
+		{"a busy pool, just started", false, 40 * time.Second, 500, false},
+		{"a busy pool whose start was not observed", true, time.Hour, 500, false},
+		{"idle for minutes", false, 10 * time.Minute, 3, false},
+		{"idle for hours", false, 3 * time.Hour, 3, true},
+		{"closed hours ago", false, 3 * time.Hour, 0, false},
+		{"nothing new for more than a week", false, 9 * 24 * time.Hour, 0, true},
+	} {
+		w := newFixture(t)
+		client, server := peerOf(w.pod("shop", "db", 1)), peerOf(w.pod("shop", "db", 2))
+		client.Workload.Since, client.Workload.Adopted = morning, tt.adopted
+		w.call(client, server, identity.TCP, 5432)
+		if sample := w.log[0]; tt.activity > 0 {
+			sample.record.Time, sample.record.Activity = morning.Add(tt.after), tt.activity
+			w.log = append(w.log, sample, sample)
+		}
+		_, each := ProgressOf(replay(t, w.log, Limits{}).Edges(), nil, morning.Add(tt.after))
+		if len(each) != 1 || each[0].Ready != tt.ready || each[0].Calls != 1 || each[0].StartSeen == tt.adopted {
+			t.Errorf("%s: %+v, want ready %v after one connection", tt.name, each, tt.ready)
+		}
+	}
+}

@@ -52,6 +52,9 @@ type Record struct {
 	Unanswered bool
 	// Repeat says that it counts more of what a former record told when it began.
 	Repeat bool
+	// Activity is set for a record made from open sockets: the number of exchanges on them so far, at least 1.
+	// Such a record counts as a connection only if this end has not reported the edge before.
+	Activity uint64
 }
 
 // Stopped says that policy stopped a connection, or would have outside of mode alert.

@@ -99,7 +99,7 @@ func (r *reviewer) reason(e *Edge) string {
 	if n := r.ports[pair{e.Client, e.Server}]; n >= scanPorts {
 		return fmt.Sprintf("scan-like: %s called %d or more ports of %s", e.Client, n/scanPorts*scanPorts, e.Server)
 	}
-	if e.Early || e.Clients.More || len(e.Clients.Items) > 1 {
+	if e.habitual() {
 		return "" // workloads do it when they start, or several do it
 	}
 	switch e.Server.Kind {
@@ -131,6 +131,10 @@ func (r *reviewer) probing(e *Edge) *Probe {
 // bareAddress is about a pod that was called by its own address, past the Service in front of it, by a
 // client that calls others through theirs. Programs get such addresses from a list of pods, or by trying.
 func (r *reviewer) bareAddress(e *Edge) string {
+	// Only the client's end sees which address was dialled. Clustered servers redirect their clients to a member.
+	if e.AtClient.Allowed == 0 || r.clustered[e.Server] && r.viaService[pair{e.Client, e.Server}] {
+		return ""
+	}
 	h := r.habits[e.Client]
 	if len(e.VIPs.Items) > 0 || !r.fronted[target{e.Server, e.Protocol, e.Port}] || h.bare > h.viaService ||
 		h.viaService == 0 && r.all.viaService <= r.all.bare {

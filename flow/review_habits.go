@@ -20,6 +20,9 @@ type reviewer struct {
 	named    bool   // names of outside hosts are heard here
 	probes   map[Member]*Probe
 	met      relations
+
+	clustered  map[End]bool  // stateful sets
+	viaService map[pair]bool // the client calls the server through a Service
 }
 
 type pair struct{ client, server End }
@@ -40,8 +43,13 @@ type habits struct {
 
 func newReviewer(edges []Edge, v *identity.View) *reviewer {
 	r := &reviewer{byClient: map[End][]*Edge{}, callers: map[End]map[string]bool{}, ports: map[pair]int{}, asks: map[pair]bool{}, fronted: map[target]bool{}, since: map[End]time.Time{},
-		habits: map[End]habits{}, probes: map[Member]*Probe{}, met: relationsOf(edges)}
+		habits: map[End]habits{}, probes: map[Member]*Probe{}, met: relationsOf(edges), clustered: map[End]bool{}, viaService: map[pair]bool{}}
 	if v != nil {
+		for _, w := range v.Workloads {
+			if w.IsStateful() {
+				r.clustered[End{Kind: identity.Pod, Service: w.Service}] = true
+			}
+		}
 		for _, k := range v.VIPKeys() {
 			for _, b := range v.Backends(k) {
 				r.fronted[target{EndOf(identity.Peer{Kind: identity.Pod, Workload: b.Workload}), k.Protocol, b.Port}] = true
@@ -59,7 +67,12 @@ func newReviewer(edges []Edge, v *identity.View) *reviewer {
 			r.byClient[e.Client] = append(r.byClient[e.Client], e)
 		}
 		if e.Count() > 0 && !e.Protocol.IsICMP() {
-			r.ports[pair{e.Client, e.Server}]++
+			if e.Port < ephemeralFirst || e.AtServer.Allowed == 0 { // a listener on a dynamic port is no sign of a scan
+				r.ports[pair{e.Client, e.Server}]++
+			}
+			if len(e.VIPs.Items) > 0 {
+				r.viaService[pair{e.Client, e.Server}] = true
+			}
 			r.asks[pair{e.Client, e.Server}] = r.asks[pair{e.Client, e.Server}] || e.Protocol == identity.UDP
 		}
 		if e.Client.Kind == identity.Pod && e.Server.Kind == identity.Pod && e.Count() > 0 {
@@ -88,7 +101,7 @@ func (r *reviewer) habitsOf(list []*Edge) (h habits) {
 		if e.Count() == 0 {
 			continue
 		}
-		habit := e.Early || e.Clients.More || len(e.Clients.Items) > 1
+		habit := e.habitual()
 		switch {
 		case e.Port == 53:
 			h.resolves = true
@@ -97,7 +110,7 @@ func (r *reviewer) habitsOf(list []*Edge) (h habits) {
 			h.unnamed = h.unnamed || habit && len(e.Names.Items) == 0
 		case len(e.VIPs.Items) > 0:
 			h.viaService++
-		case habit && r.fronted[target{e.Server, e.Protocol, e.Port}]:
+		case habit && e.AtClient.Allowed > 0 && r.fronted[target{e.Server, e.Protocol, e.Port}]:
 			h.bare++
 		}
 	}

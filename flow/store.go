@@ -194,6 +194,8 @@ type edgeJSON struct {
 	Names    Earliest[DNSName]    `json:"names,omitzero"`
 	Times    Occasions            `json:"times,omitempty"`
 	Early    bool                 `json:"early,omitempty"`
+	Adopted  bool                 `json:"adopted,omitempty"`
+	Activity uint64               `json:"activity,omitempty"`
 	Held     string               `json:"held,omitempty"`
 	Decision Decision             `json:"decision,omitzero"`
 	Addrs    Earliest[netip.Addr] `json:"addrs,omitzero"`
@@ -204,7 +206,7 @@ type edgeJSON struct {
 
 // EncodeEdge gives the bytes to store for an edge under Key.ID.
 func EncodeEdge(e Edge) ([]byte, error) {
-	return json.Marshal(edgeJSON{e.Key.json(e.Labelled), e.First, e.Last, e.AtClient, e.AtServer, e.Clients, e.Servers, e.VIPs, e.Names, e.Times, e.Early, e.Held, e.Decision, e.Addrs, e.Process, e.Application})
+	return json.Marshal(edgeJSON{e.Key.json(e.Labelled), e.First, e.Last, e.AtClient, e.AtServer, e.Clients, e.Servers, e.VIPs, e.Names, e.Times, e.Early, e.Adopted, e.Activity, e.Held, e.Decision, e.Addrs, e.Process, e.Application})
 }
 
 // DecodeEdge is the reverse of EncodeEdge.
@@ -222,5 +224,5 @@ func DecodeEdge(data []byte) (Edge, error) {
 	j.VIPs.sort()
 	j.Names.sort()
 	j.Addrs.sort()
-	return Edge{k, j.First, j.Last, j.AtClient, j.AtServer, j.Clients, j.Servers, j.VIPs, j.Names, j.Times, j.Early, j.Held, j.Decision, j.Addrs, j.Process, j.Application, !j.Owned}, nil
+	return Edge{k, j.First, j.Last, j.AtClient, j.AtServer, j.Clients, j.Servers, j.VIPs, j.Names, j.Times, j.Early, j.Adopted, j.Activity, j.Held, j.Decision, j.Addrs, j.Process, j.Application, !j.Owned}, nil
 }

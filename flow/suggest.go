@@ -29,6 +29,9 @@ type Options struct {
 	Nodes      map[string]bool // other nodes that told what they saw: it is among the edges
 	OpenSilent bool            // a direction in which nothing was seen is left open, not closed
 	Now        time.Time       // tells how long a service was watched; zero: when the last edge was seen
+
+	ObservedOnly bool                                          // infer nothing: no rules between members, port ranges, or future release tracks
+	Listening    map[identity.Service][]identity.ContainerPort // ports on which the services' workloads listen
 }
 
 // Suggestion is the policy of one service, or of several with the same rules. One without a policy holds
@@ -40,11 +43,12 @@ type Suggestion struct {
 }
 
 // Suggest turns edges into policies that allow what was seen and little else. The policies depend on which
-// edges are Allowed and on the workloads that are known: not on counts, times or the order of the edges.
+// edges are Allowed and on the workloads that are known: not on the order of the edges, and on counts and
+// times only to recognize dynamic ports. Rules that go beyond observation have a comment "Inferred: ...".
 //
 // A service that was seen at work is closed in a direction in which it was not seen: the summary says so.
 // One of which nothing was seen gets no policy. What policy allows by itself (the own node's probes, asking
-// the resolvers) is not repeated. Every selector selects exactly the workloads that the flows are of; no
+// the resolvers) is not repeated. Every policy selects exactly the workloads that the flows are of; no
 // policy is written for a service that labels cannot select.
 func Suggest(edges []Edge, v *identity.View, o Options) []Suggestion {
 	if len(o.LabelOrder) == 0 {
@@ -53,39 +57,13 @@ func Suggest(edges []Edge, v *identity.View, o Options) []Suggestion {
 	if o.Format == "" {
 		o.Format = Native
 	}
-	edges = slices.Clone(edges)
-	slices.SortFunc(edges, func(a, b Edge) int { return a.Key.Compare(b.Key) })
-	s := &suggester{view: v, Options: o, members: make(map[identity.Service][]*identity.Workload),
-		in: make(map[identity.Service][]*Edge), out: make(map[identity.Service][]*Edge), closed: make(map[policy.Direction][]identity.Service), denied: make(map[identity.Service]bool)}
-	for _, w := range v.Workloads {
-		if !w.HostNetwork {
-			s.members[w.Service] = append(s.members[w.Service], w)
-		}
-	}
-	for _, e := range s.resolve(edges) {
-		if e.Last.After(s.Now) && o.Now.IsZero() {
-			s.Now = e.Last
-		}
-		if e.Waits() {
-			s.held++
-		}
-		if e.First.Before(s.begun) || s.begun.IsZero() {
-			s.begun = e.First
-		}
-		if !e.Allowed() {
-			if e.Denied()+e.WouldDeny() > 0 {
-				s.denied[e.Client.Service], s.denied[e.Server.Service] = true, true
-			}
-			continue
-		}
-		if e.Server.Kind == identity.Pod {
-			s.in[e.Server.Service] = append(s.in[e.Server.Service], e)
-		}
-		if e.Client.Kind == identity.Pod {
-			s.out[e.Client.Service] = append(s.out[e.Client.Service], e)
-		}
-	}
+	s := newSuggester(v, o)
+	allowed := s.index(Resolve(edges, v))
 	s.findShared()
+	if !o.ObservedOnly {
+		s.findTracks()
+		s.findDynamicPorts(allowed)
+	}
 	var all []Suggestion
 	for _, svc := range s.services() {
 		if p, why := s.suggest(svc); p != nil {
@@ -108,62 +86,69 @@ type suggester struct {
 	members map[identity.Service][]*identity.Workload // by ID
 	in, out map[identity.Service][]*Edge              // allowed ones
 	sharedServices
+	selectors
+	declared  map[identity.Service]map[ports]bool
+	dynamic   map[*Edge]dynamicPort
+	standbyOf map[identity.Service][]identity.Service // the live tracks that an idle one may replace
 
 	begun   time.Time                               // when the first edge was seen
 	denied  map[identity.Service]bool               // those with connections that policy denies, in whatever mode
 	closed  map[policy.Direction][]identity.Service // since nothing was seen
 	without []string                                // services without a policy, and why
 	lost    []string                                // what was seen and cannot be written
+	fragile []string                                // edges to addresses without a name
 	held    int                                     // edges that wait for a person's decision
 }
 
-// resolve names what was nobody's address when it was seen and has workloads now: that of a Service with nothing
-// behind it, or of a node that did not tell of its workloads yet.
-func (s *suggester) resolve(edges []Edge) []*Edge {
-	var out []*Edge
+func newSuggester(v *identity.View, o Options) *suggester {
+	s := &suggester{
+		view: v, Options: o, members: map[identity.Service][]*identity.Workload{}, declared: declaredPorts(v),
+		in: map[identity.Service][]*Edge{}, out: map[identity.Service][]*Edge{},
+		dynamic: map[*Edge]dynamicPort{}, standbyOf: map[identity.Service][]identity.Service{},
+		closed: map[policy.Direction][]identity.Service{}, denied: map[identity.Service]bool{},
+		selectors: selectors{
+			namespaces: map[string]*identity.Selectors{}, own: map[identity.Service]selector{},
+			behind: map[string]*trackGroup{}, tracks: map[identity.Service]*trackGroup{},
+		},
+	}
+	for _, w := range v.Workloads {
+		if !w.HostNetwork {
+			s.members[w.Service] = append(s.members[w.Service], w)
+		}
+	}
+	return s
+}
+
+// index files the allowed edges under their services, and returns them sorted.
+func (s *suggester) index(edges []Edge) (allowed []*Edge) {
+	now := s.Now
 	for i := range edges {
 		e := &edges[i]
-		if client, server := s.nowAt(e.Client), s.nowAt(e.Server); client != e.Client || server != e.Server {
-			c := e.clone()
-			c.Client, c.Server = client, server
-			e = &c
+		if e.Last.After(s.Now) && now.IsZero() {
+			s.Now = e.Last
 		}
-		targets := s.nowBehind(e)
-		if len(targets) == 0 {
-			out = append(out, e)
+		if e.Waits() {
+			s.held++
 		}
-		for _, b := range targets {
-			c := e.clone()
-			c.Server, c.Port = EndOf(identity.Peer{Kind: identity.Pod, Workload: b.Workload}), b.Port
-			out = append(out, &c)
+		if !e.First.IsZero() && e.First.Before(s.begun) || s.begun.IsZero() {
+			s.begun = e.First
 		}
-	}
-	return out
-}
-
-func (s *suggester) nowAt(end End) End {
-	if end.Kind != identity.World || !end.Addr.IsValid() {
-		return end
-	}
-	if w := s.view.Owner(end.Addr); w != nil {
-		return EndOf(identity.Peer{Kind: identity.Pod, Workload: w})
-	}
-	return end
-}
-
-func (s *suggester) nowBehind(e *Edge) []identity.Backend {
-	if e.Server.Kind != identity.VIP {
-		return nil
-	}
-	var out []identity.Backend
-	for _, it := range e.VIPs.Items {
-		for _, b := range s.view.Backends(it.What.Key) {
-			if !slices.ContainsFunc(out, func(o identity.Backend) bool { return sameTarget(o, b) }) {
-				out = append(out, b)
-			}
+		if e.Allowed() || e.acceptedUnseen() && !s.ObservedOnly {
+			allowed = append(allowed, e)
+		} else if e.Denied()+e.WouldDeny() > 0 {
+			s.denied[e.Client.Service], s.denied[e.Server.Service] = true, true
 		}
 	}
-	return out
+	slices.SortFunc(allowed, func(a, b *Edge) int { return a.Key.Compare(b.Key) })
+	for _, e := range allowed {
+		if e.Server.Kind == identity.Pod {
+			s.in[e.Server.Service] = append(s.in[e.Server.Service], e)
+		}
+		if e.Client.Kind == identity.Pod {
+			s.out[e.Client.Service] = append(s.out[e.Client.Service], e)
+		}
+	}
+	return allowed
 }
 
 // services lists those that the options ask for, known now or seen in flows.
@@ -207,7 +192,7 @@ func (s *suggester) suggest(svc identity.Service) (p *policy.Policy, why string)
 		return nil, "its workloads run on other nodes, and what they do was not seen here"
 	case len(s.in[svc])+len(s.out[svc]) == 0 && s.denied[svc]:
 		return nil, "policy denies all that was seen of it, see bulkhead alerts"
-	case len(s.in[svc])+len(s.out[svc]) == 0:
+	case !slices.ContainsFunc(slices.Concat(s.in[svc], s.out[svc]), (*Edge).Allowed):
 		return nil, "nothing was seen of it"
 	}
 	selector, exact := s.selectorOf(svc)
@@ -227,6 +212,8 @@ func (s *suggester) suggest(svc identity.Service) (p *policy.Policy, why string)
 			}
 			s.closed[dir] = append(s.closed[dir], svc)
 		}
+		members, _ := s.rules(svc, dir, s.memberNeeds(svc))
+		rules = append(rules, members...)
 		if dir == policy.Ingress {
 			p.Spec.PolicyTypes, p.Spec.Ingress = append(p.Spec.PolicyTypes, networkingv1.PolicyTypeIngress), rules
 		} else {

@@ -16,7 +16,7 @@ const manyPeers = 3
 // it is for: nightly jobs that do the same, shards. It keeps the name of the first.
 func join(list []Suggestion) []Suggestion {
 	var out []Suggestion
-	at := map[string]int{}
+	at, values := map[string]int{}, map[string][]string{}
 	for _, x := range list {
 		key, value := oneLabel(&x.Policy.Spec.PodSelector)
 		text := rulesText(x.Policy)
@@ -25,12 +25,16 @@ func join(list []Suggestion) []Suggestion {
 			continue
 		}
 		id := x.Policy.Namespace + " " + key + "\n" + text
-		if i, ok := at[id]; ok {
-			out[i].Policy.Spec.PodSelector = oneOf(key, append(valuesOf(&out[i].Policy.Spec.PodSelector), value))
-			continue
+		if values[id] = append(values[id], value); len(values[id]) == 1 {
+			at[id] = len(out)
+			out = append(out, x)
 		}
-		at[id] = len(out)
-		out = append(out, x)
+	}
+	for id, i := range at {
+		if spec := &out[i].Policy.Spec; len(values[id]) > 1 {
+			key, _ := oneLabel(&spec.PodSelector)
+			spec.PodSelector = oneOf(key, values[id])
+		}
 	}
 	return out
 }
@@ -48,38 +52,36 @@ func rulesText(p *policy.Policy) string {
 
 // joinPeers puts services of one namespace that differ in one label's value into one selector.
 func joinPeers(peers []policy.Peer) []policy.Peer {
-	like := func(a, b policy.Peer) bool {
-		if a.PodSelector == nil || b.PodSelector == nil {
-			return false
+	type likeness struct{ label, namespace string }
+	var groups [][]policy.Peer
+	at := map[likeness]int{}
+	for _, p := range peers {
+		var id likeness
+		if p.PodSelector != nil {
+			id.label, _ = oneLabel(p.PodSelector)
 		}
-		ka, _ := oneLabel(a.PodSelector)
-		kb, _ := oneLabel(b.PodSelector)
-		return ka != "" && ka == kb && metav1.FormatLabelSelector(a.NamespaceSelector) == metav1.FormatLabelSelector(b.NamespaceSelector)
-	}
-	var out []policy.Peer
-	for i, p := range peers {
-		if slices.ContainsFunc(peers[:i], func(o policy.Peer) bool { return like(o, p) }) {
-			continue // with the first one
+		if p.NamespaceSelector != nil {
+			_, id.namespace = oneLabel(p.NamespaceSelector)
 		}
-		var same []policy.Peer
-		for _, o := range peers {
-			if like(p, o) {
-				same = append(same, o)
-			}
-		}
-		if len(same) < manyPeers {
-			out = append(out, p)
-			out = append(out, same[min(1, len(same)):]...)
+		if i, found := at[id]; found && id.label != "" {
+			groups[i] = append(groups[i], p)
 			continue
 		}
-		key, _ := oneLabel(p.PodSelector)
-		var values []string
-		for _, o := range same {
-			_, value := oneLabel(o.PodSelector)
-			values = append(values, value)
+		at[id] = len(groups)
+		groups = append(groups, []policy.Peer{p})
+	}
+	var out []policy.Peer
+	for _, group := range groups {
+		if len(group) < manyPeers {
+			out = append(out, group...)
+			continue
+		}
+		key, values := "", make([]string, len(group))
+		for i, p := range group {
+			key, values[i] = oneLabel(p.PodSelector)
 		}
 		selector := oneOf(key, values)
-		out = append(out, policy.Peer{PodSelector: &selector, NamespaceSelector: p.NamespaceSelector})
+		out = append(out, policy.Peer{PodSelector: &selector, NamespaceSelector: group[0].NamespaceSelector})
 	}
 	return out
 }
@@ -96,14 +98,5 @@ func oneLabel(s *metav1.LabelSelector) (key, value string) {
 
 func oneOf(key string, values []string) metav1.LabelSelector {
 	slices.Sort(values)
-	return metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{{Key: key, Operator: metav1.LabelSelectorOpIn, Values: values}}}
-}
-
-// valuesOf are the values of the label that a selector asks for.
-func valuesOf(s *metav1.LabelSelector) []string {
-	if len(s.MatchExpressions) == 1 {
-		return s.MatchExpressions[0].Values
-	}
-	_, value := oneLabel(s)
-	return []string{value}
+	return metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{{Key: key, Operator: metav1.LabelSelectorOpIn, Values: slices.Compact(values)}}}
 }

@@ -22,7 +22,7 @@ func (s *suggester) peersOf(svc identity.Service, n need, dir policy.Direction) 
 	switch n.peer.Kind {
 	case identity.Pod:
 		if n.peer != everyPod {
-			return s.servicePeer(svc, n.peer.Service)
+			return s.servicePeer(svc, n)
 		}
 		remark := "Most services call it, so every pod may."
 		if dir == policy.Egress {
@@ -48,6 +48,9 @@ func (s *suggester) peersOf(svc identity.Service, n need, dir policy.Direction) 
 	switch {
 	case n.peer.Name != "":
 		return s.hostPeer(n)
+	case n.peer.Addr.IsValid() && n.fragile:
+		s.fragile = append(s.fragile, fmt.Sprintf("%s → %s", svc, n.peer))
+		return blocks(single([]netip.Addr{n.peer.Addr})), "Fragile: no DNS lookup was seen, so this rule breaks if the host moves."
 	case n.peer.Addr.IsValid():
 		return blocks(single([]netip.Addr{n.peer.Addr})), ""
 	case dir == policy.Ingress:
@@ -57,11 +60,15 @@ func (s *suggester) peersOf(svc identity.Service, n need, dir policy.Direction) 
 }
 
 // servicePeer selects another service's workloads.
-func (s *suggester) servicePeer(svc, peer identity.Service) ([]policy.Peer, string) {
+func (s *suggester) servicePeer(svc identity.Service, n need) ([]policy.Peer, string) {
+	peer := n.peer.Service
 	if !s.isKnown(peer) {
 		return nil, fmt.Sprintf("nothing is known of the workloads of %s", peer)
 	}
 	selector, exact := s.selectorOf(peer)
+	if len(n.selector) > 0 {
+		selector, exact = metav1.LabelSelector{MatchLabels: n.selector}, true
+	}
 	p := policy.Peer{PodSelector: &selector}
 	if peer.Namespace != svc.Namespace {
 		p.NamespaceSelector = &metav1.LabelSelector{MatchLabels: map[string]string{"kubernetes.io/metadata.name": peer.Namespace}}
@@ -99,12 +106,6 @@ func blocks(prefixes []netip.Prefix) []policy.Peer {
 		out = append(out, policy.Peer{IPBlock: &networkingv1.IPBlock{CIDR: p.String()}})
 	}
 	return out
-}
-
-// selectorOf finds the labels that select a service's workloads. When no labels do, it returns all that
-// they share, and false.
-func (s *suggester) selectorOf(svc identity.Service) (sel metav1.LabelSelector, exact bool) {
-	return s.view.SelectorOf(svc, s.LabelOrder)
 }
 
 var notInName = regexp.MustCompile(`[^a-z0-9.-]+`)

@@ -1,7 +1,6 @@
 package flow
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -11,63 +10,68 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// manyPorts is from how many ports of one peer on neighbours are written as a range.
-const manyPorts = 16
+const (
+	// manyPorts is the number of ports above which adjacent ones are merged into a range.
+	manyPorts = 16
+	// inferredMark begins the comment of a rule that goes beyond observation.
+	inferredMark = "Inferred: "
+)
 
-// everyPod is the end that stands for all workloads of the cluster.
-var everyPod = End{Kind: identity.Pod}
-
-// need is one peer of one direction, with the ports that it is needed at. Rules are made of them.
-type need struct {
-	peer  End     // End{}: everybody (ingress) or the internet (egress)
-	ports []ports // sorted; nil: all
-	addrs []netip.Addr
-	vips  []netip.Addr
-}
-
-type ports struct {
-	protocol identity.Protocol
-	port     uint16
-}
-
-func (p ports) compare(o ports) int {
-	return cmp.Or(cmp.Compare(p.protocol, o.protocol), cmp.Compare(p.port, o.port))
-}
-
-// side makes the rules of one direction of a service. It says whether something was seen that cannot be
-// written down: such a direction must not be closed.
+// side makes the rules for the edges of one direction of a service. lost reports that an edge cannot be
+// expressed: such a direction must not be closed.
 func (s *suggester) side(svc identity.Service, dir policy.Direction) (rules []policy.Rule, lost bool) {
-	for _, n := range s.needs(svc, dir) {
+	rules, lost = s.rules(svc, dir, s.needs(svc, dir))
+	return rules, s.unsaid(svc, dir) || lost
+}
+
+// rules makes one rule of the needs that have the same ports and comment.
+func (s *suggester) rules(svc identity.Service, dir policy.Direction, needs []need) (rules []policy.Rule, lost bool) {
+	at := map[string]int{}
+	for _, n := range needs {
 		peers, remark := s.peersOf(svc, n, dir)
 		if peers == nil && remark != "" {
 			lost = true
 			s.lost = append(s.lost, fmt.Sprintf("%s of %s: %s", dir, svc, remark))
 			continue
 		}
-		r := policy.Rule{Peers: peers, Ports: portsOf(n.ports)}
-		if remark != "" {
-			r.Comment = []string{clean(remark)}
-		}
-		i := slices.IndexFunc(rules, func(o policy.Rule) bool {
-			return len(o.Peers) > 0 && len(peers) > 0 && remark == "" && o.Comment == nil && slices.EqualFunc(o.Ports, r.Ports, samePort)
-		})
-		if i < 0 {
-			rules = append(rules, r)
-		} else {
+		id := fmt.Sprint(n.ports, n.span, n.inferred, remark, len(peers) > 0)
+		if i, found := at[id]; found {
 			rules[i].Peers = append(rules[i].Peers, peers...)
+			continue
 		}
+		at[id] = len(rules)
+		rules = append(rules, n.rule(peers, remark))
 	}
 	for i := range rules {
 		rules[i].Peers = joinPeers(rules[i].Peers)
 	}
-	return rules, s.unsaid(svc, dir) || lost
+	return rules, lost
+}
+
+func (n *need) rule(peers []policy.Peer, remark string) policy.Rule {
+	r := policy.Rule{Peers: peers, Ports: portsOf(n.ports)}
+	if n.span != (portRange{}) {
+		last := int32(n.span.last)
+		r.Ports = []policy.Port{policy.PortNumber(n.span.protocol, n.span.first)}
+		r.Ports[0].EndPort = &last
+	}
+	if n.inferred != "" {
+		r.Comment = append(r.Comment, inferredMark+n.inferred)
+	}
+	if remark != "" {
+		r.Comment = append(r.Comment, clean(remark))
+	}
+	return r
 }
 
 // unsaid says that something was seen for which the format has no words, and notes what.
 func (s *suggester) unsaid(svc identity.Service, dir policy.Direction) bool {
 	var what []string
 	for _, e := range s.edgesOf(svc, dir) {
-		if name := PortName(e.Protocol, e.Port); !s.canSay(e) && !slices.Contains(what, name) {
+		if s.canSay(e) {
+			continue
+		}
+		if name := PortName(e.Protocol, e.Port); !slices.Contains(what, name) {
 			what = append(what, name)
 		}
 	}
@@ -82,73 +86,6 @@ func (s *suggester) edgesOf(svc identity.Service, dir policy.Direction) []*Edge 
 		return s.in[svc]
 	}
 	return s.out[svc]
-}
-
-// needs sorts what was seen in one direction by peer: services first, then named peers, then the outside.
-func (s *suggester) needs(svc identity.Service, dir policy.Direction) []need {
-	byPeer := map[End]*need{}
-	add := func(peer End, p ports) *need {
-		n := byPeer[peer]
-		if n == nil {
-			n = &need{peer: peer}
-			byPeer[peer] = n
-		}
-		if !slices.Contains(n.ports, p) {
-			n.ports = append(n.ports, p)
-		}
-		return n
-	}
-	few := s.fewOutside(svc, dir)
-	for _, e := range s.edgesOf(svc, dir) {
-		if s.builtIn(e, dir) || !s.canSay(e) {
-			continue
-		}
-		p := ports{e.Protocol, e.Port}
-		for _, end := range s.peerEnds(e, dir, few) {
-			n := add(end, p)
-			if p == (ports{identity.UDP, 53}) { // what is too long for a datagram is asked for again by TCP
-				add(end, ports{identity.TCP, 53})
-			}
-			n.addrs = append(n.addrs, addrsOf(e, dir)...)
-			for _, it := range e.VIPs.Items {
-				n.vips = append(n.vips, it.What.Key.Addr)
-			}
-		}
-	}
-	if dir == policy.Ingress {
-		for _, p := range s.resolverPorts(svc) {
-			add(everyPod, p)
-		}
-	}
-	var out []need
-	for _, n := range byPeer {
-		if dir == policy.Egress && n.peer == everyPod {
-			n.ports = nil
-		}
-		slices.SortFunc(n.ports, ports.compare)
-		out = append(out, *n)
-	}
-	slices.SortFunc(out, func(a, b need) int { return a.peer.Compare(b.peer) })
-	return covered(out, dir)
-}
-
-// covered leaves out of each need the ports that are open to more than its peer.
-func covered(needs []need, dir policy.Direction) []need {
-	open := func(n need, p ports) bool {
-		return slices.ContainsFunc(needs, func(o need) bool {
-			wider := dir == policy.Ingress && o.peer == End{} && n.peer != End{} || o.peer == everyPod && n.peer.Kind == identity.Pod && n.peer != everyPod
-			return wider && (o.ports == nil || slices.Contains(o.ports, p))
-		})
-	}
-	var out []need
-	for _, n := range needs {
-		all := len(n.ports) == 0
-		left := slices.DeleteFunc(slices.Clone(n.ports), func(p ports) bool { return open(n, p) })
-		if n.ports = left; all || len(left) > 0 {
-			out = append(out, n)
-		}
-	}
-	return out
 }
 
 // builtIn says that policy allows the edge by itself: probes of the own node, and questions to the
@@ -198,9 +135,4 @@ func portsOf(list []ports) []policy.Port {
 		out = append(out, policy.PortNumber(p.protocol, p.port))
 	}
 	return out
-}
-
-func samePort(a, b policy.Port) bool {
-	same := func(x, y *int32) bool { return x == nil && y == nil || x != nil && y != nil && *x == *y }
-	return a.Protocol == b.Protocol && *a.Port == *b.Port && same(a.EndPort, b.EndPort)
 }

@@ -29,6 +29,12 @@ func (s *suggester) summary(list []Suggestion) []string {
 			out = append(out, fmt.Sprintf("%s: %s.", x.why, strings.Join(names, ", ")))
 		}
 	}
+	if n := inferredRules(list); n > 0 {
+		out = append(out, fmt.Sprintf("Inferred rules, each marked with a comment: %d; --observed-only omits them.", n))
+	}
+	if len(s.fragile) > 0 {
+		out = append(out, fmt.Sprintf("Fragile, allowed by address: %s. If the client uses a name, restart it and generate again.", strings.Join(slices.Compact(s.fragile), ", ")))
+	}
 	if s.held > 0 {
 		out = append(out, fmt.Sprintf("Held for review and not allowed: %d, see bulkhead review.", s.held))
 	}
@@ -45,6 +51,17 @@ func (s *suggester) summary(list []Suggestion) []string {
 		out[i] = clean(out[i])
 	}
 	return out
+}
+
+func inferredRules(list []Suggestion) (n int) {
+	for _, x := range list {
+		for _, r := range slices.Concat(x.Policy.Spec.Ingress, x.Policy.Spec.Egress) {
+			if len(r.Comment) > 0 && strings.HasPrefix(r.Comment[0], inferredMark) {
+				n++
+			}
+		}
+	}
+	return n
 }
 
 // watched is how long there was something to see of a service.
@@ -83,14 +100,6 @@ const manyPairs = 100_000
 // excess tells over how many (client service, server service, port) the policies allow that were not seen,
 // beside what one policy a namespace would: everybody within, and from those namespaces that were seen to call.
 func (s *suggester) excess(list []Suggestion) string {
-	var all []policy.Policy
-	for _, x := range list {
-		all = append(all, *x.Policy)
-	}
-	set, err := policy.NewSet(all...)
-	if err != nil {
-		return "Allowed beyond what was seen: not known, " + err.Error()
-	}
 	type call struct {
 		client identity.Service
 		servicePort
@@ -116,8 +125,16 @@ func (s *suggester) excess(list []Suggestion) string {
 			}
 		}
 	}
-	if len(one)*len(servicePorts) > manyPairs {
-		return fmt.Sprintf("Allowed beyond what was seen: not counted for %d services.", len(one))
+	if len(s.members)*len(servicePorts) > manyPairs {
+		return fmt.Sprintf("Allowed beyond what was seen: not counted for %d services.", len(s.members))
+	}
+	var all []policy.Policy
+	for _, x := range list {
+		all = append(all, *x.Policy)
+	}
+	set, err := policy.NewSet(all...)
+	if err != nil {
+		return "Allowed beyond what was seen: not known, " + err.Error()
 	}
 	beyond, byHand := 0, 0
 	for d := range servicePorts {

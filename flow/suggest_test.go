@@ -37,11 +37,7 @@ func (h *shopHistory) pod(name, labels, addr string) { h.podAt(name, labels, add
 
 func (h *shopHistory) podAt(name, labels, addr string, local bool) {
 	ns, pod, _ := strings.Cut(name, "/")
-	l := identity.Labels{}
-	for _, kv := range strings.Fields(labels) {
-		k, v, _ := strings.Cut(kv, "=")
-		l[k] = v
-	}
+	l := labelsOf(labels)
 	h.ix.Upsert(identity.Workload{ID: name, Namespace: ns, Name: pod, Node: "node-a", Labels: l,
 		Service: identity.ServiceOfPod(ns, pod, identity.Owner{}, l, nil), Addrs: []netip.Addr{netip.MustParseAddr(addr)},
 		Local: local, Source: identity.SourceCNI, Since: morning.Add(-time.Hour)})

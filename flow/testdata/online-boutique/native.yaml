@@ -7,6 +7,7 @@ spec:
   ingress:
   - {from: [{podSelector: {matchLabels: {app: frontend}}}], ports: [{protocol: TCP, port: 9555}]}
   egress:
+  # Fragile: no DNS lookup was seen, so this rule breaks if the host moves.
   - {to: [{ipBlock: {cidr: 198.51.100.77/32}}], ports: [{protocol: ICMP, port: 8}]}
 ---
 apiVersion: bulkhead.dev/v1alpha1
@@ -157,4 +158,5 @@ spec:
 ---
 # Egress closed, never seen to call out: default/currencyservice (watched 2h), default/emailservice (watched 2h), default/paymentservice (watched 2h), default/productcatalogservice (watched 2h), default/redis-cart (watched 2h), default/shippingservice (watched 2h), kube-system/kube-dns (watched 2h).
 # Ingress closed, never seen to be called: default/loadgenerator (watched 2h).
+# Fragile, allowed by address: default/adservice → 198.51.100.77. If the client uses a name, restart it and generate again.
 # Seen between services: 21 edges. Allowed beyond these: 0; one policy for each namespace would allow 105.

@@ -1,0 +1,84 @@
+package flow
+
+import (
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// Resolve renames the ends of edges by what is known now: an address that belongs to a workload, a Service that
+// has backends, an outside host whose name another replica looked up. The result may contain a key more than
+// once, and shares its lists with edges.
+func Resolve(edges []Edge, v *identity.View) []Edge {
+	names := hostNames(edges)
+	out := make([]Edge, 0, len(edges))
+	for _, e := range edges {
+		e.Client, e.Server = currentEnd(v, e.Client), currentEnd(v, e.Server)
+		if named := names[e.Key]; named != nil {
+			e.Server, e.Names, e.Addrs = named.Server, named.Names, named.Addrs
+		}
+		targets := currentTargets(v, &e)
+		if len(targets) == 0 {
+			out = append(out, e)
+		}
+		for _, t := range targets {
+			e.Server, e.Port = t.server, t.port
+			out = append(out, e)
+		}
+	}
+	return out
+}
+
+// hostNames indexes the allowed edges to named hosts by the keys that they would have without the name.
+func hostNames(edges []Edge) map[Key]*Edge {
+	out := map[Key]*Edge{}
+	for i := range edges {
+		e := &edges[i]
+		if e.Server.Kind != identity.World || e.Server.Name == "" || !e.Allowed() {
+			continue
+		}
+		for _, a := range e.Addrs.Items {
+			k := e.Key
+			if k.Server = (End{Addr: a.What}); out[k] == nil || e.Server.Name < out[k].Server.Name {
+				out[k] = e
+			}
+		}
+	}
+	return out
+}
+
+func currentEnd(v *identity.View, end End) End {
+	if end.Kind != identity.World || !end.Addr.IsValid() {
+		return end
+	}
+	if w := v.Owner(end.Addr); w != nil {
+		return EndOf(identity.Peer{Kind: identity.Pod, Workload: w})
+	}
+	return end
+}
+
+// currentTargets returns the backends of a Service that had no known workload when it was called.
+func currentTargets(v *identity.View, e *Edge) (out []target) {
+	if e.Server.Kind != identity.VIP {
+		return nil
+	}
+	for _, it := range e.VIPs.Items {
+		for _, b := range v.Backends(it.What.Key) {
+			t := target{EndOf(identity.Peer{Kind: identity.Pod, Workload: b.Workload}), e.Protocol, b.Port}
+			if !b.Known() { // an endpoint of a Service without selector
+				t.server = currentEnd(v, End{Addr: b.Workload.Addrs[0]})
+			}
+			if !slices.Contains(out, t) {
+				out = append(out, t)
+			}
+		}
+	}
+	return out
+}
+
+// Fragile reports whether the edge leads to an outside address for which no DNS lookup was seen. A rule for it
+// stops working when the host moves.
+func (e *Edge) Fragile() bool {
+	a := e.Server.Addr
+	return e.Server.Kind == identity.World && a.IsGlobalUnicast() && !metadata[a] && len(e.Names.Items) == 0 && e.Port != 53
+}

@@ -1,0 +1,88 @@
+package flow
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// evictAfter is the time without use after which an edge gives way to a new one in a full graph. It covers a
+	// monthly job.
+	evictAfter = 40 * 24 * time.Hour
+	// evictShare is the fraction of a limit that one eviction frees, so that the search is rarely repeated.
+	evictShare = 64
+	// evictPause is the time after a search without result during which none is started.
+	evictPause = time.Minute
+)
+
+// Forget removes the edges that match, and returns how many. match must not retain the edge or call the graph.
+func (g *Graph) Forget(match func(*Edge) bool) (n int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for k, e := range g.edges {
+		if match(&e.Edge) {
+			g.forgetLocked(k)
+			n++
+		}
+	}
+	g.news += uint64(n)
+	return n
+}
+
+// makeRoomLocked evicts the least recently used stale edges if a new edge, used at the given time, would exceed
+// a limit. Edges with a decision are kept.
+func (g *Graph) makeRoomLocked(k Key, now time.Time) {
+	payer, limit := charge(k), g.lim.Edges
+	own := g.clients[payer] >= g.lim.PerClient
+	if !own && len(g.edges) < limit || g.fruitless[own].Sub(now).Abs() < evictPause {
+		return
+	}
+	if own {
+		limit = g.lim.PerClient
+	}
+	var stale []*node
+	for _, n := range g.edges {
+		if (!own || charge(n.Key) == payer) && n.Decision.At.IsZero() && n.Last.After(unset) && now.Sub(n.Last) > evictAfter {
+			stale = append(stale, n)
+		}
+	}
+	if len(stale) == 0 {
+		g.fruitless[own] = now
+	}
+	slices.SortFunc(stale, func(a, b *node) int { return a.Last.Compare(b.Last) })
+	for _, n := range stale[:min(len(stale), 1+limit/evictShare)] {
+		g.forgetLocked(n.Key)
+	}
+}
+
+// Saturated reports whether the graph is at or near its limit, so that edges may have been evicted or refused.
+func (g *Graph) Saturated() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.edges) >= g.lim.Edges-g.lim.Edges/evictShare
+}
+
+// Merge adds another copy of the same edge. Of each count the larger one is kept, so merging is idempotent.
+func (e *Edge) Merge(o *Edge) {
+	client, server := e.AtClient.larger(o.AtClient), e.AtServer.larger(o.AtServer)
+	e.merge(o, Limits{}.withDefaults())
+	e.AtClient, e.AtServer = client, server
+}
+
+// Forget removes the known edges that match, and returns their keys.
+func (b *Baseline) Forget(match func(Known) bool) (removed []Key) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for k, e := range b.known {
+		if !match(*e) {
+			continue
+		}
+		removed = append(removed, k)
+		delete(b.known, k)
+		delete(b.dirty, k)
+		if b.clients[charge(k)]--; b.clients[charge(k)] == 0 {
+			delete(b.clients, charge(k))
+		}
+	}
+	return removed
+}

@@ -1,0 +1,70 @@
+package flow
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+func (s *suggester) isStateful(svc identity.Service) bool {
+	return slices.ContainsFunc(s.members[svc], (*identity.Workload).IsStateful)
+}
+
+// memberNeeds lets the members of a stateful set reach each other. Elections, rejoining and cloning use ports
+// and directions that a healthy set, or a set of one, never shows.
+func (s *suggester) memberNeeds(svc identity.Service) (out []need) {
+	if s.ObservedOnly || !s.isStateful(svc) {
+		return nil
+	}
+	n := need{peer: End{Kind: identity.Pod, Service: svc}, selector: s.selectorsIn(svc.Namespace).Cluster(svc),
+		inferred: "members of a stateful set reach each other."}
+	all := map[ports]bool{}
+	maps.Copy(all, s.declared[svc])
+	for _, p := range s.Listening[svc] {
+		all[ports{p.Protocol, p.Port}] = true
+	}
+	dynamic := n
+	for _, p := range slices.SortedFunc(maps.Keys(all), ports.compare) {
+		if p.protocol == identity.TCP && p.port >= ephemeralFirst && p.port <= ephemeralLast && !s.declared[svc][p] {
+			dynamic.span = portRange{p.protocol, ephemeralFirst, ephemeralLast}
+		} else {
+			n.ports = append(n.ports, p)
+		}
+	}
+	if len(n.ports) > 0 {
+		out = append(out, n)
+	}
+	if dynamic.span != (portRange{}) {
+		dynamic.inferred = "members of a stateful set listen on a port that may change at each start."
+		out = append(out, dynamic)
+	}
+	return out
+}
+
+// declaredPorts returns the container ports of each service, and the target ports of the Services in front of it.
+func declaredPorts(v *identity.View) map[identity.Service]map[ports]bool {
+	out := map[identity.Service]map[ports]bool{}
+	add := func(svc identity.Service, protocol identity.Protocol, port uint16) {
+		if out[svc] == nil {
+			out[svc] = map[ports]bool{}
+		}
+		out[svc][ports{cmp.Or(protocol, identity.TCP), port}] = true
+	}
+	for _, w := range v.Workloads {
+		for _, p := range w.Ports {
+			add(w.Service, p.Protocol, p.Port)
+		}
+	}
+	for _, ks := range v.Services {
+		for _, w := range v.Behind(ks.Namespace, ks.Name) {
+			for _, p := range ks.Ports {
+				if p.TargetName == "" { // a named one is a container port
+					add(w.Service, p.Protocol, cmp.Or(p.Target, p.Port))
+				}
+			}
+		}
+	}
+	return out
+}

@@ -1,0 +1,140 @@
+package flow
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// selector is a service's own selector; see [identity.Selectors.Of].
+type selector struct {
+	metav1.LabelSelector
+	exact bool
+}
+
+// trackGroup is the services behind one Service.
+type trackGroup struct {
+	identity.Tracks
+	id string // equal for Services with the same generalized selector
+}
+
+// selectors caches selectors: every edge needs those of both ends.
+type selectors struct {
+	namespaces map[string]*identity.Selectors
+	own        map[identity.Service]selector
+	behind     map[string]*trackGroup           // by namespace/name of the Service
+	tracks     map[identity.Service]*trackGroup // the interchangeable services that a service is one of
+}
+
+func (s *suggester) selectorsIn(namespace string) *identity.Selectors {
+	if s.namespaces[namespace] == nil {
+		s.namespaces[namespace] = s.view.Selectors(namespace, s.LabelOrder)
+	}
+	return s.namespaces[namespace]
+}
+
+// selectorOf returns the labels that select a service's workloads. If no labels do, it returns all that
+// they share, and false.
+func (s *suggester) selectorOf(svc identity.Service) (metav1.LabelSelector, bool) {
+	sel, known := s.own[svc]
+	if !known {
+		sel.LabelSelector, sel.exact = s.selectorsIn(svc.Namespace).Of(svc)
+		s.own[svc] = sel
+	}
+	return sel.LabelSelector, sel.exact
+}
+
+// findTracks groups services by the Services in front of them. Services are interchangeable if they are
+// versions of one application, or if all of them received calls through that Service. A Service that merely
+// selects a whole chart, for example for metrics, does not make them so.
+func (s *suggester) findTracks() {
+	for _, ks := range s.view.Services {
+		name := ks.Namespace + "/" + ks.Name
+		g := &trackGroup{Tracks: s.selectorsIn(ks.Namespace).Tracks(ks.Selector)}
+		if len(g.Services) == 0 {
+			continue
+		}
+		g.id = fmt.Sprint(g.Selector)
+		var live, idle []identity.Service
+		for _, svc := range g.Services {
+			if slices.ContainsFunc(s.in[svc], func(e *Edge) bool { return e.dialledAs(name) }) {
+				live = append(live, svc)
+			} else {
+				idle = append(idle, svc)
+			}
+		}
+		if g.Versions || len(g.Selector) == len(ks.Selector) {
+			s.behind[name] = g
+		}
+		if !g.Versions && len(idle) > 0 || slices.ContainsFunc(g.Services, s.isStateful) {
+			continue
+		}
+		for _, svc := range g.Services {
+			if other := s.tracks[svc]; other == nil || len(g.Selector) < len(other.Selector) {
+				s.tracks[svc] = g
+			}
+		}
+		s.prepareStandbys(ks, g)
+	}
+}
+
+func (e *Edge) dialledAs(service string) bool {
+	return slices.ContainsFunc(e.VIPs.Items, func(it Seen[Dialled]) bool { return it.What.Name == service })
+}
+
+// prepareStandbys gives the tracks that a Service does not select now the edges of those that it does. An idle
+// track would otherwise be closed at the moment the Service is switched to it.
+func (s *suggester) prepareStandbys(ks identity.KubeService, g *trackGroup) {
+	selected := func(svc identity.Service) bool { return slices.ContainsFunc(s.members[svc], ks.Selects) }
+	for _, standby := range g.Services {
+		if len(g.Selector) == len(ks.Selector) || selected(standby) || !s.isStandby(standby) {
+			continue
+		}
+		for _, live := range g.Services {
+			if selected(live) {
+				s.standbyOf[standby] = append(s.standbyOf[standby], live)
+			}
+		}
+	}
+}
+
+// isStandby excludes a version that has its own Service and clients, unless it is one half of a blue/green pair.
+func (s *suggester) isStandby(svc identity.Service) bool {
+	sel, _ := s.selectorOf(svc)
+	for _, v := range sel.MatchLabels {
+		if v == "blue" || v == "green" {
+			return true
+		}
+	}
+	return !slices.ContainsFunc(s.in[svc], func(e *Edge) bool { return len(e.VIPs.Items) > 0 })
+}
+
+// groupOf returns the group that a rule selects instead of an edge's peer, or nil if the peer's own selector
+// already covers its future tracks.
+func (s *suggester) groupOf(e *Edge, peer identity.Service, dir policy.Direction) *trackGroup {
+	g := s.tracks[peer]
+	for _, it := range e.VIPs.Items {
+		if via := s.behind[it.What.Name]; dir == policy.Egress && via != nil && slices.Contains(via.Services, peer) &&
+			(g == nil || cmp.Or(len(via.Selector)-len(g.Selector), strings.Compare(via.id, g.id)) < 0) {
+			g = via
+		}
+	}
+	if g == nil {
+		return nil
+	}
+	own, _ := s.selectorOf(peer)
+	covers := len(own.MatchExpressions) == 0
+	for k, v := range own.MatchLabels {
+		covers = covers && g.Selector[k] == v
+	}
+	if covers {
+		return nil
+	}
+	return g
+}
