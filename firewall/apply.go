@@ -235,11 +235,11 @@ func (ns *Namespace) commitAll(steps ...[]Change) error {
 }
 
 // commitSeeded commits changes with what sets must hold from then on, and then the rest. Packets may have filled
-// those sets: what finds no room in them is not remembered, as ever, and keeps no change from taking force.
+// those sets: then the ports of the seeds are recorded instead.
 func (ns *Namespace) commitSeeded(changes, seeds, rest []Change) error {
 	err := ns.commit(slices.Concat(changes, seeds))
 	if errors.Is(err, unix.ENFILE) {
-		err = ns.commit(changes)
+		err = ns.commit(slices.Concat(changes, byPort(seeds)))
 	}
 	if err != nil {
 		return err

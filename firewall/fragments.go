@@ -20,7 +20,6 @@ import (
 const (
 	// fragmentsSize and fragmentsTime bound how many packets in fragments are remembered. A second is enough
 	// for 64 KiB at half a megabit per second, and no longer than a right may last that was taken away.
-	// A workload that sends more of them than the set holds loses them.
 	fragmentsSize = 65535
 	fragmentsTime = time.Second
 )
@@ -34,6 +33,12 @@ func (s ruleFamily) fragments() *Set {
 	}
 	return &Set{Name: "pieces" + s.digit(), Key: k, Dynamic: true, Size: fragmentsSize, Timeout: fragmentsTime,
 		Comment: "peer . packet: later fragments may follow"}
+}
+
+// fragmentPeers is the fallback of fragments. It records only the peer of a packet that did not fit.
+func (s ruleFamily) fragmentPeers() *Set {
+	return &Set{Name: spillPrefix + "pieces" + s.digit(), Key: Key{s.addrPart()}, Dynamic: true, Size: spillSize, Timeout: fragmentsTime,
+		Comment: "peers of packets that did not fit in pieces" + s.digit()}
 }
 
 // packet is the key by which fragments of one packet know each other.
@@ -86,12 +91,16 @@ func (g guard) fragmentChains(s ruleFamily) []*Chain {
 	name := "pieces" + s.digit()
 	judge, icmp, first := &Chain{Name: name}, &Chain{Name: name + "_icmp"}, &Chain{Name: name + "_first"}
 	judge.add("", s.laterFragment(), s.packet().in(name), accept())
+	named := ruleFamily{v6: s.v6, netdev: s.netdev}
+	peer := named.key(named.addr(false))
+	judge.add("", s.laterFragment(), peer.in(spillPrefix+name), accept())
 	judge.add("", s.laterFragment(), goTo("raw"))
 	g.pairRules(s, judge, goTo(first.Name))
 	g.messageRules(s, icmp, goTo(first.Name))
 	first.add("", s.packet().refresh(name, 0), accept())
+	first.add("", peer.refresh(spillPrefix+name, 0), accept())
 	for _, c := range []*Chain{judge, icmp, first} {
 		c.add("", goTo("raw"))
 	}
-	return []*Chain{judge, icmp, first}
+	return append(g.fallback(s, name, goTo(first.Name)).chains(), judge, icmp, first)
 }

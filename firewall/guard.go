@@ -47,7 +47,7 @@ func guardTable(spec Spec, ifc Interface, sets []*Set) *Table {
 	if g.judges() {
 		t.Sets = slices.Clone(sets)
 		for _, s := range families {
-			t.Sets = append(t.Sets, s.replyAllowed(), s.fragments())
+			t.Sets = append(t.Sets, s.replyAllowed(), localPortsSet(s.replyAllowed()), s.fragments(), s.fragmentPeers())
 			if g.expectsResets() {
 				t.Sets = append(t.Sets, s.refused())
 			}
@@ -101,7 +101,8 @@ func (g guard) judgeChains() []*Chain {
 		out := []*Chain{rawChain()}
 		for _, s := range g.ruleFamilies() {
 			s = s.known() // each of these chains is reached by one family alone
-			out = append(out, g.pairChain(s), g.messageChain(s), g.quotedChain(s), g.callersChain(s), g.rememberChain(s))
+			out = append(out, g.pairChain(s), g.messageChain(s), g.quotedChain(s), g.callersChain(s), g.rememberChain(s), g.pingedChain(s))
+			out = append(out, g.fallback(s, "pair"+s.digit(), accept()).chains()...)
 			out = append(out, g.fragmentChains(s)...)
 			if g.onlyHostsAnyPort(s) {
 				out = append(out, g.anyPortChain(s))

@@ -31,17 +31,18 @@ func (g guard) pairRules(s ruleFamily, c *Chain, end clause) {
 	if g.spec.isolates(policy.Egress) {
 		c.add("", asks.in(set(policy.Egress)), end)
 	}
-	answer := func(name string) {
-		c.add("", tcpLater(), answers("tcp").in(name), end)
-		c.add("", l4(identity.UDP, ""), answers("udp").in(name), end)
-		c.add("", sctpLater("@th,96,8 != 0x1"), answers("sctp").in(name), end)
+	answer := func(k func(proto string) key, name string, end clause) {
+		c.add("", tcpLater(), k("tcp").in(name), end)
+		c.add("", l4(identity.UDP, ""), k("udp").in(name), end)
+		c.add("", sctpLater("@th,96,8 != 0x1"), k("sctp").in(name), end)
 	}
 	if g.spec.isolates(policy.Ingress) {
-		answer(set(policy.Ingress))
+		answer(answers, set(policy.Ingress), end)
 	}
-	answer("served" + s.digit())
+	answer(answers, "served"+s.digit(), end)
 	c.add("", isL4(s.icmp()), goTo(c.Name+"_icmp"))
 	addEach(s.wide(g.spec, policy.Egress, s.pairAt(false, false, "th")), end, c.add)
+	answer(func(proto string) key { return portKey(port(true, proto)) }, s.servedPorts(), g.fallback(s, c.Name, end).verdict())
 }
 
 // messageChain is pairChain for ICMP.
@@ -58,6 +59,7 @@ func (g guard) messageChain(s ruleFamily) *Chain {
 func (g guard) messageRules(s ruleFamily, c *Chain, end clause) {
 	_, reply := s.echoTypes()
 	c.add("", s.icmpType(reply, reply), s.key(s.addr(false), protocolField(), s.echoID()).in("served"+s.digit()), end)
+	c.add("", s.icmpType(reply, reply), portKey(s.echoID()).in(s.servedPorts()), end)
 	addEach(s.typesICMP(g.spec, policy.Egress, false), end, c.add)
 	addEach(s.wideICMP(g.spec, policy.Egress, false), end, c.add)
 }
@@ -148,12 +150,19 @@ func (g guard) passOthersRules(s ruleFamily) []*Rule {
 	return []*Rule{newRule("nothing to remember", append(clauses, accept())...)}
 }
 
-// rememberPing remembers what is pinged.
+// rememberPing sends echo requests to pingedChain.
 func (g guard) rememberPing(s ruleFamily) *Rule {
 	request, _ := s.echoTypes()
-	r := append(s.undeniedICMP(g.spec, policy.Ingress, true), s.icmpType(request, request),
-		s.key(s.addr(true), protocolField(), s.echoID()).refresh("served"+s.digit(), 0), accept())
-	return newRule("", r...)
+	return newRule("", append(s.undeniedICMP(g.spec, policy.Ingress, true), s.icmpType(request, request), goTo("pinged"+s.digit()))...)
+}
+
+// pingedChain records an echo request, so that its reply may leave.
+func (g guard) pingedChain(s ruleFamily) *Chain {
+	c := &Chain{Name: "pinged" + s.digit(), records: true}
+	request, _ := s.echoTypes()
+	c.add("", s.icmpType(request, request), s.key(s.addr(true), protocolField(), s.echoID()).refresh("served"+s.digit(), 0), accept())
+	c.add("", s.icmpType(request, request), portKey(s.echoID()).refresh(s.servedPorts(), 0), accept())
+	return c
 }
 
 func (g guard) callerRules(s ruleFamily, exact clause) *Chain {
@@ -185,8 +194,9 @@ func (g guard) rememberChain(s ruleFamily) *Chain {
 	c := &Chain{Name: "remember" + s.digit(), records: true}
 	add := c.add
 	key := func(proto string) key { return s.key(s.addr(true), protocolField(), port(false, proto)) }
-	s.rememberTCP(g.spec, add, key("tcp"))
-	add("", l4(identity.UDP, ""), key("udp").refresh("served"+s.digit(), 0))
-	add("", l4(identity.SCTP, ""), key("sctp").refresh("served"+s.digit(), replyAllowedTime))
+	add("", udp(), key("udp").refresh("served"+s.digit(), 0), accept())
+	s.rememberTCP(add, key("tcp"))
+	add("", udp(), portKey(port(false, "udp")).refresh(s.servedPorts(), 0))
+	s.rememberSCTP(add, key("sctp"))
 	return c
 }

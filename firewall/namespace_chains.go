@@ -128,6 +128,7 @@ func (w chainBuilder) judgeChain() *Chain {
 		wide = w.name("_wide")
 	}
 	addEach(w.wide(w.spec, w.dir, w.pairAt(!w.out(), false, "th")), goTo(wide), add)
+	w.udpFallbackRules(add)
 	w.denyRules(add)
 	return c
 }
@@ -164,7 +165,9 @@ func (w chainBuilder) alertChain() *Chain {
 	c := &Chain{Name: w.name("_alert")}
 	add := func(comment string, cl ...clause) { c.Rules = append(c.Rules, newRule(comment, cl...)) }
 	dgram, any := w.asks("udp"), w.asks("th")
+	request, set := w.requestKey("udp")
 	add("", udp(), w.expectAnswer("udp"))
+	add("", udp(), request.notIn(set), jumpTo(w.name("_spill")))
 	add("", udp(), dgram.notIn(w.denied()), dgram.addTo(w.denied(), 0), logTo(w.alertPrefix()), accept())
 	add("", udp(), dgram.refresh(w.denied(), 0), accept())
 	add("", any.in(w.denied()), accept())
@@ -181,6 +184,7 @@ func (w chainBuilder) icmpChain() *Chain {
 	_, reply := w.echoTypes()
 	if w.enforces() {
 		add("", w.icmpType(reply, reply), w.echo().in("served"+w.digit()), accept())
+		add("", w.icmpType(reply, reply), portKey(w.echoID()).in(w.servedPorts()), accept())
 	} else {
 		add("", w.icmpType(reply, reply), accept())
 	}
@@ -233,6 +237,7 @@ func (w chainBuilder) pairChain() *Chain {
 	if w.out() {
 		add("", w.answers("th").in("served"+w.digit()), accept())
 		addEach(w.wide(w.spec, w.dir, w.pairAt(false, false, "th")), accept(), add)
+		add("", portKey(port(true, "th")).in(w.servedPorts()), w.fallback().verdict())
 	} else {
 		addEach(w.wide(w.spec, w.dir, w.pairAt(true, false, "th")), goTo(w.name("_wide")), add)
 		addEach(w.wide(w.spec, policy.Egress, w.pairAt(true, true, "th")), accept(), add)

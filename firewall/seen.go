@@ -2,13 +2,12 @@ package firewall
 
 import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // bookkeeping are the chains that remember and log what was let through.
 func (w chainBuilder) bookkeeping() []*Chain {
 	w.ruleFamily = w.known()
-	return []*Chain{w.seenChain(), w.udpChain(), w.replyChain(), w.newChain(), w.pingChain()}
+	return append(w.fallback().chains(), w.seenChain(), w.udpChain(), w.replyChain(), w.spillChain(), w.newChain(), w.pingChain())
 }
 
 // seenChain accepts what is known, and sorts the rest.
@@ -57,10 +56,12 @@ func (w chainBuilder) udpChain() *Chain {
 		// Not for a socket that asks once, as resolvers do.
 		add("", w.flow("th").in("clients"+w.digit()), w.flow("th").refresh(w.udpCache(), 0))
 	} else {
-		add("", w.key(w.peer(), port(false, "th")).refresh(w.udpCache(), 0))
+		// Cached datagrams refresh nothing, and a fallback record would expire with the cache.
+		add("", k.in("served"+w.digit()), w.key(w.peer(), port(false, "th")).refresh(w.udpCache(), 0))
 	}
 	add("", k.refresh(w.seen(), 0), w.expectAnswer("th"), accept())
-	add("", count(CounterOverflow), accept())
+	add("", jumpTo(w.name("_spill")))
+	add("", accept())
 	return c
 }
 
@@ -74,6 +75,7 @@ func (w chainBuilder) pingChain() *Chain {
 	request, reply := w.echoTypes()
 	add("", w.icmpType(reply, reply), accept())
 	add("", w.icmpType(request, request), w.echo().refresh("served"+w.digit(), 0))
+	add("", w.icmpType(request, request), w.echo().notIn("served"+w.digit()), portKey(w.echoID()).refresh(w.servedPorts(), 0))
 	w.firstSight(add, w.message())
 	add("", count(CounterOverflow), accept())
 	return c
@@ -86,25 +88,9 @@ func (w chainBuilder) wideChain() *Chain {
 	if w.opposite().isolates() {
 		add("answers of servers", tcpLater(), w.answers("tcp").in(w.opposite().set("")), accept())
 	}
-	w.rememberTCP(w.spec, add, w.asks("tcp"))
-	add("", tcpLater(), accept())
-	add("", l4(identity.SCTP, ""), w.asks("sctp").refresh("served"+w.digit(), replyAllowedTime))
+	w.rememberTCP(add, w.asks("tcp"))
+	w.rememberSCTP(add, w.asks("sctp"))
 	add("", sctpLater("meta l4proto sctp @th,96,8 != 0x1"), accept())
 	add("", goTo(w.name("_seen")))
 	return c
-}
-
-// rememberTCP keeps a new connection for a short while and whatever follows it for long, so that scans do not
-// fill the set. Where egress is judged only a new connection begins it: what a server sends on a connection
-// that lost its right is no question, or else it would let the client answer for ever. The client's
-// socket is gone by then, but who speaks TCP through a raw socket, or from a namespace of its own
-// behind ours, has none that could be cut.
-func (s ruleFamily) rememberTCP(spec Spec, add func(string, ...clause), k key) {
-	replyAllowed := "served" + s.digit()
-	add("", tcpOpens(), k.addTo(replyAllowed, synTime))
-	if spec.judges(policy.Egress) {
-		add("", tcpLater(), k.in(replyAllowed), k.refresh(replyAllowed, replyAllowedTime))
-		return
-	}
-	add("", tcpLater(), k.refresh(replyAllowed, replyAllowedTime))
 }

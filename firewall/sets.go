@@ -135,11 +135,12 @@ func (s ruleFamily) remembered() []*Set {
 			&Set{Name: SeenSet(d, family), Key: s.flowKey(), Dynamic: true, Size: SeenSize, Timeout: seenTime, Counted: true},
 			&Set{Name: DeniedSet(d, family), Key: s.flowKey(), Dynamic: true, Size: DeniedSize, Timeout: deniedTime, Counted: true})
 	}
-	return append(out, s.replyAllowed(),
+	served := s.replyAllowed()
+	clients := &Set{Name: "clients" + s.digit(), Key: Key{s.addrPart(), InetService, InetService}, Dynamic: true, Size: UDPPendingSize,
+		Timeout: answerTime, Comment: "peer . peer's port . own port: may answer"}
+	return append(out, served, spillSet(served), localPortsSet(served), clients, spillSet(clients), localPortsSet(clients),
 		&Set{Name: udpCacheOut + s.digit(), Key: Key{s.addrPart(), InetService, InetService}, Dynamic: true, Size: UDPCacheSize,
 			Timeout: udpCacheTime, Comment: "peer . peer's port . own port: datagrams that were let out"},
 		&Set{Name: udpCacheIn + s.digit(), Key: Key{s.addrPart(), InetService}, Dynamic: true, Size: UDPCacheSize,
-			Timeout: udpCacheTime, Comment: "peer . own port: datagrams that were let in"},
-		&Set{Name: "clients" + s.digit(), Key: Key{s.addrPart(), InetService, InetService}, Dynamic: true, Size: UDPPendingSize,
-			Timeout: answerTime, Comment: "peer . peer's port . own port: may answer"})
+			Timeout: udpCacheTime, Comment: "peer . own port: datagrams that were let in"})
 }

@@ -24,6 +24,7 @@ func (w chainBuilder) answerRules(add func(string, ...clause)) {
 		}
 		if w.out() {
 			add("", later, w.answers("sctp").in("served"+w.digit()), accept())
+			add("", later, portKey(port(true, "sctp")).in(w.servedPorts()), w.fallback().verdict())
 		}
 	}
 }
@@ -58,29 +59,37 @@ func (w chainBuilder) udpCacheRules(add func(string, ...clause)) {
 	add("asked before", udp(), w.key(w.peer(), port(false, "udp")).in(w.udpCache()), accept())
 }
 
-// expectAnswer remembers a question, in every mode, so that no answer is missed when the mode changes.
+// requestKey returns the key and the reply set that record a UDP request of this direction.
+func (w chainBuilder) requestKey(proto string) (k key, set string) {
+	if w.out() {
+		return w.flow(proto), "clients" + w.digit()
+	}
+	return w.asks(proto), "served" + w.digit()
+}
+
+// responseKey returns the key and the reply set in which a UDP response of this direction finds its request.
+func (w chainBuilder) responseKey(proto string) (k key, set string) {
+	if w.out() {
+		return w.answers(proto), "served" + w.digit()
+	}
+	return w.flow(proto), "clients" + w.digit()
+}
+
+// expectAnswer records a request, in every mode, so that no response is lost when the mode changes. It ends the
+// rule if the reply set is full.
 func (w chainBuilder) expectAnswer(proto string) clause {
-	if w.out() {
-		return w.flow(proto).refresh("clients"+w.digit(), 0)
-	}
-	return w.asks(proto).refresh("served"+w.digit(), 0)
+	k, set := w.requestKey(proto)
+	return k.refresh(set, 0)
 }
 
-// answersQuestion is whether a datagram answers a question that expectAnswer remembers: the memory by which
-// enforce lets answers through also says that they open no connection.
-func (w chainBuilder) answersQuestion() (k key, set string) {
-	if w.out() {
-		return w.answers("th"), "served" + w.digit()
-	}
-	return w.flow("th"), "clients" + w.digit()
-}
-
-// replyChain tells first questions from answers, which are no new connections.
+// replyChain separates first requests from responses, which are not new connections.
 func (w chainBuilder) replyChain() *Chain {
 	c := &Chain{Name: w.name("_reply")}
-	k, set := w.answersQuestion()
+	k, set := w.responseKey("th")
 	c.add("answers open no connection", k.in(set), accept())
-	c.add("", w.expectAnswer("th"))
+	w.udpFallbackRules(c.add)
+	c.add("", w.expectAnswer("th"), goTo(w.name("_new")))
+	c.add("", jumpTo(w.name("_spill")))
 	c.add("", goTo(w.name("_new")))
 	return c
 }

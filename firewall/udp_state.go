@@ -16,7 +16,7 @@ import (
 // its judgement. When rights shrink, what no longer has one is forgotten; when a guard begins to judge,
 // it is told what was asked before.
 
-// forgetTries bounds how often what is remembered is read and deleted, before all is forgotten.
+// forgetTries bounds how often what is remembered is read and deleted, before the sets are rebuilt.
 const forgetTries = 3
 
 // forget deletes from the tables what may no longer be answered, or may no longer answer, until nothing of it is
@@ -26,12 +26,9 @@ func (ns *Namespace) forget(tables []*Table, spec Spec, gone revoked) error {
 	judged := clearUDPCache(tables, gone)
 	for try := 1; ; try++ {
 		changes, err := ns.stale(tables, r, gone)
-		if try == forgetTries {
-			// Again and again an element had ended since it was read, of which older kernels take no notice but
-			// refuse all. Somebody floods, and all is forgotten, also what may go on.
-			for i := range changes {
-				changes[i].Op = FlushSet
-			}
+		if err == nil && try == forgetTries && !ns.features.destroys {
+			// Older kernels refuse the whole transaction if one element has expired since it was read.
+			changes, err = ns.rebuilt(changes, r())
 		}
 		if err == nil {
 			err = ns.commit(append(changes, judged...))
@@ -90,8 +87,7 @@ func (ns *Namespace) stale(tables []*Table, r func() *rights, gone revoked) ([]C
 			}
 			var stale []Element
 			for _, e := range remembered {
-				k := s.readRight(e)
-				if client && !r().egress.allow(k) || !client && !r().allowReply(k) {
+				if !r().covers(s, e) {
 					stale = append(stale, e)
 				}
 			}
@@ -204,27 +200,18 @@ func (ns *Namespace) seeds(spec Spec, ingress func() *sideRights, changes []Chan
 			if t.set(name) == nil { // see Spec.IPv6Later
 				continue
 			}
-			add := func(list []Element, c Change) {
-				if c.Elements = list; len(list) > 0 {
-					out = append(out, c)
-				}
-			}
-			change := Change{Op: AddElements, Table: t, Name: name, Set: t.set(name)}
-			tcp := change
-			tcp.timeout = replyAllowedTime
-			add(answering[i], tcp)
+			out = append(out, Change{Op: AddElements, Table: t, Name: name, Set: t.set(name), Elements: answering[i], timeout: replyAllowedTime})
 			if !t.atGuards() {
 				continue
 			}
-			asked, err := ns.remembered(ns.placed(&Ruleset{Tables: []*Table{{Place: InWorkload, Family: FamilyINet, Name: TableName}}}).Tables[0], t.set(name))
+			copied, err := ns.copyRequests(t, name)
 			if err != nil {
 				return nil, err
 			}
-			room := int(t.set(name).Size) - len(answering[i])
-			add(asked[:max(0, min(len(asked), room))], change)
+			out = append(out, copied...)
 		}
 	}
-	return out, nil
+	return slices.DeleteFunc(out, func(c Change) bool { return len(c.Elements) == 0 }), nil
 }
 
 // seeded are the tables with such sets, and which TCP connections they must know.

@@ -47,8 +47,8 @@ const (
 	CounterLate     = "late"     // guard
 )
 
-// Bounds of the sets that packets fill. A full set is no error: the packet is judged all the same,
-// it is only not remembered.
+// Limits of the sets that packets fill. A full seen, denied or cache set does not affect verdicts, and a full reply
+// set falls back to less precise records.
 const (
 	SeenSize         = 65535
 	DeniedSize       = 4096

@@ -1,0 +1,136 @@
+package firewall
+
+import (
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// The reply sets served and clients record requests, so that responses can pass an isolated side. When one is full,
+// the rules fall back to a less precise record instead of dropping the response. This needs no daemon:
+//
+//	served, clients          peer and ports, for the full timeout
+//	spill_served, _clients   the same key for spillTime; only for UDP in the workload's own chains
+//	ports_served, _clients   only protocol and local port; large enough for every key
+//
+// UDP has the middle step because it has no SYN: an ordinary socket can use a port record to start a flow, whereas
+// TCP needs a hand-made segment.
+//
+// A response that matches a fallback record passes only if policy allows its peer to make the request. Fallback
+// records therefore need no revocation.
+const (
+	spillPrefix = "spill_"
+	portsPrefix = "ports_"
+
+	spillSize = 131072
+	// spillTime is how long connection tracking waits for a UDP response (nf_conntrack_udp_timeout).
+	spillTime = 30 * time.Second
+	// portsSize covers every TCP, UDP and SCTP port and every echo identifier twice: an expired element counts
+	// until the kernel collects it.
+	portsSize = 2 * 4 << 16
+)
+
+// spillSet returns the first fallback of a reply set.
+func spillSet(of *Set) *Set {
+	return &Set{Name: spillPrefix + of.Name, Key: of.Key, Dynamic: true, Size: spillSize, Timeout: spillTime,
+		Comment: "UDP requests that did not fit in " + of.Name}
+}
+
+// localPortsSet returns the last fallback of a reply set.
+func localPortsSet(of *Set) *Set {
+	return &Set{Name: portsPrefix + of.Name, Key: Key{InetProto, InetService}, Dynamic: true, Size: portsSize, Timeout: answerTime,
+		Comment: "local ports of requests that did not fit in " + of.Name}
+}
+
+func (s ruleFamily) servedPorts() string { return portsPrefix + "served" + s.digit() }
+
+// portKey is the key of a ports set.
+func portKey(local field) key { return ruleFamily{}.known().key(protocolField(), local) }
+
+// requestAllowed returns the conditions under which policy allows the request, in direction d, to which a packet
+// responds. It returns nil if all requests are allowed.
+func (s ruleFamily) requestAllowed(spec Spec, d policy.Direction) [][]clause {
+	if spec.Mode != policy.Enforce || !spec.isolates(d) && spec.denies(d, s.v6) == 0 {
+		return nil
+	}
+	at := s.pairAt(d == policy.Egress, true, "th")
+	rules := s.wide(spec, d, at)
+	if spec.isolates(d) {
+		rules = append(rules, []clause{s.pair(at).in(d.String() + s.digit())})
+	}
+	return rules
+}
+
+// fallbackCheck applies policy to a response that matched a fallback record.
+type fallbackCheck struct {
+	name    string     // of the chain
+	allowed [][]clause // see requestAllowed
+	pass    clause
+}
+
+// verdict ends a rule that matches a fallback record.
+func (f fallbackCheck) verdict() clause {
+	if f.allowed == nil {
+		return f.pass
+	}
+	return jumpTo(f.name)
+}
+
+// chains returns the chain that verdict needs, if any.
+func (f fallbackCheck) chains() []*Chain {
+	if f.allowed == nil {
+		return nil
+	}
+	c := &Chain{Name: f.name}
+	addEach(f.allowed, f.pass, c.add)
+	return []*Chain{c}
+}
+
+func (w chainBuilder) fallback() fallbackCheck {
+	return fallbackCheck{w.name("_fallback"), w.known().requestAllowed(w.spec, w.opposite().dir), accept()}
+}
+
+// fallback is the check for one of the guard's chains.
+func (g guard) fallback(s ruleFamily, chain string, pass clause) fallbackCheck {
+	return fallbackCheck{chain + "_fallback", s.requestAllowed(g.spec, policy.Ingress), pass}
+}
+
+// udpFallbackRules accept responses to UDP requests that did not fit in the reply set.
+func (w chainBuilder) udpFallbackRules(add func(string, ...clause)) {
+	k, set := w.responseKey("udp")
+	add("", udp(), k.in(spillPrefix+set), w.fallback().verdict())
+	add("", udp(), portKey(port(w.out(), "udp")).in(portsPrefix+set), w.fallback().verdict())
+}
+
+// spillChain records a UDP request that did not fit in the reply set.
+func (w chainBuilder) spillChain() *Chain {
+	c := &Chain{Name: w.name("_spill")}
+	k, set := w.requestKey("th")
+	c.add("", k.refresh(spillPrefix+set, 0))
+	c.add("", k.notIn(spillPrefix+set), portKey(port(w.out(), "th")).refresh(portsPrefix+set, 0))
+	return c
+}
+
+// rememberTCP records an incoming connection and accepts every segment but its SYN. A SYN is recorded briefly and
+// a later segment for long, so that scans do not fill the set.
+//
+// Only a SYN creates a record. Otherwise a server could keep a revoked outgoing connection alive, if the workload
+// has no socket for it that could be closed. The exception is a port that overflowed: its connections move to the
+// reply set as soon as they fit, so that the port's record can expire.
+func (s ruleFamily) rememberTCP(add func(string, ...clause), k key) {
+	served, local := "served"+s.digit(), portKey(port(false, "tcp"))
+	add("", tcpLater(), k.in(served), k.refresh(served, replyAllowedTime), accept())
+	add("", tcpLater(), local.notIn(s.servedPorts()), accept())
+	add("", tcpLater(), k.refresh(served, replyAllowedTime), accept())
+	add("", tcpLater(), local.refresh(s.servedPorts(), replyAllowedTime), accept())
+	add("", tcpOpens(), k.addTo(served, synTime))
+	add("", tcpOpens(), k.notIn(served), local.addTo(s.servedPorts(), synTime))
+}
+
+// rememberSCTP records an incoming SCTP packet.
+func (s ruleFamily) rememberSCTP(add func(string, ...clause), k key) {
+	served, sctp := "served"+s.digit(), l4(identity.SCTP, "")
+	add("", sctp, k.refresh(served, replyAllowedTime))
+	add("", sctp, k.notIn(served), portKey(port(false, "sctp")).refresh(s.servedPorts(), replyAllowedTime))
+}

@@ -1,0 +1,113 @@
+package firewall
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
+)
+
+// ReclaimReplies removes clients without an open TCP connection from reply sets that overflowed. If the remaining
+// clients fit, the fallback to ports ends a minute later.
+//
+// The rules cannot do this when they see a FIN, because one element stands for all connections of a client to a
+// port. Nothing is removed if the namespace's sockets may not show every connection.
+func (ns *Namespace) ReclaimReplies() error {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	if err := ns.ready(); err != nil || ns.applied == nil || ns.dirty || !ns.applied.spec.socketsComplete() {
+		return err
+	}
+	for _, t := range ns.have.Tables {
+		for _, s := range families {
+			if t.set(s.servedPorts()) == nil {
+				continue
+			}
+			// If packets changed the set meanwhile, the fallback stays until the next call.
+			if err := ns.reclaimPorts(t, s); err != nil && !errors.Is(err, unix.ENFILE) && !stale(err) && !again(err) {
+				return fmt.Errorf("reclaim reply set: %w", err)
+			}
+		}
+	}
+	return nil
+}
+
+// socketsComplete reports whether every connection to a listening port has a socket with that port in the namespace.
+func (spec Spec) socketsComplete() bool {
+	return !spec.atBoundary() && !slices.ContainsFunc(spec.Interfaces, func(i Interface) bool { return i.Machine })
+}
+
+// reclaimPorts rebuilds the elements of overflowed ports from the open sockets. The ports' own records let all responses
+// pass in the meantime, and if a step fails.
+func (ns *Namespace) reclaimPorts(t *Table, s ruleFamily) error {
+	served, fallback := t.set("served"+s.digit()), t.set(s.servedPorts())
+	ports, _, err := ns.established(t, fallback)
+	if err != nil || len(ports) == 0 {
+		return err
+	}
+	sockets, err := ns.sockets()
+	if err != nil {
+		return err
+	}
+	ports = slices.DeleteFunc(ports, func(e Element) bool { return !sockets.Listening[binary.BigEndian.Uint16([]byte(e.Key[4:]))] })
+	open, roomy := s.connectedTo(ports, sockets), int(served.Size)*3/4
+	if len(ports) == 0 || len(open) > roomy {
+		return nil
+	}
+	clients, total, err := ns.established(t, served)
+	if err != nil {
+		return err
+	}
+	closed := slices.DeleteFunc(clients, func(e Element) bool { return !hasElement(ports, portOf(e)) || hasElement(open, e) })
+	if len(closed) > 0 {
+		err = ns.commit([]Change{{Op: DeleteElements, Table: t, Name: served.Name, Set: served, Elements: closed}})
+	}
+	if err != nil || total-len(closed) > roomy {
+		return err
+	}
+	// A client may have reconnected just before its element was removed.
+	if sockets, err = ns.sockets(); err != nil {
+		return err
+	}
+	return ns.commit([]Change{
+		{Op: AddElements, Table: t, Name: served.Name, Set: served, Elements: s.connectedTo(ports, sockets), timeout: replyAllowedTime},
+		{Op: DeleteElements, Table: t, Name: fallback.Name, Set: fallback, Elements: ports},
+		{Op: AddElements, Table: t, Name: fallback.Name, Set: fallback, Elements: ports, timeout: synTime}, // for handshakes in progress
+	})
+}
+
+// established returns the sorted TCP elements of served or its ports set that outlast a handshake, and the number of
+// all elements.
+func (ns *Namespace) established(t *Table, s *Set) (list []Element, total int, err error) {
+	err = ns.socket(t.Place).eachExpiring(t, s, func(key []byte, left time.Duration) {
+		total++
+		if left > synTime && identity.Protocol(key[len(key)-portKeySize]) == identity.TCP {
+			list = append(list, Element{Key: string(key)})
+		}
+	})
+	sortElements(list)
+	return slices.Compact(list), total, err
+}
+
+// connectedTo returns the sorted elements of served for the open connections to some ports.
+func (s ruleFamily) connectedTo(ports []Element, sockets sockdiag.Sockets) (list []Element) {
+	for _, c := range sockets.Open {
+		peer := c.Remote.Addr()
+		if e := (right{peer, identity.TCP, c.Local.Port()}).element(); peer.Is6() == s.v6 && hasElement(ports, portOf(e)) {
+			list = append(list, e)
+		}
+	}
+	sortElements(list)
+	return slices.Compact(list)
+}
+
+func hasElement(sorted []Element, e Element) bool {
+	_, found := slices.BinarySearchFunc(sorted, e, Element.compare)
+	return found
+}
