@@ -42,6 +42,12 @@ func allowing(c *Case, k flow.Key, dir policy.Direction, side policy.SideDecisio
 
 // selecting is the peer of a rule, seen from namespace, that names an end.
 func selecting(p identity.Peer, e flow.End, namespace string) string {
+	if _, node := identity.NodeName(e.Name); node && e.Kind == identity.Network {
+		return "{nodes: {}}"
+	}
+	if e == (flow.End{Kind: identity.Network, Name: identity.APIServerName}) {
+		return "{apiServer: true}"
+	}
 	switch e.Kind {
 	case identity.Node, identity.Resolver, identity.Network: // only the native kind has these names
 		return fmt.Sprintf("{network: %s}", quote.YAML(e.String()))

@@ -294,7 +294,7 @@ func (ix *Index) SetNodes(nodes map[string]NodeInfo) {
 	defer ix.mu.Unlock()
 	clean := make(map[string]NodeInfo, len(nodes))
 	for name, n := range nodes {
-		clean[name] = NodeInfo{Labels: maps.Clone(n.Labels), Addrs: normalAddrs(n.Addrs)}
+		clean[name] = NodeInfo{Labels: maps.Clone(n.Labels), Addrs: normalAddrs(n.Addrs), Overlay: normalAddrs(n.Overlay)}
 	}
 	ix.tell(set(ix, &ix.nodes, clean))
 }

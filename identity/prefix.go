@@ -57,6 +57,20 @@ func (v *View) World() []netip.Prefix {
 	return v.world
 }
 
+// WorldWithoutAPIServer is [View.World] without the API server's endpoints. Sorted, disjoint.
+func (v *View) WorldWithoutAPIServer() []netip.Prefix { return v.egressWorld }
+
+func withoutAPIServer(v *View) []netip.Prefix {
+	var holes, out []netip.Prefix
+	for _, e := range v.APIServer() {
+		holes = append(holes, Single(e.Addr))
+	}
+	for _, p := range v.world {
+		out = append(out, Subtract(p, holes)...)
+	}
+	return out
+}
+
 func clusterBlocks(v *View) []netip.Prefix {
 	var holes []netip.Prefix
 	for _, a := range v.NodeAddrs {

@@ -46,6 +46,20 @@ func (p Protocol) String() string {
 	return strconv.Itoa(int(p))
 }
 
+// portlessNames are the accepted names of protocols whose ports, if any, are not filtered.
+var portlessNames = map[Protocol]string{
+	2: "IGMP", 4: "IPIP", 47: "GRE", 50: "ESP", 51: "AH", 89: "OSPF", 103: "PIM", 112: "VRRP", 115: "L2TP", 136: "UDPLite",
+}
+
+// Name is like String, but also names common protocols without ports, such as GRE. Stored and
+// replicated data use String, which older versions can parse.
+func (p Protocol) Name() string {
+	if name, ok := portlessNames[p]; ok {
+		return name
+	}
+	return p.String()
+}
+
 // ParseProtocol reads a protocol name in any case, or a number from 1 to 255.
 func ParseProtocol(s string) (Protocol, error) {
 	switch strings.ToUpper(s) {
@@ -59,6 +73,11 @@ func ParseProtocol(s string) (Protocol, error) {
 		return ICMPv6, nil
 	case "SCTP":
 		return SCTP, nil
+	}
+	for p, name := range portlessNames {
+		if strings.EqualFold(s, name) {
+			return p, nil
+		}
 	}
 	n, err := strconv.ParseUint(s, 10, 8)
 	if err != nil || n == 0 {

@@ -46,8 +46,11 @@ type View struct {
 	nets    []namedPrefix           // of Networks, the longest first
 	hosts   map[string][]netip.Addr // node: its addresses
 	proxied []netip.Addr            // Service addresses on this node's interfaces, sorted
+	nodes   nodeTable
 	news    news
 	memory  *memory
+
+	egressWorld []netip.Prefix // see WorldWithoutAPIServer
 }
 
 type namedPrefix struct {
@@ -56,7 +59,8 @@ type namedPrefix struct {
 }
 
 // Peer names an address as it is now. The first that fits: a workload with a namespace of its own,
-// this node, a resolver, a Service's address, the named network with the longest prefix, the world.
+// this node, a resolver, a Service's address, another node, the API server, the named network with the
+// longest prefix, the world.
 // IPv4-mapped addresses are unmapped and zones stripped.
 func (v *View) Peer(addr netip.Addr) Peer {
 	addr = Normal(addr)
@@ -76,6 +80,9 @@ func (v *View) unowned(addr netip.Addr) Peer {
 	}
 	if name, ok := v.VIPNames[addr]; ok {
 		return Peer{Kind: VIP, Addr: addr, Network: name}
+	}
+	if name := v.hostName(addr); name != "" {
+		return Peer{Kind: Network, Addr: addr, Network: name}
 	}
 	for _, n := range v.nets { // longest prefix first
 		if n.prefix.Contains(addr) {
@@ -219,8 +226,10 @@ func (v *View) On(node string, addrs []netip.Addr) *View {
 	out.Node, out.NodeAddrs, out.news = node, addrs, news{}
 	out.proxied = nil
 	out.hosts = hostAddrs(&out)
+	out.nodes = newNodeTable(&out)
 	out.cluster = clusterBlocks(&out)
 	out.world = worldBlocks(&out)
+	out.egressWorld = withoutAPIServer(&out)
 	return &out
 }
 

@@ -71,7 +71,7 @@ func (ix *Index) snapshotLocked(last *View, p pending) *View {
 		v.NodeAddrs, v.proxied = ix.splitNodeAddrsLocked(v.plan)
 		p.told = p.told || !slices.Equal(v.NodeAddrs, before.NodeAddrs)
 	}
-	other := v.settle(before, p)
+	other := v.settle(before, p, changes)
 	if last != nil {
 		v.news = last.news.follow(step{last.Generation, Delta{Changes: changes, VIPs: keys, EmptyPorts: empty, Whole: other}})
 	}
@@ -135,7 +135,7 @@ func (v *View) serveAnew(p *plan) {
 
 // settle works out what depends on more than workloads, and says whether anything beside workloads and
 // those behind Services is not as it was.
-func (v *View) settle(before *View, p pending) (other bool) {
+func (v *View) settle(before *View, p pending, changes []Change) (other bool) {
 	v.hosts, v.cluster, v.world, v.nets = before.hosts, before.cluster, before.world, before.nets
 	if p.told {
 		v.nets, v.cluster = longestFirst(v.Networks), clusterBlocks(v)
@@ -145,10 +145,16 @@ func (v *View) settle(before *View, p pending) (other bool) {
 			v.hosts, other = hosts, true
 		}
 	}
+	if v.nodes = before.nodes; p.told || other || slices.ContainsFunc(changes, v.nodes.affectedBy) {
+		v.nodes, other = newNodeTable(v), true
+	}
 	if p.told || p.services || !slices.Equal(v.around, before.around) {
 		if world := worldBlocks(v); !slices.Equal(world, before.world) {
 			v.world, other = world, true
 		}
+	}
+	if v.egressWorld = before.egressWorld; other || p.services {
+		v.egressWorld = withoutAPIServer(v)
 	}
 	return other || p.told || p.services
 }

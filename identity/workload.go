@@ -62,6 +62,9 @@ type Workload struct {
 type NodeInfo struct {
 	Labels Labels
 	Addrs  []netip.Addr
+	// Overlay lists the node's addresses in the pod network. They may be inferred, so a workload
+	// that owns one takes precedence.
+	Overlay []netip.Addr
 }
 
 // same says whether two workloads are alike in all that is known of them.
@@ -81,7 +84,7 @@ const (
 	Node                     // this node itself
 	Resolver                 // a resolver of the container's resolv.conf that is no known workload
 	VIP                      // a Service address whose backends are not known
-	Network                  // a named network of the configuration
+	Network                  // a configured network, another node or the API server; see View.Network
 )
 
 func (k PeerKind) String() string {

@@ -40,5 +40,41 @@ func nodeOf(n *corev1.Node) (out identity.NodeInfo, wrong []misplaced) {
 		}
 	}
 	slices.SortFunc(out.Addrs, netip.Addr.Compare)
+	out.Overlay = overlayAddrs(n)
 	return out, wrong
+}
+
+// overlayAnnotations are the Node annotations in which network plugins publish tunnel addresses.
+var overlayAnnotations = []string{
+	"projectcalico.org/IPv4IPIPTunnelAddr",
+	"projectcalico.org/IPv4VXLANTunnelAddr", "projectcalico.org/IPv6VXLANTunnelAddr",
+	"projectcalico.org/IPv4WireguardInterfaceAddr", "projectcalico.org/IPv6WireguardInterfaceAddr",
+	"network.cilium.io/ipv4-cilium-host", "network.cilium.io/ipv6-cilium-host",
+	"io.cilium.network.ipv4-cilium-host", "io.cilium.network.ipv6-cilium-host",
+}
+
+// IsOverlayAnnotation reports whether [Node] reads the annotation.
+func IsOverlayAnnotation(key string) bool { return slices.Contains(overlayAnnotations, key) }
+
+// overlayAddrs returns the source addresses that a node uses to reach pods on other nodes: those in
+// annotations, and the first two of each pod CIDR, which host-local IPAM reserves for the tunnel
+// device and the bridge. A plugin whose tunnel address is elsewhere has its own IPAM and may assign
+// those two to pods.
+func overlayAddrs(n *corev1.Node) []netip.Addr {
+	var published, reserved []netip.Addr
+	for _, key := range overlayAnnotations {
+		if a, err := parseAddr(n.Annotations[key]); err == nil {
+			published = append(published, a)
+		}
+	}
+	for _, cidr := range append([]string{n.Spec.PodCIDR}, n.Spec.PodCIDRs...) {
+		p, err := netip.ParsePrefix(cidr)
+		if first := p.Masked().Addr(); err == nil && !p.IsSingleIP() && !slices.Contains(reserved, first) {
+			reserved = append(reserved, first, first.Next())
+		}
+	}
+	if slices.ContainsFunc(published, func(a netip.Addr) bool { return !slices.Contains(reserved, a) }) {
+		return published
+	}
+	return reserved
 }

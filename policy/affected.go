@@ -26,7 +26,8 @@ type Affected struct {
 // selectedBy is a policy with the direction in which it is about the change.
 type selectedBy struct {
 	*compiled
-	dir Direction
+	dir       Direction
+	namespace string // of the affected workloads; empty: all
 }
 
 // Affected finds whose sides differ between an earlier view of the same index and this one, given how
@@ -71,21 +72,46 @@ func (a *Affected) Includes(w *identity.Workload) bool {
 type finder struct {
 	*Affected
 	*links
-	services map[string]*identity.KubeService // by "namespace/name", once needed
+	services  map[string]*identity.KubeService // by "namespace/name", once needed
+	endpoints map[netip.Addr][]link            // see endpointsAt
 }
 
-// hit notes that a rule is about the change.
-func (f *finder) hit(x link) {
-	by := selectedBy{x.policy, x.dir}
+// hit notes that a rule is affected wherever its policy applies.
+func (f *finder) hit(x link) { f.hitIn(x, x.policy.Namespace) }
+
+// hitBy notes that a rule is affected because its peer selects w.
+func (f *finder) hitBy(x link, w *identity.Workload) {
+	if x.peer.followsSubject() {
+		f.hitIn(x, w.Namespace)
+	} else {
+		f.hit(x)
+	}
+}
+
+func (f *finder) hitIn(x link, namespace string) {
+	by := selectedBy{x.policy, x.dir, namespace}
 	if f.open[by] {
 		return
 	}
 	f.open[by] = true
-	if x.policy.spaces != nil {
+	if namespace == "" {
 		f.cluster = append(f.cluster, by)
 	} else {
-		f.spaces[x.policy.Namespace] = append(f.spaces[x.policy.Namespace], by)
+		f.spaces[namespace] = append(f.spaces[namespace], by)
 	}
+}
+
+// endpointsAt returns the egress rules for selectorless Services that have an endpoint at an address.
+func (f *finder) endpointsAt(a netip.Addr) []link {
+	if f.endpoints == nil {
+		f.endpoints = map[netip.Addr][]link{}
+		for _, x := range f.toServices {
+			for _, e := range f.view.Endpoints(x.peer.service.Namespace, x.peer.service.Name) {
+				f.endpoints[e.Addr] = append(f.endpoints[e.Addr], x)
+			}
+		}
+	}
+	return f.endpoints[a]
 }
 
 // change finds who is told of one workload's change: those with rules that meant it, or mean it now.
@@ -96,8 +122,7 @@ func (f *finder) change(c identity.Change) {
 		}
 	}
 	same := c.Before != nil && c.After != nil && sameReach(c.Before, c.After)
-	if same && c.Before.Namespace == c.After.Namespace &&
-		maps.Equal(c.Before.Labels, c.After.Labels) && maps.Equal(c.Before.NamespaceLabels, c.After.NamespaceLabels) {
+	if same && maps.Equal(c.Before.Labels, c.After.Labels) && maps.Equal(c.Before.NamespaceLabels, c.After.NamespaceLabels) {
 		return // another node, source or service: nothing that a rule asks for
 	}
 	for _, w := range []*identity.Workload{c.Before, c.After} {
@@ -106,7 +131,7 @@ func (f *finder) change(c identity.Change) {
 		}
 		f.selectable(w, func(x link) {
 			if !same && x.peer.means(w) || same && x.peer.means(c.Before) != x.peer.means(c.After) {
-				f.hit(x)
+				f.hitBy(x, w)
 			}
 		})
 		for _, x := range f.served[w.Namespace] {
@@ -122,7 +147,7 @@ func (f *finder) change(c identity.Change) {
 
 // sameReach says that a workload is reached in the same way as before.
 func sameReach(a, b *identity.Workload) bool {
-	return a.HostNetwork == b.HostNetwork && slices.Equal(a.Addrs, b.Addrs) && slices.Equal(a.Ports, b.Ports)
+	return a.Namespace == b.Namespace && a.HostNetwork == b.HostNetwork && slices.Equal(a.Addrs, b.Addrs) && slices.Equal(a.Ports, b.Ports)
 }
 
 // means says whether a peer by labels, or the network "cluster", is that workload.
@@ -130,7 +155,7 @@ func (p *peer) means(w *identity.Workload) bool {
 	if w.HostNetwork || len(w.Addrs) == 0 {
 		return false
 	}
-	return !p.selects || p.selected(w)
+	return !p.selects || p.selected(w, w)
 }
 
 // serves says whether a Service selects a workload, as it was or is.
@@ -146,7 +171,7 @@ func (f *finder) serves(ref *ServiceRef, w *identity.Workload) bool {
 	return s != nil && s.Selects(w)
 }
 
-// addresses finds the rules that look up a port's name at whoever owns an address.
+// addresses finds the rules that depend on which workload owns an address.
 func (f *finder) addresses(w *identity.Workload) {
 	for _, x := range f.loose {
 		if x.byPortName() {
@@ -154,6 +179,14 @@ func (f *finder) addresses(w *identity.Workload) {
 		}
 	}
 	for _, a := range w.Addrs {
+		for _, x := range f.external {
+			if inSorted(x.peer.prefixes, a) && !inBlocks(f.view.PodBlocks, a) {
+				f.hit(x)
+			}
+		}
+		for _, x := range f.endpointsAt(a) {
+			f.hit(x)
+		}
 		for _, x := range f.named {
 			if x.peer == nil || inBlocks(x.peer.prefixes, a) {
 				f.hit(x)
@@ -216,7 +249,7 @@ func (f *finder) behind(w *identity.Workload) {
 func (f *finder) meant(w *identity.Workload) {
 	f.selectable(w, func(x link) {
 		if x.dir == Egress && x.peer.means(w) {
-			f.hit(x)
+			f.hitBy(x, w)
 		}
 	})
 	for _, x := range f.served[w.Namespace] {
@@ -235,6 +268,9 @@ func (f *finder) addressesBehind(w *identity.Workload) {
 // addressBehind finds who may talk with a Service's address, or one behind it, by address.
 func (f *finder) addressBehind(a netip.Addr) {
 	f.around(f.view, a, f.hit)
+	for _, x := range f.endpointsAt(a) {
+		f.hit(x)
+	}
 	if !f.view.NoDNS && slices.Contains(f.view.Resolvers, a) {
 		f.egress = true // whoever is isolated may ask it
 	}

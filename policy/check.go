@@ -21,10 +21,10 @@ type checker struct {
 	bad  []problem
 }
 
-func (c *checker) native() bool  { return c.kind == KindPolicy }
+func (c *checker) native() bool  { return isNative(c.kind) }
 func (c *checker) cluster() bool { return isCluster(c.kind) }
 
-// isCluster says whether policies of the kind belong to no namespace.
+// isCluster reports whether the kind is ClusterNetworkPolicy or one of its predecessors.
 func isCluster(kind string) bool {
 	return kind == KindClusterNetworkPolicy || kind == KindAdminNetworkPolicy || kind == KindBaselineAdminNetworkPolicy
 }
@@ -33,8 +33,21 @@ func (c *checker) add(path, format string, args ...any) {
 	c.bad = append(c.bad, problem{path, fmt.Sprintf(format, args...)})
 }
 
-// maxPriority bounds priorities of every kind.
-const maxPriority = 1000
+const (
+	maxPriority       = 1000
+	maxGlobalPriority = 10_000 // lets a GlobalPolicy follow all namespaced policies
+)
+
+// priorityRange returns the lowest and highest priority that a document of the kind may state.
+func priorityRange(kind string) (low, high int32) {
+	switch kind {
+	case KindPolicy:
+		return 1, maxPriority
+	case KindGlobalPolicy:
+		return 1, maxGlobalPriority
+	}
+	return 0, maxPriority
+}
 
 // check finds everything that an API server would refuse in the policy, and what has no meaning
 // here. What passes compiles.
@@ -49,9 +62,9 @@ func check(p *Policy) []problem {
 		c.name("metadata.name", p.Name, validation.IsDNS1123Subdomain(p.Name))
 	}
 	switch {
-	case c.cluster() && p.Namespace != "":
+	case clusterScoped(p.Kind) && p.Namespace != "":
 		c.add("metadata.namespace", "metadata.namespace: a %s belongs to no namespace", p.Kind)
-	case c.cluster():
+	case clusterScoped(p.Kind):
 	case p.Namespace == "":
 		c.add("metadata.namespace", "metadata.namespace is empty")
 	default:
@@ -60,6 +73,7 @@ func check(p *Policy) []problem {
 	_, badGrant := parseGrant(p)
 	c.bad = append(c.bad, badGrant...)
 	c.spec(p)
+	c.addressGroup(p)
 	for i, r := range p.Spec.Ingress {
 		c.rule(fmt.Sprintf("spec.ingress[%d]", i), Ingress, r)
 	}
@@ -79,11 +93,17 @@ func (c *checker) spec(p *Policy) {
 	switch {
 	case c.cluster() == (s.Tier == NamespaceTier):
 		c.add("spec.tier", "tier %s: not of a %s", s.Tier, p.Kind)
-	case !c.cluster() && s.NamespaceSelector != nil:
+	case !clusterScoped(p.Kind) && s.NamespaceSelector != nil:
 		c.add("spec.namespaceSelector", "namespaceSelector: only cluster-wide kinds select namespaces")
 	}
-	if s.Priority < 0 || s.Priority > maxPriority {
-		c.add("spec.priority", "priority %d: out of range %s", s.Priority, map[bool]string{true: "1-1000", false: "0-1000"}[c.native()])
+	if low, high := priorityRange(p.Kind); s.Priority < 0 || s.Priority > high {
+		c.add("spec.priority", "priority %d: out of range %d-%d", s.Priority, low, high)
+	}
+	switch {
+	case s.NoIsolation && !c.native():
+		c.add("spec.isolate", "isolate: not supported in a %s", p.Kind)
+	case s.NoIsolation && len(s.PolicyTypes) > 0:
+		c.add("spec.policyTypes", "policyTypes lists directions to isolate, but isolate is false; remove one of the two")
 	}
 	c.word("spec.severity", "severity", s.Severity, severities)
 	for i, t := range s.PolicyTypes {
@@ -184,11 +204,13 @@ func (c *checker) port(path string, p Port) {
 	what := "port"
 	if p.Protocol.IsICMP() {
 		low, high, what = 0, 255, p.Protocol.String()+" type"
-		if !c.native() {
-			c.add(path+".protocol", "protocol %s: only a %s of %s has it", p.Protocol, KindPolicy, NativeVersion)
-		}
-	} else if p.Protocol != identity.AnyProtocol && !p.Protocol.HasPorts() {
-		c.add(path+".protocol", "protocol %s: want TCP, UDP, SCTP, ICMP or ICMPv6", p.Protocol)
+	}
+	switch {
+	case !c.native() && (p.Protocol.IsICMP() || portless(p.Protocol)):
+		c.add(path+".protocol", "protocol %s: only a %s of %s has it", p.Protocol.Name(), KindPolicy, NativeVersion)
+	case portless(p.Protocol) && (p.Port != nil || p.EndPort != nil):
+		c.add(path+".port", "protocol %s cannot be filtered by port; remove the port", p.Protocol.Name())
+		return
 	}
 	named := false
 	switch {

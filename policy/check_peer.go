@@ -13,9 +13,9 @@ import (
 func (c *checker) forms(d Direction) []string {
 	switch {
 	case c.native() && d == Egress:
-		return []string{"podSelector", "namespaceSelector", "ipBlock", "network", "service", "dnsName"}
+		return []string{"podSelector", "namespaceSelector", "ipBlock", "network", "service", "nodes", "remoteNodes", "apiServer", "addressGroup", "dnsName"}
 	case c.native():
-		return []string{"podSelector", "namespaceSelector", "ipBlock", "network", "service"}
+		return []string{"podSelector", "namespaceSelector", "ipBlock", "network", "service", "nodes", "remoteNodes", "apiServer", "addressGroup"}
 	case c.cluster() && d == Egress:
 		return []string{"namespaces", "pods", "nodes", "networks", "domainNames"}
 	case c.cluster():
@@ -38,7 +38,9 @@ func (c *checker) peer(path string, d Direction, r Rule, p Peer) {
 		{"network", p.Network != "", c.native()},
 		{"service", p.Service != nil, c.native()},
 		{"dnsName", p.DNSName != "", d == Egress && c.kind != KindNetworkPolicy},
-		{"nodes", p.NodeSelector != nil, d == Egress && c.cluster()},
+		{p.nodesField(), p.NodeSelector != nil, c.native() || d == Egress && c.cluster() && !p.Remote},
+		{"apiServer", p.APIServer, c.native()},
+		{"addressGroup", p.AddressGroup != "", c.native()},
 	} {
 		if !form.is {
 			continue
@@ -56,6 +58,14 @@ func (c *checker) peer(path string, d Direction, r Rule, p Peer) {
 	c.peerParts(path, d, r, p)
 }
 
+// nodesField returns the YAML field that holds NodeSelector.
+func (p Peer) nodesField() string {
+	if p.Remote {
+		return "remoteNodes"
+	}
+	return "nodes"
+}
+
 func beside(form string) string {
 	if form == "podSelector" {
 		return "a selector"
@@ -71,7 +81,13 @@ func (c *checker) peerParts(path string, _ Direction, r Rule, p Peer) {
 		c.selector(path+".namespaceSelector", p.NamespaceSelector)
 	}
 	if p.NodeSelector != nil {
-		c.selector(path+".nodes", p.NodeSelector)
+		c.selector(path+"."+p.nodesField(), p.NodeSelector)
+	}
+	if m := validation.IsDNS1123Subdomain(p.AddressGroup); p.AddressGroup != "" && len(m) > 0 {
+		c.add(path+".addressGroup", "addressGroup %q: %s", shorten(p.AddressGroup), brief(m))
+	}
+	if p.External && (!c.native() || p.IPBlock == nil && p.AddressGroup == "") {
+		c.add(path+".external", "external applies only to an ipBlock or addressGroup in a native policy")
 	}
 	if p.Network != "" {
 		if m := validation.IsDNS1123Label(p.Network); len(m) > 0 {
@@ -90,6 +106,9 @@ func (c *checker) peerParts(path string, _ Direction, r Rule, p Peer) {
 }
 
 func (c *checker) service(path string, s *ServiceRef) {
+	if s.Namespace == "" && c.kind == KindGlobalPolicy {
+		c.add(path, "namespace is missing; a %s has no namespace to default to", c.kind)
+	}
 	if s.Name == "" {
 		c.add(path, "name is missing; want the Service's name")
 	} else if m := validation.IsDNS1123Label(s.Name); len(m) > 0 {
@@ -103,6 +122,8 @@ func (c *checker) service(path string, s *ServiceRef) {
 // dnsNamePattern is ClusterNetworkPolicy's for a DomainName.
 var dnsNamePattern = regexp.MustCompile(`^(\*\.)?([a-zA-Z0-9]([-a-zA-Z0-9_]*[a-zA-Z0-9])?\.)+[a-zA-Z0-9]([-a-zA-Z0-9_]*[a-zA-Z0-9])?\.?$`)
 
+var wildcardsAsLetters = strings.NewReplacer("*", "x", "?", "x")
+
 // Bounds of RFC 1035, 2.3.4, in octets.
 const (
 	maxDNSName  = 253
@@ -110,12 +131,15 @@ const (
 )
 
 func (c *checker) dnsName(path string, r Rule, name string) {
+	glob := strings.ContainsAny(strings.TrimPrefix(name, "*."), "*?")
 	switch {
 	case len(name) > maxDNSName:
 		c.add(path, "DNS name of %d letters; want at most %d", len(name), maxDNSName)
-	case strings.Contains(strings.TrimPrefix(name, "*."), "*"):
+	case glob && !c.native():
 		c.add(path, "DNS name %q: * stands for whole labels at the beginning only: *.example.com", shorten(name))
-	case !dnsNamePattern.MatchString(name):
+	case strings.Contains(name, "**"):
+		c.add(path, "DNS name %q: ** is not a wildcard; a leading *. matches one or more labels", shorten(name))
+	case glob && !dnsNamePattern.MatchString(wildcardsAsLetters.Replace(name)), !glob && !dnsNamePattern.MatchString(name):
 		c.add(path, "DNS name %q: want for example api.example.com or *.example.com", shorten(name))
 	case r.Action != ActionAllow:
 		// "DomainNames is only supported for Accept rules." What has the name shares its address with

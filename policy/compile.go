@@ -25,13 +25,14 @@ func compile(p Policy) (*compiled, error) {
 // read compiles a policy that check has passed.
 func read(p *Policy) *compiled {
 	c := &compiled{Policy: p, selects: compileSelector(&p.Spec.PodSelector)}
-	if p.clusterWide() {
+	if clusterScoped(p.Kind) {
 		c.spaces = &selector{}
 		c.grant, _ = parseGrant(p)
 		if p.Spec.NamespaceSelector != nil {
 			c.spaces = compileSelector(p.Spec.NamespaceSelector)
 		}
 	}
+	c.members = parseCIDRs(p.Spec.CIDRs)
 	for _, d := range []Direction{Egress, Ingress} {
 		h := &half{isolates: p.Isolates(d)}
 		for i, r := range p.Rules(d) {
@@ -55,7 +56,11 @@ func compileRule(c *compiled, d Direction, i int, r Rule) rule {
 		action: r.Action, expires: r.Expires, severity: cmp.Or(r.Severity, c.Spec.Severity), note: cmp.Or(r.Reason, c.Spec.Reason),
 	}
 	for _, x := range r.Peers {
-		out.peers = append(out.peers, compilePeer(c.Policy, x))
+		p := compilePeer(c.Policy, x)
+		// Only an egress Allow excludes nodes from the world: external clients can arrive with a
+		// node's source address, and a Deny must keep covering nodes.
+		p.external = x.External || x.Network == NetworkWorld && d == Egress && r.Action == ActionAllow
+		out.peers = append(out.peers, p)
 	}
 	for _, x := range r.Ports {
 		out.ports = append(out.ports, compilePort(x))
@@ -64,25 +69,20 @@ func compileRule(c *compiled, d Direction, i int, r Rule) rule {
 }
 
 func compilePeer(p *Policy, x Peer) peer {
-	if x.IPBlock != nil {
-		// check has read them all once.
-		out := peer{}
-		out.block, _ = parseCIDR(x.IPBlock.CIDR)
-		for _, text := range x.IPBlock.Except {
-			e, _ := parseCIDR(text)
-			out.except = append(out.except, e)
-		}
-		out.except = identity.Union(out.except)
-		out.prefixes = identity.Subtract(out.block, out.except)
-		return out
-	}
 	switch {
+	case x.IPBlock != nil:
+		block, _ := parseCIDR(x.IPBlock.CIDR) // validated by check
+		return peer{prefixes: identity.Subtract(block, parseCIDRs(x.IPBlock.Except))}
 	case x.Network != "":
 		return peer{network: x.Network}
 	case x.DNSName != "":
 		return peer{dnsName: strings.ToLower(strings.TrimSuffix(x.DNSName, "."))}
 	case x.NodeSelector != nil:
-		return peer{nodes: compileSelector(x.NodeSelector)}
+		return peer{nodes: compileSelector(x.NodeSelector), remote: x.Remote}
+	case x.APIServer:
+		return peer{apiServer: true}
+	case x.AddressGroup != "":
+		return peer{group: x.AddressGroup}
 	case x.Service != nil:
 		return peer{service: &ServiceRef{Name: x.Service.Name, Namespace: cmp.Or(x.Service.Namespace, p.Namespace)}}
 	}

@@ -100,10 +100,7 @@ func (c *converter) kubernetesRule(from []networkingv1.NetworkPolicyPeer, in []n
 	return out
 }
 
-var (
-	kubernetesProtocols = []identity.Protocol{identity.TCP, identity.UDP, identity.SCTP}
-	nativeProtocols     = []identity.Protocol{identity.TCP, identity.UDP, identity.SCTP, identity.ICMP, identity.ICMPv6}
-)
+var kubernetesProtocols = []identity.Protocol{identity.TCP, identity.UDP, identity.SCTP}
 
 // protocol reads a protocol's name as the API spells it.
 //

@@ -83,7 +83,7 @@ func portName(q *ask) string {
 		return fmt.Sprintf("%s type %d", q.protocol, q.port)
 	}
 	if !q.protocol.HasPorts() {
-		return "protocol " + q.protocol.String()
+		return "protocol " + q.protocol.Name()
 	}
 	return fmt.Sprintf("%s/%d", q.protocol, q.port)
 }
@@ -107,6 +107,8 @@ func (p Port) String() string {
 		protocol = identity.TCP
 	}
 	switch {
+	case portless(protocol):
+		return "protocol " + protocol.Name()
 	case p.Port == nil:
 		return protocol.String() + " (every port)"
 	case protocol.IsICMP():
@@ -120,6 +122,13 @@ func (p Port) String() string {
 // String names the peer for people: "pods app=cart", "namespaces team=web", "10.0.0.0/8", "world".
 func (p Peer) String() string {
 	switch {
+	case p.External:
+		p.External = false
+		return "external " + p.String()
+	case p.APIServer:
+		return "the API server"
+	case p.AddressGroup != "":
+		return "address group " + p.AddressGroup
 	case p.Network != "":
 		return p.Network
 	case p.IPBlock != nil:
@@ -129,7 +138,7 @@ func (p Peer) String() string {
 	case p.Service != nil:
 		return "service " + strings.TrimPrefix(p.Service.Namespace+"/"+p.Service.Name, "/")
 	case p.NodeSelector != nil:
-		return "nodes " + selectorName(p.NodeSelector)
+		return p.nodesField() + " " + selectorName(p.NodeSelector)
 	}
 	var parts []string
 	if p.PodSelector != nil {

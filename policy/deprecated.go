@@ -64,6 +64,7 @@ func same(a, b *Policy) bool {
 	if !maps.Equal(a.Labels, b.Labels) || !maps.Equal(a.Annotations, b.Annotations) || a.Shadow != b.Shadow ||
 		!reflect.DeepEqual(plainSelector(&x.PodSelector), plainSelector(&y.PodSelector)) ||
 		!reflect.DeepEqual(plainSelector(x.NamespaceSelector), plainSelector(y.NamespaceSelector)) ||
+		x.NoIsolation != y.NoIsolation || !slices.Equal(parseCIDRs(x.CIDRs), parseCIDRs(y.CIDRs)) ||
 		x.Tier != y.Tier || x.Severity != y.Severity || x.Reason != y.Reason || x.OnDeny != y.OnDeny || statedPriority(a) != statedPriority(b) {
 		return false
 	}
@@ -98,7 +99,8 @@ func plainPeer(p Peer) any {
 	if p.Service != nil {
 		service = *p.Service
 	}
-	return []any{p.Network, block, service, p.DNSName, plainSelector(p.PodSelector), plainSelector(p.NamespaceSelector), plainSelector(p.NodeSelector)}
+	return []any{p.Remote, p.APIServer, p.AddressGroup, p.External,
+		p.Network, block, service, p.DNSName, plainSelector(p.PodSelector), plainSelector(p.NamespaceSelector), plainSelector(p.NodeSelector)}
 }
 
 // plainSelector is a selector's terms, sorted; nil stays apart from empty.

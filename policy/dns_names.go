@@ -34,7 +34,7 @@ func (f *resolution) aliveNames(raw []ruleMatch) {
 		dead := 0
 		for _, everything := range identity.Everything {
 			if slices.ContainsFunc(raw, func(p ruleMatch) bool {
-				return p.peer == everything && p.action == ActionDeny && p.before(n.standing) &&
+				return p.peer == everything && p.scope == anywhere && p.action == ActionDeny && p.before(n.standing) &&
 					(p.protocol == identity.AnyProtocol || p.protocol == n.Protocol && p.low <= n.Port && n.EndPort <= p.high)
 			}) {
 				dead++

@@ -98,7 +98,8 @@ api.example.com UDP 443`,
 		"an allowlist of names in the admin tier": {
 			[]string{allowlist},
 			`api.example.com TCP 443`,
-			`deny 10.96.0.7/32 TCP 80-80 allowlist egress[1] (service default/db)`,
+			`deny 10.96.0.1/32 TCP 443-443 allowlist egress[1] (service default/kubernetes)
+deny 10.96.0.7/32 TCP 80-80 allowlist egress[1] (service default/db)`,
 			map[string]Verdict{
 				"203.0.113.5 TCP 443 api.example.com": Allow,
 				"203.0.113.5 TCP 443 www.example.com": Deny,

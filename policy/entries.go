@@ -34,6 +34,7 @@ func (b *builder) gather(l *orderedRules) {
 	l.each(func(r *rule, admin bool, rank int32) {
 		b.rule(r, standing{rank: rank, admin: admin, action: r.action, rule: r.name})
 	})
+	b.markCluster()
 }
 
 // standing is where a match stands among those that meet it, and what it does.
@@ -41,6 +42,7 @@ type standing struct {
 	rank   int32 // lower is asked first
 	admin  bool  // in the admin tier, which is asked before all others
 	action Action
+	scope  scope
 	rule   string
 }
 
@@ -69,6 +71,7 @@ type builder struct {
 	names        []nameMatch
 
 	deniedBackends []DeniedBackend
+	external       []*peer // the external peers seen so far
 }
 
 // nameMatch is what a rule says of a DNS name.
@@ -123,6 +126,8 @@ func (b *builder) rule(r *rule, at standing) {
 
 func (b *builder) peer(p *peer, r *rule) {
 	switch {
+	case p.external:
+		b.externalPeer(p, r)
 	case p.selects && p.wholeCluster():
 		b.blocks(b.view.Cluster(), r)
 		b.pods(p, r)
@@ -134,8 +139,11 @@ func (b *builder) peer(p *peer, r *rule) {
 		b.name(p.dnsName, r)
 	case p.service != nil:
 		b.service(p.service, r)
+		b.endpoints(p.service, r)
 	case p.nodes != nil:
-		b.addresses(b.view.NodesWith(p.nodes.matches), r)
+		b.nodes(p, r)
+	case p.apiServer:
+		b.addresses(apiServerAddrs(b.view, b.dir), r)
 	default:
 		b.blocks(p.prefixes, r)
 	}
@@ -175,7 +183,7 @@ func (b *builder) name(pattern string, r *rule) {
 // pods adds every known workload that the peer selects.
 func (b *builder) pods(p *peer, r *rule) {
 	for _, w := range b.candidates(p) {
-		if len(w.Addrs) > 0 && w.ID != b.subject.ID && p.selected(w) {
+		if len(w.Addrs) > 0 && w.ID != b.subject.ID && p.selected(b.subject, w) {
 			b.workload(w, r)
 		}
 	}
@@ -214,14 +222,14 @@ func (b *builder) candidates(p *peer) []*identity.Workload {
 	if b.only.IsValid() {
 		return b.owner()
 	}
-	return p.candidates(b.view)
+	return p.candidates(b.view, b.subject)
 }
 
 // candidates is a short list of workloads with all that the peer selects in it.
-func (p *peer) candidates(v *identity.View) []*identity.Workload {
+func (p *peer) candidates(v *identity.View, subject *identity.Workload) []*identity.Workload {
 	best := v.Workloads
 	if p.spaces == nil {
-		best = v.In(p.own)
+		best = v.In(p.namespace(subject))
 	}
 	if p.pods == nil {
 		return best

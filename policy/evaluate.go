@@ -192,7 +192,7 @@ func (s *Set) newSide(q *ask, end identity.Peer) (out side, isOpen bool) {
 	out.Isolated = out.isolated()
 	for _, c := range out.isolators {
 		out.Policies = append(out.Policies, c.String())
-		if s := &c.Spec.PodSelector; out.Narrow == "" && len(s.MatchLabels)+len(s.MatchExpressions) > 0 {
+		if s := &c.Spec.PodSelector; out.Narrow == "" && c.Namespace != "" && len(s.MatchLabels)+len(s.MatchExpressions) > 0 {
 			out.Narrow = c.String()
 		}
 	}

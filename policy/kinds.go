@@ -15,6 +15,8 @@ import (
 // The kinds that are read.
 const (
 	KindPolicy        = "Policy"        // bulkhead.dev/v1alpha1
+	KindGlobalPolicy  = "GlobalPolicy"  // bulkhead.dev/v1alpha1; a Policy for several namespaces
+	KindAddressGroup  = "AddressGroup"  // bulkhead.dev/v1alpha1; has Spec.CIDRs and no rules
 	KindNetworkPolicy = "NetworkPolicy" // networking.k8s.io/v1
 
 	KindClusterNetworkPolicy       = "ClusterNetworkPolicy"       // policy.networking.k8s.io/v1alpha2 and v1beta1
@@ -78,12 +80,16 @@ type Spec struct {
 	NamespaceSelector *metav1.LabelSelector // cluster-wide kinds: the namespaces it is about; empty: all
 	Tier              Tier
 	// Priority orders policies of one tier: the lower number is asked first. Admin and baseline:
-	// 0 to 1000. Native kind: 1 to 1000; 0 stands for 1000, which is also every NetworkPolicy's; at
+	// 0 to 1000. Policy: 1 to 1000. GlobalPolicy: 1 to 10000. In both, 0 stands for 1000,
+	// which is also every NetworkPolicy's; at
 	// the same priority a denying rule wins over an allowing one.
 	Priority    int32
 	PolicyTypes []networkingv1.PolicyType
 	Ingress     []Rule
 	Egress      []Rule
+
+	NoIsolation bool     // native kinds: the rules apply, but unmatched connections are not denied
+	CIDRs       []string // the members of an AddressGroup
 
 	Severity string // native kind: of alerts about what the policy denies: low, medium, high, critical; empty: the judge's
 	Reason   string // native kind: why the policy is there, told in explanations and alerts
@@ -108,12 +114,18 @@ type Rule struct {
 // Peer is one kind of other end: selectors, or one of the rest.
 type Peer struct {
 	PodSelector       *metav1.LabelSelector
-	NamespaceSelector *metav1.LabelSelector
+	NamespaceSelector *metav1.LabelSelector // nil: the namespace of the selected workload
 	IPBlock           *networkingv1.IPBlock
 	Network           string                // one of the Network constants, or a name from the configuration; native kind only
 	Service           *ServiceRef           // the workloads behind a Service; native kind only
 	DNSName           string                // "api.example.com" or "*.example.com"; egress of the native and cluster-wide kinds
-	NodeSelector      *metav1.LabelSelector // nodes by their labels; egress of cluster-wide kinds
+	NodeSelector      *metav1.LabelSelector // nodes by their labels; native kinds, and egress of ClusterNetworkPolicy
+
+	// Native kinds only.
+	Remote       bool   // with NodeSelector: exclude the workload's own node
+	APIServer    bool   // the Kubernetes API server
+	AddressGroup string // the name of an AddressGroup
+	External     bool   // with IPBlock or AddressGroup: exclude the addresses of pods and nodes
 }
 
 // ServiceRef names a Kubernetes Service.
@@ -141,8 +153,16 @@ type Port struct {
 	EndPort  *int32
 }
 
-// PortNumber makes a Port for one number.
+// portless reports whether a protocol has neither ports nor message types.
+func portless(p identity.Protocol) bool {
+	return p != identity.AnyProtocol && !p.HasPorts() && !p.IsICMP()
+}
+
+// PortNumber makes a Port for one number. The number is ignored if the protocol has no ports.
 func PortNumber(protocol identity.Protocol, number uint16) Port {
+	if portless(protocol) {
+		return Port{Protocol: protocol}
+	}
 	n := intstr.FromInt32(int32(number))
 	return Port{Protocol: protocol, Port: &n}
 }
@@ -178,8 +198,21 @@ func (p *Policy) String() string {
 	return p.Namespace + "/" + p.Name
 }
 
-// clusterWide says that the policy belongs to no namespace.
-func (p *Policy) clusterWide() bool { return p.Spec.Tier != NamespaceTier }
+// Native reports whether p is a Policy or a GlobalPolicy.
+func (p *Policy) Native() bool { return isNative(p.Kind) }
+
+func isNative(kind string) bool { return kind == KindPolicy || kind == KindGlobalPolicy }
+
+// clusterScoped reports whether objects of the kind belong to no namespace.
+func clusterScoped(kind string) bool {
+	return isCluster(kind) || kind == KindGlobalPolicy || kind == KindAddressGroup
+}
+
+// neverIsolates reports whether the policy's rules apply without a default deny.
+func (p *Policy) neverIsolates() bool {
+	return p.Spec.Tier != NamespaceTier || p.Spec.NoIsolation || p.Kind == KindAddressGroup ||
+		len(p.Spec.PolicyTypes) == 0 && p.onlyDenies()
+}
 
 // Isolates says whether the policy isolates what it selects in that direction.
 //
@@ -188,13 +221,11 @@ func (p *Policy) clusterWide() bool { return p.Spec.Tier != NamespaceTier }
 // (whether or not they contain an ingress section) are assumed to affect ingress." An egress
 // section without a rule in it counts as none (SetDefaults_NetworkPolicy).
 //
-// Cluster-wide policies isolate nothing. Nor does a native policy without policyTypes that has rules
-// and only denying ones: who writes down what shall not be does not mean that nothing else shall.
+// The admin and baseline tiers isolate nothing. Neither does a native policy with NoIsolation, or one
+// that has only Deny rules and no policyTypes.
 func (p *Policy) Isolates(d Direction) bool {
 	switch {
-	case p.clusterWide():
-		return false
-	case len(p.Spec.PolicyTypes) == 0 && p.onlyDenies():
+	case p.neverIsolates():
 		return false
 	case len(p.Spec.PolicyTypes) == 0:
 		return d == Ingress || len(p.Spec.Egress) > 0
@@ -229,7 +260,7 @@ func (p *Policy) speaks(d Direction) bool {
 	if p.Isolates(d) {
 		return true
 	}
-	return len(p.Rules(d)) > 0 && (p.clusterWide() || len(p.Spec.PolicyTypes) == 0 && p.onlyDenies())
+	return len(p.Rules(d)) > 0 && p.neverIsolates()
 }
 
 // Rules of one direction.

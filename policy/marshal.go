@@ -2,6 +2,7 @@ package policy
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"strings"
@@ -38,7 +39,9 @@ func marshal(p *Policy, short bool) ([]byte, error) {
 	meta.putMap("annotations", annotated(p))
 	var spec mappingNode
 	switch p.Kind {
-	case KindPolicy:
+	case KindAddressGroup:
+		spec = groupNode(p)
+	case KindPolicy, KindGlobalPolicy:
 		spec = nativeNode(p)
 	case KindClusterNetworkPolicy:
 		spec = clusterNode(p)
@@ -63,7 +66,7 @@ func unwritable(p *Policy) []problem {
 	if p.Kind == KindAdminNetworkPolicy || p.Kind == KindBaselineAdminNetworkPolicy {
 		c.add("kind", "%s is read, not written; make it a %s", p.Kind, KindClusterNetworkPolicy)
 	}
-	if p.Kind != KindPolicy {
+	if !p.Native() {
 		if s.Severity != "" || s.Reason != "" || p.Kind == KindNetworkPolicy && statedPriority(p) != defaultPriority {
 			c.add("spec", "severity, reason and priority: not of a %s", p.Kind)
 		}
@@ -83,7 +86,7 @@ func unwritable(p *Policy) []problem {
 
 // annotated is the policy's annotations with mode and onDeny in kinds that have no field for them.
 func annotated(p *Policy) map[string]string {
-	if p.Kind == KindPolicy {
+	if p.Native() {
 		return p.Annotations
 	}
 	out := maps.Clone(p.Annotations)
@@ -115,6 +118,12 @@ func nativeNode(p *Policy) mappingNode {
 	spec.putWord("severity", p.Spec.Severity)
 	spec.putWord("reason", p.Spec.Reason)
 	spec.putWord("onDeny", p.Spec.OnDeny.String())
+	if p.Spec.NoIsolation {
+		spec.put("isolate", boolean(false))
+	}
+	if p.Kind == KindGlobalPolicy {
+		spec.put("namespaceSelector", selectorNode(cmp.Or(p.Spec.NamespaceSelector, &metav1.LabelSelector{})))
+	}
 	spec.Content = append(spec.Content, namespacedNode(p).Content...)
 	return spec
 }
@@ -130,8 +139,8 @@ func namespacedNode(p *Policy) mappingNode {
 		types.Style = yaml.FlowStyle
 		spec.put("policyTypes", types)
 	}
-	spec.putRules("ingress", "from", p.Spec.Ingress)
-	spec.putRules("egress", "to", p.Spec.Egress)
+	spec.putRules(p.Kind, "ingress", "from", p.Spec.Ingress)
+	spec.putRules(p.Kind, "egress", "to", p.Spec.Egress)
 	return spec
 }
 
@@ -222,7 +231,7 @@ func (m mappingNode) putMap(key string, values map[string]string) {
 }
 
 // putRules writes a list of rules; a list that is there and empty is left out, which means the same.
-func (m mappingNode) putRules(key, peers string, rules []Rule) {
+func (m mappingNode) putRules(kind, key, peers string, rules []Rule) {
 	if len(rules) == 0 {
 		return
 	}
@@ -241,7 +250,7 @@ func (m mappingNode) putRules(key, peers string, rules []Rule) {
 		if len(r.Peers) > 0 {
 			list := sequence()
 			for _, p := range r.Peers {
-				list.Content = append(list.Content, peerNode(p))
+				list.Content = append(list.Content, peerNode(kind, p))
 			}
 			n.put(peers, list)
 		}
@@ -261,8 +270,11 @@ func (m mappingNode) putRules(key, peers string, rules []Rule) {
 	m.put(key, out)
 }
 
-func peerNode(p Peer) *yaml.Node {
+func peerNode(kind string, p Peer) *yaml.Node {
 	n := mapping()
+	if kind == KindGlobalPolicy && p.PodSelector != nil && p.NamespaceSelector == nil {
+		n.put("sameNamespace", boolean(true))
+	}
 	if p.PodSelector != nil {
 		n.put("podSelector", selectorNode(p.PodSelector))
 	}
@@ -280,6 +292,16 @@ func peerNode(p Peer) *yaml.Node {
 		n.put("service", service.Node)
 	}
 	n.putWord("dnsName", p.DNSName)
+	n.putWord("addressGroup", p.AddressGroup)
+	if p.NodeSelector != nil {
+		n.put(p.nodesField(), selectorNode(p.NodeSelector))
+	}
+	if p.APIServer {
+		n.put("apiServer", boolean(true))
+	}
+	if p.External {
+		n.put("external", boolean(true))
+	}
 	return n.Node
 }
 
@@ -302,7 +324,11 @@ func portNode(p Port) *yaml.Node {
 	if protocol == identity.AnyProtocol {
 		protocol = identity.TCP
 	}
-	n.put("protocol", str(protocol.String()))
+	if hasName(protocol) {
+		n.put("protocol", str(protocol.Name()))
+	} else {
+		n.put("protocol", integer(int32(protocol)))
+	}
 	if p.Port != nil {
 		if p.Port.Type == intstr.String {
 			n.put("port", str(p.Port.StrVal))
@@ -351,6 +377,10 @@ func str(s string) *yaml.Node {
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s, Style: yaml.DoubleQuotedStyle}
 	}
 	return n
+}
+
+func boolean(b bool) *yaml.Node {
+	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!bool", Value: fmt.Sprint(b)}
 }
 
 func integer(i int32) *yaml.Node {

@@ -1,7 +1,9 @@
 package policy
 
 import (
+	"cmp"
 	"net/netip"
+	"path"
 	"slices"
 	"strings"
 
@@ -102,6 +104,10 @@ func sameFamily(p identity.Protocol, a netip.Addr) bool {
 
 func (p *peer) match(q *ask) manner {
 	switch {
+	case p.external:
+		return p.matchExternal(q)
+	case p.apiServer:
+		return matchAPIServer(q)
 	case p.selects:
 		return p.matchPod(q)
 	case p.network != "":
@@ -125,17 +131,24 @@ func (p *peer) matchName(q *ask) manner {
 	return no
 }
 
-// MatchesName says whether a DNS name (lower case, no last dot) is the one that a pattern writes, or lies
-// below the domain of a pattern "*.domain".
+// MatchesName reports whether a DNS name (lower case, no trailing dot) matches a pattern. A leading "*."
+// matches one or more labels. Elsewhere, "*" matches any characters and "?" one character within a label.
 func MatchesName(pattern, name string) bool {
-	if domain, wild := strings.CutPrefix(pattern, "*"); wild {
-		return strings.HasSuffix(name, domain) && len(name) > len(domain)
+	for pattern != "*" {
+		i, j := strings.LastIndexByte(pattern, '.'), strings.LastIndexByte(name, '.')
+		if ok, _ := path.Match(pattern[i+1:], name[j+1:]); !ok || i < 0 || j < 0 {
+			return ok && i < 0 && j < 0
+		}
+		pattern, name = pattern[:i], name[:j]
 	}
-	return pattern == name
+	return name != ""
 }
 
 // matchService: the workloads behind the Service, by whatever address they are reached.
 func (p *peer) matchService(q *ask) manner {
+	if p.matchEndpoint(q) {
+		return byName
+	}
 	w := q.other.Workload
 	if w == nil || w.HostNetwork {
 		return no
@@ -152,19 +165,11 @@ func (p *peer) matchService(q *ask) manner {
 	return no
 }
 
-// matchNode: "Nodes … selects a set of nodes in the cluster", by their addresses.
-func (p *peer) matchNode(q *ask) manner {
-	if _, found := slices.BinarySearchFunc(q.view.NodesWith(p.nodes.matches), q.other.Addr, netip.Addr.Compare); found {
-		return byName
-	}
-	return no
-}
-
 // matchPod: "If namespaceSelector is also set, then the NetworkPolicyPeer as a whole selects the
 // pods matching podSelector in the Namespaces selected by NamespaceSelector. Otherwise it selects
 // the pods matching podSelector in the policy's own namespace."
 func (p *peer) matchPod(q *ask) manner {
-	if p.selected(q.other.Workload) {
+	if p.selected(q.subject, q.other.Workload) {
 		return byName
 	}
 	if p.wholeCluster() && inBlocks(q.view.Cluster(), q.other.Addr) {
@@ -173,12 +178,18 @@ func (p *peer) matchPod(q *ask) manner {
 	return no
 }
 
-func (p *peer) selected(w *identity.Workload) bool {
+// namespace returns the namespace that a peer without a namespace selector refers to.
+func (p *peer) namespace(subject *identity.Workload) string { return cmp.Or(p.own, subject.Namespace) }
+
+// followsSubject reports whether the peer's namespace differs from one subject to another.
+func (p *peer) followsSubject() bool { return p.selects && p.spaces == nil && p.own == "" }
+
+func (p *peer) selected(subject, w *identity.Workload) bool {
 	if w == nil || w.HostNetwork || p.pods != nil && !p.pods.matches(w.Labels) {
 		return false
 	}
 	if p.spaces == nil {
-		return w.Namespace == p.own
+		return w.Namespace == p.namespace(subject)
 	}
 	return p.spaces.matches(w.NamespaceLabels)
 }
@@ -193,15 +204,10 @@ func (p *peer) wholeCluster() bool {
 // matchBlock: an address in the block is admitted, whoever has it, a pod too: the block says so.
 // (Engines differ there; this is the reading that the words have.)
 func (p *peer) matchBlock(a netip.Addr) manner {
-	if !p.block.Contains(a) {
-		return no
+	if inSorted(p.prefixes, a) {
+		return byAddress
 	}
-	for _, e := range p.except {
-		if e.Contains(a) {
-			return no
-		}
-	}
-	return byAddress
+	return no
 }
 
 // matchNetwork is the native kind's peer by name.

@@ -101,7 +101,7 @@ func (d *decoder) unknown(f field, t reflect.Type, path string, known []string) 
 	if native := at(NativeType(), path); native != nil && native != t && has(native, f.key.Value) {
 		return fmt.Sprintf("; only a %s of %s has it", KindPolicy, NativeVersion)
 	}
-	if len(known) <= 8 {
+	if len(known) <= 12 {
 		return "; known are " + strings.Join(known, ", ")
 	}
 	return ""

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -9,6 +10,8 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
 // The JSON Schema of the kind is made from the types below; the comments of fields are its
@@ -16,6 +19,9 @@ import (
 
 // NativeType is the type of the YAML of bulkhead.dev/v1alpha1, for what is generated from it.
 func NativeType() reflect.Type { return reflect.TypeFor[nativeDocument]() }
+
+// DocumentType is like [NativeType] for Policy, GlobalPolicy or AddressGroup.
+func DocumentType(kind string) reflect.Type { return reflect.TypeOf(readingOf(kind).into).Elem() }
 
 // A Policy says what the selected workloads may and may not do. Its field names are NetworkPolicy's.
 type nativeDocument struct {
@@ -55,6 +61,8 @@ type nativeSpec struct {
 	PodSelector metav1.LabelSelector `json:"podSelector"`
 	// The directions that the policy isolates: what no rule allows is denied. Not given: Ingress, and Egress where there are egress rules; none where all rules deny.
 	PolicyTypes []networkingv1.PolicyType `json:"policyTypes,omitempty"`
+	// If false, the rules apply but the policy denies nothing by default. Cannot be combined with policyTypes. Default: true.
+	Isolate *bool `json:"isolate,omitempty"`
 	// Who may, or may not, connect to the workloads.
 	Ingress []nativeIngress `json:"ingress,omitempty"`
 	// Whom the workloads may, or may not, connect to.
@@ -101,25 +109,37 @@ type nativePeer struct {
 	PodSelector *metav1.LabelSelector `json:"podSelector,omitempty"`
 	// Namespaces by their labels; with podSelector: such workloads of such namespaces. {} is all.
 	NamespaceSelector *metav1.LabelSelector `json:"namespaceSelector,omitempty"`
+	// Workloads in the same namespace as the selected workload; podSelector narrows them.
+	SameNamespace *bool `json:"sameNamespace,omitempty"`
 	// A block of addresses without some blocks in it. It admits workloads with such addresses too.
 	IPBlock *networkingv1.IPBlock `json:"ipBlock,omitempty"`
 	// A named network: world, cluster, node, dns, metadata, or one of the daemon's configuration.
 	Network string `json:"network,omitempty"`
-	// The workloads behind a Service.
+	// The workloads behind a Service, or the endpoints of a Service without a selector.
 	Service *ServiceRef `json:"service,omitempty"`
+	// Nodes by their labels, including pods on their host network. {} selects all.
+	Nodes *metav1.LabelSelector `json:"nodes,omitempty"`
+	// Like nodes, but without the node that the selected workload runs on.
+	RemoteNodes *metav1.LabelSelector `json:"remoteNodes,omitempty"`
+	// The hosts of the Kubernetes API server. In egress rules, name the port that it listens on, usually 6443.
+	APIServer *bool `json:"apiServer,omitempty"`
+	// The name of an AddressGroup.
+	AddressGroup string `json:"addressGroup,omitempty"`
+	// With ipBlock or addressGroup: do not match the addresses of pods and nodes.
+	External bool `json:"external,omitempty"`
 }
 
 // One kind of other end: podSelector and namespaceSelector, alone or together, or one of the others.
 type nativeEgressPeer struct {
 	nativePeer `json:",inline"`
-	// A DNS name, or *. and a name for everything below it. Its addresses are those that the workload's own resolvers answered with.
+	// A DNS name. A leading *. matches one or more labels; elsewhere * and ? match within one label, so ?*. matches exactly one. Its addresses are those that the workload's own resolvers answered with.
 	DNSName string `json:"dnsName,omitempty"`
 }
 
 // A protocol with a port, a range of ports, or all of them.
 type nativePort struct {
-	// TCP, UDP, SCTP, ICMP or ICMPv6. Not given: TCP.
-	Protocol *string `json:"protocol,omitempty"`
+	// TCP, UDP, SCTP, ICMP, ICMPv6, or a protocol without ports by name (GRE, ESP, ...) or number. Default: TCP.
+	Protocol nativeProtocol `json:"protocol,omitempty"`
 	// The port on which the server listens, or the name of its container port; the type for ICMP and ICMPv6. Not given: all.
 	Port *intstr.IntOrString `json:"port,omitempty"`
 	// The last port of a range that begins with port.
@@ -165,51 +185,73 @@ type actionName struct {
 
 // fromNative brings a decoded document to the one form. What only names can say wrongly is found
 // here, the rest in check.
-func fromNative(d *nativeDocument) (Policy, []problem) {
+func fromNative(kind string, meta *nativeMeta, spec *nativeSpec) (Policy, []problem) {
 	c := &converter{}
 	p := Policy{
-		Kind: KindPolicy, Namespace: d.Metadata.Namespace, Name: d.Metadata.Name,
-		Labels: d.Metadata.Labels, Annotations: d.Metadata.Annotations,
-		Spec:   Spec{PodSelector: d.Spec.PodSelector, PolicyTypes: d.Spec.PolicyTypes, Severity: d.Spec.Severity, Reason: d.Spec.Reason},
-		Shadow: c.mode("spec.mode", d.Spec.Mode),
+		Kind: kind, Namespace: meta.Namespace, Name: meta.Name,
+		Labels: meta.Labels, Annotations: meta.Annotations,
+		Spec:   Spec{PodSelector: spec.PodSelector, PolicyTypes: spec.PolicyTypes, Severity: spec.Severity, Reason: spec.Reason},
+		Shadow: c.mode("spec.mode", spec.Mode),
 	}
-	p.Spec.OnDeny = c.onDeny("spec.onDeny", d.Spec.OnDeny)
-	if _, has := d.Metadata.Annotations[OnDenyAnnotation]; has {
-		c.add("metadata.annotations["+OnDenyAnnotation+"]", "%s is for other kinds; a %s has spec.onDeny", OnDenyAnnotation, KindPolicy)
+	p.Spec.NoIsolation = spec.Isolate != nil && !*spec.Isolate
+	p.Spec.OnDeny = c.onDeny("spec.onDeny", spec.OnDeny)
+	if _, has := meta.Annotations[OnDenyAnnotation]; has {
+		c.add("metadata.annotations["+OnDenyAnnotation+"]", "%s is for other kinds; a %s has spec.onDeny", OnDenyAnnotation, kind)
 	}
-	if _, has := d.Metadata.Annotations[ModeAnnotation]; has {
-		c.add("metadata.annotations["+ModeAnnotation+"]", "%s is for other kinds; a %s has spec.mode", ModeAnnotation, KindPolicy)
+	if _, has := meta.Annotations[ModeAnnotation]; has {
+		c.add("metadata.annotations["+ModeAnnotation+"]", "%s is for other kinds; a %s has spec.mode", ModeAnnotation, kind)
 	}
-	if d.Spec.Priority != nil {
-		if p.Spec.Priority = *d.Spec.Priority; p.Spec.Priority < 1 {
-			c.add("spec.priority", "priority %d: out of range 1-1000", p.Spec.Priority)
+	if spec.Priority != nil {
+		if p.Spec.Priority = *spec.Priority; p.Spec.Priority < 1 {
+			low, high := priorityRange(kind)
+			c.add("spec.priority", "priority %d: out of range %d-%d", p.Spec.Priority, low, high)
 		}
 	}
-	for i, r := range d.Spec.Ingress {
+	for i, r := range spec.Ingress {
 		at := fmt.Sprintf("spec.ingress[%d]", i)
 		rule := c.rule(at, r.Name, r.Action, r.Expires, r.Severity, r.Reason)
-		for _, x := range r.From {
-			rule.Peers = append(rule.Peers, x.peer())
+		for j, x := range r.From {
+			rule.Peers = append(rule.Peers, c.nativePeer(kind, fmt.Sprintf("%s.from[%d]", at, j), &x))
 		}
-		rule.Ports = c.nativePorts(at, r.Ports)
+		rule.Ports = nativePorts(r.Ports)
 		p.Spec.Ingress = append(p.Spec.Ingress, rule)
 	}
-	for i, r := range d.Spec.Egress {
+	for i, r := range spec.Egress {
 		at := fmt.Sprintf("spec.egress[%d]", i)
 		rule := c.rule(at, r.Name, r.Action, r.Expires, r.Severity, r.Reason)
-		for _, x := range r.To {
-			peer := x.peer()
+		for j, x := range r.To {
+			peer := c.nativePeer(kind, fmt.Sprintf("%s.to[%d]", at, j), &x.nativePeer)
 			peer.DNSName = x.DNSName
 			rule.Peers = append(rule.Peers, peer)
 		}
-		rule.Ports = c.nativePorts(at, r.Ports)
+		rule.Ports = nativePorts(r.Ports)
 		p.Spec.Egress = append(p.Spec.Egress, rule)
 	}
 	return p, c.bad
 }
 
-func (x *nativePeer) peer() Peer {
-	return Peer{PodSelector: x.PodSelector, NamespaceSelector: x.NamespaceSelector, IPBlock: x.IPBlock, Network: x.Network, Service: x.Service}
+func (c *converter) nativePeer(kind, at string, x *nativePeer) Peer {
+	p := Peer{
+		PodSelector: x.PodSelector, NamespaceSelector: x.NamespaceSelector, IPBlock: x.IPBlock, Network: x.Network, Service: x.Service,
+		NodeSelector: cmp.Or(x.RemoteNodes, x.Nodes), Remote: x.RemoteNodes != nil, APIServer: x.APIServer != nil,
+		AddressGroup: x.AddressGroup, External: x.External,
+	}
+	if x.SameNamespace != nil {
+		p.PodSelector = cmp.Or(x.PodSelector, &metav1.LabelSelector{})
+	}
+	switch {
+	case x.APIServer != nil && !*x.APIServer:
+		c.add(at+".apiServer", "apiServer cannot be false; remove the peer")
+	case x.SameNamespace != nil && !*x.SameNamespace:
+		c.add(at+".sameNamespace", "sameNamespace cannot be false; use namespaceSelector to select other namespaces")
+	case x.Nodes != nil && x.RemoteNodes != nil:
+		c.add(at+".remoteNodes", "remoteNodes cannot be combined with nodes; make them two list items")
+	case x.SameNamespace != nil && x.NamespaceSelector != nil:
+		c.add(at+".sameNamespace", "sameNamespace cannot be combined with namespaceSelector; make them two list items")
+	case kind == KindGlobalPolicy && x.PodSelector != nil && x.NamespaceSelector == nil && x.SameNamespace == nil:
+		c.add(at+".podSelector", "podSelector alone is ambiguous in a %s; add sameNamespace: true, or namespaceSelector: {} for all namespaces", kind)
+	}
+	return p
 }
 
 func (c *converter) rule(at, name, action string, expires *expiry, severity, reason string) Rule {
@@ -223,11 +265,10 @@ func (c *converter) rule(at, name, action string, expires *expiry, severity, rea
 	return r
 }
 
-func (c *converter) nativePorts(at string, in []nativePort) []Port {
+func nativePorts(in []nativePort) []Port {
 	var out []Port
-	for i, x := range in {
-		protocol := c.protocol(fmt.Sprintf("%s.ports[%d].protocol", at, i), x.Protocol, nativeProtocols)
-		out = append(out, Port{Protocol: protocol, Port: x.Port, EndPort: x.EndPort})
+	for _, x := range in {
+		out = append(out, Port{Protocol: cmp.Or(identity.Protocol(x.Protocol), identity.TCP), Port: x.Port, EndPort: x.EndPort})
 	}
 	return out
 }

@@ -28,8 +28,8 @@ const (
 // DefaultNamespace is a policy's namespace where it names none.
 const DefaultNamespace = "default"
 
-// Parse reads the policies of a file: documents parted by "---", of the kinds Policy
-// (bulkhead.dev/v1alpha1), NetworkPolicy (networking.k8s.io/v1), ClusterNetworkPolicy
+// Parse reads the policies of a file: documents parted by "---", of the kinds Policy, GlobalPolicy
+// and AddressGroup (bulkhead.dev/v1alpha1), NetworkPolicy (networking.k8s.io/v1), ClusterNetworkPolicy
 // (policy.networking.k8s.io/v1alpha2 and v1beta1), the older AdminNetworkPolicy and
 // BaselineAdminNetworkPolicy, and lists of them. name is for messages. Empty documents are passed
 // over. Under one key a file may hold an active policy and its shadow.
@@ -153,12 +153,12 @@ func hasItems(n *yaml.Node) bool {
 }
 
 // kinds lists the kinds that are read.
-var kinds = []string{KindNetworkPolicy, KindPolicy, KindClusterNetworkPolicy, KindAdminNetworkPolicy, KindBaselineAdminNetworkPolicy}
+var kinds = []string{KindNetworkPolicy, KindPolicy, KindClusterNetworkPolicy, KindAdminNetworkPolicy, KindBaselineAdminNetworkPolicy, KindGlobalPolicy, KindAddressGroup}
 
 // versionsOf lists the apiVersions of a kind, the first the one that Marshal writes.
 func versionsOf(kind string) []string {
 	switch kind {
-	case KindPolicy:
+	case KindPolicy, KindGlobalPolicy, KindAddressGroup:
 		return []string{NativeVersion}
 	case KindClusterNetworkPolicy:
 		return []string{ClusterGroup + "/v1alpha2", ClusterGroup + "/v1beta1"}
@@ -189,7 +189,19 @@ func readingOf(kind string) reading {
 	case KindPolicy:
 		doc := &nativeDocument{}
 		return reading{doc, func() (Policy, []problem, map[string]string) {
-			p, bad := fromNative(doc)
+			p, bad := fromNative(kind, &doc.Metadata, &doc.Spec)
+			return p, bad, nil
+		}}
+	case KindGlobalPolicy:
+		doc := &globalDocument{}
+		return reading{doc, func() (Policy, []problem, map[string]string) {
+			p, bad := fromGlobal(doc)
+			return p, bad, nil
+		}}
+	case KindAddressGroup:
+		doc := &groupDocument{}
+		return reading{doc, func() (Policy, []problem, map[string]string) {
+			p, bad := fromGroup(doc)
 			return p, bad, nil
 		}}
 	case KindClusterNetworkPolicy:
@@ -274,7 +286,7 @@ func (f *file) policy(d *document, n *yaml.Node, text string, r reading) {
 		return
 	}
 	p, bad, places := r.convert()
-	if p.Namespace == "" && !isCluster(p.Kind) {
+	if p.Namespace == "" && !clusterScoped(p.Kind) {
 		p.Namespace = DefaultNamespace
 	}
 	refused := check(&p)
@@ -293,7 +305,7 @@ func (f *file) policy(d *document, n *yaml.Node, text string, r reading) {
 		f.add(d.Line+at.Line-1, at.Column, "%s%s", b.what, unfilled(at))
 	}
 	p.Warnings = append(p.Warnings, hostBits(&p)...)
-	if p.Blank = dec.blank; !isCluster(p.Kind) && dec.nodes["spec.podSelector"] == nil {
+	if p.Blank = dec.blank; !clusterScoped(p.Kind) && dec.nodes["spec.podSelector"] == nil {
 		p.Blank = append(p.Blank, "spec.podSelector")
 	}
 	p.Source = fmt.Sprintf("%s:%d", f.name, d.Line+n.Line-1)

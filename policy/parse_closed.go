@@ -96,14 +96,21 @@ func (c *closing) subject(spec map[string]any) bool {
 	case KindBaselineAdminNetworkPolicy:
 		return c.reads(map[string]any{"subject": spec["subject"]})
 	}
-	if spec["policyTypes"] != nil && c.reads(map[string]any{"podSelector": spec["podSelector"], "policyTypes": spec["policyTypes"]}) {
+	with := func(key string, value any) bool {
+		subject := map[string]any{"podSelector": spec["podSelector"], key: value}
+		if c.doc["kind"] == KindGlobalPolicy {
+			subject["namespaceSelector"] = spec["namespaceSelector"]
+		}
+		return c.reads(subject)
+	}
+	if spec["policyTypes"] != nil && with("policyTypes", spec["policyTypes"]) || spec["isolate"] == false && with("isolate", false) {
 		return true
 	}
 	types := []string{"Ingress"}
 	if egress, _ := spec["egress"].([]any); len(egress) > 0 || spec["policyTypes"] != nil {
 		types = append(types, "Egress")
 	}
-	return c.reads(map[string]any{"podSelector": spec["podSelector"], "policyTypes": types})
+	return with("policyTypes", types)
 }
 
 // rule adds a rule as far as that opens nothing.

@@ -17,6 +17,10 @@ type portRange struct {
 	covered   *element
 	denied    bool     // a block around it is denied in the kernel
 	blocked   *element // what denies it to names
+
+	scope scope // the highest among its matches
+	// While scope is externalOnly: admin and rest as they would be without the external matches.
+	clusterAdmin, clusterRest decider
 }
 
 // decider is who decides.
@@ -26,10 +30,29 @@ type decider struct {
 	rule   string
 }
 
+// meet applies a match. The result does not depend on the order of calls.
 func (c *portRange) meet(p *ruleMatch) {
-	s := &c.rest
+	switch {
+	case p.scope == anywhere:
+		p.improve(&c.admin, &c.rest)
+		p.improve(&c.clusterAdmin, &c.clusterRest)
+	case c.scope == clusterMarker:
+	case p.scope == externalOnly:
+		if c.scope == anywhere {
+			c.clusterAdmin, c.clusterRest = c.admin, c.rest
+		}
+		p.improve(&c.admin, &c.rest)
+	case c.scope == externalOnly: // p is a marker
+		c.admin, c.rest = c.clusterAdmin, c.clusterRest
+	}
+	c.scope = max(c.scope, p.scope)
+}
+
+// improve replaces the decider of the match's tier if the match precedes it.
+func (p *ruleMatch) improve(admin, rest *decider) {
+	s := rest
 	if p.admin {
-		s = &c.admin
+		s = admin
 	}
 	if p.rank < s.rank {
 		*s = decider{p.rank, p.action, p.rule}

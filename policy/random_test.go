@@ -99,6 +99,15 @@ func (d dice) block() *networkingv1.IPBlock {
 
 func (d dice) peer(native bool) Peer {
 	if native && d.chance(35) {
+		s := d.selector()
+		return []Peer{
+			{NodeSelector: &s, Remote: d.chance(40)}, {APIServer: true}, {IPBlock: d.block(), External: true},
+			{IPBlock: &networkingv1.IPBlock{CIDR: "0.0.0.0/0"}, External: true},
+			{AddressGroup: d.pick(names...), External: d.chance(50)},
+			{Service: &ServiceRef{Namespace: "default", Name: "kubernetes"}},
+		}[d.IntN(6)]
+	}
+	if native && d.chance(35) {
 		return Peer{Network: d.pick("world", "node", "dns", "cluster", "metadata", "lab", "nobody")}
 	}
 	if native && d.chance(15) {
@@ -127,6 +136,9 @@ func (d dice) port(native bool) Port {
 		protocols = append(protocols, identity.ICMP, identity.ICMPv6)
 	}
 	p := Port{Protocol: protocols[d.IntN(len(protocols))]}
+	if native && d.chance(10) {
+		return Port{Protocol: identity.Protocol(46 + d.IntN(3))}
+	}
 	if p.Protocol.IsICMP() {
 		if d.chance(70) {
 			p = PortNumber(p.Protocol, []uint16{0, 8, 128, 255}[d.IntN(4)])
@@ -180,6 +192,14 @@ func (d dice) policy(i int) Policy {
 	if native && d.chance(40) {
 		p.Spec.Priority = int32(1 + d.IntN(3))
 	}
+	if native && d.chance(20) {
+		p.Spec.NoIsolation, p.Spec.PolicyTypes = true, nil
+	}
+	if native && d.chance(30) {
+		s := d.selector()
+		p.Kind, p.Namespace, p.Spec.NamespaceSelector = KindGlobalPolicy, "", &s
+		p.Spec.Priority += int32(1000 * d.IntN(2))
+	}
 	if native && d.chance(30) {
 		for _, rules := range [][]Rule{p.Spec.Ingress, p.Spec.Egress} {
 			for i := range rules {
@@ -227,6 +247,9 @@ func (d dice) set(t testing.TB) *Set {
 	}
 	for i := range d.IntN(4) {
 		list = append(list, d.clusterPolicy(i))
+	}
+	for _, name := range names[:d.IntN(4)] {
+		list = append(list, Policy{Kind: KindAddressGroup, Name: name, Spec: Spec{CIDRs: []string{d.block().CIDR, d.block().CIDR}}})
 	}
 	var all []*compiled
 	for i := range list {
@@ -294,9 +317,13 @@ func (d dice) index() *identity.Index {
 		}
 		services = append(services, s)
 	}
-	ix.SetServices(services)
+	api := identity.KubeService{Namespace: "default", Name: "kubernetes", Addrs: d.addrs(1), Ports: []identity.ServicePort{{Port: 443}}}
+	for _, a := range slices.Compact(d.addrs(2)) {
+		api.Endpoints = append(api.Endpoints, identity.Endpoint{Addr: a, Protocol: identity.TCP, Port: 8080})
+	}
+	ix.SetServices(append(services, api))
 	if d.chance(50) {
-		ix.SetNodes(map[string]identity.NodeInfo{"n1": {Labels: d.labels(), Addrs: d.addrs(2)}, "n2": {Labels: d.labels(), Addrs: d.addrs(2)}})
+		ix.SetNodes(map[string]identity.NodeInfo{"n1": {Labels: d.labels(), Addrs: d.addrs(2)}, "n2": {Labels: d.labels(), Addrs: d.addrs(2), Overlay: d.addrs(2)}})
 	}
 	ix.SetBuiltIns(d.chance(80), d.chance(70))
 	return ix
@@ -331,6 +358,7 @@ func TestEntriesAgreeWithEvaluate(t *testing.T) {
 		}
 		probes = append(probes, v.NodeAddrs...)
 		probes = append(probes, v.Resolvers...)
+		probes = slices.Concat(probes, v.AddrsByNode()["n2"], v.APIServerSources())
 		for range 25 {
 			probes = append(probes, d.addr())
 		}

@@ -24,7 +24,9 @@ type links struct {
 	bits        [2][]int // prefix lengths in blocks, by family
 	nets        []link   // egress to named networks
 	named       []link   // egress by address and a port's name, which is looked up at the workload that owns it
-	loose       []link   // egress to nodes and resolvers
+	loose       []link   // egress to nodes, the API server and resolvers
+	toServices  []link   // egress to a Service, whose endpoints may be any addresses
+	external    []link   // CIDRs that exclude pods
 }
 
 // link leads to a rule; peer is nil where the rule is about everybody.
@@ -117,7 +119,7 @@ func (l *links) add(x link, uses map[spaceLink]int) {
 	case p.network == NetworkCluster:
 		l.rest = append(l.rest, x)
 		l.nets = append(l.nets, x)
-	case p.network == NetworkNode, p.network == NetworkDNS, p.nodes != nil:
+	case p.network == NetworkNode, p.network == NetworkDNS, p.nodes != nil, p.apiServer:
 		if x.dir == Egress {
 			l.loose = append(l.loose, x)
 		}
@@ -127,8 +129,14 @@ func (l *links) add(x link, uses map[spaceLink]int) {
 		}
 	case p.service != nil:
 		l.served[p.service.Namespace] = append(l.served[p.service.Namespace], x)
+		if x.dir == Egress {
+			l.toServices = append(l.toServices, x)
+		}
 	case p.dnsName == "":
 		l.block(x, p.prefixes)
+		if p.external {
+			l.external = append(l.external, x)
+		}
 	}
 }
 
@@ -159,7 +167,7 @@ func (l *links) selecting(x link, uses map[spaceLink]int) {
 		}
 		return
 	}
-	if p.spaces == nil {
+	if own != "" {
 		l.labels[labelLink{namespace: own}] = append(l.labels[labelLink{namespace: own}], x)
 		return
 	}

@@ -56,7 +56,16 @@ func fixture() *identity.View {
 			Ports: []identity.ServicePort{{Protocol: identity.TCP, Port: port, Target: target}},
 		}
 	}
-	ix.SetServices([]identity.KubeService{vip("db", "10.96.0.7", "db", 80, 5432), vip("nobody", "10.96.0.8", "nobody", 80, 80)})
+	ix.SetNodes(map[string]identity.NodeInfo{"n3": {
+		Labels: identity.Labels{"role": "control"}, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.3")},
+		Overlay: []netip.Addr{netip.MustParseAddr("10.0.3.0"), netip.MustParseAddr("10.0.2.2")}, // mon/prom owns the second
+	}})
+	api := vip("kubernetes", "10.96.0.1", "", 443, 6443)
+	api.Selector = nil
+	for _, a := range []string{"192.0.2.3", "192.0.2.4"} { // on n3, and outside the cluster
+		api.Endpoints = append(api.Endpoints, identity.Endpoint{Addr: netip.MustParseAddr(a), Protocol: identity.TCP, Port: 6443})
+	}
+	ix.SetServices([]identity.KubeService{api, vip("db", "10.96.0.7", "db", 80, 5432), vip("nobody", "10.96.0.8", "nobody", 80, 80)})
 	return ix.View()
 }
 
@@ -315,6 +324,57 @@ egress:
   ports: [{port: 80}]`, `
 default/api > 10.96.0.7 TCP/80: deny
 default/api > 10.96.0.8 TCP/80: allow`},
+	{"native: nodes match by all their addresses, unless a pod owns one", KindPolicy, `
+ingress: [{from: [{nodes: {matchLabels: {role: control}}}]}]
+egress: [{to: [{remoteNodes: {}}]}]`, `
+192.0.2.3 > default/db TCP/1: allow
+10.0.3.0 > default/db TCP/1: allow
+mon/prom > default/db TCP/1: deny
+192.168.1.11 > default/db TCP/1: deny
+default/db > 192.168.1.11 TCP/1: allow
+default/db > 192.168.1.10 TCP/1: deny`},
+	{"native: the API server", KindPolicy, `
+ingress: [{from: [{apiServer: true}]}]
+egress: [{to: [{apiServer: true}], ports: [{port: 6443}]}]`, `
+10.0.3.0 > default/db TCP/1: allow
+192.0.2.4 > default/db TCP/1: allow
+192.168.1.11 > default/db TCP/1: deny
+default/db > 10.96.0.1 TCP/443: allow
+default/db > 192.168.1.11 TCP/6443: deny`},
+	{"native: a Service without a selector opens only its endpoints' ports", KindPolicy, `
+egress: [{to: [{service: {name: kubernetes}}]}]`, `
+default/db > 10.96.0.1 TCP/443: allow
+default/db > 192.0.2.3 TCP/6443: allow
+default/db > 192.0.2.3 TCP/10250: deny`},
+	{"native: allowing the world excludes nodes and the API server, at egress only", KindPolicy, `
+ingress: [{from: [{network: world}]}]
+egress: [{to: [{network: world}]}]`, `
+default/db > 192.0.2.3 TCP/10250: deny
+default/db > 192.0.2.4 TCP/6443: deny
+default/db > 10.96.0.1 TCP/443: deny
+default/db > 192.0.2.5 TCP/443: allow
+192.0.2.3 > default/db TCP/1: allow
+10.0.3.0 > default/db TCP/1: allow`},
+	{"native: denying the world covers other nodes and the API server", KindPolicy, `
+egress: [{action: Deny, to: [{network: world}]}]`, `
+default/db > 192.0.2.3 TCP/10250: deny
+default/db > 192.0.2.4 TCP/6443: deny`},
+	{"native: external excludes pods and nodes, but not their neighbors; a missing group is empty", KindPolicy, `
+egress: [{to: [{ipBlock: {cidr: 10.0.0.0/8}, external: true}, {addressGroup: missing}]}]`, `
+default/db > web/front TCP/80: deny
+default/db > 10.0.3.0 TCP/80: deny
+default/db > 10.0.1.9 TCP/80: allow
+default/db > 203.0.113.9 TCP/80: deny`},
+	{"native: allowing without isolating", KindPolicy, `
+isolate: false
+ingress: [{from: [{sameNamespace: true}]}]`, `
+web/front > default/db TCP/1: allow`},
+	{"native: protocols without ports", KindPolicy, `
+ingress: [{ports: [{protocol: GRE}, {protocol: 253}]}]`, `
+web/front > default/db 47/0: allow
+web/front > default/db 253/0: allow
+web/front > default/db 50/0: deny
+web/front > default/db TCP/47: deny`},
 	{"native: network names", KindPolicy, `
 podSelector: {matchLabels: {role: db}}
 policyTypes: [Ingress, Egress]
@@ -341,7 +401,7 @@ default/db > 198.51.100.7 TCP/443: allow
 default/db > 10.96.0.10 TCP/9153: allow
 default/db > 192.168.1.10 TCP/10250: allow
 default/db > 192.168.1.10 TCP/443: deny
-default/db > 192.168.1.11 TCP/443: allow
+default/db > 192.168.1.11 TCP/443: deny
 default/db > 127.0.0.1 TCP/443: deny
 default/db > 224.0.0.1 UDP/443: deny
 default/api > default/db TCP/5432: deny

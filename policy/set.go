@@ -29,7 +29,8 @@ type compiled struct {
 	spaces  *selector // of a cluster-wide policy: the namespaces; nil: the policy's own
 	egress  *half     // nil: the policy says nothing of egress
 	ingress *half
-	grant   *Grant // nil: it grants no addresses
+	grant   *Grant         // nil: it grants no addresses
+	members []netip.Prefix // of an AddressGroup
 }
 
 // half is what a policy says of one direction.
@@ -56,14 +57,14 @@ type rule struct {
 
 // peer is one Peer, read. Exactly one of its forms is set.
 type peer struct {
-	selects bool // by labels; then
-	own     string
+	selects bool      // by labels; then
+	own     string    // empty in a GlobalPolicy: the subject's namespace
 	pods    *selector // nil: every pod
 	spaces  *selector // nil: the namespace own
 
-	block    netip.Prefix // by address
-	except   []netip.Prefix
-	prefixes []netip.Prefix // block without except
+	prefixes []netip.Prefix // by address; sorted and disjoint
+	group    string         // the AddressGroup that prefixes come from
+	external bool           // pods and nodes are excluded; see external.go
 
 	network string // by name
 
@@ -71,7 +72,10 @@ type peer struct {
 
 	dnsName string // by what resolvers say
 
-	nodes *selector // nodes by their labels
+	nodes  *selector // nodes by their labels
+	remote bool      // except the subject's node
+
+	apiServer bool
 }
 
 // ports is one Port, read.
@@ -116,12 +120,14 @@ func NewSet(policies ...Policy) (*Set, error) {
 func newSet(list []*compiled) *Set {
 	slices.SortFunc(list, func(a, b *compiled) int { return compareKeys(a.Key(), b.Key()) })
 	tellTwins(list)
+	resolveGroups(list)
 	s := &Set{policies: make([]*compiled, 0, len(list)), spaces: map[string][]*compiled{}}
 	for _, c := range list {
 		switch {
 		case c.Shadow:
 			s.shadows = append(s.shadows, c)
 			continue
+		case c.Kind == KindAddressGroup:
 		case c.spaces != nil:
 			s.tiers[c.Spec.Tier] = append(s.tiers[c.Spec.Tier], c)
 		default:
@@ -187,7 +193,7 @@ const defaultPriority = 1000
 
 // priority within its tier.
 func (c *compiled) priority() int32 {
-	if c.spaces == nil && (c.Kind == KindNetworkPolicy || c.Spec.Priority == 0) {
+	if c.Spec.Tier == NamespaceTier && (c.Kind == KindNetworkPolicy || c.Spec.Priority == 0) {
 		return defaultPriority
 	}
 	return c.Spec.Priority
@@ -420,7 +426,7 @@ func (s *Set) About(w *identity.Workload, d Direction) []*Policy {
 	return out
 }
 
-// selecting lists the namespaced policies about a workload, in the order of their tier.
+// selecting lists the namespaced policies and GlobalPolicies that select a workload, by priority.
 func (s *Set) selecting(w *identity.Workload, d Direction) []*compiled {
 	if w == nil || w.HostNetwork {
 		return nil
@@ -430,6 +436,10 @@ func (s *Set) selecting(w *identity.Workload, d Direction) []*compiled {
 		if c.half(d) != nil && c.selects.matches(w.Labels) {
 			out = append(out, c)
 		}
+	}
+	if global := s.cluster(NamespaceTier, w, d); len(global) > 0 {
+		out = append(global, out...)
+		slices.SortStableFunc(out, comparePriorities)
 	}
 	return out
 }

@@ -17,6 +17,27 @@ func cnp(name, spec string) string {
 // tiers: what the cluster-wide API says, policies of all tiers, and what becomes of connections.
 var tiers = []struct{ sentence, policies, want string }{
 	{
+		"One GlobalPolicy isolates every tenant, and another adds to it without isolating",
+		clusterObject(KindGlobalPolicy, "tenants", "{namespaceSelector: {matchLabels: {env: prod}}, ingress: [{from: [{sameNamespace: true}]}]}") +
+			clusterObject(KindGlobalPolicy, "scrape", "{namespaceSelector: {}, isolate: false, ingress: [{from: [{namespaceSelector: {matchLabels: {team: mon}}}], ports: [{port: 9090}]}]}"), `
+web/front > web/api TCP/80: allow
+web/front > mon/prom TCP/80: deny
+mon/prom > web/api TCP/80: deny
+mon/prom > web/api TCP/9090: allow
+203.0.113.9 > web/api TCP/80: deny
+web/front > default/db TCP/80: allow`,
+	},
+	{
+		"GlobalPolicies and namespaced policies share one order of priorities",
+		clusterObject(KindGlobalPolicy, "first", "{namespaceSelector: {}, priority: 1, ingress: [{action: Deny, ports: [{port: 22}]}]}") +
+			clusterObject(KindGlobalPolicy, "last", "{namespaceSelector: {}, priority: 2000, ingress: [{action: Deny, ports: [{port: 80}]}]}") +
+			netpol(KindPolicy, "early", "{priority: 1, isolate: false, ingress: [{ports: [{port: 22}]}]}") +
+			netpol(KindNetworkPolicy, "n", "{podSelector: {matchLabels: {role: db}}, ingress: [{}]}"), `
+web/front > default/db TCP/22: deny
+web/front > default/db TCP/80: allow
+web/front > default/api TCP/80: deny`,
+	},
+	{
 		"If Admin tier has made a final decision (Accept or Deny) on a connection, then no further evaluation is done",
 		cnp("a", "{tier: Admin, priority: 5, subject: {namespaces: {}}, ingress: [{action: Accept, from: [{namespaces: {matchLabels: {team: mon}}}]}, {action: Deny, from: [{namespaces: {matchLabels: {team: web}}}]}]}") +
 			netpol(KindNetworkPolicy, "n", "{podSelector: {matchLabels: {role: db}}, ingress: [{from: [{namespaceSelector: {matchLabels: {team: web}}}]}]}"), `

@@ -63,7 +63,7 @@ func peers(c *suite.Cluster, end string, mine, others []suite.Member) []identity
 		}
 		return out
 	}
-	if p := c.View().Networks[end]; len(p) > 0 {
+	if p := c.View().Network(end); len(p) > 0 {
 		return []identity.Peer{{Kind: identity.Network, Network: end, Addr: p[0].Addr()}}
 	}
 	found, err := c.Find(end, others)

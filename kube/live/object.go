@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -78,10 +79,7 @@ type meta struct {
 	Generation      int64             `json:"generation,omitempty"`
 	Made            time.Time         `json:"creationTimestamp,omitzero"`
 	Labels          map[string]string `json:"labels,omitempty"`
-	Annotations     struct {
-		StaticUID  string `json:"kubernetes.io/config.hash,omitempty"`
-		InitialEnd string `json:"k8s.io/initial-events-end,omitempty"`
-	} `json:"annotations,omitzero"`
+	Annotations     annotations       `json:"annotations,omitempty"`
 	OwnerReferences []struct {
 		Kind       string `json:"kind"`
 		Name       string `json:"name"`
@@ -89,8 +87,24 @@ type meta struct {
 	} `json:"ownerReferences,omitempty"`
 }
 
+const (
+	staticUID  = "kubernetes.io/config.hash"
+	initialEnd = "k8s.io/initial-events-end"
+)
+
+// annotations keeps only the annotations that are used, so that other changes are not updates.
+type annotations map[string]string
+
+func (a *annotations) UnmarshalJSON(data []byte) error {
+	err := json.Unmarshal(data, (*map[string]string)(a))
+	maps.DeleteFunc(*a, func(key, _ string) bool {
+		return key != staticUID && key != initialEnd && !kube.IsOverlayAnnotation(key)
+	})
+	return err
+}
+
 func (m *meta) object() metav1.ObjectMeta {
-	out := metav1.ObjectMeta{Name: m.Name, Namespace: m.Namespace, Labels: m.Labels}
+	out := metav1.ObjectMeta{Name: m.Name, Namespace: m.Namespace, Labels: m.Labels, Annotations: m.Annotations}
 	for _, o := range m.OwnerReferences {
 		out.OwnerReferences = append(out.OwnerReferences, metav1.OwnerReference{Kind: o.Kind, Name: o.Name, Controller: o.Controller})
 	}
@@ -112,6 +126,9 @@ type trimmed struct {
 		ClusterIPs  []string             `json:"clusterIPs,omitempty"`
 		ExternalIPs []string             `json:"externalIPs,omitempty"`
 		Ports       []corev1.ServicePort `json:"ports,omitempty"`
+
+		PodCIDR  string   `json:"podCIDR,omitempty"` // Node
+		PodCIDRs []string `json:"podCIDRs,omitempty"`
 	} `json:"spec,omitzero"`
 	Status struct {
 		Phase     corev1.PodPhase `json:"phase,omitempty"` // Pod
@@ -177,7 +194,8 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 	case Namespaces:
 		o.Labels = kube.NamespaceLabels(&corev1.Namespace{ObjectMeta: m})
 	case Nodes:
-		o.Node, o.Wrong = kube.Node(&corev1.Node{ObjectMeta: m, Status: corev1.NodeStatus{Addresses: t.Status.Addresses}})
+		spec := corev1.NodeSpec{PodCIDR: t.Spec.PodCIDR, PodCIDRs: t.Spec.PodCIDRs}
+		o.Node, o.Wrong = kube.Node(&corev1.Node{ObjectMeta: m, Spec: spec, Status: corev1.NodeStatus{Addresses: t.Status.Addresses}})
 		o.Made = t.Metadata.Made
 	case Services:
 		s := corev1.Service{ObjectMeta: m}
@@ -197,8 +215,8 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 
 func itemOf(o *Object, m *meta) *item {
 	o.Namespace, o.Name, o.UID = m.Namespace, m.Name, m.UID
-	if m.Annotations.StaticUID != "" {
-		o.UID = m.Annotations.StaticUID
+	if m.Annotations[staticUID] != "" {
+		o.UID = m.Annotations[staticUID]
 	}
 	i := &item{object: o}
 	i.Namespace, i.Name, i.ResourceVersion = m.Namespace, m.Name, m.ResourceVersion

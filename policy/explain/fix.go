@@ -3,6 +3,7 @@ package explain
 import (
 	"fmt"
 	"maps"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -97,9 +98,9 @@ func (a *asker) undeny(rule string) *Fix {
 			if len(a.set.Selecting(a.subject, a.dir)) == 0 {
 				return &Fix{Text: text} // a policy that allows would isolate it, and deny all else
 			}
-			out := policy.Policy{Kind: policy.KindPolicy, Namespace: p.Namespace, Name: p.Name + "-exception"}
-			out.Spec = policy.Spec{PodSelector: a.selecting(a.subject), Priority: max(priority(p)-1, 1)}
-			a.put(&out.Spec, policy.Rule{Peers: []policy.Peer{a.peerOf(p)}, Ports: []policy.Port{a.port()}})
+			out := policy.Policy{Kind: policy.KindPolicy, Namespace: a.subject.Namespace, Name: p.Name + "-exception"}
+			out.Spec = policy.Spec{PodSelector: a.selecting(a.subject), Priority: min(max(priority(p)-1, 1), 1000)}
+			a.put(&out.Spec, policy.Rule{Peers: []policy.Peer{a.peerOf(&out)}, Ports: []policy.Port{a.port()}})
 			if !a.allows(out) {
 				return &Fix{Text: text}
 			}
@@ -202,6 +203,8 @@ func (a *asker) admitsOthers(p *policy.Policy, peers []policy.Peer) bool {
 	}
 	peer := peers[0]
 	switch {
+	case peer.NodeSelector != nil, peer.AddressGroup != "":
+		return true
 	case peer.IPBlock != nil:
 		return peer.IPBlock.CIDR != identity.Single(a.other().Addr).String()
 	case peer.PodSelector != nil || peer.NamespaceSelector != nil:
@@ -284,7 +287,20 @@ func (a *asker) peerOf(p *policy.Policy) policy.Peer {
 		}
 		return peer
 	}
+	if peer, ok := HostPeer(a.view, o.Addr, a.c.Port); ok && p.Native() {
+		return peer
+	}
 	return policy.Peer{IPBlock: &networkingv1.IPBlock{CIDR: identity.Single(o.Addr).String()}}
+}
+
+// HostPeer returns the native peer for an address of the API server or of a node. It selects all nodes,
+// because the node at the other end changes when pods move.
+func HostPeer(v *identity.View, a netip.Addr, port uint16) (policy.Peer, bool) {
+	node := v.NodeAt(a) != ""
+	if slices.ContainsFunc(v.APIServer(), func(e identity.Endpoint) bool { return e.Addr == a && (!node || e.Port == port) }) {
+		return policy.Peer{APIServer: true}, true
+	}
+	return policy.Peer{NodeSelector: &metav1.LabelSelector{}}, node
 }
 
 // selecting selects a workload's service, and where no labels tell it from others what comes closest.
@@ -297,6 +313,9 @@ func (a *asker) selecting(w *identity.Workload) metav1.LabelSelector {
 }
 
 func portYAML(p policy.Port) map[string]any {
+	if p.Port == nil {
+		return map[string]any{"protocol": int(p.Protocol)}
+	}
 	return map[string]any{"protocol": p.Protocol.String(), "port": p.Port.IntVal}
 }
 
@@ -307,6 +326,12 @@ func peerYAML(p policy.Peer) map[string]any {
 	}
 	if p.NamespaceSelector != nil {
 		out["namespaceSelector"] = p.NamespaceSelector
+	}
+	if p.NodeSelector != nil {
+		out["nodes"] = p.NodeSelector
+	}
+	if p.APIServer {
+		out["apiServer"] = true
 	}
 	if p.IPBlock != nil {
 		out["ipBlock"] = map[string]any{"cidr": p.IPBlock.CIDR}

@@ -2,6 +2,7 @@ package explain
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,8 +15,7 @@ import (
 )
 
 // tried says whether a rule, alone in a set of its own that selects this end, matches the connection.
-// It stands there as an allowing rule of the native kind, which can say all that the others can but
-// nodes.
+// It stands there as an allowing rule of the native kind, or of the admin tier if it belongs to a tier.
 func (a *asker) tried(p *policy.Policy, r policy.Rule) bool {
 	return a.triedOn(p, a.dir, r, a.c)
 }
@@ -33,7 +33,14 @@ func (a *asker) triedOn(p *policy.Policy, dir policy.Direction, r policy.Rule, c
 	} else {
 		alone.Spec.Egress = []policy.Rule{r}
 	}
-	set, err := policy.NewSet(alone)
+	policies := []policy.Policy{alone}
+	for _, x := range r.Peers {
+		g := a.set.Find(policy.Key{Kind: policy.KindAddressGroup, Name: x.AddressGroup})
+		if g != nil && !slices.ContainsFunc(policies, func(p policy.Policy) bool { return p.Key() == g.Key() }) {
+			policies = append(policies, *g)
+		}
+	}
+	set, err := policy.NewSet(policies...)
 	if err != nil {
 		return false // what the change makes of the rule cannot be said
 	}
@@ -70,6 +77,12 @@ func (a *asker) peer(p *policy.Policy, r policy.Rule, peer policy.Peer) string {
 		r.Peers = []policy.Peer{x}
 		return a.tried(p, r)
 	}
+	if peer.External && with(policy.Peer{IPBlock: peer.IPBlock, AddressGroup: peer.AddressGroup}) {
+		return fmt.Sprintf("matches only external addresses, and %s is in the cluster", a.otherName())
+	}
+	if _, host := HostPeer(a.view, a.other().Addr, a.c.Port); host && peer.Network == policy.NetworkWorld && a.dir == policy.Egress {
+		return "allowing egress to the world excludes nodes and the API server"
+	}
 	if b := peer.IPBlock; b != nil {
 		for _, except := range b.Except {
 			x := *b
@@ -87,7 +100,7 @@ func (a *asker) peer(p *policy.Policy, r policy.Rule, peer policy.Peer) string {
 		x := peer
 		x.NamespaceSelector = &metav1.LabelSelector{}
 		if with(x) {
-			return fmt.Sprintf("has no namespaceSelector, and so is about pods of namespace %s only; %s is another one", p.Namespace, a.otherName())
+			return fmt.Sprintf("has no namespaceSelector, and so is about pods of namespace %s only; %s is another one", a.subject.Namespace, a.otherName())
 		}
 	}
 	for _, s := range []struct {
@@ -227,6 +240,9 @@ func (a *asker) otherSpaceLabels() identity.Labels {
 func portName(c policy.Connection) string {
 	if c.Protocol.IsICMP() {
 		return fmt.Sprintf("%s type %d", c.Protocol, c.Port)
+	}
+	if !c.Protocol.HasPorts() {
+		return "protocol " + c.Protocol.Name()
 	}
 	return fmt.Sprintf("%s/%d", c.Protocol, c.Port)
 }

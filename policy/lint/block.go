@@ -40,7 +40,7 @@ func (l *linter) hostBits(r *rule, path, text string) {
 
 // podBlock tells of blocks that lie in the cluster's own ranges, or are one pod's address.
 func (l *linter) podBlock(r *rule, path string, block netip.Prefix, p peer) {
-	if l.view == nil {
+	if l.view == nil || p.narrowed {
 		return
 	}
 	if w := l.view.Owner(block.Addr()); block.IsSingleIP() && w != nil {
@@ -130,7 +130,7 @@ func (l *linter) metadata(r *rule, path string, block netip.Prefix, p peer) {
 		return
 	}
 	f := l.add(r.of, path, checkMetadata, "%s reaches the cloud's metadata server %s, which hands out the node's credentials", block, metadataServer)
-	if r.of.Kind == policy.KindPolicy {
+	if r.of.Native() {
 		f.fix("use network: world, which leaves it out, or add except: [%s/32]", metadataServer)
 	} else {
 		f.fix("add except: [%s/32]", metadataServer)

@@ -37,6 +37,7 @@ const (
 	checkHostNetwork   = "host-network-only"
 	checkNetwork       = "unknown-network"
 	checkService       = "unknown-service"
+	checkGroup         = "unknown-address-group"
 	checkPortName      = "unknown-port-name"
 	checkServicePort   = "service-port"
 	checkBlank         = "no-value"
@@ -92,11 +93,13 @@ var kinds = []Kind{
 	{checkTypo, Warning, false, "A label that looks mistyped", "Nobody carries the label, but one that is spelled nearly the same is in use. Without an inventory it is a note, from the labels of the other policies.",
 		"Write the label that is in use. In an exclusion (NotIn) a mistyped value excludes nobody."},
 	{checkHostNetwork, Warning, true, "Only workloads on the host's network match", "They share their node's addresses; no policy can tell them from the node.",
-		"Use `network: node` in the native kind, elsewhere an ipBlock of the nodes' addresses."},
+		"Use `nodes` or `network: node` in the native kind, elsewhere an ipBlock of the nodes' addresses."},
 	{checkNetwork, Warning, false, "A network that is not configured", "The peer is nobody where the name is not in the daemon's configuration.",
 		"Correct the name, or add it to networks in the daemon's configuration. It is a note where that configuration is not known."},
 	{checkService, Warning, true, "A Service that is not there", "The peer is nobody until there is a Service of that name.",
 		"Correct the Service's name or namespace, or select its workloads by labels."},
+	{checkGroup, Warning, false, "An AddressGroup that does not exist", "The peer matches nothing, so an Allow rule opens nothing and a Deny rule blocks nothing.",
+		"Correct the name, or add the AddressGroup."},
 	{checkPortName, Warning, true, "A port name nobody has", "A name is looked up at the server's container ports; where none has it, the rule opens nothing.",
 		"Write a name and protocol that the containers have, or the port's number."},
 	{checkServicePort, Warning, true, "A Service's port in the place of the pods' port", "Policies are about the port on which the workload listens, not the one that its Service shows.",

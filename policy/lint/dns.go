@@ -52,10 +52,13 @@ func (l *linter) mayResolve(p peer) bool {
 	case everybody, byService:
 		return true
 	case byPods:
-		return p.pods.match(clusterDNS) || slices.ContainsFunc(l.resolvers, p.pods.match)
+		return !p.narrowed && (p.pods.match(clusterDNS) || slices.ContainsFunc(l.resolvers, p.pods.match))
 	case byNetwork:
 		return p.name == policy.NetworkDNS || p.name == policy.NetworkCluster || p.name == policy.NetworkWorld
 	case byBlock:
+		if p.narrowed {
+			return false
+		}
 		return p.isWorld() || l.view != nil && slices.ContainsFunc(l.view.Resolvers, func(a netip.Addr) bool {
 			return slices.ContainsFunc(p.ranges, func(x netip.Prefix) bool { return x.Contains(a) })
 		})
@@ -119,7 +122,7 @@ func (l *linter) asks(p *policy.Policy, does func(*rule) bool) bool {
 // dns tells of workloads whose egress is isolated, whose peers have names, and that may not ask for
 // them.
 func (l *linter) dns(p *policy.Policy) {
-	if clusterWide(p) || !p.Isolates(policy.Egress) || !slices.ContainsFunc(p.Spec.Egress, needsNames) {
+	if !p.Isolates(policy.Egress) || !slices.ContainsFunc(p.Spec.Egress, needsNames) {
 		return
 	}
 	subject := subjectOf(p)
@@ -133,7 +136,7 @@ func (l *linter) dns(p *policy.Policy) {
 	switch {
 	case !udp:
 		f := l.add(p, "spec.egress", checkDNS, "egress is isolated and no rule lets the workloads ask a resolver (UDP and TCP port %d)", port)
-		if p.Kind == policy.KindPolicy {
+		if p.Native() {
 			daemon := "Bulkhead's own allowDNS, on by default, does the same"
 			if l.view != nil && l.options.Strict && l.view.NoDNS {
 				daemon = "allowDNS is false in this daemon's configuration"
@@ -178,7 +181,8 @@ func needsNames(r policy.Rule) bool {
 		return false
 	}
 	return len(r.Peers) == 0 || slices.ContainsFunc(r.Peers, func(x policy.Peer) bool {
-		return x.IPBlock == nil && x.NodeSelector == nil && x.Network != policy.NetworkNode && x.Network != policy.NetworkMetadata
+		return x.IPBlock == nil && x.NodeSelector == nil && !x.APIServer && x.AddressGroup == "" &&
+			x.Network != policy.NetworkNode && x.Network != policy.NetworkMetadata
 	})
 }
 

@@ -43,6 +43,10 @@ func Check(s *policy.Set, v *identity.View, o Options) []Finding {
 	}
 	l := &linter{view: v, options: o}
 	for _, p := range slices.Concat(s.Policies(), s.Shadows()) {
+		if p.Kind == policy.KindAddressGroup {
+			l.groups = append(l.groups, p.Name)
+			continue
+		}
 		l.policies = append(l.policies, p)
 		for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
 			for i := range p.Rules(d) {
@@ -75,6 +79,7 @@ type linter struct {
 	options  Options
 	policies []*policy.Policy
 	rules    []*rule
+	groups   []string             // names of the AddressGroups
 	past     []*identity.Workload // for services of which none runs now, such as jobs
 	known    vocabulary
 	asking   asking

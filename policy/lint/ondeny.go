@@ -41,7 +41,7 @@ func (l *linter) manners(s *policy.Set) {
 }
 
 func onDenyPath(p *policy.Policy) string {
-	if p.Kind == policy.KindPolicy {
+	if p.Native() {
 		return "spec.onDeny"
 	}
 	return "metadata.annotations[" + policy.OnDenyAnnotation + "]"

@@ -25,7 +25,7 @@ func compares(q, p *policy.Policy) bool {
 
 // priority of the rule's policy; a policy of a namespace that states none has the default.
 func (r *rule) priority() int32 {
-	if r.of.Spec.Priority == 0 && !clusterWide(r.of) {
+	if r.of.Spec.Priority == 0 && !tiered(r.of) {
 		return defaultPriority
 	}
 	return r.of.Spec.Priority
@@ -96,7 +96,7 @@ func (l *linter) order() {
 
 // idle says whether policyTypes leaves the rule without effect.
 func (l *linter) idle(r *rule) bool {
-	return !clusterWide(r.of) && len(r.of.Spec.PolicyTypes) > 0 && !slices.Contains(r.of.Spec.PolicyTypes, typeOf(r.dir))
+	return !tiered(r.of) && len(r.of.Spec.PolicyTypes) > 0 && !slices.Contains(r.of.Spec.PolicyTypes, typeOf(r.dir))
 }
 
 // anchors lists what rules that cover this one may ask for; the first is what it asks for itself.

@@ -47,6 +47,7 @@ func (l *linter) port(r *rule, i int, servers []*identity.Workload, known bool) 
 	case p.protocol.IsICMP() && l.otherFamily(r, p.protocol):
 		l.add(r.of, path+".protocol", checkNever, "%s does not exist between addresses of the other family, and all peers are of that", p.protocol).
 			fix("write %s", otherICMP(p.protocol)).replace(p.protocol.String(), otherICMP(p.protocol).String())
+	case l.apiServerPort(r, p, path+".port"):
 	case !known || len(servers) == 0:
 	case p.name != "":
 		l.portName(r, p, path+".port", servers)
@@ -58,7 +59,7 @@ func (l *linter) port(r *rule, i int, servers []*identity.Workload, known bool) 
 // hasNames says whether a peer can be a workload, whose ports have names.
 func hasNames(p peer) bool {
 	switch p.kind {
-	case byName:
+	case byName, byNodes, byAPIServer:
 		return false
 	case byNetwork:
 		return p.name != policy.NetworkWorld && p.name != policy.NetworkMetadata

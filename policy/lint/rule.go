@@ -61,6 +61,8 @@ const (
 	byService
 	byName
 	byNodes
+	byAPIServer
+	byGroup
 )
 
 // peer is one end of a rule. Which of its fields count is said by kind.
@@ -70,6 +72,9 @@ type peer struct {
 	ranges []netip.Prefix // the block without its exceptions, sorted and disjoint
 	name   string         // of the network, the Service, the DNS name
 	nodes  labels
+	// narrowed marks a peer that matches only a part of the above: external addresses, remote nodes, or
+	// in a GlobalPolicy the subject's namespace.
+	narrowed bool
 }
 
 // ports is a protocol with a range of ports or a port's name.
@@ -91,7 +96,7 @@ func subjectOf(p *policy.Policy) pods {
 func readPeer(p *policy.Policy, x policy.Peer) peer {
 	switch {
 	case x.IPBlock != nil:
-		return peer{kind: byBlock, ranges: ranges(x)}
+		return peer{kind: byBlock, ranges: ranges(x), narrowed: x.External}
 	case x.Network != "":
 		return peer{kind: byNetwork, name: x.Network}
 	case x.Service != nil:
@@ -103,7 +108,13 @@ func readPeer(p *policy.Policy, x policy.Peer) peer {
 	case x.DNSName != "":
 		return peer{kind: byName, name: strings.ToLower(strings.TrimSuffix(x.DNSName, "."))}
 	case x.NodeSelector != nil:
-		return peer{kind: byNodes, nodes: readLabels(x.NodeSelector)}
+		return peer{kind: byNodes, nodes: readLabels(x.NodeSelector), narrowed: x.Remote}
+	case x.APIServer:
+		return peer{kind: byAPIServer}
+	case x.AddressGroup != "":
+		return peer{kind: byGroup, name: x.AddressGroup, narrowed: x.External}
+	case x.NamespaceSelector == nil && p.Kind == policy.KindGlobalPolicy:
+		return peer{kind: byPods, pods: pods{subjectOf(p).spaces, readLabels(x.PodSelector)}, narrowed: true}
 	}
 	own := readLabels(x.PodSelector)
 	if x.NamespaceSelector == nil && p.Namespace != "" {
@@ -152,7 +163,9 @@ func protocolOf(x policy.Port) identity.Protocol {
 func readRule(p *policy.Policy, d policy.Direction, i int) *rule {
 	r := &rule{Rule: p.Rules(d)[i], of: p, dir: d, at: i, subject: subjectOf(p)}
 	for _, x := range r.Peers {
-		r.peers = append(r.peers, readPeer(p, x))
+		one := readPeer(p, x)
+		one.narrowed = one.narrowed || x.Network == policy.NetworkWorld && d == policy.Egress && r.Action == policy.ActionAllow
+		r.peers = append(r.peers, one)
 	}
 	if len(r.peers) == 0 {
 		r.peers = []peer{{kind: everybody}}
@@ -173,7 +186,7 @@ func (p peer) within(q peer) bool {
 		return true
 	case p.kind == byPods && q.kind == byNetwork && q.name == policy.NetworkCluster:
 		return true
-	case p.kind != q.kind:
+	case p.kind != q.kind, q.narrowed && !p.narrowed:
 		return false
 	}
 	switch p.kind {
@@ -199,10 +212,12 @@ func covered(x netip.Prefix, blocks []netip.Prefix) bool {
 	return len(identity.Subtract(x, blocks)) == 0
 }
 
-// wildcard says whether "*.example.com" holds a name, or a narrower wildcard.
+// wildcard says whether a pattern certainly covers a name or another pattern.
 func wildcard(pattern, name string) bool {
-	suffix, ok := strings.CutPrefix(pattern, "*")
-	return ok && strings.HasSuffix(name, suffix) && len(name) > len(suffix)
+	if !strings.ContainsAny(name, "*?") {
+		return policy.MatchesName(pattern, name)
+	}
+	return strings.HasPrefix(pattern, "*.") && strings.HasSuffix(name, pattern[1:])
 }
 
 // disjoint says that nobody can be both, for certain.

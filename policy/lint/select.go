@@ -15,6 +15,9 @@ import (
 // clusterWide says that the policy is of no namespace.
 func clusterWide(p *policy.Policy) bool { return p.Namespace == "" }
 
+// tiered reports whether the policy is in the admin or baseline tier.
+func tiered(p *policy.Policy) bool { return p.Spec.Tier != policy.NamespaceTier }
+
 // blank tells of what is not given: a value that was forgotten, or a half-written file.
 func (l *linter) blank(p *policy.Policy) {
 	for _, path := range p.Blank {
@@ -227,7 +230,13 @@ func (l *linter) peer(r *rule, i int) {
 		l.clusterName(r, path, p.name)
 		l.noResolver(r, path, p.name)
 	case byNodes:
-		l.nodes(r, path+".nodes", x.NodeSelector, p.nodes)
+		field := ".nodes"
+		if x.Remote {
+			field = ".remoteNodes"
+		}
+		l.nodes(r, path+field, x.NodeSelector, p.nodes)
+	case byGroup:
+		l.addressGroup(r, path, p.name)
 	}
 }
 
@@ -271,7 +280,7 @@ func (l *linter) podPeer(r *rule, path string, x policy.Peer, p peer) {
 	switch {
 	case hosts > 0:
 		l.add(r.of, at, checkHostNetwork, "%s matches only workloads in their node's network (%d); they are known by the node's address", x, hosts).
-			fix("in a %s use network: node, elsewhere an ipBlock of the nodes' addresses", policy.KindPolicy)
+			fix("in a %s use nodes: {} or network: node, elsewhere an ipBlock of the nodes' addresses", policy.KindPolicy)
 	case x.NamespaceSelector == nil && l.beyond(r.of):
 	case l.noNamespace(r.of, spaces, x.NamespaceSelector, p.pods.spaces):
 	case x.PodSelector != nil && l.typos(r.of, pods, x.PodSelector, l.known.pods):
@@ -319,7 +328,11 @@ func (l *linter) network(r *rule, path, name string) {
 }
 
 func (l *linter) service(r *rule, path, name string) {
-	if l.view == nil || slices.Contains(l.known.services, name) {
+	if l.view == nil {
+		return
+	}
+	if slices.Contains(l.known.services, name) {
+		l.serviceEndpoints(r, path, name)
 		return
 	}
 	f := l.add(r.of, path+".service", checkService, "Service %s is not known", name)

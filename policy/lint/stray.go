@@ -49,6 +49,9 @@ func (l *linter) strayPort(r *rule, i int) bool {
 	if r.Ports[i].Port != nil {
 		protocol, number = number, protocol
 	}
+	if p := r.ports[protocol].protocol; !p.HasPorts() && !p.IsICMP() {
+		return false
+	}
 	return l.written(r.of, r.portPath(protocol), "protocol") && !l.written(r.of, r.portPath(number), "protocol")
 }
 

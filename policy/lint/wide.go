@@ -13,7 +13,7 @@ import (
 
 // types checks what policyTypes makes of the rules that are there.
 func (l *linter) types(p *policy.Policy) {
-	if clusterWide(p) {
+	if tiered(p) || p.Spec.NoIsolation {
 		return
 	}
 	if len(p.Spec.PolicyTypes) > 0 {
@@ -91,7 +91,7 @@ func (l *linter) width(r *rule) {
 		switch {
 		case p.isWorld():
 			l.add(r.of, r.peerPath(i), checkWide, "%s on every port", r.Peers[i]).fix("name the ports, or the blocks that are meant")
-		case p.kind == byPods && p.pods.spaces.free() && p.pods.own.free():
+		case p.kind == byPods && !p.narrowed && p.pods.spaces.free() && p.pods.own.free():
 			l.add(r.of, r.peerPath(i), checkWholeCluster, "every workload of every namespace on every port").
 				fix("name the namespaces, or the ports, if not all are meant")
 		}

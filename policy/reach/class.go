@@ -122,6 +122,11 @@ func (v *vocabulary) others() []*class {
 			out = append(out, &class{name: AnotherNode, addrs: nodes[name], node: name})
 		}
 	}
+	for _, a := range v.view.APIServerSources() {
+		if p := v.view.Peer(a); p.Network == identity.APIServerName {
+			out = append(out, &class{name: p.Network, addrs: []netip.Addr{a}})
+		}
+	}
 	if len(v.view.Resolvers) > 0 {
 		out = append(out, &class{name: DNS, addrs: v.view.Resolvers[:1]})
 	}
@@ -138,8 +143,9 @@ func (v *vocabulary) cells() []*class {
 	for a := range v.view.VIPNames {
 		owned = append(owned, identity.Single(a))
 	}
-	for name := range v.view.Nodes {
-		for _, a := range v.view.NodeOf(&identity.Workload{Node: name}) {
+	owned = append(owned, v.view.Network(identity.APIServerName)...)
+	for _, addrs := range v.view.AddrsByNode() {
+		for _, a := range addrs {
 			owned = append(owned, identity.Single(a))
 		}
 	}

@@ -32,6 +32,7 @@ func newVocabulary(view *identity.View, sets ...*policy.Set) *vocabulary {
 		services: map[policy.ServiceRef]bool{}, networks: map[string]bool{}, blocks: map[netip.Prefix]bool{}}
 	for _, set := range sets {
 		for _, p := range set.Policies() {
+			v.cidrs(p.Spec.CIDRs)
 			v.selector(&p.Spec.PodSelector, v.podKeys)
 			v.selector(p.Spec.NamespaceSelector, v.spaceKeys)
 			for _, r := range slices.Concat(p.Spec.Ingress, p.Spec.Egress) {
@@ -65,15 +66,11 @@ func (v *vocabulary) rule(p *policy.Policy, r policy.Rule) {
 	for _, peer := range r.Peers {
 		v.selector(peer.PodSelector, v.podKeys)
 		v.selector(peer.NamespaceSelector, v.spaceKeys)
-		if peer.NamespaceSelector != nil {
+		if peer.NamespaceSelector != nil || peer.External {
 			v.add(v.view.Cluster()) // a selector of everything means the pod blocks
 		}
 		if b := peer.IPBlock; b != nil {
-			for _, text := range append([]string{b.CIDR}, b.Except...) {
-				if block, err := netip.ParsePrefix(text); err == nil { // a set holds none that do not parse
-					v.blocks[block.Masked()] = true
-				}
-			}
+			v.cidrs(append([]string{b.CIDR}, b.Except...))
 		}
 		if s := peer.Service; s != nil {
 			ref := *s
@@ -81,6 +78,9 @@ func (v *vocabulary) rule(p *policy.Policy, r policy.Rule) {
 				ref.Namespace = p.Namespace
 			}
 			v.services[ref] = true
+			for _, e := range v.view.Endpoints(ref.Namespace, ref.Name) {
+				v.blocks[identity.Single(e.Addr)] = true
+			}
 		}
 		v.network(peer.Network)
 	}
@@ -96,6 +96,14 @@ func (v *vocabulary) network(name string) {
 		v.add(v.view.Cluster())
 	default:
 		v.add(v.view.Networks[name])
+	}
+}
+
+func (v *vocabulary) cidrs(cidrs []string) {
+	for _, text := range cidrs {
+		if block, err := netip.ParsePrefix(text); err == nil { // validated by the set
+			v.blocks[block.Masked()] = true
+		}
 	}
 }
 

@@ -12,10 +12,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// crdFile is the CustomResourceDefinition of the kind, which the Helm chart installs.
-const crdFile = "../../deploy/helm/bulkhead/files/crd.yaml"
+// crdDir holds the CustomResourceDefinitions that the Helm chart installs.
+const crdDir = "../../deploy/helm/bulkhead/files/"
 
-const crdHead = `# The native Policy kind in a Kubernetes API. Generated from the types of package policy, as the JSON
+const crdHead = `# A native kind in a Kubernetes API. Generated from the types of package policy, as the JSON
 # Schema is: go test ./policy/schema -update
 `
 
@@ -30,7 +30,7 @@ var celRules = map[string][]celRule{
 	"port": {
 		{`!has(self.endPort) || has(self.port) && type(self.port) == int && self.port <= self.endPort`,
 			"endPort needs a number in port that is not above it"},
-		{`!has(self.port) || type(self.port) != int || (has(self.protocol) && self.protocol.startsWith('ICMP') ? self.port <= 255 : self.port >= 1)`,
+		{`!has(self.port) || type(self.port) != int || (has(self.protocol) && (type(self.protocol) == int || self.protocol.startsWith('ICMP')) ? self.port <= 255 : self.port >= 1)`,
 			"port is 1 to 65535; the type of ICMP and ICMPv6 is 0 to 255"},
 	},
 	"labelSelectorRequirement": {
@@ -45,8 +45,19 @@ var listBounds = map[string]int{"ingress": 1000, "egress": 1000, "ports": 500}
 // TestDefinition: the CustomResourceDefinition is what the types say.
 func TestDefinition(t *testing.T) {
 	g := &generator{comments: fieldComments(t), definitions: map[string]*jsonschema.Schema{}}
-	root := g.object(policy.NativeType())
-	text, err := yaml.Marshal(g.definition(root))
+	for _, kind := range nativeKinds {
+		g.checkDefinition(t, kind)
+	}
+	for name := range celRules {
+		if g.definitions[name] == nil {
+			t.Errorf("CEL rules of %s, which is no definition", name)
+		}
+	}
+}
+
+func (g *generator) checkDefinition(t *testing.T, kind nativeKind) {
+	crdFile, root := crdDir+kind.crdFile, g.object(policy.DocumentType(kind.name))
+	text, err := yaml.Marshal(g.definition(kind, root))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,35 +74,34 @@ func TestDefinition(t *testing.T) {
 	if diff := cmp.Diff(want, string(got)); diff != "" {
 		t.Errorf("%s is old; go test ./policy/schema -update makes it anew\n%s", crdFile, diff)
 	}
-	for name := range celRules {
-		if g.definitions[name] == nil {
-			t.Errorf("CEL rules of %s, which is no definition", name)
-		}
-	}
 }
 
 // definition is the whole object. The API itself looks after apiVersion, kind and metadata.
-func (g *generator) definition(root *jsonschema.Schema) node {
+func (g *generator) definition(kind nativeKind, root *jsonschema.Schema) node {
 	group, version, _ := strings.Cut(policy.NativeVersion, "/")
 	column := func(name, kind, path, about string) node {
 		return node{"name": name, "type": kind, "jsonPath": path, "description": about}
 	}
+	columns := []node{
+		column("Mode", text, ".spec.mode", "enforce or shadow"),
+		column("Priority", integer, ".spec.priority", "lower numbers are evaluated first"),
+		column("Accepted", text, `.status.conditions[?(@.type=="Accepted")].status`, "whether the object is valid"),
+		column("Age", "date", ".metadata.creationTimestamp", ""),
+	}
+	if kind.name == policy.KindAddressGroup {
+		columns = columns[2:]
+	}
 	return node{
 		"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-		"metadata": node{"name": "policies." + group},
+		"metadata": node{"name": kind.plural + "." + group},
 		"spec": node{
-			"group": group, "scope": "Namespaced",
-			"names": node{"kind": policy.KindPolicy, "listKind": policy.KindPolicy + "List", "plural": "policies", "singular": "policy",
-				"shortNames": []string{"bhp"}, "categories": []string{"bulkhead"}},
+			"group": group, "scope": kind.scope,
+			"names": node{"kind": kind.name, "listKind": kind.name + "List", "plural": kind.plural, "singular": strings.ToLower(kind.name),
+				"shortNames": []string{kind.short}, "categories": []string{"bulkhead"}},
 			"versions": []node{{
 				"name": version, "served": true, "storage": true,
-				"subresources": node{"status": node{}},
-				"additionalPrinterColumns": []node{
-					column("Mode", text, ".spec.mode", "enforce or shadow"),
-					column("Priority", integer, ".spec.priority", "the lower is asked first"),
-					column("Accepted", text, `.status.conditions[?(@.type=="Accepted")].status`, "whether the policy could be read"),
-					column("Age", "date", ".metadata.creationTimestamp", ""),
-				},
+				"subresources":             node{"status": node{}},
+				"additionalPrinterColumns": columns,
 				"schema": node{"openAPIV3Schema": node{
 					"type": "object", "description": root.Description, "required": []string{"spec"},
 					"properties": node{"apiVersion": node{"type": text}, "kind": node{"type": text}, "metadata": node{"type": "object"},
@@ -113,9 +123,8 @@ func (g *generator) structural(s *jsonschema.Schema) node {
 	if name, ok := strings.CutPrefix(s.Ref, "#/definitions/"); ok {
 		d := g.definitions[name]
 		out := g.structural(d)
-		if len(d.DependencySchemas) > 0 {
-			out["oneOf"] = forms(d)
-		}
+		set(out, "oneOf", d.OneOf, d.OneOf != nil)
+		set(out, "not", d.Not, d.Not != nil)
 		var rules []node
 		for _, r := range celRules[name] {
 			rules = append(rules, node{"rule": r.rule, "message": r.message})
@@ -123,7 +132,7 @@ func (g *generator) structural(s *jsonschema.Schema) node {
 		set(out, "x-kubernetes-validations", rules, rules != nil)
 		return out
 	}
-	if len(s.OneOf) > 0 { // a port's number or name
+	if len(s.OneOf) > 0 && s.Type == "" { // a number or a name
 		number, name := s.OneOf[0], s.OneOf[1]
 		return node{"x-kubernetes-int-or-string": true, "description": s.Description, "anyOf": []node{{"type": integer}, {"type": text}},
 			"minimum": number.Minimum, "maximum": number.Maximum, "pattern": name.Pattern, "maxLength": name.MaxLength}
@@ -159,18 +168,6 @@ func set(n node, key string, value any, there bool) {
 	if there {
 		n[key] = value
 	}
-}
-
-// forms says what [oneForm] says of a peer.
-func forms(s *jsonschema.Schema) []node {
-	has := func(name string) node { return node{"required": []string{name}} }
-	out := []node{{"anyOf": []node{has("podSelector"), has("namespaceSelector")}}}
-	for _, form := range s.PropertyOrder {
-		if s.DependencySchemas[form] != nil {
-			out = append(out, has(form))
-		}
-	}
-	return out
 }
 
 // statusSchema is a list of conditions, as in Kubernetes' own kinds.

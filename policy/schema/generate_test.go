@@ -20,21 +20,40 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 var update = flag.Bool("update", false, "generate the schema anew")
 
-// published is the copy that people find.
-const published = "../../docs/schema/" + Name
+// nativeKinds are the kinds that have a schema and a CustomResourceDefinition.
+var nativeKinds = []nativeKind{
+	{policy.KindPolicy, "policies", "bhp", "Namespaced", "crd.yaml"},
+	{policy.KindGlobalPolicy, "globalpolicies", "bhgp", "Cluster", "crd-globalpolicy.yaml"},
+	{policy.KindAddressGroup, "addressgroups", "bhag", "Cluster", "crd-addressgroup.yaml"},
+}
 
-// TestFresh: both files are what the types say.
+type nativeKind struct{ name, plural, short, scope, crdFile string }
+
+// TestFresh checks that the embedded and the published schemas match the types.
 func TestFresh(t *testing.T) {
-	g := &generator{comments: fieldComments(t), definitions: map[string]*jsonschema.Schema{}}
-	root := g.object(policy.NativeType())
+	g := &generator{comments: fieldComments(t)}
+	for _, kind := range nativeKinds {
+		g.checkSchema(t, kind.name)
+	}
+	for name := range overrides {
+		if !g.used(name) {
+			t.Errorf("override of %s, which is no field", name)
+		}
+	}
+}
+
+func (g *generator) checkSchema(t *testing.T, kind string) {
+	g.definitions = map[string]*jsonschema.Schema{}
+	root := g.object(policy.DocumentType(kind))
 	root.Schema = "http://json-schema.org/draft-07/schema#"
-	root.ID = "https://raw.githubusercontent.com/bulkhead-firewall/bulkhead/main/docs/schema/" + Name
-	root.Title = policy.NativeVersion + " " + policy.KindPolicy
+	root.ID = "https://raw.githubusercontent.com/bulkhead-firewall/bulkhead/main/docs/schema/" + fileName(kind)
+	root.Title = policy.NativeVersion + " " + kind
 	root.Definitions = g.definitions
 	text, err := json.Marshal(root)
 	if err != nil {
@@ -45,7 +64,7 @@ func TestFresh(t *testing.T) {
 		t.Fatal(err)
 	}
 	want.WriteByte('\n')
-	for _, file := range []string{Name, published} {
+	for _, file := range []string{fileName(kind), "../../docs/schema/" + fileName(kind)} {
 		if *update {
 			if err := os.WriteFile(file, want.Bytes(), 0o644); err != nil {
 				t.Fatal(err)
@@ -57,11 +76,6 @@ func TestFresh(t *testing.T) {
 		}
 		if diff := cmp.Diff(want.String(), string(got)); diff != "" {
 			t.Errorf("%s is old; go test ./policy/schema -update makes it anew\n%s", file, diff)
-		}
-	}
-	for name := range overrides {
-		if !g.used(name) {
-			t.Errorf("override of %s, which is no field", name)
 		}
 	}
 }
@@ -126,15 +140,34 @@ var overrides = map[string]*jsonschema.Schema{
 	"nativeEgress.action":               words("Allow", "Deny"),
 	"nativeEgress.severity":             severity,
 	"nativePeer.network":                {Type: text, Pattern: dnsLabel, Examples: []any{"world", "cluster", "node", "dns", "metadata"}},
-	"nativeEgressPeer.network":          {Type: text, Pattern: dnsLabel, Examples: []any{"world", "cluster", "node", "dns", "metadata"}},
-	"nativeEgressPeer.dnsName":          pattern(`^(\*\.)?([a-zA-Z0-9]([-a-zA-Z0-9_]*[a-zA-Z0-9])?\.)+[a-zA-Z0-9]([-a-zA-Z0-9_]*[a-zA-Z0-9])?\.?$`),
-	"nativePort.protocol":               words("TCP", "UDP", "SCTP", "ICMP", "ICMPv6"),
+	"nativeEgressPeer.dnsName":          pattern(`^([a-zA-Z0-9*?]([-a-zA-Z0-9_*?]*[a-zA-Z0-9*?])?\.)+[a-zA-Z0-9*?]([-a-zA-Z0-9_*?]*[a-zA-Z0-9*?])?\.?$`),
+	"nativePeer.apiServer":              {Type: "boolean", Enum: []any{true}},
+	"nativePeer.sameNamespace":          {Type: "boolean", Enum: []any{true}},
+	"nativePeer.addressGroup":           pattern(dnsSubdomain),
+	"globalDocument.apiVersion":         constant(policy.NativeVersion),
+	"globalDocument.kind":               constant(policy.KindGlobalPolicy),
+	"globalSpec.priority":               number(1, 10_000),
+	"groupDocument.apiVersion":          constant(policy.NativeVersion),
+	"groupDocument.kind":                constant(policy.KindAddressGroup),
+	"groupSpec.cidrs":                   {Type: "array", Items: pattern(`^[0-9a-fA-F:.]+/[0-9]{1,3}$`), MaxItems: jsonschema.Ptr(50_000)},
+	"nativePort.protocol":               protocols(),
 	"nativePort.endPort":                number(0, 65535),
 	"IPBlock.cidr":                      pattern(`^[0-9a-fA-F:.]+/[0-9]{1,3}$`),
 	"IPBlock.except":                    {Type: "array", Items: pattern(`^[0-9a-fA-F:.]+/[0-9]{1,3}$`)},
 	"ServiceRef.name":                   pattern(`^[a-z]([-a-z0-9]*[a-z0-9])?$`),
 	"ServiceRef.namespace":              pattern(dnsLabel),
 	"LabelSelectorRequirement.operator": words("In", "NotIn", "Exists", "DoesNotExist"),
+}
+
+func protocols() *jsonschema.Schema {
+	var names []string
+	for n := 1; n <= 255; n++ {
+		if name := identity.Protocol(n).Name(); name != fmt.Sprint(n) {
+			names = append(names, name)
+		}
+	}
+	name := &jsonschema.Schema{Type: text, Pattern: "^(" + strings.Join(names, "|") + ")$", MaxLength: jsonschema.Ptr(15)}
+	return &jsonschema.Schema{OneOf: []*jsonschema.Schema{number(1, 255), name}, Examples: words(names...).Enum}
 }
 
 func constant(s string) *jsonschema.Schema {
@@ -170,6 +203,9 @@ func (g *generator) fields(s *jsonschema.Schema, outer string, t reflect.Type) {
 			continue
 		}
 		key := outer + "." + name
+		if overrides[key] == nil {
+			key = t.Name() + "." + name
+		}
 		g.seen = append(g.seen, key)
 		p, ok := overrides[key]
 		if ok {
@@ -211,6 +247,8 @@ func (g *generator) schema(t reflect.Type) *jsonschema.Schema {
 		return g.schema(t.Elem())
 	case reflect.String:
 		return &jsonschema.Schema{Type: text}
+	case reflect.Bool:
+		return &jsonschema.Schema{Type: "boolean"}
 	case reflect.Int32:
 		return &jsonschema.Schema{Type: integer}
 	case reflect.Slice:
@@ -238,14 +276,22 @@ func definition(t reflect.Type) string {
 
 // oneForm: a peer is selectors, or exactly one of the other forms.
 func oneForm(s *jsonschema.Schema) {
-	s.MinProperties = jsonschema.Ptr(1)
-	s.DependencySchemas = map[string]*jsonschema.Schema{}
+	has := func(name string) *jsonschema.Schema { return &jsonschema.Schema{Required: []string{name}} }
+	selectors := &jsonschema.Schema{}
+	s.OneOf = []*jsonschema.Schema{selectors}
 	for _, form := range s.PropertyOrder {
-		if form == "podSelector" || form == "namespaceSelector" {
-			continue
+		switch form {
+		case "podSelector", "namespaceSelector", "sameNamespace":
+			selectors.AnyOf = append(selectors.AnyOf, has(form))
+		case "external":
+		default:
+			s.OneOf = append(s.OneOf, has(form))
 		}
-		s.DependencySchemas[form] = &jsonschema.Schema{MaxProperties: jsonschema.Ptr(1)}
 	}
+	s.Not = &jsonschema.Schema{AnyOf: []*jsonschema.Schema{
+		{Required: []string{"sameNamespace", "namespaceSelector"}},
+		{Required: []string{"external"}, Not: &jsonschema.Schema{AnyOf: []*jsonschema.Schema{has("ipBlock"), has("addressGroup")}}},
+	}}
 }
 
 // fieldComments reads the comments of package policy's types and fields from its source.

@@ -7,13 +7,21 @@
 // keys without a value.
 package schema
 
-import _ "embed"
+import "embed"
 
-// Name is the file's name, in docs/schema too.
+// Name is the file name of the schema of Policy, also in docs/schema.
 const Name = "bulkhead.dev_v1alpha1_Policy.json"
 
-//go:embed bulkhead.dev_v1alpha1_Policy.json
-var policySchema []byte
+//go:embed *.json
+var files embed.FS
 
-// Policy is the schema of the native kind, as JSON text.
-func Policy() []byte { return policySchema }
+func fileName(kind string) string { return "bulkhead.dev_v1alpha1_" + kind + ".json" }
+
+// Policy returns the schema of the Policy kind as JSON.
+func Policy() []byte { return Of("Policy") }
+
+// Of returns the schema of Policy, GlobalPolicy or AddressGroup as JSON, and nil for other kinds.
+func Of(kind string) []byte {
+	data, _ := files.ReadFile(fileName(kind))
+	return data
+}

@@ -43,6 +43,8 @@ func TestGood(t *testing.T) {
 	r := resolved(t)
 	for _, spec := range []string{
 		`{podSelector: {}}`,
+		`{podSelector: {}, isolate: false, ingress: [{from: [{nodes: {}}, {remoteNodes: {}}, {apiServer: true}, {sameNamespace: true, podSelector: {}}]}]}`,
+		`{podSelector: {}, egress: [{to: [{addressGroup: a, external: true}, {dnsName: "?*.api-*.example.com"}], ports: [{protocol: GRE}, {protocol: 253}]}]}`,
 		`{mode: shadow, priority: 1, severity: high, reason: why, onDeny: Reject, podSelector: {matchLabels: {a: b}, matchExpressions: [{key: a, operator: In, values: [b]}]}}`,
 		`{podSelector: {}, policyTypes: [Ingress, Egress], ingress: [{}], egress: [{}]}`,
 		`{podSelector: {}, ingress: [{name: x, action: Deny, severity: low, reason: because, from: [{podSelector: {}, namespaceSelector: {}}, {ipBlock: {cidr: "::/0", except: ["fd00::/8"]}}, {network: office}, {service: {name: a, namespace: b}}]}]}`,
@@ -76,6 +78,9 @@ func TestGood(t *testing.T) {
 func TestBad(t *testing.T) {
 	r := resolved(t)
 	bad := []string{
+		`{egress: [{to: [{apiServer: false}]}]}`, `{egress: [{to: [{nodes: {}, remoteNodes: {}}]}]}`, `{egress: [{to: [{nodes: {}, external: true}]}]}`,
+		`{egress: [{to: [{sameNamespace: true, namespaceSelector: {}}]}]}`, `{egress: [{to: [{sameNamespace: false}]}]}`, `{egress: [{to: [{external: true}]}]}`,
+		`{egress: [{ports: [{protocol: 0}]}]}`, `{egress: [{ports: [{protocol: 256}]}]}`, `{egress: [{ports: [{protocol: "47"}]}]}`,
 		`{podSelector: {}, mode: off}`, `{podSelector: {}, priority: 0}`, `{podSelector: {}, priority: 1001}`, `{podSelector: {}, severity: severe}`, `{podSelector: {}, onDeny: reject}`,
 		`{podSelector: {}, policyTypes: [Both]}`, `{podSelector: {matchLabels: {a: 1}}}`, `{podSelector: {matchExpressions: [{key: a, operator: Is}]}}`,
 		`{podSelector: {}, ingress: {}}`, `{podSelector: {}, ingress: [{action: Pass}]}`, `{podSelector: {}, ingress: [{expires: tomorrow}]}`,

@@ -203,7 +203,7 @@ func (d *Document) Subject() (policy.Key, bool) {
 	key := policy.Key{Kind: d.kind}
 	key.Namespace, _ = meta["namespace"].(string)
 	key.Name, _ = meta["name"].(string)
-	if key.Kind == policy.KindPolicy {
+	if key.Kind == policy.KindPolicy || key.Kind == policy.KindGlobalPolicy {
 		return key, spec["mode"] == policy.ModeShadow
 	}
 	return key, d.note(policy.ModeAnnotation) == policy.ModeShadow

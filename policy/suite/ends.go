@@ -108,7 +108,8 @@ const (
 // someWorld are addresses that nobody has (RFC 5737, RFC 3849).
 var someWorld = []netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("2001:db8::1")}
 
-// Find lists everybody that a name of a test or a question means: an address; "world"; a node's name;
+// Find lists everybody that a name of a test or a question means: an address; "world"; "kube-apiserver";
+// a node's name, optionally prefixed with "node:";
 // "namespace/pod"; "namespace/service", all workloads of it; "namespace/key=value,…", all workloads
 // with these labels; "namespace/name" of a Kubernetes Service that no service is called as; and with
 // "vip:" before it, of any Kubernetes Service. other is for "node": it means the nodes that other's
@@ -125,7 +126,10 @@ func (c *Cluster) Find(name string, other []Member) ([]Member, error) {
 		return []Member{{Addrs: someWorld}}, nil
 	case NameNode:
 		return c.nodesOf(other)
+	case identity.APIServerName:
+		return c.apiServer()
 	}
+	name, _ = identity.NodeName(name)
 	if addrs, ok := c.nodes[name]; ok {
 		return one(c.node(name, addrs))
 	}
@@ -149,6 +153,17 @@ func (c *Cluster) Find(name string, other []Member) ([]Member, error) {
 		return nil, nobody("%q is a block; write addresses of it, as %s", name, block.Masked().Addr().Next())
 	}
 	return nil, nobody("%q: no pod, service or Service of that name%s", name, c.hint(name))
+}
+
+func (c *Cluster) apiServer() ([]Member, error) {
+	var out []Member
+	for _, e := range c.view.APIServer() {
+		out = append(out, Member{Node: c.nodeOf[e.Addr], Addrs: []netip.Addr{e.Addr}})
+	}
+	if len(out) == 0 {
+		return nil, nobody("%s: add the Service default/kubernetes and its endpoints to the inventory", identity.APIServerName)
+	}
+	return out, nil
 }
 
 func one(m Member, err error) ([]Member, error) {

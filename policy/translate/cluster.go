@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -168,6 +169,9 @@ func split(r policy.Rule) []policy.Rule {
 // clusterPeer is a peer of a namespace's policy in the words of a cluster-wide one.
 func (c *conversion) clusterPeer(path string, d policy.Direction, x policy.Peer) []policy.Peer {
 	switch {
+	case x.APIServer, x.AddressGroup != "", x.External, x.Remote, x.NodeSelector != nil && d == policy.Ingress,
+		strings.ContainsAny(strings.TrimPrefix(x.DNSName, "*."), "*?"):
+		c.lose(path, fmt.Sprintf("a ClusterNetworkPolicy's %s cannot select %s", d, x), "the peer is left out")
 	case x.DNSName != "", x.NodeSelector != nil:
 		return []policy.Peer{x}
 	case x.Service != nil:

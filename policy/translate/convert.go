@@ -50,9 +50,14 @@ var Targets = map[string]string{
 // back as it is.
 func Convert(p *policy.Policy, kind string) Result {
 	c := &conversion{of: p, comments: readComments(p.Text)}
+	nativeOnly := p.Kind == policy.KindGlobalPolicy || p.Kind == policy.KindAddressGroup
 	switch {
-	case p.Kind == kind:
+	case p.Kind == kind, nativeOnly && kind == policy.KindPolicy:
 		c.out = append(c.out, c.withComments(*p))
+	case nativeOnly:
+		c.lose("kind", fmt.Sprintf("%s has no equivalent of %s", kind, p.Kind), "nothing was written")
+	case p.Spec.NoIsolation:
+		c.lose("spec.isolate", kind+" has no namespaced rules that do not isolate", "nothing was written")
 	case kind == policy.KindClusterNetworkPolicy && clusterWide(p):
 		c.out = append(c.out, c.withComments(c.renamed(kind, "")))
 	case kind == policy.KindClusterNetworkPolicy:

@@ -96,19 +96,8 @@ func (c *conversion) denials(d policy.Direction) []policy.Rule {
 				"the rule is left out; denials after it hold for what it let through")
 			continue
 		}
-		rule := r
-		rule.Comment = c.comments.rules[path]
-		rule.Peers = nil
-		for j, x := range r.Peers {
-			if x.NodeSelector != nil {
-				c.lose(peerPath(path, d, j)+".nodes", "the native kind selects no nodes by labels", "the peer is left out; an ipBlock of their addresses says it")
-				continue
-			}
-			rule.Peers = append(rule.Peers, x)
-		}
-		if len(rule.Peers) > 0 || len(r.Peers) == 0 {
-			out = append(out, rule)
-		}
+		r.Comment = c.comments.rules[path]
+		out = append(out, r)
 	}
 	return out
 }

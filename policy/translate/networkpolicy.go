@@ -94,6 +94,8 @@ func (c *conversion) peers(path string, d policy.Direction, in []policy.Peer, on
 // plainPeer is a native peer with NetworkPolicy's fields.
 func (c *conversion) plainPeer(path string, d policy.Direction, x policy.Peer) []policy.Peer {
 	switch {
+	case x.NodeSelector != nil, x.APIServer, x.AddressGroup != "", x.External:
+		c.lose(path, "a NetworkPolicy cannot select "+x.String(), "the peer is left out; use an ipBlock")
 	case x.DNSName != "":
 		c.lose(path+".dnsName", "a NetworkPolicy knows no DNS names", "the peer is left out; an ipBlock of the addresses that "+x.DNSName+" has today comes nearest")
 	case x.Service != nil:
@@ -143,8 +145,8 @@ func blocks(cidrs ...string) []policy.Peer {
 // ports keeps what has ports. ok is false when ports were given and none is left.
 func (c *conversion) ports(path string, in []policy.Port) (out []policy.Port, ok bool) {
 	for i, x := range in {
-		if x.Protocol.IsICMP() {
-			c.lose(fmt.Sprintf("%s.ports[%d].protocol", path, i), fmt.Sprintf("%s is not a protocol that the other kind knows", x.Protocol),
+		if x.Protocol != 0 && !x.Protocol.HasPorts() {
+			c.lose(fmt.Sprintf("%s.ports[%d].protocol", path, i), fmt.Sprintf("%s is not a protocol that the other kind knows", x.Protocol.Name()),
 				"the port is left out; errors that belong to a connection pass anyhow")
 			continue
 		}

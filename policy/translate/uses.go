@@ -60,7 +60,7 @@ const manyPorts = 24
 func Uses(p *policy.Policy) []Use {
 	u := &uses{of: p, seen: map[Field]bool{}, places: p.Positions()}
 	switch p.Kind {
-	case policy.KindPolicy:
+	case policy.KindPolicy, policy.KindGlobalPolicy, policy.KindAddressGroup:
 		u.add(FieldNative, "kind")
 	case policy.KindNetworkPolicy:
 		u.add(FieldNetworkPolicy, "kind")
@@ -69,7 +69,7 @@ func Uses(p *policy.Policy) []Use {
 	default:
 		u.add(FieldAdminPolicy, "kind")
 	}
-	if clusterWide(p) && p.Spec.Priority > 99 {
+	if p.Spec.Tier != policy.NamespaceTier && p.Spec.Priority > 99 {
 		u.add(FieldPriorityAbove99, "spec.priority")
 	}
 	u.add(FieldPodSelector, "spec.podSelector")

@@ -1,0 +1,105 @@
+package policy
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// An AddressGroup is a named, cluster-scoped list of CIDRs that native policies can use as a peer.
+type groupDocument struct {
+	// Always bulkhead.dev/v1alpha1.
+	APIVersion string `json:"apiVersion"`
+	// Always AddressGroup.
+	Kind string `json:"kind"`
+	// Name, labels and annotations.
+	Metadata nativeMeta `json:"metadata"`
+	// The group's members.
+	Spec groupSpec `json:"spec"`
+}
+
+type groupSpec struct {
+	// IPv4 and IPv6 CIDRs. An empty group matches nothing.
+	CIDRs []string `json:"cidrs"`
+}
+
+// maxGroupCIDRs limits an AddressGroup to about what the API server can store in one object.
+const maxGroupCIDRs = 50_000
+
+func fromGroup(d *groupDocument) (Policy, []problem) {
+	c := &converter{}
+	m := &d.Metadata
+	p := Policy{Kind: KindAddressGroup, Namespace: m.Namespace, Name: m.Name, Labels: m.Labels, Annotations: m.Annotations, Spec: Spec{CIDRs: d.Spec.CIDRs}}
+	p.Shadow = c.mode("metadata.annotations["+ModeAnnotation+"]", m.Annotations[ModeAnnotation])
+	if d.Spec.CIDRs == nil { // a truncated file must not empty a deny list
+		c.add("spec.cidrs", "cidrs is missing; write cidrs: [] for an empty group")
+	}
+	return p, c.bad
+}
+
+func groupNode(p *Policy) mappingNode {
+	spec, cidrs := mapping(), sequence()
+	for _, cidr := range p.Spec.CIDRs {
+		cidrs.Content = append(cidrs.Content, str(cidr))
+	}
+	spec.put("cidrs", cidrs)
+	return spec
+}
+
+func (c *checker) addressGroup(p *Policy) {
+	if n := len(p.Spec.CIDRs); n > maxGroupCIDRs {
+		c.add("spec.cidrs", "%d CIDRs; want at most %d", n, maxGroupCIDRs)
+		return
+	}
+	for i, text := range p.Spec.CIDRs {
+		if _, err := parseCIDR(text); err != nil {
+			c.add(fmt.Sprintf("spec.cidrs[%d]", i), "%s", err)
+		}
+	}
+}
+
+// parseCIDRs returns the union of CIDRs that check has validated.
+func parseCIDRs(cidrs []string) []netip.Prefix {
+	var out []netip.Prefix
+	for _, text := range cidrs {
+		p, _ := parseCIDR(text)
+		out = append(out, p)
+	}
+	return identity.Union(out)
+}
+
+// resolveGroups gives each addressGroup peer the members of the active group of that name. Sets share
+// compiled policies, so a policy is copied if its groups changed, and only such policies are recompiled.
+func resolveGroups(list []*compiled) {
+	groups := map[string][]netip.Prefix{}
+	for _, c := range list {
+		if c.Kind == KindAddressGroup && !c.Shadow {
+			groups[c.Name] = c.members
+		}
+	}
+	stale := func(p peer) bool { return p.group != "" && !slices.Equal(p.prefixes, groups[p.group]) }
+	for i, c := range list {
+		if c.hasRule(func(r rule) bool { return slices.ContainsFunc(r.peers, stale) }) {
+			list[i] = c.again()
+			list[i].egress.resolveGroups(groups)
+			list[i].ingress.resolveGroups(groups)
+		}
+	}
+}
+
+func (h *half) resolveGroups(groups map[string][]netip.Prefix) {
+	if h == nil {
+		return
+	}
+	for i := range h.rules {
+		r := &h.rules[i]
+		r.peers = slices.Clone(r.peers)
+		for j := range r.peers {
+			if p := &r.peers[j]; p.group != "" {
+				p.prefixes = groups[p.group]
+			}
+		}
+	}
+}

@@ -1,0 +1,91 @@
+package policy
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// An external peer matches its CIDRs except for the addresses of pods and nodes. Subtracting those
+// addresses would fragment the CIDRs and rewrite them whenever a pod starts. The compiler instead adds
+// a marker for each cluster address inside them, which cancels the external matches at that address.
+// A pod then costs one hash element, or none if it is in a configured pod block.
+
+// scope relates a ruleMatch to the cluster's addresses.
+type scope uint8
+
+const (
+	anywhere      scope = iota
+	externalOnly        // does not apply where a clusterMarker does
+	clusterMarker       // not a rule: the prefix belongs to the cluster
+)
+
+// inCluster reports whether an address belongs to a pod or a node.
+func inCluster(v *identity.View, a netip.Addr) bool {
+	return v.Owner(a) != nil || len(v.NodesAt(a)) > 0 || inBlocks(v.PodBlocks, a)
+}
+
+// inSorted reports whether one of the sorted, disjoint prefixes contains an address.
+func inSorted(prefixes []netip.Prefix, a netip.Addr) bool {
+	i, found := slices.BinarySearchFunc(prefixes, a, func(p netip.Prefix, a netip.Addr) int { return p.Addr().Compare(a) })
+	return found || i > 0 && prefixes[i-1].Contains(a)
+}
+
+// externalBlocks returns the sorted prefixes of an external peer, before pods and nodes are excluded.
+func (p *peer) externalBlocks(v *identity.View) []netip.Prefix {
+	if p.network != NetworkWorld {
+		return p.prefixes
+	}
+	return v.WorldWithoutAPIServer()
+}
+
+func (p *peer) matchExternal(q *ask) manner {
+	if a := q.other.Addr; inSorted(p.externalBlocks(q.view), a) && !inCluster(q.view, a) {
+		return byAddress
+	}
+	return no
+}
+
+// externalPeer adds the matches of an external peer.
+func (b *builder) externalPeer(p *peer, r *rule) {
+	b.external = append(b.external, p)
+	b.at.scope = externalOnly
+	b.blocks(p.externalBlocks(b.view), r)
+	b.at.scope = anywhere
+}
+
+// markCluster adds a marker for each cluster address that an external peer would otherwise match.
+func (b *builder) markCluster() {
+	if len(b.external) == 0 {
+		return
+	}
+	v := b.view
+	b.at = standing{scope: clusterMarker}
+	for _, block := range v.PodBlocks {
+		if slices.ContainsFunc(b.external, func(p *peer) bool { return slices.ContainsFunc(p.prefixes, block.Overlaps) }) {
+			b.add(block, everyPort, byName)
+		}
+	}
+	mark := func(a netip.Addr) {
+		if !inBlocks(v.PodBlocks, a) && slices.ContainsFunc(b.external, func(p *peer) bool { return inSorted(p.externalBlocks(v), a) }) {
+			b.add(identity.Single(a), everyPort, byName)
+		}
+	}
+	if b.only.IsValid() {
+		if inCluster(v, b.only) {
+			mark(b.only)
+		}
+		return
+	}
+	for _, addrs := range v.AddrsByNode() {
+		for _, a := range addrs {
+			mark(a)
+		}
+	}
+	if slices.ContainsFunc(b.external, func(p *peer) bool { return p.network != NetworkWorld }) { // the world contains no pods
+		for a := range v.Owned() {
+			mark(a)
+		}
+	}
+}

@@ -1,0 +1,50 @@
+package lint
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+func (l *linter) addressGroup(r *rule, path, name string) {
+	if slices.Contains(l.groups, name) {
+		return
+	}
+	f := l.add(r.of, path+".addressGroup", checkGroup, "AddressGroup %s does not exist, so the peer matches nothing", name).fix("add the AddressGroup")
+	if near := policy.Nearest(name, l.groups); near != "" {
+		f.fix("write %s", near).replace(name, near)
+	}
+}
+
+// serviceEndpoints reports a Service that has neither a selector nor endpoints, such as an ExternalName.
+func (l *linter) serviceEndpoints(r *rule, path, name string) {
+	namespace, short, _ := strings.Cut(name, "/")
+	if slices.ContainsFunc(l.view.Services, func(s identity.KubeService) bool {
+		return s.Name == short && s.Namespace == namespace && len(s.Selector)+len(s.Endpoints) == 0
+	}) {
+		l.add(r.of, path+".service", checkNobody, "Service %s has no selector and no known endpoints", name).
+			fix("add its EndpointSlice to the inventory, or use dnsName for an ExternalName Service")
+	}
+}
+
+// apiServerPort reports a rule that names the port of the API server's Service instead of its own port.
+func (l *linter) apiServerPort(r *rule, p ports, path string) bool {
+	const servicePort = 443
+	other := func(x peer) bool {
+		return x.kind != byAPIServer && (x.kind != byService || x.name != "default/kubernetes")
+	}
+	if l.view == nil || r.dir != policy.Egress || p.low != servicePort || slices.ContainsFunc(r.peers, other) {
+		return false
+	}
+	for _, e := range l.view.APIServer() {
+		if own := (ports{protocol: e.Protocol, low: int32(e.Port), high: int32(e.Port)}); !own.within(r.ports) {
+			l.add(r.of, path, checkServicePort, "%d is the port of Service default/kubernetes; the API server listens on %d", p.low, e.Port).
+				fix("write port: %d", e.Port).replace(fmt.Sprint(p.low), fmt.Sprint(e.Port))
+			return true
+		}
+	}
+	return false
+}
