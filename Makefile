@@ -41,7 +41,7 @@ web: ## build the page of `bulkhead ui` into web/dist, which is committed (Node)
 
 docs: ## renew the generated parts of the manual
 	@go test -count=1 -p 1 -run 'Reference$$|TestLimits$$' . ./alert ./cmd/bulkhead ./cmd/bulkhead-cni ./cmd/bulkhead-lab \
-	  ./daemon ./policy/lint ./test/manual -update
+	  ./daemon ./internal/node/config ./policy/lint ./test/manual -update
 
 screenshots: ## renew the pictures of `bulkhead ui` in docs/ from the demo's shop; FLAGS="-to DIR -width 1920 -height 1080" (root)
 	@scripts/need.sh test
@@ -83,7 +83,7 @@ bench-cluster: ## how long a change takes to all nodes: real ones with loss, the
 	@BULKHEAD_BIN=$(BIN) go run ./test/cluster/measure
 	@go run ./test/bench/swarm -nodes 10,30,100,300,1000 -loss 0,5,20 -plot docs/cluster-spread.svg
 	@go run ./test/bench/swarm -nodes 10000 -loss 0 -changes 30
-	@go test -run '^$$' -bench 'ColdStart|EndpointMemory' -benchtime 1x ./gossip ./daemon | grep -E '/op|/endpoint'
+	@go test -run '^$$' -bench 'ColdStart|EndpointMemory' -benchtime 1x ./gossip ./internal/node/cluster | grep -E '/op|/endpoint'
 
 eval: ## learning, policies and alerts on six shops whose true graph is known: a table, 4 minutes a shop; SHOPS=DIR, FLAGS=-quick (root)
 	@scripts/need.sh test
@@ -91,7 +91,7 @@ eval: ## learning, policies and alerts on six shops whose true graph is known: a
 	@BULKHEAD_BIN=$(BIN) go run ./test/eval $(FLAGS) $(or $(SHOPS),test/eval/shops)
 
 timelapse: ## false alerts and attacks found, in simulated weeks of CLUSTERS (5) clusters; SEED=N
-	@BULKHEAD_CLUSTERS=$(or $(CLUSTERS),5) BULKHEAD_SEED=$(SEED) go test ./daemon -run 'TestTimelapse$$' -count=1 -timeout 0 -v | grep -vE '^ *(=== |--- PASS)'
+	@BULKHEAD_CLUSTERS=$(or $(CLUSTERS),5) BULKHEAD_SEED=$(SEED) go test ./internal/node/dataplane -run 'TestTimelapse$$' -count=1 -timeout 0 -v | grep -vE '^ *(=== |--- PASS)'
 
 e2e: ## upstream's NetworkPolicy suite on real clusters; the first run builds it, a quarter of an hour; KINDS="1:ipv4 3:dual" (root)
 	@scripts/need.sh e2e

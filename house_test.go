@@ -64,9 +64,9 @@ var only = map[string][]string{
 	"google.golang.org/grpc":          {"runtimes", "test"},
 	"k8s.io/cri-api":                  {"runtimes", "test"},
 	"github.com/chromedp":             {"test"},
-	"github.com/prometheus":           {"daemon", "alert"},
+	"github.com/prometheus":           {"internal/node", "alert"},
 	"github.com/cloudevents":          {"alert"},
-	"go.opentelemetry.io":             {"alert", "daemon"},
+	"go.opentelemetry.io":             {"alert", "internal/node"},
 }
 
 type goPackage struct {

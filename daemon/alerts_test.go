@@ -49,10 +49,10 @@ func TestAlertsSayWhatWasDone(t *testing.T) {
 
 	n.must(friend.reaches(cart.v4, 8080))
 	n.must(friend.reaches(web.v4, 8080))
-	n.must(friend.asks(cart.v4, 8080, soon()))
+	n.must(friend.verifies(cart.v4, 8080, soon()))
 	n.must(reachesFromNode(n, cart))
 
-	if web.reaches(cart.v4, 8080) == nil || web.reaches(cart.v6, 8080) == nil || web.asks(cart.v4, 8080, silence()) == nil {
+	if web.reaches(cart.v4, 8080) == nil || web.reaches(cart.v6, 8080) == nil || web.verifies(cart.v4, 8080, silence()) == nil {
 		t.Error("web reaches cart")
 	}
 	n.must(web.ping(cart.v4))
@@ -63,7 +63,7 @@ func TestAlertsSayWhatWasDone(t *testing.T) {
 			})
 		})
 	}
-	n.must(friend.asks(slow.v4, 8080, soon()))
+	n.must(friend.verifies(slow.v4, 8080, soon()))
 	n.must(slow.send(8080, netip.AddrPortFrom(other.v4, 45678))) // who asked so long ago that nobody knows
 	d.wantAlert(alert.DeniedBy, "about the answer", func(a alert.Alert) bool {
 		return a.Client.Service == "shop/slow" && a.Severity == alert.Low && a.Port == 0 &&

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
 // TestAudit: each change has its line, with who, from where, before and after, on the node where it was made and on
@@ -16,7 +18,7 @@ func TestAudit(t *testing.T) {
 	t.Parallel()
 	l := newClusterLab(t, 2)
 	a, b := l.start(0), l.start(1)
-	one := allowing("a", "web")
+	one := fixture.Allowing("a", "web")
 	a.do(api.ApplyRequest{Files: []api.File{one}, Message: "first", ConfirmWithin: "1m"})
 	_, err := a.client.Confirm(ctx, api.ConfirmRequest{})
 	a.n.must(err)
@@ -75,7 +77,7 @@ func TestAudit(t *testing.T) {
 			t.Errorf("%+v, %v", r, err)
 		}
 	}
-	file := filepath.Join(a.n.dir, "state", auditFile)
+	file := filepath.Join(a.n.dir, "state", store.AuditFile)
 	lines, err := os.ReadFile(file)
 	a.n.must(err)
 	a.n.must(os.WriteFile(file, []byte(strings.Replace(string(lines), `"after":"alert"`, `"after":"learn"`, 1)), 0o600))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
 // TestClusterAlerts: what pods of one service do on two nodes is one message, each node lists it with what both saw, and
@@ -22,7 +23,7 @@ func TestClusterAlerts(t *testing.T) {
 	b.add(cart[1], web[1])
 	a.knows("web-2")
 	b.knows("web-1")
-	a.do(api.ApplyRequest{Files: []api.File{allowing("cart", "nobody")}, Mode: "enforce", Wait: "2m"})
+	a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "nobody")}, Mode: "enforce", Wait: "2m"})
 	for i := range web {
 		cart[i].serve(8080)
 		if web[i].reaches(cart[i].v4, 8080) == nil {
@@ -89,7 +90,7 @@ responses:
 	}
 	a.knows("cart-1")
 	a.knows("cart-2")
-	a.do(api.ApplyRequest{Files: []api.File{allowing("cart", "nobody")}, Wait: "2m"})
+	a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "nobody")}, Wait: "2m"})
 	for _, cart := range carts {
 		cart.serve(8080)
 		for _, port := range []int{7001, 7002} { // nobody listens there

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
 // TestClusterEdges: a node that saw nothing itself shows, and writes policies from, what others saw, and
@@ -43,14 +44,14 @@ func TestClusterEdges(t *testing.T) {
 	if err != nil || !strings.Contains(text, "web") || !strings.Contains(text, "8080") {
 		t.Errorf("generated on a: %s %v", text, err)
 	}
-	p, err := a.client.Preview(ctx, api.ApplyRequest{Files: []api.File{allowing("cart", "nobody")}, Mode: "enforce"})
+	p, err := a.client.Preview(ctx, api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "nobody")}, Mode: "enforce"})
 	if err != nil || len(p.Breaks) != 1 {
 		t.Errorf("a previews %+v %v", p, err)
 	}
 	if e, _ := edge(a); e.Count < 1 || e.Count > 3 {
 		t.Errorf("the same connections seen at both ends count %d", e.Count)
 	}
-	a.do(api.ApplyRequest{Files: []api.File{allowing("cart", "web")}, Shadow: true})
+	a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "web")}, Shadow: true})
 	a.refuses(api.ApplyRequest{Do: api.DoPromote, After: 5, Names: []api.PolicyName{{Namespace: "shop", Name: "cart"}}}, api.Conflict,
 		"selects no workload of node "+a.n.name, "give the command on node "+l.nodes[1].name)
 	all, err := a.client.Policies(ctx)

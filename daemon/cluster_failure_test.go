@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
 // TestClusterDead: what a dead node told is believed for grace and no longer, and again when it is back;
@@ -24,7 +25,7 @@ func TestClusterDead(t *testing.T) {
 	b.add(web)
 	a.knows("web-1")
 	b.knows("cart-1")
-	a.do(api.ApplyRequest{Files: []api.File{allowing("cart", "web")}, Mode: "enforce", Wait: "2m"})
+	a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "web")}, Mode: "enforce", Wait: "2m"})
 	a.wantReach("web may", web, cart, 8080, true)
 	killed := time.Now()
 	b.kill()
@@ -109,17 +110,17 @@ func TestClusterDamaged(t *testing.T) {
 	web := l.nodes[1].pod("web-1")
 	b.add(web)
 	a.knows("web-1")
-	a.do(api.ApplyRequest{Files: []api.File{allowing("cart", "web")}, Wait: "2m"})
+	a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "web")}, Wait: "2m"})
 	a.stop()
 	db, err := bbolt.Open(filepath.Join(l.nodes[0].dir, "state", "state.db"), 0o600, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	err = db.Update(func(tx *bbolt.Tx) error {
-		bucket := tx.Bucket(bucketCluster)
-		damaged := append([]byte{}, bucket.Get(keySnapshot)...)
+		bucket := tx.Bucket([]byte("cluster"))
+		damaged := append([]byte{}, bucket.Get([]byte("snapshot"))...)
 		damaged[len(damaged)/2] ^= 1
-		return bucket.Put(keySnapshot, damaged)
+		return bucket.Put([]byte("snapshot"), damaged)
 	})
 	if err == nil {
 		err = db.Close()
@@ -145,13 +146,13 @@ func TestClusterPartition(t *testing.T) {
 	t.Parallel()
 	l := newClusterLab(t, 2)
 	a, b := l.start(0), l.start(1)
-	a.do(api.ApplyRequest{Files: []api.File{allowing("cart", "web")}, Wait: "2m"})
+	a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "web")}, Wait: "2m"})
 	l.cut(1, true)
-	r := a.do(api.ApplyRequest{Files: []api.File{allowing("cart", "a"), allowing("mine", "a")}, Wait: "1s"})
+	r := a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "a"), fixture.Allowing("mine", "a")}, Wait: "1s"})
 	if len(r.Nodes) != 1 || r.Nodes[0].InForce || r.Nodes[0].Error == "" {
 		t.Errorf("a node that is cut off: %+v", r.Nodes)
 	}
-	b.do(api.ApplyRequest{Files: []api.File{allowing("cart", "b"), allowing("other", "b")}})
+	b.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "b"), fixture.Allowing("other", "b")}})
 	a.wantRows("a apart", "cart=a mine=a")
 	b.wantRows("b apart", "cart=b other=b")
 	l.cut(1, false)

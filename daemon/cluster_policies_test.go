@@ -6,11 +6,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
 // agree waits until daemons have the same active policies, as rows lists them.
@@ -47,14 +47,14 @@ func TestClusterPolicies(t *testing.T) {
 	a, b, c, cart, web := l.shop()
 	b.wantReach("without a policy", web, cart, 8080, true)
 
-	r := a.do(api.ApplyRequest{Files: []api.File{allowing("cart", "nobody")}, Mode: "enforce", Wait: "2m"})
+	r := a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "nobody")}, Mode: "enforce", Wait: "2m"})
 	wantNodes(t, r, 2)
 	l.agree("applied on a", "cart=nobody", a, b, c)
 	b.wantReach("nobody may", web, cart, 8080, false)
 	g, err := b.client.History(ctx, 2) // policy and mode are told apart, and may come so
 	created, modes := 0, 0
 	for _, g := range g {
-		if created, modes = created+g.Created, modes+g.Modes; g.Who != l.nodes[0].name || g.Cause != causeCluster {
+		if created, modes = created+g.Created, modes+g.Modes; g.Who != l.nodes[0].name || g.Cause != desired.CauseCluster {
 			t.Errorf("b's history has %+v", g)
 		}
 	}
@@ -62,7 +62,7 @@ func TestClusterPolicies(t *testing.T) {
 		t.Errorf("b's newest generations are %+v %v", g, err)
 	}
 
-	wantNodes(t, c.do(api.ApplyRequest{Files: []api.File{allowing("cart", "web")}, Wait: "2m"}), 2)
+	wantNodes(t, c.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "web")}, Wait: "2m"}), 2)
 	b.wantReach("web may", web, cart, 8080, true)
 	wantNodes(t, b.do(api.ApplyRequest{Do: api.DoRollback, Wait: "2m"}), 2)
 	l.agree("rolled back on b", "cart=nobody", a, b, c)
@@ -90,42 +90,21 @@ func TestClusterPolicies(t *testing.T) {
 	})
 }
 
-// TestOverwritten: who applies at the same time as somebody on another node hears whose version holds.
-func TestOverwritten(t *testing.T) {
-	state := func(node string, n int) *gossip.State {
-		return gossip.NewState(gossip.StateConfig{Node: node, Key: keyNumber(n), Now: time.Now, Broadcast: func(string, []byte, []byte) {}})
-	}
-	c := &cluster{Cluster: &gossip.Cluster{State: state("a", 1)}, d: &Daemon{cfg: Config{Node: "a"}}}
-	mine := gossip.Record{Class: classPolicy, Key: "Policy/shop/cart", Node: "a", Time: 5 << 16, Value: []byte("mine")}
-	if err := c.State.Put(mine); err != nil {
-		t.Fatal(err)
-	}
-	if got := c.overwritten([]gossip.Record{mine}); len(got) != 0 {
-		t.Errorf("nobody else wrote: %q", got)
-	}
-	if err := c.State.Put(gossip.Record{Class: classPolicy, Key: mine.Key, Node: "b", Time: 6 << 16, Value: []byte("other")}); err != nil {
-		t.Fatal(err)
-	}
-	if got := c.overwritten([]gossip.Record{mine}); len(got) != 1 || !strings.HasPrefix(got[0], "Policy shop/cart was changed on b at the same time") {
-		t.Errorf("somebody else wrote: %q", got)
-	}
-}
-
 // TestClusterRestart: a node that was away takes what was written meanwhile, and wins nothing with what
 // it had; a write that was acknowledged survives a crash right after.
 func TestClusterRestart(t *testing.T) {
 	t.Parallel()
 	l := newClusterLab(t, 2)
 	a, b := l.start(0), l.start(1)
-	a.do(api.ApplyRequest{Files: []api.File{allowing("cart", "web"), allowing("old", "web")}, Wait: "2m"})
+	a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "web"), fixture.Allowing("old", "web")}, Wait: "2m"})
 	l.agree("applied on a", "cart=web old=web", a, b)
 	b.stop()
 	a.do(api.ApplyRequest{Do: api.DoDelete, Names: []api.PolicyName{{Name: "old"}}})
-	a.do(api.ApplyRequest{Files: []api.File{allowing("cart", "api")}})
+	a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "api")}})
 	a.kill() // right after the answer
 	b = l.start(1)
 	l.agree("b alone", "cart=web old=web", b)
-	b.do(api.ApplyRequest{Files: []api.File{allowing("new", "b")}})
+	b.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("new", "b")}})
 	a = l.start(0)
 	l.agree("both are back", "cart=api new=b", a, b)
 	a.stop()
@@ -145,8 +124,8 @@ func TestClusterAloneFirst(t *testing.T) {
 	t.Parallel()
 	l := newClusterLab(t, 2)
 	a, b := l.nodes[0].start(), l.nodes[1].start()
-	a.do(api.ApplyRequest{Files: []api.File{allowing("cart", "a"), allowing("mine", "a")}})
-	b.do(api.ApplyRequest{Files: []api.File{allowing("cart", "b"), allowing("other", "b")}})
+	a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "a"), fixture.Allowing("mine", "a")}})
+	b.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "b"), fixture.Allowing("other", "b")}})
 	a.stop()
 	b.stop()
 	a, b = l.start(0), l.start(1)
@@ -158,10 +137,10 @@ func TestClusterRefused(t *testing.T) {
 	t.Parallel()
 	l := newClusterLab(t, 2)
 	a, b := l.start(0), l.start(1)
-	file := allowing("cart", "file")
+	file := fixture.Allowing("cart", "file")
 	b.n.must(os.WriteFile(filepath.Join(b.n.dir, "policies", "cart.yaml"), []byte(file.Data), 0o600))
 	l.agree("b has a file", "cart=file", b)
-	r := a.do(api.ApplyRequest{Files: []api.File{allowing("cart", "web"), allowing("more", "web")}, Wait: "2m"})
+	r := a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "web"), fixture.Allowing("more", "web")}, Wait: "2m"})
 	if len(r.Nodes) != 1 || r.Nodes[0].InForce || !strings.Contains(r.Nodes[0].Error, "cart.yaml") {
 		t.Errorf("%+v", r.Nodes)
 	}
@@ -181,7 +160,7 @@ func TestClusterOddLabels(t *testing.T) {
 	cart, web := l.nodes[0].routed("cart-1"), l.nodes[1].routed("web-1")
 	cart.serve(8080)
 	a.add(cart)
-	a.do(api.ApplyRequest{Files: []api.File{allowing("cart", "web")}, Mode: "enforce", Wait: "2m"})
+	a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "web")}, Mode: "enforce", Wait: "2m"})
 	if web.reaches(cart.v4, 8080) == nil {
 		t.Fatal("cart is open")
 	}

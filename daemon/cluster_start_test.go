@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
 // started is how a workload's start went.
@@ -28,7 +29,7 @@ func TestClusterStart(t *testing.T) {
 	cart.serve(8080)
 	a.add(cart)
 	b.knows("cart-1")
-	a.do(api.ApplyRequest{Files: []api.File{allowing("cart", "web")}, Mode: "enforce", Wait: "2m"})
+	a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "web")}, Mode: "enforce", Wait: "2m"})
 
 	other := l.nodes[1].pod("job-1")
 	b.add(other)

@@ -12,11 +12,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
 // cutting is a change that cuts web off from cart, to be confirmed.
 func cutting(within string) api.ApplyRequest {
-	return api.ApplyRequest{Files: []api.File{allowing("cart", "nobody")}, Mode: "enforce", ConfirmWithin: within}
+	return api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "nobody")}, Mode: "enforce", ConfirmWithin: within}
 }
 
 func (p *process) wantReach(when string, from, to *pod, port int, want bool) {
@@ -66,7 +67,7 @@ func TestConfirm(t *testing.T) {
 		t.Fatalf("applied: %+v", r)
 	}
 	d.wantReach("while it waits", web, cart, 8080, false)
-	d.refuses(api.ApplyRequest{Files: []api.File{allowing("b", "web")}}, api.Conflict, "generation 1 of ", "waits for confirmation until", "policy confirm", "policy rollback")
+	d.refuses(api.ApplyRequest{Files: []api.File{fixture.Allowing("b", "web")}}, api.Conflict, "generation 1 of ", "waits for confirmation until", "policy confirm", "policy rollback")
 	d.refuses(api.ApplyRequest{Do: api.DoDelete, Names: []api.PolicyName{{Name: "cart"}}}, api.Conflict, "waits for confirmation")
 	d.refuses(api.ApplyRequest{Do: api.DoRollback, Generation: number64(1)}, api.Conflict, "waits for confirmation")
 	if _, err := d.client.Confirm(ctx, api.ConfirmRequest{Generation: 2}); !api.HasCode(err, api.Conflict) {
@@ -107,7 +108,7 @@ func TestConfirm(t *testing.T) {
 	}
 
 	// Not wanted: undone at once, and what came meanwhile stays.
-	d.do(api.ApplyRequest{Files: []api.File{allowing("cart", "web")}, Mode: "learn", ConfirmWithin: "1h"})
+	d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "web")}, Mode: "learn", ConfirmWithin: "1h"})
 	d.mode("shop/web", "alert")
 	d.wantReach("the next", web, cart, 8080, true)
 	d.refuses(api.ApplyRequest{Do: api.DoRollback, Pending: confirmed}, api.Conflict, fmt.Sprintf("generation %d is confirmed already; nothing was undone", confirmed))
@@ -194,9 +195,9 @@ func TestConfirmOnFullDisk(t *testing.T) {
 	d.add(web, cart)
 	cart.serve(8080)
 	// The history keeps the text that goes: bbolt wants new pages for it, beside those that are free.
-	second := allowing("cart", "nobody")
+	second := fixture.Allowing("cart", "nobody")
 	second.Data = strings.Repeat("# "+strings.Repeat("x", 100)+"\n", 2000) + second.Data
-	d.apply("enforce", allowing("cart", "web"))
+	d.apply("enforce", fixture.Allowing("cart", "web"))
 	d.do(api.ApplyRequest{Files: []api.File{second}, ConfirmWithin: "5s"})
 	filler := filepath.Join(state, "filler")
 	f, err := os.Create(filler)
@@ -223,29 +224,5 @@ func TestConfirmOnFullDisk(t *testing.T) {
 	d.wantReach("after a restart", web, cart, 8080, true)
 	if s := d.state(2); s != "rolled back" {
 		t.Errorf("generation 2 is %q", s)
-	}
-}
-
-// TestPendingShutdownState: within one boot only the time since boot counts, in another one only the clock, and
-// neither lets a change live longer than it was given.
-func TestPendingShutdownState(t *testing.T) {
-	wall := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
-	p := StoredPending{Began: wall, Deadline: wall.Add(time.Minute), Boot: "a", SinceBoot: 1060 * time.Second}
-	for _, c := range []struct {
-		what string
-		at   moment
-		want time.Duration
-	}{
-		{"at once", moment{wall, "a", 1000 * time.Second}, time.Minute},
-		{"the clock was set ahead", moment{wall.Add(time.Hour), "a", 1010 * time.Second}, 50 * time.Second},
-		{"the clock was set back", moment{wall.Add(-time.Hour), "a", 1061 * time.Second}, -time.Second},
-		{"another boot, in time", moment{wall.Add(40 * time.Second), "b", 10 * time.Second}, 20 * time.Second},
-		{"another boot, too late", moment{wall.Add(2 * time.Minute), "b", 10 * time.Second}, -time.Minute},
-		{"another boot with a clock in the past", moment{time.Unix(0, 0), "b", 10 * time.Second}, time.Minute},
-		{"the boot is not known", moment{wall.Add(40 * time.Second), "", 0}, 20 * time.Second},
-	} {
-		if got := p.left(c.at); got != c.want {
-			t.Errorf("%s: %v, want %v", c.what, got, c.want)
-		}
 	}
 }

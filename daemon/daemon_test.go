@@ -95,7 +95,7 @@ func TestMainJob(t *testing.T) {
 	db.serve(5432)
 
 	// learn
-	for _, err := range []error{web.reaches(cart.v4, 8080), web.reaches(cart.v6, 8080), cart.reaches(db.v4, 5432), cart.asks(db.v4, 5432, soon())} {
+	for _, err := range []error{web.reaches(cart.v4, 8080), web.reaches(cart.v6, 8080), cart.reaches(db.v4, 5432), cart.verifies(db.v4, 5432, soon())} {
 		n.must(err)
 	}
 	eventually(t, "edges learned", func() error {
@@ -140,7 +140,7 @@ func TestMainJob(t *testing.T) {
 	if err := web.reaches(db.v4, 5432); err == nil {
 		t.Error("web reaches db, which no policy allows")
 	}
-	for _, err := range []error{web.reaches(cart.v4, 8080), web.reaches(cart.v6, 8080), cart.reaches(db.v4, 5432), cart.asks(db.v4, 5432, soon())} {
+	for _, err := range []error{web.reaches(cart.v4, 8080), web.reaches(cart.v6, 8080), cart.reaches(db.v4, 5432), cart.verifies(db.v4, 5432, soon())} {
 		if err != nil {
 			t.Errorf("learned connection fails in enforce: %v", err)
 		}

@@ -20,6 +20,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
 // outside is a namespace that plays the world: it owns 203.0.113.0/24, with a DNS server on .53.
@@ -316,7 +318,7 @@ func TestNameClosedMeanwhile(t *testing.T) {
 // knowsName makes the state of a stopped daemon know a name's address, for every workload that knows any.
 func (n *node) knowsName(name string, addr netip.Addr) {
 	n.t.Helper()
-	s, err := OpenStore(filepath.Join(n.dir, "state"))
+	s, err := store.Open(filepath.Join(n.dir, "state"))
 	n.must(err)
 	all, err := s.Names()
 	n.must(err)
@@ -344,7 +346,7 @@ func TestNameInQuarantine(t *testing.T) {
 	api := mustAddr("203.0.113.7")
 	n.must(out.lookUp(web, "api.example.com"))
 	n.must(web.reaches(api, 443))
-	d.apply("", allowing("cart", "nobody"))
+	d.apply("", fixture.Allowing("cart", "nobody"))
 	n.must(web.reaches(cart.v4, 8080))
 	d.responded("shop/web", "shop/web-1 is in quarantine")
 	eventually(t, "the outside host is denied", func() error { return web.isDenied(api, 443) })

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
 // TestDeniedJob: repeats of a denied job that are counted after its end are its own, and no address's.
@@ -15,7 +16,7 @@ func TestDeniedJob(t *testing.T) {
 	n := newNode(t)
 	d := n.start("defaultMode: enforce")
 	cart, job := n.pod("cart-1"), n.pod("job-1")
-	d.apply("", api.File{Name: "cart.yaml", Data: cartOnly})
+	d.apply("", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
 	d.add(cart, job)
 	cart.serve(8080)
 	const edge = "shop/job shop/cart TCP/8080"
@@ -82,7 +83,7 @@ func TestFormerOwner(t *testing.T) {
 	if strings.Contains(yaml, last.v4.String()) {
 		t.Errorf("an address is written into policy:\n%s", yaml)
 	}
-	d.apply("enforce", api.File{Name: "cart.yaml", Data: cartOnly})
+	d.apply("enforce", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
 	n.must(exec.Command("ip", "netns", "del", last.nsName).Run())
 	next := n.podAt("bad-1", last.v4, last.v6)
 	d.add(next)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
 // TestGraphAt: the graph of an earlier time is judged by the policies and modes of then, and says what is not kept.
@@ -19,7 +20,7 @@ func TestGraphAt(t *testing.T) {
 		return d.sees(edge)
 	})
 	learned := time.Now()
-	d.apply("enforce", api.File{Name: "cart.yaml", Data: cartOnly})
+	d.apply("enforce", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
 	enforced := time.Now()
 	d.mode("shop/cart", "alert")
 	at := func(when time.Time) api.Graph {

@@ -9,19 +9,8 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
-
-// allowing is a policy of shop that lets an app into cart, as one text per app.
-func allowing(name, app string) api.File {
-	return api.File{Name: name + ".yaml", Data: fmt.Sprintf(`# who may: %[2]s
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata: {name: %[1]s, namespace: shop}
-spec:
-  podSelector: {matchLabels: {app: cart}}
-  ingress: [{from: [{podSelector: {matchLabels: {app: %[2]s}}}]}]
-`, name, app)}
-}
 
 func (p *process) do(r api.ApplyRequest) api.ApplyResult {
 	p.n.t.Helper()
@@ -75,14 +64,14 @@ func TestHistory(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
 	d := n.start()
-	d.do(api.ApplyRequest{Files: []api.File{allowing("a", "web"), allowing("b", "web")}, Message: "first"}) // 1
-	d.do(api.ApplyRequest{Files: []api.File{allowing("a", "ad")}})                                          // 2
-	if r := d.do(api.ApplyRequest{Files: []api.File{allowing("a", "ad")}}); r.Generation != 2 {
+	d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("a", "web"), fixture.Allowing("b", "web")}, Message: "first"}) // 1
+	d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("a", "ad")}})                                                  // 2
+	if r := d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("a", "ad")}}); r.Generation != 2 {
 		t.Errorf("the same again: %+v; want no generation of its own", r)
 	}
-	d.mode("shop/cart", "alert")                                                                              // 3
-	d.do(api.ApplyRequest{Do: api.DoDelete, Names: []api.PolicyName{{Name: "a"}}})                            // 4
-	d.do(api.ApplyRequest{Files: []api.File{allowing("c", "web")}, Mode: "enforce", Services: []string{"*"}}) // 5
+	d.mode("shop/cart", "alert")                                                                                      // 3
+	d.do(api.ApplyRequest{Do: api.DoDelete, Names: []api.PolicyName{{Name: "a"}}})                                    // 4
+	d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("c", "web")}, Mode: "enforce", Services: []string{"*"}}) // 5
 	d.wantRows("before", "b=web c=web")
 
 	d.kill()
@@ -136,11 +125,11 @@ func TestHistoryAndFiles(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
 	file := filepath.Join(n.dir, "policies", "a.yaml")
-	write := func(app string) { n.must(os.WriteFile(file, []byte(allowing("a", app).Data), 0o600)) }
+	write := func(app string) { n.must(os.WriteFile(file, []byte(fixture.Allowing("a", app).Data), 0o600)) }
 	write("web")
 	d := n.start() // 1: policyDir
-	d.do(api.ApplyRequest{Files: []api.File{allowing("b", "web")}})
-	d.do(api.ApplyRequest{Files: []api.File{allowing("b", "ad")}})
+	d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("b", "web")}})
+	d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("b", "ad")}})
 	d.do(api.ApplyRequest{Do: api.DoRollback, Generation: number64(2)}) // no file in between
 	d.wantRows("back at 2", "a=web b=web")
 	write("ad")
@@ -173,26 +162,5 @@ func TestHistoryAndFiles(t *testing.T) {
 	list, err := d.client.History(ctx, 1)
 	if err != nil || list[0].Cause != "policyDir" || list[0].Created != 1 || list[0].Who != "bulkheadd" || list[0].UID != nil {
 		t.Errorf("newest: %+v, %v", list, err)
-	}
-}
-
-// TestPolicyRefs: a policy's key in the store is read back, also of what has no namespace.
-func TestPolicyRefs(t *testing.T) {
-	for key, name := range map[string]string{
-		"Policy/shop/cart":                    "Policy shop/cart",
-		"Policy/shop/cart/shadow":             "Policy shop/cart (shadow)",
-		"ClusterNetworkPolicy//a":             "ClusterNetworkPolicy a",
-		"NetworkPolicy/shadow/shadow":         "NetworkPolicy shadow/shadow",
-		"ClusterNetworkPolicy//shadow/shadow": "ClusterNetworkPolicy shadow (shadow)",
-	} {
-		s, err := parsePolicyRef(key)
-		if err != nil || s.store() != key || s.String() != name {
-			t.Errorf("%q: %q %q, %v; want %q", key, s.store(), s, err, name)
-		}
-	}
-	for _, key := range []string{"", "Policy", "Policy/shop", "Policy/shop/", "//x", "a/b/c/d"} {
-		if s, err := parsePolicyRef(key); err == nil {
-			t.Errorf("%q is read as %v", key, s)
-		}
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/kubesync"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 	"github.com/bulkhead-firewall/bulkhead/policy/lint"
 )
@@ -189,7 +191,7 @@ func TestKubernetesWithoutPods(t *testing.T) {
 			row.prepare(server)
 			d := n.start(key, `containerd: ""`, `podman: ""`)
 			d.cni(n.pod("cart-1").kubelet())
-			if told := strings.Contains(d.out.String(), noObject); told != row.told {
+			if told := strings.Contains(d.out.String(), kubesync.NoObject); told != row.told {
 				t.Errorf("the log tells of a missing object: %v, want %v", told, row.told)
 			}
 		})
@@ -199,7 +201,7 @@ func TestKubernetesWithoutPods(t *testing.T) {
 // TestKubernetesSlip: a port's name that nobody has is told at the policy, with the one that was meant.
 func TestKubernetesSlip(t *testing.T) {
 	t.Parallel()
-	for _, check := range slips {
+	for _, check := range desired.TypoChecks {
 		if !slices.ContainsFunc(lint.Checks(), func(c lint.Kind) bool { return c.ID == check }) {
 			t.Errorf("lint has no check %s", check)
 		}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
 	"github.com/bulkhead-firewall/bulkhead/internal/tcptest"
 )
@@ -310,8 +311,8 @@ func (p *pod) isDenied(to netip.Addr, port int) error {
 	return fmt.Errorf("%s reaches %s port %d", p.name, to, port)
 }
 
-// asks sends a datagram and wants it back before a deadline.
-func (p *pod) asks(to netip.Addr, port int, until time.Time) error {
+// verifies sends a datagram and wants it back before a deadline.
+func (p *pod) verifies(to netip.Addr, port int, until time.Time) error {
 	return in(p.ns, func() error {
 		c, err := net.Dial("udp", netip.AddrPortFrom(to, uint16(port)).String())
 		if err != nil {
@@ -335,19 +336,7 @@ func soon() time.Time { return time.Now().Add(2 * time.Minute) }
 // silence is how long a test waits for what must not come.
 func silence() time.Time { return time.Now().Add(500 * time.Millisecond) }
 
-// eventually waits until f is content.
-func eventually(t *testing.T, what string, f func() error) {
-	t.Helper()
-	for deadline := soon(); ; time.Sleep(20 * time.Millisecond) {
-		err := f()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: %v", what, err)
-		}
-	}
-}
+var eventually = fixture.Eventually
 
 // reachFrom connects from the namespace of the calling thread, as a probe does.
 func reachFrom(p *pod) error {

@@ -13,6 +13,9 @@ import (
 	"syscall"
 
 	"github.com/bulkhead-firewall/bulkhead/holder"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/version"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/uninstall"
 )
 
 // DefaultConfigFile is read where no --config is given. It need not be there.
@@ -48,12 +51,12 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	file := flags.String("config", DefaultConfigFile, "YAML `file`; without the flag the default one may be missing")
 	check := flags.Bool("check-config", false, "only check the configuration; 0 when it is good")
 	level := flags.String("log-level", "", "debug, info, warn or error; overrides the configuration's logLevel")
-	version := flags.Bool("version", false, "print the version")
+	showVersion := flags.Bool("version", false, "print the version")
 	if code, ended := onlyFlags(flags, args, stderr); ended {
 		return code
 	}
-	if *version {
-		fmt.Fprintln(stdout, "bulkheadd", Version())
+	if *showVersion {
+		fmt.Fprintln(stdout, "bulkheadd", version.Program())
 		return 0
 	}
 	cfg, err := configOf(flags, *file, *level)
@@ -65,7 +68,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintln(stdout, "configuration is good")
 		return 0
 	}
-	if err := cfg.run(stderr); err != nil {
+	if err := run(cfg, stderr); err != nil {
 		fmt.Fprintln(stderr, "bulkheadd:", err)
 		return 1
 	}
@@ -73,12 +76,12 @@ func Main(args []string, stdout, stderr io.Writer) int {
 }
 
 // run runs a daemon until SIGTERM or SIGINT.
-func (c Config) run(stderr io.Writer) error {
-	l, _ := ParseLevel(c.LogLevel) // was checked
+func run(c config.Config, stderr io.Writer) error {
+	l, _ := config.ParseLevel(c.LogLevel) // was checked
 	log := slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: l}))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	c.awaitCleanup(ctx, log)
+	uninstall.AwaitCleanup(c, ctx, log)
 	if ctx.Err() != nil {
 		return nil
 	}
@@ -88,7 +91,7 @@ func (c Config) run(stderr io.Writer) error {
 // mainHolder is "bulkheadd holder".
 func mainHolder(args []string, stderr io.Writer) int {
 	flags := flag.NewFlagSet("bulkheadd holder", flag.ContinueOnError)
-	socket := flags.String("socket", DefaultConfig().Holder, "unix `socket` to answer on")
+	socket := flags.String("socket", config.Default().Holder, "unix `socket` to answer on")
 	if code, ended := onlyFlags(flags, args, stderr); ended {
 		return code
 	}
@@ -117,7 +120,7 @@ func mainRelease(args []string, stdout, stderr io.Writer) int {
 	}
 	cfg, err := configOf(flags, *file, "")
 	if err == nil {
-		err = Release(cfg, flags.Args(), stdout)
+		err = uninstall.Release(cfg, flags.Args(), stdout)
 	}
 	if err != nil {
 		fmt.Fprintln(stderr, "bulkheadd release:", err)
@@ -126,7 +129,7 @@ func mainRelease(args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// parseFlags gives the exit code where the program ends here: after --help, or for wrong usage.
+// parseFlags returns the exit code where the program ends here: after --help, or for wrong usage.
 func parseFlags(flags *flag.FlagSet, args []string, stderr io.Writer) (code int, ended bool) {
 	flags.SetOutput(stderr)
 	err := flags.Parse(args)
@@ -136,7 +139,7 @@ func parseFlags(flags *flag.FlagSet, args []string, stderr io.Writer) (code int,
 	return 2, err != nil
 }
 
-// onlyFlags is parseFlags for what takes no other arguments.
+// onlyFlags is parseFlags for commands without positional arguments.
 func onlyFlags(flags *flag.FlagSet, args []string, stderr io.Writer) (code int, ended bool) {
 	code, ended = parseFlags(flags, args, stderr)
 	if !ended && flags.NArg() > 0 {
@@ -147,16 +150,36 @@ func onlyFlags(flags *flag.FlagSet, args []string, stderr io.Writer) (code int, 
 }
 
 // configOf reads the configuration. The default file may be missing; one that was named may not.
-func configOf(flags *flag.FlagSet, file, level string) (Config, error) {
+func configOf(flags *flag.FlagSet, file, level string) (config.Config, error) {
 	named := false
 	flags.Visit(func(f *flag.Flag) { named = named || f.Name == "config" })
-	cfg, err := LoadConfig(file)
+	cfg, err := config.Load(file)
 	if !named && errors.Is(err, fs.ErrNotExist) {
-		cfg, err = ParseConfig(file, nil)
+		cfg, err = config.Parse(file, nil)
 	}
 	if err == nil && level != "" {
 		cfg.LogLevel = level
-		_, err = ParseLevel(level)
+		_, err = config.ParseLevel(level)
 	}
 	return cfg, err
+}
+
+// mainCleanup is "bulkheadd cleanup".
+func mainCleanup(args []string, stderr io.Writer) int {
+	flags := flag.NewFlagSet("bulkheadd cleanup", flag.ContinueOnError)
+	file := flags.String("config", DefaultConfigFile, "YAML `file` of the daemon")
+	if code, ended := onlyFlags(flags, args, stderr); ended {
+		return code
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	cfg, err := configOf(flags, *file, "")
+	if err == nil {
+		err = uninstall.Cleanup(cfg, ctx, stderr)
+	}
+	if err != nil {
+		fmt.Fprintln(stderr, "bulkheadd cleanup:", err)
+		return 1
+	}
+	return 0
 }

@@ -8,11 +8,8 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
-	"log/slog"
 	"net"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"os"
 	"os/exec"
@@ -25,10 +22,10 @@ import (
 
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
-	yaml "go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v3"
 
-	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/internal/manual"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
 var update = flag.Bool("update", false, "write the generated parts of pages under docs/")
@@ -59,16 +56,6 @@ func (n *node) browser() *http.Client {
 	return &http.Client{Transport: transport, Timeout: time.Minute}
 }
 
-func get(c *http.Client, url string) (int, string, error) {
-	r, err := c.Get(url)
-	if err != nil {
-		return 0, "", err
-	}
-	defer r.Body.Close()
-	b, err := io.ReadAll(r.Body)
-	return r.StatusCode, string(b), err
-}
-
 const webDenied = `apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: nobody, namespace: shop}
@@ -87,7 +74,7 @@ func TestMetrics(t *testing.T) {
 	browser := n.browser()
 	for path, want := range map[string]string{"healthz": "200 ok: 0 workloads\n", "readyz": "200 ok\n", "": "404 404 page not found\n"} {
 		eventually(t, path, func() error {
-			code, body, err := get(browser, "http://127.0.0.1:10270/"+path)
+			code, body, err := fixture.Get(browser, "http://127.0.0.1:10270/"+path)
 			if got := fmt.Sprint(code, " ", body); err != nil || got != want {
 				return fmt.Errorf("%q, %v; want %q", got, err, want)
 			}
@@ -109,7 +96,7 @@ func TestMetrics(t *testing.T) {
 	})
 	var text string
 	eventually(t, "figures", func() error {
-		_, body, err := get(browser, "http://127.0.0.1:10270/metrics")
+		_, body, err := fixture.Get(browser, "http://127.0.0.1:10270/metrics")
 		text = body
 		for _, line := range []string{
 			`bulkhead_workloads{mode="enforce",protection="guarded"} 1`, `bulkhead_workloads{mode="learn",protection="guarded"} 1`,
@@ -199,7 +186,7 @@ scrape_configs:
 
 // finds says whether a query gives any value.
 func (s scraper) finds(query string) error {
-	_, body, err := get(s.Client, "http://127.0.0.1:9090/api/v1/query?query="+url.QueryEscape(query))
+	_, body, err := fixture.Get(s.Client, "http://127.0.0.1:9090/api/v1/query?query="+url.QueryEscape(query))
 	if err != nil {
 		return err
 	}
@@ -310,56 +297,10 @@ func TestMetricsPortTaken(t *testing.T) {
 	n.must(other.Close())
 	browser := n.browser()
 	eventually(t, "probe", func() error {
-		_, _, err := get(browser, "http://127.0.0.1:10270/readyz")
+		_, _, err := fixture.Get(browser, "http://127.0.0.1:10270/readyz")
 		return err
 	})
 	if warned() {
 		t.Error("the warning stays")
-	}
-}
-
-// TestScrapeHoldsNoAnswer: a scrape does not need what a DNS answer holds while it is applied.
-func TestScrapeHoldsNoAnswer(t *testing.T) {
-	d := New(DefaultConfig(), slog.New(slog.DiscardHandler))
-	rules, err := newPolicySnapshot(nil, time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
-	d.rules.Store(rules)
-	d.alerts = alert.NewDispatcher(&alert.Judge{}, d.folder, nil)
-	w := &workload{d: d, id: "a"}
-	d.workloads["a"] = w
-	w.names.mu.Lock()
-	defer w.names.mu.Unlock()
-	done := make(chan error, 1)
-	go func() { _, err := d.metrics.registry.Gather(); done <- err }()
-	select {
-	case err := <-done:
-		if err != nil {
-			t.Error(err)
-		}
-	case <-time.After(time.Minute):
-		t.Error("the scrape waits")
-	}
-}
-
-// TestFewFromHost: one address cannot take all connections, and a closed one makes room.
-func TestFewFromHost(t *testing.T) {
-	l := &fewFromHost{open: map[netip.Addr]int{}}
-	a, b := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
-	for range maxFromHost {
-		if !l.take(a) {
-			t.Fatal("refused within the bound")
-		}
-	}
-	if l.take(a) {
-		t.Error("taken beyond the bound")
-	}
-	if !l.take(b) {
-		t.Error("another address is refused")
-	}
-	l.leave(a)
-	if !l.take(a) {
-		t.Error("no room after one left")
 	}
 }

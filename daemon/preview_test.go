@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
 // edgeNames names the edges of a preview, sorted.
@@ -43,14 +44,14 @@ func TestPreviewAgrees(t *testing.T) {
 	seen(job)
 	d.cni(job.request("DEL"))
 
-	file := api.File{Name: "cart.yaml", Data: cartOnly}
+	file := api.File{Name: "cart.yaml", Data: fixture.CartOnly}
 	p, err := d.client.Preview(ctx, api.ApplyRequest{Files: []api.File{file}, Mode: "alert"})
 	n.must(err)
 	if len(p.Breaks) != 0 || !slices.Equal(edgeNames(p.Denies), []string{"shop/job shop/cart", "shop/old shop/cart"}) {
 		t.Errorf("mode alert breaks %v, denies %v", edgeNames(p.Breaks), edgeNames(p.Denies))
 	}
 	d.apply("alert", file)
-	p, err = d.client.Preview(ctx, api.ApplyRequest{Files: []api.File{{Name: "other.yaml", Data: strings.Replace(cartOnly, "name: cart", "name: other", 1)}}})
+	p, err = d.client.Preview(ctx, api.ApplyRequest{Files: []api.File{{Name: "other.yaml", Data: strings.Replace(fixture.CartOnly, "name: cart", "name: other", 1)}}})
 	if err != nil || len(p.Denies) != 2 || !p.Denies[0].Already || !p.Denies[1].Already {
 		t.Errorf("another policy denies anew what one denies already: %+v, %v", p.Denies, err)
 	}
@@ -88,11 +89,11 @@ func TestPreviewTellsWhatOpens(t *testing.T) {
 	n := newNode(t)
 	d := n.start()
 	d.add(n.pod("cart-1"))
-	d.apply("", api.File{Name: "cart.yaml", Data: cartOnly})
+	d.apply("", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
 	for data, want := range map[string]string{
-		strings.Replace(cartOnly, "app: cart", "app: crat", 1):                  "ingress of shop/cart is no longer isolated: everything passes that no policy denies",
-		strings.Replace(cartOnly, "}], ports", "}]}, {ports", 1):                "(stray-dash)",
-		strings.Replace(cartOnly, "{from", "{ports: [{port: 9090}]}, {from", 1): "the rule opens TCP/9090 from everybody",
+		strings.Replace(fixture.CartOnly, "app: cart", "app: crat", 1):                  "ingress of shop/cart is no longer isolated: everything passes that no policy denies",
+		strings.Replace(fixture.CartOnly, "}], ports", "}]}, {ports", 1):                "(stray-dash)",
+		strings.Replace(fixture.CartOnly, "{from", "{ports: [{port: 9090}]}, {from", 1): "the rule opens TCP/9090 from everybody",
 	} {
 		p, err := d.client.Preview(ctx, api.ApplyRequest{Files: []api.File{{Name: "cart.yaml", Data: data}}})
 		n.must(err)
@@ -100,14 +101,14 @@ func TestPreviewTellsWhatOpens(t *testing.T) {
 			t.Errorf("warnings %q of\n%s", p.Warnings, data)
 		}
 	}
-	mistyped := []api.File{{Name: "cart.yaml", Data: strings.Replace(cartOnly, "app: cart", "app: crat", 1)}}
+	mistyped := []api.File{{Name: "cart.yaml", Data: strings.Replace(fixture.CartOnly, "app: cart", "app: crat", 1)}}
 	for mode, want := range map[string]string{"alert": "", "enforce": "ingress of shop/cart"} {
 		d.mode("shop/cart", mode)
 		if p, err := d.client.Preview(ctx, api.ApplyRequest{Files: mistyped}); err != nil || strings.Join(p.Opened, ", ") != want {
 			t.Errorf("mode %s: opens %q, %v, want %q", mode, p.Opened, err, want)
 		}
 	}
-	p, err := d.client.Preview(ctx, api.ApplyRequest{Files: []api.File{{Name: "cart.yaml", Data: cartOnly + "# more\n"}}})
+	p, err := d.client.Preview(ctx, api.ApplyRequest{Files: []api.File{{Name: "cart.yaml", Data: fixture.CartOnly + "# more\n"}}})
 	n.must(err)
 	if strings.Contains(strings.Join(p.Warnings, "\n"), "isolated") {
 		t.Errorf("warnings %q of a comment", p.Warnings)
@@ -135,7 +136,7 @@ func TestMisspeltService(t *testing.T) {
 	if all, err := d.client.Modes(ctx); err != nil || len(all) != 2 {
 		t.Errorf("modes %+v, %v", all, err)
 	}
-	d.apply("", api.File{Name: "later.yaml", Data: strings.ReplaceAll(cartOnly, "cart", "later")})
+	d.apply("", api.File{Name: "later.yaml", Data: strings.ReplaceAll(fixture.CartOnly, "cart", "later")})
 	if m := d.mode("shop/later", "enforce"); m.Mode != "enforce" {
 		t.Errorf("a service to come, which a policy names: %+v", m)
 	}
@@ -150,7 +151,7 @@ func TestPreviewToken(t *testing.T) {
 	d.add(cart, old)
 	cart.serve(8080)
 	d.mode("*", "enforce")
-	file := api.File{Name: "cart.yaml", Data: cartOnly}
+	file := api.File{Name: "cart.yaml", Data: fixture.CartOnly}
 	request := api.ApplyRequest{Files: []api.File{file}}
 	preview := func() string {
 		t.Helper()
@@ -160,7 +161,7 @@ func TestPreviewToken(t *testing.T) {
 	}
 
 	request.Token = preview()
-	d.apply("", api.File{Name: "other.yaml", Data: strings.ReplaceAll(cartOnly, "cart", "other")})
+	d.apply("", api.File{Name: "other.yaml", Data: strings.ReplaceAll(fixture.CartOnly, "cart", "other")})
 	if now := preview(); now != request.Token {
 		t.Error("a change that does not touch it changes the token")
 	}
@@ -199,7 +200,7 @@ func TestJoinedLater(t *testing.T) {
 	n.must(web.reaches(cart.v4, 8080))
 	eventually(t, "the call is seen", func() error { return d.sees(web.v4.String() + " shop/cart TCP/8080") })
 	d.add(web)
-	p, err := d.client.Preview(ctx, api.ApplyRequest{Files: []api.File{{Name: "cart.yaml", Data: cartOnly}}, Mode: "enforce"})
+	p, err := d.client.Preview(ctx, api.ApplyRequest{Files: []api.File{{Name: "cart.yaml", Data: fixture.CartOnly}}, Mode: "enforce"})
 	n.must(err)
 	if len(p.Breaks) != 0 {
 		t.Errorf("enforce would break %v", edgeNames(p.Breaks))

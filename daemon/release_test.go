@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
 // TestRelease: an operator whose daemon does not start is not locked out, whatever was lost with it; and
@@ -29,7 +30,7 @@ func TestRelease(t *testing.T) {
 			web, cart, bad := n.pod("web-1"), n.pod("cart-1"), n.pod("bad-1")
 			d.add(web, cart, bad)
 			cart.serve(8080)
-			d.apply("", api.File{Name: "cart.yaml", Data: cartOnly})
+			d.apply("", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
 			config := filepath.Join(n.dir, "bulkheadd.yaml")
 			if early := n.spawn(config, "release"); early.ended() == nil || !strings.Contains(early.out.String(), "bulkhead mode --all learn") {
 				t.Errorf("while the daemon runs: %s", early.out)

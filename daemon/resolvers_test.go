@@ -23,14 +23,14 @@ func TestResolversOfRuntime(t *testing.T) {
 	d.add(web)
 	d.apply("enforce", api.File{Name: "web.yaml", Data: `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: web, namespace: shop},
 		spec: {podSelector: {matchLabels: {app: web}}, policyTypes: [Egress]}}`})
-	if web.asks(dns.v4, 53, silence()) == nil {
+	if web.verifies(dns.v4, 53, silence()) == nil {
 		t.Fatal("an unknown host may be asked")
 	}
 	file := filepath.Join(lib, "containerd/io.containerd.grpc.v1.cri/sandboxes", web.id, "resolv.conf")
 	n.must(os.MkdirAll(filepath.Dir(file), 0o755))
 	n.must(os.WriteFile(file, []byte("nameserver "+dns.v4.String()+"\n"), 0o644))
-	eventually(t, "the resolver may be asked", func() error { return web.asks(dns.v4, 53, silence()) })
-	if web.asks(other.v4, 53, silence()) == nil {
+	eventually(t, "the resolver may be asked", func() error { return web.verifies(dns.v4, 53, silence()) })
+	if web.verifies(other.v4, 53, silence()) == nil {
 		t.Error("another host may be asked")
 	}
 }

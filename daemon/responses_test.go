@@ -13,6 +13,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
 // responded waits for what was done about alerts of a service.
@@ -41,7 +42,7 @@ func TestQuarantine(t *testing.T) {
 	cart.serve(8080)
 	db.serve(8080)
 	web.serve(8080)
-	d.apply("", allowing("cart", "nobody"))
+	d.apply("", fixture.Allowing("cart", "nobody"))
 	for _, p := range []*pod{web, ad} { // in mode alert it passes
 		n.must(p.reaches(db.v4, 8080))
 		n.must(p.reaches(cart.v4, 8080))

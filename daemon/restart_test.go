@@ -16,16 +16,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
-
-const cartOnly = `
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata: {name: cart, namespace: shop}
-spec:
-  podSelector: {matchLabels: {app: cart}}
-  ingress: [{from: [{podSelector: {matchLabels: {app: web}}}], ports: [{port: 8080}]}]
-`
 
 // TestKill: whenever the daemon dies, the rules stay, traffic goes on, and the next daemon comes to
 // the same verdicts.
@@ -36,7 +30,7 @@ func TestKill(t *testing.T) {
 	web, cart, bad := n.pod("web-1"), n.pod("cart-1"), n.pod("bad-1")
 	d.add(web, cart, bad)
 	cart.serve(8080)
-	d.apply("", api.File{Name: "cart.yaml", Data: cartOnly})
+	d.apply("", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
 
 	// One connection lives through it all, and new ones are made all the time.
 	long, err := web.dial(cart.v4, 8080)
@@ -68,12 +62,12 @@ func TestKill(t *testing.T) {
 		client := d.client
 		go func() {
 			_, _ = client.SetMode(ctx, api.ServiceMode{Service: "shop/other", Mode: "alert"})
-			_, _ = client.Apply(ctx, api.ApplyRequest{Files: []api.File{{Name: "cart.yaml", Data: cartOnly}}})
+			_, _ = client.Apply(ctx, api.ApplyRequest{Files: []api.File{{Name: "cart.yaml", Data: fixture.CartOnly}}})
 		}()
 		time.Sleep(time.Duration(random.IntN(120)) * time.Millisecond)
 		d.kill()
 		for range 3 { // the store is readable after each
-			s, err := OpenStore(filepath.Join(n.dir, "state"))
+			s, err := store.Open(filepath.Join(n.dir, "state"))
 			n.must(err)
 			list, err := s.Workloads()
 			if err != nil || len(list) != 3 {
@@ -122,7 +116,7 @@ func TestStop(t *testing.T) {
 	web, cart, bad := n.pod("web-1"), n.pod("cart-1"), n.pod("bad-1")
 	d.add(web, cart, bad)
 	cart.serve(8080)
-	d.apply("", api.File{Name: "cart.yaml", Data: cartOnly})
+	d.apply("", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
 	for tries := 1; ; tries++ { // one that waits for something does so each time, a busy disk does not
 		begin := time.Now()
 		d.stop()
@@ -233,7 +227,7 @@ func TestFullDisk(t *testing.T) {
 	f.Close()
 
 	// bbolt uses pages that it has freed before it wants new ones: a big policy wants new ones.
-	big := strings.Repeat("# "+strings.Repeat("x", 100)+"\n", 500) + cartOnly
+	big := strings.Repeat("# "+strings.Repeat("x", 100)+"\n", 500) + fixture.CartOnly
 	big = strings.Replace(big, "app: web", "app: nobody", 1)
 	_, err = d.client.Apply(ctx, api.ApplyRequest{Files: []api.File{{Name: "cart.yaml", Data: big}}})
 	if !api.HasCode(err, api.Internal) || !strings.Contains(err.Error(), "no space left on device") || !strings.Contains(err.Error(), "nothing was changed") {
@@ -413,7 +407,7 @@ func TestAttachments(t *testing.T) {
 	req.NetNS = elsewhere
 	d.cni(req)
 	n.must(unix.Unmount(again.path(), unix.MNT_DETACH))
-	time.Sleep(2 * presenceEvery) // in which the old path would be missed
+	time.Sleep(2 * dataplane.PresenceEvery) // in which the old path would be missed
 	if r := row(); r.NetNS != elsewhere || r.Error != "" {
 		t.Errorf("under another path: %+v", r)
 	}

@@ -2,10 +2,8 @@ package daemon
 
 import (
 	"compress/gzip"
-	"encoding/hex"
 	"errors"
 	"io"
-	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -16,8 +14,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/flow"
-	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
 // TestLabelledServices: a state in which one label named services. web, api, db and a job of one chart were
@@ -36,9 +35,9 @@ func TestLabelledServices(t *testing.T) {
 	n.must(err)
 	n.must(os.WriteFile(filepath.Join(n.dir, "state", "state.db"), state, 0o600))
 
-	s, err := OpenStore(filepath.Join(n.dir, "state"))
+	s, err := store.Open(filepath.Join(n.dir, "state"))
 	n.must(err)
-	files, err := s.Files(folderInventory)
+	files, err := s.Files(store.FolderInventory)
 	n.must(errors.Join(err, s.Close()))
 	for path, text := range files {
 		n.must(os.WriteFile(filepath.Join(n.dir, "inventory", filepath.Base(path)), text, 0o600))
@@ -64,7 +63,7 @@ func TestLabelledServices(t *testing.T) {
 			t.Errorf("%s: modes (-want +got):\n%s", start, diff)
 		}
 		d.stop()
-		s, err := OpenStore(filepath.Join(n.dir, "state"))
+		s, err := store.Open(filepath.Join(n.dir, "state"))
 		n.must(err)
 		_, known, err := s.Learned()
 		n.must(errors.Join(err, s.Close()))
@@ -77,48 +76,6 @@ func TestLabelledServices(t *testing.T) {
 				t.Errorf("%s: the baseline lacks %s: %v", start, e, slices.Sorted(maps.Keys(has)))
 			}
 		}
-	}
-}
-
-// TestOlderNodeTells: what a node of a version before says of its workloads and edges is under the names of
-// this one.
-func TestOlderNodeTells(t *testing.T) {
-	d := New(Config{Node: "n1"}, slog.New(slog.DiscardHandler))
-	api := identity.Workload{ID: "api", Namespace: "shop", Name: "shop-api-7d9f8c6b5-x2k9p", Source: identity.SourceCNI, Local: true,
-		Labels: identity.Labels{"app.kubernetes.io/name": "shop", "app.kubernetes.io/component": "api", "pod-template-hash": "7d9f8c6b5"}}
-	d.index.Upsert(api)
-	raw, err := hex.DecodeString("a6016473686f70026973686f702d64622d30036473686f7004a3766170702e6b756265726e657465732e696f2f6e616d656473686f70781b" +
-		"6170702e6b756265726e657465732e696f2f636f6d706f6e656e746264627822737461746566756c7365742e6b756265726e657465732e696f2f706f642d6e616d65" +
-		"6973686f702d64622d300681440af402020781836006191538")
-	if err != nil {
-		t.Fatal(err)
-	}
-	db, err := decodeEndpoint("n2", "db", raw)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d.index.Upsert(d.named(db))
-	if got := d.index.View().Workload("n2/db").Service.String(); got != "shop/shop-db" {
-		t.Errorf("the workload is of %s, want shop/shop-db", got)
-	}
-	e, err := decodeSharedEdge([]byte(`{"v":1,"client":{"kind":"workload","ns":"shop","name":"shop"},"server":{"kind":"workload","ns":"shop","name":"shop"},` +
-		`"protocol":"TCP","port":5432,"first":"2026-12-18T02:40:00Z","last":"2026-12-18T02:40:00Z","atClient":{},"atServer":{"allowed":1,"heard":1797561600000000000},` +
-		`"clients":{"items":[{"what":{"namespace":"shop","name":"shop-api-7d9f8c6b5-x2k9p"},"at":"2026-12-18T02:40:00Z"}]},` +
-		`"servers":{"items":[{"what":{"namespace":"shop","name":"shop-db-0"},"at":"2026-12-18T02:40:00Z"}]},"vips":{}}`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	got := d.renamed([]flow.Edge{e})
-	if len(got) != 1 || got[0].Key.String() != "shop/shop-api → shop/shop-db TCP/5432" || got[0].Labelled {
-		t.Errorf("the edge became %v", got)
-	}
-	// What this version tells is taken as it is.
-	db.Service = identity.Service{Namespace: "shop", Name: "of-an-owner"}
-	if raw, err = encodeEndpoint(&db); err != nil {
-		t.Fatal(err)
-	}
-	if again, err := decodeEndpoint("n2", "db", raw); err != nil || d.named(again).Service != db.Service {
-		t.Errorf("%s became %s, %v", db.Service, again.Service, err)
 	}
 }
 
@@ -135,13 +92,13 @@ func TestAnyNameOfService(t *testing.T) {
 		req.Labels = map[string]string{"name": value, "app": "web"}
 		d.cni(req)
 	}
-	d.apply("enforce", api.File{Name: "web.yaml", Data: strings.ReplaceAll(cartOnly, "app: cart", "app: web")})
+	d.apply("enforce", api.File{Name: "web.yaml", Data: strings.ReplaceAll(fixture.CartOnly, "app: cart", "app: web")})
 	rows := func() map[string]string {
 		list, err := d.client.Modes(ctx)
 		n.must(err)
 		out := map[string]string{}
 		for _, m := range list {
-			if m.Service != allServices {
+			if m.Service != desired.AllServices {
 				out[m.Service] = m.Mode
 			}
 		}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
 // shadow is what a shadow has seen.
@@ -41,16 +43,16 @@ func (p *process) seen(name string, fits func(s api.Shadow) bool) api.Shadow {
 }
 
 // storedEvidence reads a copy of the state, which a running daemon holds.
-func (n *node) storedEvidence() (map[string]StoredEvidence, error) {
+func (n *node) storedEvidence() (map[string]store.Evidence, error) {
 	dir := n.t.TempDir()
-	state, err := os.ReadFile(filepath.Join(n.dir, "state", storeFile))
+	state, err := os.ReadFile(filepath.Join(n.dir, "state", store.FileName))
 	if err == nil {
-		err = os.WriteFile(filepath.Join(dir, storeFile), state, 0o600)
+		err = os.WriteFile(filepath.Join(dir, store.FileName), state, 0o600)
 	}
 	if err != nil {
 		return nil, err
 	}
-	s, err := OpenStore(dir)
+	s, err := store.Open(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -67,8 +69,8 @@ func TestShadow(t *testing.T) {
 	web, ad, cart := n.pod("web-1"), n.pod("ad-1"), n.pod("cart-1")
 	d.add(web, ad, cart)
 	cart.serve(8080)
-	d.do(api.ApplyRequest{Files: []api.File{allowing("cart", "web")}})
-	r := d.do(api.ApplyRequest{Files: []api.File{allowing("cart", "ad")}, Shadow: true})
+	d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "web")}})
+	r := d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "ad")}, Shadow: true})
 	if strings.Join(r.Created, " ") != "NetworkPolicy shop/cart (shadow)" {
 		t.Errorf("applied %+v", r)
 	}
@@ -113,30 +115,30 @@ func TestShadow(t *testing.T) {
 	if again := d.shadow("cart"); again.Denied < s.Denied || len(again.Edges) != 2 || !again.Since.Equal(s.Since) {
 		t.Errorf("after a crash %+v, was %+v", again, s)
 	}
-	d.do(api.ApplyRequest{Files: []api.File{allowing("cart", "db")}, Shadow: true})
+	d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "db")}, Shadow: true})
 	if again := d.shadow("cart"); again.Denied+again.Opened != 0 || len(again.Edges) != 0 {
 		t.Errorf("of another text: %+v", again)
 	}
 	d.do(api.ApplyRequest{Do: api.DoDelete, Shadow: true, Names: []api.PolicyName{{Name: "cart"}}})
 	d.wantRows("the shadow deleted", "cart=web")
-	d.do(api.ApplyRequest{Files: []api.File{allowing("cart", "ad")}, Shadow: true})
-	if r := d.do(api.ApplyRequest{Files: []api.File{allowing("cart", "db")}}); len(r.Removed) != 1 || len(r.Changed) != 1 {
+	d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "ad")}, Shadow: true})
+	if r := d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "db")}}); len(r.Removed) != 1 || len(r.Changed) != 1 {
 		t.Errorf("applied: %+v", r)
 	}
 	d.wantRows("a shadow ends with what is applied", "cart=db")
 
 	// Said again, what is active leaves its shadow alone. Pruning as shadows takes only shadows; a
 	// policy whose shadow is in the files stays.
-	d.do(api.ApplyRequest{Files: []api.File{allowing("cart", "ad"), allowing("old", "ad")}, Shadow: true})
-	d.do(api.ApplyRequest{Files: []api.File{allowing("cart", "db")}})
+	d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "ad"), fixture.Allowing("old", "ad")}, Shadow: true})
+	d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "db")}})
 	d.wantRows("said again", "cart=db cart=ad? old=ad?")
-	d.do(api.ApplyRequest{Files: []api.File{allowing("cart", "ad")}, Shadow: true, Prune: true})
+	d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "ad")}, Shadow: true, Prune: true})
 	d.wantRows("pruned as shadows", "cart=db cart=ad?")
-	marked := allowing("cart", "ad")
+	marked := fixture.Allowing("cart", "ad")
 	marked.Data = strings.Replace(marked.Data, "name: cart,", "annotations: {bulkhead.dev/mode: shadow}, name: cart,", 1)
 	d.do(api.ApplyRequest{Files: []api.File{marked}, Prune: true})
 	d.wantRows("pruned", "cart=db cart=ad?")
-	d.do(api.ApplyRequest{Files: []api.File{allowing("new", "ad")}, Prune: true})
+	d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("new", "ad")}, Prune: true})
 	d.wantRows("pruned of both", "new=ad")
 }
 
@@ -153,7 +155,7 @@ func TestPromote(t *testing.T) {
 	cart.serve(8080)
 	promote := api.ApplyRequest{Do: api.DoPromote, Names: []api.PolicyName{{Namespace: "shop", Name: "cart"}}}
 	d.refuses(promote, api.NotFound, "policy shop/cart: no shadow of it")
-	d.do(api.ApplyRequest{Files: []api.File{allowing("cart", "web")}, Shadow: true})
+	d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "web")}, Shadow: true})
 	n.must(bad.reaches(cart.v4, 8080))
 	n.must(web.reaches(cart.v4, 8080))
 	d.seen("cart", func(s api.Shadow) bool { return s.Denied == 1 && s.Passed == 1 })
@@ -161,8 +163,8 @@ func TestPromote(t *testing.T) {
 		"it would deny shop/bad → shop/cart TCP/8080 (x1, ", "--now")
 
 	// Another policy lets bad in: what was seen of it does not speak against the shadow any more.
-	d.do(api.ApplyRequest{Files: []api.File{allowing("bad", "bad")}})
-	d.do(api.ApplyRequest{Files: []api.File{allowing("web", "web")}})
+	d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("bad", "bad")}})
+	d.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("web", "web")}})
 	late := n.pod("cart-2")
 	late.serve(8080)
 	d.add(late)
@@ -190,17 +192,17 @@ func TestPromote(t *testing.T) {
 
 	// By itself. The workloads are older than their first minute by now.
 	d.kill()
-	store, err := OpenStore(filepath.Join(n.dir, "state"))
+	db, err := store.Open(filepath.Join(n.dir, "state"))
 	n.must(err)
-	old, err := store.Workloads()
+	old, err := db.Workloads()
 	n.must(err)
 	for _, w := range old {
 		w.Since = w.Since.Add(-time.Hour)
-		n.must(errors.Join(store.PutWorkload(w), copiesBeside(filepath.Join(n.dir, "api.sock")).put(w)))
+		n.must(errors.Join(db.PutWorkload(w), store.CopiesBeside(filepath.Join(n.dir, "api.sock")).Put(w)))
 	}
-	n.must(store.Close())
+	n.must(db.Close())
 	d = n.start(config...)
-	file := allowing("cart", "web")
+	file := fixture.Allowing("cart", "web")
 	file.Data = strings.Replace(file.Data, "name: cart,", "annotations: {bulkhead.dev/mode: shadow}, name: cart,", 1)
 	d.do(api.ApplyRequest{Files: []api.File{file}, Shadow: true})
 	promote.Now, promote.After = false, 9
@@ -236,24 +238,5 @@ func TestPromote(t *testing.T) {
 	h, err := d.client.History(ctx, 1)
 	if err != nil || h[0].Cause != "promoted on evidence of 10 connections" || h[0].Who != "bulkheadd" {
 		t.Errorf("history %+v, %v", h, err)
-	}
-}
-
-// TestEnforcedText: the one word changes, whatever stands around it.
-func TestEnforcedText(t *testing.T) {
-	for text, want := range map[string]string{
-		"spec:\n  mode: shadow # for now\n  podSelector: {}\n":     "spec:\n  mode: enforce # for now\n  podSelector: {}\n",
-		"spec: {podSelector: {}, mode: \"shadow\"}":                "spec: {podSelector: {}, mode: \"enforce\"}",
-		"spec: {é: shadow, mode: 'shadow'}":                        "spec: {é: shadow, mode: 'enforce'}",
-		"metadata:\n  annotations:\n    bulkhead.dev/mode: shadow": "metadata:\n  annotations:\n    bulkhead.dev/mode: enforce",
-		"{\"spec\": {\"mode\": \"shadow\"}}":                       "{\"spec\": {\"mode\": \"enforce\"}}",
-		"---\n# shadow\nspec:\n  mode: shadow\n":                   "---\n# shadow\nspec:\n  mode: enforce\n",
-		"spec: {mode: enforce}":                                    "spec: {mode: enforce}",
-		"metadata: {name: shadow}\nspec: {}":                       "metadata: {name: shadow}\nspec: {}",
-		"spec:\n  mode: &m shadow\n  x: *m\n":                      "spec:\n  mode: &m enforce\n  x: *m\n",
-	} {
-		if got, err := enforcedText(text); err != nil || got != want {
-			t.Errorf("%q: %q, %v; want %q", text, got, err, want)
-		}
 	}
 }

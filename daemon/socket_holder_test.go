@@ -14,6 +14,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/holder"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
 // holder starts one, which ends with the test, and gives its socket.
@@ -59,7 +61,7 @@ func TestHolder(t *testing.T) {
 	web, cart, bad := n.pod("web-1"), n.pod("cart-1"), n.pod("bad-1")
 	d.add(web, cart, bad)
 	cart.serve(8080)
-	d.apply("", api.File{Name: "cart.yaml", Data: cartOnly})
+	d.apply("", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
 
 	var tries, leaks atomic.Int64
 	stop, stopped := make(chan struct{}), make(chan struct{})
@@ -117,7 +119,7 @@ func TestHolderComesLater(t *testing.T) {
 		n.must(err)
 		return strings.Contains(strings.Join(s.Warnings, "\n"), "no holder")
 	}
-	if warned() && time.Since(began) < holderWait {
+	if warned() && time.Since(began) < dataplane.HolderWait {
 		t.Error("warned before the holder can be there")
 	}
 	path := n.holder()
@@ -142,7 +144,7 @@ func TestMetWhileAway(t *testing.T) {
 	web, cart, bad := n.pod("web-1"), n.pod("cart-1"), n.pod("bad-1")
 	d.add(web, cart, bad)
 	cart.serve(8080)
-	d.apply("", api.File{Name: "cart.yaml", Data: cartOnly})
+	d.apply("", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
 	d.mode("shop/cart", "enforce")
 	n.must(web.reaches(cart.v4, 8080))
 	const known, missed, denied = "shop/web shop/cart TCP/8080", "shop/cart shop/web TCP/7070", "shop/bad shop/cart TCP/9090"

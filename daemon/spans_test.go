@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"net"
@@ -14,7 +13,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/gossip"
 )
 
 // TestSpans: a change of policies is one trace, down to the workload whose rules it changed.
@@ -64,20 +62,5 @@ func TestSpans(t *testing.T) {
 		}
 	case <-time.After(time.Minute):
 		t.Error("the collector got no trace within a minute")
-	}
-}
-
-// TestOneTraceInCluster: who writes a change and who hears of it tell of the same trace.
-func TestOneTraceInCluster(t *testing.T) {
-	said := []gossip.Record{{Class: classPolicy, Key: "b", Time: 7, Node: "n"}, {Class: classPolicy, Key: "a", Time: 7, Node: "n"}}
-	writer, hearer := &plan{records: said}, &plan{records: []gossip.Record{said[1], said[0]}, remote: true}
-	a, b := newPolicyTrace(writer), newPolicyTrace(hearer)
-	root, parent := a.root(writer)
-	_, above := b.root(hearer)
-	if a.id != b.id || parent != nil || !bytes.Equal(above, root) {
-		t.Errorf("%x %x, %x %x %x", a.id, b.id, root, parent, above)
-	}
-	if a, b := newPolicyTrace(&plan{}), newPolicyTrace(&plan{}); a.id == b.id {
-		t.Error("two changes are one trace")
 	}
 }

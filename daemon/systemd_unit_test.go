@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
 // unitKeys reads the shipped unit; a key that is given twice is joined.
@@ -74,7 +76,7 @@ func TestShippedUnit(t *testing.T) {
 	n.must(web.reaches(cart.v4, 8080))
 
 	policies := filepath.Join(n.dir, "cart.yaml")
-	n.must(os.WriteFile(policies, []byte(cartOnly), 0o600))
+	n.must(os.WriteFile(policies, []byte(fixture.CartOnly), 0o600))
 	fresh, err := exec.Command(cli, "cluster", "keys", "generate").Output()
 	n.must(err)
 	n.must(os.WriteFile(filepath.Join(n.dir, "new.key"), fresh, 0o600))

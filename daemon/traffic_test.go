@@ -17,6 +17,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/cni"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
 // TestVolumes: repeats that the kernel folded are counted, also those of what was denied.
@@ -27,7 +29,7 @@ func TestVolumes(t *testing.T) {
 	web, cart, bad := n.pod("web-1"), n.pod("cart-1"), n.pod("bad-1")
 	d.add(web, cart, bad)
 	cart.serve(8080)
-	d.apply("", api.File{Name: "cart.yaml", Data: cartOnly})
+	d.apply("", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
 	for range 7 {
 		n.must(web.reaches(cart.v4, 8080))
 		_ = bad.knock(cart.v4, 8080)
@@ -137,14 +139,14 @@ func TestPolicyConflicts(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
 	file := filepath.Join(n.dir, "policies", "cart.yaml")
-	n.must(os.WriteFile(file, []byte(cartOnly), 0o600))
+	n.must(os.WriteFile(file, []byte(fixture.CartOnly), 0o600))
 	d := n.start()
 	apply := func(files ...api.File) error {
 		_, err := d.client.Apply(ctx, api.ApplyRequest{Files: files})
 		return err
 	}
-	other := strings.Replace(cartOnly, "name: cart", "name: other", 1)
-	if err := apply(api.File{Name: "mine.yaml", Data: cartOnly}); !api.HasCode(err, api.Conflict) || !strings.Contains(err.Error(), "NetworkPolicy shop/cart is held by "+file) {
+	other := strings.Replace(fixture.CartOnly, "name: cart", "name: other", 1)
+	if err := apply(api.File{Name: "mine.yaml", Data: fixture.CartOnly}); !api.HasCode(err, api.Conflict) || !strings.Contains(err.Error(), "NetworkPolicy shop/cart is held by "+file) {
 		t.Errorf("a policy of the folder: %v", err)
 	}
 	if err := apply(api.File{Name: "o.yaml", Data: other}, api.File{Name: "bad.yaml", Data: "kind: Policy\n"}); !api.HasCode(err, api.BadRequest) || !strings.Contains(err.Error(), "bad.yaml:1:1:") {
@@ -250,7 +252,7 @@ func TestStreams(t *testing.T) {
 	go func() {
 		done <- d.client.FollowAlerts(ctx, "denied", 0, func(raw json.RawMessage) error { return enough })
 	}()
-	d.apply("enforce", api.File{Name: "cart.yaml", Data: strings.Replace(cartOnly, "app: web", "app: nobody", 1)})
+	d.apply("enforce", api.File{Name: "cart.yaml", Data: strings.Replace(fixture.CartOnly, "app: web", "app: nobody", 1)})
 	_ = web.reaches(cart.v4, 8080)
 	if err := <-done; !errors.Is(err, enough) {
 		t.Fatal(err)
@@ -265,7 +267,7 @@ func TestTamper(t *testing.T) {
 	web, cart := n.pod("web-1"), n.pod("cart-1")
 	d.add(web, cart)
 	cart.serve(8080)
-	d.apply("", api.File{Name: "cart.yaml", Data: strings.Replace(cartOnly, "app: web", "app: nobody", 1)})
+	d.apply("", api.File{Name: "cart.yaml", Data: strings.Replace(fixture.CartOnly, "app: web", "app: nobody", 1)})
 	nft := func(args ...string) error {
 		return exec.Command("nsenter", append([]string{"--net=" + cart.path(), "nft"}, args...)...).Run()
 	}
@@ -299,7 +301,7 @@ func TestTamper(t *testing.T) {
 	before := len(d.alertsOf(alert.Tamper))
 	d.kill()
 	d = n.start("defaultMode: enforce")
-	time.Sleep(unannouncedWait + 2*time.Second) // the time in which a false alert would come
+	time.Sleep(dataplane.UnannouncedWait + 2*time.Second) // the time in which a false alert would come
 	if all := d.alertsOf(alert.Tamper); len(all) != before || slices.ContainsFunc(all, func(a alert.Alert) bool { return a.Count > 1 }) {
 		t.Errorf("a restart alerts, or forgets: %+v (before it %d)", all, before)
 	}
@@ -321,7 +323,7 @@ func TestPeersKnowANewcomer(t *testing.T) {
 	cart := n.pod("cart-1")
 	d.add(cart)
 	cart.serve(8080)
-	d.apply("", api.File{Name: "cart.yaml", Data: cartOnly})
+	d.apply("", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
 	for i := range 10 {
 		web := n.pod(fmt.Sprintf("web-%d", i))
 		d.add(web)

@@ -8,9 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/bbolt"
-
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
 // TestVolumeAfterStart: much that is sent right after the daemon's start is noticed as at any other time, and names
@@ -47,10 +46,10 @@ func TestVolumeAfterStart(t *testing.T) {
 // knowsVolumes makes a stopped daemon's state know for an hour that a service sends nothing.
 func (n *node) knowsVolumes(service string) {
 	n.t.Helper()
-	s, err := OpenStore(filepath.Join(n.dir, "state"))
+	s, err := store.Open(filepath.Join(n.dir, "state"))
 	n.must(err)
 	raw, err := json.Marshal(map[string]alert.Volumes{service: {Since: time.Now().Add(-time.Hour)}})
 	n.must(err)
-	n.must(s.update("volumes", func(tx *bbolt.Tx) error { return tx.Bucket(bucketMeta).Put(keyVolumes, raw) }))
+	n.must(store.PutValue(s, store.Volumes, raw))
 	n.must(s.Close())
 }

@@ -10,7 +10,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
 // in runs a program in a namespace; it must succeed.
@@ -51,7 +52,7 @@ func TestLateInterfaces(t *testing.T) {
 	second.IfName, second.Network = "eth1", "other"
 	second.Interfaces = []api.CNIInterface{{Name: "eth1", Addrs: []string{"10.88.9.1/24", "fd00:88::901/64"}}}
 	d.cni(second)
-	time.Sleep(unannouncedWait + time.Second) // in which a false alert would come
+	time.Sleep(dataplane.UnannouncedWait + time.Second) // in which a false alert would come
 	if all := d.alertsOf(alert.Tamper); len(all) > 0 {
 		t.Errorf("an interface that ADD told of: %+v", all)
 	}
@@ -88,7 +89,7 @@ func TestLateInterfaces(t *testing.T) {
 	n.in(web.nsName, "ip", "link", "del", "evil9")
 	n.soon("it goes with it", func() bool { return !strings.Contains(tables(web.nsName), "evil9") })
 	// What is left can be changed all the same.
-	d.apply("", api.File{Name: "cart.yaml", Data: cartOnly})
+	d.apply("", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
 	rows, err := d.client.Workloads(ctx)
 	n.must(err)
 	if len(rows) != 1 || rows[0].Error != "" || !rows[0].Guarded {
@@ -106,7 +107,7 @@ func TestTakeoverWhileAway(t *testing.T) {
 	web, cart, bad := n.pod("web-1"), n.pod("cart-1"), n.pod("bad-1")
 	d.add(web, cart, bad)
 	cart.serve(8080)
-	d.apply("", api.File{Name: "cart.yaml", Data: cartOnly})
+	d.apply("", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
 	d.kill()
 	// nft 1.0.6 knows the owner's flag, but not persist: the table is another one, and its own.
 	n.in(cart.nsName, "nft", "delete", "table", "inet", "bulkhead")
@@ -182,31 +183,4 @@ func TestRenamedHostEnd(t *testing.T) {
 		t.Error("the guard does not stop frames any more")
 	}
 	d.wantAlert(alert.Tamper, "the new name", func(a alert.Alert) bool { return strings.Contains(a.Reason, "to renamed0") })
-}
-
-// TestSlowDEL: the runtime takes a container's interfaces away when it has waited long enough for a DEL that waits behind
-// others. Nobody tampered.
-func TestSlowDEL(t *testing.T) {
-	now := time.Now()
-	d := quiet(t, t.TempDir(), &now)
-	w := &workload{d: d, id: "web-1"}
-	d.workloads[w.id] = w
-	gone := firewall.Event{Kind: firewall.EventLink, Index: 2, Time: now}
-	if w.byRuntime(gone) {
-		t.Error("an interface that goes without a DEL")
-	}
-	d.attaching.Lock()
-	done := make(chan struct{})
-	go func() { defer close(done); d.detach(ctx, w.id, "eth0", "DEL") }()
-	eventually(t, "it goes with its DEL", func() error {
-		if !w.byRuntime(gone) {
-			return errors.New("no DEL explains that the interface went")
-		}
-		return nil
-	})
-	d.mu.Lock()
-	delete(d.workloads, w.id) // another DEL was first
-	d.mu.Unlock()
-	d.attaching.Unlock()
-	<-done
 }

@@ -1,0 +1,131 @@
+package daemon
+
+import (
+	"io"
+	"log/slog"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/version"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/uninstall"
+)
+
+// This file is the public interface to types and functions of internal/node.
+
+// AlertsConfig has the parameters of attack detection. Defaults follow the papers cited in package alert.
+type AlertsConfig = config.Alerts
+
+// ClusterConfig is the cluster section of the configuration. Without it the node works alone.
+type ClusterConfig = config.Cluster
+
+// PublicKey is an ed25519 key, in base64 as text.
+type PublicKey = config.PublicKey
+
+// Config is the YAML configuration of the daemon. Every key has a default, and unknown keys are errors.
+type Config = config.Config
+
+// CollectorURL is the HTTP address of an OpenTelemetry collector; "" is none.
+type CollectorURL = config.CollectorURL
+
+// ListenAddress is "address:port", or ":port" for all addresses. The empty string disables the listener.
+type ListenAddress = config.ListenAddress
+
+// KubernetesConfig is the kubernetes section of the configuration.
+type KubernetesConfig = config.Kubernetes
+
+// OnDeny is the default action for denied packets in each direction. In the file it is one word or a mapping.
+type OnDeny = config.OnDeny
+
+// Response is a rule for an automatic response to alerts.
+type Response = config.Response
+
+// UIConfig is the ui section of the configuration, which serves the service map over the network.
+type UIConfig = config.UI
+
+// StoredPending is a change that is undone at its deadline unless it is confirmed.
+type StoredPending = store.Pending
+
+// StoredNames are the names that one workload learned. They belong to its namespace, not to its container ID.
+type StoredNames = store.StoredNames
+
+// StoredEvidence counts the connections of the workloads that a shadow selects, by their verdicts with and without
+// all shadows.
+type StoredEvidence = store.Evidence
+
+// ShadowEdge is an edge on which a shadow and the active policies differ.
+type ShadowEdge = store.ShadowEdge
+
+// ShadowKey identifies a ShadowEdge.
+type ShadowKey = store.ShadowKey
+
+// ServicePhase is how much of a service's life a shadow has seen.
+type ServicePhase = store.ServicePhase
+
+// Left describes the kernel state at a clean shutdown, so that the next daemon can skip reading unchanged rules.
+type Left = store.Shutdown
+
+// ErrStoreHeld indicates that another daemon works on the same state.
+var ErrStoreHeld = store.ErrHeld
+
+// Store is the daemon's state on disk: one bbolt file, one process, one writer at a time. Every
+// write is one transaction, on disk when the call returns; a failed one leaves what was there.
+type Store = store.Store
+
+// ErrStoreDamaged indicates that the file of the store is inconsistent.
+var ErrStoreDamaged = store.ErrDamaged
+
+// StoredWorkload is the record from which a later daemon takes over a workload.
+type StoredWorkload = store.Workload
+
+// StoredInterface is one interface of a StoredWorkload.
+type StoredInterface = store.Interface
+
+// StoredPolicy is a policy applied through the API. Its key, not its text, says whether it is a shadow.
+type StoredPolicy = store.Policy
+
+// Change is one atomic update of policies, modes and their history.
+type Change = store.Change
+
+// Hash is the SHA-256 of a policy's text without the blanks around it.
+type Hash = store.Hash
+
+// StoredGeneration is one applied change with the values that it replaced. An earlier state is the current one with
+// later generations reverted, so a generation costs only as much as it changes.
+type StoredGeneration = store.Generation
+
+// StoredChange is one policy before and after a generation; nil is none.
+type StoredChange = store.PolicyChange
+
+// StoredState is a policy as it was. Texts of the watched folder's files are not kept: only the file
+// brings one back.
+type StoredState = store.PolicyState
+
+// StoredModeChange is a service's own mode before and after a generation; nil is none. The service
+// "*" is the mode of those that have none.
+type StoredModeChange = store.ModeChange
+
+// DefaultConfig returns the configuration that applies without a file.
+func DefaultConfig() Config { return config.Default() }
+
+// LoadConfig reads a file over the defaults. It returns all errors, each as "file:line:column: key: cause".
+func LoadConfig(file string) (Config, error) { return config.Load(file) }
+
+// ParseConfig reads a configuration from data; name is for messages.
+func ParseConfig(name string, data []byte) (Config, error) { return config.Parse(name, data) }
+
+// ParseLevel reads debug, info, warn or error.
+func ParseLevel(s string) (slog.Level, error) { return config.ParseLevel(s) }
+
+// Release removes the rules of all workloads while no daemon is running. It finds them through the store and the
+// holder, either of which may be missing, and in paths. The next daemon applies its rules again. It fails if a
+// daemon is running; otherwise it releases what it can and reports the rest.
+func Release(cfg Config, paths []string, out io.Writer) error {
+	return uninstall.Release(cfg, paths, out)
+}
+
+// Version returns the module version or the VCS revision of the program.
+func Version() string { return version.Program() }
+
+// OpenStore opens or creates the store in the folder. Errors: ErrStoreHeld, ErrStoreDamaged, a schema from the
+// future, or the file system's.
+func OpenStore(dir string) (*Store, error) { return store.Open(dir) }

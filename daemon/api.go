@@ -1,0 +1,212 @@
+package daemon
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+// Audit returns the newest lines of the audit log, oldest first.
+func (d *Daemon) Audit(ctx context.Context, limit int) ([]api.AuditEntry, error) {
+	return d.node.Audit.Audit(ctx, limit)
+}
+
+// VerifyAudit checks the chain of the audit log.
+func (d *Daemon) VerifyAudit(ctx context.Context) (api.AuditReport, error) {
+	return d.node.Audit.VerifyAudit(ctx)
+}
+
+// History lists the generations that are kept, newest first.
+func (d *Daemon) History(ctx context.Context, limit int) ([]api.Generation, error) {
+	return d.node.Desired.History(ctx, limit)
+}
+
+// Generation returns one generation with its changes.
+func (d *Daemon) Generation(ctx context.Context, n uint64) (api.Generation, error) {
+	return d.node.Desired.Generation(ctx, n)
+}
+
+// Confirm keeps the change that awaits confirmation.
+func (d *Daemon) Confirm(ctx context.Context, r api.ConfirmRequest) (api.Pending, error) {
+	return d.node.Desired.Confirm(ctx, r)
+}
+
+// Names lists the names that local workloads learned from DNS responses.
+func (d *Daemon) Names(ctx context.Context) ([]api.Name, error) {
+	return d.node.Dataplane.Names(ctx)
+}
+
+// CNI executes a request of the plugin. Errors are [api.Error].
+func (d *Daemon) CNI(ctx context.Context, req api.CNIRequest) error {
+	return d.node.Attach.CNI(ctx, req)
+}
+
+// Unprotected lists the containers of this node that run without rules now.
+func (d *Daemon) Unprotected(ctx context.Context) ([]api.Unprotected, error) {
+	return d.node.Attach.Unprotected(ctx)
+}
+
+// Adopt puts rules into containers that run without, whatever their service's mode.
+func (d *Daemon) Adopt(ctx context.Context, r api.AdoptRequest) ([]api.Unprotected, error) {
+	return d.node.Attach.Adopt(ctx, r)
+}
+
+// Review lists held edges and earlier decisions.
+func (d *Daemon) Review(ctx context.Context) (api.Review, error) {
+	return d.node.Observer.Review(ctx)
+}
+
+// Decide accepts or refuses one held edge, or all of a client. A decision can be reversed and is shared with other
+// nodes.
+func (d *Daemon) Decide(ctx context.Context, r api.ReviewRequest) (api.Review, error) {
+	return d.node.Observer.Decide(ctx, r)
+}
+
+// Learning reports the learning progress of each service.
+func (d *Daemon) Learning(ctx context.Context) (api.Learning, error) {
+	return d.node.Observer.Learning(ctx)
+}
+
+// ExportEdges returns the learned edges of the cluster as a file for another cluster.
+func (d *Daemon) ExportEdges(ctx context.Context) (string, error) {
+	return d.node.Observer.ExportEdges(ctx)
+}
+
+// ImportEdges adds the edges that another cluster learned to the graph and the baseline.
+func (d *Daemon) ImportEdges(ctx context.Context, r api.ImportRequest) (api.ImportResult, error) {
+	return d.node.Observer.ImportEdges(ctx, r)
+}
+
+// Flows returns recent flows, newest last.
+func (d *Daemon) Flows(ctx context.Context, q api.FlowQuery) ([]api.Flow, error) {
+	return d.node.Observer.Flows(ctx, q)
+}
+
+// FollowFlows streams matching flows until ctx ends.
+func (d *Daemon) FollowFlows(ctx context.Context, q api.FlowQuery, send func(api.Flow) error) error {
+	return d.node.Observer.FollowFlows(ctx, q, send)
+}
+
+// Alerts returns the retained alerts as JSON, newest last.
+func (d *Daemon) Alerts(ctx context.Context, kind string, limit int) ([]json.RawMessage, error) {
+	return d.node.Alerting.Alerts(ctx, kind, limit)
+}
+
+// FollowAlerts sends up to limit past alerts and then each new one until ctx ends.
+func (d *Daemon) FollowAlerts(ctx context.Context, kind string, limit int, send func(json.RawMessage) error) error {
+	return d.node.Alerting.FollowAlerts(ctx, kind, limit, send)
+}
+
+// MarkAlert acknowledges or mutes an alert, or learns its connections.
+func (d *Daemon) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMarked, error) {
+	return d.node.Alerting.MarkAlert(ctx, m)
+}
+
+// ClusterForget removes a node permanently, or allows it to rejoin.
+func (d *Daemon) ClusterForget(ctx context.Context, r api.ClusterForget) (api.ClusterForget, error) {
+	return d.node.Cluster.ClusterForget(ctx, r)
+}
+
+// ClusterKeys runs a key operation on all nodes. The report has the keys of each node and any failure.
+func (d *Daemon) ClusterKeys(ctx context.Context, o api.KeyOrder) (api.KeyReport, error) {
+	return d.node.Cluster.ClusterKeys(ctx, o)
+}
+
+// ClusterLeave sets whether the node leaves the cluster when the daemon stops.
+func (d *Daemon) ClusterLeave(ctx context.Context, r api.ClusterLeave) (api.ClusterLeave, error) {
+	return d.node.Cluster.ClusterLeave(ctx, r)
+}
+
+// ClusterStatus queries every live member and returns the state of the cluster.
+func (d *Daemon) ClusterStatus(ctx context.Context) (api.ClusterStatus, error) {
+	return d.node.Cluster.ClusterStatus(ctx)
+}
+
+// ClusterForce asks all nodes which of this node's policies are active there.
+func (d *Daemon) ClusterForce(ctx context.Context) (api.ClusterForce, error) {
+	return d.node.Cluster.ClusterForce(ctx)
+}
+
+// Explain returns the verdict for a connection and the reasons.
+func (d *Daemon) Explain(ctx context.Context, r api.ExplainRequest) (api.Explanation, error) {
+	return d.node.Query.Explain(ctx, r)
+}
+
+// Graph returns the learned edges and the running services.
+func (d *Daemon) Graph(ctx context.Context) (api.Graph, error) {
+	return d.node.Query.Graph(ctx)
+}
+
+// Generate returns policies that allow the learned edges.
+func (d *Daemon) Generate(ctx context.Context, namespace, service, format string) (string, error) {
+	return d.node.Query.Generate(ctx, namespace, service, format)
+}
+
+// GenerateOpen leaves open a direction in which nothing was seen.
+func (d *Daemon) GenerateOpen(ctx context.Context, namespace, service, format string) (string, error) {
+	return d.node.Query.GenerateOpen(ctx, namespace, service, format)
+}
+
+// GraphAt returns the graph as it was at a time, evaluated against the policies and modes of that time. Its notes
+// name the history that is no longer available.
+func (d *Daemon) GraphAt(ctx context.Context, at time.Time) (api.Graph, error) {
+	return d.node.Query.GraphAt(ctx, at)
+}
+
+// Preview reports the effect of a request on the learned edges. It changes nothing.
+func (d *Daemon) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview, error) {
+	return d.node.Query.Preview(ctx, r)
+}
+
+// Trace sends one packet from a workload of this node, and says at which of the four places it passed
+// or died, beside what Explain predicts.
+func (d *Daemon) Trace(ctx context.Context, r api.TraceRequest) (api.Trace, error) {
+	return d.node.Query.Trace(ctx, r)
+}
+
+// Status returns a summary of the daemon.
+func (d *Daemon) Status(ctx context.Context) (api.Status, error) {
+	return d.node.Query.Status(ctx)
+}
+
+// AlertChange computes the rules that would allow or deny the connections of an alert. It changes nothing.
+func (d *Daemon) AlertChange(ctx context.Context, r api.AlertChangeRequest) (api.AlertChange, error) {
+	return d.node.Query.AlertChange(ctx, r)
+}
+
+// Rules returns the rules of a workload in nft syntax, with the owners of addresses in comments.
+func (d *Daemon) Rules(ctx context.Context, name string, guard bool) (string, error) {
+	return d.node.Query.Rules(ctx, name, guard)
+}
+
+// Apply changes policies and modes atomically.
+func (d *Daemon) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResult, error) {
+	return d.node.Query.Apply(ctx, r)
+}
+
+// DeletePolicy removes one policy that came by the API.
+func (d *Daemon) DeletePolicy(ctx context.Context, kind, namespace, name string) error {
+	return d.node.Query.DeletePolicy(ctx, kind, namespace, name)
+}
+
+// SetMode sets the mode of a service, or of all with "*". It returns when the local workloads have applied it.
+func (d *Daemon) SetMode(ctx context.Context, want api.ServiceMode) (api.ServiceMode, error) {
+	return d.node.Query.SetMode(ctx, want)
+}
+
+// Policies lists the active policies and the shadows.
+func (d *Daemon) Policies(ctx context.Context) ([]api.Policy, error) {
+	return d.node.Query.Policies(ctx)
+}
+
+// Modes lists the default mode and the mode of every known service.
+func (d *Daemon) Modes(ctx context.Context) ([]api.ServiceMode, error) {
+	return d.node.Query.Modes(ctx)
+}
+
+// Workloads lists all known workloads, with the active rules of local ones.
+func (d *Daemon) Workloads(ctx context.Context) ([]api.Workload, error) {
+	return d.node.Query.Workloads(ctx)
+}

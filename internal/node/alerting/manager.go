@@ -1,0 +1,96 @@
+// Package alerting turns observed connections into deduplicated alerts (deduplicate.go), keeps their
+// acknowledgements and mutes, and runs automatic responses.
+package alerting
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/auditing"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/delivery"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+)
+
+// Manager owns the alert list and the active responses.
+type Manager struct {
+	cfg       *config.Config
+	log       *slog.Logger
+	now       func() time.Time
+	store     *store.Store
+	index     *identity.Index
+	alerts    *Pipeline
+	health    *health.Status
+	audit     *auditing.Log
+	delivery  *delivery.Sinks
+	desired   *desired.State
+	dataplane *dataplane.Manager
+	observer  *observe.Observer
+	hooks     Hooks
+
+	alertFollowers alertFollowers
+	sent           sentCounter
+	responses      responses
+	evaluatedWith  atomic.Pointer[evaluated]
+	lastChange     atomic.Pointer[lastChange]
+}
+
+// Hooks are the calls into components that import this package.
+type Hooks struct {
+	Preview func(*desired.Plan) api.Preview // returns the effect of a plan on the learned edges
+	Sinks   []alert.Sink                    // receive every alert, in addition to delivery
+}
+
+// Options are the dependencies of the [Manager].
+type Options struct {
+	Config    *config.Config
+	Log       *slog.Logger
+	Now       func() time.Time
+	Store     *store.Store
+	Index     *identity.Index
+	Alerts    *Pipeline
+	Health    *health.Status
+	Audit     *auditing.Log
+	Delivery  *delivery.Sinks
+	Desired   *desired.State
+	Dataplane *dataplane.Manager
+	Observer  *observe.Observer
+}
+
+// New creates the Manager. Call Connect before using it.
+func New(o Options) *Manager {
+	return &Manager{
+		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts, health: o.Health,
+		audit: o.Audit, delivery: o.Delivery, desired: o.Desired, dataplane: o.Dataplane, observer: o.Observer,
+		sent: newSentCounter(),
+	}
+}
+
+// Connect sets the hooks.
+func (am *Manager) Connect(hooks Hooks) {
+	am.hooks = hooks
+	am.connectPipeline()
+}
+
+// Restore loads the stored alerts and responses. Call it before any workload gets rules, so that quarantines persist.
+func (am *Manager) Restore() {
+	am.restoreAlerts()
+	am.restoreResponses()
+}
+
+// Run dispatches and stores alerts until ctx ends, and then stores them once more.
+func (am *Manager) Run(ctx context.Context) {
+	routine.All(ctx, am.alerts.Run, am.routineAlerts)
+	am.Reevaluate()
+	am.storeAlerts()
+}

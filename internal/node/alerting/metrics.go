@@ -1,0 +1,33 @@
+package alerting
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+)
+
+// Collectors returns the metrics of the component.
+func (am *Manager) Collectors() []prometheus.Collector {
+	return []prometheus.Collector{
+		am.sent,
+	}
+}
+
+// sentCounter is a sink that counts alerts by kind and severity.
+type sentCounter struct{ *prometheus.CounterVec }
+
+func newSentCounter() sentCounter {
+	c := sentCounter{prometheus.NewCounterVec(prometheus.CounterOpts{Name: "bulkhead_alerts_total",
+		Help: "Alerts sent, excluding deduplicated repeats."}, []string{"kind", "severity"})}
+	for _, kind := range alert.Kinds { // a series that starts at 1 shows no increase
+		for _, severity := range alert.Severities {
+			c.WithLabelValues(string(kind), string(severity))
+		}
+	}
+	return c
+}
+
+func (c sentCounter) Send(a alert.Alert) error {
+	c.WithLabelValues(string(a.Kind), string(a.Severity)).Inc()
+	return nil
+}

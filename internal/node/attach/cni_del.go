@@ -1,0 +1,68 @@
+package attach
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
+)
+
+// stillRuns reports whether the process is there in whose namespace a container was added. nerdctl sends a DEL before it stops
+// a container, which may take ten seconds to end, and another one after.
+func (h *Handler) stillRuns(id string) bool {
+	w := h.dataplane.Lookup(id)
+	if w == nil || !strings.HasPrefix(w.Record().NetNS, "/proc/") {
+		return false
+	}
+	cookie, err := netns.Cookie(w.Record().NetNS)
+	return err == nil && cookie == w.Record().Cookie
+}
+
+// cniCheck compares the rules in the kernel with the desired ones.
+func (h *Handler) cniCheck(ctx context.Context, req api.CNIRequest) error {
+	w := h.dataplane.Lookup(req.ContainerID)
+	if w == nil {
+		return apirow.Errorf(api.NotFound, "container %s: not known; add it again", req.ContainerID)
+	}
+	cookie, err := netns.Cookie(req.NetNS)
+	if err != nil {
+		return apirow.Errorf(api.NotFound, "workload %s: %w", w, err)
+	}
+	if cookie != w.Record().Cookie {
+		return apirow.Errorf(api.Conflict, "workload %s: %s is another namespace than the one that was added", w, req.NetNS)
+	}
+	if req.IfName != "" && !w.HasInterface(req.IfName) {
+		return apirow.Errorf(api.NotFound, "workload %s: interface %s was never added", w, req.IfName)
+	}
+	if err := w.Verify(ctx); err != nil {
+		return apirow.Errorf(api.Conflict, "workload %s: %w", w, err)
+	}
+	return nil
+}
+
+// cniGC removes the attachments to network that are not in valid.
+func (h *Handler) cniGC(ctx context.Context, network string, valid []api.CNIAttachment) {
+	keep := map[api.CNIAttachment]bool{}
+	for _, a := range valid {
+		keep[a] = true
+	}
+	var gone []api.CNIAttachment
+	for _, w := range h.dataplane.Workloads() {
+		for _, ifc := range w.Record().Interfaces {
+			a := api.CNIAttachment{ContainerID: w.ID(), IfName: ifc.Name}
+			if ifc.Network == network && !keep[a] {
+				gone = append(gone, a)
+			}
+		}
+	}
+	slices.SortFunc(gone, func(a, b api.CNIAttachment) int {
+		return cmp.Or(strings.Compare(a.ContainerID, b.ContainerID), strings.Compare(a.IfName, b.IfName))
+	})
+	for _, a := range gone {
+		h.dataplane.Remove(ctx, a.ContainerID, a.IfName, "GC")
+	}
+}

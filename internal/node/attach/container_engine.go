@@ -1,0 +1,135 @@
+package attach
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/cni"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/runtimes"
+)
+
+// enginePauses are the delays before each query to an engine about an unannounced change; the last one repeats. The
+// first avoids querying for a container that is stopping. A change that the first three explain raises no alert.
+var enginePauses = []time.Duration{500 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second, 5 * time.Second}
+
+// Engines that start containers without CRI, as package runtimes calls them.
+const (
+	fromPodman  = "podman"
+	fromDocker  = "docker"
+	fromNerdctl = "nerdctl"
+)
+
+// otherContainerds returns the sockets used by Kubernetes distributions, unless a socket is configured.
+func otherContainerds(containerd string) []string {
+	if containerd != cni.ContainerdSockets[0] {
+		return nil
+	}
+	return cni.ContainerdSockets[1:]
+}
+
+// notCalled says why a container began without rules.
+func notCalled(source string) string {
+	switch source {
+	case fromPodman:
+		return "Podman called neither Bulkhead's plugin nor its hook when it was started"
+	case fromDocker:
+		return "Docker started it while bulkheadd was away"
+	}
+	return "bulkhead-cni was not in the chain when it was made"
+}
+
+// SyncNetworks updates the interfaces of a workload from Podman or Docker. If the engine does not respond within
+// UnannouncedWait, deleted interfaces are still removed, because their addresses may be reused.
+func (h *Handler) SyncNetworks(ctx context.Context, w *dataplane.Workload) {
+	for began, n := time.Now(), 0; ; n++ {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(enginePauses[min(n, len(enginePauses)-1)]):
+		}
+		addrs, known, err := h.runtimes.Addresses(ctx, w.ID())
+		late := time.Since(began) >= dataplane.UnannouncedWait
+		if err == nil && known || late {
+			err = errors.Join(err, h.rewire(ctx, w, addrs))
+		}
+		if err == nil && (known || late) {
+			return
+		}
+		w.Log().Debug("networks not known from its engine", "err", err)
+	}
+}
+
+// rewire attaches the interfaces that hold an address which the engine gave the workload, and detaches those that
+// are gone: neither in its namespace nor, with their other end, on the node.
+func (h *Handler) rewire(ctx context.Context, w *dataplane.Workload, addrs []netip.Addr) error {
+	path := w.Record().NetNS
+	there, err := hostnet.RunningInterfaces(path, nil)
+	if err != nil {
+		return err
+	}
+	ns, err := hostnet.OpenNamespace(path)
+	if err != nil {
+		return err
+	}
+	defer ns.Close()
+	full, err := hostnet.Interfaces(ns, there)
+	if err != nil {
+		return err
+	}
+	var told []api.CNIInterface
+	for i, ifc := range full {
+		if slices.ContainsFunc(ifc.Addrs, func(a netip.Addr) bool { return slices.Contains(addrs, a) }) {
+			told = append(told, there[i])
+		}
+	}
+	if len(told) > 0 {
+		r := w.Record()
+		found := runtimes.Found{Labels: r.RuntimeLabels, Namespace: r.Namespace, Name: r.Name, Source: "store"}
+		req := api.CNIRequest{Command: "ADD", ContainerID: w.ID(), NetNS: path, Interfaces: told}
+		if err := h.attach(ctx, attachment{CNIRequest: req, found: found}); err != nil {
+			return err
+		}
+	}
+	moved := false
+	isGone := func(i store.Interface) bool {
+		if slices.ContainsFunc(there, func(t api.CNIInterface) bool { return t.Name == i.Name }) {
+			return false
+		}
+		gone := dataplane.HostEndGone(i)
+		moved = moved || !gone
+		return gone
+	}
+	// Unlike after a DEL, the workload stays when no interface is left: it may be connected to another network.
+	h.dataplane.Update(w, "network", func(r *store.Workload) bool {
+		before := len(r.Interfaces)
+		r.Interfaces = slices.DeleteFunc(slices.Clone(r.Interfaces), isGone)
+		return len(r.Interfaces) < before
+	})
+	if moved { // by the engine, which removes it in a moment, or by the container, which keeps its guard so
+		err = errors.New("an interface was moved to another namespace")
+	}
+	return err
+}
+
+// warnIfUnnamed warns when the names and labels of containers reported by the hook cannot be read, so that no policy
+// selects them.
+func (h *Handler) warnIfUnnamed(unknown bool) {
+	text := ""
+	if unknown {
+		if c, err := net.DialTimeout("unix", h.cfg.Podman, time.Second); err == nil { // systemd leaves the file of a stopped socket
+			_ = c.Close()
+		} else {
+			text = fmt.Sprintf("names and labels of Podman's containers are not known, so policies do not select them: %v; systemctl enable --now podman.socket, then restart them", err)
+		}
+	}
+	h.health.Warn("podman names", text)
+}

@@ -1,0 +1,105 @@
+// Package attach finds the containers of this node and adds them to the dataplane: from CNI calls, from Docker
+// events, from the journal of the plugin, and by listing running containers.
+package attach
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/auditing"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
+	"github.com/bulkhead-firewall/bulkhead/runtimes"
+)
+
+// Handler owns the clients of the container runtimes and the list of unprotected containers.
+type Handler struct {
+	cfg       *config.Config
+	log       *slog.Logger
+	now       func() time.Time
+	index     *identity.Index
+	alerts    health.Alerter
+	health    *health.Status
+	audit     *auditing.Log
+	desired   *desired.State
+	dataplane *dataplane.Manager
+	hooks     Hooks
+
+	runtimes    *runtimes.Sources
+	unresolved  unresolved
+	unprotected unprotected
+}
+
+// Hooks are the calls into components that know about pods and other nodes.
+type Hooks struct {
+	// AwaitPod waits briefly for the Kubernetes object of a pod and reports whether it exists.
+	AwaitPod func(ctx context.Context, pod, uid string) bool
+	// InInventory reports whether inventoryDir describes a pod.
+	InInventory func(pod string) bool
+	// NotifyNodes announces a new workload to the nodes of its peers. wait waits for their replies.
+	NotifyNodes func(w *dataplane.Workload, before uint64) (wait func(context.Context))
+}
+
+// Options are the dependencies of the [Handler].
+type Options struct {
+	Config    *config.Config
+	Log       *slog.Logger
+	Now       func() time.Time
+	Index     *identity.Index
+	Alerts    health.Alerter
+	Health    *health.Status
+	Audit     *auditing.Log
+	Desired   *desired.State
+	Dataplane *dataplane.Manager
+}
+
+// New creates the Handler. Call Connect before using it.
+func New(o Options) *Handler {
+	h := &Handler{
+		cfg: o.Config, log: o.Log, now: o.Now, index: o.Index, alerts: o.Alerts, health: o.Health, audit: o.Audit,
+		desired: o.Desired, dataplane: o.Dataplane,
+	}
+	h.runtimes = runtimes.New(runtimes.Config{Containerd: h.cfg.Containerd, Podman: h.cfg.Podman, Docker: h.cfg.Docker, CRIO: h.cfg.CRIO})
+	h.runtimes.AddContainerds(otherContainerds(h.cfg.Containerd)...)
+	return h
+}
+
+// Connect sets the hooks.
+func (h *Handler) Connect(hooks Hooks) { h.hooks = hooks }
+
+// Run adopts containers that started without a successful CNI call until ctx ends.
+func (h *Handler) Run(ctx context.Context) error {
+	journal := func(ctx context.Context) error {
+		return routine.Every(ctx, journalEvery, func() { h.AdoptJournals(ctx) })
+	}
+	return routine.Group(ctx, journal, h.routineUnprotected, h.routineDocker)
+}
+
+// LastUnprotected returns the containers that had no rules at the last check.
+func (h *Handler) LastUnprotected() []api.Unprotected { return h.unprotected.last() }
+
+func (h *Handler) countUnprotected() (n int) {
+	for _, u := range h.unprotected.last() {
+		if !u.HostNetwork {
+			n++
+		}
+	}
+	return n
+}
+
+// Collectors returns the metrics of the component.
+func (h *Handler) Collectors() []prometheus.Collector {
+	return []prometheus.Collector{
+		telemetry.Gauge("bulkhead_unprotected_containers", "Containers of this node that could have rules but run without them.",
+			telemetry.Single(h.countUnprotected)),
+	}
+}

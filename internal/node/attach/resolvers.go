@@ -1,0 +1,113 @@
+package attach
+
+import (
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/count"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/runtimes"
+)
+
+const (
+	// resolversWait is how long a runtime may take to write a new container's resolv.conf: Podman does after
+	// the network is there.
+	resolversWait  = 30 * time.Second
+	resolversEvery = 200 * time.Millisecond
+)
+
+// findResolvers reads the resolvers from the runtime if the ADD had none. late means that they are not written yet.
+func (h *Handler) findResolvers(record *store.Workload) (late bool) {
+	if len(record.Resolvers) > 0 {
+		return false
+	}
+	found, known := runtimes.Resolvers(record.ID)
+	record.Resolvers = found
+	return !known
+}
+
+// unresolved are workloads whose runtime has not written their resolvers yet, each with when to stop asking.
+type unresolved struct {
+	mu sync.Mutex
+	of map[*dataplane.Workload]time.Time
+}
+
+// awaitResolvers polls for the resolvers until they exist, the workload ends or resolversWait passes. One goroutine
+// serves all.
+func (h *Handler) awaitResolvers(w *dataplane.Workload) {
+	h.unresolved.mu.Lock()
+	defer h.unresolved.mu.Unlock()
+	first := len(h.unresolved.of) == 0
+	if first {
+		h.unresolved.of = map[*dataplane.Workload]time.Time{}
+	}
+	h.unresolved.of[w] = time.Now().Add(resolversWait)
+	if first {
+		h.dataplane.Go(func() {
+			h.routineResolvers()
+		})
+	}
+}
+
+// routineResolvers polls until no workload is waiting.
+func (h *Handler) routineResolvers() {
+	tick := time.NewTicker(resolversEvery)
+	defer tick.Stop()
+	for range tick.C {
+		h.unresolved.mu.Lock()
+		waiting := maps.Clone(h.unresolved.of)
+		h.unresolved.mu.Unlock()
+		for w, end := range waiting {
+			if w.Context().Err() != nil || time.Now().After(end) || h.takeResolvers(w) {
+				continue
+			}
+			delete(waiting, w) // still to come
+		}
+		h.unresolved.mu.Lock()
+		for w := range waiting {
+			delete(h.unresolved.of, w)
+		}
+		done := len(h.unresolved.of) == 0
+		h.unresolved.mu.Unlock()
+		if done {
+			return
+		}
+	}
+}
+
+// takeResolvers gives a workload its resolvers if its runtime has written them.
+func (h *Handler) takeResolvers(w *dataplane.Workload) bool {
+	found, known := runtimes.Resolvers(w.ID())
+	if !known {
+		return false
+	}
+	h.dataplane.Update(w, "resolvers", func(r *store.Workload) bool {
+		r.Resolvers = dataplane.Union(r.Resolvers, found)
+		return true
+	})
+	return true
+}
+
+// ResolverWarning returns a warning about workloads with unknown resolvers, or "".
+func (h *Handler) ResolverWarning() string {
+	if !h.cfg.AllowDNS || time.Since(h.health.StartTime()) < resolversWait {
+		return ""
+	}
+	first, n := "", 0
+	for _, w := range h.dataplane.Workloads() {
+		young := time.Since(w.Attached()) < resolversWait
+		if !young && len(w.Resolvers()) == 0 {
+			if n++; n == 1 {
+				first = w.String()
+			}
+		}
+	}
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s no resolver that is known (%s first): allowDNS allows them nothing, and policies by DNS name open nothing; "+
+		`add "dns": true to the plugin's capabilities, or set resolvers in the configuration`, count.Of(n, "workload has", "workloads have"), first)
+}

@@ -1,0 +1,82 @@
+// Package apirow converts values that several components return into the types and texts of the API.
+package apirow
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
+)
+
+// Edge converts an edge for the API.
+func Edge(e *flow.Edge) api.Edge {
+	row := api.Edge{
+		Client: e.Client.String(), Server: EndText(e, e.Server), Protocol: e.Protocol.String(), Port: e.Port,
+		First: e.First, Last: e.Last, Count: max(e.Passed(), e.Count()+e.WouldDeny()), Bytes: e.Bytes(), Denied: e.Denied(),
+		Clients: members(e.Clients), Servers: members(e.Servers),
+	}
+	if len(e.VIPs.Items) > 0 {
+		row.VIP = e.VIPs.Items[0].What.String()
+	}
+	row.Names = e.NameList()
+	if e.Process != (flow.Process{}) {
+		row.Process = Process(&e.Process)
+	}
+	row.AppProtocol, row.SNI = e.Application.Name, e.Application.ServerName
+	return row
+}
+
+// EndText names an end of an edge. A host of the world is an address, also where it is known by name: the
+// edge has its names.
+func EndText(e *flow.Edge, end flow.End) string {
+	if end.Kind == identity.World && end.Name != "" && len(e.Addrs.Items) > 0 {
+		return e.Addrs.Items[0].What.String()
+	}
+	return end.String()
+}
+
+func members(list flow.Earliest[flow.Member]) []string {
+	out := []string{}
+	for _, m := range list.Items {
+		out = append(out, m.What.String())
+	}
+	return out
+}
+
+// Process converts a process for the API; nil: none was looked for.
+func Process(p *flow.Process) *api.Process {
+	return (*api.Process)(p)
+}
+
+// NameOfRow formats an edge for messages.
+func NameOfRow(e *api.Edge) string {
+	return fmt.Sprintf("%s → %s %s/%d", e.Client, e.Server, e.Protocol, e.Port)
+}
+
+// NameOfEdge formats an edge uniquely.
+func NameOfEdge(e *simulate.Edge) string {
+	return fmt.Sprintf("%s → %s %s", e.Client, e.Server, flow.PortName(e.Protocol, e.Port))
+}
+
+// Errorf returns an API error with a code. If the message wraps an API error, that error is returned instead.
+func Errorf(code, format string, args ...any) error {
+	err := fmt.Errorf(format, args...)
+	var known *api.Error
+	if errors.As(err, &known) {
+		return known
+	}
+	return api.Errorf(code, "%s", err)
+}
+
+// FirstNames joins names, the first few of them.
+func FirstNames(names []string) string {
+	const most = 3
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}

@@ -1,0 +1,131 @@
+package resolve
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
+)
+
+// PeersOf returns peers that represent one end of an edge. For a service these are the observed workloads that still
+// exist, else its current ones, else a stand-in.
+func PeersOf(view *identity.View, end flow.End, seen flow.Earliest[flow.Member], hosts flow.Earliest[netip.Addr]) []identity.Peer {
+	switch end.Kind {
+	case identity.Pod:
+		var out []identity.Peer
+		for _, m := range seen.Items {
+			if w := view.Find(m.What.Namespace, m.What.Name); w != nil && w.Service == end.Service {
+				out = append(out, PodPeer(w))
+			}
+		}
+		if len(out) > 0 {
+			return out
+		}
+		if out = servicePeers(view, end.Service); len(out) > 0 {
+			return out
+		}
+		if w := view.StandIn(end.Service); w != nil {
+			return []identity.Peer{{Kind: identity.Pod, Workload: w}}
+		}
+		return nil
+	case identity.Node:
+		return addrPeers(identity.Peer{Kind: identity.Node}, view.NodeAddrs)
+	case identity.Resolver:
+		return addrPeers(identity.Peer{Kind: identity.Resolver}, view.Resolvers)
+	case identity.Network:
+		if p := view.Networks[end.Name]; len(p) > 0 {
+			return []identity.Peer{{Kind: identity.Network, Network: end.Name, Addr: p[0].Addr()}}
+		}
+		return nil
+	case identity.VIP:
+		return addrPeers(identity.Peer{Kind: identity.VIP, Network: end.Name}, SortedVIPs(view, end.Name))
+	}
+	if end.Addr.IsValid() {
+		if w := view.Owner(end.Addr); w != nil { // its node joined later
+			return []identity.Peer{{Kind: identity.Pod, Workload: w, Addr: end.Addr}}
+		}
+		return []identity.Peer{{Kind: identity.World, Addr: end.Addr}}
+	}
+	var out []identity.Peer
+	for _, a := range hosts.Items {
+		out = append(out, identity.Peer{Kind: identity.World, Addr: a.What})
+	}
+	if len(out) == 0 { // one that is nobody's stands for them
+		out = append(out, identity.Peer{Kind: identity.World, Addr: SomeWorld})
+	}
+	return out
+}
+
+// SomeWorld is an unowned external address (RFC 5737).
+var SomeWorld = netip.MustParseAddr("203.0.113.1")
+
+// PodPeer returns a workload as a peer.
+func PodPeer(w *identity.Workload) identity.Peer {
+	p := identity.Peer{Kind: identity.Pod, Workload: w}
+	if len(w.Addrs) > 0 {
+		p.Addr = w.Addrs[0]
+	}
+	return p
+}
+
+func servicePeers(view *identity.View, s identity.Service) []identity.Peer {
+	var out []identity.Peer
+	for _, w := range view.In(s.Namespace) {
+		if w.Service == s && (len(w.Addrs) > 0 || w.Local) {
+			out = append(out, PodPeer(w))
+		}
+	}
+	return out
+}
+
+// ServersOf is PeersOf of an edge's server.
+func ServersOf(view *identity.View, e *flow.Edge) []identity.Peer {
+	if p, runs := NodeResolver(view); runs && e.Server.Kind == identity.Node && e.Port == 53 {
+		return []identity.Peer{p}
+	}
+	return PeersOf(view, e.Server, e.Servers, e.Addrs)
+}
+
+// NodeResolver is the node by that of its addresses at which a resolver answers, if one runs there: Podman has its own.
+func NodeResolver(view *identity.View) (p identity.Peer, runs bool) {
+	i := slices.IndexFunc(view.NodeAddrs, func(a netip.Addr) bool { return slices.Contains(view.Resolvers, a) })
+	if i < 0 {
+		return identity.Peer{}, false
+	}
+	return identity.Peer{Kind: identity.Node, Addr: view.NodeAddrs[i]}, true
+}
+
+// addrPeers returns a peer with the first address, since policy treats all of them alike.
+func addrPeers(p identity.Peer, addrs []netip.Addr) []identity.Peer {
+	if len(addrs) == 0 {
+		return nil
+	}
+	p.Addr = addrs[0]
+	return []identity.Peer{p}
+}
+
+func SortedVIPs(view *identity.View, name string) []netip.Addr {
+	var out []netip.Addr
+	for a, n := range view.VIPNames {
+		if n == name {
+			out = append(out, a)
+		}
+	}
+	slices.SortFunc(out, netip.Addr.Compare)
+	return out
+}
+
+// SeenEdge is an edge of the graph as simulate takes it.
+func SeenEdge(view *identity.View, e *flow.Edge) simulate.Edge {
+	out := simulate.Edge{
+		Client: e.Client.String(), Server: e.Server.String(), Clients: PeersOf(view, e.Client, e.Clients, e.Addrs), Servers: ServersOf(view, e),
+		Protocol: e.Protocol, Port: e.Port, Count: e.Passed(), Denied: e.Denied(), First: e.First, Last: e.Last,
+		Names: e.NameList(),
+	}
+	if list := e.VIPs.Items; len(list) > 0 && slices.Contains(view.Resolvers, list[0].What.Key.Addr) { // rules about network dns count, too
+		out.Servers, out.Port = []identity.Peer{view.Peer(list[0].What.Key.Addr)}, list[0].What.Key.Port
+	}
+	return out
+}

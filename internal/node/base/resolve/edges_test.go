@@ -1,0 +1,41 @@
+package resolve
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// TestNodeResolves: of several addresses of the node, questions for names are judged by the resolver's.
+func TestNodeResolves(t *testing.T) {
+	ix := identity.NewIndex("node")
+	ix.SetNode([]netip.Addr{netip.MustParseAddr("10.88.0.1"), netip.MustParseAddr("10.89.0.1")})
+	ix.SetResolvers([]netip.Addr{netip.MustParseAddr("10.89.0.1")})
+	for port, want := range map[uint16]string{53: "10.89.0.1", 80: "10.88.0.1"} {
+		got := ServersOf(ix.View(), &flow.Edge{Key: flow.Key{Server: flow.End{Kind: identity.Node}, Protocol: identity.UDP, Port: port}})
+		if len(got) != 1 || got[0].Addr.String() != want {
+			t.Errorf("port %d: %v, want %s", port, got, want)
+		}
+	}
+}
+
+// TestAskedThroughService: questions for names go to the resolvers' Service, so that rules about network dns count, on the
+// port of the Service; other connections are judged by the workloads behind a Service.
+func TestAskedThroughService(t *testing.T) {
+	vip := netip.MustParseAddr("10.96.0.10")
+	ix := identity.NewIndex("node")
+	ix.SetResolvers([]netip.Addr{vip})
+	pod := identity.Workload{ID: "dns", Namespace: "kube-system", Name: "dns-1", Service: identity.Service{Namespace: "kube-system", Name: "dns"}, Addrs: []netip.Addr{netip.MustParseAddr("10.244.1.9")}}
+	ix.Upsert(pod)
+	for dialled, want := range map[netip.Addr]string{vip: "10.96.0.10 53", netip.MustParseAddr("10.96.0.11"): "10.244.1.9 5353"} {
+		e := flow.Edge{Key: flow.Key{Server: flow.End{Kind: identity.Pod, Service: pod.Service}, Protocol: identity.UDP, Port: 5353}}
+		e.VIPs.Items = []flow.Seen[flow.Dialled]{{What: flow.Dialled{Key: identity.VIPKey{Addr: dialled, Protocol: identity.UDP, Port: 53}}}}
+		got := SeenEdge(ix.View(), &e)
+		if is := fmt.Sprint(got.Servers[0].Addr, got.Port); is != want {
+			t.Errorf("through %s: %s, want %s", dialled, is, want)
+		}
+	}
+}

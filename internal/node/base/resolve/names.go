@@ -1,0 +1,90 @@
+// Package resolve converts names and learned edges into peers that policies can be evaluated for.
+package resolve
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy/explain"
+)
+
+// All resolves an address, "node", "dns", "world", a named network, or the namespace/name of a workload,
+// service or Kubernetes Service. It returns at least one peer or an error.
+func All(view *identity.View, name string) ([]identity.Peer, error) {
+	if a, err := netip.ParseAddr(name); err == nil {
+		return []identity.Peer{view.Peer(a)}, nil
+	}
+	first := func(list []identity.Peer, none string) ([]identity.Peer, error) {
+		if len(list) == 0 {
+			return nil, api.Errorf(api.NotFound, "%s: %s", name, none)
+		}
+		return list[:1], nil
+	}
+	switch name {
+	case "node":
+		return first(addrPeers(identity.Peer{Kind: identity.Node}, view.NodeAddrs), "this node has no address")
+	case "dns":
+		return first(addrPeers(identity.Peer{Kind: identity.Resolver}, view.Resolvers), "no resolver is known; name it under resolvers in the configuration")
+	case "world":
+		return []identity.Peer{{Kind: identity.World, Addr: SomeWorld}}, nil
+	}
+	if p := view.Networks[name]; len(p) > 0 {
+		return []identity.Peer{{Kind: identity.Network, Network: name, Addr: p[0].Addr()}}, nil
+	}
+	s, err := identity.ParseService(name)
+	if err != nil {
+		return nil, api.Errorf(api.BadRequest, "%v, node, dns, world, a named network or an address", err)
+	}
+	if w := view.Find(s.Namespace, s.Name); w != nil {
+		return []identity.Peer{PodPeer(w)}, nil
+	}
+	if list := servicePeers(view, s); len(list) > 0 {
+		return list, nil
+	}
+	if vips := SortedVIPs(view, name); len(vips) > 0 {
+		return []identity.Peer{{Kind: identity.VIP, Network: name, Addr: vips[0]}}, nil
+	}
+	return nil, api.Errorf(api.NotFound, "%s: no workload, service or Service of that name is known; bulkhead workloads lists those that are", name)
+}
+
+// First resolves a name to one peer and adds a note if there are more.
+func First(view *identity.View, name string, notes *[]string) (identity.Peer, error) {
+	list, err := All(view, name)
+	if err != nil {
+		return identity.Peer{}, err
+	}
+	if len(list) > 1 {
+		*notes = append(*notes, fmt.Sprintf("%s is %d workloads; %s stands for them", name, len(list), explain.NameOf(list[0])))
+	}
+	return list[0], nil
+}
+
+func EndName(p identity.Peer) string {
+	if w := p.Workload; w != nil {
+		return w.Namespace + "/" + w.Name
+	}
+	return p.String()
+}
+
+// PodKey returns the namespace/name key of a pod.
+func PodKey(namespace, name string) string { return namespace + "/" + name }
+
+func SortedServices[V any](m map[identity.Service]V) []identity.Service {
+	return slices.SortedFunc(maps.Keys(m), func(a, b identity.Service) int {
+		return CompareServices(a, b)
+	})
+}
+
+func CompareServices(a, b identity.Service) int {
+	switch {
+	case a.String() < b.String():
+		return -1
+	case a.String() > b.String():
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,53 @@
+// Package routine runs the goroutines of a component until its context ends.
+package routine
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+)
+
+// Group runs the functions concurrently and waits for all of them. The first error cancels the others.
+func Group(ctx context.Context, funcs ...func(context.Context) error) error {
+	group, ctx := errgroup.WithContext(ctx)
+	for _, f := range funcs {
+		group.Go(func() error { return f(ctx) })
+	}
+	return group.Wait()
+}
+
+// All runs functions that cannot fail concurrently and waits for all of them.
+func All(ctx context.Context, funcs ...func(context.Context)) {
+	var all sync.WaitGroup
+	for _, f := range funcs {
+		all.Go(func() { f(ctx) })
+	}
+	all.Wait()
+}
+
+// RetryEvery is the delay before a failed operation is repeated.
+const RetryEvery = 2 * time.Second
+
+// Every calls do at each interval until ctx ends.
+func Every(ctx context.Context, interval time.Duration, do func()) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-aligned.Tick(interval):
+			do()
+		}
+	}
+}
+
+// Wake signals a channel of size 1 without blocking.
+func Wake(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,90 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+)
+
+// Nodes share their alerts (see alert.Shared) next to their endpoints, under keys that older versions ignore.
+
+const (
+	// alertKey is the key prefix of a shared alert.
+	alertKey = "@alert "
+	// sharedAlertsEvery is the interval at which changed alerts are shared: several times before an alert is sent.
+	sharedAlertsEvery = 200 * time.Millisecond
+	// maxSharedAlert limits the bytes of a shared alert.
+	maxSharedAlert = 16 << 10
+)
+
+// routineSharedAlerts shares the alerts of this node until ctx ends.
+func (c *Member) routineSharedAlerts(ctx context.Context) error {
+	former := map[string]bool{} // of the daemon before
+	for _, e := range c.State.Entries(c.cfg.Node, gossip.Endpoints) {
+		if strings.HasPrefix(e.Key, alertKey) {
+			former[e.Key] = true
+		}
+	}
+	tell := func() {
+		changed, gone := c.alerts.List.News()
+		var list []gossip.Entry
+		for _, s := range changed {
+			value, err := json.Marshal(s)
+			if err != nil || len(value) > maxSharedAlert {
+				c.log.Debug("alert not told to other nodes", "alert", s.Alert.ID, "bytes", len(value), "err", err)
+				continue
+			}
+			delete(former, alertKey+s.Key)
+			list = append(list, gossip.Entry{Key: alertKey + s.Key, Value: value})
+		}
+		for _, key := range gone {
+			list = append(list, gossip.Entry{Key: alertKey + key})
+		}
+		for key := range former {
+			list = append(list, gossip.Entry{Key: key})
+		}
+		clear(former)
+		if len(list) == 0 {
+			return
+		}
+		_, err := c.State.Write(gossip.Endpoints, list...)
+		text := ""
+		if err != nil {
+			text = fmt.Sprintf("other nodes are not told of alerts of this one: %v", err)
+		}
+		c.health.Warn("cluster alerts", text)
+		c.markDirty()
+	}
+	for news := c.alerts.List.HasNews(); ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-aligned.Tick(sharedAlertsEvery):
+			tell()
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-news:
+		}
+	}
+}
+
+// receiveAlert passes an alert of another node to the dispatcher.
+func (c *Member) receiveAlert(owner, key string) {
+	var s *alert.Shared
+	if value, there := c.State.Entry(owner, gossip.Endpoints, key); there {
+		s = &alert.Shared{}
+		if err := json.Unmarshal(value, s); err != nil || len(value) > maxSharedAlert {
+			c.log.Debug("alert refused", "node", owner, "key", key, "bytes", len(value), "err", err)
+			s = nil
+		}
+	}
+	c.alerts.Hear(owner, strings.TrimPrefix(key, alertKey), s)
+}

@@ -1,0 +1,84 @@
+package cluster
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+)
+
+const (
+	// gatherKeys is how long changed keys are batched: one change arrives in several messages and should be applied
+	// whole.
+	gatherKeys = 15 * time.Millisecond
+	// refollow is how soon replicated keys that could not be stored are tried again.
+	refollow = 2 * time.Second
+)
+
+// enqueue queues replicated keys to be followed.
+func (c *Member) enqueue(ids ...gossip.ID) {
+	if len(ids) == 0 {
+		return
+	}
+	c.mu.Lock()
+	for _, id := range ids {
+		c.queue[id] = struct{}{}
+	}
+	c.mu.Unlock()
+	select {
+	case c.queued <- struct{}{}:
+	default:
+	}
+}
+
+// routineReplicatedKeys applies the policies and modes of other nodes until ctx ends.
+func (c *Member) routineReplicatedKeys(ctx context.Context) error {
+	wait := gatherKeys
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-c.queued:
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(wait):
+		}
+		c.mu.Lock()
+		ids := slices.SortedFunc(maps.Keys(c.queue), desired.CompareIDs)
+		clear(c.queue)
+		c.mu.Unlock()
+		wait = gatherKeys
+		now, later := c.splitComplete(ids)
+		c.enqueue(later...)
+		if !c.follow(ctx, now) {
+			c.enqueue(now...)
+			wait = refollow
+		}
+	}
+}
+
+// follow applies replicated keys and reports whether they could be stored.
+func (c *Member) follow(ctx context.Context, ids []gossip.ID) bool {
+	if len(ids) == 0 {
+		return true
+	}
+	stored := c.desired.ApplyRemote(ctx, func() (records []gossip.Record) {
+		for _, id := range ids {
+			switch rec, known := c.State.Look(id.Class, id.Key); {
+			case !known:
+			case id.Class == gossip.ClassForget:
+				c.forget(rec)
+			default:
+				records = append(records, rec)
+			}
+		}
+		return records
+	}, c.refuse)
+	c.reportRefused()
+	return stored
+}

@@ -1,0 +1,49 @@
+package cluster
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+// leaveWait limits how long leaving the cluster may take.
+const leaveWait = 3 * time.Second
+
+// ClusterLeave sets whether the node leaves the cluster when the daemon stops.
+func (c *Member) ClusterLeave(ctx context.Context, r api.ClusterLeave) (api.ClusterLeave, error) {
+	if c == nil {
+		return r, errAlone
+	}
+	was := c.leaving.Swap(!r.Stay)
+	text := ""
+	if !r.Stay {
+		text = "this node says goodbye to the cluster when bulkheadd is stopped (bulkhead cluster leave)"
+	}
+	c.health.Warn("cluster leave", text)
+	c.audit.Record(ctx, "cluster leave", api.AuditChange{Name: "leave when bulkheadd stops", Before: strconv.FormatBool(was), After: strconv.FormatBool(!r.Stay)})
+	return api.ClusterLeave{Node: c.cfg.Node, Stay: r.Stay}, nil
+}
+
+// Stop stops gossip. Unless ClusterLeave was called it does not announce this, because the workloads keep
+// running and other nodes must keep their identities.
+func (c *Member) Stop() {
+	if c == nil {
+		return
+	}
+	c.storeSnapshot()
+	c.cancel()
+	c.tasks.Wait()
+	end := c.Close
+	if c.leaving.Load() {
+		end = func() error {
+			ctx, cancel := context.WithTimeout(context.Background(), leaveWait)
+			defer cancel()
+			return c.Leave(ctx)
+		}
+	}
+	if err := end(); err != nil {
+		c.log.Warn("cluster not left", "err", err)
+	}
+}

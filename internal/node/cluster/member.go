@@ -1,0 +1,249 @@
+// Package cluster replicates identities, policies, modes, learned edges and alerts between this node and the others,
+// using package gossip. A node without a cluster has a nil [Member], which behaves like a cluster of one.
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/alerting"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/auditing"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/version"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/kubesync"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+)
+
+// Member is this node as a member of a cluster.
+type Member struct {
+	*gossip.Cluster
+
+	cfg        *config.Config
+	log        *slog.Logger
+	now        func() time.Time
+	store      *store.Store
+	index      *identity.Index
+	alerts     *alerting.Pipeline
+	health     *health.Status
+	audit      *auditing.Log
+	desired    *desired.State
+	dataplane  *dataplane.Manager
+	observer   *observe.Observer
+	kubernetes *kubesync.API
+	settings   config.Cluster
+
+	changed chan struct{} // size 1: the state is not as it is stored
+	queued  chan struct{} // size 1: queue is not empty
+
+	mu      sync.Mutex
+	open    bool                   // this node's own endpoints are told
+	expired map[string]bool        // nodes whose endpoints are not believed any more: dead for longer than grace
+	absent  map[string]time.Time   // since when nodes with endpoints are no living members
+	queue   map[gossip.ID]struct{} // replicated keys to be followed
+	refused map[gossip.ID]refusedRecord
+	alerted map[gossip.ID]gossip.Timestamp // writes among them that people were told of
+	rollout rollout
+	claims  claims
+
+	leaving atomic.Bool // it says goodbye when it is stopped
+
+	propagation convergence
+	starts      starts
+	edges       edges
+	partial     map[string]partialChange // by writer; routineReplicatedKeys' own
+	taking      sync.Mutex               // held while changes of others are told to the index
+	life        context.Context
+	cancel      context.CancelFunc
+	tasks       sync.WaitGroup // questions under way
+	ready       chan struct{}  // closed when this node can answer others
+	replaced    chan string    // nodes whose machine is another one now
+}
+
+// Options are the dependencies of the [Member].
+type Options struct {
+	Config     *config.Config
+	Log        *slog.Logger
+	Now        func() time.Time
+	Store      *store.Store
+	Index      *identity.Index
+	Alerts     *alerting.Pipeline
+	Health     *health.Status
+	Audit      *auditing.Log
+	Desired    *desired.State
+	Dataplane  *dataplane.Manager
+	Observer   *observe.Observer
+	Kubernetes *kubesync.API
+}
+
+// New creates the Member, or returns nil if none is configured.
+func New(o Options) *Member {
+	if o.Config.Cluster == nil {
+		return nil
+	}
+	return &Member{
+		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts, health: o.Health,
+		audit: o.Audit, desired: o.Desired, dataplane: o.Dataplane, observer: o.Observer, kubernetes: o.Kubernetes,
+		changed: make(chan struct{}, 1), queued: make(chan struct{}, 1),
+		expired: map[string]bool{}, absent: map[string]time.Time{}, queue: map[gossip.ID]struct{}{},
+		refused: map[gossip.ID]refusedRecord{}, alerted: map[gossip.ID]gossip.Timestamp{},
+		rollout: newRollout(), claims: newClaims(o.Config.Node, o.Config.Cluster.NodePodBlocks), ready: make(chan struct{}), replaced: make(chan string, 16),
+		partial:  map[string]partialChange{},
+		edges:    edges{shared: map[string]sharedEdge{}, due: map[string]flow.Edge{}, gone: map[string]bool{}},
+		settings: *o.Config.Cluster, starts: starts{of: map[string]*start{}},
+	}
+}
+
+// followEvery is the interval at which membership is polled, because a dead node sends nothing.
+const followEvery = time.Second
+
+// Join restores the stored cluster state and starts to contact the other nodes.
+func (c *Member) Join(ctx context.Context) error {
+	if c == nil {
+		return nil
+	}
+	c.life, c.cancel = context.WithCancel(ctx)
+	conf, err := c.gossipConfig()
+	if err != nil {
+		return fmt.Errorf("cluster %s: %w", c.settings.Name, err)
+	}
+	if conf.Stored, err = c.store.Snapshot(); err != nil {
+		c.log.Error("the stored cluster state is not usable; it is fetched from other nodes", "err", err)
+	}
+	if c.Cluster, err = gossip.Join(ctx, conf); err != nil && conf.Stored != nil {
+		// Either what is stored is no state, or the same error comes again.
+		stored := err
+		conf.Stored = nil
+		if c.Cluster, err = gossip.Join(ctx, conf); err == nil {
+			c.log.Error("the stored cluster state is not usable; it is fetched from other nodes", "err", stored)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("cluster %s: %w", c.settings.Name, err)
+	}
+	if len(conf.Keyring) == 0 {
+		c.health.Warn("cluster keys", "the cluster's messages are not encrypted: whoever reaches the port can read them and write policies; set cluster.keyFile")
+	}
+	c.warnIfNotJoined()
+	if err := c.replay(); err != nil {
+		c.log.Error("changes of this node that a crash kept from the cluster", "err", err)
+	}
+	return nil
+}
+
+// warnIfNotJoined sets a warning while the node has no network for gossip.
+func (c *Member) warnIfNotJoined() {
+	text := ""
+	if err := c.Waits(); err != nil {
+		text = fmt.Sprintf("cluster %s is not joined yet: %v; rules are active as they were stored", c.settings.Name, err)
+	}
+	c.health.Warn("cluster network", text)
+}
+
+// CatchUp applies the stored and newly received state. Call it before any rules are compiled.
+func (c *Member) CatchUp(ctx context.Context) {
+	if c == nil {
+		return
+	}
+	c.applyChanges()
+	c.followAll(ctx)
+	close(c.ready)
+}
+
+// answers wraps a handler so that it waits until this node is ready.
+func (c *Member) answers(h gossip.Handler) gossip.Handler {
+	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
+		select {
+		case <-c.ready:
+			return h(ctx, from, body)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+func (c *Member) gossipConfig() (gossip.Config, error) {
+	conf := gossip.Config{
+		Node: c.cfg.Node, Label: c.settings.Name, Bind: c.settings.Bind, Advertise: c.settings.Advertise, Seeds: c.settings.Seeds, Blocks: c.settings.NodePodBlocks,
+		Version: version.Program(), Log: c.log, Now: c.now,
+		Handlers: map[string]gossip.Handler{"force": c.answers(c.onActive), "position": c.answers(c.onPosition), "greet": c.answers(c.onPeerSync)},
+		Check:    c.desired.Signing.CheckRecord, Trust: c.desired.Signing.Hash(), Alarm: c.onAlarm,
+	}
+	if c.cfg.Kubernetes != nil {
+		conf.Nodes = func() []netip.Addr { return c.index.View().NodesWith(func(identity.Labels) bool { return true }) }
+	}
+	var err error
+	if conf.Key, err = nodeKey(c.cfg.StateDir); err != nil {
+		return conf, err
+	}
+	if file := c.settings.KeyFile; file != "" {
+		if conf.Keyring, err = readKeyring(file); err != nil {
+			return conf, err
+		}
+		conf.KeysChanged = func(keys [][]byte) error { return writeKeyring(file, keys) }
+	}
+	return conf, nil
+}
+
+// routineCluster applies changes from other nodes until ctx ends.
+func (c *Member) routineCluster(ctx context.Context) error {
+	tick := aligned.Tick(followEvery)
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-c.State.Changed():
+			c.applyChanges()
+		case node := <-c.replaced:
+			c.forgetReplaced(ctx, node)
+		case <-tick:
+			tick = aligned.Tick(followEvery)
+			c.checkMembers()
+			c.warnIfNotJoined()
+		}
+	}
+}
+
+// applyChanges applies what changed.
+func (c *Member) applyChanges() {
+	c.taking.Lock()
+	defer c.taking.Unlock()
+	changes := c.State.TakeChanges()
+	if len(changes) == 0 {
+		return
+	}
+	c.markDirty()
+	var endpoints []gossip.Change
+	var keys []gossip.ID
+	for _, x := range changes {
+		switch {
+		case x.Owner == "":
+			keys = append(keys, gossip.ID{Class: x.Class, Key: x.Key})
+		case x.Kind == gossip.Endpoints:
+			endpoints = append(endpoints, x)
+		}
+	}
+	c.receiveEndpoints(endpoints)
+	c.enqueue(keys...)
+}
+
+// Run exchanges changes with the other nodes until ctx ends.
+func (c *Member) Run(ctx context.Context) error {
+	if c == nil {
+		return nil
+	}
+	return routine.Group(ctx, c.routineCluster, c.routineReplicatedKeys, c.routineEdges, c.routineEnded, c.routineSharedAlerts, c.routineSnapshot)
+}

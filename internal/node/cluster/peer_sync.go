@@ -1,0 +1,51 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+)
+
+// syncRequest asks a node to apply the workloads of the sender up to a version.
+type syncRequest struct {
+	_       struct{} `cbor:",toarray"`
+	Message []byte   // the latest changes, see gossip.State.Latest; empty: wait for the broadcast
+	Epoch   uint64
+	Seq     uint64
+	Wait    uint64 // milliseconds
+}
+
+// syncPoll is the interval at which the receiver checks whether that version has arrived.
+const syncPoll = 10 * time.Millisecond
+
+// onPeerSync replies when the workloads of the sender are known here and the local rules reflect them.
+func (c *Member) onPeerSync(ctx context.Context, from string, body []byte) ([]byte, error) {
+	var q syncRequest
+	if err := rpcDecoder.Unmarshal(body, &q); err != nil {
+		return nil, fmt.Errorf("malformed question: %w", err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(startFollow, time.Duration(q.Wait)*time.Millisecond))
+	defer cancel()
+	if len(q.Message) > 0 {
+		// It carries its owner's signature, whoever sent it.
+		if _, err := c.State.Receive(from, q.Message); err != nil {
+			return nil, err
+		}
+	}
+	want := gossip.Version{Epoch: q.Epoch, Seq: q.Seq}
+	for c.State.Version(from, gossip.Endpoints).Before(want) {
+		select {
+		case <-ctx.Done():
+			return nil, errors.New("not heard yet")
+		case <-time.After(syncPoll):
+		}
+	}
+	c.applyChanges()
+	if held, all := c.dataplane.Sync(ctx, "cluster: "+from+" starts"), c.dataplane.Count(); held < all {
+		return nil, fmt.Errorf("active in %d of %d workloads", held, all)
+	}
+	return nil, nil
+}

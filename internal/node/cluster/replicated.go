@@ -1,0 +1,76 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+)
+
+// Policies, modes and forgotten nodes are replicated keys. A local change is prepared, committed with its records,
+// published and applied; other nodes apply it as a plan of their own (follow.go). Records stay in the store with
+// their timestamps until a stored snapshot contains them, so a crash loses no acknowledged write.
+
+// Prepare returns the records that replicate a plan, or nil if there are none.
+func (c *Member) Prepare(p *desired.Plan) ([]gossip.Record, error) {
+	if c == nil || p.Remote {
+		return nil, nil
+	}
+	var out []gossip.Record
+	for _, w := range p.Writes() {
+		value := w.Value
+		if order, signed := p.Orders[w.ID]; signed {
+			value = order // the document that says the same
+		}
+		rec, err := c.State.Draft(w.ID.Class, w.ID.Key, value)
+		if errors.Is(err, gossip.ErrNotAllowed) || errors.Is(err, gossip.ErrOutranked) {
+			return nil, desired.Refusal(err)
+		}
+		if err != nil {
+			return nil, api.Errorf(api.BadRequest, "%v; nothing was changed", err)
+		}
+		if s, ok := p.Change.Put[w.ID.Key]; ok && w.ID.Class == desired.ClassPolicy {
+			s.Time, s.Node = uint64(rec.Time), rec.Node
+			p.Change.Put[w.ID.Key] = s
+		}
+		out = append(out, rec)
+	}
+	bound, ok, err := c.groupWrites(out)
+	if err != nil {
+		return nil, api.Errorf(api.Internal, "%v; nothing was changed", err)
+	}
+	if ok {
+		out = append([]gossip.Record{bound}, out...)
+	}
+	return out, nil
+}
+
+// Publish publishes prepared records.
+func (c *Member) Publish(list []gossip.Record) {
+	if c == nil || len(list) == 0 {
+		return
+	}
+	text := ""
+	if err := c.State.Put(list...); err != nil {
+		text = fmt.Sprintf("a change of this node is not told to the others: %v", err)
+	}
+	c.health.Warn("cluster registers", text)
+	c.markDirty()
+	for _, rec := range list {
+		c.refuse(rec, nil) // what this node writes it can take
+	}
+	c.reportRefused()
+	c.measure(list, time.Now())
+}
+
+// replay publishes stored records again, in case a crash prevented it.
+func (c *Member) replay() error {
+	list, err := c.store.Said()
+	if err != nil {
+		return fmt.Errorf("changes that were not told to the cluster yet: %w", err)
+	}
+	return c.State.Put(list...)
+}

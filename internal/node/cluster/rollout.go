@@ -1,0 +1,151 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+)
+
+// rollout tracks which replicated writes are active on this node.
+type rollout struct {
+	mu      sync.Mutex
+	at      map[gossip.ID]gossip.Timestamp // bounded by the replicated keys
+	settled bool                           // the workloads held all of it when it was last changed
+	moved   chan struct{}                  // closed at the next change
+}
+
+func newRollout() rollout {
+	return rollout{at: map[gossip.ID]gossip.Timestamp{}, moved: make(chan struct{})}
+}
+
+// MarkActive records that writes are active on this node; settled means in all of its workloads.
+func (c *Member) MarkActive(writes []gossip.Record, settled bool) {
+	if c == nil {
+		return
+	}
+	f := &c.rollout
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, rec := range writes {
+		f.at[rec.ID()] = rec.Time
+	}
+	f.settled = settled
+	close(f.moved)
+	f.moved = make(chan struct{})
+}
+
+// activeRequest asks a node whether, and when, writes are active there.
+type activeRequest struct {
+	_    struct{} `cbor:",toarray"`
+	List []writeTime
+	Wait bool // until they are
+}
+
+// writeTime identifies a write without its value.
+type writeTime struct {
+	_     struct{} `cbor:",toarray"`
+	Class string
+	Key   string
+	Time  uint64
+}
+
+// activeResponse is the reply to an activeRequest.
+type activeResponse struct {
+	_          struct{} `cbor:",toarray"`
+	Lack       []uint32 // writes that are not active there, by their place in the list
+	Refused    []string // why, of those that it cannot take
+	Workloads  int      // that hold what is active there
+	Of         int      // that run there
+	Generation uint64
+
+	known bool // it has answered
+}
+
+func writesOf(list []gossip.Record) []writeTime {
+	out := make([]writeTime, 0, len(list))
+	for _, rec := range list {
+		out = append(out, writeTime{Class: rec.Class, Key: rec.Key, Time: uint64(rec.Time)})
+	}
+	return out
+}
+
+// onActive answers activeRequest.
+func (c *Member) onActive(ctx context.Context, _ string, body []byte) ([]byte, error) {
+	var q activeRequest
+	if err := rpcDecoder.Unmarshal(body, &q); err != nil {
+		return nil, fmt.Errorf("malformed question: %w", err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, desired.SyncTimeout)
+	defer cancel()
+	for {
+		c.rollout.mu.Lock()
+		moved := c.rollout.moved
+		c.rollout.mu.Unlock()
+		a := c.missingWrites(q.List)
+		if !q.Wait || len(a.Lack) == len(a.Refused) {
+			a.Workloads, a.Of = c.upToDate(ctx), c.dataplane.Count()
+			return rpcEncoder.Marshal(a)
+		}
+		select {
+		case <-moved:
+		case <-time.After(time.Second): // one may be refused meanwhile, or beaten
+		case <-ctx.Done():
+			a.Of = c.dataplane.Count()
+			return rpcEncoder.Marshal(a)
+		}
+	}
+}
+
+// missingWrites lists the writes that are not active here. A superseded write counts as active if its successor is.
+func (c *Member) missingWrites(list []writeTime) activeResponse {
+	a := activeResponse{Generation: c.desired.Snapshot().Generation}
+	for i, w := range list {
+		id := gossip.ID{Class: w.Class, Key: w.Key}
+		rec, known := c.State.Look(w.Class, w.Key)
+		c.rollout.mu.Lock()
+		at, took := c.rollout.at[id]
+		c.rollout.mu.Unlock()
+		if known && rec.Time >= gossip.Timestamp(w.Time) && took && at == rec.Time {
+			continue
+		}
+		a.Lack = append(a.Lack, uint32(i))
+		c.mu.Lock()
+		if r, refused := c.refused[id]; refused && r.time == gossip.Timestamp(w.Time) {
+			a.Refused = append(a.Refused, r.err.Error())
+		}
+		c.mu.Unlock()
+	}
+	return a
+}
+
+// upToDate returns how many workloads have applied the active state, and synchronizes them if some had not.
+func (c *Member) upToDate(ctx context.Context) int {
+	c.rollout.mu.Lock()
+	settled := c.rollout.settled
+	c.rollout.mu.Unlock()
+	if settled {
+		return c.dataplane.Count()
+	}
+	return c.dataplane.Sync(ctx, "cluster asks")
+}
+
+var rpcEncoder, rpcDecoder = func() (cbor.EncMode, cbor.DecMode) {
+	enc, err := cbor.CoreDetEncOptions().EncMode()
+	if err != nil {
+		panic(err)
+	}
+	dec, err := cbor.DecOptions{
+		DupMapKey: cbor.DupMapKeyEnforcedAPF, IndefLength: cbor.IndefLengthForbidden, TagsMd: cbor.TagsForbidden,
+		MaxNestedLevels: 6, MaxArrayElements: 131_072, MaxMapPairs: 131_072,
+	}.DecMode()
+	if err != nil {
+		panic(err)
+	}
+	return enc, dec
+}()

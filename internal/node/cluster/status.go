@@ -1,0 +1,239 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/count"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+)
+
+// positionWait limits how long status waits for other nodes.
+const positionWait = 2 * time.Second
+
+// position is the replication state of a node.
+type position struct {
+	_          struct{} `cbor:",toarray"`
+	Keys       string
+	NodeStates map[string][]uint64 // by owner: epoch and number of its endpoints
+	Generation uint64
+}
+
+// onPosition returns the position of this node.
+func (c *Member) onPosition(context.Context, string, []byte) ([]byte, error) {
+	return rpcEncoder.Marshal(c.position())
+}
+
+func (c *Member) position() position {
+	p := position{Keys: c.State.RegistersHash(), NodeStates: map[string][]uint64{}, Generation: c.desired.Snapshot().Generation}
+	for _, h := range c.State.Heads() {
+		if h.Kind == gossip.Endpoints {
+			p.NodeStates[h.Owner] = []uint64{h.Version.Epoch, h.Version.Seq}
+		}
+	}
+	return p
+}
+
+// behind is how many changes another position lacks that p has.
+func (p *position) behind(o *position) (n uint64) {
+	for owner, mine := range p.NodeStates {
+		theirs := o.NodeStates[owner]
+		switch {
+		case len(mine) != 2:
+		case len(theirs) != 2, mine[0] > theirs[0]:
+			n += max(mine[1], 1)
+		case mine[0] == theirs[0] && mine[1] > theirs[1]:
+			n += mine[1] - theirs[1]
+		}
+	}
+	return n
+}
+
+// ClusterStatus queries every live member and returns the state of the cluster.
+func (c *Member) ClusterStatus(ctx context.Context) (api.ClusterStatus, error) {
+	if c == nil {
+		return api.ClusterStatus{}, errAlone
+	}
+	ctx, cancel := context.WithTimeout(ctx, positionWait)
+	defer cancel()
+	out := api.ClusterStatus{
+		Name: c.settings.Name, Node: c.cfg.Node, Fingerprint: fingerprint(c.State.KeyOf(c.cfg.Node)), Encrypted: c.EncryptsWith(),
+		Registers: c.State.RegistersHash(), Books: c.nodeStates(), Members: c.members(), Convergence: c.propagation.row(), StartWait: c.starts.spans.row(),
+		Counters: c.counters(),
+	}
+	c.mu.Lock()
+	for _, id := range slices.SortedFunc(maps.Keys(c.refused), desired.CompareIDs) {
+		r := c.refused[id]
+		out.Refused = append(out.Refused, fmt.Sprintf("%s of node %s: %v", id.Key, r.node, r.err))
+	}
+	c.mu.Unlock()
+	c.askPositions(ctx, out.Members)
+	return out, nil
+}
+
+func fingerprint(key ed25519.PublicKey) string {
+	if key == nil {
+		return ""
+	}
+	return gossip.Fingerprint(key)
+}
+
+// nodeStates lists what this node holds, by owner and kind.
+func (c *Member) nodeStates() []api.ClusterBook {
+	out := []api.ClusterBook{}
+	for _, h := range c.State.Heads() {
+		out = append(out, api.ClusterBook{Owner: h.Owner, Kind: h.Kind.String(), Version: fmt.Sprintf("%d.%d", h.Version.Epoch, h.Version.Seq),
+			Entries: int(h.Count), Root: hex.EncodeToString(h.Root[:])})
+	}
+	return out
+}
+
+// members lists the current members and nodes whose endpoints were restored from the store.
+func (c *Member) members() []api.ClusterMember {
+	out := []api.ClusterMember{}
+	seen := map[string]bool{}
+	for _, m := range c.Members() {
+		seen[m.Node] = true
+		address := "" // of one that was never heard
+		if m.Address.IsValid() {
+			address = m.Address.String()
+		}
+		out = append(out, api.ClusterMember{Node: m.Node, Address: address, State: string(m.Status), Since: m.Since, Heard: m.Heard,
+			Program: m.Program, Protocol: m.Speaks, Fingerprint: fingerprint(c.State.KeyOf(m.Node))})
+	}
+	for _, owner := range c.State.Owners() {
+		if !seen[owner] {
+			out = append(out, api.ClusterMember{Node: owner, State: string(gossip.Dead), Since: c.health.StartTime(), Fingerprint: fingerprint(c.State.KeyOf(owner)),
+				Error: "not met since this daemon started"})
+			if err := c.Waits(); err != nil && owner == c.cfg.Node {
+				out[len(out)-1].Error = err.Error()
+			}
+		}
+	}
+	entries := map[string]int{}
+	for _, w := range c.index.View().Workloads {
+		if w.Local {
+			entries[c.cfg.Node]++
+		} else {
+			entries[w.Node]++
+		}
+	}
+	for i := range out {
+		out[i].Workloads = entries[out[i].Node]
+	}
+	slices.SortFunc(out, func(a, b api.ClusterMember) int { return cmp.Compare(a.Node, b.Node) })
+	return out
+}
+
+// askPositions fills in the replication state of live members.
+func (c *Member) askPositions(ctx context.Context, members []api.ClusterMember) {
+	mine := c.position()
+	concurrently(len(members), func(i int) {
+		m := &members[i]
+		switch {
+		case m.Node == c.cfg.Node:
+			m.Agrees, m.Generation, m.Heard = true, mine.Generation, c.now()
+			return
+		case m.State != string(gossip.Alive):
+			return
+		}
+		raw, err := c.Ask(ctx, m.Node, "position", nil)
+		var theirs position
+		if err == nil {
+			err = rpcDecoder.Unmarshal(raw, &theirs)
+		}
+		if err != nil {
+			m.Error = err.Error()
+			return
+		}
+		m.Behind, m.Ahead = mine.behind(&theirs), theirs.behind(&mine)
+		m.Agrees, m.Generation = theirs.Keys == mine.Keys, theirs.Generation
+	})
+}
+
+func (c *Member) counters() api.ClusterCounters {
+	n := c.Counts()
+	return api.ClusterCounters{Refused: n.Refused.Load(), Overflow: n.Overflow.Load(), Unsent: n.Unsent.Load(),
+		Starts: c.starts.total.Load(), Unheard: c.starts.unheard.Load()}
+}
+
+// ClusterForce asks all nodes which of this node's policies are active there.
+func (c *Member) ClusterForce(ctx context.Context) (api.ClusterForce, error) {
+	if c == nil {
+		return api.ClusterForce{}, errAlone
+	}
+	ctx, cancel := context.WithTimeout(ctx, positionWait)
+	defer cancel()
+	var policyRefs []store.PolicyRef
+	var writes []gossip.Record
+	state := c.desired.Snapshot()
+	snap := state.Policies
+	for _, s := range snap.Refs() {
+		if rec, known := c.State.Look(desired.ClassPolicy, s.StoreKey()); known && snap.ByRef[s].From == store.SourceAPI {
+			policyRefs, writes = append(policyRefs, s), append(writes, rec)
+		}
+	}
+	out := api.ClusterForce{Generation: state.Generation, Policies: map[string]api.PolicyForce{}}
+	body, err := rpcEncoder.Marshal(&activeRequest{List: writesOf(writes)})
+	if err != nil {
+		return out, err
+	}
+	nodes := append(append(c.others(gossip.Alive), c.others(gossip.Dead)...), c.cfg.Node)
+	slices.Sort(nodes)
+	out.Nodes = make([]api.NodeForce, len(nodes))
+	answers := make([]activeResponse, len(nodes))
+	concurrently(len(nodes), func(i int) { out.Nodes[i], answers[i] = c.activeOn(ctx, nodes[i], body) })
+	for k, s := range policyRefs {
+		f := api.PolicyForce{OfNodes: len(nodes)}
+		for i := range nodes {
+			if answers[i].known && !slices.Contains(answers[i].Lack, uint32(k)) {
+				f.Nodes++
+				f.Workloads += answers[i].Workloads
+			}
+		}
+		out.Policies[s.String()] = f
+	}
+	return out, nil
+}
+
+// activeOn asks one node, or this one itself.
+func (c *Member) activeOn(ctx context.Context, node string, body []byte) (api.NodeForce, activeResponse) {
+	out := api.NodeForce{Node: node}
+	ask := func() ([]byte, error) { return c.Ask(ctx, node, "force", body) }
+	if node == c.cfg.Node {
+		ask = func() ([]byte, error) { return c.onActive(ctx, node, body) }
+	}
+	raw, err := ask()
+	var a activeResponse
+	if err == nil {
+		err = rpcDecoder.Unmarshal(raw, &a)
+	}
+	if err != nil {
+		out.Error = err.Error()
+		return out, a
+	}
+	a.known = true
+	out.InForce, out.Workloads, out.Of = len(a.Lack) == 0, a.Workloads, a.Of
+	if !out.InForce {
+		out.Error = cmp.Or(strings.Join(a.Refused[:min(3, len(a.Refused))], "; "), count.Of(len(a.Lack), "policy is", "policies are")+" not active there yet")
+	}
+	return out, a
+}
+
+// Summary counts the members. It returns nil on a single node.
+func (c *Member) Summary() *api.Members {
+	if c == nil {
+		return nil
+	}
+	return &api.Members{Name: c.settings.Name, Alive: 1 + len(c.others(gossip.Alive)), Dead: c.others(gossip.Dead)}
+}

@@ -1,0 +1,193 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+)
+
+const (
+	// measuredNodes limits the nodes sampled for the propagation time of a write.
+	measuredNodes = 32
+	// measureWait limits how long their replies are awaited.
+	measureWait = 10 * time.Second
+	// keptSamples limits the retained durations.
+	keptSamples = 1024
+	// maxConcurrentRequests limits concurrent requests.
+	maxConcurrentRequests = 64
+)
+
+// convergence is how long writes of this node took until they were active on others.
+type convergence struct {
+	mu      sync.Mutex
+	samples []time.Duration // the latest, as a ring
+	next    int
+	missed  uint64
+	busy    bool // one write is measured at a time
+}
+
+func (v *convergence) add(d time.Duration) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if len(v.samples) < keptSamples {
+		v.samples = append(v.samples, d)
+		return
+	}
+	v.samples[v.next] = d
+	v.next = (v.next + 1) % keptSamples
+}
+
+// row is nil where nothing was measured.
+func (v *convergence) row() *api.Convergence {
+	v.mu.Lock()
+	sorted := slices.Clone(v.samples)
+	out := &api.Convergence{Samples: len(sorted), Missed: v.missed}
+	v.mu.Unlock()
+	if len(sorted) == 0 {
+		return nil
+	}
+	slices.Sort(sorted)
+	at := func(percent int) float64 { return sorted[min(len(sorted)-1, len(sorted)*percent/100)].Seconds() }
+	out.P50, out.P99 = at(50), at(99)
+	return out
+}
+
+// measure asks others in the background when a write is active there.
+func (c *Member) measure(writes []gossip.Record, begin time.Time) {
+	if c == nil || len(writes) == 0 {
+		return
+	}
+	c.propagation.mu.Lock()
+	busy := c.propagation.busy
+	c.propagation.busy = true
+	c.propagation.mu.Unlock()
+	if busy {
+		return
+	}
+	c.tasks.Add(1)
+	go func() {
+		defer c.tasks.Done()
+		ctx, cancel := context.WithTimeout(c.life, measureWait)
+		defer cancel()
+		nodes := c.others(gossip.Alive)
+		rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+		c.askAll(ctx, nodes[:min(len(nodes), measuredNodes)], writes, begin)
+		c.propagation.mu.Lock()
+		c.propagation.busy = false
+		c.propagation.mu.Unlock()
+	}()
+}
+
+// others lists the other nodes in a status.
+func (c *Member) others(s gossip.Status) []string {
+	var out []string
+	for _, m := range c.Members() {
+		if m.Node != c.cfg.Node && m.Status == s && !(s == gossip.Dead && c.kubernetes.RemovedNode(c.cfg.Node, m.Node)) {
+			out = append(out, m.Node)
+		}
+	}
+	return out
+}
+
+// Await waits until the writes are active on all nodes, for at most span. It returns nil on a single node.
+func (c *Member) Await(ctx context.Context, span string, writes []gossip.Record, begin time.Time) []api.NodeForce {
+	wait, err := time.ParseDuration(span)
+	if c == nil || err != nil { // was checked
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	return c.awaitActive(ctx, writes, begin)
+}
+
+// Overwritten describes the writes that another node has superseded.
+func (c *Member) Overwritten(writes []gossip.Record) (out []string) {
+	if c == nil {
+		return nil
+	}
+	for _, rec := range writes {
+		now, known := c.State.Look(rec.Class, rec.Key)
+		if !known || now.Time <= rec.Time || now.Node == c.cfg.Node {
+			continue
+		}
+		what := "the mode of " + rec.Key
+		if s, err := store.ParsePolicyRef(rec.Key); rec.Class == desired.ClassPolicy && err == nil {
+			what = s.String()
+		}
+		out = append(out, fmt.Sprintf("%s was changed on %s at the same time, and that holds: bulkhead policy history", what, now.Node))
+	}
+	return out
+}
+
+// awaitActive waits until the writes are active on all live nodes or ctx ends, and returns the results by name.
+func (c *Member) awaitActive(ctx context.Context, writes []gossip.Record, begin time.Time) []api.NodeForce {
+	dead := c.others(gossip.Dead)
+	out := c.askAll(ctx, c.others(gossip.Alive), writes, begin)
+	for _, node := range dead {
+		if !slices.ContainsFunc(out, func(n api.NodeForce) bool { return n.Node == node }) { // it came back meanwhile
+			out = append(out, api.NodeForce{Node: node, Error: "dead; it takes the change when it is back"})
+		}
+	}
+	slices.SortFunc(out, func(a, b api.NodeForce) int { return strings.Compare(a.Node, b.Node) })
+	return out
+}
+
+// askAll asks nodes, some at a time, and waits for all.
+func (c *Member) askAll(ctx context.Context, nodes []string, writes []gossip.Record, begin time.Time) []api.NodeForce {
+	body, err := rpcEncoder.Marshal(&activeRequest{List: writesOf(writes), Wait: true})
+	if err != nil {
+		panic(err) // texts and numbers
+	}
+	out := make([]api.NodeForce, len(nodes))
+	concurrently(len(nodes), func(i int) { out[i] = c.askOne(ctx, nodes[i], body, begin) })
+	return out
+}
+
+// concurrently calls do for every number below n, maxConcurrentRequests of them at a time, and waits for all.
+func concurrently(n int, do func(int)) {
+	var all errgroup.Group
+	all.SetLimit(maxConcurrentRequests)
+	for i := range n {
+		all.Go(func() error { do(i); return nil })
+	}
+	_ = all.Wait()
+}
+
+func (c *Member) askOne(ctx context.Context, node string, body []byte, begin time.Time) api.NodeForce {
+	out := api.NodeForce{Node: node}
+	raw, err := c.Ask(ctx, node, "force", body)
+	var a activeResponse
+	if err == nil {
+		err = rpcDecoder.Unmarshal(raw, &a)
+	}
+	switch {
+	case err != nil:
+		out.Error = err.Error()
+	case len(a.Refused) > 0:
+		out.Error = strings.Join(a.Refused[:min(3, len(a.Refused))], "; ")
+	case len(a.Lack) > 0:
+		out.Error = "not active there yet"
+	default:
+		took := time.Since(begin)
+		out.InForce, out.Seconds = true, took.Seconds()
+		c.propagation.add(took)
+	}
+	if !out.InForce {
+		c.propagation.mu.Lock()
+		c.propagation.missed++
+		c.propagation.mu.Unlock()
+	}
+	out.Workloads, out.Of = a.Workloads, a.Of
+	return out
+}

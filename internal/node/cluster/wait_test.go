@@ -1,0 +1,32 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+)
+
+// TestOverwritten: who applies at the same time as somebody on another node hears whose version holds.
+func TestOverwritten(t *testing.T) {
+	state := func(node string, n int) *gossip.State {
+		return gossip.NewState(gossip.StateConfig{Node: node, Key: keyNumber(n), Now: time.Now, Broadcast: func(string, []byte, []byte) {}})
+	}
+	c := &Member{Cluster: &gossip.Cluster{State: state("a", 1)}, cfg: &config.Config{Node: "a"}}
+	mine := gossip.Record{Class: desired.ClassPolicy, Key: "Policy/shop/cart", Node: "a", Time: 5 << 16, Value: []byte("mine")}
+	if err := c.State.Put(mine); err != nil {
+		t.Fatal(err)
+	}
+	if got := c.Overwritten([]gossip.Record{mine}); len(got) != 0 {
+		t.Errorf("nobody else wrote: %q", got)
+	}
+	if err := c.State.Put(gossip.Record{Class: desired.ClassPolicy, Key: mine.Key, Node: "b", Time: 6 << 16, Value: []byte("other")}); err != nil {
+		t.Fatal(err)
+	}
+	if got := c.Overwritten([]gossip.Record{mine}); len(got) != 1 || !strings.HasPrefix(got[0], "Policy shop/cart was changed on b at the same time") {
+		t.Errorf("somebody else wrote: %q", got)
+	}
+}

@@ -1,0 +1,211 @@
+// Package config reads and validates the configuration file of the daemon. A [Config] is not modified after it is
+// loaded.
+package config
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/bulkhead-firewall/bulkhead/alert/sink"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/manifest"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// maxConfig limits the configuration file, in bytes; a real one has a few hundred.
+const maxConfig = 1 << 20
+
+// Config is the YAML configuration of the daemon. Every key has a default, and unknown keys are errors.
+type Config struct {
+	Socket             string                    // socket: unix socket of the API
+	Node               string                    // node: this node's name; default: BULKHEAD_NODE of the environment, else the host's name
+	StateDir           string                    // stateDir: folder of the store
+	PolicyDir          string                    // policyDir: watched folder of policies; "" watches none
+	InventoryDir       string                    // inventoryDir: watched folder of Kubernetes manifests, for labels, Services and pods of other nodes; "" watches none
+	DefaultMode        policy.Mode               // defaultMode: mode of a service that was given none: learn, alert or enforce
+	NamespaceModes     map[string]policy.Mode    // namespaceModes: default modes of single namespaces, such as {kube-system: learn}
+	PromoteConnections uint64                    // promoteConnections: connections that a shadow must have seen before policy promote takes it
+	PromoteAge         time.Duration             // promoteAge: time since a shadow was applied before policy promote takes it
+	AllowNode          bool                      // allowNode: the node may always connect to its own workloads
+	AllowDNS           bool                      // allowDNS: workloads may ask their own resolvers, unless a rule denies it
+	OnDeny             OnDeny                    // onDeny: what happens to denied packets where no policy says it: Drop, Reject, or {egress: Reject, ingress: Drop}
+	MaxEntries         int                       // maxEntries: allowed and denied (peer, protocol, port) that one workload may hold, some 220 bytes of kernel memory each; a change beyond that is refused for the workload, whose rules stay as they are
+	DropUnreadAnswers  bool                      // dropUnreadAnswers: while the daemon is away, drop DNS answers to workloads whose policies allow DNS names; otherwise they pass unread
+	Namespace          string                    // namespace: of workloads whose runtime has none, such as Podman
+	Containerd         string                    // containerd: socket of containerd, asked for running pods and labels; "" asks nobody
+	Podman             string                    // podman: socket of Podman's API, asked for labels; "" asks nobody
+	Docker             string                    // docker: socket of dockerd, followed for containers that start; "" follows none
+	CRIO               string                    // crio: socket of CRI-O, asked for running pods; "" asks nobody
+	Resolvers          []netip.Addr              // resolvers: resolvers of all workloads, besides those that the runtime configured for each
+	Networks           map[string][]netip.Prefix // networks: named networks for policies and the graph, such as {office: [192.0.2.0/24]}
+	PodBlocks          []netip.Prefix            // podBlocks: the cluster's pod ranges
+	AlertLog           string                    // alertLog: file of alerts, one JSON object a line; "" writes none
+	AlertLogSize       int64                     // alertLogSize: MiB at which the alert log is rotated
+	Alerts             Alerts                    // alerts: parameters of detection
+	Sinks              []sink.Config             // sinks: receivers of alerts
+	Responses          []Response                // responses: what is done about alerts automatically
+	Traces             CollectorURL              // traces: URL of an OpenTelemetry collector for traces of policy changes
+	Metrics            ListenAddress             // metrics: address:port for Prometheus and probes; default: off
+	LabelOrder         []string                  // labelOrder: labels that name a service, the first found wins; default: the name of the workload's owner
+	LogLevel           string                    // logLevel: debug, info, warn or error
+	Holder             string                    // holder: socket of bulkheadd holder; "" works without one
+	Group              string                    // group: numeric id or name of the operators' group; default: root only
+	ViewerGroup        string                    // viewerGroup: likewise of the viewers, who may read everything and change nothing
+	Cluster            *Cluster                  // cluster: the other nodes; default: the node is alone
+	Kubernetes         *Kubernetes               // kubernetes: the API server whose pods and policies count; default: none
+	UI                 *UI                       // ui: serves the service map over the network; default: off
+}
+
+// Default returns the configuration that applies without a file.
+func Default() Config {
+	host, err := os.Hostname()
+	if err != nil {
+		host = "localhost"
+	}
+	if node := os.Getenv("BULKHEAD_NODE"); node != "" { // a Node of Kubernetes need not have its host's name
+		host = node
+	}
+	return Config{
+		Socket:             api.DefaultSocket,
+		Node:               host,
+		StateDir:           "/var/lib/bulkhead",
+		PolicyDir:          "/etc/bulkhead/policies",
+		InventoryDir:       "/etc/bulkhead/inventory",
+		DefaultMode:        policy.Learn,
+		PromoteConnections: 1000,
+		PromoteAge:         time.Hour,
+		AllowNode:          true,
+		AllowDNS:           true,
+		OnDeny:             OnDeny{policy.Drop, policy.Drop},
+		MaxEntries:         1 << 18,
+		Namespace:          "default",
+		Containerd:         "/run/containerd/containerd.sock",
+		Podman:             "/run/podman/podman.sock",
+		Docker:             "/run/docker.sock",
+		CRIO:               "/run/crio/crio.sock",
+		AlertLog:           "/var/log/bulkhead/alerts.jsonl",
+		AlertLogSize:       64,
+		LogLevel:           "info",
+		Holder:             "/run/bulkhead-holder/holder.sock",
+	}
+}
+
+// fields names every key and where its value goes.
+func (c *Config) fields() map[string]any {
+	return map[string]any{
+		"socket": &c.Socket, "node": &c.Node, "stateDir": &c.StateDir, "policyDir": &c.PolicyDir,
+		"inventoryDir": &c.InventoryDir, "defaultMode": &c.DefaultMode, "namespaceModes": &c.NamespaceModes,
+		"promoteConnections": &c.PromoteConnections, "promoteAge": &c.PromoteAge,
+		"allowNode": &c.AllowNode, "allowDNS": &c.AllowDNS, "dropUnreadAnswers": &c.DropUnreadAnswers, "onDeny": &c.OnDeny, "maxEntries": &c.MaxEntries, "namespace": &c.Namespace,
+		"containerd": &c.Containerd, "podman": &c.Podman, "docker": &c.Docker, "crio": &c.CRIO,
+		"resolvers": &c.Resolvers, "networks": &c.Networks, "podBlocks": &c.PodBlocks,
+		"alertLog": &c.AlertLog, "alertLogSize": &c.AlertLogSize, "alerts": &c.Alerts, "metrics": &c.Metrics, "traces": &c.Traces, "sinks": &c.Sinks, "responses": &c.Responses, "labelOrder": &c.LabelOrder,
+		"logLevel": &c.LogLevel, "holder": &c.Holder, "group": &c.Group, "viewerGroup": &c.ViewerGroup,
+		"cluster": &c.Cluster, "kubernetes": &c.Kubernetes, "ui": &c.UI,
+	}
+}
+
+// Load reads a file over the defaults. It returns all errors, each as "file:line:column: key: cause".
+func Load(file string) (Config, error) {
+	info, err := os.Stat(file)
+	if err != nil {
+		return Config{}, err
+	}
+	if info.Size() > maxConfig {
+		return Config{}, fmt.Errorf("%s: %d bytes, bound %d", file, info.Size(), maxConfig)
+	}
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return Config{}, err
+	}
+	return Parse(file, data)
+}
+
+// Parse reads a configuration from data; name is for messages.
+func Parse(name string, data []byte) (Config, error) {
+	c := Default()
+	data, err := manifest.Text(name, data)
+	if err != nil {
+		return Config{}, err
+	}
+	var root *yaml.Node
+	for _, d := range manifest.Split(data) {
+		n, err := d.Root()
+		switch {
+		case err != nil:
+			return Config{}, fmt.Errorf("%s:%w", name, err)
+		case n != nil && root != nil:
+			return Config{}, fmt.Errorf("%s:%d: a second document; the configuration is one", name, d.Line)
+		case n != nil:
+			root = n
+			shift(root, d.Line-1)
+		}
+	}
+	if root == nil {
+		return c, c.check(name)
+	}
+	if root.Kind != yaml.MappingNode {
+		return Config{}, at(name, root, "want a mapping of keys to values")
+	}
+	if errs := decodeFields(name, "", root, c.fields()); len(errs) > 0 {
+		return Config{}, errors.Join(errs...)
+	}
+	return c, c.check(name)
+}
+
+// check refuses values that no part of the daemon could work with.
+func (c Config) check(name string) error {
+	var errs []error
+	bad := func(key, format string, args ...any) {
+		errs = append(errs, fmt.Errorf("%s: %s: %s", name, key, fmt.Sprintf(format, args...)))
+	}
+	for _, p := range []struct {
+		key, path string
+		required  bool
+	}{
+		{"socket", c.Socket, true}, {"stateDir", c.StateDir, true}, {"policyDir", c.PolicyDir, false},
+		{"inventoryDir", c.InventoryDir, false}, {"alertLog", c.AlertLog, false},
+		{"containerd", c.Containerd, false}, {"podman", c.Podman, false}, {"docker", c.Docker, false}, {"crio", c.CRIO, false},
+	} {
+		if p.path == "" && p.required {
+			bad(p.key, "empty; want a path")
+		} else if p.path != "" && !filepath.IsAbs(p.path) {
+			bad(p.key, "%q: want an absolute path", p.path)
+		}
+	}
+	// sun_path holds 108 bytes with the final zero (unix(7)); the server makes the socket under a name
+	// that is 4 longer.
+	if len(c.Socket) > 103 {
+		bad("socket", "%d bytes long; at most 103", len(c.Socket))
+	}
+	if c.Node == "" {
+		bad("node", "empty; want this node's name")
+	}
+	if c.Namespace == "" || strings.ContainsAny(c.Namespace, "/ \t\n") {
+		bad("namespace", "%q: want a name without slash or space", c.Namespace)
+	}
+	if c.MaxEntries < 1 {
+		bad("maxEntries", "%d: want 1 or more", c.MaxEntries)
+	}
+	if c.AlertLogSize < 1 {
+		bad("alertLogSize", "%d: want 1 or more (MiB)", c.AlertLogSize)
+	}
+	if c.PromoteAge < 0 {
+		bad("promoteAge", "%v: want a span of 0 or more, such as 1h", c.PromoteAge)
+	}
+	if _, err := ParseLevel(c.LogLevel); err != nil {
+		bad("logLevel", "%s", err)
+	}
+	c.Alerts.check(bad)
+	c.Cluster.check(c.Node, bad)
+	c.Kubernetes.check(bad)
+	c.UI.check(bad)
+	return errors.Join(errs...)
+}

@@ -1,0 +1,156 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"sort"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/bulkhead-firewall/bulkhead/alert/sink"
+	"github.com/bulkhead-firewall/bulkhead/internal/nearest"
+)
+
+// shift moves a tree's lines from those of its document to those of the file.
+func shift(n *yaml.Node, lines int) {
+	if lines == 0 {
+		return
+	}
+	n.Line += lines
+	for _, c := range n.Content {
+		shift(c, lines)
+	}
+}
+
+// decodeFields reads a mapping of the keys in fields; prefix is put before a key in messages.
+func decodeFields(name, prefix string, mapping *yaml.Node, fields map[string]any) []error {
+	var errs []error
+	seen := map[string]bool{}
+	for i := 0; i+1 < len(mapping.Content); i += 2 {
+		key, value := mapping.Content[i], mapping.Content[i+1]
+		target, known := fields[key.Value]
+		switch {
+		case !known:
+			known := keys(fields)
+			errs = append(errs, at(name, key, "%s: unknown key; %s", prefix+key.Value, nearest.Hint(key.Value, known, "known are "+strings.Join(known, ", "))))
+		case seen[key.Value]:
+			errs = append(errs, at(name, key, "%s: given twice", prefix+key.Value))
+		default:
+			errs = append(errs, decode(name, prefix+key.Value, value, target)...)
+		}
+		seen[key.Value] = true
+	}
+	return errs
+}
+
+// decode fills target from value, element by element where it is a list, so that a message points
+// at the element.
+func decode(name, key string, value *yaml.Node, target any) []error {
+	var errs []error
+	element := func(node *yaml.Node, into any) {
+		if err := node.Decode(into); err == nil {
+			return
+		} else if want := wanted(into); want != "" && node.Kind == yaml.ScalarNode {
+			errs = append(errs, at(name, node, "%s: %q: want %s", key, node.Value, want))
+		} else {
+			errs = append(errs, at(name, node, "%s: %s", key, yamlMessage(err)))
+		}
+	}
+	switch t := target.(type) {
+	case *[]netip.Addr:
+		*t = decodeList(value, element, func(a netip.Addr) netip.Addr { return a.Unmap().WithZone("") })
+	case *[]netip.Prefix:
+		*t = decodeList(value, element, netip.Prefix.Masked)
+	case *[]string:
+		*t = decodeList(value, element, func(s string) string { return s })
+	case *[]PublicKey:
+		*t = decodeList(value, element, func(k PublicKey) PublicKey { return k })
+	case *Alerts:
+		return decodeAlerts(name, key, value, t)
+	case *[]Response:
+		return decodeResponses(name, key, value, t)
+	case *[]sink.Config:
+		return decodeSinks(name, key, value, t)
+	case **Cluster:
+		return decodeCluster(name, key, value, t)
+	case **UI:
+		return decodeUI(name, key, value, t)
+	case **Kubernetes:
+		return decodeKubernetes(name, key, value, t)
+	case *map[string][]netip.Prefix:
+		if value.Kind != yaml.MappingNode {
+			return []error{at(name, value, "%s: want a mapping of names to lists of CIDRs", key)}
+		}
+		*t = map[string][]netip.Prefix{}
+		for i := 0; i+1 < len(value.Content); i += 2 {
+			(*t)[value.Content[i].Value] = decodeList(value.Content[i+1], element, netip.Prefix.Masked)
+		}
+	default:
+		element(value, target)
+	}
+	return errs
+}
+
+// wanted describes the expected type of a value, or returns "" if the type has its own error message.
+func wanted(into any) string {
+	switch into.(type) {
+	case *netip.Addr:
+		return "an IP address"
+	case *netip.Prefix:
+		return "a range of addresses, such as 10.4.0.0/16"
+	case *time.Duration:
+		return "a time with its unit, such as 30m"
+	case *[]netip.Addr, *[]netip.Prefix, *[]string:
+		return "a list, such as [a, b]"
+	case *bool:
+		return "true or false"
+	case *int, *uint64, *float64:
+		return "a number"
+	}
+	return ""
+}
+
+func decodeList[T any](list *yaml.Node, element func(*yaml.Node, any), clean func(T) T) []T {
+	if list.Kind != yaml.SequenceNode {
+		var all []T
+		element(list, &all)
+		return all
+	}
+	out := make([]T, 0, len(list.Content))
+	for _, node := range list.Content {
+		var v T
+		element(node, &v)
+		out = append(out, clean(v))
+	}
+	return out
+}
+
+func at(name string, node *yaml.Node, format string, args ...any) error {
+	return fmt.Errorf("%s:%d:%d: %s", name, node.Line, node.Column, fmt.Sprintf(format, args...))
+}
+
+// yamlMessage removes the prefix and line number that the YAML library adds.
+func yamlMessage(err error) string {
+	var te *yaml.TypeError
+	text := err.Error()
+	if errors.As(err, &te) && len(te.Errors) > 0 {
+		text = te.Errors[0]
+		if _, after, found := strings.Cut(text, ": "); found && strings.HasPrefix(text, "line ") {
+			text = after
+		}
+		return text
+	}
+	return strings.TrimPrefix(text, "yaml: ")
+}
+
+func keys(fields map[string]any) []string {
+	out := make([]string, 0, len(fields))
+	for k := range fields {
+		out = append(out, k)
+	}
+	sort.Strings(out)
+	return out
+}

@@ -1,0 +1,38 @@
+package config
+
+import (
+	"path/filepath"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// Kubernetes is the kubernetes section of the configuration.
+type Kubernetes struct {
+	Kubeconfig string // kubeconfig: file as kubectl has it
+	InCluster  bool   // inCluster: as a pod of the cluster, by its service account
+	DaemonSet  string // daemonSet: NAMESPACE/NAME of the DaemonSet that runs this daemon; when it is deleted, `bulkheadd cleanup` cleans the node up
+	CNIConfDir string // cniConfDir: for the clean-up, the folder of the runtime's networks; default: as the runtime's configuration says
+	CNIBinDir  string // cniBinDir: for the clean-up, the folder of the runtime's plugins; default: as the runtime's configuration says
+}
+
+func decodeKubernetes(name, key string, value *yaml.Node, into **Kubernetes) []error {
+	if value.Kind != yaml.MappingNode {
+		return []error{at(name, value, "%s: want a mapping with kubeconfig: FILE or inCluster: true", key)}
+	}
+	*into = &Kubernetes{}
+	return decodeFields(name, key+".", value, map[string]any{"kubeconfig": &(*into).Kubeconfig, "inCluster": &(*into).InCluster,
+		"daemonSet": &(*into).DaemonSet, "cniConfDir": &(*into).CNIConfDir, "cniBinDir": &(*into).CNIBinDir})
+}
+
+func (c *Kubernetes) check(bad func(key, format string, args ...any)) {
+	switch {
+	case c == nil:
+	case (c.Kubeconfig != "") == c.InCluster:
+		bad("kubernetes", "want kubeconfig: FILE or inCluster: true, one of them")
+	case c.Kubeconfig != "" && !filepath.IsAbs(c.Kubeconfig):
+		bad("kubernetes.kubeconfig", "%q: want an absolute path", c.Kubeconfig)
+	case c.DaemonSet != "" && strings.Count(c.DaemonSet, "/") != 1:
+		bad("kubernetes.daemonSet", "%q: want NAMESPACE/NAME", c.DaemonSet)
+	}
+}

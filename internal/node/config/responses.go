@@ -1,0 +1,98 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/internal/nearest"
+)
+
+// What a response rule does.
+const (
+	DoEnforce    = "enforce"    // the client's service gets mode enforce
+	DoQuarantine = "quarantine" // the client's workloads reach their node and resolvers only
+	DoCapture    = "capture"    // what the client's workloads send and get goes to a pcapng file
+)
+
+// MaxResponse limits how long one lasts.
+const MaxResponse = 24 * time.Hour
+
+// Response is a rule for an automatic response to alerts.
+type Response struct {
+	Kinds    []string       // kinds: of alerts, at least one
+	Severity alert.Severity // severity: and worse
+	Services []string       // services: of the client; default: all
+	Do       string         // do: quarantine, enforce or capture
+	For      time.Duration  // for: how long, at most 24h
+	Preview  bool           // preview: only tell what would be done
+}
+
+// decodeResponses reads a list of rules:
+//
+//	responses:
+//	- kinds: [port-scan, lateral-movement]
+//	  do: quarantine
+//	  for: 15m
+func decodeResponses(name, key string, value *yaml.Node, into *[]Response) (errs []error) {
+	if value.Kind != yaml.SequenceNode {
+		return []error{at(name, value, "%s: want a list", key)}
+	}
+	for _, item := range value.Content {
+		if item.Kind != yaml.MappingNode {
+			errs = append(errs, at(name, item, "%s: want a mapping such as {kinds: [port-scan], do: capture}", key))
+			continue
+		}
+		r := Response{Severity: alert.High, For: 10 * time.Minute}
+		wrong := decodeFields(name, key+".", item, map[string]any{"kinds": &r.Kinds, "severity": &r.Severity, "services": &r.Services,
+			"do": &r.Do, "for": &r.For, "preview": &r.Preview})
+		given := slices.ContainsFunc(item.Content, func(n *yaml.Node) bool { return n.Value == "services" })
+		if len(wrong) == 0 && given && len(r.Services) == 0 { // whoever emptied the list did not mean all
+			wrong = []error{at(name, item, "%s.services: empty; name services, leave the key out for all, or remove the response for none", key)}
+		} else if len(wrong) == 0 {
+			if err := r.check(); err != nil {
+				wrong = []error{at(name, item, "%s.%v", key, err)}
+			}
+		}
+		errs = append(errs, wrong...)
+		*into = append(*into, r)
+	}
+	return errs
+}
+
+func (r *Response) check() error {
+	if len(r.Kinds) == 0 {
+		return fmt.Errorf("kinds: none given; want a list of kinds of alerts")
+	}
+	for _, kind := range r.Kinds {
+		if !slices.Contains(alert.Kinds, alert.Kind(kind)) {
+			return fmt.Errorf("kinds: %q: no kind of alert; %s", kind, nearest.Hint(kind, kinds(), "known are "+strings.Join(kinds(), ", ")))
+		}
+	}
+	if !slices.Contains(alert.Severities, r.Severity) {
+		return fmt.Errorf("severity: %q: want low, medium, high or critical", r.Severity)
+	}
+	if all := []string{DoEnforce, DoQuarantine, DoCapture}; !slices.Contains(all, r.Do) {
+		return fmt.Errorf("do: %q: want %s", r.Do, strings.Join(all, ", "))
+	}
+	if r.For < time.Second || r.For > MaxResponse {
+		return fmt.Errorf("for: %v: want 1s to %v", r.For, MaxResponse)
+	}
+	return nil
+}
+
+func kinds() (names []string) {
+	for _, k := range alert.Kinds {
+		names = append(names, string(k))
+	}
+	return names
+}
+
+// Fits reports whether the rule matches an alert.
+func (r *Response) Fits(a *alert.Alert) bool {
+	return slices.Contains(r.Kinds, string(a.Kind)) && a.Severity.AtLeast(r.Severity) && (len(r.Services) == 0 || slices.Contains(r.Services, a.Client.Service))
+}

@@ -1,0 +1,72 @@
+package config
+
+import (
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/alert/sink"
+)
+
+// decodeSinks reads a list of sinks. Each has one key that says what it is and where, and what else it takes:
+//
+//	sinks:
+//	- syslog: tls://logs.example.com:6514
+//	  severity: medium
+func decodeSinks(name, key string, value *yaml.Node, into *[]sink.Config) (errs []error) {
+	if value.Kind != yaml.SequenceNode {
+		return []error{at(name, value, "%s: want a list", key)}
+	}
+	seen := map[string]bool{}
+	for _, item := range value.Content {
+		if item.Kind != yaml.MappingNode {
+			errs = append(errs, at(name, item, "%s: want a mapping such as {syslog: unix:///dev/log}", key))
+			continue
+		}
+		c, wrong := decodeSink(name, key, item)
+		if errs = append(errs, wrong...); len(wrong) > 0 {
+			continue
+		}
+		if id := c.Kind + " " + c.URL; seen[id] {
+			errs = append(errs, at(name, item, "%s: this %s is given twice", key, c.Kind))
+		} else {
+			seen[id] = true
+		}
+		*into = append(*into, c)
+	}
+	return errs
+}
+
+func decodeSink(name, key string, item *yaml.Node) (c sink.Config, errs []error) {
+	c = sink.Config{Format: sink.FormatAlert, Severity: alert.Low}
+	urls := map[string]*string{}
+	fields := map[string]any{"format": &c.Format, "severity": &c.Severity, "secretFile": &c.SecretFile, "tokenFile": &c.TokenFile,
+		"caFile": &c.CAFile, "certFile": &c.CertFile, "keyFile": &c.KeyFile}
+	for _, kind := range sink.Kinds {
+		urls[kind] = new(string)
+		fields[kind] = urls[kind]
+	}
+	if errs = decodeFields(name, key+".", item, fields); len(errs) > 0 {
+		return c, errs
+	}
+	places := map[string]*yaml.Node{}
+	for i := 0; i+1 < len(item.Content); i += 2 {
+		k := item.Content[i].Value
+		places[k] = item.Content[i+1]
+		if urls[k] == nil {
+			continue
+		}
+		if c.Kind != "" {
+			return c, []error{at(name, item.Content[i], "%s: %s and %s in one; each is an item of its own", key, c.Kind, k)}
+		}
+		c.Kind, c.URL = k, *urls[k]
+	}
+	if c.Kind == "" {
+		return c, []error{at(name, item, "%s: want one of %s", key, strings.Join(sink.Kinds, ", "))}
+	}
+	c.Check(func(k, format string, args ...any) {
+		errs = append(errs, at(name, places[k], key+"."+k+": "+format, args...))
+	})
+	return c, errs
+}

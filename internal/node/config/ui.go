@@ -1,0 +1,48 @@
+package config
+
+import (
+	"path/filepath"
+
+	"go.yaml.in/yaml/v3"
+	"golang.org/x/net/http/httpguts"
+)
+
+// UI is the ui section of the configuration, which serves the service map over the network.
+type UI struct {
+	Listen         ListenAddress // listen: address:port, such as :7443
+	TLS            string        // tls: folder of tls.crt, tls.key, and ca.crt, which signs the clients' certificates
+	IdentityHeader string        // identityHeader: HTTP header in which a proxy names who asks; default: the client certificate's common name
+	Viewers        []string      // viewers: people who may read everything; "*": all who are named
+	Operators      []string      // operators: people who may change policies and modes, too
+}
+
+// decodeUI reads what stands below ui.
+func decodeUI(name, key string, value *yaml.Node, into **UI) []error {
+	if value.Kind != yaml.MappingNode {
+		return []error{at(name, value, "%s: want a mapping of keys to values", key)}
+	}
+	c := &UI{}
+	*into = c
+	return decodeFields(name, key+".", value, map[string]any{
+		"listen": &c.Listen, "tls": &c.TLS, "identityHeader": &c.IdentityHeader, "viewers": &c.Viewers, "operators": &c.Operators,
+	})
+}
+
+// check refuses a map that anybody could open.
+func (c *UI) check(bad func(key, format string, args ...any)) {
+	if c == nil {
+		return
+	}
+	if c.Listen == "" {
+		bad("ui.listen", "missing; want address:port, such as :7443")
+	}
+	if !filepath.IsAbs(c.TLS) {
+		bad("ui.tls", "%q: want the absolute path of a folder with tls.crt, tls.key, and ca.crt for client certificates: the map is served to others with TLS only, and to nobody without a certificate", c.TLS)
+	}
+	if c.IdentityHeader != "" && !httpguts.ValidHeaderFieldName(c.IdentityHeader) {
+		bad("ui.identityHeader", "%q: want the name of an HTTP header", c.IdentityHeader)
+	}
+	if len(c.Viewers)+len(c.Operators) == 0 {
+		bad("ui", "nobody may open it; name people in ui.viewers or ui.operators, or \"*\" for all who are known")
+	}
+}

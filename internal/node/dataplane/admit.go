@@ -1,0 +1,190 @@
+package dataplane
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+)
+
+const (
+	// maxWorkloads limits the workloads of one node; each costs a goroutine and several sockets.
+	maxWorkloads = 4096
+	// MaxInterfaces limits the interfaces of one workload.
+	MaxInterfaces = 16
+)
+
+// Add adds a workload, or more interfaces of a known one. before is the generation of the identity index
+// before the addition, for Activate.
+func (dp *Manager) Add(record store.Workload) (w *Workload, known bool, before uint64, err error) {
+	dp.attaching.Lock()
+	defer dp.attaching.Unlock()
+	before = dp.index.Generation()
+	w, known, err = dp.admit(record)
+	return w, known, before, err
+}
+
+// Activate waits until the rules of an added workload are active. Its local peers are updated concurrently;
+// awaitPeers waits for them.
+func (dp *Manager) Activate(ctx context.Context, w *Workload, before uint64) (awaitPeers func(context.Context), err error) {
+	applied := w.requestSync("attach")
+	awaitPeers = dp.syncPeers("peer "+w.String(), before)
+	dp.startMasqueradeFilter()
+	return awaitPeers, w.await(ctx, applied)
+}
+
+// Update edits the record of a workload, stores it and schedules the resulting rule changes. It does nothing
+// if the workload is gone or edit returns false. edit must replace slices and maps rather than modify them.
+func (dp *Manager) Update(w *Workload, cause string, edit func(*store.Workload) bool) {
+	dp.attaching.Lock()
+	defer dp.attaching.Unlock()
+	record := w.Record()
+	if dp.Lookup(w.id) != w || !edit(&record) {
+		return
+	}
+	if err := dp.keep(record); err != nil {
+		w.log.Error("workload not stored", "err", err)
+	}
+	w.replace(record)
+	dp.Announce(w)
+	w.Kick(cause)
+	dp.ReconcilePeers(cause + " of " + w.String())
+}
+
+// Ready returns an error if no further workload can be added.
+func (dp *Manager) Ready() error {
+	dp.mu.Lock()
+	defer dp.mu.Unlock()
+	if len(dp.workloads) >= maxWorkloads {
+		return apirow.Errorf(api.NotReady, "%d workloads, bound %d", len(dp.workloads), maxWorkloads)
+	}
+	return nil
+}
+
+// admit finds or creates the workload of a record, which is persisted first. known reports whether it existed.
+func (dp *Manager) admit(record store.Workload) (w *Workload, known bool, err error) {
+	dp.mu.Lock()
+	w = dp.workloads[record.ID]
+	former := dp.byCookieLocked(record.Cookie)
+	dp.mu.Unlock()
+	if w != nil && w.cookie == record.Cookie {
+		if w.Record().NetNS == record.NetNS {
+			return w, true, dp.extend(w, record)
+		}
+		// The same namespace under another name, which is the one that will last.
+		netns := record.NetNS
+		record, _ = w.merged(record)
+		record.NetNS = netns
+	}
+	// The id came back with another namespace (a restarted container), or the namespace with another
+	// id (a DEL that never came): the former one is gone. Its rules stay until ours replace them.
+	if former == w {
+		former = nil
+	}
+	for _, old := range []*Workload{w, former} {
+		if old != nil {
+			dp.dropWorkload(old, "replaced by "+record.ID, old.cookie == record.Cookie)
+		}
+	}
+	if err := dp.keep(record); err != nil {
+		return nil, false, apirow.Errorf(api.Internal, "%w", err)
+	}
+	return dp.startWorkload(record), false, nil
+}
+
+// extend adds the interfaces of record that w does not have yet.
+func (dp *Manager) extend(w *Workload, record store.Workload) error {
+	now, changed := w.merged(record)
+	if !changed {
+		return nil
+	}
+	if len(now.Interfaces) > MaxInterfaces {
+		return apirow.Errorf(api.BadRequest, "workload %s: %d interfaces, bound %d", w, len(now.Interfaces), MaxInterfaces)
+	}
+	if err := dp.keep(now); err != nil {
+		return apirow.Errorf(api.Internal, "%w", err)
+	}
+	w.mu.Lock()
+	w.attached = time.Now()
+	w.mu.Unlock()
+	w.replace(now)
+	dp.Announce(w)
+	return nil
+}
+
+// Remove forgets a workload, or one interface of several. A container that is not known is no error:
+// DEL comes twice, late, or after our state was lost.
+func (dp *Manager) Remove(ctx context.Context, id, ifname, cause string) {
+	w := dp.Lookup(id)
+	if w == nil {
+		return
+	}
+	w.leaving.Add(1)
+	defer w.leaving.Add(-1)
+	dp.attaching.Lock()
+	defer dp.attaching.Unlock()
+	w = dp.Lookup(id)
+	if w == nil {
+		return
+	}
+	if rest, left := w.without(ifname); left {
+		if err := dp.keep(rest); err != nil {
+			dp.log.Error("workload not stored", "workload", w.String(), "err", err)
+		}
+		w.replace(rest)
+		dp.Announce(w)
+		if err := w.sync(ctx, cause); err != nil {
+			dp.log.Warn("interface not detached", "workload", w.String(), "err", err)
+		}
+		return
+	}
+	dp.dropWorkload(w, cause, false)
+}
+
+// merged returns the record with the interfaces of another ADD, and whether it changed.
+func (w *Workload) merged(more store.Workload) (store.Workload, bool) {
+	r, changed := w.Record(), false
+	r.Interfaces = slices.Clone(r.Interfaces)
+	for _, ifc := range more.Interfaces {
+		at := slices.IndexFunc(r.Interfaces, func(i store.Interface) bool { return i.Name == ifc.Name })
+		switch {
+		case at < 0:
+			r.Interfaces = append(r.Interfaces, ifc)
+		case !sameInterface(r.Interfaces[at], ifc), r.Interfaces[at].Found: // re-made by the runtime under the same name; or found before
+			r.Interfaces[at] = ifc
+		default:
+			continue
+		}
+		changed = true
+	}
+	if !changed {
+		return r, false
+	}
+	r.Gateways = Union(r.Gateways, more.Gateways)
+	r.Resolvers = Union(r.Resolvers, more.Resolvers)
+	return r, true
+}
+
+// without returns the record without one interface, and whether an announced interface remains.
+func (w *Workload) without(ifname string) (store.Workload, bool) {
+	r := w.Record()
+	if ifname == "" {
+		return r, false
+	}
+	r.Interfaces = slices.DeleteFunc(slices.Clone(r.Interfaces), func(i store.Interface) bool { return i.Name == ifname })
+	return r, slices.ContainsFunc(r.Interfaces, func(i store.Interface) bool { return !i.Found })
+}
+
+func sameInterface(a, b store.Interface) bool {
+	return a.Host == b.Host && a.HostIndex == b.HostIndex && a.MAC == b.MAC && slices.Equal(a.Addrs, b.Addrs)
+}
+
+func Union(a, b []netip.Addr) []netip.Addr {
+	out := append(slices.Clone(a), b...)
+	slices.SortFunc(out, netip.Addr.Compare)
+	return slices.Compact(out)
+}

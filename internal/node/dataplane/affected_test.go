@@ -1,0 +1,107 @@
+package dataplane
+
+import (
+	"fmt"
+	"log/slog"
+	"math"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const cartFromWeb = `apiVersion: bulkhead.dev/v1alpha1
+kind: Policy
+metadata: {name: cart, namespace: shop}
+spec:
+  podSelector: {matchLabels: {app: cart}}
+  ingress: [{from: [{podSelector: {matchLabels: {app: web}}}]}]
+`
+
+func shopWorkload(i int, app string) identity.Workload {
+	return identity.Workload{
+		ID: fmt.Sprintf("%s-%d", app, i), Namespace: "shop", Name: fmt.Sprintf("%s-%d", app, i), Labels: identity.Labels{"app": app},
+		Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 0, 0, app[0] + byte(i)})}, Source: identity.SourceGossip,
+	}
+}
+
+// TestConcerned: only those are told of a change whose sides it can touch, and the others still know where they are after
+// more changes than a view remembers.
+func TestConcerned(t *testing.T) {
+	d := testManager(t, cartFromWeb)
+	set := d.desired.Snapshot().Policies.Set
+	w := &Workload{dp: d, id: "cart-0", log: slog.New(slog.DiscardHandler)}
+	d.workloads[w.id] = w
+	d.index.Upsert(shopWorkload(0, "cart"))
+	g := &nsHandle{}
+	look := func() policy.Sides { v := d.index.View(); return w.sides(g, set, v, v.Workload(w.id)) }
+	if got := d.concerned(math.MaxUint64); len(got) != 1 {
+		t.Fatalf("%d workloads are told at first, want 1", len(got))
+	}
+	first := look()
+	for i := range 600 {
+		if d.index.Upsert(shopWorkload(i%100, []string{"db", "log"}[i/100%2])); i%200 == 0 {
+			d.index.Withdraw("db-0", identity.SourceGossip)
+		}
+		if got := d.concerned(math.MaxUint64); len(got) != 0 {
+			t.Fatalf("change %d is told to a workload that no rule of it concerns", i)
+		}
+	}
+	if second := look(); !second.Ingress.Entries.Same(first.Ingress.Entries) {
+		t.Error("sides were worked out anew")
+	}
+	d.index.Upsert(shopWorkload(0, "web"))
+	if got := d.concerned(math.MaxUint64); len(got) != 1 {
+		t.Error("a workload that a rule means: nobody is told")
+	}
+	if third := look(); third.Ingress.Entries.Len() != first.Ingress.Entries.Len()+1 {
+		t.Errorf("a workload that a rule means: %+v", third)
+	}
+}
+
+// TestSidesFollowChanges: a change that concerns a workload gives it other sides; one that does not
+// leaves them where they are; the sweep works them out all the same, and tells where they were wrong.
+func TestSidesFollowChanges(t *testing.T) {
+	var log strings.Builder
+	d := testManager(t, cartFromWeb)
+	set := d.desired.Snapshot().Policies.Set
+	w := &Workload{dp: d, id: "cart-0", log: slog.New(slog.NewTextHandler(&log, nil))}
+	d.index.Upsert(shopWorkload(0, "cart"))
+	d.index.Upsert(shopWorkload(0, "web"))
+	g := &nsHandle{}
+	look := func() policy.Sides {
+		v := d.index.View()
+		got := w.sides(g, set, v, v.Workload(w.id))
+		if want := set.Entries(v, v.Workload(w.id)); !got.Equal(want) {
+			t.Fatalf("sides are %+v, want %+v", got, want)
+		}
+		return got
+	}
+	same := func(a, b policy.Sides) bool { return a.Ingress.Entries.Same(b.Ingress.Entries) }
+	first := look()
+	d.index.Upsert(shopWorkload(0, "db"))
+	if !same(first, look()) {
+		t.Error("a workload that no rule means: sides were worked out anew")
+	}
+	d.index.Upsert(shopWorkload(1, "web"))
+	second := look()
+	if same(first, second) || second.Ingress.Entries.Len() != first.Ingress.Entries.Len()+1 {
+		t.Errorf("a workload that a rule means: %+v", second)
+	}
+	d.index.Withdraw("web-0", identity.SourceGossip)
+	if third := look(); third.Ingress.Entries.Len() != first.Ingress.Entries.Len() {
+		t.Errorf("a workload that a rule meant has gone: %+v", third)
+	}
+	g.basis.doubted = true
+	look()
+	if log.Len() > 0 {
+		t.Errorf("the sweep found nothing, and says: %s", &log)
+	}
+	g.basis.sides, g.basis.doubted, g.basis.proven = first, true, 0 // as if a change had been missed
+	look()
+	if !strings.Contains(log.String(), "out of date") {
+		t.Errorf("the sweep does not tell of sides that were wrong: %s", &log)
+	}
+}

@@ -1,0 +1,33 @@
+package dataplane
+
+import (
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+)
+
+// AddSimulated adds a workload without a namespace or a goroutine. Its socket list is valid until the given time.
+func (dp *Manager) AddSimulated(r store.Workload, listening map[procinfo.Port]bool, until time.Time) *Workload {
+	w := dp.prepare(r)
+	w.sockets.ports, w.sockets.taken = listening, until
+	dp.Announce(w)
+	return w
+}
+
+// RemoveSimulated undoes AddSimulated.
+func (dp *Manager) RemoveSimulated(w *Workload) {
+	dp.mu.Lock()
+	delete(dp.workloads, w.id)
+	dp.mu.Unlock()
+	w.end(errRemoved)
+	dp.index.Withdraw(w.id, identity.SourceCNI)
+}
+
+// SimulateQuery processes a DNS query of the workload.
+func (w *Workload) SimulateQuery(name string) { w.onDNSQuery(name) }
+
+// SimulateResponse processes a DNS response without changing rules.
+func (w *Workload) SimulateResponse(a flow.Answer, at time.Time) { w.names.Learn(a, w.opens(), at) }

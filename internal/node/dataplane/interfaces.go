@@ -1,0 +1,224 @@
+package dataplane
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	vnetns "github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+)
+
+// followHostEnds detects renamed host interfaces and has their guards recreated. Since Linux 6.16 a rename detaches
+// the chain, without an event in the container.
+func (w *Workload) followHostEnds(g *nsHandle) {
+	before := w.Record()
+	now := before
+	now.Interfaces = slices.Clone(before.Interfaces)
+	var renamed []string
+	for n, i := range now.Interfaces {
+		if i.HostIndex == 0 {
+			continue
+		}
+		name, err := hostnet.InterfaceName(i.HostIndex)
+		if err != nil || name == i.Host {
+			continue // that it is gone is noticed inside
+		}
+		renamed = append(renamed, fmt.Sprintf("the host's end of interface %s was renamed from %s to %s", i.Name, i.Host, name))
+		now.Interfaces[n].Host = name
+	}
+	if len(renamed) == 0 || !w.dp.attaching.TryLock() { // an ADD or DEL changes the record, too; a second later, then
+		return
+	}
+	defer w.dp.attaching.Unlock()
+	if !slices.EqualFunc(w.Record().Interfaces, before.Interfaces, sameInterface) {
+		return
+	}
+	if err := w.dp.keep(now); err != nil {
+		w.log.Warn("interface not stored", "err", err)
+	}
+	w.replace(now)
+	w.dp.Announce(w)
+	g.basis.doubted = true
+	w.Kick("interfaces")
+	for _, what := range renamed {
+		w.alert(alert.Tampering{Time: w.dp.now(), What: what, Harmless: true, Severity: alert.High,
+			Why:    "only the node can do that; where the kernel ties a chain to a name, its guard was off until now, at most a second, and the rules in its namespace held",
+			Advice: "find out what renames interfaces on this node (a rule of udev, a .link file) and have it leave the ends of containers alone"})
+	}
+}
+
+// place is where an interface of a workload is now.
+type place struct {
+	index  int    // in the namespace
+	name   string // in the namespace; the container can rename it
+	absent bool   // neither it nor an end of it on the host is there
+}
+
+// locate looks where the workload's interfaces are: the container can rename them, move them away or
+// delete them, and the host can bring new ones without an ADD. Those get a guard like the others.
+func (w *Workload) locate(g *nsHandle) {
+	g.events.again = false
+	before := w.Record()
+	w.mu.Lock()
+	were := w.places
+	w.mu.Unlock()
+	links, found, own, err := w.inspectLinks(before, were)
+	if err != nil {
+		if !errors.Is(err, fs.ErrNotExist) { // the routine looks for the namespace itself
+			w.log.Warn("interfaces not looked at", "err", err)
+		}
+		return
+	}
+	g.events.links = make([]int, len(links))
+	for i, l := range links {
+		g.events.links[i] = l.Attrs().Index
+	}
+	changed := w.adoptDiscovered(g, before, found, own)
+	places := map[string]place{}
+	w.mu.Lock()
+	for _, i := range w.record.Interfaces {
+		places[i.Name] = placeOf(i, w.places[i.Name], links)
+	}
+	moved := !maps.Equal(places, w.places) && w.places != nil
+	w.places = places
+	w.mu.Unlock()
+	if changed || moved {
+		g.basis.doubted = true
+		w.Kick("interfaces")
+	}
+}
+
+// inspectLinks lists those of the namespace's links that may be the workload's own, and those that only the host
+// can have made. It does so on a goroutine of its own: netlink's buffer of 64 KiB lies on its stack, which would
+// stay as large in every workload's routine.
+func (w *Workload) inspectLinks(r store.Workload, were map[string]place) (links []netlink.Link, found, own []store.Interface, err error) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		links, found, own, err = listInside(r, were)
+	}()
+	<-done
+	return links, found, own, err
+}
+
+func listInside(r store.Workload, were map[string]place) (links []netlink.Link, found, own []store.Interface, err error) {
+	ns, err := hostnet.OpenNamespace(r.NetNS)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	defer ns.Close()
+	inside, err := netlink.NewHandleAt(vnetns.NsHandle(ns.Fd()), unix.NETLINK_ROUTE)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	defer inside.Close()
+	node, err := netns.Open("/proc/thread-self/ns/net")
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	defer node.Close()
+	id, err := inside.GetNetNsIdByFd(int(node.Fd()))
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	links, err = hostnet.RetryDump(func() ([]netlink.Link, error) {
+		return hostnet.LinksOf(ns, func(l netlink.Link) bool {
+			a := l.Attrs()
+			return id >= 0 && a.NetNsID == id || slices.ContainsFunc(r.Interfaces, func(i store.Interface) bool {
+				return matchesLink(i, l) || a.Name == i.Name || a.Index == were[i.Name].index
+			})
+		})
+	})
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	for _, l := range links {
+		a := l.Attrs()
+		if id < 0 || a.NetNsID != id || len(a.HardwareAddr) != 6 || slices.ContainsFunc(r.Interfaces, func(i store.Interface) bool { return !i.Found && matchesLink(i, l) }) {
+			continue // its other end, or what it stands on, is not the node's
+		}
+		host, index, err := hostnet.HostEnd(ns, l)
+		if err != nil {
+			continue
+		}
+		ifc := firewall.Interface{Name: a.Name, Host: host, HostIndex: index, MAC: a.HardwareAddr}
+		if ifc.Addrs, err = hostnet.Addresses(inside, l, nil); err != nil {
+			continue // gone meanwhile
+		}
+		s := store.NewInterface(ifc, "")
+		s.Found = true
+		found = append(found, s)
+	}
+	return links, found, ownInterfaces(inside, r, links), nil
+}
+
+// matchesLink reports whether a link is this interface, whatever it is called now.
+func matchesLink(i store.Interface, l netlink.Link) bool {
+	a := l.Attrs()
+	if i.HostIndex != 0 && l.Type() == "veth" {
+		return a.ParentIndex == i.HostIndex
+	}
+	return a.Name == i.Name || a.HardwareAddr.String() == i.MAC
+}
+
+// placeOf finds an interface among the links of its namespace, and its end on the host.
+func placeOf(i store.Interface, was place, links []netlink.Link) place {
+	for _, fits := range []func(netlink.Link) bool{
+		func(l netlink.Link) bool { return was.index != 0 && l.Attrs().Index == was.index },
+		func(l netlink.Link) bool {
+			return i.HostIndex != 0 && l.Type() == "veth" && l.Attrs().ParentIndex == i.HostIndex
+		},
+		func(l netlink.Link) bool { return l.Attrs().Name == i.Name },
+	} {
+		if at := slices.IndexFunc(links, fits); at >= 0 {
+			return place{index: links[at].Attrs().Index, name: links[at].Attrs().Name}
+		}
+	}
+	p := place{name: i.Name, absent: true}
+	if i.HostIndex != 0 {
+		// Moved to another namespace: the guard holds for what comes from there.
+		if host, err := netlink.LinkByIndex(i.HostIndex); err == nil && host.Attrs().Name == i.Host {
+			p.absent = false
+		}
+	}
+	return p
+}
+
+// HasMAC reports whether a workload of this node has an interface with that address.
+func (dp *Manager) HasMAC(id string, mac [6]byte) bool {
+	w := dp.Lookup(id)
+	if w == nil {
+		return false
+	}
+	text := net.HardwareAddr(mac[:]).String()
+	for _, i := range w.Record().Interfaces {
+		if i.MAC == text {
+			return true
+		}
+	}
+	return false
+}
+
+// HostEndGone reports whether the node has no end of the interface.
+func HostEndGone(i store.Interface) bool { return placeOf(i, place{}, nil).absent }
+
+// UsesHostEnd reports whether a workload has the host interface.
+func (dp *Manager) UsesHostEnd(ifindex int) bool { return dp.workloadByIfindex(ifindex) != nil }
+
+// RedirectChanged reconciles the workload of a host interface whose traffic control changed.
+func (dp *Manager) RedirectChanged(ifindex int) {
+	if w := dp.workloadByIfindex(ifindex); w != nil {
+		w.Kick("traffic control")
+	}
+}

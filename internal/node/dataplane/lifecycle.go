@@ -1,0 +1,230 @@
+package dataplane
+
+import (
+	"context"
+	"net/netip"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+)
+
+// prepare adds a workload to the table without starting its goroutine.
+func (dp *Manager) prepare(record store.Workload) *Workload {
+	w := &Workload{
+		questions: alert.Questions{Test: dp.cfg.Alerts.DNSTunnel},
+		dp:        dp, id: record.ID, cookie: record.Cookie, record: record,
+		log:    dp.log.With("workload", record.Namespace+"/"+record.Name),
+		kicks:  make(chan struct{}, 1),
+		asks:   make(chan func(*firewall.Namespace)),
+		done:   make(chan struct{}),
+		rounds: make(chan round, 1),
+		names:  names{Names: flow.NewNames(flow.NameLimits{})},
+	}
+	w.ctx, w.end = context.WithCancelCause(dp.life)
+	dp.mu.Lock()
+	dp.workloads[w.id] = w
+	dp.mu.Unlock()
+	return w
+}
+
+// runWorkload starts the goroutine of a workload.
+func (dp *Manager) runWorkload(w *Workload) {
+	dp.Go(func() {
+		w.routine(w.ctx)
+	})
+}
+
+// Announce publishes the current record of a workload to the index and the hooks.
+func (dp *Manager) Announce(w *Workload) {
+	r := w.Record()
+	dp.mu.Lock()
+	for ifindex, other := range dp.byHost {
+		if other == w {
+			delete(dp.byHost, ifindex)
+		}
+	}
+	for _, ifc := range r.Interfaces {
+		if ifc.HostIndex != 0 {
+			dp.byHost[ifc.HostIndex] = w
+		}
+	}
+	dp.mu.Unlock()
+	dp.index.Upsert(w.identity(dp.hooks.Listed(resolve.PodKey(r.Namespace, r.Name))))
+	dp.refreshResolvers()
+	dp.hooks.Changed(w.id)
+}
+
+// byCookieLocked finds the workload of a namespace.
+func (dp *Manager) byCookieLocked(cookie uint64) *Workload {
+	for _, w := range dp.workloads {
+		if w.cookie == cookie {
+			return w
+		}
+	}
+	return nil
+}
+
+// refreshResolvers publishes the resolvers of the configuration and of all workloads to the index.
+func (dp *Manager) refreshResolvers() {
+	all := slices.Clone(dp.cfg.Resolvers)
+	for _, w := range dp.Workloads() {
+		all = append(all, w.Record().Resolvers...)
+	}
+	dp.index.SetResolvers(all)
+}
+
+// dropWorkload stops and removes a workload. With handOver its rules stay for the next owner of the namespace. The
+// caller holds attaching.
+func (dp *Manager) dropWorkload(w *Workload, cause string, handOver bool) {
+	why := errRemoved
+	if handOver {
+		why = errHandedOver
+	}
+	w.end(why)
+	<-w.done
+	dp.forget(w, cause)
+}
+
+// forget removes all state of a workload whose goroutine has ended.
+func (dp *Manager) forget(w *Workload, cause string) {
+	dp.mu.Lock()
+	if dp.workloads[w.id] == w {
+		delete(dp.workloads, w.id)
+	}
+	for ifindex, other := range dp.byHost {
+		if other == w {
+			delete(dp.byHost, ifindex)
+		}
+	}
+	dp.mu.Unlock()
+	dp.index.Withdraw(w.id, identity.SourceCNI)
+	if err := dp.masquerade.Forget(w.id); err != nil {
+		dp.log.Warn("masqueraded clients of a workload that ended", "workload", w.String(), "err", err)
+	}
+	dp.hooks.Changed(w.id)
+	dp.refreshResolvers()
+	dp.forgetRecord(w)
+	for _, topic := range []string{"workload", "interfaces", "bound", "sets", "log", "watch", "answers", "names"} {
+		dp.health.Warn(topic+" "+w.id, "")
+	}
+	dp.UpdateNodeAddrs()
+	dp.log.Info("workload ended", "workload", w.String(), "reason", cause)
+	dp.ReconcilePeers("workload ended")
+}
+
+// withdraw removes a workload whose namespace is gone. Its own goroutine calls it, so the removal runs on another.
+func (dp *Manager) withdraw(w *Workload, cause string) {
+	dp.Go(func() {
+		<-w.done
+		dp.attaching.Lock()
+		defer dp.attaching.Unlock()
+		present := dp.Lookup(w.id) == w
+		if !present {
+			return // a DEL, or an ADD of the same id, was faster
+		}
+		dp.forget(w, cause)
+		select {
+		case dp.sweeps <- struct{}{}:
+		default:
+		}
+	})
+}
+
+// startWorkload creates a workload and starts its goroutine. The caller holds attaching.
+func (dp *Manager) startWorkload(record store.Workload) *Workload {
+	w := dp.prepare(record)
+	w.mu.Lock()
+	w.attached = time.Now()
+	w.mu.Unlock()
+	dp.Announce(w)
+	dp.UpdateNodeAddrs()
+	dp.runWorkload(w)
+	return w
+}
+
+// routineSweep removes leftovers until ctx ends.
+func (dp *Manager) routineSweep(ctx context.Context) error {
+	tick, holder := aligned.Tick(sweepEvery), aligned.Tick(holderEvery)
+	var freed time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-holder:
+			holder = aligned.Tick(holderEvery)
+			if dp.holder.away.Load() {
+				dp.sweepHolder(ctx)
+			}
+			continue
+		case <-tick:
+			tick = aligned.Tick(sweepEvery)
+			if time.Since(freed) >= inspectEvery { // a start needs several times what is held afterwards
+				freed = time.Now()
+				debug.FreeOSMemory()
+			}
+		case <-dp.sweeps:
+			select { // the kernel takes a namespace down in its own time
+			case <-time.After(time.Second):
+			case <-ctx.Done():
+			}
+		}
+		dp.sweepGuards()
+		dp.sweepHolder(ctx)
+	}
+}
+
+// sweepGuards removes guards of ours in the node's namespace whose veth is gone. A guard whose veth
+// is still there stays, although we know no workload behind it: its namespace may live, and the
+// rules in there rely on the guard.
+func (dp *Manager) sweepGuards() {
+	links, err := firewall.NodeLinks()
+	if err != nil {
+		dp.log.Warn("leftover guards not removed", "err", err)
+		return
+	}
+	keep := map[string]bool{}
+	for _, l := range links {
+		keep[l.Name] = true
+	}
+	for _, w := range dp.Workloads() {
+		for _, ifc := range w.Record().Interfaces {
+			if ifc.Host != "" {
+				keep[ifc.Host] = true
+			}
+		}
+	}
+	removed, err := dp.hostGuards.Sweep(keep)
+	if err != nil {
+		dp.log.Warn("leftover guards not removed", "err", err)
+	}
+	if len(removed) > 0 {
+		dp.log.Info("leftover guards removed", "count", len(removed))
+	}
+}
+
+// UpdateNodeAddrs publishes the addresses of the node to the index, including CNI gateways, which may be on a bridge that
+// is still down.
+func (dp *Manager) UpdateNodeAddrs() {
+	dp.nodeAddrsMu.Lock()
+	defer dp.nodeAddrsMu.Unlock()
+	addrs := dp.host.Addrs()
+	for _, w := range dp.Workloads() {
+		addrs = append(addrs, w.gateways()...)
+	}
+	slices.SortFunc(addrs, netip.Addr.Compare)
+	addrs = slices.Compact(addrs)
+	same := slices.Equal(addrs, dp.nodeAddrs)
+	dp.nodeAddrs = addrs
+	if !same {
+		dp.index.SetNode(addrs)
+		dp.ReconcilePeers("node addresses")
+	}
+}

@@ -1,0 +1,254 @@
+// Package dataplane applies the desired state to the network namespace of each local workload and reports what the
+// kernel sees there. The [Manager] owns the table of workloads. Each [Workload] has one goroutine, the only writer
+// of its rules (reconcile.go).
+package dataplane
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+)
+
+// stopWait limits how long Stop waits for the goroutines of the workloads.
+const stopWait = 10 * time.Second
+
+// Manager owns the workloads of this node and the kernel resources that they share.
+//
+// Lock order: attaching, nodeAddrsMu, mu, then the lock of a workload.
+type Manager struct {
+	cfg           *config.Config
+	log           *slog.Logger
+	now           func() time.Time
+	store         *store.Store
+	index         *identity.Index
+	alerts        health.Alerter
+	netlinkErrors telemetry.NetlinkErrors
+	health        *health.Status
+	host          *hostnet.Monitor
+	desired       *desired.State
+	hooks         Hooks
+
+	// Set by Open.
+	lost       bool // the store lost its policies; existing rules stay as the kernel has them
+	logs       *firewall.Readers
+	watcher    *firewall.Watcher
+	masquerade *firewall.Masquerade
+	hostGuards *firewall.Guards
+
+	attaching sync.Mutex // held while a workload is added, updated or removed
+
+	nodeAddrsMu sync.Mutex   // orders updates of the node addresses in the index
+	nodeAddrs   []netip.Addr // including the gateways of workloads
+
+	mu        sync.Mutex
+	workloads map[string]*Workload // by container ID
+	byHost    map[int]*Workload    // by ifindex of the host end of a veth
+	guards    *firewall.Reader     // reads the log of the guards
+
+	copies     store.WorkloadCopies
+	unstored   unstored
+	namesDirty routine.Flusher
+	holder     holderClient
+	left       shutdownState
+	affected   affected
+	followed   followed
+	traces     traces
+	senders    procinfo.SenderFinder
+	counters   counters
+	updates    prometheus.Histogram
+	unwatched  atomic.Bool   // the watcher failed
+	sweeps     chan struct{} // signals that a namespace is gone
+
+	routines sync.WaitGroup  // goroutines that end with their workload
+	life     context.Context // parent of the contexts of all workloads
+	endLife  context.CancelCauseFunc
+}
+
+// Hooks are the calls into components that import this package. All are synchronous.
+type Hooks struct {
+	Flow            func(id string, r flow.Record)                      // a workload reported a flow
+	Sent            func(w *Workload, bytes uint64, from, to time.Time) // a workload sent data in an interval
+	Changed         func(id string)                                     // a workload was added to the index, updated or removed
+	Listed          func(pod string) (inInventory, inAPI bool)          // reports which sources know a pod
+	NetworksChanged func(ctx context.Context, w *Workload)              // the container engine may have changed its networks
+}
+
+// Options are the dependencies of the [Manager].
+type Options struct {
+	Config        *config.Config
+	Log           *slog.Logger
+	Now           func() time.Time
+	Store         *store.Store
+	Index         *identity.Index
+	Alerts        health.Alerter
+	NetlinkErrors telemetry.NetlinkErrors
+	Health        *health.Status
+	Host          *hostnet.Monitor
+	Desired       *desired.State
+}
+
+// New creates the Manager. Call Connect before using it.
+func New(o Options) *Manager {
+	dp := &Manager{
+		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts,
+		netlinkErrors: o.NetlinkErrors, health: o.Health, host: o.Host, desired: o.Desired,
+		workloads:  map[string]*Workload{},
+		byHost:     map[int]*Workload{},
+		masquerade: &firewall.Masquerade{},
+		copies:     store.CopiesBeside(o.Config.Socket),
+		unstored:   unstored{due: map[string]*store.Workload{}, some: make(chan struct{}, 1)},
+		namesDirty: routine.NewFlusher(),
+		sweeps:     make(chan struct{}, 1),
+		updates: telemetry.Duration("bulkhead_workload_update_duration_seconds",
+			"Time from a change that affects a workload (policy, mode, peers, interfaces) until its rules are in the kernel."),
+	}
+	dp.left.next.Rules = map[uint64][]byte{}
+	dp.life, dp.endLife = context.WithCancelCause(context.Background())
+	return dp
+}
+
+// Connect sets the hooks.
+func (dp *Manager) Connect(hooks Hooks) { dp.hooks = hooks }
+
+// Open acquires the shared kernel resources without changing any rule. The returned function releases them. If
+// policiesLost is set, existing workloads are not taken over.
+func (dp *Manager) Open(policiesLost bool) (_ func(), err error) {
+	var opened []io.Closer
+	release := func() {
+		for _, c := range slices.Backward(opened) {
+			_ = c.Close()
+		}
+	}
+	defer func() {
+		if err != nil {
+			release()
+		}
+	}()
+	dp.lost = policiesLost
+	if dp.logs, err = firewall.NewReaders(); err != nil {
+		return nil, err
+	}
+	opened = append(opened, dp.logs)
+	if dp.watcher, err = firewall.NewWatcher(); err != nil {
+		return nil, err
+	}
+	opened = append(opened, dp.watcher)
+	if dp.masquerade, err = firewall.NewMasquerade(); err != nil {
+		return nil, err
+	}
+	opened = append(opened, dp.masquerade)
+	if err := dp.readShutdownState(); err != nil {
+		return nil, err
+	}
+	opened = append(opened, dp.hostGuards)
+	dp.masquerade.Join(dp.hostGuards)
+	dp.openHolder()
+	return release, nil
+}
+
+// Serve reads flow logs and namespace events and stores workloads until ctx ends. It must run from before Start until
+// after Stop.
+func (dp *Manager) Serve(ctx context.Context) {
+	storeNames := func(ctx context.Context) { dp.namesDirty.Run(ctx, dp.storeNames) }
+	routine.All(ctx, dp.routineWatcher, dp.routineLogs, dp.routineStore, storeNames)
+}
+
+// Run does the periodic checks and reads the logs of the node until ctx ends. Call it after Start.
+func (dp *Manager) Run(ctx context.Context) error {
+	return routine.Group(ctx, dp.routineMasquerade, dp.routineGuards, dp.routineSweep, dp.routineRounds)
+}
+
+// Go runs f on a goroutine that Stop waits for. f must return when the context of its workload ends.
+func (dp *Manager) Go(f func()) { dp.routines.Go(f) }
+
+// Lookup returns the workload with a container ID, or nil.
+func (dp *Manager) Lookup(id string) *Workload {
+	dp.mu.Lock()
+	defer dp.mu.Unlock()
+	return dp.workloads[id]
+}
+
+// Count returns the number of local workloads.
+func (dp *Manager) Count() int {
+	dp.mu.Lock()
+	defer dp.mu.Unlock()
+	return len(dp.workloads)
+}
+
+// Stop stops the goroutines of all workloads. Their rules stay active.
+func (dp *Manager) Stop() {
+	dp.endLife(errStopping)
+	done := make(chan struct{})
+	go func() { dp.routines.Wait(); close(done) }()
+	select {
+	case <-done:
+	case <-time.After(stopWait):
+		dp.log.Error("workloads do not end", "took", stopWait)
+		return
+	}
+	dp.writeShutdownState()
+}
+
+// Workloads lists the workloads of this node, by id.
+func (dp *Manager) Workloads() []*Workload {
+	dp.mu.Lock()
+	defer dp.mu.Unlock()
+	out := make([]*Workload, 0, len(dp.workloads))
+	for _, w := range dp.workloads {
+		out = append(out, w)
+	}
+	slices.SortFunc(out, func(a, b *Workload) int { return cmp.Compare(a.id, b.id) })
+	return out
+}
+
+// Find returns a workload of this node by id or namespace/name.
+func (dp *Manager) Find(name string) *Workload {
+	for _, w := range dp.Workloads() {
+		if w.id == name || w.String() == name {
+			return w
+		}
+	}
+	return nil
+}
+
+// OfPeer returns the local workload of a peer, or nil.
+func (dp *Manager) OfPeer(p identity.Peer) *Workload {
+	if p.Kind != identity.Pod || p.Workload == nil {
+		return nil
+	}
+	return dp.Lookup(p.Workload.ID)
+}
+
+// workloadByIfindex returns the workload whose veth has its host's end at ifindex.
+func (dp *Manager) workloadByIfindex(ifindex int) *Workload {
+	dp.mu.Lock()
+	defer dp.mu.Unlock()
+	return dp.byHost[ifindex]
+}
+
+func (dp *Manager) ServiceOf(w *Workload) identity.Service {
+	if me := dp.index.View().Workload(w.id); me != nil {
+		return me.Service
+	}
+	return identity.Service{}
+}

@@ -1,0 +1,145 @@
+package dataplane
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+)
+
+// round is the set of periodic checks that are due for a workload. Waking a goroutine costs more than most checks,
+// so one goroutine screens all workloads first.
+type round uint8
+
+const (
+	roundUsage round = 1 << iota // counters, sysctls and names are due
+	roundSweep                   // so are the rules
+)
+
+// rounds is what routineRounds remembers of a workload.
+type rounds struct {
+	seconds int   // since it came, with a start of its group's so that not all are due at once
+	due     round // not taken by its routine yet
+	busy    bool  // its routine was, when it should have looked
+	renamed bool  // a host's end of it has another name than is known
+	log     firewall.ReaderStats
+}
+
+// dueTogether is how many workloads are checked at once. Fewer cause more wakeups, more cause longer bursts.
+const dueTogether = 64
+
+// routineRounds screens all workloads every second until ctx ends.
+func (dp *Manager) routineRounds(ctx context.Context) error {
+	known, came, present, links := map[*Workload]*rounds{}, 0, folders{}, uint64(0)
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-aligned.Tick(PresenceEvery):
+		}
+		all := dp.Workloads()
+		present.last, present.now = present.now, map[string]time.Time{}
+		before := links
+		links = dp.host.LinkVersion()
+		names := links == 0 || links != before
+		for _, w := range all {
+			r := known[w]
+			if r == nil {
+				r = &rounds{seconds: came / dueTogether}
+				came++
+				known[w] = r
+			}
+			r.step(w, &present, names)
+		}
+		if len(known) > len(all) {
+			for w := range known {
+				select {
+				case <-w.done:
+					delete(known, w)
+				default:
+				}
+			}
+		}
+	}
+}
+
+// step advances one workload by a second and wakes it if a check is due.
+func (r *rounds) step(w *Workload, present *folders, names bool) {
+	r.seconds++
+	if r.seconds%int(UsageEvery/PresenceEvery) == 0 {
+		r.due |= roundUsage
+	}
+	if r.seconds%int(sweepEvery/PresenceEvery) == 0 {
+		r.due |= roundSweep
+	}
+	if r.due == 0 && !r.busy && r.quiet(w, present, names) {
+		return
+	}
+	select {
+	case w.rounds <- r.due:
+		r.due, r.busy = 0, false
+	default: // a second later, then
+		r.busy = true
+	}
+}
+
+// quiet cheaply checks that a workload is unchanged. names is set if interfaces may have been renamed.
+func (r *rounds) quiet(w *Workload, present *folders, names bool) bool {
+	if w.restless.Load() {
+		return false
+	}
+	record := w.Record()
+	if !present.same(filepath.Dir(record.NetNS)) {
+		var st unix.Stat_t
+		if unix.Stat(record.NetNS, &st) != nil || st.Ino != w.inode.Load() {
+			return false
+		}
+	}
+	if names || r.renamed {
+		r.renamed = slices.ContainsFunc(record.Interfaces, func(i store.Interface) bool {
+			if i.HostIndex == 0 {
+				return false
+			}
+			name, err := hostnet.InterfaceName(i.HostIndex)
+			return err == nil && name != i.Host
+		})
+		if r.renamed {
+			return false
+		}
+	}
+	w.mu.Lock()
+	reader := w.reader
+	w.mu.Unlock()
+	if reader == nil {
+		return true
+	}
+	now := reader.Stats()
+	same := now.Forged == r.log.Forged && now.Lost == r.log.Lost && now.Doubtful == r.log.Doubtful
+	r.log = now
+	return same
+}
+
+// folders caches the modification times of directories.
+type folders struct{ last, now map[string]time.Time }
+
+// same reports whether a directory is unchanged since the last round. It returns false for /proc, and for recent
+// changes, because timestamps are coarse.
+func (f *folders) same(path string) bool {
+	at, looked := f.now[path]
+	if !looked {
+		var st unix.Stat_t
+		if unix.Stat(path, &st) == nil && !strings.HasPrefix(path, "/proc/") {
+			at = time.Unix(st.Mtim.Unix())
+		}
+		f.now[path] = at
+	}
+	return !at.IsZero() && at.Equal(f.last[path]) && time.Since(at) > PresenceEvery
+}

@@ -1,0 +1,99 @@
+package dataplane
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+)
+
+const (
+	// probeKept is how long replies to a probe are recognized.
+	probeKept = firewall.UDPTimeout * time.Second
+	// probesKept limits the remembered probes, so that repeated traces cannot hide traffic.
+	probesKept = 64
+)
+
+// traces remembers trace probes, whose flow records are not workload behavior.
+type traces struct {
+	one sync.Mutex // held through a trace: there is one at a time on a node
+
+	mu   sync.Mutex
+	sent []sentProbe
+}
+
+func (t *traces) add(p firewall.Probe, clientPort uint16, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.sent) == probesKept {
+		t.sent = t.sent[1:]
+	}
+	t.sent = append(t.sent, sentProbe{p, clientPort, now.Add(probeKept)})
+}
+
+// mine reports whether a record is of a probe, or of an answer to one.
+func (t *traces) mine(r *flow.Record) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for len(t.sent) > 0 && r.Time.After(t.sent[0].until) {
+		t.sent = t.sent[1:]
+	}
+	for _, p := range t.sent {
+		if r.Protocol != p.Protocol || r.Event == flow.Usage {
+			continue
+		}
+		there := r.Client == p.Client && r.Server == p.Server && r.ClientPort == p.clientPort && (r.Port == p.Port || p.Protocol.IsICMP())
+		back := r.Client == p.Server && r.Server == p.Client && (r.ClientPort == p.Port && r.Port == p.clientPort || p.Protocol.IsICMP() && r.ClientPort == p.clientPort)
+		if there || back {
+			return true
+		}
+	}
+	return false
+}
+
+type sentProbe struct {
+	firewall.Probe
+	clientPort uint16
+	until      time.Time
+}
+
+// SendProbe runs one trace. The probe is registered before it is sent.
+func (dp *Manager) SendProbe(ctx context.Context, from, to *firewall.Namespace, p firewall.Probe) (port uint16, traced firewall.Traced, err error) {
+	dp.traces.one.Lock()
+	defer dp.traces.one.Unlock()
+	t, err := firewall.OpenTrace(from, to, p)
+	if err != nil {
+		return 0, traced, api.Errorf(api.BadRequest, "%v", err)
+	}
+	dp.traces.add(p, t.ClientPort, dp.now())
+	traced, err = t.Run(ctx)
+	if e := t.Close(); err == nil {
+		err = e
+	}
+	return t.ClientPort, traced, err
+}
+
+// NamespaceOf returns the open namespace of a local workload.
+func (dp *Manager) NamespaceOf(ctx context.Context, p identity.Peer) (*firewall.Namespace, error) {
+	w := dp.Find(resolve.EndName(p))
+	if w == nil {
+		return nil, api.Errorf(api.NotFound, "workload %q: none of that name runs on this node", resolve.EndName(p))
+	}
+	got := make(chan *firewall.Namespace, 1)
+	select {
+	case w.asks <- func(ns *firewall.Namespace) { got <- ns }:
+	case <-w.done:
+		return nil, api.Errorf(api.NotFound, "workload %s: %v", w, ErrWithdrawn)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if ns := <-got; ns != nil && w.Active().Valid {
+		return ns, nil
+	}
+	return nil, api.Errorf(api.NotReady, "workload %s: its rules are not active yet", w)
+}

@@ -1,0 +1,382 @@
+package dataplane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
+)
+
+const (
+	// PresenceEvery is the interval at which the path of a namespace is checked. The sockets of the daemon keep it
+	// alive, so no event reports that the runtime deleted it.
+	PresenceEvery = time.Second
+	// sweepEvery is the interval at which rules are verified without an event, and failed operations are retried.
+	sweepEvery = 30 * time.Second
+	// UsageEvery is the interval at which the counters of seen peers are read: several times in the lifetime of a
+	// set element (firewall.SeenTimeout), whose count is lost when it expires.
+	UsageEvery = hostnet.PollInterval
+)
+
+// nsHandle has the resources of a namespace. Only the goroutine of the workload uses it.
+type nsHandle struct {
+	ns          *firewall.Namespace
+	inode       uint64               // of the namespace
+	reader      *firewall.Reader     // nil: somebody else has the flow log
+	logReported firewall.ReaderStats // what was told of reader
+	logGap      bool                 // nobody read the flow log at some time since the counters were read
+	logTaken    bool                 // somebody else has it, and that was told
+	searched    time.Time            // when who has it was looked for
+	meter       *meter
+	sent        sent // by the workload
+	watch       *firewall.Watch
+	events      watchEvents // of watch
+	inspected   time.Time
+	answers     *dnsReader // nil: DNS answers are not read
+
+	beyond      bool          // the bound of entries was reached, and told
+	redirected  bool          // somebody rewrites what comes in
+	unannounced []unannounced // by time
+	basis       basis
+
+	masqueraded masqueraded
+}
+
+// routine owns the workload's namespace until ctx ends: the cause says whether the rules go.
+func (w *Workload) routine(ctx context.Context) {
+	defer close(w.done)
+	g := &nsHandle{events: watchEvents{events: make(chan *firewall.Event, tamperQueue)}}
+	defer w.release(ctx, g)
+	switch {
+	case w.adopted:
+		w.readVolume(g) // what is sent from now on counts
+	case w.Record().StartSeen:
+		g.sent.at = time.Now() // and nothing yet
+	}
+	var retry <-chan time.Time
+	w.Kick("start")
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-w.kicks:
+			retry = w.serve(ctx, g)
+		case <-retry:
+			retry = w.serve(ctx, g)
+		case f := <-w.asks:
+			f(g.ns)
+		case e := <-g.events.events:
+			w.onEvent(g, *e)
+		case <-g.events.due:
+			w.processEvents(g)
+		case due := <-w.rounds:
+			if !w.present(g) {
+				w.end(errHandedOver)
+				w.dp.withdraw(w, "its namespace is gone")
+				return
+			}
+			w.round(g, due)
+		}
+		w.inode.Store(g.inode)
+		w.restless.Store(g.ns == nil || g.reader == nil || g.events.again || len(g.unannounced) > 0)
+	}
+}
+
+// round runs the periodic checks.
+func (w *Workload) round(g *nsHandle, due round) {
+	w.reopenFlowLog(g)
+	w.alertUnannounced(g)
+	w.followHostEnds(g)
+	if g.events.again {
+		w.locate(g)
+	}
+	w.checkLog(g)
+	if due&roundUsage != 0 {
+		w.readUsage(g)
+		w.readVolume(g)
+		w.sweepNames(g)
+		w.poll(g)
+	}
+	if due&roundSweep != 0 {
+		g.basis.doubted = true
+		w.Kick("sweep")
+		if g.ns != nil {
+			w.sweep(g)
+		}
+	}
+}
+
+// serve reconciles once for all waiting requests and returns a retry timer if that failed.
+func (w *Workload) serve(ctx context.Context, g *nsHandle) <-chan time.Time {
+	w.mu.Lock()
+	waiters, cause, since, applied := w.waiters, w.cause, w.behind, w.state.applied
+	w.waiters, w.behind = nil, time.Time{}
+	w.mu.Unlock()
+	begin := time.Now()
+	err := w.reconcile(ctx, g, cause)
+	w.mu.Lock()
+	changed, updated := fmt.Sprint(w.state.err) != fmt.Sprint(err), w.state.applied != applied
+	w.state.err = err
+	if err != nil {
+		w.behind = since
+	}
+	if updated {
+		w.state.Update = [2]time.Time{begin, time.Now()}
+	}
+	w.mu.Unlock()
+	w.dp.netlinkErrors.Count(telemetry.NetlinkRules, err)
+	if updated {
+		w.dp.updates.Observe(time.Since(since).Seconds())
+	}
+	if changed {
+		w.report(err)
+	}
+	for _, answer := range waiters {
+		answer <- err // has room for one
+	}
+	if updated {
+		w.catchUp(g)
+	}
+	if err == nil && w.Active().Spec.IPv6Later {
+		w.Kick("IPv6")
+	}
+	if err != nil && ctx.Err() == nil && !errors.Is(err, errLimit) { // what is too much stays so until something changes
+		return time.After(routine.RetryEvery)
+	}
+	return nil
+}
+
+// report sets or clears the warning for a failed reconcile.
+func (w *Workload) report(err error) {
+	text := ""
+	if err != nil {
+		text = fmt.Sprintf("%s does not hold what policy says: %v", w, err)
+	}
+	w.dp.health.Warn("workload "+w.id, text)
+}
+
+// reconcile applies the current policies, identities and mode to the namespace if they differ from the active rules.
+func (w *Workload) reconcile(ctx context.Context, g *nsHandle, cause string) error {
+	state := w.dp.desired.Snapshot()
+	spec, err := w.desiredSpec(g, state)
+	if err != nil {
+		return err
+	}
+	spec.IPv6Later = g.ns == nil && w.startsWithout6(spec)
+	held := w.Active()
+	spec, beyond := w.applyLimit(spec, held)
+	w.reportLimit(g, beyond)
+	w.syncMasqueradeFilter(g, state, spec)
+	if held.Valid && held.Spec.Equal(spec) {
+		return beyond
+	}
+	rules, expected, opened := g.ns.Compile(spec), spec, g.ns == nil
+	if err := w.open(ctx, g, rules); err != nil {
+		return err
+	}
+	if opened {
+		defer w.openBeside(g).Wait() // before anybody hears that the rules are active
+		// What opening has found.
+		spec.Redirected, spec.NoQueue, spec.Sides = g.redirected, firewall.NoAnswerQueue(), desired.WithDenyActions(w.dp.cfg.OnDeny, spec.Sides)
+		if !spec.Equal(expected) {
+			rules = firewall.Compile(spec)
+		}
+	}
+	if err := w.followNames(ctx, g, spec); err != nil {
+		return err
+	}
+	begin := time.Now()
+	g.reader.Emptied() // now, or at any moment until it has been applied
+	defer g.reader.Emptied()
+	changes, err := g.ns.Apply(rules) // ends the connections that lose their right, too
+	if errors.Is(err, unix.E2BIG) {
+		spec.Redirected = !spec.Redirected
+		changes, err = w.applyAtCurrentHook(g, spec)
+	}
+	if err != nil {
+		return err
+	}
+	w.mu.Lock()
+	w.state.Spec, w.state.Valid, w.state.applied = spec, true, w.dp.now()
+	w.mu.Unlock()
+	if changes > 0 {
+		w.dp.counters.transactions.Add(1)
+	}
+	w.log.Debug("rules applied", "reason", cause, "mode", spec.Mode.String(), "count", changes, "took", time.Since(begin))
+	w.reportWarnings(g)
+	w.alertSeizures(g)
+	return beyond
+}
+
+// startsWithout6 reports whether no IPv6 packet of the workload can have come to be yet: its container has not started, and
+// it was given no address. The link-local one, which the kernel makes, is still being looked for elsewhere (RFC 4862, 5.4).
+func (w *Workload) startsWithout6(spec firewall.Spec) bool {
+	return !w.adopted && w.Record().StartSeen && len(spec.Sides.Egress.Names) == 0 &&
+		!slices.ContainsFunc(spec.Interfaces, func(i firewall.Interface) bool {
+			return i.Machine || slices.ContainsFunc(i.Addrs, netip.Addr.Is6)
+		})
+}
+
+// CatchUp does the work that an ADD need not wait for.
+func (w *Workload) catchUp(g *nsHandle) {
+	if err := w.openMeter(g); err != nil {
+		w.log.Warn("counters not read", "err", err)
+	}
+	if g.inspected.IsZero() {
+		w.inspect(g)
+	}
+}
+
+// reportWarnings reports limitations of the kernel or of the interfaces.
+func (w *Workload) reportWarnings(g *nsHandle) {
+	var own []string
+	for _, text := range g.ns.Warnings() {
+		if strings.HasPrefix(text, "this kernel") {
+			w.dp.health.Warn("kernel: "+text, text) // the same for all
+		} else {
+			own = append(own, text)
+		}
+	}
+	text := ""
+	if len(own) > 0 {
+		text = w.String() + ": " + strings.Join(own, "; ")
+	}
+	w.dp.health.Warn("interfaces "+w.id, text)
+	w.alertUnguarded(own)
+}
+
+// desiredSpec returns the specification of the desired rules.
+func (w *Workload) desiredSpec(g *nsHandle, state *desired.Snapshot) (firewall.Spec, error) {
+	view := w.dp.index.View()
+	me := view.Workload(w.id)
+	if me == nil {
+		return firewall.Spec{}, ErrWithdrawn
+	}
+	ifcs, err := w.interfaces()
+	if err != nil {
+		return firewall.Spec{}, err
+	}
+	for i := range ifcs {
+		for _, other := range slices.Concat(ifcs[:i], ifcs[i+1:]) {
+			for _, a := range other.Addrs {
+				if owner := view.OwnerFor(me, a); owner != nil && owner.ID == me.ID { // else somebody has it on the other network, too
+					ifcs[i].Others = append(ifcs[i].Others, a)
+				}
+			}
+		}
+	}
+	// DNS answers are always heard: hosts outside are known by their names, and who tells others much by
+	// the names that it asks for is found.
+	return firewall.Spec{Mode: state.ModeOf(resolve.PodPeer(me)), Sides: desired.WithDenyActions(w.dp.cfg.OnDeny, w.sides(g, state.SetOf(w.id), view, me)), Interfaces: ifcs,
+		Redirected: g.redirected, Resolvers: w.Resolvers(), AnswersClosed: w.dp.cfg.DropUnreadAnswers, Hear: true, NoQueue: firewall.NoAnswerQueue()}, nil
+}
+
+// open takes the namespace: the flow log first, so that the rules' first message finds a reader.
+// want is what will be applied, nil where that is not known.
+func (w *Workload) open(ctx context.Context, g *nsHandle, want *firewall.Ruleset) error {
+	if g.ns != nil {
+		return nil
+	}
+	r := w.Record()
+	reader, err := w.takeLog()
+	if err != nil && !errors.Is(err, unix.EPERM) { // rules do not wait for who reads the log
+		return err
+	}
+	ifcs, err := w.interfaces()
+	if err != nil {
+		return errors.Join(err, reader.Close())
+	}
+	ns, err := firewall.Open(firewall.Config{NetNS: r.NetNS, Interfaces: ifcs, Socket: w.dp.holder.takeUp(w.cookie),
+		Want: want, Left: w.dp.left.take(w.cookie), Untouched: w.dp.left.untouched, Guards: w.dp.hostGuards})
+	if err != nil {
+		return errors.Join(err, reader.Close())
+	}
+	w.dp.holder.used(w.cookie)
+	g.ns, g.inode = ns, 0
+	if reader == nil {
+		reader = w.freeLog(g)
+	}
+	if err := w.followLog(g, reader); err != nil {
+		g.ns = nil
+		return errors.Join(err, ns.Close(), reader.Close())
+	}
+	var st unix.Stat_t
+	if unix.Stat(r.NetNS, &st) == nil {
+		g.inode = st.Ino
+	}
+	if !w.adopted && r.StartSeen {
+		w.followRewriting(g) // the ADD has just looked at the rest, and nobody can have changed it
+	} else {
+		w.inspect(g)
+	}
+	return nil
+}
+
+// openBeside returns the socket to the holder and starts the watch, concurrently with the first rules. Both must
+// finish before the container starts.
+func (w *Workload) openBeside(g *nsHandle) *sync.WaitGroup {
+	var beside sync.WaitGroup
+	beside.Go(w.dp.giveToHolder(w.cookie, g.ns))
+	beside.Go(func() {
+		// Without a watch the rules hold all the same; the sweep finds what it would have told.
+		if err := w.openWatch(g); err != nil {
+			w.log.Error("namespace not watched", "err", err)
+		}
+	})
+	return &beside
+}
+
+// release releases the namespace, or takes the rules out of it.
+func (w *Workload) release(ctx context.Context, g *nsHandle) {
+	if g.ns == nil {
+		if errors.Is(context.Cause(ctx), errRemoved) {
+			// It was never opened, or the adoption failed: rules of a former daemon may be there.
+			if w.open(context.WithoutCancel(ctx), g, nil) == nil {
+				_ = w.openWatch(g) // its table goes, too
+			}
+		}
+		if g.ns == nil {
+			return
+		}
+	}
+	g.answers.close(w)
+	w.leaveLog(g)
+	w.readUsage(g) // what passed since the last time is not lost
+	var err error
+	if errors.Is(context.Cause(ctx), errRemoved) {
+		if g.watch != nil {
+			err = g.watch.Remove()
+		}
+		err = errors.Join(err, g.ns.Remove())
+		w.dp.dropFromHolder(w.cookie)
+	} else {
+		w.dp.leaves(w, g.ns)
+		err = g.ns.Close()
+	}
+	if err != nil {
+		w.log.Warn("namespace not released", "err", err)
+	}
+	if g.watch != nil {
+		if err := g.watch.Close(); err != nil {
+			w.log.Warn("watch not closed", "err", err)
+		}
+	}
+	if g.meter != nil {
+		if err := g.meter.Close(); err != nil {
+			w.log.Warn("counters not closed", "err", err)
+		}
+	}
+}

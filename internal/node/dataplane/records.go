@@ -1,0 +1,149 @@
+package dataplane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+)
+
+// storeDelay is how long workload changes are batched before they are stored.
+const storeDelay = 50 * time.Millisecond
+
+// unstored are the workloads whose records the store does not have yet.
+type unstored struct {
+	writing sync.Mutex // the store: what was due earlier is written earlier
+
+	mu   sync.Mutex
+	due  map[string]*store.Workload // by id; nil: forget it
+	some chan struct{}              // size 1
+}
+
+func (u *unstored) put(id string, r *store.Workload) {
+	u.mu.Lock()
+	u.due[id] = r
+	u.mu.Unlock()
+	select {
+	case u.some <- struct{}{}:
+	default:
+	}
+}
+
+func (u *unstored) take() map[string]*store.Workload {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	due := u.due
+	u.due = map[string]*store.Workload{}
+	return due
+}
+
+// giveBack keeps what could not be stored, unless something newer is due.
+func (u *unstored) giveBack(due map[string]*store.Workload) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for id, r := range due {
+		if _, newer := u.due[id]; !newer {
+			u.due[id] = r
+		}
+	}
+}
+
+// keep writes the copy of a record now and the store shortly after. It fails only if both fail.
+func (dp *Manager) keep(r store.Workload) error {
+	r.Boot, r.Unstored = store.BootID(), false
+	copied := dp.copies.Put(r)
+	dp.unstored.put(r.ID, &r)
+	if copied == nil {
+		return nil
+	}
+	err := dp.storeDue()
+	if err != nil {
+		dp.unstored.put(r.ID, nil)
+		err = errors.Join(err, copied)
+	}
+	return err
+}
+
+// forgetRecord deletes the copy and the stored record.
+func (dp *Manager) forgetRecord(w *Workload) {
+	dp.copies.Remove(w.cookie)
+	dp.unstored.put(w.id, nil)
+}
+
+// routineStore brings the store up to date until ctx ends, and then once more.
+func (dp *Manager) routineStore(ctx context.Context) {
+	defer dp.storeDue()
+	var again <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-dp.unstored.some:
+			select { // containers come in bursts
+			case <-time.After(storeDelay):
+			case <-ctx.Done():
+				return
+			}
+		case <-again:
+		}
+		again = nil
+		if dp.storeDue() != nil {
+			again = time.After(sweepEvery)
+		}
+	}
+}
+
+// storeDue writes pending records in one transaction. On failure they stay pending.
+func (dp *Manager) storeDue() error {
+	dp.unstored.writing.Lock()
+	defer dp.unstored.writing.Unlock()
+	due := dp.unstored.take()
+	if len(due) == 0 {
+		return nil
+	}
+	err := dp.store.ChangeWorkloads(due)
+	text := ""
+	if err != nil {
+		dp.unstored.giveBack(due)
+		text = fmt.Sprintf("%v; workloads are remembered in %s until it can be written, changes of policies are refused", err, dp.copies)
+	}
+	dp.health.Warn("store", text)
+	return err
+}
+
+// restoreNames loads the names learned under a previous daemon.
+func (w *Workload) restoreNames(n store.StoredNames) {
+	if n.Cookie == w.cookie {
+		w.names.Restore(n.Names, w.dp.now())
+	}
+	w.names.stored = w.names.Version()
+}
+
+// storeNames writes changed names and reports whether that succeeded.
+func (dp *Manager) storeNames() bool {
+	by := map[string]store.StoredNames{}
+	versions := map[*Workload]uint64{}
+	for _, w := range dp.Workloads() {
+		version := w.names.Version()
+		w.names.mu.Lock()
+		changed := version != w.names.stored
+		w.names.mu.Unlock()
+		if changed {
+			by[w.id], versions[w] = store.StoredNames{Cookie: w.cookie, Names: w.names.Known(true)}, version
+		}
+	}
+	if err := dp.store.PutNames(by); err != nil {
+		dp.health.Warn("names", fmt.Sprintf("learned DNS names are not stored: %v", err))
+		return false
+	}
+	dp.health.Warn("names", "")
+	for w, version := range versions {
+		w.names.mu.Lock()
+		w.names.stored = version
+		w.names.mu.Unlock()
+	}
+	return true
+}

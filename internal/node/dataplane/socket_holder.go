@@ -1,0 +1,129 @@
+package dataplane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/holder"
+)
+
+// holderClient gives the holder a copy of the nftables socket of each workload. While the copy exists, the container
+// cannot change its rules, even if the daemon is down.
+type holderClient struct {
+	client *holder.Client // nil: none is configured
+	away   atomic.Bool
+	mu     sync.Mutex
+	former map[string]*os.File // of the former daemon, until the workload takes it up
+}
+
+const (
+	// HolderWait is how long after the start a missing holder causes no warning.
+	HolderWait = 10 * time.Second
+	// holderEvery is the interval at which a missing holder is retried.
+	holderEvery = time.Second
+)
+
+func HolderKey(cookie uint64) string { return strconv.FormatUint(cookie, 10) }
+
+// openHolder fetches the sockets of the previous daemon.
+func (dp *Manager) openHolder() {
+	if dp.cfg.Holder == "" {
+		return
+	}
+	dp.holder.client = holder.New(dp.cfg.Holder)
+	var err error
+	dp.holder.former, err = dp.holder.client.List()
+	dp.warnHolder(err)
+}
+
+func (dp *Manager) warnHolder(err error) {
+	dp.holder.away.Store(err != nil)
+	text := ""
+	if err != nil && time.Since(dp.health.StartTime()) > HolderWait {
+		text = fmt.Sprintf("no holder at %s: while bulkheadd is away, root in a container with CAP_NET_ADMIN could remove the rules in its own namespace (guards stay active); run bulkheadd holder: %v",
+			dp.cfg.Holder, err)
+	}
+	dp.health.Warn("holder", text)
+}
+
+// takeUp returns the socket that the former daemon had in a namespace; nil: there is none. It is asked for
+// again if it was not used.
+func (h *holderClient) takeUp(cookie uint64) *os.File {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.former[HolderKey(cookie)]
+}
+
+// used releases the former daemon's socket: the namespace has its own copy.
+func (h *holderClient) used(cookie uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if f := h.former[HolderKey(cookie)]; f != nil {
+		_ = f.Close()
+		delete(h.former, HolderKey(cookie))
+	}
+}
+
+// giveToHolder copies a namespace's socket; send gives the copy to the holder.
+func (dp *Manager) giveToHolder(cookie uint64, ns *firewall.Namespace) (send func()) {
+	if dp.holder.client == nil || ns == nil {
+		return func() {}
+	}
+	file, err := ns.Hold()
+	return func() {
+		if err == nil {
+			err = errors.Join(dp.holder.client.Keep(HolderKey(cookie), file), file.Close())
+		}
+		dp.warnHolder(err)
+	}
+}
+
+// dropFromHolder tells the holder that a namespace's rules are gone.
+func (dp *Manager) dropFromHolder(cookie uint64) {
+	dp.holder.used(cookie)
+	if dp.holder.client == nil {
+		return
+	}
+	if err := dp.holder.client.Drop(HolderKey(cookie)); err != nil {
+		dp.warnHolder(err)
+	}
+}
+
+// sweepHolder reconciles the holder with the workloads. It may have restarted, and a stale socket keeps a namespace
+// alive.
+func (dp *Manager) sweepHolder(ctx context.Context) {
+	if dp.holder.client == nil || dp.lost {
+		return
+	}
+	held, err := dp.holder.client.List()
+	dp.warnHolder(err)
+	if err != nil {
+		return
+	}
+	for _, w := range dp.Workloads() {
+		name := HolderKey(w.cookie)
+		if f := held[name]; f != nil {
+			_ = f.Close()
+			delete(held, name)
+			continue
+		}
+		// One that ends meanwhile has nothing to hold.
+		_ = w.withNamespace(ctx, func(ns *firewall.Namespace) error {
+			dp.giveToHolder(w.cookie, ns)()
+			return nil
+		})
+	}
+	for name, f := range held {
+		_ = f.Close()
+		if err := dp.holder.client.Drop(name); err != nil {
+			dp.warnHolder(err)
+		}
+	}
+}

@@ -1,0 +1,53 @@
+package dataplane
+
+import (
+	"context"
+	"math"
+)
+
+// Sync reconciles all workloads, waits until they finish or ctx ends, and returns how many are up to date.
+func (dp *Manager) Sync(ctx context.Context, cause string) int {
+	return syncAll(ctx, cause, dp.Workloads())
+}
+
+// syncPeers reconciles the workloads affected by identity changes since a generation. wait waits for them.
+func (dp *Manager) syncPeers(cause string, since uint64) (wait func(context.Context)) {
+	peers := dp.concerned(since)
+	answers := wantAll(cause, peers)
+	return func(ctx context.Context) { awaitAll(ctx, peers, answers) }
+}
+
+// ReconcilePeers schedules a reconcile of the workloads affected by identity changes.
+func (dp *Manager) ReconcilePeers(cause string) {
+	for _, w := range dp.concerned(math.MaxUint64) {
+		w.Kick(cause)
+	}
+}
+
+func syncAll(ctx context.Context, cause string, all []*Workload) int {
+	return awaitAll(ctx, all, wantAll(cause, all))
+}
+
+func wantAll(cause string, all []*Workload) []<-chan error {
+	answers := make([]<-chan error, len(all))
+	for i, w := range all {
+		answers[i] = w.requestSync(cause)
+	}
+	return answers
+}
+
+func awaitAll(ctx context.Context, all []*Workload, answers []<-chan error) int {
+	held := 0
+	for i, w := range all {
+		select {
+		case err := <-answers[i]:
+			if err == nil {
+				held++
+			}
+		case <-w.done:
+		case <-ctx.Done():
+			return held
+		}
+	}
+	return held
+}

@@ -1,0 +1,288 @@
+package dataplane
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+)
+
+// ErrWithdrawn is returned to callers that wait for a workload that has ended.
+var ErrWithdrawn = errors.New("workload ended")
+
+// Workload is the network namespace of one local container. Its goroutine is the only writer of the rules; others
+// send it requests.
+type Workload struct {
+	dp     *Manager
+	log    *slog.Logger
+	id     string
+	cookie uint64
+
+	adopted bool // a former daemon had it
+
+	kicks chan struct{}                  // size 1: bursts fold
+	asks  chan func(*firewall.Namespace) // run by the routine; nil when it could not be opened
+	ctx   context.Context                // the routine's, ended by end or with the daemon's life
+	end   context.CancelCauseFunc
+	done  chan struct{} // closed when the routine has ended
+
+	untouched atomic.Pointer[untouched]
+
+	rounds   chan round    // size 1: what the routine is to look at
+	restless atomic.Bool   // the routine has something to look at every second
+	inode    atomic.Uint64 // of the namespace, 0: not open yet
+
+	names     names           // learned from DNS answers
+	questions alert.Questions // the listener's: one runs at a time
+	sockets   sockets         // asked for where a new connection comes in
+	asking    asking          // asked for where a datagram comes to a port of clients
+	rewirings atomic.Int32    // changes of its networks about which its engine is being asked
+	leaving   atomic.Int32    // DELs that wait for their turn; the runtime may go on meanwhile
+
+	mu       sync.Mutex
+	record   store.Workload
+	cause    string    // of the latest kick
+	behind   time.Time // since when something changed that the rules do not follow yet; zero: they do
+	waiters  []chan error
+	state    activeRules
+	reader   *firewall.Reader     // nil while the namespace is not open
+	places   map[string]place     // of the interfaces, by the name that CNI gave; replaced, never written to
+	found    map[string]time.Time // since when interfaces are known that no ADD told of
+	gaps     []string             // of its interfaces, that were told
+	attached time.Time            // when an ADD came last; zero: before this daemon started
+	formed   time.Time            // when the kernel changed its own addresses last
+	rewired  time.Time            // when an ADD or DEL changed its interfaces last
+
+	machines string // interfaces whose frames are taken before the namespace sees them, see followMachines
+}
+
+// activeRules describes the rules in the namespace of a workload.
+type activeRules struct {
+	Spec    firewall.Spec
+	Valid   bool // spec is active
+	applied time.Time
+	Update  [2]time.Time // from when to when the latest one took
+	err     error        // of the latest reconcile
+}
+
+// cause of a workload's end.
+var (
+	errStopping   = errors.New("the daemon stops") // rules stay
+	errHandedOver = errors.New("left")             // rules stay: another takes them over, or the kernel drops them
+	errRemoved    = errors.New("removed")          // rules go
+)
+
+func (w *Workload) String() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.record.Namespace + "/" + w.record.Name
+}
+
+// Record returns the current record. Callers must not modify its slices or maps.
+func (w *Workload) Record() store.Workload {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.record
+}
+
+func (w *Workload) replace(r store.Workload) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !slices.EqualFunc(announcedInterfaces(w.record), announcedInterfaces(r), func(a, b store.Interface) bool { return a.Name == b.Name && sameInterface(a, b) }) {
+		w.rewired = time.Now()
+	}
+	w.record = r
+}
+
+// Active returns the state of the applied rules.
+func (w *Workload) Active() activeRules {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.state
+}
+
+func (w *Workload) gateways() []netip.Addr { return w.Record().Gateways }
+
+// HasInterface reports whether the workload has an interface of that name.
+func (w *Workload) HasInterface(ifname string) bool {
+	return slices.ContainsFunc(w.Record().Interfaces, func(i store.Interface) bool { return i.Name == ifname })
+}
+
+// Kick asks for a reconcile and does not wait.
+func (w *Workload) Kick(cause string) {
+	w.mu.Lock()
+	w.cause = cause
+	if w.behind.IsZero() {
+		w.behind = time.Now()
+	}
+	w.mu.Unlock()
+	select {
+	case w.kicks <- struct{}{}:
+	default: // one is due already and will see what is new
+	}
+}
+
+// requestSync schedules a reconcile. The channel receives its result unless the workload ends.
+func (w *Workload) requestSync(cause string) <-chan error {
+	answer := make(chan error, 1)
+	w.mu.Lock()
+	w.waiters = append(w.waiters, answer)
+	w.mu.Unlock()
+	w.Kick(cause)
+	return answer
+}
+
+// sync asks for a reconcile and waits until it is active.
+func (w *Workload) sync(ctx context.Context, cause string) error {
+	return w.await(ctx, w.requestSync(cause))
+}
+
+// await waits for the result of a requested reconcile.
+func (w *Workload) await(ctx context.Context, answer <-chan error) error {
+	select {
+	case err := <-answer:
+		return err
+	case <-w.done:
+		return ErrWithdrawn
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// withNamespace runs f on the routine, which holds the namespace, and waits for it.
+func (w *Workload) withNamespace(ctx context.Context, f func(*firewall.Namespace) error) error {
+	answer := make(chan error, 1)
+	run := func(ns *firewall.Namespace) { answer <- f(ns) }
+	select {
+	case w.asks <- run:
+	case <-w.done:
+		return ErrWithdrawn
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	select {
+	case err := <-answer:
+		return err
+	case <-w.done:
+		return ErrWithdrawn
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// identity returns the workload for the index, which fills in missing labels, service and ports from the inventory.
+// If the Kubernetes API has the pod, only its labels count.
+func (w *Workload) identity(listed, inAPI bool) identity.Workload {
+	r := w.Record()
+	switch {
+	case inAPI:
+		r.Labels, listed = nil, true
+	case len(r.Labels) == 0 && !listed:
+		r.Labels = r.RuntimeLabels
+	}
+	me := identity.Workload{
+		ID: r.ID, Namespace: r.Namespace, Name: r.Name, Node: w.dp.cfg.Node, Labels: r.Labels,
+		Addrs: store.AddrsOf(r.Interfaces), Local: true, Source: identity.SourceCNI, Since: r.Since,
+	}
+	for _, i := range r.Interfaces {
+		for _, a := range i.Addrs {
+			if !i.Found && i.Network != "" {
+				if me.Networks == nil {
+					me.Networks = map[netip.Addr]string{}
+				}
+				me.Networks[a] = i.Network
+			}
+		}
+	}
+	if len(r.Labels) > 0 || !listed {
+		me.Service = identity.ServiceOfPod(r.Namespace, r.Name, identity.Owner{}, r.Labels, w.dp.cfg.LabelOrder)
+	}
+	return me
+}
+
+// interfaces is the record's interfaces as package firewall wants them.
+func (w *Workload) interfaces() ([]firewall.Interface, error) {
+	var out []firewall.Interface
+	w.mu.Lock()
+	stored, places, machines := w.record.Interfaces, w.places, strings.Fields(w.machines)
+	w.mu.Unlock()
+	for _, i := range stored {
+		p, looked := places[i.Name]
+		if looked && p.absent {
+			continue
+		}
+		mac, err := net.ParseMAC(i.MAC)
+		if err != nil && i.MAC != "" {
+			return nil, fmt.Errorf("interface %s: %w", i.Name, err)
+		}
+		ifc := firewall.Interface{Name: cmp.Or(p.name, i.Name), Host: i.Host, HostIndex: i.HostIndex, MAC: mac, Addrs: slices.Concat(i.Addrs, i.Formed),
+			Machine: slices.Contains(machines, i.Name)}
+		if i.HostIndex != 0 {
+			at := w.dp.host.RedirectOf(i.HostIndex)
+			ifc.Detour, ifc.Unseen = at.Detour, at.Unseen
+			if at.Unseen != "" {
+				ifc.Host, ifc.HostIndex = "", 0
+			}
+		}
+		out = append(out, ifc)
+	}
+	return out, nil
+}
+
+// Verify compares the rules in the kernel with the desired ones.
+func (w *Workload) Verify(ctx context.Context) error {
+	if err := w.sync(ctx, "check"); err != nil {
+		return err
+	}
+	return w.withNamespace(ctx, func(ns *firewall.Namespace) error {
+		if ns == nil {
+			return errors.New("not opened yet")
+		}
+		_, err := checkRules(ns)
+		return err
+	})
+}
+
+// present reports whether the workload's namespace is still at its path. While we hold it open its
+// inode is its own, so looking is enough; only where that differs is the cookie asked.
+func (w *Workload) present(g *nsHandle) bool {
+	r := w.Record()
+	var st unix.Stat_t
+	if g.ns != nil && unix.Stat(r.NetNS, &st) == nil && st.Ino == g.inode {
+		return true
+	}
+	cookie, err := netns.Cookie(r.NetNS)
+	return err == nil && cookie == r.Cookie
+}
+
+// ID returns the container ID.
+func (w *Workload) ID() string { return w.id }
+
+// Context returns a context that ends with the workload.
+func (w *Workload) Context() context.Context { return w.ctx }
+
+// Log returns a logger that names the workload.
+func (w *Workload) Log() *slog.Logger { return w.log }
+
+// Attached returns the time of the last ADD, or zero if that was before this daemon started.
+func (w *Workload) Attached() time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.attached
+}

@@ -1,0 +1,45 @@
+package desired
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+)
+
+// maxAuditText limits the bytes of policy text in one audit entry. Further texts are replaced by their hashes.
+const maxAuditText = 1 << 20
+
+// auditPlan returns the audit entry of a generation.
+func (st *State) auditPlan(ctx context.Context, p *Plan) *api.AuditEntry {
+	g := p.Change.Generation
+	e := st.audit.Entry(ctx, g.Cause)
+	e.Generation, e.Message = g.Number, g.Message
+	switch {
+	case p.Remote:
+		e.From, e.Who = "gossip", p.who
+	case g.Cause == CauseFiles:
+		e.From = "files"
+	}
+	room := maxAuditText
+	text := func(h *Policy) string {
+		if h == nil {
+			return ""
+		}
+		if room -= len(h.Text); room < 0 {
+			hash := store.HashOf(h.Text)
+			return fmt.Sprintf("sha256:%x", hash[:])
+		}
+		return h.Text
+	}
+	for _, x := range p.Diff {
+		if !x.of(store.SourceKubernetes) {
+			e.Changes = append(e.Changes, api.AuditChange{Name: x.String(), Before: text(x.before), After: text(x.After)})
+		}
+	}
+	for _, m := range g.Modes {
+		e.Changes = append(e.Changes, api.AuditChange{Name: modeName(m.Service), Before: modeText(m.Before), After: modeText(m.After)})
+	}
+	return e
+}

@@ -1,0 +1,184 @@
+package desired
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/auditing"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+)
+
+// SyncTimeout limits how long a change waits for all workloads to apply it.
+const SyncTimeout = 30 * time.Second
+
+// ErrSkip is returned by an edit or check function to abandon a change that is not needed.
+var ErrSkip = errors.New("change skipped")
+
+// Update commits and applies the plan that edit produces. If edit returns an error, nothing is changed.
+func (st *State) Update(ctx context.Context, cause string, edit func(*Plan) error) error {
+	st.change.Lock()
+	defer st.change.Unlock()
+	p := st.newPlan(cause)
+	if err := edit(p); err != nil {
+		return err
+	}
+	if err := p.finish(); err != nil {
+		return err
+	}
+	_, err := st.commitAndApply(ctx, p)
+	return err
+}
+
+// Apply commits and applies an API request, unless check rejects its plan. It also returns the records that
+// were sent to the cluster.
+func (st *State) Apply(ctx context.Context, r api.ApplyRequest, check func(*Plan) error) (api.ApplyResult, []gossip.Record, error) {
+	st.change.Lock()
+	defer st.change.Unlock()
+	if err := st.notPending(&r); err != nil {
+		return api.ApplyResult{}, nil, err
+	}
+	p, err := st.planRequest(r)
+	if err == nil {
+		err = check(p)
+	}
+	if err != nil {
+		return api.ApplyResult{}, nil, err
+	}
+	out := p.Result
+	if out.Workloads, err = st.commitAndApply(ctx, p); err != nil {
+		return api.ApplyResult{}, nil, err
+	}
+	out.Generation, out.Pending = st.Snapshot().Generation, st.PendingRow()
+	return out, p.Records, nil
+}
+
+// DryRun returns the plan of an API request without applying it.
+func (st *State) DryRun(r api.ApplyRequest) (*Plan, error) {
+	st.change.Lock()
+	defer st.change.Unlock()
+	return st.planRequest(r)
+}
+
+// Mirror activates changes to policies of the Kubernetes API, which have no generation because the API server stores
+// them. It returns nil if nothing changed. The caller synchronizes the workloads and then calls Mirrored.
+func (st *State) Mirror(edit func(*Plan)) (*Plan, error) {
+	st.change.Lock()
+	defer st.change.Unlock()
+	p := st.newPlan(store.SourceKubernetes)
+	edit(p)
+	if err := p.finish(); err != nil || len(p.Diff) == 0 {
+		return nil, err
+	}
+	st.makeCurrent(p)
+	if err := st.store.Commit(store.Change{Evidence: p.Change.Evidence}); err != nil {
+		st.log.Warn("evidence of removed shadows not deleted", "err", err)
+	}
+	return p, nil
+}
+
+// Mirrored records that the workloads have applied a plan from Mirror, with the delay of each changed object.
+func (st *State) Mirrored(p *Plan, begin time.Time, synced int, lags []time.Duration) {
+	for _, lag := range lags {
+		st.changes.Observe(lag.Seconds())
+	}
+	st.hooks.Applied(p, begin, synced)
+}
+
+// CommitEvidence stores the shadow evidence that collect returns. No change runs in between, so evidence that a
+// change has deleted is never written back.
+func (st *State) CommitEvidence(collect func() map[string]*store.Evidence) error {
+	st.change.Lock()
+	defer st.change.Unlock()
+	return st.store.Commit(store.Change{Evidence: collect()})
+}
+
+// commitAndApply commits a plan and then applies it, so that a full disk changes nothing. It returns how many workloads have
+// applied it. The caller holds the change lock.
+func (st *State) commitAndApply(ctx context.Context, p *Plan) (int, error) {
+	p.Planned = time.Now()
+	st.numberGeneration(ctx, p)
+	if err := st.commit(p); err != nil {
+		return 0, err
+	}
+	p.Stored = time.Now()
+	st.noteStored(p)
+	held := st.activate(ctx, p)
+	st.clearPending(p)
+	return held, nil
+}
+
+// numberGeneration assigns the next generation to a plan that changes something.
+func (st *State) numberGeneration(ctx context.Context, p *Plan) {
+	if g := p.Change.Generation; g != nil {
+		g.Number, g.Who = st.Snapshot().Generation+1, p.who
+		auditing.SetAuthor(ctx, g)
+		st.await(p)
+		p.Change.Audit = st.auditPlan(ctx, p)
+	}
+}
+
+// noteStored records that a plan is committed.
+func (st *State) noteStored(p *Plan) {
+	if g := p.Change.Generation; g != nil {
+		p.committed = g.Number
+		st.newest.Store(g.Time.UnixNano())
+	}
+	if p.Change.Pending != nil && *p.Change.Pending != nil {
+		st.setPending(*p.Change.Pending)
+	}
+}
+
+// clearPending clears the pending change. It runs after activation, so that a client that sees nothing pending sees
+// the result.
+func (st *State) clearPending(p *Plan) {
+	if p.Change.Pending != nil && *p.Change.Pending == nil {
+		st.setPending(nil)
+	}
+}
+
+// activate makes a plan current and returns how many workloads have applied it.
+func (st *State) activate(ctx context.Context, p *Plan) int {
+	st.makeCurrent(p)
+	begin := time.Now()
+	// Stored is active: a caller who hangs up does not keep it from the workloads.
+	limit := SyncTimeout
+	if p.confirm > 0 { // the deadline must find nobody waiting here
+		limit = min(limit, p.confirm)
+	}
+	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+	defer cancel()
+	held := st.hooks.Dataplane.Sync(wait, p.Cause)
+	st.changes.Observe(time.Since(p.Began).Seconds())
+	st.hooks.Applied(p, begin, held)
+	st.hooks.Replicator.MarkActive(p.Records, held == st.hooks.Dataplane.Count())
+	st.log.Info("change applied", "generation", st.Snapshot().Generation, "reason", p.Cause, "count", held, "took", time.Since(begin))
+	return held
+}
+
+// commit stores a plan in one transaction and publishes it to the cluster. On error nothing is changed anywhere.
+func (st *State) commit(p *Plan) error {
+	drafts, err := st.hooks.Replicator.Prepare(p)
+	if err != nil {
+		return err
+	}
+	if !p.Remote {
+		p.Records, p.Change.Said = drafts, drafts
+	}
+	if err := st.store.Commit(p.Change); err != nil {
+		return api.Errorf(api.Internal, "%v", err)
+	}
+	st.hooks.Replicator.Publish(drafts)
+	return nil
+}
+
+// makeCurrent publishes a plan as the current snapshot and notifies the subscribers.
+func (st *State) makeCurrent(p *Plan) {
+	st.alertExpired(p.Before, p.At)
+	st.installPlan(p)
+	for _, notify := range st.subscribers {
+		notify(p)
+	}
+}

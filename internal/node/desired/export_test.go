@@ -1,0 +1,8 @@
+package desired
+
+const MaxPolicies = maxPolicies
+
+var (
+	ExpireRules    = (*State).expireRules
+	ReloadPolicies = (*State).reloadPolicies
+)

@@ -1,0 +1,109 @@
+package desired
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/lastgood"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// reloadPolicies reads the policies' folder and applies what changed. A file that does not
+// parse, or names a policy that is held elsewhere, leaves its last good version active.
+func (st *State) reloadPolicies() {
+	st.change.Lock()
+	defer st.change.Unlock()
+	files, errs, err := st.policyFolder.Files()
+	if err != nil && !lastgood.DirAbsent(err, len(st.policyFiles.Good)) {
+		st.health.SetErrors(store.FolderPolicies, []error{fmt.Errorf("policyDir: %w; what it held stays active", err)})
+		return
+	}
+	next, changed := st.policyFiles.Read(files, st.Signing.parseFile)
+	if changed {
+		err = st.usePolicyFiles(next)
+	}
+	if err == nil || !changed {
+		st.policyFiles = next
+		err = nil
+	}
+	errs = append(errs, err)
+	for _, text := range next.Errors() {
+		errs = append(errs, errors.New(text))
+	}
+	st.health.SetErrors(store.FolderPolicies, slices.DeleteFunc(errs, func(err error) bool { return err == nil }))
+}
+
+// usePolicyFiles applies the folder's good files beside the API's policies.
+func (st *State) usePolicyFiles(files lastgood.Files[[]policy.Policy]) error {
+	p := st.newPlan(CauseFiles)
+	held, err := withFiles(p.Wanted, files, st.policyFiles, st.now())
+	if err != nil {
+		return fmt.Errorf("policyDir: %w; nothing was changed", err)
+	}
+	p.Wanted, p.Change.Files = held, files.Texts()
+	if err := p.finish(); err != nil {
+		return fmt.Errorf("policyDir: %w; nothing was changed", err)
+	}
+	if p.Change.Generation == nil && maps.EqualFunc(p.Change.Files, st.policyFiles.Texts(), bytes.Equal) {
+		return nil // a file that was refused is still refused
+	}
+	open, _ := st.Unisolated(p)
+	for _, text := range open {
+		st.log.Warn("policyDir opens a service", "reason", text)
+	}
+	_, err = st.commitAndApply(context.Background(), p)
+	return err
+}
+
+// withFiles merges the policies of files with those of other sources. A file that defines an existing policy is
+// refused and keeps its last valid version.
+func withFiles(held map[store.PolicyRef]Policy, files, before lastgood.Files[[]policy.Policy], now time.Time) (map[store.PolicyRef]Policy, error) {
+	for {
+		next := map[store.PolicyRef]Policy{}
+		for key, h := range held {
+			if h.From == store.SourceAPI || h.From == store.SourceKubernetes {
+				next[key] = h
+			}
+		}
+		again := false
+		for rank := range 3 {
+			for _, path := range files.Paths() {
+				if files.Rank(path, before) != rank {
+					continue
+				}
+				if err := addFile(next, held, path, files.Good[path].Value, now); err != nil && files.Refuse(path, before, err) {
+					again = true // with its last good version
+				}
+			}
+		}
+		switch {
+		case again:
+		case len(next) > maxPolicies:
+			return nil, fmt.Errorf("%d policies, bound %d", len(next), maxPolicies)
+		default:
+			return next, nil
+		}
+	}
+}
+
+func addFile(next, before map[store.PolicyRef]Policy, path string, list []policy.Policy, now time.Time) error {
+	for i := range list {
+		if other, taken := next[store.PolicyRefOf(&list[i])]; taken && other.From != path {
+			return fmt.Errorf("%s: %s is held by %s already; remove it from one of them", list[i].Source, store.PolicyRefOf(&list[i]), other.From)
+		}
+	}
+	for i := range list {
+		h := Policy{list[i], path, now}
+		if old, was := before[store.PolicyRefOf(&list[i])]; was && old.From == path && old.Text == h.Text {
+			h.Applied = old.Applied
+		}
+		next[store.PolicyRefOf(&list[i])] = h
+	}
+	return nil
+}

@@ -1,0 +1,77 @@
+package desired
+
+import (
+	"cmp"
+	"maps"
+
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// A quarantined workload can reach only its node and its resolvers, whatever the mode of its service.
+
+// quarantines maps workload IDs to the policies that replace theirs. It is immutable.
+type quarantines map[string]*policy.Set
+
+// QuarantineSet returns the policies of a quarantine. why appears in alerts and explanations.
+func QuarantineSet(namespace, why string) (*policy.Set, error) {
+	node, dns := policy.Peer{Network: "node"}, policy.Peer{Network: "dns"}
+	return policy.NewSet(policy.Policy{Kind: policy.KindPolicy, Namespace: namespace, Name: "quarantine", Spec: policy.Spec{
+		Reason:      why,
+		PolicyTypes: []networkingv1.PolicyType{networkingv1.PolicyTypeIngress, networkingv1.PolicyTypeEgress},
+		Ingress:     []policy.Rule{{Peers: []policy.Peer{node}}},
+		Egress:      []policy.Rule{{Peers: []policy.Peer{node, dns}}},
+	}})
+}
+
+// SetOf returns the policies that a workload's rules are made of.
+func (s *Snapshot) SetOf(id string) *policy.Set {
+	return cmp.Or(s.Quarantines[id], s.Policies.Set)
+}
+
+// QuarantinedPeer returns the set of a peer in quarantine, else nil.
+func (s *Snapshot) QuarantinedPeer(p identity.Peer) *policy.Set {
+	if p.Kind == identity.Pod && p.Workload != nil {
+		return s.Quarantines[p.Workload.ID]
+	}
+	return nil
+}
+
+// Decide evaluates a connection, including quarantines.
+func (s *Snapshot) Decide(view *identity.View, set *policy.Set, c policy.Connection) policy.Decision {
+	return s.QuarantinedDecision(view, c, set.Evaluate(view, c))
+}
+
+// QuarantinedDecision overrides the decision at each quarantined end.
+func (s *Snapshot) QuarantinedDecision(view *identity.View, c policy.Connection, out policy.Decision) policy.Decision {
+	if q := s.QuarantinedPeer(c.Client); q != nil {
+		out.Egress = q.EvaluateSide(view, c, policy.Egress)
+	}
+	if q := s.QuarantinedPeer(c.Server); q != nil {
+		out.Ingress = q.EvaluateSide(view, c, policy.Ingress)
+	}
+	out.Verdict = min(out.Egress.Verdict, out.Ingress.Verdict)
+	return out
+}
+
+// ModeOf is the mode that a peer's rules have.
+func (s *Snapshot) ModeOf(p identity.Peer) policy.Mode {
+	if s.QuarantinedPeer(p) != nil {
+		return policy.Enforce
+	}
+	return s.Modes.ModeOf(p)
+}
+
+// Quarantine sets the quarantine of a workload, or ends it if set is nil. The caller reconciles the workload.
+func (st *State) Quarantine(id string, set *policy.Set) {
+	st.swapSnapshot(func(s *Snapshot) {
+		next := quarantines{}
+		maps.Copy(next, s.Quarantines)
+		if next[id] = set; set == nil {
+			delete(next, id)
+		}
+		s.Quarantines = next
+	})
+}

@@ -1,0 +1,88 @@
+package desired_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+)
+
+// TestApplyAmong: policies are applied out of files that hold other objects, too; of none nothing is made.
+func TestApplyAmong(t *testing.T) {
+	now := time.Now()
+	d := nodetest.New(t, t.TempDir(), &now)
+	const others = "apiVersion: v1\nkind: Namespace\nmetadata: {name: shop}\n---\napiVersion: kyverno.io/v1\nkind: Policy\nmetadata: {name: x}\n"
+	apply := func(text string) (api.ApplyResult, error) {
+		return d.Query.Apply(t.Context(), api.ApplyRequest{Prune: true, Files: []api.File{{Name: "in.yaml", Data: text}}})
+	}
+	r, err := apply(others + "---\napiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {name: a, namespace: shop}\nspec: {podSelector: {}}\n")
+	if err != nil || len(r.Created) != 1 || r.Created[0] != "NetworkPolicy shop/a" {
+		t.Errorf("%+v, %v", r, err)
+	}
+	if _, err := apply(others); !api.HasCode(err, api.BadRequest) || !strings.Contains(err.Error(), "in.yaml: no policy in it; nothing was changed") {
+		t.Errorf("without a policy: %v", err)
+	}
+	if n := len(d.Desired.Snapshot().Policies.ByRef); n != 1 {
+		t.Errorf("%d policies are held, want the one of before", n)
+	}
+}
+
+// TestSelectionsOfNothing: a request that names nobody changes nothing, and is told why.
+func TestSelectionsOfNothing(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	d := nodetest.New(t, t.TempDir(), &now)
+	file := []api.File{fixture.Allowing("cart", "web")}
+	if _, err := d.Query.Apply(t.Context(), api.ApplyRequest{Files: file}); err != nil {
+		t.Fatal(err)
+	}
+	for _, row := range []struct {
+		r    api.ApplyRequest
+		want string
+	}{
+		{api.ApplyRequest{Mode: "enforce"}, "mode enforce of no service"},
+		{api.ApplyRequest{Mode: "enforce", Services: []string{}, Files: file}, "mode enforce of no service"},
+		{api.ApplyRequest{Mode: "enforce", Services: []string{""}}, `service "": want namespace/name`},
+		{api.ApplyRequest{Do: api.DoDelete}, "name policies"},
+	} {
+		if _, err := d.Query.Apply(t.Context(), row.r); !api.HasCode(err, api.BadRequest) || !strings.Contains(err.Error(), row.want) {
+			t.Errorf("%+v: %v, want %q", row.r, err, row.want)
+		}
+	}
+	if _, err := d.Query.Generate(t.Context(), "shpo", "", "native"); !api.HasCode(err, api.NotFound) || !strings.Contains(err.Error(), "did you mean shop?") {
+		t.Errorf("policies of a mistyped namespace: %v", err)
+	}
+	if _, err := d.Desired.Confirm(t.Context(), api.ConfirmRequest{}); !api.HasCode(err, api.Conflict) || !strings.Contains(err.Error(), "where it was applied") {
+		t.Errorf("confirmed on another node: %v", err)
+	}
+	if n := d.Desired.Snapshot().Generation; n != 1 {
+		t.Errorf("generation %d, want 1", n)
+	}
+}
+
+// TestPreviewWarns: a preview tells all that the change itself would warn of.
+func TestPreviewWarns(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	d := nodetest.New(t, t.TempDir(), &now)
+	f := fixture.Allowing("typo", "web")
+	f.Data = strings.Replace(f.Data, "app: cart", "app: crat", 1)
+	r := api.ApplyRequest{Files: []api.File{f}, Mode: "enforce"}
+	p, err := d.Query.Preview(t.Context(), r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	does, err := d.Query.Apply(t.Context(), r)
+	if err != nil || len(does.Warnings) == 0 {
+		t.Fatalf("%+v, %v", does, err)
+	}
+	for _, w := range does.Warnings {
+		if !slices.Contains(p.Warnings, w) {
+			t.Errorf("the preview does not tell: %s\nbut %q", w, p.Warnings)
+		}
+	}
+}

@@ -1,0 +1,157 @@
+package desired
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/lastgood"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Restore loads the stored modes and policies; addExternal adds the cached policies of the Kubernetes API. A stored
+// policy that does not parse is an error, because starting without it would open workloads that are closed now.
+func (st *State) Restore(addExternal func(map[store.PolicyRef]Policy) error) error {
+	if err := st.restoreModes(); err != nil {
+		return fmt.Errorf("restore modes: %w", err)
+	}
+	held, err := st.storedPolicies()
+	if err != nil {
+		return fmt.Errorf("restore policies: %w", err)
+	}
+	if err := addExternal(held); err != nil {
+		return fmt.Errorf("restore cached Kubernetes objects: %w", err)
+	}
+	if err := st.restorePolicyFolder(held); err != nil {
+		return fmt.Errorf("policyDir: %w", err)
+	}
+	return nil
+}
+
+func (st *State) restoreModes() error {
+	own, standard, err := st.store.Modes()
+	if err != nil {
+		return err
+	}
+	m := &Modes{Own: map[identity.Service]policy.Mode{}, Default: st.cfg.DefaultMode, spaces: st.cfg.NamespaceModes, index: st.index}
+	if standard != nil {
+		m.Default, m.DefaultSet = *standard, true
+	}
+	for name, mode := range own {
+		s, err := identity.ParseService(name)
+		if err != nil {
+			return err
+		}
+		m.Own[s] = mode
+	}
+	st.swapSnapshot(func(next *Snapshot) { next.Modes = m })
+	return nil
+}
+
+func (st *State) storedPolicies() (map[store.PolicyRef]Policy, error) {
+	stored, err := st.store.Policies()
+	if err != nil {
+		return nil, err
+	}
+	held := map[store.PolicyRef]Policy{}
+	for key, p := range stored {
+		s, err := store.ParsePolicyRef(key)
+		if err != nil {
+			return nil, err
+		}
+		restored, err := parseStored(s, p.File, p.Text)
+		if err != nil {
+			return nil, err
+		}
+		held[s] = Policy{restored, store.SourceAPI, p.Applied}
+	}
+	return held, nil
+}
+
+// RestorePending loads the pending change and reverts it if its deadline passed while no daemon was running.
+func (st *State) RestorePending() {
+	pending, err := st.store.Pending()
+	if err != nil {
+		st.health.Warn("pending", fmt.Sprintf("what waits for confirmation cannot be read: %v; what is active stays, see bulkhead policy history", err))
+		return
+	}
+	st.setPending(pending)
+	if pending != nil && timeLeft(pending, st.moment()) <= 0 {
+		st.undo(context.Background(), pending) // tried again later where it cannot be stored
+	}
+}
+
+// restoreClock loads the newest generation and the time of the last expiry check.
+func (st *State) restoreClock() error {
+	n, at, err := st.store.LastGeneration()
+	if err != nil {
+		return err
+	}
+	looked, err := st.store.Looked()
+	if err != nil {
+		return err
+	}
+	st.swapSnapshot(func(next *Snapshot) { next.Generation = n })
+	if !at.IsZero() {
+		st.newest.Store(at.UnixNano())
+	}
+	if looked.Before(at) {
+		looked = at
+	}
+	if looked.IsZero() {
+		looked = st.now()
+	}
+	st.expiryChecked.Store(looked.UnixNano())
+	return nil
+}
+
+// restorePolicyFolder publishes the given policies together with the stored files of policyDir.
+func (st *State) restorePolicyFolder(held map[store.PolicyRef]Policy) error {
+	if err := st.restoreClock(); err != nil {
+		return err
+	}
+	texts, err := st.store.Files(store.FolderPolicies)
+	if err != nil {
+		return err
+	}
+	before := lastgood.Restore(texts, parsePolicies)
+	was, err := withFiles(held, before, before, st.now())
+	if err != nil {
+		return err
+	}
+	rules, err := newPolicies(was, st.ExpiryNow())
+	if err != nil {
+		return err
+	}
+	st.swapSnapshot(func(next *Snapshot) { next.Policies = rules })
+	st.policyFiles = before
+	return nil
+}
+
+// LoadPolicyDir reads policyDir after Restore. Changes made while no daemon was running become a generation.
+func (st *State) LoadPolicyDir() (err error) {
+	before := st.policyFiles
+	next, changed := lastgood.Load(st.health, st.policyFolder, store.FolderPolicies, before, parsePolicies)
+	st.policyFiles = next
+	p := st.newPlan(CauseFiles)
+	if p.Wanted, err = withFiles(p.Wanted, next, before, st.now()); err != nil {
+		return err
+	}
+	if err := p.finish(); err != nil {
+		return err
+	}
+	if !changed && p.Change.Generation == nil {
+		return nil
+	}
+	p.Change.Files = next.Texts()
+	st.numberGeneration(context.Background(), p)
+	// A full disk must not keep the daemon from starting: the files themselves are there.
+	if err := st.store.Commit(p.Change); err != nil {
+		st.log.Error("last good files not stored", "dir", store.FolderPolicies, "err", err)
+	} else {
+		st.noteStored(p)
+	}
+	st.installPlan(p)
+	return nil
+}

@@ -1,0 +1,150 @@
+package desired
+
+import (
+	"fmt"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/sign"
+)
+
+// order is a Mode or Removal document in a request.
+type order struct {
+	sign.Order
+	text []byte
+	at   string // the file, for messages
+}
+
+// takeOrders extracts the orders from files and keeps the line numbers of the remaining documents.
+func takeOrders(files []api.File) ([]api.File, []order, error) {
+	var orders []order
+	out := make([]api.File, 0, len(files))
+	for _, f := range files {
+		rest, found, err := sign.Orders([]byte(f.Data))
+		if err != nil {
+			return nil, nil, fmt.Errorf("%s: %w", f.Name, err)
+		}
+		for _, o := range found {
+			orders = append(orders, order{o.Order, o.Text, f.Name})
+		}
+		out = append(out, api.File{Name: f.Name, Data: string(rest)})
+	}
+	return out, orders, nil
+}
+
+// applyOrders adds orders to the plan. wanted are the policies of the same request.
+func (p *Plan) applyOrders(orders []order, wanted map[store.PolicyRef]bool) error {
+	for _, o := range orders {
+		var err error
+		if o.Kind == sign.KindMode {
+			err = p.applyMode(o)
+		} else {
+			err = p.applyRemoval(o, wanted)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *Plan) applyRemoval(o order, wanted map[store.PolicyRef]bool) error {
+	s := refOfRemoval(&o.Order)
+	h, held := p.Wanted[s]
+	switch {
+	case wanted[s]:
+		return api.Errorf(api.BadRequest, "%s: %s is applied and removed by the same request", o.at, s)
+	case !held:
+		p.Result.Unchanged = append(p.Result.Unchanged, s.String())
+		return nil
+	case h.From != store.SourceAPI:
+		return api.Errorf(api.Conflict, "%s: %s is held by %s; remove it there", o.at, s, h.From)
+	}
+	delete(p.Wanted, s)
+	p.order(ClassPolicy, s.StoreKey(), o.text)
+	return nil
+}
+
+func (p *Plan) applyMode(o order) error {
+	name := serviceOfMode(&o.Order)
+	mode, err := policy.ParseMode(o.Mode)
+	if err != nil && o.Mode != sign.DefaultMode {
+		return api.Errorf(api.BadRequest, "%s: %v", o.at, err)
+	}
+	next := p.Modes.with([]identity.Service{}, policy.Learn) // a copy
+	switch service, bad := identity.ParseService(name); {
+	case name == AllServices && err == nil:
+		next.Default, next.DefaultSet = mode, true
+	case name == AllServices:
+		return api.Errorf(api.BadRequest, "%s: the mode of all services has no default", o.at)
+	case bad != nil:
+		return api.Errorf(api.BadRequest, "%s: %v", o.at, bad)
+	case err != nil:
+		delete(next.Own, service)
+	default:
+		next.Own[service] = mode
+	}
+	if len(next.Own) > maxModes {
+		return api.Errorf(api.BadRequest, "%d services with a mode of their own, bound %d", len(next.Own), maxModes)
+	}
+	p.Modes = next
+	p.order(ClassMode, name, o.text)
+	return nil
+}
+
+// order records the signed document that is replicated for a key.
+func (p *Plan) order(class, key string, text []byte) {
+	if p.Orders == nil {
+		p.Orders = map[gossip.ID][]byte{}
+	}
+	p.Orders[gossip.ID{Class: class, Key: key}] = text
+}
+
+// allow verifies the signatures of a finished plan. It rejects a version signed before the active one as a replay.
+func (s signing) allow(p *Plan) error {
+	if !s.Verifies() {
+		return nil
+	}
+	if p.confirm > 0 {
+		return api.Errorf(api.Denied, "a change that undoes itself would do so without a signature; try it as a shadow first (--shadow), and leave --confirm-within away")
+	}
+	for _, x := range p.Diff {
+		if err := s.allowPolicyRef(p, x); err != nil {
+			return Refusal(fmt.Errorf("%s: %w", x.PolicyRef, err))
+		}
+	}
+	if p.Change.Generation == nil {
+		return nil
+	}
+	for _, m := range p.Change.Generation.Modes {
+		value := p.Orders[gossip.ID{Class: ClassMode, Key: m.Service}]
+		if value == nil && m.After != nil {
+			value = []byte(m.After.String())
+		}
+		if _, err := s.checkMode(m.Service, value); err != nil {
+			return Refusal(err)
+		}
+	}
+	return nil
+}
+
+func (s signing) allowPolicyRef(p *Plan, x policyRefChange) error {
+	if x.After != nil && x.After.From != store.SourceAPI || x.After == nil && x.before.From != store.SourceAPI {
+		return nil // the watched folder's: judged when it was read
+	}
+	text := p.Orders[gossip.ID{Class: ClassPolicy, Key: x.StoreKey()}]
+	if x.After != nil {
+		text = []byte(x.After.Text)
+	}
+	rank, err := s.CheckPolicy(x.PolicyRef, text)
+	if err != nil || x.before == nil {
+		return err
+	}
+	if before, err := s.CheckPolicy(x.PolicyRef, []byte(x.before.Text)); err == nil && rank < before {
+		return gossip.ErrOutranked
+	}
+	return nil
+}

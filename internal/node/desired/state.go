@@ -1,0 +1,132 @@
+// Package desired owns the desired state of a node: policies, modes and quarantines. Readers take an immutable
+// [Snapshot]. Every change is a [Plan], which is committed to the store in one transaction before it is applied
+// (commit.go).
+package desired
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/folder"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/auditing"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/lastgood"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// State holds the current snapshot and serializes changes to it.
+type State struct {
+	cfg    *config.Config
+	log    *slog.Logger
+	now    func() time.Time
+	store  *store.Store
+	index  *identity.Index
+	alerts health.Alerter
+	health *health.Status
+	audit  *auditing.Log
+	hooks  Hooks
+
+	Signing     signing // immutable
+	changes     prometheus.Histogram
+	subscribers []func(*Plan)
+
+	// change is held from the planning of a change until it is active. Hooks and subscribers run under it.
+	change       sync.Mutex
+	policyFolder folder.Folder
+	policyFiles  lastgood.Files[[]policy.Policy]
+	undone       *Plan // reverts pending; active but not stored yet
+
+	// publishing serializes writers of current. A quarantine takes only this lock, so it never waits for a change.
+	publishing sync.Mutex
+	current    atomic.Pointer[Snapshot]
+
+	pending       atomic.Pointer[store.Pending] // the generation that awaits confirmation, or nil
+	confirms      chan struct{}                 // signals that pending changed
+	newest        atomic.Int64                  // time of the newest generation, in Unix nanoseconds
+	expiryChecked atomic.Int64                  // time of the last check for expired rules, in Unix nanoseconds
+	dirLint       atomic.Pointer[policyDirLint]
+}
+
+// Hooks are the calls into components that import this package.
+type Hooks struct {
+	Dataplane  Dataplane
+	Replicator Replicator
+	// Edges returns the learned edges. Their services count as known.
+	Edges func() []flow.Edge
+	// CheckPromotion returns an error unless the evidence of the shadows supports their promotion. If after is not
+	// zero it returns their evidence and what it lacks instead.
+	CheckPromotion func(policies *Policies, shadows []store.PolicyRef, after uint64) (evidence map[store.PolicyRef]*store.Evidence, missing []string, err error)
+	// Applied is called when the workloads have applied a plan, or the wait for them has timed out.
+	Applied func(p *Plan, begin time.Time, synced int)
+}
+
+// Dataplane applies the current snapshot to the local workloads.
+type Dataplane interface {
+	// Sync reconciles all workloads and returns how many are up to date.
+	Sync(ctx context.Context, cause string) int
+	// Count returns the number of workloads.
+	Count() int
+}
+
+// Replicator shares changes with other nodes. It does nothing on a single node.
+type Replicator interface {
+	// Prepare returns the records for a plan before it is committed. An error cancels the change.
+	Prepare(*Plan) ([]gossip.Record, error)
+	// Publish sends the records after the commit.
+	Publish([]gossip.Record)
+	// MarkActive records that they are active on this node, and whether all workloads have applied them.
+	MarkActive(records []gossip.Record, synced bool)
+}
+
+// Options are the dependencies of the [State].
+type Options struct {
+	Config *config.Config
+	Log    *slog.Logger
+	Now    func() time.Time
+	Store  *store.Store
+	Index  *identity.Index
+	Alerts health.Alerter
+	Health *health.Status
+	Audit  *auditing.Log
+}
+
+// New creates the State. Call Connect before using it.
+func New(o Options) *State {
+	st := &State{
+		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts, health: o.Health,
+		audit:        o.Audit,
+		policyFolder: folder.Folder{Dir: o.Config.PolicyDir, Log: o.Log},
+		confirms:     make(chan struct{}, 1),
+		changes: telemetry.Duration("bulkhead_policy_change_duration_seconds",
+			"Time from a change of policies or modes until it is in the kernel for all workloads of this node."),
+	}
+	st.Signing = newSigning(st.cfg.Cluster, st.alertUnsigned)
+	none, _ := newPolicies(map[store.PolicyRef]Policy{}, st.now()) // an empty set is always valid
+	st.current.Store(&Snapshot{Policies: none, Modes: &Modes{Default: st.cfg.DefaultMode, spaces: st.cfg.NamespaceModes, index: st.index}})
+	return st
+}
+
+// Connect sets the hooks.
+func (st *State) Connect(hooks Hooks) { st.hooks = hooks }
+
+// Subscribe registers a function that is called with each plan after it becomes the current snapshot and before the
+// workloads are synchronized. Call it before Run.
+func (st *State) Subscribe(f func(*Plan)) { st.subscribers = append(st.subscribers, f) }
+
+// Run watches policyDir, expires rules and reverts unconfirmed changes until ctx ends.
+func (st *State) Run(ctx context.Context) error {
+	watch := func(ctx context.Context) error { return st.policyFolder.Watch(ctx, st.reloadPolicies) }
+	return routine.Group(ctx, watch, st.routineExpiry, st.routineConfirm)
+}

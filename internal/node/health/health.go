@@ -1,0 +1,110 @@
+// Package health tracks the readiness of the daemon and the warnings and errors that `bulkhead status` shows.
+package health
+
+import (
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+)
+
+// Alerter receives the alerts that components raise. Send must not block.
+type Alerter interface{ Send(alert.Alert) }
+
+// Status is safe for concurrent use. It calls no other component, so it may be used under any lock.
+type Status struct {
+	log     *slog.Logger
+	unready atomic.Pointer[string] // why the daemon is not ready; nil if it is
+
+	mu       sync.Mutex
+	started  time.Time
+	errors   map[string][]string // rejected input, by source
+	warnings map[string]string   // reasons for reduced protection, by key
+}
+
+// New returns the status of a daemon that is not ready yet.
+func New(log *slog.Logger) *Status {
+	h := &Status{log: log, errors: map[string][]string{}, warnings: map[string]string{}}
+	h.SetUnready("the daemon is starting: it is applying the rules of existing workloads")
+	return h
+}
+
+// Start records when the daemon started.
+func (h *Status) Start(at time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.started = at
+}
+
+// StartTime returns when the daemon started.
+func (h *Status) StartTime() time.Time {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.started
+}
+
+// WhyUnready returns why the daemon is not ready, or "" if it is.
+func (h *Status) WhyUnready() string {
+	if why := h.unready.Load(); why != nil {
+		return *why
+	}
+	return ""
+}
+
+// Problems returns the current warnings and errors, sorted by key.
+func (h *Status) Problems() (warnings, errs []string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, key := range slices.Sorted(maps.Keys(h.warnings)) {
+		warnings = append(warnings, h.warnings[key])
+	}
+	for _, key := range slices.Sorted(maps.Keys(h.errors)) {
+		errs = append(errs, h.errors[key]...)
+	}
+	return warnings, errs
+}
+
+// SetErrors replaces the errors of one source and logs new ones.
+func (h *Status) SetErrors(about string, errs []error) {
+	texts := make([]string, 0, len(errs))
+	for _, err := range errs {
+		texts = append(texts, err.Error())
+	}
+	h.mu.Lock()
+	before := h.errors[about]
+	h.errors[about] = texts
+	h.mu.Unlock()
+	for _, text := range texts {
+		if !slices.Contains(before, text) {
+			h.log.Error("file refused", "dir", about, "err", text)
+		}
+	}
+}
+
+// Warn sets or, with an empty text, clears a warning of status, and logs it when it is new.
+func (h *Status) Warn(about, text string) {
+	h.mu.Lock()
+	before := h.warnings[about]
+	if text == "" {
+		delete(h.warnings, about)
+	} else {
+		h.warnings[about] = text
+	}
+	h.mu.Unlock()
+	if text != "" && text != before {
+		h.log.Warn("protection reduced", "reason", text)
+	}
+}
+
+// SetUnready sets why the daemon is not ready. The empty string means that it is ready.
+func (h *Status) SetUnready(why string) {
+	if why == "" {
+		h.unready.Store(nil)
+		return
+	}
+	h.unready.Store(&why)
+}

@@ -1,0 +1,59 @@
+package node
+
+import (
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/alerting"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/attach"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/delivery"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
+)
+
+// connect sets up every call that runs against the import order.
+func (n *Node) connect() {
+	// A flow record travels from the dataplane to observe, alerting and delivery.
+	n.Dataplane.Connect(dataplane.Hooks{
+		Flow:            n.Observer.HandleRecord,
+		Sent:            n.Observer.Sent,
+		Listed:          n.Inventory.Listed,
+		NetworksChanged: n.Attach.SyncNetworks,
+		Changed: func(id string) {
+			n.Cluster.WorkloadChanged(id)
+			n.Observer.WorkloadChanged(id)
+		},
+	})
+	n.Observer.Connect(observe.Hooks{
+		Cluster:          n.Cluster,
+		Counted:          n.Shadows.Count,
+		Report:           n.Alerting.Report,
+		ProtocolDetected: n.Alerting.ProtocolDetected,
+		Decided:          n.Alerting.AckDecided,
+	})
+	n.Alerting.Connect(alerting.Hooks{Preview: n.Query.ComparePlan, Sinks: []alert.Sink{n.Kubernetes}})
+	n.Delivery.Connect(delivery.Hooks{Alerts: n.Alerts.List.List})
+
+	// A policy change travels from desired to its subscribers, the dataplane and the cluster.
+	n.Desired.Connect(desired.Hooks{
+		Dataplane:      n.Dataplane,
+		Replicator:     n.Cluster,
+		Edges:          n.Observer.Edges,
+		CheckPromotion: n.Shadows.CheckPromotion,
+		Applied:        n.Tracing.Export,
+	})
+	n.Desired.Subscribe(n.Alerting.RememberChange)
+	n.Desired.Subscribe(n.Shadows.PoliciesChanged)
+	n.Desired.Subscribe(func(*desired.Plan) { n.Observer.LockBaselines() })
+
+	n.Attach.Connect(attach.Hooks{
+		AwaitPod:    n.Kubernetes.AwaitPod,
+		InInventory: n.Inventory.Lists,
+		NotifyNodes: n.Cluster.NotifyNodes,
+	})
+	n.Host.Connect(hostnet.Hooks{
+		AddrsChanged:    n.Dataplane.UpdateNodeAddrs,
+		InUse:           n.Dataplane.UsesHostEnd,
+		RedirectChanged: n.Dataplane.RedirectChanged,
+	})
+}

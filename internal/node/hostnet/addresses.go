@@ -1,0 +1,138 @@
+package hostnet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
+)
+
+// nodeAddrs lists the addresses of the daemon's own namespace, IPv6 link-local ones included: the
+// node probes its workloads from any of them. The link-local address of a bridge's port is left out:
+// the bridge speaks for it, and there is one for every workload.
+func nodeAddrs() ([]netip.Addr, error) {
+	links, err := firewall.NodeLinks()
+	if err != nil {
+		return nil, fmt.Errorf("links of this node: %w", err)
+	}
+	list, err := firewall.NodeAddrs()
+	if err != nil {
+		return nil, fmt.Errorf("addresses of this node: %w", err)
+	}
+	var out []netip.Addr
+	for _, a := range list {
+		if !(a.Is6() && a.IsLinkLocalUnicast() && links[a.Link].Port) {
+			out = append(out, a.Addr)
+		}
+	}
+	slices.SortFunc(out, netip.Addr.Compare)
+	return slices.Compact(out), nil
+}
+
+// addrBuffer is the kernel's buffer for changes of addresses, some 1,300 of them: a node may start hundreds of
+// containers at once. A variable for tests.
+var addrBuffer = 1 << 20
+
+// watchAddrs keeps the node's addresses in the index up to date until ctx ends.
+func (hn *Monitor) watchAddrs(ctx context.Context) error {
+	for {
+		err := hn.followAddrs(ctx)
+		if ctx.Err() != nil {
+			return nil
+		}
+		hn.netlinkErrors.Count(telemetry.NetlinkNode, err)
+		hn.log.Warn("addresses of this node are read again", "err", err)
+		select {
+		case <-time.After(routine.RetryEvery):
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// followAddrs watches addresses until ctx ends or events are lost.
+func (hn *Monitor) followAddrs(ctx context.Context) error {
+	events := make(chan netlink.AddrUpdate, 64)
+	done := make(chan struct{})
+	var lost error // of the library's goroutine, which then closes events
+	options := netlink.AddrSubscribeOptions{ErrorCallback: func(err error) { lost = err }, ReceiveBufferSize: addrBuffer, ReceiveBufferForceSize: true}
+	if err := netlink.AddrSubscribeWithOptions(events, done, options); err != nil {
+		return fmt.Errorf("watch this node's addresses: %w", err)
+	}
+	defer func() {
+		close(done)
+		for range events { // the library's goroutine ends when it sees done; it may be sending
+		}
+	}()
+	for read := true; ; { // at first, what changed before the subscription
+		if read {
+			if err := hn.RefreshAddrs(); err != nil {
+				return err
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case e, open := <-events:
+			select {
+			case <-time.After(addrRest):
+			case <-ctx.Done():
+				return nil
+			}
+			read = open && hn.changesNode(e)
+			for open && len(events) > 0 { // one look is enough for all of them
+				e, open = <-events
+				read = read || open && hn.changesNode(e)
+			}
+			if !open {
+				return fmt.Errorf("watch this node's addresses: %w", lost)
+			}
+		}
+	}
+}
+
+// addrRest is how long changes of addresses are gathered: a plugin first makes an interface, whose address the
+// kernel forms, and then puts it in a bridge.
+const addrRest = 20 * time.Millisecond
+
+// changesNode reports whether an event can change the addresses of the node. Most concern container links, and a
+// refresh lists all interfaces.
+func (hn *Monitor) changesNode(e netlink.AddrUpdate) bool {
+	a, ok := netip.AddrFromSlice(e.LinkAddress.IP)
+	a = a.Unmap()
+	hn.mu.Lock()
+	known := slices.Contains(hn.linkAddrs, a)
+	hn.mu.Unlock()
+	if !ok || !e.NewAddr || known {
+		return !ok || !e.NewAddr && known
+	}
+	if !a.Is6() || !a.IsLinkLocalUnicast() {
+		return true
+	}
+	link, err := netlink.LinkByIndex(e.LinkIndex)
+	if errors.As(err, &netlink.LinkNotFoundError{}) {
+		return false
+	}
+	return err != nil || link.Attrs().MasterIndex == 0
+}
+
+// RefreshAddrs reads the addresses of the node and calls the hook.
+func (hn *Monitor) RefreshAddrs() error {
+	addrs, err := nodeAddrs()
+	if err != nil {
+		return err
+	}
+	hn.mu.Lock()
+	hn.linkAddrs = addrs
+	hn.mu.Unlock()
+	hn.hooks.AddrsChanged()
+	return nil
+}

@@ -1,0 +1,135 @@
+package hostnet
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	vnetns "github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+)
+
+// ErrNotHere indicates that a container belongs to another node.
+var ErrNotHere = errors.New("no interface in its network namespace leads to this node")
+
+// RunningInterfaces describes the named interfaces of a namespace, or all that the host created, as a CNI request
+// would. Interfaces created inside the container are ignored.
+func RunningInterfaces(path string, names []string) ([]api.CNIInterface, error) {
+	ns, err := OpenNamespace(path)
+	if err != nil {
+		return nil, err
+	}
+	defer ns.Close()
+	links, _, err := linksFromHost(ns, names)
+	if err != nil {
+		return nil, err
+	}
+	inside, err := netlink.NewHandleAt(vnetns.NsHandle(ns.Fd()), unix.NETLINK_ROUTE)
+	if err != nil {
+		return nil, err
+	}
+	defer inside.Close()
+	var out []api.CNIInterface
+	for _, l := range links {
+		ifc := api.CNIInterface{Name: l.Attrs().Name}
+		if ifc.Gateways, err = gatewaysOf(inside, l); err != nil {
+			return nil, fmt.Errorf("routes of interface %s in %s: %w", ifc.Name, path, err)
+		}
+		out = append(out, ifc)
+	}
+	return out, nil
+}
+
+// linksFromHost lists the named interfaces of a namespace, or all that the host created. foreign names an active
+// interface that was created inside, such as a tunnel or a bridge.
+func linksFromHost(ns *os.File, names []string) (links []netlink.Link, foreign string, err error) {
+	node, err := netns.Open("/proc/thread-self/ns/net")
+	if err != nil {
+		return nil, "", err
+	}
+	defer node.Close()
+	inside, err := netlink.NewHandleAt(vnetns.NsHandle(ns.Fd()), unix.NETLINK_ROUTE)
+	if err != nil {
+		return nil, "", err
+	}
+	defer inside.Close()
+	id, err := inside.GetNetNsIdByFd(int(node.Fd()))
+	if err != nil {
+		return nil, "", err
+	}
+	links, err = RetryDump(func() ([]netlink.Link, error) {
+		foreign = ""
+		return LinksOf(ns, func(l netlink.Link) bool {
+			a := l.Attrs()
+			wanted := slices.Contains(names, a.Name) || len(names) == 0 && madeByHost(l, id)
+			if !wanted && !madeByHost(l, id) && a.Flags&(net.FlagUp|net.FlagLoopback) == net.FlagUp {
+				foreign = a.Name
+			}
+			return wanted
+		})
+	})
+	return links, foreign, err
+}
+
+// madeByHost reports whether an interface is linked to the node, whose namespace ID is given, or is a moved device.
+func madeByHost(l netlink.Link, node int) bool {
+	a := l.Attrs()
+	return node >= 0 && a.NetNsID == node || l.Type() == "device" && a.Flags&net.FlagLoopback == 0
+}
+
+// gatewaysOf are the next hops of an interface's default routes.
+func gatewaysOf(inside *netlink.Handle, l netlink.Link) ([]string, error) {
+	routes, err := RetryDump(func() ([]netlink.Route, error) { return inside.RouteList(l, netlink.FAMILY_ALL) })
+	var out []string
+	for _, r := range routes {
+		if r.Gw != nil && (r.Dst == nil || r.Dst.IP.IsUnspecified()) {
+			out = append(out, r.Gw.String())
+		}
+	}
+	return out, err
+}
+
+// LinksOf lists the links of a namespace that fit, one by one: root in the container may have made any number.
+func LinksOf(ns *os.File, fits func(netlink.Link) bool) (links []netlink.Link, err error) {
+	s, err := nl.GetNetlinkSocketAt(vnetns.NsHandle(ns.Fd()), vnetns.None(), unix.NETLINK_ROUTE)
+	if err != nil {
+		return nil, err
+	}
+	defer s.Close()
+	ask := nl.NewNetlinkRequest(unix.RTM_GETLINK, unix.NLM_F_DUMP)
+	ask.Sockets = map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: {Socket: s}}
+	ask.AddData(nl.NewIfInfomsg(unix.AF_UNSPEC))
+	var odd error
+	err = ask.ExecuteIter(unix.NETLINK_ROUTE, unix.RTM_NEWLINK, func(m []byte) bool {
+		l, err := netlink.LinkDeserialize(nil, m)
+		if err != nil {
+			odd = err
+		} else if fits(l) {
+			links = append(links, l)
+		}
+		return err == nil
+	})
+	return links, errors.Join(err, odd)
+}
+
+// ForeignInterface names an interface that was made in a container, if there is one: frames of others may come by it.
+// The guard drops what does not have the container's own addresses, in every mode.
+func ForeignInterface(path string) (string, error) {
+	ns, err := OpenNamespace(path)
+	if err != nil {
+		return "", err
+	}
+	defer ns.Close()
+	links, foreign, err := linksFromHost(ns, nil)
+	if err == nil && len(links) == 0 {
+		err = ErrNotHere
+	}
+	return foreign, err
+}

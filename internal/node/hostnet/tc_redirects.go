@@ -1,0 +1,211 @@
+package hostnet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	vnetns "github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+)
+
+// tcRedirect describes at which hook the frames of a host interface can be filtered, or why they cannot.
+type tcRedirect struct {
+	firewall.Detour
+	Unseen string
+}
+
+// tcRedirects caches redirects by ifindex. Traffic control runs before nftables, so a redirect bypasses the guard.
+type tcRedirects struct {
+	mu sync.Mutex
+	of map[int]tcRedirect
+}
+
+// RedirectOf returns the redirect of a host interface, inspecting it on first use.
+func (hn *Monitor) RedirectOf(index int) tcRedirect {
+	hn.redirects.mu.Lock()
+	defer hn.redirects.mu.Unlock()
+	now, known := hn.redirects.of[index]
+	if !known {
+		now = hn.inspectHostEnd(index)
+		hn.redirects.of[index] = now
+	}
+	return now
+}
+
+func (hn *Monitor) inspectHostEnd(index int) tcRedirect {
+	now, err := findRedirect(index)
+	if err != nil && !errors.As(err, &netlink.LinkNotFoundError{}) {
+		hn.log.Warn("not known whether frames are redirected before the guard", "interface", index, "err", err)
+	}
+	return now
+}
+
+// findRedirect detects programs and filters that take frames before the ingress hook of an interface.
+func findRedirect(index int) (tcRedirect, error) {
+	link, err := netlink.LinkByIndex(index)
+	if err != nil {
+		return tcRedirect{}, err
+	}
+	a := link.Attrs()
+	unseen := func(format string, args ...any) (tcRedirect, error) {
+		return tcRedirect{Unseen: fmt.Sprintf("is not guarded on the node: %s on %s takes its frames before the guard", fmt.Sprintf(format, args...), a.Name)}, nil
+	}
+	if a.Xdp != nil && a.Xdp.Attached {
+		return unseen("an XDP program")
+	}
+	programs, err := firewall.IngressPrograms(index)
+	if err != nil {
+		return tcRedirect{}, err
+	}
+	if programs > 0 {
+		return unseen("a BPF program (tcx)")
+	}
+	filters, err := RetryDump(func() ([]netlink.Filter, error) { return netlink.FilterList(link, netlink.HANDLE_MIN_INGRESS) })
+	if err != nil {
+		return tcRedirect{}, err
+	}
+	shaped := false
+	for _, f := range filters {
+		if f.Type() == "bpf" {
+			return unseen("a BPF program (tc)")
+		}
+		for _, to := range redirects(f) {
+			other, err := netlink.LinkByIndex(to)
+			if err != nil || other.Type() != "ifb" {
+				return unseen("a tc redirect")
+			}
+			shaped = true
+		}
+	}
+	if !shaped {
+		return tcRedirect{}, nil
+	}
+	if a.MasterIndex == 0 {
+		return tcRedirect{Detour: firewall.ToRouting}, nil
+	}
+	if master, err := netlink.LinkByIndex(a.MasterIndex); err != nil || master.Type() != "bridge" {
+		return unseen("a tc redirect")
+	}
+	return tcRedirect{Detour: firewall.ToBridge}, nil
+}
+
+// redirects are the interfaces that a filter of traffic control sends frames to.
+func redirects(f netlink.Filter) (out []int) {
+	var actions []netlink.Action
+	switch f := f.(type) {
+	case *netlink.U32:
+		actions = f.Actions
+	case *netlink.MatchAll:
+		actions = f.Actions
+	case *netlink.Flower:
+		actions = f.Actions
+	}
+	for _, a := range actions {
+		if m, ok := a.(*netlink.MirredAction); ok && (m.MirredAction == netlink.TCA_EGRESS_REDIR || m.MirredAction == netlink.TCA_INGRESS_REDIR) {
+			out = append(out, m.Ifindex)
+		}
+	}
+	return out
+}
+
+// watchRedirects watches traffic control on the node until ctx ends.
+func (hn *Monitor) watchRedirects(ctx context.Context) error {
+	changes, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_TC)
+	if err != nil {
+		return fmt.Errorf("watch traffic control: %w", err)
+	}
+	defer changes.Close()
+	defer context.AfterFunc(ctx, changes.Close)()
+	if err := changes.SetReceiveTimeout(&unix.Timeval{Sec: int64(PollInterval / time.Second)}); err != nil {
+		return fmt.Errorf("watch traffic control: %w", err)
+	}
+	for looked := time.Now(); ctx.Err() == nil; {
+		messages, _, err := changes.Receive()
+		if ctx.Err() != nil {
+			break
+		}
+		if err != nil && !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EINTR) {
+			hn.refreshRedirects(nil) // some changes were lost
+			continue
+		}
+		if time.Since(looked) >= PollInterval {
+			looked = time.Now()
+			hn.followPrograms()
+		}
+		touched := map[int]bool{}
+		for _, m := range messages {
+			if len(m.Data) >= nl.SizeofTcMsg {
+				touched[int(nl.DeserializeTcMsg(m.Data).Ifindex)] = true
+			}
+		}
+		if len(touched) > 0 {
+			hn.refreshRedirects(touched)
+		}
+	}
+	return nil
+}
+
+// followPrograms inspects interfaces that have BPF programs or had a redirect.
+func (hn *Monitor) followPrograms() {
+	if !hn.ReadLinks() {
+		return
+	}
+	links := hn.links.Load().Of
+	touched := map[int]bool{}
+	hn.redirects.mu.Lock()
+	for index, was := range hn.redirects.of {
+		link, there := links[index]
+		programs, err := firewall.IngressPrograms(index)
+		touched[index] = was != tcRedirect{} || !there || link.XDP || programs > 0 || err != nil
+	}
+	hn.redirects.mu.Unlock()
+	hn.refreshRedirects(touched)
+}
+
+// refreshRedirects inspects the touched interfaces, or all if touched is nil, and reports changes.
+func (hn *Monitor) refreshRedirects(touched map[int]bool) {
+	hn.redirects.mu.Lock()
+	defer hn.redirects.mu.Unlock()
+	for index, was := range hn.redirects.of {
+		if touched != nil && !touched[index] {
+			continue
+		}
+		if !hn.hooks.InUse(index) {
+			delete(hn.redirects.of, index)
+			continue
+		}
+		if now := hn.inspectHostEnd(index); now != was {
+			hn.redirects.of[index] = now
+			hn.hooks.RedirectChanged(index)
+		}
+	}
+}
+
+// IngressTaken lists the interfaces of a namespace with traffic control for what comes in, one by one: root in the
+// container may have made any number.
+func IngressTaken(ns *os.File) (map[int]bool, error) {
+	s, err := nl.GetNetlinkSocketAt(vnetns.NsHandle(ns.Fd()), vnetns.None(), unix.NETLINK_ROUTE)
+	if err != nil {
+		return nil, err
+	}
+	defer s.Close()
+	ask := nl.NewNetlinkRequest(unix.RTM_GETQDISC, unix.NLM_F_DUMP)
+	ask.Sockets = map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: {Socket: s}}
+	ask.AddData(&nl.TcMsg{Family: nl.FAMILY_ALL})
+	out := map[int]bool{}
+	err = ask.ExecuteIter(unix.NETLINK_ROUTE, unix.RTM_NEWQDISC, func(m []byte) bool {
+		if msg := nl.DeserializeTcMsg(m); msg.Parent == netlink.HANDLE_INGRESS { // clsact has the same
+			out[int(msg.Ifindex)] = true
+		}
+		return true
+	})
+	return out, err
+}

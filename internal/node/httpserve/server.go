@@ -1,0 +1,139 @@
+// Package httpserve runs the TCP listeners of the daemon: metrics and probes, and the shared service map.
+package httpserve
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
+)
+
+// Server serves the configured addresses.
+type Server struct {
+	cfg       *config.Config
+	log       *slog.Logger
+	now       func() time.Time
+	registry  prometheus.Gatherer
+	health    *health.Status
+	dataplane *dataplane.Manager
+}
+
+// Options are the dependencies of the [Server].
+type Options struct {
+	Config    *config.Config
+	Log       *slog.Logger
+	Now       func() time.Time
+	Metrics   prometheus.Gatherer
+	Health    *health.Status
+	Dataplane *dataplane.Manager
+}
+
+// New creates the Server.
+func New(o Options) *Server {
+	return &Server{
+		cfg: o.Config, log: o.Log, now: o.Now, registry: o.Metrics, health: o.Health, dataplane: o.Dataplane,
+	}
+}
+
+// Run serves until ctx ends. The service map sends its API calls to backend.
+func (sv *Server) Run(ctx context.Context, backend http.Handler) {
+	routine.All(ctx, sv.routineMetrics, func(ctx context.Context) { sv.routineUI(ctx, backend) })
+}
+
+const (
+	// metricsTimeout limits a request from its first byte to the last of the answer.
+	metricsTimeout = 10 * time.Second
+	// maxConcurrentScrapes limits those that are gathered at the same time.
+	maxConcurrentScrapes = 4
+	// maxFromHost and maxProbing bound connections: of one address, and of all.
+	maxFromHost = 32
+	maxProbing  = 512
+)
+
+// routineMetrics answers Prometheus and probes until ctx ends.
+func (sv *Server) routineMetrics(ctx context.Context) {
+	if sv.cfg.Metrics == "" {
+		return
+	}
+	sv.keepListening(ctx, "metrics", "metrics and probes are not answered", string(sv.cfg.Metrics), func() (*http.Server, error) {
+		return &http.Server{Handler: sv.metricsHandler(), ReadTimeout: metricsTimeout, WriteTimeout: metricsTimeout, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10}, nil
+	})
+}
+
+// keepListening serves on an address until ctx ends. A failure, such as a port in use, only sets a warning and is
+// retried.
+func (sv *Server) keepListening(ctx context.Context, key, fails, at string, server func() (*http.Server, error)) {
+	for ctx.Err() == nil {
+		s, err := server()
+		if err == nil {
+			err = sv.listenOnce(ctx, key, at, s)
+		}
+		text := ""
+		if err != nil {
+			text = fmt.Sprintf("%s: %v", fails, err)
+		}
+		sv.health.Warn(key, text)
+		select {
+		case <-time.After(routine.RetryEvery):
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (sv *Server) listenOnce(ctx context.Context, key, at string, s *http.Server) error {
+	l, err := net.Listen("tcp", at)
+	if err != nil {
+		return err
+	}
+	sv.health.Warn(key, "")
+	ended := make(chan struct{})
+	stop := context.AfterFunc(ctx, func() {
+		defer close(ended)
+		wait, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		_ = s.Shutdown(wait)
+		_ = s.Close()
+	})
+	l = &limitedListener{Listener: l, open: map[netip.Addr]int{}}
+	if s.TLSConfig != nil {
+		err = s.ServeTLS(l, "", "")
+	} else {
+		err = s.Serve(l)
+	}
+	if !errors.Is(err, http.ErrServerClosed) {
+		stop()
+		return err
+	}
+	<-ended
+	return nil
+}
+
+// metricsHandler serves metrics, liveness and readiness.
+func (sv *Server) metricsHandler() http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", promhttp.HandlerFor(sv.registry, promhttp.HandlerOpts{MaxRequestsInFlight: maxConcurrentScrapes, Timeout: metricsTimeout / 2}))
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
+		// Who has hung holds the lock that this takes: then nobody answers, and a restart helps.
+		fmt.Fprintf(w, "ok: %d workloads\n", sv.dataplane.Count())
+	})
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+		if why := sv.health.WhyUnready(); why != "" {
+			http.Error(w, why, http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, "ok")
+	})
+	return mux
+}

@@ -1,0 +1,202 @@
+// Package kubesync feeds Kubernetes objects into the identity index and the desired state. [API] watches an API
+// server, and [Inventory] reads manifests from inventoryDir.
+package kubesync
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/version"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/kube/live"
+)
+
+const (
+	// apiWait limits how long the start waits for the API server, and an ADD for its pod object. Cached objects apply
+	// meanwhile.
+	apiWait = 5 * time.Second
+	// apiStoreEvery is the interval at which objects are cached in the store.
+	apiStoreEvery = time.Second
+)
+
+// API mirrors the objects of an API server. A nil API has no objects.
+type API struct {
+	cfg       *config.Config
+	log       *slog.Logger
+	now       func() time.Time
+	store     *store.Store
+	index     *identity.Index
+	health    *health.Status
+	desired   *desired.State
+	dataplane *dataplane.Manager
+	inventory *Inventory
+
+	source *live.Source
+
+	recorder *live.Recorder // of Events at pods
+
+	mu       sync.Mutex
+	pods     map[string]podObject    // by namespace/name
+	objects  map[string]*live.Object // all others that are no policies, by objectKey
+	policies map[string]*live.Object // that changed and are not active yet, by objectKey; nil: gone
+	hurry    func()                  // ends the wait for workloads; nil: nobody waits
+	working  bool                    // some are being applied
+	refused  map[string]*live.Object // policies that somebody else holds
+	wrong    map[string]string       // by objectKey: what is not as it should be
+	verdicts map[string]verdict      // on policies, that are not written yet
+	warned   map[string]string       // Events that were written of policies, by objectKey
+	uids     map[string]string       // of policies, by objectKey
+
+	findings         map[string]string // what lint found in policies, by objectKey
+	findingsReported map[string]string // and what of that was written as an Event
+	lintDue          time.Time         // zero: nothing changed since lint looked
+
+	unstored map[string][]byte // by objectKey; nil: gone
+	news     chan struct{}     // closed and made again with every change, for those who wait for one
+	lag      time.Duration     // of the latest policy: from the API server's word until it was active
+
+	changed chan struct{} // size 1: policies has something
+}
+
+type podObject struct {
+	uid  string
+	here bool // it runs on this node
+}
+
+// objectKey is an object's place in the store: "pods/shop/web-0".
+func objectKey(kind live.Kind, namespace, name string) string {
+	return string(kind) + "/" + live.Key(namespace, name)
+}
+
+// APIOptions are the dependencies of the [API].
+type APIOptions struct {
+	Config    *config.Config
+	Log       *slog.Logger
+	Now       func() time.Time
+	Store     *store.Store
+	Index     *identity.Index
+	Health    *health.Status
+	Desired   *desired.State
+	Dataplane *dataplane.Manager
+	Inventory *Inventory
+}
+
+// NewAPI creates the API, or returns nil if none is configured.
+func NewAPI(o APIOptions) *API {
+	if o.Config.Kubernetes == nil {
+		return nil
+	}
+	k := &API{
+		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, health: o.Health, desired: o.Desired,
+		dataplane: o.Dataplane, inventory: o.Inventory,
+		pods: map[string]podObject{}, objects: map[string]*live.Object{}, policies: map[string]*live.Object{},
+		refused: map[string]*live.Object{}, wrong: map[string]string{}, verdicts: map[string]verdict{},
+		warned: map[string]string{}, uids: map[string]string{}, unstored: map[string][]byte{},
+		news: make(chan struct{}), changed: make(chan struct{}, 1),
+	}
+	k.inventory.kubernetes = k
+	return k
+}
+
+// Open loads the credentials for the API server.
+func (k *API) Open() (err error) {
+	if k == nil {
+		return nil
+	}
+	c := k.cfg.Kubernetes
+	k.source, err = live.New(live.Config{Kubeconfig: c.Kubeconfig, InCluster: c.InCluster, LabelOrder: k.cfg.LabelOrder, Agent: "bulkheadd/" + version.Program()}, k, k.log)
+	if err == nil {
+		k.recorder = k.source.Recorder(k.cfg.Node)
+	}
+	return err
+}
+
+// Run follows the API server until ctx ends.
+func (k *API) Run(ctx context.Context) {
+	if k == nil {
+		return
+	}
+	routine.All(ctx, k.source.Run, k.routinePolicies, k.routineStore, k.routineReport)
+	k.recorder.Close()
+}
+
+// CatchUp waits a limited time until the objects of the API server are applied.
+func (k *API) CatchUp(ctx context.Context) {
+	if k == nil {
+		return
+	}
+	begin := time.Now()
+	if !k.await(ctx, func() bool { return k.source.Status().Synced }) {
+		k.log.Warn("starts with what the Kubernetes API said last", "took", time.Since(begin), "err", k.source.Status().Why)
+	}
+}
+
+// await waits until a condition is true and no policy is queued. It gives up after apiWait or when the API server is
+// unreachable.
+func (k *API) await(ctx context.Context, holds func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, apiWait)
+	defer cancel()
+	for {
+		k.mu.Lock()
+		news, idle := k.news, len(k.policies) == 0 && !k.working
+		k.mu.Unlock()
+		if idle && holds() {
+			return true
+		}
+		look := time.NewTimer(50 * time.Millisecond) // how the source stands changes without news
+		select {
+		case <-news:
+		case <-look.C:
+		case <-ctx.Done():
+			return false
+		}
+		look.Stop()
+		if s := k.source.Status(); !s.Reached && s.Asked {
+			return false
+		}
+	}
+}
+
+// NoObject is logged when an ADD continues without the pod object.
+const NoObject = "the Kubernetes API has not told of this pod yet; what its runtime says of it counts until then"
+
+// AwaitPod waits for the object of a new pod and reports whether it exists. It does not wait if uid is empty, as it
+// is outside Kubernetes.
+func (k *API) AwaitPod(ctx context.Context, pod, uid string) bool {
+	if k == nil || uid == "" {
+		return k.lists(pod)
+	}
+	is := func() bool {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		return k.pods[pod] == podObject{uid: uid, here: true}
+	}
+	if begin := time.Now(); !k.await(ctx, func() bool { return is() || k.source.Refused(live.Pods) }) {
+		k.log.Warn(NoObject, "workload", pod, "took", time.Since(begin))
+	}
+	return is()
+}
+
+// lists reports whether the API server has a pod of this node by that name.
+func (k *API) lists(pod string) bool {
+	if k == nil {
+		return false
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.pods[pod].here
+}
+
+// notifyLocked wakes all waiters.
+func (k *API) notifyLocked() {
+	close(k.news)
+	k.news = make(chan struct{})
+}

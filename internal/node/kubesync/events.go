@@ -1,0 +1,116 @@
+package kubesync
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/kube/live"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// The result of a policy is written as an Event and, for the native kind, as status. All nodes compute the same
+// result, so each waits a random time and skips the write if another node was first.
+
+// reportJitter is the period over which nodes spread their writes.
+const reportJitter = 5 * time.Second
+
+// verdict is the result to report for a policy.
+type verdict struct {
+	object *live.Object
+	wrong  string // empty: it could be read
+	due    time.Time
+}
+
+// queueVerdictLocked queues the result for a policy.
+func (k *API) queueVerdictLocked(key string, o *live.Object) {
+	k.uids[key] = o.UID
+	k.lintWithinLocked(lintSoon)
+	wrong := k.wrong[key]
+	said := o.Kind != live.Policies || o.Accepted || o.Refused && wrong != ""
+	if delete(k.verdicts, key); said && (wrong == "" || k.warned[key] == wrong) {
+		return
+	}
+	k.verdicts[key] = verdict{o, wrong, time.Now().Add(rand.N(reportJitter))}
+}
+
+// routineReport writes verdicts until ctx ends.
+func (k *API) routineReport(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-aligned.Tick(time.Second):
+		}
+		k.mu.Lock()
+		var due []string
+		for key, v := range k.verdicts {
+			if time.Now().After(v.due) {
+				due = append(due, key)
+			}
+		}
+		k.mu.Unlock()
+		for _, key := range due {
+			if ctx.Err() == nil {
+				k.writeVerdict(key)
+			}
+		}
+		k.lint()
+		k.source.CheckRights(ctx)
+	}
+}
+
+// writeVerdict writes one result and schedules a retry if that fails.
+func (k *API) writeVerdict(key string) {
+	k.mu.Lock()
+	v, still := k.verdicts[key]
+	delete(k.verdicts, key)
+	k.mu.Unlock()
+	if !still {
+		return
+	}
+	o := v.object
+	var err error
+	if v.wrong != "" {
+		err = k.source.WarnOnce(live.Reference{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name, UID: o.UID}, "PolicyNotAsWritten", v.wrong)
+	}
+	if o.Kind == live.Policies {
+		err = errors.Join(err, k.source.Accept(o, v.wrong))
+	}
+	if err != nil && !apierrors.IsNotFound(err) { // else there is nobody to tell of
+		k.mu.Lock()
+		if _, newer := k.verdicts[key]; !newer {
+			v.due = time.Now().Add(time.Minute)
+			k.verdicts[key] = v
+		}
+		k.mu.Unlock()
+		return
+	}
+	k.mu.Lock()
+	if k.warned[key] = v.wrong; v.wrong == "" {
+		delete(k.warned, key)
+	}
+	k.mu.Unlock()
+}
+
+// Send records a denied connection as an Event on the local pods involved.
+func (k *API) Send(a alert.Alert) error {
+	if k == nil || a.Kind != alert.DeniedBy || a.Verdict != policy.Deny {
+		return nil
+	}
+	for _, pod := range []string{a.Client.Workload, a.Server.Workload} {
+		k.mu.Lock()
+		p := k.pods[pod]
+		k.mu.Unlock()
+		if namespace, name, ok := strings.Cut(pod, "/"); ok && p.here {
+			k.recorder.Warn(live.Reference{Kind: live.Pods, Namespace: namespace, Name: name, UID: p.uid}, "ConnectionDenied", a.Reason)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,102 @@
+package kubesync
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/kube/live"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/lint"
+)
+
+const (
+	// lintSoon is the delay before a changed policy is linted, so that pods deployed with it can start.
+	lintSoon = 5 * time.Second
+	// lintLater is how long after a pod or Service changed.
+	lintLater = time.Minute
+)
+
+// lintWithinLocked schedules a lint run unless an earlier one is due.
+func (k *API) lintWithinLocked(wait time.Duration) {
+	if due := time.Now().Add(wait + rand.N(reportJitter)); k.lintDue.IsZero() || due.Before(k.lintDue) {
+		k.lintDue = due
+	}
+}
+
+// lint checks the policies of the API server for typos and writes an Event for each finding.
+func (k *API) lint() {
+	k.mu.Lock()
+	due := !k.lintDue.IsZero() && time.Now().After(k.lintDue)
+	if due {
+		k.lintDue = time.Time{}
+	}
+	k.mu.Unlock()
+	if !due {
+		return
+	}
+	var list []policy.Policy
+	names := map[string]store.PolicyRef{}
+	for s, h := range k.desired.Snapshot().Policies.ByRef {
+		if h.From == store.SourceKubernetes && len(list) < desired.MaxLinted {
+			list = append(list, h.Policy)
+			names[h.Policy.Key().String()] = s
+		}
+	}
+	set, err := policy.NewSet(list...)
+	if err != nil {
+		k.log.Error("policies of the Kubernetes API not checked", "err", err)
+		return
+	}
+	found := map[string]string{}
+	for _, f := range lint.Check(set, k.index.View(), lint.Options{Strict: true, Bound: 1}) { // rules are not compared
+		key := policyKey(names[f.Policy])
+		if slices.Contains(desired.TypoChecks, f.Check) && found[key] == "" {
+			found[key] = fmt.Sprintf("%s: %s; %s", f.Path, f.Message, f.Fix)
+		}
+	}
+	k.mu.Lock()
+	told, uids := k.findingsReported, maps.Clone(k.uids)
+	k.findings, k.findingsReported = found, map[string]string{}
+	k.mu.Unlock()
+	for _, s := range names {
+		key := policyKey(s)
+		if found[key] == "" {
+			continue
+		}
+		var err error
+		if told[key] != found[key] {
+			k.log.Warn("policy has a slip", "policy", s.String(), "err", found[key])
+			err = k.source.WarnOnce(live.Reference{Kind: kindOf(s), Namespace: s.Namespace, Name: s.Name, UID: uids[key]}, "PolicyNotAsMeant", found[key])
+		}
+		k.mu.Lock()
+		if err == nil {
+			k.findingsReported[key] = found[key]
+		} else {
+			k.lintWithinLocked(lintLater)
+		}
+		k.mu.Unlock()
+	}
+}
+
+// LintWarnings lists what lint found, for status.
+func (k *API) LintWarnings() []string {
+	if k == nil {
+		return nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var out []string
+	for _, key := range slices.Sorted(maps.Keys(k.findings)) {
+		if len(out) < desired.MaxReported {
+			kind, name, _ := strings.Cut(key, "/")
+			out = append(out, live.Kind(kind).One()+" "+name+": "+k.findings[key])
+		}
+	}
+	return out
+}

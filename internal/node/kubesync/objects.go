@@ -1,0 +1,245 @@
+package kubesync
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/kube/live"
+)
+
+// Put adds or updates an object.
+func (k *API) Put(o *live.Object) {
+	if o.Kind.HoldsPolicies() {
+		k.queue(map[string]*live.Object{objectKey(o.Kind, o.Namespace, o.Name): o})
+	} else if k.take(o) {
+		k.use(o.Kind)
+	}
+}
+
+// Delete removes an object.
+func (k *API) Delete(kind live.Kind, namespace, name string) {
+	if kind.HoldsPolicies() {
+		k.queue(map[string]*live.Object{objectKey(kind, namespace, name): nil})
+	} else {
+		k.drop(kind, live.Key(namespace, name))
+		k.use(kind)
+	}
+}
+
+// Replace replaces all objects of a kind.
+func (k *API) Replace(kind live.Kind, all []*live.Object) {
+	there := make(map[string]*live.Object, len(all))
+	for _, o := range all {
+		there[objectKey(kind, o.Namespace, o.Name)] = o
+	}
+	if kind.HoldsPolicies() {
+		for _, key := range k.heldOf(kind) {
+			if there[key] == nil {
+				there[key] = nil
+			}
+		}
+		k.queue(there)
+		return
+	}
+	changed := false
+	for _, name := range k.namesOf(kind) {
+		if there[string(kind)+"/"+name] == nil {
+			k.drop(kind, name)
+			changed = true
+		}
+	}
+	for _, o := range all {
+		changed = k.take(o) || changed
+	}
+	if changed {
+		k.use(kind)
+	}
+}
+
+// take records an object and reports whether it changed.
+func (k *API) take(o *live.Object) bool {
+	key := objectKey(o.Kind, o.Namespace, o.Name)
+	if o.Kind == live.Pods && !k.takePod(o) {
+		return false
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if o.Kind != live.Pods {
+		if old := k.objects[key]; old != nil && bytes.Equal(old.Data, o.Data) {
+			return false
+		}
+		k.objects[key] = o
+		k.noteLocked(key, o.Wrong)
+	}
+	k.unstored[key] = o.Data
+	return true
+}
+
+// drop forgets an object.
+func (k *API) drop(kind live.Kind, name string) {
+	if kind == live.Pods {
+		k.dropPod(name)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	key := string(kind) + "/" + name
+	k.unstored[key] = nil
+	delete(k.objects, key)
+	delete(k.wrong, key)
+}
+
+// noteLocked records the error of an object for the status.
+func (k *API) noteLocked(key string, err error) {
+	delete(k.wrong, key)
+	if err != nil {
+		k.wrong[key] = err.Error()
+	}
+}
+
+// NamesOf lists the known objects of a kind.
+func (k *API) namesOf(kind live.Kind) []string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var out []string
+	if kind == live.Pods {
+		for name := range k.pods {
+			out = append(out, name)
+		}
+	}
+	for key := range k.objects {
+		if name, is := strings.CutPrefix(key, string(kind)+"/"); is {
+			out = append(out, name)
+		}
+	}
+	return out
+}
+
+// use applies changed objects to the index and the workloads.
+func (k *API) use(kind live.Kind) {
+	if kind != live.Pods {
+		k.inventory.updateIndex()
+	}
+	k.mu.Lock()
+	k.notifyLocked()
+	k.lintWithinLocked(lintLater)
+	k.mu.Unlock()
+	k.dataplane.ReconcilePeers(string(kind))
+}
+
+// takePod updates a pod in the index and reports whether it changed.
+func (k *API) takePod(o *live.Object) bool {
+	k.mu.Lock()
+	was := k.pods[o.Key()]
+	now := podObject{uid: o.UID, here: o.Pod.Node == k.cfg.Node}
+	k.mu.Unlock()
+	if was.here && !now.here {
+		k.leave(o.Key())
+	}
+	changed := k.index.Upsert(o.Pod)
+	k.mu.Lock()
+	k.pods[o.Key()] = now
+	k.mu.Unlock()
+	if now.here && !was.here {
+		k.announce(o.Key())
+	}
+	return changed || was != now
+}
+
+// dropPod takes a pod out of the index.
+func (k *API) dropPod(name string) {
+	k.mu.Lock()
+	was := k.pods[name]
+	k.mu.Unlock()
+	if was.here {
+		k.leave(name)
+	}
+	k.mu.Lock()
+	delete(k.pods, name)
+	k.mu.Unlock()
+	if was.here {
+		k.announce(name)
+	}
+	k.index.Withdraw(podID(name), identity.SourceKube)
+}
+
+// podID is how the index knows the pods of the API.
+func podID(name string) string { return "pod:" + name }
+
+// leave copies the labels of a deleted pod object to its workload, so that policies keep selecting it.
+func (k *API) leave(pod string) {
+	w := k.dataplane.Find(pod)
+	if w == nil {
+		return
+	}
+	k.dataplane.Update(w, "labels", func(r *store.Workload) bool {
+		me := k.index.View().Workload(w.ID())
+		if me != nil {
+			r.Labels, r.RuntimeLabels = nil, maps.Clone(me.Labels)
+		}
+		return me != nil
+	})
+}
+
+// announce updates the identity of a workload whose pod object was added or deleted.
+func (k *API) announce(pod string) {
+	if w := k.dataplane.Find(pod); w != nil {
+		k.dataplane.Announce(w)
+	}
+}
+
+// describe adds the namespaces, nodes and Services of the API server.
+func (k *API) describe(spaces map[string]identity.Labels, nodes map[string]identity.NodeInfo, services map[string]identity.KubeService) {
+	if k == nil {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	behind := map[string][]identity.Endpoint{}
+	for _, key := range slices.Sorted(maps.Keys(k.objects)) {
+		switch o := k.objects[key]; o.Kind {
+		case live.Namespaces:
+			spaces[o.Name] = o.Labels
+		case live.Nodes:
+			nodes[o.Name] = o.Node
+		case live.Services:
+			services[o.Key()] = o.Service
+		case live.EndpointSlices:
+			key := live.Key(o.Namespace, o.Endpoints.Service)
+			behind[key] = append(behind[key], o.Endpoints.List...)
+		}
+	}
+	for key, list := range behind {
+		if s, known := services[key]; known && len(s.Selector) == 0 {
+			s.Endpoints = list
+			services[key] = s
+		}
+	}
+}
+
+// RemovedNode reports whether the API server has the Node object of this node but not of the other.
+func (k *API) RemovedNode(this, other string) bool {
+	if k == nil {
+		return false
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.objects[objectKey(live.Nodes, "", this)] != nil && k.objects[objectKey(live.Nodes, "", other)] == nil
+}
+
+// NodeCreated is when a node's object was made; zero: there is none.
+func (k *API) NodeCreated(name string) time.Time {
+	if k == nil {
+		return time.Time{}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if o := k.objects[objectKey(live.Nodes, "", name)]; o != nil {
+		return o.Made
+	}
+	return time.Time{}
+}

@@ -1,0 +1,233 @@
+package kubesync
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/kube/live"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const (
+
+	// refusedEvery is the interval at which policies that conflict with another source are retried.
+	refusedEvery = 10 * time.Second
+	// apiSettle limits how long the rollout of a policy is measured.
+	apiSettle = 10 * time.Second
+)
+
+// queue queues changed policies.
+func (k *API) queue(changed map[string]*live.Object) {
+	k.mu.Lock()
+	maps.Copy(k.policies, changed)
+	if k.hurry != nil {
+		k.hurry()
+	}
+	for key, o := range changed {
+		if k.unstored[key] = nil; o != nil {
+			k.unstored[key] = o.Data
+		}
+	}
+	k.mu.Unlock()
+	select {
+	case k.changed <- struct{}{}:
+	default: // who works on them will see these
+	}
+}
+
+// routinePolicies applies queued policies in batches until ctx ends.
+func (k *API) routinePolicies(ctx context.Context) {
+	again := time.NewTicker(refusedEvery)
+	defer again.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-again.C:
+			k.mu.Lock()
+			refused := maps.Clone(k.refused)
+			k.mu.Unlock()
+			if len(refused) == 0 {
+				continue
+			}
+			k.queue(refused)
+		case <-k.changed:
+		}
+		k.mu.Lock()
+		list := k.policies
+		k.policies, k.working = map[string]*live.Object{}, true
+		k.mu.Unlock()
+		p, err := k.desired.Mirror(func(p *desired.Plan) { k.plan(p, list) })
+		k.mu.Lock()
+		k.working = false
+		k.notifyLocked()
+		k.mu.Unlock()
+		if p != nil {
+			k.settle(ctx, p, list)
+		}
+		text := ""
+		if err != nil {
+			text = fmt.Sprintf("policies of the Kubernetes API are not active: %v", err)
+		}
+		k.health.Warn("kubernetes policies", text)
+	}
+}
+
+// settle synchronizes the workloads and measures the delay. A new change ends the wait.
+func (k *API) settle(ctx context.Context, p *desired.Plan, list map[string]*live.Object) {
+	ctx, cancel := context.WithTimeout(ctx, apiSettle)
+	defer cancel()
+	k.mu.Lock()
+	if k.hurry = cancel; len(k.policies) > 0 {
+		cancel()
+	}
+	k.mu.Unlock()
+	begin := time.Now()
+	held := k.dataplane.Sync(ctx, store.SourceKubernetes)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.hurry = nil
+	if ctx.Err() != nil {
+		return
+	}
+	var lags []time.Duration
+	for _, o := range list {
+		if o != nil && !o.Seen.IsZero() {
+			k.lag = time.Since(o.Seen)
+			lags = append(lags, k.lag)
+		}
+	}
+	k.desired.Mirrored(p, begin, held, lags)
+	k.log.Info("policies of the Kubernetes API applied", "count", held, "took", time.Since(begin))
+}
+
+// plan writes changed policies into a plan.
+func (k *API) plan(p *desired.Plan, list map[string]*live.Object) {
+	was := ofKubernetes(p)
+	for _, key := range slices.Sorted(maps.Keys(list)) {
+		o, old := list[key], was[key]
+		var next []store.PolicyRef
+		var err error
+		if o != nil {
+			if len(old) == 1 && desired.SameText(p.Wanted[old[0]].Text, o.Policy) {
+				k.mu.Lock()
+				k.queueVerdictLocked(key, o)
+				k.mu.Unlock()
+				continue
+			}
+			next, err = k.planOne(p, key, o, old)
+		}
+		for _, s := range old {
+			if !slices.Contains(next, s) {
+				delete(p.Wanted, s)
+			}
+		}
+		k.mu.Lock()
+		k.noteLocked(key, err)
+		if o == nil {
+			delete(k.refused, key)
+			delete(k.verdicts, key)
+			delete(k.warned, key)
+			delete(k.uids, key)
+		} else {
+			k.queueVerdictLocked(key, o)
+		}
+		k.mu.Unlock()
+	}
+}
+
+// planOne adds one object to the plan and returns its references.
+func (k *API) planOne(p *desired.Plan, key string, o *live.Object, old []store.PolicyRef) ([]store.PolicyRef, error) {
+	one, wrong, ok := readObject(o)
+	if !ok {
+		return old, fmt.Errorf("%w; it is not active", wrong)
+	}
+	s := store.PolicyRefOf(&one)
+	if held, taken := p.Wanted[s]; taken && held.From != store.SourceKubernetes {
+		k.mu.Lock()
+		k.refused[key] = o
+		k.mu.Unlock()
+		return nil, fmt.Errorf("%s is not active: %s holds another of that name; remove it there", s, desired.SourceName(held.From))
+	}
+	k.mu.Lock()
+	delete(k.refused, key)
+	k.mu.Unlock()
+	if k.desired.Signing.Verifies() {
+		if _, err := k.desired.Signing.CheckPolicy(s, []byte(o.Policy)); err != nil {
+			return old, fmt.Errorf("%s: %w", s, err)
+		}
+	}
+	p.Wanted[s] = desired.Policy{Policy: one, From: store.SourceKubernetes, Applied: p.At}
+	if wrong != nil {
+		return []store.PolicyRef{s}, fmt.Errorf("%w; what cannot be read allows nothing", wrong)
+	}
+	return []store.PolicyRef{s}, nil
+}
+
+// readObject parses a policy. wrong describes the parts that are not understood.
+func readObject(o *live.Object) (p policy.Policy, wrong error, ok bool) {
+	p, wrong, ok = policy.ParseClosed(strings.ToLower(o.Kind.One())+"/"+o.Key(), []byte(o.Policy))
+	return p, wrong, ok
+}
+
+// ofKubernetes maps object keys to the references of policies from the API server.
+func ofKubernetes(p *desired.Plan) map[string][]store.PolicyRef {
+	out := map[string][]store.PolicyRef{}
+	for s, h := range p.Wanted {
+		if h.From == store.SourceKubernetes {
+			key := policyKey(s)
+			out[key] = append(out[key], s)
+		}
+	}
+	return out
+}
+
+// policyKey is the objectKey of a policy that the API server holds.
+func policyKey(s store.PolicyRef) string { return objectKey(kindOf(s), s.Namespace, s.Name) }
+
+// kindOf is what the API server calls a policy's kind.
+func kindOf(s store.PolicyRef) live.Kind {
+	for _, k := range []live.Kind{live.ClusterNetworkPolicies, live.Policies} {
+		if k.One() == s.Kind {
+			return k
+		}
+	}
+	return live.NetworkPolicies
+}
+
+// heldOf lists the policies of a kind that the API server held until now.
+func (k *API) heldOf(kind live.Kind) []string {
+	var out []string
+	for s, h := range k.desired.Snapshot().Policies.ByRef {
+		if h.From == store.SourceKubernetes && s.Kind == kind.One() {
+			out = append(out, policyKey(s))
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, list := range []map[string]*live.Object{k.policies, k.refused} {
+		for key, o := range list {
+			if o != nil && o.Kind == kind {
+				out = append(out, key)
+			}
+		}
+	}
+	return out
+}
+
+// restorePolicies adds the cached policies to held.
+func (k *API) restorePolicies(held map[store.PolicyRef]desired.Policy, list []*live.Object) {
+	for _, o := range list {
+		one, wrong, ok := readObject(o)
+		if s := store.PolicyRefOf(&one); ok && held[s].From == "" {
+			held[s] = desired.Policy{Policy: one, From: store.SourceKubernetes, Applied: k.now()}
+		}
+		k.noteLocked(objectKey(o.Kind, o.Namespace, o.Name), wrong)
+	}
+}

@@ -1,0 +1,71 @@
+package kubesync
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/kube/live"
+)
+
+// routineStore caches objects in the store until ctx ends.
+func (k *API) routineStore(ctx context.Context) {
+	for {
+		select {
+		case <-aligned.Tick(apiStoreEvery):
+			k.save()
+		case <-ctx.Done():
+			k.save()
+			return
+		}
+	}
+}
+
+// save writes changed objects. On failure they stay pending.
+func (k *API) save() {
+	k.mu.Lock()
+	list := k.unstored
+	k.unstored = map[string][]byte{}
+	k.mu.Unlock()
+	if len(list) == 0 {
+		return
+	}
+	text := ""
+	if err := k.store.PutObjects(list); err != nil {
+		text = fmt.Sprintf("a restart while the Kubernetes API is away would know an older state of it: %v", err)
+		k.mu.Lock()
+		for key, data := range list {
+			if _, newer := k.unstored[key]; !newer {
+				k.unstored[key] = data
+			}
+		}
+		k.mu.Unlock()
+	}
+	k.health.Warn("kubernetes store", text)
+}
+
+// Restore loads cached objects into the index and adds cached policies to held.
+func (k *API) Restore(held map[store.PolicyRef]desired.Policy) error {
+	if k == nil {
+		return nil
+	}
+	var policies []*live.Object
+	err := k.store.Objects(func(key string, data []byte) {
+		kind, _, _ := strings.Cut(key, "/")
+		o, err := live.Restore(live.Kind(kind), append([]byte{}, data...), k.cfg.LabelOrder)
+		switch {
+		case err != nil:
+			k.log.Error("object of the Kubernetes API lost until it is read again", "object", key, "err", err)
+		case o.Kind.HoldsPolicies():
+			policies = append(policies, o)
+		default:
+			k.take(o)
+		}
+	})
+	clear(k.unstored)
+	k.restorePolicies(held, policies)
+	return err
+}

@@ -1,0 +1,161 @@
+// Package node wires the components of the daemon, which are its subpackages. Each component owns its state, locks
+// and metrics. It calls the components created before it directly, and later ones only through its hooks (hooks.go).
+// Package daemon starts and stops them.
+package node
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/alerting"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/attach"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/auditing"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/cluster"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/delivery"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/httpserve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/kubesync"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/query"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/shadow"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/tracing"
+)
+
+// Node has the components of one daemon, in dependency order. No component has access to this struct.
+type Node struct {
+	Store      *store.Store
+	Index      *identity.Index
+	Metrics    *prometheus.Registry
+	Alerts     *alerting.Pipeline
+	Health     *health.Status
+	Audit      *auditing.Log
+	Host       *hostnet.Monitor
+	Delivery   *delivery.Sinks
+	Desired    *desired.State
+	Dataplane  *dataplane.Manager
+	Attach     *attach.Handler
+	Observer   *observe.Observer
+	Shadows    *shadow.Tracker
+	Alerting   *alerting.Manager
+	Inventory  *kubesync.Inventory
+	Kubernetes *kubesync.API   // nil without an API server
+	Cluster    *cluster.Member // nil on a single node
+	Tracing    *tracing.Exporter
+	HTTP       *httpserve.Server
+	Query      *query.Service
+}
+
+// New creates and connects the components. It opens nothing, starts nothing and needs no privileges.
+func New(cfg *config.Config, log *slog.Logger, now func() time.Time) *Node {
+	n := &Node{
+		Store: &store.Store{}, Index: newIndex(cfg), Metrics: prometheus.NewRegistry(),
+		Alerts: alerting.NewPipeline(cfg.Node), Health: health.New(log),
+	}
+	netlinkErrors := telemetry.NewNetlinkErrors()
+	n.Audit = auditing.New(auditing.Options{
+		Config: cfg, Now: now, Store: n.Store, Health: n.Health,
+	})
+	n.Host = hostnet.New(hostnet.Options{
+		Log: log, NetlinkErrors: netlinkErrors,
+	})
+	n.Delivery = delivery.New(delivery.Options{
+		Config: cfg, Log: log, Now: now, Store: n.Store,
+	})
+	n.Desired = desired.New(desired.Options{
+		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health,
+		Audit: n.Audit,
+	})
+	n.Dataplane = dataplane.New(dataplane.Options{
+		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, NetlinkErrors: netlinkErrors,
+		Health: n.Health, Host: n.Host, Desired: n.Desired,
+	})
+	n.Attach = attach.New(attach.Options{
+		Config: cfg, Log: log, Now: now, Index: n.Index, Alerts: n.Alerts, Health: n.Health, Audit: n.Audit,
+		Desired: n.Desired, Dataplane: n.Dataplane,
+	})
+	n.Observer = observe.New(observe.Options{
+		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health,
+		Audit: n.Audit, Desired: n.Desired, Dataplane: n.Dataplane,
+	})
+	n.Shadows = shadow.New(shadow.Options{
+		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health,
+		Desired: n.Desired, Dataplane: n.Dataplane, Observer: n.Observer,
+	})
+	n.Alerting = alerting.New(alerting.Options{
+		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health,
+		Audit: n.Audit, Delivery: n.Delivery, Desired: n.Desired, Dataplane: n.Dataplane, Observer: n.Observer,
+	})
+	n.Inventory = kubesync.NewInventory(kubesync.InventoryOptions{
+		Config: cfg, Log: log, Store: n.Store, Index: n.Index, Health: n.Health, Dataplane: n.Dataplane,
+	})
+	n.Kubernetes = kubesync.NewAPI(kubesync.APIOptions{
+		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Health: n.Health, Desired: n.Desired,
+		Dataplane: n.Dataplane, Inventory: n.Inventory,
+	})
+	n.Cluster = cluster.New(cluster.Options{
+		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health,
+		Audit: n.Audit, Desired: n.Desired, Dataplane: n.Dataplane, Observer: n.Observer, Kubernetes: n.Kubernetes,
+	})
+	n.Tracing = tracing.New(tracing.Options{
+		Config: cfg, Health: n.Health, Desired: n.Desired, Dataplane: n.Dataplane,
+	})
+	n.HTTP = httpserve.New(httpserve.Options{
+		Config: cfg, Log: log, Now: now, Metrics: n.Metrics, Health: n.Health, Dataplane: n.Dataplane,
+	})
+	n.Query = query.New(query.Options{
+		Config: cfg, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health, Delivery: n.Delivery,
+		Desired: n.Desired, Dataplane: n.Dataplane, Attach: n.Attach, Observer: n.Observer, Shadows: n.Shadows,
+		Alerting: n.Alerting, Kubernetes: n.Kubernetes, Cluster: n.Cluster, HTTP: n.HTTP,
+	})
+	n.connect()
+	n.registerMetrics(netlinkErrors)
+	return n
+}
+
+func newIndex(cfg *config.Config) *identity.Index {
+	index := identity.NewIndex(cfg.Node)
+	index.SetNetworks(cfg.Networks)
+	index.SetPodBlocks(cfg.PodBlocks)
+	index.SetResolvers(cfg.Resolvers)
+	index.SetBuiltIns(cfg.AllowNode, cfg.AllowDNS)
+	return index
+}
+
+func (n *Node) registerMetrics(shared prometheus.Collector) {
+	n.Metrics.MustRegister(shared, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	n.Metrics.MustRegister(slices.Concat(
+		n.Delivery.Collectors(), n.Desired.Collectors(), n.Dataplane.Collectors(), n.Attach.Collectors(), n.Observer.Collectors(),
+		n.Alerting.Collectors(), n.Kubernetes.Collectors(), n.Cluster.Collectors(), n.Query.Collectors(),
+	)...)
+}
+
+// Restore loads the state of the components from the open store. It does not touch the kernel.
+func (n *Node) Restore() error {
+	n.Alerting.Restore()
+	if err := n.Desired.Restore(n.Kubernetes.Restore); err != nil {
+		return err
+	}
+	n.Alerting.Reevaluate() // later changes are compared with the policies under which the alerts were raised
+	if err := n.Desired.LoadPolicyDir(); err != nil {
+		return fmt.Errorf("policyDir: %w", err)
+	}
+	if err := n.Inventory.Restore(); err != nil {
+		return fmt.Errorf("inventoryDir: %w", err)
+	}
+	n.Desired.RestorePending()
+	n.Shadows.Restore()
+	n.Observer.Restore()
+	return nil
+}

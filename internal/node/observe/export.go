@@ -1,0 +1,44 @@
+package observe
+
+import (
+	"context"
+	"fmt"
+	"runtime/debug"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+)
+
+// ExportEdges returns the learned edges of the cluster as a file for another cluster.
+func (ob *Observer) ExportEdges(context.Context) (string, error) {
+	ob.ReviewNow()
+	var out strings.Builder
+	program := ""
+	if info, ok := debug.ReadBuildInfo(); ok {
+		program = info.Main.Version
+	}
+	err := flow.Export(&out, flow.ExportHeader{Program: program, Node: ob.cfg.Node, Exported: ob.now().UTC()}, ob.AllEdges().Edges())
+	return out.String(), err
+}
+
+// ImportEdges adds the edges that another cluster learned to the graph and the baseline.
+func (ob *Observer) ImportEdges(ctx context.Context, r api.ImportRequest) (api.ImportResult, error) {
+	header, edges, err := flow.ReadExport(r.Name, []byte(r.Data))
+	if err != nil {
+		return api.ImportResult{}, api.Errorf(api.BadRequest, "%v; nothing was changed", err)
+	}
+	added, refused := ob.Graph.Import(edges)
+	ob.ReviewNow()
+	now := ob.now()
+	for i := range edges {
+		if e, there := ob.Graph.Edge(edges[i].Key); there && e.Allowed() {
+			ob.Baseline.Accept(e.Key, now)
+		}
+	}
+	if !ob.storeLearned() {
+		return api.ImportResult{}, api.Errorf(api.Internal, "what was imported holds now, and is not stored yet; bulkhead status says why")
+	}
+	ob.audit.Record(ctx, "import edges", api.AuditChange{Name: r.Name, After: fmt.Sprintf("%d edges of %s, %d of them new", len(edges), header.Node, added)})
+	return api.ImportResult{Node: header.Node, Edges: len(edges), New: added, Refused: refused}, nil
+}

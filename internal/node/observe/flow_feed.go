@@ -1,0 +1,66 @@
+package observe
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Flows returns recent flows, newest last.
+func (ob *Observer) Flows(_ context.Context, q api.FlowQuery) ([]api.Flow, error) {
+	if err := ob.desired.KnownEnd(q.Service); err != nil {
+		return nil, err
+	}
+	return ob.withAppProtocols(ob.flows.Last(q.Limit, matches(q))), nil
+}
+
+// FollowFlows streams matching flows until ctx ends.
+func (ob *Observer) FollowFlows(ctx context.Context, q api.FlowQuery, send func(api.Flow) error) error {
+	if err := ob.desired.KnownEnd(q.Service); err != nil {
+		return err
+	}
+	return ob.flows.Each(ctx, q.Limit, matches(q), send)
+}
+
+func matches(q api.FlowQuery) func(api.Flow) bool {
+	return func(f api.Flow) bool {
+		return (q.Service == "" || f.Client == q.Service || f.Server == q.Service) && (q.Verdict == "" || f.Verdict == q.Verdict)
+	}
+}
+
+// flowRow is a case as `bulkhead flows` shows it.
+func flowRow(c *alert.Case) api.Flow {
+	r := &c.Record
+	row := api.Flow{
+		Time: r.Time, Workload: r.Workload,
+		Client: c.Client.String(), ClientIP: addrText(c.Client), Server: c.Server.String(), ServerIP: addrText(c.Server),
+		Protocol: r.Protocol.String(), Port: r.Port, Verdict: r.Verdict.String(), Count: r.Count,
+		Event: [...]string{"", "birth", "denied", "spoof", "raw", "usage"}[r.Event],
+	}
+	if r.Direction == policy.Egress || r.Direction == policy.Ingress {
+		row.Direction = r.Direction.String()
+	}
+	if w := c.Workload; w != nil {
+		row.Workload = w.Namespace + "/" + w.Name
+	}
+	if len(c.Names) > 0 && c.Server.Kind == identity.World {
+		row.Name = c.Names[0]
+	}
+	row.Process = apirow.Process(c.Process)
+	side := c.Decision.Side(c.Record.Direction)
+	row.Rule = cmp.Or(side.Rule, strings.Join(side.Policies, ", "))
+	return row
+}
+
+func addrText(p identity.Peer) string {
+	if !p.Addr.IsValid() {
+		return ""
+	}
+	return p.Addr.String()
+}

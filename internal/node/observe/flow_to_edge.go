@@ -1,0 +1,175 @@
+package observe
+
+import (
+	"net/netip"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// HandleRecord processes a flow record of a workload. It identifies both ends as of the time of the packet, adds the
+// record to the graph, evaluates policy, updates the baseline and passes the case on for alerting. The reporting end
+// is always this workload, whatever address the packet has.
+func (ob *Observer) HandleRecord(id string, r flow.Record) {
+	view := ob.index.View()
+	c := alert.Case{Record: r, Workload: view.Workload(id), Known: true}
+	if !ob.nameEnds(id, view, &c) {
+		return
+	}
+	r = c.Record
+	answer := ob.answers(&r, c.Client, c.Server)
+	counted := ob.observe(&c, answer)
+	if r.Late && !counted {
+		return // it was told before
+	}
+	conn := policy.Connection{Client: c.Client, Server: c.Server, Protocol: r.Protocol, Port: r.Port, Names: c.Names}
+	state := ob.desired.Snapshot()
+	var decision policy.Decision
+	if counted || r.Event != flow.Usage {
+		decision = evaluate(state.Policies.Set, view, &r, conn)
+	}
+	if counted {
+		ob.markDirty()
+		ob.hooks.Counted(Observation{Policies: state.Policies, View: view, Workload: c.Workload, Record: r, Connection: conn,
+			Edge: c.Sighting.Key, Decision: decision.Side(r.Direction)})
+	}
+	if r.Event == flow.Usage {
+		ob.timeCall(id, &c, conn)
+		return
+	}
+	ob.count(&r)
+	if r.Event == flow.NewConnection || r.Event == flow.Denied {
+		c.Decision = state.QuarantinedDecision(view, conn, decision)
+		ob.updateBaselines(state, &c, counted)
+	}
+	ob.completeCase(id, &c, conn)
+	ob.timeCall(id, &c, conn)
+	c.Answer, c.Elsewhere = c.Answer || answer == lateAnswer || answer == strayAnswer, answer == strayAnswer
+	ob.findProcess(&c)
+	if !ob.openMissed(&c) && !ob.callsEnded(&c) {
+		ob.hooks.Report(c, conn)
+	}
+	ob.detectProtocol(&c)
+	row := flowRow(&c)
+	if r.Event == flow.Denied { // by the end that reports it
+		row.OnDeny = desired.DenyAction(ob.cfg.OnDeny, c.Decision.Side(r.Direction), r.Direction, policy.Enforce)
+	}
+	ob.flows.Add(row)
+}
+
+// nameEnds identifies the ends of a record. It returns false if the flow is reported elsewhere.
+func (ob *Observer) nameEnds(id string, view *identity.View, c *alert.Case) bool {
+	r, self := &c.Record, c.Workload
+	client, server := view.PeerFor(self, ob.nameAt(r.Client, r)), view.PeerFor(self, ob.nameAt(r.Server, r))
+	if ob.dataplane.Masqueraded(r, client) {
+		return false
+	}
+	client, server = ob.endedEnds(view, r, client, server)
+	c.Client, server = reportingEnd(self, r, client, server)
+	c.Server, c.Backends = behindVIP(view, r, server)
+	r.Unanswered = ob.unanswered(id, r, c.Client, c.Server)
+	if r.Direction == policy.Egress {
+		c.Names = ob.dataplane.NamesOf(id, r.Server)
+	}
+	return true
+}
+
+// observe adds a record to the graph unless it is a reply, and reports whether it counts there.
+func (ob *Observer) observe(c *alert.Case, is answer) (counted bool) {
+	if is == noAnswer || is == maybeAnswer && c.Record.Unanswered {
+		c.Sighting, counted = ob.Graph.ObserveNamed(c.Record, c.Client, c.Server, c.Backends, c.Names)
+		return counted
+	}
+	c.Sighting.Key = flow.Key{Client: flow.EndOf(c.Client), Server: flow.EndOf(c.Server), Protocol: c.Record.Protocol, Port: c.Record.Port}
+	return false
+}
+
+// updateBaselines adds an allowed connection to the baselines of both ends and records whether they knew it. It uses the modes
+// of the edge, because a Service address has none.
+func (ob *Observer) updateBaselines(state *desired.Snapshot, c *alert.Case, counted bool) {
+	m := state.Modes
+	c.ClientMode, c.ServerMode = m.ModeOfEnd(c.Sighting.Key.Client), m.ModeOfEnd(c.Sighting.Key.Server)
+	if state.QuarantinedPeer(c.Client) != nil {
+		c.ClientMode = policy.Enforce
+	}
+	if state.QuarantinedPeer(c.Server) != nil {
+		c.ServerMode = policy.Enforce
+	}
+	if !counted {
+		return
+	}
+	r := &c.Record
+	if r.Event == flow.NewConnection && !c.Sighting.Refused && !r.Unanswered && c.Outcome() == policy.Allow {
+		ob.Baseline.Learn(c.Sighting, r.Time)
+	}
+	c.Baseline, c.Known = ob.Baseline.Knows(c.Sighting)
+}
+
+// evaluate evaluates policy once for all consumers: at both ends for a new or denied connection, otherwise at the
+// reporting end.
+func evaluate(set *policy.Set, view *identity.View, r *flow.Record, c policy.Connection) (out policy.Decision) {
+	switch {
+	case r.Event == flow.NewConnection || r.Event == flow.Denied:
+		return set.Evaluate(view, c)
+	case r.Direction == policy.Egress:
+		out.Egress = set.EvaluateSide(view, c, r.Direction)
+	case r.Direction == policy.Ingress:
+		out.Ingress = set.EvaluateSide(view, c, r.Direction)
+	}
+	return out
+}
+
+// reportingEnd puts the workload that reported a record at its end, whatever address the packet claims.
+func reportingEnd(self *identity.Workload, r *flow.Record, client, server identity.Peer) (identity.Peer, identity.Peer) {
+	if self == nil || r.Sensor != flow.InNamespace {
+		return client, server
+	}
+	switch r.Direction { // zero: met in mid-connection, nobody knows who opened it
+	case policy.Egress:
+		client = identity.Peer{Kind: identity.Pod, Addr: r.Client, Workload: self}
+	case policy.Ingress:
+		server = identity.Peer{Kind: identity.Pod, Addr: r.Server, Workload: self}
+	}
+	return client, server
+}
+
+// behindVIP returns the workloads behind a server's address where it is a Service's, and names the Service.
+func behindVIP(view *identity.View, r *flow.Record, server identity.Peer) (identity.Peer, []identity.Backend) {
+	if server.Kind != identity.VIP && server.Kind != identity.Resolver { // kube-dns is both
+		return server, nil
+	}
+	backends := view.Backends(identity.VIPKey{Addr: r.Server, Protocol: r.Protocol, Port: r.Port})
+	if len(backends) > 0 && !backends[0].Known() { // no service to put the edge down for
+		backends = nil
+	}
+	if name, ok := view.VIPNames[r.Server]; ok {
+		server = identity.Peer{Kind: identity.VIP, Addr: r.Server, Network: name}
+	}
+	return server, backends
+}
+
+// nameAt returns the owner of an address at the time of a packet. For outgoing and counted packets only an upper
+// bound of that time is known.
+func (ob *Observer) nameAt(a netip.Addr, r *flow.Record) identity.Peer {
+	switch {
+	case r.Event == flow.Usage || r.Repeat:
+		return ob.index.NameWithin(a, r.Time.Add(-dataplane.UsageEvery), r.Time)
+	case r.Late:
+		return ob.index.Name(a, r.Time)
+	}
+	return ob.index.NameWithin(a, r.Time.Add(-firewall.LogDelay), r.Time)
+}
+
+// unanswered reports whether an incoming connection found no listener, unless its edge was answered before.
+func (ob *Observer) unanswered(id string, r *flow.Record, client, server identity.Peer) bool {
+	if r.Direction != policy.Ingress || ob.Graph.Answered(flow.Key{Client: flow.EndOf(client), Server: flow.EndOf(server), Protocol: r.Protocol, Port: r.Port}) {
+		return false
+	}
+	w := ob.dataplane.Lookup(id)
+	return w != nil && w.Unanswered(r)
+}

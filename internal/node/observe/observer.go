@@ -1,0 +1,197 @@
+// Package observe turns flow records into the service graph and the baseline (flow_to_edge.go), and keeps suspicious
+// edges for review. It passes each evaluated record on to shadow policies and to alerting.
+package observe
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/auditing"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/feed"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Observer owns everything that this node has learned.
+type Observer struct {
+	cfg       *config.Config
+	log       *slog.Logger
+	now       func() time.Time
+	store     *store.Store
+	index     *identity.Index
+	alerts    health.Alerter
+	health    *health.Status
+	audit     *auditing.Log
+	desired   *desired.State
+	dataplane *dataplane.Manager
+	hooks     Hooks
+
+	// Graph and Baseline are safe for concurrent use.
+	Graph    *flow.Graph
+	Baseline *flow.Baseline
+
+	review       review
+	udpRequests  udpRequests
+	processes    procinfo.Finder
+	taps         taps
+	beacons      beacons
+	volumes      volumes
+	flows        feed.Feed[api.Flow]
+	counters     flowCounters
+	dirty        routine.Flusher
+	formerStored uint64 // version of the former address owners in the store; guarded by review.storing
+	clock        int64  // last reading of the clock in Unix nanoseconds; used only by FollowClock
+}
+
+// Hooks are the calls into components that import this package. All are synchronous.
+type Hooks struct {
+	Cluster EdgeExchange
+	// Counted receives each record that counts in the graph.
+	Counted func(Observation)
+	// Report receives each new or denied connection as a candidate for an alert.
+	Report func(c alert.Case, conn policy.Connection)
+	// ProtocolDetected receives the application protocol of an edge.
+	ProtocolDetected func(edge flow.Key, protocol string)
+	// Decided is called after held edges of a client were accepted or refused.
+	Decided func(client string)
+}
+
+// Observation is a flow record with the state that it was evaluated in.
+type Observation struct {
+	Policies   *desired.Policies
+	View       *identity.View
+	Workload   *identity.Workload // the reporting end; nil if it is gone
+	Record     flow.Record
+	Connection policy.Connection
+	Edge       flow.Key
+	Decision   policy.SideDecision // at the reporting end
+}
+
+// EdgeExchange exchanges edges with other nodes. It does nothing on a single node.
+type EdgeExchange interface {
+	// ShareEdges shares changes of the local graph.
+	ShareEdges(changed []flow.Edge, removed []flow.Key)
+	// RemoteEdges returns the edges of other nodes. The caller must not modify them.
+	RemoteEdges() []flow.Edge
+	// RemoteEdgesVersion returns a value that changes with those edges.
+	RemoteEdgesVersion() string
+	// Observers returns the other nodes that share edges.
+	Observers() map[string]bool
+}
+
+// Options are the dependencies of the [Observer].
+type Options struct {
+	Config    *config.Config
+	Log       *slog.Logger
+	Now       func() time.Time
+	Store     *store.Store
+	Index     *identity.Index
+	Alerts    health.Alerter
+	Health    *health.Status
+	Audit     *auditing.Log
+	Desired   *desired.State
+	Dataplane *dataplane.Manager
+}
+
+// New creates the Observer. Call Connect before using it.
+func New(o Options) *Observer {
+	return &Observer{
+		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts, health: o.Health,
+		audit: o.Audit, desired: o.Desired, dataplane: o.Dataplane,
+		Graph:    flow.NewGraph(flow.Limits{}),
+		Baseline: flow.NewBaseline(flow.Limits{}),
+		dirty:    routine.NewFlusher(),
+	}
+}
+
+// Connect sets the hooks.
+func (ob *Observer) Connect(hooks Hooks) { ob.hooks = hooks }
+
+// Run stores learned state and follows the clock until ctx ends, and then stores it once more.
+func (ob *Observer) Run(ctx context.Context) {
+	defer ob.storeVolumes()
+	routine.All(ctx,
+		func(ctx context.Context) { ob.dirty.Run(ctx, ob.storeLearned) },
+		func(ctx context.Context) { _ = routine.Every(ctx, time.Minute, ob.storeVolumes) },
+		func(ctx context.Context) { _ = routine.Every(ctx, time.Second, ob.FollowClock) })
+}
+
+// WorkloadChanged updates the baseline of a local workload that was added or changed, or stores that it is gone.
+func (ob *Observer) WorkloadChanged(id string) {
+	if me := ob.index.View().Workload(id); me != nil {
+		ob.lockBaseline(ob.desired.Snapshot().Modes, me.Service)
+	} else {
+		ob.markDirty()
+	}
+}
+
+// Edges returns the answered edges of the whole cluster. The count at each end is the sum over the nodes of its
+// workloads.
+func (ob *Observer) Edges() []flow.Edge {
+	ob.ReviewNow()
+	return slices.DeleteFunc(ob.AllEdges().Edges(), func(e flow.Edge) bool { return e.Unanswered() || e.Last.IsZero() })
+}
+
+// AllEdges returns the local graph merged with the edges of other nodes.
+func (ob *Observer) AllEdges() *flow.Graph {
+	remote := ob.hooks.Cluster.RemoteEdges()
+	if len(remote) == 0 {
+		return ob.Graph
+	}
+	g := flow.NewGraph(flow.Limits{})
+	g.Restore(ob.Graph.Edges())
+	g.Restore(ob.renamed(remote))
+	return g
+}
+
+// LockBaselines ends learning for the services that left mode learn, and opens it for those that
+// returned.
+func (ob *Observer) LockBaselines() {
+	m := ob.desired.Snapshot().Modes
+	services := map[identity.Service]bool{}
+	for _, w := range ob.index.View().Workloads {
+		services[w.Service] = true
+	}
+	for s := range m.Own {
+		services[s] = true
+	}
+	for s := range services {
+		ob.lockBaseline(m, s)
+	}
+}
+
+func (ob *Observer) lockBaseline(m *desired.Modes, s identity.Service) {
+	if m.Of(s) == policy.Learn {
+		ob.Baseline.Open(s)
+	} else {
+		ob.Baseline.Lock(s, ob.now())
+	}
+}
+
+// FollowClock adjusts learned timestamps if the clock was set back since the last call.
+func (ob *Observer) FollowClock() {
+	now := ob.now()
+	if was := time.Unix(0, ob.clock); now.Before(was) {
+		ob.log.Warn("the clock was set back", "from", was, "to", now)
+		ob.index.SetBack(now)
+		ob.Graph.SetBack(now)
+		ob.udpRequests.forget()
+		for _, w := range ob.dataplane.Workloads() {
+			w.ForgetSockets()
+		}
+		ob.markDirty()
+	}
+	ob.clock = now.UnixNano()
+}

@@ -1,0 +1,77 @@
+package observe
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+)
+
+// Restore loads the learned state. The daemon can work without it, so errors are only logged.
+func (ob *Observer) Restore() {
+	remembered, err := ob.store.Services()
+	if err != nil {
+		ob.log.Error("services of former workloads lost", "err", err)
+	}
+	ob.index.Remember(remembered)
+	owners, err := store.FormerOwners(ob.store)
+	if err != nil {
+		ob.log.Error("former owners of addresses lost", "err", err)
+	}
+	ob.index.RestoreFormerOwners(owners)
+	edges, known, err := ob.store.Learned()
+	if err != nil {
+		ob.log.Error("learned edges lost", "err", err)
+	}
+	ob.Graph.Restore(edges)
+	ob.Baseline.Restore(known)
+	ob.restoreVolumes()
+}
+
+// markDirty schedules a write of the learned state.
+func (ob *Observer) markDirty() { ob.dirty.Mark() }
+
+// formerKept is how long former owners of addresses are stored: the kernel sets report peers for that long.
+const formerKept = 5 * time.Minute
+
+// storeFormer writes the recent owners of addresses if they changed.
+func (ob *Observer) storeFormer() error {
+	list, added := ob.index.FormerOwners(ob.now().Add(-formerKept))
+	if added == ob.formerStored {
+		return nil
+	}
+	err := store.PutFormerOwners(ob.store, list)
+	if err == nil {
+		ob.formerStored = added
+	}
+	return err
+}
+
+// storeLearned writes the changes of the graph and the baseline. On failure they stay pending.
+func (ob *Observer) storeLearned() bool {
+	ob.reviewIfDue()
+	ob.review.storing.Lock()
+	defer ob.review.storing.Unlock()
+	changed, removed := ob.Graph.Dirty()
+	ob.hooks.Cluster.ShareEdges(changed, removed)
+	known := ob.Baseline.Dirty()
+	err := errors.Join(ob.storeServices(), ob.storeFormer(), ob.store.PutLearned(changed, removed, known))
+	if err != nil {
+		ob.Graph.Redo(changed, removed)
+		ob.Baseline.Redo(known)
+		ob.health.Warn("learned", fmt.Sprintf("what is learned is not stored: %v", err))
+		return false
+	}
+	ob.health.Warn("learned", "")
+	return true
+}
+
+func (ob *Observer) storeServices() error {
+	changed, forgotten := ob.index.Changed()
+	err := ob.store.PutServices(changed, forgotten)
+	if err != nil {
+		ob.index.Redo(changed, forgotten)
+	}
+	return err
+}

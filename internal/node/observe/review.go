@@ -1,0 +1,232 @@
+package observe
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/count"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// EdgeShareInterval is the interval at which nodes share changed edges.
+const EdgeShareInterval = time.Second
+
+// reviewShare limits the review of new edges to one part in so many of the time.
+const reviewShare = 10
+
+// heldGather is how long newly held edges of one workload are batched into one alert.
+const heldGather = 700 * time.Millisecond
+
+// heldAnswer is how long a newly held edge waits for the node of its server, which may report it as denied.
+const heldAnswer = 2*EdgeShareInterval + time.Second/2
+
+// review is what was last found by flow.Review.
+type review struct {
+	mu     sync.Mutex
+	ready  bool // it ran since the daemon's start: what comes from now on is news
+	seen   uint64
+	remote string // versions of what other nodes told
+	probes []flow.Probe
+	next   time.Time
+
+	unreported []flow.Edge // held, and not alerted yet
+	reported   []flow.Probe
+	reportAt   time.Time // when to; zero: nothing is untold
+
+	storing sync.Mutex // held while what was learned is written
+}
+
+// reviewIfDue reviews the learned edges if the time budget allows, and raises due alerts.
+func (ob *Observer) reviewIfDue() {
+	rv := &ob.review
+	rv.mu.Lock()
+	defer rv.mu.Unlock()
+	now := time.Now()
+	if now.After(rv.next) {
+		ob.reviewLocked()
+	}
+	if !rv.reportAt.IsZero() && now.After(rv.reportAt) {
+		ob.alertHeldLocked()
+	}
+	if now.Before(rv.next) || !rv.reportAt.IsZero() {
+		ob.markDirty() // come again
+	}
+}
+
+// ReviewNow brings the review of learned edges up to date.
+func (ob *Observer) ReviewNow() {
+	ob.review.mu.Lock()
+	defer ob.review.mu.Unlock()
+	ob.reviewLocked()
+}
+
+func (ob *Observer) reviewLocked() {
+	rv := &ob.review
+	ob.hooks.Cluster.RemoteEdges()
+	seen, remote := ob.Graph.News(), ob.hooks.Cluster.RemoteEdgesVersion()
+	if rv.ready && seen == rv.seen && remote == rv.remote {
+		return
+	}
+	began := time.Now()
+	ob.nameLate()
+	edges := ob.AllEdges().Edges()
+	view := ob.index.View()
+	held, probes := flow.Review(edges, view)
+	for i := range edges {
+		if e := &edges[i]; held[e.Key] != "" && ob.allowedSince(view, e) {
+			delete(held, e.Key)
+		}
+	}
+	news := ob.Graph.SetHeld(held)
+	masked := make(map[flow.Key]string, len(held))
+	for i := range edges {
+		e := &edges[i]
+		if e.Held = held[e.Key]; e.Count() > 0 && !e.Allowed() || e.Unanswered() {
+			masked[e.Key] = "held"
+		}
+	}
+	ob.Baseline.Hold(masked)
+	ob.warnIfFull()
+	if !rv.ready {
+		rv.reported = probes // by a former daemon
+	} else if rv.unreported = append(rv.unreported, news...); rv.reportAt.IsZero() && (len(rv.unreported) > 0 || len(probes) > len(rv.reported)) {
+		rv.reportAt = time.Now().Add(heldGather)
+		ob.markDirty()
+	}
+	rv.ready, rv.seen, rv.remote, rv.probes = true, seen, remote, probes
+	rv.next = time.Now().Add(reviewShare * time.Since(began))
+}
+
+// allowedSince reports whether a rule now allows an edge that policy denied, which counts as a decision.
+func (ob *Observer) allowedSince(view *identity.View, e *flow.Edge) bool {
+	clients, servers := resolve.PeersOf(view, e.Client, e.Clients, e.Addrs), resolve.ServersOf(view, e)
+	if e.Denied()+e.WouldDeny() == 0 || len(clients) == 0 || len(servers) == 0 {
+		return false
+	}
+	is := ob.desired.Snapshot().Policies.Set.Evaluate(view, policy.Connection{Client: clients[0], Server: servers[0], Protocol: e.Protocol, Port: e.Port, Names: e.NameList()})
+	return is.Verdict == policy.Allow && (is.Egress.Isolated || is.Ingress.Isolated)
+}
+
+// nameLate names external hosts whose DNS response was processed after the connection.
+func (ob *Observer) nameLate() {
+	local := map[string]string{}
+	for _, w := range ob.dataplane.Workloads() {
+		local[w.String()] = w.ID()
+	}
+	for _, e := range ob.Graph.Edges() {
+		if e.Server.Kind != identity.World || !e.Server.Addr.IsValid() || len(e.Names.Items) > 0 {
+			continue
+		}
+		for _, m := range e.Clients.Items {
+			if id := local[m.What.String()]; id != "" {
+				if names := ob.dataplane.NamesOf(id, e.Server.Addr); len(names) > 0 {
+					ob.Graph.NameHost(e.Key, names[0])
+					break
+				}
+			}
+		}
+	}
+}
+
+// alertHeldLocked raises one alert for each local workload in learn mode that has newly held edges.
+func (ob *Observer) alertHeldLocked() {
+	rv, m := &ob.review, ob.desired.Snapshot().Modes
+	news, later := ob.stillHeld(rv.unreported)
+	probes := rv.probes
+	defer func() {
+		rv.unreported, rv.reported, rv.reportAt = later, probes, time.Time{}
+		if len(later) > 0 {
+			rv.reportAt = time.Now().Add(heldGather)
+		}
+	}()
+	told := map[flow.Member]*alert.Alert{}
+	about := func(who flow.Member, service identity.Service) *alert.Alert {
+		if told[who] == nil {
+			told[who] = &alert.Alert{Kind: alert.NewEdge, Severity: alert.Medium, Node: ob.cfg.Node, Verdict: policy.Allow, Time: ob.now(),
+				Client: alert.Party{Service: service.String(), Workload: who.String()},
+				Advice: "see all that is held, and accept or refuse it: bulkhead review --service " + service.String()}
+		}
+		return told[who]
+	}
+	for i := range news {
+		e := &news[i]
+		if e.Client.Kind != identity.Pod || e.AtClient.Heard == 0 || len(e.Clients.Items) == 0 || m.Of(e.Client.Service) != policy.Learn {
+			continue
+		}
+		a := about(e.Clients.Items[0].What, e.Client.Service)
+		if a.Count++; a.Count == 1 {
+			a.Server, a.Protocol, a.Port, a.First = alert.Party{Service: e.Server.String(), Addr: e.Server.Addr}, e.Protocol, e.Port, e.First
+			a.Reason = fmt.Sprintf("%s is held back while learning: %s", e.Key, e.Held)
+		}
+		if e.Last.After(a.Last) {
+			a.Last = e.Last
+		}
+	}
+	for _, p := range probes {
+		if rv.probed(p) || m.Of(p.Service) != policy.Learn || ob.dataplane.Find(p.Client.String()) == nil {
+			continue
+		}
+		a := about(p.Client, p.Service)
+		a.Kind, a.Severity, a.Ports = alert.PortScan, alert.High, p.Ports
+		a.First, a.Last = p.First, p.Last
+		a.Reason = fmt.Sprintf("%s tried %d ports at which nobody listens, first of %s, while it learned", p.Client, p.Ports, p.Server)
+	}
+	for _, a := range told {
+		if held := a.Count; a.Kind == alert.PortScan && held > 0 {
+			a.Reason += fmt.Sprintf("; %d other connections that it began then are held back", held)
+		} else if held > 1 {
+			a.Reason += fmt.Sprintf("; %d more like it", held-1)
+		}
+		a.Count = max(a.Count, 1)
+		ob.alerts.Send(*a)
+	}
+}
+
+// stillHeld drops edges that are no longer held and defers those that the node of the server has not reported.
+func (ob *Observer) stillHeld(list []flow.Edge) (held, later []flow.Edge) {
+	if len(list) == 0 {
+		return nil, nil
+	}
+	now := map[flow.Key]*flow.Edge{}
+	edges := ob.AllEdges().Edges()
+	for i := range edges {
+		now[edges[i].Key] = &edges[i]
+	}
+	for _, e := range list {
+		switch is := now[e.Key]; {
+		case is == nil || !is.Waits():
+		case is.Server.Kind == identity.Pod && is.AtServer == (flow.Tally{}) && ob.now().Sub(e.First) < heldAnswer:
+			later = append(later, e)
+		default:
+			held = append(held, e)
+		}
+	}
+	return held, later
+}
+
+// probed reports whether an alert was already raised for a scanning workload.
+func (rv *review) probed(p flow.Probe) bool {
+	for _, o := range rv.reported {
+		if o.Client == p.Client {
+			return true
+		}
+	}
+	return false
+}
+
+// warnIfFull warns about services that have reached their limit of edges.
+func (ob *Observer) warnIfFull() {
+	text := ""
+	if full := ob.Graph.Full(); len(full) > 0 {
+		text = fmt.Sprintf("%s has as many different connections as are kept of one service, and what else it does is not learned", full[0])
+		if len(full) > 1 {
+			text += "; the same holds for " + count.Of(len(full)-1, "other", "others")
+		}
+	}
+	ob.health.Warn("edges", text)
+}

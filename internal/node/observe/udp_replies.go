@@ -1,0 +1,119 @@
+package observe
+
+import (
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+)
+
+// maxUDPRequests limits the remembered requests.
+const maxUDPRequests = 16_384
+
+// udpRequests remembers recent UDP requests. Some protocols reply from another port (TFTP) or address (SSDP). Such
+// a reply goes to an ephemeral port and is not an edge.
+type udpRequests struct {
+	mu   sync.Mutex
+	last map[udpRequest]time.Time
+}
+
+// udpRequest is a client with a server, with its source port, or with the port of a multicast or broadcast request.
+type udpRequest struct {
+	asker, asked netip.Addr
+	port         uint16
+}
+
+// answer classifies a datagram to an ephemeral port.
+type answer uint8
+
+const (
+	noAnswer    answer = iota
+	lateAnswer         // from where the client had asked, too late for the rules to know it
+	strayAnswer        // from elsewhere than the client had asked
+	maybeAnswer        // not known, or known on the server's node only: it teaches nothing here
+)
+
+// answers classifies a datagram as a request or a reply. Equal ports indicate peers.
+func (ob *Observer) answers(r *flow.Record, client, server identity.Peer) answer {
+	if r.Protocol != identity.UDP || r.Direction == 0 || r.Event == flow.Spoof || r.Event == flow.Raw {
+		return noAnswer
+	}
+	asked := ob.dataplane.OfPeer(server)
+	if r.Port < asked.ClientPorts() {
+		ob.udpRequests.note(r)
+		return noAnswer
+	}
+	switch {
+	case r.Event == flow.Usage || r.Port == r.ClientPort || declares(server, r.Protocol, r.Port):
+		return noAnswer
+	case ob.wasAsked(r, client, server):
+		return lateAnswer
+	case ob.udpRequests.answeredBy(r):
+		return strayAnswer
+	case asked != nil:
+		sent, known := asked.SentFromPort(r)
+		if !known {
+			return maybeAnswer
+		}
+		if sent {
+			return strayAnswer
+		}
+	case server.Workload != nil && ob.hooks.Cluster.Observers()[server.Workload.Node]: // which can tell
+		return maybeAnswer
+	}
+	return noAnswer
+}
+
+// answeredBy reports whether a datagram is an answer from elsewhere.
+func (q *udpRequests) answeredBy(r *flow.Record) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, k := range []udpRequest{{r.Server, r.Client, 0}, {r.Server, netip.Addr{}, r.Port}, {r.Server, everybody, r.ClientPort}} {
+		if at, asked := q.last[k]; asked && r.Time.Sub(at) < dataplane.UDPReplyWindow {
+			return true
+		}
+	}
+	return false
+}
+
+// everybody stands for a multicast or broadcast destination.
+var everybody = netip.IPv4Unspecified()
+
+// note remembers a question.
+func (q *udpRequests) note(r *flow.Record) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.last == nil || len(q.last) >= maxUDPRequests {
+		q.last = map[udpRequest]time.Time{} // a scan fills it, and answers come within a moment
+	}
+	q.last[udpRequest{r.Client, r.Server, 0}] = r.Time
+	if r.ClientPort != 0 {
+		q.last[udpRequest{r.Client, netip.Addr{}, r.ClientPort}] = r.Time
+	}
+	if r.Server.IsMulticast() || r.Server == netip.AddrFrom4([4]byte{255, 255, 255, 255}) {
+		q.last[udpRequest{r.Client, everybody, r.Port}] = r.Time
+	}
+}
+
+// forget discards all requests, whose timestamps are in the future after the clock is set back.
+func (q *udpRequests) forget() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.last = nil
+}
+
+// declares reports whether a peer is a workload with that port among its own.
+func declares(p identity.Peer, protocol identity.Protocol, port uint16) bool {
+	if p.Workload == nil {
+		return false
+	}
+	for _, x := range p.Workload.Ports {
+		if x.Protocol == protocol && x.Port == port {
+			return true
+		}
+	}
+	return false
+}

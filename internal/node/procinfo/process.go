@@ -1,0 +1,196 @@
+// Package procinfo finds the sockets and processes of a network namespace.
+package procinfo
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"runtime"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/runtimes"
+)
+
+const (
+	// processShare limits process lookups to one part in so many of a CPU, with bursts up to processBurst.
+	processShare = 20
+	processBurst = 4 * time.Second
+	// processTime limits the CPU time of one search.
+	processTime = 50 * time.Millisecond
+	// processText limits the bytes of text taken from a process.
+	processText = 200
+	// maxPasswd limits what is read of a container's list of users, in bytes.
+	maxPasswd = 64 << 10
+)
+
+// Finder finds the process that opened a connection, using sock_diag and /proc.
+type Finder struct {
+	mu        sync.Mutex
+	busyUntil time.Time // when what the searches took so far is their share
+}
+
+// Of finds the process whose socket matches one of the records. It returns nil if the CPU budget is used up.
+func (p *Finder) Of(netns string, forms []flow.Record) *flow.Process {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	began := time.Now()
+	if p.busyUntil.Sub(began) > processBurst {
+		return nil
+	}
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	used := threadTime()
+	defer func() {
+		if p.busyUntil.Before(began) {
+			p.busyUntil = began
+		}
+		p.busyUntil = p.busyUntil.Add(processShare * (threadTime() - used))
+	}()
+	var inode, uid uint32
+	for i := range forms {
+		var err error
+		if inode, uid, err = firewall.SocketOf(netns, &forms[i]); !errors.Is(err, unix.ENOENT) {
+			break
+		}
+	}
+	if inode == 0 {
+		return &flow.Process{}
+	}
+	pid := socketOwner(netns, inode, used+processTime)
+	if pid == 0 {
+		return &flow.Process{User: fmt.Sprintf("uid %d", uid)}
+	}
+	return describeProcess(pid, uid)
+}
+
+// threadTime is the CPU time that the calling thread has had.
+func threadTime() time.Duration {
+	var ts unix.Timespec
+	if unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &ts) != nil {
+		return 0
+	}
+	return time.Duration(ts.Nano())
+}
+
+// socketOwner finds the process of a network namespace that has a socket; zero: none, or the thread's CPU time was
+// up.
+func socketOwner(netns string, inode uint32, end time.Duration) int {
+	var st unix.Stat_t
+	if unix.Stat(netns, &st) != nil {
+		return 0
+	}
+	proc, err := os.Open("/proc")
+	if err != nil {
+		return 0
+	}
+	defer proc.Close()
+	names, err := proc.Readdirnames(-1)
+	if err != nil {
+		return 0
+	}
+	inside, socket := fmt.Sprintf("net:[%d]", st.Ino), fmt.Sprintf("socket:[%d]", inode)
+	for _, name := range names { // the oldest first: its children may have the socket, too
+		pid, err := strconv.Atoi(name)
+		if err != nil {
+			continue
+		}
+		if threadTime() > end {
+			return 0
+		}
+		if link, err := os.Readlink("/proc/" + name + "/ns/net"); err == nil && link == inside && hasSocket(name, socket, end) {
+			return pid
+		}
+	}
+	return 0
+}
+
+func hasSocket(pid, socket string, end time.Duration) bool {
+	dir, err := os.Open("/proc/" + pid + "/fd")
+	if err != nil {
+		return false
+	}
+	defer dir.Close()
+	for threadTime() <= end {
+		fds, err := dir.Readdirnames(256)
+		for _, fd := range fds {
+			if link, err := os.Readlink("/proc/" + pid + "/fd/" + fd); err == nil && link == socket {
+				return true
+			}
+		}
+		if err != nil { // the end of the list
+			return false
+		}
+	}
+	return false
+}
+
+// describeProcess names a process. Its arguments are left out: they may hold passwords.
+func describeProcess(pid int, uid uint32) *flow.Process {
+	at := fmt.Sprintf("/proc/%d/", pid)
+	p := &flow.Process{PID: pid, User: containerUser(at, uid)}
+	exe, _ := os.Readlink(at + "exe")
+	comm, _ := os.ReadFile(at + "comm")
+	p.Command = ShortText(cmp.Or(strings.TrimSuffix(exe, " (deleted)"), strings.TrimSpace(string(comm)), "?"))
+	groups, _ := os.ReadFile(at + "cgroup")
+	if ids := containerID.FindAllString(string(groups), -1); len(ids) > 0 {
+		p.Image = ShortText(runtimes.Image(ids[len(ids)-1]))
+	}
+	return p
+}
+
+// containerID is how all runtimes name the control group of a container.
+var containerID = regexp.MustCompile(`\b[0-9a-f]{64}\b`)
+
+// containerUser returns the name of a host UID inside the container.
+func containerUser(proc string, uid uint32) string {
+	own := uid
+	ranges, _ := os.ReadFile(proc + "uid_map")
+	for line := range strings.Lines(string(ranges)) {
+		var inside, outside, n uint32
+		if _, err := fmt.Sscan(line, &inside, &outside, &n); err == nil && uid >= outside && uid-outside < n {
+			own = inside + (uid - outside)
+			break
+		}
+	}
+	for line := range strings.Lines(readInside(proc+"root", "etc/passwd")) {
+		if f := strings.Split(line, ":"); len(f) > 2 && f[2] == strconv.FormatUint(uint64(own), 10) {
+			return ShortText(f[0])
+		}
+	}
+	return fmt.Sprintf("uid %d", own)
+}
+
+// readInside reads a file of a container, whose links lead nowhere else. Empty: there is none.
+func readInside(root, name string) string {
+	dir, err := unix.Open(root, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return ""
+	}
+	defer unix.Close(dir)
+	fd, err := unix.Openat2(dir, name, &unix.OpenHow{Flags: unix.O_RDONLY | unix.O_NONBLOCK | unix.O_CLOEXEC,
+		Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS})
+	if err != nil {
+		return ""
+	}
+	defer unix.Close(fd)
+	var st unix.Stat_t
+	if unix.Fstat(fd, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFREG {
+		return ""
+	}
+	buf := make([]byte, maxPasswd)
+	n, _ := unix.Pread(fd, buf, 0)
+	return string(buf[:max(n, 0)])
+}
+
+func ShortText(s string) string {
+	return strings.ToValidUTF8(s[:min(len(s), processText)], "")
+}

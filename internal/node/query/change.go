@@ -1,0 +1,78 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Apply changes policies and modes atomically.
+func (q *Service) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResult, error) {
+	begin := time.Now()
+	out, writes, err := q.desired.Apply(ctx, r, func(p *desired.Plan) error {
+		if r.Token == "" {
+			return nil
+		}
+		shown := q.ComparePlan(p)
+		return checkToken(p, r.Token, &shown)
+	})
+	if err == nil && r.Wait != "" {
+		out.Nodes = q.cluster.Await(ctx, r.Wait, writes, begin)
+		out.Warnings = append(out.Warnings, q.cluster.Overwritten(writes)...)
+	}
+	return out, err
+}
+
+// DeletePolicy removes one policy that came by the API.
+func (q *Service) DeletePolicy(ctx context.Context, kind, namespace, name string) error {
+	_, err := q.Apply(ctx, api.ApplyRequest{Do: api.DoDelete, Names: []api.PolicyName{{Kind: kind, Namespace: namespace, Name: name}}})
+	return err
+}
+
+// SetMode sets the mode of a service, or of all with "*". It returns when the local workloads have applied it.
+func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.ServiceMode, error) {
+	if _, err := policy.ParseMode(want.Mode); err != nil {
+		return api.ServiceMode{}, api.Errorf(api.BadRequest, "%v", err)
+	}
+	r := api.ApplyRequest{Mode: want.Mode, Services: []string{want.Service}}
+	var does api.Preview
+	var early []string
+	result, _, err := q.desired.Apply(ctx, r, func(p *desired.Plan) error {
+		does, early = q.ComparePlan(p), q.whyNotReady(r, p)
+		return checkToken(p, want.Token, &does)
+	})
+	if err != nil {
+		return api.ServiceMode{}, err
+	}
+	is := api.ServiceMode{Service: want.Service, Mode: want.Mode, Workloads: result.Workloads}
+	if want.Service != desired.AllServices {
+		rows, err := q.Modes(ctx)
+		if err != nil {
+			return is, err
+		}
+		for _, row := range rows {
+			if row.Service == want.Service {
+				is = row
+			}
+		}
+	}
+	is.Warnings = append(is.Warnings, early...)
+	for _, b := range does.Breaks {
+		is.Warnings = append(is.Warnings, fmt.Sprintf("%s was seen and is denied now: %s", apirow.NameOfRow(&b.Edge), b.Reason))
+	}
+	return is, nil
+}
+
+// whyNotReady says why it is early to enforce the services of a request.
+func (q *Service) whyNotReady(r api.ApplyRequest, p *desired.Plan) []string {
+	services, err := q.desired.KnownServices(r.Services, p.Wanted)
+	if r.Mode != policy.Enforce.String() || len(r.Services) == 0 || err != nil {
+		return nil
+	}
+	return q.observer.NotReady(services)
+}

@@ -1,0 +1,162 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/explain"
+)
+
+// Explain returns the verdict for a connection and the reasons.
+func (q *Service) Explain(_ context.Context, r api.ExplainRequest) (api.Explanation, error) {
+	state := q.desired.Snapshot()
+	view, m, set := q.index.View(), state.Modes, state.Policies.Set
+	protocol, err := identity.ParseProtocol(r.Protocol)
+	if err != nil {
+		return api.Explanation{}, api.Errorf(api.BadRequest, "%v", err)
+	}
+	x := api.Explanation{}
+	clients, err := resolve.All(view, r.Client)
+	if err != nil {
+		return x, err
+	}
+	servers, err := q.resolveServers(view, clients[0], r, &x.Notes)
+	if err != nil {
+		return x, err
+	}
+	judge := func(s *policy.Set, c policy.Connection) policy.Decision { return state.Decide(view, s, c) }
+	c, note, err := explain.StandIn(len(clients), len(servers), func(i, j int) (policy.Connection, error) {
+		port, err := portOf(r, protocol, servers[j])
+		return policy.Connection{Client: clients[i], Server: servers[j], Protocol: protocol, Port: port, Names: q.dataplane.NamesKnown(clients[i], servers[j])}, err
+	}, func(c policy.Connection) policy.Verdict { return judge(set, c).Verdict })
+	if err != nil {
+		return x, err
+	}
+	client, server := c.Client, c.Server
+	if note != "" {
+		x.Notes = append(x.Notes, note)
+	}
+	if r.PortName != "" {
+		x.Notes = append(x.Notes, fmt.Sprintf("port %q of %s is %s", r.PortName, explain.NameOf(server), flow.PortName(protocol, c.Port)))
+	}
+	if len(c.Names) > 0 {
+		x.Notes = append(x.Notes, fmt.Sprintf("%s knows %s as %s", r.Client, server.Addr, strings.Join(c.Names, ", ")))
+	}
+	why := explain.Explain(view, set, judge, c)
+	decision := why.Decision
+	cm, sm := state.ModeOf(client), state.ModeOf(server)
+	x.Verdict, x.Policy = desired.Outcome(decision, cm, sm).String(), decision.Verdict.String()
+	x.Client, x.Server = client.String(), server.String()
+	x.Egress, x.Ingress = explainSide(decision.Egress, why.Egress, client, cm), explainSide(decision.Ingress, why.Ingress, server, sm)
+	x.Egress.OnDeny, x.Ingress.OnDeny = desired.DenyAction(q.cfg.OnDeny, decision.Egress, policy.Egress, cm), desired.DenyAction(q.cfg.OnDeny, decision.Ingress, policy.Ingress, sm)
+	x.OnDeny = cmp.Or(x.Egress.OnDeny, x.Ingress.OnDeny)
+	x.Notes = append(x.Notes, q.throughVIP(view, m, decision, c, &x)...)
+	x.Seen = q.findEdge(view, c)
+	return x, nil
+}
+
+func explainSide(s policy.SideDecision, why explain.Side, p identity.Peer, m policy.Mode) api.ExplainSide {
+	out := api.ExplainSide{Isolated: s.Isolated, Verdict: s.Verdict.String(), Rule: s.Rule, Reason: s.Reason, Policies: s.Policies}
+	if p.Workload != nil {
+		out.Workload, out.Mode = p.Workload.Namespace+"/"+p.Workload.Name, m.String()
+	}
+	for _, r := range why.Rules {
+		out.Rules = append(out.Rules, api.ExplainRule(r))
+	}
+	if why.Fix != nil {
+		fix := api.ExplainFix(*why.Fix)
+		out.Fix = &fix
+	}
+	return out
+}
+
+// throughVIP names the backends of a virtual address, and lets the strictest mode among them count:
+// any of them may get the connection.
+func (q *Service) throughVIP(view *identity.View, m *desired.Modes, decision policy.Decision, c policy.Connection, x *api.Explanation) []string {
+	if c.Server.Kind != identity.VIP {
+		return nil
+	}
+	backends := view.Backends(identity.VIPKey{Addr: c.Server.Addr, Protocol: c.Protocol, Port: c.Port})
+	if len(backends) == 0 {
+		return []string{fmt.Sprintf("service %s has no known workload behind %s", c.Server.Network, flow.PortName(c.Protocol, c.Port))}
+	}
+	var names []string
+	strictest := desired.Outcome(decision, m.ModeOf(c.Client), policy.Learn)
+	for _, b := range backends {
+		names = append(names, fmt.Sprintf("%s/%s %s", b.Workload.Namespace, b.Workload.Name, flow.PortName(c.Protocol, b.Port)))
+		strictest = min(strictest, decision.Ingress.Under(m.Of(b.Workload.Service)))
+	}
+	x.Verdict = strictest.String()
+	return []string{fmt.Sprintf("behind service %s: %s", c.Server.Network, strings.Join(names, ", "))}
+}
+
+// findEdge finds the edge of a connection in the graph.
+func (q *Service) findEdge(view *identity.View, c policy.Connection) *api.Edge {
+	key := flow.Key{Client: flow.EndOf(c.Client), Server: flow.EndOf(c.Server), Protocol: c.Protocol, Port: c.Port}
+	if c.Server.Kind == identity.VIP {
+		if b := view.Backends(identity.VIPKey{Addr: c.Server.Addr, Protocol: c.Protocol, Port: c.Port}); len(b) > 0 {
+			key.Server, key.Port = flow.EndOf(resolve.PodPeer(b[0].Workload)), b[0].Port
+		}
+	}
+	edges := q.observer.AllEdges()
+	e, found := edges.Edge(key)
+	for _, name := range c.Names { // to a host of the world that was asked for by name the edge is one of the name
+		if c.Server.Kind == identity.World && !found {
+			key.Server = flow.End{Kind: identity.World, Name: name}
+			e, found = edges.Edge(key)
+		}
+	}
+	if !found {
+		return nil
+	}
+	row := apirow.Edge(&e)
+	return &row
+}
+
+// portOf is the port of a request; a name is looked up at the server.
+func portOf(r api.ExplainRequest, protocol identity.Protocol, server identity.Peer) (uint16, error) {
+	if r.PortName == "" {
+		return r.Port, nil
+	}
+	if server.Workload == nil {
+		return 0, api.Errorf(api.BadRequest, "port %q: %s is no workload; give a number", r.PortName, r.Server)
+	}
+	port := server.Workload.PortNamed(r.PortName, protocol)
+	if port == 0 {
+		return 0, api.Errorf(api.NotFound, "port %q: %s/%s has no %s port of that name", r.PortName, server.Workload.Namespace, server.Workload.Name, protocol)
+	}
+	return port, nil
+}
+
+// resolveServers resolves the server of a request, which may be a DNS name that the client has resolved.
+func (q *Service) resolveServers(view *identity.View, client identity.Peer, r api.ExplainRequest, notes *[]string) ([]identity.Peer, error) {
+	name := r.Server
+	if a, runs := resolve.NodeResolver(view); runs && name == "node" && r.Port == 53 {
+		return []identity.Peer{a}, nil
+	}
+	var addrs []netip.Addr
+	if w := q.dataplane.OfPeer(client); w != nil {
+		for _, k := range w.DNSNames().Known(false) {
+			if k.Name == strings.ToLower(strings.TrimSuffix(name, ".")) {
+				addrs = append(addrs, k.Addr)
+			}
+		}
+	}
+	if len(addrs) == 0 {
+		return resolve.All(view, name)
+	}
+	if len(addrs) > 1 {
+		*notes = append(*notes, fmt.Sprintf("%s is %d addresses; %s stands for them", name, len(addrs), addrs[0]))
+	}
+	return []identity.Peer{view.Peer(addrs[0])}, nil
+}

@@ -1,0 +1,102 @@
+package query
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Policies lists the active policies and the shadows.
+func (q *Service) Policies(context.Context) ([]api.Policy, error) {
+	snap, view := q.desired.Snapshot().Policies, q.index.View()
+	ends, now, selects := snap.ExpiriesByPolicy(), q.desired.ExpiryNow(), snap.Selects(view, q.now())
+	out := make([]api.Policy, 0, len(snap.ByRef))
+	for _, s := range snap.Refs() {
+		h := snap.ByRef[s]
+		row := api.Policy{Kind: s.Kind, Namespace: s.Namespace, Name: s.Name, Mode: policy.ModeEnforce, Source: h.From, Applied: h.Applied, YAML: h.Text,
+			Selects: []string{}, Types: []string{}}
+		if s.Shadow {
+			row.Mode, row.Shadow = policy.ModeShadow, q.shadows.Evidence(snap, s)
+		} else {
+			row.Stats = q.shadows.RuleStats(&h.Policy)
+		}
+		for _, service := range resolve.SortedServices(selects[s]) {
+			row.Selects = append(row.Selects, service.String())
+		}
+		row.Expires, row.Expired = desired.ExpiryOf(ends[s], now)
+		for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
+			if h.Isolates(dir) {
+				row.Types = append(row.Types, strings.ToUpper(dir.String()[:1])+dir.String()[1:])
+			}
+		}
+		out = append(out, row)
+	}
+	return out, nil
+}
+
+// Modes lists the default mode and the mode of every known service.
+func (q *Service) Modes(context.Context) ([]api.ServiceMode, error) {
+	state := q.desired.Snapshot()
+	m, view, set := state.Modes, q.index.View(), state.Policies.Set
+	count := map[identity.Service]int{}
+	follow := map[identity.Service]int{} // workloads of other services that have an application's mode
+	isolated := map[identity.Service]map[string]bool{}
+	about := map[identity.Service]bool{} // some policy has a say
+	for i, w := range slices.Concat(view.Workloads, view.Past(q.now())) {
+		app := m.Follows(w.Service)
+		if i < len(view.Workloads) {
+			count[w.Service]++
+			if _, set := m.Own[app]; set {
+				follow[app]++
+			}
+		}
+		for _, dir := range []policy.Direction{policy.Egress, policy.Ingress} {
+			all := set.About(w, dir)
+			about[w.Service] = about[w.Service] || len(all) > 0
+			about[app] = about[app] || len(all) > 0
+			if slices.ContainsFunc(all, func(p *policy.Policy) bool { return p.Isolates(dir) }) {
+				if isolated[w.Service] == nil {
+					isolated[w.Service] = map[string]bool{}
+				}
+				isolated[w.Service][dir.String()] = true
+			}
+		}
+	}
+	for s := range q.desired.Services() {
+		count[s] += 0
+	}
+	for app, n := range follow {
+		if count[app] == 0 { // it is only that
+			count[app] = n
+		}
+	}
+	out := []api.ServiceMode{{Service: desired.AllServices, Mode: m.Default.String()}}
+	for _, s := range resolve.SortedServices(count) {
+		row := api.ServiceMode{Service: s.String(), Mode: m.Of(s).String(), Workloads: count[s], Isolated: slices.Sorted(maps.Keys(isolated[s]))}
+		if cutOff := q.quarantineRows(s); len(cutOff) > 0 {
+			row.Warnings = cutOff
+		} else if m.Of(s) != policy.Learn && !about[s] {
+			row.Warnings = append(row.Warnings, "no policy selects it: everything passes")
+		}
+		out = append(out, row)
+	}
+	return out, nil
+}
+
+// quarantineRows describes the local quarantines of one service, or of all for the zero value.
+func (q *Service) quarantineRows(of identity.Service) (out []string) {
+	for id, set := range q.desired.Snapshot().Quarantines {
+		if w := q.dataplane.Find(id); w != nil && (of == identity.Service{} || q.dataplane.ServiceOf(w) == of) {
+			out = append(out, w.String()+" "+strings.TrimPrefix(set.Policies()[0].Spec.Reason, "it "))
+		}
+	}
+	slices.Sort(out)
+	return out
+}

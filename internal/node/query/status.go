@@ -1,0 +1,74 @@
+package query
+
+import (
+	"context"
+	"os"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/api/server"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/count"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/version"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+)
+
+// Status returns a summary of the daemon.
+func (q *Service) Status(ctx context.Context) (api.Status, error) {
+	state := q.desired.Snapshot()
+	snap, view, m := state.Policies, q.index.View(), state.Modes
+	services := map[identity.Service]bool{}
+	for _, w := range view.Workloads {
+		services[w.Service] = true
+	}
+	s := api.Status{
+		Version: version.Program(), Node: q.cfg.Node, PID: os.Getpid(), Started: q.health.StartTime(), Kernel: version.Kernel(),
+		Workloads: q.dataplane.Count(), Services: len(services), Policies: snap.Set.Len(),
+		Edges: q.observer.Graph.Stats().Edges, Modes: map[string]int{}, Counters: q.dataplane.Counters(),
+		Generation: state.Generation, Pending: q.desired.PendingRow(), Shadows: len(snap.Full.Shadows()),
+		Expiring: append(q.desired.Expiring(snap), q.quarantineRows(identity.Service{})...),
+		Cluster:  q.cluster.Summary(), Kubernetes: q.kubernetes.Status(),
+	}
+	if c, called := server.CallerOf(ctx); called {
+		s.Role = c.Role.String()
+	}
+	for service := range services {
+		s.Modes[m.Of(service).String()]++
+	}
+	s.Counters.Denied, s.Counters.WouldDeny = q.observer.Denials()
+	s.Counters.Alerts = q.alerts.Stats().Sent
+	s.Warnings, s.PolicyErrors = q.health.Problems()
+	if text := q.attach.ResolverWarning(); text != "" {
+		s.Warnings = append(s.Warnings, text)
+	}
+	s.Warnings = append(s.Warnings, q.desired.PolicyDirWarnings(snap, view)...)
+	s.Warnings = append(s.Warnings, q.kubernetes.LintWarnings()...)
+	s.Warnings = append(s.Warnings, q.losses(s.Counters)...)
+	s.Warnings = append(s.Warnings, q.delivery.Warnings()...)
+	s.Warnings = append(s.Warnings, q.http.CertificateWarnings()...)
+	s.Warnings = append(s.Warnings, store.AuditFailure(q.store)...)
+	s.Unprotected = q.attach.LastUnprotected()
+	return s, nil
+}
+
+// losses returns warnings about dropped observations.
+func (q *Service) losses(c api.Counters) []string {
+	var out []string
+	say := func(n uint64, one, many string) {
+		if n > 0 {
+			out = append(out, count.Of(n, one, many))
+		}
+	}
+	g, a := q.observer.Graph.Stats(), q.alerts.Stats()
+	if c.Lost > 0 {
+		out = append(out, count.Of(c.Lost, "flow log message was", "flow log messages were")+" lost: the kernel's buffer was full"+q.dataplane.TopLogLosses())
+	}
+	say(c.Forged, "flow log message was forged and not believed", "flow log messages were forged and not believed")
+	say(c.Overflow, "new connection found a workload's set of seen peers full, or no memory for one more",
+		"new connections found a workload's set of seen peers full, or no memory for one more")
+	say(g.Refused, "record found the service graph full", "records found the service graph full")
+	say(q.observer.Baseline.Refused(), "record found the baseline full", "records found the baseline full")
+	say(q.index.Refused(), "workload, address or service was left out: a bound was reached", "workloads, addresses or services were left out: a bound was reached")
+	say(a.Dropped, "case for the alerts was dropped: the queue was full", "cases for the alerts were dropped: the queue was full")
+	say(a.Unsent, "alert could not be written to the alert log", "alerts could not be written to the alert log")
+	return out
+}

@@ -1,0 +1,134 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/explain"
+)
+
+// Trace sends one packet from a workload of this node, and says at which of the four places it passed
+// or died, beside what Explain predicts.
+func (q *Service) Trace(ctx context.Context, r api.TraceRequest) (api.Trace, error) {
+	state := q.desired.Snapshot()
+	view, set := q.index.View(), state.Policies.Set
+	var out api.Trace
+	c, err := q.probed(view, r, &out.Notes)
+	if err != nil {
+		return out, err
+	}
+	from, err := q.dataplane.NamespaceOf(ctx, c.Client)
+	if err != nil {
+		return out, err
+	}
+	var to *firewall.Namespace
+	if c.Server.Workload != nil && c.Server.Workload.Local {
+		if to, err = q.dataplane.NamespaceOf(ctx, c.Server); err != nil {
+			return out, err
+		}
+	} else {
+		out.Notes = append(out.Notes, elsewhere(c.Server))
+	}
+	p := firewall.Probe{Client: c.Client.Addr, Server: c.Server.Addr, Protocol: c.Protocol, Port: c.Port}
+	port, traced, err := q.dataplane.SendProbe(ctx, from, to, p)
+	if err != nil {
+		return out, err
+	}
+	out.Client, out.ClientIP, out.ClientPort = resolve.EndName(c.Client), c.Client.Addr.String(), port
+	out.Server, out.ServerIP = resolve.EndName(c.Server), c.Server.Addr.String()
+	out.Protocol, out.Port = c.Protocol.String(), c.Port
+	if traced.Unsent != nil {
+		out.Notes = append(out.Notes, fmt.Sprintf("the packet was not sent: %v", traced.Unsent))
+	}
+	if n := traced.Node; n.Fate == firewall.Dropped {
+		out.Notes = append(out.Notes, fmt.Sprintf("dropped on the node, between the guards, by table %s, chain %s, which is not Bulkhead's", n.Table, n.Chain))
+	}
+	decision := state.Decide(view, set, c)
+	compareTrace(&out, traced, decision.Egress.Under(state.ModeOf(c.Client)), decision.Ingress.Under(state.ModeOf(c.Server)), decision)
+	return out, nil
+}
+
+// probed resolves the ends of a probe, and picks addresses of one family.
+func (q *Service) probed(view *identity.View, r api.TraceRequest, notes *[]string) (policy.Connection, error) {
+	var c policy.Connection
+	var err error
+	if c.Protocol, err = identity.ParseProtocol(r.Protocol); err != nil {
+		return c, api.Errorf(api.BadRequest, "%v", err)
+	}
+	if c.Client, err = resolve.First(view, r.Client, notes); err != nil {
+		return c, err
+	}
+	servers, err := q.resolveServers(view, c.Client, r, notes)
+	if err != nil {
+		return c, err
+	}
+	c.Server = servers[0]
+	if len(servers) > 1 {
+		*notes = append(*notes, fmt.Sprintf("%s is %d workloads; the packet goes to %s", r.Server, len(servers), explain.NameOf(c.Server)))
+	}
+	if c.Port, err = portOf(r, c.Protocol, c.Server); err != nil {
+		return c, err
+	}
+	switch w := c.Client.Workload; {
+	case w == nil:
+		return c, api.Errorf(api.BadRequest, "%s: it is no workload; a probe is sent from a workload's namespace", r.Client)
+	case !w.Local:
+		return c, api.Errorf(api.NotFound, "%s runs on node %s; trace it there", r.Client, cmp.Or(w.Node, "unknown to this one"))
+	}
+	if c.Protocol.IsICMP() && c.Port != 8 && c.Port != 128 {
+		return c, api.Errorf(api.BadRequest, "%s/%d: a probe is an echo request: ICMP/8 or ICMPv6/128", c.Protocol, c.Port)
+	}
+	for _, v6 := range []bool{false, true} {
+		if c.Protocol == identity.ICMP && v6 || c.Protocol == identity.ICMPv6 && !v6 {
+			continue
+		}
+		client, server := addrOf(c.Client, v6), addrOf(c.Server, v6)
+		if client.IsValid() && server.IsValid() {
+			c.Client.Addr, c.Server.Addr = client, server
+			c.Names = q.dataplane.NamesKnown(c.Client, c.Server)
+			return c, nil
+		}
+	}
+	return c, api.Errorf(api.BadRequest, "%s and %s have no address of one family for %s", r.Client, r.Server, c.Protocol)
+}
+
+// addrOf is an end's address of a family: the one that was named, if it is of that family.
+func addrOf(p identity.Peer, v6 bool) netip.Addr {
+	if p.Addr.IsValid() && p.Addr.Is6() == v6 {
+		return p.Addr
+	}
+	if p.Workload != nil {
+		for _, a := range p.Workload.Addrs {
+			if a.Is6() == v6 {
+				return a
+			}
+		}
+	}
+	return netip.Addr{}
+}
+
+func elsewhere(p identity.Peer) string {
+	switch {
+	case p.Workload != nil:
+		return fmt.Sprintf("%s runs on node %s: what is judged there is not seen here", resolve.EndName(p), cmp.Or(p.Workload.Node, "unknown to this one"))
+	case p.Kind == identity.VIP:
+		return fmt.Sprintf("%s is a virtual address: whom the packet went to behind it is not seen here", p.Network)
+	}
+	return fmt.Sprintf("%s is no workload: what becomes of the packet there is not seen here", resolve.EndName(p))
+}
+
+// why is the rule that policy decides by, or the sentence where there is none.
+func why(s policy.SideDecision) string {
+	if s.Rule != "" {
+		return s.Rule
+	}
+	return cmp.Or(s.Reason, strings.Join(s.Policies, ", "))
+}

@@ -1,0 +1,76 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Workloads lists all known workloads, with the active rules of local ones.
+func (q *Service) Workloads(context.Context) ([]api.Workload, error) {
+	state := q.desired.Snapshot()
+	snap, view := state.Policies, q.index.View()
+	local := map[string]*dataplane.Workload{}
+	for _, w := range q.dataplane.Workloads() {
+		local[w.ID()] = w
+	}
+	services := map[string][]identity.KubeService{}
+	for _, s := range view.Services {
+		services[s.Namespace] = append(services[s.Namespace], s)
+	}
+	out := make([]api.Workload, 0, len(view.Workloads))
+	for _, w := range view.Workloads {
+		row := api.Workload{
+			ID: w.ID, Namespace: w.Namespace, Name: w.Name, Service: w.Service.String(), Node: w.Node, Local: w.Local,
+			Mode: state.ModeOf(resolve.PodPeer(w)).String(), Labels: w.Labels, Since: w.Since, Addrs: []string{}, Isolated: []string{},
+			NamespaceLabels: w.NamespaceLabels, HostNetwork: w.HostNetwork,
+		}
+		for _, p := range w.Ports {
+			row.Ports = append(row.Ports, strings.TrimPrefix(fmt.Sprintf("%s=%s/%d", p.Name, p.Protocol, p.Port), "="))
+		}
+		for _, s := range services[w.Namespace] {
+			if s.Selects(w) {
+				row.Fronts = append(row.Fronts, frontRow(&s))
+			}
+		}
+		for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
+			if len(snap.Set.Selecting(w, dir)) > 0 {
+				row.Isolated = append(row.Isolated, dir.String())
+			}
+		}
+		for _, a := range w.Addrs {
+			row.Addrs = append(row.Addrs, a.String())
+		}
+		if mine := local[w.ID]; mine != nil {
+			mine.Describe(&row)
+			row.Start = q.cluster.StartOf(w.ID)
+		}
+		out = append(out, row)
+	}
+	slices.SortStableFunc(out, func(a, b api.Workload) int {
+		return slices.Compare([]string{a.Namespace, a.Name}, []string{b.Namespace, b.Name})
+	})
+	return out, nil
+}
+
+// frontRow converts a Kubernetes Service for the API.
+func frontRow(s *identity.KubeService) api.Front {
+	out := api.Front{Name: s.Name, Selector: s.Selector, Addrs: []string{}, Ports: []string{}}
+	for _, a := range s.Addrs {
+		out.Addrs = append(out.Addrs, a.String())
+	}
+	for _, p := range s.Ports {
+		text := strings.TrimPrefix(fmt.Sprintf("%s=%s/%d", p.Name, cmp.Or(p.Protocol, identity.TCP), p.Port), "=")
+		out.Ports = append(out.Ports, text+" to "+cmp.Or(p.TargetName, strconv.Itoa(int(cmp.Or(p.Target, p.Port)))))
+	}
+	return out
+}

@@ -1,0 +1,110 @@
+// Package shadow counts how often each policy rule matches, collects evidence of what shadow policies would deny,
+// and promotes shadows that have enough of it.
+package shadow
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Tracker owns the evidence of shadows and the rule counters.
+type Tracker struct {
+	cfg       *config.Config
+	log       *slog.Logger
+	now       func() time.Time
+	store     *store.Store
+	index     *identity.Index
+	alerts    health.Alerter
+	health    *health.Status
+	desired   *desired.State
+	dataplane *dataplane.Manager
+	observer  *observe.Observer
+
+	shadows shadows
+	hits    hits
+}
+
+// Options are the dependencies of the [Tracker].
+type Options struct {
+	Config    *config.Config
+	Log       *slog.Logger
+	Now       func() time.Time
+	Store     *store.Store
+	Index     *identity.Index
+	Alerts    health.Alerter
+	Health    *health.Status
+	Desired   *desired.State
+	Dataplane *dataplane.Manager
+	Observer  *observe.Observer
+}
+
+// New creates the Tracker.
+func New(o Options) *Tracker {
+	tr := &Tracker{
+		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts, health: o.Health,
+		desired: o.Desired, dataplane: o.Dataplane, observer: o.Observer,
+	}
+	tr.shadows.seen = map[store.PolicyRef]*evidence{}
+	tr.hits.restore(nil)
+	return tr
+}
+
+// Restore loads the stored evidence and counters. The daemon can work without them, so errors are only logged.
+func (tr *Tracker) Restore() {
+	evidence, err := tr.store.Evidence()
+	if err != nil {
+		tr.log.Error("evidence of shadows lost", "err", err)
+	}
+	counted, err := tr.store.Hits()
+	if err != nil {
+		tr.log.Error("counts of rules lost", "err", err)
+	}
+	policies := tr.desired.Snapshot().Policies
+	tr.shadows.restore(evidence)
+	tr.shadows.follow(policies)
+	tr.hits.restore(counted)
+	tr.hits.follow(policies, tr.now())
+}
+
+// Run stores evidence and counters and promotes shadows until ctx ends.
+func (tr *Tracker) Run(ctx context.Context) error {
+	return routine.Every(ctx, shadowBeat, func() {
+		tr.storeEvidence()
+		tr.storeHits(false)
+		tr.promoteArmed(ctx)
+	})
+}
+
+// Flush stores everything that has changed. Call it after the last flow record.
+func (tr *Tracker) Flush() {
+	tr.storeEvidence()
+	tr.storeHits(true)
+}
+
+// PoliciesChanged starts counting for new policies and forgets removed ones.
+func (tr *Tracker) PoliciesChanged(p *desired.Plan) {
+	tr.shadows.arm(p.AutoPromote)
+	tr.shadows.follow(p.After)
+	tr.hits.follow(p.After, tr.now())
+}
+
+// Count counts a flow record for the rule that decided it and for the shadows that select its workload.
+func (tr *Tracker) Count(o observe.Observation) {
+	tr.evaluateShadows(o.Policies, o.View, o.Workload, &o.Record, o.Connection, o.Edge, o.Decision)
+	tr.countRule(&o.Record, o.Decision)
+}
+
+// RuleStats returns the counters of an active policy, or nil.
+func (tr *Tracker) RuleStats(p *policy.Policy) *api.PolicyStats { return tr.hits.stats(p) }

@@ -1,0 +1,202 @@
+package store
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"sync"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+)
+
+// maxUnsent limits the queued alerts. The oldest is dropped first.
+const maxUnsent = 10_000
+
+const maxUnsentBytes = 32 << 20
+
+// maxUnstored limits the alerts kept in memory while the disk is full.
+const maxUnstored = 1000
+
+var (
+	bucketUnsent = []byte("unsent") // number, big-endian uint64 → alert that a sink does not have yet
+	bucketSinks  = []byte("sinks")  // by sink: number of the last alert that it has
+)
+
+// AlertQueue keeps alerts on disk until all sinks have them. Each sink has its own place in the one queue.
+type AlertQueue struct {
+	Limit uint64 // of queued alerts; may be changed before the first Add
+
+	store *Store
+
+	mu          sync.Mutex
+	first, last uint64 // numbers of the alerts that wait; none if first is beyond last
+	bytes       int
+	unstored    map[uint64][]byte // by number: alerts that the disk did not take; the next one that it takes brings them there
+	has         map[string]uint64 // by sink
+	lost        map[string]uint64 // by sink: alerts that had to go before it had them
+}
+
+// OpenAlertQueue loads the queue. A new sink starts with the next alert.
+func OpenAlertQueue(s *Store, sinks []string) (*AlertQueue, error) {
+	q := &AlertQueue{Limit: maxUnsent, store: s, first: 1, unstored: map[uint64][]byte{}, has: map[string]uint64{}, lost: map[string]uint64{}}
+	err := s.db.View(func(tx *bbolt.Tx) error {
+		if b := tx.Bucket(bucketUnsent); b != nil {
+			q.last = b.Sequence()
+			q.first = q.last + 1
+			if k, _ := b.Cursor().First(); len(k) == 8 {
+				q.first = binary.BigEndian.Uint64(k)
+			}
+			if err := b.ForEach(func(_, v []byte) error { q.bytes += len(v); return nil }); err != nil {
+				return err
+			}
+		}
+		for _, s := range sinks {
+			q.has[s] = q.last
+			if b := tx.Bucket(bucketSinks); b != nil {
+				if v := b.Get([]byte(s)); len(v) == 8 {
+					q.has[s] = max(min(binary.BigEndian.Uint64(v), q.last), q.first-1)
+				}
+			}
+		}
+		return nil
+	})
+	return q, err
+}
+
+// Add appends an alert and drops the oldest beyond the limits. It works from memory while the disk is full.
+func (q *AlertQueue) Add(a *alert.Alert) error {
+	data, err := json.Marshal(a)
+	if err != nil {
+		return err
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.last++
+	q.bytes += len(data)
+	q.unstored[q.last] = data
+	first, bytes := q.first, q.bytes
+	err = q.store.update("alert for sinks", func(tx *bbolt.Tx) error {
+		b, err := tx.CreateBucketIfNotExists(bucketUnsent)
+		if err != nil {
+			return err
+		}
+		if err := b.SetSequence(q.last); err != nil {
+			return err
+		}
+		for n, data := range q.unstored {
+			if err := b.Put(numberKey(n), data); err != nil {
+				return err
+			}
+		}
+		for first < q.last && (q.last-first >= q.Limit || bytes > maxUnsentBytes) {
+			bytes -= len(b.Get(numberKey(first)))
+			if err := b.Delete(numberKey(first)); err != nil {
+				return err
+			}
+			first++
+		}
+		return putPositions(tx, q.has)
+	})
+	if err != nil {
+		if len(q.unstored) > maxUnstored {
+			delete(q.unstored, q.last)
+			q.last--
+			q.bytes -= len(data)
+			return err
+		}
+		return nil
+	}
+	clear(q.unstored)
+	for s, has := range q.has {
+		if has+1 < first {
+			q.lost[s] += first - has - 1
+			q.has[s] = first - 1
+		}
+	}
+	q.first, q.bytes = first, bytes
+	return nil
+}
+
+// putPositions writes how far the sinks are, and forgets those that are no more.
+func putPositions(tx *bbolt.Tx, has map[string]uint64) error {
+	if tx.Bucket(bucketSinks) != nil {
+		if err := tx.DeleteBucket(bucketSinks); err != nil {
+			return err
+		}
+	}
+	b, err := tx.CreateBucket(bucketSinks)
+	if err != nil {
+		return err
+	}
+	for s, n := range has {
+		if err := b.Put([]byte(s), numberKey(n)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Next returns the oldest alert that a sink does not have; 0: it has all.
+func (q *AlertQueue) Next(sink string) (n uint64, a *alert.Alert, err error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.has[sink] >= q.last {
+		return 0, nil, nil
+	}
+	n = q.has[sink] + 1
+	if data := q.unstored[n]; data != nil {
+		err = json.Unmarshal(data, &a)
+		return n, a, err
+	}
+	err = q.store.db.View(func(tx *bbolt.Tx) error {
+		return json.Unmarshal(tx.Bucket(bucketUnsent).Get(numberKey(n)), &a)
+	})
+	if err != nil {
+		err = fmt.Errorf("stored alert %d: %w", n, err)
+	}
+	return n, a, err
+}
+
+// Done records that a sink has all alerts up to n, and deletes those that every sink has.
+func (q *AlertQueue) Done(sink string, n uint64) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.has[sink] = max(q.has[sink], n)
+	all := q.last
+	for _, has := range q.has {
+		all = min(all, has)
+	}
+	for n, data := range q.unstored {
+		if n <= all {
+			q.bytes -= len(data)
+			delete(q.unstored, n)
+		}
+	}
+	first, bytes := q.first, q.bytes
+	err := q.store.update("what sinks have", func(tx *bbolt.Tx) error {
+		b, err := tx.CreateBucketIfNotExists(bucketUnsent)
+		if err != nil {
+			return err
+		}
+		for ; first <= all; first++ {
+			bytes -= len(b.Get(numberKey(first)))
+			if err := b.Delete(numberKey(first)); err != nil {
+				return err
+			}
+		}
+		return putPositions(tx, q.has)
+	})
+	if err == nil {
+		q.first, q.bytes = first, bytes
+	}
+	return err
+}
+
+// Backlog is how many alerts a sink does not have yet, and how many it will never have.
+func (q *AlertQueue) Backlog(sink string) (waits, lost uint64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.last - q.has[sink], q.lost[sink]
+}

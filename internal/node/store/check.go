@@ -1,0 +1,246 @@
+package store
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"io"
+	"io/fs"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// ErrDamaged indicates that the file of the store is inconsistent.
+var ErrDamaged = errors.New("damaged")
+
+// bbolt maps its file and trusts it: a damaged page ends the program when it is read, or costs other pages
+// when something is written. So the file is looked at before, page by page. What follows is bbolt's format.
+const (
+	boltMagic   = 0xED0CDAED
+	boltHeader  = 16 // bytes before a page's elements: id, flags, count, overflow
+	boltElement = 16
+	boltMeta    = 56 // bytes that the checksum of a meta page is over
+
+	boltBranch   = 0x01
+	boltLeaf     = 0x02
+	boltFreelist = 0x10
+
+	boltMaxDepth = 64
+)
+
+var boltOrder = binary.NativeEndian
+
+// checkStore verifies that a file is a consistent store or does not exist yet.
+func checkStore(file string) error {
+	f, err := os.Open(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if err := lockShared(f); err != nil {
+		return err
+	}
+	info, err := f.Stat()
+	if err != nil || info.Size() == 0 {
+		return err
+	}
+	c := storeCheck{file: f, size: uint64(info.Size())}
+	if err := c.whole(); err != nil {
+		return fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
+	return nil
+}
+
+// lockShared waits for writers of the file, as long as bbolt would.
+func lockShared(f *os.File) error {
+	for deadline := time.Now().Add(lockWait); ; time.Sleep(50 * time.Millisecond) {
+		err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB)
+		if !errors.Is(err, unix.EWOULDBLOCK) {
+			return err
+		}
+		if time.Now().After(deadline) {
+			return ErrHeld
+		}
+	}
+}
+
+type storeCheck struct {
+	file     *os.File
+	size     uint64
+	pageSize uint64
+	pages    uint64 // that are in use or were
+	seen     []bool
+}
+
+// meta is what a meta page says.
+type boltMetaPage struct{ pageSize, root, freelist, pages, txid uint64 }
+
+func (c *storeCheck) whole() error {
+	m, err := c.meta()
+	if err != nil {
+		return err
+	}
+	c.pageSize, c.pages = m.pageSize, m.pages
+	if c.pages < 4 || c.pages*c.pageSize > c.size {
+		return fmt.Errorf("%d bytes, want %d pages of %d", c.size, c.pages, c.pageSize)
+	}
+	c.seen = make([]bool, c.pages)
+	if err := c.tree(m.root, 0, nil, nil); err != nil {
+		return err
+	}
+	if m.freelist == ^uint64(0) { // none is written
+		return nil
+	}
+	return c.freelist(m.freelist)
+}
+
+// meta returns the newest of the two meta pages that are good. The second one's place goes by the page size,
+// which may be known from itself only.
+func (c *storeCheck) meta() (best boltMetaPage, err error) {
+	found := false
+	for at := uint64(0); at <= 1<<16; at = max(2*at, 1<<9) {
+		raw := make([]byte, boltHeader+boltMeta+8)
+		if _, err := c.file.ReadAt(raw, int64(at)); err != nil {
+			break
+		}
+		raw = raw[boltHeader:]
+		sum := fnv.New64a()
+		sum.Write(raw[:boltMeta])
+		m := boltMetaPage{pageSize: uint64(boltOrder.Uint32(raw[8:])), root: boltOrder.Uint64(raw[16:]), freelist: boltOrder.Uint64(raw[32:]),
+			pages: boltOrder.Uint64(raw[40:]), txid: boltOrder.Uint64(raw[48:])}
+		good := boltOrder.Uint32(raw) == boltMagic && boltOrder.Uint64(raw[boltMeta:]) == sum.Sum64() && m.pageSize >= 1<<9 &&
+			(at == 0 || at == m.pageSize)
+		if good && (!found || m.txid > best.txid) {
+			best, found = m, true
+		}
+	}
+	if !found {
+		return best, errors.New("no good meta page")
+	}
+	return best, nil
+}
+
+// page reads a page with those that belong to it, and records that they are used.
+func (c *storeCheck) page(id uint64) ([]byte, error) {
+	if id < 2 || id >= c.pages {
+		return nil, fmt.Errorf("page %d of %d", id, c.pages)
+	}
+	var head [boltHeader]byte
+	if _, err := c.file.ReadAt(head[:], int64(id*c.pageSize)); err != nil {
+		return nil, err
+	}
+	more := uint64(boltOrder.Uint32(head[12:]))
+	if boltOrder.Uint64(head[:]) != id || id+more >= c.pages {
+		return nil, fmt.Errorf("page %d is not in its place", id)
+	}
+	for i := id; i <= id+more; i++ {
+		if c.seen[i] {
+			return nil, fmt.Errorf("page %d is used twice", i)
+		}
+		c.seen[i] = true
+	}
+	raw := make([]byte, (more+1)*c.pageSize)
+	_, err := io.ReadFull(io.NewSectionReader(c.file, int64(id*c.pageSize), int64(len(raw))), raw)
+	return raw, err
+}
+
+// tree checks a page and all below it. Its keys are from low on and below high; nil is no bound.
+func (c *storeCheck) tree(id uint64, depth int, low, high []byte) error {
+	if depth > boltMaxDepth {
+		return fmt.Errorf("page %d: deeper than %d", id, boltMaxDepth)
+	}
+	raw, err := c.page(id)
+	if err == nil {
+		err = c.elements(raw, depth, low, high)
+	}
+	if err != nil {
+		return fmt.Errorf("page %d: %w", id, err)
+	}
+	return nil
+}
+
+// elements checks those of a page, or of a small bucket that stands in its parent's page.
+func (c *storeCheck) elements(raw []byte, depth int, low, high []byte) error {
+	flags, count := boltOrder.Uint16(raw[8:]), int(boltOrder.Uint16(raw[10:]))
+	if flags != boltBranch && flags != boltLeaf || flags == boltBranch && count == 0 || boltHeader+count*boltElement > len(raw) {
+		return fmt.Errorf("flags %#x, %d elements", flags, count)
+	}
+	keys, values := make([][]byte, count+1), make([][]byte, count)
+	children := make([]uint64, count)
+	for i := range count {
+		at := boltHeader + i*boltElement
+		e := raw[at:]
+		from, n, size := uint64(boltOrder.Uint32(e)), uint64(boltOrder.Uint32(e[4:])), uint64(0)
+		if flags == boltBranch {
+			children[i] = boltOrder.Uint64(e[8:])
+		} else {
+			from, n, size = uint64(boltOrder.Uint32(e[4:])), uint64(boltOrder.Uint32(e[8:])), uint64(boltOrder.Uint32(e[12:]))
+		}
+		from += uint64(at)
+		if from+n+size > uint64(len(raw)) {
+			return fmt.Errorf("element %d ends outside", i)
+		}
+		keys[i], values[i] = raw[from:from+n], raw[from+n:from+n+size]
+		if i > 0 && string(keys[i-1]) >= string(keys[i]) || string(keys[i]) < string(low) || high != nil && string(keys[i]) >= string(high) {
+			return fmt.Errorf("element %d is not in its order", i)
+		}
+	}
+	keys[count] = high
+	for i := range count {
+		var err error
+		switch kind := boltOrder.Uint32(raw[boltHeader+i*boltElement:]); {
+		case flags == boltBranch:
+			err = c.tree(children[i], depth+1, keys[i], keys[i+1])
+		case kind == 1:
+			err = c.bucket(values[i], depth+1)
+		case kind != 0:
+			err = fmt.Errorf("flags %#x", kind)
+		}
+		if err != nil {
+			return fmt.Errorf("element %d: %w", i, err)
+		}
+	}
+	return nil
+}
+
+// bucket checks a bucket within another: the number of its first page, or where that is 0, the page itself.
+func (c *storeCheck) bucket(value []byte, depth int) error {
+	switch {
+	case len(value) < boltHeader:
+		return fmt.Errorf("bucket of %d bytes", len(value))
+	case boltOrder.Uint64(value) != 0:
+		return c.tree(boltOrder.Uint64(value), depth, nil, nil)
+	case len(value) < 2*boltHeader || boltOrder.Uint16(value[boltHeader+8:]) != boltLeaf:
+		return errors.New("bucket without a page")
+	}
+	return c.elements(value[boltHeader:], depth, nil, nil)
+}
+
+// freelist makes sure that no page is free that is used: it would be written over.
+func (c *storeCheck) freelist(id uint64) error {
+	raw, err := c.page(id)
+	if err != nil {
+		return fmt.Errorf("free pages: %w", err)
+	}
+	count, ids := uint64(boltOrder.Uint16(raw[10:])), raw[boltHeader:]
+	if count == 0xFFFF { // the number is too large for its field, and stands before the first
+		count, ids = boltOrder.Uint64(ids), ids[8:]
+	}
+	if boltOrder.Uint16(raw[8:]) != boltFreelist || count > uint64(len(ids)/8) {
+		return fmt.Errorf("free pages: flags %#x, %d of them", boltOrder.Uint16(raw[8:]), count)
+	}
+	for i := range count {
+		free := boltOrder.Uint64(ids[8*i:])
+		if free < 2 || free >= c.pages || c.seen[free] {
+			return fmt.Errorf("free pages: page %d is used, or there is none", free)
+		}
+		c.seen[free] = true
+	}
+	return nil
+}

@@ -1,0 +1,56 @@
+package store
+
+import (
+	"go.etcd.io/bbolt"
+)
+
+// The watched folders.
+const (
+	FolderPolicies  = "policies"
+	FolderInventory = "inventory"
+)
+
+// PutFiles replaces what is remembered of a watched folder: the last good text of each file, by path.
+func (s *Store) PutFiles(folder string, texts map[string][]byte) error {
+	return s.update(folder+" files", func(tx *bbolt.Tx) error { return putFiles(tx, folder, texts) })
+}
+
+func putFiles(tx *bbolt.Tx, folder string, texts map[string][]byte) error {
+	b, err := tx.Bucket(bucketFiles).CreateBucketIfNotExists([]byte(folder))
+	if err != nil {
+		return err
+	}
+	err = b.ForEach(func(k, _ []byte) error { // deleting while ForEach runs is not allowed
+		if _, still := texts[string(k)]; !still {
+			texts[string(k)] = nil
+		}
+		return nil
+	})
+	for path, text := range texts {
+		switch {
+		case err != nil:
+			return err
+		case text == nil:
+			err = b.Delete([]byte(path))
+		default:
+			err = b.Put([]byte(path), text)
+		}
+	}
+	return err
+}
+
+// Files returns what PutFiles wrote.
+func (s *Store) Files(folder string) (map[string][]byte, error) {
+	out := map[string][]byte{}
+	err := s.db.View(func(tx *bbolt.Tx) error {
+		b := tx.Bucket(bucketFiles).Bucket([]byte(folder))
+		if b == nil {
+			return nil
+		}
+		return b.ForEach(func(k, v []byte) error {
+			out[string(k)] = append([]byte{}, v...)
+			return nil
+		})
+	})
+	return out, err
+}

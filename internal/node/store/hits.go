@@ -1,0 +1,70 @@
+package store
+
+import (
+	"time"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// bucketHits holds what rules were used for: PolicyRef.store → PolicyHits.
+var bucketHits = []byte("hits")
+
+// PutHits writes the counts of policies, and forgets those without.
+func (s *Store) PutHits(of map[policy.Key]*PolicyHits) error {
+	if len(of) == 0 {
+		return nil
+	}
+	return s.update("hits", func(tx *bbolt.Tx) error {
+		b, err := tx.CreateBucketIfNotExists(bucketHits)
+		if err != nil {
+			return err
+		}
+		for key, p := range of {
+			name := PolicyRef{Key: key}.StoreKey()
+			if p == nil {
+				err = b.Delete([]byte(name))
+			} else {
+				err = putJSON(b, name, p)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// Hits returns what PutHits wrote.
+func (s *Store) Hits() (map[policy.Key]PolicyHits, error) {
+	out := map[policy.Key]PolicyHits{}
+	err := eachJSON(s.db, bucketHits, func(name string, p PolicyHits) {
+		if at, err := ParsePolicyRef(name); err == nil {
+			out[at.Key] = p
+		}
+	})
+	return out, err
+}
+
+// PolicyHits are the counts of one text of a policy.
+type PolicyHits struct {
+	Text  string    `json:"text"` // hex of the text's SHA-256
+	Since time.Time `json:"since"`
+	Rules []RuleHit `json:"rules,omitempty"` // of those that were used
+	Rest  Hit       `json:"rest"`            // what no rule allows where the policy isolates
+}
+
+type RuleHit struct {
+	Ingress bool `json:"ingress,omitempty"`
+	Index   int  `json:"index"`
+	Hit
+}
+
+// Hit counts the connections that one rule decided.
+type Hit struct {
+	Allowed   uint64    `json:"allowed,omitempty"`
+	Denied    uint64    `json:"denied,omitempty"`
+	WouldDeny uint64    `json:"wouldDeny,omitempty"` // in mode learn and alert: let through
+	Last      time.Time `json:"last,omitzero"`
+}

@@ -1,0 +1,40 @@
+package store
+
+import (
+	"go.etcd.io/bbolt"
+)
+
+// bucketKubernetes caches the objects of the API server, by kind, namespace and name.
+var bucketKubernetes = []byte("kubernetes")
+
+// PutObjects writes objects of the API server; nil takes one away.
+func (s *Store) PutObjects(objects map[string][]byte) error {
+	return s.update("objects of the Kubernetes API", func(tx *bbolt.Tx) error {
+		b, err := tx.CreateBucketIfNotExists(bucketKubernetes)
+		if err != nil {
+			return err
+		}
+		for key, data := range objects {
+			if data == nil {
+				err = b.Delete([]byte(key))
+			} else {
+				err = b.Put([]byte(key), data)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// Objects calls f for every object that PutObjects wrote. Its data is good until f returns.
+func (s *Store) Objects(f func(key string, data []byte)) error {
+	return s.db.View(func(tx *bbolt.Tx) error {
+		b := tx.Bucket(bucketKubernetes)
+		if b == nil {
+			return nil
+		}
+		return b.ForEach(func(key, data []byte) error { f(string(key), data); return nil })
+	})
+}

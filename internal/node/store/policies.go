@@ -1,0 +1,70 @@
+package store
+
+import (
+	"fmt"
+	"time"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Sources of policies. Any other source is the path of a file in policyDir.
+const (
+	SourceAPI        = "api"        // the API of the daemon
+	SourceKubernetes = "kubernetes" // the Kubernetes API
+)
+
+// Policy is a policy applied through the API. Its key, not its text, says whether it is a shadow.
+type Policy struct {
+	File    string    `json:"file"` // for messages
+	Text    string    `json:"text"`
+	Applied time.Time `json:"applied"`
+
+	// In a cluster: the write to its replicated key, see package gossip.
+	Time uint64 `json:"time,omitempty"`
+	Node string `json:"node,omitempty"`
+}
+
+// Policies returns the policies of the API by key.
+func (s *Store) Policies() (map[string]Policy, error) {
+	out := map[string]Policy{}
+	err := eachJSON(s.db, bucketPolicies, func(key string, p Policy) { out[key] = p })
+	return out, err
+}
+
+// Modes returns each service's own mode, and the default if one was ever set by the API.
+func (s *Store) Modes() (map[string]policy.Mode, *policy.Mode, error) {
+	out := map[string]policy.Mode{}
+	var standard *policy.Mode
+	err := s.db.View(func(tx *bbolt.Tx) error {
+		if raw := tx.Bucket(bucketMeta).Get(keyDefaultMode); raw != nil {
+			mode, err := policy.ParseMode(string(raw))
+			if err != nil {
+				return fmt.Errorf("default mode: %w", err)
+			}
+			standard = &mode
+		}
+		return tx.Bucket(bucketModes).ForEach(func(k, v []byte) error {
+			mode, err := policy.ParseMode(string(v))
+			if err != nil {
+				return fmt.Errorf("mode of %s: %w", k, err)
+			}
+			out[string(k)] = mode
+			return nil
+		})
+	})
+	return out, standard, err
+}
+
+// Pending is a change that is undone at its deadline unless it is confirmed.
+type Pending struct {
+	Generation uint64    `json:"generation"`
+	Who        string    `json:"who"`
+	Began      time.Time `json:"began"`
+	Deadline   time.Time `json:"deadline"`
+
+	// Within one boot the deadline is a time since boot: no change of the clock moves it.
+	Boot      string        `json:"boot"`
+	SinceBoot time.Duration `json:"sinceBoot"`
+}

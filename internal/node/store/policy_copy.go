@@ -1,0 +1,154 @@
+package store
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// rulesCopy is a checksummed copy of the API policies and the modes, written next to the store after each change.
+// Without it, a restart with a damaged store would open closed workloads.
+type rulesCopy struct {
+	Generation  uint64                 `json:"generation"` // the newest that it has
+	Policies    map[string]Policy      `json:"policies"`
+	Modes       map[string]policy.Mode `json:"modes"`
+	DefaultMode *policy.Mode           `json:"defaultMode"`
+}
+
+const CopyFile = "policies.copy"
+
+// keyLost marks a store that replaced a damaged one without a copy, until policies or modes are set again.
+var keyLost = []byte("lost")
+
+// rules reads the policies and modes from the store.
+func (s *Store) rules() (c rulesCopy, err error) {
+	c.Policies, err = s.Policies()
+	if err == nil {
+		c.Modes, c.DefaultMode, err = s.Modes()
+	}
+	if err == nil {
+		c.Generation, _, err = s.LastGeneration()
+	}
+	return c, err
+}
+
+func (c *rulesCopy) encode() ([]byte, error) {
+	raw, err := json.Marshal(c)
+	sum := sha256.Sum256(raw)
+	return append([]byte(hex.EncodeToString(sum[:])+"\n"), raw...), err
+}
+
+// writeCopy brings the copy up to date.
+func (s *Store) writeCopy() error {
+	s.copying.Lock()
+	defer s.copying.Unlock()
+	file := filepath.Join(filepath.Dir(s.db.Path()), CopyFile)
+	c, err := s.rules()
+	var raw []byte
+	if err == nil {
+		raw, err = c.encode()
+	}
+	if err == nil {
+		err = WriteSecret(file, string(raw))
+	}
+	if err != nil { // what is there is out of date
+		return errors.Join(fmt.Errorf("copy of policies and modes: %w", err), os.Remove(file))
+	}
+	return nil
+}
+
+// readCopy reads it; nil: there is none that is whole.
+func readCopy(dir string) (*rulesCopy, error) {
+	file := filepath.Join(dir, CopyFile)
+	raw, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	line, text, _ := bytes.Cut(raw, []byte("\n"))
+	if sum := sha256.Sum256(text); hex.EncodeToString(sum[:]) != string(line) {
+		return nil, fmt.Errorf("%s: %w: its checksum is another", file, ErrDamaged)
+	}
+	var c rulesCopy
+	if err := json.Unmarshal(text, &c); err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return &c, nil
+}
+
+// restoreRules writes the copy's policies and modes into a store that has others, or none.
+func (s *Store) restoreRules(c *rulesCopy, now time.Time) error {
+	modes, defaultMode := map[string]*policy.Mode{}, c.DefaultMode
+	for service, m := range c.Modes {
+		modes[service] = &m
+	}
+	before, _, err := s.LastGeneration()
+	if err != nil {
+		return err
+	}
+	err = s.update("policies from their copy", func(tx *bbolt.Tx) error {
+		for _, name := range [][]byte{bucketPolicies, bucketModes} {
+			if err := tx.DeleteBucket(name); err != nil {
+				return err
+			}
+			if _, err := tx.CreateBucket(name); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return s.Commit(Change{Put: c.Policies, Modes: modes, DefaultMode: &defaultMode, Generation: &Generation{
+		Number: max(before, c.Generation) + 1, Time: now, Who: DaemonAuthor, Cause: causeDamage,
+		Message: "the store was damaged; policies and modes come from their copy"}})
+}
+
+// differs reports whether the store is older than the copy, has other rules for the same generation, or is
+// unreadable.
+func (c *rulesCopy) differs(s *Store) (bool, error) {
+	have, err := s.rules()
+	if err != nil {
+		return true, err
+	}
+	if have.Generation != c.Generation {
+		return have.Generation < c.Generation, nil
+	}
+	a, err := have.encode()
+	b, err2 := c.encode()
+	return !bytes.Equal(a, b), errors.Join(err, err2)
+}
+
+// WriteSecret atomically replaces a file that only its owner can read.
+func WriteSecret(file, text string) error {
+	f, err := os.CreateTemp(filepath.Dir(file), ".key-*") // mode 0600
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(text)
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err == nil {
+		err = os.Rename(f.Name(), file)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	return nil
+}
+
+// causeDamage is the cause of a generation that restores the copy.
+const causeDamage = "damaged store"

@@ -1,0 +1,90 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"time"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/count"
+)
+
+// Recovery describes the damage that was found when the store was opened.
+type Recovery struct {
+	Damage string // what happened to the store; empty if it was intact
+	Lost   bool   // policies and modes are lost; existing workloads must keep the rules that the kernel has
+}
+
+// Recover opens s in dir. A damaged file is set aside, and policies and modes are restored from their copy if
+// there is one.
+func Recover(s *Store, dir string, now time.Time, log *slog.Logger) (Recovery, error) {
+	err := s.open(dir)
+	damage := ""
+	if errors.Is(err, ErrDamaged) {
+		file := filepath.Join(dir, FileName)
+		aside := file + ".damaged-" + now.UTC().Format("20060102T150405.000000")
+		damage = fmt.Sprintf("%v; it was set aside as %s, with the history, what was learned, and counts", err, aside)
+		if err := os.Rename(file, aside); err != nil {
+			return Recovery{}, err
+		}
+		err = s.open(dir)
+	}
+	if err != nil {
+		return Recovery{}, err
+	}
+	found, err := s.restoreCopy(dir, damage, now, log)
+	if err != nil {
+		err = errors.Join(err, s.Close())
+	}
+	return found, err
+}
+
+// restoreCopy compares the store with the copy of its rules. damage is what happened to the store, if anything.
+func (s *Store) restoreCopy(dir, damage string, now time.Time, log *slog.Logger) (Recovery, error) {
+	rules, err := readCopy(dir)
+	if err != nil {
+		log.Error("copy of policies and modes not read", "err", err)
+	}
+	switch {
+	case rules != nil:
+		differs, why := rules.differs(s)
+		if !differs {
+			break
+		}
+		if damage == "" {
+			damage = fmt.Sprintf("%s: %v: its policies and modes are not those that were applied", s.db.Path(), ErrDamaged)
+			if why != nil {
+				damage += fmt.Sprintf(" (%v)", why)
+			}
+		}
+		if err := s.restoreRules(rules, now); err != nil {
+			return Recovery{}, err
+		}
+		damage += fmt.Sprintf("; %s and %s were restored from %s", count.Of(len(rules.Policies), "policy", "policies"), count.Of(len(rules.Modes), "mode", "modes"), CopyFile)
+	case damage != "":
+		if err := s.setLost(); err != nil {
+			return Recovery{}, err
+		}
+	}
+
+	if err := s.writeCopy(); err != nil { // a full disk must not keep the daemon from starting
+		log.Warn("no copy of policies and modes", "err", err)
+	}
+	return Recovery{Damage: damage, Lost: s.isLost()}, nil
+}
+
+func (s *Store) setLost() error {
+	return s.update("that policies are lost", func(tx *bbolt.Tx) error { return tx.Bucket(bucketMeta).Put(keyLost, []byte("1")) })
+}
+
+func (s *Store) isLost() (lost bool) {
+	_ = s.db.View(func(tx *bbolt.Tx) error {
+		lost = tx.Bucket(bucketMeta).Get(keyLost) != nil
+		return nil
+	})
+	return lost
+}

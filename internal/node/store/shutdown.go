@@ -1,0 +1,48 @@
+package store
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"go.etcd.io/bbolt"
+)
+
+// keyShutdownState exists from a clean shutdown until the next start.
+var keyShutdownState = []byte("left")
+
+// Shutdown describes the kernel state at a clean shutdown, so that the next daemon can skip reading unchanged rules.
+type Shutdown struct {
+	Boot  string            // of the machine; numbers and cookies start low again with the next one
+	Node  uint32            // number of the node's latest nftables transaction
+	Rules map[uint64][]byte // cookie of a workload's namespace → [firewall.Namespace.Left], of those that owe nothing
+}
+
+// TakeLeft returns and deletes the shutdown state, so that it is absent after a crash. If it cannot be deleted, it
+// is not returned.
+func (s *Store) TakeLeft() (Shutdown, error) {
+	var raw []byte
+	err := s.db.View(func(tx *bbolt.Tx) error {
+		raw = append(raw, tx.Bucket(bucketMeta).Get(keyShutdownState)...)
+		return nil
+	})
+	if err != nil || raw == nil {
+		return Shutdown{}, err
+	}
+	if err := s.update("that it is in use", func(tx *bbolt.Tx) error { return tx.Bucket(bucketMeta).Delete(keyShutdownState) }); err != nil {
+		return Shutdown{}, err
+	}
+	var l Shutdown
+	if err := json.Unmarshal(raw, &l); err != nil {
+		return Shutdown{}, fmt.Errorf("how the former daemon left: %w", err)
+	}
+	return l, nil
+}
+
+// PutLeft stores the shutdown state.
+func (s *Store) PutLeft(l Shutdown) error {
+	raw, err := json.Marshal(l)
+	if err != nil {
+		return err
+	}
+	return s.update("shutdown state", func(tx *bbolt.Tx) error { return tx.Bucket(bucketMeta).Put(keyShutdownState, raw) })
+}

@@ -1,0 +1,88 @@
+package store
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+)
+
+// WorkloadCopies is a directory next to the socket with a copy of each workload record. It is usually on a tmpfs, so
+// containers do not wait for the disk, can start while it is full, and survive a damaged store.
+type WorkloadCopies string
+
+func CopiesBeside(socket string) WorkloadCopies {
+	return WorkloadCopies(filepath.Join(filepath.Dir(socket), "workloads"))
+}
+
+// path is by the namespace's cookie: a container's id may be any text.
+func (c WorkloadCopies) path(cookie uint64) string {
+	return filepath.Join(string(c), strconv.FormatUint(cookie, 10)+".json")
+}
+
+func (c WorkloadCopies) Put(r Workload) error {
+	raw, err := json.Marshal(r)
+	if err == nil {
+		err = os.MkdirAll(string(c), 0o700)
+	}
+	if err == nil {
+		err = c.write(c.path(r.Cookie), raw)
+	}
+	if err != nil {
+		_ = os.Remove(c.path(r.Cookie)) // what is there is out of date
+	}
+	return err
+}
+
+// write replaces a file atomically. It does not sync, because copies are not needed after a reboot.
+func (c WorkloadCopies) write(file string, raw []byte) error {
+	if err := os.WriteFile(file+".new", raw, 0o600); err != nil {
+		return err
+	}
+	return os.Rename(file+".new", file)
+}
+
+func (c WorkloadCopies) Remove(cookie uint64) {
+	_ = os.Remove(c.path(cookie)) // one that stays names a namespace that is gone
+}
+
+// List reads all copies by container ID. Unreadable ones are skipped and reported in the error.
+func (c WorkloadCopies) List() (map[string]Workload, error) {
+	files, err := os.ReadDir(string(c))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	errs := []error{err}
+	out := map[string]Workload{}
+	for _, f := range files {
+		if !strings.HasSuffix(f.Name(), ".json") {
+			continue
+		}
+		var r Workload
+		raw, err := os.ReadFile(filepath.Join(string(c), f.Name()))
+		if err == nil {
+			err = json.Unmarshal(raw, &r)
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", filepath.Join(string(c), f.Name()), err))
+			continue
+		}
+		out[r.ID] = r
+	}
+	return out, errors.Join(errs...)
+}
+
+// BootID names this boot of the machine: cookies of namespaces start low again with the next one. Empty
+// where the kernel does not say it.
+func BootID() string {
+	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	return strings.TrimSpace(string(id))
+}
+
+// SameBoot reports whether something was stored since the machine booted; what an earlier program stored
+// does not say when.
+func SameBoot(boot string) bool { return boot == "" || boot == BootID() }

@@ -1,0 +1,113 @@
+package store
+
+import (
+	"net/netip"
+	"time"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// Workload is the record from which a later daemon takes over a workload.
+type Workload struct {
+	ID        string          `json:"id"`
+	Namespace string          `json:"namespace"`
+	Name      string          `json:"name"`
+	Labels    identity.Labels `json:"labels,omitempty"` // of the request only; the inventory is read again
+	NetNS     string          `json:"netns"`
+
+	// RuntimeLabels are what the container's runtime said; they count where the inventory says nothing.
+	RuntimeLabels identity.Labels `json:"runtimeLabels,omitempty"`
+
+	Cookie     uint64       `json:"cookie"`
+	Boot       string       `json:"boot,omitempty"` // of the machine, in which the cookie was given; empty: stored by an earlier program
+	Interfaces []Interface  `json:"interfaces"`
+	Resolvers  []netip.Addr `json:"resolvers,omitempty"`
+	Gateways   []netip.Addr `json:"gateways,omitempty"`
+	Since      time.Time    `json:"since"`
+	StartSeen  bool         `json:"startSeen"`
+	Unstored   bool         `json:"unstored,omitempty"` // of a copy: the store did not take it
+}
+
+// Interface is one interface of a StoredWorkload.
+type Interface struct {
+	Name      string       `json:"name"`
+	Network   string       `json:"network,omitempty"` // the CNI network that brought it
+	Host      string       `json:"host,omitempty"`
+	HostIndex int          `json:"hostIndex,omitempty"`
+	MAC       string       `json:"mac"`
+	Addrs     []netip.Addr `json:"addrs"`
+	Formed    []netip.Addr `json:"formed,omitempty"` // IPv6 addresses that the kernel formed by itself
+	Found     bool         `json:"found,omitempty"`  // the host brought it and no ADD told of it
+}
+
+// PutWorkload writes or overwrites a workload.
+func (s *Store) PutWorkload(w Workload) error {
+	return s.ChangeWorkloads(map[string]*Workload{w.ID: &w})
+}
+
+// DeleteWorkloads forgets workloads; ids that are not there are no error.
+func (s *Store) DeleteWorkloads(ids ...string) error {
+	gone := make(map[string]*Workload, len(ids))
+	for _, id := range ids {
+		gone[id] = nil
+	}
+	return s.ChangeWorkloads(gone)
+}
+
+// ChangeWorkloads writes workloads by id, and forgets those that are nil, with the names that they learned.
+func (s *Store) ChangeWorkloads(list map[string]*Workload) error {
+	if len(list) == 0 {
+		return nil
+	}
+	return s.update("workloads", func(tx *bbolt.Tx) error {
+		for id, w := range list {
+			if w != nil {
+				if err := putJSON(tx.Bucket(bucketWorkloads), id, w); err != nil {
+					return err
+				}
+				continue
+			}
+			for _, b := range []*bbolt.Bucket{tx.Bucket(bucketWorkloads), tx.Bucket(bucketNames)} {
+				if b == nil { // no names were ever learned
+					continue
+				}
+				if err := b.Delete([]byte(id)); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// Workloads returns the stored workloads by ID. Unreadable records are skipped and reported in the error.
+func (s *Store) Workloads() ([]Workload, error) {
+	var out []Workload
+	err := eachJSON(s.db, bucketWorkloads, func(_ string, w Workload) { out = append(out, w) })
+	return out, err
+}
+
+// AddrsOf lists the addresses of the interfaces that an ADD announced. Addresses of other interfaces are not
+// trusted.
+func AddrsOf(ifcs []Interface) []netip.Addr {
+	var out []netip.Addr
+	for _, ifc := range ifcs {
+		if !ifc.Found {
+			out = append(out, ifc.Addrs...)
+			for _, a := range ifc.Formed {
+				if !a.IsLinkLocalUnicast() {
+					out = append(out, a)
+				}
+			}
+		}
+	}
+	return out
+}
+
+func NewInterface(ifc firewall.Interface, network string) Interface {
+	return Interface{Name: ifc.Name, Network: network, Host: ifc.Host, HostIndex: ifc.HostIndex,
+		MAC: ifc.MAC.String(), Addrs: ifc.Addrs}
+}
