@@ -9,8 +9,9 @@ import (
 
 // Drift says that what is active is not what was applied: somebody else changed it.
 type Drift struct {
-	Where string   // path of the workload's namespace
-	What  []string // each difference, as the change that repairs it
+	Where string    // path of the workload's namespace
+	What  []string  // each difference, as the change that repairs it
+	Since time.Time // when the rules were last known to be intact
 }
 
 func (d *Drift) Error() string {
@@ -78,7 +79,7 @@ func (ns *Namespace) check(trust time.Duration) error {
 	if ns.applied == nil {
 		return nil
 	}
-	what := ns.freeAgain()
+	what, began := ns.freeAgain(), time.Now()
 	now, err := ns.verifying(ns.applied)
 	if err != nil {
 		return fmt.Errorf("check rules: %w", err)
@@ -94,6 +95,7 @@ func (ns *Namespace) check(trust time.Duration) error {
 	}
 	if what = append(what, lost...); have == nil {
 		if len(what) == 0 {
+			ns.intactAt = began
 			return nil
 		}
 		have = applied
@@ -104,11 +106,11 @@ func (ns *Namespace) check(trust time.Duration) error {
 		}
 	}
 	if len(what) == 0 {
-		ns.verified = now
+		ns.verified, ns.intactAt = now, began
 		return nil
 	}
 	ns.dirty = true
-	return &Drift{Where: ns.path, What: what}
+	return &Drift{Where: ns.path, What: what, Since: ns.intactAt}
 }
 
 // freeAgain names our tables that stand under another name because somebody had taken theirs, and need not any more.

@@ -33,9 +33,10 @@ func Compile(spec Spec) *Ruleset {
 	}
 	rs := &Ruleset{spec: spec, sides: sides, Tables: []*Table{namespaceTable(spec, sets)}}
 	for _, ifc := range spec.Interfaces {
-		rs.Tables = append(rs.Tables, guard{spec: spec, ifc: ifc}.withBridgeNAT(guardTable(spec, ifc, sets))...)
+		g := guard{spec: spec, ifc: ifc}
+		rs.Tables = append(rs.Tables, g.withBridgeNAT(guardTable(spec, ifc, sets))...)
 		if ifc.Machine && ifc.Host != "" {
-			rs.Tables = append(rs.Tables, machineTable(spec, ifc, sets))
+			rs.Tables = append(rs.Tables, g.machineWithBridgeNAT(machineTable(spec, ifc, sets)))
 		}
 	}
 	return rs

@@ -6,13 +6,16 @@ import (
 	"time"
 
 	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // With br_netfilter, the node rewrites the source address of a bridged packet after the last bridge hook. A guard in
 // the bridge family therefore sees a different sender than its workload does in two cases:
 //
 //   - A masqueraded request, such as one from a pod to its own Service, is answered to the bridge's address.
-//   - A DNS response from a Service backend on the same bridge does not have the resolver's address yet.
+//   - A response from a Service backend on the same bridge does not have the Service's address yet.
 //
 // Connection tracking could tell, but using it in the bridge family would turn it on for all bridged traffic.
 
@@ -22,7 +25,7 @@ func (g guard) withBridgeNAT(t *Table) []*Table {
 		return []*Table{t}
 	}
 	if g.judges() {
-		g.allowMasqueradedReplies(t)
+		g.allowMasqueradedReplies(t, "served", "raw")
 	}
 	remote := func(a netip.Addr) bool { return !a.IsLoopback() && !slices.Contains(g.ifc.Gateways, a) }
 	if g.hears() && slices.ContainsFunc(g.spec.Resolvers, remote) {
@@ -31,8 +34,50 @@ func (g guard) withBridgeNAT(t *Table) []*Table {
 	return []*Table{t}
 }
 
+// machineWithBridgeNAT adapts the table of a virtual machine in the same way.
+func (g guard) machineWithBridgeNAT(t *Table) *Table {
+	if t.Family == FamilyBridge && len(g.ifc.Gateways) > 0 {
+		var hairpin Chain // the filter for masqueraded clients decides about these
+		for _, a := range g.ifc.Addrs {
+			etherType := uint16(unix.ETH_P_IP)
+			if a.Is6() {
+				etherType = unix.ETH_P_IPV6
+			}
+			hairpin.add("from itself", g.ownFrame(etherType, a), accept())
+		}
+		t.prepend("input", hairpin.Rules)
+		g.allowMasqueradedReplies(t, "input", "output")
+		g.allowBackendResponses(t)
+	}
+	return t
+}
+
+// allowBackendResponses matches UDP responses to requests by their two ports, if egress policy allows the sender.
+func (g guard) allowBackendResponses(t *Table) {
+	const pending = "pending_udp"
+	t.Sets = append(t.Sets, &Set{Name: pending, Key: Key{InetService, InetService}, Dynamic: true, Size: UDPPendingSize, Timeout: answerTime})
+	for _, s := range g.ruleFamilies() {
+		out := chainBuilder{ruleFamily: s, spec: g.spec, dir: policy.Egress}
+		ports := func(response bool) key { return s.key(port(response, "udp"), port(!response, "udp")) }
+		var requests, responses Chain
+		requests.add("", udp(), out.answers("udp").notIn("served"+s.digit()), ports(false).refresh(pending, 0))
+		sender := s.pairAt(true, true, "udp")
+		allowed := s.wide(g.spec, policy.Egress, sender)
+		if out.isolates() {
+			allowed = append(allowed, []clause{s.pair(sender).in(out.set(""))})
+		}
+		for _, match := range allowed {
+			responses.add("from a backend", slices.Concat([]clause{udp(), ports(true).in(pending)}, match, []clause{accept()})...)
+		}
+		t.prepend(out.name("_udp"), requests.Rules)
+		t.prepend("input", responses.Rules)
+	}
+	t.sort()
+}
+
 // allowMasqueradedReplies lets the workload reply to the bridge's addresses from ports that received a request.
-func (g guard) allowMasqueradedReplies(t *Table) {
+// in and out name the chains for packets to and from the workload.
+func (g guard) allowMasqueradedReplies(t *Table, in, out string) {
 	const tcpPorts, udpPorts, allPorts = "requested_tcp", "requested_udp", 1 << 16
 	for name, timeout := range map[string]time.Duration{tcpPorts: replyAllowedTime, udpPorts: answerTime} {
 		t.Sets = append(t.Sets, &Set{Name: name, Key: Key{InetService}, Dynamic: true, Size: allPorts, Timeout: timeout})
@@ -49,13 +94,15 @@ func (g guard) allowMasqueradedReplies(t *Table) {
 		}
 		for _, to := range s.toEach(g.ifc.Gateways) {
 			replies.add("masqueraded", to, tcpLater(), portKey(true, "tcp").in(tcpPorts), portKey(true, "tcp").refresh(tcpPorts, 0), accept())
-			replies.add("masqueraded", to, first, udp(), portKey(true, "udp").in(udpPorts), s.packet().refresh(s.fragments().Name, 0))
+			if t.set(s.fragments().Name) != nil {
+				replies.add("masqueraded", to, first, udp(), portKey(true, "udp").in(udpPorts), s.packet().refresh(s.fragments().Name, 0))
+			}
 			replies.add("masqueraded", to, udp(), portKey(true, "udp").in(udpPorts), accept())
 			replies.add("masqueraded", to, sctpLater("meta l4proto sctp @th,96,8 != 0x1"), accept())
 		}
 	}
-	t.prepend("served", requests.Rules)
-	t.prepend("raw", replies.Rules)
+	t.prepend(in, requests.Rules)
+	t.prepend(out, replies.Rules)
 	t.sort()
 }
 

@@ -23,6 +23,8 @@ type Guards struct {
 	// inUse has the names of the tables that were created or taken over through these Guards, and whose Namespace is
 	// still open. Sweep spares them. The kernel's owner cannot be used for that: some kernels' guards have none.
 	inUse map[string]bool
+	// completeAt is the count of foreign writes at which Deleted last found all of those tables.
+	completeAt uint32
 
 	kernel sync.Mutex // of sock
 }

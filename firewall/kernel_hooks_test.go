@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -154,5 +155,26 @@ func TestFallbackWithoutGuard(t *testing.T) {
 	}
 	if err := w.ns.Check(); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestFallbackLoadsEveryRuleset applies all golden specs on the fallback hooks, for containers and virtual machines.
+func TestFallbackLoadsEveryRuleset(t *testing.T) {
+	for without, detour := range fallbackKernels {
+		t.Run(without, func(t *testing.T) {
+			kernelWithout(t, without)
+			w := newTestNode(t).workload(t)
+			w.useHooks(t, detour)
+			w.open(t)
+			for _, w.ifc.Machine = range []bool{false, true} {
+				for _, g := range goldens {
+					g.spec.Interfaces = []Interface{w.ifc}
+					_, err := w.ns.Apply(Compile(g.spec))
+					if err := errors.Join(err, w.ns.Check(), w.ns.standby.err); err != nil {
+						t.Errorf("%s, machine %v: %v", g.name, w.ifc.Machine, err)
+					}
+				}
+			}
+		})
 	}
 }

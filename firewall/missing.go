@@ -1,5 +1,13 @@
 package firewall
 
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
 // Missing returns the tables that [Open] expected and did not find, as "family name". For a workload that had rules
 // before, those tables were not filtering. A table whose standby copy took over is not missing.
 func (ns *Namespace) Missing() []string { return ns.missing }
@@ -7,9 +15,47 @@ func (ns *Namespace) Missing() []string { return ns.missing }
 // findMissing compares the expected tables with those that were just read.
 func (ns *Namespace) findMissing(expected *Ruleset) (missing []string) {
 	for _, t := range ns.placed(expected).Tables {
-		if ns.have.table(t) == nil && !ns.standby.covers(t) {
+		if ns.have.table(t) == nil && !ns.standby.covers(t) && !ns.inOtherFamily(t) {
 			missing = append(missing, t.Family.String()+" "+t.Name)
 		}
 	}
 	return missing
+}
+
+// inOtherFamily reports whether a guard on the node exists on other hooks than expected.
+func (ns *Namespace) inOtherFamily(t *Table) bool {
+	return t.Place == AtNode && slices.ContainsFunc(guardFamilies, func(f Family) bool {
+		st, _ := ns.at.readHead(&Table{Family: f, Name: t.Name})
+		return st != nil
+	})
+}
+
+// Deleted returns the node's interfaces whose guard may have been deleted by another program, for example by a reload
+// of the host's firewall. That can happen only on kernels where guards have no owner. [Namespace.Sweep] confirms it.
+func (g *Guards) Deleted() (hosts []string, err error) {
+	if f, err := kernelFeatures(); err != nil || f.flags(AtNode)&tableOwner != 0 {
+		return nil, err
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.kernel.Lock()
+	defer g.kernel.Unlock()
+	writes, err := g.sock.others()
+	if err != nil || writes == g.completeAt {
+		return nil, err
+	}
+	absent := maps.Clone(g.inUse)
+	err = g.sock.dump(unix.NFT_MSG_GETTABLE, 0, "tables", nil, func(_ Family, at []byte) {
+		delete(absent, cstring(find(at, unix.NFTA_TABLE_NAME)))
+	})
+	if err != nil {
+		return nil, err
+	}
+	for name := range absent {
+		hosts = append(hosts, strings.TrimSuffix(strings.TrimPrefix(name, GuardPrefix), machineSuffix))
+	}
+	if len(hosts) == 0 {
+		g.completeAt = writes
+	}
+	return hosts, nil
 }

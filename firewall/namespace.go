@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -55,6 +56,7 @@ type Namespace struct {
 	dirty          bool        // something failed: read before the next change
 	applied        *Ruleset    // what was last asked for, nil before the first Apply
 	verified       [2]verified // by place
+	intactAt       time.Time   // of Open, or of the last check that found no drift
 	closed         bool
 	names          nameState
 	connectedPeers connectedPeers
@@ -75,7 +77,7 @@ type Namespace struct {
 // Open opens a namespace and takes over the tables that a former daemon left there and at the host's
 // ends of the interfaces. It changes no rule: the first Apply does, where there is a difference.
 func Open(cfg Config) (*Namespace, error) {
-	ns := &Namespace{path: cfg.NetNS, pendingRevocation: true}
+	ns := &Namespace{path: cfg.NetNS, pendingRevocation: true, intactAt: time.Now()}
 	if err := ns.open(cfg); err != nil {
 		return nil, errors.Join(err, ns.Close())
 	}
