@@ -70,6 +70,9 @@ func (e *DialError) Error() string {
 func (e *DialError) Unwrap() error { return e.Err }
 
 func (e *DialError) advice() string {
+	if reason := e.Unsupported(); reason != "" {
+		return "bulkheadd does not start because " + reason
+	}
 	switch {
 	case errors.Is(e.Err, os.ErrPermission):
 		return "you have neither the viewer nor the operator role; run as root, or join the viewerGroup or group set in bulkheadd.yaml"

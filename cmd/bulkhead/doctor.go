@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -90,19 +91,23 @@ func (a *app) printChecks(list []finding) error {
 // daemon asks it for all that it knows. Without it there is nothing else to ask.
 func (d *doctor) daemon(ctx context.Context, c *api.Client) {
 	s, err := c.Status(ctx)
+	if dial := (*api.DialError)(nil); errors.As(err, &dial) && dial.Unsupported() != "" {
+		d.say(checkFail, "kernel", "if the plugin is already installed, let containers start without it: bulkhead-cni uninstall", "%s", dial.Unsupported())
+		return
+	}
 	if err != nil {
 		d.say(checkFail, "daemon", "systemctl status bulkheadd; journalctl -u bulkheadd -n 50", "%v", err)
 		return
 	}
 	d.say(checkOK, "daemon", "", "bulkheadd %s answers on %s", s.Version, s.Node)
-	d.kernel(s.Kernel)
+	warnings := d.kernel(s)
 	d.workloads(ctx, c)
 	for _, u := range s.Unprotected {
 		if !u.HostNetwork { // there no rules can be
 			d.say(checkFail, "containers", "bulkhead adopt", "%s/%s runs without rules: %s", u.Namespace, u.Name, u.Reason)
 		}
 	}
-	for _, w := range s.Warnings {
+	for _, w := range warnings {
 		d.say(checkWarn, "protection", "", "%s", w)
 	}
 	for _, e := range s.PolicyErrors {
@@ -116,21 +121,19 @@ func (d *doctor) daemon(ctx context.Context, c *api.Client) {
 	}
 }
 
-// kernel wants what the rules are made of: netdev egress chains (5.16); tables that stay without their owner (6.9).
-func (d *doctor) kernel(release string) {
-	var major, minor int
-	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err != nil {
-		d.say(checkWarn, "kernel", "", "%q: not a version that can be read; want Linux 5.16 or newer", release)
-		return
+// kernel reports the result of the daemon's feature probes, and returns the warnings that have another cause.
+func (d *doctor) kernel(s api.Status) (others []string) {
+	for _, w := range s.Warnings {
+		if strings.HasPrefix(w, "this kernel") {
+			d.say(checkWarn, "kernel", "", "%s", w)
+		} else {
+			others = append(others, w)
+		}
 	}
-	switch version := major*1000 + minor; {
-	case version < 5016:
-		d.say(checkFail, "kernel", "install Linux 5.16 or newer", "%s is too old: guards need egress chains", release)
-	case version < 6009:
-		d.say(checkOK, "kernel", "", "%s: rules stay only while bulkheadd or its holder runs; from 6.9 they stay by themselves", release)
-	default:
-		d.say(checkOK, "kernel", "", "%s: rules stay when bulkheadd stops", release)
+	if len(others) == len(s.Warnings) {
+		d.say(checkOK, "kernel", "", "%s has the features that Bulkhead needs", s.Kernel)
 	}
+	return others
 }
 
 func (d *doctor) workloads(ctx context.Context, c *api.Client) {

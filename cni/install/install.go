@@ -282,8 +282,11 @@ func (o Options) daemonAnswers(ctx context.Context, h host) error {
 	return err
 }
 
-// isRefusal reports whether the daemon is running but does not accept containers.
+// isRefusal reports whether the daemon cannot run on this kernel, or is running but does not accept containers.
 func isRefusal(err error) bool {
+	if dial := (*api.DialError)(nil); errors.As(err, &dial) {
+		return dial.Unsupported() != ""
+	}
 	var response *api.Error
 	return errors.As(err, &response) && response.Code != api.Stopping
 }

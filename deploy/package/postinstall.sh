@@ -21,7 +21,10 @@ if [ -d /run/systemd/system ]; then # else an image is being built
   systemctl daemon-reload
   if $new; then
     $invoke start bulkhead-holder.service
-    $invoke restart bulkheadd.service
+    if ! $invoke restart bulkheadd.service; then
+      [ -s /run/bulkhead/api.sock.unsupported ] # any other failure fails the installation
+      echo "Containers on this host stay unprotected: $(cat /run/bulkhead/api.sock.unsupported)" >&2
+    fi
   else
     $invoke try-restart bulkheadd.service # not the holder, which keeps the rules in place meanwhile
   fi
