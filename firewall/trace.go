@@ -74,6 +74,9 @@ type Traced struct {
 	Steps  [4]Step // by Stage
 	Node   Step    // what others' tables on the node did between the guards; NotReached where none saw it
 	Unsent error   // why the packet could not even be sent, no route for instance
+
+	Backend       netip.Addr // to which the node translated the destination, if any chain saw that
+	BackendDenied bool       // the [BackendFilter] dropped the packet
 }
 
 // Trace sends one packet and hears from the kernel which rules it met. It asks by a table of its own in

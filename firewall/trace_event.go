@@ -1,6 +1,8 @@
 package firewall
 
 import (
+	"net/netip"
+
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
@@ -12,13 +14,14 @@ import (
 const (
 	nftMsgTrace = 17
 
-	nftaTraceTable   = 1
-	nftaTraceChain   = 2
-	nftaTraceHandle  = 3
-	nftaTraceType    = 4
-	nftaTraceVerdict = 5
-	nftaTraceID      = 6
-	nftaTracePolicy  = 16
+	nftaTraceTable         = 1
+	nftaTraceChain         = 2
+	nftaTraceHandle        = 3
+	nftaTraceType          = 4
+	nftaTraceVerdict       = 5
+	nftaTraceID            = 6
+	nftaTraceNetworkHeader = 8
+	nftaTracePolicy        = 16
 
 	traceByPolicy = 1 // the chain's policy decided
 	traceByRule   = 3
@@ -32,6 +35,7 @@ type traceEvent struct {
 	rule  Rule // zero for a policy, and for rules of others
 	ours  bool // a table that we judge by
 	drop  bool
+	dest  netip.Addr // of the packet; only the first event of a base chain has it
 }
 
 // read takes what was told since the last time. Packets that are not the probe are left out: others may
@@ -66,6 +70,8 @@ func (p *tracePart) event(family Family, body []byte) (e traceEvent, ok bool) {
 			kind = be32(v)
 		case nftaTraceID:
 			id = be32(v)
+		case nftaTraceNetworkHeader:
+			e.dest = destination(v)
 		case nftaTracePolicy:
 			policy = int32(be32(v))
 		case nftaTraceVerdict:
@@ -98,6 +104,17 @@ func (p *tracePart) event(family Family, body []byte) (e traceEvent, ok bool) {
 	e.drop = kind == traceByRule && verdict == 0 || kind == traceByPolicy && policy == 0 // NF_DROP
 	e.rule = p.rule(e.table, e.chain, handle)
 	return e, true
+}
+
+// destination reads the destination address of an IP header.
+func destination(header []byte) netip.Addr {
+	switch {
+	case len(header) >= 20 && header[0]>>4 == 4:
+		return netip.AddrFrom4([4]byte(header[16:]))
+	case len(header) >= 40 && header[0]>>4 == 6:
+		return netip.AddrFrom16([16]byte(header[24:]))
+	}
+	return netip.Addr{}
 }
 
 // rule finds a rule of ours by its number.

@@ -40,6 +40,12 @@ func (t *Trace) tell(events []traceEvent) Traced {
 	if len(path[onNode]) > 0 {
 		out.Node = stepOf(path[onNode])
 	}
+	for _, e := range path[onNode] {
+		if e.dest.IsValid() && e.dest != t.probe.Server && !out.Backend.IsValid() {
+			out.Backend = e.dest
+		}
+	}
+	out.BackendDenied = out.Node.Fate == Dropped && out.Node.Table == FamilyINet.String()+" "+backendTableName
 	return out
 }
 

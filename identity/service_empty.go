@@ -10,7 +10,7 @@ import (
 // maxFormerBackends limits the former backends that are kept for one Service port. Replicas count as one.
 const maxFormerBackends = 8
 
-// EmptyPort is a Service port without backends. It is immutable.
+// EmptyPort is a Service port without ready backends. It is immutable.
 type EmptyPort struct {
 	Key     VIPKey
 	Service *KubeService
@@ -23,13 +23,13 @@ type EmptyPort struct {
 	Remembered []Labels
 }
 
-// EmptyPort returns the Service port if it has no backends, and nil otherwise.
+// EmptyPort returns the Service port if it has no ready backends, and nil otherwise.
 func (v *View) EmptyPort(key VIPKey) *EmptyPort {
 	x, _ := v.empty.Get(emptyItem{key: key})
 	return x.port
 }
 
-// EmptyPorts iterates over all Service ports without backends, in order.
+// EmptyPorts iterates over all Service ports without ready backends, in order.
 func (v *View) EmptyPorts() iter.Seq[*EmptyPort] {
 	return func(yield func(*EmptyPort) bool) {
 		v.empty.Ascend(func(x emptyItem) bool { return yield(x.port) })
@@ -52,7 +52,7 @@ func (ix *Index) trackEmptyLocked(v, before *View, keys []VIPKey) (changed []*Em
 		if old, found := v.empty.Delete(emptyItem{key: key}); found {
 			changed = append(changed, old.port)
 		}
-		if len(v.Backends(key)) > 0 {
+		if slices.ContainsFunc(v.Backends(key), func(b Backend) bool { return !b.Workload.Unready }) {
 			continue
 		}
 		i := v.plan.serviceOf[key]

@@ -24,7 +24,7 @@ type snapshot struct {
 	vips    *btree.BTreeG[backing]      // the workloads behind every port of every Service
 	fronts  *btree.BTreeG[front]
 	former  *btree.BTreeG[backing]   // the backends that have left each port
-	empty   *btree.BTreeG[emptyItem] // the ports without backends
+	empty   *btree.BTreeG[emptyItem] // the ports without ready backends
 }
 
 type owning struct {

@@ -113,6 +113,7 @@ func workload(p *corev1.Pod, ns identity.Labels) identity.Workload {
 		Ports:           containerPorts(p),
 		HostNetwork:     p.Spec.HostNetwork,
 		Operated:        isOperator(owner(p).Kind),
+		Unready:         slices.ContainsFunc(p.Status.Conditions, notReady),
 		Source:          identity.SourceInventory,
 	}
 	if w.Labels == nil {
@@ -125,6 +126,10 @@ func workload(p *corev1.Pod, ns identity.Labels) identity.Workload {
 		w.Addrs = podAddrs(p)
 	}
 	return w
+}
+
+func notReady(c corev1.PodCondition) bool {
+	return c.Type == corev1.PodReady && c.Status != corev1.ConditionTrue
 }
 
 // containerPorts lists the ports of containers and of sidecars (init containers that are restarted

@@ -49,6 +49,9 @@ type SideDecision struct {
 	By        Key   // the policy whose rule decided; zero: a built-in one, or none
 	Index     int   // of that rule among the policy's rules of this direction
 	Isolators []Key // when denied without a rule: the policies that isolate this end in this direction
+
+	// At the ingress of a Service port: the number of its backends, and of those that both ends allow.
+	Backends, AllowedBackends int
 }
 
 // Under is what becomes of the connection at this end in the mode that the end has.

@@ -16,7 +16,8 @@ import (
 //     the rule that allows a backend, and an allowing one if no rule denies the backend.
 //   - A client that is itself a backend needs a rule like any other if all other backends are denied. Otherwise every
 //     isolated replica would need a node filter for each of its siblings.
-//   - A port without backends is allowed if its address is, or if its pods would be (see vip_empty.go).
+//   - A port without ready backends is also allowed if its pods would be (see vip_empty.go). Address rules apply to a
+//     port without any backend.
 //
 // An address that a workload owns is not a Service address.
 
@@ -37,7 +38,10 @@ func (q *ask) vipKey() identity.VIPKey {
 func (s side) evaluateVIP(q *ask) SideDecision {
 	results := s.backendResults(q)
 	if len(results) == 0 {
-		return s.evaluateEmpty(q)
+		if !s.decide(q, byAddress).allow && s.allowEmpty(q) {
+			return s.SideDecision
+		}
+		return s.judge(q)
 	}
 	best, allowed := &results[0], 0
 	for i := range results {
@@ -51,6 +55,9 @@ func (s side) evaluateVIP(q *ask) SideDecision {
 	}
 	if i := slices.IndexFunc(results, func(x backendResult) bool { return !x.allow }); i >= 0 && best.allow { // until the daemon runs the node filter
 		best, allowed = &results[i], 0
+	}
+	if allowed == 0 && s.allowEmpty(q) {
+		return s.SideDecision
 	}
 	s.explain(&best.ask, best.found)
 	switch service := q.view.VIPNames[q.other.Addr]; {

@@ -68,15 +68,21 @@ func (t target) connection(there *identity.View, c Connection) Connection {
 }
 
 // BehindService decides the ingress of a connection to a Service address, using the view of each backend's node. It is
-// allowed if a backend that the client may call accepts it. known is false if the port has no backends.
+// allowed if a backend that the client may call accepts it. known is false if no backend can receive the connection.
 func (s *Set) BehindService(v *identity.View, c Connection, on func(node string) *identity.View) (out SideDecision, known bool) {
 	backends := s.evaluateBackends(v, c, on, false)
 	callable := slices.ContainsFunc(backends, func(b BackendDecision) bool { return b.Egress.Verdict == Allow })
-	accepting := 0
+	if !callable && v.EmptyPort(egressQuery(v, c).vipKey()) != nil {
+		return out, false
+	}
+	accepting, reachable := 0, 0
 	for _, b := range backends {
 		in := b.Ingress
 		if in.Verdict == Allow {
 			accepting++
+		}
+		if b.Verdict == Allow {
+			reachable++
 		}
 		if callable && b.Egress.Verdict != Allow {
 			continue
@@ -88,6 +94,7 @@ func (s *Set) BehindService(v *identity.View, c Connection, on func(node string)
 	if !known {
 		return out, false
 	}
+	out.Backends, out.AllowedBackends = len(backends), reachable
 	service := v.VIPNames[identity.Normal(c.Server.Addr)]
 	if out.Verdict == Allow && accepting < len(backends) {
 		service += fmt.Sprintf(", %d of %d backends allowed", accepting, len(backends))

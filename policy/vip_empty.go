@@ -11,32 +11,33 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// The Service proxy refuses connections to a port without backends. A client that may reach the Service's pods must
+// The Service proxy refuses connections to a port without ready backends. A client that may reach the Service's pods must
 // receive that refusal, not a timeout and an alert. Since the pods do not exist, stand-ins are evaluated instead.
 // Guesses about them err toward allowing: the port leads nowhere, and real backends are evaluated when they appear.
 
-// evaluateEmpty decides the egress to a Service address that has no backends on the requested port.
-func (s side) evaluateEmpty(q *ask) SideDecision {
-	if e := q.view.EmptyPort(q.vipKey()); e != nil && !s.decide(q, byAddress).allow {
-		if x, ok := s.allowedStandIn(q.view, q.subject, e); ok {
-			s.explain(&x.ask, x.found)
-			s.Reason = fmt.Sprintf("service %s has no backends, but its pods are allowed: %s", q.view.VIPNames[q.other.Addr], s.Reason)
-			return s.SideDecision
-		}
+// allowEmpty allows the egress to a Service port if it has no ready backends and a stand-in is allowed.
+func (s *side) allowEmpty(q *ask) bool {
+	x, ok := s.allowedStandIn(q.view, q.subject, q.view.EmptyPort(q.vipKey()))
+	if ok {
+		s.explain(&x.ask, x.found)
+		s.Reason = fmt.Sprintf("service %s has no ready backends, but its pods are allowed: %s", q.view.VIPNames[q.other.Addr], s.Reason)
 	}
-	return s.judge(q)
+	return ok
 }
 
-// allowedStandIn finds a stand-in for the pods of an empty port that a written rule allows the subject to reach.
+// allowedStandIn finds a stand-in for the pods of an empty port that the subject may reach. e may be nil.
 func (l *orderedRules) allowedStandIn(v *identity.View, subject *identity.Workload, e *identity.EmptyPort) (backendResult, bool) {
+	if e == nil {
+		return backendResult{}, false
+	}
 	q := &ask{view: v, dir: Egress, subject: subject, other: v.Peer(e.Key.Addr), protocol: e.Key.Protocol, port: e.Key.Port, emptyService: e.Service}
 	named := l.decide(q, byName)
 	for _, b := range l.standIns(e) {
-		peer := identity.Peer{Kind: identity.Pod, Workload: b.Workload}
+		peer := identity.Peer{Kind: identity.Pod, Workload: b.Workload, Addr: e.Key.Addr} // so that denied blocks apply
 		if addrs := familyOf(b.Workload, e.Key.Addr); len(addrs) > 0 {
 			peer.Addr = addrs[0]
 		}
-		if x := l.backendResult(q, named, peer, b.Port); x.allow && x.rule != nil {
+		if x := l.backendResult(q, named, peer, b.Port); x.allow && x.builtIn == "" {
 			return x, true
 		}
 	}

@@ -10,7 +10,9 @@ import (
 // virtual adds the matches for Service ports (see vip.go), which precede all rules.
 func (b *builder) virtual(have *lookup) {
 	for _, key := range b.concerned() {
-		b.port(have, key)
+		if b.view.EmptyPort(key) == nil {
+			b.port(have, key)
+		}
 	}
 	for e := range b.view.EmptyPorts() {
 		b.emptyPort(have, e)
@@ -33,6 +35,11 @@ func (b *builder) port(have *lookup, key identity.VIPKey) {
 	if i := slices.IndexFunc(results, func(x decided) bool { return !x.allow }); i >= 0 && best.allow { // until the daemon runs the node filter
 		best = results[i]
 	}
+	if !best.allow {
+		if x, ok := b.orderedRules.allowedStandIn(b.view, b.subject, b.view.EmptyPort(key)); ok {
+			best = x.decided()
+		}
+	}
 	b.addPort(key, best)
 	for i, t := range list {
 		if best.allow && !results[i].allow {
@@ -41,13 +48,22 @@ func (b *builder) port(have *lookup, key identity.VIPKey) {
 	}
 }
 
-// emptyPort allows a Service port without backends if its pods would be allowed.
+// emptyPort adds the match for a Service port without ready backends.
 func (b *builder) emptyPort(have *lookup, e *identity.EmptyPort) {
-	if b.view.Owner(e.Key.Addr) != nil || have.decide(e.Key.Addr, e.Key.Protocol, e.Key.Port, byAddress).allow {
+	key := e.Key
+	hasUnready := len(b.view.Backends(key)) > 0
+	if hasUnready && b.concerns(have, key) {
+		b.port(have, key)
 		return
 	}
-	if x, ok := b.orderedRules.allowedStandIn(b.view, b.subject, e); ok {
-		b.addPort(e.Key, x.decided())
+	if b.view.Owner(key.Addr) != nil || have.decide(key.Addr, key.Protocol, key.Port, byAddress).allow {
+		return
+	}
+	switch x, ok := b.orderedRules.allowedStandIn(b.view, b.subject, e); {
+	case ok && hasUnready:
+		b.port(have, key)
+	case ok:
+		b.addPort(key, x.decided())
 	}
 }
 

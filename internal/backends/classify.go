@@ -62,7 +62,7 @@ func (e evaluator) classify(open []conntrack.Connection) (draining []identity.VI
 func (e evaluator) isKnownBackend(key identity.VIPKey, a netip.Addr) bool {
 	backends := e.view.Backends(key)
 	if empty := e.view.EmptyPort(key); empty != nil {
-		backends = empty.Former
+		backends = slices.Concat(backends, empty.Former)
 	}
 	return len(backends) > 0 && e.view.Owner(a) != nil ||
 		slices.ContainsFunc(backends, func(b identity.Backend) bool { return b.Workload.HostNetwork && slices.Contains(b.Workload.Addrs, a) })

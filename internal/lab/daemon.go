@@ -51,7 +51,7 @@ func (s *State) configure(n *Node, inv *kube.Inventory, more map[string]any) err
 	}
 	errs := []error{
 		os.WriteFile(n.config(), b, 0o644),
-		s.writeInventory(n, inv),
+		s.writeInventory(n, inv, false),
 	}
 	for i, d := range inv.Policies {
 		// Blank lines in front keep the line numbers of the file that the user wrote.
@@ -69,7 +69,7 @@ func (n *Node) log() string       { return filepath.Join(n.Dir, "bulkheadd.log")
 
 // inventory is the manifests as the daemons shall see them: the pods that run with the addresses
 // that they have, and nothing that a daemon does not read.
-func (s *State) inventory(n *Node, inv *kube.Inventory) ([]byte, error) {
+func (s *State) inventory(n *Node, inv *kube.Inventory, allPods bool) ([]byte, error) {
 	var items []any
 	for _, name := range slices.Sorted(maps.Keys(inv.Namespaces)) {
 		items = append(items, &corev1.Namespace{
@@ -88,7 +88,7 @@ func (s *State) inventory(n *Node, inv *kube.Inventory) ([]byte, error) {
 		p := inv.Pods[i].DeepCopy()
 		p.TypeMeta = metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"}
 		if pod := running[p.Namespace+"/"+p.Name]; pod != nil {
-			if !s.toldOf(n, pod) {
+			if !allPods && !s.toldOf(n, pod) {
 				continue
 			}
 			p.Spec.NodeName, p.UID = pod.Node, ""

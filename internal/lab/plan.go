@@ -346,7 +346,7 @@ func (p *planner) backends(svc identity.KubeService, port identity.ServicePort, 
 	for i := range p.inv.Workloads {
 		w := &p.inv.Workloads[i]
 		pod := p.byName[w.Namespace+"/"+w.Name]
-		if w.Namespace != svc.Namespace || pod == nil || !selects(svc.Selector, w.Labels) || unready(&p.inv.Pods[i]) {
+		if w.Namespace != svc.Namespace || pod == nil || !selects(svc.Selector, w.Labels) || w.Unready {
 			continue
 		}
 		target := port.Target
@@ -361,13 +361,6 @@ func (p *planner) backends(svc identity.KubeService, port identity.ServicePort, 
 	}
 	slices.SortFunc(out, netip.AddrPort.Compare)
 	return slices.Compact(out)
-}
-
-// unready reports whether the pod's status says that it is not ready. A pod without that condition is ready.
-func unready(pod *corev1.Pod) bool {
-	return slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
-		return c.Type == corev1.PodReady && c.Status != corev1.ConditionTrue
-	})
 }
 
 // namedPort is the number of a pod's port; 0 when it has none of that name and protocol.

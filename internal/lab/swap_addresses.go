@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -108,11 +107,7 @@ func (l *Lab) retell(ctx context.Context, pod *Pod, former []netip.Addr) error {
 	if err != nil {
 		return err
 	}
-	text, err := l.inventory(n, inv)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(os.WriteFile(file+".new", text, 0o644), os.Rename(file+".new", file)); err != nil {
+	if err := l.writeInventory(n, inv, false); err != nil {
 		return err
 	}
 	c := api.NewClient(n.Socket())

@@ -25,15 +25,16 @@ func (l *Lab) Update(manifests string) error {
 		return err
 	}
 	for _, n := range l.Nodes {
-		if err := l.writeInventory(n, inv); err != nil {
+		if err := l.writeInventory(n, inv, true); err != nil {
 			return fmt.Errorf("node %s: %w", n.Name, err)
 		}
 	}
 	return l.serve()
 }
 
-func (s *State) writeInventory(n *Node, inv *kube.Inventory) error {
-	text, err := s.inventory(n, inv)
+// writeInventory replaces a node's inventory. With allPods, it includes the pods that the node also learns by gossip.
+func (s *State) writeInventory(n *Node, inv *kube.Inventory, allPods bool) error {
+	text, err := s.inventory(n, inv, allPods)
 	if err != nil {
 		return err
 	}

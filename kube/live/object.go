@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -131,14 +132,31 @@ type trimmed struct {
 		PodCIDRs []string `json:"podCIDRs,omitempty"`
 	} `json:"spec,omitzero"`
 	Status struct {
-		Phase     corev1.PodPhase `json:"phase,omitempty"` // Pod
-		PodIP     string          `json:"podIP,omitempty"`
-		PodIPs    []corev1.PodIP  `json:"podIPs,omitempty"`
-		StartTime *metav1.Time    `json:"startTime,omitempty"`
+		Phase      corev1.PodPhase `json:"phase,omitempty"` // Pod
+		PodIP      string          `json:"podIP,omitempty"`
+		PodIPs     []corev1.PodIP  `json:"podIPs,omitempty"`
+		StartTime  *metav1.Time    `json:"startTime,omitempty"`
+		Conditions unready         `json:"conditions,omitempty"`
 
 		LoadBalancer *corev1.LoadBalancerStatus `json:"loadBalancer,omitempty"` // Service
 		Addresses    []corev1.NodeAddress       `json:"addresses,omitempty"`    // Node
 	} `json:"status,omitzero"`
+}
+
+// unready keeps only a Ready condition that is not true, so that changes of other conditions do not change the object.
+type unready []condition
+
+type condition struct {
+	Type   string `json:"type"`
+	Status string `json:"status"`
+}
+
+func (u *unready) UnmarshalJSON(data []byte) error {
+	err := json.Unmarshal(data, (*[]condition)(u))
+	*u = slices.DeleteFunc(*u, func(c condition) bool {
+		return c.Type != string(corev1.PodReady) || c.Status == string(corev1.ConditionTrue)
+	})
+	return err
 }
 
 type container struct {
@@ -191,6 +209,7 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 		p.Status.Phase, p.Status.PodIP, p.Status.PodIPs, p.Status.StartTime = t.Status.Phase, t.Status.PodIP, t.Status.PodIPs, t.Status.StartTime
 		o.Pod = kube.Workload(&p, order)
 		o.Pod.ID, o.Pod.Source = "pod:"+o.Key(), identity.SourceKube
+		o.Pod.Unready = len(t.Status.Conditions) > 0
 	case Namespaces:
 		o.Labels = kube.NamespaceLabels(&corev1.Namespace{ObjectMeta: m})
 	case Nodes:

@@ -20,6 +20,9 @@ func BackendsNote(view *identity.View, c policy.Connection, backends []policy.Ba
 	for _, b := range backends {
 		c.Port = b.Port
 		name := NameOf(b.Server) + " " + portName(c)
+		if w := b.Server.Workload; w != nil && w.Unready {
+			name += " (not ready)"
+		}
 		switch {
 		case b.Egress.Verdict != policy.Allow:
 			name += " (egress denied)"

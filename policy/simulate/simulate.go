@@ -1,6 +1,7 @@
 package simulate
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -20,6 +21,10 @@ type Edge struct {
 	Count            uint64   // connections that got through, whatever policy said; 0: it was only ever denied
 	Denied           uint64
 	First, Last      time.Time
+
+	// Via and ViaPort are the Service address that the clients called, if they did.
+	Via     identity.Peer
+	ViaPort uint16
 }
 
 // World is one state of policies and modes.
@@ -146,6 +151,9 @@ func compare(from, to *World, e *Edge, rules map[string]bool) (worst fate, out C
 			if f := fateOf(&was, &will, e.Count > 0); f < worst {
 				worst, out = f, Change{Edge: *e, Who: q, Before: was.Verdict}
 				out.Side, out.Rule, out.Reason = to.decider(&will, q)
+				if f == breaks || f == denies {
+					out.Reason += to.otherBackends(e, q)
+				}
 				if f == opens && will.Verdict == policy.Allow { // the end that denied it says why it does so no more
 					switch e, i := was.Egress.Verdict, was.Ingress.Verdict; {
 					case e != policy.Allow && i == policy.Allow:
@@ -163,6 +171,19 @@ func compare(from, to *World, e *Edge, rules map[string]bool) (worst fate, out C
 		}
 	}
 	return worst, out
+}
+
+// otherBackends returns a remark if the client of a denied edge still reaches other backends of the Service that it called.
+func (w *World) otherBackends(e *Edge, q policy.Connection) string {
+	if e.Via.Kind != identity.VIP {
+		return ""
+	}
+	q.Server, q.Port = e.Via, e.ViaPort
+	d := w.Judge(q).Ingress
+	if d.AllowedBackends == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; service %s: %d of %d backends allowed", e.Via, d.AllowedBackends, d.Backends)
 }
 
 func fateOf(was, will *judged, passed bool) fate {

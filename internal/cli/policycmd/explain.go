@@ -2,7 +2,6 @@ package policycmd
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -88,21 +87,9 @@ func explainOffline(off *offline.Input, client, server string, port suite.Port) 
 	x.OnDeny = d.OnDeny()
 	x.Egress, x.Ingress = explainedSide(d.Egress, why.Egress, q.Client), explainedSide(d.Ingress, why.Ingress, q.Server)
 	if q.Server.Kind == identity.VIP {
-		x.Notes = append(x.Notes, behindText(c.View(), q))
+		x.Notes = append(x.Notes, explain.BackendsNote(c.View(), q, c.EvaluateBackends(set, q)))
 	}
 	return x, nil
-}
-
-// behindText names the workloads behind a Service's port.
-func behindText(v *identity.View, q policy.Connection) string {
-	var names []string
-	for _, b := range v.Backends(identity.VIPKey{Addr: q.Server.Addr, Protocol: q.Protocol, Port: q.Port}) {
-		names = append(names, fmt.Sprintf("%s/%s %s", b.Workload.Namespace, b.Workload.Name, cli.PortOf(q.Protocol.String(), b.Port)))
-	}
-	if len(names) == 0 {
-		return fmt.Sprintf("service %s has no known workload behind %s", q.Server.Network, cli.PortOf(q.Protocol.String(), q.Port))
-	}
-	return fmt.Sprintf("behind service %s: %s", q.Server.Network, strings.Join(names, ", "))
 }
 
 func explainedSide(s policy.SideDecision, why explain.Side, p identity.Peer) api.ExplainSide {
