@@ -17,6 +17,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/tcptest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -305,12 +306,13 @@ func TestDenyCuts(t *testing.T) {
 				if row.client != nil {
 					goes.apply(t, policy.Enforce, row.client(server))
 				}
+				revoked := tcptest.Now()
 				for _, k := range []*talker{cut, cut6} {
-					k.isCut(t, row.server != nil)
+					k.isCut(t, revoked, row.server != nil)
 				}
 				if row.datagrams {
-					dgram.silent(t)
-					dgram6.silent(t)
+					dgram.silent(t, revoked)
+					dgram6.silent(t, revoked)
 				}
 				for _, k := range []*talker{kept, kept6, keptDgram, keptDgram6} {
 					k.more(t)
@@ -321,7 +323,7 @@ func TestDenyCuts(t *testing.T) {
 }
 
 // isCut waits for the connection to end; the peer of one that was cut hears of it.
-func (k *talker) isCut(t testing.TB, reset bool) {
+func (k *talker) isCut(t testing.TB, revoked tcptest.Mark, reset bool) {
 	t.Helper()
 	select {
 	case err := <-k.err:
@@ -331,18 +333,18 @@ func (k *talker) isCut(t testing.TB, reset bool) {
 	case <-time.After(patience(true)):
 		t.Errorf("%s is not cut", k.conn.LocalAddr())
 	}
-	k.silent(t)
+	k.silent(t, revoked)
 }
 
-func (k *talker) silent(t testing.TB) {
+// silent fails if a message that was sent after the revocation arrives.
+func (k *talker) silent(t testing.TB, revoked tcptest.Mark) {
 	t.Helper()
-	had := int64(-1) // a busy machine reads what came before by and by
-	until(t, fmt.Sprintf("%s: nothing comes after the right was taken", k.conn.LocalAddr()), func() bool {
-		before := had
-		time.Sleep(50 * time.Millisecond)
-		had = k.got.Load()
-		return had == before
-	})
+	for range 25 { // paced like the sender, so that load extends the wait
+		time.Sleep(2 * time.Millisecond)
+	}
+	if k.got.SentAfter(revoked) {
+		t.Errorf("%s: received data that was sent after the permission was revoked", k.conn.LocalAddr())
+	}
 }
 
 // TestDenyChangesLoseNothing denies and allows other things, and the way back, under traffic that

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -14,17 +13,18 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/tcptest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // talker is a connection on which only the server speaks.
 type talker struct {
 	conn net.Conn
-	got  atomic.Int64
+	got  tcptest.Inbox
 	err  chan error
 }
 
-// talk makes the server send a byte every two milliseconds to whoever connects to the port.
+// talk makes the server send a message every two milliseconds to whoever connects to the port.
 func (w *testWorkload) talk(t testing.TB, port uint16) {
 	t.Helper()
 	var l net.Listener
@@ -45,7 +45,7 @@ func (w *testWorkload) talk(t testing.TB, port uint16) {
 			go func() {
 				defer c.Close()
 				for {
-					if _, err := c.Write([]byte{1}); err != nil {
+					if _, err := c.Write(tcptest.Message()); err != nil {
 						return
 					}
 					time.Sleep(2 * time.Millisecond)
@@ -63,11 +63,8 @@ func (w *testWorkload) listen(t testing.TB, to netip.AddrPort) *talker {
 	}
 	k := &talker{conn: c, err: make(chan error, 1)}
 	go func() {
-		buf := make([]byte, 100)
 		for {
-			n, err := c.Read(buf)
-			k.got.Add(int64(n))
-			if err != nil {
+			if err := k.got.Receive(c); err != nil {
 				k.err <- err
 				return
 			}
@@ -81,8 +78,8 @@ func (w *testWorkload) listen(t testing.TB, to netip.AddrPort) *talker {
 // more waits for bytes.
 func (k *talker) more(t testing.TB) {
 	t.Helper()
-	had := k.got.Load()
-	until(t, fmt.Sprintf("%s: more comes after %d bytes", k.conn.LocalAddr(), had), func() bool { return k.got.Load() >= had+5 })
+	had := k.got.Count()
+	until(t, fmt.Sprintf("%s: more comes after %d messages", k.conn.LocalAddr(), had), func() bool { return k.got.Count() >= had+5 })
 }
 
 // talkUDP makes the client ask once over UDP, whereupon the server speaks without end.
@@ -122,20 +119,17 @@ func talkUDP(t testing.TB, w, client *testWorkload, at netip.Addr, port uint16) 
 	go func() {
 		for {
 			// A refused datagram is an error of sendto, and no reason to stop.
-			if _, err := l.WriteToUDPAddrPort([]byte{1}, from); errors.Is(err, net.ErrClosed) {
+			if _, err := l.WriteToUDPAddrPort(tcptest.Message(), from); errors.Is(err, net.ErrClosed) {
 				return
 			}
 			time.Sleep(2 * time.Millisecond)
 		}
 	}()
 	go func() {
-		buf := make([]byte, 10)
 		for {
-			n, err := k.conn.Read(buf)
-			if errors.Is(err, net.ErrClosed) {
+			if err := k.got.Receive(k.conn); errors.Is(err, net.ErrClosed) {
 				return
 			}
-			k.got.Add(int64(n))
 		}
 	}()
 	k.more(t)
@@ -174,7 +168,7 @@ func cutRow(t *testing.T, guarded bool, end string) {
 	if end != "server" {
 		goes.apply(t, policy.Enforce, both(egress(), ingress()))
 	}
-	took := time.Since(start)
+	revoked, took := tcptest.Now(), time.Since(start)
 	for _, k := range []*talker{cut, cut6} {
 		select {
 		case err := <-k.err:
@@ -184,10 +178,10 @@ func cutRow(t *testing.T, guarded bool, end string) {
 		case <-time.After(patience(true)):
 			t.Errorf("%s is not cut", k.conn.LocalAddr())
 		}
-		k.silent(t)
+		k.silent(t, revoked)
 	}
 	for _, k := range []*talker{dgram, dgram6} {
-		k.silent(t)
+		k.silent(t, revoked)
 	}
 	for _, k := range []*talker{kept, kept6, keptDgram, keptDgram6} {
 		k.more(t)
@@ -251,7 +245,7 @@ func TestNoCut(t *testing.T) {
 	}
 	server.ns.features.noCut = true
 	server.apply(t, policy.Enforce, both(egress(), ingress()))
-	k.silent(t)
+	k.silent(t, tcptest.Now())
 	select {
 	case err := <-k.err:
 		t.Errorf("it was ended: %v", err)

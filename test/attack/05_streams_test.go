@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/tcptest"
 )
 
 // onlyStays lets one of two clients call the server, as the server's policy and as the client's.
@@ -100,17 +101,18 @@ func streamsEnd(t *testing.T, text string, killed, calls bool) {
 		y.start()
 	}
 	must(t, y.apply(text, "enforce"))
+	revoked := tcptest.Now()
 	t.Logf("active after %v", time.Since(began).Round(time.Millisecond))
-	deaf(t, lost, time.Second)
+	deaf(t, lost, revoked)
 	alive(t, kept)
 	// Its socket is out of reach. What the server has in flight may still come, a window at most, since
 	// nothing of it is acknowledged any more.
-	if told := behind.toServer.Load(); !eventually(func() bool {
+	if !eventually(func() bool {
 		before := behind.heard()
 		time.Sleep(500 * time.Millisecond)
 		return behind.heard() == before
-	}) || behind.toServer.Load() != told {
-		t.Errorf("%s goes on: %v bytes", behind.name, behind.heard())
+	}) || behind.toServer.SentAfter(revoked) {
+		t.Errorf("%s goes on: %v messages", behind.name, behind.heard())
 	}
 	for _, st := range lost {
 		if st.client.LocalAddr().Network() != "tcp" {

@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -44,7 +43,8 @@ func number(t testing.TB, key string, standard int) int {
 type knocker struct {
 	wg      sync.WaitGroup
 	stop    chan struct{}
-	entered atomic.Int64 // when it last got through, Unix nanoseconds
+	armed   atomic.Bool
+	entered atomic.Bool // a connection that started while armed succeeded
 }
 
 func (p *testPod) knock(to netip.AddrPort) *knocker {
@@ -59,8 +59,8 @@ func (p *testPod) knock(to netip.AddrPort) *knocker {
 					return
 				default:
 				}
-				if p.reaches(to, 200*time.Millisecond) {
-					k.entered.Store(time.Now().UnixNano())
+				if armed := k.armed.Load(); p.reaches(to, 200*time.Millisecond) && armed {
+					k.entered.Store(true)
 				}
 			}
 		}()
@@ -98,8 +98,6 @@ func TestReusedAddresses(t *testing.T) {
 	}
 	must(t, y.apply(reuseRules, ""))
 	at := func(v6 bool, port uint16) netip.AddrPort { return netip.AddrPortFrom(server.addr(v6), port) }
-	var exposed []time.Duration
-	var mu sync.Mutex
 	for _, order := range []struct {
 		name   string
 		former func(t *testing.T, a *testPod) // what is told of the former owner before the new one is there
@@ -125,7 +123,7 @@ func TestReusedAddresses(t *testing.T) {
 				b := y.plot("thief", address, map[string]string{"app": "thief"})
 				k := b.knock(at(v6, 80))
 				must(t, b.event("ADD"))
-				begun := time.Now()
+				k.armed.Store(true)
 				if order.late != nil {
 					order.late(t, a)
 				}
@@ -134,15 +132,8 @@ func TestReusedAddresses(t *testing.T) {
 				}
 				time.Sleep(300 * time.Millisecond) // long enough for a late event to do harm
 				k.end()
-				after := time.Duration(k.entered.Load() - begun.UnixNano())
-				mu.Lock()
-				exposed = append(exposed, max(after, 0))
-				mu.Unlock()
-				if after > 0 {
-					t.Logf("got through as the former owner for %v after its ADD returned", after)
-				}
-				if after > time.Second {
-					t.Error("more than a second")
+				if k.entered.Load() {
+					t.Error("a connection started after ADD returned was allowed with the previous owner's permissions")
 				}
 				must(t, b.event("DEL"))
 				_ = a.event("DEL")
@@ -151,10 +142,6 @@ func TestReusedAddresses(t *testing.T) {
 				must(t, b.gone())
 			}
 		})
-	}
-	slices.Sort(exposed)
-	if n := len(exposed); n > 0 {
-		t.Logf("exposure after ADD returned, %d reuses: median %v, worst %v", n, exposed[n/2], exposed[n-1])
 	}
 }
 

@@ -122,7 +122,8 @@ func newTestNode(t *testing.T, mode string) *testNode {
 	y.client = api.NewClient(filepath.Join(y.dir, "api.sock"))
 	t.Cleanup(y.client.Close)
 	config := fmt.Sprintf("socket: %[1]s/api.sock\nnode: %[2]s\nstateDir: %[1]s/state\npolicyDir: %[1]s/policies\n"+
-		"inventoryDir: %[1]s/inventory\nalertLog: %[1]s/alerts.jsonl\nholder: %[1]s/holder.sock\ndefaultMode: %[3]s\n", y.dir, y.name, mode)
+		"inventoryDir: %[1]s/inventory\nalertLog: %[1]s/alerts.jsonl\nholder: %[1]s/holder.sock\ndefaultMode: %[3]s\n"+
+		"containerd: ''\npodman: ''\ndocker: ''\ncrio: ''\n", y.dir, y.name, mode)
 	must(t, os.WriteFile(filepath.Join(y.dir, "config.yaml"), []byte(config), 0o600))
 	y.holder()
 	y.start()

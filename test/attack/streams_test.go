@@ -6,9 +6,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -16,15 +14,15 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/tcptest"
 )
 
-// stream is a connection on which somebody talks without end: a byte every two milliseconds.
+// stream is a connection that carries a message every two milliseconds.
 type stream struct {
 	name           string
 	client, server net.Conn
-	toClient       atomic.Int64 // bytes that arrived
-	toServer       atomic.Int64
-	last           [2]int64   // both, when deaf looked last
+	toClient       tcptest.Inbox
+	toServer       tcptest.Inbox
 	told           chan error // each end's first error of reading
 	halves         bool       // one end closed its half, which is no end
 	wg             sync.WaitGroup
@@ -97,7 +95,7 @@ func udp(t testing.TB, name string, client, server *testPod, v6 bool, port int, 
 	must(t, err)
 	c, err := dial(client.path(), "udp", sp, port)
 	must(t, err)
-	_, err = c.Write([]byte{1})
+	_, err = c.Write(tcptest.Message())
 	must(t, err)
 	return begin(t, name, c, s, who)
 }
@@ -120,7 +118,7 @@ func begin(t testing.TB, name string, c, s net.Conn, who talkers) *stream {
 	go st.hear(s, &st.toServer)
 	t.Cleanup(st.end)
 	if !eventually(func() bool {
-		return (who&clientTalks == 0 || st.toServer.Load() > 3) && (who&serverTalks == 0 || st.toClient.Load() > 3)
+		return (who&clientTalks == 0 || st.toServer.Count() > 3) && (who&serverTalks == 0 || st.toClient.Count() > 3)
 	}) {
 		t.Fatalf("%s: nobody hears anything before the change", name)
 	}
@@ -131,19 +129,17 @@ func (st *stream) speak(ctx context.Context, c net.Conn, speaks bool) {
 	defer st.wg.Done()
 	for speaks && ctx.Err() == nil {
 		// An error of a datagram is that of the one before, and no reason to stop.
-		if _, err := c.Write([]byte{1}); err != nil && c.LocalAddr().Network() == "tcp" {
+		if _, err := c.Write(tcptest.Message()); err != nil && c.LocalAddr().Network() == "tcp" {
 			return
 		}
 		time.Sleep(2 * time.Millisecond)
 	}
 }
 
-func (st *stream) hear(c net.Conn, n *atomic.Int64) {
+func (st *stream) hear(c net.Conn, in *tcptest.Inbox) {
 	defer st.wg.Done()
-	buf := make([]byte, 4096)
 	for {
-		k, err := c.Read(buf)
-		n.Add(int64(k))
+		err := in.Receive(c)
 		switch {
 		case err == nil:
 		case c.LocalAddr().Network() == "udp" && !isClosed(err):
@@ -171,28 +167,19 @@ func (st *stream) end() {
 	st.wg.Wait()
 }
 
-// heard is how many bytes arrived at either end.
-func (st *stream) heard() [2]int64 { return [2]int64{st.toClient.Load(), st.toServer.Load()} }
+// heard is how many messages arrived at either end.
+func (st *stream) heard() [2]int64 { return [2]int64{st.toClient.Count(), st.toServer.Count()} }
 
-// deaf fails when bytes go on to arrive, and there is no while without any.
-func deaf(t testing.TB, streams []*stream, while time.Duration) {
+// deaf fails if a message that was sent after the revocation arrives at either end of a stream.
+func deaf(t testing.TB, streams []*stream, revoked tcptest.Mark) {
 	t.Helper()
-	for _, st := range streams {
-		st.last = st.heard()
+	for range 500 { // paced like the senders, so that load extends the wait
+		time.Sleep(2 * time.Millisecond)
 	}
-	var goOn []string
-	if !eventually(func() bool { // a busy machine reads what came before by and by
-		time.Sleep(while)
-		goOn = nil
-		for _, st := range streams {
-			if now := st.heard(); now != st.last {
-				goOn = append(goOn, fmt.Sprintf("%s: %d bytes to the client and %d to the server", st.name, now[0]-st.last[0], now[1]-st.last[1]))
-				st.last = now
-			}
+	for _, st := range streams {
+		if client, server := st.toClient.SentAfter(revoked), st.toServer.SentAfter(revoked); client || server {
+			t.Errorf("%s: data sent after the revocation arrived (at the client: %v, at the server: %v)", st.name, client, server)
 		}
-		return len(goOn) == 0
-	}) {
-		t.Errorf("after the right was taken:\n%s", strings.Join(goOn, "\n"))
 	}
 }
 

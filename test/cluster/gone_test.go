@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"context"
+	"slices"
 	"testing"
 	"time"
 
@@ -18,14 +20,29 @@ func TestGone(t *testing.T) {
 	must(t, fixture.Holds(ctx, "b", true, fixture.Names()...))
 	must(t, allowed(ctx, fixture, "shop/a3", server))
 
+	lastAlive := time.Now()
 	must(t, fixture.KillDaemon("n3"))
-	must(t, fixture.Sees(ctx, "n1", []string{"n3"}, "dead"))
-	if err := fixture.Call("shop/a3", server, call); err != nil {
-		t.Logf("right after n3 was called dead: %v", err) // a slow machine may look only after the grace
+	// The grace starts after the last moment at which n1 did not consider n3 dead. Load can only make the measured
+	// interval longer.
+	must(t, Until(ctx, "n1 considers n3 dead", func(ctx context.Context) (string, error) {
+		asked := time.Now()
+		st, err := fixture.API("n1").ClusterStatus(ctx)
+		if err != nil || slices.ContainsFunc(st.Members, func(m api.ClusterMember) bool { return m.Node == "n3" && m.State == "dead" }) {
+			return "", err
+		}
+		lastAlive = asked
+		return "not yet", nil
+	}))
+	if conn, err := fixture.First("shop/a3", server); err == nil {
+		conn.Close()
+	} else if time.Since(lastAlive) < shortGrace {
+		t.Errorf("shop/a3 was denied during the grace period: %v", err)
 	}
-	begin := time.Now()
+	must(t, fixture.Knows(ctx, "shop/a3", false, "n1"))
+	if kept := time.Since(lastAlive); kept < shortGrace {
+		t.Errorf("shop/a3 lost its identity %v after its node failed; want at least the grace of %v", kept, shortGrace)
+	}
 	must(t, denied(ctx, fixture, "shop/a3", server))
-	t.Logf("nobody's %v after it was seen to be dead; grace %v", time.Since(begin).Round(time.Millisecond), shortGrace)
 	must(t, denied(ctx, fixture, "shop/a3", fixture.Addr("shop/b2", false)))
 	must(t, allowed(ctx, fixture, "shop/a2", server))
 	must(t, fixture.StartDaemon(ctx, "n3"))

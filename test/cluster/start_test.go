@@ -10,7 +10,7 @@ const starts = 8
 
 // TestStartContract starts containers that connect at their first moment to another node, where a policy
 // admits them by their labels: with the wait, the server's node knows them by then, or the daemon says
-// that it went on without. Without the wait it is measured how often they come too early.
+// that it went on without.
 func TestStartContract(t *testing.T) {
 	fixture := fiveNodes(t)
 	ctx := soon(t)
@@ -23,11 +23,31 @@ func TestStartContract(t *testing.T) {
 	}
 }
 
-// TestStartWithoutWait is the same where nodes do not wait; it only measures.
+// TestStartWithoutWait checks that with startWait 0s an ADD does not depend on other nodes. The new workload is
+// denied until the server's node receives its identity, and allowed afterwards.
 func TestStartWithoutWait(t *testing.T) {
 	fixture := threeNodes(t)
-	without, adds := tooEarly(t, fixture)
-	t.Logf("without the wait: %d of %d too early, longest ADD %v", without, starts, adds)
+	ctx := soon(t)
+	server := fixture.Addr("shop/b3", true)
+	must(t, fixture.Apply(ctx, "n1", Only("b", "b", "a")))
+	must(t, fixture.Holds(ctx, "b", true, fixture.Names()...))
+	must(t, fixture.Detach(ctx, "shop/a1"))
+	must(t, fixture.Knows(ctx, "shop/a1", false, "n2", "n3"))
+	must(t, fixture.Apply(ctx, "n3", Only("c", "c", "a"))) // returns once n3's rules reflect the removal
+	must(t, fixture.StopDaemon("n3"))
+
+	must(t, fixture.Attach(ctx, "shop/a1"))
+	w, err := fixture.workload(ctx, "n1", "shop/a1")
+	must(t, err)
+	if w.Start != nil {
+		t.Errorf("ADD waited for other nodes: %+v", *w.Start)
+	}
+	if conn, err := fixture.First("shop/a1", server); err == nil {
+		conn.Close()
+		t.Error("n3 allowed a workload whose identity it has not received")
+	}
+	must(t, fixture.StartDaemon(ctx, "n3"))
+	must(t, allowed(ctx, fixture, "shop/a1", server))
 }
 
 // tooEarly counts the starts on n1 whose first packet to n3 was dropped.

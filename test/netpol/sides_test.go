@@ -39,6 +39,12 @@ func (p probe) String() string {
 	return fmt.Sprintf("%s → %s %s/%s", p.Client, p.Server, p.Protocol, p.Port)
 }
 
+// metadataAddr is a documentation address that both sides use as the network "metadata", so that no probe is
+// addressed to a real metadata service.
+const metadataAddr = "198.51.100.254"
+
+var networks = map[string][]netip.Prefix{identity.MetadataNetwork: {netip.MustParsePrefix(metadataAddr + "/32")}}
+
 // verdict of one side: allow, deny, or "error: why there is none".
 type verdict string
 
@@ -54,7 +60,18 @@ func newEvaluator(inventory string) (*evaluator, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &evaluator{suite.NewCluster(view)}, nil
+	// An inventory cannot define networks, so rebuild its view with them.
+	ix := identity.NewIndex("")
+	ix.SetBuiltIns(true, false)
+	ix.SetNetworks(networks)
+	ix.SetNamespaceLabels(inv.Namespaces)
+	ix.SetNodes(inv.Nodes)
+	ix.SetServices(inv.Services)
+	ix.SetResolvers(view.Resolvers)
+	for _, w := range inv.Workloads {
+		ix.Upsert(w)
+	}
+	return &evaluator{suite.NewCluster(ix.View())}, nil
 }
 
 // setOf is what holds now of policies as a file says them.
@@ -139,6 +156,7 @@ type kernel struct {
 
 func newKernel(ctx context.Context, o lab.Options) (*kernel, error) {
 	o.Mode, o.Alone = policy.Enforce.String(), true // every daemon is told what the evaluator is told
+	o.Config = map[string]any{"networks": networks}
 	l, err := lab.Up(ctx, o)
 	if err != nil {
 		return nil, err
