@@ -190,7 +190,7 @@ func TestMap(t *testing.T) {
 		between := seen.Add(changes[len(changes)-1].Time.Sub(seen) / 2)
 		b.set("input[type=range]", "input", strconv.Itoa(int(1000*between.Sub(first)/time.Since(first))))
 		b.until("what no policy was about then", line("shop/web", "shop/db", ".open"))
-		if got := b.text(".past"); !strings.Contains(got, "judged by the policies and modes of then: none yet") {
+		if got := b.text(".past"); !strings.Contains(got, "evaluated with the policies and modes of that time: none yet") {
 			t.Errorf("the page says of its time: %q", got)
 		}
 		b.set("input[type=range]", "input", "1000")
@@ -258,7 +258,7 @@ func TestMap(t *testing.T) {
 		_, err = s.client.Apply(context.Background(), api.ApplyRequest{Files: []api.File{{Name: "db.yaml", Data: p[0].YAML + "# for the auditors\n"}}})
 		must(t, err)
 		b.until("the warning", `document.querySelector(".panel")?.innerText.includes("Policy db was changed since you opened it")`)
-		b.click("Show it as it is now")
+		b.click("Load the current version")
 		b.until("the new text", inEditor(`editor.querySelector(".cm-content")?.innerText.includes("for the auditors")`))
 		b.until("no warning", `!document.querySelector(".panel").innerText.includes("since you opened it")`)
 		b.click("×")
@@ -270,7 +270,7 @@ func TestMap(t *testing.T) {
 			_, err := s.client.Apply(context.Background(), api.ApplyRequest{Do: api.DoRollback, Generation: new(uint64), ConfirmWithin: within})
 			must(t, err)
 			b.until("what became of it", `(window.counted ||= document.querySelector(".pending strong") !== null,
-				/^Generation \d+ is undone/.test(document.querySelector(".settled")?.innerText))`)
+				/^Generation \d+ was rolled back/.test(document.querySelector(".settled")?.innerText))`)
 			b.click("Close")
 			if counted, err = ask[bool](b, `window.counted`); err != nil || counted {
 				break

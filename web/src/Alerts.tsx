@@ -52,11 +52,11 @@ export function AlertsPanel({ id, live, actions }: { id?: string; live: Live; ac
   const list = known.filter((a) => all || waits(a));
   return (
     <Panel title="Alerts" kind="newest first" onClose={actions.close}>
-      {id && <p>Alert {show(id)} is not kept any more.</p>}
-      {!list.length && <p>Nothing odd.</p>}
+      {id && <p>Alert {show(id)} is no longer retained.</p>}
+      {!list.length && <p>No alerts.</p>}
       {warnings.length > 0 && (
         <article class="case">
-          <h3>The daemon warns</h3>
+          <h3>Daemon warnings</h3>
           {warnings.map((w) => <p key={w}>{show(w)}</p>)}
         </article>
       )}
@@ -68,7 +68,7 @@ export function AlertsPanel({ id, live, actions }: { id?: string; live: Live; ac
       ))}
       <AlertLines newestFirst={list} actions={actions} />
       <label>
-        <input type="checkbox" checked={all} onChange={(e) => setAll(e.currentTarget.checked)} /> also those that were acknowledged or muted
+        <input type="checkbox" checked={all} onChange={(e) => setAll(e.currentTarget.checked)} /> include acknowledged and muted alerts
       </label>
     </Panel>
   );
@@ -136,7 +136,7 @@ function Cause({ alert: a }: { alert: Alert }) {
       <p>{show(a.reason)}</p>
       {a.advice && <p class="hint">{show(a.advice)}</p>}
       {a.details?.responses?.map((r) => <p class="hint" key={r.time + r.text}>{clock(r.time)} {show(r.text)}</p>)}
-      {a.technique && <p class="hint">If it is an attack: {a.technique} of MITRE ATT&CK</p>}
+      {a.technique && <p class="hint">Possible MITRE ATT&CK technique: {a.technique}</p>}
       {!waits(a) && <p class="hint">{a.details?.acked ? `acknowledged ${ago(a.details.acked)}` : `muted until ${clock(a.details!.muted!)}`}</p>}
       {a.details?.workloads && <p class="hint">By {a.details.workloads.map(show).join(', ')}</p>}
       {a.client.process && <p class="hint">Process: {process(a.client.process)}</p>}
@@ -165,7 +165,7 @@ function Rules({ plan, word, id, actions, onDone }: RulesProps) {
           <pre tabIndex={0}>{r.yaml}</pre>
         </div>
       ))}
-      {plan.learn?.map((l) => <p key={l}>Known behaviour from now on: {show(l)}</p>)}
+      {plan.learn?.map((l) => <p key={l}>Add to the baseline: {show(l)}</p>)}
       {plan.notes?.map((n) => <p class="hint" key={n}>{show(n)}</p>)}
       {elsewhere.map((r) => <p key={r.name + r.direction}>{r.kind} {show(r.name)} is kept in a file{r.source && ` (${show(r.source)})`}: add these lines there.</p>)}
       {files.length > 0 ? (

@@ -28,7 +28,7 @@ export function EdgePanel({ client, server, live, samplesOf, now, actions }: Pro
         <button onClick={() => actions.go({ at: 'service', name: client })}>{named(client)}</button> calls{' '}
         <button onClick={() => actions.go({ at: 'service', name: server })}>{named(name)}</button>
       </p>
-      {!edges.length && <p>Nothing was seen of this any more.</p>}
+      {!edges.length && <p>This edge is no longer in the graph.</p>}
       {edges.map((e) => <Port key={edgeID(e)} edge={e} samples={samplesOf(edgeID(e))} generation={live.status.generation} now={now} actions={actions} />)}
     </Panel>
   );
@@ -53,14 +53,14 @@ function Port({ edge: e, samples, generation, now, actions }: { edge: Edge; samp
         <dd title={e.first}>{clock(e.first)}, {ago(e.first)}</dd>
         <dt>Last</dt>
         <dd title={e.last}>{clock(e.last)}, {ago(e.last)}</dd>
-        {e.appProtocol && (<><dt>Speaks</dt><dd>{e.appProtocol}{e.sni && `, asks for ${show(e.sni)}`}</dd></>)}
+        {e.appProtocol && (<><dt>Speaks</dt><dd>{e.appProtocol}{e.sni && `, server name ${show(e.sni)}`}</dd></>)}
         {e.vip && (<><dt>Through</dt><dd>{e.vip}</dd></>)}
         {e.names && (<><dt>Names</dt><dd>{e.names.map(show).join(', ')}</dd></>)}
         {e.clients.length > 0 && (<><dt>By</dt><dd>{e.clients.map(short).join(', ')}</dd></>)}
         {e.process && (<><dt>Process</dt><dd>{process(e.process)}</dd></>)}
       </dl>
       <Sparkline samples={samples} />
-      {!now && <p class="hint">By the policies of today:</p>}
+      {!now && <p class="hint">Under the current policies:</p>}
       <Told error={why.error} />
       {why.value && (
         <dl>

@@ -28,7 +28,7 @@ export function EditorPanel({ file, generation, onEdit, actions }: Props) {
   return (
     <Panel title="Policy" kind="preview on the map, then apply" onClose={actions.close}>
       <div class="buttons">
-        <button onClick={generate}>Generate from what was seen</button>
+        <button onClick={generate}>Generate from observed traffic</button>
         <button onClick={() => chosen.current!.click()}>Open a file…</button>
         <input
           ref={chosen}
@@ -47,9 +47,9 @@ export function EditorPanel({ file, generation, onEdit, actions }: Props) {
       {file.data.trim() && (
         <>
           <label class="mode">
-            Its services go to mode{' '}
+            Set the selected services to mode{' '}
             <select value={mode} onChange={(e) => setMode(e.currentTarget.value as Mode | '')}>
-              <option value="">(as they are)</option>
+              <option value="">(unchanged)</option>
               <option>learn</option>
               <option>alert</option>
               <option>enforce</option>
@@ -69,8 +69,8 @@ function Overtaken({ file, of, generation, onEdit }: { file: File; of: Policy; g
   if (!value || is?.yaml === of.yaml || is?.yaml.trim() === file.data.trim()) return null;
   return (
     <>
-      <Told error={`${of.kind} ${of.name} was ${is ? 'changed' : 'removed'} since you opened it. Apply undoes that.`} />
-      {is && <button onClick={() => onEdit({ name: file.name, data: is.yaml, of: is })}>Show it as it is now</button>}
+      <Told error={`${of.kind} ${of.name} was ${is ? 'changed' : 'removed'} since you opened it. Applying overwrites that change.`} />
+      {is && <button onClick={() => onEdit({ name: file.name, data: is.yaml, of: is })}>Load the current version</button>}
     </>
   );
 }

@@ -21,7 +21,7 @@ export function Footer({ lines, markOf, edges, until, onUntil }: Props) {
   const span = Date.now() - first.current;
   return (
     <footer>
-      <ul class="legend" aria-label="What the lines mean">
+      <ul class="legend" aria-label="Legend">
         {(Object.keys(marks) as (keyof typeof marks)[]).filter((m) => here.has(m)).map((m) => (
           <li key={m}>
             <svg width="34" height="16" aria-hidden="true" class={'wire ' + (m || 'unknown')}>
@@ -39,7 +39,7 @@ export function Footer({ lines, markOf, edges, until, onUntil }: Props) {
           min={0}
           max={1000}
           value={until === undefined ? 1000 : Math.round(((until - first.current) / span) * 1000)}
-          aria-label="The map as it was then"
+          aria-label="Show the map at an earlier time"
           aria-valuetext={until === undefined ? 'now' : clock(until)}
           onInput={(e) => {
             const v = Number(e.currentTarget.value);

@@ -29,7 +29,7 @@ export function Header({ live, place, focus, onFocus, actions }: Props) {
       <span class="hint where">
         {show(live.status.node)} · {count(live.graph.nodes.filter((n) => n.kind === 'service').length, 'service')}, {count(live.graph.edges.length, 'edge')},{' '}
         {count(live.status.policies, 'policy', 'policies')}
-        {live.status.role === 'viewer' && ' · you may look, not change'}
+        {live.status.role === 'viewer' && ' · read-only'}
       </span>
       <Search live={live} actions={actions} />
       {focus && (
@@ -93,5 +93,5 @@ function Theme() {
     localStorage.setItem('theme', theme);
   }, [theme]);
   const other = () => ((theme || (matchMedia('(prefers-color-scheme: dark)').matches ? 'dark' : 'light')) === 'dark' ? 'light' : 'dark');
-  return <button onClick={() => setTheme(other())} aria-label="Light or dark colours" title="Light or dark colours">◐</button>;
+  return <button onClick={() => setTheme(other())} aria-label="Switch between light and dark theme" title="Switch between light and dark theme">◐</button>;
 }

@@ -15,16 +15,16 @@ export function HistoryPanel({ live, actions }: { live: Live; actions: Actions }
   return (
     <Panel title="History" kind="policies and modes" onClose={actions.close}>
       <Told error={error} />
-      {value && !value.length && <p>Nothing was changed yet.</p>}
+      {value && !value.length && <p>No changes yet.</p>}
       {value?.map((g) => (
         <article class="case" key={g.number}>
           <h3>{g.number}: {show(g.message || g.cause)}</h3>
           <p class="hint">{clock(g.time)}, {show(g.who)}{g.state && `, ${g.state}`}</p>
           <p>{what(g)}</p>
           {back === g.number - 1 ? (
-            <Change request={{ do: 'rollback', generation: back }} does="Go back" actions={actions} onDone={() => setBack(undefined)} />
+            <Change request={{ do: 'rollback', generation: back }} does="Roll back" actions={actions} onDone={() => setBack(undefined)} />
           ) : (
-            <button onClick={() => setBack(g.number - 1)}>Back to before it…</button>
+            <button onClick={() => setBack(g.number - 1)}>Roll back to before this…</button>
           )}
         </article>
       ))}

@@ -11,7 +11,7 @@ export type Mark = 'open' | 'allow' | 'held' | 'alert' | 'deny' | 'now' | 'break
 
 /** marks tell states apart without colour: a sign on the line and a word in the legend. */
 export const marks: Record<Mark, { sign: string; word: string }> = {
-  '': { sign: '', word: 'not judged: no workload' },
+  '': { sign: '', word: 'not evaluated: no workload' },
   allow: { sign: '', word: 'allowed by policy' },
   open: { sign: '', word: 'seen, no policy' },
   held: { sign: '?', word: 'held for review' },
@@ -91,9 +91,9 @@ export function ServiceMap(p: Props) {
       </div>
       <div class="zoom" role="group" aria-label="Zoom">
         <button onClick={() => zoom.by(1 / 1.2)} aria-label="Zoom out">−</button>
-        <button onClick={zoom.fit} title="Show all of it">Fit</button>
+        <button onClick={zoom.fit} title="Fit to window">Fit</button>
         <button onClick={() => zoom.by(1.2)} aria-label="Zoom in">+</button>
-        <button onClick={() => (places.tidy(), setTidied(tidied + 1), zoom.fit())} title="Arrange everything anew">Tidy</button>
+        <button onClick={() => (places.tidy(), setTidied(tidied + 1), zoom.fit())} title="Reset the layout">Tidy</button>
       </div>
       {p.children}
     </div>
@@ -148,7 +148,7 @@ function CardButton({ card: c, place, alerts, selected, faded, onPick }: CardPro
         {c.kind === 'namespace' && <span>{count(c.services, c.id === outside ? 'host' : 'service')}</span>}
         {c.kind === 'service' && c.workloads !== 1 && <span title={count(c.workloads, 'workload')}>×{c.workloads}</span>}
         {(c.kind === 'namespace' ? [] : c.shared.toSorted((a, b) => a.length - b.length)).map((s) => (
-          <span class="badge" key={s} title={`connected with ${show(s)}, as nearly everybody is`}>{badge(s)}</span>
+          <span class="badge" key={s} title={`connected to the shared service ${show(s)}`}>{badge(s)}</span>
         ))}
       </span>
     </button>

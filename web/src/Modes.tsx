@@ -17,7 +17,7 @@ export function ModesPanel({ live, actions }: { live: Live; actions: Actions }) 
   return (
     <Panel title="Modes" kind="all services" onClose={actions.close}>
       <ModeButtons mode={next} onPick={setNext} />
-      <p class="hint">for all services, and those to come. With learn everything passes at once.</p>
+      <p class="hint">for all current and future services. Learn mode allows all traffic immediately.</p>
       {next && (
         <Change key={next} request={{ mode: next, services: ['*'] }} does={`Set all to ${next}`} confirms={next === 'enforce'} actions={actions} onDone={() => setNext(undefined)} />
       )}
@@ -40,9 +40,9 @@ export function ModesPanel({ live, actions }: { live: Live; actions: Actions }) 
 }
 
 export const modes: { mode: Mode; does: string }[] = [
-  { mode: 'learn', does: 'everything passes and is recorded' },
-  { mode: 'alert', does: 'everything passes; what policy denies raises an alert' },
-  { mode: 'enforce', does: 'what policy denies is dropped' },
+  { mode: 'learn', does: 'all traffic passes and is recorded' },
+  { mode: 'alert', does: 'all traffic passes; policy violations raise alerts' },
+  { mode: 'enforce', does: 'traffic that policy denies is blocked' },
 ];
 
 export const ModeButtons = ({ mode, onPick }: { mode?: Mode; onPick: (m: Mode) => void }) => (

@@ -9,9 +9,9 @@ export function PastBar({ at, past, error, onNow }: { at: number; past?: Live; e
     <div class="bar past" role="status">
       <span>
         The map of <strong>{clock(at)}</strong>
-        {past && `, judged by the policies and modes of then${generation ? `, generation ${generation}` : ': none yet'}`}.
+        {past && `, evaluated with the policies and modes of that time${generation ? `, generation ${generation}` : ': none yet'}`}.
         {error && ` ${error}`}
-        {notes.length > 0 && ' Not all of them are known any more:'}
+        {notes.length > 0 && ' Some of them are no longer available:'}
         {notes.length > 0 && <ul>{notes.map((n) => <li key={n}>{show(n)}</li>)}</ul>}
       </span>
       <button onClick={onNow}>Back to now</button>

@@ -31,7 +31,7 @@ function Waits({ pending: p, at, actions, onDone }: { pending: Pending; at: numb
   return (
     <div class="bar pending" role="status">
       <span>
-        Generation {p.generation} of {show(p.who)} is active. Does everything still work? It is undone in <strong>{left} s</strong>.
+        Generation {p.generation} by {show(p.who)} is active. Does everything still work? It will be rolled back in <strong>{left} s</strong>.
       </span>
       <Act class="primary" onClick={() => say(send('confirm', { generation: p.generation }))}>Keep it</Act>
       <Act onClick={() => say(send('policies', { do: 'rollback', pending: p.generation }))}>Undo now</Act>
@@ -46,7 +46,7 @@ function Settled({ generation, onClose }: { generation: number; onClose: () => v
   if (!value?.length) return null;
   return (
     <div class="bar settled" role="status">
-      <span>Generation {generation} {value[0].state === 'confirmed' ? 'was confirmed and stays' : 'is undone'}.</span>
+      <span>Generation {generation} {value[0].state === 'confirmed' ? 'was confirmed' : 'was rolled back'}.</span>
       <button onClick={onClose}>Close</button>
     </div>
   );

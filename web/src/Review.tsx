@@ -16,7 +16,7 @@ export function ReviewPanel({ live, actions }: { live: Live; actions: Actions })
     <Panel title="Review" kind="held while learning" onClose={actions.close}>
       <p class="hint">These connections look like an attack. No generated policy allows them until you accept them.</p>
       <Told error={error} />
-      {value && !waits.length && <p>Nothing waits for your decision.</p>}
+      {value && !waits.length && <p>No connections need review.</p>}
       {waits.map((e) => <Held key={e.client + e.server + port(e)} edge={e} actions={actions} />)}
       {decided.length > 0 && <h2>Decided</h2>}
       {decided.map((e) => <Held key={e.client + e.server + port(e)} edge={e} actions={actions} />)}

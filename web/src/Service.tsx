@@ -27,7 +27,7 @@ export function ServicePanel({ node, live, actions, focus, onFocus }: Props) {
   const alerts = live.alerts.toReversed().filter((a) => waits(a) && (a.client.service === name || a.details?.edges?.some((e) => e.server === name)));
   return (
     <Panel title={named(name)} kind={node.kind === 'service' ? 'service' : node.kind} onClose={actions.close}>
-      <button aria-pressed={focus === name} onClick={() => onFocus(focus === name ? undefined : name)}>Only it and its neighbours</button>
+      <button aria-pressed={focus === name} onClick={() => onFocus(focus === name ? undefined : name)}>Show only its neighbours</button>
       {node.kind === 'service' && (
         <>
           <ModeButtons mode={next ?? node.mode} onPick={(m) => setNext(m === node.mode ? undefined : m)} />
@@ -122,7 +122,7 @@ function Policies({ name, generation, actions }: { name: string; generation: num
           <button onClick={() => actions.go({ at: 'change' }, { name: `${p.name}.yaml`, data: p.yaml, of: p })}>Edit</button>
         </details>
       ))}
-      <button onClick={generate}>Generate from what was seen</button>
+      <button onClick={generate}>Generate from observed traffic</button>
     </section>
   );
 }

@@ -47,7 +47,10 @@ function App() {
   }, []);
   useEffect(() => {
     const key = (e: KeyboardEvent) => {
-      if (e.key === 'Escape' && !e.defaultPrevented) (setFocus(undefined), actions.close());
+      if (e.key === 'Escape' && !e.defaultPrevented) {
+        setFocus(undefined);
+        actions.close();
+      }
     };
     addEventListener('keydown', key);
     return () => removeEventListener('keydown', key);
@@ -69,7 +72,7 @@ function App() {
   const onFold = useCallback((g: string, to: boolean) => setOpen((o) => new Map(o).set(g, to)), []);
 
   if (!live || !drawn) {
-    return <main class="asking">{error ? <p role="alert">{error}</p> : <p>Asking the daemon…</p>}</main>;
+    return <main class="asking">{error ? <p role="alert">{error}</p> : <p>Connecting to the daemon…</p>}</main>;
   }
 
   const cardOf = (name: string, client: boolean) => (client ? clientCard(drawn, name) : drawn.cardOf.get(name));
@@ -102,7 +105,7 @@ function App() {
         <Header live={live} place={place} focus={focus} onFocus={setFocus} actions={actions} />
         {error && <p class="bar lost" role="alert">No answer: {error}. What you see is from {new Date(live.at).toLocaleTimeString('en-GB')}; trying again.</p>}
         {live.status.version !== version.current && (
-          <p class="bar lost" role="alert">bulkheadd is of version {show(live.status.version)} now: <button onClick={() => location.reload()}>Load the page again</button></p>
+          <p class="bar lost" role="alert">bulkheadd now runs version {show(live.status.version)}: <button onClick={() => location.reload()}>Reload the page</button></p>
         )}
         {until !== undefined && <PastBar at={until} past={past} error={pastError} onNow={() => setUntil(undefined)} />}
         <PendingBar pending={present!.status.pending} at={present!.at} actions={actions} />

@@ -116,7 +116,7 @@ export function picture(graph: Graph, view: View): Picture {
   const callsIn = new Set(edges.map((e) => e.client));
   const called = new Map(edges.map((e) => [e.server, e]));
   for (const n of nodes) {
-    if (shared.has(n.name) && n.name !== view.focus) add(group(everybody, 'with nearly everybody'), n.name, short(n.name), n);
+    if (shared.has(n.name) && n.name !== view.focus) add(group(everybody, 'shared services'), n.name, short(n.name), n);
     else if (n.kind === 'service') add(group(namespaceOf(n.name), show(namespaceOf(n.name))), n.name, short(n.name), n);
     else {
       if (callsIn.has(n.name)) add(group(inside, 'internet'), visitors + n.name, n.kind === 'world' ? 'visitors' : show(n.name), n);

@@ -14,7 +14,7 @@ export const named = (end: string) => (end === 'world' ? 'internet' : show(end))
 export const short = (service: string) => named(service.slice(service.indexOf('/') + 1));
 
 /** process is who opened a connection. */
-export const process = (p: Process) => [p.command ?? 'a program that had ended', p.user && `user ${p.user}`, p.image].filter(Boolean).map((s) => show(s!)).join(', ');
+export const process = (p: Process) => [p.command ?? 'an exited process', p.user && `user ${p.user}`, p.image].filter(Boolean).map((s) => show(s!)).join(', ');
 
 export const port = (e: { protocol: string; port: number }) => `${e.protocol}/${e.port}`;
 

@@ -99,7 +99,7 @@ func (s *studio) story(ctx context.Context, attack []string) error {
 	for _, step := range []func() error{
 		func() error { return s.until(`document.querySelector(".wire.held") !== null`) },
 		func() error { return s.click("Policy") },
-		func() error { return s.click("Generate from what was seen") },
+		func() error { return s.click("Generate from observed traffic") },
 		func() error {
 			return s.until(`(() => { const m = document.querySelector(".mode select"); if (m) { m.value = "enforce"; m.dispatchEvent(new Event("change", {bubbles: true})) }; return m })()`)
 		},

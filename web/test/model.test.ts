@@ -1,0 +1,59 @@
+import { expect, test } from 'vitest';
+import type { Edge, Graph } from '../src/api';
+import { clientCard, nameOfCard, picture, sharedServices, type View } from '../src/model';
+
+function edge(client: string, server: string, fields: Partial<Edge> = {}): Edge {
+  const time = '2026-01-01T00:00:00Z';
+  return { client, server, protocol: 'TCP', port: 80, first: time, last: time, count: 1, bytes: 0, denied: 0, clients: [], servers: [], verdict: 'allow', ...fields };
+}
+
+function graph(...edges: Edge[]): Graph {
+  const names = new Set(edges.flatMap((e) => [e.client, e.server]));
+  return { edges, nodes: [...names].map((name) => ({ name, kind: name.includes('/') ? 'service' : name, workloads: 2, mode: 'learn' })) };
+}
+
+const draw = (g: Graph, view: Partial<View> = {}) => picture(g, { open: new Map(), ...view });
+const fanIn = (n: number) => Array.from({ length: n }, (_, i) => edge(`shop/s${i}`, 'ops/log'));
+
+test('edges between two services share a line with the most severe verdict', () => {
+  const g = graph(edge('shop/web', 'shop/db'), edge('shop/web', 'shop/db', { port: 22, verdict: 'deny' }), edge('shop/web', 'shop/db', { port: 81, verdict: 'alert' }));
+  expect(draw(g).lines).toMatchObject([{ from: 'shop/web', to: 'shop/db', verdict: 'deny', edges: g.edges }]);
+});
+
+test.each([
+  ['few clients', fanIn(4), []],
+  ['most services are clients', fanIn(5), ['ops/log']],
+  ['a resolver', [edge('shop/web', 'ops/dns', { port: 53 })], ['ops/dns']],
+  ['port 53 among others', [edge('shop/web', 'ops/dns'), edge('shop/web', 'ops/dns', { port: 53 })], []],
+])('shared services: %s', (_, edges, want) => {
+  expect([...sharedServices(graph(...edges))]).toEqual(want);
+});
+
+test('lines to a shared service are hidden unless they are denied or it is selected', () => {
+  const g = graph(...fanIn(5), edge('shop/job', 'ops/log', { verdict: 'deny' }));
+  expect(draw(g).lines.map((l) => l.from)).toEqual(['shop/job']);
+  expect(draw(g, { selected: 'ops/log' }).lines).toHaveLength(6);
+});
+
+test('a collapsed namespace is one card that summarizes its services', () => {
+  const g = graph(edge('shop/web', 'shop/db'), edge('shop/web', 'bank/api'));
+  g.nodes[0].mode = 'enforce';
+  const p = draw(g, { open: new Map([['shop', false]]) });
+  expect(p.groups[0].cards).toMatchObject([{ id: 'shop', services: 2, workloads: 4, mode: 'mixed' }]);
+  expect(p.lines).toMatchObject([{ from: 'shop', to: 'bank/api' }]);
+});
+
+test('large graphs start collapsed', () => {
+  expect([40, 41].map((n) => draw(graph(...fanIn(n))).groups[0].folded)).toEqual([false, true]);
+});
+
+test('focus shows only direct neighbours', () => {
+  const p = draw(graph(edge('shop/web', 'shop/api'), edge('shop/api', 'shop/db')), { focus: 'shop/web' });
+  expect([...p.cardOf.keys()]).toEqual(['shop/web', 'shop/api']);
+});
+
+test('the internet has separate cards as client and server', () => {
+  const p = draw(graph(edge('world', 'shop/web'), edge('shop/web', 'world')));
+  expect(clientCard(p, 'world')).not.toBe(p.cardOf.get('world'));
+  expect(nameOfCard(clientCard(p, 'world')!)).toBe('world');
+});
