@@ -18,6 +18,9 @@ import (
 // maxFile limits the size of an input file in bytes, so that a wrong path cannot exhaust memory.
 const maxFile = 64 << 20
 
+// ErrNoPolicies reports valid input without policies. Commands that only evaluate policies treat it as a warning.
+var ErrNoPolicies = errors.New("no policy in it")
+
 // pathList is a flag value that collects file names.
 type pathList []string
 
@@ -134,7 +137,7 @@ func (env *Env) ReadText(name, what string, most int64) ([]byte, error) {
 		return nil, fmt.Errorf("read %s: %s is larger than %d MiB; split it", what, name, most>>20)
 	}
 	if len(data) == 0 && name != os.DevNull {
-		return nil, fmt.Errorf("read %s: %s is empty; check the command that generated it", what, name)
+		env.Warn("%s is empty; check the command that generated it", name)
 	}
 	return manifest.Text(name, data)
 }
@@ -159,7 +162,7 @@ func (env *Env) ReadPolicies(paths []string) ([]api.File, error) {
 	}
 	env.ReportSkipped(inv)
 	if len(files) == 0 {
-		return nil, fmt.Errorf("%s: no policy in it", strings.Join(paths, ", "))
+		return nil, fmt.Errorf("%s: %w", strings.Join(paths, ", "), ErrNoPolicies)
 	}
 	return files, nil
 }

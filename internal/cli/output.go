@@ -46,6 +46,11 @@ func (env *Env) PrintNext(v any, line func() string) error {
 	return err
 }
 
+// Warn prints a warning to stderr.
+func (env *Env) Warn(format string, args ...any) {
+	fmt.Fprintln(env.Err, "bulkhead: warning: "+quote.Text(fmt.Sprintf(format, args...)))
+}
+
 func (env *Env) writeJSON(v any, indent string) error {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)

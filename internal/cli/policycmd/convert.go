@@ -47,7 +47,7 @@ Exit codes: 0 exact conversion, 1 lossy conversion, 2 invalid usage or input.`,
 				return err
 			}
 			if err := needPolicies(off, paths); err != nil {
-				return err
+				a.Warn("%v", err)
 			}
 			var out []policy.Policy
 			lost := []translate.Loss{}

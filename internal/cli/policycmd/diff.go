@@ -47,7 +47,7 @@ Without FROM and TO, the daemon previews the effect of the files on the recorded
 			if err := cli.NeedFiles(cmd, paths); err != nil {
 				return err
 			}
-			files, err := a.ReadPolicies(paths)
+			files, err := a.readProposed(paths)
 			if err != nil {
 				return err
 			}

@@ -52,7 +52,7 @@ Exit codes: 0 success, 1 an engine named with --engine ignores or rejects a fiel
 				return err
 			}
 			if err := needPolicies(off, paths); err != nil {
-				return err
+				a.Warn("%v", err)
 			}
 			var uses []translate.Use
 			for _, p := range slices.Concat(off.Set.Policies(), off.Set.Shadows()) {

@@ -1,6 +1,7 @@
 package policycmd
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -53,7 +54,17 @@ func needPolicies(o *offline.Input, paths []string) error {
 	if o.Set.Len()+len(o.Set.Shadows()) > 0 {
 		return nil
 	}
-	return cli.BadInput(fmt.Errorf("%s: no policy in it", strings.Join(paths, ", ")))
+	return cli.BadInput(fmt.Errorf("%s: %w", strings.Join(paths, ", "), cli.ErrNoPolicies))
+}
+
+// readProposed reads the policies for a preview by the daemon. Input without policies is a valid proposal.
+func (a *app) readProposed(paths []string) ([]api.File, error) {
+	files, err := a.ReadPolicies(paths)
+	if errors.Is(err, cli.ErrNoPolicies) {
+		a.Warn("%v", err)
+		return nil, nil
+	}
+	return files, err
 }
 
 // readEdges reads saved output of "bulkhead graph -o json" or "bulkhead flows -o json".

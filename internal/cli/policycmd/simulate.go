@@ -93,7 +93,7 @@ Exits with 1 if an edge would break.`,
 
 // simulateLive is the daemon's preview.
 func (a *app) simulateLive(ctx context.Context, paths []string, only bool) (simulation, error) {
-	files, err := a.ReadPolicies(paths)
+	files, err := a.readProposed(paths)
 	if err != nil {
 		return simulation{}, cli.BadInput(err)
 	}
