@@ -51,7 +51,7 @@ var rooms = map[string][]string{
 }
 
 // shared are the packages that every room may import: they know none of ours.
-var shared = []string{"internal/count", "internal/manifest", "internal/quote"}
+var shared = []string{"internal/atomicfile", "internal/logfile", "internal/count", "internal/manifest", "internal/quote"}
 
 // only says which outside modules belong to one room alone.
 var only = map[string][]string{

@@ -5,9 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/logfile"
 )
 
 // File writes one JSON object a line, mode 0640, and rotates by size: path, path.1 (newer) to
@@ -88,34 +89,18 @@ func (w *File) follow() error {
 
 // write appends whole bytes or takes back what got written of them.
 func (w *File) write(data []byte) error {
-	n, err := w.f.Write(data)
-	if err == nil {
-		w.size += int64(n)
-		return nil
+	if err := logfile.Append(w.f, w.size, data); err != nil {
+		return fmt.Errorf("write alert log: %w; alerts are kept in memory only", err)
 	}
-	err = fmt.Errorf("write alert log: %w; alerts are kept in memory only", err)
-	if n > 0 {
-		err = errors.Join(err, w.f.Truncate(w.size))
-	}
-	return err
+	w.size += int64(len(data))
+	return nil
 }
 
 // rotate moves path to path.1, path.1 to path.2 and so on, and starts a new file.
 func (w *File) rotate() error {
 	w.Close()
-	for i := w.keep; i >= 1; i-- {
-		from := w.path
-		if i > 1 {
-			from = fmt.Sprintf("%s.%d", w.path, i-1)
-		}
-		if err := os.Rename(from, fmt.Sprintf("%s.%d", w.path, i)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("rotate alert log: %w", err)
-		}
-	}
-	if w.keep == 0 {
-		if err := os.Remove(w.path); err != nil {
-			return fmt.Errorf("rotate alert log: %w", err)
-		}
+	if err := logfile.Rotate(w.path, w.keep); err != nil {
+		return fmt.Errorf("rotate alert log: %w", err)
 	}
 	return w.open()
 }

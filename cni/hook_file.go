@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
 )
 
 // HooksDir is where Podman looks for hooks unless its configuration has hooks_dir.
@@ -71,11 +73,7 @@ func InstallHook(dir, program string, c *Config) (string, error) {
 		return "", err
 	}
 	file := filepath.Join(dir, HookFile)
-	next := file + ".new" // Podman reads only what ends in .json
-	if err := os.WriteFile(next, append(data, '\n'), 0o644); err != nil {
-		return "", err
-	}
-	return file, os.Rename(next, file)
+	return file, atomicfile.Write(file, append(data, '\n'), 0o644)
 }
 
 // RemoveHook undoes InstallHook, and says whether there was anything. Containers that run end without the hook.

@@ -15,6 +15,7 @@ import (
 	"github.com/containernetworking/cni/pkg/utils"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
 )
 
 const (
@@ -109,16 +110,7 @@ func (j Journal) Add(p Pending) error {
 	if err := j.Room(); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(j.Dir, ".new-*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name()) // gone already when all went well
-	_, err = f.Write(append(data, '\n'))
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
+	return atomicfile.Write(path, append(data, '\n'), 0o600)
 }
 
 // Room says whether one more attachment may be added. Parallel calls may pass the bound together;

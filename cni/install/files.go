@@ -10,12 +10,8 @@ import (
 
 	securejoin "github.com/cyphar/filepath-securejoin"
 	"golang.org/x/sys/unix"
-)
 
-// newPrefix begins the names of files in the making. Their ending is one that no runtime reads.
-const (
-	newPrefix = ".bulkhead-cni-"
-	newSuffix = ".new"
+	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
 )
 
 // host is the node's files: at root in a container, else as they are.
@@ -66,23 +62,8 @@ func (h host) replace(path string, data []byte, mode fs.FileMode, like string, c
 	if err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(to), newPrefix+"*"+newSuffix)
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name()) // gone already when all went well
-	_, err = f.Write(data)
-	err = errors.Join(err, f.Chmod(mode), h.lend(like, f), f.Sync(), f.Close())
-	if err == nil && check != nil {
-		err = check(f.Name())
-	}
-	if err == nil {
-		err = os.Rename(f.Name(), to)
-	}
-	if err != nil {
-		return err
-	}
-	return syncDir(filepath.Dir(to))
+	prepare := func(f *os.File) error { return h.lend(like, f) }
+	return atomicfile.Options{Prepare: prepare, Check: check}.Write(to, data, mode)
 }
 
 // lend gives a file the mode and owner of another one.
@@ -119,15 +100,6 @@ func (h host) remove(path string) error {
 	return named(err, path)
 }
 
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
-}
-
 // advice is what to do about what disks say.
 func advice(err error) string {
 	switch {
@@ -150,7 +122,7 @@ func (o Options) clean(h host, f folders) {
 		return
 	}
 	for _, dir := range append([]string{f.conf, f.nerdctl}, f.bins...) {
-		for _, file := range h.glob(filepath.Join(dir, newPrefix+"*"+newSuffix)) {
+		for _, file := range h.glob(filepath.Join(dir, atomicfile.TempPattern)) {
 			_ = h.remove(file) // a runtime does not read it
 		}
 	}

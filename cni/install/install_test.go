@@ -14,8 +14,8 @@ import (
 	"golang.org/x/tools/txtar"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-
 	"github.com/bulkhead-firewall/bulkhead/cni"
+	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
 	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
 )
 
@@ -222,7 +222,7 @@ func TestDisks(t *testing.T) {
 				t.Errorf("the list is %s", got)
 			}
 			for name := range n.files() {
-				if strings.Contains(name, newPrefix) {
+				if temporary, _ := filepath.Match(atomicfile.TempPattern, filepath.Base(name)); temporary {
 					t.Errorf("%s was left", name)
 				}
 			}

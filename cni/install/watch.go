@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/fsnotify/fsnotify"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
 )
 
 const (
@@ -151,7 +153,7 @@ func (o Options) beginWatch() (os.FileInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file+newSuffix, nil, 0o600), os.Rename(file+newSuffix, file)); err != nil {
+	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), atomicfile.Options{NoSync: true}.Write(file, nil, 0o600)); err != nil {
 		return nil, err
 	}
 	return os.Stat(file)

@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/logfile"
 )
 
 const (
@@ -73,13 +74,15 @@ func (l *Log) newest() (e api.AuditEntry, err error) {
 	return e, nil
 }
 
-func (l *Log) old(n int) string { return fmt.Sprintf("%s.%d", l.path, n) }
+func (l *Log) old(n int) string { return logfile.Name(l.path, n) }
 
 // Next makes the line that follows the newest one. It is part of the log from Add on.
 func (l *Log) Next(e api.AuditEntry) []byte {
 	e.Line, e.Previous, e.First, e.Hash = l.last.Line+1, l.last.Hash, max(l.last.First, 1), ""
 	if info, err := os.Stat(l.path); err == nil && info.Size() >= l.max {
-		l.rotate()
+		// Keep one extra file until Add has written the line that records its removal. If rotation fails, the
+		// current file keeps growing.
+		_ = logfile.Rotate(l.path, l.keep+1)
 		if oldest, err := firstLine(l.old(l.keep)); err == nil {
 			e.First = oldest
 		}
@@ -87,20 +90,6 @@ func (l *Log) Next(e api.AuditEntry) []byte {
 	line, _ := json.Marshal(e) // texts and numbers
 	body := bytes.TrimSuffix(line, []byte(hashField+`"}`))
 	return append(body, hashField+sum(body)+"\"}\n"...)
-}
-
-// rotate makes room for a new file; where it cannot, the old one grows. One that is too many stays until Add: until
-// then no line says that it may be gone.
-func (l *Log) rotate() {
-	for n := l.keep; n >= 0; n-- {
-		from := l.old(n)
-		if n == 0 {
-			from = l.path
-		}
-		if err := os.Rename(from, l.old(n+1)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return
-		}
-	}
 }
 
 // Add writes a line that Next made. Where the disk has no room it is kept and written with the next one.
@@ -129,8 +118,8 @@ func (l *Log) write(line []byte) (err error) {
 	if err != nil {
 		return fmt.Errorf("write audit log: %w", err)
 	}
-	if _, err := f.Write(l.waiting); err != nil {
-		return errors.Join(fmt.Errorf("write audit log: %w", err), f.Truncate(info.Size()))
+	if err := logfile.Append(f, info.Size(), l.waiting); err != nil {
+		return fmt.Errorf("write audit log: %w", err)
 	}
 	l.waiting = nil
 	return nil
@@ -140,11 +129,7 @@ func (l *Log) write(line []byte) (err error) {
 func (l *Log) Entries(limit int) ([]api.AuditEntry, error) {
 	out := []api.AuditEntry{}
 	for n := 0; n <= l.keep && (limit == 0 || len(out) < limit); n++ {
-		path := l.path
-		if n > 0 {
-			path = l.old(n)
-		}
-		text, err := os.ReadFile(path)
+		text, err := os.ReadFile(l.old(n))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
 )
 
 // root is where labs keep their state unless told otherwise; a lab elsewhere has a link here.
@@ -111,11 +112,7 @@ func (s *State) write() error {
 	if err != nil {
 		return err
 	}
-	tmp := s.file() + ".new"
-	if err := os.WriteFile(tmp, b, 0o644); err != nil {
-		return err
-	}
-	return os.Rename(tmp, s.file())
+	return atomicfile.Options{NoSync: true}.Write(s.file(), b, 0o644)
 }
 
 // ErrNoLab is the error of Open for a name or folder without a lab.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/diff"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
 	"github.com/bulkhead-firewall/bulkhead/internal/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -119,23 +120,11 @@ func WriteFile(path string, data []byte) error {
 	return nil
 }
 
-// ReplaceFile puts a file in another's place, whole or not at all, with its mode.
+// ReplaceFile atomically replaces an existing file and keeps its permissions.
 func ReplaceFile(name string, text []byte) error {
 	info, err := os.Stat(name)
 	if err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name)+".*")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	err = errors.Join(err, f.Chmod(info.Mode().Perm()), f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), name)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
+	return atomicfile.Write(name, text, info.Mode().Perm())
 }

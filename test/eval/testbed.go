@@ -19,6 +19,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 )
@@ -231,7 +232,7 @@ func (w *testbed) tell() error {
 		return err
 	}
 	file := w.inventory()
-	return errors.Join(os.WriteFile(file+".new", text, 0o644), os.Rename(file+".new", file))
+	return atomicfile.Write(file, text, 0o644)
 }
 
 // nat makes Services lead to the pods that are there now, as kube-proxy does.
