@@ -12,24 +12,24 @@ import (
 // Kind is what an alert is about.
 type Kind string
 
-// Each says how severe it is, and what happened; the manual has these comments.
+// Each comment has the form "severity: meaning" and is published in docs/alerts.md.
 const (
-	DeniedBy         Kind = "denied"            // medium, high to a metadata address, low in mode alert, for late answers and expired DNS names: policy denies a connection, or would deny it
-	NewEdge          Kind = "new-edge"          // medium, high to a metadata address: a service that has left mode learn connects where no policy applies and where it never did before
-	PortScan         Kind = "port-scan"         // high: a client tries many ports where nothing listens, however slowly
-	DNSTunnel        Kind = "dns-tunnel"        // high: a workload sends data to a domain in the names that it asks for
-	LateralMovement  Kind = "lateral-movement"  // high: a workload that somebody newly reached newly calls others
-	Beaconing        Kind = "beacon"            // high: a workload calls an outside host at regular intervals, as malware does that waits for orders
-	ProtocolMismatch Kind = "protocol-mismatch" // high: an edge speaks another protocol than always before, such as SSH on PostgreSQL's port
-	NewDestination   Kind = "new-destination"   // medium: a service that may call any outside host calls a new one, which it hardly ever does
+	DeniedBy         Kind = "denied"            // medium; high for a metadata address; low in alert mode and for late replies or expired DNS names: policy denies a connection, or would deny it
+	NewEdge          Kind = "new-edge"          // medium; high for a metadata address: a service that has finished learning makes a new connection that no policy covers
+	PortScan         Kind = "port-scan"         // high: a client probes many closed ports, at any rate
+	DNSTunnel        Kind = "dns-tunnel"        // high: a workload encodes data in its DNS queries
+	LateralMovement  Kind = "lateral-movement"  // high: a workload connects to new servers shortly after a new client connected to it
+	Beaconing        Kind = "beacon"            // high: a workload connects to an external host at regular intervals, like command-and-control traffic
+	ProtocolMismatch Kind = "protocol-mismatch" // high: an edge changes its application protocol, such as SSH on PostgreSQL's port
+	NewDestination   Kind = "new-destination"   // medium: a service with unrestricted internet access and stable destinations connects to a new host
 	Volume           Kind = "volume"            // medium: a workload sends far more than its service ever did
 	Spoof            Kind = "spoof"             // high, medium if it passed and impersonates no workload or node: a frame with a foreign source, a router advertisement or a redirect
-	RawSocket        Kind = "raw-socket"        // high: the guard dropped a frame that went round the rules in the namespace
-	Tamper           Kind = "tamper"            // medium to critical: somebody changed nftables, interfaces, routes or sysctls in a workload's namespace
+	RawSocket        Kind = "raw-socket"        // high: the guard dropped a frame that bypassed the rules in the namespace
+	Tamper           Kind = "tamper"            // medium to critical: a process changed nftables, interfaces, routes or sysctls in a workload's namespace
 	Shadow           Kind = "shadow"            // low: a shadow policy would deny a connection
-	Expired          Kind = "expired"           // low: a rule reached the time of its field expires
-	Bound            Kind = "bound"             // high: a workload reached maxEntries, or its memory of peers is full; its rules stay as they are
-	Cluster          Kind = "cluster"           // high or critical: a member wrote what it may not, or two nodes claim one address; it was refused
+	Expired          Kind = "expired"           // low: a rule expired
+	Bound            Kind = "bound"             // high: a workload reached maxEntries or filled a peer table; its rules are unchanged
+	Cluster          Kind = "cluster"           // high or critical: an unauthorized update from a member, or a conflicting address claim, was rejected
 	State            Kind = "state"             // critical: the stored state was damaged and set aside; policies, modes and workloads come from copies, history and learned edges are lost
 )
 
@@ -61,35 +61,35 @@ func (s Severity) AtLeast(other Severity) bool { return s.rank() >= other.rank()
 type Party struct {
 	Service  string     `json:"service"`            // "namespace/name", "node", "dns", "world" or a network's name
 	Workload string     `json:"workload,omitempty"` // "namespace/pod"
-	Addr     netip.Addr `json:"ip"`                 // its address
-	Name     string     `json:"name,omitempty"`     // DNS name under which the client knows the address, the first of several
+	Addr     netip.Addr `json:"ip"`                 // IP address
+	Name     string     `json:"name,omitempty"`     // first DNS name that the client resolved to this address
 
-	Process *flow.Process `json:"process,omitempty"` // of the client, that opened the connection: command without arguments, pid, user, image; of several, the first
+	Process *flow.Process `json:"process,omitempty"` // first client process that opened a connection: command without arguments, pid, user and image
 }
 
 // Alert is one JSON line.
 type Alert struct {
 	Time     time.Time         `json:"time"`               // when it was sent
-	Kind     Kind              `json:"kind"`               // one of the kinds above
+	Kind     Kind              `json:"kind"`               // alert kind, such as "denied"
 	Severity Severity          `json:"severity"`           // low, medium, high or critical
-	Client   Party             `json:"client"`             // who did it
-	Server   Party             `json:"server"`             // to whom, with the keys of client; of several, the first
+	Client   Party             `json:"client"`             // source of the event
+	Server   Party             `json:"server"`             // first destination; has the same keys as client
 	Protocol identity.Protocol `json:"protocol,omitempty"` // TCP, UDP, SCTP or ICMP
-	Port     uint16            `json:"port,omitempty"`     // of the server; the type of ICMP
+	Port     uint16            `json:"port,omitempty"`     // server port, or ICMP type
 	Verdict  policy.Verdict    `json:"verdict"`            // deny: it was stopped; alert: let through, policy would deny; allow: let through
-	Reason   string            `json:"reason"`             // a sentence: why this is odd
-	Breaks   string            `json:"breaks,omitempty"`   // policy or baseline it breaks: "policy default/cartservice", "baseline default/cartservice"
-	Advice   string            `json:"advice,omitempty"`   // what to do
-	Count    uint64            `json:"count"`              // how often it happened, at least 1
-	First    time.Time         `json:"first"`              // when it happened first
-	Last     time.Time         `json:"last"`               // and last
+	Reason   string            `json:"reason"`             // explanation of the event
+	Breaks   string            `json:"breaks,omitempty"`   // violated policy or baseline: "policy default/cartservice", "baseline default/cartservice"
+	Advice   string            `json:"advice,omitempty"`   // recommended action
+	Count    uint64            `json:"count"`              // number of events, at least 1
+	First    time.Time         `json:"first"`              // time of the first event
+	Last     time.Time         `json:"last"`               // time of the last event
 	Ports    int               `json:"ports,omitempty"`    // port-scan: distinct (server, port) tried
-	Node     string            `json:"node"`               // that noticed it
+	Node     string            `json:"node"`               // node that observed the event
 
-	Title     string   `json:"title,omitempty"`     // in a few words, for a pager: "shop/web → shop/db TCP/5432: stopped"
-	ID        string   `json:"id,omitempty"`        // short, and the same for all that one client did, on every node and after a restart
-	Technique string   `json:"technique,omitempty"` // of MITRE ATT&CK, if it is an attack: "T1046"
-	Details   *Details `json:"details,omitempty"`   // what is behind it
+	Title     string   `json:"title,omitempty"`     // short summary for a pager: "shop/web → shop/db TCP/5432: stopped"
+	ID        string   `json:"id,omitempty"`        // short ID shared by all alerts of one client; stable across nodes and restarts
+	Technique string   `json:"technique,omitempty"` // possible MITRE ATT&CK technique, such as "T1046"
+	Details   *Details `json:"details,omitempty"`   // the aggregated events and the alert's state
 
 	cause  string // what equal alerts have in common, where that is not the reason
 	why    string // what alerts about different things of one sort have in common
@@ -102,17 +102,17 @@ type Alert struct {
 
 // Details is what is behind an alert.
 type Details struct {
-	Version   string    `json:"version,omitempty"`   // of the client's service, where its labels tell
-	Workloads []string  `json:"workloads,omitempty"` // clients that did it, the first of them
-	Edges     []Edge    `json:"edges,omitempty"`     // by the time at which they were first met
+	Version   string    `json:"version,omitempty"`   // version of the client service, from its labels
+	Workloads []string  `json:"workloads,omitempty"` // the first client workloads involved
+	Edges     []Edge    `json:"edges,omitempty"`     // connections, in order of first appearance
 	Frames    []Frame   `json:"frames,omitempty"`    // spoof: the frames by source and destination
-	More      int       `json:"more,omitempty"`      // connections beyond the bound of edges
-	Acked     time.Time `json:"acked,omitzero"`      // when somebody took notice
-	Muted     time.Time `json:"muted,omitzero"`      // until when nothing is sent
+	More      int       `json:"more,omitempty"`      // number of connections omitted from edges because of its limit
+	Acked     time.Time `json:"acked,omitzero"`      // time of acknowledgement
+	Muted     time.Time `json:"muted,omitzero"`      // time at which the mute ends
 
-	Responses []Response `json:"responses,omitempty"` // what was done about it by itself
+	Responses []Response `json:"responses,omitempty"` // automatic responses
 
-	// its own ID, where the alert has that of what another service began
+	// the client's own ID, if the alert belongs to an incident that another service started
 	ClientID string `json:"clientID,omitempty"`
 }
 
@@ -124,22 +124,22 @@ type Response struct {
 
 // Edge is connections of one service to one server port.
 type Edge struct {
-	Client   string            `json:"client,omitempty"`  // a service, where it is not the alert's
+	Client   string            `json:"client,omitempty"`  // client service, if it differs from the alert's
 	Server   string            `json:"server"`            // a service, or an address
 	Name     string            `json:"name,omitempty"`    // DNS name of that address
 	Protocol identity.Protocol `json:"protocol"`          // as above
 	Port     uint16            `json:"port"`              // as above
 	Verdict  policy.Verdict    `json:"verdict"`           // as above
-	Count    uint64            `json:"count"`             // how often
-	First    time.Time         `json:"first"`             // when first
-	Last     time.Time         `json:"last"`              // and last
-	Reason   string            `json:"reason"`            // a sentence: why this is odd
-	Known    bool              `json:"known,omitempty"`   // the service did it while it learned
-	Process  *flow.Process     `json:"process,omitempty"` // that opened the connection
-	Passed   time.Time         `json:"passed,omitzero"`   // since when policies and modes let it pass again
+	Count    uint64            `json:"count"`             // number of connections
+	First    time.Time         `json:"first"`             // time of the first event
+	Last     time.Time         `json:"last"`              // time of the last event
+	Reason   string            `json:"reason"`            // explanation of the event
+	Known    bool              `json:"known,omitempty"`   // the edge was observed during learning
+	Process  *flow.Process     `json:"process,omitempty"` // process that opened the connection
+	Passed   time.Time         `json:"passed,omitzero"`   // time since which the connection is allowed again
 
-	AppProtocol string `json:"appProtocol,omitempty"` // that is spoken: "TLS", "PostgreSQL"
-	Until       string `json:"until,omitempty"`       // the change of policies or modes until which it passed, and what undoes that
+	AppProtocol string `json:"appProtocol,omitempty"` // application protocol: "TLS", "PostgreSQL"
+	Until       string `json:"until,omitempty"`       // the change that caused the denial, and the command to roll it back
 
 	closed bool // it passed again for a while, and was not seen since
 

@@ -15,7 +15,7 @@ import (
 
 var update = flag.Bool("update", false, "write the generated part of docs/alerts.md")
 
-// TestFieldReference: docs/alerts.md lists the keys of an alert's JSON with the comments of their fields.
+// TestFieldReference: docs/alert-fields.md lists the keys of an alert's JSON with the comments of their fields.
 func TestFieldReference(t *testing.T) {
 	page := "| key | meaning |\n|---|---|\n"
 	for _, part := range []struct{ name, prefix string }{{"Alert", ""}, {"Party", "client."}, {"Details", "details."}, {"Edge", "details.edges[]."}} {
@@ -27,7 +27,7 @@ func TestFieldReference(t *testing.T) {
 			page += fmt.Sprintf("| `%s%s` | %s |\n", part.prefix, key, strings.TrimSpace(strings.ReplaceAll(f.Doc.Text()+f.Comment.Text(), "\n", " ")))
 		}
 	}
-	manual.Generated(t, "../docs/alerts.md", "go test ./alert -run TestFieldReference -update", page, *update)
+	manual.Generated(t, "../docs/alert-fields.md", "go test ./alert -run TestFieldReference -update", page, *update)
 }
 
 // TestKindReference: docs/alerts.md lists the kinds with the comments of their constants.

@@ -1,5 +1,5 @@
-# Every pod of the cluster may connect to web, nobody outside of it. The empty namespaceSelector selects
-# every namespace.
+# Allows every pod in the cluster, but no external client, to connect to web. The empty namespaceSelector
+# selects every namespace.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: web-allow-all-namespaces, namespace: shop}

@@ -1,5 +1,5 @@
-# Every pod of the namespace may ask the cluster's resolvers: what default-deny-egress.yaml needs
-# beside it. UDP and TCP, since long answers come by TCP.
+# Allows every pod of the namespace to query the cluster's resolvers. Use it with default-deny-egress.yaml.
+# It includes TCP for large responses.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: allow-dns, namespace: shop}

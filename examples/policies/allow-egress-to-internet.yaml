@@ -1,5 +1,5 @@
-# web may call HTTPS servers of the world, not the private ranges and not the cloud's metadata server,
-# which a bare 0.0.0.0/0 would let it reach.
+# Allows web to connect to HTTPS servers on the internet. Unlike a plain 0.0.0.0/0, it excludes private
+# ranges and the cloud's metadata server.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: web-allow-internet, namespace: shop}

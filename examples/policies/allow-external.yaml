@@ -1,5 +1,5 @@
-# External traffic: everybody, also from outside of the cluster, may connect to web on its one port.
-# Where a load balancer keeps the client's address, this is what it needs.
+# Allows any client, including external ones, to connect to web on one port. You need this if a load
+# balancer preserves the client's address.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: web-allow-external, namespace: shop}

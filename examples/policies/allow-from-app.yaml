@@ -1,5 +1,5 @@
-# Only api may connect to db, and only on db's own port. The port is the one that the pods listen on,
-# not the one that their Service shows.
+# Allows only api to connect to db, on one port. Use the port that the pods listen on, not their Service's
+# port.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: db-allow-api, namespace: shop}

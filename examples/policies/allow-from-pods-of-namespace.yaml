@@ -1,5 +1,5 @@
-# Prometheus of namespace monitoring may scrape every pod. Both selectors are in ONE list item: pods
-# with that label AND in that namespace. As two items ("- " before each) either would do.
+# Allows Prometheus in the monitoring namespace to scrape every pod. Both selectors are in ONE list item,
+# so both must match. As two items, matching either would be enough.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: allow-prometheus, namespace: shop}

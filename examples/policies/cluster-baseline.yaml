@@ -1,5 +1,5 @@
-# Cluster-wide, asked last: where no policy of its namespace isolates a pod, monitoring gets in and
-# staging does not. Teams open and close more with NetworkPolicies of their own.
+# Evaluated last, for pods that no namespace policy isolates. It allows monitoring and denies staging.
+# Teams can override it with their own NetworkPolicies.
 apiVersion: policy.networking.k8s.io/v1alpha2
 kind: ClusterNetworkPolicy
 metadata: {name: baseline}

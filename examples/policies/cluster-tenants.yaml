@@ -1,5 +1,5 @@
-# Cluster-wide, asked before the policies of the namespaces, one for each tenant: monitoring always gets
-# in, pods of other tenants never do; what is left is passed on to the tenant's own policies.
+# One policy per tenant, evaluated before namespace policies. It allows monitoring, denies other tenants,
+# and passes the remaining traffic to the tenant's own policies.
 apiVersion: policy.networking.k8s.io/v1alpha2
 kind: ClusterNetworkPolicy
 metadata: {name: tenant-shop}

@@ -1,4 +1,4 @@
-# Both directions closed for the whole namespace: the ground that all allowing policies stand on.
+# Denies ingress and egress for the whole namespace. Other policies then allow specific traffic.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: default-deny-all, namespace: shop}

@@ -1,5 +1,5 @@
-# Nobody may connect to web. Policies only ever add permissions, so this holds until another policy
-# that selects web allows something.
+# Denies all ingress to web. Policies are additive, so another policy that selects web can still allow
+# traffic.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: web-deny-all, namespace: shop}

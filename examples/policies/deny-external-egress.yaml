@@ -1,5 +1,5 @@
-# api may talk to pods of the cluster and to resolvers, not to the world: what a pod that was taken
-# over cannot call home from.
+# Lets api connect only to pods in the cluster and to DNS resolvers, so a compromised pod cannot reach the
+# internet.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: api-deny-external-egress, namespace: shop}

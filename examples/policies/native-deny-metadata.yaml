@@ -1,5 +1,5 @@
-# Native kind: nobody of the namespace reaches the cloud's metadata servers, whatever other policies of
-# the namespace allow (priority 1 is asked first). It isolates nothing: all else stays as it was.
+# Denies the cloud's metadata servers to the whole namespace, even if its other policies allow them
+# (priority 1 is evaluated first). Other traffic is unaffected.
 apiVersion: bulkhead.dev/v1alpha1
 kind: Policy
 metadata: {name: deny-metadata, namespace: shop}

@@ -1,5 +1,5 @@
-# Native kind: web may call its payment provider by name, whatever addresses the name has today, and
-# ask its own resolvers, which NetworkPolicy cannot name.
+# Allows web to connect to its payment provider by DNS name and to query its own resolvers. NetworkPolicy
+# can express neither.
 apiVersion: bulkhead.dev/v1alpha1
 kind: Policy
 metadata: {name: web-payments, namespace: shop}

@@ -1,5 +1,5 @@
-# Native kind: a policy on trial. It denies nothing; what it would deny is counted and told, until
-# `bulkhead policy promote` applies it.
+# A shadow policy blocks nothing. It counts and reports the connections that it would deny, until `bulkhead
+# policy promote` activates it.
 apiVersion: bulkhead.dev/v1alpha1
 kind: Policy
 metadata: {name: api-only-web, namespace: shop}

@@ -1,4 +1,4 @@
-# Native kind: access that ends by itself. `bulkhead policy lint` notes it two weeks before.
+# Grants access that expires automatically. `bulkhead policy lint` reports it two weeks in advance.
 apiVersion: bulkhead.dev/v1alpha1
 kind: Policy
 metadata: {name: db-migration, namespace: shop}
