@@ -24,7 +24,7 @@ func (p *process) started(w *pod) api.Start {
 func TestClusterStart(t *testing.T) {
 	t.Parallel()
 	l := newClusterLab(t, 2)
-	a, b := l.start(0, "startWait: 5s"), l.start(1, "startWait: 200ms")
+	a, b := l.start(0, "startWait: 5s"), l.start(1, "startWait: 5s")
 	cart := l.nodes[0].routed("cart-1")
 	cart.serve(8080)
 	a.add(cart)
@@ -40,8 +40,9 @@ func TestClusterStart(t *testing.T) {
 		web := l.nodes[1].routed("web-1")
 		b.add(web)
 		if s := b.started(web); s.Nodes != 1 || s.Known != 1 || s.Seconds <= 0 {
-			t.Logf("it went on: %+v", s) // a slow machine may take longer than 200 ms
-		} else if err := web.reaches(cart.v4, 8080); err != nil {
+			t.Errorf("ADD returned before the server's node acknowledged the workload: %+v", s)
+		}
+		if err := web.reaches(cart.v4, 8080); err != nil {
 			t.Errorf("its first connection: %v", err)
 		}
 		b.cni(web.request("DEL"))

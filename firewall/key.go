@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+
+	"go4.org/netipx"
 )
 
 // Part is one part of a set's key.
@@ -163,25 +165,8 @@ var (
 		142: "ind-neighbor-advert", 143: "mld2-listener-report"}
 )
 
-// prefixOf says whether the range from a to b is one CIDR block.
-func prefixOf(a, b netip.Addr) (netip.Prefix, bool) {
-	x, y := a.AsSlice(), b.AsSlice()
-	bits := 0
-	for bits < a.BitLen() && bit(x, bits) == bit(y, bits) {
-		bits++
-	}
-	p := netip.PrefixFrom(a, bits)
-	return p, p.Masked().Addr() == a && lastOf(p) == b
-}
+// prefixOf reports whether the range from a to b is one CIDR block.
+func prefixOf(a, b netip.Addr) (netip.Prefix, bool) { return netipx.IPRangeFrom(a, b).Prefix() }
 
-func bit(b []byte, i int) byte { return b[i/8] >> (7 - i%8) & 1 }
-
-// lastOf is the last address of a block.
-func lastOf(p netip.Prefix) netip.Addr {
-	b := p.Masked().Addr().AsSlice()
-	for i := p.Bits(); i < len(b)*8; i++ {
-		b[i/8] |= 1 << (7 - i%8)
-	}
-	a, _ := netip.AddrFromSlice(b)
-	return a
-}
+// lastOf returns the last address of a block.
+func lastOf(p netip.Prefix) netip.Addr { return netipx.PrefixLastIP(p) }

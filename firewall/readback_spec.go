@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"strings"
 
+	"go4.org/netipx"
+
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -98,18 +100,5 @@ func (s ruleFamily) entries(set *Set) (out []policy.Entry) {
 	return out
 }
 
-// prefixes cuts a span into blocks, the largest that fit.
-func (s span) prefixes() (out []netip.Prefix) {
-	for at := s.lo; at.IsValid() && at.Compare(s.hi) <= 0; {
-		bits := 0
-		for ; bits < at.BitLen(); bits++ {
-			if p := netip.PrefixFrom(at, bits); p.Masked().Addr() == at && lastOf(p).Compare(s.hi) <= 0 {
-				break
-			}
-		}
-		p := netip.PrefixFrom(at, bits)
-		out = append(out, p)
-		at = lastOf(p).Next()
-	}
-	return out
-}
+// prefixes returns the fewest CIDR blocks that cover the span.
+func (s span) prefixes() []netip.Prefix { return netipx.IPRangeFrom(s.lo, s.hi).Prefixes() }

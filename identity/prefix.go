@@ -3,6 +3,8 @@ package identity
 import (
 	"net/netip"
 	"slices"
+
+	"go4.org/netipx"
 )
 
 // MetadataNetwork is the named network of the cloud's metadata servers. The configuration may give
@@ -148,32 +150,21 @@ func Union(prefixes []netip.Prefix) []netip.Prefix {
 	return out
 }
 
-// Subtract gives what is left of a prefix without the holes, as the fewest prefixes, sorted and
-// disjoint. Holes that do not lie in it do not matter; one that covers it leaves nothing.
+// Subtract returns p without the holes, as a minimal sorted list of disjoint prefixes. Holes outside p are ignored.
 func Subtract(p netip.Prefix, holes []netip.Prefix) []netip.Prefix {
-	var inside []netip.Prefix
-	for _, h := range holes {
-		if !h.Overlaps(p) {
-			continue
-		}
-		if h.Bits() <= p.Bits() {
-			return nil
-		}
-		inside = append(inside, h)
-	}
-	if len(inside) == 0 {
+	if !slices.ContainsFunc(holes, p.Overlaps) {
 		return []netip.Prefix{p}
 	}
-	low, high := halves(p)
-	return append(Subtract(low, inside), Subtract(high, inside)...)
-}
-
-// halves splits a prefix that is wider than one address.
-func halves(p netip.Prefix) (netip.Prefix, netip.Prefix) {
-	bits := p.Bits() + 1
-	low := netip.PrefixFrom(p.Addr(), bits)
-	bytes := p.Addr().AsSlice()
-	bytes[(bits-1)/8] |= 0x80 >> ((bits - 1) % 8)
-	high, _ := netip.AddrFromSlice(bytes)
-	return low, netip.PrefixFrom(high, bits)
+	var b netipx.IPSetBuilder
+	b.AddPrefix(p)
+	for _, h := range holes {
+		if h.Overlaps(p) {
+			b.RemovePrefix(h)
+		}
+	}
+	set, _ := b.IPSet() // only invalid prefixes cause errors, and they overlap nothing
+	if rest := set.Prefixes(); len(rest) > 0 {
+		return rest
+	}
+	return nil
 }

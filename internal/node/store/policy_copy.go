@@ -14,6 +14,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -134,21 +135,7 @@ func (c *rulesCopy) differs(s *Store) (bool, error) {
 }
 
 // WriteSecret atomically replaces a file that only its owner can read.
-func WriteSecret(file, text string) error {
-	f, err := os.CreateTemp(filepath.Dir(file), ".key-*") // mode 0600
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(text)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), file)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
-}
+func WriteSecret(file, text string) error { return atomicfile.Write(file, []byte(text), 0o600) }
 
 // causeDamage is the cause of a generation that restores the copy.
 const causeDamage = "damaged store"

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
 )
 
 // WorkloadCopies is a directory next to the socket with a copy of each workload record. It is usually on a tmpfs, so
@@ -40,10 +42,7 @@ func (c WorkloadCopies) Put(r Workload) error {
 
 // write replaces a file atomically. It does not sync, because copies are not needed after a reboot.
 func (c WorkloadCopies) write(file string, raw []byte) error {
-	if err := os.WriteFile(file+".new", raw, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(file+".new", file)
+	return atomicfile.Options{NoSync: true}.Write(file, raw, 0o600)
 }
 
 func (c WorkloadCopies) Remove(cookie uint64) {
