@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -20,6 +21,8 @@ type rewriting struct {
 	generation uint32 // of nftables, when its chains were listed last
 	nat        bool   // one of them does
 
+	mu     sync.Mutex // of the following fields, so that LegacyNAT never waits for a transaction
+	closed bool
 	legacy []*os.File // the namespace's lists of iptables' tables
 }
 
@@ -57,13 +60,18 @@ func (ns *Namespace) Redirects() (bool, error) {
 	if r.nat {
 		return true, nil
 	}
-	return ns.legacyNAT()
+	return ns.LegacyNAT()
 }
 
-// legacyNAT looks for the nat table of iptables' older backend. Its lists are kept open: to enter the namespace
-// costs more than to read them.
-func (ns *Namespace) legacyNAT() (bool, error) {
+// LegacyNAT reports whether the namespace has a nat table of iptables-legacy, whose creation raises no event. It
+// takes microseconds and does not wait for Apply.
+func (ns *Namespace) LegacyNAT() (bool, error) {
 	r, there := &ns.rewriting, len(legacyTables)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.closed {
+		return false, os.ErrClosed
+	}
 	if len(r.legacy) < there {
 		there = 0
 		for _, name := range legacyTables { // every namespace of the machine has them, or none
@@ -73,7 +81,7 @@ func (ns *Namespace) legacyNAT() (bool, error) {
 		}
 	}
 	if len(r.legacy) < there {
-		r.close()
+		r.closeFilesLocked()
 		err := netns.EnterFile(ns.file, func() error {
 			for _, name := range legacyTables {
 				f, err := os.Open(name)
@@ -105,6 +113,13 @@ func (ns *Namespace) legacyNAT() (bool, error) {
 }
 
 func (r *rewriting) close() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.closed = true
+	r.closeFilesLocked()
+}
+
+func (r *rewriting) closeFilesLocked() {
 	for _, f := range r.legacy {
 		_ = f.Close()
 	}

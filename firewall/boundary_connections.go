@@ -1,0 +1,67 @@
+package firewall
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
+)
+
+// crossing removes the connections that are routed through an internal interface, such as a tunnel: policy does
+// not apply to them. A connection whose route is unknown stays in the list.
+func (ns *Namespace) crossing(spec Spec, sockets []sockdiag.Socket) []sockdiag.Socket {
+	bridged := slices.ContainsFunc(spec.Interfaces, func(i Interface) bool { return i.Machine })
+	if len(spec.Boundary) == 0 || len(sockets) == 0 {
+		return sockets
+	}
+	h, err := netlink.NewHandleAt(netns.NsHandle(ns.file.Fd()), unix.NETLINK_ROUTE)
+	if err != nil {
+		return sockets
+	}
+	defer h.Close()
+	return slices.DeleteFunc(sockets, func(s sockdiag.Socket) bool {
+		if bridged && spec.owns(s.Local.Addr()) {
+			return false // its route names the bridge, not the runtime interface behind it
+		}
+		routes, err := h.RouteGetWithOptions(s.Remote.Addr().AsSlice(), &netlink.RouteGetOptions{SrcAddr: s.Local.Addr().AsSlice()})
+		return err == nil && len(routes) > 0 && !slices.Contains(spec.Boundary, routes[0].LinkIndex)
+	})
+}
+
+// addTranslated adds the incoming TCP connections that the workload translates, with the ports that they have on
+// the wire. They end at a proxy's port or in a nested namespace, so no socket shows them. Connection tracking
+// is optional: without it the list stays as it is.
+func (ns *Namespace) addTranslated(spec Spec, sockets *sockdiag.Sockets) {
+	if !spec.Redirected {
+		return
+	}
+	h, err := netlink.NewHandleAt(netns.NsHandle(ns.file.Fd()), unix.NETLINK_NETFILTER)
+	if err != nil {
+		return
+	}
+	defer h.Close()
+	end := func(ip net.IP, port uint16) netip.AddrPort {
+		a, _ := netip.AddrFromSlice(ip)
+		return netip.AddrPortFrom(a.Unmap(), port)
+	}
+	for _, family := range []netlink.InetFamily{unix.AF_INET, unix.AF_INET6} {
+		flows, _ := h.ConntrackTableList(netlink.ConntrackTable, family) // an interrupted dump returns a part
+		for _, f := range flows {
+			local := end(f.Forward.DstIP, f.Forward.DstPort)
+			if f.Forward.Protocol == unix.IPPROTO_TCP && spec.owns(local.Addr()) && local != end(f.Reverse.SrcIP, f.Reverse.SrcPort) {
+				sockets.Open = append(sockets.Open, sockdiag.Socket{Local: local, Remote: end(f.Forward.SrcIP, f.Forward.SrcPort)})
+				sockets.Listening[local.Port()] = true
+			}
+		}
+	}
+}
+
+// owns reports whether an address is one of the workload's on its runtime interfaces.
+func (spec Spec) owns(a netip.Addr) bool {
+	return slices.Contains(spec.Shared, a) || slices.ContainsFunc(spec.Interfaces, func(i Interface) bool { return slices.Contains(i.Addrs, a) })
+}
