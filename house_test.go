@@ -44,8 +44,6 @@ var rooms = map[string][]string{
 	"internal/packet":    {"identity"},
 	"internal/quote":     {},
 	"internal/subnet":    {},
-	"internal/sources":   {"alert", "api", "firewall", "policy", "identity", "internal/subnet"},
-	"internal/topology":  {"internal/netns"},
 	"internal/sockdiag":  {"internal/netlink", "internal/netns"},
 	"internal/watch":     {"internal/netlink", "internal/netns", "internal/subnet"},
 }

@@ -36,6 +36,9 @@ type KubernetesConfig = config.Kubernetes
 // OnDeny is the default action for denied packets in each direction. In the file it is one word or a mapping.
 type OnDeny = config.OnDeny
 
+// NodeSource is a source address of the node's own traffic, or the name of a preset.
+type NodeSource = config.NodeSource
+
 // Response is a rule for an automatic response to alerts.
 type Response = config.Response
 

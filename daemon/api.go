@@ -55,7 +55,7 @@ func (d *Daemon) Adopt(ctx context.Context, r api.AdoptRequest) ([]api.Unprotect
 
 // Review lists held edges and earlier decisions.
 func (d *Daemon) Review(ctx context.Context) (api.Review, error) {
-	return d.node.Observer.Review(ctx)
+	return d.node.Query.Review(ctx)
 }
 
 // Decide accepts or refuses one held edge, or all of a client. A decision can be reversed and is shared with other

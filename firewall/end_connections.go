@@ -51,7 +51,7 @@ func (ns *Namespace) cut(ctx context.Context, spec Spec, gone revoked) (int, err
 		server := sockets.Listening[s.Local.Port()]
 		return rights.allowSocket(s, server) || server && spec.Redirected && rights.ingress.allowsPeer(s.Remote.Addr())
 	})
-	ended, err := ns.destroy(ctx, d, revoked)
+	ended, err := ns.destroy(ctx, d, ns.crossing(spec, revoked))
 	ns.reportEnded(ended, sockets.Listening)
 	return len(ended), err
 }

@@ -192,6 +192,7 @@ func (ns *Namespace) seeds(spec Spec, ingress func() *sideRights, changes []Chan
 	if err != nil {
 		return nil, err
 	}
+	ns.addTranslated(spec, &sockets)
 	answering := spec.answering(sockets, answers)
 	var out []Change
 	for _, t := range tables {

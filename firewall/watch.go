@@ -91,6 +91,9 @@ type WatchConfig struct {
 	Own       *Namespace  // whose changes are ours; to be closed after the Watch. nil: see own
 	Adopted   bool        // a former Watch left its canary table here: its absence is an event
 	Tell      func(Event) // called for every event, one at a time; must not block, nor call the Watch
+	// LayoutChanged is called like Tell when an interface, an address or a qdisc is added, changed or removed,
+	// also where that is no event. It may be nil.
+	LayoutChanged func()
 }
 
 // Watch notices what others change in one namespace. Our own tables are owned, so that nobody can
@@ -248,6 +251,12 @@ func (w *Watch) tellNews(list []watch.Change, err error) error {
 
 func (w *Watch) readRoute(b []byte) error {
 	for m := range netlink.Messages(b) {
+		switch m.Kind {
+		case unix.RTM_NEWLINK, unix.RTM_DELLINK, unix.RTM_NEWADDR, unix.RTM_DELADDR, unix.RTM_NEWQDISC, unix.RTM_DELQDISC:
+			if w.cfg.LayoutChanged != nil {
+				w.cfg.LayoutChanged()
+			}
+		}
 		w.emitChanges(m.Port, w.snapshot.Note(m.Kind, m.Body)...)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
@@ -23,6 +24,11 @@ func (am *Manager) restoreAlerts() {
 		am.log.Error("alerts lost", "err", err)
 	}
 	am.alerts.List.Restore(list)
+	for _, r := range list {
+		if s, err := identity.ParseService(r.Alert.Client.Service); err == nil && r.Alert.Kind == alert.Spoof {
+			am.dataplane.AddForeignSender(s)
+		}
+	}
 }
 
 // routineAlerts writes alerts until ctx ends.

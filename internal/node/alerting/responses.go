@@ -202,7 +202,7 @@ func quarantineReason(alert string, until time.Time) string {
 // setQuarantine replaces the policies of a workload with set, or restores them if set is nil.
 func (am *Manager) setQuarantine(id string, set *policy.Set) {
 	am.desired.Quarantine(id, set)
-	if w := am.dataplane.Lookup(id); w != nil {
+	for _, w := range am.dataplane.Workloads() { // the guards of the others protect it
 		w.Kick("quarantine")
 	}
 }

@@ -34,6 +34,7 @@ type Config struct {
 	PromoteConnections uint64                    // promoteConnections: connections that a shadow must have seen before policy promote takes it
 	PromoteAge         time.Duration             // promoteAge: time since a shadow was applied before policy promote takes it
 	AllowNode          bool                      // allowNode: the node may always connect to its own workloads
+	NodeSources        []NodeSource              // nodeSources: further source addresses that count as the node, for probes that it translates; istio-ambient stands for those of Istio
 	AllowDNS           bool                      // allowDNS: workloads may ask their own resolvers, unless a rule denies it
 	OnDeny             OnDeny                    // onDeny: what happens to denied packets where no policy says it: Drop, Reject, or {egress: Reject, ingress: Drop}
 	MaxEntries         int                       // maxEntries: allowed and denied (peer, protocol, port) that one workload may hold, some 220 bytes of kernel memory each; a change beyond that is refused for the workload, whose rules stay as they are
@@ -105,7 +106,7 @@ func (c *Config) fields() map[string]any {
 		"promoteConnections": &c.PromoteConnections, "promoteAge": &c.PromoteAge,
 		"allowNode": &c.AllowNode, "allowDNS": &c.AllowDNS, "dropUnreadAnswers": &c.DropUnreadAnswers, "onDeny": &c.OnDeny, "maxEntries": &c.MaxEntries, "namespace": &c.Namespace,
 		"containerd": &c.Containerd, "podman": &c.Podman, "docker": &c.Docker, "crio": &c.CRIO,
-		"resolvers": &c.Resolvers, "networks": &c.Networks, "podBlocks": &c.PodBlocks,
+		"nodeSources": &c.NodeSources, "resolvers": &c.Resolvers, "networks": &c.Networks, "podBlocks": &c.PodBlocks,
 		"alertLog": &c.AlertLog, "alertLogSize": &c.AlertLogSize, "alerts": &c.Alerts, "metrics": &c.Metrics, "traces": &c.Traces, "sinks": &c.Sinks, "responses": &c.Responses, "labelOrder": &c.LabelOrder,
 		"logLevel": &c.LogLevel, "holder": &c.Holder, "group": &c.Group, "viewerGroup": &c.ViewerGroup,
 		"cluster": &c.Cluster, "kubernetes": &c.Kubernetes, "ui": &c.UI,

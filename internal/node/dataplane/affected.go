@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -69,6 +70,7 @@ type followed struct {
 // concerned returns the workloads affected by identity changes since a generation, or since the last call if that is
 // earlier. The others are marked as untouched.
 func (dp *Manager) concerned(since uint64) []*Workload {
+	dp.syncSharedAddresses()
 	all := dp.Workloads()
 	if len(all) == 0 {
 		return nil
@@ -79,10 +81,11 @@ func (dp *Manager) concerned(since uint64) []*Workload {
 	view, set := dp.index.View(), state.Policies.Set
 	since = min(since, dp.followed.generation)
 	touched := dp.affected.since(set, view, since)
+	guards := dp.protector.Affected(view, state, since)
 	dp.followed.generation = view.Generation
 	return slices.DeleteFunc(all, func(w *Workload) bool {
 		me := view.Workload(w.id)
-		if me == nil || state.SetOf(w.id) != set || touched.Includes(me) {
+		if me == nil || state.SetOf(w.id) != set || touched.Includes(me) || guards && !state.Enforces(me) || sources.Shares(set, view, me) {
 			return false
 		}
 		next := &untouched{set, since, view}

@@ -17,6 +17,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // whoLostNames limits the workloads named in a warning about lost messages.
@@ -31,7 +32,12 @@ func (dp *Manager) routineLogs(ctx context.Context) {
 }
 
 // onLog receives a record from the flow log.
-func (w *Workload) onLog(r flow.Record) { w.dp.Report(w.id, r) }
+func (w *Workload) onLog(r flow.Record) {
+	if w.checkLegacyNAT() && r.Direction == policy.Ingress && r.Verdict != policy.Allow {
+		return // it has the proxy's port; the next packet is filtered by its own
+	}
+	w.dp.Report(w.id, r)
+}
 
 func (w *Workload) onLogEnd(err error) { w.log.Error("flow log ended", "err", err) }
 
@@ -247,6 +253,11 @@ func (dp *Manager) Counters() api.Counters {
 
 // Report passes on a flow record of a workload, unless it belongs to a trace probe.
 func (dp *Manager) Report(id string, r flow.Record) {
+	if r.Event == flow.Spoof {
+		if me := dp.index.View().Workload(id); me != nil {
+			dp.AddForeignSender(me.Service)
+		}
+	}
 	if !dp.traces.mine(&r) {
 		dp.hooks.Flow(id, r)
 	}

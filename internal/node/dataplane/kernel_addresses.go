@@ -13,6 +13,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/subnet"
@@ -144,7 +145,12 @@ func ownInterfaces(inside *netlink.Handle, r store.Workload, links []netlink.Lin
 		if err != nil {
 			formed = i.Formed
 		}
-		out = append(out, store.Interface{Name: i.Name, MAC: links[at].Attrs().HardwareAddr.String(), Formed: formed})
+		a := links[at].Attrs()
+		mac := a.HardwareAddr.String()
+		if a.MasterIndex != 0 || a.Name != i.Name {
+			mac = i.MAC // a guest took it over; no plugin changed it
+		}
+		out = append(out, store.Interface{Name: i.Name, MAC: mac, Formed: formed})
 	}
 	return out
 }
@@ -160,4 +166,34 @@ func (w *Workload) followed(e firewall.Event) bool {
 		return e.Kind == firewall.EventAddress && slices.Contains(i.Formed, e.Addr) ||
 			e.Kind == firewall.EventLink && e.MAC != "" && e.MAC == i.MAC && time.Since(w.attached) < 2*UnannouncedWait
 	})
+}
+
+// macsOf returns the hardware addresses of a local workload.
+func (dp *Manager) macsOf(id string) (out []net.HardwareAddr) {
+	if w := dp.Lookup(id); w != nil {
+		for _, i := range w.Record().Interfaces {
+			if mac, err := net.ParseMAC(i.MAC); err == nil {
+				out = append(out, mac)
+			}
+		}
+	}
+	return out
+}
+
+// HasConfigured reports whether a local workload has added an address to one of its runtime interfaces.
+func (dp *Manager) HasConfigured(id string, a netip.Addr) bool {
+	w := dp.Lookup(id)
+	return w != nil && slices.Contains(w.currentLayout().Addrs, a)
+}
+
+// AddForeignSender records that a service sends frames with a foreign source, and adapts the rules of its workloads.
+func (dp *Manager) AddForeignSender(s identity.Service) {
+	if !dp.protector.AddSender(s) {
+		return
+	}
+	for _, w := range dp.Workloads() {
+		if dp.ServiceOf(w) == s {
+			w.Kick("foreign source")
+		}
+	}
 }

@@ -216,6 +216,9 @@ func (dp *Manager) UpdateNodeAddrs() {
 	dp.nodeAddrsMu.Lock()
 	defer dp.nodeAddrsMu.Unlock()
 	addrs := dp.host.Addrs()
+	for _, s := range dp.cfg.NodeSources {
+		addrs = append(addrs, s.Addrs()...)
+	}
 	for _, w := range dp.Workloads() {
 		addrs = append(addrs, w.gateways()...)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
@@ -71,6 +72,8 @@ type Manager struct {
 	holder     holderClient
 	left       shutdownState
 	affected   affected
+	protector  sources.Protector
+	shared     sources.Identities
 	followed   followed
 	traces     traces
 	senders    procinfo.SenderFinder
@@ -122,6 +125,7 @@ func New(o Options) *Manager {
 		updates: telemetry.Duration("bulkhead_workload_update_duration_seconds",
 			"Time from a change that affects a workload (policy, mode, peers, interfaces) until its rules are in the kernel."),
 	}
+	dp.protector.MACs = dp.macsOf
 	dp.left.next.Rules = map[uint64][]byte{}
 	dp.life, dp.endLife = context.WithCancelCause(context.Background())
 	return dp

@@ -74,6 +74,9 @@ func (dp *Manager) routineRounds(ctx context.Context) error {
 // step advances one workload by a second and wakes it if a check is due.
 func (r *rounds) step(w *Workload, present *folders, names bool) {
 	r.seconds++
+	if w.dp.now().Sub(w.Record().Since) < startPhase {
+		w.checkLegacyNAT()
+	}
 	if r.seconds%int(UsageEvery/PresenceEvery) == 0 {
 		r.due |= roundUsage
 	}

@@ -47,8 +47,10 @@ type nsHandle struct {
 	inspected   time.Time
 	answers     *dnsReader // nil: DNS answers are not read
 
-	beyond      bool          // the bound of entries was reached, and told
-	redirected  bool          // somebody rewrites what comes in
+	beyond      bool // the bound of entries was reached, and told
+	redirected  bool // somebody rewrites what comes in
+	hookFull    bool // the rules could not move to the boundary
+	layout      layoutWatch
 	unannounced []unannounced // by time
 	basis       basis
 
@@ -59,6 +61,7 @@ type nsHandle struct {
 func (w *Workload) routine(ctx context.Context) {
 	defer close(w.done)
 	g := &nsHandle{events: watchEvents{events: make(chan *firewall.Event, tamperQueue)}}
+	g.layout.changed = make(chan struct{}, 1)
 	defer w.release(ctx, g)
 	switch {
 	case w.adopted:
@@ -80,6 +83,10 @@ func (w *Workload) routine(ctx context.Context) {
 			f(g.ns)
 		case e := <-g.events.events:
 			w.onEvent(g, *e)
+		case <-g.layout.due():
+			w.onLayoutChange(g)
+		case <-g.layout.rest:
+			g.layout.rest = nil
 		case <-g.events.due:
 			w.processEvents(g)
 		case due := <-w.rounds:
@@ -170,6 +177,7 @@ func (w *Workload) report(err error) {
 
 // reconcile applies the current policies, identities and mode to the namespace if they differ from the active rules.
 func (w *Workload) reconcile(ctx context.Context, g *nsHandle, cause string) error {
+	w.refreshBoundary(g)
 	state := w.dp.desired.Snapshot()
 	spec, err := w.desiredSpec(g, state)
 	if err != nil {
@@ -203,8 +211,7 @@ func (w *Workload) reconcile(ctx context.Context, g *nsHandle, cause string) err
 	defer g.reader.Emptied()
 	changes, err := g.ns.Apply(rules) // ends the connections that lose their right, too
 	if errors.Is(err, unix.E2BIG) {
-		spec.Redirected = !spec.Redirected
-		changes, err = w.applyAtCurrentHook(g, spec)
+		changes, err = w.applyAtSockets(g, &spec)
 	}
 	if err != nil {
 		return err
@@ -212,6 +219,7 @@ func (w *Workload) reconcile(ctx context.Context, g *nsHandle, cause string) err
 	w.mu.Lock()
 	w.state.Spec, w.state.Valid, w.state.applied = spec, true, w.dp.now()
 	w.mu.Unlock()
+	w.legacy.applied(g)
 	if changes > 0 {
 		w.dp.counters.transactions.Add(1)
 	}
@@ -280,8 +288,10 @@ func (w *Workload) desiredSpec(g *nsHandle, state *desired.Snapshot) (firewall.S
 	}
 	// DNS answers are always heard: hosts outside are known by their names, and who tells others much by
 	// the names that it asks for is found.
-	return firewall.Spec{Mode: state.ModeOf(resolve.PodPeer(me)), Sides: desired.WithDenyActions(w.dp.cfg.OnDeny, w.sides(g, state.SetOf(w.id), view, me)), Interfaces: ifcs,
-		Redirected: g.redirected, Resolvers: w.Resolvers(), AnswersClosed: w.dp.cfg.DropUnreadAnswers, Hear: true, NoQueue: firewall.NoAnswerQueue()}, nil
+	spec := firewall.Spec{Mode: state.ModeOf(resolve.PodPeer(me)), Sides: desired.WithDenyActions(w.dp.cfg.OnDeny, w.sides(g, state.SetOf(w.id), view, me)), Interfaces: ifcs,
+		Redirected: g.redirected, Resolvers: w.Resolvers(), AnswersClosed: w.dp.cfg.DropUnreadAnswers, Hear: true, NoQueue: firewall.NoAnswerQueue()}
+	w.setBoundary(&spec, g, state, view, me)
+	return spec, nil
 }
 
 // open takes the namespace: the flow log first, so that the rules' first message finds a reader.
@@ -317,11 +327,7 @@ func (w *Workload) open(ctx context.Context, g *nsHandle, want *firewall.Ruleset
 	if unix.Stat(r.NetNS, &st) == nil {
 		g.inode = st.Ino
 	}
-	if !w.adopted && r.StartSeen {
-		w.followRewriting(g) // the ADD has just looked at the rest, and nobody can have changed it
-	} else {
-		w.inspect(g)
-	}
+	w.followRewriting(g)
 	return nil
 }
 

@@ -124,6 +124,7 @@ func (dp *Manager) Restore() error {
 func (dp *Manager) Start(ctx context.Context) {
 	found := dp.Workloads()
 	dp.host.ReadLinks()
+	dp.syncSharedAddresses()
 	for _, w := range found {
 		dp.runWorkload(w)
 	}

@@ -36,7 +36,7 @@ type sockets struct {
 func (w *Workload) Unanswered(r *flow.Record) bool {
 	p := procinfo.Port{Protocol: r.Protocol, Number: r.Port}
 	if r.Direction != policy.Ingress || r.Sensor != flow.InNamespace || r.Event == flow.Denied || r.Protocol != identity.TCP && r.Protocol != identity.UDP ||
-		w.Active().Spec.Redirected {
+		w.servesElsewhere() {
 		return false
 	}
 	s := &w.sockets
@@ -144,4 +144,10 @@ func (w *Workload) ForgetSockets() {
 	w.asking.mu.Lock()
 	w.asking.taken = time.Time{}
 	w.asking.mu.Unlock()
+}
+
+// servesElsewhere reports whether connections may end at a proxy's port, in a nested namespace or in a guest.
+func (w *Workload) servesElsewhere() bool {
+	spec := w.Active().Spec
+	return spec.Redirected || len(spec.Boundary) > 0 || slices.ContainsFunc(spec.Interfaces, func(i firewall.Interface) bool { return i.Machine })
 }

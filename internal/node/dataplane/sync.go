@@ -7,7 +7,12 @@ import (
 
 // Sync reconciles all workloads, waits until they finish or ctx ends, and returns how many are up to date.
 func (dp *Manager) Sync(ctx context.Context, cause string) int {
+	dp.syncSharedAddresses()
 	return syncAll(ctx, cause, dp.Workloads())
+}
+
+func (dp *Manager) syncSharedAddresses() {
+	dp.shared.Sync(dp.desired.Snapshot().Policies.Set, dp.index)
 }
 
 // syncPeers reconciles the workloads affected by identity changes since a generation. wait waits for them.

@@ -35,7 +35,6 @@ type watchEvents struct {
 	rest    time.Time        // not before
 	again   bool             // the interfaces are to be located again
 	links   []int            // those in the namespace when they were located last
-	traffic bool             // traffic control changed since the last judgement, and was looked at
 }
 
 // routineWatcher receives namespace events until ctx ends.
@@ -49,10 +48,14 @@ func (dp *Manager) routineWatcher(ctx context.Context) {
 
 // openWatch starts watching the namespace for foreign changes.
 func (w *Workload) openWatch(g *nsHandle) error {
-	watch, err := w.dp.watcher.Watch(firewall.WatchConfig{Namespace: w.Record().NetNS, Own: g.ns, Adopted: w.adopted, Tell: g.events.note})
+	watch, err := w.dp.watcher.Watch(firewall.WatchConfig{Namespace: w.Record().NetNS, Own: g.ns, Adopted: w.adopted,
+		Tell: g.events.note, LayoutChanged: g.layout.signal})
 	text := ""
 	if err == nil {
 		g.watch = watch
+		if !g.inspected.IsZero() {
+			g.layout.signal() // it may have changed before the watch began
+		}
 	} else {
 		text = fmt.Sprintf("%s: what others change there is noticed by the sweep only: %v", w, err)
 	}
@@ -72,10 +75,6 @@ func (s *watchEvents) note(e firewall.Event) {
 // onEvent queues a foreign change. The first is processed immediately; those that follow soon are batched.
 func (w *Workload) onEvent(g *nsHandle, e firewall.Event) {
 	s := &g.events
-	if e.Kind == firewall.EventTraffic && !s.traffic {
-		s.traffic = true
-		w.followMachines() // until then it gets frames that nobody judges
-	}
 	if len(s.pending) >= tamperQueue {
 		s.lost.Store(true)
 		return
@@ -100,7 +99,7 @@ func (s *watchEvents) plan(e firewall.Event) {
 func (w *Workload) processEvents(g *nsHandle) {
 	s := &g.events
 	events, began := s.pending, time.Now()
-	s.pending, s.due, s.traffic = nil, nil, false
+	s.pending, s.due = nil, nil
 	if s.lost.Swap(false) {
 		events = append(events, firewall.Event{Time: began, Kind: firewall.EventBlind, What: "more happened than could be told"})
 	}
@@ -184,7 +183,8 @@ func (w *Workload) sweep(g *nsHandle) {
 func (w *Workload) inspect(g *nsHandle) {
 	g.inspected = time.Now()
 	w.locate(g)
-	w.followRedirects(g)
+	w.followLayout()
+	w.followRewriting(g)
 }
 
 // poll detects changes that raise no event, mainly sysctls.

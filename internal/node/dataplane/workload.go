@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet/topology"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
@@ -42,6 +42,7 @@ type Workload struct {
 	end   context.CancelCauseFunc
 	done  chan struct{} // closed when the routine has ended
 
+	legacy    legacyWatch
 	untouched atomic.Pointer[untouched]
 
 	rounds   chan round    // size 1: what the routine is to look at
@@ -69,7 +70,7 @@ type Workload struct {
 	formed   time.Time            // when the kernel changed its own addresses last
 	rewired  time.Time            // when an ADD or DEL changed its interfaces last
 
-	machines string // interfaces whose frames are taken before the namespace sees them, see followMachines
+	layout topology.Layout
 }
 
 // activeRules describes the rules in the namespace of a workload.
@@ -220,7 +221,7 @@ func (w *Workload) identity(listed, inAPI bool) identity.Workload {
 func (w *Workload) interfaces() ([]firewall.Interface, error) {
 	var out []firewall.Interface
 	w.mu.Lock()
-	stored, places, machines := w.record.Interfaces, w.places, strings.Fields(w.machines)
+	stored, places, bypassed := w.record.Interfaces, w.places, w.layout.Bypassed
 	w.mu.Unlock()
 	for _, i := range stored {
 		p, looked := places[i.Name]
@@ -232,7 +233,7 @@ func (w *Workload) interfaces() ([]firewall.Interface, error) {
 			return nil, fmt.Errorf("interface %s: %w", i.Name, err)
 		}
 		ifc := firewall.Interface{Name: cmp.Or(p.name, i.Name), Host: i.Host, HostIndex: i.HostIndex, MAC: mac, Addrs: slices.Concat(i.Addrs, i.Formed),
-			Machine: slices.Contains(machines, i.Name)}
+			Machine: slices.Contains(bypassed, p.index) || looked && p.index == 0} // index 0: moved to a nested namespace
 		if i.HostIndex != 0 {
 			at := w.dp.host.RedirectOf(i.HostIndex)
 			ifc.Detour, ifc.Unseen = at.Detour, at.Unseen

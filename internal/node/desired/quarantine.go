@@ -75,3 +75,8 @@ func (st *State) Quarantine(id string, set *policy.Set) {
 		s.Quarantines = next
 	})
 }
+
+// Enforces reports whether the rules of a workload are in enforce mode.
+func (s *Snapshot) Enforces(w *identity.Workload) bool {
+	return s.ModeOf(identity.Peer{Kind: identity.Pod, Workload: w}) == policy.Enforce
+}

@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"sync"
 	"time"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
-	vnetns "github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
@@ -187,25 +185,4 @@ func (hn *Monitor) refreshRedirects(touched map[int]bool) {
 			hn.hooks.RedirectChanged(index)
 		}
 	}
-}
-
-// IngressTaken lists the interfaces of a namespace with traffic control for what comes in, one by one: root in the
-// container may have made any number.
-func IngressTaken(ns *os.File) (map[int]bool, error) {
-	s, err := nl.GetNetlinkSocketAt(vnetns.NsHandle(ns.Fd()), vnetns.None(), unix.NETLINK_ROUTE)
-	if err != nil {
-		return nil, err
-	}
-	defer s.Close()
-	ask := nl.NewNetlinkRequest(unix.RTM_GETQDISC, unix.NLM_F_DUMP)
-	ask.Sockets = map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: {Socket: s}}
-	ask.AddData(&nl.TcMsg{Family: nl.FAMILY_ALL})
-	out := map[int]bool{}
-	err = ask.ExecuteIter(unix.NETLINK_ROUTE, unix.RTM_NEWQDISC, func(m []byte) bool {
-		if msg := nl.DeserializeTcMsg(m); msg.Parent == netlink.HANDLE_INGRESS { // clsact has the same
-			out[int(msg.Ifindex)] = true
-		}
-		return true
-	})
-	return out, err
 }

@@ -14,6 +14,7 @@ func (ob *Observer) completeCase(id string, c *alert.Case, conn policy.Connectio
 	switch r.Event {
 	case flow.Spoof:
 		c.OwnMAC = ob.dataplane.HasMAC(id, r.SourceMAC)
+		c.Configured = ob.dataplane.HasConfigured(id, r.Client)
 	case flow.Denied, flow.NewConnection:
 		if !c.Known && r.Verdict == policy.Allow && !ob.Baseline.Taught(c.Baseline) {
 			c.Known = true

@@ -41,7 +41,12 @@ func (q *Service) AlertChange(_ context.Context, r api.AlertChangeRequest) (api.
 			}
 		}
 	}
-	if len(c.parts) == 0 && len(c.out.Learn)+len(c.out.Notes) == 0 {
+	if r.Allow && len(r.Servers) == 0 {
+		if err := c.grant(list); err != nil {
+			return c.out, err
+		}
+	}
+	if len(c.parts) == 0 && len(c.out.Rules)+len(c.out.Learn)+len(c.out.Notes) == 0 {
 		return c.out, api.Errorf(api.BadRequest, "alert %s is about no connection that a policy could allow or deny", r.ID)
 	}
 	out, err := c.finish()

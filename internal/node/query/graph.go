@@ -11,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
@@ -33,7 +34,7 @@ func (q *Service) graphOf(set *policy.Set, m *desired.Modes) api.Graph {
 		return nodes[s.String()]
 	}
 	for _, w := range view.Workloads {
-		if len(w.Addrs) > 0 || w.Local {
+		if len(w.Addrs) > 0 && !sources.IsSharedAddress(w) || w.Local {
 			service(w.Service).Workloads++
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -51,7 +52,7 @@ func (q *Service) Modes(context.Context) ([]api.ServiceMode, error) {
 	about := map[identity.Service]bool{} // some policy has a say
 	for i, w := range slices.Concat(view.Workloads, view.Past(q.now())) {
 		app := m.Follows(w.Service)
-		if i < len(view.Workloads) {
+		if i < len(view.Workloads) && !sources.IsSharedAddress(w) {
 			count[w.Service]++
 			if _, set := m.Own[app]; set {
 				follow[app]++

@@ -114,6 +114,7 @@ func (q *Service) ComparePlan(p *desired.Plan) api.Preview {
 		return out
 	}
 	out := api.Preview{Breaks: row(report.Breaks, true), Denies: row(report.Denies, true), Opens: row(report.Opens, false)}
+	out.Breaks = append(out.Breaks, q.droppedFrames(view, p)...)
 	for i := range report.Unknown {
 		out.Unknown = append(out.Unknown, apirow.Edge(rows[apirow.NameOfEdge(&report.Unknown[i])]))
 	}

@@ -26,6 +26,11 @@ func Granted(set *policy.Set, view *identity.View, w *identity.Workload) policy.
 	return g
 }
 
+// Shares reports whether a workload is granted a shared address. Any new workload can suspend such a grant.
+func Shares(set *policy.Set, view *identity.View, w *identity.Workload) bool {
+	return set.HasGrants() && len(set.Grant(view, w).Shared) > 0
+}
+
 // Identities enters shared addresses in an identity index with the labels of a workload that may use them.
 // Every node derives the entries from policy, so a failover changes no rule. The zero value is ready, and it is
 // safe for concurrent use.
@@ -69,7 +74,7 @@ func (s *Identities) Sync(set *policy.Set, index *identity.Index) {
 func (s *Identities) affectedLocked(view *identity.View) bool {
 	known := func(a netip.Addr) bool { _, ok := s.entered[a]; return ok }
 	matters := func(w *identity.Workload) bool {
-		return w != nil && !IsSharedAddress(w) && (slices.ContainsFunc(w.Addrs, known) || len(s.set.Grant(view, w).Shared) > 0)
+		return w != nil && !IsSharedAddress(w) && (slices.ContainsFunc(w.Addrs, known) || Shares(s.set, view, w))
 	}
 	delta := view.Since(s.generation)
 	return delta.Whole || slices.ContainsFunc(delta.Changes, func(c identity.Change) bool { return matters(c.Before) || matters(c.After) })

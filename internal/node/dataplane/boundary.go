@@ -1,0 +1,192 @@
+package dataplane
+
+import (
+	"errors"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet/topology"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const (
+	// startPhase is how long after its start a workload is polled for iptables-legacy: init containers run then.
+	startPhase = 5 * time.Minute
+	// legacyCheckEvery limits the checks that flow records cause. It is shorter than firewall.LogDelay.
+	legacyCheckEvery = 2 * time.Millisecond
+)
+
+// layoutWatch schedules the reading of a workload's layout. Only signal is for other goroutines.
+type layoutWatch struct {
+	changed chan struct{}    // size 1
+	rest    <-chan time.Time // changes wait until it fires; nil: they do not wait
+}
+
+func (l *layoutWatch) signal() {
+	select {
+	case l.changed <- struct{}{}:
+	default:
+	}
+}
+
+func (l *layoutWatch) due() <-chan struct{} {
+	if l.rest != nil {
+		return nil
+	}
+	return l.changed
+}
+
+// onLayoutChange reads the layout, and then pauses to limit the cost of a container that changes it in a loop.
+func (w *Workload) onLayoutChange(g *nsHandle) {
+	began := time.Now()
+	w.followLayout()
+	g.layout.rest = time.After(min(checkShare*time.Since(began), checkPause))
+}
+
+// followLayout finds out how the workload uses its interfaces, and updates the rules if that changed.
+func (w *Workload) followLayout() {
+	r, runtime := w.Record(), map[int][]netip.Addr{}
+	w.mu.Lock()
+	for _, i := range r.Interfaces {
+		if index := w.places[i.Name].index; index != 0 {
+			runtime[index] = i.Addrs
+		}
+	}
+	w.mu.Unlock()
+	ns, err := hostnet.OpenNamespace(r.NetNS)
+	if err != nil {
+		return // the periodic check notices a deleted namespace
+	}
+	defer ns.Close()
+	now, err := topology.Read(ns, runtime)
+	if err != nil {
+		w.log.Warn("interface layout not read", "err", err)
+		return
+	}
+	w.mu.Lock()
+	was := w.layout
+	w.layout = now
+	w.mu.Unlock()
+	if now.Internal != was.Internal || !slices.Equal(now.Bypassed, was.Bypassed) || !slices.Equal(now.External, was.External) {
+		w.Kick("interface layout")
+	}
+}
+
+func (w *Workload) currentLayout() topology.Layout {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.layout
+}
+
+// refreshBoundary reads what the next reconcile must not miss.
+func (w *Workload) refreshBoundary(g *nsHandle) {
+	if w.layoutIsStale(g) {
+		w.inspect(g)
+	}
+	if w.legacy.found.Load() && w.legacy.ns.Load() != nil {
+		w.followRewriting(g)
+	}
+}
+
+// layoutIsStale reports whether rules that are based on the known layout could leave an interface unfiltered or
+// cut a tunnel: the workload was running before the daemon saw it, or it has just joined a network.
+func (w *Workload) layoutIsStale(g *nsHandle) bool {
+	r := w.Record()
+	if g.ns == nil {
+		return w.adopted || !r.StartSeen
+	}
+	active := w.Active().Spec
+	return len(active.Boundary) > 0 && len(r.Interfaces) > len(active.Interfaces)
+}
+
+// setBoundary adds to a spec where the workload is filtered and which source addresses it may use.
+func (w *Workload) setBoundary(spec *firewall.Spec, g *nsHandle, state *desired.Snapshot, view *identity.View, me *identity.Workload) {
+	grant := sources.Granted(state.SetOf(w.id), view, me)
+	spec.Sources, spec.Shared, spec.Protected = grant.Sources, grant.Shared, w.dp.protector.For(view, state, me)
+
+	// A router with one interface shows only by its source addresses: pods inherit ip_forward from the node.
+	forwards := len(grant.Sources) > 0 || spec.Mode != policy.Enforce && w.dp.protector.IsSender(me.Service)
+	// Without rules on the node, the bridge or device that takes the frames must stay filtered.
+	exposed := slices.ContainsFunc(spec.Interfaces, func(i firewall.Interface) bool { return i.Machine && i.Host == "" })
+	if layout := w.currentLayout(); (layout.Internal || forwards) && !exposed && !g.hookFull {
+		spec.Boundary = layout.External
+	}
+}
+
+// followRewriting detects destination NAT in the namespace, usually a mesh's.
+func (w *Workload) followRewriting(g *nsHandle) {
+	if g.ns == nil {
+		return
+	}
+	now, err := g.ns.Redirects()
+	if errors.Is(err, firewall.ErrGone) {
+		return // the periodic check notices a deleted namespace
+	}
+	if err != nil {
+		w.log.Warn("NAT rules not read", "err", err)
+		return
+	}
+	if now != g.redirected || g.hookFull {
+		g.redirected, g.hookFull = now, false
+		w.log.Info("destination NAT changed", "redirected", now)
+		w.Kick("redirect")
+	}
+}
+
+// legacyWatch detects the nat table of iptables-legacy, whose creation raises no event.
+type legacyWatch struct {
+	ns      atomic.Pointer[firewall.Namespace] // nil: the active rules need no change for it
+	checked atomic.Pointer[time.Time]
+	found   atomic.Bool
+}
+
+// applied is called when new rules are active.
+func (l *legacyWatch) applied(g *nsHandle) {
+	if g.redirected || g.hookFull {
+		l.ns.Store(nil)
+	} else {
+		l.ns.Store(g.ns)
+	}
+}
+
+// checkLegacyNAT reports whether there is a nat table that the active rules do not account for, and has them
+// updated. It may be called from any goroutine and does not block.
+func (w *Workload) checkLegacyNAT() bool {
+	l := &w.legacy
+	ns := l.ns.Load()
+	if ns == nil {
+		return false
+	}
+	if last := l.checked.Load(); last == nil || time.Since(*last) >= legacyCheckEvery {
+		now := time.Now()
+		l.checked.Store(&now)
+		if found, _ := ns.LegacyNAT(); found { // the sweep reports errors
+			l.found.Store(true)
+			w.Kick("iptables-legacy")
+		}
+	}
+	return l.found.Load()
+}
+
+// applyAtSockets applies rules at the input and output hooks after a move to the boundary failed. A hook has 1,024
+// slots, which a container can fill. The next sweep retries.
+func (w *Workload) applyAtSockets(g *nsHandle, spec *firewall.Spec) (changes int, err error) {
+	spec.Redirected, spec.Boundary = false, nil
+	if changes, err = g.ns.Apply(firewall.Compile(*spec)); err != nil {
+		return changes, err
+	}
+	g.redirected, g.hookFull = false, true
+	w.alert(alert.Tampering{Time: w.dp.now(), Harmless: true,
+		What:   "an nftables hook has so many chains that Bulkhead's finds no place there",
+		Why:    "packets are filtered at the workload's sockets, by their translated ports; forwarded packets are filtered only by the guard",
+		Advice: "find out what creates them (nft list hooks, in the container's namespace), and stop that container"})
+	return changes, nil
+}

@@ -1,0 +1,45 @@
+package query
+
+import (
+	"context"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Review lists held edges, earlier decisions and proposed grants of source addresses.
+func (q *Service) Review(ctx context.Context) (api.Review, error) {
+	out, err := q.observer.Review(ctx)
+	if err == nil {
+		out.Grants, err = q.proposedGrants()
+	}
+	return out, err
+}
+
+func (q *Service) proposedGrants() ([]api.Grant, error) {
+	return sources.Propose(q.desired.Snapshot().Policies.Set, q.index.View(), q.alerts.List.List())
+}
+
+// droppedFrames returns the recorded frames with a foreign source that a plan would drop.
+func (q *Service) droppedFrames(view *identity.View, p *desired.Plan) []api.PreviewRow {
+	return sources.Breaks(view, sources.State{Set: p.Before.Set, Modes: &desired.Snapshot{Modes: p.ModesBefore}},
+		sources.State{Set: p.After.Set, Modes: &desired.Snapshot{Modes: p.Modes}}, q.alerts.List.List())
+}
+
+// grant adds the policies that grant the source addresses recorded in spoof alerts.
+func (c *alertChange) grant(alerts []alert.Alert) error {
+	grants, err := sources.Propose(c.set, c.view, alerts)
+	for _, g := range grants {
+		if g.YAML != "" {
+			c.out.Rules = append(c.out.Rules, api.AlertRules{PolicyName: api.PolicyName{Kind: policy.KindClusterNetworkPolicy, Name: g.Policy}, YAML: g.YAML})
+		}
+		for _, note := range g.Notes {
+			c.note("%s: %s", g.Service, note)
+		}
+	}
+	return err
+}
