@@ -5,6 +5,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
@@ -22,6 +23,20 @@ func (q *Service) Review(ctx context.Context) (api.Review, error) {
 
 func (q *Service) proposedGrants() ([]api.Grant, error) {
 	return sources.Propose(q.desired.Snapshot().Policies.Set, q.index.View(), q.alerts.List.List())
+}
+
+// mentionGrants adds a comment to the generated policies of services that also need a grant. The grant itself is
+// never generated, because it needs an operator's decision.
+func (q *Service) mentionGrants(suggestions []flow.Suggestion) error {
+	grants, err := q.proposedGrants()
+	for _, g := range grants {
+		for _, s := range suggestions {
+			if s.Policy != nil && s.Service.String() == g.Service {
+				s.Policy.Comment = append(s.Policy.Comment, "This service sends frames with a foreign source, which mode enforce drops without a grant: see bulkhead review.")
+			}
+		}
+	}
+	return err
 }
 
 // droppedFrames returns the recorded frames with a foreign source that a plan would drop.

@@ -97,7 +97,11 @@ func (q *Service) generate(o flow.Options) (string, error) {
 		return "", err
 	}
 	o.LabelOrder, o.Nodes, o.Now = q.cfg.LabelOrder, q.cluster.Observers(), q.now()
-	text, err := flow.Render(flow.Suggest(q.observer.Edges(), q.index.View(), o))
+	suggestions := flow.Suggest(q.observer.Edges(), q.index.View(), o)
+	if err := q.mentionGrants(suggestions); err != nil {
+		return "", err
+	}
+	text, err := flow.Render(suggestions)
 	return string(text), err
 }
 
