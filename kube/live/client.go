@@ -1,6 +1,7 @@
 package live
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -51,7 +52,7 @@ func (f *follower) ask(ctx context.Context, o metav1.ListOptions, watching bool)
 	if err != nil {
 		return nil, err
 	}
-	r := f.client.Get().AbsPath(f.place.path(version), string(f.kind)).SetHeader("Accept", runtime.ContentTypeJSON)
+	r := f.client.Get().AbsPath(f.place.path(version), string(f.kind)).SetHeader("Accept", f.kind.accept())
 	for key, value := range map[string]string{
 		"resourceVersion": o.ResourceVersion, "resourceVersionMatch": string(o.ResourceVersionMatch),
 		"continue": o.Continue, "labelSelector": f.place.selector,
@@ -86,7 +87,11 @@ func (f *follower) list(ctx context.Context, o metav1.ListOptions) (runtime.Obje
 		return nil, err
 	}
 	defer body.Close()
-	out, dec := &list{}, json.NewDecoder(body)
+	r := bufio.NewReader(body)
+	if isProtobuf(r) {
+		return f.protobufList(r)
+	}
+	out, dec := &list{}, json.NewDecoder(r)
 	if err := expect(dec, json.Delim('{')); err != nil {
 		return nil, err
 	}
@@ -135,29 +140,43 @@ func expect(dec *json.Decoder, want json.Delim) error {
 type events struct {
 	f    *follower
 	body io.ReadCloser
-	dec  *json.Decoder
+	r    *bufio.Reader // of body
+	dec  *json.Decoder // of r; nil until the response is known to be JSON
 }
 
-// Decode is called by client-go until it fails.
-func (e *events) Decode() (watch.EventType, runtime.Object, error) {
+// next reads one event and returns its object as JSON.
+func (e *events) next() (watch.EventType, []byte, error) {
+	if e.dec == nil {
+		if isProtobuf(e.r) {
+			return protobufEvent(e.f.kind, e.r)
+		}
+		e.dec = json.NewDecoder(e.r)
+	}
 	var event struct {
 		Type   watch.EventType `json:"type"`
 		Object json.RawMessage `json:"object"`
 	}
-	if err := e.dec.Decode(&event); err != nil {
+	err := e.dec.Decode(&event)
+	return event.Type, event.Object, err
+}
+
+// Decode is called by client-go until it fails.
+func (e *events) Decode() (watch.EventType, runtime.Object, error) {
+	kind, data, err := e.next()
+	if err != nil {
 		return "", nil, err
 	}
 	e.f.heard()
-	if event.Type == watch.Error {
+	if kind == watch.Error {
 		status := &metav1.Status{}
-		return event.Type, status, json.Unmarshal(event.Object, status)
+		return kind, status, json.Unmarshal(data, status)
 	}
-	i, err := read(e.f.kind, e.f.order, func(into any) error { return json.Unmarshal(event.Object, into) })
+	i, err := read(e.f.kind, e.f.order, func(into any) error { return json.Unmarshal(data, into) })
 	if err != nil {
 		return "", nil, err
 	}
 	i.object.Seen = time.Now()
-	return event.Type, i, nil
+	return kind, i, nil
 }
 
 // Close ends the watch.
@@ -176,5 +195,5 @@ func (f *follower) watch(ctx context.Context, o metav1.ListOptions) (watch.Inter
 	if err != nil {
 		return nil, err
 	}
-	return watch.NewStreamWatcherWithLogger(klog.FromContext(ctx), &events{f, body, json.NewDecoder(body)}, reporter{}), nil
+	return watch.NewStreamWatcherWithLogger(klog.FromContext(ctx), &events{f: f, body: body, r: bufio.NewReader(body)}, reporter{}), nil
 }

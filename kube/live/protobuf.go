@@ -1,0 +1,167 @@
+package live
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/watch"
+)
+
+// Pods and nodes make up most of the traffic, so they are requested as protobuf, which is smaller and cheaper for the API
+// server to encode. client-go would decode a whole list in memory; this file decodes one object at a time.
+//
+// Source: "Kubernetes Protobuf encoding" in the Kubernetes API Concepts.
+const (
+	protobufMagic = "k8s\x00"
+	fieldRaw      = 2 // of runtime.Unknown, the envelope
+	fieldListMeta = 1 // of any list
+	fieldItems    = 2
+	wireBytes     = 2 // the only wire type in an envelope or list
+)
+
+// maxObject is the size limit of an encoded object, in bytes. etcd's default limit is 1.5 MiB.
+const maxObject = 16 << 20
+
+// accept returns the media types to request for a kind.
+func (k Kind) accept() string {
+	if k == Pods || k == Nodes {
+		return runtime.ContentTypeProtobuf + ", " + runtime.ContentTypeJSON
+	}
+	return runtime.ContentTypeJSON
+}
+
+// isProtobuf reports whether a response starts with an envelope or with the length of a watch event.
+func isProtobuf(r *bufio.Reader) bool {
+	first, err := r.Peek(1)
+	return err == nil && (first[0] == protobufMagic[0] || first[0] == 0)
+}
+
+// protobufList decodes a list. A truncated list is an error: its missing objects would count as deleted.
+func (f *follower) protobufList(r *bufio.Reader) (*list, error) {
+	if _, err := r.Discard(len(protobufMagic)); err != nil {
+		return nil, err
+	}
+	var out *list
+	err := eachField(r, func(number uint64, value *io.LimitedReader) error {
+		if number != fieldRaw {
+			return nil
+		}
+		out = &list{}
+		return eachField(bufio.NewReader(value), func(number uint64, value *io.LimitedReader) error {
+			return f.listField(out, number, value)
+		})
+	})
+	if err == nil && out == nil {
+		err = io.ErrUnexpectedEOF
+	}
+	return out, err
+}
+
+func (f *follower) listField(out *list, number uint64, value *io.LimitedReader) error {
+	data, err := readObjectBytes(value, value.N)
+	switch {
+	case err != nil:
+		return err
+	case number == fieldListMeta:
+		return out.ListMeta.Unmarshal(data)
+	case number == fieldItems:
+		if data, err = toJSON(f.kind, data); err != nil {
+			return err
+		}
+		i, err := read(f.kind, f.order, func(into any) error { return json.Unmarshal(data, into) })
+		out.Items = append(out.Items, i)
+		return err
+	}
+	return nil
+}
+
+// eachField calls visit for each field of a message, and skips whatever visit leaves unread.
+func eachField(r *bufio.Reader, visit func(number uint64, value *io.LimitedReader) error) error {
+	for {
+		tag, err := binary.ReadUvarint(r)
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		size, sizeErr := binary.ReadUvarint(r)
+		if err := errors.Join(err, sizeErr); err != nil {
+			return err
+		}
+		if tag&7 != wireBytes || int64(size) < 0 {
+			return fmt.Errorf("response of the API server: unexpected protobuf tag %#x with length %d", tag, size)
+		}
+		value := &io.LimitedReader{R: r, N: int64(size)}
+		if err := visit(tag>>3, value); err != nil {
+			return err
+		}
+		if _, err := io.CopyN(io.Discard, value, value.N); err != nil {
+			return err
+		}
+	}
+}
+
+func readObjectBytes(r io.Reader, size int64) ([]byte, error) {
+	if size > maxObject {
+		return nil, fmt.Errorf("response of the API server: object of %d bytes, limit %d", size, maxObject)
+	}
+	data := make([]byte, size)
+	_, err := io.ReadFull(r, data)
+	return data, err
+}
+
+// protobufEvent reads one event of a watch and returns its object as JSON.
+func protobufEvent(kind Kind, r io.Reader) (watch.EventType, []byte, error) {
+	var size uint32
+	if err := binary.Read(r, binary.BigEndian, &size); err != nil {
+		return "", nil, err
+	}
+	data, err := readObjectBytes(r, int64(size))
+	if err != nil {
+		return "", nil, err
+	}
+	var event metav1.WatchEvent
+	if err := event.Unmarshal(data); err != nil {
+		return "", nil, err
+	}
+	var envelope runtime.Unknown
+	if err := envelope.Unmarshal(bytes.TrimPrefix(event.Object.Raw, []byte(protobufMagic))); err != nil {
+		return "", nil, err
+	}
+	if event.Type == string(watch.Error) {
+		data, err = transcode(envelope.Raw, &metav1.Status{}, func(*metav1.Status) {})
+	} else {
+		data, err = toJSON(kind, envelope.Raw)
+	}
+	return watch.EventType(event.Type), data, err
+}
+
+// toJSON converts a pod or node to the form in which objects are read and stored, without the bulky unused fields.
+func toJSON(kind Kind, data []byte) ([]byte, error) {
+	if kind == Nodes {
+		return transcode(data, &corev1.Node{}, func(n *corev1.Node) { n.ManagedFields, n.Status.Images = nil, nil })
+	}
+	return transcode(data, &corev1.Pod{}, func(p *corev1.Pod) {
+		p.ManagedFields, p.Spec.Volumes, p.Spec.Affinity, p.Spec.Tolerations = nil, nil, nil, nil
+		p.Status.ContainerStatuses, p.Status.InitContainerStatuses = nil, nil
+		for _, list := range [][]corev1.Container{p.Spec.Containers, p.Spec.InitContainers} {
+			for i := range list {
+				list[i].Env, list[i].VolumeMounts, list[i].Command, list[i].Args = nil, nil, nil, nil
+			}
+		}
+	})
+}
+
+func transcode[T interface{ Unmarshal([]byte) error }](data []byte, object T, trim func(T)) ([]byte, error) {
+	if err := object.Unmarshal(data); err != nil {
+		return nil, err
+	}
+	trim(object)
+	return json.Marshal(object)
+}
