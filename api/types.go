@@ -94,6 +94,8 @@ type Status struct {
 	Expiring     []string       `json:"expiring,omitempty"`     // rules that end within a week, and quarantines
 	Cluster      *Members       `json:"cluster,omitempty"`      // nil: the node is alone
 	Kubernetes   *Kubernetes    `json:"kubernetes,omitempty"`   // nil: no API server is asked
+	Unchained    string         `json:"unchained,omitempty"`    // why new containers start without rules; also among the warnings
+	CNIConfDir   string         `json:"cniConfDir,omitempty"`   // where the plugin must be chained, if configured
 	Unprotected  []Unprotected  `json:"unprotected,omitempty"`  // containers that run without rules, as last looked for
 	Role         string         `json:"role,omitempty"`         // what the caller may do: viewer, operator or root
 }

@@ -92,17 +92,21 @@ func run(c config.Config, stderr io.Writer) error {
 func mainHolder(args []string, stderr io.Writer) int {
 	flags := flag.NewFlagSet("bulkheadd holder", flag.ContinueOnError)
 	socket := flags.String("socket", config.Default().Holder, "unix `socket` to answer on")
+	takeOver := flags.Bool("take-over", false, "if another holder is running, copy its sockets and replace it when it exits")
 	if code, ended := onlyFlags(flags, args, stderr); ended {
 		return code
 	}
 	log := slog.New(slog.NewTextHandler(stderr, nil))
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
 	h, err := holder.Listen(*socket, log)
+	if err != nil && *takeOver {
+		h, err = holder.Succeed(ctx, *socket, log)
+	}
 	if err != nil {
 		fmt.Fprintln(stderr, "bulkheadd:", err)
 		return 1
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
 	log.Info("holding", "socket", *socket)
 	if err := h.Run(ctx); err != nil {
 		fmt.Fprintln(stderr, "bulkheadd:", err)
@@ -168,6 +172,7 @@ func configOf(flags *flag.FlagSet, file, level string) (config.Config, error) {
 func mainCleanup(args []string, stderr io.Writer) int {
 	flags := flag.NewFlagSet("bulkheadd cleanup", flag.ContinueOnError)
 	file := flags.String("config", DefaultConfigFile, "YAML `file` of the daemon")
+	secret := flags.String("gossip-secret", "", "`name` of a Secret in which to generate the gossip key if it has none")
 	if code, ended := onlyFlags(flags, args, stderr); ended {
 		return code
 	}
@@ -175,7 +180,7 @@ func mainCleanup(args []string, stderr io.Writer) int {
 	defer stop()
 	cfg, err := configOf(flags, *file, "")
 	if err == nil {
-		err = uninstall.Cleanup(cfg, ctx, stderr)
+		err = uninstall.Cleanup(cfg, ctx, *secret, stderr)
 	}
 	if err != nil {
 		fmt.Fprintln(stderr, "bulkheadd cleanup:", err)

@@ -68,6 +68,9 @@ func madeBy(name string, l Labels) string {
 	if l["controller-revision-hash"] != "" {
 		return generated(name)
 	}
+	if service := l["com.docker.swarm.service.name"]; service != "" {
+		return service
+	}
 	for _, tool := range []string{"com.docker.compose", "io.podman.compose"} {
 		if project, service := l[tool+".project"], l[tool+".service"]; project != "" && service != "" {
 			return project + "-" + service

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -42,7 +43,10 @@ type finding struct {
 }
 
 // doctor gathers findings.
-type doctor struct{ findings []finding }
+type doctor struct {
+	findings []finding
+	confDir  string // the CNI directory in the daemon's configuration, if any
+}
 
 func (d *doctor) say(state, check, do, format string, args ...any) {
 	d.findings = append(d.findings, finding{state, check, fmt.Sprintf(format, args...), do})
@@ -107,8 +111,13 @@ func (d *doctor) daemon(ctx context.Context, c *api.Client) {
 			d.say(checkFail, "containers", "bulkhead adopt", "%s/%s runs without rules: %s", u.Namespace, u.Name, u.Reason)
 		}
 	}
+	d.confDir = s.CNIConfDir
 	for _, w := range warnings {
-		d.say(checkWarn, "protection", "", "%s", w)
+		if w == s.Unchained {
+			d.say(checkFail, "cni", "see bulkhead-cni status, or the log of the container install", "%s", w)
+		} else {
+			d.say(checkWarn, "protection", "", "%s", w)
+		}
 	}
 	for _, e := range s.PolicyErrors {
 		d.say(checkFail, "policies", "mend the file; its last good version is active until then", "%s", e)
@@ -213,7 +222,7 @@ func exists(path string) bool {
 func (d *doctor) conflist(ctx context.Context, dir string, hook bool) {
 	where := dir
 	if dir == defaultConfDir {
-		dir = "" // unless the runtimes' configuration names another one
+		dir, where = d.confDir, cmp.Or(d.confDir, dir) // if empty, the runtimes' configuration decides
 	}
 	chains, err := install.Chains(ctx, dir)
 	if err != nil {

@@ -765,30 +765,68 @@ metadata:
     app.kubernetes.io/name: bulkhead
     app.kubernetes.io/version: "dev"
 rules:
-# Who has which address and which labels.
+# Addresses and labels.
 - apiGroups: [""]
   resources: [pods, namespaces, nodes, services]
   verbs: [get, list, watch]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [get, list, watch]
-# What they may do.
+# Policies.
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
   verbs: [get, list, watch]
 - apiGroups: [policy.networking.k8s.io]
-  resources: [clusternetworkpolicies]
+  resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]
   verbs: [get, list, watch]
 - apiGroups: [bulkhead.dev]
   resources: [policies]
   verbs: [get, list, watch]
-# What became of it, said where people look.
+# Waiting for a policy kind that is not defined yet.
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  resourceNames:
+  - policies.bulkhead.dev
+  - clusternetworkpolicies.policy.networking.k8s.io
+  - adminnetworkpolicies.policy.networking.k8s.io
+  - baselineadminnetworkpolicies.policy.networking.k8s.io
+  verbs: [watch]
+# The time of the installation: pods created after it always get rules.
+- apiGroups: [apps]
+  resources: [daemonsets]
+  resourceNames: [bulkhead]
+  verbs: [get]
+# Reporting.
 - apiGroups: [bulkhead.dev]
   resources: [policies/status]
   verbs: [patch]
 - apiGroups: [""]
   resources: [events]
   verbs: [create, patch, update]
+---
+# The built-in role gets the same access to Policy as it has to NetworkPolicy. admin includes edit, which includes view.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: bulkhead-edit
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+rules:
+- {apiGroups: [bulkhead.dev], resources: [policies], verbs: [create, update, patch, delete, deletecollection]}
+---
+# The built-in role gets the same access to Policy as it has to NetworkPolicy. admin includes edit, which includes view.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: bulkhead-view
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+    rbac.authorization.k8s.io/aggregate-to-view: "true"
+rules:
+- {apiGroups: [bulkhead.dev], resources: [policies], verbs: [get, list, watch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -844,10 +882,12 @@ spec:
     matchLabels: {app.kubernetes.io/name: bulkhead, app.kubernetes.io/component: daemon}
   updateStrategy:
     type: RollingUpdate
-    rollingUpdate: {maxUnavailable: 1} # a bad configuration stops at the first node
+    rollingUpdate: {maxUnavailable: 1}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: bulkhead, app.kubernetes.io/component: daemon}
+      labels:
+        app.kubernetes.io/component: daemon
+        app.kubernetes.io/name: bulkhead
       annotations:
         checksum/config: 0a627cc7260cccdd21e4cc8c226268bc2fe2bd5c5bec737172112222ecf40b95
     spec:
@@ -869,6 +909,7 @@ spec:
         command: [bulkheadd, --config, /etc/bulkhead/bulkheadd.yaml]
         env:
         - {name: BULKHEAD_NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+        terminationMessagePolicy: FallbackToLogsOnError
         ports:
         - {name: metrics, containerPort: 10270, hostPort: 10270}
         startupProbe: # taking over a full node may last
@@ -882,7 +923,7 @@ spec:
           failureThreshold: 6
         readinessProbe:
           httpGet: {host: 127.0.0.1, port: metrics, path: /readyz}
-          periodSeconds: 5
+          periodSeconds: 2
           timeoutSeconds: 5
         securityContext:
           runAsUser: 0
@@ -914,21 +955,28 @@ spec:
         - {name: containerd, mountPath: /run/containerd, mountPropagation: HostToContainer}
         - {name: sandboxes, mountPath: /var/lib/containerd/io.containerd.grpc.v1.cri/sandboxes, readOnly: true, mountPropagation: HostToContainer}
         - {name: cni-cache, mountPath: /var/lib/cni, readOnly: true}
+        - {name: cni-conf, mountPath: /etc/cni/net.d, readOnly: true}
       # Puts the plugin into the node's CNI chain once the daemon answers, and again whenever the main plugin
       # rewrites its configuration.
       - name: install
         image: ghcr.io/bulkhead-firewall/bulkhead:dev
         imagePullPolicy: IfNotPresent
-        command: [bulkhead-cni, install, --watch, --root, /host, --conf-dir, /etc/cni/net.d, --bin-dir, /opt/cni/bin, --failure-policy, closed]
+        command: [bulkhead-cni, install, --watch, --root, /host, --conf-dir, /etc/cni/net.d, --bin-dir, /opt/cni/bin, --failure-policy, closed, --no-copy=false]
         securityContext:
-          runAsUser: 0 # the folders are root's
-          capabilities: {drop: [ALL]}
+          runAsUser: 0
+          capabilities:
+            drop: [ALL]
+            add:
+            - DAC_OVERRIDE # CNI directories of another user, as Kubespray creates them
+            - CHOWN        # preserving the owner of their files
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           seccompProfile: {type: RuntimeDefault}
           seLinuxOptions: {type: spc_t}
         resources:
-          requests: {cpu: 1m, memory: 16Mi}
+          requests:
+            cpu: 1m
+            memory: 16Mi
         volumeMounts:
         - {name: cni-conf, mountPath: /host/etc/cni/net.d}
         - {name: cni-bin, mountPath: /host/opt/cni/bin}
@@ -949,9 +997,9 @@ spec:
       - {name: cni-bin, hostPath: {path: /opt/cni/bin, type: DirectoryOrCreate}}
       - {name: sandboxes, hostPath: {path: /var/lib/containerd/io.containerd.grpc.v1.cri/sandboxes, type: DirectoryOrCreate}}
 ---
-# The holder keeps the sockets to which the rules belong, so that nobody in a pod can change them while
-# bulkheadd is replaced. It has no reason to be replaced itself: an upgrade leaves its pods alone. So they are also where
-# a removal finds somebody on every node, whatever its daemon does.
+# The holder keeps the sockets that own the rules, so that no pod can change them while bulkheadd is replaced.
+# In an upgrade, the new pod copies the sockets before the old one stops. If the new pod cannot start, the old one
+# stays, so every node always has a pod that can clean it up.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -963,10 +1011,15 @@ metadata:
 spec:
   selector:
     matchLabels: {app.kubernetes.io/name: bulkhead, app.kubernetes.io/component: holder}
-  updateStrategy: {type: OnDelete}
+  minReadySeconds: 5
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 25%, maxUnavailable: 0}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: bulkhead, app.kubernetes.io/component: holder}
+      labels:
+        app.kubernetes.io/component: holder
+        app.kubernetes.io/name: bulkhead
     spec:
       # Neither waits for the network that they are part of.
       hostNetwork: true
@@ -982,15 +1035,18 @@ spec:
       - name: holder
         image: ghcr.io/bulkhead-firewall/bulkhead:dev
         imagePullPolicy: IfNotPresent
-        command: [bulkheadd, holder, --socket, /run/bulkhead-holder/holder.sock]
+        command: [bulkheadd, holder, --take-over, --socket, /run/bulkhead-holder/holder.sock]
         securityContext:
           runAsUser: 0 # its socket is for root alone
           capabilities: {drop: [ALL]}
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           seccompProfile: {type: RuntimeDefault}
+          seLinuxOptions: {type: spc_t} # container_t may not create a socket in the host's /run
         resources:
-          requests: {cpu: 1m, memory: 16Mi}
+          requests:
+            cpu: 1m
+            memory: 16Mi
         volumeMounts:
         - {name: holder, mountPath: /run/bulkhead-holder}
       # Takes everything off the node when both are deleted: the DaemonSet bulkhead, and this pod.
@@ -1003,14 +1059,18 @@ spec:
           capabilities:
             drop: [ALL]
             add:
-            - NET_ADMIN # removing nftables rules
-            - SYS_ADMIN # entering the pods' network namespaces
+            - NET_ADMIN    # removing nftables rules
+            - SYS_ADMIN    # entering the pods' network namespaces
+            - DAC_OVERRIDE # CNI directories of another user, as Kubespray creates them
+            - CHOWN        # preserving the owner of their files
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           seccompProfile: {type: RuntimeDefault}
           seLinuxOptions: {type: spc_t}
         resources:
-          requests: {cpu: 1m, memory: 16Mi}
+          requests:
+            cpu: 1m
+            memory: 16Mi
         volumeMounts:
         - {name: config, mountPath: /etc/bulkhead, readOnly: true}
         - {name: run, mountPath: /run/bulkhead}

@@ -138,3 +138,17 @@ tests:
         summary: "Containers without rules on a: 2"
         description: They are older than Bulkhead, or started past it. Run "bulkhead adopt" there.
         runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadunprotectedcontainers
+- name: the plugin is not chained
+  interval: 1m
+  input_series:
+  - {series: 'bulkhead_cni_chained{instance="a"}', values: 0x10}
+  - {series: 'bulkhead_cni_chained{instance="b"}', values: 0 1x9}
+  alert_rule_test:
+  - eval_time: 6m
+    alertname: BulkheadNotChained
+    exp_alerts:
+    - exp_labels: {severity: critical, instance: a}
+      exp_annotations:
+        summary: New containers on a start without rules
+        description: The container runtime does not call the CNI plugin. Run "bulkhead status" there.
+        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadnotchained

@@ -27,6 +27,14 @@ groups:
       summary: "Containers without rules on {{ $labels.instance }}: {{ $value }}"
       description: They are older than Bulkhead, or started past it. Run "bulkhead adopt" there.
       runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadunprotectedcontainers
+  - alert: BulkheadNotChained
+    expr: bulkhead_cni_chained == 0
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: New containers on {{ $labels.instance }} start without rules
+      description: The container runtime does not call the CNI plugin. Run "bulkhead status" there.
+      runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadnotchained
   - alert: BulkheadManyDenials
     expr: sum by (instance) (rate(bulkhead_connections_total{verdict="deny"}[5m])) > 1
     for: 10m

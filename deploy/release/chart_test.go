@@ -92,7 +92,7 @@ func TestValues(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"bulkhead:v9", "kind: ServiceMonitor", "defaultMode: alert", "metrics: :1", "--failure-policy, open", "- name: registry", "name: bulkhead-ui", "tls: /etc/bulkhead-ui", "validationActions: [Deny]", "bind: 0.0.0.0:10271", "cluster.keys: "} {
+	for _, want := range []string{"bulkhead:v9", "kind: ServiceMonitor", "defaultMode: alert", "metrics: :1", "--failure-policy, open", "- name: registry", "name: bulkhead-ui", "tls: /etc/bulkhead-ui", "validationActions: [Deny]", "bind: 0.0.0.0:10271", "--gossip-secret, bulkhead-gossip"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in the manifests", want)
 		}
@@ -102,7 +102,7 @@ func TestValues(t *testing.T) {
 		t.Errorf("K3s: %v in %s", err, text)
 	}
 	// helm upgrade --reuse-values from a chart that did not know a value, as Helm renders it.
-	old, err := chartutil.ToRenderValues(c, map[string]any{"ui": nil}, chartutil.ReleaseOptions{Name: "bulkhead", Namespace: Namespace}, nil)
+	old, err := chartutil.ToRenderValues(c, map[string]any{"ui": nil, "updateStrategy": nil, "holder": nil, "podLabels": nil, "startupTaint": nil, "noCNICopy": nil}, chartutil.ReleaseOptions{Name: "bulkhead", Namespace: Namespace}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

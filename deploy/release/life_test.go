@@ -63,20 +63,7 @@ func TestLife(t *testing.T) {
 	eventually(t, "an installation that is taken back at once leaves nothing on the nodes", func() bool {
 		return !strings.Contains(kubectl("", "-n", Namespace, "get", "pod", "-o", "name"), "pod/") && nodes(t, onNode) == clean
 	})
-	install := func(version string, helmArgs ...string) {
-		t.Helper()
-		chart = load(t, built, version)
-		if out, err := cluster("helm", append(helmArgs, chart, "--namespace", Namespace)...); err != nil {
-			t.Fatal(out)
-		}
-		if out := kubectl("", "-n", Namespace, "rollout", "status", "daemonset/bulkhead", "--timeout=120s"); !strings.Contains(out, "successfully") {
-			t.Fatal(out)
-		}
-	}
-	holder := func() string {
-		return kubectl("", "-n", Namespace, "get", "pod", "-l", "app.kubernetes.io/component=holder", "-o", "name")
-	}
-	install("v0.0.1", "install", "bulkhead", "--create-namespace", "--set", "config.onDeny=Reject")
+	installOnDifficultNodes(t, chart)
 	eventually(t, "bulkhead-cni in both chains", func() bool {
 		return strings.Count(nodes(t, "cat /etc/cni/net.d/*.conflist"), "bulkhead-cni") == 2
 	})
@@ -110,13 +97,18 @@ func TestLife(t *testing.T) {
 		}
 	}
 	works("after the installation")
+	checkAdminNetworkPolicy(t, web)
 
-	held, tries := holder(), lines("bad", "tries")
-	install("v0.0.2", "upgrade", "bulkhead", "--reuse-values")
+	tries := lines("bad", "tries")
+	chart = load(t, built, "v0.0.2")
+	if out, err := cluster("helm", "upgrade", "bulkhead", chart, "--namespace", Namespace, "--reuse-values", "--wait"); err != nil {
+		t.Fatal(out)
+	}
+	awaitRollout(t)
 	works("after the upgrade")
 	t.Logf("%d denied connections tried during the upgrade", lines("bad", "tries")-tries)
-	if now := holder(); now != held {
-		t.Errorf("the upgrade replaced the holder: %s, then %s", held, now)
+	if logs := kubectl("", "-n", Namespace, "logs", "-l", "app.kubernetes.io/component=holder", "-c", "holder", "--ignore-errors"); strings.Count(logs, "waiting for the previous holder") != 2 {
+		t.Errorf("the new holders did not take over the sockets: %s", logs)
 	}
 	if image := kubectl("", "-n", Namespace, "get", "pod", "-l", "app.kubernetes.io/component=daemon", "-o", "jsonpath={..image}"); !strings.Contains(image, ":v0.0.2") {
 		t.Errorf("after the upgrade the daemon is %s", image)

@@ -50,6 +50,8 @@ func (n *Node) connect() {
 		AwaitPod:    n.Kubernetes.AwaitPod,
 		InInventory: n.Inventory.Lists,
 		NotifyNodes: n.Cluster.NotifyNodes,
+		InstalledAt: n.Kubernetes.InstalledAt,
+		Unchained:   n.Kubernetes.ReportUnchained,
 	})
 	n.Host.Connect(hostnet.Hooks{
 		AddrsChanged:    n.Dataplane.UpdateNodeAddrs,

@@ -1,7 +1,6 @@
 package live
 
 import (
-	"slices"
 	"strings"
 )
 
@@ -18,11 +17,14 @@ const (
 	NetworkPolicies        Kind = "networkpolicies"
 	ClusterNetworkPolicies Kind = "clusternetworkpolicies"
 	Policies               Kind = "policies"
+
+	adminNetworkPolicies         Kind = "adminnetworkpolicies"
+	baselineAdminNetworkPolicies Kind = "baselineadminnetworkpolicies"
 )
 
 // Kinds lists all of them.
 func Kinds() []Kind {
-	return []Kind{Namespaces, Nodes, Services, EndpointSlices, Pods, NetworkPolicies, ClusterNetworkPolicies, Policies}
+	return []Kind{Namespaces, Nodes, Services, EndpointSlices, Pods, NetworkPolicies, ClusterNetworkPolicies, Policies, adminNetworkPolicies, baselineAdminNetworkPolicies}
 }
 
 // place is where the API has a kind.
@@ -44,6 +46,9 @@ var places = map[Kind]place{
 	NetworkPolicies:        {"networking.k8s.io", []string{"v1"}, "NetworkPolicy", "", false},
 	ClusterNetworkPolicies: {policyGroup, []string{"v1beta1", "v1alpha2"}, "ClusterNetworkPolicy", "", true},
 	Policies:               {"bulkhead.dev", []string{"v1alpha1"}, "Policy", "", true},
+
+	adminNetworkPolicies:         {policyGroup, []string{"v1alpha1"}, "AdminNetworkPolicy", "", true},
+	baselineAdminNetworkPolicies: {policyGroup, []string{"v1alpha1"}, "BaselineAdminNetworkPolicy", "", true},
 }
 
 // String is "networkpolicies.networking.k8s.io", as kubectl takes it.
@@ -53,7 +58,7 @@ func (k Kind) String() string {
 
 // HoldsPolicies says that objects of the kind are policies.
 func (k Kind) HoldsPolicies() bool {
-	return slices.Contains([]Kind{NetworkPolicies, ClusterNetworkPolicies, Policies}, k)
+	return k == NetworkPolicies || places[k].custom
 }
 
 // One is the kind's name in an object.

@@ -16,12 +16,13 @@ import (
 type docker struct {
 	*node
 	process *process
+	flags   []string // additional ones for dockerd
 }
 
-func newDocker(t *testing.T) *docker {
+func newDocker(t *testing.T, flags ...string) *docker {
 	t.Helper()
 	needs(t, "dockerd", "docker", "runc", "iptables")
-	d := &docker{node: newNode(t)}
+	d := &docker{node: newNode(t), flags: flags}
 	d.startDocker()
 	d.docker("import", d.writeRootfs(), "bb:1")
 	return d
@@ -29,9 +30,9 @@ func newDocker(t *testing.T) *docker {
 
 func (d *docker) startDocker() {
 	d.t.Helper()
-	d.process = d.spawn("dockerd", "dockerd", "--host", "unix://"+d.path("docker.sock"), "--pidfile", d.path("docker.pid"), "--data-root", d.path("docker"),
-		"--bip", "10.99.0.1/24", "--default-address-pool", "base=10.98.0.0/16,size=24", "--cgroup-parent", "/"+d.cgroup(), "--live-restore",
-		"--oom-score-adjust", "0") // to lower it needs CAP_SYS_RESOURCE
+	d.process = d.spawn("dockerd", append([]string{"dockerd", "--host", "unix://" + d.path("docker.sock"), "--pidfile", d.path("docker.pid"), "--data-root", d.path("docker"),
+		"--bip", "10.99.0.1/24", "--default-address-pool", "base=10.98.0.0/16,size=24", "--cgroup-parent", "/" + d.cgroup(), "--live-restore",
+		"--oom-score-adjust", "0"}, d.flags...)...) // to lower it needs CAP_SYS_RESOURCE
 	d.eventually("dockerd to answer", func() error {
 		_, err := d.try(d.argv("version")...)
 		return err

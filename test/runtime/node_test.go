@@ -45,7 +45,7 @@ func needs(t *testing.T, programs ...string) {
 	for _, p := range append(programs, "ip", "nsenter", "busybox") {
 		path, err := exec.LookPath(p)
 		if err != nil {
-			missing("%s: not found; apt-get install --no-install-recommends podman netavark runc conmon containerd docker.io iptables busybox-static iproute2 util-linux", p)
+			missing("%s: not found; apt-get install --no-install-recommends podman netavark runc conmon containerd docker.io docker-compose iptables busybox-static iproute2 util-linux", p)
 		}
 		if p == "busybox" && !static(path) {
 			missing("%s: needs shared libraries, and the images hold nothing else; apt-get install busybox-static", path)

@@ -1,61 +1,92 @@
-# Values of the chart. helm checks them against values.schema.json.
+# Helm validates these values against values.schema.json.
 
 image:
   repository: ghcr.io/bulkhead-firewall/bulkhead
-  tag: ""            # the chart's appVersion
+  tag: ""            # default: the chart's appVersion
   pullPolicy: IfNotPresent
   pullSecrets: []    # names of Secrets
 
-# Keys of bulkheadd.yaml (docs/configuration.md), over those that the chart sets for a cluster. NetworkPolicies are
-# active from the start (defaultMode: enforce), but for kube-system, which learns (namespaceModes). Where the
-# cluster's network ignored them until now, begin with defaultMode: alert, and look at what they would cut.
+# Keys of bulkheadd.yaml (docs/configuration.md). They override the chart's defaults, which enforce NetworkPolicies
+# (defaultMode: enforce) everywhere except in kube-system (namespaceModes). If the cluster ignored its NetworkPolicies
+# until now, start with defaultMode: alert.
 config: {}
 
-# closed: without the daemon no new pod starts on its node. open: it starts without rules, and gets them
-# when the daemon is back. Running pods keep their rules in any case.
+# closed: no new pod starts on a node while its daemon is down. open: the pod starts without rules and gets them when
+# the daemon is back. Running pods keep their rules either way.
 failurePolicy: closed
 
-# k3s, rke2, k0s, microk8s, gke or openshift: says where nodes keep things. Helm sees it by the nodes; name it where Helm
-# cannot ask the cluster, as in Argo CD.
+# Key of a taint that each daemon removes from its node once new pods are protected, such as bulkhead.dev/not-ready.
+# Register new nodes with this taint. Setting it grants the daemons the permission to patch nodes.
+startupTaint: ""
+
+# Do not add a chained copy of the main plugin's CNI file. Set this if containerd's max_conf_num is not 1.
+noCNICopy: false
+
+# k3s, rke2, k0s, microk8s, gke or openshift: selects the directories below. Helm detects it from the nodes; set it
+# where Helm cannot query the cluster, as in Argo CD.
 distribution: ""
 
-# Where nodes keep things, if not where their distribution does.
+# Directories on the nodes, if they differ from the distribution's.
 host:
   cniConf: ""         # /etc/cni/net.d
   cniBin: ""          # /opt/cni/bin
-  containerd: ""      # folder of containerd.sock: /run/containerd
+  containerd: ""      # directory of containerd.sock: /run/containerd
   containerdRoot: ""  # /var/lib/containerd
-  crio: ""            # folder of crio.sock; Helm sets /run/crio where the API server tells of CRI-O
+  crio: ""            # directory of crio.sock; Helm sets /run/crio if a node runs CRI-O
 
 metrics:
-  port: 10270            # on the node; probes ask there, too
-  serviceMonitor: false  # a Service and a ServiceMonitor for the Prometheus operator; opens the port to others than the node
+  port: 10270            # on the node; also serves the probes
+  serviceMonitor: false  # create a Service and a ServiceMonitor, and listen on all of the node's addresses
+  labels: {}             # of the ServiceMonitor
 
-# The service map behind an Ingress. With a Secret (tls.crt, tls.key, ca.crt) each daemon serves it, and there is a
-# Service bulkhead-ui. Who may open it stands in config.ui.
+# The service map behind an Ingress. With a Secret (tls.crt, tls.key, ca.crt), each daemon serves it through the Service
+# bulkhead-ui. config.ui controls access.
 ui:
   secret: ""
   port: 7443             # on the node
 
-# The nodes tell each other on this port (UDP and TCP) who runs where and what was seen and changed, so that each daemon
-# speaks for all nodes, and a new pod is known everywhere before its first packet. Without, the API server tells of it
-# seconds later, and the bulkhead command sees and changes one node.
-# To replace the key: three roll-outs with a Secret of yours; new key on the second line, on the first, alone.
+# Nodes exchange identities, learned connections and changes on this port (UDP and TCP). Without gossip, other nodes
+# learn of a new pod seconds later, from the API server, and the bulkhead command covers only one node.
+# To rotate the key, roll out your own Secret three times: with the new key second, then first, then alone.
 gossip:
   enabled: true
   port: 10271            # on the node
-  secret: ""             # with cluster.keys, made by `bulkhead cluster keys generate`; empty: the chart makes one and keeps it.
-                         # Argo CD renders without the cluster, and would make another one each time: give it a Secret of yours.
+  secret: ""             # a Secret with cluster.keys from `bulkhead cluster keys generate`; default: generated once
 
 crds:
   install: true
-  keep: true    # helm uninstall leaves the Policy kind, and with it your policies
+  keep: true    # helm uninstall keeps the Policy kind and your policies
 
-# A ValidatingAdmissionPolicy for what `bulkhead policy lint` warns of: Off, Warn or Deny. Needs Kubernetes 1.30.
+# A ValidatingAdmissionPolicy for dangerous rules that `bulkhead policy lint` reports: Off, Warn or Deny. Needs Kubernetes 1.30.
 admission: "Off"
 
+# Rollout of the daemons. With 1, a bad configuration stops at the first node; large clusters need a percentage.
+updateStrategy:
+  type: RollingUpdate
+  rollingUpdate: {maxUnavailable: 1}
+
+# For the pods of both DaemonSets.
 priorityClassName: system-node-critical
 tolerations: [{operator: Exists}]  # every node that runs pods needs a firewall
 nodeSelector: {kubernetes.io/os: linux}
+affinity: {}
+podLabels: {}
+podAnnotations: {}
+
+# For the container bulkheadd.
+env: []                # with HTTPS_PROXY, put the API server's address into NO_PROXY
+extraVolumes: []       # such as a Secret with a sink's key, token or CA
+extraVolumeMounts: []
 resources:
   requests: {cpu: 50m, memory: 96Mi}
+
+# For the other containers.
+install:
+  resources:
+    requests: {cpu: 1m, memory: 16Mi}
+holder:
+  resources:
+    requests: {cpu: 1m, memory: 16Mi}
+cleanup:
+  resources:
+    requests: {cpu: 1m, memory: 16Mi}

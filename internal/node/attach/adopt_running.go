@@ -11,8 +11,8 @@ import (
 )
 
 // adoptRunning applies rules to a running container, as an ADD would, and returns when they are active. Its open TCP
-// connections are learned as if they had just started. If Source is empty, the runtimes are queried for labels;
-// without Interfaces, those created by the host are used. It returns BadRequest if the container cannot have rules.
+// connections are learned as if they had just started. If Source is empty, the runtimes are queried for labels.
+// It returns BadRequest if the container cannot have rules.
 func (h *Handler) adoptRunning(ctx context.Context, c runtimes.Container) error {
 	return h.adoptAll(ctx, []runtimes.Container{c})[0]
 }
@@ -41,7 +41,7 @@ func (h *Handler) putRules(ctx context.Context, c runtimes.Container) ([]procinf
 	if known != nil && known.Record().NetNS == c.NetNS && known.Active().Valid {
 		return nil, nil
 	}
-	ifcs, err := hostnet.RunningInterfaces(c.NetNS, c.Interfaces)
+	ifcs, err := hostnet.EngineInterfaces(c.NetNS, c.Addrs)
 	if err == nil && len(ifcs) == 0 {
 		err = hostnet.ErrNotHere
 	}

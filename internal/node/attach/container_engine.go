@@ -72,7 +72,7 @@ func (h *Handler) SyncNetworks(ctx context.Context, w *dataplane.Workload) {
 // are gone: neither in its namespace nor, with their other end, on the node.
 func (h *Handler) rewire(ctx context.Context, w *dataplane.Workload, addrs []netip.Addr) error {
 	path := w.Record().NetNS
-	there, err := hostnet.RunningInterfaces(path, nil)
+	there, err := hostnet.EngineInterfaces(path, overlayAddrs(w.Record(), addrs))
 	if err != nil {
 		return err
 	}
@@ -118,6 +118,26 @@ func (h *Handler) rewire(ctx context.Context, w *dataplane.Workload, addrs []net
 		err = errors.New("an interface was moved to another namespace")
 	}
 	return err
+}
+
+// isEngineInterface reports whether the container's engine created the named interface.
+func isEngineInterface(c runtimes.Container, name string) bool {
+	list, _ := hostnet.EngineInterfaces(c.NetNS, c.Addrs) // empty if the container has ended
+	return slices.ContainsFunc(list, func(i api.CNIInterface) bool { return i.Name == name })
+}
+
+// overlayAddrs returns the addresses that may identify an overlay interface. Those of guarded interfaces do not: the
+// container could copy them to an interface of its own.
+func overlayAddrs(r store.Workload, assigned []netip.Addr) []netip.Addr {
+	out := slices.Clone(assigned)
+	for _, i := range r.Interfaces {
+		if i.HostIndex != 0 {
+			out = slices.DeleteFunc(out, func(a netip.Addr) bool { return slices.Contains(i.Addrs, a) })
+		} else if !i.Found {
+			out = append(out, i.Addrs...) // even if the engine does not respond
+		}
+	}
+	return out
 }
 
 // warnIfUnnamed warns when the names and labels of containers reported by the hook cannot be read, so that no policy

@@ -11,6 +11,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/attach/chain"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/auditing"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
@@ -37,6 +38,8 @@ type Handler struct {
 	runtimes    *runtimes.Sources
 	unresolved  unresolved
 	unprotected unprotected
+	chain       *chain.Monitor
+	rescan      chan struct{} // requests a search for unprotected containers
 }
 
 // Hooks are the calls into components that know about pods and other nodes.
@@ -47,6 +50,10 @@ type Hooks struct {
 	InInventory func(pod string) bool
 	// NotifyNodes announces a new workload to the nodes of its peers. wait waits for their replies.
 	NotifyNodes func(w *dataplane.Workload, before uint64) (wait func(context.Context))
+	// InstalledAt returns when Bulkhead was installed in the cluster, or zero.
+	InstalledAt func(context.Context) time.Time
+	// Unchained reports that new containers start without rules.
+	Unchained func(problem string)
 }
 
 // Options are the dependencies of the [Handler].
@@ -70,6 +77,7 @@ func New(o Options) *Handler {
 	}
 	h.runtimes = runtimes.New(runtimes.Config{Containerd: h.cfg.Containerd, Podman: h.cfg.Podman, Docker: h.cfg.Docker, CRIO: h.cfg.CRIO})
 	h.runtimes.AddContainerds(otherContainerds(h.cfg.Containerd)...)
+	h.chain, h.rescan = h.newChainMonitor(), make(chan struct{}, 1)
 	return h
 }
 
@@ -81,7 +89,7 @@ func (h *Handler) Run(ctx context.Context) error {
 	journal := func(ctx context.Context) error {
 		return routine.Every(ctx, journalEvery, func() { h.AdoptJournals(ctx) })
 	}
-	return routine.Group(ctx, journal, h.routineUnprotected, h.routineDocker)
+	return routine.Group(ctx, journal, h.chain.Run, h.routineUnprotected, h.routineDocker)
 }
 
 // LastUnprotected returns the containers that had no rules at the last check.
@@ -101,5 +109,7 @@ func (h *Handler) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		telemetry.Gauge("bulkhead_unprotected_containers", "Containers of this node that could have rules but run without them.",
 			telemetry.Single(h.countUnprotected)),
+		telemetry.Gauge("bulkhead_cni_chained", "0 if the CNI plugin is missing from a chain that needs it, so that new containers start without rules; otherwise 1.",
+			telemetry.Single(func() float64 { return telemetry.Bool(h.chain.Problem() == "") })),
 	}
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/cni/install"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
@@ -46,7 +45,7 @@ func (u *unprotected) last() []api.Unprotected {
 type candidate struct {
 	runtimes.Container
 	row       api.Unprotected
-	unchained bool // it was made while the chain lacked us
+	unchained bool // it started after the installation, so it should have had rules from the start
 }
 
 func containersOf(list []candidate) (out []runtimes.Container) {
@@ -58,16 +57,12 @@ func containersOf(list []candidate) (out []runtimes.Container) {
 
 // routineUnprotected finds containers without rules until ctx ends, and adopts those for which that breaks nothing.
 func (h *Handler) routineUnprotected(ctx context.Context) error {
-	gap := ""
 	for {
 		h.adoptHarmless(ctx, h.findUnprotected(ctx))
-		before := gap
-		if gap = strings.Join(install.Gaps(h.cfg.StateDir), "; "); gap == before { // else it may be mended in a moment
-			h.health.Warn("chain", gap)
-		}
 		select {
 		case <-ctx.Done():
 			return nil
+		case <-h.rescan:
 		case <-aligned.Tick(unprotectedEvery):
 		}
 	}
@@ -82,8 +77,9 @@ func (h *Handler) findUnprotected(ctx context.Context) []candidate {
 	}
 	h.health.Warn("unprotected", text)
 	var out []candidate
+	installed := sync.OnceValue(func() time.Time { return h.installedAt(ctx) })
 	for _, c := range list {
-		if b, here := h.describeCandidate(c); here {
+		if b, here := h.describeCandidate(c, installed); here {
 			out = append(out, b)
 		}
 	}
@@ -95,7 +91,7 @@ func (h *Handler) findUnprotected(ctx context.Context) []candidate {
 
 // describeCandidate explains why a container has no rules and which connections they would close. here is false if it
 // belongs to another node on the same machine.
-func (h *Handler) describeCandidate(c runtimes.Container) (b candidate, here bool) {
+func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.Time) (b candidate, here bool) {
 	b = candidate{Container: c, row: api.Unprotected{ID: c.ID, Namespace: cmp.Or(c.Namespace, h.cfg.Namespace), Name: cmp.Or(c.Name, c.ID),
 		Runtime: c.Source, Since: c.Since, HostNetwork: c.HostNetwork}}
 	if c.HostNetwork {
@@ -104,7 +100,7 @@ func (h *Handler) describeCandidate(c runtimes.Container) (b candidate, here boo
 		return b, true
 	}
 	b.row.Reason = "it is older than Bulkhead on this node"
-	if b.unchained = h.workedBefore(c); b.unchained {
+	if b.unchained = h.workedBefore(c) || !installed().IsZero() && c.Since.After(installed()); b.unchained {
 		b.row.Reason = notCalled(c.Source)
 	}
 	if b.row.Namespace != h.cfg.Namespace || !slices.Contains([]string{fromPodman, fromDocker, fromNerdctl}, c.Source) {
@@ -113,6 +109,9 @@ func (h *Handler) describeCandidate(c runtimes.Container) (b candidate, here boo
 		b.row.Restart = c.Source + " restart " + b.row.Name
 	}
 	foreign, err := hostnet.ForeignInterface(c.NetNS)
+	if foreign != "" && isEngineInterface(c, foreign) {
+		foreign, err = "", nil
+	}
 	switch {
 	case errors.Is(err, hostnet.ErrNotHere):
 		return b, false
@@ -134,7 +133,7 @@ func (h *Handler) describeCandidate(c runtimes.Container) (b candidate, here boo
 		}
 	}
 	switch {
-	case foreign != "":
+	case foreign != "" && !b.unchained:
 		b.row.Waits = fmt.Sprintf("it has an interface of its own, %s: what it passes on for others would be dropped", foreign)
 	case len(b.row.Ends) > 0 && !b.unchained:
 		b.row.Waits = "policy would end connections that it has"
@@ -202,7 +201,7 @@ func (h *Handler) adoptHarmless(ctx context.Context, found []candidate) {
 	h.unprotected.mu.Unlock()
 }
 
-// alertUnchained raises an alert for a container that started without the plugin although earlier ones had it.
+// alertUnchained raises an alert for a container that started without the plugin after the installation.
 func (h *Handler) alertUnchained(b *candidate) {
 	a := alert.Tampering{Time: h.now(), Workload: h.index.View().Workload(b.ID)}.Alert(h.cfg.Node)
 	a.Severity, a.Breaks = alert.High, ""

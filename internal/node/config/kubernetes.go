@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+	"k8s.io/apimachinery/pkg/util/validation"
 )
 
 // Kubernetes is the kubernetes section of the configuration.
@@ -12,8 +13,10 @@ type Kubernetes struct {
 	Kubeconfig string // kubeconfig: file as kubectl has it
 	InCluster  bool   // inCluster: as a pod of the cluster, by its service account
 	DaemonSet  string // daemonSet: NAMESPACE/NAME of the DaemonSet that runs this daemon; when it is deleted, `bulkheadd cleanup` cleans the node up
-	CNIConfDir string // cniConfDir: for the clean-up, the folder of the runtime's networks; default: as the runtime's configuration says
+	CNIConfDir string // cniConfDir: directory of the runtime's networks. If set, the daemon is ready only while the plugin is chained there; the cleanup uses it too
 	CNIBinDir  string // cniBinDir: for the clean-up, the folder of the runtime's plugins; default: as the runtime's configuration says
+
+	StartupTaint string // startupTaint: key of a taint that the daemon removes from its node when it is ready
 }
 
 func decodeKubernetes(name, key string, value *yaml.Node, into **Kubernetes) []error {
@@ -22,7 +25,7 @@ func decodeKubernetes(name, key string, value *yaml.Node, into **Kubernetes) []e
 	}
 	*into = &Kubernetes{}
 	return decodeFields(name, key+".", value, map[string]any{"kubeconfig": &(*into).Kubeconfig, "inCluster": &(*into).InCluster,
-		"daemonSet": &(*into).DaemonSet, "cniConfDir": &(*into).CNIConfDir, "cniBinDir": &(*into).CNIBinDir})
+		"daemonSet": &(*into).DaemonSet, "cniConfDir": &(*into).CNIConfDir, "cniBinDir": &(*into).CNIBinDir, "startupTaint": &(*into).StartupTaint})
 }
 
 func (c *Kubernetes) check(bad func(key, format string, args ...any)) {
@@ -34,5 +37,9 @@ func (c *Kubernetes) check(bad func(key, format string, args ...any)) {
 		bad("kubernetes.kubeconfig", "%q: want an absolute path", c.Kubeconfig)
 	case c.DaemonSet != "" && strings.Count(c.DaemonSet, "/") != 1:
 		bad("kubernetes.daemonSet", "%q: want NAMESPACE/NAME", c.DaemonSet)
+	case c.StartupTaint != "" && len(validation.IsQualifiedName(c.StartupTaint)) > 0:
+		bad("kubernetes.startupTaint", "%q: want only the key of a taint, such as bulkhead.dev/not-ready", c.StartupTaint)
+	case c.StartupTaint != "" && c.CNIConfDir == "":
+		bad("kubernetes.startupTaint", "needs kubernetes.cniConfDir, to check that the plugin is chained")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,11 +25,12 @@ type Status struct {
 	started  time.Time
 	errors   map[string][]string // rejected input, by source
 	warnings map[string]string   // reasons for reduced protection, by key
+	blocks   map[string]string   // reasons why a running daemon is not ready, by key
 }
 
 // New returns the status of a daemon that is not ready yet.
 func New(log *slog.Logger) *Status {
-	h := &Status{log: log, errors: map[string][]string{}, warnings: map[string]string{}}
+	h := &Status{log: log, errors: map[string][]string{}, warnings: map[string]string{}, blocks: map[string]string{}}
 	h.SetUnready("the daemon is starting: it is applying the rules of existing workloads")
 	return h
 }
@@ -52,7 +54,18 @@ func (h *Status) WhyUnready() string {
 	if why := h.unready.Load(); why != nil {
 		return *why
 	}
-	return ""
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return strings.Join(slices.Sorted(maps.Values(h.blocks)), "; ")
+}
+
+// Block keeps the daemon unready for a reason, until it is called with the same key and an empty reason.
+func (h *Status) Block(key, why string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.blocks[key] = why; why == "" {
+		delete(h.blocks, key)
+	}
 }
 
 // Problems returns the current warnings and errors, sorted by key.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -41,7 +42,9 @@ type API struct {
 
 	source *live.Source
 
-	recorder *live.Recorder // of Events at pods
+	recorder  *live.Recorder // of Events at pods and this node
+	posted    postedEvents
+	installed atomic.Pointer[time.Time] // see InstalledAt
 
 	mu       sync.Mutex
 	pods     map[string]podObject    // by namespace/name
@@ -103,6 +106,9 @@ func NewAPI(o APIOptions) *API {
 		news: make(chan struct{}), changed: make(chan struct{}, 1),
 	}
 	k.inventory.kubernetes = k
+	if k.gatesNode() {
+		k.health.Block("kubernetes", "pods and policies have not been read from the Kubernetes API yet; see bulkhead status")
+	}
 	return k
 }
 
@@ -124,7 +130,7 @@ func (k *API) Run(ctx context.Context) {
 	if k == nil {
 		return
 	}
-	routine.All(ctx, k.source.Run, k.routinePolicies, k.routineStore, k.routineReport)
+	routine.All(ctx, k.source.Run, k.routinePolicies, k.routineStore, k.routineReport, k.routineNode)
 	k.recorder.Close()
 }
 

@@ -42,6 +42,7 @@ func (k *API) queueVerdictLocked(key string, o *live.Object) {
 
 // routineReport writes verdicts until ctx ends.
 func (k *API) routineReport(ctx context.Context) {
+	k.posted.load(k.store)
 	for {
 		select {
 		case <-ctx.Done():
@@ -62,6 +63,7 @@ func (k *API) routineReport(ctx context.Context) {
 			}
 		}
 		k.lint()
+		k.posted.save(k.store)
 		k.source.CheckRights(ctx)
 	}
 }
@@ -78,7 +80,7 @@ func (k *API) writeVerdict(key string) {
 	o := v.object
 	var err error
 	if v.wrong != "" {
-		err = k.source.WarnOnce(live.Reference{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name, UID: o.UID}, "PolicyNotAsWritten", v.wrong)
+		err = k.warnOnce(live.Reference{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name, UID: o.UID}, "PolicyNotAsWritten", v.wrong)
 	}
 	if o.Kind == live.Policies {
 		err = errors.Join(err, k.source.Accept(o, v.wrong))

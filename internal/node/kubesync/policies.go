@@ -193,7 +193,7 @@ func policyKey(s store.PolicyRef) string { return objectKey(kindOf(s), s.Namespa
 
 // kindOf is what the API server calls a policy's kind.
 func kindOf(s store.PolicyRef) live.Kind {
-	for _, k := range []live.Kind{live.ClusterNetworkPolicies, live.Policies} {
+	for _, k := range live.Kinds() {
 		if k.One() == s.Kind {
 			return k
 		}

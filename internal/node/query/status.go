@@ -47,6 +47,7 @@ func (q *Service) Status(ctx context.Context) (api.Status, error) {
 	s.Warnings = append(s.Warnings, q.http.CertificateWarnings()...)
 	s.Warnings = append(s.Warnings, store.AuditFailure(q.store)...)
 	s.Unprotected = q.attach.LastUnprotected()
+	s.CNIConfDir, s.Unchained = q.attach.Chain()
 	return s, nil
 }
 

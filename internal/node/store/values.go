@@ -13,6 +13,8 @@ type Value string
 const (
 	Responses Value = "responses" // active automatic responses
 	Volumes   Value = "volumes"   // bytes sent, by service
+
+	PostedEvents Value = "postedEvents" // hashes of the Kubernetes Events about policies
 )
 
 // PutValue stores an encoded value.

@@ -2,6 +2,8 @@ package uninstall
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api/server"
@@ -49,7 +52,8 @@ func AwaitCleanup(c config.Config, ctx context.Context, log *slog.Logger) {
 
 // Cleanup waits until ctx ends and cleans up the node if the DaemonSet was deleted. It runs in a pod that upgrades
 // do not replace, because a daemon that is starting or failing could not do it.
-func Cleanup(c config.Config, ctx context.Context, out io.Writer) error {
+// If gossipSecret is set, it also keeps a gossip key in that Secret.
+func Cleanup(c config.Config, ctx context.Context, gossipSecret string, out io.Writer) error {
 	if c.Kubernetes == nil || c.Kubernetes.DaemonSet == "" {
 		return errors.New("kubernetes.daemonSet is not configured: nobody says when this node is to be cleaned up")
 	}
@@ -59,9 +63,12 @@ func Cleanup(c config.Config, ctx context.Context, out io.Writer) error {
 		return err
 	}
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	ended := make(chan struct{})
-	go func() { defer close(ended); r.Run(life) }()
-	defer func() { end(); <-ended }()
+	var watches sync.WaitGroup
+	defer func() { end(); watches.Wait() }()
+	watches.Go(func() { r.Run(life) })
+	if gossipSecret != "" {
+		watches.Go(func() { r.FillSecret(life, gossipSecret, "cluster.keys", newGossipKey()) })
+	}
 	mine := time.Now().String()
 	_ = os.Remove(cleanupMark(c)) // nobody follows yet
 	select {
@@ -132,4 +139,11 @@ func empty(dir string, keep func(path string) bool) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// newGossipKey returns a key file with one AES-256 key.
+func newGossipKey() []byte {
+	key := make([]byte, 32)
+	rand.Read(key)
+	return base64.StdEncoding.AppendEncode(nil, key)
 }

@@ -9,13 +9,18 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
-{{/* What both DaemonSets' pods have in common. */}}
+{{/* Fields common to the pods of both DaemonSets. */}}
 {{- define "bulkhead.pod" -}}
 # Neither waits for the network that they are part of.
 hostNetwork: true
 dnsPolicy: ClusterFirstWithHostNet
 priorityClassName: {{ .Values.priorityClassName }}
-{{- with .Values.tolerations }}
+{{- with .Values.affinity }}
+affinity: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- $tolerations := .Values.tolerations | default list }}
+{{- with .Values.startupTaint }}{{ $tolerations = append $tolerations (dict "key" . "operator" "Exists") }}{{ end }}
+{{- with $tolerations }}
 tolerations: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- with .Values.nodeSelector }}
@@ -29,7 +34,7 @@ imagePullSecrets:
 {{- end }}
 {{- end }}
 
-{{/* What both see of a node. */}}
+{{/* Volumes common to both. */}}
 {{- define "bulkhead.volumes" -}}
 {{- $host := include "bulkhead.host" . | fromYaml -}}
 - {name: config, configMap: {name: bulkhead}}
@@ -47,28 +52,46 @@ imagePullSecrets:
 - {name: cni-bin, hostPath: {path: {{ $host.cniBin }}, type: DirectoryOrCreate}}
 {{- end }}
 
-{{/* Which distribution of Kubernetes it is, as the values say, or else the nodes. */}}
-{{- define "bulkhead.distribution" -}}
-{{- $name := .Values.distribution }}
-{{- range get (lookup "v1" "Node" "" "") "items" | default list }}
+{{/* Facts about the cluster's nodes. They are listed once per rendering; the result is cached in the root context. */}}
+{{- define "bulkhead.nodes" -}}
+{{- if not (hasKey . "bulkheadNodes") }}
+{{- $list := lookup "v1" "Node" "" "" }}
+{{- $facts := dict "online" (not (empty $list)) "distribution" "" "crio" false "flannelDisabled" false }}
+{{- range get $list "items" | default list }}
 {{- $version := .status.nodeInfo.kubeletVersion }}
-{{- range $mark, $of := dict "+k3s" "k3s" "+rke2" "rke2" "+k0s" "k0s" "-gke." "gke" }}
-{{- if contains $mark $version }}{{ $name = $name | default $of }}{{ end }}
+{{- range $mark, $name := dict "+k3s" "k3s" "+rke2" "rke2" "+k0s" "k0s" "-gke." "gke" }}
+{{- if contains $mark $version }}{{ $_ := set $facts "distribution" ($facts.distribution | default $name) }}{{ end }}
 {{- end }}
-{{- $labels := .metadata.labels | default dict }}
-{{- range $label, $of := dict "microk8s.io/cluster" "microk8s" "node.openshift.io/os_id" "openshift" }}
-{{- if hasKey $labels $label }}{{ $name = $name | default $of }}{{ end }}
+{{- $labels := get .metadata "labels" | default dict }}
+{{- range $label, $name := dict "microk8s.io/cluster" "microk8s" "node.openshift.io/os_id" "openshift" }}
+{{- if hasKey $labels $label }}{{ $_ := set $facts "distribution" ($facts.distribution | default $name) }}{{ end }}
 {{- end }}
+{{- if hasPrefix "cri-o:" .status.nodeInfo.containerRuntimeVersion }}{{ $_ := set $facts "crio" true }}{{ end }}
+{{- if regexMatch `--flannel-backend(=|",")none` (dig "annotations" "k3s.io/node-args" "" .metadata) }}{{ $_ := set $facts "flannelDisabled" true }}{{ end }}
 {{- end }}
-{{- $name }}
+{{- $_ := set . "bulkheadNodes" $facts }}
+{{- end }}
+{{- toYaml .bulkheadNodes }}
 {{- end }}
 
-{{/* Where nodes keep things. */}}
-{{- define "bulkhead.host" -}}
-{{- $usual := dict "cniConf" "/etc/cni/net.d" "cniBin" "/opt/cni/bin" "containerd" "/run/containerd" "containerdRoot" "/var/lib/containerd" "crio" "" }}
-{{- range get (lookup "v1" "Node" "" "") "items" | default list }}
-{{- if hasPrefix "cri-o:" .status.nodeInfo.containerRuntimeVersion }}{{ $_ := set $usual "crio" "/run/crio" }}{{ end }}
+{{- define "bulkhead.distribution" -}}
+{{- .Values.distribution | default (include "bulkhead.nodes" . | fromYaml).distribution }}
 {{- end }}
+
+{{/* Not empty if the nodes generate the gossip key. Without a cluster to query, a key from Helm would differ in each rendering. */}}
+{{- define "bulkhead.nodesGenerateKey" -}}
+{{- if and (.Values.gossip).enabled (not .Values.gossip.secret) (not (include "bulkhead.nodes" . | fromYaml).online) }}true{{ end }}
+{{- end }}
+
+{{/* Resources of a small container. The default applies after --reuse-values from a chart without that value. */}}
+{{- define "bulkhead.resources" -}}
+{{- dig "resources" (dict "requests" (dict "cpu" "1m" "memory" "16Mi")) (. | default dict) | toYaml }}
+{{- end }}
+
+{{/* Directories on the nodes. */}}
+{{- define "bulkhead.host" -}}
+{{- $nodes := include "bulkhead.nodes" . | fromYaml }}
+{{- $usual := dict "cniConf" "/etc/cni/net.d" "cniBin" "/opt/cni/bin" "containerd" "/run/containerd" "containerdRoot" "/var/lib/containerd" "crio" (ternary "/run/crio" "" $nodes.crio) }}
 {{- $of := dict
   "k3s" (dict "cniConf" "/var/lib/rancher/k3s/agent/etc/cni/net.d" "cniBin" "/var/lib/rancher/k3s/data/cni" "containerd" "/run/k3s/containerd" "containerdRoot" "/var/lib/rancher/k3s/agent/containerd")
   "rke2" (dict "containerd" "/run/k3s/containerd" "containerdRoot" "/var/lib/rancher/rke2/agent/containerd")
@@ -76,18 +99,22 @@ imagePullSecrets:
   "microk8s" (dict "cniConf" "/var/snap/microk8s/current/args/cni-network" "cniBin" "/var/snap/microk8s/current/opt/cni/bin" "containerd" "/var/snap/microk8s/common/run" "containerdRoot" "/var/snap/microk8s/common/var/lib/containerd")
   "gke" (dict "cniBin" "/home/kubernetes/bin")
   "openshift" (dict "cniConf" "/etc/kubernetes/cni/net.d" "cniBin" "/var/lib/cni/bin" "crio" "/run/crio") }}
+{{- if $nodes.flannelDisabled }}{{/* K3s has its own CNI directories only for its embedded Flannel */}}
+{{- $_ := set $of "k3s" (omit $of.k3s "cniConf" "cniBin") }}
+{{- end }}
 {{- $said := dict }}
 {{- range $key, $folder := .Values.host }}{{ if $folder }}{{ $_ := set $said $key $folder }}{{ end }}{{ end }}
 {{- mergeOverwrite $usual (get $of (include "bulkhead.distribution" .) | default dict) $said | toYaml }}
 {{- end }}
 
-{{/* The daemon's configuration: what a cluster needs, and over it what the values say. */}}
+{{/* The daemon's configuration: defaults for a cluster, overridden by the values. */}}
 {{- define "bulkhead.config" -}}
 {{- $host := include "bulkhead.host" . | fromYaml }}
 {{- $metrics := printf "127.0.0.1:%v" .Values.metrics.port }}
 {{- if .Values.metrics.serviceMonitor }}{{ $metrics = printf ":%v" .Values.metrics.port }}{{ end }}
 {{- $cluster := dict "kubernetes" (dict "inCluster" true "daemonSet" (printf "%s/bulkhead" .Release.Namespace) "cniConfDir" $host.cniConf "cniBinDir" $host.cniBin)
   "defaultMode" "enforce" "namespaceModes" (dict "kube-system" "learn") "policyDir" "" "inventoryDir" "" "podman" "" "metrics" $metrics }}
+{{- with .Values.startupTaint }}{{ $_ := set $cluster.kubernetes "startupTaint" . }}{{ end }}
 {{- if (.Values.ui).secret }}{{ $_ := set $cluster "ui" (dict "listen" (printf ":%v" .Values.ui.port) "tls" "/etc/bulkhead-ui") }}{{ end }}
 {{- if (.Values.gossip).enabled }}{{ $_ := set $cluster "cluster" (dict "name" .Release.Name "keyFile" "/etc/bulkhead-gossip/cluster.keys" "bind" (printf "0.0.0.0:%v" .Values.gossip.port)) }}{{ end }}
 {{- mergeOverwrite $cluster (deepCopy .Values.config) | toYaml }}

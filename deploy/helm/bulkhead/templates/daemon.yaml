@@ -10,13 +10,18 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: bulkhead, app.kubernetes.io/component: daemon}
   updateStrategy:
+    {{- if eq ((.Values.updateStrategy).type | default "") "OnDelete" }}
+    type: OnDelete
+    {{- else }}
     type: RollingUpdate
-    rollingUpdate: {maxUnavailable: 1} # a bad configuration stops at the first node
+    rollingUpdate: {maxUnavailable: {{ ((.Values.updateStrategy).rollingUpdate).maxUnavailable | default 1 }}}
+    {{- end }}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: bulkhead, app.kubernetes.io/component: daemon}
+      labels: {{- merge (dict "app.kubernetes.io/name" "bulkhead" "app.kubernetes.io/component" "daemon") (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       annotations:
         checksum/config: {{ include "bulkhead.config" . | sha256sum }}
+        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
         {{- if $old }}
         container.apparmor.security.beta.kubernetes.io/bulkheadd: unconfined
         {{- end }}
@@ -32,6 +37,8 @@ spec:
         command: [bulkheadd, --config, /etc/bulkhead/bulkheadd.yaml]
         env:
         - {name: BULKHEAD_NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+        {{- with .Values.env }}{{ toYaml . | nindent 8 }}{{ end }}
+        terminationMessagePolicy: FallbackToLogsOnError
         ports:
         - {name: metrics, containerPort: {{ .Values.metrics.port }}, hostPort: {{ .Values.metrics.port }}}
         startupProbe: # taking over a full node may last
@@ -45,7 +52,7 @@ spec:
           failureThreshold: 6
         readinessProbe:
           httpGet: {host: 127.0.0.1, port: metrics, path: /readyz}
-          periodSeconds: 5
+          periodSeconds: 2
           timeoutSeconds: 5
         securityContext:
           runAsUser: 0
@@ -86,21 +93,26 @@ spec:
         - {name: crio-pods, mountPath: /run/containers/storage, readOnly: true, mountPropagation: HostToContainer} # their resolvers
         {{- end }}
         - {name: cni-cache, mountPath: /var/lib/cni, readOnly: true}
+        - {name: cni-conf, mountPath: {{ $host.cniConf }}, readOnly: true}
+        {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
       # Puts the plugin into the node's CNI chain once the daemon answers, and again whenever the main plugin
       # rewrites its configuration.
       - name: install
         image: {{ include "bulkhead.image" . }}
         imagePullPolicy: {{ .Values.image.pullPolicy }}
-        command: [bulkhead-cni, install, --watch, --root, /host, --conf-dir, {{ $host.cniConf }}, --bin-dir, {{ $host.cniBin }}, --failure-policy, {{ .Values.failurePolicy }}]
+        command: [bulkhead-cni, install, --watch, --root, /host, --conf-dir, {{ $host.cniConf }}, --bin-dir, {{ $host.cniBin }}, --failure-policy, {{ .Values.failurePolicy }}, --no-copy={{ .Values.noCNICopy | default false }}]
         securityContext:
-          runAsUser: 0 # the folders are root's
-          capabilities: {drop: [ALL]}
+          runAsUser: 0
+          capabilities:
+            drop: [ALL]
+            add:
+            - DAC_OVERRIDE # CNI directories of another user, as Kubespray creates them
+            - CHOWN        # preserving the owner of their files
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           seccompProfile: {type: RuntimeDefault}
           seLinuxOptions: {type: spc_t}
-        resources:
-          requests: {cpu: 1m, memory: 16Mi}
+        resources: {{- include "bulkhead.resources" .Values.install | nindent 10 }}
         volumeMounts:
         - {name: cni-conf, mountPath: /host{{ $host.cniConf }}}
         - {name: cni-bin, mountPath: /host{{ $host.cniBin }}}
@@ -110,11 +122,13 @@ spec:
         - {name: netns, mountPath: /host/run/netns, readOnly: true, mountPropagation: HostToContainer}
       volumes:
       {{- include "bulkhead.volumes" . | nindent 6 }}
+      {{- with .Values.extraVolumes }}{{ toYaml . | nindent 6 }}{{ end }}
       {{- with (.Values.ui).secret }}
       - {name: ui, secret: {secretName: {{ . }}}}
       {{- end }}
       {{- if (.Values.gossip).enabled }}
-      - {name: gossip, secret: {secretName: {{ .Values.gossip.secret | default "bulkhead-gossip" }}, defaultMode: 0400}}
+      # With items, the pod waits until the Secret has the key.
+      - {name: gossip, secret: {secretName: {{ .Values.gossip.secret | default "bulkhead-gossip" }}, defaultMode: 0400{{ if not .Values.gossip.secret }}, items: [{key: cluster.keys, path: cluster.keys}]{{ end }}}}
       {{- end }}
       - {name: sandboxes, hostPath: {path: {{ $host.containerdRoot }}/io.containerd.grpc.v1.cri/sandboxes, type: DirectoryOrCreate}}
       {{- if $host.crio }}

@@ -6,6 +6,8 @@ metadata:
   name: bulkhead-gossip
   namespace: {{ .Release.Namespace }}
   labels: {{- include "bulkhead.labels" . | nindent 4 }}
+{{- if not (include "bulkhead.nodesGenerateKey" .) }}
 data:
-  cluster.keys: {{ if $kept }}{{ index $kept.data "cluster.keys" }}{{ else }}{{ randBytes 32 | b64enc }}{{ end }}
+  cluster.keys: {{ dig "data" "cluster.keys" (randBytes 32 | b64enc) $kept }}
+{{- end }}
 {{- end }}

@@ -1,7 +1,7 @@
 {{- $host := include "bulkhead.host" . | fromYaml }}
-# The holder keeps the sockets to which the rules belong, so that nobody in a pod can change them while
-# bulkheadd is replaced. It has no reason to be replaced itself: an upgrade leaves its pods alone. So they are also where
-# a removal finds somebody on every node, whatever its daemon does.
+# The holder keeps the sockets that own the rules, so that no pod can change them while bulkheadd is replaced.
+# In an upgrade, the new pod copies the sockets before the old one stops. If the new pod cannot start, the old one
+# stays, so every node always has a pod that can clean it up.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -11,10 +11,16 @@ metadata:
 spec:
   selector:
     matchLabels: {app.kubernetes.io/name: bulkhead, app.kubernetes.io/component: holder}
-  updateStrategy: {type: OnDelete}
+  minReadySeconds: 5
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: {maxSurge: 25%, maxUnavailable: 0}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: bulkhead, app.kubernetes.io/component: holder}
+      labels: {{- merge (dict "app.kubernetes.io/name" "bulkhead" "app.kubernetes.io/component" "holder") (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
       {{- include "bulkhead.pod" . | nindent 6 }}
       serviceAccountName: bulkhead-holder
@@ -23,35 +29,36 @@ spec:
       - name: holder
         image: {{ include "bulkhead.image" . }}
         imagePullPolicy: {{ .Values.image.pullPolicy }}
-        command: [bulkheadd, holder, --socket, /run/bulkhead-holder/holder.sock]
+        command: [bulkheadd, holder, --take-over, --socket, /run/bulkhead-holder/holder.sock]
         securityContext:
           runAsUser: 0 # its socket is for root alone
           capabilities: {drop: [ALL]}
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           seccompProfile: {type: RuntimeDefault}
-        resources:
-          requests: {cpu: 1m, memory: 16Mi}
+          seLinuxOptions: {type: spc_t} # container_t may not create a socket in the host's /run
+        resources: {{- include "bulkhead.resources" .Values.holder | nindent 10 }}
         volumeMounts:
         - {name: holder, mountPath: /run/bulkhead-holder}
       # Takes everything off the node when both are deleted: the DaemonSet bulkhead, and this pod.
       - name: cleanup
         image: {{ include "bulkhead.image" . }}
         imagePullPolicy: {{ .Values.image.pullPolicy }}
-        command: [bulkheadd, cleanup, --config, /etc/bulkhead/bulkheadd.yaml]
+        command: [bulkheadd, cleanup, --config, /etc/bulkhead/bulkheadd.yaml{{ if include "bulkhead.nodesGenerateKey" . }}, --gossip-secret, bulkhead-gossip{{ end }}]
         securityContext:
           runAsUser: 0
           capabilities:
             drop: [ALL]
             add:
-            - NET_ADMIN # removing nftables rules
-            - SYS_ADMIN # entering the pods' network namespaces
+            - NET_ADMIN    # removing nftables rules
+            - SYS_ADMIN    # entering the pods' network namespaces
+            - DAC_OVERRIDE # CNI directories of another user, as Kubespray creates them
+            - CHOWN        # preserving the owner of their files
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           seccompProfile: {type: RuntimeDefault}
           seLinuxOptions: {type: spc_t}
-        resources:
-          requests: {cpu: 1m, memory: 16Mi}
+        resources: {{- include "bulkhead.resources" .Values.cleanup | nindent 10 }}
         volumeMounts:
         - {name: config, mountPath: /etc/bulkhead, readOnly: true}
         - {name: run, mountPath: /run/bulkhead}

@@ -16,7 +16,7 @@ kind: ServiceMonitor
 metadata:
   name: bulkhead
   namespace: {{ .Release.Namespace }}
-  labels: {{- include "bulkhead.labels" . | nindent 4 }}
+  labels: {{- merge (include "bulkhead.labels" . | fromYaml) (.Values.metrics.labels | default dict) | toYaml | nindent 4 }}
 spec:
   selector:
     matchLabels: {app.kubernetes.io/name: bulkhead}

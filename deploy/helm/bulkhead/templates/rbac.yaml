@@ -11,24 +11,38 @@ metadata:
   name: bulkhead
   labels: {{- include "bulkhead.labels" . | nindent 4 }}
 rules:
-# Who has which address and which labels.
+# Addresses and labels.
 - apiGroups: [""]
   resources: [pods, namespaces, nodes, services]
   verbs: [get, list, watch]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [get, list, watch]
-# What they may do.
+# Policies.
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
   verbs: [get, list, watch]
 - apiGroups: [policy.networking.k8s.io]
-  resources: [clusternetworkpolicies]
+  resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]
   verbs: [get, list, watch]
 - apiGroups: [bulkhead.dev]
   resources: [policies]
   verbs: [get, list, watch]
-# What became of it, said where people look.
+# Waiting for a policy kind that is not defined yet.
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  resourceNames:
+  - policies.bulkhead.dev
+  - clusternetworkpolicies.policy.networking.k8s.io
+  - adminnetworkpolicies.policy.networking.k8s.io
+  - baselineadminnetworkpolicies.policy.networking.k8s.io
+  verbs: [watch]
+# The time of the installation: pods created after it always get rules.
+- apiGroups: [apps]
+  resources: [daemonsets]
+  resourceNames: [bulkhead]
+  verbs: [get]
+# Reporting.
 - apiGroups: [bulkhead.dev]
   resources: [policies/status]
   verbs: [patch]
@@ -67,6 +81,12 @@ rules:
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get]
+{{- if include "bulkhead.nodesGenerateKey" . }}
+- apiGroups: [""]
+  resources: [secrets]
+  resourceNames: [bulkhead-gossip]
+  verbs: [watch, patch]
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

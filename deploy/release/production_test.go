@@ -1,0 +1,111 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"helm.sh/helm/v3/pkg/chart"
+	"helm.sh/helm/v3/pkg/chart/loader"
+	"helm.sh/helm/v3/pkg/chartutil"
+	"helm.sh/helm/v3/pkg/engine"
+	"k8s.io/client-go/rest"
+)
+
+func loadChart(t *testing.T) *chart.Chart {
+	t.Helper()
+	c, err := loader.LoadDir(chartDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func renderYAML(t *testing.T, yaml string) string {
+	t.Helper()
+	values, err := chartutil.ReadValues([]byte(yaml))
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := render(loadChart(t), values, kubeVersion)
+	if err != nil {
+		t.Fatalf("%s: %v", yaml, err)
+	}
+	return text
+}
+
+func TestProductionValues(t *testing.T) {
+	for _, tt := range []struct {
+		values, want string
+		count        int
+	}{
+		{"enabled: true", "seLinuxOptions: {type: spc_t}", 4}, // every container
+		{"", "OnDelete", 0}, // Helm 4 would wait forever
+		{"", "resources: [nodes]", 0},
+		{"", "rbac.authorization.k8s.io/aggregate-to-", 2},
+		{"startupTaint: example.com/wait\ntolerations: []", "- key: example.com/wait", 2},
+		{"extraVolumes: [{name: sinks, secret: {secretName: s}}]\nextraVolumeMounts: [{name: sinks, mountPath: /s}]", "name: sinks", 2},
+		{"env: [{name: HTTPS_PROXY, value: p}]", "\n        - name: HTTPS_PROXY", 1},
+		{"updateStrategy: {rollingUpdate: {maxUnavailable: 10%}}", "maxUnavailable: 10%", 1},
+		{"affinity: {nodeAffinity: {}}", "nodeAffinity", 2},
+		{"podLabels: {team: a}\npodAnnotations: {team: a}", "\n        team: a", 4},
+		{"podLabels: {app.kubernetes.io/name: other}", "name: other", 0}, // the selector needs ours
+		{"metrics: {serviceMonitor: true, labels: {release: stack}}", "release: stack", 1},
+		{"install: &r {resources: {limits: {memory: 77Mi}}}\nholder: *r\ncleanup: *r", "memory: 77Mi", 3},
+		{"noCNICopy: true", "--no-copy=true", 1},
+	} {
+		if got := strings.Count(renderYAML(t, tt.values), tt.want); got != tt.count {
+			t.Errorf("with %q: %q occurs %d times, want %d", tt.values, tt.want, got, tt.count)
+		}
+	}
+}
+
+func TestRenderingIsDeterministic(t *testing.T) {
+	if first, second := renderYAML(t, ""), renderYAML(t, ""); first != second {
+		t.Error("two renderings without a cluster differ")
+	}
+}
+
+// TestLookups renders against an API server that has a K3s node and a gossip key.
+func TestLookups(t *testing.T) {
+	for args, confDir := range map[string]string{
+		`["server"]`:                            "/var/lib/rancher/k3s/agent/etc/cni/net.d",
+		`["server","--flannel-backend","none"]`: "/etc/cni/net.d",
+	} {
+		var lists atomic.Int32
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			switch r.URL.Path {
+			case "/api/v1":
+				fmt.Fprint(w, `{"resources":[{"name":"nodes","kind":"Node"},{"name":"secrets","kind":"Secret","namespaced":true}]}`)
+			case "/api/v1/nodes":
+				lists.Add(1)
+				fmt.Fprintf(w, `{"apiVersion":"v1","kind":"NodeList","items":[{"metadata":{"annotations":{"k3s.io/node-args":%q}},
+					"status":{"nodeInfo":{"kubeletVersion":"v1.33.1+k3s1","containerRuntimeVersion":"containerd://2"}}}]}`, args)
+			default:
+				fmt.Fprint(w, `{"apiVersion":"v1","kind":"Secret","data":{"cluster.keys":"a2VwdA=="}}`)
+			}
+		}))
+		defer server.Close()
+		c := loadChart(t)
+		values, err := chartutil.ToRenderValues(c, nil, chartutil.ReleaseOptions{Name: "bulkhead", Namespace: Namespace}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files, err := engine.RenderWithClient(c, values, &rest.Config{Host: server.URL})
+		if err != nil || lists.Load() != 1 {
+			t.Fatalf("nodes were listed %d times, want once: %v", lists.Load(), err)
+		}
+		text := strings.Join(slices.Collect(maps.Values(files)), "")
+		for _, want := range []string{"--conf-dir, " + confDir + ",", "path: /run/k3s/containerd,", "cluster.keys: a2VwdA=="} {
+			if !strings.Contains(text, want) {
+				t.Errorf("K3s with %s: no %q in the manifests", args, want)
+			}
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package chain
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"testing/synctest"
+
+	"github.com/bulkhead-firewall/bulkhead/runtimes"
+)
+
+func TestCheck(t *testing.T) {
+	const (
+		plain   = `{"cniVersion":"1.0.0","name":"pods","plugins":[{"type":"ptp"}]}`
+		chained = `{"cniVersion":"1.0.0","name":"pods","plugins":[{"type":"ptp"},{"type":"bulkhead-cni"}]}`
+	)
+	for _, tt := range []struct{ name, list, runtimeDir, loaded, want string }{
+		{"chained file", chained, "", "", ""},
+		{"unchained file", plain, "", "", "10.conflist does not list it; installer: permission denied"},
+		{"broken file", "{", "", "", "10.conflist:1:1"},
+		{"no file", "", "", "", "no network is configured"},
+		{"loaded", chained, "/", "ptp bulkhead-cni", ""},
+		{"not loaded yet", chained, "/", "ptp", "the runtime calls only ptp"},
+		{"wrong directory", chained, "/other", "cilium-cni", "/other, not "},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			dir := t.TempDir()
+			files := fstest.MapFS{"cni/record.json": {Data: []byte(`{"error":"permission denied"}`)}}
+			if tt.list != "" {
+				files["10.conflist"] = &fstest.MapFile{Data: []byte(tt.list)}
+			}
+			if err := os.CopyFS(dir, files); err != nil {
+				t.Fatal(err)
+			}
+			n := Node{StateDir: dir, ConfDir: dir, Loaded: func(context.Context) *runtimes.LoadedCNI {
+				if tt.runtimeDir == "" {
+					return nil
+				}
+				return &runtimes.LoadedCNI{Dir: dir + tt.runtimeDir, Plugins: strings.Fields(tt.loaded)}
+			}}
+			if got := n.check(t.Context()); !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
+				t.Errorf("got %q, want %q", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestMonitor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		// One character per check: an installation, a rewrite that is repaired, and a lasting failure.
+		script := "--+" + "-+" + strings.Repeat("-", 30) + "+"
+		var got []string
+		m := Monitor{
+			Changed: func(problem string) {
+				got = append(got, map[bool]string{true: "chained", false: "unchained"}[problem == ""])
+			},
+			Persists: func(string) { got = append(got, "persists") },
+		}
+		m.Node = Node{StateDir: t.TempDir(), ConfDir: "/net.d", Loaded: func(context.Context) *runtimes.LoadedCNI {
+			loaded := &runtimes.LoadedCNI{Dir: "/net.d"}
+			if script == "" {
+				cancel()
+				return loaded
+			}
+			if script[0] == '+' {
+				loaded.Plugins = []string{"bulkhead-cni"}
+			}
+			script = script[1:]
+			return loaded
+		}}
+		if m.Problem() == "" {
+			t.Error("the node counts as chained before the first check")
+		}
+		_ = m.Run(ctx)
+		if want := []string{"unchained", "chained", "unchained", "persists", "chained"}; !slices.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	})
+}

@@ -1,0 +1,68 @@
+// Package chain monitors whether the node's container runtime calls the CNI plugin for new containers.
+package chain
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/cni/install"
+	"github.com/bulkhead-firewall/bulkhead/runtimes"
+)
+
+// Node describes where the plugin is expected.
+type Node struct {
+	StateDir string
+	// ConfDir is the directory whose pod network must be chained. If it is empty, only the networks that the
+	// installer has chained before are checked: a host may have no CNI at all.
+	ConfDir string
+	Loaded  func(context.Context) *runtimes.LoadedCNI
+}
+
+// check returns why new containers start without rules, or "" if they get them.
+func (n Node) check(ctx context.Context) string {
+	var problem string
+	if n.ConfDir == "" {
+		problem = strings.Join(install.Gaps(n.StateDir), "; ")
+	} else if cause := n.checkPodNetwork(ctx); cause != "" {
+		problem = "bulkhead-cni is not chained, so new pods start without rules: " + cause
+	}
+	if problem == "" {
+		return ""
+	}
+	if failure := install.ReadRecord(n.StateDir).Error; failure != "" {
+		problem += "; installer: " + failure
+	}
+	return problem
+}
+
+// checkPodNetwork prefers what the runtime has loaded to what the files contain.
+func (n Node) checkPodNetwork(ctx context.Context) string {
+	loaded := n.Loaded(ctx)
+	switch {
+	case loaded == nil:
+		return n.checkFiles(ctx)
+	case slices.Contains(loaded.Plugins, "bulkhead-cni"):
+		return ""
+	case filepath.Clean(loaded.Dir) != filepath.Clean(n.ConfDir):
+		return fmt.Sprintf("the runtime reads %s, not %s; check the chart values host.cniConf and host.cniBin", loaded.Dir, n.ConfDir)
+	case len(loaded.Plugins) == 0:
+		return "the runtime has loaded no network from " + loaded.Dir
+	}
+	return "the runtime calls only " + strings.Join(loaded.Plugins, ", ")
+}
+
+func (n Node) checkFiles(ctx context.Context) string {
+	chains, err := install.Chains(ctx, n.ConfDir)
+	switch {
+	case len(chains) == 0 && err != nil:
+		return err.Error()
+	case len(chains) == 0:
+		return "no network is configured in " + n.ConfDir + "; check the main CNI plugin and the chart value host.cniConf"
+	case !chains[0].Ours:
+		return chains[0].File + " does not list it"
+	}
+	return ""
+}

@@ -1,0 +1,70 @@
+package chain
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+)
+
+const (
+	checkEvery   = 10 * time.Second // while the plugin is chained
+	recheckEvery = time.Second      // while it is not
+	// persistAfter exceeds the time that a normal installation takes.
+	persistAfter = 10 * time.Second
+	remindEvery  = 10 * time.Minute
+)
+
+// Monitor checks a node periodically. Set its fields before calling Run.
+type Monitor struct {
+	Node
+	Changed  func(problem string) // receives the first result and each different one; "" means chained
+	Persists func(problem string) // is called for a problem that does not resolve itself, and again as a reminder
+
+	problem atomic.Pointer[string]
+}
+
+// Problem returns why new containers start without rules, or "" if they get them.
+func (m *Monitor) Problem() string {
+	if p := m.problem.Load(); p != nil {
+		return *p
+	}
+	if m.ConfDir == "" {
+		return ""
+	}
+	return "the CNI chain has not been checked yet"
+}
+
+// Run checks the node until ctx ends. A chained node must fail two checks in a row, because the installer repairs a
+// rewritten list within milliseconds.
+func (m *Monitor) Run(ctx context.Context) error {
+	var remind time.Time
+	for previous := ""; ; {
+		problem := m.check(ctx)
+		if ctx.Err() != nil {
+			return nil
+		}
+		began := problem != "" && previous == ""
+		if began {
+			remind = time.Now().Add(persistAfter)
+		}
+		if last := m.problem.Load(); last == nil || *last != problem && !began {
+			m.problem.Store(&problem)
+			m.Changed(problem)
+		}
+		if problem != "" && time.Now().After(remind) {
+			remind = time.Now().Add(remindEvery)
+			m.Persists(problem)
+		}
+		interval := checkEvery
+		if previous = problem; problem != "" {
+			interval = recheckEvery
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-aligned.Tick(interval):
+		}
+	}
+}
