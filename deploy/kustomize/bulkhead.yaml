@@ -73,11 +73,11 @@ spec:
       jsonPath: .spec.mode
       name: Mode
       type: string
-    - description: the lower is asked first
+    - description: lower numbers are evaluated first
       jsonPath: .spec.priority
       name: Priority
       type: integer
-    - description: whether the policy could be read
+    - description: whether the object is valid
       jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
       type: string
@@ -145,15 +145,17 @@ spec:
                             pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                             x-kubernetes-int-or-string: true
                           protocol:
-                            description: 'TCP, UDP, SCTP, ICMP or ICMPv6. Not given:
+                            anyOf:
+                            - type: integer
+                            - type: string
+                            description: 'TCP, UDP, SCTP, ICMP, ICMPv6, or a protocol
+                              without ports by name (GRE, ESP, ...) or number. Default:
                               TCP.'
-                            enum:
-                            - TCP
-                            - UDP
-                            - SCTP
-                            - ICMP
-                            - ICMPv6
-                            type: string
+                            maxLength: 15
+                            maximum: 255
+                            minimum: 1
+                            pattern: ^(ICMP|IGMP|IPIP|TCP|UDP|GRE|ESP|AH|ICMPv6|OSPF|PIM|VRRP|L2TP|SCTP|UDPLite)$
+                            x-kubernetes-int-or-string: true
                         type: object
                         x-kubernetes-validations:
                         - message: endPort needs a number in port that is not above
@@ -163,8 +165,8 @@ spec:
                         - message: port is 1 to 65535; the type of ICMP and ICMPv6
                             is 0 to 255
                           rule: '!has(self.port) || type(self.port) != int || (has(self.protocol)
-                            && self.protocol.startsWith(''ICMP'') ? self.port <= 255
-                            : self.port >= 1)'
+                            && (type(self.protocol) == int || self.protocol.startsWith(''ICMP''))
+                            ? self.port <= 255 : self.port >= 1)'
                       maxItems: 500
                       type: array
                     reason:
@@ -186,12 +188,27 @@ spec:
                       items:
                         description: 'One kind of other end: podSelector and namespaceSelector,
                           alone or together, or one of the others.'
+                        not:
+                          anyOf:
+                          - required:
+                            - sameNamespace
+                            - namespaceSelector
+                          - not:
+                              anyOf:
+                              - required:
+                                - ipBlock
+                              - required:
+                                - addressGroup
+                            required:
+                            - external
                         oneOf:
                         - anyOf:
                           - required:
                             - podSelector
                           - required:
                             - namespaceSelector
+                          - required:
+                            - sameNamespace
                         - required:
                           - ipBlock
                         - required:
@@ -199,14 +216,38 @@ spec:
                         - required:
                           - service
                         - required:
+                          - nodes
+                        - required:
+                          - remoteNodes
+                        - required:
+                          - apiServer
+                        - required:
+                          - addressGroup
+                        - required:
                           - dnsName
                         properties:
-                          dnsName:
-                            description: A DNS name, or *. and a name for everything
-                              below it. Its addresses are those that the workload's
-                              own resolvers answered with.
-                            pattern: ^(\*\.)?([a-zA-Z0-9]([-a-zA-Z0-9_]*[a-zA-Z0-9])?\.)+[a-zA-Z0-9]([-a-zA-Z0-9_]*[a-zA-Z0-9])?\.?$
+                          addressGroup:
+                            description: The name of an AddressGroup.
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                             type: string
+                          apiServer:
+                            description: The hosts of the Kubernetes API server. In
+                              egress rules, name the port that it listens on, usually
+                              6443.
+                            enum:
+                            - true
+                            type: boolean
+                          dnsName:
+                            description: A DNS name. A leading *. matches one or more
+                              labels; elsewhere * and ? match within one label, so
+                              ?*. matches exactly one. Its addresses are those that
+                              the workload's own resolvers answered with.
+                            pattern: ^([a-zA-Z0-9*?]([-a-zA-Z0-9_*?]*[a-zA-Z0-9*?])?\.)+[a-zA-Z0-9*?]([-a-zA-Z0-9_*?]*[a-zA-Z0-9*?])?\.?$
+                            type: string
+                          external:
+                            description: 'With ipBlock or addressGroup: do not match
+                              the addresses of pods and nodes.'
+                            type: boolean
                           ipBlock:
                             description: A block of addresses without some blocks
                               in it. It admits workloads with such addresses too.
@@ -286,6 +327,59 @@ spec:
                               metadata, or one of the daemon''s configuration.'
                             pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                             type: string
+                          nodes:
+                            description: Nodes by their labels, including pods on
+                              their host network. {} selects all.
+                            properties:
+                              matchExpressions:
+                                description: matchExpressions is a list of label selector
+                                  requirements. The requirements are ANDed.
+                                items:
+                                  properties:
+                                    key:
+                                      description: key is the label key that the selector
+                                        applies to.
+                                      type: string
+                                    operator:
+                                      description: operator represents a key's relationship
+                                        to a set of values. Valid operators are In,
+                                        NotIn, Exists and DoesNotExist.
+                                      enum:
+                                      - In
+                                      - NotIn
+                                      - Exists
+                                      - DoesNotExist
+                                      type: string
+                                    values:
+                                      description: values is an array of string values.
+                                        If the operator is In or NotIn, the values
+                                        array must be non-empty. If the operator is
+                                        Exists or DoesNotExist, the values array must
+                                        be empty. This array is replaced during a
+                                        strategic merge patch.
+                                      items:
+                                        type: string
+                                      type: array
+                                  required:
+                                  - key
+                                  - operator
+                                  type: object
+                                  x-kubernetes-validations:
+                                  - message: In and NotIn need values, Exists and
+                                      DoesNotExist have none
+                                    rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                      && size(self.values) > 0)
+                                type: array
+                              matchLabels:
+                                additionalProperties:
+                                  type: string
+                                description: matchLabels is a map of {key,value} pairs.
+                                  A single {key,value} in the matchLabels map is equivalent
+                                  to an element of matchExpressions, whose key field
+                                  is "key", the operator is "In", and the values array
+                                  contains only "value". The requirements are ANDed.
+                                type: object
+                            type: object
                           podSelector:
                             description: Workloads by their labels; without namespaceSelector
                               those of the policy's namespace. {} is all.
@@ -339,8 +433,68 @@ spec:
                                   contains only "value". The requirements are ANDed.
                                 type: object
                             type: object
+                          remoteNodes:
+                            description: Like nodes, but without the node that the
+                              selected workload runs on.
+                            properties:
+                              matchExpressions:
+                                description: matchExpressions is a list of label selector
+                                  requirements. The requirements are ANDed.
+                                items:
+                                  properties:
+                                    key:
+                                      description: key is the label key that the selector
+                                        applies to.
+                                      type: string
+                                    operator:
+                                      description: operator represents a key's relationship
+                                        to a set of values. Valid operators are In,
+                                        NotIn, Exists and DoesNotExist.
+                                      enum:
+                                      - In
+                                      - NotIn
+                                      - Exists
+                                      - DoesNotExist
+                                      type: string
+                                    values:
+                                      description: values is an array of string values.
+                                        If the operator is In or NotIn, the values
+                                        array must be non-empty. If the operator is
+                                        Exists or DoesNotExist, the values array must
+                                        be empty. This array is replaced during a
+                                        strategic merge patch.
+                                      items:
+                                        type: string
+                                      type: array
+                                  required:
+                                  - key
+                                  - operator
+                                  type: object
+                                  x-kubernetes-validations:
+                                  - message: In and NotIn need values, Exists and
+                                      DoesNotExist have none
+                                    rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                      && size(self.values) > 0)
+                                type: array
+                              matchLabels:
+                                additionalProperties:
+                                  type: string
+                                description: matchLabels is a map of {key,value} pairs.
+                                  A single {key,value} in the matchLabels map is equivalent
+                                  to an element of matchExpressions, whose key field
+                                  is "key", the operator is "In", and the values array
+                                  contains only "value". The requirements are ANDed.
+                                type: object
+                            type: object
+                          sameNamespace:
+                            description: Workloads in the same namespace as the selected
+                              workload; podSelector narrows them.
+                            enum:
+                            - true
+                            type: boolean
                           service:
-                            description: The workloads behind a Service.
+                            description: The workloads behind a Service, or the endpoints
+                              of a Service without a selector.
                             properties:
                               name:
                                 description: of the Service
@@ -379,19 +533,57 @@ spec:
                       items:
                         description: 'One kind of other end: podSelector and namespaceSelector,
                           alone or together, or one of the others.'
+                        not:
+                          anyOf:
+                          - required:
+                            - sameNamespace
+                            - namespaceSelector
+                          - not:
+                              anyOf:
+                              - required:
+                                - ipBlock
+                              - required:
+                                - addressGroup
+                            required:
+                            - external
                         oneOf:
                         - anyOf:
                           - required:
                             - podSelector
                           - required:
                             - namespaceSelector
+                          - required:
+                            - sameNamespace
                         - required:
                           - ipBlock
                         - required:
                           - network
                         - required:
                           - service
+                        - required:
+                          - nodes
+                        - required:
+                          - remoteNodes
+                        - required:
+                          - apiServer
+                        - required:
+                          - addressGroup
                         properties:
+                          addressGroup:
+                            description: The name of an AddressGroup.
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                            type: string
+                          apiServer:
+                            description: The hosts of the Kubernetes API server. In
+                              egress rules, name the port that it listens on, usually
+                              6443.
+                            enum:
+                            - true
+                            type: boolean
+                          external:
+                            description: 'With ipBlock or addressGroup: do not match
+                              the addresses of pods and nodes.'
+                            type: boolean
                           ipBlock:
                             description: A block of addresses without some blocks
                               in it. It admits workloads with such addresses too.
@@ -471,6 +663,59 @@ spec:
                               metadata, or one of the daemon''s configuration.'
                             pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                             type: string
+                          nodes:
+                            description: Nodes by their labels, including pods on
+                              their host network. {} selects all.
+                            properties:
+                              matchExpressions:
+                                description: matchExpressions is a list of label selector
+                                  requirements. The requirements are ANDed.
+                                items:
+                                  properties:
+                                    key:
+                                      description: key is the label key that the selector
+                                        applies to.
+                                      type: string
+                                    operator:
+                                      description: operator represents a key's relationship
+                                        to a set of values. Valid operators are In,
+                                        NotIn, Exists and DoesNotExist.
+                                      enum:
+                                      - In
+                                      - NotIn
+                                      - Exists
+                                      - DoesNotExist
+                                      type: string
+                                    values:
+                                      description: values is an array of string values.
+                                        If the operator is In or NotIn, the values
+                                        array must be non-empty. If the operator is
+                                        Exists or DoesNotExist, the values array must
+                                        be empty. This array is replaced during a
+                                        strategic merge patch.
+                                      items:
+                                        type: string
+                                      type: array
+                                  required:
+                                  - key
+                                  - operator
+                                  type: object
+                                  x-kubernetes-validations:
+                                  - message: In and NotIn need values, Exists and
+                                      DoesNotExist have none
+                                    rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                      && size(self.values) > 0)
+                                type: array
+                              matchLabels:
+                                additionalProperties:
+                                  type: string
+                                description: matchLabels is a map of {key,value} pairs.
+                                  A single {key,value} in the matchLabels map is equivalent
+                                  to an element of matchExpressions, whose key field
+                                  is "key", the operator is "In", and the values array
+                                  contains only "value". The requirements are ANDed.
+                                type: object
+                            type: object
                           podSelector:
                             description: Workloads by their labels; without namespaceSelector
                               those of the policy's namespace. {} is all.
@@ -524,8 +769,68 @@ spec:
                                   contains only "value". The requirements are ANDed.
                                 type: object
                             type: object
+                          remoteNodes:
+                            description: Like nodes, but without the node that the
+                              selected workload runs on.
+                            properties:
+                              matchExpressions:
+                                description: matchExpressions is a list of label selector
+                                  requirements. The requirements are ANDed.
+                                items:
+                                  properties:
+                                    key:
+                                      description: key is the label key that the selector
+                                        applies to.
+                                      type: string
+                                    operator:
+                                      description: operator represents a key's relationship
+                                        to a set of values. Valid operators are In,
+                                        NotIn, Exists and DoesNotExist.
+                                      enum:
+                                      - In
+                                      - NotIn
+                                      - Exists
+                                      - DoesNotExist
+                                      type: string
+                                    values:
+                                      description: values is an array of string values.
+                                        If the operator is In or NotIn, the values
+                                        array must be non-empty. If the operator is
+                                        Exists or DoesNotExist, the values array must
+                                        be empty. This array is replaced during a
+                                        strategic merge patch.
+                                      items:
+                                        type: string
+                                      type: array
+                                  required:
+                                  - key
+                                  - operator
+                                  type: object
+                                  x-kubernetes-validations:
+                                  - message: In and NotIn need values, Exists and
+                                      DoesNotExist have none
+                                    rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                      && size(self.values) > 0)
+                                type: array
+                              matchLabels:
+                                additionalProperties:
+                                  type: string
+                                description: matchLabels is a map of {key,value} pairs.
+                                  A single {key,value} in the matchLabels map is equivalent
+                                  to an element of matchExpressions, whose key field
+                                  is "key", the operator is "In", and the values array
+                                  contains only "value". The requirements are ANDed.
+                                type: object
+                            type: object
+                          sameNamespace:
+                            description: Workloads in the same namespace as the selected
+                              workload; podSelector narrows them.
+                            enum:
+                            - true
+                            type: boolean
                           service:
-                            description: The workloads behind a Service.
+                            description: The workloads behind a Service, or the endpoints
+                              of a Service without a selector.
                             properties:
                               name:
                                 description: of the Service
@@ -570,15 +875,17 @@ spec:
                             pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                             x-kubernetes-int-or-string: true
                           protocol:
-                            description: 'TCP, UDP, SCTP, ICMP or ICMPv6. Not given:
+                            anyOf:
+                            - type: integer
+                            - type: string
+                            description: 'TCP, UDP, SCTP, ICMP, ICMPv6, or a protocol
+                              without ports by name (GRE, ESP, ...) or number. Default:
                               TCP.'
-                            enum:
-                            - TCP
-                            - UDP
-                            - SCTP
-                            - ICMP
-                            - ICMPv6
-                            type: string
+                            maxLength: 15
+                            maximum: 255
+                            minimum: 1
+                            pattern: ^(ICMP|IGMP|IPIP|TCP|UDP|GRE|ESP|AH|ICMPv6|OSPF|PIM|VRRP|L2TP|SCTP|UDPLite)$
+                            x-kubernetes-int-or-string: true
                         type: object
                         x-kubernetes-validations:
                         - message: endPort needs a number in port that is not above
@@ -588,8 +895,8 @@ spec:
                         - message: port is 1 to 65535; the type of ICMP and ICMPv6
                             is 0 to 255
                           rule: '!has(self.port) || type(self.port) != int || (has(self.protocol)
-                            && self.protocol.startsWith(''ICMP'') ? self.port <= 255
-                            : self.port >= 1)'
+                            && (type(self.protocol) == int || self.protocol.startsWith(''ICMP''))
+                            ? self.port <= 255 : self.port >= 1)'
                       maxItems: 500
                       type: array
                     reason:
@@ -608,6 +915,10 @@ spec:
                   type: object
                 maxItems: 1000
                 type: array
+              isolate:
+                description: 'If false, the rules apply but the policy denies nothing
+                  by default. Cannot be combined with policyTypes. Default: true.'
+                type: boolean
               mode:
                 description: 'enforce: active. shadow: denies nothing, and tells what
                   it would deny. Not given: enforce.'
