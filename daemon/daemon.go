@@ -48,6 +48,9 @@ func (d *Daemon) Run(ctx context.Context) (err error) {
 		return err
 	}
 	defer socket.Close()
+	if err := n.Dataplane.CheckKernel(); err != nil {
+		return err
+	}
 	recovery, err := store.Recover(n.Store, d.cfg.StateDir, time.Now(), d.log)
 	if err != nil {
 		return err

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/kmod"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
@@ -66,6 +67,9 @@ func newNode(t *testing.T) *node { return newNodeAt(t, 0) }
 func newNodeAt(t *testing.T, block byte) *node {
 	t.Helper()
 	roottest.Need(t)
+	if err := kmod.LoadBridgeNetfilter(); err != nil {
+		t.Fatal(err)
+	}
 	nodes.Lock()
 	nodes.n++
 	name := fmt.Sprintf("bhd%d-%d", os.Getpid(), nodes.n)

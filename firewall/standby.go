@@ -37,14 +37,14 @@ const (
 	standbyCurrent // the copies match the originals and receive every change
 )
 
-// enforcesPolicy reports whether the spec's policy drops any traffic.
-func (spec Spec) enforcesPolicy() bool {
+// Enforces reports whether the spec's policy drops any traffic.
+func (spec Spec) Enforces() bool {
 	return spec.Mode == policy.Enforce && (spec.judges(policy.Ingress) || spec.judges(policy.Egress))
 }
 
 // prepare copies the active rules before they begin to enforce, so that the copies miss no request.
 func (s *standby) prepare(active, next *Ruleset) {
-	if s != nil && s.state == standbyAbsent && next.spec.enforcesPolicy() {
+	if s != nil && s.state == standbyAbsent && next.spec.Enforces() {
 		s.become(standbyCurrent, active.Tables)
 	}
 }
@@ -53,7 +53,7 @@ func (s *standby) prepare(active, next *Ruleset) {
 func (s *standby) sync(active *Ruleset) {
 	switch {
 	case s == nil:
-	case active.spec.enforcesPolicy():
+	case active.spec.Enforces():
 		s.become(standbyCurrent, active.Tables)
 	default:
 		s.become(standbyAbsent, nil)

@@ -84,6 +84,9 @@ func (a *app) run(cmd *cobra.Command, c *change) error {
 	if err == nil {
 		err = a.waited(r)
 	}
+	if err == nil {
+		err = a.reportFailedWorkloads(cmd.Context())
+	}
 	return err
 }
 

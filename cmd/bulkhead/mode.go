@@ -136,7 +136,7 @@ func (a *app) setMode(cmd *cobra.Command, want api.ServiceMode, yes bool) error 
 	if err != nil {
 		return err
 	}
-	return a.Print(is, func() error {
+	err = a.Print(is, func() error {
 		name := is.Service
 		if name == "*" {
 			name = "all services"
@@ -147,4 +147,8 @@ func (a *app) setMode(cmd *cobra.Command, want api.ServiceMode, yes bool) error 
 		_, err := fmt.Fprintf(a.Out, "%s: %s, active in %s\n", name, a.Colorize(is.Mode), cli.Plural(is.Workloads, "workload", "workloads"))
 		return err
 	})
+	if err != nil {
+		return err
+	}
+	return a.reportFailedWorkloads(cmd.Context())
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/cni"
 )
 
@@ -53,6 +54,9 @@ func (o Options) hook(ctx context.Context, h host) (changed int, err error) {
 
 // InstallHook has Podman call program for the containers that it starts from now on: this one, if none is named.
 func InstallHook(out io.Writer, dir, program string, c *cni.Config) (err error) {
+	if reason := (&api.DialError{Socket: c.Socket}).Unsupported(); reason != "" {
+		return fmt.Errorf("the hook was not installed because %s", reason)
+	}
 	if program == "" {
 		if program, err = os.Executable(); err != nil {
 			return err

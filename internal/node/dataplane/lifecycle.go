@@ -152,18 +152,14 @@ func (dp *Manager) startWorkload(record store.Workload) *Workload {
 
 // routineSweep removes leftovers until ctx ends.
 func (dp *Manager) routineSweep(ctx context.Context) error {
-	tick, holder := aligned.Tick(sweepEvery), aligned.Tick(holderEvery)
+	defer dp.writeHeartbeat()
+	tick := aligned.Tick(sweepEvery)
 	var freed time.Time
 	for {
+		dp.writeHeartbeat()
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-holder:
-			holder = aligned.Tick(holderEvery)
-			if dp.holder.away.Load() {
-				dp.sweepHolder(ctx)
-			}
-			continue
 		case <-tick:
 			tick = aligned.Tick(sweepEvery)
 			if time.Since(freed) >= inspectEvery { // a start needs several times what is held afterwards

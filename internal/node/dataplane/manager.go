@@ -56,6 +56,8 @@ type Manager struct {
 	masquerade *firewall.Masquerade
 	hostGuards *firewall.Guards
 
+	lastHeartbeat time.Time // of the previous daemon; set by Open
+
 	attaching sync.Mutex // held while a workload is added, updated or removed
 
 	nodeAddrsMu sync.Mutex   // orders updates of the node addresses in the index
@@ -148,7 +150,7 @@ func (dp *Manager) Open(policiesLost bool) (_ func(), err error) {
 			release()
 		}
 	}()
-	dp.lost = policiesLost
+	dp.lost, dp.lastHeartbeat = policiesLost, dp.readHeartbeat()
 	if dp.logs, err = firewall.NewReaders(); err != nil {
 		return nil, err
 	}
@@ -179,7 +181,7 @@ func (dp *Manager) Serve(ctx context.Context) {
 
 // Run does the periodic checks and reads the logs of the node until ctx ends. Call it after Start.
 func (dp *Manager) Run(ctx context.Context) error {
-	return routine.Group(ctx, dp.routineMasquerade, dp.routineGuards, dp.routineSweep, dp.routineRounds)
+	return routine.Group(ctx, dp.routineMasquerade, dp.routineGuards, dp.routineSweep, dp.routineHolder, dp.routineRounds)
 }
 
 // Go runs f on a goroutine that Stop waits for. f must return when the context of its workload ends.

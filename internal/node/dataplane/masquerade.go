@@ -32,6 +32,7 @@ func (dp *Manager) routineMasquerade(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-hear:
+			dp.checkGuards()
 			dp.startMasqueradeFilter()
 			hear, rest = nil, time.After(masqueradeEvery/10) // somebody may write a lot
 			continue
@@ -41,6 +42,7 @@ func (dp *Manager) routineMasquerade(ctx context.Context) error {
 		case <-tick:
 			tick = aligned.Tick(masqueradeEvery)
 		}
+		dp.checkGuards()
 		dp.startMasqueradeFilter()
 		records, err := dp.masquerade.Read(func(a netip.Addr) string {
 			if w := dp.index.View().Owner(a); w != nil {

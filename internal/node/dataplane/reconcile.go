@@ -196,6 +196,7 @@ func (w *Workload) reconcile(ctx context.Context, g *nsHandle, cause string) err
 		return err
 	}
 	if opened {
+		w.alertMissingRules(g.ns, spec)
 		defer w.openBeside(g).Wait() // before anybody hears that the rules are active
 		// What opening has found.
 		spec.Redirected, spec.NoQueue, spec.Sides = g.redirected, firewall.NoAnswerQueue(), desired.WithDenyActions(w.dp.cfg.OnDeny, spec.Sides)
@@ -248,16 +249,10 @@ func (w *Workload) catchUp(g *nsHandle) {
 	}
 }
 
-// reportWarnings reports limitations of the kernel or of the interfaces.
+// reportWarnings reports the limitations of this workload.
 func (w *Workload) reportWarnings(g *nsHandle) {
-	var own []string
-	for _, text := range g.ns.Warnings() {
-		if strings.HasPrefix(text, "this kernel") {
-			w.dp.health.Warn("kernel: "+text, text) // the same for all
-		} else {
-			own = append(own, text)
-		}
-	}
+	kernel, _ := firewall.CheckKernel() // reported once for all workloads
+	own := slices.DeleteFunc(g.ns.Warnings(), func(text string) bool { return slices.Contains(kernel, text) })
 	text := ""
 	if len(own) > 0 {
 		text = w.String() + ": " + strings.Join(own, "; ")
@@ -311,6 +306,9 @@ func (w *Workload) open(ctx context.Context, g *nsHandle, want *firewall.Ruleset
 	}
 	ns, err := firewall.Open(firewall.Config{NetNS: r.NetNS, Interfaces: ifcs, Socket: w.dp.holder.takeUp(w.cookie),
 		Want: want, Left: w.dp.left.take(w.cookie), Untouched: w.dp.left.untouched, Guards: w.dp.hostGuards})
+	if errors.Is(err, firewall.ErrOwned) {
+		w.dp.holder.refetch(w.cookie) // for the retry
+	}
 	if err != nil {
 		return errors.Join(err, reader.Close())
 	}

@@ -7,7 +7,6 @@ import (
 	"os"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
@@ -18,17 +17,12 @@ import (
 // cannot change its rules, even if the daemon is down.
 type holderClient struct {
 	client *holder.Client // nil: none is configured
-	away   atomic.Bool
 	mu     sync.Mutex
 	former map[string]*os.File // of the former daemon, until the workload takes it up
 }
 
-const (
-	// HolderWait is how long after the start a missing holder causes no warning.
-	HolderWait = 10 * time.Second
-	// holderEvery is the interval at which a missing holder is retried.
-	holderEvery = time.Second
-)
+// HolderWait is how long after the start a missing holder causes no warning.
+const HolderWait = 10 * time.Second
 
 func HolderKey(cookie uint64) string { return strconv.FormatUint(cookie, 10) }
 
@@ -39,18 +33,55 @@ func (dp *Manager) openHolder() {
 	}
 	dp.holder.client = holder.New(dp.cfg.Holder)
 	var err error
-	dp.holder.former, err = dp.holder.client.List()
+	if dp.holder.former, err = dp.holder.client.List(); err != nil {
+		dp.holder.former = map[string]*os.File{}
+	}
 	dp.warnHolder(err)
 }
 
 func (dp *Manager) warnHolder(err error) {
-	dp.holder.away.Store(err != nil)
 	text := ""
 	if err != nil && time.Since(dp.health.StartTime()) > HolderWait {
 		text = fmt.Sprintf("no holder at %s: while bulkheadd is away, root in a container with CAP_NET_ADMIN could remove the rules in its own namespace (guards stay active); run bulkheadd holder: %v",
 			dp.cfg.Holder, err)
 	}
 	dp.health.Warn("holder", text)
+}
+
+// routineHolder gives the sockets to every new holder as soon as it listens, until ctx ends.
+func (dp *Manager) routineHolder(ctx context.Context) error {
+	if dp.holder.client == nil {
+		return nil
+	}
+	dp.holder.client.Watch(ctx, func(err error) {
+		dp.warnHolder(err)
+		if err == nil {
+			dp.sweepHolder(ctx)
+		}
+	})
+	// The holder may have been replaced a moment before the daemon was told to stop.
+	last, cancel := context.WithTimeout(dp.life, stopWait)
+	defer cancel()
+	dp.sweepHolder(last)
+	return nil
+}
+
+// refetch asks again for the previous daemon's socket in one namespace. A holder that was taking over from another
+// when this daemon started owns the tables but did not respond.
+func (h *holderClient) refetch(cookie uint64) {
+	if h.client == nil {
+		return
+	}
+	held, _ := h.client.List() // routineHolder reports errors
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for name, f := range held {
+		if name == HolderKey(cookie) && h.former[name] == nil {
+			h.former[name] = f
+		} else {
+			_ = f.Close()
+		}
+	}
 }
 
 // takeUp returns the socket that the former daemon had in a namespace; nil: there is none. It is asked for

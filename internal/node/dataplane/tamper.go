@@ -131,7 +131,7 @@ func (w *Workload) processEvents(g *nsHandle) {
 	}
 	if drift != nil && told.Kind != firewall.EventNftables {
 		// Nobody told of what made the rules another.
-		w.alert(alert.Tampering{Time: began, What: drift.Error(), Table: "inet " + firewall.TableName, Advice: adviceDrift})
+		w.alertDrift(began, drift)
 	}
 	s.rest = time.Now().Add(min(checkShare*time.Since(began), checkPause))
 	if len(s.pending) > 0 {
@@ -169,7 +169,7 @@ const inspectEvery = 10 * time.Minute
 func (w *Workload) sweep(g *nsHandle) {
 	drift, err := retryRead(g.ns.Sweep)
 	if drift != nil {
-		w.alert(alert.Tampering{Time: w.dp.now(), What: drift.Error(), Table: "inet " + firewall.TableName, Advice: adviceDrift})
+		w.alertDrift(w.dp.now(), drift)
 	}
 	w.repair(err)
 	if g.watch == nil || w.dp.unwatched.Load() || time.Since(g.inspected) >= inspectEvery {

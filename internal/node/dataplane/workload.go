@@ -236,7 +236,7 @@ func (w *Workload) interfaces() ([]firewall.Interface, error) {
 			Machine: slices.Contains(bypassed, p.index) || looked && p.index == 0} // index 0: moved to a nested namespace
 		if i.HostIndex != 0 {
 			at := w.dp.host.RedirectOf(i.HostIndex)
-			ifc.Detour, ifc.Unseen = at.Detour, at.Unseen
+			ifc.Detour, ifc.Unseen, ifc.Gateways = at.Detour, at.Unseen, at.Gateways
 			if at.Unseen != "" {
 				ifc.Host, ifc.HostIndex = "", 0
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -17,7 +18,8 @@ import (
 // tcRedirect describes at which hook the frames of a host interface can be filtered, or why they cannot.
 type tcRedirect struct {
 	firewall.Detour
-	Unseen string
+	Unseen   string
+	Gateways []netip.Addr
 }
 
 // tcRedirects caches redirects by ifindex. Traffic control runs before nftables, so a redirect bypasses the guard.
@@ -83,16 +85,13 @@ func findRedirect(index int) (tcRedirect, error) {
 			shaped = true
 		}
 	}
-	if !shaped {
-		return tcRedirect{}, nil
+	switch {
+	case shaped:
+		return sharedHooks(a, "a tc redirect on "+a.Name+" takes its frames before the guard")
+	case !firewall.NoDetour.Supported():
+		return sharedHooks(a, "the kernel lacks the netdev hooks")
 	}
-	if a.MasterIndex == 0 {
-		return tcRedirect{Detour: firewall.ToRouting}, nil
-	}
-	if master, err := netlink.LinkByIndex(a.MasterIndex); err != nil || master.Type() != "bridge" {
-		return unseen("a tc redirect")
-	}
-	return tcRedirect{Detour: firewall.ToBridge}, nil
+	return tcRedirect{}, nil
 }
 
 // redirects are the interfaces that a filter of traffic control sends frames to.
@@ -162,7 +161,7 @@ func (hn *Monitor) followPrograms() {
 	for index, was := range hn.redirects.of {
 		link, there := links[index]
 		programs, err := firewall.IngressPrograms(index)
-		touched[index] = was != tcRedirect{} || !there || link.XDP || programs > 0 || err != nil
+		touched[index] = !was.equal(tcRedirect{}) || !there || link.XDP || programs > 0 || err != nil
 	}
 	hn.redirects.mu.Unlock()
 	hn.refreshRedirects(touched)
@@ -180,7 +179,7 @@ func (hn *Monitor) refreshRedirects(touched map[int]bool) {
 			delete(hn.redirects.of, index)
 			continue
 		}
-		if now := hn.inspectHostEnd(index); now != was {
+		if now := hn.inspectHostEnd(index); !now.equal(was) {
 			hn.redirects.of[index] = now
 			hn.hooks.RedirectChanged(index)
 		}

@@ -1,0 +1,41 @@
+package hostnet
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+)
+
+// sharedHooks chooses the inet or bridge hooks for a veth whose netdev hooks cannot be used for the given reason.
+func sharedHooks(veth *netlink.LinkAttrs, reason string) (tcRedirect, error) {
+	if veth.MasterIndex == 0 {
+		return tcRedirect{Detour: firewall.ToRouting}, nil
+	}
+	unguarded := func(cause string) (tcRedirect, error) {
+		return tcRedirect{Unseen: fmt.Sprintf("is not guarded on the node: %s, and %s", reason, cause)}, nil
+	}
+	master, err := netlink.LinkByIndex(veth.MasterIndex)
+	if err != nil || master.Type() != "bridge" {
+		return unguarded(veth.Name + " is neither routed nor on a Linux bridge")
+	}
+	if !firewall.ToBridge.Supported() {
+		return unguarded("the bridge family (CONFIG_NF_TABLES_BRIDGE) is missing")
+	}
+	out := tcRedirect{Detour: firewall.ToBridge}
+	addrs, err := firewall.NodeAddrs()
+	for _, a := range addrs {
+		if a.Link == veth.MasterIndex && !(a.Is6() && a.IsLinkLocalUnicast()) {
+			out.Gateways = append(out.Gateways, a.Addr)
+		}
+	}
+	slices.SortFunc(out.Gateways, netip.Addr.Compare)
+	return out, err
+}
+
+func (d tcRedirect) equal(o tcRedirect) bool {
+	return d.Detour == o.Detour && d.Unseen == o.Unseen && slices.Equal(d.Gateways, o.Gateways)
+}
