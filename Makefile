@@ -18,7 +18,7 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help build tools web docs screenshots test slow bench bench-policy bench-cluster bench-kube e2e engines eval timelapse attack lint demo cover fuzz netpol soak release clean
+.PHONY: help build tools web docs screenshots test slow bench bench-policy bench-cluster bench-kube e2e engines kernels eval timelapse attack lint demo cover fuzz netpol soak release clean
 
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 15
@@ -107,6 +107,11 @@ engines: ## containers, and a cluster with our chart, under CRI-O, nerdctl and a
 	  go test -tags e2e ./test/runtime -run 'TestCRIO|TestNerdctl|TestNetavark' -count=1 -v | grep -vE '^ *=== '
 	@test/kube/programs.sh $(KUBE_BIN)
 	KUBE_RUNTIME=crio test/kube/chart.sh -run TestLife
+
+kernels: ## the demo, verdicts, restarts, attacks and the .deb on Debian's kernels under QEMU; KERNELS=6.1, CHECKS=demo (root)
+	@scripts/need.sh kernels
+	@$(MAKE) --no-print-directory -s tools
+	@test/kernels/run.sh
 
 bench-kube: ## ADD latency, an idle node, one change for many, and the API's answer to a connection judged, beside references (root)
 	@scripts/need.sh e2e

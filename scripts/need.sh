@@ -1,7 +1,7 @@
 #!/bin/sh
 # need.sh PACKAGE-OF-WORK: makes sure that what the Makefile's targets stand on is there.
 # Installs Debian/Ubuntu packages when it may (root and apt-get); else says exactly what is missing.
-# usage: need.sh build | web | test | demo | bench
+# usage: need.sh build | web | test | demo | bench | e2e | kernels
 set -eu
 want=1.25
 
@@ -48,27 +48,40 @@ if [ "$1" = e2e ]; then
   need ipset ipset
   need busybox busybox-static
 fi
+if [ "$1" = kernels ]; then
+  [ "$(uname -m)" = x86_64 ] && [ -L /lib ] || die "make kernels: needs x86-64 and a merged /usr, because the guests run this machine's programs"
+  need qemu-system-x86_64 qemu-system-x86
+  need modprobe kmod
+  need xz xz-utils
+  need mkfs.ext4 e2fsprogs
+  need sysctl procps
+  need systemctl systemd
+  [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || packages="$packages debian-archive-keyring"
+fi
+if [ "$1" = test ] || [ "$1" = kernels ]; then
+  need podman podman
+  need conmon conmon
+  need runc runc
+  [ -x /usr/lib/podman/netavark ] || [ -x /usr/libexec/podman/netavark ] || packages="$packages netavark aardvark-dns"
+  need iptables iptables
+  # Images contain only busybox, so it must be statically linked.
+  bb=$(command -v busybox) && ! ldd "$bb" >/dev/null 2>&1 || packages="$packages busybox-static"
+fi
 if [ "$1" = test ]; then
   need gcc gcc
   # The browser that test/ui looks through.
   command -v google-chrome >/dev/null 2>&1 || need chromium chromium
   # Container runtimes, which test/runtime starts with folders and namespaces of their own. A service
   # that a package may start is not used.
-  need podman podman
-  need conmon conmon
-  need runc runc
   need containerd containerd
-  [ -x /usr/lib/podman/netavark ] || [ -x /usr/libexec/podman/netavark ] || packages="$packages netavark aardvark-dns"
   need dockerd docker.io
-  need iptables iptables # of both
+  need docker-compose docker-compose
   # The node of test/kube/chart.sh
   need conntrack conntrack
   need socat socat
   need openssl openssl
   need systemd-nspawn systemd-container # the host of test/host
   need rpm rpm
-  # Images hold busybox and nothing else: the one that needs shared libraries will not do.
-  bb=$(command -v busybox) && ! ldd "$bb" >/dev/null 2>&1 || packages="$packages busybox-static"
 fi
 [ -z "$packages" ] && exit 0
 

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -178,25 +177,7 @@ func boot(t *testing.T) *host {
 }
 
 // packagesOfBin are those of the programs in bin/, by format.
-var packagesOfBin = sync.OnceValues(func() (map[string][]byte, error) {
-	common, err := os.MkdirTemp("", "bulkhead-packages-")
-	if err != nil {
-		return nil, err
-	}
-	defer os.RemoveAll(common)
-	r := release{version: "v0.0.1", date: time.Unix(0, 0)}
-	places, err := shared("../..", common, r)
-	if err != nil {
-		return nil, err
-	}
-	out := map[string][]byte{}
-	for format := range formats {
-		if out[format], err = pack(format, runtime.GOARCH, "../..", "../../bin", common, places, r); err != nil {
-			return nil, err
-		}
-	}
-	return out, nil
-})
+var packagesOfBin = sync.OnceValues(func() (map[string][]byte, error) { return testPackages("../..", "deb", "rpm") })
 
 // first is the id of the host's first process.
 func (h *host) first() string {

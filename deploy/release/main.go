@@ -30,8 +30,15 @@ func (r release) tag() string { return strings.ReplaceAll(r.version, "+", "-") }
 func main() {
 	out := flag.String("out", "dist", "`folder` to write to")
 	root := flag.String("root", "../..", "git `checkout`; its last commit is released")
+	deb := flag.String("deb", "", "only pack the programs in bin/ into this .deb `file`, for tests")
 	flag.Parse()
-	if err := run(*root, *out); err != nil {
+	var err error
+	if *deb != "" {
+		err = writeTestDeb(*root, *deb)
+	} else {
+		err = run(*root, *out)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "release:", err)
 		os.Exit(1)
 	}

@@ -1,0 +1,37 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"runtime"
+	"time"
+)
+
+// testPackages packs the programs in a checkout's bin/ folder, in each of the given formats.
+func testPackages(root string, formats ...string) (map[string][]byte, error) {
+	common, err := os.MkdirTemp("", "bulkhead-packages-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(common)
+	r := release{version: "v0.0.1", date: time.Unix(0, 0)}
+	places, err := shared(root, common, r)
+	if err != nil {
+		return nil, err
+	}
+	out := map[string][]byte{}
+	for _, format := range formats {
+		if out[format], err = pack(format, runtime.GOARCH, root, filepath.Join(root, "bin"), common, places, r); err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}
+
+func writeTestDeb(root, file string) error {
+	packages, err := testPackages(root, "deb")
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, packages["deb"], 0o644)
+}

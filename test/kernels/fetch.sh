@@ -1,0 +1,36 @@
+#!/bin/bash
+# fetch.sh SUITE DIR unpacks the current amd64 kernel of a Debian suite into DIR, without installing it.
+# It uses the Debian mirror that apt is configured with, or DEBIAN_MIRROR.
+set -euo pipefail
+suite=$1 dir=$2
+[ ! -d "$dir" ] || exit 0
+mirror=${DEBIAN_MIRROR:-$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | awk '/\/debian\/$/ && !found++')}
+if [ -z "$mirror" ]; then
+  echo "apt has no Debian mirror; set DEBIAN_MIRROR to the URL of one" >&2
+  exit 1
+fi
+mkdir -p "$(dirname "$dir")"
+work=$(mktemp -d "$dir.XXXXXX")
+trap 'rm -rf "$work"' EXIT
+cd "$work"
+
+# Private package lists leave this machine's own untouched.
+mkdir -p lists/partial root/usr/lib
+ln -s usr/lib root/lib
+echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $suite main" >sources.list
+cat >apt.conf <<END
+#clear APT::Update;
+APT::Sandbox::User "root";
+Acquire::Languages "none";
+Dir::Cache "$work";
+Dir::State "$work";
+Dir::State::status "/dev/null";
+Dir::Etc::SourceList "$work/sources.list";
+Dir::Etc::SourceParts "-";
+END
+apt-get -c apt.conf -qq --error-on=any update
+package=$(apt-cache -c apt.conf depends linux-image-amd64 | awk '$1 == "Depends:" && $2 ~ /^linux-image-/ && !found++ { print $2 }')
+apt-get -c apt.conf -qq download "$package"
+dpkg-deb --fsys-tarfile ./*.deb | tar -x -C root --keep-directory-symlink --exclude=sound --exclude=drivers/{gpu,media,net/wireless,net/ethernet}
+depmod -b root "$(ls root/lib/modules)"
+mv root "$dir"

@@ -1,0 +1,59 @@
+#!/bin/bash
+# run.sh runs each of CHECKS on each of KERNELS in a fresh guest, and prints a table. See docs/kernels.md.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+cache=$PWD/.cache/kernels
+declare -A suites=([5.10]=bullseye [6.1]=bookworm [6.12]=trixie)
+read -ra kernels <<<"${KERNELS:-5.10 6.1 6.12}"
+read -ra checks <<<"${CHECKS:-demo verdicts restarts fallbacks attacks package refusal}"
+
+boot() { test/kernels/boot.sh "$cache/$kernel" "$disk" "$@"; }
+
+# go_tests PACKAGE PATTERN builds a package's tests here and runs some of them in a guest.
+go_tests() {
+  go test -vet=off -c -o "$cache/" "./$1" &&
+    boot shell "cd $1; /repo/.cache/kernels/${1##*/}.test -test.v -test.run '^Test($2)\$'"
+}
+
+build_package() { go run -C deploy/release . -deb "$cache/bulkhead.deb"; }
+
+check_demo() { boot shell bin/demo; }
+check_verdicts() { go_tests test/netpol Kernel; }
+check_restarts() { go_tests test/kernels 'Restarts|MissingRulesAlert'; }
+check_fallbacks() { go_tests firewall 'Hold|Standby.*|Fallback.*|CheckKernel.*|KernelWithout.*'; }
+check_attacks() { go_tests test/attack 'DeniedConnections|RawFrames'; }
+check_package() { build_package && boot systemd 'test/kernels/package.sh install' && boot systemd 'test/kernels/package.sh rebooted'; }
+check_refusal() {
+  build_package || return
+  if [ "$kernel" = 5.10 ]; then
+    boot systemd 'test/kernels/package.sh refuse SO_NETNS_COOKIE'
+  else
+    boot systemd 'rm "$(modinfo -n nft_log)"; test/kernels/package.sh refuse nft_log'
+  fi
+}
+
+for check in "${checks[@]}"; do
+  declare -F "check_$check" >/dev/null || { echo "unknown check $check; use" $(compgen -A function check_ | cut -d_ -f2) >&2; exit 2; }
+done
+for kernel in "${kernels[@]}"; do
+  test/kernels/fetch.sh "${suites[$kernel]:?unknown kernel $kernel; use ${!suites[*]}}" "$cache/$kernel"
+done
+
+disk=$cache/disk.$$
+trap 'rm -f "$disk"' EXIT
+table=$(printf '%-28s' kernel; printf '%-11s' "${checks[@]}") status=0
+for kernel in "${kernels[@]}"; do
+  table+=$(printf '\n%-28s' "$(ls "$cache/$kernel/lib/modules")")
+  for check in "${checks[@]}"; do
+    result=-
+    if [ "$kernel" != 5.10 ] || [ "$check" = refusal ]; then
+      log=.cache/kernels/$kernel-$check.log result=pass SECONDS=0
+      "check_$check" >"$log" 2>&1 || result=FAIL status=1
+      echo "$kernel $check: $result after $SECONDS s; see $log"
+      rm -f "$disk"
+    fi
+    table+=$(printf '%-11s' "$result")
+  done
+done
+printf '\n%s\n' "$table"
+exit $status
