@@ -16,6 +16,7 @@ import (
 var components = []string{
 	"health", "base", "config", "store", "auditing", "procinfo", "hostnet", "delivery",
 	"desired",
+	"netsetup",
 	"dataplane",
 	"attach",
 	"observe",

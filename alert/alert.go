@@ -14,7 +14,7 @@ type Kind string
 
 // Each comment has the form "severity: meaning" and is published in docs/alerts.md.
 const (
-	DeniedBy         Kind = "denied"            // medium; high for a metadata address; low in alert mode and for late replies or expired DNS names: policy denies a connection, or would deny it
+	DeniedBy         Kind = "denied"            // medium; high for a metadata address; low in alert mode and for late replies or expired DNS names, unless working traffic is cut: policy denies a connection, or would deny it
 	NewEdge          Kind = "new-edge"          // medium; high for a metadata address: a service that has finished learning makes a new connection that no policy covers
 	PortScan         Kind = "port-scan"         // high: a client probes many closed ports, at any rate
 	DNSTunnel        Kind = "dns-tunnel"        // high: a workload encodes data in its DNS queries
@@ -25,7 +25,7 @@ const (
 	Volume           Kind = "volume"            // medium: a workload sends far more than its service ever did
 	Spoof            Kind = "spoof"             // high, medium if it passed and impersonates no workload or node: a frame with a foreign source, a router advertisement or a redirect
 	RawSocket        Kind = "raw-socket"        // high: the guard dropped a frame that bypassed the rules in the namespace
-	Tamper           Kind = "tamper"            // medium to critical: a process changed nftables, interfaces, routes or sysctls in a workload's namespace
+	Tamper           Kind = "tamper"            // medium to critical; low when it is learned: a process changed nftables, interfaces, routes or sysctls in a workload's namespace
 	Shadow           Kind = "shadow"            // low: a shadow policy would deny a connection
 	Expired          Kind = "expired"           // low: a rule expired
 	Bound            Kind = "bound"             // high: a workload reached maxEntries or filled a peer table; its rules are unchanged
@@ -110,6 +110,7 @@ type Details struct {
 	Acked     time.Time `json:"acked,omitzero"`      // time of acknowledgement
 	Muted     time.Time `json:"muted,omitzero"`      // time at which the mute ends
 
+	Changes   []string   `json:"changes,omitempty"`   // tamper: the changes that can be allowed for the service
 	Responses []Response `json:"responses,omitempty"` // automatic responses
 
 	// the client's own ID, if the alert belongs to an incident that another service started

@@ -26,6 +26,9 @@ func (a *Alert) gather(o *Alert) {
 	for _, f := range o.Details.Frames {
 		d.addFrame(f)
 	}
+	if len(o.Details.Changes) > 0 {
+		d.Changes = o.Details.Changes
+	}
 	a.Client.Process = rather(a.Client.Process, o.Client.Process)
 	d.Version = cmp.Or(o.Details.Version, d.Version)
 }

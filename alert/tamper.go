@@ -23,6 +23,7 @@ type Tampering struct {
 	Why      string             // why it is odd; empty: What says so
 	Advice   string             // what to do; empty: the usual
 	Severity Severity           // default critical
+	Changes  []string           // what `bulkhead alerts allow` would add to the usual setup of the service
 }
 
 // Alert says it to people.
@@ -60,6 +61,10 @@ func (t Tampering) Alert(node string) Alert {
 		a.Breaks = "table " + t.Table
 	}
 	a.Advice = cmp.Or(t.Advice, "find out what runs "+where+" with CAP_NET_ADMIN, and drop that capability")
+	if len(t.Changes) > 0 {
+		a.Details = &Details{Changes: t.Changes}
+		a.Advice += "; if the service is meant to do this: bulkhead alerts allow " + idOf(actor(&a))
+	}
 	a.Severity = cmp.Or(t.Severity, a.Severity)
 	return a
 }

@@ -87,7 +87,9 @@ func (d *Daemon) work(ctx context.Context, socket *server.Server) error {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	var background sync.WaitGroup
-	background.Go(func() { routine.All(life, n.Dataplane.Serve, n.Observer.Run, n.Alerting.Run, n.Tracing.Run) })
+	background.Go(func() {
+		routine.All(life, n.Dataplane.Serve, n.Setup.Run, n.Observer.Run, n.Alerting.Run, n.Tracing.Run)
+	})
 	background.Go(func() { n.HTTP.Run(life, socket.Handler()) })
 	n.Cluster.CatchUp(ctx)
 	background.Go(func() { n.Kubernetes.Run(life) })

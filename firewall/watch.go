@@ -36,6 +36,7 @@ type Event struct {
 	Kind    EventKind
 	What    string     // a sentence without a full stop: "table ip evil was added"
 	Table   string     // for nftables: family and name of the first table concerned, "inet evil"
+	Tables  string     // for nftables: all tables concerned, one on each line; empty if there are too many
 	Chain   string     // for nftables: the first chain concerned
 	Process string     // for nftables: the name of the thread that did it, as it calls itself
 	PID     int        // for nftables: of that thread, as the machine's first PID namespace numbers it
@@ -265,7 +266,7 @@ func (w *Watch) readRoute(b []byte) error {
 func (w *Watch) emitChanges(port uint32, list ...watch.Change) {
 	for _, c := range list {
 		w.emit(Event{Time: time.Now(), Kind: EventKind(c.Kind), What: c.What, Table: c.Table, Chain: c.Chain, Process: c.Process, PID: c.PID,
-			Flushed: c.Flushed, Index: c.Index, Came: c.Came, Addr: c.Addr, MAC: c.MAC, Port: port})
+			Tables: c.Tables, Flushed: c.Flushed, Index: c.Index, Came: c.Came, Addr: c.Addr, MAC: c.MAC, Port: port})
 	}
 }
 

@@ -26,6 +26,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/httpserve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/kubesync"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/netsetup"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/query"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/shadow"
@@ -44,6 +45,7 @@ type Node struct {
 	Host       *hostnet.Monitor
 	Delivery   *delivery.Sinks
 	Desired    *desired.State
+	Setup      *netsetup.Baseline
 	Dataplane  *dataplane.Manager
 	Attach     *attach.Handler
 	Observer   *observe.Observer
@@ -77,9 +79,10 @@ func New(cfg *config.Config, log *slog.Logger, now func() time.Time) *Node {
 		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health,
 		Audit: n.Audit,
 	})
+	n.Setup = netsetup.New(netsetup.Options{Now: now, Store: n.Store, Health: n.Health})
 	n.Dataplane = dataplane.New(dataplane.Options{
 		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, NetlinkErrors: netlinkErrors,
-		Health: n.Health, Host: n.Host, Desired: n.Desired,
+		Health: n.Health, Host: n.Host, Desired: n.Desired, Setup: n.Setup,
 	})
 	n.Attach = attach.New(attach.Options{
 		Config: cfg, Log: log, Now: now, Index: n.Index, Alerts: n.Alerts, Health: n.Health, Audit: n.Audit,
@@ -95,7 +98,7 @@ func New(cfg *config.Config, log *slog.Logger, now func() time.Time) *Node {
 	})
 	n.Alerting = alerting.New(alerting.Options{
 		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health,
-		Audit: n.Audit, Delivery: n.Delivery, Desired: n.Desired, Dataplane: n.Dataplane, Observer: n.Observer,
+		Audit: n.Audit, Delivery: n.Delivery, Desired: n.Desired, Setup: n.Setup, Dataplane: n.Dataplane, Observer: n.Observer,
 	})
 	n.Inventory = kubesync.NewInventory(kubesync.InventoryOptions{
 		Config: cfg, Log: log, Store: n.Store, Index: n.Index, Health: n.Health, Dataplane: n.Dataplane,
@@ -106,7 +109,7 @@ func New(cfg *config.Config, log *slog.Logger, now func() time.Time) *Node {
 	})
 	n.Cluster = cluster.New(cluster.Options{
 		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health,
-		Audit: n.Audit, Desired: n.Desired, Dataplane: n.Dataplane, Observer: n.Observer, Kubernetes: n.Kubernetes,
+		Audit: n.Audit, Desired: n.Desired, Setup: n.Setup, Dataplane: n.Dataplane, Observer: n.Observer, Kubernetes: n.Kubernetes,
 	})
 	n.Tracing = tracing.New(tracing.Options{
 		Config: cfg, Health: n.Health, Desired: n.Desired, Dataplane: n.Dataplane,
@@ -155,6 +158,7 @@ func (n *Node) Restore() error {
 		return fmt.Errorf("inventoryDir: %w", err)
 	}
 	n.Desired.RestorePending()
+	n.Setup.Restore()
 	n.Shadows.Restore()
 	n.Observer.Restore()
 	return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -14,6 +15,8 @@ import (
 const (
 	// maxPhrases bounds how much of one transaction is told.
 	maxPhrases = 6
+	// maxTables limits the tables listed for one transaction.
+	maxTables = 16
 
 	headerSize = 4 // struct nfgenmsg: family, version, generation
 
@@ -35,6 +38,7 @@ type transaction struct {
 	generation uint16 // of the ruleset that it made; zero before its first message
 	change     Change
 	phrases    []string
+	tables     []string // at most maxTables+1
 	last       phrase
 	count      int // how many of it
 	more       int // phrases beyond the bound
@@ -95,6 +99,9 @@ func (c *transaction) note(m netlink.Message, canary string) {
 		name = netlink.Text(at[unix.NFTA_CHAIN_NAME])
 	case "rule", "set", "element", "object", "flowtable": // NFTA_RULE_CHAIN, NFTA_*_NAME
 		name = netlink.Text(at[2])
+	}
+	if len(c.tables) <= maxTables && !slices.Contains(c.tables, table) {
+		c.tables = append(c.tables, table)
 	}
 	if c.change.Table == "" {
 		c.change.Table = table
@@ -170,6 +177,9 @@ func (t *Transactions) end(gen netlink.Message) (c Change, foreign bool) {
 	}
 	if t.Own(gen.Port, c.PID) {
 		return c, false
+	}
+	if len(t.now.tables) <= maxTables {
+		c.Tables = strings.Join(t.now.tables, "\n")
 	}
 	t.now.flush()
 	phrases := t.now.phrases

@@ -47,6 +47,7 @@ type Change struct {
 
 	// For nftables:
 	Table   string // family and name of the first table concerned, "inet evil"
+	Tables  string // all tables concerned, one on each line; empty if there are too many
 	Chain   string // the first chain concerned
 	Process string // the name of the thread that did it, as it calls itself
 	PID     int    // of that thread, as the machine's first PID namespace numbers it

@@ -18,6 +18,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/delivery"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/netsetup"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
@@ -34,6 +35,7 @@ type Manager struct {
 	audit     *auditing.Log
 	delivery  *delivery.Sinks
 	desired   *desired.State
+	setup     *netsetup.Baseline
 	dataplane *dataplane.Manager
 	observer  *observe.Observer
 	hooks     Hooks
@@ -63,6 +65,7 @@ type Options struct {
 	Audit     *auditing.Log
 	Delivery  *delivery.Sinks
 	Desired   *desired.State
+	Setup     *netsetup.Baseline
 	Dataplane *dataplane.Manager
 	Observer  *observe.Observer
 }
@@ -71,7 +74,7 @@ type Options struct {
 func New(o Options) *Manager {
 	return &Manager{
 		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts, health: o.Health,
-		audit: o.Audit, delivery: o.Delivery, desired: o.Desired, dataplane: o.Dataplane, observer: o.Observer,
+		audit: o.Audit, delivery: o.Delivery, desired: o.Desired, setup: o.Setup, dataplane: o.Dataplane, observer: o.Observer,
 		sent: newSentCounter(),
 	}
 }

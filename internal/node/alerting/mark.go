@@ -78,6 +78,9 @@ func (am *Manager) ByID(id string) (out []alert.Alert) {
 func (am *Manager) learnAlerts(ctx context.Context, list []alert.Alert, servers []string) {
 	yes, known := am.observer.Decision(ctx, true), am.observer.AllEdges().Edges()
 	for _, a := range list {
+		if len(servers) == 0 && len(a.Details.Changes) > 0 {
+			am.setup.Accept(a.Client.Service, a.Details.Changes)
+		}
 		for _, e := range EdgesOf(&a) {
 			is := edgeOfAlert(known, &a, e)
 			if is == nil || e.Verdict != policy.Allow || !ToOneOf(servers, e) {

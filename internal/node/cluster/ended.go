@@ -46,9 +46,19 @@ func (c *Member) publishEnded() {
 			now[endedKey+r.Service().String()] = value
 		}
 	}
+	n, err := c.replaceEntries(endedKey, now)
+	if err != nil {
+		c.log.Error("services without a workload not shared with other nodes", "err", err)
+	} else if n > 0 {
+		c.log.Debug("services without a workload told to other nodes", "count", n)
+	}
+}
+
+// replaceEntries makes now the published entries with a key prefix, and returns how many changed. It modifies now.
+func (c *Member) replaceEntries(prefix string, now map[string][]byte) (int, error) {
 	var list []gossip.Entry
 	for _, e := range c.State.Entries(c.cfg.Node, gossip.Endpoints) {
-		if !strings.HasPrefix(e.Key, endedKey) {
+		if !strings.HasPrefix(e.Key, prefix) {
 			continue
 		}
 		if value, still := now[e.Key]; !still {
@@ -61,14 +71,11 @@ func (c *Member) publishEnded() {
 		list = append(list, gossip.Entry{Key: key, Value: value})
 	}
 	if len(list) == 0 {
-		return
+		return 0, nil
 	}
-	if _, err := c.State.Write(gossip.Endpoints, list...); err != nil {
-		c.log.Error("services without a workload not told to other nodes", "err", err)
-		return
-	}
-	c.log.Debug("services without a workload told to other nodes", "count", len(list))
+	_, err := c.State.Write(gossip.Endpoints, list...)
 	c.markDirty()
+	return len(list), err
 }
 
 // endedServices returns the services that ran on this node and now have no workload, most recent first.

@@ -100,6 +100,9 @@ func (c *Member) receiveEndpoints(changes []gossip.Change) {
 		if strings.HasPrefix(x.Key, endedKey) && x.Owner != c.cfg.Node {
 			c.receiveEnded(x.Owner, x.Key)
 		}
+		if strings.HasPrefix(x.Key, setupKey) && x.Owner != c.cfg.Node {
+			c.receiveSetup(x.Owner, x.Key)
+		}
 		if strings.HasPrefix(x.Key, alertKey) && x.Owner != c.cfg.Node {
 			c.receiveAlert(x.Owner, x.Key)
 		}

@@ -24,6 +24,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/kubesync"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/netsetup"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
@@ -41,6 +42,7 @@ type Member struct {
 	health     *health.Status
 	audit      *auditing.Log
 	desired    *desired.State
+	setup      *netsetup.Baseline
 	dataplane  *dataplane.Manager
 	observer   *observe.Observer
 	kubernetes *kubesync.API
@@ -84,6 +86,7 @@ type Options struct {
 	Health     *health.Status
 	Audit      *auditing.Log
 	Desired    *desired.State
+	Setup      *netsetup.Baseline
 	Dataplane  *dataplane.Manager
 	Observer   *observe.Observer
 	Kubernetes *kubesync.API
@@ -96,7 +99,7 @@ func New(o Options) *Member {
 	}
 	return &Member{
 		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts, health: o.Health,
-		audit: o.Audit, desired: o.Desired, dataplane: o.Dataplane, observer: o.Observer, kubernetes: o.Kubernetes,
+		audit: o.Audit, desired: o.Desired, setup: o.Setup, dataplane: o.Dataplane, observer: o.Observer, kubernetes: o.Kubernetes,
 		changed: make(chan struct{}, 1), queued: make(chan struct{}, 1),
 		expired: map[string]bool{}, absent: map[string]time.Time{}, queue: map[gossip.ID]struct{}{},
 		refused: map[gossip.ID]refusedRecord{}, alerted: map[gossip.ID]gossip.Timestamp{},
@@ -245,5 +248,5 @@ func (c *Member) Run(ctx context.Context) error {
 	if c == nil {
 		return nil
 	}
-	return routine.Group(ctx, c.routineCluster, c.routineReplicatedKeys, c.routineEdges, c.routineEnded, c.routineSharedAlerts, c.routineSnapshot)
+	return routine.Group(ctx, c.routineCluster, c.routineReplicatedKeys, c.routineEdges, c.routineEnded, c.routineSetup, c.routineSharedAlerts, c.routineSnapshot)
 }

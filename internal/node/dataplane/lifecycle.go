@@ -37,6 +37,7 @@ func (dp *Manager) prepare(record store.Workload) *Workload {
 
 // runWorkload starts the goroutine of a workload.
 func (dp *Manager) runWorkload(w *Workload) {
+	dp.setup.PodAdded(w.id, dp.ServiceOf(w), w.adopted || !w.Record().StartSeen)
 	dp.Go(func() {
 		w.routine(w.ctx)
 	})

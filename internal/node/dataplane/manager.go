@@ -26,6 +26,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/netsetup"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
@@ -47,6 +48,7 @@ type Manager struct {
 	health        *health.Status
 	host          *hostnet.Monitor
 	desired       *desired.State
+	setup         *netsetup.Baseline
 	hooks         Hooks
 
 	// Set by Open.
@@ -110,13 +112,14 @@ type Options struct {
 	Health        *health.Status
 	Host          *hostnet.Monitor
 	Desired       *desired.State
+	Setup         *netsetup.Baseline
 }
 
 // New creates the Manager. Call Connect before using it.
 func New(o Options) *Manager {
 	dp := &Manager{
 		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts,
-		netlinkErrors: o.NetlinkErrors, health: o.Health, host: o.Host, desired: o.Desired,
+		netlinkErrors: o.NetlinkErrors, health: o.Health, host: o.Host, desired: o.Desired, setup: o.Setup,
 		workloads:  map[string]*Workload{},
 		byHost:     map[int]*Workload{},
 		masquerade: &firewall.Masquerade{},

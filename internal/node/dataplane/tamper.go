@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/netsetup"
 )
 
 const (
@@ -139,10 +140,19 @@ func (w *Workload) processEvents(g *nsHandle) {
 	}
 }
 
-// tampered alerts.
+// tampered raises an alert for a foreign change, unless it is part of the usual setup of the service.
 func (w *Workload) tampered(e firewall.Event, harmless bool) {
 	t := alert.Tampering{Time: e.Time, What: e.What, Table: e.Table, Process: e.Process, PID: e.PID, Harmless: harmless}
 	t.Why, t.Advice, t.Severity = w.classifyTampering(e)
+	if harmless {
+		var result netsetup.Result
+		switch result, t.Changes = w.checkSetup(e); result {
+		case netsetup.Usual:
+			return
+		case netsetup.Learned:
+			t.Severity, t.Advice = alert.Low, "check that the service is meant to do this; it is in learn mode, so this now counts as usual"
+		}
+	}
 	if e.PID == 0 && e.Process == "" {
 		t.Process, t.PID, t.Others = w.dp.senders.Find(w.Record().NetNS, e.Port)
 	}

@@ -5,7 +5,10 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/netsetup"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 const adviceDrift = "find out who is root on this node and changes nftables there; in a container nobody can change what is owned"
@@ -57,4 +60,20 @@ func (w *Workload) alertUnguarded(warnings []string) {
 				Advice: "use a network whose interfaces are veth pairs (bridge, ptp), or drop CAP_NET_RAW and CAP_NET_ADMIN in this workload"})
 		}
 	}
+}
+
+// checkSetup compares a change with the learned setup of the service. A change by the host is always a deviation.
+func (w *Workload) checkSetup(e firewall.Event) (netsetup.Result, []string) {
+	w.mu.Lock()
+	r := w.record
+	byHost := e.Index != 0 && slices.ContainsFunc(r.Interfaces, func(i store.Interface) bool { return i.Found && w.places[i.Name].index == e.Index })
+	w.mu.Unlock()
+	me := w.dp.index.View().Workload(w.id)
+	if me == nil || byHost {
+		return netsetup.Deviation, nil
+	}
+	pod := netsetup.Pod{ID: w.id, Service: me.Service, Started: r.Since,
+		Learning: w.dp.desired.Snapshot().ModeOf(resolve.PodPeer(me)) == policy.Learn}
+
+	return w.dp.setup.Check(pod, e)
 }

@@ -180,7 +180,7 @@ func hasInterface(r store.Workload, name string, found bool) bool {
 }
 
 // dockerTables are the tables in which Docker redirects 127.0.0.11 to its resolver, inside the container.
-var dockerTables = []string{"ip nat", "ip6 nat"}
+var dockerTables = []string{"ip nat", "ip6 nat", "ip docker-dns"}
 
 // byEngine reports whether the engine of a container calls no CNI plugin. Such an engine changes interfaces without
 // announcing it first.

@@ -35,6 +35,11 @@ func (q *Service) AlertChange(_ context.Context, r api.AlertChangeRequest) (api.
 	rules := q.desired.Snapshot().Policies
 	c := alertChange{index: q.index, view: q.index.View(), set: rules.Set, id: r.ID}
 	for _, a := range list {
+		if r.Allow && len(r.Servers) == 0 {
+			for _, change := range a.Details.Changes {
+				c.out.Learn = append(c.out.Learn, "in "+a.Client.Service+": "+change)
+			}
+		}
 		for _, e := range alerting.EdgesOf(&a) {
 			if alerting.ToOneOf(r.Servers, e) {
 				c.edge(&a, e, r.Allow)

@@ -14,6 +14,7 @@ const (
 	Responses Value = "responses" // active automatic responses
 	Volumes   Value = "volumes"   // bytes sent, by service
 
+	NetworkSetup Value = "networkSetup" // changes that pods make to their own network, by service
 	PostedEvents Value = "postedEvents" // hashes of the Kubernetes Events about policies
 )
 

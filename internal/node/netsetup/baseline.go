@@ -1,0 +1,193 @@
+// Package netsetup learns which changes the pods of a service make to their own network, such as the NAT rules of a
+// service mesh, so that only deviations raise a tamper alert.
+package netsetup
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+)
+
+const (
+	// startPhase is how long after its ADD a pod counts as starting. Images are pulled in this time.
+	startPhase = 10 * time.Minute
+	// maxSetupChanges limits the learned changes of one service. Further ones raise alerts.
+	maxSetupChanges = 64
+	// maxSetupServices limits the services. The least recently used one is evicted.
+	maxSetupServices = 4096
+)
+
+// Pod is the workload that made a change.
+type Pod struct {
+	ID       string
+	Service  identity.Service
+	Started  time.Time // when it was added or adopted
+	Learning bool      // its service is in learn mode
+}
+
+// Profile is the learned network setup of a service.
+type Profile struct {
+	Changes []string `json:"changes,omitempty"` // sorted signatures
+	Local   bool     `json:"local,omitempty"`   // this node has seen or accepted one of them, and shares them
+
+	// A service whose pods were all adopted while running has never shown what it does at start. Its first pod that
+	// starts is learned from in any mode.
+	Adopted    bool   `json:"adopted,omitempty"`
+	FirstStart string `json:"firstStart,omitempty"` // ID of that pod
+
+	Used time.Time `json:"used"`
+}
+
+// Options are the dependencies of the [Baseline].
+type Options struct {
+	Now    func() time.Time
+	Store  *store.Store
+	Health *health.Status
+}
+
+// Baseline has the profiles of all services. It is safe for concurrent use.
+type Baseline struct {
+	now    func() time.Time
+	store  *store.Store
+	health *health.Status
+	dirty  routine.Flusher
+
+	mu       sync.Mutex
+	profiles map[string]*Profile // by service
+	version  uint64              // counts changes of what Shared returns
+}
+
+// New returns an empty baseline.
+func New(o Options) *Baseline {
+	return &Baseline{now: o.Now, store: o.Store, health: o.Health, dirty: routine.NewFlusher(), profiles: map[string]*Profile{}}
+}
+
+// PodAdded records a new local workload; running is set if its start was not observed by this daemon.
+func (b *Baseline) PodAdded(id string, service identity.Service, running bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	p := b.profileLocked(service.String())
+	switch {
+	case p.FirstStart != "", running && p.Adopted:
+		return
+	case running:
+		p.Adopted = true
+	default:
+		p.FirstStart = id
+	}
+	b.dirty.Mark()
+}
+
+// Result is the classification of a change.
+type Result uint8
+
+const (
+	Deviation Result = iota // the service is not known to do this
+	Learned                 // a running pod did it for the first time in learn mode
+	Usual                   // the service is known to do this, or a pod that is learned from did it at start
+)
+
+// Check classifies a change and learns it if possible. For a deviation it also returns the signatures to pass to Accept.
+func (b *Baseline) Check(pod Pod, e firewall.Event) (Result, []string) {
+	all := signatures(e)
+	if len(all) == 0 {
+		return Deviation, nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	p, starting := b.profileLocked(pod.Service.String()), e.Time.Sub(pod.Started) < startPhase
+	var unknown []string
+	for _, s := range all {
+		if starting && !slices.Contains(p.Changes, s) {
+			s += atStart
+		}
+		if !slices.Contains(p.Changes, s) {
+			unknown = append(unknown, s)
+		}
+	}
+	learning := pod.Learning || starting && p.Adopted && p.FirstStart == pod.ID
+	if len(unknown) > 0 && !learning || !b.addLocked(p, unknown, true) {
+		return Deviation, unknown
+	}
+	if len(unknown) > 0 && !starting {
+		return Learned, nil
+	}
+	return Usual, nil
+}
+
+// Accept adds changes that an operator has allowed.
+func (b *Baseline) Accept(service string, changes []string) { b.add(service, changes, true) }
+
+// Merge adds changes that another node has learned.
+func (b *Baseline) Merge(service string, changes []string) { b.add(service, changes, false) }
+
+func (b *Baseline) add(service string, changes []string, local bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.addLocked(b.profileLocked(service), changes, local)
+}
+
+// addLocked adds changes to a profile and reports whether all of them fit.
+func (b *Baseline) addLocked(p *Profile, changes []string, local bool) (fit bool) {
+	changed, fit := local && !p.Local, true
+	p.Local = p.Local || local
+	for _, s := range changes {
+		switch at, known := slices.BinarySearch(p.Changes, s); {
+		case known:
+		case len(p.Changes) >= maxSetupChanges || len(s) > maxSignature:
+			fit = false
+		default:
+			p.Changes, changed = slices.Insert(p.Changes, at, s), true
+		}
+	}
+	if changed {
+		b.version++
+		b.dirty.Mark()
+	}
+	return fit
+}
+
+func (b *Baseline) profileLocked(service string) *Profile {
+	p := b.profiles[service]
+	if p == nil {
+		if len(b.profiles) >= maxSetupServices {
+			delete(b.profiles, slices.MinFunc(slices.Collect(maps.Keys(b.profiles)), b.compareForEviction))
+			b.version++
+		}
+		p = &Profile{}
+		b.profiles[service] = p
+	}
+	p.Used = b.now()
+	return p
+}
+
+// compareForEviction orders services without learned changes first, and then by last use.
+func (b *Baseline) compareForEviction(x, y string) int {
+	p, q := b.profiles[x], b.profiles[y]
+	return cmp.Or(cmp.Compare(min(len(p.Changes), 1), min(len(q.Changes), 1)), p.Used.Compare(q.Used))
+}
+
+// Shared returns the changes to share with other nodes, by service, and their version. It returns nil if that is
+// still the given version.
+func (b *Baseline) Shared(since uint64) (map[string][]string, uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.version == since {
+		return nil, since
+	}
+	out := map[string][]string{}
+	for service, p := range b.profiles {
+		if p.Local {
+			out[service] = slices.Clone(p.Changes)
+		}
+	}
+	return out, b.version
+}
