@@ -18,7 +18,7 @@ import (
 // gets worse, when connections were added (after a Window, and each time twice as late), and when it comes back
 // after Quiet.
 type Folder struct {
-	Window time.Duration    // how long after a message connections that are added wait for the next; default 5 min
+	Window time.Duration    // delay before further ports of a reported server are sent; a new server waits only seconds; default 5 min
 	Keys   int              // alerts remembered; default 4096. The one that was quiet longest is forgotten first
 	Now    func() time.Time // default time.Now
 
@@ -96,7 +96,7 @@ func (f *Folder) Add(a Alert, from policy.Direction) []Alert {
 	if a.repeat && key == own && (r == nil || !slices.ContainsFunc(r.Alert.Details.Edges, edgeOf(&a).same)) {
 		return f.dueLocked(now)
 	}
-	if r != nil && !r.Sent.IsZero() && a.Last.Sub(r.Alert.Last) >= f.Quiet {
+	if r != nil && !r.Sent.IsZero() && a.Last.Sub(r.Alert.Last) >= f.Quiet && !r.Alert.Details.Muted.After(now) {
 		f.removeLocked(key)
 		r = nil
 	}
@@ -154,7 +154,7 @@ func (f *Folder) beginLocked(key string, now time.Time) *folded {
 	for len(f.folded) >= f.Keys {
 		oldest := ""
 		for k, r := range f.folded {
-			if oldest == "" || r.Alert.Last.Before(f.folded[oldest].Alert.Last) {
+			if oldest == "" || r.neededUntil().Before(f.folded[oldest].neededUntil()) {
 				oldest = k
 			}
 		}
@@ -164,6 +164,9 @@ func (f *Folder) beginLocked(key string, now time.Time) *folded {
 	f.folded[key] = r
 	return r
 }
+
+// neededUntil orders alerts for eviction, so that a mute outlasts quieter alerts.
+func (r *folded) neededUntil() time.Time { return later(r.Alert.Last, r.Alert.Details.Muted) }
 
 func (f *Folder) removeLocked(key string) {
 	delete(f.folded, key)
@@ -243,11 +246,25 @@ func (r *folded) plan(now time.Time, f *Folder) {
 	case r.Sent.IsZero():
 		r.due = earlier(now.Add(f.Settle), r.began.Add(2*f.Settle))
 	case (r.Alert.connection() || r.Alert.Kind == LateralMovement) && len(d.Edges) > r.Edges:
-		r.due = later(now.Add(f.Settle), r.Sent.Add(f.Window<<min(r.Times-1, 8)))
+		due := later(now.Add(f.Settle), r.Sent.Add(f.Window<<min(r.Times-1, 8)))
+		if r.hasNewTarget() {
+			due = earlier(due, later(now.Add(f.Settle), r.Sent.Add(f.Settle<<min(r.Times, 8))))
+		}
+		if r.due.IsZero() || due.Before(r.due) {
+			r.due = due
+		} // repeats do not postpone it
 	}
 	if !r.due.IsZero() {
 		r.due = later(r.due, d.Muted)
 	}
+}
+
+// hasNewTarget reports whether the client has tried a server that no notification has named yet.
+func (r *folded) hasNewTarget() bool {
+	edges := r.Alert.Details.Edges
+	return r.Alert.Kind != NewDestination && slices.ContainsFunc(edges[r.Edges:], func(e Edge) bool {
+		return !slices.ContainsFunc(edges[:r.Edges], func(sent Edge) bool { return sent.Server == e.Server })
+	})
 }
 
 // waits says that something is to be sent, now or later.

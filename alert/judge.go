@@ -33,6 +33,8 @@ type Case struct {
 	NewHost    bool          // a new outside host of a service that may call any, and hardly ever calls a new one
 	Process    *flow.Process // that opened the connection; nil: not looked for
 	Until      string        // the change of policies or modes until which it passed, and what undoes it
+	Worked     time.Time     // when the edge was first seen, if earlier connections on it were answered; otherwise zero
+	Answered   bool          // the server accepted this connection
 	Repeat     bool          // counts what was told when it began; it begins nothing
 }
 
@@ -79,6 +81,9 @@ func (j *Judge) Judge(c Case) *Alert {
 		return j.finish(rawSocket(&c))
 	case r.Stopped():
 		a := j.finish(denied(&c))
+		if a.Severity == Low && a.Verdict == policy.Deny && (!c.Worked.IsZero() || c.Elsewhere) {
+			a.Severity = Medium // an outage of traffic that used to work
+		}
 		if c.Answer {
 			return a
 		}

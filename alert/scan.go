@@ -104,6 +104,9 @@ func targetOf(c *Case) uint64 {
 
 // absent says that nothing listens where the client turned to, as far as is known.
 func (j *Judge) absent(c *Case) bool {
+	if c.Answered || !c.Worked.IsZero() {
+		return false
+	}
 	if len(c.Backends) > 0 || !c.Record.Protocol.HasPorts() || c.Expired != "" {
 		return false
 	}

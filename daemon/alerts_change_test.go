@@ -19,6 +19,8 @@ func TestAllowAndBlock(t *testing.T) {
 	d.add(cart, web, friend)
 	cart.serve(8080)
 	cart.serve(8081)
+	n.must(web.reaches(cart.v4, 8080))
+	eventually(t, "the edge works", func() error { return d.sees("shop/web shop/cart TCP/8080") })
 	d.apply("", api.File{Name: "cart.yaml", Data: nobodyMayCallCart})
 	if web.reaches(cart.v4, 8080) == nil {
 		t.Fatal("web reaches cart")

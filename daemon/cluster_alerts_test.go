@@ -23,9 +23,13 @@ func TestClusterAlerts(t *testing.T) {
 	b.add(cart[1], web[1])
 	a.knows("web-2")
 	b.knows("web-1")
+	for i, d := range []*process{a, b} {
+		cart[i].serve(8080)
+		d.n.must(web[i].reaches(cart[i].v4, 8080))
+		eventually(t, "the edge works", func() error { return d.sees("shop/web shop/cart TCP/8080") })
+	}
 	a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "nobody")}, Mode: "enforce", Wait: "2m"})
 	for i := range web {
-		cart[i].serve(8080)
 		if web[i].reaches(cart[i].v4, 8080) == nil {
 			t.Error("web reaches cart")
 		}

@@ -8,7 +8,7 @@ import (
 // Process is who opened a connection, as far as it was found out: what a program and its container say of
 // themselves. It names, and decides nothing.
 type Process struct {
-	Command string `json:"command,omitempty"` // path of the program's file, in the container; empty: it had ended
+	Command string `json:"command,omitempty"` // path or name of the program, with the script of an interpreter; empty: it had ended
 	PID     int    `json:"pid,omitempty"`     // on the node
 	User    string `json:"user,omitempty"`    // by the container's own list, or "uid 1000"
 	Image   string `json:"image,omitempty"`   // of the container

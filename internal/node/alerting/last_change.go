@@ -54,10 +54,10 @@ func (am *Manager) forgetChange() {
 	}
 }
 
-// passedUntil names the latest change if that denies a connection which passed before.
+// passedUntil names the latest change if that denies an edge that was seen working before.
 func (am *Manager) passedUntil(c *alert.Case, conn policy.Connection) string {
 	change, is := am.lastChange.Load(), desired.Outcome(c.Decision, c.ClientMode, c.ServerMode)
-	if change == nil || is == policy.Allow {
+	if change == nil || is == policy.Allow || c.Worked.IsZero() || c.Worked.After(change.at) {
 		return ""
 	}
 	state := am.desired.Snapshot()

@@ -25,6 +25,8 @@ const socketsAge = 50 * time.Millisecond
 
 // sockets caches the open ports of a workload.
 type sockets struct {
+	refusals procinfo.Refusals
+
 	mu    sync.Mutex
 	taken time.Time
 	ports map[procinfo.Port]bool // in use; true: by a program that waits for clients
@@ -47,7 +49,30 @@ func (w *Workload) Unanswered(r *flow.Record) bool {
 		s.taken = time.Now()
 	}
 	_, used := s.ports[p]
-	return s.err == nil && !used
+	return s.err == nil && !used && !w.Accepted(r)
+}
+
+// Accepted reports whether a connection that passed the rules was certainly not refused. Unlike a list of sockets, this
+// also covers a listener that has closed since.
+func (w *Workload) Accepted(r *flow.Record) bool {
+	var kind procinfo.Refusal
+	switch {
+	case r.Sensor != flow.InNamespace, w.Active().Spec.Redirected:
+		return false
+	case r.Protocol == identity.TCP && r.Direction == policy.Ingress:
+		kind = procinfo.SentReset
+	case r.Protocol == identity.TCP && r.Direction == policy.Egress:
+		kind = procinfo.ConnectFailed
+	case r.Protocol == identity.UDP && r.Direction == policy.Ingress:
+		kind = procinfo.NoUDPPort
+	default:
+		return false
+	}
+	from := r.Time.Add(-time.Second) // the time of a record may be later than its packet
+	if r.Late || r.Repeat || r.Event == flow.Usage {
+		from = r.Time.Add(-2 * time.Minute)
+	}
+	return w.sockets.refusals.NoneSince(w.Record().NetNS, kind, from, r.Time)
 }
 
 // Listening returns the sorted ports on which the workload accepts external clients.

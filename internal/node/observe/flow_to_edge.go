@@ -48,6 +48,9 @@ func (ob *Observer) HandleRecord(id string, r flow.Record) {
 		ob.updateBaselines(state, &c, counted)
 	}
 	ob.completeCase(id, &c, conn)
+	if r.Stopped() || !c.Known {
+		c.Worked, c.Answered = ob.worked(&c), ob.answered(id, &c)
+	}
 	ob.timeCall(id, &c, conn)
 	c.Answer, c.Elsewhere = c.Answer || answer == lateAnswer || answer == strayAnswer, answer == strayAnswer
 	ob.findProcess(&c)

@@ -42,17 +42,18 @@ type Observer struct {
 	Graph    *flow.Graph
 	Baseline *flow.Baseline
 
-	review       review
-	udpRequests  udpRequests
-	processes    procinfo.Finder
-	taps         taps
-	beacons      beacons
-	volumes      volumes
-	flows        feed.Feed[api.Flow]
-	counters     flowCounters
-	dirty        routine.Flusher
-	formerStored uint64 // version of the former address owners in the store; guarded by review.storing
-	clock        int64  // last reading of the clock in Unix nanoseconds; used only by FollowClock
+	review          review
+	workedElsewhere workedElsewhere
+	udpRequests     udpRequests
+	processes       procinfo.Finder
+	taps            taps
+	beacons         beacons
+	volumes         volumes
+	flows           feed.Feed[api.Flow]
+	counters        flowCounters
+	dirty           routine.Flusher
+	formerStored    uint64 // version of the former address owners in the store; guarded by review.storing
+	clock           int64  // last reading of the clock in Unix nanoseconds; used only by FollowClock
 }
 
 // Hooks are the calls into components that import this package. All are synchronous.

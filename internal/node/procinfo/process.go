@@ -2,7 +2,6 @@
 package procinfo
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -133,13 +132,13 @@ func hasSocket(pid, socket string, end time.Duration) bool {
 	return false
 }
 
-// describeProcess names a process. Its arguments are left out: they may hold passwords.
+// describeProcess names a process. It never includes arguments that could be secrets.
 func describeProcess(pid int, uid uint32) *flow.Process {
 	at := fmt.Sprintf("/proc/%d/", pid)
 	p := &flow.Process{PID: pid, User: containerUser(at, uid)}
 	exe, _ := os.Readlink(at + "exe")
 	comm, _ := os.ReadFile(at + "comm")
-	p.Command = ShortText(cmp.Or(strings.TrimSuffix(exe, " (deleted)"), strings.TrimSpace(string(comm)), "?"))
+	p.Command = ShortText(commandName(exe, string(comm), readInside(at, "cmdline")))
 	groups, _ := os.ReadFile(at + "cgroup")
 	if ids := containerID.FindAllString(string(groups), -1); len(ids) > 0 {
 		p.Image = ShortText(runtimes.Image(ids[len(ids)-1]))

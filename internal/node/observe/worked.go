@@ -1,0 +1,67 @@
+package observe
+
+import (
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// worked returns when the edge of a case was first seen on any node, if earlier connections on it were answered.
+// An address without an owner stands for its last one, because clients retry a dependency while it restarts.
+func (ob *Observer) worked(c *alert.Case) (first time.Time) {
+	key := c.Sighting.Key
+	if last := ob.lastOwner(c.Server, &c.Record); last != c.Server {
+		key.Server = flow.EndOf(last)
+	} else if c.Expired != "" {
+		key.Server = flow.End{Kind: identity.World, Name: c.Expired}
+	}
+	first = ob.workedElsewhere.first(ob.hooks.Cluster, key)
+	if e, known := ob.Graph.Edge(key); known && passedBefore(&e, c) && (first.IsZero() || e.First.Before(first)) {
+		first = e.First
+	}
+	return first
+}
+
+// passedBefore reports whether connections other than that of the case have passed on an edge.
+func passedBefore(e *flow.Edge, c *alert.Case) bool {
+	own := uint64(0)
+	if e.Key == c.Sighting.Key && c.Record.Verdict != policy.Deny {
+		own = max(c.Record.Count, 1)
+	}
+	return e.Passed() > own
+}
+
+// answered reports whether the connection of a case passed and was not refused, according to its reporting end.
+func (ob *Observer) answered(id string, c *alert.Case) bool {
+	w := ob.dataplane.Lookup(id)
+	return w != nil && c.Server.Kind == identity.Pod && c.Outcome() != policy.Deny && w.Accepted(&c.Record)
+}
+
+// workedElsewhere indexes the edges of other nodes on which connections were answered.
+type workedElsewhere struct {
+	mu      sync.Mutex
+	version string
+	since   map[flow.Key]time.Time
+}
+
+func (w *workedElsewhere) first(cluster EdgeExchange, key flow.Key) time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if version := cluster.RemoteEdgesVersion(); version != w.version {
+		w.version, w.since = version, map[flow.Key]time.Time{}
+		for _, e := range cluster.RemoteEdges() {
+			// Only the node of a server pod knows whether it answered.
+			if e.Passed() == 0 || e.Server.Kind == identity.Pod && e.AtServer.Heard == 0 {
+				continue
+			}
+			if at, known := w.since[e.Key]; !known || e.First.Before(at) {
+				w.since[e.Key] = e.First
+			}
+		}
+	}
+	return w.since[key]
+}
