@@ -25,7 +25,7 @@ type NodeLink struct {
 // NodeLinks lists the interfaces of the caller's namespace by ifindex.
 func NodeLinks() (map[int]NodeLink, error) {
 	out := map[int]NodeLink{}
-	err := nodeList(unix.RTM_GETLINK, netlink.Links, func() { clear(out) }, func(m netlink.Message) {
+	err := nodeList(unix.RTM_GETLINK, make([]byte, unix.SizeofIfInfomsg), func() { clear(out) }, func(m netlink.Message) {
 		if m.Kind == unix.RTM_NEWLINK && len(m.Body) >= unix.SizeofIfInfomsg {
 			out[int(int32(binary.NativeEndian.Uint32(m.Body[4:])))] = nodeLink(m.Body[unix.SizeofIfInfomsg:])
 		}

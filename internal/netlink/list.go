@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Links asks for interfaces without the statistics of IPv6, which the kernel adds up over all processors.
+// Links requests interfaces without statistics, which the kernel adds up over all processors. Older kernels omit
+// only those of IPv6; newer ones omit the byte counters too.
 var Links = AppendAttribute(make([]byte, unix.SizeofIfInfomsg), unix.IFLA_EXT_MASK, binary.NativeEndian.AppendUint32(nil, 1<<3)) // RTEXT_FILTER_SKIP_STATS
 
 // List asks rtnetlink for a list, through a socket of its own: body is the request's. The kernel makes it while it is
