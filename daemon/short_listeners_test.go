@@ -28,8 +28,11 @@ func TestShortLivedListeners(t *testing.T) {
 			l, err = net.Listen("tcp", fmt.Sprint(":", 21000+i))
 			return err
 		}))
-		client, err := job.dial([]netip.Addr{files.v4, files.v6}[i%2], 21000+int(i))
-		n.must(err)
+		var client net.Conn
+		n.must(netns.Enter(job.path(), func() (err error) {
+			client, err = net.Dial("tcp", netip.AddrPortFrom([]netip.Addr{files.v4, files.v6}[i%2], 21000+i).String())
+			return err
+		}))
 		server, err := l.Accept()
 		n.must(err)
 		n.must(errors.Join(l.Close(), client.Close(), server.Close())) // the client closes first: no socket stays at the server
