@@ -1,0 +1,170 @@
+package migrate
+
+import (
+	"math"
+	"net/netip"
+	"reflect"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+func (c *Converter) convertCalico(o *object) {
+	spec := o.root.only("apiVersion", "kind", "metadata", "spec", "status").get("spec")
+	spec.only("tier", "order", "selector", "namespaceSelector", "serviceAccountSelector", "types", "ingress", "egress",
+		"doNotTrack", "preDNAT", "applyOnForward", "performanceHints")
+	if !spec.present() {
+		o.root.invalid("spec is missing")
+	}
+	if math.IsNaN(orderOf(o)) {
+		spec.get("order").invalid("want a number")
+	}
+	if tier := spec.get("tier"); tier.filled() && tier.text() != "default" {
+		tier.report(NotConvertible, "only the default tier is supported; use the Admin tier of ClusterNetworkPolicy")
+	}
+	subjects := c.calicoSubjects(spec)
+	for _, dir := range calicoTypes(spec) {
+		isolated := false
+		for _, v := range spec.get(dir.String()).items() {
+			isolated = c.calicoRule(v, dir, subjects) || isolated
+		}
+		for _, t := range subjects {
+			if !isolated {
+				o.emit(target{t, firstSlot(o) / 2, true}, dir)
+			}
+		}
+	}
+}
+
+// narrow returns the alternatives that match both terms and the selector in a field of v.
+func narrow(terms []term, v value, field string) []term {
+	v = v.get(field)
+	if !v.filled() {
+		return terms
+	}
+	more, err := parseSelector(v.text(), field == "namespaceSelector", field == "notSelector")
+	if err == nil {
+		more, err = both(terms, more)
+	}
+	if err != nil {
+		v.invalid("%s", err)
+		return terms
+	}
+	return more
+}
+
+const hostPolicy = "this is a policy for host endpoints; Bulkhead does not filter the traffic of nodes"
+
+func (c *Converter) calicoSubjects(spec value) []term {
+	o := spec.object
+	if v := spec.get("serviceAccountSelector"); v.filled() && v.text() != "all()" {
+		v.report(NotConvertible, "selecting by service account is not supported; select the pods by label")
+	}
+	if v := spec.get("namespaceSelector"); v.filled() && o.Namespace != "" {
+		v.invalid("only a GlobalNetworkPolicy has this field")
+	}
+	terms := narrow(narrow([]term{inNamespace(o.Namespace)}, spec, "selector"), spec, "namespaceSelector")
+	selector := spec.get("selector")
+	hosts := spec.get("applyOnForward").boolean() || len(c.hostEndpoints(terms)) > 0 || slices.ContainsFunc(terms, selectsNodes)
+	pods := slices.ContainsFunc(terms, func(t term) bool { return t.matches(nil) || t.needsNamespace() })
+	switch {
+	case spec.get("doNotTrack").boolean(), spec.get("preDNAT").boolean(), hosts && !pods:
+		selector.report(NotConvertible, hostPolicy)
+	case hosts:
+		selector.report(Exact, "converted for pods only; the host endpoints that it selects need a host firewall")
+	}
+	return podSubjects(selector, terms)
+}
+
+// calicoTypes returns the directions that a policy applies to and isolates.
+func calicoTypes(spec value) []policy.Direction {
+	var ingress, egress bool
+	for _, v := range spec.get("types").items() {
+		switch v.text() {
+		case "Ingress":
+			ingress = true
+		case "Egress":
+			egress = true
+		default:
+			v.invalid("%q: want Ingress or Egress", v.text())
+		}
+	}
+	if !ingress && !egress {
+		egress = spec.get("egress").filled()
+		ingress = spec.get("ingress").filled() || !egress
+		if ingress != egress && spec.object.group == "crd.projectcalico.org" {
+			spec.report(Exact, "types is missing and this API group has no defaults, so both directions are isolated, as in Calico")
+			ingress, egress = true, true
+		}
+	}
+	var out []policy.Direction
+	if ingress {
+		out = append(out, policy.Ingress)
+	}
+	if egress {
+		out = append(out, policy.Egress)
+	}
+	return out
+}
+
+// calicoRule converts a rule and reports whether its output isolates all subjects.
+func (c *Converter) calicoRule(v value, dir policy.Direction, subjects []term) bool {
+	v.only("action", "protocol", "notProtocol", "icmp", "notICMP", "ipVersion", "source", "destination", "http", "metadata")
+	action, ok := calicoAction(v.get("action"))
+	if !ok {
+		return false
+	}
+	r := ruleContext{c, dir, action}
+	local, remote := v.get("source").only(entityFields...), v.get("destination").only(entityFields...)
+	if dir == policy.Ingress {
+		local, remote = remote, local
+	}
+	rule := policy.Rule{Action: action}
+	if rule.Ports, ok = r.calicoPorts(v); !ok {
+		return false
+	}
+	rule.Peers = r.calicoPeers(remote, calicoFamilies(v))
+	narrowed := r.calicoLocal(local, subjects)
+	if len(rule.Peers) == 0 || len(narrowed) == 0 {
+		return false
+	}
+	priority, all := c.order.next(v.object, dir, action), reflect.DeepEqual(narrowed, subjects)
+	for _, t := range narrowed {
+		v.object.emit(target{t, priority, all}, dir, rule)
+	}
+	return all
+}
+
+func calicoAction(v value) (action policy.Action, decides bool) {
+	switch v.text() {
+	case "Allow":
+		return policy.ActionAllow, true
+	case "Deny":
+		return policy.ActionDeny, true
+	case "Pass":
+		v.report(Exact, "converted to Allow, assuming that no tier follows: the namespace's profile then allows everything")
+		return policy.ActionAllow, true
+	case "Log":
+		v.report(Exact, "Log rule omitted; bulkhead flows shows all connections")
+	default:
+		v.invalid("%q: want Allow, Deny, Pass or Log", v.text())
+	}
+	return 0, false
+}
+
+// calicoLocal returns the subjects that meet a rule's conditions on the selected pod itself: the
+// destination of an ingress rule or the source of an egress rule.
+func (r ruleContext) calicoLocal(v value, subjects []term) []term {
+	partial := slices.ContainsFunc(prefixes(v.get("nets").items()...), func(p netip.Prefix) bool { return p.Bits() > 0 })
+	if (partial || v.get("notNets").filled() || v.get("services").filled() || v.get("domains").filled()) &&
+		!r.ignore(v, "conditions on the selected pod's own address are not supported") {
+		return nil
+	}
+	var out []term
+	for _, t := range entityTerms(subjects, v) {
+		if t, ok := t.forPods(); ok && (t.unsupported() == "" || r.ignore(v, t.unsupported())) {
+			out = append(out, t)
+		}
+	}
+	return out
+}

@@ -1,0 +1,69 @@
+package migrate
+
+import (
+	"cmp"
+	"math"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Calico evaluates rules in sequence, whereas native rules of equal priority put Deny first. The priority
+// therefore has to increase wherever a Deny follows an Allow that may apply to the same pods.
+
+const (
+	// kubernetesOrder is the order that Calico gives to Kubernetes NetworkPolicies.
+	kubernetesOrder = 1000
+	// lastEarlyPriority leaves room for increases before the priority of NetworkPolicies.
+	lastEarlyPriority = 900
+)
+
+func orderOf(o *object) float64 {
+	v := o.root.get("spec").get("order")
+	switch n := v.data.(type) {
+	case nil:
+		return math.Inf(1)
+	case int:
+		return float64(n)
+	}
+	return as[float64](v, "a number")
+}
+
+// compareCalico orders policies as Calico does. Stored names have the tier as a prefix.
+func compareCalico(a, b *object) int {
+	name := func(o *object) string { return strings.TrimPrefix(o.Name, "default.") }
+	return cmp.Or(cmp.Compare(orderOf(a), orderOf(b)), cmp.Compare(name(a), name(b)))
+}
+
+// firstSlot returns the earliest slot for a policy's rules. The Deny rules of priority p are in
+// slot 2p, and its Allow rules in slot 2p+1.
+func firstSlot(o *object) int32 {
+	if n := orderOf(o); n <= kubernetesOrder {
+		return 2 * int32(min(max(n, 1), lastEarlyPriority))
+	}
+	return 2*defaultPriority + 1
+}
+
+// order holds the last slot used in each direction and namespace.
+type order map[orderKey]int32
+
+type orderKey struct {
+	dir       policy.Direction
+	namespace string // empty: global policies; anyNamespace: all policies
+}
+
+const anyNamespace = "*"
+
+// next returns the lowest priority that places a rule after all earlier rules for the same pods.
+func (used order) next(o *object, dir policy.Direction, action policy.Action) int32 {
+	slot := max(firstSlot(o), used[orderKey{dir, ""}], used[orderKey{dir, cmp.Or(o.Namespace, anyNamespace)}])
+	if (slot%2 == 0) != (action == policy.ActionDeny) {
+		slot++
+	}
+	used[orderKey{dir, o.Namespace}] = slot
+	used[orderKey{dir, anyNamespace}] = max(slot, used[orderKey{dir, anyNamespace}])
+	if slot/2 > defaultPriority && orderOf(o) <= kubernetesOrder {
+		o.root.get("spec").get("order").report(NotConvertible, "Allow and Deny alternate too often to fit before NetworkPolicies; use lower orders")
+	}
+	return slot / 2
+}

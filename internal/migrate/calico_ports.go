@@ -1,0 +1,161 @@
+package migrate
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// calicoPorts converts a rule's conditions above layer 3. It returns false if the rule must be dropped.
+func (r ruleContext) calicoPorts(rule value) ([]policy.Port, bool) {
+	source, destination := rule.get("source"), rule.get("destination")
+	for _, x := range []struct {
+		field value
+		why   string
+	}{
+		{rule.get("http"), "filtering HTTP requests is not supported"},
+		{source.get("ports"), "source ports are not supported"},
+		{source.get("notPorts"), "source ports are not supported"},
+		{rule.get("notProtocol"), "notProtocol is not supported"},
+		{rule.get("icmp").only("type", "code").get("code"), "ICMP codes are not supported"},
+	} {
+		if x.field.filled() && !r.ignore(x.field, x.why) {
+			return nil, false
+		}
+	}
+	protocol := identity.AnyProtocol
+	if v := rule.get("protocol"); v.filled() {
+		protocol = protocolOf(v)
+	}
+	var ports []policy.Port
+	hasPorts, hasTypes := destination.get("ports").filled() || destination.get("notPorts").filled(), rule.get("icmp").filled() || rule.get("notICMP").filled()
+	switch service := destination.get("services"); {
+	case hasTypes && !protocol.IsICMP():
+		rule.invalid("icmp and notICMP need protocol ICMP or ICMPv6")
+	case hasPorts && !protocol.HasPorts():
+		rule.invalid("ports need protocol TCP, UDP or SCTP")
+	case hasPorts && service.filled():
+		service.invalid("cannot be combined with ports")
+	case hasPorts:
+		ports = r.calicoPortList(destination, protocol)
+	case hasTypes:
+		ports = r.calicoICMP(rule, protocol)
+	case service.filled() && r.dir == policy.Egress:
+		return r.calicoServicePorts(service, protocol)
+	default:
+		return wholeProtocol(protocol), true
+	}
+	return ports, len(ports) > 0
+}
+
+func wholeProtocol(p identity.Protocol) []policy.Port {
+	if p == identity.AnyProtocol {
+		return nil
+	}
+	return []policy.Port{{Protocol: p}}
+}
+
+// span is an inclusive range of ports or ICMP types.
+type span struct{ low, high int }
+
+// subtract returns the parts of spans that are not in holes.
+func subtract(protocol identity.Protocol, spans, holes []span) []policy.Port {
+	slices.SortFunc(holes, func(a, b span) int { return a.low - b.low })
+	var out []policy.Port
+	for _, s := range spans {
+		for _, h := range holes {
+			if end := min(s.high, h.low-1); s.low <= end {
+				out = append(out, portRange(protocol, s.low, end))
+			}
+			s.low = max(s.low, h.high+1)
+		}
+		if s.low <= s.high {
+			out = append(out, portRange(protocol, s.low, s.high))
+		}
+	}
+	return out
+}
+
+// parsePorts reads a list of numbers, "low:high" ranges and names.
+func parsePorts(list value) (spans []span, names []string) {
+	for _, v := range list.items() {
+		text := v.scalar()
+		if portName.MatchString(text) {
+			names = append(names, text)
+			continue
+		}
+		low, high, isRange := strings.Cut(text, ":")
+		if !isRange {
+			high = low
+		}
+		s := span{v.number(low, math.MaxUint16), v.number(high, math.MaxUint16)}
+		if s.low > s.high {
+			v.invalid("%q: the range ends before it starts", text)
+		}
+		spans = append(spans, span{max(s.low, 1), s.high})
+	}
+	return spans, names
+}
+
+func (r ruleContext) calicoPortList(v value, protocol identity.Protocol) []policy.Port {
+	spans, names := parsePorts(v.get("ports"))
+	holes, notNames := parsePorts(v.get("notPorts"))
+	if (len(notNames) > 0 || len(names) > 0 && len(holes) > 0) && !r.ignore(v.get("notPorts"), "notPorts cannot be combined with named ports") {
+		return nil
+	}
+	if len(spans)+len(names) == 0 {
+		spans = []span{{1, math.MaxUint16}}
+	}
+	out := subtract(protocol, spans, holes)
+	for _, name := range names {
+		out = append(out, policy.PortName(protocol, name))
+	}
+	return out
+}
+
+func (r ruleContext) calicoICMP(rule value, protocol identity.Protocol) []policy.Port {
+	typeOf := func(v value) []span {
+		n := v.get("type").number(v.get("type").scalar(), math.MaxUint8)
+		return []span{{n, n}}
+	}
+	spans := []span{{0, math.MaxUint8}}
+	if v := rule.get("icmp"); v.filled() {
+		spans = typeOf(v)
+	}
+	not := rule.get("notICMP").only("type", "code")
+	if code := not.get("code"); !not.filled() || code.present() && r.ignore(code, "ICMP codes are not supported") {
+		return subtract(protocol, spans, nil)
+	}
+	return subtract(protocol, spans, typeOf(not))
+}
+
+// calicoServicePorts returns the target ports of a destination Service, to which Calico limits the rule.
+// A native peer does that by itself only for Services without a selector.
+func (r ruleContext) calicoServicePorts(v value, protocol identity.Protocol) ([]policy.Port, bool) {
+	ref := calicoService(v)
+	s := r.find("Service", ref.Namespace, ref.Name)
+	switch {
+	case isAPIService(ref.Namespace, ref.Name), s != nil && !s.root.get("spec").get("selector").filled():
+		return wholeProtocol(protocol), true
+	case s == nil:
+		return wholeProtocol(protocol), r.ignore(v, "the Service's ports are unknown; add the Service with -f")
+	}
+	var out []policy.Port
+	for _, port := range s.root.get("spec").get("ports").items() {
+		own := identity.TCP
+		if p := port.get("protocol"); p.filled() {
+			own = protocolOf(p)
+		}
+		if protocol == identity.AnyProtocol || protocol == own {
+			target := intstr.Parse(cmp.Or(port.get("targetPort").scalar(), port.get("port").scalar()))
+			out = append(out, policy.Port{Protocol: own, Port: &target})
+		}
+	}
+	return out, len(out) > 0
+}

@@ -1,0 +1,230 @@
+package migrate
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Limits of a Calico selector. Expanding it to alternatives can take exponential space.
+const (
+	maxSelectorLength = 16 << 10
+	maxSelectorDepth  = 32
+	maxAlternatives   = 256
+)
+
+var errAlternatives = fmt.Errorf("expands to more than %d alternatives; simplify it", maxAlternatives)
+
+const orchestratorKey = "projectcalico.org/orchestrator"
+
+// selectorParser parses a Calico selector into alternatives, any of which must match. Negation is
+// passed down to the requirements by De Morgan's laws. The first error stops the parser.
+type selectorParser struct {
+	rest       string
+	namespaces bool // the selector is a namespaceSelector
+	depth      int
+	err        error
+}
+
+// parseSelector returns the alternatives of a selector, or of its negation. An empty selector matches everything.
+func parseSelector(text string, namespaces, not bool) ([]term, error) {
+	if len(text) > maxSelectorLength {
+		return nil, fmt.Errorf("longer than %d bytes", maxSelectorLength)
+	}
+	p := &selectorParser{rest: strings.TrimSpace(text), namespaces: namespaces}
+	if p.rest == "" {
+		return constant(!not), nil
+	}
+	terms := p.disjunction(not)
+	if p.rest != "" {
+		p.want("&& or ||")
+	}
+	if p.err != nil {
+		return nil, p.err
+	}
+	return terms, nil
+}
+
+func constant(matches bool) []term {
+	if matches {
+		return []term{nil}
+	}
+	return nil
+}
+
+// both returns the alternatives of a conjunction.
+func both(a, b []term) ([]term, error) {
+	if len(a)*len(b) > maxAlternatives {
+		return nil, errAlternatives
+	}
+	var out []term
+	for _, x := range a {
+		for _, y := range b {
+			out = append(out, slices.Concat(x, y))
+		}
+	}
+	return out, nil
+}
+
+// either returns the alternatives of a disjunction. It merges values of one label.
+func either(a, b []term) ([]term, error) {
+	simple := func(t []term) bool { return len(t) == 1 && len(t[0]) == 1 && t[0][0].op == opIn && !t[0][0].not }
+	switch {
+	case simple(a) && simple(b) && a[0][0].key == b[0][0].key:
+		return []term{{{key: a[0][0].key, op: opIn, values: slices.Concat(a[0][0].values, b[0][0].values)}}}, nil
+	case len(a)+len(b) > maxAlternatives:
+		return nil, errAlternatives
+	}
+	return slices.Concat(a, b), nil
+}
+
+func (p *selectorParser) disjunction(not bool) []term { return p.sequence("||", not, p.conjunction) }
+func (p *selectorParser) conjunction(not bool) []term { return p.sequence("&&", not, p.operand) }
+
+func (p *selectorParser) sequence(op string, not bool, next func(bool) []term) []term {
+	combine := either
+	if (op == "&&") != not {
+		combine = both
+	}
+	terms := next(not)
+	for p.accept(op) {
+		var err error
+		terms, err = combine(terms, next(not))
+		p.err = cmp.Or(p.err, err)
+	}
+	return terms
+}
+
+func (p *selectorParser) operand(not bool) []term {
+	for p.accept("!") {
+		not = !not
+	}
+	if p.accept("(") {
+		if p.depth++; p.depth > maxSelectorDepth {
+			p.err = fmt.Errorf("parentheses are nested more than %d deep", maxSelectorDepth)
+		}
+		terms := p.disjunction(not)
+		p.depth--
+		p.expect(")")
+		return terms
+	}
+	word := p.label()
+	if (word == "has" || word == "all" || word == "global") && p.accept("(") {
+		terms := p.function(word, not)
+		p.expect(")")
+		return terms
+	}
+	r := p.comparison()
+	r.key, r.not = p.key(word), r.not != not
+	return []term{{r}}
+}
+
+func (p *selectorParser) function(name string, not bool) []term {
+	switch {
+	case name == "has":
+		return []term{{{key: p.key(p.label()), op: opExists, not: not}}}
+	case p.namespaces: // all() is everything in a namespace, and global() everything else
+		return []term{{{key: namespaceName, op: opExists, not: not != (name == "global")}}}
+	case name == "global":
+		p.err = errors.New("global() is valid only in a namespaceSelector")
+	}
+	return constant(!not)
+}
+
+func (p *selectorParser) comparison() requirement {
+	switch {
+	case p.accept("=="):
+		return requirement{op: opIn, values: []string{p.quoted()}}
+	case p.accept("!="):
+		return requirement{op: opIn, values: []string{p.quoted()}, not: true}
+	case p.accept("in"):
+		return requirement{op: opIn, values: p.set()}
+	case p.accept("not in"):
+		return requirement{op: opIn, values: p.set(), not: true}
+	}
+	for _, op := range []operator{opContains, opPrefix, opSuffix} {
+		if p.accept(string(op)) {
+			return requirement{op: op, values: []string{p.quoted()}}
+		}
+	}
+	p.want("==, !=, in, not in, contains, starts with or ends with")
+	return requirement{}
+}
+
+func (p *selectorParser) set() []string {
+	var values []string
+	p.expect("{")
+	for !p.accept("}") {
+		if values = append(values, p.quoted()); !p.accept(",") {
+			p.expect("}")
+			break
+		}
+	}
+	return values
+}
+
+// key translates the labels that Calico adds to endpoints.
+func (p *selectorParser) key(label string) string {
+	label, inherited := strings.CutPrefix(label, "pcns.")
+	switch namespace := p.namespaces || inherited; {
+	case namespace && label == "projectcalico.org/name", !namespace && label == "projectcalico.org/namespace":
+		return namespaceName
+	case namespace:
+		return namespacePrefix + label
+	case label == "projectcalico.org/serviceaccount":
+		return serviceAccountKey
+	case strings.HasPrefix(label, "pcsa."):
+		return serviceAccountKey + " label " + label
+	}
+	return label
+}
+
+var (
+	labelToken  = regexp.MustCompile(`^([-\w./]+)\s*`)
+	quotedToken = regexp.MustCompile(`^(?:'([^']*)'|"([^"]*)")\s*`)
+)
+
+func (p *selectorParser) label() string  { return p.token(labelToken, "a label") }
+func (p *selectorParser) quoted() string { return p.token(quotedToken, "a quoted value") }
+
+func (p *selectorParser) token(pattern *regexp.Regexp, name string) string {
+	m := pattern.FindStringSubmatch(p.rest)
+	if m == nil {
+		p.want(name)
+		return ""
+	}
+	p.rest = p.rest[len(m[0]):]
+	return strings.Join(m[1:], "")
+}
+
+// accept consumes the words if they come next, with any space after each.
+func (p *selectorParser) accept(words string) bool {
+	rest := p.rest
+	for word := range strings.FieldsSeq(words) {
+		after, ok := strings.CutPrefix(rest, word)
+		if !ok || p.err != nil {
+			return false
+		}
+		rest = strings.TrimSpace(after)
+	}
+	p.rest = rest
+	return true
+}
+
+func (p *selectorParser) expect(token string) {
+	if !p.accept(token) {
+		p.want(strconv.Quote(token))
+	}
+}
+
+func (p *selectorParser) want(what string) {
+	where := "at the end"
+	if p.rest != "" {
+		where = fmt.Sprintf("before %.30q", p.rest)
+	}
+	p.err = cmp.Or(p.err, fmt.Errorf("want %s %s", what, where))
+}

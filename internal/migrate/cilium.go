@@ -1,0 +1,121 @@
+package migrate
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+func (c *Converter) convertCilium(o *object) {
+	o.root.only("apiVersion", "kind", "metadata", "spec", "specs", "status")
+	specs := o.root.get("specs").items()
+	if spec := o.root.get("spec"); spec.present() || len(specs) == 0 {
+		specs = slices.Insert(specs, 0, spec)
+	}
+	for _, spec := range specs {
+		c.ciliumSpec(spec)
+	}
+}
+
+// ciliumSpec converts one Cilium rule set. All output has the default priority, at which Deny rules
+// precede Allow rules and NetworkPolicies, as in Cilium.
+func (c *Converter) ciliumSpec(spec value) {
+	spec.only("endpointSelector", "nodeSelector", "ingress", "ingressDeny", "egress", "egressDeny", "enableDefaultDeny", "description", "labels", "log")
+	subject, ok := ciliumSubject(spec)
+	if !ok {
+		return
+	}
+	effective := false
+	for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
+		allow, deny := spec.get(dir.String()).items(), spec.get(dir.String()+"Deny").items()
+		defaultDeny := spec.get("enableDefaultDeny").only("ingress", "egress").get(dir.String())
+		isolate := len(allow)+len(deny) > 0
+		if defaultDeny.present() {
+			if defaultDeny.boolean() && !isolate {
+				defaultDeny.report(Stricter, "isolates %s although there are no such rules, which current Cilium ignores; remove the field or add %s: [{}]", dir, dir)
+			}
+			isolate = defaultDeny.boolean()
+		}
+		var rules []policy.Rule
+		for _, v := range deny {
+			rules = append(rules, ruleContext{c, dir, policy.ActionDeny}.ciliumRule(v)...)
+		}
+		for _, v := range allow {
+			rules = append(rules, ruleContext{c, dir, policy.ActionAllow}.ciliumRule(v)...)
+		}
+		spec.object.emit(target{subject, defaultPriority, isolate}, dir, rules...)
+		effective = effective || isolate || len(rules) > 0
+	}
+	if !effective {
+		spec.report(Exact, "has no effective rules and isolates nothing, so nothing was written for it")
+	}
+}
+
+func ciliumSubject(spec value) (term, bool) {
+	if v := spec.get("nodeSelector"); v.present() {
+		v.report(NotConvertible, "this is a host policy; Bulkhead does not filter the traffic of nodes")
+		return nil, false
+	}
+	v := spec.get("endpointSelector")
+	if !v.present() {
+		spec.invalid("endpointSelector is missing")
+		return nil, false
+	}
+	t := ciliumSelector(v)
+	if slices.ContainsFunc(t, isReserved) {
+		v.report(NotConvertible, "selects one of Cilium's own endpoints, not pods")
+	}
+	if namespace := v.object.Namespace; namespace != "" {
+		if v.get("matchLabels").get("k8s:" + ciliumNamespace).present() { // Cilium overwrites this label
+			t = slices.DeleteFunc(t, func(r requirement) bool { return r.key == namespaceName })
+		}
+		t = append(t, inNamespace(namespace)...)
+	}
+	subjects := podSubjects(v, []term{t})
+	if len(subjects) == 0 {
+		return nil, false
+	}
+	return subjects[0], true
+}
+
+// ciliumRule returns no rule if the Cilium rule matches nothing.
+func (r ruleContext) ciliumRule(v value) []policy.Rule {
+	prefix, kinds := "from", []string{"Endpoints", "Entities", "CIDR", "CIDRSet", "Nodes", "Groups"}
+	if r.dir == policy.Egress {
+		prefix, kinds = "to", append(kinds, "Services", "FQDNs")
+	}
+	known := []string{"toPorts", "icmps", "authentication", prefix + "Requires"}
+	var peers []policy.Peer
+	var used []string
+	empty := false
+	for _, kind := range kinds {
+		known = append(known, prefix+kind)
+		list := v.get(prefix + kind)
+		for _, item := range list.items() {
+			peers = append(peers, r.ciliumPeers(kind, item)...)
+		}
+		if list.filled() {
+			used = append(used, prefix+kind)
+		} else if list.present() && kind != "Groups" && kind != "Services" && kind != "FQDNs" {
+			empty = true // an explicitly empty list of the other kinds selects nothing
+		}
+	}
+	v.only(known...)
+	if len(used) > 1 {
+		v.report(NotConvertible, "Cilium rejects a rule that combines %s; make them separate rules", strings.Join(used, " and "))
+	}
+	if requires := v.get(prefix + "Requires"); requires.filled() {
+		requires.report(NotConvertible, "restricts other policies as well; add its labels to their selectors")
+	}
+	ports, limited := r.ciliumPorts(v)
+	if len(used) == 0 && limited { // only ports: all peers. Neither ports nor peers: nothing
+		peers = everyone()
+	}
+	auth := v.get("authentication").only("mode")
+	if empty || len(peers) == 0 || limited && len(ports) == 0 ||
+		auth.filled() && auth.get("mode").text() != "disabled" && !r.ignore(auth, "mutual authentication is not supported") {
+		return nil
+	}
+	return []policy.Rule{{Action: r.action, Peers: peers, Ports: ports}}
+}

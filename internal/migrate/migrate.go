@@ -1,0 +1,108 @@
+// Package migrate converts Cilium and Calico policies to native ones and reports every difference in meaning.
+//
+// [Converter.Add] reads files and [Converter.Convert] returns one [Result] per object. Unknown fields are
+// never ignored. An unsupported condition is approximated so that the output allows less, unless
+// [Options] permit the opposite. The semantics are those of each engine's default configuration.
+package migrate
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Options configure a [Converter].
+type Options struct {
+	// AllowLooser approximates unsupported conditions by allowing more. The default is to allow less.
+	AllowLooser bool
+	// Ingress lists the pods that replace Cilium's ingress entity.
+	Ingress []policy.Peer
+	// Reserved lists policies whose names the output must not use.
+	Reserved []policy.Key
+}
+
+// Converter converts a set of objects together, because they refer to each other and share one order.
+type Converter struct {
+	options Options
+	objects []*object            // to convert
+	context map[string][]*object // Services, Namespaces and HostEndpoints, by kind
+	groups  []*group
+	names   map[policy.Key]bool
+	order   order
+}
+
+// New returns a Converter without objects.
+func New(options Options) *Converter {
+	c := &Converter{options: options, context: map[string][]*object{}, names: map[policy.Key]bool{}, order: order{}}
+	for _, key := range options.Reserved {
+		c.names[key] = true
+	}
+	return c
+}
+
+// IsForeign reports whether a kind is a network policy or address group that Bulkhead does not read directly.
+func IsForeign(group, kind string) bool {
+	return isGroup(group, kind) || strings.HasSuffix(kind, "NetworkPolicy") && strings.Contains(group, ".") && !policy.IsPolicy(group+"/v1", kind)
+}
+
+func isCalico(group string) bool {
+	return group == "projectcalico.org" || group == "crd.projectcalico.org"
+}
+
+func isGroup(group, kind string) bool {
+	return group == "cilium.io" && kind == "CiliumCIDRGroup" || isCalico(group) && (kind == "NetworkSet" || kind == "GlobalNetworkSet")
+}
+
+// Convert returns a result for each foreign object that was added, in input order. Call it once.
+func (c *Converter) Convert() []Result {
+	var cilium, calico []*object
+	for _, o := range c.withoutDuplicates() {
+		switch {
+		case isGroup(o.group, o.Kind):
+			c.convertGroup(o)
+		case o.group == "cilium.io" && (o.Kind == "CiliumNetworkPolicy" || o.Kind == "CiliumClusterwideNetworkPolicy"):
+			cilium = append(cilium, o)
+		case isCalico(o.group) && (o.Kind == "NetworkPolicy" || o.Kind == "GlobalNetworkPolicy"):
+			calico = append(calico, o)
+		default:
+			o.root.get("kind").report(NotConvertible, "%s of %s is not supported", o.Kind, o.group)
+		}
+	}
+	for _, o := range cilium {
+		c.convertCilium(o)
+		c.finish(o)
+	}
+	slices.SortStableFunc(calico, compareCalico)
+	for _, o := range calico {
+		c.convertCalico(o)
+		c.finish(o)
+	}
+	results := make([]Result, len(c.objects))
+	for i, o := range c.objects {
+		results[i] = o.Result
+	}
+	return results
+}
+
+// withoutDuplicates returns the first valid object of each name, and reports the others.
+func (c *Converter) withoutDuplicates() []*object {
+	var out []*object
+	seen := map[policy.Key]*object{}
+	for _, o := range c.objects {
+		first := seen[o.Key()]
+		same := func(field string) bool { return reflect.DeepEqual(first.root.get(field).data, o.root.get(field).data) }
+		switch {
+		case o.Status == Invalid:
+		case first == nil:
+			seen[o.Key()] = o
+			out = append(out, o)
+		case same("spec") && same("specs"):
+			o.root.report(Exact, "repeats the object at %s, which is converted instead", first.Source)
+		default:
+			o.root.invalid("defined differently at %s; convert one cluster at a time, and set metadata.namespace", first.Source)
+		}
+	}
+	return out
+}
