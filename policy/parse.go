@@ -37,14 +37,22 @@ const DefaultNamespace = "default"
 // It is strict: an unknown field, a wrong type, a selector, CIDR or port that means nothing, a key or
 // a policy given twice are errors. All of them are returned, joined, in the order of the file, each
 // "name:line:column: what is wrong"; then no policy is.
-func Parse(name string, data []byte) ([]Policy, error) { return parse(name, data, false) }
+func Parse(name string, data []byte) ([]Policy, error) { return (&file{name: name}).parse(data) }
 
 // ParseAmong is [Parse] for the files that people write, as kubectl takes them: what is none of our
 // policies, nor mistyped for one (see [IsPolicy]), is passed over, and a word without quotes that is a truth
 // value to Kubernetes is no label. Parse takes such a word as text, since what was stored once must be read.
-func ParseAmong(name string, data []byte) ([]Policy, error) { return parse(name, data, true) }
+func ParseAmong(name string, data []byte) ([]Policy, error) {
+	return (&file{name: name, among: true}).parse(data)
+}
 
-func parse(name string, data []byte, among bool) ([]Policy, error) {
+// ParseWithDuplicates is [ParseAmong], but returns policies that have the same key instead of an error.
+func ParseWithDuplicates(name string, data []byte) ([]Policy, error) {
+	return (&file{name: name, among: true, duplicates: true}).parse(data)
+}
+
+func (f *file) parse(data []byte) ([]Policy, error) {
+	name := f.name
 	if len(data) > maxFile {
 		return nil, fmt.Errorf("%s:1:1: %d bytes, bound %d; nothing was read", name, len(data), maxFile)
 	}
@@ -52,7 +60,7 @@ func parse(name string, data []byte, among bool) ([]Policy, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &file{name: name, among: among, seen: map[fileKey]string{}}
+	f.seen = map[fileKey]string{}
 	for _, d := range manifest.Split(text) {
 		f.document(&document{Document: d})
 		if f.visited > maxFileNodes {
@@ -74,13 +82,14 @@ type fileKey struct {
 
 // file is one file while it is read.
 type file struct {
-	name     string
-	policies []Policy
-	seen     map[fileKey]string
-	among    bool // other kinds are passed over
-	bad      []placed
-	refused  bool // the bound of policies was reached, and said
-	visited  int  // nodes of all policies so far
+	name       string
+	policies   []Policy
+	seen       map[fileKey]string
+	among      bool // other kinds are passed over
+	duplicates bool // a repeated key is not an error
+	bad        []placed
+	refused    bool // the bound of policies was reached, and said
+	visited    int  // nodes of all policies so far
 }
 
 type placed struct {
@@ -315,7 +324,7 @@ func (f *file) policy(d *document, n *yaml.Node, text string, r reading) {
 
 func (f *file) keep(d *document, n *yaml.Node, p Policy, dec *decoder) {
 	s := fileKey{p.Key(), p.Shadow}
-	if first, twice := f.seen[s]; twice && p.Name != "" {
+	if first, twice := f.seen[s]; twice && p.Name != "" && !f.duplicates {
 		at := dec.node("metadata.name")
 		f.add(d.Line+at.Line-1, at.Column, "%s is defined already at %s", p.Key(), first)
 		return

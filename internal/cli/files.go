@@ -40,11 +40,12 @@ func SplitPaths(value string) []string {
 	return strings.Split(value, ",")
 }
 
-// ReadFiles reads files, directories (not recursively) or "-" for stdin, and converts them to UTF-8. Files in a
+// ReadFiles reads files, directories or "-" for stdin, and converts them to UTF-8. Files in a
 // directory that belong to other tools are skipped. Names stay as the user typed them, so that the positions in
-// messages are clickable.
+// messages are clickable. If some files cannot be read, it returns the others along with the errors.
 func (env *Env) ReadFiles(paths []string) ([]api.File, error) {
 	var files []api.File
+	var errs []error
 	for _, path := range paths {
 		names, folder, err := env.expand(path)
 		if err != nil {
@@ -53,7 +54,8 @@ func (env *Env) ReadFiles(paths []string) ([]api.File, error) {
 		for _, name := range names {
 			text, err := env.ReadText(name, "policies", maxFile)
 			if err != nil {
-				return nil, err
+				errs = append(errs, err)
+				continue
 			}
 			if folder && !offline.IsExport(name, text) && manifest.Neighbour(name, text) {
 				env.detail("%s: not a Kubernetes object; skipped", name)
@@ -62,7 +64,7 @@ func (env *Env) ReadFiles(paths []string) ([]api.File, error) {
 			files = append(files, api.File{Name: name, Data: string(text)})
 		}
 	}
-	return files, nil
+	return files, errors.Join(errs...)
 }
 
 // detail prints a message to stderr if --verbose is set.
@@ -95,13 +97,25 @@ func (env *Env) expand(path string) (names []string, folder bool, err error) {
 	if !info.IsDir() {
 		return []string{path}, false, nil
 	}
-	names, err = manifest.Folder(path)
+	list := env.listFolder
+	if env.recursive {
+		list = env.listTree
+	}
+	names, err = list(path)
 	if chart := (*manifest.ChartError)(nil); errors.As(err, &chart) {
 		return nil, true, fmt.Errorf("%w | %s", err, env.piped())
 	}
 	if err != nil {
 		return nil, true, fmt.Errorf("read policies: %w", err)
 	}
+	if len(names) == 0 {
+		return nil, true, fmt.Errorf("read policies: %s contains no .yaml, .yml or .json file; subdirectories are searched only with -R", path)
+	}
+	return names, true, nil
+}
+
+// listFolder lists a directory's manifests and warns about the parts of its kustomization that are ignored.
+func (env *Env) listFolder(path string) ([]string, error) {
 	var without []string
 	if others := manifest.Elsewhere(path); len(others) > 0 {
 		without = append(without, "resources referenced by its kustomization are not read: "+strings.Join(others, ", "))
@@ -112,10 +126,15 @@ func (env *Env) expand(path string) (names []string, folder bool, err error) {
 	if len(without) > 0 {
 		fmt.Fprintf(env.Err, "bulkhead: %s: %s; to include them, run: kustomize build %s | %s\n", path, strings.Join(without, "; "), path, env.piped())
 	}
-	if len(names) == 0 {
-		return nil, true, fmt.Errorf("read policies: %s contains no .yaml, .yml or .json file; subdirectories are not searched", path)
+	return manifest.Folder(path)
+}
+
+func (env *Env) listTree(path string) ([]string, error) {
+	names, skipped, err := manifest.Tree(path)
+	if len(skipped) > 0 {
+		fmt.Fprintf(env.Err, "bulkhead: skipped Helm charts and Kustomize patches; render them first: %s\n", quote.Text(strings.Join(skipped, ", ")))
 	}
-	return names, true, nil
+	return names, err
 }
 
 // ReadText reads a file or stdin and decodes it with [manifest.Text]. what describes the content in errors.
@@ -167,8 +186,8 @@ func (env *Env) ReadPolicies(paths []string) ([]api.File, error) {
 	return files, nil
 }
 
-// migrationGuide maps Calico and Cilium policy fields to ours.
-const migrationGuide = "https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/policy-tools.md#from-calico-and-cilium"
+// migrationGuide explains how to convert Calico and Cilium policies.
+const migrationGuide = "https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/migrate.md"
 
 // ReportSkipped lists ignored objects on stderr.
 func (env *Env) ReportSkipped(inv *kube.Inventory) {

@@ -33,6 +33,7 @@ func (env *Env) FilesFlag(cmd *cobra.Command, files *[]string) {
 	if err := cmd.MarkFlagFilename("file", "yaml", "yml", "json"); err != nil {
 		panic(err)
 	}
+	cmd.Flags().BoolVarP(&env.recursive, "recursive", "R", false, "also read subdirectories")
 	cmd.Flags().BoolVarP(&env.verbose, "verbose", "v", false, "report every file and object that was skipped")
 }
 

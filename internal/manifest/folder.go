@@ -71,6 +71,10 @@ func kustomizationOf(dir string) (k kustomization) {
 // Patches names the files of a folder that its kustomization applies to others. Each looks like an object
 // and is a part of one: a policy without its podSelector would be about everybody.
 func Patches(dir string) []string {
+	return slices.DeleteFunc(patchPaths(dir), func(name string) bool { return !isFileOf(dir, name) }) // inline, or in another directory
+}
+
+func patchPaths(dir string) []string {
 	k := kustomizationOf(dir)
 	out := k.Strategic
 	for _, p := range slices.Concat(k.Patches, k.JSON) {
@@ -79,7 +83,7 @@ func Patches(dir string) []string {
 	for i := range out {
 		out[i] = filepath.Clean(out[i])
 	}
-	return slices.DeleteFunc(out, func(name string) bool { return !isFileOf(dir, name) }) // written in the kustomization, or of another folder
+	return out
 }
 
 // Elsewhere names what a folder's kustomization takes from other folders and from the network.

@@ -102,6 +102,9 @@ func (r ruleContext) calicoSelected(v value, within, except []netip.Prefix, posi
 	}
 	except = slices.Concat(except, excluded)
 	sets, hosts := r.networkSets(v, terms), r.hostEndpoints(terms)
+	if r.action == policy.ActionDeny && len(r.groups) == 0 && v.get("selector").filled() {
+		v.get("selector").report(Exact, "matches only pods, because the input has no network sets; if the cluster has any, add them with -f")
+	}
 	for _, g := range sets {
 		addresses = append(addresses, r.groupPeers(v, g, within, except)...)
 	}

@@ -22,6 +22,9 @@ type Kind struct {
 
 const (
 	checkSyntax        = "syntax"
+	checkDuplicate     = "duplicate"
+	checkForeign       = "other-engine"
+	checkWorld         = "world-excludes-nodes"
 	checkIgnore        = "unknown-check"
 	checkNever         = "never-matches"
 	checkExcept        = "except-covers-block"
@@ -150,6 +153,12 @@ var kinds = []Kind{
 		"Remove it, or give it an expiry if it is for something rare. `bulkhead policy lint --used` reports rules that no connection of the node has used for 30 days (--idle)."},
 	{checkConverted, Note, false, "Read as another kind", "An older kind was brought to the present one.",
 		"Run `bulkhead policy convert --to clusternetworkpolicy`."},
+	{checkWorld, Warning, true, "Recorded traffic to a node relies on network: world", "Allowing egress to the world does not open nodes or the API server, so this traffic is denied. The check needs --flows.",
+		"Add a rule with `apiServer: true` or `nodes: {}` and the port."},
+	{checkDuplicate, Warning, false, "A policy is defined twice", "Both copies are identical, so one is ignored. `bulkhead policy apply` rejects duplicates.",
+		"Remove one copy."},
+	{checkForeign, Note, false, "A policy of another engine", "Bulkhead neither checks nor enforces it.",
+		"Run `bulkhead policy convert` on Cilium and Calico policies."},
 	{checkIgnore, Warning, false, "An unknown check is ignored", "The annotation " + IgnoreAnnotation + " names a check that does not exist, so it silences nothing.",
 		"Correct or remove the name."},
 	{checkTooMany, Note, false, "Too many rules to compare", "The work is bounded; some rules were not held against the others.",

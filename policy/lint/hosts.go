@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/explain"
 )
 
 func (l *linter) addressGroup(r *rule, path, name string) {
@@ -47,4 +48,34 @@ func (l *linter) apiServerPort(r *rule, p ports, path string) bool {
 		}
 	}
 	return false
+}
+
+// recorded reports observed connections to nodes and the API server that are denied although a rule
+// allows the world on their port.
+func (l *linter) recorded(s *policy.Set) {
+	if l.view == nil {
+		return
+	}
+	for _, c := range l.options.Recorded {
+		client, server := c.Client.Workload, c.Server.Addr
+		peer, host := explain.HostPeer(l.view, server, c.Port)
+		if client == nil || !host {
+			continue
+		}
+		if d := s.EvaluateSide(l.view, c, policy.Egress); d.Verdict == policy.Allow {
+			continue
+		}
+		port := policy.PortNumber(c.Protocol, c.Port)
+		fix := "nodes: {}"
+		if peer.APIServer {
+			fix = "apiServer: true"
+		}
+		for _, r := range l.rules {
+			i := slices.IndexFunc(r.Peers, func(x policy.Peer) bool { return x.Network == policy.NetworkWorld })
+			if i >= 0 && r.peers[i].narrowed && r.subject.match(client) && readPort(port).within(r.ports) {
+				l.add(r.of, r.peerPath(i), checkWorld, "the recorded edge %s → %s %s is denied: world excludes nodes and the API server", client.Service, l.view.Peer(server), port).
+					fix("add an egress rule to {%s} on %s", fix, port)
+			}
+		}
+	}
 }

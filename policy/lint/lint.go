@@ -20,6 +20,11 @@ type Options struct {
 	Idle    time.Duration                                            // how long a rule may be without use; zero: 30 days
 	Partial bool                                                     // the view has some namespaces only: of others nothing is said
 	Strict  bool                                                     // the view has a daemon's configuration: networks that are not in it are nobody, and NoDNS is so
+
+	// Unread names objects or files that may define workloads missing from the view. Findings about
+	// missing workloads are then notes.
+	Unread   []string
+	Recorded []policy.Connection // connections that were observed; needs a view
 }
 
 const defaultSoon = 14 * 24 * time.Hour
@@ -70,6 +75,8 @@ func Check(s *policy.Set, v *identity.View, o Options) []Finding {
 	l.order()
 	l.manners(s)
 	l.slips()
+	l.recorded(s)
+	l.discountMissing()
 	return sortFindings(l.found)
 }
 

@@ -77,8 +77,8 @@ func lines(list []lint.Finding) string {
 // inventory.
 func TestChecks(t *testing.T) {
 	for _, kind := range lint.Checks() {
-		if kind.ID == "syntax" || kind.ID == "too-many-rules" {
-			continue // TestSyntax, TestBounds
+		if slices.Contains([]string{"syntax", "too-many-rules", "duplicate", "other-engine", "world-excludes-nodes"}, kind.ID) {
+			continue // TestSyntax, TestBounds, and lint_inputs.txtar of cmd/bulkhead
 		}
 		t.Run(kind.ID, func(t *testing.T) {
 			name := filepath.Join("testdata", kind.ID+".txtar")

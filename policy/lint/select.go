@@ -287,6 +287,9 @@ func (l *linter) podPeer(r *rule, path string, x policy.Peer, p peer) {
 	default:
 		f := l.add(r.of, at, checkNobody, "%s matches no known workload%s", x, l.elsewhere(x, r.of))
 		f.fix("correct the labels, or remove the peer%s", l.orJob())
+		if l.options.Partial && !p.pods.spaces.of(nameLabel).single() { // it may be in a namespace outside the inventory
+			f.as(Note)
+		}
 	}
 }
 
@@ -340,6 +343,9 @@ func (l *linter) service(r *rule, path, name string) {
 		f.fix("write %s", near)
 	} else {
 		f.fix("correct its name or namespace, or select its workloads by labels")
+		if namespace, _, _ := strings.Cut(name, "/"); l.options.Partial && len(l.view.In(namespace)) == 0 {
+			f.as(Note)
+		}
 	}
 }
 

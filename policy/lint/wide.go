@@ -76,8 +76,11 @@ func (l *linter) width(r *rule) {
 	}
 	if len(r.Peers) == 0 {
 		if r.allPorts() {
-			l.add(r.of, r.path(), checkWide, "the rule allows everything %s everybody, inside and outside of the cluster", way).
+			f := l.add(r.of, r.path(), checkWide, "the rule allows everything %s everybody, inside and outside of the cluster", way).
 				fix("say %s whom and on which ports", from)
+			if r.dir == policy.Egress && !tiered(r.of) && !l.overridesEgress(r) {
+				f.as(Note) // the same as not isolating egress, and the default of many charts
+			}
 		} else if !r.onlyDNS() && !l.strayRule(r) {
 			l.add(r.of, r.path(), checkEverybody, "the rule opens %s %s everybody, inside and outside of the cluster", r.portsName(), way).
 				fix("say %s whom, if not everybody is meant", from)
@@ -96,6 +99,15 @@ func (l *linter) width(r *rule) {
 				fix("name the namespaces, or the ports, if not all are meant")
 		}
 	}
+}
+
+// overridesEgress reports whether another policy restricts the egress of workloads that r may select.
+func (l *linter) overridesEgress(r *rule) bool {
+	allowsAll := func(x policy.Rule) bool { return x.Action == policy.ActionAllow && len(x.Peers)+len(x.Ports) == 0 }
+	return slices.ContainsFunc(l.policies, func(p *policy.Policy) bool {
+		return p != r.of && (p.Namespace == r.of.Namespace || clusterWide(p) || clusterWide(r.of)) &&
+			p.Isolates(policy.Egress) && !slices.ContainsFunc(p.Spec.Egress, allowsAll) && !subjectOf(p).disjoint(r.subject)
+	})
 }
 
 // isWorld says that the peer is every address of a family, exceptions apart, or the world.

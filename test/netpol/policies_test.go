@@ -26,6 +26,9 @@ func (d dice) policies() []policy.Policy {
 		for i := range d.IntN(4) {
 			list = append(list, d.clusterPolicy(fmt.Sprintf("c%d-%x", i, series)))
 		}
+		for _, name := range values[:d.IntN(4)] {
+			list = append(list, policy.Policy{Kind: policy.KindAddressGroup, Name: name, Spec: policy.Spec{CIDRs: []string{d.block().CIDR, d.block().CIDR}}})
+		}
 		if text, err := policy.MarshalAll(list); err == nil {
 			// Read again, so that the daemon and the evaluator begin with the same words.
 			if again, err := policy.Parse("policies.yaml", text); err == nil {
@@ -101,6 +104,11 @@ func (d dice) block() *networkingv1.IPBlock {
 func (d dice) peer(kind string) policy.Peer {
 	native := kind == policy.KindPolicy
 	if native && d.chance(30) {
+		s := d.selector()
+		return pick(d, policy.Peer{NodeSelector: &s, Remote: d.chance(40)}, policy.Peer{APIServer: true},
+			policy.Peer{IPBlock: d.block(), External: true}, policy.Peer{AddressGroup: pick(d, values...), External: d.chance(50)})
+	}
+	if native && d.chance(30) {
 		return policy.Peer{Network: pick(d, policy.NetworkWorld, policy.NetworkNode, policy.NetworkDNS, policy.NetworkCluster, policy.NetworkMetadata)}
 	}
 	if native && d.chance(15) {
@@ -127,6 +135,9 @@ func (d dice) port(kind string) policy.Port {
 		protocols = append(protocols, identity.ICMP, identity.ICMPv6)
 	}
 	p := policy.Port{Protocol: pick(d, protocols...)}
+	if kind == policy.KindPolicy && d.chance(8) {
+		return policy.Port{Protocol: 47}
+	}
 	if p.Protocol.IsICMP() {
 		if d.chance(70) {
 			p = policy.PortNumber(p.Protocol, pick[uint16](d, 0, 8, 128, 255))
@@ -189,6 +200,14 @@ func (d dice) policy(name string) policy.Policy {
 				rules[i].Action = policy.ActionDeny
 			}
 		}
+	}
+	if p.Kind == policy.KindPolicy && d.chance(20) {
+		p.Spec.NoIsolation, p.Spec.PolicyTypes = true, nil
+	}
+	if p.Kind == policy.KindPolicy && d.chance(30) {
+		s := d.selector()
+		p.Kind, p.Namespace, p.Spec.NamespaceSelector = policy.KindGlobalPolicy, "", &s
+		p.Spec.Priority += pick[int32](d, 0, 1000)
 	}
 	p.Shadow = d.chance(5)
 	return p

@@ -81,6 +81,10 @@ func (d dice) world() *world {
 		s.Spec.Ports = []corev1.ServicePort{{Name: "dns", Protocol: corev1.ProtocolUDP, Port: 53, TargetPort: intstr.FromInt32(53)}}
 		w.services = append(w.services, s)
 	}
+	w.services = append(w.services, &corev1.Service{ // the API server, on n2
+		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Service"}, ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "kubernetes"},
+		Spec: corev1.ServiceSpec{ClusterIP: "10.96.0.1", ClusterIPs: []string{"10.96.0.1"}, Ports: []corev1.ServicePort{{Protocol: corev1.ProtocolTCP, Port: 443, TargetPort: intstr.FromInt32(8080)}}},
+	})
 	w.write()
 	for _, a := range []string{
 		"203.0.113.1", "203.0.113.2", "198.51.100.1", metadataAddr, "10.8.1.77", "10.8.2.66", "10.96.0.200",
@@ -106,6 +110,8 @@ func (w *world) write() {
 	for _, s := range w.services {
 		items = append(items, s)
 	}
+	items = append(items, json.RawMessage(`{"apiVersion": "v1", "kind": "Endpoints", "metadata": {"name": "kubernetes"},
+		"subsets": [{"addresses": [{"ip": "10.7.0.2"}], "ports": [{"port": 8080}]}]}`))
 	text, err := json.MarshalIndent(map[string]any{"apiVersion": "v1", "kind": "List", "items": items}, "", " ")
 	if err != nil {
 		panic(err) // made of plain structs

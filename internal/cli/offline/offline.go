@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/lint"
 	"github.com/bulkhead-firewall/bulkhead/policy/sign"
 	"github.com/bulkhead-firewall/bulkhead/policy/suite"
 )
@@ -20,7 +21,9 @@ type Input struct {
 	Tests   []suite.File
 	Partial bool // the inventory is of some namespaces, such as an application's own manifests
 
-	Inventory *kube.Inventory
+	Inventory  *kube.Inventory
+	Duplicates []lint.Finding // identical policies that were ignored
+	Skipped    []string       // invalid files; see ParseValid
 }
 
 // Current returns the policies without expired rules.
@@ -29,6 +32,15 @@ func (o *Input) Current() *policy.Set { return o.Set.At(time.Now()) }
 // Parse reads any mixture of Kubernetes manifests, policies, policy tests and "bulkhead workloads" output. It
 // returns the errors of all files, joined, each with its position.
 func Parse(files []api.File) (*Input, error) {
+	in, err := parse(files)
+	if err != nil {
+		return nil, err
+	}
+	return in, nil
+}
+
+// parse is like Parse, but also returns the input if the only errors are conflicting definitions of a policy.
+func parse(files []api.File) (*Input, error) {
 	var policies []policy.Policy
 	var tests []suite.File
 	var errs []error
@@ -53,7 +65,7 @@ func Parse(files []api.File) (*Input, error) {
 		if !holds.Policies {
 			continue
 		}
-		list, err := policy.ParseAmong(f.Name, data)
+		list, err := policy.ParseWithDuplicates(f.Name, data)
 		policies = append(policies, list...)
 		errs = append(errs, err)
 	}
@@ -62,6 +74,7 @@ func Parse(files []api.File) (*Input, error) {
 		return nil, err
 	}
 	partial := len(inv.Namespaces) == 0 && !exported
+	policies, duplicates, conflicts := deduplicate(policies)
 	set, err := policy.NewSet(policies...)
 	if err != nil {
 		return nil, err
@@ -70,7 +83,7 @@ func Parse(files []api.File) (*Input, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Input{Set: set, Cluster: suite.NewCluster(view), Tests: tests, Partial: partial, Inventory: inv}, nil
+	return &Input{Set: set, Cluster: suite.NewCluster(view), Tests: tests, Partial: partial, Inventory: inv, Duplicates: duplicates}, conflicts
 }
 
 // join joins errors without duplicates. Both the policy and the inventory parser report invalid YAML.

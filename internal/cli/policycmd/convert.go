@@ -1,6 +1,7 @@
 package policycmd
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,6 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
+	"github.com/bulkhead-firewall/bulkhead/internal/migrate"
+	"github.com/bulkhead-firewall/bulkhead/internal/quote"
+	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/translate"
 )
@@ -17,22 +22,28 @@ import (
 type converted struct {
 	Policies []string         `json:"policies"` // YAML, one document each
 	Lost     []translate.Loss `json:"lost"`
+	Objects  []migrate.Result `json:"objects,omitempty"` // of other engines
 }
 
 func (a *app) policyConvert() *cobra.Command {
-	var paths []string
+	var paths, ingress []string
+	var options migrate.Options
 	var to string
 	names := slices.Sorted(maps.Keys(translate.Targets))
 	cmd := &cobra.Command{
-		Use:   "convert -f FILE --to KIND",
-		Short: "Convert policies to another kind and report unsupported fields",
-		Long: `Convert policies to another kind: native (bulkhead.dev/v1alpha1 Policy), networkpolicy
-(networking.k8s.io/v1) or clusternetworkpolicy (policy.networking.k8s.io/v1alpha2, also from
-AdminNetworkPolicy and BaselineAdminNetworkPolicy). The YAML is written to stdout. Each field that cannot
-be converted is reported on stderr with its position, the reason and the closest equivalent.
+		Use:   "convert -f FILE [--to KIND]",
+		Short: "Convert policies, including Cilium's and Calico's, and report what changes",
+		Long: `Convert policies to another kind: native (bulkhead.dev/v1alpha1), networkpolicy (networking.k8s.io/v1)
+or clusternetworkpolicy (policy.networking.k8s.io/v1alpha2, also from AdminNetworkPolicy and
+BaselineAdminNetworkPolicy). The YAML is written to stdout. Each field that cannot be converted is reported
+on stderr with its position and the reason.
+
+Cilium and Calico policies convert to the native kinds. Pass all of a cluster's policies together, with its
+CIDR groups, network sets, Services and Namespaces. Each is reported as exact, stricter, looser, not
+convertible or invalid. Unsupported conditions make a policy stricter, unless --allow-looser is set.
 
 Exit codes: 0 exact conversion, 1 lossy conversion, 2 invalid usage or input.`,
-		Example: "  bulkhead policy convert -f policies/ --to networkpolicy > networkpolicies.yaml",
+		Example: "  bulkhead policy convert -R -f cilium/ > policies.yaml\n  bulkhead policy convert -f policies/ --to networkpolicy > networkpolicies.yaml",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := cli.NeedFiles(cmd, paths); err != nil {
@@ -42,37 +53,77 @@ Exit codes: 0 exact conversion, 1 lossy conversion, 2 invalid usage or input.`,
 			if !ok {
 				return cli.Usage(cmd, "--to %q: want one of %s", to, strings.Join(names, ", "))
 			}
-			off, err := a.readOffline(paths)
-			if err != nil {
-				return err
+			var err error
+			if options.Ingress, err = parsePods(ingress); err != nil {
+				return cli.Usage(cmd, "--ingress-pods %v", err)
 			}
-			if err := needPolicies(off, paths); err != nil {
-				a.Warn("%v", err)
-			}
-			var out []policy.Policy
-			lost := []translate.Loss{}
-			for _, p := range slices.Concat(off.Set.Policies(), off.Set.Shadows()) {
-				r := translate.Convert(p, kind)
-				out = append(out, r.Policies...)
-				lost = append(lost, r.Losses...)
-			}
-			if err := a.printConverted(out, lost); err != nil {
-				return err
-			}
-			if len(lost) > 0 {
-				return fmt.Errorf("policy convert: %s cannot be expressed in a %s", cli.Plural(len(lost), "thing", "things"), kind)
-			}
-			return nil
+			return a.convert(paths, kind, options)
 		},
 	}
 	a.FilesFlag(cmd, &paths)
-	cmd.Flags().StringVar(&to, "to", "", strings.Join(names, ", "))
+	cmd.Flags().StringVar(&to, "to", "native", "target kind: "+strings.Join(names, ", "))
+	cmd.Flags().BoolVar(&options.AllowLooser, "allow-looser", false, "approximate unsupported Cilium and Calico conditions by allowing more instead of less")
+	cmd.Flags().StringArrayVar(&ingress, "ingress-pods", nil, "pods that replace Cilium's ingress entity, as NAMESPACE/KEY=VALUE[,...]; may be repeated")
 	cli.Complete(cmd, "to", names...)
 	return cmd
 }
 
-func (a *app) printConverted(out []policy.Policy, lost []translate.Loss) error {
-	c := converted{Policies: []string{}, Lost: lost}
+func (a *app) convert(paths []string, kind string, options migrate.Options) error {
+	files, readErr := a.ReadFiles(paths)
+	off, err := offline.ParseValid(files)
+	invalid := errors.Join(readErr, err)
+	if off == nil {
+		return cli.BadInput(invalid)
+	}
+	var out []policy.Policy
+	c := converted{Policies: []string{}, Lost: []translate.Loss{}}
+	for _, p := range slices.Concat(off.Set.Policies(), off.Set.Shadows()) {
+		r := translate.Convert(p, kind)
+		out, c.Lost = append(out, r.Policies...), append(c.Lost, r.Losses...)
+	}
+	for i := range out {
+		options.Reserved = append(options.Reserved, out[i].Key())
+	}
+	c.Objects = convertForeign(files, options)
+	for _, r := range c.Objects {
+		out = append(out, r.Policies...)
+	}
+	off.Inventory.Unread = slices.DeleteFunc(off.Inventory.Unread, func(u kube.Unread) bool { return migrate.IsForeign(u.Group, u.Kind) })
+	a.reportIgnored(off)
+	switch {
+	case len(c.Objects) > 0 && kind != policy.KindPolicy:
+		return cli.BadInput(fmt.Errorf("%s: %s can be converted only with --to native", c.Objects[0].Source, c.Objects[0].Key()))
+	case len(c.Objects) > 0: // report them even if other files of the repository are invalid
+	case invalid != nil:
+		return cli.BadInput(invalid)
+	default:
+		if err := needPolicies(off, paths); err != nil {
+			a.Warn("%v", err)
+		}
+	}
+	if err := a.printConverted(&c, out); err != nil {
+		return err
+	}
+	return c.outcome(kind, invalid)
+}
+
+// outcome returns the error that determines the exit code.
+func (c *converted) outcome(kind string, invalid error) error {
+	summary, worst := summarize(c.Objects)
+	switch {
+	case invalid != nil || worst == migrate.Invalid:
+		return cli.BadInput(errors.Join(invalid, fmt.Errorf("policy convert: %s; the output is incomplete", summary)))
+	case worst == migrate.NotConvertible:
+		return fmt.Errorf("policy convert: %s; the output is incomplete", summary)
+	case worst != migrate.Exact:
+		return fmt.Errorf("policy convert: %s", summary)
+	case len(c.Lost) > 0:
+		return fmt.Errorf("policy convert: %s cannot be expressed in a %s", cli.Plural(len(c.Lost), "thing", "things"), kind)
+	}
+	return nil
+}
+
+func (a *app) printConverted(c *converted, out []policy.Policy) error {
 	for _, p := range out {
 		text, err := policy.Marshal(p)
 		if err != nil {
@@ -83,8 +134,14 @@ func (a *app) printConverted(out []policy.Policy, lost []translate.Loss) error {
 	if a.Output != "table" {
 		return a.Print(c, nil)
 	}
-	for _, l := range lost {
+	for _, l := range c.Lost {
 		fmt.Fprintln(a.Err, l)
+	}
+	for _, r := range c.Objects {
+		fmt.Fprintln(a.Err, quote.Text(fmt.Sprintf("%s: %s: %s", r.Source, r.Key(), r.Status)))
+		for _, reason := range r.Reasons {
+			fmt.Fprintln(a.Err, " ", quote.Text(reason.String()))
+		}
 	}
 	_, err := fmt.Fprint(a.Out, strings.Join(c.Policies, "---\n"))
 	return err

@@ -101,7 +101,7 @@ func (a *app) diffReach(from, to string, paths []string) error {
 			return cli.BadInput(err)
 		}
 	}
-	a.ReportSkipped(off[1].Inventory)
+	a.reportIgnored(off[1])
 	a.warnDefaultNamespace(off[1])
 	// Both are asked of the new workloads, the old policies with the labels that these had before.
 	now := off[1].Cluster
@@ -130,6 +130,9 @@ func (a *app) diffReach(from, to string, paths []string) error {
 	a.Sanitize(&out)
 	if err := a.Print(out, func() error { return a.printReach(out) }); err != nil {
 		return err
+	}
+	if n := max(off[0].Foreign(), off[1].Foreign()); n > 0 {
+		return fmt.Errorf("policy diff: incomplete: skipped %s of other engines; run bulkhead policy convert first", cli.Plural(n, "object", "objects"))
 	}
 	if len(out.Changes) > 0 {
 		return cli.ExitWith(cli.ExitError)

@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
 	"github.com/bulkhead-firewall/bulkhead/internal/flowfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -22,8 +23,15 @@ func (a *app) readOffline(paths []string) (*offline.Input, error) {
 	if err != nil {
 		return nil, cli.BadInput(err)
 	}
-	a.ReportSkipped(off.Inventory)
+	a.reportIgnored(off)
 	return off, nil
+}
+
+func (a *app) reportIgnored(off *offline.Input) {
+	a.ReportSkipped(off.Inventory)
+	for _, f := range off.Duplicates {
+		fmt.Fprintln(a.Err, quote.Text(f.String()))
+	}
 }
 
 // readForEvaluation is [app.readOffline] for commands that evaluate connections.

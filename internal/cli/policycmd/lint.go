@@ -1,26 +1,28 @@
 package policycmd
 
 import (
+	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
 	"github.com/bulkhead-firewall/bulkhead/policy/lint"
 )
 
+type lintFlags struct {
+	paths, disable []string
+	config, flows  string
+	used           bool
+	idle           time.Duration
+}
+
 func (a *app) policyLint() *cobra.Command {
-	var paths []string
-	var used bool
-	idle := 30 * 24 * time.Hour
+	var f lintFlags
 	failOn := lint.Warning.String()
 	cmd := &cobra.Command{
 		Use:   "lint -f FILE | --used",
@@ -32,32 +34,32 @@ overly broad peers and missing DNS rules.
 Pass the policies and their inventory with -f. An inventory consists of Namespace, Pod, Service and Node
 manifests, or the output of "bulkhead workloads -o json". Checks that need an inventory are skipped without
 one. --used queries the daemon for rules that have been unused for --idle; without -f, it lints the active
-policies. To suppress checks, annotate a policy with ` + lint.IgnoreAnnotation + `: CHECK,CHECK.
+policies. To suppress checks, use --disable or --config, or annotate a policy with
+` + lint.IgnoreAnnotation + `: CHECK,CHECK.
 
 Exit codes: 0 no findings at or above --fail-on, 1 findings, 2 invalid usage or an unreadable file.`,
 		Example: "  bulkhead policy lint -f policies/ -f cluster.yaml\n  bulkhead policy lint -f policies/ -o sarif > lint.sarif",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			options := lint.Options{Now: time.Now(), Idle: idle}
-			var held []api.Policy
-			if used {
-				var err error
-				if held, err = a.Client().Policies(cmd.Context()); err != nil {
+			if !f.used {
+				if err := cli.NeedFiles(cmd, f.paths); err != nil {
 					return err
 				}
-				options.Used = usedRules(held)
-			} else if err := cli.NeedFiles(cmd, paths); err != nil {
-				return err
 			}
 			least, err := parseFailOn(failOn)
 			if err != nil {
 				return cli.Usage(cmd, "--fail-on %v", err)
 			}
-			found, policies, err := a.lint(paths, held, options)
+			disabled, err := a.disabledChecks(f.disable, f.config)
 			if err != nil {
-				return err
+				return cli.BadInput(err)
 			}
-			if err := a.printFindings(found, policies); err != nil {
+			found, policies, lintErr := a.lint(cmd.Context(), &f)
+			found = slices.DeleteFunc(found, func(x lint.Finding) bool { return slices.Contains(disabled, x.Check) })
+			if lintErr != nil && len(found) == 0 {
+				return lintErr
+			}
+			if err := cmp.Or(a.printFindings(found, policies), lintErr); err != nil {
 				return err
 			}
 			if worst, any := lint.Worst(found); any && worst >= least {
@@ -66,10 +68,14 @@ Exit codes: 0 no findings at or above --fail-on, 1 findings, 2 invalid usage or 
 			return nil
 		},
 	}
-	a.FilesFlag(cmd, &paths)
-	cmd.Flags().BoolVar(&used, "used", false, "query the daemon for unused rules")
-	cmd.Flags().DurationVar(&idle, "idle", idle, "with --used, report rules that have been unused for this long")
+	a.FilesFlag(cmd, &f.paths)
+	cmd.Flags().BoolVar(&f.used, "used", false, "query the daemon for unused rules")
+	cmd.Flags().DurationVar(&f.idle, "idle", 30*24*time.Hour, "with --used, report rules that have been unused for this long")
 	cmd.Flags().StringVar(&failOn, "fail-on", failOn, "minimum severity that causes exit code 1: note, warning, error or never")
+	cmd.Flags().StringSliceVar(&f.disable, "disable", nil, "checks to disable; may be repeated")
+	cmd.Flags().StringVar(&f.config, "config", "", "file that lists checks under \"disable\" (default: "+lintConfig+", if it exists)")
+	cmd.Flags().StringVar(&f.flows, "flows", "", "recorded edges to check, as printed by \"bulkhead graph -o json\"")
+	cli.Complete(cmd, "disable", optionalChecks()...)
 	cli.Complete(cmd, "fail-on", "note", "warning", "error", "never")
 	cli.AddOutputFormat(cmd, "sarif")
 	return cmd
@@ -87,56 +93,6 @@ func parseFailOn(word string) (lint.Severity, error) {
 		return 0, fmt.Errorf("%q: want note, warning, error or never", word)
 	}
 	return s, nil
-}
-
-// lint reads files and lints the policies in them. Mistakes of reading are findings too, and then the
-// only ones. Without files what is held by the daemon is linted.
-func (a *app) lint(paths []string, held []api.Policy, o lint.Options) (found []lint.Finding, policies int, err error) {
-	if len(paths) == 0 {
-		set, err := activePolicies(held)
-		if err != nil {
-			return nil, 0, err
-		}
-		return lint.Check(set, nil, o), set.Len(), nil
-	}
-	off, err := a.readOffline(paths)
-	if err != nil {
-		found := readingFindings(err)
-		if found == nil {
-			return nil, 0, err
-		}
-		return found, 0, nil
-	}
-	if err := needPolicies(off, paths); err != nil {
-		return nil, 0, err
-	}
-	view := off.Cluster.View()
-	if len(view.Workloads) == 0 {
-		view = nil
-	}
-	o.Partial = off.Partial
-	found = lint.Check(off.Set, view, o)
-	return found, off.Set.Len() + len(off.Set.Shadows()), nil
-}
-
-// atLine is how a message begins that has a place in a file.
-var atLine = regexp.MustCompile(`^(.+?):\d+(:\d+)?: `)
-
-// readingFindings makes findings of what was wrong with files; nil: something else was wrong.
-func readingFindings(err error) []lint.Finding {
-	var out []lint.Finding
-	for _, text := range offline.Messages(errors.Unwrap(err)) {
-		m := atLine.FindStringSubmatch(text)
-		if m == nil {
-			if len(out) == 0 {
-				return nil
-			}
-			out = append(out, lint.Syntax(out[0].File, errors.New(text)))
-			continue
-		}
-		out = append(out, lint.Syntax(m[1], errors.New(text)))
-	}
-	return out
 }
 
 func (a *app) printFindings(found []lint.Finding, policies int) error {

@@ -1,0 +1,52 @@
+package policycmd
+
+import (
+	"fmt"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/migrate"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// convertForeign converts the policies of other engines in the files.
+func convertForeign(files []api.File, options migrate.Options) []migrate.Result {
+	c := migrate.New(options)
+	for _, f := range files {
+		_ = c.Add(f.Name, []byte(f.Data)) // package offline reports the same syntax errors
+	}
+	return c.Convert()
+}
+
+// parsePods parses values of the form NAMESPACE/SELECTOR.
+func parsePods(values []string) ([]policy.Peer, error) {
+	var out []policy.Peer
+	for _, text := range values {
+		namespace, selector, _ := strings.Cut(text, "/")
+		pods, err := metav1.ParseToLabelSelector(selector)
+		if err != nil || namespace == "" || !strings.Contains(selector, "=") {
+			return nil, fmt.Errorf("%q: want NAMESPACE/KEY=VALUE, such as gateway/app=envoy", text)
+		}
+		out = append(out, policy.Peer{PodSelector: pods, NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: namespace}}})
+	}
+	return out, nil
+}
+
+// summarize returns text such as "3 exact, 1 stricter", and the worst status.
+func summarize(results []migrate.Result) (text string, worst migrate.Status) {
+	var counts [migrate.Invalid + 1]int
+	for _, r := range results {
+		counts[r.Status]++
+	}
+	var parts []string
+	for status, n := range counts {
+		if n > 0 {
+			worst = migrate.Status(status)
+			parts = append(parts, fmt.Sprintf("%d %s", n, worst))
+		}
+	}
+	return strings.Join(parts, ", "), worst
+}

@@ -1,0 +1,120 @@
+package policycmd
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
+	"github.com/bulkhead-firewall/bulkhead/internal/flowfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/migrate"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/lint"
+	"github.com/bulkhead-firewall/bulkhead/policy/suite"
+)
+
+// lint checks the files, or without files the daemon's policies. It can return both findings and an error.
+func (a *app) lint(ctx context.Context, f *lintFlags) (found []lint.Finding, policies int, err error) {
+	o := lint.Options{Now: time.Now(), Idle: f.idle}
+	var active []api.Policy
+	if f.used {
+		if active, err = a.Client().Policies(ctx); err != nil {
+			return nil, 0, err
+		}
+		o.Used = usedRules(active)
+	}
+	if len(f.paths) > 0 || f.flows != "" {
+		return a.lintFiles(f, o)
+	}
+	set, err := activePolicies(active)
+	if err != nil {
+		return nil, 0, err
+	}
+	return lint.Check(set, nil, o), set.Len(), nil
+}
+
+func (a *app) lintFiles(f *lintFlags, o lint.Options) (found []lint.Finding, policies int, err error) {
+	files, readErr := a.ReadFiles(f.paths)
+	off, parseErr := offline.ParseValid(files)
+	found, err = syntaxFindings(readErr)
+	more, otherErr := syntaxFindings(parseErr)
+	found = append(found, more...)
+	if err = errors.Join(err, otherErr); err != nil {
+		err = cli.BadInput(err)
+	}
+	if off == nil {
+		return found, 0, err
+	}
+	a.ReportSkipped(off.Inventory)
+	if err == nil && len(found) == 0 {
+		err = needPolicies(off, f.paths)
+	}
+	if f.flows != "" && err == nil {
+		o.Recorded, err = a.recordedConnections(off.Cluster, f.flows)
+	}
+	view := off.Cluster.View()
+	if len(view.Workloads) == 0 {
+		view = nil
+	}
+	o.Partial, o.Unread = off.Partial, off.Unread()
+	found = slices.Concat(found, off.Duplicates, lint.Check(off.Set, view, o))
+	if off.Foreign() > 0 {
+		for _, r := range convertForeign(files, migrate.Options{}) {
+			found = append(found, lint.Foreign(r.Key(), r.Source))
+		}
+	}
+	return found, off.Set.Len() + len(off.Set.Shadows()), err
+}
+
+// atLine matches a message that starts with a position in a file.
+var atLine = regexp.MustCompile(`^(.+?):\d+(:\d+)?: `)
+
+// syntaxFindings converts errors in the content of files to findings, and returns the other errors.
+func syntaxFindings(err error) ([]lint.Finding, error) {
+	var found []lint.Finding
+	var rest []error
+	for _, text := range offline.Messages(err) {
+		switch m := atLine.FindStringSubmatch(text); {
+		case m != nil:
+			found = append(found, lint.Syntax(m[1], errors.New(text)))
+		case len(found) > 0: // such as "and 5 more errors"
+			found = append(found, lint.Syntax(found[len(found)-1].File, errors.New(text)))
+		default:
+			rest = append(rest, errors.New(text))
+		}
+	}
+	return found, errors.Join(rest...)
+}
+
+// recordedConnections returns a connection from one client to each server of every edge that passed.
+func (a *app) recordedConnections(c *suite.Cluster, file string) ([]policy.Connection, error) {
+	view := c.View()
+	if len(view.Workloads) == 0 {
+		return nil, cli.BadInput(errors.New("--flows needs an inventory with pods, nodes, Services and endpoints; add it with -f"))
+	}
+	edges, err := a.readEdges(file)
+	var out []policy.Connection
+	for i, e := range flowfile.Resolve(c, edges) {
+		if e.Count == 0 || len(e.Clients) == 0 || e.Server == suite.NameNode {
+			continue
+		}
+		add := func(server identity.Peer, port uint16) {
+			out = append(out, policy.Connection{Client: e.Clients[0], Server: server, Protocol: e.Protocol, Port: port, Names: edges[i].Names})
+		}
+		for _, server := range e.Servers {
+			add(server, e.Port)
+		}
+		if vip, err := netip.ParseAddrPort(edges[i].VIP); err == nil {
+			for _, b := range view.Backends(identity.VIPKey{Addr: vip.Addr(), Protocol: e.Protocol, Port: vip.Port()}) {
+				add(view.Peer(b.Workload.Addrs[0]), b.Port)
+			}
+		}
+	}
+	return out, err
+}

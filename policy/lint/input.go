@@ -1,0 +1,40 @@
+package lint
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Duplicate returns the finding for a policy that repeats the one at first ("file:line").
+func Duplicate(p *policy.Policy, first string) Finding {
+	return findingAt(checkDuplicate, p.Source, p.Key(), fmt.Sprintf("%s repeats the one at %s", p.Key(), first), "remove one copy")
+}
+
+// Foreign returns the finding for another engine's policy at source ("file:line").
+func Foreign(key policy.Key, source string) Finding {
+	return findingAt(checkForeign, source, key, key.String()+" belongs to another engine and was not checked", "see bulkhead policy convert")
+}
+
+func findingAt(check, source string, key policy.Key, message, fix string) Finding {
+	f := Finding{Check: check, Severity: checkOf(check).Severity, Policy: key.String(), Message: message, Fix: fix}
+	f.File, f.Line, f.Column = splitPlace(source)
+	return f
+}
+
+// absenceChecks report that the inventory lacks something.
+var absenceChecks = []string{checkNothing, checkNobody, checkNoNamespace, checkHostNetwork, checkService, checkPortName}
+
+// discountMissing turns findings into notes if an unread object could explain them. A label that differs
+// from a known one by one letter remains a likely typo.
+func (l *linter) discountMissing() {
+	if len(l.options.Unread) == 0 || l.view == nil {
+		return
+	}
+	for i := range l.found {
+		if f := &l.found[i]; slices.Contains(absenceChecks, f.Check) || f.Check == checkTypo && !oneLetter(f.Old, f.New) {
+			f.as(Note).Message += fmt.Sprintf(" (the inventory may be incomplete; not read: %s)", some(l.options.Unread))
+		}
+	}
+}
