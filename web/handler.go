@@ -84,9 +84,13 @@ func pageAt(home string, daemon http.Handler) http.Handler {
 	}
 	m := http.NewServeMux()
 	m.Handle(home, http.StripPrefix(home, http.FileServerFS(built)))
-	m.HandleFunc(home+"schema.json", func(w http.ResponseWriter, _ *http.Request) {
+	m.HandleFunc(home+"schema.json", func(w http.ResponseWriter, r *http.Request) {
+		data := schema.Of(r.URL.Query().Get("kind"))
+		if data == nil {
+			data = schema.Policy()
+		}
 		w.Header().Set("Content-Type", "application/schema+json")
-		_, _ = w.Write(schema.Policy())
+		_, _ = w.Write(data)
 	})
 	folder := strings.TrimSuffix(home, "/")
 	for _, p := range paths {

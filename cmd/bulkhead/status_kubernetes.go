@@ -21,7 +21,7 @@ func (a *app) printKubernetes(k *api.Kubernetes) {
 	o := k.Objects
 	fmt.Fprintf(a.Out, "kubernetes %s %s: %s, %s, %s, %s, %s\n", k.Server, state, cli.Plural(o["pods"], "pod", "pods"),
 		cli.Plural(o["namespaces"], "namespace", "namespaces"), cli.Plural(o["nodes"], "node", "nodes"), cli.Plural(o["services"], "Service", "Services"),
-		cli.Plural(o["networkpolicies"]+o["clusternetworkpolicies"]+o["adminnetworkpolicies"]+o["baselineadminnetworkpolicies"]+o["policies"], "policy", "policies"))
+		cli.Plural(o["networkpolicies"]+o["clusternetworkpolicies"]+o["adminnetworkpolicies"]+o["baselineadminnetworkpolicies"]+o["policies"]+o["globalpolicies"], "policy", "policies"))
 	if k.Lag > 0 {
 		fmt.Fprintf(a.Out, "           the latest policy was active after %.0f ms\n", k.Lag*1000)
 	}

@@ -54,6 +54,1185 @@ metadata:
   labels:
     app.kubernetes.io/name: bulkhead
     app.kubernetes.io/version: dev
+  name: addressgroups.bulkhead.dev
+spec:
+  group: bulkhead.dev
+  names:
+    categories:
+    - bulkhead
+    kind: AddressGroup
+    listKind: AddressGroupList
+    plural: addressgroups
+    shortNames:
+    - bhag
+    singular: addressgroup
+  scope: Cluster
+  versions:
+  - additionalPrinterColumns:
+    - description: whether the object is valid
+      jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - description: ""
+      jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: An AddressGroup is a named, cluster-scoped list of CIDRs that
+          native policies can use as a peer.
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: The group's members.
+            properties:
+              cidrs:
+                description: IPv4 and IPv6 CIDRs. An empty group matches nothing.
+                items:
+                  pattern: ^[0-9a-fA-F:.]+/[0-9]{1,3}$
+                  type: string
+                maxItems: 50000
+                type: array
+            required:
+            - cidrs
+            type: object
+          status:
+            description: What the daemons make of the policy.
+            properties:
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      description: Why, for people.
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      description: Why, in one word.
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      description: What it is about.
+                      type: string
+                  required:
+                  - type
+                  - status
+                  - lastTransitionTime
+                  - reason
+                  - message
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              observedGeneration:
+                description: The generation of the policy that this is about.
+                format: int64
+                type: integer
+            type: object
+        required:
+        - spec
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: dev
+  name: globalpolicies.bulkhead.dev
+spec:
+  group: bulkhead.dev
+  names:
+    categories:
+    - bulkhead
+    kind: GlobalPolicy
+    listKind: GlobalPolicyList
+    plural: globalpolicies
+    shortNames:
+    - bhgp
+    singular: globalpolicy
+  scope: Cluster
+  versions:
+  - additionalPrinterColumns:
+    - description: enforce or shadow
+      jsonPath: .spec.mode
+      name: Mode
+      type: string
+    - description: lower numbers are evaluated first
+      jsonPath: .spec.priority
+      name: Priority
+      type: integer
+    - description: whether the object is valid
+      jsonPath: .status.conditions[?(@.type=="Accepted")].status
+      name: Accepted
+      type: string
+    - description: ""
+      jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: A GlobalPolicy is a cluster-scoped Policy. It acts like a copy
+          of itself in every namespace that it selects.
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: The selected workloads and their rules.
+            properties:
+              egress:
+                description: Whom the workloads may, or may not, connect to.
+                items:
+                  properties:
+                    action:
+                      description: 'Allow or Deny. Not given: Allow.'
+                      enum:
+                      - Allow
+                      - Deny
+                      type: string
+                    expires:
+                      description: 'The rule means nothing from then on: a date (2026-12-31,
+                        its first moment in UTC) or a time (2026-12-31T18:00:00Z).'
+                      pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}(T[0-9:.]+(Z|[-+][0-9]{2}:[0-9]{2}))?$
+                      type: string
+                    name:
+                      description: Name of the rule, for people.
+                      maxLength: 100
+                      type: string
+                    ports:
+                      description: 'On which ports: any of these. Not given or empty:
+                        every protocol and port, ICMP included.'
+                      items:
+                        description: A protocol with a port, a range of ports, or
+                          all of them.
+                        properties:
+                          endPort:
+                            description: The last port of a range that begins with
+                              port.
+                            maximum: 65535
+                            minimum: 0
+                            type: integer
+                          port:
+                            anyOf:
+                            - type: integer
+                            - type: string
+                            description: 'The port on which the server listens, or
+                              the name of its container port; the type for ICMP and
+                              ICMPv6. Not given: all.'
+                            maxLength: 15
+                            maximum: 65535
+                            minimum: 0
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                            x-kubernetes-int-or-string: true
+                          protocol:
+                            anyOf:
+                            - type: integer
+                            - type: string
+                            description: 'TCP, UDP, SCTP, ICMP, ICMPv6, or a protocol
+                              without ports by name (GRE, ESP, ...) or number. Default:
+                              TCP.'
+                            maxLength: 15
+                            maximum: 255
+                            minimum: 1
+                            pattern: ^(ICMP|IGMP|IPIP|TCP|UDP|GRE|ESP|AH|ICMPv6|OSPF|PIM|VRRP|L2TP|SCTP|UDPLite)$
+                            x-kubernetes-int-or-string: true
+                        type: object
+                        x-kubernetes-validations:
+                        - message: endPort needs a number in port that is not above
+                            it
+                          rule: '!has(self.endPort) || has(self.port) && type(self.port)
+                            == int && self.port <= self.endPort'
+                        - message: port is 1 to 65535; the type of ICMP and ICMPv6
+                            is 0 to 255
+                          rule: '!has(self.port) || type(self.port) != int || (has(self.protocol)
+                            && (type(self.protocol) == int || self.protocol.startsWith(''ICMP''))
+                            ? self.port <= 255 : self.port >= 1)'
+                      maxItems: 500
+                      type: array
+                    reason:
+                      description: Why the rule is there, told in explanations and
+                        alerts.
+                      type: string
+                    severity:
+                      description: 'Severity of alerts about what the rule denies.
+                        Not given: the policy''s.'
+                      enum:
+                      - low
+                      - medium
+                      - high
+                      - critical
+                      type: string
+                    to:
+                      description: 'Whom they connect to: any of these. Not given
+                        or empty: everybody.'
+                      items:
+                        description: 'One kind of other end: podSelector and namespaceSelector,
+                          alone or together, or one of the others.'
+                        not:
+                          anyOf:
+                          - required:
+                            - sameNamespace
+                            - namespaceSelector
+                          - not:
+                              anyOf:
+                              - required:
+                                - ipBlock
+                              - required:
+                                - addressGroup
+                            required:
+                            - external
+                        oneOf:
+                        - anyOf:
+                          - required:
+                            - podSelector
+                          - required:
+                            - namespaceSelector
+                          - required:
+                            - sameNamespace
+                        - required:
+                          - ipBlock
+                        - required:
+                          - network
+                        - required:
+                          - service
+                        - required:
+                          - nodes
+                        - required:
+                          - remoteNodes
+                        - required:
+                          - apiServer
+                        - required:
+                          - addressGroup
+                        - required:
+                          - dnsName
+                        properties:
+                          addressGroup:
+                            description: The name of an AddressGroup.
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                            type: string
+                          apiServer:
+                            description: The hosts of the Kubernetes API server. In
+                              egress rules, name the port that it listens on, usually
+                              6443.
+                            enum:
+                            - true
+                            type: boolean
+                          dnsName:
+                            description: A DNS name. A leading *. matches one or more
+                              labels; elsewhere * and ? match within one label, so
+                              ?*. matches exactly one. Its addresses are those that
+                              the workload's own resolvers answered with.
+                            pattern: ^([a-zA-Z0-9*?]([-a-zA-Z0-9_*?]*[a-zA-Z0-9*?])?\.)+[a-zA-Z0-9*?]([-a-zA-Z0-9_*?]*[a-zA-Z0-9*?])?\.?$
+                            type: string
+                          external:
+                            description: 'With ipBlock or addressGroup: do not match
+                              the addresses of pods and nodes.'
+                            type: boolean
+                          ipBlock:
+                            description: A block of addresses without some blocks
+                              in it. It admits workloads with such addresses too.
+                            properties:
+                              cidr:
+                                description: cidr is a string representing the IPBlock
+                                  Valid examples are "192.168.1.0/24" or "2001:db8::/64"
+                                pattern: ^[0-9a-fA-F:.]+/[0-9]{1,3}$
+                                type: string
+                              except:
+                                description: except is a slice of CIDRs that should
+                                  not be included within an IPBlock Valid examples
+                                  are "192.168.1.0/24" or "2001:db8::/64" Except values
+                                  will be rejected if they are outside the cidr range
+                                items:
+                                  pattern: ^[0-9a-fA-F:.]+/[0-9]{1,3}$
+                                  type: string
+                                type: array
+                            required:
+                            - cidr
+                            type: object
+                          namespaceSelector:
+                            description: 'Namespaces by their labels; with podSelector:
+                              such workloads of such namespaces. {} is all.'
+                            properties:
+                              matchExpressions:
+                                description: matchExpressions is a list of label selector
+                                  requirements. The requirements are ANDed.
+                                items:
+                                  properties:
+                                    key:
+                                      description: key is the label key that the selector
+                                        applies to.
+                                      type: string
+                                    operator:
+                                      description: operator represents a key's relationship
+                                        to a set of values. Valid operators are In,
+                                        NotIn, Exists and DoesNotExist.
+                                      enum:
+                                      - In
+                                      - NotIn
+                                      - Exists
+                                      - DoesNotExist
+                                      type: string
+                                    values:
+                                      description: values is an array of string values.
+                                        If the operator is In or NotIn, the values
+                                        array must be non-empty. If the operator is
+                                        Exists or DoesNotExist, the values array must
+                                        be empty. This array is replaced during a
+                                        strategic merge patch.
+                                      items:
+                                        type: string
+                                      type: array
+                                  required:
+                                  - key
+                                  - operator
+                                  type: object
+                                  x-kubernetes-validations:
+                                  - message: In and NotIn need values, Exists and
+                                      DoesNotExist have none
+                                    rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                      && size(self.values) > 0)
+                                type: array
+                              matchLabels:
+                                additionalProperties:
+                                  type: string
+                                description: matchLabels is a map of {key,value} pairs.
+                                  A single {key,value} in the matchLabels map is equivalent
+                                  to an element of matchExpressions, whose key field
+                                  is "key", the operator is "In", and the values array
+                                  contains only "value". The requirements are ANDed.
+                                type: object
+                            type: object
+                          network:
+                            description: 'A named network: world, cluster, node, dns,
+                              metadata, or one of the daemon''s configuration.'
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                            type: string
+                          nodes:
+                            description: Nodes by their labels, including pods on
+                              their host network. {} selects all.
+                            properties:
+                              matchExpressions:
+                                description: matchExpressions is a list of label selector
+                                  requirements. The requirements are ANDed.
+                                items:
+                                  properties:
+                                    key:
+                                      description: key is the label key that the selector
+                                        applies to.
+                                      type: string
+                                    operator:
+                                      description: operator represents a key's relationship
+                                        to a set of values. Valid operators are In,
+                                        NotIn, Exists and DoesNotExist.
+                                      enum:
+                                      - In
+                                      - NotIn
+                                      - Exists
+                                      - DoesNotExist
+                                      type: string
+                                    values:
+                                      description: values is an array of string values.
+                                        If the operator is In or NotIn, the values
+                                        array must be non-empty. If the operator is
+                                        Exists or DoesNotExist, the values array must
+                                        be empty. This array is replaced during a
+                                        strategic merge patch.
+                                      items:
+                                        type: string
+                                      type: array
+                                  required:
+                                  - key
+                                  - operator
+                                  type: object
+                                  x-kubernetes-validations:
+                                  - message: In and NotIn need values, Exists and
+                                      DoesNotExist have none
+                                    rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                      && size(self.values) > 0)
+                                type: array
+                              matchLabels:
+                                additionalProperties:
+                                  type: string
+                                description: matchLabels is a map of {key,value} pairs.
+                                  A single {key,value} in the matchLabels map is equivalent
+                                  to an element of matchExpressions, whose key field
+                                  is "key", the operator is "In", and the values array
+                                  contains only "value". The requirements are ANDed.
+                                type: object
+                            type: object
+                          podSelector:
+                            description: Workloads by their labels; without namespaceSelector
+                              those of the policy's namespace. {} is all.
+                            properties:
+                              matchExpressions:
+                                description: matchExpressions is a list of label selector
+                                  requirements. The requirements are ANDed.
+                                items:
+                                  properties:
+                                    key:
+                                      description: key is the label key that the selector
+                                        applies to.
+                                      type: string
+                                    operator:
+                                      description: operator represents a key's relationship
+                                        to a set of values. Valid operators are In,
+                                        NotIn, Exists and DoesNotExist.
+                                      enum:
+                                      - In
+                                      - NotIn
+                                      - Exists
+                                      - DoesNotExist
+                                      type: string
+                                    values:
+                                      description: values is an array of string values.
+                                        If the operator is In or NotIn, the values
+                                        array must be non-empty. If the operator is
+                                        Exists or DoesNotExist, the values array must
+                                        be empty. This array is replaced during a
+                                        strategic merge patch.
+                                      items:
+                                        type: string
+                                      type: array
+                                  required:
+                                  - key
+                                  - operator
+                                  type: object
+                                  x-kubernetes-validations:
+                                  - message: In and NotIn need values, Exists and
+                                      DoesNotExist have none
+                                    rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                      && size(self.values) > 0)
+                                type: array
+                              matchLabels:
+                                additionalProperties:
+                                  type: string
+                                description: matchLabels is a map of {key,value} pairs.
+                                  A single {key,value} in the matchLabels map is equivalent
+                                  to an element of matchExpressions, whose key field
+                                  is "key", the operator is "In", and the values array
+                                  contains only "value". The requirements are ANDed.
+                                type: object
+                            type: object
+                          remoteNodes:
+                            description: Like nodes, but without the node that the
+                              selected workload runs on.
+                            properties:
+                              matchExpressions:
+                                description: matchExpressions is a list of label selector
+                                  requirements. The requirements are ANDed.
+                                items:
+                                  properties:
+                                    key:
+                                      description: key is the label key that the selector
+                                        applies to.
+                                      type: string
+                                    operator:
+                                      description: operator represents a key's relationship
+                                        to a set of values. Valid operators are In,
+                                        NotIn, Exists and DoesNotExist.
+                                      enum:
+                                      - In
+                                      - NotIn
+                                      - Exists
+                                      - DoesNotExist
+                                      type: string
+                                    values:
+                                      description: values is an array of string values.
+                                        If the operator is In or NotIn, the values
+                                        array must be non-empty. If the operator is
+                                        Exists or DoesNotExist, the values array must
+                                        be empty. This array is replaced during a
+                                        strategic merge patch.
+                                      items:
+                                        type: string
+                                      type: array
+                                  required:
+                                  - key
+                                  - operator
+                                  type: object
+                                  x-kubernetes-validations:
+                                  - message: In and NotIn need values, Exists and
+                                      DoesNotExist have none
+                                    rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                      && size(self.values) > 0)
+                                type: array
+                              matchLabels:
+                                additionalProperties:
+                                  type: string
+                                description: matchLabels is a map of {key,value} pairs.
+                                  A single {key,value} in the matchLabels map is equivalent
+                                  to an element of matchExpressions, whose key field
+                                  is "key", the operator is "In", and the values array
+                                  contains only "value". The requirements are ANDed.
+                                type: object
+                            type: object
+                          sameNamespace:
+                            description: Workloads in the same namespace as the selected
+                              workload; podSelector narrows them.
+                            enum:
+                            - true
+                            type: boolean
+                          service:
+                            description: The workloads behind a Service, or the endpoints
+                              of a Service without a selector.
+                            properties:
+                              name:
+                                description: of the Service
+                                pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                                type: string
+                              namespace:
+                                description: 'empty: the policy''s own'
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        type: object
+                      type: array
+                  type: object
+                maxItems: 1000
+                type: array
+              ingress:
+                description: Who may, or may not, connect to the workloads.
+                items:
+                  properties:
+                    action:
+                      description: 'Allow or Deny. Not given: Allow.'
+                      enum:
+                      - Allow
+                      - Deny
+                      type: string
+                    expires:
+                      description: 'The rule means nothing from then on: a date (2026-12-31,
+                        its first moment in UTC) or a time (2026-12-31T18:00:00Z).'
+                      pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}(T[0-9:.]+(Z|[-+][0-9]{2}:[0-9]{2}))?$
+                      type: string
+                    from:
+                      description: 'Who connects: any of these. Not given or empty:
+                        everybody.'
+                      items:
+                        description: 'One kind of other end: podSelector and namespaceSelector,
+                          alone or together, or one of the others.'
+                        not:
+                          anyOf:
+                          - required:
+                            - sameNamespace
+                            - namespaceSelector
+                          - not:
+                              anyOf:
+                              - required:
+                                - ipBlock
+                              - required:
+                                - addressGroup
+                            required:
+                            - external
+                        oneOf:
+                        - anyOf:
+                          - required:
+                            - podSelector
+                          - required:
+                            - namespaceSelector
+                          - required:
+                            - sameNamespace
+                        - required:
+                          - ipBlock
+                        - required:
+                          - network
+                        - required:
+                          - service
+                        - required:
+                          - nodes
+                        - required:
+                          - remoteNodes
+                        - required:
+                          - apiServer
+                        - required:
+                          - addressGroup
+                        properties:
+                          addressGroup:
+                            description: The name of an AddressGroup.
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                            type: string
+                          apiServer:
+                            description: The hosts of the Kubernetes API server. In
+                              egress rules, name the port that it listens on, usually
+                              6443.
+                            enum:
+                            - true
+                            type: boolean
+                          external:
+                            description: 'With ipBlock or addressGroup: do not match
+                              the addresses of pods and nodes.'
+                            type: boolean
+                          ipBlock:
+                            description: A block of addresses without some blocks
+                              in it. It admits workloads with such addresses too.
+                            properties:
+                              cidr:
+                                description: cidr is a string representing the IPBlock
+                                  Valid examples are "192.168.1.0/24" or "2001:db8::/64"
+                                pattern: ^[0-9a-fA-F:.]+/[0-9]{1,3}$
+                                type: string
+                              except:
+                                description: except is a slice of CIDRs that should
+                                  not be included within an IPBlock Valid examples
+                                  are "192.168.1.0/24" or "2001:db8::/64" Except values
+                                  will be rejected if they are outside the cidr range
+                                items:
+                                  pattern: ^[0-9a-fA-F:.]+/[0-9]{1,3}$
+                                  type: string
+                                type: array
+                            required:
+                            - cidr
+                            type: object
+                          namespaceSelector:
+                            description: 'Namespaces by their labels; with podSelector:
+                              such workloads of such namespaces. {} is all.'
+                            properties:
+                              matchExpressions:
+                                description: matchExpressions is a list of label selector
+                                  requirements. The requirements are ANDed.
+                                items:
+                                  properties:
+                                    key:
+                                      description: key is the label key that the selector
+                                        applies to.
+                                      type: string
+                                    operator:
+                                      description: operator represents a key's relationship
+                                        to a set of values. Valid operators are In,
+                                        NotIn, Exists and DoesNotExist.
+                                      enum:
+                                      - In
+                                      - NotIn
+                                      - Exists
+                                      - DoesNotExist
+                                      type: string
+                                    values:
+                                      description: values is an array of string values.
+                                        If the operator is In or NotIn, the values
+                                        array must be non-empty. If the operator is
+                                        Exists or DoesNotExist, the values array must
+                                        be empty. This array is replaced during a
+                                        strategic merge patch.
+                                      items:
+                                        type: string
+                                      type: array
+                                  required:
+                                  - key
+                                  - operator
+                                  type: object
+                                  x-kubernetes-validations:
+                                  - message: In and NotIn need values, Exists and
+                                      DoesNotExist have none
+                                    rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                      && size(self.values) > 0)
+                                type: array
+                              matchLabels:
+                                additionalProperties:
+                                  type: string
+                                description: matchLabels is a map of {key,value} pairs.
+                                  A single {key,value} in the matchLabels map is equivalent
+                                  to an element of matchExpressions, whose key field
+                                  is "key", the operator is "In", and the values array
+                                  contains only "value". The requirements are ANDed.
+                                type: object
+                            type: object
+                          network:
+                            description: 'A named network: world, cluster, node, dns,
+                              metadata, or one of the daemon''s configuration.'
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                            type: string
+                          nodes:
+                            description: Nodes by their labels, including pods on
+                              their host network. {} selects all.
+                            properties:
+                              matchExpressions:
+                                description: matchExpressions is a list of label selector
+                                  requirements. The requirements are ANDed.
+                                items:
+                                  properties:
+                                    key:
+                                      description: key is the label key that the selector
+                                        applies to.
+                                      type: string
+                                    operator:
+                                      description: operator represents a key's relationship
+                                        to a set of values. Valid operators are In,
+                                        NotIn, Exists and DoesNotExist.
+                                      enum:
+                                      - In
+                                      - NotIn
+                                      - Exists
+                                      - DoesNotExist
+                                      type: string
+                                    values:
+                                      description: values is an array of string values.
+                                        If the operator is In or NotIn, the values
+                                        array must be non-empty. If the operator is
+                                        Exists or DoesNotExist, the values array must
+                                        be empty. This array is replaced during a
+                                        strategic merge patch.
+                                      items:
+                                        type: string
+                                      type: array
+                                  required:
+                                  - key
+                                  - operator
+                                  type: object
+                                  x-kubernetes-validations:
+                                  - message: In and NotIn need values, Exists and
+                                      DoesNotExist have none
+                                    rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                      && size(self.values) > 0)
+                                type: array
+                              matchLabels:
+                                additionalProperties:
+                                  type: string
+                                description: matchLabels is a map of {key,value} pairs.
+                                  A single {key,value} in the matchLabels map is equivalent
+                                  to an element of matchExpressions, whose key field
+                                  is "key", the operator is "In", and the values array
+                                  contains only "value". The requirements are ANDed.
+                                type: object
+                            type: object
+                          podSelector:
+                            description: Workloads by their labels; without namespaceSelector
+                              those of the policy's namespace. {} is all.
+                            properties:
+                              matchExpressions:
+                                description: matchExpressions is a list of label selector
+                                  requirements. The requirements are ANDed.
+                                items:
+                                  properties:
+                                    key:
+                                      description: key is the label key that the selector
+                                        applies to.
+                                      type: string
+                                    operator:
+                                      description: operator represents a key's relationship
+                                        to a set of values. Valid operators are In,
+                                        NotIn, Exists and DoesNotExist.
+                                      enum:
+                                      - In
+                                      - NotIn
+                                      - Exists
+                                      - DoesNotExist
+                                      type: string
+                                    values:
+                                      description: values is an array of string values.
+                                        If the operator is In or NotIn, the values
+                                        array must be non-empty. If the operator is
+                                        Exists or DoesNotExist, the values array must
+                                        be empty. This array is replaced during a
+                                        strategic merge patch.
+                                      items:
+                                        type: string
+                                      type: array
+                                  required:
+                                  - key
+                                  - operator
+                                  type: object
+                                  x-kubernetes-validations:
+                                  - message: In and NotIn need values, Exists and
+                                      DoesNotExist have none
+                                    rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                      && size(self.values) > 0)
+                                type: array
+                              matchLabels:
+                                additionalProperties:
+                                  type: string
+                                description: matchLabels is a map of {key,value} pairs.
+                                  A single {key,value} in the matchLabels map is equivalent
+                                  to an element of matchExpressions, whose key field
+                                  is "key", the operator is "In", and the values array
+                                  contains only "value". The requirements are ANDed.
+                                type: object
+                            type: object
+                          remoteNodes:
+                            description: Like nodes, but without the node that the
+                              selected workload runs on.
+                            properties:
+                              matchExpressions:
+                                description: matchExpressions is a list of label selector
+                                  requirements. The requirements are ANDed.
+                                items:
+                                  properties:
+                                    key:
+                                      description: key is the label key that the selector
+                                        applies to.
+                                      type: string
+                                    operator:
+                                      description: operator represents a key's relationship
+                                        to a set of values. Valid operators are In,
+                                        NotIn, Exists and DoesNotExist.
+                                      enum:
+                                      - In
+                                      - NotIn
+                                      - Exists
+                                      - DoesNotExist
+                                      type: string
+                                    values:
+                                      description: values is an array of string values.
+                                        If the operator is In or NotIn, the values
+                                        array must be non-empty. If the operator is
+                                        Exists or DoesNotExist, the values array must
+                                        be empty. This array is replaced during a
+                                        strategic merge patch.
+                                      items:
+                                        type: string
+                                      type: array
+                                  required:
+                                  - key
+                                  - operator
+                                  type: object
+                                  x-kubernetes-validations:
+                                  - message: In and NotIn need values, Exists and
+                                      DoesNotExist have none
+                                    rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                                      && size(self.values) > 0)
+                                type: array
+                              matchLabels:
+                                additionalProperties:
+                                  type: string
+                                description: matchLabels is a map of {key,value} pairs.
+                                  A single {key,value} in the matchLabels map is equivalent
+                                  to an element of matchExpressions, whose key field
+                                  is "key", the operator is "In", and the values array
+                                  contains only "value". The requirements are ANDed.
+                                type: object
+                            type: object
+                          sameNamespace:
+                            description: Workloads in the same namespace as the selected
+                              workload; podSelector narrows them.
+                            enum:
+                            - true
+                            type: boolean
+                          service:
+                            description: The workloads behind a Service, or the endpoints
+                              of a Service without a selector.
+                            properties:
+                              name:
+                                description: of the Service
+                                pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                                type: string
+                              namespace:
+                                description: 'empty: the policy''s own'
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        type: object
+                      type: array
+                    name:
+                      description: Name of the rule, for people.
+                      maxLength: 100
+                      type: string
+                    ports:
+                      description: 'On which ports: any of these. Not given or empty:
+                        every protocol and port, ICMP included.'
+                      items:
+                        description: A protocol with a port, a range of ports, or
+                          all of them.
+                        properties:
+                          endPort:
+                            description: The last port of a range that begins with
+                              port.
+                            maximum: 65535
+                            minimum: 0
+                            type: integer
+                          port:
+                            anyOf:
+                            - type: integer
+                            - type: string
+                            description: 'The port on which the server listens, or
+                              the name of its container port; the type for ICMP and
+                              ICMPv6. Not given: all.'
+                            maxLength: 15
+                            maximum: 65535
+                            minimum: 0
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                            x-kubernetes-int-or-string: true
+                          protocol:
+                            anyOf:
+                            - type: integer
+                            - type: string
+                            description: 'TCP, UDP, SCTP, ICMP, ICMPv6, or a protocol
+                              without ports by name (GRE, ESP, ...) or number. Default:
+                              TCP.'
+                            maxLength: 15
+                            maximum: 255
+                            minimum: 1
+                            pattern: ^(ICMP|IGMP|IPIP|TCP|UDP|GRE|ESP|AH|ICMPv6|OSPF|PIM|VRRP|L2TP|SCTP|UDPLite)$
+                            x-kubernetes-int-or-string: true
+                        type: object
+                        x-kubernetes-validations:
+                        - message: endPort needs a number in port that is not above
+                            it
+                          rule: '!has(self.endPort) || has(self.port) && type(self.port)
+                            == int && self.port <= self.endPort'
+                        - message: port is 1 to 65535; the type of ICMP and ICMPv6
+                            is 0 to 255
+                          rule: '!has(self.port) || type(self.port) != int || (has(self.protocol)
+                            && (type(self.protocol) == int || self.protocol.startsWith(''ICMP''))
+                            ? self.port <= 255 : self.port >= 1)'
+                      maxItems: 500
+                      type: array
+                    reason:
+                      description: Why the rule is there, told in explanations and
+                        alerts.
+                      type: string
+                    severity:
+                      description: 'Severity of alerts about what the rule denies.
+                        Not given: the policy''s.'
+                      enum:
+                      - low
+                      - medium
+                      - high
+                      - critical
+                      type: string
+                  type: object
+                maxItems: 1000
+                type: array
+              isolate:
+                description: 'If false, the rules apply but the policy denies nothing
+                  by default. Cannot be combined with policyTypes. Default: true.'
+                type: boolean
+              mode:
+                description: 'enforce: active. shadow: denies nothing, and tells what
+                  it would deny. Not given: enforce.'
+                enum:
+                - enforce
+                - shadow
+                type: string
+              namespaceSelector:
+                description: The namespaces that the policy applies to. {} selects
+                  all, including kube-system.
+                properties:
+                  matchExpressions:
+                    description: matchExpressions is a list of label selector requirements.
+                      The requirements are ANDed.
+                    items:
+                      properties:
+                        key:
+                          description: key is the label key that the selector applies
+                            to.
+                          type: string
+                        operator:
+                          description: operator represents a key's relationship to
+                            a set of values. Valid operators are In, NotIn, Exists
+                            and DoesNotExist.
+                          enum:
+                          - In
+                          - NotIn
+                          - Exists
+                          - DoesNotExist
+                          type: string
+                        values:
+                          description: values is an array of string values. If the
+                            operator is In or NotIn, the values array must be non-empty.
+                            If the operator is Exists or DoesNotExist, the values
+                            array must be empty. This array is replaced during a strategic
+                            merge patch.
+                          items:
+                            type: string
+                          type: array
+                      required:
+                      - key
+                      - operator
+                      type: object
+                      x-kubernetes-validations:
+                      - message: In and NotIn need values, Exists and DoesNotExist
+                          have none
+                        rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                          && size(self.values) > 0)
+                    type: array
+                  matchLabels:
+                    additionalProperties:
+                      type: string
+                    description: matchLabels is a map of {key,value} pairs. A single
+                      {key,value} in the matchLabels map is equivalent to an element
+                      of matchExpressions, whose key field is "key", the operator
+                      is "In", and the values array contains only "value". The requirements
+                      are ANDed.
+                    type: object
+                type: object
+              onDeny:
+                description: 'What becomes of what is denied. Reject: it is answered
+                  with a TCP reset or an ICMP error, and applications fail at once.
+                  Drop: no answer. Not given: as the daemon''s configuration says.'
+                enum:
+                - Drop
+                - Reject
+                type: string
+              podSelector:
+                description: The workloads of the namespace that it is about. {} is
+                  all of them.
+                properties:
+                  matchExpressions:
+                    description: matchExpressions is a list of label selector requirements.
+                      The requirements are ANDed.
+                    items:
+                      properties:
+                        key:
+                          description: key is the label key that the selector applies
+                            to.
+                          type: string
+                        operator:
+                          description: operator represents a key's relationship to
+                            a set of values. Valid operators are In, NotIn, Exists
+                            and DoesNotExist.
+                          enum:
+                          - In
+                          - NotIn
+                          - Exists
+                          - DoesNotExist
+                          type: string
+                        values:
+                          description: values is an array of string values. If the
+                            operator is In or NotIn, the values array must be non-empty.
+                            If the operator is Exists or DoesNotExist, the values
+                            array must be empty. This array is replaced during a strategic
+                            merge patch.
+                          items:
+                            type: string
+                          type: array
+                      required:
+                      - key
+                      - operator
+                      type: object
+                      x-kubernetes-validations:
+                      - message: In and NotIn need values, Exists and DoesNotExist
+                          have none
+                        rule: (self.operator in ['In', 'NotIn']) == (has(self.values)
+                          && size(self.values) > 0)
+                    type: array
+                  matchLabels:
+                    additionalProperties:
+                      type: string
+                    description: matchLabels is a map of {key,value} pairs. A single
+                      {key,value} in the matchLabels map is equivalent to an element
+                      of matchExpressions, whose key field is "key", the operator
+                      is "In", and the values array contains only "value". The requirements
+                      are ANDed.
+                    type: object
+                type: object
+              policyTypes:
+                description: 'The directions that the policy isolates: what no rule
+                  allows is denied. Not given: Ingress, and Egress where there are
+                  egress rules; none where all rules deny.'
+                items:
+                  enum:
+                  - Ingress
+                  - Egress
+                  type: string
+                maxItems: 2
+                type: array
+              priority:
+                description: 'Which policies of the namespace are asked first: the
+                  lower number. At the same priority denying rules come before allowing
+                  ones. Not given: 1000, which is every NetworkPolicy''s.'
+                maximum: 10000
+                minimum: 1
+                type: integer
+              reason:
+                description: Why the policy is there, told in explanations and alerts.
+                type: string
+              severity:
+                description: 'Severity of alerts about what the policy denies. Not
+                  given: as the alert''s kind has it.'
+                enum:
+                - low
+                - medium
+                - high
+                - critical
+                type: string
+            required:
+            - namespaceSelector
+            type: object
+          status:
+            description: What the daemons make of the policy.
+            properties:
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      description: Why, for people.
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      description: Why, in one word.
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      description: What it is about.
+                      type: string
+                  required:
+                  - type
+                  - status
+                  - lastTransitionTime
+                  - reason
+                  - message
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              observedGeneration:
+                description: The generation of the policy that this is about.
+                format: int64
+                type: integer
+            type: object
+        required:
+        - spec
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: dev
   name: policies.bulkhead.dev
 spec:
   group: bulkhead.dev
@@ -1091,13 +2270,15 @@ rules:
   resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]
   verbs: [get, list, watch]
 - apiGroups: [bulkhead.dev]
-  resources: [policies]
+  resources: [policies, globalpolicies, addressgroups]
   verbs: [get, list, watch]
 # Waiting for a policy kind that is not defined yet.
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   resourceNames:
   - policies.bulkhead.dev
+  - globalpolicies.bulkhead.dev
+  - addressgroups.bulkhead.dev
   - clusternetworkpolicies.policy.networking.k8s.io
   - adminnetworkpolicies.policy.networking.k8s.io
   - baselineadminnetworkpolicies.policy.networking.k8s.io
@@ -1109,7 +2290,7 @@ rules:
   verbs: [get]
 # Reporting.
 - apiGroups: [bulkhead.dev]
-  resources: [policies/status]
+  resources: [policies/status, globalpolicies/status, addressgroups/status]
   verbs: [patch]
 - apiGroups: [""]
   resources: [events]

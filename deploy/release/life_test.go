@@ -138,7 +138,7 @@ func TestLife(t *testing.T) {
 	eventually(t, "a daemon without its image", func() bool {
 		return strings.Contains(kubectl("", "-n", Namespace, "get", "pod", "-l", "app.kubernetes.io/component=daemon"), "ErrImageNeverPull")
 	})
-	for _, args := range []string{"helm uninstall bulkhead -n " + Namespace, "kubectl delete crd policies.bulkhead.dev", "kubectl delete namespace " + Namespace} {
+	for _, args := range []string{"helm uninstall bulkhead -n " + Namespace, "kubectl delete crd policies.bulkhead.dev globalpolicies.bulkhead.dev addressgroups.bulkhead.dev", "kubectl delete namespace " + Namespace} {
 		words := strings.Fields(args)
 		if out, err := cluster(words[0], words[1:]...); err != nil {
 			t.Errorf("%s: %s", args, out)

@@ -54,6 +54,8 @@ func TestDefinitionServed(t *testing.T) {
 		`{podSelector: {}}`: taken,
 		`{podSelector: {}, ingress: [{from: [{podSelector: {}, namespaceSelector: {}}, {ipBlock: {cidr: "::/0"}}, {network: office}, {service: {name: a}}]}]}`: taken,
 		`{podSelector: {}, egress: [{to: [{dnsName: a.example}], ports: [{port: http}, {port: 1, endPort: 9}, {protocol: ICMP, port: 0}]}]}`:                   taken,
+		`{isolate: false, egress: [{to: [{nodes: {}}, {apiServer: true}, {addressGroup: a, external: true}], ports: [{protocol: GRE}, {protocol: 253}]}]}`:     taken,
+		`{egress: [{to: [{nodes: {}, external: true}]}]}`:                           `spec.egress[0].to[0]`,
 		`{podSelector: {}, ingress: [{form: []}]}`:                                  `unknown field "spec.ingress[0].form"`,
 		`{podSelector: {}, mode: "off"}`:                                            `spec.mode: Unsupported value: "off"`,
 		`{podSelector: {}, ingress: [{from: [{network: world, podSelector: {}}]}]}`: `spec.ingress[0].from[0]`,
@@ -72,11 +74,14 @@ func TestDefinitionServed(t *testing.T) {
 
 func define(t *testing.T) {
 	t.Helper()
-	kubectl("", "apply", "-f", "../helm/bulkhead/files/crd.yaml")
-	t.Cleanup(func() { kubectl("", "delete", "crd", "policies.bulkhead.dev") })
-	eventually(t, "the definition, established", func() bool { // kubectl does not wait for one that has no conditions yet
-		return strings.Contains(kubectl("", "wait", "--for=condition=Established", "crd/policies.bulkhead.dev"), "condition met")
-	})
+	for _, name := range []string{"crd.yaml", "crd-globalpolicy.yaml", "crd-addressgroup.yaml"} {
+		file := "../helm/bulkhead/files/" + name
+		kubectl("", "apply", "-f", file)
+		t.Cleanup(func() { kubectl("", "delete", "-f", file) })
+		eventually(t, "the definition, established", func() bool { // kubectl does not wait for one that has no conditions yet
+			return strings.Contains(kubectl("", "wait", "--for=condition=Established", "-f", file), "condition met")
+		})
+	}
 }
 
 // TestAdmission: what lint calls dangerous is refused or warned of, unless it says that it is meant.

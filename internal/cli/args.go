@@ -24,7 +24,8 @@ func Endpoint(s string) string {
 	if s == "internet" {
 		return "world"
 	}
-	if s == "node" || s == "dns" || s == "world" || s == identity.MetadataNetwork || strings.ContainsAny(s, ".:") && !strings.ContainsRune(s, '/') {
+	if s == "node" || s == "dns" || s == "world" || s == identity.MetadataNetwork || s == identity.APIServerName ||
+		strings.ContainsAny(s, ".:") && !strings.ContainsRune(s, '/') {
 		return s
 	}
 	return Qualified(s)

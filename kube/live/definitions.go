@@ -21,7 +21,7 @@ const policyGroup = "policy.networking.k8s.io"
 // Errors: NotFound if the kind is not defined; NotAcceptable if it is served only in unsupported versions.
 func (f *follower) version(ctx context.Context) (string, error) {
 	known := f.place.versions
-	if f.place.group != policyGroup {
+	if !f.place.custom || f.kind == Policies { // every installation may list these
 		return known[0], nil
 	}
 	var group metav1.APIGroup

@@ -133,8 +133,11 @@ func (s *Source) Accept(o *Object, wrong string) error {
 	if wrong != "" {
 		c.Status, c.Reason, c.Message = metav1.ConditionFalse, "Invalid", wrong
 	}
-	p := places[Policies]
-	err := patch(context.Background(), s.client, path.Join(p.path(p.versions[0]), "namespaces", o.Namespace, string(Policies), o.Name, "status"),
+	p, scope := places[o.Kind], ""
+	if o.Namespace != "" {
+		scope = "namespaces/" + o.Namespace
+	}
+	err := patch(context.Background(), s.client, path.Join(p.path(p.versions[0]), scope, string(o.Kind), o.Name, "status"),
 		map[string]any{"status": map[string]any{"conditions": []metav1.Condition{c}}})
-	return s.wrote(Policies.String()+"/status", "patch", err)
+	return s.wrote(o.Kind.String()+"/status", "patch", err)
 }

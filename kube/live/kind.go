@@ -18,13 +18,16 @@ const (
 	ClusterNetworkPolicies Kind = "clusternetworkpolicies"
 	Policies               Kind = "policies"
 
+	globalPolicies               Kind = "globalpolicies"
+	addressGroups                Kind = "addressgroups"
 	adminNetworkPolicies         Kind = "adminnetworkpolicies"
 	baselineAdminNetworkPolicies Kind = "baselineadminnetworkpolicies"
 )
 
 // Kinds lists all of them.
 func Kinds() []Kind {
-	return []Kind{Namespaces, Nodes, Services, EndpointSlices, Pods, NetworkPolicies, ClusterNetworkPolicies, Policies, adminNetworkPolicies, baselineAdminNetworkPolicies}
+	return []Kind{Namespaces, Nodes, Services, EndpointSlices, Pods, NetworkPolicies, ClusterNetworkPolicies, Policies,
+		globalPolicies, addressGroups, adminNetworkPolicies, baselineAdminNetworkPolicies}
 }
 
 // place is where the API has a kind.
@@ -45,8 +48,10 @@ var places = map[Kind]place{
 	Pods:                   {"", []string{"v1"}, "Pod", "", false},
 	NetworkPolicies:        {"networking.k8s.io", []string{"v1"}, "NetworkPolicy", "", false},
 	ClusterNetworkPolicies: {policyGroup, []string{"v1beta1", "v1alpha2"}, "ClusterNetworkPolicy", "", true},
-	Policies:               {"bulkhead.dev", []string{"v1alpha1"}, "Policy", "", true},
+	Policies:               {nativeGroup, []string{"v1alpha1"}, "Policy", "", true},
 
+	globalPolicies:               {nativeGroup, []string{"v1alpha1"}, "GlobalPolicy", "", true},
+	addressGroups:                {nativeGroup, []string{"v1alpha1"}, "AddressGroup", "", true},
 	adminNetworkPolicies:         {policyGroup, []string{"v1alpha1"}, "AdminNetworkPolicy", "", true},
 	baselineAdminNetworkPolicies: {policyGroup, []string{"v1alpha1"}, "BaselineAdminNetworkPolicy", "", true},
 }
@@ -60,6 +65,11 @@ func (k Kind) String() string {
 func (k Kind) HoldsPolicies() bool {
 	return k == NetworkPolicies || places[k].custom
 }
+
+const nativeGroup = "bulkhead.dev"
+
+// Native reports whether Bulkhead defines the kind and writes the status of its objects.
+func (k Kind) Native() bool { return places[k].group == nativeGroup }
 
 // One is the kind's name in an object.
 func (k Kind) One() string { return places[k].kind }

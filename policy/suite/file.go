@@ -65,6 +65,9 @@ type Port struct {
 
 // String gives "TCP/80", "TCP/http", "ICMP/8".
 func (p Port) String() string {
+	if portless(p.Protocol) {
+		return p.Protocol.Name() + "/0"
+	}
 	if p.Name != "" {
 		return p.Protocol.String() + "/" + p.Name
 	}
@@ -88,7 +91,9 @@ func ParsePort(s string) (Port, error) {
 	protocol, port, found := strings.Cut(s, "/")
 	p, err := identity.ParseProtocol(protocol)
 	switch {
-	case err != nil || !p.HasPorts() && !p.IsICMP():
+	case err == nil && portless(p) && (port == "0" || !found && strings.Trim(s, "0123456789") != ""): // a bare number is a mistaken port
+		return Port{Protocol: p}, nil
+	case err != nil || portless(p):
 		return Port{}, fmt.Errorf("port %q: want PROTOCOL/PORT with TCP, UDP, SCTP or ICMP, for example TCP/80", s)
 	case !found && p == identity.ICMPv6:
 		return Port{Protocol: p, Number: echo6}, nil
@@ -323,3 +328,5 @@ func (r *reader) ports(n *yaml.Node) []Port {
 	}
 	return out
 }
+
+func portless(p identity.Protocol) bool { return !p.HasPorts() && !p.IsICMP() }

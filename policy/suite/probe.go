@@ -199,8 +199,6 @@ func (p *Probe) readProtocol(value json.RawMessage) error {
 		return fmt.Errorf("%q: want TCP, UDP, SCTP or ICMP", s)
 	case protocol == identity.ICMPv6:
 		protocol = identity.ICMP // which of the two it is, the addresses say
-	case !protocol.HasPorts() && !protocol.IsICMP():
-		return fmt.Errorf("%q: want TCP, UDP, SCTP or ICMP", s)
 	}
 	p.Protocol = protocol
 	return nil
@@ -215,6 +213,12 @@ const (
 // readPort takes 80, "80", "http", and as tests have them "TCP/80" and "TCP/http". An ICMP probe needs none.
 func (p *Probe) readPort(value json.RawMessage) error {
 	given := len(value) > 0 && string(value) != "null"
+	if p.Protocol != identity.AnyProtocol && portless(p.Protocol) {
+		if given && string(value) != "0" {
+			return fmt.Errorf("%s: protocol %s has no ports", value, p.Protocol.Name())
+		}
+		return nil
+	}
 	if !given && p.Protocol.IsICMP() {
 		p.Port = echo4
 		return nil

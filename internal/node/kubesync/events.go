@@ -33,7 +33,7 @@ func (k *API) queueVerdictLocked(key string, o *live.Object) {
 	k.uids[key] = o.UID
 	k.lintWithinLocked(lintSoon)
 	wrong := k.wrong[key]
-	said := o.Kind != live.Policies || o.Accepted || o.Refused && wrong != ""
+	said := !o.Kind.Native() || o.Accepted || o.Refused && wrong != ""
 	if delete(k.verdicts, key); said && (wrong == "" || k.warned[key] == wrong) {
 		return
 	}
@@ -82,7 +82,7 @@ func (k *API) writeVerdict(key string) {
 	if v.wrong != "" {
 		err = k.warnOnce(live.Reference{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name, UID: o.UID}, "PolicyNotAsWritten", v.wrong)
 	}
-	if o.Kind == live.Policies {
+	if o.Kind.Native() {
 		err = errors.Join(err, k.source.Accept(o, v.wrong))
 	}
 	if err != nil && !apierrors.IsNotFound(err) { // else there is nobody to tell of

@@ -42,7 +42,7 @@ func (k *API) Status() *api.Kubernetes {
 }
 
 // written are the resources that are written, beside those that are followed.
-var written = []string{"events", live.Policies.String() + "/status"}
+var written = []string{"events", live.Policies.String() + "/status", "globalpolicies.bulkhead.dev/status", "addressgroups.bulkhead.dev/status"}
 
 func (k *API) readReached(out telemetry.Emit) {
 	if k != nil {

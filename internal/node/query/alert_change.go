@@ -239,7 +239,7 @@ func (c *alertChange) add(to policy.Policy, fresh bool, dir policy.Direction, r 
 	}
 	p := &c.parts[i]
 	for j := range p.rules { // one rule for all peers of one port
-		if *p.rules[j].Ports[0].Port == *r.Ports[0].Port && p.rules[j].Ports[0].Protocol == r.Ports[0].Protocol {
+		if reflect.DeepEqual(p.rules[j].Ports, r.Ports) {
 			for _, peer := range r.Peers { // several alerts may be about one edge
 				if !slices.ContainsFunc(p.rules[j].Peers, func(has policy.Peer) bool { return reflect.DeepEqual(has, peer) }) {
 					p.rules[j].Peers = append(p.rules[j].Peers, peer)
@@ -270,6 +270,10 @@ func (c *alertChange) peerRule(p *policy.Policy, dir policy.Direction, other ide
 			out.NamespaceSelector = &metav1.LabelSelector{MatchLabels: map[string]string{"kubernetes.io/metadata.name": other.Workload.Namespace}}
 		}
 		return out
+	case other.Kind == identity.Network && c.view.Networks[other.Network] == nil: // another node or the API server
+		if host, ok := explain.HostPeer(c.view, other.Addr, e.Port); ok && native {
+			return host
+		}
 	case native && (other.Kind == identity.Node || other.Kind == identity.Resolver || other.Kind == identity.Network):
 		return policy.Peer{Network: other.String()}
 	case native && dir == policy.Egress && e.Name != "":

@@ -10,10 +10,15 @@ import (
 
 const (
 	policyGroup = "/apis/policy.networking.k8s.io"
+	nativeGroup = "/apis/bulkhead.dev"
 	definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 )
 
-// discover serves the discovery documents of the policy group. A kind that is refused with 404 is not defined.
+func isDiscovery(p string) bool {
+	return p == policyGroup || p == nativeGroup || path.Dir(p) == policyGroup || path.Dir(p) == nativeGroup
+}
+
+// discover serves the discovery documents of a group. A kind that is refused with 404 is not defined.
 func (s *Server) discover(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

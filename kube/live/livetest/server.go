@@ -68,6 +68,7 @@ var collections = map[string]string{
 	"EndpointSlice": "/apis/discovery.k8s.io/v1/endpointslices", "NetworkPolicy": "/apis/networking.k8s.io/v1/networkpolicies",
 	"ClusterNetworkPolicy": "/apis/policy.networking.k8s.io/v1alpha2/clusternetworkpolicies", "Policy": "/apis/bulkhead.dev/v1alpha1/policies",
 	"Event": "/api/v1/namespaces/shop/events", "Secret": "/api/v1/namespaces/shop/secrets",
+	"GlobalPolicy": nativeGroup + "/v1alpha1/globalpolicies", "AddressGroup": nativeGroup + "/v1alpha1/addressgroups",
 	"AdminNetworkPolicy": policyGroup + "/v1alpha1/adminnetworkpolicies", "BaselineAdminNetworkPolicy": policyGroup + "/v1alpha1/baselineadminnetworkpolicies",
 }
 
@@ -171,7 +172,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case refused != 0:
 		fail(w, refused, "refused by the test")
-	case r.URL.Path == policyGroup || filepath.Dir(r.URL.Path) == policyGroup:
+	case isDiscovery(r.URL.Path):
 		s.discover(w, r)
 	case r.Method != http.MethodGet:
 		s.write(w, r)

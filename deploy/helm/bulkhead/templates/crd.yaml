@@ -1,8 +1,11 @@
 {{- if .Values.crds.install }}
-{{- $crd := .Files.Get "files/crd.yaml" | fromYaml }}
-{{- $_ := set $crd.metadata "labels" (include "bulkhead.labels" . | fromYaml) }}
-{{- if .Values.crds.keep }}
+{{- range $path, $_ := .Files.Glob "files/crd*.yaml" }}
+{{- $crd := $.Files.Get $path | fromYaml }}
+{{- $_ := set $crd.metadata "labels" (include "bulkhead.labels" $ | fromYaml) }}
+{{- if $.Values.crds.keep }}
 {{- $_ := set $crd.metadata "annotations" (dict "helm.sh/resource-policy" "keep") }}
 {{- end }}
+---
 {{ toYaml $crd }}
+{{- end }}
 {{- end }}

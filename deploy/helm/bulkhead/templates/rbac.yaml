@@ -26,13 +26,15 @@ rules:
   resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]
   verbs: [get, list, watch]
 - apiGroups: [bulkhead.dev]
-  resources: [policies]
+  resources: [policies, globalpolicies, addressgroups]
   verbs: [get, list, watch]
 # Waiting for a policy kind that is not defined yet.
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   resourceNames:
   - policies.bulkhead.dev
+  - globalpolicies.bulkhead.dev
+  - addressgroups.bulkhead.dev
   - clusternetworkpolicies.policy.networking.k8s.io
   - adminnetworkpolicies.policy.networking.k8s.io
   - baselineadminnetworkpolicies.policy.networking.k8s.io
@@ -44,7 +46,7 @@ rules:
   verbs: [get]
 # Reporting.
 - apiGroups: [bulkhead.dev]
-  resources: [policies/status]
+  resources: [policies/status, globalpolicies/status, addressgroups/status]
   verbs: [patch]
 - apiGroups: [""]
   resources: [events]

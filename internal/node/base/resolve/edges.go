@@ -35,7 +35,7 @@ func PeersOf(view *identity.View, end flow.End, seen flow.Earliest[flow.Member],
 	case identity.Resolver:
 		return addrPeers(identity.Peer{Kind: identity.Resolver}, view.Resolvers)
 	case identity.Network:
-		if p := view.Networks[end.Name]; len(p) > 0 {
+		if p := view.Network(end.Name); len(p) > 0 {
 			return []identity.Peer{{Kind: identity.Network, Network: end.Name, Addr: p[0].Addr()}}
 		}
 		return nil

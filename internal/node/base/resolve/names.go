@@ -32,7 +32,7 @@ func All(view *identity.View, name string) ([]identity.Peer, error) {
 	case "world":
 		return []identity.Peer{{Kind: identity.World, Addr: SomeWorld}}, nil
 	}
-	if p := view.Networks[name]; len(p) > 0 {
+	if p := view.Network(name); len(p) > 0 {
 		return []identity.Peer{{Kind: identity.Network, Network: name, Addr: p[0].Addr()}}, nil
 	}
 	s, err := identity.ParseService(name)
