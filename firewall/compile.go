@@ -103,6 +103,7 @@ func namespaceTable(spec Spec, sets []*Set) *Table {
 			t.Sets = append(t.Sets, s.resolverSet(spec))
 		}
 	}
+	t.Sets = append(t.Sets, watchdogSets()...)
 	t.Chains = slices.Concat(namespaceChains(spec), spec.boundaryChains())
 	t.keepUsedSets()
 	t.sort()
@@ -119,6 +120,7 @@ type shape struct {
 	atBoundary       bool
 	names            bool
 	reads, closed    bool // DNS answers
+	watchdog         bool
 	ipv6Later        bool
 }
 
@@ -140,7 +142,7 @@ func (spec Spec) shape() shape {
 	}
 	return shape{mode: spec.Mode, egress: side(policy.Egress), ingress: side(policy.Ingress), guarded: spec.guarded(),
 		atBoundary: spec.atBoundary(), machine: spec.machine,
-		names: spec.names(), reads: spec.reads(), closed: spec.AnswersClosed, ipv6Later: spec.IPv6Later}
+		names: spec.names(), reads: spec.reads(), closed: spec.AnswersClosed, watchdog: spec.AnswersWatchdog, ipv6Later: spec.IPv6Later}
 }
 
 // shapes bounds how many shapes are remembered; the chains of others are made each time.
@@ -185,7 +187,7 @@ func buildNamespaceChains(spec Spec) []*Chain {
 		}
 	}
 	if spec.reads() {
-		out = append(out, answersChain(spec))
+		out = append(out, answersChain(spec), queueChain(spec))
 	}
 	return out
 }

@@ -15,9 +15,11 @@ import (
 const (
 	// AnswerQueue is the kernel queue in which DNS answers wait, in every workload's own namespace.
 	AnswerQueue = 4711
-	// answersPerSecond bounds how many answers are read, and with them what a workload can make us do.
-	// What is beyond passes unread.
-	answersPerSecond = 1000
+	// answersPerSecond limits the DNS answers that are read for a workload whose policy allows names, and with them
+	// the load that it can cause. The rest passes unread.
+	answersPerSecond = 10000
+	// labelsPerSecond is the same for other workloads, whose answers only label flows.
+	labelsPerSecond = 1000
 	// PrefixAnswer begins what guards log of DNS answers, see answerLogChain.
 	PrefixAnswer = "bh dns"
 )
@@ -52,16 +54,19 @@ func answersChain(spec Spec) *Chain {
 	c := &Chain{Name: "answers"}
 	add := func(comment string, cl ...clause) { c.Rules = append(c.Rules, newRule(comment, cl...)) }
 	add("", onLoopback(false), accept())
+	wait := goTo(queueChainName)
 	for _, s := range spec.ruleFamilies() {
 		from := s.key(s.addr(true)).in("resolvers" + s.digit())
-		add("", udp(), s.key(s.addr(true), port(true, "udp"), port(false, "udp")).in("clients"+s.digit()), from,
-			atMost(answersPerSecond), queue(spec))
+		request, clients := s.key(s.addr(true), port(true, "udp"), port(false, "udp")), "clients"+s.digit()
+		add("", udp(), request.in(clients), from, wait)
+		add("", udp(), request.in(spillPrefix+clients), from, wait)
+		add("", udp(), portKey(port(false, "udp")).in(portsPrefix+clients), from, wait)
 		switch {
 		case spec.newConnectionsOnly(policy.Ingress):
-			add("", tcpLater(), from, atMost(answersPerSecond), queue(spec))
+			add("", tcpLater(), from, wait)
 		case spec.isolates(policy.Egress):
 			allowed := s.key(s.addr(true), protocolField(), port(true, "tcp")).in(policy.Egress.String() + s.digit())
-			add("", tcpLater(), from, allowed, atMost(answersPerSecond), queue(spec))
+			add("", tcpLater(), from, allowed, wait)
 		}
 	}
 	return c
@@ -101,12 +106,16 @@ func target(q *expr.Queue) *expr.Target {
 // queue says when an answer arrives, this what it says. It is on the way to the workload.
 func (g guard) answerLogChain() *Chain {
 	c := &Chain{Name: "answers", records: true}
+	rate := uint64(labelsPerSecond)
+	if g.spec.reads() || g.spec.names() {
+		rate = answersPerSecond
+	}
 	for _, s := range g.ruleFamilies() {
 		from := s.key(s.addr(true)).in("resolvers" + s.digit())
 		for _, p := range []identity.Protocol{identity.TCP, identity.UDP} {
 			name := protocolNames[int(p)]
 			sport := clause{name + " sport 53", []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 2), equal(0, 53)}}
-			c.Rules = append(c.Rules, newRule("", l4(p, ""), sport, from, atMost(answersPerSecond), g.logAnswer()))
+			c.Rules = append(c.Rules, newRule("", l4(p, ""), sport, from, atMost(rate), g.logAnswer()))
 		}
 	}
 	return c

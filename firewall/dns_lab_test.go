@@ -262,7 +262,7 @@ func hostIndex(t testing.TB, n *testNode, name string) int {
 func (l *dnsLab) spec(mode policy.Mode) Spec {
 	s := l.client.spec(mode, l.sides)
 	s.Resolvers = []netip.Addr{l.resolver.v4, l.resolver.v6}
-	s.AnswersClosed = l.closed
+	s.AnswersClosed, s.AnswersWatchdog = l.closed, true
 	return s
 }
 
@@ -284,7 +284,7 @@ func (l *dnsLab) read() {
 		patterns = append(patterns, n.Name)
 	}
 	l.names.SetPatterns(patterns)
-	a, err := OpenAnswers(AnswersConfig{Namespace: l.client.path, Node: l.node.path, Interfaces: []Interface{l.client.ifc}, Closed: l.closed})
+	a, err := OpenAnswers(AnswersConfig{Namespace: l.client.path, Node: l.node.path, Interfaces: []Interface{l.client.ifc}, Closed: l.closed, Of: l.client.ns})
 	if err != nil {
 		l.t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 type Learned struct {
 	Addr    netip.Addr
 	Entries []policy.Entry // whose peer is Addr; none: nothing any more
-	Until   time.Time      // the daemon takes it back then; the kernel does nameSpare later if it does not
+	Until   time.Time      // the kernel removes the address nameSpare later; zero: it stays until it is revoked
 }
 
 // nameState is what a Namespace knows of its sets of names.
@@ -57,8 +57,8 @@ func (ns *Namespace) Learn(list []Learned) error {
 		return ns.refillNames()
 	}
 	err := ns.changeNames(c)
-	if errors.Is(err, unix.ENOENT) || again(err) {
-		// An element ended before its time, or the answer was lost: begin anew.
+	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENFILE) || again(err) {
+		// An element ended before its time, old and new elements do not fit together, or the reply was lost.
 		return ns.refillNames()
 	}
 	if err != nil {
@@ -102,9 +102,13 @@ func (ns *Namespace) remember(list []Learned, now time.Time) (c nameChanges) {
 		if ns.names.byAddr[l.Addr] = h; len(h.elements) == 0 {
 			delete(ns.names.byAddr, l.Addr)
 		}
-		longer := l.Until.Add(nameSpare / 2).After(old.ends)
+		until, spare := l.Until, nameSpare
+		if until.IsZero() {
+			until, spare = now, nameForever
+		}
+		longer := until.Add(spare / 2).After(old.ends)
 		if longer {
-			h.ends = l.Until.Add(nameSpare)
+			h.ends = until.Add(spare)
 		}
 		c.add(old, h, longer, max(h.ends.Sub(now), time.Second))
 	}

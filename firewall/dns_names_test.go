@@ -183,6 +183,8 @@ func TestNamesEnd(t *testing.T) {
 			defer c.Close()
 			for _, n := range []string{"a.example.com", "b.example.com", "c.example.com"} {
 				ask(t, c, n, dnsmessage.TypeA)
+				// A newer answer replaces it, with an address that is not kept.
+				l.names.Learn(flow.Answer{Names: []string{n}, Addrs: []flow.AnswerAddr{{Addr: l.server.v4}}}, netip.Addr.IsLoopback, time.Now())
 			}
 			held, err := l.client.dial("tcp", netip.AddrPortFrom(addr78(1), 80), patience(true))
 			if err != nil {

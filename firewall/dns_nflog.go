@@ -18,7 +18,7 @@ import (
 
 // Bounds of what guards told that nobody has asked for yet.
 const (
-	guardAnswersKept  = 512
+	guardAnswersKept  = 4096
 	guardAnswersBytes = 2 << 20
 	guardStreamsKept  = 64 // messages of one DNS over TCP connection
 	guardBuffer       = 2 << 20
@@ -48,6 +48,8 @@ type guardDatagram struct {
 	from    netip.AddrPort // see [dnspacket.Client]
 	payload []byte
 	partial bool // of a first fragment
+
+	checked, learned bool // by learnBypassed
 }
 
 // openGuards takes the groups to which the guards log, where all interfaces have one.
@@ -87,6 +89,9 @@ func (g *guardAnswers) messages(p packet.Packet) (list [][]byte, seen bool) {
 			if d.from == dnspacket.Client(p) && d.is(p.Payload) {
 				g.dgrams = append(g.dgrams[:i], g.dgrams[i+1:]...)
 				g.bytes -= len(d.payload)
+				if d.learned {
+					return nil, true
+				}
 				return [][]byte{d.payload}, true
 			}
 		}
@@ -152,7 +157,7 @@ func (g *guardAnswers) keep(p packet.Packet) {
 		}
 		return
 	}
-	g.dgrams = append(g.dgrams, guardDatagram{dnspacket.Client(p), bytes.Clone(p.Payload), p.First})
+	g.dgrams = append(g.dgrams, guardDatagram{from: dnspacket.Client(p), payload: bytes.Clone(p.Payload), partial: p.First})
 	g.bytes += len(p.Payload)
 	for len(g.dgrams) > guardAnswersKept || g.bytes > guardAnswersBytes {
 		g.bytes -= len(g.dgrams[0].payload)

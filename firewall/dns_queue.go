@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
@@ -39,9 +40,8 @@ const (
 )
 
 const (
-	// answersWaiting bounds how many answers wait for us. A daemon that hangs delays that many, and the
-	// rest passes unread.
-	answersWaiting = 128
+	// answersWaiting is the length of the queue. Further answers pass, and are learned from the guard's log.
+	answersWaiting = 1024
 	// answersBuffer is the kernel's receive buffer.
 	answersBuffer = 1 << 20
 	// answerBytes is the largest message of the kernel: an IP packet and what it says of it.
@@ -57,6 +57,9 @@ type AnswersConfig struct {
 	Interfaces []Interface
 	Closed     bool // drop an answer that could not be applied; as Spec.AnswersClosed
 	Hear       bool // only hear what the guards tell; nothing waits
+	// Of is the namespace's ruleset. If it is set, Run resets the watchdog (see [Spec.AnswersWatchdog]) and also learns
+	// from answers that bypassed the queue.
+	Of *Namespace
 }
 
 // AnswersStats counts DNS answers. All figures only grow.
@@ -82,6 +85,7 @@ type Answers struct {
 	guards  *guardAnswers // nil: the namespace's word is taken
 	streams dnspacket.Streams
 	verdict []byte
+	mu      sync.Mutex // serializes learning, and protects guards and streams
 
 	packets, messages, malformed, unseen, failed, overruns, unanswered atomic.Uint64
 }
@@ -140,7 +144,12 @@ func (a *Answers) Run(ctx context.Context, learn func(flow.Answer) error) error 
 	if a.cfg.Hear {
 		sock, buf, take = a.guards.sock, a.guards.buf, a.heard
 	}
+	progress, stop := a.startFollowUp(ctx, learn)
+	defer stop()
 	err := sock.Run(ctx, buf, func(b []byte, lost error) {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		defer progress()
 		if lost != nil {
 			a.overruns.Add(1)
 			return

@@ -22,6 +22,9 @@ const namesSet4 = "egress4" + namesSuffix
 // elements out itself, on time; the spare is for when it does not: connections go on for that long.
 const nameSpare = 10 * time.Minute
 
+// nameForever is the timeout of elements that must not expire. Before Linux 6.12, all elements of these sets need one.
+const nameForever = 10 * 365 * 24 * time.Hour
+
 // namesSize bounds a set of names in the kernel, whatever the daemon thinks.
 const namesSize = 65535
 

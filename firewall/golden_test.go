@@ -113,6 +113,7 @@ func rejecting(s policy.Sides) policy.Sides {
 func shopNamed(spec Spec) Spec {
 	spec.Sides.Egress.Names = []policy.NameEntry{{Name: "api.example.com", Protocol: identity.TCP, Port: 443, EndPort: 443}}
 	spec.Resolvers = []netip.Addr{netip.MustParseAddr("10.1.0.53"), netip.MustParseAddr("fd00:1::53")}
+	spec.AnswersWatchdog = true
 	return spec
 }
 

@@ -59,12 +59,16 @@ type Spec struct {
 	// AnswersClosed drops answers that nobody reads: the daemon is away. Otherwise they pass unread, and
 	// names that are known stay open until their elements end.
 	AnswersClosed bool
+	// AnswersWatchdog lets answers bypass a reader that has stopped responding, unless AnswersClosed is set. The
+	// reader must be opened with [AnswersConfig.Of].
+	AnswersWatchdog bool
 }
 
 // Equal says whether two specs compile to equal rulesets, as far as their words tell.
 func (spec Spec) Equal(o Spec) bool {
 	return spec.Mode == o.Mode && spec.Redirected == o.Redirected && spec.Hear == o.Hear && spec.NoQueue == o.NoQueue &&
 		spec.IPv6Later == o.IPv6Later && spec.machine == o.machine && spec.AnswersClosed == o.AnswersClosed &&
+		spec.AnswersWatchdog == o.AnswersWatchdog &&
 		slices.Equal(spec.Resolvers, o.Resolvers) && slices.EqualFunc(spec.Interfaces, o.Interfaces, Interface.Equal) &&
 		slices.Equal(spec.Boundary, o.Boundary) && slices.Equal(spec.Sources, o.Sources) && slices.Equal(spec.Shared, o.Shared) &&
 		spec.Protected.Equal(o.Protected) && spec.Sides.Equal(o.Sides)

@@ -21,38 +21,40 @@ const (
 	NameCeiling = 24 * time.Hour
 )
 
-// NameLimits bounds what a Names keeps. A field that is zero takes the default named beside it.
+// NameLimits limits a Names. A zero field takes its default.
 type NameLimits struct {
-	Total      int // pairs of name and address: 4096, some 200 bytes each
-	PerPattern int // pairs that one name of policy, or its wildcard, may fill, so that it leaves room for the others: 512
+	Total      int // pairs of name and address, each counted once per entry of policy that matches it: 60,000
+	PerPattern int // pairs of one name or wildcard of policy: 32,768
 }
 
-// Names is what one workload learned from answers of its resolvers: which addresses a name has, and
-// until when. It reads no clock. All methods may be called from any goroutine.
+// Names records the addresses that one workload received from its resolvers. It reads no clock, and is safe for
+// concurrent use.
 //
-// Whoever answers for a zone that a wildcard of policy names can fill that wildcard's share and no
-// more. What is full gives up the pair that ends first and that no connection uses.
+// At a limit, new pairs evict the least recently used ones without an open connection. One wildcard cannot displace
+// the names of smaller patterns.
 type Names struct {
 	lim NameLimits
 
-	mu       sync.Mutex
-	patterns []string // of policy, sorted; "*.domain" or a name
-	pairs    map[namePair]*nameSpan
-	byAddr   map[netip.Addr][]*nameSpan
-	filled   map[string]int        // pairs by pattern; "" for names that no policy names
-	targets  map[string]nameTarget // by target
-	stats    NameStats
-	version  uint64
-	expired  map[netip.Addr]string // names that policy speaks of, by the address that they had
-	second   int64                 // in which evicted was counted
-	evicted  int
+	mu         sync.Mutex
+	patterns   []string       // of policy, sorted; "*.domain" or a name
+	costs      map[string]int // by pattern, see costLocked
+	pairs      map[namePair]*nameSpan
+	byAddr     map[netip.Addr][]*nameSpan
+	lastAnswer map[string][]*nameSpan // by query
+	filled     map[string]int         // pairs by pattern; "" for names that match none
+	entries    int                    // total cost of the pairs
+	targets    map[string]nameTarget  // by target
+	stats      NameStats
+	version    uint64
+	clock      uint64                // orders answers and uses
+	expired    map[netip.Addr]string // former names of addresses, if they match a pattern
 }
 
 // NameStats counts what a Names could not keep. Figures but Pairs only grow.
 type NameStats struct {
 	Pairs   int    `json:"pairs"`   // of name and address, now
 	Evicted uint64 `json:"evicted"` // given up before their time, for others
-	Refused uint64 `json:"refused"` // not taken, since all others are in use, or too many came at once
+	Refused uint64 `json:"refused"` // not taken, since all others are in use
 	Outside uint64 `json:"outside"` // addresses that names may not open
 }
 
@@ -63,31 +65,45 @@ type namePair struct {
 
 type nameSpan struct {
 	namePair
-	until   time.Time
+	ttlEnd  time.Time
+	until   time.Time // ttlEnd, or later if the address was used after it
 	pattern string
-	used    bool // a connection used the address when Sweep last looked
+	query   string // whose last answer contains the pair; empty if it was replaced
+	lastUse uint64 // Names.clock at the last answer or use
+	used    bool   // had an open connection at the last Sweep
 }
 
-// NewNames makes an empty one.
+// NewNames returns an empty Names.
 func NewNames(lim NameLimits) *Names {
-	lim.Total = cmp.Or(lim.Total, 4096)
-	lim.PerPattern = cmp.Or(lim.PerPattern, 512)
-	return &Names{lim: lim, pairs: map[namePair]*nameSpan{}, byAddr: map[netip.Addr][]*nameSpan{}, filled: map[string]int{}}
+	lim.Total = cmp.Or(lim.Total, maxNameEntries)
+	lim.PerPattern = cmp.Or(lim.PerPattern, maxPatternPairs)
+	return &Names{lim: lim, pairs: map[namePair]*nameSpan{}, byAddr: map[netip.Addr][]*nameSpan{},
+		lastAnswer: map[string][]*nameSpan{}, filled: map[string]int{}}
 }
 
-// SetPatterns says which names policy speaks of.
+// SetPatterns sets the names that policy allows, one per entry: a name with two ports is listed twice. It evicts
+// pairs that no longer fit.
 func (n *Names) SetPatterns(patterns []string) {
-	patterns = slices.Compact(slices.Sorted(slices.Values(patterns)))
+	patterns = slices.Sorted(slices.Values(patterns))
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if slices.Equal(patterns, n.patterns) {
 		return
 	}
-	n.patterns, n.filled = patterns, map[string]int{}
+	n.patterns, n.costs, n.filled, n.entries = patterns, map[string]int{}, map[string]int{}, 0
+	for _, pattern := range slices.Compact(slices.Clone(patterns)) {
+		for _, other := range patterns {
+			if policy.MatchesName(other, pattern) {
+				n.costs[pattern]++
+			}
+		}
+	}
 	for _, p := range n.pairs {
 		p.pattern = n.patternLocked(p.name)
 		n.filled[p.pattern]++
+		n.entries += n.costLocked(p.pattern)
 	}
+	n.trimLocked()
 	n.version++
 }
 
@@ -102,83 +118,59 @@ func (n *Names) patternLocked(name string) string {
 	return best
 }
 
-// Learn takes an answer and says of which addresses something new is known, a later end included.
-// opens says whether names may open an address at all; nil: every address.
+// Learn records an answer and returns the addresses that were added, extended or evicted. opens reports whether a
+// name may allow an address; nil allows all.
 //
-// Kept are the asked name and those on the chain of aliases that policy names.
+// It keeps the queried name, and the aliases that match a pattern.
 func (n *Names) Learn(a Answer, opens func(netip.Addr) bool, now time.Time) []netip.Addr {
+	if len(a.Names) == 0 {
+		return nil
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	patterns := make([]string, len(a.Names))
-	for i, name := range a.Names {
-		patterns[i] = n.patternLocked(name)
-	}
-	var leading []string
-	if len(a.Names) > 0 {
-		leading = n.leadingLocked(a.Names[0], now)
-	}
+	n.clock++
+	leading := n.leadingLocked(a.Names[0], now)
 	n.learnTargetsLocked(&a, leading, now)
 	var touched []netip.Addr
-	for _, x := range a.Addrs {
-		if !x.Addr.IsValid() || opens != nil && !opens(x.Addr) {
-			n.stats.Outside++
-			continue
-		}
-		until := now.Add(min(max(x.TTL, NameFloor), NameCeiling))
-		news := false
-		add := func(name, pattern string) {
-			gone, is := n.addLocked(namePair{name, x.Addr}, pattern, until, now)
-			news = news || is
-			if gone.IsValid() {
-				touched = append(touched, gone)
+	for i, name := range slices.Concat(leading, a.Names) {
+		pattern, depth := n.patternLocked(name), i-len(leading)
+		for _, x := range a.Addrs {
+			switch {
+			case depth > x.Owner || depth != 0 && pattern == "":
+			case x.Addr.IsValid() && (opens == nil || opens(x.Addr)):
+				query := queryOf(a.Names[0], x.Addr, a.hints)
+				touched = append(touched, n.addLocked(namePair{name, x.Addr}, pattern, query, now.Add(clampTTL(x.TTL)))...)
+			case depth == 0:
+				n.stats.Outside++
 			}
-		}
-		for _, name := range leading {
-			if pattern := n.patternLocked(name); pattern != "" {
-				add(name, pattern)
-			}
-		}
-		for i := 0; i <= x.Owner && i < len(a.Names); i++ {
-			if i == 0 || patterns[i] != "" {
-				add(a.Names[i], patterns[i])
-			}
-		}
-		if news {
-			touched = append(touched, x.Addr)
 		}
 	}
+	n.replaceLocked(&a)
 	slices.SortFunc(touched, netip.Addr.Compare)
 	return slices.Compact(touched)
 }
 
-// Sweep forgets what has ended, but for addresses that a connection uses: those stay for another
-// NameFloor each time. It says of which addresses something changed.
-func (n *Names) Sweep(inUse func(netip.Addr) bool, now time.Time) []netip.Addr {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	var touched []netip.Addr
-	for a, list := range n.byAddr {
-		used := inUse(a)
-		changed := false
-		for _, p := range slices.Clone(list) {
-			p.used = used
-			switch {
-			case p.until.After(now):
-				continue
-			case used:
-				p.until = now.Add(NameFloor)
-				n.version++
-			default:
-				n.removeLocked(p)
-				n.expiredLocked(p)
-			}
-			changed = true
+// addLocked adds or renews a pair, and returns the addresses that changed. A renewal alone does not change the
+// version, because the last answer outlives its TTL anyway.
+func (n *Names) addLocked(k namePair, pattern, query string, ttlEnd time.Time) (touched []netip.Addr) {
+	p := n.pairs[k]
+	if p == nil {
+		var fits bool
+		if touched, fits = n.makeRoomLocked(pattern); !fits {
+			n.stats.Refused++
+			return touched
 		}
-		if changed {
-			touched = append(touched, a)
-		}
+		p = n.putLocked(k, pattern)
 	}
-	slices.SortFunc(touched, netip.Addr.Compare)
+	p.lastUse = n.clock
+	n.setQueryLocked(p, query)
+	if ttlEnd.After(p.ttlEnd) {
+		p.ttlEnd = ttlEnd
+	}
+	if ttlEnd.After(p.until) {
+		p.until = ttlEnd
+		touched = append(touched, k.addr)
+	}
 	return touched
 }
 
@@ -206,7 +198,7 @@ func (n *Names) Addrs() []netip.Addr {
 	return out
 }
 
-// Openings is what entries by name allow with one address, and until when at the latest.
+// Openings is what entries by name allow with one address, and until when at least.
 func (n *Names) Openings(a netip.Addr, entries []policy.NameEntry) (out []policy.Entry, until time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -25,6 +25,8 @@ type Answer struct {
 	Names   []string
 	Addrs   []AnswerAddr
 	Targets []AnswerTarget
+
+	hints bool // the query was for SVCB or HTTPS records
 }
 
 // AnswerAddr is one address with the name that has it, and how long that holds.
@@ -62,7 +64,9 @@ func ReadAnswer(message []byte) (Answer, error) {
 	}
 	r := answerRecordSet{aliases: map[string]alias{}}
 	err = r.read(&p)
-	return r.resolve(name), err
+	a := r.resolve(name)
+	a.hints = asked.Type == dnsmessage.TypeSVCB || asked.Type == dnsmessage.TypeHTTPS
+	return a, err
 }
 
 // hostName is a name in lower case, without its last dot. It is false for what no host is called:

@@ -11,26 +11,40 @@ import (
 type KnownName struct {
 	Name  string     `json:"name"`
 	Addr  netip.Addr `json:"addr"`
-	Until time.Time  `json:"until"`           // UTC; from then on only while a connection uses the address
+	Until time.Time  `json:"until"`           // UTC; the earliest time at which it is removed, once it is replaced
 	Used  bool       `json:"inUse,omitempty"` // a connection used the address when it was last looked at
+
+	Replaced bool      `json:"replaced,omitempty"` // a newer answer lacks the address
+	Query    string    `json:"query,omitempty"`    // whose last answer has it; empty: the A or AAAA query for Name
+	TTLEnd   time.Time `json:"ttlEnd,omitzero"`    // zero: Until
 }
 
-// Version changes whenever what is known does.
+func (p *nameSpan) known() KnownName {
+	k := KnownName{Name: p.name, Addr: p.addr, Until: p.until.UTC(), Used: p.used, Replaced: p.query == ""}
+	if p.query != queryOf(p.name, p.addr, false) {
+		k.Query = p.query
+	}
+	if !p.ttlEnd.Equal(p.until) {
+		k.TTLEnd = p.ttlEnd.UTC()
+	}
+	return k
+}
+
+// Version changes whenever the result of Known needs to be stored again.
 func (n *Names) Version() uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.version
 }
 
-// Known lists what is known by name and address. With onlyPolicy it leaves out what no policy names:
-// nothing stands on that, and nobody need remember it.
+// Known lists what is known by name and address. With onlyPolicy it leaves out what no policy names.
 func (n *Names) Known(onlyPolicy bool) []KnownName {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	out := []KnownName{}
 	for _, p := range n.pairs {
 		if !onlyPolicy || p.pattern != "" {
-			out = append(out, KnownName{p.name, p.addr, p.until.UTC(), p.used})
+			out = append(out, p.known())
 		}
 	}
 	slices.SortFunc(out, func(a, b KnownName) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.Addr.Compare(b.Addr)) })
@@ -42,8 +56,9 @@ func (n *Names) Known(onlyPolicy bool) []KnownName {
 func (n *Names) Restore(list []KnownName, now time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, k := range list {
-		if !k.Addr.IsValid() || len(n.pairs) >= n.lim.Total {
+	// The order of expiry approximates the order of use.
+	for _, k := range slices.SortedFunc(slices.Values(list), func(a, b KnownName) int { return a.Until.Compare(b.Until) }) {
+		if !k.Addr.IsValid() || n.entries >= n.lim.Total || n.pairs[namePair{k.Name, k.Addr}] != nil {
 			continue
 		}
 		// No further ahead than an answer could say: the clock may have been set back.
@@ -51,7 +66,15 @@ func (n *Names) Restore(list []KnownName, now time.Time) {
 		if limit := now.Add(NameCeiling); until.After(limit) {
 			until = limit
 		}
-		n.putLocked(namePair{k.Name, k.Addr}, n.patternLocked(k.Name), until)
+		p := n.putLocked(namePair{k.Name, k.Addr}, n.patternLocked(k.Name))
+		n.clock++
+		p.until, p.ttlEnd, p.lastUse, p.used = until, until, n.clock, k.Used
+		if !k.TTLEnd.IsZero() && k.TTLEnd.Before(until) {
+			p.ttlEnd = k.TTLEnd
+		}
+		if !k.Replaced {
+			n.setQueryLocked(p, cmp.Or(k.Query, queryOf(k.Name, k.Addr, false)))
+		}
 	}
 }
 

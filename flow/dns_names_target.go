@@ -1,6 +1,8 @@
 package flow
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"time"
 )
@@ -18,8 +20,9 @@ type AnswerTarget struct {
 
 // nameTarget says which names of policy lead to a target, and until when.
 type nameTarget struct {
-	from  []string
-	until time.Time
+	from    []string
+	until   time.Time
+	learned uint64 // Names.clock
 }
 
 // learnTargetsLocked remembers the targets of names that policy speaks of: their addresses are those names',
@@ -36,15 +39,9 @@ func (n *Names) learnTargetsLocked(a *Answer, leading []string, now time.Time) {
 			continue
 		}
 		if _, known := n.targets[t.Name]; !known && len(n.targets) >= maxTargets {
-			for name, old := range n.targets {
-				if now.After(old.until) {
-					delete(n.targets, name)
-				}
-			}
-			if len(n.targets) >= maxTargets {
-				n.stats.Refused++
-				continue
-			}
+			delete(n.targets, slices.MinFunc(slices.Collect(maps.Keys(n.targets)), func(a, b string) int {
+				return cmp.Compare(n.targets[a].learned, n.targets[b].learned)
+			}))
 		}
 		if n.targets == nil {
 			n.targets = map[string]nameTarget{}
@@ -57,7 +54,7 @@ func (n *Names) learnTargetsLocked(a *Answer, leading []string, now time.Time) {
 				}
 			}
 		}
-		n.targets[t.Name] = nameTarget{from, now.Add(min(max(t.TTL, NameFloor), NameCeiling))}
+		n.targets[t.Name] = nameTarget{from, now.Add(clampTTL(t.TTL)), n.clock}
 	}
 }
 

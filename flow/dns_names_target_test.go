@@ -47,6 +47,10 @@ func TestNamesTarget(t *testing.T) {
 		a, _ := ReadAnswer(answerTo(t, "a.org", fmt.Sprintf("a.org 60 HTTPS t%d.net", i)))
 		n.Learn(a, nil, dawn)
 	}
+	n.Learn(said(0, "192.0.2.1", fmt.Sprintf("t%d.net", 2*maxTargets-1)), nil, dawn)
+	if len(n.Known(true)) != 1 {
+		t.Errorf("the newest target was not kept: %s", n.list())
+	}
 	if len(n.targets) != maxTargets {
 		t.Errorf("%d targets, bound %d", len(n.targets), maxTargets)
 	}

@@ -58,6 +58,9 @@ func TestNamesSweep(t *testing.T) {
 	n.SetPatterns([]string{"*.org"})
 	n.Learn(said(time.Minute, "192.0.2.1 192.0.2.2", "a.org"), nil, dawn)
 	n.Learn(said(time.Hour, "192.0.2.2", "b.org"), nil, dawn)
+	for _, name := range []string{"a.org", "b.org"} { // newer answers, with an address that is not kept
+		n.Learn(said(time.Minute, "10.0.0.1", name), nobody, dawn)
+	}
 	used := func(a netip.Addr) bool { return a == netip.MustParseAddr("192.0.2.1") }
 	if got := n.Sweep(nobody, dawn.Add(59*time.Second)); len(got) > 0 {
 		t.Errorf("before its time: %v", got)
@@ -135,12 +138,12 @@ func TestNamesBounds(t *testing.T) {
 	if got := n.Learn(said(time.Hour, "10.9.9.9", "new.evil.org"), nil, dawn); len(got) > 0 || n.Stats().Refused != 1 {
 		t.Errorf("touched %v, %+v", got, n.Stats())
 	}
-	// Too many at once are not taken either.
+	// The rate of new names is not limited.
 	n.Sweep(nobody, dawn)
 	for i := range 100 {
 		n.Learn(said(time.Hour, fmt.Sprintf("10.3.0.%d", i), fmt.Sprintf("m%d.evil.org", i)), nil, dawn.Add(time.Hour))
 	}
-	if got := n.Stats().Refused; got != 1+100-evictionsPerSecond {
+	if got := n.Stats().Refused; got != 1 {
 		t.Errorf("refused %d", got)
 	}
 	// What policy names comes before what it does not name.

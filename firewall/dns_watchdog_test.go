@@ -1,0 +1,131 @@
+package firewall
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"testing"
+
+	"golang.org/x/net/dns/dnsmessage"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// hostsLab is a dnsLab whose resolver has an address for every hN.example.com.
+type hostsLab struct {
+	*dnsLab
+	v6 bool
+}
+
+func eachHostsLab(t *testing.T, test func(*testing.T, hostsLab)) {
+	t.Parallel()
+	for _, v6 := range []bool{false, true} {
+		t.Run(familyName(v6), func(t *testing.T) {
+			t.Parallel()
+			l := hostsLab{newDNSLab(t, true, web[0]), v6}
+			l.zone.serve(func(name string, _ dnsmessage.Type) []dnsmessage.Resource {
+				var i int
+				_, _ = fmt.Sscanf(name, "h%d.", &i)
+				return []dnsmessage.Resource{recordA(name, 5, l.host(i))}
+			})
+			l.server.serve(t, 80, 0)
+			test(t, l)
+		})
+	}
+}
+
+func (l hostsLab) host(i int) netip.Addr {
+	if l.v6 {
+		return netip.MustParseAddr(fmt.Sprintf("fd78::1:%x", i))
+	}
+	return netip.AddrFrom4([4]byte{10, 78, byte(1 + i>>8), byte(i)})
+}
+
+// resolves reports whether a query for the i-th host is answered.
+func (l hostsLab) resolves(c net.Conn, i int, want bool) bool {
+	_ = c.SetDeadline(deadline(want))
+	_, _ = c.Write(question(1, fmt.Sprintf("h%d.example.com", i), dnsmessage.TypeA))
+	_, err := c.Read(make([]byte, 512))
+	return err == nil
+}
+
+func (l hostsLab) socket() net.Conn {
+	c := l.dialDNS("udp", l.v6)
+	l.t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// freeze blocks the reader until resume is called.
+func (l hostsLab) freeze() (resume func()) {
+	l.answers.mu.Lock()
+	resume = sync.OnceFunc(l.answers.mu.Unlock)
+	l.t.Cleanup(resume)
+	return resume
+}
+
+// DNS recovers while the reader is frozen, and the reader catches up when it resumes.
+func TestFrozenReader(t *testing.T) {
+	eachHostsLab(t, func(t *testing.T, l hostsLab) {
+		l.apply(policy.Enforce)
+		l.read()
+		resume, c := l.freeze(), l.socket()
+		if l.resolves(c, 1, false) {
+			t.Fatal("the first answer did not wait")
+		}
+		until(t, "answers bypass the queue", func() bool { return l.resolves(c, 1, false) })
+		if !l.resolves(l.socket(), 2, true) || l.connects(l.host(2), false) {
+			t.Fatal("want an answer that allows nothing yet")
+		}
+		resume()
+		if !l.connects(l.host(2), true) || l.connects(l.host(3), false) {
+			t.Fatal("want exactly the bypassed answer to be learned")
+		}
+		l.freeze()
+		if l.resolves(l.socket(), 3, false) {
+			t.Error("answers do not wait again")
+		}
+	})
+}
+
+// Answers that do not fit in the queue are delivered, and their addresses allowed.
+func TestFullAnswerQueue(t *testing.T) {
+	eachHostsLab(t, func(t *testing.T, l hostsLab) {
+		spec := l.spec(policy.Enforce)
+		spec.AnswersWatchdog = false
+		if _, err := l.client.open(t).Apply(Compile(spec)); err != nil {
+			t.Fatal(err)
+		}
+		l.read()
+		resume, c := l.freeze(), l.socket()
+		until(t, "the queue is full", func() bool {
+			for range answersWaiting / 8 {
+				_, _ = c.Write(question(1, "h1.example.com", dnsmessage.TypeA))
+			}
+			return l.resolves(c, 1, false)
+		})
+		if !l.resolves(l.socket(), 2, true) {
+			t.Fatal("no answer")
+		}
+		resume()
+		if !l.connects(l.host(2), true) || l.connects(l.host(3), false) {
+			t.Error("want exactly the bypassed answer to be learned")
+		}
+	})
+}
+
+// Answers still wait until their addresses are allowed when the reply sets are full.
+func TestNamesWithFullReplySets(t *testing.T) {
+	eachHostsLab(t, func(t *testing.T, l hostsLab) {
+		if _, err := l.client.open(t).Apply(shrinkSets(Compile(l.spec(policy.Enforce)), everyLimitedSet...)); err != nil {
+			t.Fatal(err)
+		}
+		l.read()
+		for i := range crowdSize {
+			if !l.resolves(l.socket(), i, true) || !slices.Contains(l.client.ns.Learned(), l.host(i)) || !l.connects(l.host(i), true) {
+				t.Fatalf("host %d is not allowed after its answer", i)
+			}
+		}
+	})
+}

@@ -1,0 +1,112 @@
+package flow
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Many programs resolve a name once and ignore the TTL. A pair of name and address therefore stays until all of the
+// following are true: a newer answer has replaced it, its TTL has passed, and the workload has stopped using it.
+
+const hintsQuery = "SVCB "
+
+// queryOf identifies the lookups whose answers replace each other, such as "AAAA example.com".
+func queryOf(name string, a netip.Addr, hints bool) string {
+	switch {
+	case hints:
+		return hintsQuery + name
+	case a.Is6():
+		return "AAAA " + name
+	}
+	return "A " + name
+}
+
+func clampTTL(d time.Duration) time.Duration { return min(max(d, NameFloor), NameCeiling) }
+
+// setQueryLocked makes a pair part of the last answer to a query, or of none.
+func (n *Names) setQueryLocked(p *nameSpan, query string) {
+	if p.query == query || p.query != "" && strings.HasPrefix(query, hintsQuery) {
+		return
+	}
+	removeSpan(n.lastAnswer, p.query, p)
+	if p.query = query; query != "" {
+		n.lastAnswer[query] = append(n.lastAnswer[query], p)
+	}
+	n.version++
+}
+
+// replaceLocked marks the pairs that the answer just learned did not repeat.
+func (n *Names) replaceLocked(a *Answer) {
+	var queries []string
+	for _, x := range a.Addrs {
+		if q := queryOf(a.Names[0], x.Addr, a.hints); !slices.Contains(queries, q) {
+			queries = append(queries, q)
+		}
+	}
+	for _, q := range queries {
+		for _, p := range slices.Clone(n.lastAnswer[q]) {
+			if p.lastUse != n.clock {
+				n.setQueryLocked(p, "")
+			}
+		}
+	}
+}
+
+// Use records that the workload opened a connection to an address.
+func (n *Names) Use(a netip.Addr, now time.Time) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.clock++
+	for _, p := range n.byAddr[a] {
+		n.useLocked(p, now)
+	}
+}
+
+// useLocked extends a pair that is used after its TTL, and reports whether it did. The longer a program has cached an
+// address, the longer it may pause: the extension equals the time since the TTL passed.
+func (n *Names) useLocked(p *nameSpan, now time.Time) bool {
+	p.lastUse = n.clock
+	pause := clampTTL(now.Sub(p.ttlEnd))
+	if now.Before(p.ttlEnd) || p.until.Sub(now) > pause*3/4 { // small extensions are not worth storing
+		return false
+	}
+	p.until = now.Add(pause)
+	n.version++
+	return true
+}
+
+// Idle reports whether Sweep has nothing to remove or update: only last answers remain, and none was used recently.
+func (n *Names) Idle(now time.Time) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, p := range n.pairs {
+		if p.query == "" || p.used || p.until.After(now) {
+			return false
+		}
+	}
+	return true
+}
+
+// Sweep extends the pairs that have an open connection, removes those that are replaced and expired, and returns the
+// addresses that changed.
+func (n *Names) Sweep(inUse func(netip.Addr) bool, now time.Time) []netip.Addr {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.clock++
+	var touched []netip.Addr
+	for _, p := range n.pairs {
+		if p.used = inUse(p.addr); p.used {
+			if n.useLocked(p, now) {
+				touched = append(touched, p.addr)
+			}
+		} else if p.query == "" && !p.until.After(now) {
+			n.removeLocked(p)
+			n.expiredLocked(p)
+			touched = append(touched, p.addr)
+		}
+	}
+	slices.SortFunc(touched, netip.Addr.Compare)
+	return slices.Compact(touched)
+}

@@ -1,0 +1,136 @@
+package flow
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+)
+
+// Defaults of NameLimits.
+const (
+	// maxNameEntries stays below the size of the kernel's sets, since additions precede removals.
+	maxNameEntries  = 60000
+	maxPatternPairs = 32768
+	// maxUnmatchedPairs limits names that match no pattern. They label flows, and a later policy may allow them.
+	maxUnmatchedPairs = 2048
+)
+
+// evictionShare is the fraction of a pattern's pairs, one in so many, that is evicted at a time. Each eviction sorts
+// the pairs and makes the firewall list the workload's connections.
+const evictionShare = 32
+
+// costLocked returns how many kernel entries a pair of a pattern needs at most.
+func (n *Names) costLocked(pattern string) int { return max(1, n.costs[pattern]) }
+
+func (n *Names) limitOf(pattern string) int {
+	if pattern == "" {
+		return min(n.lim.PerPattern, maxUnmatchedPairs)
+	}
+	return n.lim.PerPattern
+}
+
+// Fill returns the fill level of the limit that is nearest to being reached, from 0 to 1.
+func (n *Names) Fill() float64 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	fill := float64(n.entries) / float64(n.lim.Total)
+	for _, pattern := range n.patterns {
+		fill = max(fill, float64(n.filled[pattern])/float64(n.lim.PerPattern))
+	}
+	return fill
+}
+
+// makeRoomLocked evicts pairs until one more of a pattern fits, and returns their addresses.
+func (n *Names) makeRoomLocked(pattern string) (evicted []netip.Addr, fits bool) {
+	for {
+		var gone []netip.Addr
+		switch {
+		case n.filled[pattern] >= n.limitOf(pattern):
+			gone = n.evictLocked(pattern)
+		case n.entries+n.costLocked(pattern) <= n.lim.Total:
+			return evicted, true
+		default:
+			if gone = n.evictLocked(""); gone == nil && pattern != "" {
+				gone = n.evictLocked(n.largestLocked())
+			}
+		}
+		if gone == nil {
+			return evicted, false
+		}
+		evicted = append(evicted, gone...)
+	}
+}
+
+// largestLocked returns the pattern that needs the most entries.
+func (n *Names) largestLocked() (largest string) {
+	for _, p := range n.patterns {
+		if n.filled[p]*n.costLocked(p) > n.filled[largest]*n.costLocked(largest) {
+			largest = p
+		}
+	}
+	return largest
+}
+
+// evictLocked removes the least recently used pairs of a pattern that have no open connection.
+func (n *Names) evictLocked(pattern string) (evicted []netip.Addr) {
+	if n.filled[pattern] == 0 {
+		return nil
+	}
+	var idle []*nameSpan
+	for _, p := range n.pairs {
+		if p.pattern == pattern && !p.used {
+			idle = append(idle, p)
+		}
+	}
+	slices.SortFunc(idle, func(a, b *nameSpan) int { return cmp.Compare(a.lastUse, b.lastUse) })
+	for _, p := range idle[:min(len(idle), max(1, len(idle)/evictionShare))] {
+		n.removeLocked(p)
+		n.expiredLocked(p)
+		n.stats.Evicted++
+		evicted = append(evicted, p.addr)
+	}
+	return evicted
+}
+
+// trimLocked restores the total limit after a policy change has raised the cost of pairs.
+func (n *Names) trimLocked() {
+	for n.entries > n.lim.Total {
+		if n.evictLocked("") != nil || n.evictLocked(n.largestLocked()) != nil {
+			continue
+		}
+		for _, p := range n.pairs { // the kernel has no room even for those in use
+			p.used = false
+		}
+	}
+}
+
+func (n *Names) putLocked(k namePair, pattern string) *nameSpan {
+	p := &nameSpan{namePair: k, pattern: pattern}
+	n.pairs[k] = p
+	n.byAddr[k.addr] = append(n.byAddr[k.addr], p)
+	n.filled[pattern]++
+	n.entries += n.costLocked(pattern)
+	n.version++
+	return p
+}
+
+func (n *Names) removeLocked(p *nameSpan) {
+	delete(n.pairs, p.namePair)
+	removeSpan(n.byAddr, p.addr, p)
+	removeSpan(n.lastAnswer, p.query, p)
+	if n.filled[p.pattern]--; n.filled[p.pattern] == 0 {
+		delete(n.filled, p.pattern)
+	}
+	n.entries -= n.costLocked(p.pattern)
+	n.version++
+}
+
+func removeSpan[K comparable](index map[K][]*nameSpan, k K, p *nameSpan) {
+	switch i := slices.Index(index[k], p); {
+	case i < 0:
+	case len(index[k]) == 1:
+		delete(index, k)
+	default:
+		index[k] = slices.Delete(index[k], i, i+1)
+	}
+}
