@@ -12,7 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 )
 
-// TestBound: a change beyond the bound of one workload is refused whole: what is active stays, also
+// TestBound: a change beyond the bound of one workload is refused: what is active stays, also
 // for the others; the node still reaches it, status, workload and one alert name it, and a change that
 // fits is applied.
 func TestBound(t *testing.T) {
@@ -53,7 +53,7 @@ spec:
 	}
 	w, err := d.workload(db.id)
 	n.must(err)
-	if !strings.Contains(w.Error, "entries, bound 60") || !strings.Contains(w.Error, "bound 60 (maxEntries); the change was refused whole") {
+	if !strings.Contains(w.Error, "entries, bound 60") || !strings.Contains(w.Error, "bound 60 (maxEntries); active peers stay") {
 		t.Errorf("workload says %q", w.Error)
 	}
 	s, err := d.client.Status(ctx)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -87,6 +88,9 @@ type Answers struct {
 	verdict []byte
 	mu      sync.Mutex // serializes learning, and protects guards and streams
 
+	loadAt      time.Time // of the last Load
+	loadPackets uint64
+
 	packets, messages, malformed, unseen, failed, overruns, unanswered atomic.Uint64
 }
 
@@ -95,7 +99,7 @@ type Answers struct {
 // Errors: EPERM when somebody else reads the queue.
 // Source: net/netfilter/nfnetlink_queue.c.
 func OpenAnswers(cfg AnswersConfig) (*Answers, error) {
-	a := &Answers{cfg: cfg}
+	a := &Answers{cfg: cfg, loadAt: time.Now()}
 	err := a.openGuards()
 	if err == nil && !cfg.Hear {
 		err = a.openQueue()
@@ -255,6 +259,14 @@ func (a *Answers) Stats() AnswersStats {
 		Packets: a.packets.Load(), Messages: a.messages.Load(), Malformed: a.malformed.Load(), Unseen: a.unseen.Load(),
 		Failed: a.failed.Load(), Overruns: a.overruns.Load(), Unanswered: a.unanswered.Load(),
 	}
+}
+
+// Load returns the rate of queued answers since the last call, as a fraction of the rate limit. Only one goroutine
+// may call it.
+func (a *Answers) Load() float64 {
+	since, before := a.loadAt, a.loadPackets
+	a.loadAt, a.loadPackets = time.Now(), a.packets.Load()
+	return float64(a.loadPackets-before) / max(a.loadAt.Sub(since).Seconds(), 1) / answersPerSecond
 }
 
 // Close gives the queue back and ends Run. What waits is dropped by the kernel, and asked for again by

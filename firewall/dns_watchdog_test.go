@@ -100,6 +100,7 @@ func TestFullAnswerQueue(t *testing.T) {
 		l.read()
 		resume, c := l.freeze(), l.socket()
 		until(t, "the queue is full", func() bool {
+			_ = c.SetDeadline(deadline(true))
 			for range answersWaiting / 8 {
 				_, _ = c.Write(question(1, "h1.example.com", dnsmessage.TypeA))
 			}

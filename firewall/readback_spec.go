@@ -31,6 +31,21 @@ func (ns *Namespace) readSpec(want *Ruleset) {
 	}
 }
 
+// ActiveSides returns the policy that the namespace applies, or open sides if it is in another mode. Before the first
+// Apply it is reconstructed from the kernel's sets, and has only entries and denials, without rule names.
+func (ns *Namespace) ActiveSides(mode policy.Mode) policy.Sides {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	if ns.have.spec.Mode == mode {
+		return ns.have.spec.Sides
+	}
+	t := ns.have.table(ns.ownTable())
+	if t == nil || t.foreign != "" || (t.chain("in4_alert") != nil || t.chain("out4_alert") != nil) != (mode == policy.AlertMode) {
+		return policy.Sides{}
+	}
+	return policy.Sides{Egress: t.side(policy.Egress, policy.Side{}), Ingress: t.side(policy.Ingress, policy.Side{})}
+}
+
 // denies says whether one of the table's sets is of what is denied and holds something.
 func (t *Table) denies() bool {
 	for _, s := range t.Sets {

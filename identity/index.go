@@ -348,6 +348,13 @@ func (ix *Index) Generation() uint64 {
 	return ix.generation
 }
 
+// Fill returns the usage of the limit of workloads or of Services, whichever is higher, from 0 to 1.
+func (ix *Index) Fill() float64 {
+	ix.mu.RLock()
+	defer ix.mu.RUnlock()
+	return max(float64(len(ix.records))/maxWorkloads, float64(len(ix.services))/maxServices)
+}
+
 // Refused counts workloads, addresses and services left out because a bound was reached.
 func (ix *Index) Refused() uint64 {
 	ix.mu.RLock()

@@ -61,6 +61,8 @@ func holds(n api.Name) string {
 	switch {
 	case n.InUse:
 		return "in use"
+	case left <= 0 && n.LastAnswer:
+		return "when replaced"
 	case left <= 0:
 		return "ends"
 	}

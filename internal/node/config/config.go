@@ -37,7 +37,7 @@ type Config struct {
 	NodeSources        []NodeSource              // nodeSources: further source addresses that count as the node, for probes that it translates; istio-ambient stands for those of Istio
 	AllowDNS           bool                      // allowDNS: workloads may ask their own resolvers, unless a rule denies it
 	OnDeny             OnDeny                    // onDeny: what happens to denied packets where no policy says it: Drop, Reject, or {egress: Reject, ingress: Drop}
-	MaxEntries         int                       // maxEntries: allowed and denied (peer, protocol, port) that one workload may hold, some 220 bytes of kernel memory each; a change beyond that is refused for the workload, whose rules stay as they are
+	MaxEntries         int                       // maxEntries: allowed and denied entries (peer, protocol, port) of one workload, about 220 bytes of kernel memory each; more raise an alert, and additions beyond twice as many are refused
 	DropUnreadAnswers  bool                      // dropUnreadAnswers: while the daemon is away, drop DNS answers to workloads whose policies allow DNS names; otherwise they pass unread
 	Namespace          string                    // namespace: of workloads whose runtime has none, such as Podman
 	Containerd         string                    // containerd: socket of containerd, asked for running pods and labels; "" asks nobody

@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"slices"
 	"time"
@@ -34,7 +35,10 @@ func (dp *Manager) Activate(ctx context.Context, w *Workload, before uint64) (aw
 	applied := w.requestSync("attach")
 	awaitPeers = dp.syncPeers("peer "+w.String(), before)
 	dp.startMasqueradeFilter()
-	return awaitPeers, w.await(ctx, applied)
+	if err = w.await(ctx, applied); errors.Is(err, errDeferred) {
+		err = nil // the workload is attached, and isolated later
+	}
+	return awaitPeers, err
 }
 
 // Update edits the record of a workload, stores it and schedules the resulting rule changes. It does nothing

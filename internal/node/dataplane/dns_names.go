@@ -8,6 +8,8 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
@@ -19,11 +21,13 @@ import (
 // names has the addresses that a workload learned from DNS responses. It lives as long as the workload.
 type names struct {
 	*flow.Names
+	load atomic.Value // float64: firewall.Answers.Load at the last sweep
 
 	// mu is held from looking at what policy says to that being active, so that an answer never puts
 	// back what an older policy said.
 	mu      sync.Mutex
 	entries []policy.NameEntry
+	applied bool   // the namespace has the addresses for entries
 	stored  uint64 // version that is in the store
 	refused uint64 // told of already
 }
@@ -47,15 +51,18 @@ func (w *Workload) Resolvers() []netip.Addr {
 func (w *Workload) followNames(ctx context.Context, g *nsHandle, spec firewall.Spec) error {
 	n := &w.names
 	n.mu.Lock()
-	n.entries = spec.Sides.Egress.Names
-	patterns := make([]string, 0, len(n.entries))
-	for _, e := range n.entries {
-		patterns = append(patterns, e.Name)
+	touched := n.Keep(w.opens())
+	if !n.applied || !slices.Equal(n.entries, spec.Sides.Egress.Names) {
+		n.entries = spec.Sides.Egress.Names
+		patterns := make([]string, 0, len(n.entries))
+		for _, e := range n.entries {
+			patterns = append(patterns, e.Name)
+		}
+		n.SetPatterns(patterns)
+		touched = Union(n.Addrs(), g.ns.Learned()) // addresses without an entry are revoked
 	}
-	n.SetPatterns(patterns)
-	n.Keep(w.opens())
-	// All of them: those without an entry lose what they had.
-	err := g.ns.Learn(w.openingsLocked(Union(n.Addrs(), g.ns.Learned())))
+	err := g.ns.Learn(w.openingsLocked(touched))
+	n.applied = err == nil
 	n.mu.Unlock()
 	if err != nil {
 		return fmt.Errorf("names: %w", err)
@@ -66,7 +73,7 @@ func (w *Workload) followNames(ctx context.Context, g *nsHandle, spec firewall.S
 
 // listen starts or stops reading DNS responses. A failure is only a warning and is retried at the next sweep.
 func (w *Workload) listen(ctx context.Context, g *nsHandle, spec firewall.Spec) {
-	cfg := firewall.AnswersConfig{Namespace: w.Record().NetNS, Interfaces: spec.Interfaces, Closed: spec.AnswersClosed, Hear: spec.HearsOnly()}
+	cfg := firewall.AnswersConfig{Namespace: w.Record().NetNS, Interfaces: spec.Interfaces, Closed: spec.AnswersClosed, Hear: spec.HearsOnly(), Of: g.ns}
 	if g.answers != nil && (!spec.Hears() || !reflect.DeepEqual(g.answers.cfg, cfg)) {
 		g.answers.close(w)
 		g.answers = nil
@@ -124,23 +131,46 @@ func (w *Workload) onAnswer(ns *firewall.Namespace, a flow.Answer) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	touched := n.Learn(a, w.opens(), w.dp.now())
+	if n.Version() != n.stored {
+		w.dp.namesDirty.Mark()
+	}
 	if len(touched) == 0 {
 		return nil
 	}
-	w.dp.namesDirty.Mark()
 	return ns.Learn(w.openingsLocked(touched))
 }
 
-// openingsLocked returns the entries allowed for each address. Expired ones stay until a sweep finds them unused.
+// useName keeps the names of an address to which a workload connects.
+func (dp *Manager) useName(id string, r *flow.Record) {
+	if r.Direction != policy.Egress {
+		return
+	}
+	if w := dp.Lookup(id); w != nil {
+		w.names.Use(r.Server, dp.now())
+	}
+}
+
+// routineNames stores learned names until ctx ends. Each write contains all names of a workload, so a large one
+// delays the next.
+func (dp *Manager) routineNames(ctx context.Context) {
+	const pausePerName, maxPause = time.Millisecond, 10 * time.Second
+	dp.namesDirty.Run(ctx, func() bool {
+		written, ok := dp.storeNames()
+		select {
+		case <-time.After(min(time.Duration(written)*pausePerName, maxPause)):
+		case <-ctx.Done():
+		}
+		return ok
+	})
+}
+
+// openingsLocked returns the entries allowed for each address. They do not expire in the kernel, so they outlast
+// any downtime of the daemon.
 func (w *Workload) openingsLocked(addrs []netip.Addr) []firewall.Learned {
-	soonest := w.dp.now().Add(flow.NameFloor)
 	out := make([]firewall.Learned, 0, len(addrs))
 	for _, a := range addrs {
-		entries, until := w.names.Openings(a, w.names.entries)
-		if until.Before(soonest) {
-			until = soonest
-		}
-		out = append(out, firewall.Learned{Addr: a, Entries: entries, Until: until})
+		entries, _ := w.names.Openings(a, w.names.entries)
+		out = append(out, firewall.Learned{Addr: a, Entries: entries})
 	}
 	return out
 }
@@ -158,11 +188,11 @@ func (w *Workload) opens() func(netip.Addr) bool {
 	}
 }
 
-// sweepNames removes addresses that have expired and are unused.
+// sweepNames removes addresses that are replaced, expired and unused.
 func (w *Workload) sweepNames(g *nsHandle) {
 	n := &w.names
 	w.reportNameErrors(g.answers)
-	if g.ns == nil || len(n.Addrs()) == 0 {
+	if g.ns == nil || n.Idle(w.dp.now()) {
 		return
 	}
 	used, err := g.ns.InUse()
@@ -171,10 +201,10 @@ func (w *Workload) sweepNames(g *nsHandle) {
 		touched := n.Keep(w.opens())
 		touched = Union(touched, n.Sweep(func(a netip.Addr) bool { return used[a] }, w.dp.now()))
 		err = g.ns.Learn(w.openingsLocked(touched))
-		n.mu.Unlock()
-		if len(touched) > 0 {
+		if n.Version() != n.stored {
 			w.dp.namesDirty.Mark()
 		}
+		n.mu.Unlock()
 	}
 	if err != nil && !errors.Is(err, firewall.ErrGone) {
 		w.log.Warn("names not swept", "err", err)

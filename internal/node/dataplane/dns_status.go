@@ -17,7 +17,7 @@ func (dp *Manager) Names(context.Context) ([]api.Name, error) {
 		entries := w.names.entries
 		w.names.mu.Unlock()
 		for _, k := range w.names.Known(false) {
-			row := api.Name{Workload: w.String(), Name: k.Name, IP: k.Addr.String(), Until: k.Until, InUse: k.Used, Opens: []string{}}
+			row := api.Name{Workload: w.String(), Name: k.Name, IP: k.Addr.String(), Until: k.Until, InUse: k.Used, LastAnswer: !k.Replaced, Opens: []string{}}
 			for _, e := range entries {
 				if policy.MatchesName(e.Name, k.Name) {
 					row.Opens = append(row.Opens, opensText(e))
@@ -47,6 +47,7 @@ func opensText(e policy.NameEntry) string {
 func (w *Workload) reportNameErrors(l *dnsReader) {
 	text := ""
 	if l != nil {
+		w.names.load.Store(l.Load())
 		s := l.Stats()
 		if s.Unseen > l.unseen {
 			text = fmt.Sprintf("%s: %d DNS answers came from inside its own namespace, and were not believed", w, s.Unseen)
@@ -57,7 +58,7 @@ func (w *Workload) reportNameErrors(l *dnsReader) {
 		l.unseen, l.failed = s.Unseen, s.Failed
 	}
 	if n := w.names.Stats(); text == "" && n.Refused > w.names.refused {
-		text = fmt.Sprintf("%s: %d addresses were learned too fast, or are too many: what policy allows by their names stays closed", w, n.Refused-w.names.refused)
+		text = fmt.Sprintf("%s: %d addresses stay denied although policy allows their names: the limit is reached and all other addresses are in use", w, n.Refused-w.names.refused)
 	}
 	w.names.refused = w.names.Stats().Refused
 	w.dp.health.Warn("names "+w.id, text)

@@ -259,6 +259,7 @@ func (dp *Manager) Report(id string, r flow.Record) {
 		}
 	}
 	if !dp.traces.mine(&r) {
+		dp.useName(id, &r)
 		dp.hooks.Flow(id, r)
 	}
 }

@@ -113,7 +113,7 @@ func (dp *Manager) forget(w *Workload, cause string) {
 	dp.hooks.Changed(w.id)
 	dp.refreshResolvers()
 	dp.forgetRecord(w)
-	for _, topic := range []string{"workload", "interfaces", "bound", "sets", "log", "watch", "answers", "names"} {
+	for _, topic := range []string{"workload", "interfaces", "bound", "replies", "sets", "log", "watch", "answers", "names"} {
 		dp.health.Warn(topic+" "+w.id, "")
 	}
 	dp.UpdateNodeAddrs()

@@ -1,72 +1,210 @@
 package dataplane
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/partial"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// errLimit indicates that a workload needs more entries than maxEntries.
-var errLimit = errors.New("bound reached")
+// entriesHeadroom is the factor by which a workload may exceed maxEntries, so that operators get an alert before
+// any peer is refused.
+const entriesHeadroom = 2
 
-// entriesOf returns the number of (peer, protocol, port) entries of both sides.
-func entriesOf(s policy.Sides) int {
-	return s.Egress.Entries.Len() + s.Egress.Denied.Len() + s.Ingress.Entries.Len() + s.Ingress.Denied.Len()
-}
+// Reasons why a policy is applied only in part.
+var (
+	errLimit    = errors.New("bound reached")
+	errDeferred = errors.New("isolation is deferred until the Kubernetes API has listed pods, namespaces, Services and policies")
+)
 
-// applyLimit keeps a workload from holding more than it may. A change beyond that is refused whole: what is
-// active stays, but for what the node and the resolvers need, which is placed first. Where nothing is
-// active that is all: the workload is isolated as policy says, can ask for names and be probed.
-// Nodes' own traffic, the cluster's gossip among it, passes no workload's rules.
-func (w *Workload) applyLimit(spec firewall.Spec, held activeRules) (firewall.Spec, error) {
-	n, most := entriesOf(spec.Sides), w.dp.cfg.MaxEntries
-	if spec.Mode == policy.Learn || n <= most {
-		return spec, nil
-	}
-	err := fmt.Errorf("%w: %s: %d entries, bound %d (maxEntries); the change was refused whole", errLimit, w, n, most)
-	base := policy.Sides{}
-	if held.Valid && held.Spec.Mode == spec.Mode && entriesOf(held.Spec.Sides) <= most {
-		base = held.Spec.Sides
-	} else {
-		base.Egress.Isolated, base.Ingress.Isolated = spec.Sides.Egress.Judged(), spec.Sides.Ingress.Judged()
-	}
-	spec.Sides = policy.Sides{Egress: withEssentials(base.Egress, spec.Sides.Egress), Ingress: withEssentials(base.Ingress, spec.Sides.Ingress)}
-	return spec, err
-}
+// Coverage describes how much of the cluster the identity index and the policies cover.
+type Coverage int32
 
-// withEssentials is an active side with the built-in entries of the one that is wanted.
-func withEssentials(held, wanted policy.Side) policy.Side {
-	if !held.Isolated {
-		return held
-	}
-	builtIn := func(e policy.Entry) bool { return strings.HasPrefix(e.Rule, "built-in ") }
-	entries := slices.DeleteFunc(held.Entries.Slice(), builtIn)
-	for e := range wanted.Entries.All() {
-		if builtIn(e) && !slices.ContainsFunc(entries, func(o policy.Entry) bool { return o.Peer == e.Peer && o.Protocol == e.Protocol && o.Port == e.Port }) {
-			entries = append(entries, e)
+const (
+	Complete Coverage = iota
+	Stale             // complete when it was cached, and being refreshed
+	Partial           // never complete so far
+)
+
+// SetCoverage sets the coverage. Running workloads are not newly isolated until it is Complete.
+func (dp *Manager) SetCoverage(c Coverage) {
+	if Coverage(dp.coverage.Swap(int32(c))) != c {
+		for _, w := range dp.Workloads() {
+			w.Kick("cluster view")
 		}
 	}
-	held.Entries = policy.ListOf(entries...)
-	return held
 }
 
-// reportLimit alerts once for each time that the bound is reached, and shows it until it is not any more.
-func (w *Workload) reportLimit(g *nsHandle, err error) {
-	text := ""
+// Coverage returns the value of the last SetCoverage.
+func (dp *Manager) Coverage() Coverage { return Coverage(dp.coverage.Load()) }
+
+// constrain reduces spec to the part that can be applied without cutting allowed traffic. reduced is the reason if
+// it did. It may open the namespace.
+func (w *Workload) constrain(ctx context.Context, g *nsHandle, spec *firewall.Spec, coverage Coverage) (reduced, err error) {
+	entries, limit := partial.Entries(spec.Sides), entriesHeadroom*w.dp.cfg.MaxEntries
+	if spec.Mode == policy.Learn {
+		w.reportEntries(g, 0)
+		return nil, nil
+	}
+	w.reportEntries(g, entries)
+	// A container that starts now has no traffic to cut, and must not start unprotected.
+	deferred := coverage != Complete && (w.adopted || !w.Record().StartSeen)
+	if !deferred && entries <= limit {
+		return nil, nil
+	}
+	active, err := w.activeSides(ctx, g, spec.Mode)
 	if err != nil {
-		text = err.Error()
+		return nil, err
+	}
+	if deferred {
+		if sides := partial.Defer(spec.Sides, active, coverage == Stale); !sides.Equal(spec.Sides) {
+			spec.Sides, reduced = sides, errDeferred
+		}
+	}
+	if partial.Entries(spec.Sides) > limit {
+		spec.Sides, reduced = partial.Fit(spec.Sides, active, limit), w.limitError(entries)
+	}
+	if reduced != nil && !spec.Sides.Egress.Judged() && !spec.Sides.Ingress.Judged() {
+		spec.Mode = policy.Learn
+	}
+	return reduced, nil
+}
+
+// activeSides returns the policy that the kernel applies in a mode. After a restart, only the kernel knows it.
+func (w *Workload) activeSides(ctx context.Context, g *nsHandle, mode policy.Mode) (policy.Sides, error) {
+	if err := w.open(ctx, g, nil); err != nil {
+		return policy.Sides{}, err
+	}
+	return g.ns.ActiveSides(mode), nil
+}
+
+func (w *Workload) limitError(entries int) error {
+	most := w.dp.cfg.MaxEntries
+	effect := fmt.Sprintf("all are applied, but new peers will be refused beyond %d", entriesHeadroom*most)
+	if entries > entriesHeadroom*most {
+		effect = "active peers stay and removals apply, but additions that do not fit are refused"
+	}
+	return fmt.Errorf("%w: %s: %d entries, bound %d (maxEntries); %s", errLimit, w, entries, most, effect)
+}
+
+// reportEntries warns while a workload exceeds maxEntries. It alerts when that begins and when the headroom runs out.
+func (w *Workload) reportEntries(g *nsHandle, entries int) {
+	level, text := min(max(0, entries-1)/w.dp.cfg.MaxEntries, entriesHeadroom), ""
+	if level > 0 {
+		text = w.limitError(entries).Error()
 	}
 	w.dp.health.Warn("bound "+w.id, text)
-	if err != nil && !g.beyond {
-		now := w.dp.now()
-		w.dp.alerts.Send(alert.Alert{Kind: alert.Bound, Severity: alert.High, Time: now, First: now, Last: now, Count: 1, Node: w.dp.cfg.Node,
-			Client: alert.Party{Service: "node"}, Server: alert.Party{Workload: w.String()}, Reason: text, Verdict: policy.Deny,
-			Advice: "write blocks in the place of single peers, split the service, or raise maxEntries in bulkheadd's configuration"})
+	if level > g.limits.entriesLevel {
+		verdict := policy.Allow
+		if level == entriesHeadroom {
+			verdict = policy.Deny
+		}
+		w.alertLimit(alert.High, verdict, text, "use CIDR blocks instead of single peers, split the service, or raise maxEntries in the configuration of bulkheadd")
 	}
-	g.beyond = err != nil
+	g.limits.entriesLevel = level
+}
+
+func (w *Workload) alertLimit(severity alert.Severity, verdict policy.Verdict, reason, advice string) {
+	now := w.dp.now()
+	w.dp.alerts.Send(alert.Alert{Kind: alert.Bound, Severity: severity, Time: now, First: now, Last: now, Count: 1, Node: w.dp.cfg.Node,
+		Client: alert.Party{Service: "node"}, Server: alert.Party{Workload: w.String()}, Reason: reason, Verdict: verdict, Advice: advice})
+}
+
+// limitState is the state of the periodic checks of a workload's limits.
+type limitState struct {
+	entriesLevel int    // how many times maxEntries was exceeded at the last report
+	byPortRounds int    // consecutive rounds in which responses were recognized by port
+	passed       uint64 // Workload.passed when the sets were last found nearly empty
+}
+
+// byPortAlertRounds is when a fallback to ports raises an alert: later than it lasts after a successful reclaim.
+const byPortAlertRounds = 12
+
+// checkReplySets measures the sets that packets fill, and reclaims and reports reply sets that overflowed.
+func (w *Workload) checkReplySets(g *nsHandle) {
+	l, passed := &g.limits, w.passed()
+	if g.ns == nil || passed != 0 && passed == l.passed {
+		return
+	}
+	sets, err := g.ns.Fill()
+	byPort := false
+	l.passed = passed
+	for _, s := range sets {
+		if byPort = byPort || s.ByPort(); byPort || s.Elements*100 > s.Size {
+			l.passed = 0
+		}
+	}
+	if byPort {
+		err = g.ns.ReclaimReplies()
+	}
+	if err != nil && !errors.Is(err, firewall.ErrGone) {
+		w.dp.netlinkErrors.Count(telemetry.NetlinkCounters, err)
+		w.log.Warn("reply sets not checked", "err", err)
+	}
+	w.replyFill.Store(&sets)
+	spec := w.Active().Spec
+	w.reportByPort(l, byPort && spec.Mode == policy.Enforce && (spec.Sides.Egress.Judged() || spec.Sides.Ingress.Judged()))
+}
+
+func (w *Workload) reportByPort(l *limitState, byPort bool) {
+	if !byPort {
+		l.byPortRounds = 0
+		w.dp.health.Warn("replies "+w.id, "")
+		return
+	}
+	text := w.String() + ": a reply set is full, so some responses are recognized by port instead of by peer; allowed traffic passes"
+	w.dp.health.Warn("replies "+w.id, text)
+	if l.byPortRounds++; l.byPortRounds == byPortAlertRounds {
+		w.alertLimit(alert.Low, policy.Allow, text, "if this load is expected, add replicas or drop CAP_NET_RAW from the container; otherwise look for a scan")
+	}
+}
+
+// limitedSets maps values of the limit label to the prefix of the sets' names.
+var limitedSets = map[string]string{
+	"seen-peers": "seen_", "denied-peers": "denied_", "served-clients": "served", "udp-requests": "clients", "spill": "spill_",
+	"reply-ports": "ports_", "udp-cache": "recent_", "fragments": "pieces", "resets": "refused",
+}
+
+func (dp *Manager) fillCollectors() []prometheus.Collector {
+	fullest := func(limit string, of func(*Workload) float64) prometheus.Collector {
+		return telemetry.Fill(limit, func() (fill float64) {
+			for _, w := range dp.Workloads() {
+				fill = max(fill, of(w))
+			}
+			return fill
+		})
+	}
+	out := []prometheus.Collector{
+		telemetry.Fill("workloads", func() float64 { return float64(dp.Count()) / maxWorkloads }),
+		telemetry.Fill("identities", dp.index.Fill),
+		telemetry.Fill("entries", func() float64 { return dp.mostEntries() / float64(dp.cfg.MaxEntries) }),
+		fullest("dns-names", func(w *Workload) float64 { return w.names.Fill() }),
+		fullest("dns-answers", func(w *Workload) float64 { load, _ := w.names.load.Load().(float64); return load }),
+	}
+	for limit, prefix := range limitedSets {
+		out = append(out, fullest(limit, func(w *Workload) float64 {
+			return max(fillOf(w.seenFill.Load(), prefix), fillOf(w.replyFill.Load(), prefix))
+		}))
+	}
+	return out
+}
+
+func fillOf(sets *[]firewall.SetFill, prefix string) (fill float64) {
+	if sets == nil {
+		return 0
+	}
+	for _, s := range *sets {
+		if strings.HasPrefix(s.Set, prefix) && s.Size > 0 {
+			fill = max(fill, float64(s.Elements)/float64(s.Size))
+		}
+	}
+	return fill
 }

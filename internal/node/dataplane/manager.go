@@ -83,6 +83,7 @@ type Manager struct {
 	senders    procinfo.SenderFinder
 	counters   counters
 	updates    prometheus.Histogram
+	coverage   atomic.Int32  // a Coverage
 	unwatched  atomic.Bool   // the watcher failed
 	sweeps     chan struct{} // signals that a namespace is gone
 
@@ -178,8 +179,7 @@ func (dp *Manager) Open(policiesLost bool) (_ func(), err error) {
 // Serve reads flow logs and namespace events and stores workloads until ctx ends. It must run from before Start until
 // after Stop.
 func (dp *Manager) Serve(ctx context.Context) {
-	storeNames := func(ctx context.Context) { dp.namesDirty.Run(ctx, dp.storeNames) }
-	routine.All(ctx, dp.routineWatcher, dp.routineLogs, dp.routineStore, storeNames)
+	routine.All(ctx, dp.routineWatcher, dp.routineLogs, dp.routineStore, dp.routineNames)
 }
 
 // Run does the periodic checks and reads the logs of the node until ctx ends. Call it after Start.

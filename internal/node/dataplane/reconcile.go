@@ -47,7 +47,7 @@ type nsHandle struct {
 	inspected   time.Time
 	answers     *dnsReader // nil: DNS answers are not read
 
-	beyond      bool // the bound of entries was reached, and told
+	limits      limitState
 	redirected  bool // somebody rewrites what comes in
 	hookFull    bool // the rules could not move to the boundary
 	layout      layoutWatch
@@ -115,6 +115,7 @@ func (w *Workload) round(g *nsHandle, due round) {
 		w.readUsage(g)
 		w.readVolume(g)
 		w.sweepNames(g)
+		w.checkReplySets(g)
 		w.poll(g)
 	}
 	if due&roundSweep != 0 {
@@ -160,7 +161,7 @@ func (w *Workload) serve(ctx context.Context, g *nsHandle) <-chan time.Time {
 	if err == nil && w.Active().Spec.IPv6Later {
 		w.Kick("IPv6")
 	}
-	if err != nil && ctx.Err() == nil && !errors.Is(err, errLimit) { // what is too much stays so until something changes
+	if err != nil && ctx.Err() == nil && !errors.Is(err, errLimit) && !errors.Is(err, errDeferred) { // these last until something changes
 		return time.After(routine.RetryEvery)
 	}
 	return nil
@@ -178,20 +179,26 @@ func (w *Workload) report(err error) {
 // reconcile applies the current policies, identities and mode to the namespace if they differ from the active rules.
 func (w *Workload) reconcile(ctx context.Context, g *nsHandle, cause string) error {
 	w.refreshBoundary(g)
+	coverage := w.dp.Coverage() // before the state that it describes
 	state := w.dp.desired.Snapshot()
+	if state.Quarantines[w.id] != nil {
+		coverage = Complete // a quarantine does not depend on peers
+	}
 	spec, err := w.desiredSpec(g, state)
 	if err != nil {
 		return err
 	}
 	spec.IPv6Later = g.ns == nil && w.startsWithout6(spec)
-	held := w.Active()
-	spec, beyond := w.applyLimit(spec, held)
-	w.reportLimit(g, beyond)
+	held, opened := w.Active(), g.ns == nil
+	reduced, err := w.constrain(ctx, g, &spec, coverage)
+	if err != nil {
+		return err
+	}
 	w.syncMasqueradeFilter(g, state, spec)
 	if held.Valid && held.Spec.Equal(spec) {
-		return beyond
+		return reduced
 	}
-	rules, expected, opened := g.ns.Compile(spec), spec, g.ns == nil
+	rules, expected := g.ns.Compile(spec), spec
 	if err := w.open(ctx, g, rules); err != nil {
 		return err
 	}
@@ -227,7 +234,7 @@ func (w *Workload) reconcile(ctx context.Context, g *nsHandle, cause string) err
 	w.log.Debug("rules applied", "reason", cause, "mode", spec.Mode.String(), "count", changes, "took", time.Since(begin))
 	w.reportWarnings(g)
 	w.alertSeizures(g)
-	return beyond
+	return reduced
 }
 
 // startsWithout6 reports whether no IPv6 packet of the workload can have come to be yet: its container has not started, and
@@ -284,7 +291,7 @@ func (w *Workload) desiredSpec(g *nsHandle, state *desired.Snapshot) (firewall.S
 	// DNS answers are always heard: hosts outside are known by their names, and who tells others much by
 	// the names that it asks for is found.
 	spec := firewall.Spec{Mode: state.ModeOf(resolve.PodPeer(me)), Sides: desired.WithDenyActions(w.dp.cfg.OnDeny, w.sides(g, state.SetOf(w.id), view, me)), Interfaces: ifcs,
-		Redirected: g.redirected, Resolvers: w.Resolvers(), AnswersClosed: w.dp.cfg.DropUnreadAnswers, Hear: true, NoQueue: firewall.NoAnswerQueue()}
+		Redirected: g.redirected, Resolvers: w.Resolvers(), AnswersClosed: w.dp.cfg.DropUnreadAnswers, AnswersWatchdog: true, Hear: true, NoQueue: firewall.NoAnswerQueue()}
 	w.setBoundary(&spec, g, state, view, me)
 	return spec, nil
 }

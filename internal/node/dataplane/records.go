@@ -123,7 +123,7 @@ func (w *Workload) restoreNames(n store.StoredNames) {
 }
 
 // storeNames writes changed names and reports whether that succeeded.
-func (dp *Manager) storeNames() bool {
+func (dp *Manager) storeNames() (written int, ok bool) {
 	by := map[string]store.StoredNames{}
 	versions := map[*Workload]uint64{}
 	for _, w := range dp.Workloads() {
@@ -132,12 +132,13 @@ func (dp *Manager) storeNames() bool {
 		changed := version != w.names.stored
 		w.names.mu.Unlock()
 		if changed {
-			by[w.id], versions[w] = store.StoredNames{Cookie: w.cookie, Names: w.names.Known(true)}, version
+			by[w.id], versions[w] = store.StoredNames{Cookie: w.cookie, Names: w.names.Known(false)}, version
+			written += len(by[w.id].Names)
 		}
 	}
 	if err := dp.store.PutNames(by); err != nil {
 		dp.health.Warn("names", fmt.Sprintf("learned DNS names are not stored: %v", err))
-		return false
+		return 0, false
 	}
 	dp.health.Warn("names", "")
 	for w, version := range versions {
@@ -145,5 +146,5 @@ func (dp *Manager) storeNames() bool {
 		w.names.stored = version
 		w.names.mu.Unlock()
 	}
-	return true
+	return written, true
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/partial"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -82,8 +83,7 @@ func (dp *Manager) readWorkloads(out telemetry.Emit) {
 func (dp *Manager) mostEntries() float64 {
 	most := 0
 	for _, w := range dp.Workloads() {
-		s := w.Active().Spec.Sides
-		most = max(most, s.Ingress.Entries.Len()+s.Egress.Entries.Len()+s.Ingress.Denied.Len()+s.Egress.Denied.Len())
+		most = max(most, partial.Entries(w.Active().Spec.Sides))
 	}
 	return float64(most)
 }
@@ -104,7 +104,7 @@ func (dp *Manager) policyLag() float64 {
 
 // Collectors returns the metrics of the component.
 func (dp *Manager) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{
+	return append(dp.fillCollectors(),
 		dp.updates,
 		telemetry.Gauge("bulkhead_workloads", "Workloads of this node, by mode and protection: guarded (rules inside, guards outside), "+
 			"unguarded (an interface has no guard), pending (no rules yet), failed (the rules do not match policy).",
@@ -121,7 +121,7 @@ func (dp *Manager) Collectors() []prometheus.Collector {
 			telemetry.Single(func() uint64 { return dp.Counters().Records })),
 		telemetry.Counter("bulkhead_flow_log_rejected_total", "Flow log messages that were forged or malformed.",
 			dp.readRejected, "reason"),
-	}
+	)
 }
 
 func (dp *Manager) readRejected(out telemetry.Emit) {

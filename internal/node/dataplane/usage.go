@@ -70,7 +70,9 @@ func (w *Workload) readUsage(g *nsHandle) {
 		w.dp.counters.overflow.Add(now - g.meter.overflow)
 	}
 	g.meter.overflow, g.meter.began = now, true
-	w.reportFullSets(g, u.Sets)
+	sets := u.Sets
+	w.seenFill.Store(&sets)
+	w.reportFullSets(g, sets)
 }
 
 // passed is how many bytes the host's ends of the workload's interfaces had seen when they were looked at; zero: not

@@ -42,6 +42,8 @@ type Workload struct {
 	end   context.CancelCauseFunc
 	done  chan struct{} // closed when the routine has ended
 
+	seenFill, replyFill atomic.Pointer[[]firewall.SetFill] // at the last reading
+
 	legacy    legacyWatch
 	untouched atomic.Pointer[untouched]
 

@@ -11,6 +11,10 @@ import (
 func (st *State) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		st.changes,
+		telemetry.Fill("policies", func() float64 {
+			p := st.Snapshot().Policies
+			return float64(p.Set.Len()+len(p.Full.Shadows())) / maxPolicies
+		}),
 		telemetry.Gauge("bulkhead_policies", "Policies that are active (enforce) or only evaluated (shadow).",
 			st.readPolicies, "mode"),
 		telemetry.Gauge("bulkhead_policy_generation", "Number of this node's latest change of policies and modes.",

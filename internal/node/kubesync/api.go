@@ -42,6 +42,8 @@ type API struct {
 
 	source *live.Source
 
+	partialCache bool // the stored value of store.PartialCache; owned by routineStore
+
 	recorder  *live.Recorder // of Events at pods and this node
 	posted    postedEvents
 	installed atomic.Pointer[time.Time] // see InstalledAt
@@ -130,7 +132,7 @@ func (k *API) Run(ctx context.Context) {
 	if k == nil {
 		return
 	}
-	routine.All(ctx, k.source.Run, k.routinePolicies, k.routineStore, k.routineReport, k.routineNode)
+	routine.All(ctx, k.source.Run, k.routinePolicies, k.routineStore, k.routineCoverage, k.routineReport, k.routineNode)
 	k.recorder.Close()
 }
 
@@ -143,6 +145,7 @@ func (k *API) CatchUp(ctx context.Context) {
 	if !k.await(ctx, func() bool { return k.source.Status().Synced }) {
 		k.log.Warn("starts with what the Kubernetes API said last", "took", time.Since(begin), "err", k.source.Status().Why)
 	}
+	k.updateCoverage()
 }
 
 // await waits until a condition is true and no policy is queued. It gives up after apiWait or when the API server is

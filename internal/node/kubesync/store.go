@@ -2,10 +2,12 @@ package kubesync
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
@@ -26,15 +28,16 @@ func (k *API) routineStore(ctx context.Context) {
 
 // save writes changed objects. On failure they stay pending.
 func (k *API) save() {
+	partial := k.dataplane.Coverage() == dataplane.Partial
 	k.mu.Lock()
 	list := k.unstored
 	k.unstored = map[string][]byte{}
 	k.mu.Unlock()
-	if len(list) == 0 {
+	if len(list) == 0 && partial == k.partialCache {
 		return
 	}
 	text := ""
-	if err := k.store.PutObjects(list); err != nil {
+	if err := k.putObjects(list, partial); err != nil {
 		text = fmt.Sprintf("a restart while the Kubernetes API is away would know an older state of it: %v", err)
 		k.mu.Lock()
 		for key, data := range list {
@@ -67,5 +70,5 @@ func (k *API) Restore(held map[store.PolicyRef]desired.Policy) error {
 	})
 	clear(k.unstored)
 	k.restorePolicies(held, policies)
-	return err
+	return errors.Join(err, k.restoreCoverage())
 }

@@ -16,6 +16,7 @@ const (
 
 	NetworkSetup Value = "networkSetup" // changes that pods make to their own network, by service
 	PostedEvents Value = "postedEvents" // hashes of the Kubernetes Events about policies
+	PartialCache Value = "partialCache" // the cached Kubernetes objects are not a complete view
 )
 
 // PutValue stores an encoded value.

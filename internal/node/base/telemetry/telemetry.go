@@ -25,6 +25,12 @@ func Counter(name, help string, read func(Emit), labels ...string) prometheus.Co
 	return scraped{prometheus.NewDesc(name, help, labels, nil), prometheus.CounterValue, read}
 }
 
+// Fill returns the series of bulkhead_limit_fill_ratio for one limit.
+func Fill(limit string, read func() float64) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "bulkhead_limit_fill_ratio", ConstLabels: prometheus.Labels{"limit": limit},
+		Help: "Usage of a limit, where 1 is full. For limits per workload, the highest usage."}, read)
+}
+
 // Single adapts a function that returns a single sample without labels.
 func Single[N int | uint64 | float64](read func() N) func(Emit) {
 	return func(out Emit) { out(float64(read())) }

@@ -1,0 +1,122 @@
+package partial
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Fit returns the part of want that fits in limit entries. Entries that are active and still wanted always stay, as
+// do built-in ones, and all others are removed. The remaining room goes to denials first, and then to new peers of
+// ports that are already allowed. An open side is isolated only if all its entries fit.
+func Fit(want, active policy.Sides, limit int) policy.Sides {
+	egress, ingress := newPlan(want.Egress, active.Egress, limit), newPlan(want.Ingress, active.Ingress, limit)
+	room := max(0, limit-egress.kept()-ingress.kept())
+	plans := []*plan{egress, ingress}
+	slices.SortStableFunc(plans, func(a, b *plan) int { return size(a.want) - size(b.want) })
+	for _, p := range plans {
+		room -= p.denied.take(room)
+	}
+	for _, p := range plans {
+		room -= p.allow(room)
+	}
+	return policy.Sides{Egress: egress.side(), Ingress: ingress.side()}
+}
+
+// plan selects the entries of one side.
+type plan struct {
+	want, active    policy.Side
+	allowed, denied selection
+	complete        bool
+	frozen          bool // the side can only be applied as a whole
+}
+
+func newPlan(want, active policy.Side, limit int) *plan {
+	p := &plan{want: want, active: active, allowed: split(want.Entries, active.Entries), denied: split(want.Denied, active.Denied)}
+	// If an active block turns into too many single peers, any selection would cut some of them.
+	if want.Isolated != active.Isolated || p.kept()-p.allowed.builtIn > max(limit, size(active)) {
+		return &plan{want: want, active: active, frozen: true}
+	}
+	return p
+}
+
+func (p *plan) kept() int {
+	if p.frozen {
+		return size(p.active)
+	}
+	return len(p.allowed.kept) + len(p.denied.kept)
+}
+
+// allow selects further allowed entries and returns how much room they take.
+func (p *plan) allow(room int) int {
+	if missing := size(p.want) - p.kept(); missing <= room {
+		p.complete = true
+		return missing
+	}
+	if len(p.denied.waiting) > 0 {
+		return 0 // a new entry could allow a peer whose denial is missing
+	}
+	ports := map[policy.Entry]bool{}
+	for e := range p.active.Entries.All() {
+		ports[portsOf(e)] = true
+	}
+	p.allowed.waiting = slices.DeleteFunc(p.allowed.waiting, func(e policy.Entry) bool { return !ports[portsOf(e)] })
+	return p.allowed.take(room)
+}
+
+func portsOf(e policy.Entry) policy.Entry {
+	e.Peer, e.Rule = netip.Prefix{}, ""
+	return e
+}
+
+func (p *plan) side() policy.Side {
+	out := p.want
+	switch {
+	case p.complete:
+	case p.frozen:
+		return unchanged(p.want, p.active)
+	default:
+		out.Entries, out.Denied = policy.ListOf(p.allowed.kept...), policy.ListOf(p.denied.kept...)
+	}
+	return out
+}
+
+// selection divides a list into the entries to apply and those that wait for room.
+type selection struct {
+	kept, waiting []policy.Entry
+	builtIn       int
+}
+
+// split keeps the wanted entries that are built in or overlap an active one. It cannot test for equality, because
+// the kernel merges and splits ranges.
+func split(want, active policy.List) (s selection) {
+	blocks := slices.DeleteFunc(active.Slice(), func(e policy.Entry) bool { return e.Peer.IsSingleIP() })
+	for e := range want.All() {
+		overlaps := func(a policy.Entry) bool {
+			return a.Peer.Overlaps(e.Peer) && (a.Covers(e.Protocol, e.Port) || e.Covers(a.Protocol, a.Port))
+		}
+		hosts := active.At(e.Peer.Addr())
+		if !e.Peer.IsSingleIP() {
+			hosts = slices.Collect(active.Within(e.Peer))
+		}
+		switch {
+		case strings.HasPrefix(e.Rule, "built-in "):
+			s.kept = append(s.kept, e)
+			s.builtIn++
+		case slices.ContainsFunc(hosts, overlaps) || slices.ContainsFunc(blocks, overlaps):
+			s.kept = append(s.kept, e)
+		default:
+			s.waiting = append(s.waiting, e)
+		}
+	}
+	return s
+}
+
+// take keeps up to n waiting entries and returns how many.
+func (s *selection) take(n int) int {
+	n = min(n, len(s.waiting))
+	s.kept, s.waiting = append(s.kept, s.waiting[:n]...), s.waiting[n:]
+	return n
+}
