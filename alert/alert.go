@@ -28,7 +28,7 @@ const (
 	Tamper           Kind = "tamper"            // medium to critical; low when it is learned: a process changed nftables, interfaces, routes or sysctls in a workload's namespace
 	Shadow           Kind = "shadow"            // low: a shadow policy would deny a connection
 	Expired          Kind = "expired"           // low: a rule expired
-	Bound            Kind = "bound"             // high: a workload reached maxEntries or filled a peer table; its rules are unchanged
+	Bound            Kind = "bound"             // high: a workload exceeded maxEntries, or its record of peers is full; low if a reply set stays full
 	Cluster          Kind = "cluster"           // high or critical: an unauthorized update from a member, or a conflicting address claim, was rejected
 	State            Kind = "state"             // critical: the stored state was damaged and set aside; policies, modes and workloads come from copies, history and learned edges are lost
 )

@@ -7,9 +7,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/packet"
 )
 
-// Bounds of what is kept of DNS over TCP, some 4 MiB a workload when all is used at once.
+// Bounds of what is kept of DNS over TCP, some 32 MiB a workload when all is used at once.
 const (
-	Max         = 32        // streams
+	Max         = 256       // streams
 	streamBytes = 2 + 65535 // of one: a whole message with its length (RFC 1035, 4.2.2)
 	streamAhead = 16        // segments of one that came before their turn
 )

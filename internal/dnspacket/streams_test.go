@@ -77,7 +77,7 @@ func TestStreamBounds(t *testing.T) {
 	if got := at(1, 0x10, 100, whole); got != nil {
 		t.Error("read a connection whose beginning was not seen")
 	}
-	for port := range uint16(100) {
+	for port := range uint16(Max + 50) {
 		at(port, 0x12, 99, nil)
 	}
 	if len(s.open) != Max {

@@ -33,11 +33,6 @@ var limits = []struct{ dir, name, unit, what, then string }{
 	{"internal/node", "maxTaps", "", "connections whose protocol is read at once", "not read"},
 	{"internal/node", "maxUnsentBytes", "bytes", "alerts that wait for one receiver", "the oldest is lost, and counted"},
 	{"internal/node", "alertsKept", "", "alerts that a node lists", "the oldest is removed; the alert log has it"},
-	{"firewall", "SeenSize", "", "peers seen by a workload within a minute, for each direction and address family", "counted; the verdict stays right"},
-	{"firewall", "DeniedSize", "", "the same for denied peers", "denied and counted"},
-	{"firewall", "rejectsPerSecond", "", "rejections a second, for each direction of a workload", "dropped"},
-	{"firewall", "answersPerSecond", "", "DNS answers a second read for a workload", "pass unread"},
-	{"firewall", "answersWaiting", "", "DNS answers that wait for the daemon", "pass unread"},
 	{"gossip", "maxNodes", "", "members of a cluster", "refused"},
 }
 
