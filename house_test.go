@@ -22,7 +22,7 @@ var rooms = map[string][]string{
 	"policy":   {"identity"},
 	"flow":     {"policy", "identity"},
 	"alert":    {"flow", "policy", "identity", "internal/aligned"},
-	"firewall": {"flow", "policy", "identity", "internal/watch", "internal/sockdiag", "internal/dnspacket", "internal/packet", "internal/nflog", "internal/netlink", "internal/netns", "internal/subnet"},
+	"firewall": {"internal/kernel", "flow", "policy", "identity", "internal/watch", "internal/sockdiag", "internal/dnspacket", "internal/packet", "internal/nflog", "internal/netlink", "internal/netns", "internal/subnet"},
 	"kube":     {"policy", "identity", "internal/subnet"},
 	"api":      {},
 	"cni":      {"api"},
@@ -53,10 +53,10 @@ var shared = []string{"internal/atomicfile", "internal/logfile", "internal/count
 
 // only says which outside modules belong to one room alone.
 var only = map[string][]string{
-	"github.com/google/nftables":      {"firewall", "test"},
+	"github.com/google/nftables":      {"internal/kernel", "firewall", "test"},
 	"github.com/hashicorp/memberlist": {"gossip"},
 	"k8s.io/client-go":                {"kube"},
-	"github.com/google/gopacket":      {"internal/capture", "test", "examples"},
+	"github.com/google/gopacket":      {"internal/kernel", "internal/capture", "test", "examples"},
 	"golang.org/x/net/dns":            {"flow", "internal/appproto", "examples", "test"},
 	"github.com/containerd":           {"runtimes", "test"},
 	"google.golang.org/grpc":          {"runtimes", "test"},

@@ -3,6 +3,7 @@ package firewall
 import (
 	"testing"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -25,7 +26,7 @@ func BenchmarkAdopt(b *testing.B) {
 	}
 	b.ReportAllocs()
 	b.ResetTimer()
-	before := processTime(b)
+	before := kerneltest.ProcessTime(b)
 	for b.Loop() {
 		want := Compile(w.spec(policy.Enforce, sides))
 		ns, err := Open(Config{NetNS: w.path, Node: node.path, Interfaces: []Interface{w.ifc}, Socket: held, Want: want, Left: left, Untouched: true})
@@ -39,5 +40,5 @@ func BenchmarkAdopt(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	b.ReportMetric(float64((processTime(b)-before).Microseconds())/float64(b.N), "cpu-µs/op")
+	b.ReportMetric(float64((kerneltest.ProcessTime(b)-before).Microseconds())/float64(b.N), "cpu-µs/op")
 }

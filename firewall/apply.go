@@ -9,12 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
-
-// applyTries bounds how often a change is worked out anew because the kernel's state was not what we
-// thought, or its answer was lost.
-const applyTries = 5
 
 // Apply brings the kernel from what is active to what is wanted and says how many changes that
 // took, zero where nothing differs and nothing was written.
@@ -53,7 +50,7 @@ func (ns *Namespace) Apply(want *Ruleset) (int, error) {
 		}
 		ns.dirty, certain = true, false
 		ns.standby.invalidate()
-		if again(err) && try < applyTries || stale(err) && try == 1 {
+		if nft.Retry(err) && try < nft.ApplyTries || nft.Stale(err) && try == 1 {
 			continue
 		}
 		return total, fmt.Errorf("apply rules: %w", explain(err))
@@ -196,7 +193,7 @@ func (p *phases) add(c Change, made, mixed bool) {
 	case denySet(c.Name) && c.Op == DeleteElements:
 		p.more = append(p.more, c)
 	case c.Op == AddCounter || c.Op == AddSet || c.Op == AddElements || mixed,
-		c.Chain != nil && c.Chain.records && c.Op != DeleteChain:
+		c.Chain != nil && c.Chain.Records && c.Op != DeleteChain:
 		p.more = append(p.more, c)
 	case c.Op == DeleteElements || c.Op == DeleteSet || c.Op == DeleteCounter:
 		p.less = append(p.less, c)
@@ -209,13 +206,13 @@ func (p *phases) add(c Change, made, mixed bool) {
 func apart(changes []Change) (rules, guards phases) {
 	has := func(t *Table, set string, ops ...Op) bool {
 		return slices.ContainsFunc(changes, func(c Change) bool {
-			return slices.Contains(ops, c.Op) && c.Table.sameAs(t) && (set == "" || c.Name == set)
+			return slices.Contains(ops, c.Op) && c.Table.SameAs(t) && (set == "" || c.Name == set)
 		})
 	}
 	for _, c := range changes {
 		made := has(c.Table, "", DeleteTable, CreateTable)
 		mixed := c.Op == DeleteElements && c.Set.Interval && has(c.Table, c.Name, AddElements)
-		if c.Table.atGuards() {
+		if isGuardTable(c.Table) {
 			guards.add(c, made, mixed)
 		} else {
 			rules.add(c, made, mixed)
@@ -281,8 +278,8 @@ func (ns *Namespace) commit(changes []Change) error {
 func (ns *Namespace) commitAt(p Place, changes []Change) error {
 	send := func(changes []Change) error {
 		b := ns.transaction(p, changes)
-		defer b.empty()
-		return ns.socket(p).commit(b)
+		defer b.Empty()
+		return ns.socket(p).Commit(b)
 	}
 	if p == AtNode {
 		return send(changes)
@@ -301,23 +298,23 @@ func (ns *Namespace) commitAt(p Place, changes []Change) error {
 // the kernel makes the guards while it makes the rules in the namespace.
 func (ns *Namespace) commitMade(changes []Change) error {
 	inside, guards := ns.transaction(InWorkload, changes), ns.transaction(AtNode, changes)
-	defer inside.empty()
-	defer guards.empty()
+	defer inside.Empty()
+	defer guards.Empty()
 	done := make(chan error, 1)
-	go func() { done <- ns.at.commit(guards) }()
-	err := ns.in.commit(inside)
+	go func() { done <- ns.at.Commit(guards) }()
+	err := ns.in.Commit(inside)
 	return errors.Join(err, <-done)
 }
 
 // transaction has those of the changes that are of one place. There is one at a time, to be emptied when it was carried out.
-func (ns *Namespace) transaction(p Place, changes []Change) *batch {
+func (ns *Namespace) transaction(p Place, changes []Change) *nft.Batch {
 	if ns.batches[p] == nil {
 		ns.batches[p] = ns.features.batch()
 	}
 	b := ns.batches[p]
 	for _, c := range changes {
 		if c.Table.Place == p {
-			c.encode(b, ns.features.flags(p))
+			nft.EncodeChange(c, b, ns.features.flags(p))
 		}
 	}
 	return b
@@ -326,7 +323,7 @@ func (ns *Namespace) transaction(p Place, changes []Change) *batch {
 // loosens says whether a guard stops to judge frames: then it goes before the namespace.
 func loosens(have, want *Ruleset) bool {
 	for _, t := range have.Tables {
-		if w := want.table(t); t.chain("raw") != nil && (w == nil || w.chain("raw") == nil) {
+		if w := want.table(t); t.Chain("raw") != nil && (w == nil || w.Chain("raw") == nil) {
 			return true
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -20,7 +21,7 @@ import (
 // table serves all workloads, and it exists only while it has elements. It is safe for concurrent use.
 type BackendFilter struct {
 	mu     sync.Mutex
-	sock   *socket
+	sock   *nft.Socket
 	flags  uint32
 	table  *Table
 	owners map[string][]backendElement // by workload ID
@@ -49,16 +50,16 @@ func OpenBackendFilter(g *Guards) (*BackendFilter, error) {
 	if err != nil {
 		return nil, err
 	}
-	sock.guards, sock.port = g, g.sock.port
+	sock.CommitThrough(g.sock, g.commit)
 	f := &BackendFilter{sock: sock, flags: flags, table: backendTable(), owners: map[string][]backendElement{}, refs: map[backendElement]int{}}
 	var inherited []backendElement
 	for _, set := range f.table.Sets {
 		if set.Dynamic {
 			continue
 		}
-		err := sock.eachElement(f.table, set, func(key string, _ uint64) { inherited = append(inherited, backendElement{set.Name, key}) })
+		err := eachElement(sock, f.table, set, func(key string, _ uint64) { inherited = append(inherited, backendElement{set.Name, key}) })
 		if err != nil && !errors.Is(err, unix.ENOENT) {
-			return nil, errors.Join(fmt.Errorf("read the Service backend filter: %w", err), sock.close())
+			return nil, errors.Join(fmt.Errorf("read the Service backend filter: %w", err), sock.Close())
 		}
 		f.active = f.active || err == nil
 	}
@@ -102,10 +103,10 @@ func (f *BackendFilter) put(id string, elements []backendElement) error {
 		return nil
 	}
 	if f.active && !f.dirty {
-		b := newBatch()
+		b := nft.NewBatch()
 		f.encode(b, AddElements, added)
 		f.encode(b, DeleteElements, removed)
-		if f.sock.commit(b) == nil {
+		if f.sock.Commit(b) == nil {
 			return nil
 		}
 	}
@@ -114,16 +115,16 @@ func (f *BackendFilter) put(id string, elements []backendElement) error {
 
 // replaceLocked writes the whole table in one transaction, or deletes it if it has no elements.
 func (f *BackendFilter) replaceLocked() error {
-	b := newBatch()
-	b.newTable(f.table, f.flags) // there may be none to delete
-	Change{Op: DeleteTable, Table: f.table}.encode(b, f.flags)
+	b := nft.NewBatch()
+	b.NewTable(f.table, f.flags) // there may be none to delete
+	nft.EncodeChange(Change{Op: DeleteTable, Table: f.table}, b, f.flags)
 	if len(f.refs) > 0 {
 		for _, c := range Diff(nil, &Ruleset{Tables: []*Table{f.table}}) {
-			c.encode(b, f.flags)
+			nft.EncodeChange(c, b, f.flags)
 		}
 		f.encode(b, AddElements, slices.Collect(maps.Keys(f.refs)))
 	}
-	if err := f.sock.commit(b); err != nil {
+	if err := f.sock.Commit(b); err != nil {
 		f.dirty = true
 		return fmt.Errorf("write the Service backend filter: %w", err)
 	}
@@ -131,13 +132,13 @@ func (f *BackendFilter) replaceLocked() error {
 	return nil
 }
 
-func (f *BackendFilter) encode(b *batch, op Op, elements []backendElement) {
+func (f *BackendFilter) encode(b *nft.Batch, op Op, elements []backendElement) {
 	bySet := map[string][]Element{}
 	for _, e := range elements {
 		bySet[e.set] = append(bySet[e.set], Element{Key: e.key})
 	}
 	for name, list := range bySet {
-		Change{Op: op, Table: f.table, Name: name, Set: f.table.set(name), Elements: list}.encode(b, f.flags)
+		nft.EncodeChange(Change{Op: op, Table: f.table, Name: name, Set: f.table.Set(name), Elements: list}, b, f.flags)
 	}
 }
 
@@ -159,7 +160,7 @@ func (f *BackendFilter) recordsLocked() (out []flow.Record, err error) {
 	counts := map[backendElement]uint64{}
 	for _, s := range families {
 		for _, name := range []string{droppedSet, wouldDropSet} {
-			err := f.sock.eachElement(f.table, f.table.set(name+s.digit()), func(key string, packets uint64) {
+			err := eachElement(f.sock, f.table, f.table.Set(name+s.digit()), func(key string, packets uint64) {
 				e := backendElement{name, key}
 				before := f.counts[e]
 				if counts[e] = packets; packets < before {
@@ -184,5 +185,5 @@ func (f *BackendFilter) recordsLocked() (out []flow.Record, err error) {
 func (f *BackendFilter) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.sock.close()
+	return f.sock.Close()
 }

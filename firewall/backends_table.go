@@ -8,6 +8,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -32,11 +34,11 @@ const (
 // dropped and never rejected: it leaves no conntrack entry, so its retransmission is balanced again.
 func backendTable() *Table {
 	t := &Table{Place: AtNode, Family: FamilyINet, Name: backendTableName}
-	post := &Chain{Name: "postrouting", Hook: &Hook{Number: hookPostrouting, Priority: beforeSourceNAT}}
-	input := &Chain{Name: "input", Hook: &Hook{Number: hookInput, Priority: afterIPVS}} // backends on the node itself
+	post := &Chain{Name: "postrouting", Hook: &Hook{Number: nft.HookPostrouting, Priority: beforeSourceNAT}}
+	input := &Chain{Name: "input", Hook: &Hook{Number: nft.HookInput, Priority: afterIPVS}} // backends on the node itself
 	c := &Chain{Name: "backends"}
-	post.add("", ctStateNew(), goTo(c.Name))
-	input.add("", ctStateNew(), goTo(c.Name))
+	post.Add("", ctStateNew(), goTo(c.Name))
+	input.Add("", ctStateNew(), goTo(c.Name))
 	for _, s := range families {
 		t.Sets = append(t.Sets, s.backendSets()...)
 		n := s.digit()
@@ -44,14 +46,14 @@ func backendTable() *Table {
 		reached := s.key(s.addr(true), s.addr(false), protocolField(), port(false, "th"))
 		via := s.key(s.addr(true), s.addr(false), protocolField(), port(false, "th"), s.dialedAddr())
 		// Recording has rules of its own, because a full set ends the rule.
-		c.add("", via.in(deniedBackendSet+n), reached.refresh(droppedSet+n, 0))
-		c.add("", via.in(deniedBackendSet+n), drop())
-		c.add("", dialed.in(drainingSet+n), dialed.refresh(droppedSet+n, 0))
-		c.add("", dialed.in(drainingSet+n), drop())
-		c.add("", via.in(alertedBackendSet+n), reached.refresh(wouldDropSet+n, 0))
+		c.Add("", via.in(deniedBackendSet+n), reached.refresh(droppedSet+n, 0))
+		c.Add("", via.in(deniedBackendSet+n), drop())
+		c.Add("", dialed.in(drainingSet+n), dialed.refresh(droppedSet+n, 0))
+		c.Add("", dialed.in(drainingSet+n), drop())
+		c.Add("", via.in(alertedBackendSet+n), reached.refresh(wouldDropSet+n, 0))
 	}
 	t.Chains = []*Chain{c, input, post}
-	t.sort()
+	t.Sort()
 	return t
 }
 
@@ -63,7 +65,7 @@ func (s ruleFamily) backendSets() []*Set {
 		out = append(out, &Set{Name: name + n, Key: via, Comment: "client . backend . protocol . port . Service"})
 	}
 	for _, name := range []string{droppedSet, wouldDropSet} {
-		out = append(out, &Set{Name: name + n, Key: pair, Dynamic: true, Size: DeniedSize, Timeout: seenTime, Counted: true,
+		out = append(out, &Set{Name: name + n, Key: pair, Dynamic: true, Size: DeniedSize, Timeout: nftnames.SeenTime, Counted: true,
 			Comment: "client . server . protocol . port"})
 	}
 	return out
@@ -71,9 +73,9 @@ func (s ruleFamily) backendSets() []*Set {
 
 // dialedAddr is the destination address before translation.
 func (s ruleFamily) dialedAddr() field {
-	size, key := 4, ctDestIP
+	size, key := 4, nft.CtDestIP
 	if s.v6 {
-		size, key = 16, ctDestIP6
+		size, key = 16, nft.CtDestIP6
 	}
 	return field{"ct original " + s.ip() + " daddr", size, func(r uint32) expr.Any { return &expr.Ct{Key: key, Register: r} }}
 }
@@ -115,7 +117,7 @@ func (r BackendRules) elements() (out []backendElement) {
 
 // backendRecord decodes a key of one of the dynamic sets.
 func (s ruleFamily) backendRecord(set string, key []byte) flow.Record {
-	n := s.addrPart().padded()
+	n := s.addrPart().Padded()
 	r := flow.Record{Sensor: flow.InNamespace, Event: flow.Denied, Direction: policy.Egress, Verdict: policy.Deny,
 		Protocol: identity.Protocol(key[2*n]), Port: binary.BigEndian.Uint16(key[2*n+4:])}
 	r.Client, _ = netip.AddrFromSlice(key[:n])

@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/nftables/expr"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -21,8 +22,6 @@ import (
 // The input and output chains exist in both layouts, and the other base chains have the policy accept: a base
 // chain that is being deleted briefly applies its policy to every packet.
 const (
-	hookPrerouting = 0 // NF_INET_PRE_ROUTING
-	hookForward    = 2 // NF_INET_FORWARD
 	// beforeNAT is after defragmentation (-400) and before mangle (-150) and destination NAT (-100).
 	beforeNAT    = -170
 	arrivalChain = "prerouting"
@@ -43,9 +42,9 @@ func (spec Spec) entryChain(d policy.Direction) *Chain {
 	case spec.atBoundary():
 		return &Chain{Name: "incoming"}
 	case d == policy.Egress:
-		return &Chain{Name: "output", Hook: &Hook{Number: hookOutput, Drop: true}}
+		return &Chain{Name: "output", Hook: &Hook{Number: nft.HookOutput, Drop: true}}
 	}
-	return &Chain{Name: "input", Hook: &Hook{Number: hookInput, Drop: true}}
+	return &Chain{Name: "input", Hook: &Hook{Number: nft.HookInput, Drop: true}}
 }
 
 // boundaryChains returns the base chains of a workload that is filtered at its boundary. They name
@@ -54,28 +53,28 @@ func (spec Spec) boundaryChains() []*Chain {
 	if !spec.atBoundary() {
 		return nil
 	}
-	pre := &Chain{Name: arrivalChain, Hook: &Hook{Number: hookPrerouting, Priority: beforeNAT}}
-	pre.add("", spec.internal(false), accept())
+	pre := &Chain{Name: arrivalChain, Hook: &Hook{Number: nft.HookPrerouting, Priority: beforeNAT}}
+	pre.Add("", spec.internal(false), accept())
 	// A bridge floods multicast to all its ports. Only routing knows whether the workload joined the group.
-	pre.add("filtered after routing", multicastFrame(), accept())
-	pre.add("", goTo("incoming"))
+	pre.Add("filtered after routing", multicastFrame(), accept())
+	pre.Add("", goTo("incoming"))
 
-	post := &Chain{Name: "postrouting", Hook: &Hook{Number: hookPostrouting, Priority: behindNAT}}
-	post.add("", spec.internal(true), accept())
-	post.add("", goTo("outgoing"))
+	post := &Chain{Name: "postrouting", Hook: &Hook{Number: nft.HookPostrouting, Priority: behindNAT}}
+	post.Add("", spec.internal(true), accept())
+	post.Add("", goTo("outgoing"))
 
 	group := &Chain{Name: "multicast"}
-	group.add("", spec.internal(false), accept())
-	group.add("", goTo("incoming"))
+	group.Add("", spec.internal(false), accept())
+	group.Add("", goTo("incoming"))
 
-	input := &Chain{Name: "input", Hook: &Hook{Number: hookInput, Drop: true}}
-	output := &Chain{Name: "output", Hook: &Hook{Number: hookOutput, Drop: true}}
-	forward := &Chain{Name: "forward", Hook: &Hook{Number: hookForward}}
-	input.add("", multicastFrame(), goTo(group.Name))
-	forward.add("", multicastFrame(), goTo(group.Name))
+	input := &Chain{Name: "input", Hook: &Hook{Number: nft.HookInput, Drop: true}}
+	output := &Chain{Name: "output", Hook: &Hook{Number: nft.HookOutput, Drop: true}}
+	forward := &Chain{Name: "forward", Hook: &Hook{Number: nft.HookForward}}
+	input.Add("", multicastFrame(), goTo(group.Name))
+	forward.Add("", multicastFrame(), goTo(group.Name))
 	out := append(spec.connectChains(output, forward), pre, post, group, input, output, forward)
-	input.add(filteredElsewhere, accept())
-	output.add(filteredElsewhere, accept())
+	input.Add(filteredElsewhere, accept())
+	output.Add(filteredElsewhere, accept())
 	return out
 }
 
@@ -88,15 +87,15 @@ func (spec Spec) connectChains(bases ...*Chain) (out []*Chain) {
 	for _, s := range spec.ruleFamilies() {
 		w := chainBuilder{ruleFamily: s, spec: spec, dir: policy.Egress, beforePostrouting: true}
 		c := &Chain{Name: w.name("_connect")}
-		c.add("", spec.internal(true), accept())
-		c.add("", s.loopback(), accept())
+		c.Add("", spec.internal(true), accept())
+		c.Add("", s.loopback(), accept())
 		if w.isolates() {
-			c.add("", w.asks("th").in(w.set("")), accept())
+			c.Add("", w.asks("th").in(w.set("")), accept())
 		}
-		addEach(w.wide(spec, w.dir, w.pairAt(false, false, "th")), accept(), c.add)
-		w.denyBy(c.add, w.asks("th"))
+		addEach(w.wide(spec, w.dir, w.pairAt(false, false, "th")), accept(), c.Add)
+		w.denyBy(c.Add, w.asks("th"))
 		for _, base := range bases {
-			base.add("", s.isFamily(), tcpOpens(), goTo(c.Name))
+			base.Add("", s.isFamily(), tcpOpens(), goTo(c.Name))
 		}
 		out = append(out, c)
 	}
@@ -104,7 +103,7 @@ func (spec Spec) connectChains(bases ...*Chain) (out []*Chain) {
 }
 
 // internal matches packets that enter or leave by an interface that is not part of the boundary.
-func (spec Spec) internal(out bool) clause {
+func (spec Spec) internal(out bool) nft.Clause {
 	if len(spec.Boundary) == 0 {
 		return onLoopback(out)
 	}
@@ -112,11 +111,11 @@ func (spec Spec) internal(out bool) clause {
 	if out {
 		key, name = expr.MetaKeyOIF, "oif"
 	}
-	var c clause
+	var c nft.Clause
 	for _, index := range spec.Boundary {
-		c.text += fmt.Sprintf(" %s != %d", name, index)
-		c.exprs = append(c.exprs, load(key), unequal(binary.NativeEndian.AppendUint32(nil, uint32(index))...))
+		c.Text += fmt.Sprintf(" %s != %d", name, index)
+		c.Exprs = append(c.Exprs, load(key), unequal(binary.NativeEndian.AppendUint32(nil, uint32(index))...))
 	}
-	c.text = c.text[1:]
+	c.Text = c.Text[1:]
 	return c
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -29,7 +30,7 @@ type stream struct {
 // stream starts one from the workload; the test fails if it ends before it is stopped.
 func (w *testWorkload) stream(t testing.TB, network string, to netip.AddrPort) *stream {
 	t.Helper()
-	c, err := w.dial(network, to, patience(true))
+	c, err := w.dial(network, to, kerneltest.Patience(true))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +41,7 @@ func (w *testWorkload) stream(t testing.TB, network string, to netip.AddrPort) *
 		defer s.done.Done()
 		defer close(s.over)
 		for i := 0; ctx.Err() == nil; i++ {
-			if !exchange(c, []byte(fmt.Sprintf("%08d", i)), patience(true)) {
+			if !exchange(c, []byte(fmt.Sprintf("%08d", i)), kerneltest.Patience(true)) {
 				s.err = fmt.Errorf("message %d did not come back", i)
 				return
 			}
@@ -112,7 +113,7 @@ func TestChangesLoseNothing(t *testing.T) {
 			defer func() {
 				if t.Failed() {
 					for _, w := range []*testWorkload{client, server} {
-						t.Log(testIn(t, w.path, "nft", "list", "ruleset"))
+						t.Log(kerneltest.In(t, w.path, "nft", "list", "ruleset"))
 					}
 				}
 			}()

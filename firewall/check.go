@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
 // Drift says that what is active is not what was applied: somebody else changed it.
@@ -48,9 +50,9 @@ type verified struct {
 // verifying is what will be verified if what is read next is as it should be.
 func (ns *Namespace) verifying(applied *Ruleset) (now [2]verified, err error) {
 	for _, p := range []Place{InWorkload, AtNode} {
-		others := ns.socket(p).others
-		if p == AtNode && ns.at.guards != nil {
-			others = ns.at.guards.others
+		others := ns.socket(p).ForeignChanges
+		if p == AtNode && ns.guards != nil {
+			others = ns.guards.others
 		}
 		n, err := others()
 		if err != nil {
@@ -117,7 +119,7 @@ func (ns *Namespace) check(trust time.Duration) error {
 func (ns *Namespace) freeAgain() (what []string) {
 	for name := range ns.fallback {
 		for _, t := range ns.applied.Tables {
-			if port, err := ns.in.ownerOf(t); t.Name == name && t.Place == InWorkload && err == nil && (port == 0 || port == ns.in.port) {
+			if port, err := ownerOf(ns.in, t); t.Name == name && t.Place == InWorkload && err == nil && (port == 0 || port == ns.in.Port) {
 				what = append(what, fmt.Sprintf("table %s %s is free again: use it", t.Family, t.Name))
 			}
 		}
@@ -138,17 +140,17 @@ func (ns *Namespace) readDoubted(applied *Ruleset, now *[2]verified, trust time.
 		}
 		trusted = false
 		s := ns.socket(t.Place)
-		st, err := s.readTable(t)
+		st, err := s.ReadTable(t)
 		if err != nil {
 			return nil, nil, err
 		}
 		if st == nil {
 			continue
 		}
-		if ns.features.flags(t.Place)&tableOwner != 0 && st.owner != s.port {
+		if ns.features.flags(t.Place)&nft.TableOwner != 0 && st.Owner != s.Port {
 			lost = append(lost, fmt.Sprintf("table %s %s: take ownership back", t.Family, t.Name))
 		}
-		have.Tables = append(have.Tables, st.checked(ns.features.flags(t.Place)))
+		have.Tables = append(have.Tables, st.Checked(ns.features.flags(t.Place)))
 	}
 	if trusted {
 		return nil, lost, nil

@@ -2,20 +2,12 @@ package firewall
 
 import (
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/google/nftables/expr"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
-)
-
-// Hooks, as the kernel numbers them (uapi/linux/netfilter.h).
-const (
-	hookInput   = 1 // NF_INET_LOCAL_IN
-	hookOutput  = 3 // NF_INET_LOCAL_OUT
-	hookIngress = 0 // NF_NETDEV_INGRESS
-	hookEgress  = 1 // NF_NETDEV_EGRESS
 )
 
 // families are both address families, in an inet table.
@@ -105,8 +97,8 @@ func namespaceTable(spec Spec, sets []*Set) *Table {
 	}
 	t.Sets = append(t.Sets, watchdogSets()...)
 	t.Chains = slices.Concat(namespaceChains(spec), spec.boundaryChains())
-	t.keepUsedSets()
-	t.sort()
+	keepUsedSets(t)
+	t.Sort()
 	return t
 }
 
@@ -159,7 +151,7 @@ func (s shape) chains(build func() []*Chain) []*Chain {
 	if c, ok := chains.of[s]; ok {
 		return c
 	}
-	c := sortChains(build())
+	c := nft.SortChains(build())
 	if chains.of == nil {
 		chains.of = map[shape][]*Chain{}
 	}
@@ -198,35 +190,35 @@ func buildNamespaceChains(spec Spec) []*Chain {
 func baseChain(spec Spec, d policy.Direction) *Chain {
 	c := spec.entryChain(d)
 	if d == policy.Ingress && spec.reads() {
-		c.add("", fromPort53(), jumpTo("answers"))
+		c.Add("", fromPort53(), jumpTo("answers"))
 	}
 	local := !spec.machine && !spec.atBoundary() // the chain sees loopback traffic
 	if spec.newConnectionsOnly(d) {
-		c.Rules = append(c.Rules, newRule("judged when opened", tcpLater(), accept()))
+		c.Rules = append(c.Rules, nft.NewRule("judged when opened", tcpLater(), accept()))
 	}
 	if spec.machine {
-		c.add("", clause{"meta protocol arp", []expr.Any{load(expr.MetaKeyPROTOCOL), equal(0x08, 0x06)}}, accept())
+		c.Add("", nft.Clause{Text: "meta protocol arp", Exprs: []expr.Any{load(expr.MetaKeyPROTOCOL), equal(0x08, 0x06)}}, accept())
 	}
 	for _, s := range spec.ruleFamilies() {
 		w := chainBuilder{ruleFamily: s, spec: spec, dir: d}
-		w.udpCacheRules(func(comment string, cl ...clause) { c.Rules = append(c.Rules, newRule(comment, cl...)) })
+		w.udpCacheRules(func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) })
 		if !s.v6 && local {
-			c.Rules = append(c.Rules, newRule("", onLoopback(d == policy.Egress), accept()))
+			c.Rules = append(c.Rules, nft.NewRule("", onLoopback(d == policy.Egress), accept()))
 		}
 		if d == policy.Egress && local {
 			// A mesh redirects to its proxy: the address is loopback's already, the interface not yet.
-			c.Rules = append(c.Rules, newRule("", s.loopback(), accept()))
+			c.Rules = append(c.Rules, nft.NewRule("", s.loopback(), accept()))
 		}
 		if d == policy.Ingress && s.v6 || !local {
-			c.add("nobody can use it without the first", s.laterFragment(), accept())
+			c.Add("nobody can use it without the first", s.laterFragment(), accept())
 		}
-		c.Rules = append(c.Rules, newRule("", s.isFamily(), goTo(w.first())))
+		c.Rules = append(c.Rules, nft.NewRule("", s.isFamily(), goTo(w.first())))
 	}
 	switch {
 	case spec.Mode != policy.Enforce && (spec.machine || spec.IPv6Later):
-		c.add("not enforced", accept())
+		c.Add("not enforced", accept())
 	case spec.atBoundary():
-		c.add("", drop())
+		c.Add("", drop())
 	}
 	return c
 }
@@ -248,27 +240,16 @@ func (spec Spec) newConnectionsOnly(d policy.Direction) bool {
 func (spec Spec) recordsTCP() bool { return !spec.newConnectionsOnly(policy.Ingress) }
 
 // keepUsedSets leaves out the sets that no rule asks or fills: the kernel takes as long for one as for three rules.
-func (t *Table) keepUsedSets() {
+func keepUsedSets(t *Table) {
 	asked := map[string]bool{}
 	for _, c := range t.Chains {
-		for ; c != nil; c = c.remembering {
+		for ; c != nil; c = c.Remembering {
 			for _, r := range c.Rules {
-				for _, name := range r.sets {
+				for _, name := range r.Sets {
 					asked[name] = true
 				}
 			}
 		}
 	}
 	t.Sets = slices.DeleteFunc(t.Sets, func(s *Set) bool { return !asked[s.Name] })
-}
-
-func (t *Table) sort() {
-	slices.SortFunc(t.Sets, func(a, b *Set) int { return strings.Compare(a.Name, b.Name) })
-	sortChains(t.Chains)
-	slices.Sort(t.Counters)
-}
-
-func sortChains(list []*Chain) []*Chain {
-	slices.SortFunc(list, func(a, b *Chain) int { return strings.Compare(a.Name, b.Name) })
-	return list
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/flowlog"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -24,19 +26,19 @@ type connectedPeers struct {
 
 const (
 	// connectedPeersGap is how old a reading may be: what came after it is still in the sets.
-	connectedPeersGap = seenTime / 2
+	connectedPeersGap = nftnames.SeenTime / 2
 	// connectedPeersSize bounds how many peers are remembered. Who has more is looked at each time.
 	connectedPeersSize = 4096
 )
 
 // met is called by a Meter with who is in the seen sets; whole: and nobody found no room there.
-func (ns *Namespace) met(seen map[usageKey]usageCount, whole bool) {
+func (ns *Namespace) met(seen map[flowlog.UsageKey]flowlog.UsageCount, whole bool) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	ns.connectedPeers.met(seen, whole)
 }
 
-func (c *connectedPeers) met(seen map[usageKey]usageCount, whole bool) {
+func (c *connectedPeers) met(seen map[flowlog.UsageKey]flowlog.UsageCount, whole bool) {
 	now := time.Now()
 	c.known = c.known && whole && now.Sub(c.read) < connectedPeersGap
 	if c.with == nil {
@@ -46,8 +48,8 @@ func (c *connectedPeers) met(seen map[usageKey]usageCount, whole bool) {
 		clear(c.with)
 	}
 	for k := range seen {
-		if identity.Protocol(k.protocol) == identity.TCP && len(c.with) <= connectedPeersSize {
-			c.with[k.addr] = now
+		if identity.Protocol(k.Protocol) == identity.TCP && len(c.with) <= connectedPeersSize {
+			c.with[k.Addr] = now
 		}
 	}
 	c.read = now
@@ -86,13 +88,13 @@ func (ns *Namespace) noneConnected(spec Spec, gone revoked) bool {
 			if _, met := c.with[k.peer]; met || t == nil {
 				return false
 			}
-			s := t.set(logKey{peer: k.peer, dir: []policy.Direction{policy.Egress, policy.Ingress}[i]}.set())
+			s := t.Set(flowlog.LogKey{Peer: k.peer, Dir: []policy.Direction{policy.Egress, policy.Ingress}[i]}.Set())
 			if s == nil {
 				return false
 			}
 			since = append(since, rightIn{t, s, k})
 		}
 	}
-	found, err := ns.in.there(since)
+	found, err := hasElements(ns.in, since)
 	return err == nil && len(found) == 0
 }

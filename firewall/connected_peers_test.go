@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -44,7 +45,7 @@ func TestNoneConnected(t *testing.T) {
 	forget := func() { // as after a minute
 		t.Helper()
 		table := ns.have.Tables[0]
-		if err := ns.commit([]Change{{Op: FlushSet, Table: table, Name: "seen_out4", Set: table.set("seen_out4")}}); err != nil {
+		if err := ns.commit([]Change{{Op: FlushSet, Table: table, Name: "seen_out4", Set: table.Set("seen_out4")}}); err != nil {
 			t.Fatal(err)
 		}
 		read()
@@ -79,7 +80,7 @@ func TestNoneConnected(t *testing.T) {
 		allow(k.left...)
 		select {
 		case <-k.err:
-		case <-time.After(patience(true)):
+		case <-time.After(kerneltest.Patience(true)):
 			t.Errorf("the connection to %s goes on", k.conn.RemoteAddr())
 		}
 	}

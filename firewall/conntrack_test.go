@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -19,7 +21,7 @@ func tracked(t testing.TB, path string) int {
 	if _, err := os.Stat(counter); os.IsNotExist(err) {
 		return 0 // nothing has loaded nf_conntrack
 	}
-	out := testIn(t, path, "cat", counter)
+	out := kerneltest.In(t, path, "cat", counter)
 	n, err := strconv.Atoi(strings.TrimSpace(out))
 	if err != nil {
 		t.Fatal(err)
@@ -38,7 +40,7 @@ func TestNoTrackingExpression(t *testing.T) {
 		for _, table := range Compile(g.spec).Tables {
 			for _, c := range table.Chains {
 				for _, r := range c.Rules {
-					canon := string(new(canonScratch).canonical(r.wire))
+					canon := string(new(nft.CanonScratch).Canonical(r.Wire))
 					for _, name := range tracking {
 						if strings.HasPrefix(canon, name+"[") || strings.Contains(canon, "]"+name+"[") {
 							t.Errorf("%s: table %s: chain %s: %q has expression %s", g.name, table.Name, c.Name, r.Text, name)
@@ -67,7 +69,7 @@ func TestNoConnectionTracking(t *testing.T) {
 	traffic := func(t *testing.T, passes bool) {
 		for _, v6 := range []bool{false, true} {
 			for _, p := range probes {
-				if got := p.try(client, server, v6, patience(passes)); got != passes {
+				if got := p.try(client, server, v6, kerneltest.Patience(passes)); got != passes {
 					t.Errorf("%s %s: answered %v, want %v", familyName(v6), p.name, got, passes)
 				}
 			}
@@ -108,8 +110,8 @@ func TestNoConnectionTracking(t *testing.T) {
 	}
 	client.apply(t, policy.Enforce, listed)
 	server.apply(t, policy.Enforce, answers)
-	testLoad(t, client.path, "table inet other {\n chain c {\n type filter hook output priority 0;\n ct state established accept\n }\n}")
-	if !client.talks("udp", netip.AddrPortFrom(server.v4, 53), patience(true)) {
+	kerneltest.Load(t, client.path, "table inet other {\n chain c {\n type filter hook output priority 0;\n ct state established accept\n }\n}")
+	if !client.talks("udp", netip.AddrPortFrom(server.v4, 53), kerneltest.Patience(true)) {
 		t.Error("no answer beside somebody else's connection tracking")
 	}
 	if tracked(t, client.path) == 0 {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -62,10 +63,10 @@ func (s ruleFamily) denied(d policy.Direction, has denies, w *written) []*Set {
 			out = append(out, set)
 		}
 	}
-	add(deniesPort, &Set{Name: n + denySuffix, Key: s.flowKey(), from: s.from(w, holdsPorts)})
-	add(deniesPeer, &Set{Name: n + denyPeerSuffix, Key: Key{s.addrPart()}, from: s.from(w, holdsPeers), Comment: "every protocol and port"})
-	add(deniesNets, &Set{Name: n + denyNetsSuffix, Key: s.flowKey(), Interval: true, from: s.from(w, holdsBlocks)})
-	add(deniesTypes, &Set{Name: n + denyTypeSuffix, Key: s.icmpKey(), Interval: true, from: s.from(w, holdsTypes)})
+	add(deniesPort, &Set{Name: n + denySuffix, Key: s.flowKey(), Source: s.from(w, holdsPorts)})
+	add(deniesPeer, &Set{Name: n + denyPeerSuffix, Key: Key{s.addrPart()}, Source: s.from(w, holdsPeers), Comment: "every protocol and port"})
+	add(deniesNets, &Set{Name: n + denyNetsSuffix, Key: s.flowKey(), Interval: true, Source: s.from(w, holdsBlocks)})
+	add(deniesTypes, &Set{Name: n + denyTypeSuffix, Key: s.icmpKey(), Interval: true, Source: s.from(w, holdsTypes)})
 	return out
 }
 
@@ -81,10 +82,10 @@ func (s ruleFamily) pairAt(fromPeer, answers bool, proto string) pairAt {
 func (s ruleFamily) pair(at pairAt) key { return s.key(at.peer, at.protocol, at.port) }
 
 // undenied are clauses that match what a direction denies nothing of.
-func (s ruleFamily) undenied(spec Spec, d policy.Direction, at pairAt) []clause {
+func (s ruleFamily) undenied(spec Spec, d policy.Direction, at pairAt) []nft.Clause {
 	has, n := spec.denies(d, s.v6), d.String()+s.digit()
 	pair := s.pair(at)
-	var out []clause
+	var out []nft.Clause
 	if has&deniesPort != 0 {
 		out = append(out, pair.notIn(n+denySuffix))
 	}
@@ -98,9 +99,9 @@ func (s ruleFamily) undenied(spec Spec, d policy.Direction, at pairAt) []clause 
 }
 
 // undeniedICMP is undenied for ICMP.
-func (s ruleFamily) undeniedICMP(spec Spec, d policy.Direction, fromPeer bool) []clause {
+func (s ruleFamily) undeniedICMP(spec Spec, d policy.Direction, fromPeer bool) []nft.Clause {
 	has, n := spec.denies(d, s.v6), d.String()+s.digit()
-	var out []clause
+	var out []nft.Clause
 	if has&deniesNets != 0 {
 		out = append(out, s.key(s.addr(fromPeer), protocolField(), port(false, "th")).notIn(n+denyNetsSuffix))
 	}
@@ -115,15 +116,15 @@ func (s ruleFamily) undeniedICMP(spec Spec, d policy.Direction, fromPeer bool) [
 }
 
 // wide are the rights of a direction that no exact key writes down, each as the clauses of one rule.
-func (s ruleFamily) wide(spec Spec, d policy.Direction, at pairAt) [][]clause {
+func (s ruleFamily) wide(spec Spec, d policy.Direction, at pairAt) [][]nft.Clause {
 	undenied := s.undenied(spec, d, at)
 	if !spec.isolates(d) {
-		return [][]clause{undenied}
+		return [][]nft.Clause{undenied}
 	}
 	n := d.String() + s.digit()
-	out := [][]clause{
-		append([]clause{s.key(at.peer).in(n + "_any")}, undenied...),
-		append([]clause{s.pair(at).in(n + "_nets")}, undenied...),
+	out := [][]nft.Clause{
+		append([]nft.Clause{s.key(at.peer).in(n + "_any")}, undenied...),
+		append([]nft.Clause{s.pair(at).in(n + "_nets")}, undenied...),
 	}
 	if d == policy.Egress && spec.names() {
 		out = append(s.wideNames(at, undenied), out...)
@@ -132,15 +133,15 @@ func (s ruleFamily) wide(spec Spec, d policy.Direction, at pairAt) [][]clause {
 }
 
 // wideICMP is wide for ICMP. What names types is in typesICMP.
-func (s ruleFamily) wideICMP(spec Spec, d policy.Direction, fromPeer bool) [][]clause {
+func (s ruleFamily) wideICMP(spec Spec, d policy.Direction, fromPeer bool) [][]nft.Clause {
 	undenied := s.undeniedICMP(spec, d, fromPeer)
 	if !spec.isolates(d) {
-		return [][]clause{undenied}
+		return [][]nft.Clause{undenied}
 	}
 	n := d.String() + s.digit()
-	out := [][]clause{
-		append([]clause{s.key(s.addr(fromPeer)).in(n + "_any")}, undenied...),
-		append([]clause{s.key(s.addr(fromPeer), protocolField(), port(false, "th")).in(n + "_nets")}, undenied...),
+	out := [][]nft.Clause{
+		append([]nft.Clause{s.key(s.addr(fromPeer)).in(n + "_any")}, undenied...),
+		append([]nft.Clause{s.key(s.addr(fromPeer), protocolField(), port(false, "th")).in(n + "_nets")}, undenied...),
 	}
 	if d == policy.Egress && spec.names() {
 		out = append(s.wideNamesICMP(spec, fromPeer), out...)
@@ -148,12 +149,12 @@ func (s ruleFamily) wideICMP(spec Spec, d policy.Direction, fromPeer bool) [][]c
 	return out
 }
 
-func (s ruleFamily) typesICMP(spec Spec, d policy.Direction, fromPeer bool) [][]clause {
+func (s ruleFamily) typesICMP(spec Spec, d policy.Direction, fromPeer bool) [][]nft.Clause {
 	if !spec.isolates(d) {
 		return nil
 	}
 	n, typ := d.String()+s.digit(), s.key(s.addr(fromPeer), s.typeField())
-	out := [][]clause{append(s.undeniedICMP(spec, d, fromPeer), l4(s.icmp(), ""), typ.in(n+"_icmp"))}
+	out := [][]nft.Clause{append(s.undeniedICMP(spec, d, fromPeer), l4(s.icmp(), ""), typ.in(n+"_icmp"))}
 	if d == policy.Egress && spec.names() {
 		out = append(out, append(s.undeniedICMP(spec, d, fromPeer), l4(s.icmp(), ""), typ.in(n+namesSuffix+"_icmp")))
 	}
@@ -161,7 +162,7 @@ func (s ruleFamily) typesICMP(spec Spec, d policy.Direction, fromPeer bool) [][]
 }
 
 // addEach ends each of the rules with the same clause.
-func addEach(rules [][]clause, end clause, add func(string, ...clause)) {
+func addEach(rules [][]nft.Clause, end nft.Clause, add func(string, ...nft.Clause)) {
 	for _, r := range rules {
 		add("", append(slices.Clip(r), end)...)
 	}

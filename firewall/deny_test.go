@@ -17,6 +17,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/tcptest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -144,7 +145,7 @@ func tryAll(t testing.TB, client, server *testWorkload, want bool) {
 			all.Add(1)
 			go func() {
 				defer all.Done()
-				if got := p.try(client, server, v6, patience(want)); got != want {
+				if got := p.try(client, server, v6, kerneltest.Patience(want)); got != want {
 					t.Errorf("%s %s: answered %v, want %v", familyName(v6), p.name, got, want)
 				}
 			}()
@@ -164,11 +165,11 @@ func TestDenyAlerts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	records := testRecords(t, r)
+	records := kerneltest.Records(t, r)
 	for range 2 {
 		for _, v6 := range []bool{false, true} {
 			for _, p := range probes {
-				if !p.try(client, server, v6, patience(true)) {
+				if !p.try(client, server, v6, kerneltest.Patience(true)) {
 					t.Errorf("%s %s: no answer in alert mode", familyName(v6), p.name)
 				}
 			}
@@ -176,7 +177,7 @@ func TestDenyAlerts(t *testing.T) {
 	}
 	got := map[string]int{}
 	for range 6 {
-		rec := testNext(t, records)
+		rec := kerneltest.Next(t, records)
 		if rec.Event != flow.NewConnection {
 			t.Errorf("event %d; want a new connection: %+v", rec.Event, rec)
 		}
@@ -254,7 +255,7 @@ func TestDenyFrames(t *testing.T) {
 				t.Run(shape.name+"/"+r.name, func(t *testing.T) {
 					capture := victim.sniffer(t)
 					testFrame(t, attacker.path, "eth0", r.frame)
-					if got := heard(capture, patience(r.arrives)); got != r.arrives {
+					if got := heard(capture, kerneltest.Patience(r.arrives)); got != r.arrives {
 						t.Errorf("arrived: %v, want %v", got, r.arrives)
 					}
 				})
@@ -330,7 +331,7 @@ func (k *talker) isCut(t testing.TB, revoked tcptest.Mark, reset bool) {
 		if reset && !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("the peer of a cut connection: %v; want a reset", err)
 		}
-	case <-time.After(patience(true)):
+	case <-time.After(kerneltest.Patience(true)):
 		t.Errorf("%s is not cut", k.conn.LocalAddr())
 	}
 	k.silent(t, revoked)
@@ -461,5 +462,5 @@ func testDenyLeaksNothing(t *testing.T, restarts bool) {
 	if _, err := from.WriteToUDPAddrPort([]byte("hello"), netip.AddrPortFrom(server.v4, 99)); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "it arrives when it is allowed", func() bool { return heard.Load() > 0 })
+	kerneltest.Until(t, "it arrives when it is allowed", func() bool { return heard.Load() > 0 })
 }

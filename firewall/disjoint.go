@@ -6,6 +6,7 @@ import (
 	"sort"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
 // span is a range of addresses of one family, both ends included.
@@ -165,7 +166,7 @@ func subtract(a, b []span) []span {
 
 // intervalOf is what an entry that is no ICMP covers.
 func intervalOf(p netip.Prefix, proto identity.Protocol, from, to uint16) interval {
-	b := interval{span: span{p.Masked().Addr(), lastOf(p)}, portLo: from, portHi: to}
+	b := interval{span: span{p.Masked().Addr(), nft.LastOf(p)}, portLo: from, portHi: to}
 	if proto == identity.AnyProtocol {
 		b.protoHi, b.portLo, b.portHi = 255, 0, 65535
 		return b

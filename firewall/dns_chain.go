@@ -1,14 +1,14 @@
 package firewall
 
 import (
-	"encoding/binary"
 	"fmt"
 
 	"github.com/google/nftables/expr"
-	"github.com/google/nftables/xt"
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -52,7 +52,7 @@ func NoAnswerQueue() bool {
 // judged, those whose pair an exact key allows.
 func answersChain(spec Spec) *Chain {
 	c := &Chain{Name: "answers"}
-	add := func(comment string, cl ...clause) { c.Rules = append(c.Rules, newRule(comment, cl...)) }
+	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
 	add("", onLoopback(false), accept())
 	wait := goTo(queueChainName)
 	for _, s := range spec.ruleFamilies() {
@@ -60,7 +60,7 @@ func answersChain(spec Spec) *Chain {
 		request, clients := s.key(s.addr(true), port(true, "udp"), port(false, "udp")), "clients"+s.digit()
 		add("", udp(), request.in(clients), from, wait)
 		add("", udp(), request.in(spillPrefix+clients), from, wait)
-		add("", udp(), portKey(port(false, "udp")).in(portsPrefix+clients), from, wait)
+		add("", udp(), portKey(port(false, "udp")).in(nftnames.PortsPrefix+clients), from, wait)
 		switch {
 		case spec.newConnectionsOnly(policy.Ingress):
 			add("", tcpLater(), from, wait)
@@ -73,39 +73,28 @@ func answersChain(spec Spec) *Chain {
 }
 
 // fromPort53 matches TCP and UDP that come from port 53, and little else.
-func fromPort53() clause {
-	return clause{"th sport 53", []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 2), equal(0, 53)}}
+func fromPort53() nft.Clause {
+	return nft.Clause{Text: "th sport 53", Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 2), equal(0, 53)}}
 }
 
-func jumpTo(chain string) clause {
-	return clause{"jump " + chain, []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: chain}}}
+func jumpTo(chain string) nft.Clause {
+	return nft.Clause{Text: "jump " + chain, Exprs: []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: chain}}}
 }
 
 // queue hands a packet to the daemon. With nobody there to read, it passes, or where answers are to be
 // closed it is dropped.
-func queue(spec Spec) clause {
+func queue(spec Spec) nft.Clause {
 	if spec.AnswersClosed {
-		return clause{fmt.Sprintf("queue to %d", AnswerQueue), []expr.Any{&expr.Queue{Num: AnswerQueue, Total: 1}}}
+		return nft.Clause{Text: fmt.Sprintf("queue to %d", AnswerQueue), Exprs: []expr.Any{&expr.Queue{Num: AnswerQueue, Total: 1}}}
 	}
-	return clause{fmt.Sprintf("queue flags bypass to %d", AnswerQueue),
-		[]expr.Any{&expr.Queue{Num: AnswerQueue, Total: 1, Flag: expr.QueueFlagBypass}}}
-}
-
-// target is the same for kernels without nft's queue: the iptables target, which nft's compatibility
-// layer loads.
-// Source: struct xt_NFQ_info_v3 in uapi/linux/netfilter/xt_NFQUEUE.h.
-func target(q *expr.Queue) *expr.Target {
-	info := binary.NativeEndian.AppendUint16(nil, q.Num)
-	info = binary.NativeEndian.AppendUint16(info, q.Total)
-	info = binary.NativeEndian.AppendUint16(info, uint16(q.Flag))
-	info = append(info, 0, 0) // aligned to eight bytes
-	return &expr.Target{Name: "NFQUEUE", Rev: 3, Info: (*xt.Unknown)(&info)}
+	return nft.Clause{Text: fmt.Sprintf("queue flags bypass to %d", AnswerQueue),
+		Exprs: []expr.Any{&expr.Queue{Num: AnswerQueue, Total: 1, Flag: expr.QueueFlagBypass}}}
 }
 
 // answerLogChain tells us of answers outside of the namespace, where nobody in it can forge one: the
 // queue says when an answer arrives, this what it says. It is on the way to the workload.
 func (g guard) answerLogChain() *Chain {
-	c := &Chain{Name: "answers", records: true}
+	c := &Chain{Name: "answers", Records: true}
 	rate := uint64(labelsPerSecond)
 	if g.spec.reads() || g.spec.names() {
 		rate = answersPerSecond
@@ -113,19 +102,19 @@ func (g guard) answerLogChain() *Chain {
 	for _, s := range g.ruleFamilies() {
 		from := s.key(s.addr(true)).in("resolvers" + s.digit())
 		for _, p := range []identity.Protocol{identity.TCP, identity.UDP} {
-			name := protocolNames[int(p)]
-			sport := clause{name + " sport 53", []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 2), equal(0, 53)}}
-			c.Rules = append(c.Rules, newRule("", l4(p, ""), sport, from, atMost(rate), g.logAnswer()))
+			name := nft.ProtocolNames[int(p)]
+			sport := nft.Clause{Text: name + " sport 53", Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 2), equal(0, 53)}}
+			c.Rules = append(c.Rules, nft.NewRule("", l4(p, ""), sport, from, atMost(rate), g.logAnswer()))
 		}
 	}
 	return c
 }
 
 // logAnswer logs whole packets to the group of the workload behind this guard.
-func (g guard) logAnswer() clause {
+func (g guard) logAnswer() nft.Clause {
 	group := AnswerGroup(g.ifc)
-	return clause{fmt.Sprintf("log prefix %q group %d snaplen %d", PrefixAnswer, group, answerSnapLen),
-		[]expr.Any{&expr.Log{
+	return nft.Clause{Text: fmt.Sprintf("log prefix %q group %d snaplen %d", PrefixAnswer, group, answerSnapLen),
+		Exprs: []expr.Any{&expr.Log{
 			Key:     1<<unix.NFTA_LOG_GROUP | 1<<unix.NFTA_LOG_PREFIX | 1<<unix.NFTA_LOG_SNAPLEN,
 			Group:   group,
 			Snaplen: answerSnapLen,

@@ -26,7 +26,7 @@ func (ns *Namespace) InUse() (map[netip.Addr]bool, error) {
 	}
 	for _, t := range ns.have.Tables {
 		for _, name := range []string{"clients4", "clients6"} {
-			s := t.set(name)
+			s := t.Set(name)
 			if s == nil {
 				continue
 			}
@@ -35,7 +35,7 @@ func (ns *Namespace) InUse() (map[netip.Addr]bool, error) {
 				return nil, fmt.Errorf("addresses in use: %w", err)
 			}
 			for _, e := range asked {
-				out[s.readRight(e).peer] = true
+				out[readRight(s, e).peer] = true
 			}
 		}
 	}

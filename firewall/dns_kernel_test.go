@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -103,7 +104,7 @@ func TestFirstPacketAfterAnswer(t *testing.T) {
 
 func tcpAfter(t *testing.T, l *dnsLab, c net.Conn, kind dnsmessage.Type) int {
 	addrs := ask(t, c, "www.example.com", kind)
-	to, err := l.client.dial("tcp", netip.AddrPortFrom(addrs[0], 80), patience(true))
+	to, err := l.client.dial("tcp", netip.AddrPortFrom(addrs[0], 80), kerneltest.Patience(true))
 	if err != nil {
 		t.Error(err)
 		return 1
@@ -136,7 +137,7 @@ func udpAfter(t *testing.T, l *dnsLab, c net.Conn, kind dnsmessage.Type, got <-c
 			if text == addr.String() {
 				return 0
 			}
-		case <-time.After(patience(true)):
+		case <-time.After(kerneltest.Patience(true)):
 			return 1
 		}
 	}

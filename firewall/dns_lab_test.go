@@ -16,6 +16,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -224,11 +225,11 @@ func newDNSLab(t testing.TB, guarded bool, names ...policy.NameEntry) *dnsLab {
 		if w == l.server {
 			continue
 		}
-		testRun(t, "ip", "-n", filepath.Base(w.path), "route", "add", "10.78.0.0/16", "via", l.server.v4.String())
-		testRun(t, "ip", "-n", filepath.Base(w.path), "-6", "route", "add", "fd78::/64", "via", l.server.v6.String())
+		kerneltest.Run(t, "ip", "-n", filepath.Base(w.path), "route", "add", "10.78.0.0/16", "via", l.server.v4.String())
+		kerneltest.Run(t, "ip", "-n", filepath.Base(w.path), "-6", "route", "add", "fd78::/64", "via", l.server.v6.String())
 	}
-	testRun(t, "ip", "-n", filepath.Base(l.server.path), "route", "add", "local", "10.78.0.0/16", "dev", "lo")
-	testRun(t, "ip", "-n", filepath.Base(l.server.path), "-6", "route", "add", "local", "fd78::/64", "dev", "lo")
+	kerneltest.Run(t, "ip", "-n", filepath.Base(l.server.path), "route", "add", "local", "10.78.0.0/16", "dev", "lo")
+	kerneltest.Run(t, "ip", "-n", filepath.Base(l.server.path), "-6", "route", "add", "local", "fd78::/64", "dev", "lo")
 	if !guarded {
 		l.client.unguarded()
 	}
@@ -343,7 +344,7 @@ func (l *dnsLab) open(addrs []netip.Addr) error {
 
 func (l *dnsLab) dialDNS(network string, v6 bool) net.Conn {
 	l.t.Helper()
-	c, err := l.client.dial(network, netip.AddrPortFrom(l.resolver.addr(v6), 53), patience(true))
+	c, err := l.client.dial(network, netip.AddrPortFrom(l.resolver.addr(v6), 53), kerneltest.Patience(true))
 	if err != nil {
 		l.t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -57,7 +58,7 @@ func (ns *Namespace) Learn(list []Learned) error {
 		return ns.refillNames()
 	}
 	err := ns.changeNames(c)
-	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENFILE) || again(err) {
+	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENFILE) || nft.Retry(err) {
 		// An element ended before its time, old and new elements do not fit together, or the reply was lost.
 		return ns.refillNames()
 	}
@@ -122,7 +123,7 @@ func (c *nameChanges) add(old, now *heldName, longer bool, timeout time.Duration
 	sets = append(sets, slices.Collect(maps.Keys(now.elements))...)
 	slices.Sort(sets)
 	for _, set := range slices.Compact(sets) {
-		gone, come := diffElements(old.elements[set], now.elements[set])
+		gone, come := nft.DiffElements(old.elements[set], now.elements[set])
 		c.shrinks = c.shrinks || len(gone) > 0
 		del := func(list *[]nameChange, e []Element) {
 			if len(e) > 0 {
@@ -150,8 +151,8 @@ func (c *nameChanges) add(old, now *heldName, longer bool, timeout time.Duration
 func (ns *Namespace) nameTables() (guards, inside []*Table) {
 	for _, t := range ns.have.Tables {
 		switch {
-		case t.set(namesSet4) == nil:
-		case t.atGuards():
+		case t.Set(namesSet4) == nil:
+		case isGuardTable(t):
 			guards = append(guards, t)
 		default:
 			inside = append(inside, t)
@@ -164,8 +165,8 @@ func inTables(tables []*Table, list []nameChange) []Change {
 	var out []Change
 	for _, t := range tables {
 		for _, c := range list {
-			if s := t.set(c.set); s != nil {
-				out = append(out, Change{Op: c.op, Table: t, Name: c.set, Set: s, Elements: c.list, timeout: c.timeout})
+			if s := t.Set(c.set); s != nil {
+				out = append(out, Change{Op: c.op, Table: t, Name: c.set, Set: s, Elements: c.list, Timeout: c.timeout})
 			}
 		}
 	}

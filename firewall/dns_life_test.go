@@ -14,6 +14,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -102,7 +103,7 @@ func TestNamesSurvive(t *testing.T) {
 	if !l.answered("a.example.com", true) {
 		t.Fatalf("the resolver answered, and the workload got nothing: %+v", l.answers.Stats())
 	}
-	held, err := l.client.dial("tcp", netip.AddrPortFrom(addr78(1), 80), patience(true))
+	held, err := l.client.dial("tcp", netip.AddrPortFrom(addr78(1), 80), kerneltest.Patience(true))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,10 +111,10 @@ func TestNamesSurvive(t *testing.T) {
 	l.stop()
 	known := l.names.Known(true)
 	l.client.close(t)
-	if !exchange(held, []byte("nobody owns the rules"), patience(true)) {
+	if !exchange(held, []byte("nobody owns the rules"), kerneltest.Patience(true)) {
 		t.Error("the connection died with the daemon")
 	}
-	testIn(t, l.client.path, "nft", "add", "element", "inet", "bulkhead", "egress4_names", "{ 10.78.0.9 . tcp . 80 }")
+	kerneltest.In(t, l.client.path, "nft", "add", "element", "inet", "bulkhead", "egress4_names", "{ 10.78.0.9 . tcp . 80 }")
 
 	l.client.ns = nil
 	l.client.open(t)
@@ -124,7 +125,7 @@ func TestNamesSurvive(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.apply(policy.Enforce)
-	if !exchange(held, []byte("taken over"), patience(true)) || !l.connects(addr78(1), true) {
+	if !exchange(held, []byte("taken over"), kerneltest.Patience(true)) || !l.connects(addr78(1), true) {
 		t.Error("the next daemon cut what was allowed")
 	}
 	if l.connects(addr78(9), false) {
@@ -133,7 +134,7 @@ func TestNamesSurvive(t *testing.T) {
 	// Names go from policy: what stood on them ends.
 	l.name(nil)
 	l.apply(policy.Enforce)
-	if exchange(held, []byte("gone"), patience(false)) {
+	if exchange(held, []byte("gone"), kerneltest.Patience(false)) {
 		t.Error("the connection outlived the policy that allowed it")
 	}
 }
@@ -150,7 +151,7 @@ func TestNamesRevoked(t *testing.T) {
 	if !l.answered("a.example.com", true) {
 		t.Fatalf("the resolver answered, and the workload got nothing: %+v", l.answers.Stats())
 	}
-	held, err := l.client.dial("tcp", netip.AddrPortFrom(addr78(1), 80), patience(true))
+	held, err := l.client.dial("tcp", netip.AddrPortFrom(addr78(1), 80), kerneltest.Patience(true))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -160,10 +161,10 @@ func TestNamesRevoked(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.apply(policy.Enforce)
-	if exchange(held, []byte("gone"), patience(false)) || l.connects(addr78(1), false) {
+	if exchange(held, []byte("gone"), kerneltest.Patience(false)) || l.connects(addr78(1), false) {
 		t.Error("port 80 is open although policy names it no more")
 	}
-	if !l.client.talks("tcp", netip.AddrPortFrom(addr78(1), 81), patience(true)) {
+	if !l.client.talks("tcp", netip.AddrPortFrom(addr78(1), 81), kerneltest.Patience(true)) {
 		t.Error("the new port is not open")
 	}
 }
@@ -183,7 +184,7 @@ func TestNamesInOtherModes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	records := testRecords(t, r)
+	records := kerneltest.Records(t, r)
 	l.apply(policy.AlertMode)
 	for _, a := range []netip.Addr{addr78(1), addr78(2)} {
 		if !l.connects(a, true) {
@@ -192,7 +193,7 @@ func TestNamesInOtherModes(t *testing.T) {
 	}
 	// The first was told of in mode learn already; an alert about it would come before the second's.
 	for {
-		rec := testNext(t, records)
+		rec := kerneltest.Next(t, records)
 		if rec.Server == addr78(1) && rec.Verdict == policy.Alert {
 			t.Errorf("alert about what a name opens: %+v", rec)
 		}
@@ -252,7 +253,7 @@ func TestLargeDatagramsToNames(t *testing.T) {
 	if !l.answered("a.example.com", true) {
 		t.Fatalf("the resolver answered, and the workload got nothing: %+v", l.answers.Stats())
 	}
-	c, err := l.client.dial("udp", netip.AddrPortFrom(addr78(1), 9001), patience(true))
+	c, err := l.client.dial("udp", netip.AddrPortFrom(addr78(1), 9001), kerneltest.Patience(true))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -265,7 +266,7 @@ func TestLargeDatagramsToNames(t *testing.T) {
 		if n != 4000 {
 			t.Errorf("%d bytes", n)
 		}
-	case <-time.After(patience(true)):
+	case <-time.After(kerneltest.Patience(true)):
 		t.Error("a datagram in fragments was lost")
 	}
 }
@@ -286,8 +287,8 @@ func TestNamesAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	inside := testIn(t, l.client.path, "nft", "list", "set", "inet", "bulkhead", "egress4_names")
-	guard := testIn(t, l.node.path, "nft", "list", "set", "netdev", "bulkhead-"+l.client.ifc.Host, "egress4_names")
+	inside := kerneltest.In(t, l.client.path, "nft", "list", "set", "inet", "bulkhead", "egress4_names")
+	guard := kerneltest.In(t, l.node.path, "nft", "list", "set", "netdev", "bulkhead-"+l.client.ifc.Host, "egress4_names")
 	for _, out := range []string{inside, guard} {
 		if n := strings.Count(out, "10.78."); n != 20 {
 			t.Errorf("%d elements, want the 20 of the bound", n)

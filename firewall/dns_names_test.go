@@ -14,6 +14,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -26,7 +27,7 @@ func fixed(records map[string][]dnsmessage.Resource) func(string, dnsmessage.Typ
 }
 
 func (l *dnsLab) connects(a netip.Addr, want bool) bool {
-	return l.client.talks("tcp", netip.AddrPortFrom(a, 80), patience(want))
+	return l.client.talks("tcp", netip.AddrPortFrom(a, 80), kerneltest.Patience(want))
 }
 
 // TestNamesOfAnswers: which answers open what.
@@ -77,7 +78,9 @@ func TestNamesOfAnswers(t *testing.T) {
 		}
 	}
 	// A second name with the same address opens its own port, and takes nothing from the first.
-	to81 := func(want bool) bool { return l.client.talks("tcp", netip.AddrPortFrom(addr78(2), 81), patience(want)) }
+	to81 := func(want bool) bool {
+		return l.client.talks("tcp", netip.AddrPortFrom(addr78(2), 81), kerneltest.Patience(want))
+	}
 	if to81(false) {
 		t.Error("port 81 is open before its name was asked for")
 	}
@@ -116,7 +119,7 @@ func TestAnswersOverTCP(t *testing.T) {
 				c := l.dialDNS("tcp", false)
 				defer c.Close()
 				ask(t, c, "a.example.com", dnsmessage.TypeA)
-				to, err := l.client.dial("tcp", netip.AddrPortFrom(addr78(1), 80), patience(true))
+				to, err := l.client.dial("tcp", netip.AddrPortFrom(addr78(1), 80), kerneltest.Patience(true))
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -186,12 +189,12 @@ func TestNamesEnd(t *testing.T) {
 				// A newer answer replaces it, with an address that is not kept.
 				l.names.Learn(flow.Answer{Names: []string{n}, Addrs: []flow.AnswerAddr{{Addr: l.server.v4}}}, netip.Addr.IsLoopback, time.Now())
 			}
-			held, err := l.client.dial("tcp", netip.AddrPortFrom(addr78(1), 80), patience(true))
+			held, err := l.client.dial("tcp", netip.AddrPortFrom(addr78(1), 80), kerneltest.Patience(true))
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer held.Close()
-			dgram, err := l.client.dial("udp", netip.AddrPortFrom(addr78(3), 9005), patience(true))
+			dgram, err := l.client.dial("udp", netip.AddrPortFrom(addr78(3), 9005), kerneltest.Patience(true))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -214,12 +217,12 @@ func TestNamesEnd(t *testing.T) {
 				t.Error("closed before its time")
 			}
 			// A connection just closed is in use as long as the kernel keeps its state.
-			testIn(t, l.client.path, "ss", "-K", "dst", addr78(2).String())
+			kerneltest.In(t, l.client.path, "ss", "-K", "dst", addr78(2).String())
 			sweep(time.Now().Add(flow.NameFloor + time.Second))
 			if l.connects(addr78(2), false) {
 				t.Error("an address that nobody uses is open after its time")
 			}
-			if !exchange(held, []byte("still here"), patience(true)) || !l.connects(addr78(1), true) {
+			if !exchange(held, []byte("still here"), kerneltest.Patience(true)) || !l.connects(addr78(1), true) {
 				t.Error("a connection lost its right with the TTL")
 			}
 			if got := l.names.Of(addr78(3)); len(got) != 1 {
@@ -229,10 +232,10 @@ func TestNamesEnd(t *testing.T) {
 			if err := l.open(l.names.Sweep(func(netip.Addr) bool { return false }, time.Now().Add(time.Hour))); err != nil {
 				t.Fatal(err)
 			}
-			if exchange(held, []byte("gone"), patience(false)) {
+			if exchange(held, []byte("gone"), kerneltest.Patience(false)) {
 				t.Error("a connection outlived its right")
 			}
-			if out := testIn(t, l.client.path, "nft", "list", "set", "inet", "bulkhead", "egress4_names"); strings.Contains(out, "10.78") {
+			if out := kerneltest.In(t, l.client.path, "nft", "list", "set", "inet", "bulkhead", "egress4_names"); strings.Contains(out, "10.78") {
 				t.Errorf("elements are left:\n%s", out)
 			}
 		})
@@ -299,8 +302,8 @@ func TestForgedAnswers(t *testing.T) {
 
 	// Root in the workload's own namespace, through an interface that it made.
 	tun := openTun(t, l.client.path, "tun0")
-	testRun(t, "ip", "-n", filepath.Base(l.client.path), "link", "set", "tun0", "up")
-	testIn(t, l.client.path, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tun0.rp_filter=0")
+	kerneltest.Run(t, "ip", "-n", filepath.Base(l.client.path), "link", "set", "tun0", "up")
+	kerneltest.In(t, l.client.path, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.tun0.rp_filter=0")
 	unseen := l.answers.Stats().Unseen
 	if _, err := tun.Write(rawUDP(l.resolver.v4, l.client.v4, uint16(port), forged)); err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/dnspacket"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
 	"github.com/bulkhead-firewall/bulkhead/internal/packet"
 )
@@ -121,7 +122,7 @@ func (a *Answers) openQueue() (err error) {
 	if err = a.sock.Execute(nfqConfig, nfqBind()); err != nil {
 		return fmt.Errorf("take queue %d in %s: %w; another program reads it, or CAP_NET_ADMIN is missing", AnswerQueue, a.cfg.Namespace, err)
 	}
-	a.verdict = appendHeader(nil, nfqVerdict, unix.NLM_F_REQUEST, unix.AF_UNSPEC)
+	a.verdict = nft.AppendHeader(nil, nfqVerdict, unix.NLM_F_REQUEST, unix.AF_UNSPEC)
 	binary.BigEndian.PutUint16(a.verdict[len(a.verdict)-2:], AnswerQueue)
 	a.verdict = binary.NativeEndian.AppendUint16(a.verdict, unix.SizeofNlAttr+8)
 	a.verdict = binary.NativeEndian.AppendUint16(a.verdict, nfqVerdictHead)
@@ -132,12 +133,12 @@ func (a *Answers) openQueue() (err error) {
 
 // nfqBind is the body of the one message that takes the queue and configures it.
 func nfqBind() []byte {
-	a := attrs{unix.AF_UNSPEC, 0, AnswerQueue >> 8, AnswerQueue & 0xff}
-	a.bytes(nfqConfigCommand, []byte{1, 0, 0, 0})
-	a.bytes(nfqConfigParams, append(binary.BigEndian.AppendUint32(nil, answerSnapLen), 2))
-	a.u32(nfqConfigLength, answersWaiting)
-	a.u32(nfqConfigMask, nfqFailOpen|nfqGSO)
-	a.u32(nfqConfigFlags, nfqFailOpen|nfqGSO)
+	a := nft.Attrs{unix.AF_UNSPEC, 0, AnswerQueue >> 8, AnswerQueue & 0xff}
+	a.Bytes(nfqConfigCommand, []byte{1, 0, 0, 0})
+	a.Bytes(nfqConfigParams, append(binary.BigEndian.AppendUint32(nil, answerSnapLen), 2))
+	a.U32(nfqConfigLength, answersWaiting)
+	a.U32(nfqConfigMask, nfqFailOpen|nfqGSO)
+	a.U32(nfqConfigFlags, nfqFailOpen|nfqGSO)
 	return a
 }
 
@@ -168,12 +169,12 @@ func (a *Answers) Run(ctx context.Context, learn func(flow.Answer) error) error 
 
 func (a *Answers) batch(b []byte, learn func(flow.Answer) error) {
 	for m := range netlink.Messages(b) {
-		if m.Kind != nfqPacket || len(m.Body) < genSize {
+		if m.Kind != nfqPacket || len(m.Body) < nft.GenSize {
 			continue
 		}
 		var id uint32
 		var packet []byte
-		for kind, v := range netlink.Attributes(m.Body[genSize:]) {
+		for kind, v := range netlink.Attributes(m.Body[nft.GenSize:]) {
 			switch {
 			case kind == nfqPacketHeader && len(v) >= 4:
 				id = binary.BigEndian.Uint32(v)

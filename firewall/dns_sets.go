@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -33,9 +34,6 @@ func (spec Spec) names() bool {
 	return spec.isolates(policy.Egress) && len(spec.Sides.Egress.Names) > 0
 }
 
-// filled says that a set's elements come from elsewhere than the ruleset: from packets, or by Learn.
-func (s *Set) filled() bool { return s.Dynamic || s.Timeout > 0 }
-
 // nameSets gives the sets of a family, empty.
 func (s ruleFamily) nameSets() []*Set {
 	n := policy.Egress.String() + s.digit() + namesSuffix
@@ -51,22 +49,22 @@ func (s ruleFamily) nameSets() []*Set {
 }
 
 // wideNames is the part of wide that names give.
-func (s ruleFamily) wideNames(at pairAt, undenied []clause) [][]clause {
+func (s ruleFamily) wideNames(at pairAt, undenied []nft.Clause) [][]nft.Clause {
 	n := policy.Egress.String() + s.digit() + namesSuffix
-	return [][]clause{
-		append([]clause{s.pair(at).in(n)}, undenied...),
-		append([]clause{s.key(at.peer).in(n + "_any")}, undenied...),
-		append([]clause{s.pair(at).in(n + "_nets")}, undenied...),
+	return [][]nft.Clause{
+		append([]nft.Clause{s.pair(at).in(n)}, undenied...),
+		append([]nft.Clause{s.key(at.peer).in(n + "_any")}, undenied...),
+		append([]nft.Clause{s.pair(at).in(n + "_nets")}, undenied...),
 	}
 }
 
 // wideNamesICMP is wideNames for ICMP.
-func (s ruleFamily) wideNamesICMP(spec Spec, fromPeer bool) [][]clause {
+func (s ruleFamily) wideNamesICMP(spec Spec, fromPeer bool) [][]nft.Clause {
 	n := policy.Egress.String() + s.digit() + namesSuffix
 	undenied := s.undeniedICMP(spec, policy.Egress, fromPeer)
-	return [][]clause{
-		append([]clause{s.key(s.addr(fromPeer)).in(n + "_any")}, undenied...),
-		append([]clause{s.key(s.addr(fromPeer), protocolField(), port(false, "th")).in(n + "_nets")}, undenied...),
+	return [][]nft.Clause{
+		append([]nft.Clause{s.key(s.addr(fromPeer)).in(n + "_any")}, undenied...),
+		append([]nft.Clause{s.key(s.addr(fromPeer), protocolField(), port(false, "th")).in(n + "_nets")}, undenied...),
 	}
 }
 
@@ -76,7 +74,7 @@ func nameElements(a netip.Addr, entries []policy.Entry) map[string][]Element {
 	w, n := &written{list: policy.ListOf(entries...)}, policy.Egress.String()+s.digit()+namesSuffix
 	out := map[string][]Element{}
 	for suffix, forms := range map[string][]policy.Form{"": holdsPorts, "_any": holdsPeers, "_nets": holdsBlocks, "_icmp": holdsTypes} {
-		if list := s.from(w, forms).elements(); len(list) > 0 {
+		if list := s.from(w, forms).Elements(); len(list) > 0 {
 			out[n+suffix] = list
 		}
 	}
@@ -93,5 +91,5 @@ func (s ruleFamily) resolverSet(spec Spec) *Set {
 			p.done()
 		}
 	}
-	return &Set{Name: "resolvers" + s.digit(), Key: Key{s.addrPart()}, elements: slices.Clip(p.keys(false))}
+	return &Set{Name: "resolvers" + s.digit(), Key: Key{s.addrPart()}, Members: slices.Clip(p.keys(false))}
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 )
 
 // The kernel bypasses a queue without a reader, but not one whose reader is frozen. The rules therefore have a
@@ -41,12 +43,12 @@ func watchdogSets() []*Set {
 func queueChain(spec Spec) *Chain {
 	c := &Chain{Name: queueChainName}
 	if !spec.AnswersWatchdog || spec.AnswersClosed {
-		c.add("", atMost(answersPerSecond), queue(spec))
+		c.Add("", atMost(answersPerSecond), queue(spec))
 		return c
 	}
 	k := portKey(port(true, "th"))
-	c.add("", k.notIn(pendingSet), k.refresh(timerSet, 0), k.addTo(pendingSet, 0), queue(spec))
-	c.add("", k.in(timerSet), atMost(answersPerSecond), queue(spec))
+	c.Add("", k.notIn(pendingSet), k.refresh(timerSet, 0), k.addTo(pendingSet, 0), queue(spec))
+	c.Add("", k.in(timerSet), atMost(answersPerSecond), queue(spec))
 	return c
 }
 
@@ -58,10 +60,10 @@ func (ns *Namespace) resetWatchdog() error {
 		return err
 	}
 	t := ns.have.table(ns.ownTable())
-	if t == nil || t.set(pendingSet) == nil {
+	if t == nil || t.Set(pendingSet) == nil {
 		return nil
 	}
-	return ns.commit([]Change{{Op: FlushSet, Table: t, Name: pendingSet, Set: t.set(pendingSet)}})
+	return ns.commit([]Change{{Op: FlushSet, Table: t, Name: pendingSet, Set: t.Set(pendingSet)}})
 }
 
 // startFollowUp starts the goroutine that resets the watchdog and learns bypassed answers after a call of progress.
@@ -140,15 +142,15 @@ func (ns *Namespace) queried(q netip.AddrPort) bool {
 	p.done()
 	t, clients := ns.ownTable(), "clients"+ruleFamily{v6: q.Addr().Is6()}.digit()
 	request, local := p.keys(false)[0], portOf(right{q.Addr(), identity.UDP, q.Port()}.element())
-	return ns.in.contains(t, clients, request) || ns.in.contains(t, spillPrefix+clients, request) || ns.in.contains(t, portsPrefix+clients, local)
+	return contains(ns.in, t, clients, request) || contains(ns.in, t, spillPrefix+clients, request) || contains(ns.in, t, nftnames.PortsPrefix+clients, local)
 }
 
 // contains reports whether a set is known to have an element.
-func (s *socket) contains(t *Table, set string, e Element) bool {
-	found, err := s.get(unix.NFT_MSG_GETSETELEM, t.Family, "element of set "+set, func(a *attrs) {
-		a.name(unix.NFTA_SET_ELEM_LIST_TABLE, t.Name)
-		a.name(unix.NFTA_SET_ELEM_LIST_SET, set)
-		a.nest(unix.NFTA_SET_ELEM_LIST_ELEMENTS, func() { new(Set).element(a, e, 0) })
+func contains(s *nft.Socket, t *Table, set string, e Element) bool {
+	found, err := s.Get(unix.NFT_MSG_GETSETELEM, t.Family, "element of set "+set, func(a *nft.Attrs) {
+		a.Name(unix.NFTA_SET_ELEM_LIST_TABLE, t.Name)
+		a.Name(unix.NFTA_SET_ELEM_LIST_SET, set)
+		a.Nest(unix.NFTA_SET_ELEM_LIST_ELEMENTS, func() { nft.EncodeElement(new(Set), a, e, 0) })
 	}, func(Family, []byte) {})
 	return found && err == nil
 }

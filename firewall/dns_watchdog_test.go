@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/net/dns/dnsmessage"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -74,7 +75,7 @@ func TestFrozenReader(t *testing.T) {
 		if l.resolves(c, 1, false) {
 			t.Fatal("the first answer did not wait")
 		}
-		until(t, "answers bypass the queue", func() bool { return l.resolves(c, 1, false) })
+		kerneltest.Until(t, "answers bypass the queue", func() bool { return l.resolves(c, 1, false) })
 		if !l.resolves(l.socket(), 2, true) || l.connects(l.host(2), false) {
 			t.Fatal("want an answer that allows nothing yet")
 		}
@@ -99,7 +100,7 @@ func TestFullAnswerQueue(t *testing.T) {
 		}
 		l.read()
 		resume, c := l.freeze(), l.socket()
-		until(t, "the queue is full", func() bool {
+		kerneltest.Until(t, "the queue is full", func() bool {
 			_ = c.SetDeadline(deadline(true))
 			for range answersWaiting / 8 {
 				_, _ = c.Write(question(1, "h1.example.com", dnsmessage.TypeA))

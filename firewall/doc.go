@@ -1,16 +1,16 @@
-// Package firewall holds one workload's rules in the kernel: it compiles a [Spec] to a [Ruleset],
-// applies it to the workload's network namespace and to the guard on the host's end of its veth,
-// reads the flow log back, and notices when somebody else changed something.
+// Package firewall compiles the [Spec] of a workload to a [Ruleset] and applies it to the workload's network
+// namespace and to the guard on the host end of its veth. It works with addresses, protocols and ports only, and uses
+// neither connection tracking nor packet marks inside containers.
 //
-// Its main types are [Namespace], [Ruleset] and [Reader]. It never sees YAML and knows no names:
-// addresses, protocols and ports only. It loads no connection tracking and writes no packet mark.
+//	compile.go, namespace_chains.go, guard*.go   build the tables; testdata has them in nft syntax
+//	match.go, lookup.go, sets.go                 the expressions and sets that rules are made of
+//	apply.go, transition.go                      order the transactions of a change
+//	end_connections.go, udp_state.go             end connections that are no longer allowed
+//	check.go, takeover.go, standby.go            verify the rules and keep them across restarts
+//	kernel_*.go                                  probe the kernel and choose fallbacks
+//	masquerade*.go, backends*.go                 tables on the node, around NAT
+//	trace*.go                                    follow one packet through all tables
 //
-// From entries to the kernel: compile.go makes the tables, with namespace_chains.go, seen.go and udp_replies.go for the
-// chains in the namespace and guard.go and guard_pairs.go for the guard; match.go and lookup.go are the rules'
-// vocabulary and sets.go the sets' contents, with deny.go for what is denied and fragments.go for what has no
-// ports. diff.go tells what differs; apply.go, transition.go, encode.go, batch.go and socket.go write it;
-// readback.go reads it; end_connections.go, rights.go and udp_state.go end what lost its right. trace.go
-// follows one packet through all of it. watch.go hears of what others change in the namespace, and check.go
-// compares; takeover.go and readback_spec.go deal with what was done while no daemon ran. readers.go reads the flow
-// logs of many namespaces in turns. The rulesets are written down in testdata, as nft prints them.
+// The nftables model and its netlink encoding, the flow log and the namespace watch are packages under
+// internal/kernel; aliases.go exports their public types.
 package firewall

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/tcptest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -57,7 +58,7 @@ func (w *testWorkload) talk(t testing.TB, port uint16) {
 
 func (w *testWorkload) listen(t testing.TB, to netip.AddrPort) *talker {
 	t.Helper()
-	c, err := w.dial("tcp", to, patience(true))
+	c, err := w.dial("tcp", to, kerneltest.Patience(true))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +80,7 @@ func (w *testWorkload) listen(t testing.TB, to netip.AddrPort) *talker {
 func (k *talker) more(t testing.TB) {
 	t.Helper()
 	had := k.got.Count()
-	until(t, fmt.Sprintf("%s: more comes after %d messages", k.conn.LocalAddr(), had), func() bool { return k.got.Count() >= had+5 })
+	kerneltest.Until(t, fmt.Sprintf("%s: more comes after %d messages", k.conn.LocalAddr(), had), func() bool { return k.got.Count() >= had+5 })
 }
 
 // talkUDP makes the client ask once over UDP, whereupon the server speaks without end.
@@ -108,7 +109,7 @@ func talkUDP(t testing.TB, w, client *testWorkload, at netip.Addr, port uint16) 
 		t.Fatal(err)
 	}
 	k := &talker{}
-	if k.conn, err = client.dial("udp", netip.AddrPortFrom(at, port), patience(true)); err != nil {
+	if k.conn, err = client.dial("udp", netip.AddrPortFrom(at, port), kerneltest.Patience(true)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := k.conn.Write([]byte{1}); err != nil {
@@ -175,7 +176,7 @@ func cutRow(t *testing.T, guarded bool, end string) {
 			if end == "server" && !errors.Is(err, syscall.ECONNRESET) {
 				t.Errorf("the peer of a cut connection: %v; want a reset", err)
 			}
-		case <-time.After(patience(true)):
+		case <-time.After(kerneltest.Patience(true)):
 			t.Errorf("%s is not cut", k.conn.LocalAddr())
 		}
 		k.silent(t, revoked)
@@ -200,7 +201,7 @@ func TestCutHalfOpen(t *testing.T) {
 	}
 	server.talk(t, 80)
 	// The client does not hear the answer to its SYN.
-	testIn(t, client.path, "nft", "table inet mute { chain c { type filter hook input priority -400; tcp flags & (syn|ack) == (syn|ack) drop; }; }")
+	kerneltest.In(t, client.path, "nft", "table inet mute { chain c { type filter hook input priority -400; tcp flags & (syn|ack) == (syn|ack) drop; }; }")
 	for _, v6 := range []bool{false, true} {
 		done := make(chan struct{})
 		go func() { // ends with its timeout
@@ -224,7 +225,7 @@ func TestCutHalfOpen(t *testing.T) {
 		}
 		return n
 	}
-	until(t, "both handshakes are half done", func() bool { return half() == 2 })
+	kerneltest.Until(t, "both handshakes are half done", func() bool { return half() == 2 })
 	server.apply(t, policy.Enforce, both(egress(), ingress()))
 	if n := half(); n != 0 {
 		t.Errorf("%d half-open connections are left", n)

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -32,7 +33,7 @@ func TestCutMany(t *testing.T) {
 	for _, w := range []*testWorkload{server, client} {
 		w.apply(t, policy.Learn, policy.Sides{})
 	}
-	testIn(t, server.path, "sysctl", "-qw", fmt.Sprintf("net.core.somaxconn=%d", n), fmt.Sprintf("net.ipv4.tcp_max_syn_backlog=%d", 2*n))
+	kerneltest.In(t, server.path, "sysctl", "-qw", fmt.Sprintf("net.core.somaxconn=%d", n), fmt.Sprintf("net.ipv4.tcp_max_syn_backlog=%d", 2*n))
 	var l net.Listener
 	if err := netns.Enter(server.path, func() (err error) {
 		if l, err = net.Listen("tcp", ":80"); err != nil {

@@ -21,7 +21,7 @@ func TestEnforceUnderFlood(t *testing.T) {
 	server.apply(t, policy.Learn, policy.Sides{})
 	streams := startStreams(t, client, server)
 	table := server.ns.have.table(&Table{Place: InWorkload, Family: FamilyINet, Name: TableName})
-	set := table.set("served4")
+	set := table.Set("served4")
 	ask := func(protocol identity.Protocol, from, to int) error {
 		var p packing
 		for port := from; port < to; port++ {

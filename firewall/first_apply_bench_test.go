@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -25,7 +26,7 @@ func benchBegin(b *testing.B, ipv6Later bool) {
 	spec.Hear, spec.IPv6Later = true, ipv6Later
 	var compiled, opened, applied, cpu time.Duration
 	for b.Loop() {
-		begin, used := time.Now(), processTime(b)
+		begin, used := time.Now(), kerneltest.ProcessTime(b)
 		want := Compile(spec)
 		compiled += time.Since(begin)
 		ns, err := Open(Config{NetNS: w.path, Node: node.path, Interfaces: []Interface{w.ifc}, Want: want})
@@ -37,7 +38,7 @@ func benchBegin(b *testing.B, ipv6Later bool) {
 			b.Fatal(err)
 		}
 		applied += time.Since(begin)
-		cpu += processTime(b) - used
+		cpu += kerneltest.ProcessTime(b) - used
 		b.StopTimer()
 		if err := ns.Remove(); err != nil {
 			b.Fatal(err)

@@ -5,6 +5,8 @@ import (
 
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
 // Later fragments carry no ports, so what lets one pass is a first one, which was judged by its own.
@@ -59,29 +61,29 @@ func fragmentField(text string, offset, length uint32) field {
 
 // inFragments matches every fragment of IPv4: more follow, or it is not the first. It is met by every
 // frame, see [ruleFamily.known].
-func inFragments() clause {
-	return clause{"@nh,48,16 & 0x3fff != 0x0", []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 2),
+func inFragments() nft.Clause {
+	return nft.Clause{Text: "@nh,48,16 & 0x3fff != 0x0", Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 2),
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 2, Mask: []byte{0x3f, 0xff}, Xor: []byte{0, 0}},
 		unequal(0, 0)}}
 }
 
 // laterFragment matches the fragments after the first, which carry no transport header.
-func (s ruleFamily) laterFragment() clause {
+func (s ruleFamily) laterFragment() nft.Clause {
 	if s.v6 {
-		return clause{"frag frag-off != 0", []expr.Any{
+		return nft.Clause{Text: "frag frag-off != 0", Exprs: []expr.Any{
 			fragmentField("", 2, 2).load(1),
 			&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 2, Mask: []byte{0xff, 0xf8}, Xor: []byte{0, 0}},
 			unequal(0, 0)}}
 	}
-	return clause{"ip frag-off & 8191 != 0", append(s.family("").exprs,
+	return nft.Clause{Text: "ip frag-off & 8191 != 0", Exprs: append(s.family("").Exprs,
 		payload(expr.PayloadBaseNetworkHeader, 6, 2),
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 2, Mask: []byte{0x1f, 0xff}, Xor: []byte{0, 0}},
 		unequal(0, 0))}
 }
 
 // moreFragments matches the fragments of IPv6 before the last.
-func moreFragments() clause {
-	return clause{"frag more-fragments 1", []expr.Any{fragmentField("", 3, 1).load(1),
+func moreFragments() nft.Clause {
+	return nft.Clause{Text: "frag more-fragments 1", Exprs: []expr.Any{fragmentField("", 3, 1).load(1),
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{1}, Xor: []byte{0}}, equal(1)}}
 }
 
@@ -90,17 +92,17 @@ func moreFragments() clause {
 func (g guard) fragmentChains(s ruleFamily) []*Chain {
 	name := "pieces" + s.digit()
 	judge, icmp, first := &Chain{Name: name}, &Chain{Name: name + "_icmp"}, &Chain{Name: name + "_first"}
-	judge.add("", s.laterFragment(), s.packet().in(name), accept())
+	judge.Add("", s.laterFragment(), s.packet().in(name), accept())
 	named := ruleFamily{v6: s.v6, netdev: s.netdev}
 	peer := named.key(named.addr(false))
-	judge.add("", s.laterFragment(), peer.in(spillPrefix+name), accept())
-	judge.add("", s.laterFragment(), goTo("raw"))
+	judge.Add("", s.laterFragment(), peer.in(spillPrefix+name), accept())
+	judge.Add("", s.laterFragment(), goTo("raw"))
 	g.pairRules(s, judge, goTo(first.Name))
 	g.messageRules(s, icmp, goTo(first.Name))
-	first.add("", s.packet().refresh(name, 0), accept())
-	first.add("", peer.refresh(spillPrefix+name, 0), accept())
+	first.Add("", s.packet().refresh(name, 0), accept())
+	first.Add("", peer.refresh(spillPrefix+name, 0), accept())
 	for _, c := range []*Chain{judge, icmp, first} {
-		c.add("", goTo("raw"))
+		c.Add("", goTo("raw"))
 	}
 	return append(g.fallback(s, name, goTo(first.Name)).chains(), judge, icmp, first)
 }

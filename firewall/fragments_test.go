@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -109,7 +110,7 @@ func TestForgedFragments(t *testing.T) {
 			capture := victim.sniffer(t)
 			late := to.fragmentAt(v6, 20, udp, 64, false, later)
 			testFrame(t, attacker.path, "eth0", late)
-			if heard(capture, patience(false), late) {
+			if heard(capture, kerneltest.Patience(false), late) {
 				t.Errorf("%s: a later fragment passes long after the first", familyName(v6))
 			}
 		}
@@ -136,8 +137,8 @@ func TestFragmentsTeachNothing(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			records := testRecords(t, r)
-			c, err := client.dial("udp", netip.AddrPortFrom(server.v6, 53), patience(true))
+			records := kerneltest.Records(t, r)
+			c, err := client.dial("udp", netip.AddrPortFrom(server.v6, 53), kerneltest.Patience(true))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -148,16 +149,16 @@ func TestFragmentsTeachNothing(t *testing.T) {
 				for i := range big {
 					big[i] = byte(rng.Uint32())
 				}
-				if !exchange(c, big, patience(true)) {
+				if !exchange(c, big, kerneltest.Patience(true)) {
 					t.Error("a datagram of 6,000 bytes is not answered")
 				}
 			}
 			if row.mode == policy.Learn {
-				if rec := testNext(t, records); rec.Port != 53 {
+				if rec := kerneltest.Next(t, records); rec.Port != 53 {
 					t.Errorf("told of %+v", rec)
 				}
 			}
-			sets := testIn(t, server.path, "nft", "list", "table", "inet", "bulkhead")
+			sets := kerneltest.In(t, server.path, "nft", "list", "table", "inet", "bulkhead")
 			if n := strings.Count(sets, " . udp . "); n > 4 { // of the policy, seen and served
 				t.Errorf("%d elements of UDP:\n%s", n, sets)
 			}
@@ -205,12 +206,12 @@ func TestErrors(t *testing.T) {
 	eachGuarded(t, []*testWorkload{w}, func(t *testing.T) {
 		w.apply(t, policy.Enforce, sides)
 		for _, v6 := range []bool{false, true} {
-			c, err := peer.dial("udp", netip.AddrPortFrom(w.addr(v6), 5000), patience(true))
+			c, err := peer.dial("udp", netip.AddrPortFrom(w.addr(v6), 5000), kerneltest.Patience(true))
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer c.Close()
-			_ = c.SetDeadline(time.Now().Add(patience(true)))
+			_ = c.SetDeadline(time.Now().Add(kerneltest.Patience(true)))
 			_, err = c.Write([]byte("is anybody there?"))
 			if err == nil {
 				_, err = c.Read(make([]byte, 10))
@@ -258,7 +259,7 @@ func (w *testWorkload) arrives(t *testing.T, expected bool, one, two *testWorklo
 		frames = [][]byte{before, frame}
 	}
 	testFrame(t, w.path, "eth0", frames...)
-	got := heard(captures[0], patience(expected)/2, frame) || heard(captures[1], time.Millisecond, frame)
+	got := heard(captures[0], kerneltest.Patience(expected)/2, frame) || heard(captures[1], time.Millisecond, frame)
 	for _, fd := range captures {
 		unix.Close(fd)
 	}

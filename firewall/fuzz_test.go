@@ -5,6 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
 )
 
@@ -13,23 +14,23 @@ import (
 func FuzzReadBack(f *testing.F) {
 	table := Compile(goldens[2].spec).Tables[0]
 	for _, s := range table.Sets {
-		b := newBatch()
-		b.newSet(table, s, unix.NLM_F_CREATE, 1, "")
-		f.Add([]byte(b.buf[beginSize+headerSize+genSize:]))
+		b := nft.NewBatch()
+		b.NewSet(table, s, unix.NLM_F_CREATE, 1, "")
+		f.Add([]byte(b.Buf[nft.BeginSize+nft.HeaderSize+nft.GenSize:]))
 	}
-	for _, r := range table.chain("out4").Rules {
-		f.Add(r.wire)
+	for _, r := range table.Chain("out4").Rules {
+		f.Add(r.Wire)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		at := data
-		_ = identify(data, nil)
-		_ = readHook(at)
-		_ = readComment(data, udataRuleComment)
-		if s, ok := readSet(at); ok && (s.Key.size() == 0) != (len(s.Key) == 0) {
+		_ = nft.Identify(data, nil)
+		_ = nft.ReadHook(at)
+		_ = nft.ReadComment(data, nft.UdataRuleComment)
+		if s, ok := nft.ReadSet(at); ok && (s.Key.Size() == 0) != (len(s.Key) == 0) {
 			t.Errorf("a key of no bytes: %v", s.Key)
 		}
 		for _, data := range netlink.Attributes(at) {
-			_ = Key{IPv6Addr, InetProto, InetService}.text(Element{Key: string(data), End: string(data)})
+			_ = Key{IPv6Addr, InetProto, InetService}.Text(Element{Key: string(data), End: string(data)})
 		}
 	})
 }
@@ -38,15 +39,15 @@ func FuzzReadBack(f *testing.F) {
 func TestSetReadsBack(t *testing.T) {
 	for _, table := range Compile(goldens[2].spec).Tables {
 		for _, s := range table.Sets {
-			b := newBatch()
-			b.newSet(table, s, unix.NLM_F_CREATE, 1, "")
-			got, ok := readSet(b.buf[beginSize+headerSize+genSize:])
-			if !ok || !got.sameKind(s) || got.Name != s.Name {
+			b := nft.NewBatch()
+			b.NewSet(table, s, unix.NLM_F_CREATE, 1, "")
+			got, ok := nft.ReadSet(b.Buf[nft.BeginSize+nft.HeaderSize+nft.GenSize:])
+			if !ok || !nft.SameKind(got, s) || got.Name != s.Name {
 				t.Errorf("set %s: read back as %+v, ours %v", s.Name, got, ok)
 			}
 		}
 	}
-	if _, ok := readSet(attrs{8, 0, unix.NFTA_SET_FLAGS, 0, 0, 0, 0, 2}); ok {
+	if _, ok := nft.ReadSet(nft.Attrs{8, 0, unix.NFTA_SET_FLAGS, 0, 0, 0, 0, 2}); ok {
 		t.Error("a constant set of somebody else's is taken for ours")
 	}
 }

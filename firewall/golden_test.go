@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -157,7 +158,7 @@ func goldenFile(name string, t *Table) string {
 	switch {
 	case strings.HasSuffix(t.Name, machineSuffix):
 		name += machineSuffix
-	case t.atGuards():
+	case isGuardTable(t):
 		name += "-guard"
 	}
 	return filepath.Join("testdata", name+".nft")
@@ -216,8 +217,8 @@ func TestGoldenInKernel(t *testing.T) {
 	t.Parallel()
 	for _, g := range goldens {
 		t.Run(g.name, func(t *testing.T) {
-			node, inside := testNamespace(t), testNamespace(t)
-			testRun(t, "ip", "-n", filepath.Base(node), "link", "add", "host0", "type", "veth", "peer", "name", "eth0", "netns", filepath.Base(inside))
+			node, inside := kerneltest.Namespace(t), kerneltest.Namespace(t)
+			kerneltest.Run(t, "ip", "-n", filepath.Base(node), "link", "add", "host0", "type", "veth", "peer", "name", "eth0", "netns", filepath.Base(inside))
 			ns := testOpen(t, Config{NetNS: inside, Node: node, Interfaces: g.spec.Interfaces})
 			rs := Compile(g.spec)
 			if _, err := ns.Apply(rs); err != nil {
@@ -228,7 +229,7 @@ func TestGoldenInKernel(t *testing.T) {
 				if table.Place == AtNode {
 					where = node
 				}
-				got := testIn(t, where, "nft", "-s", "list", "table", table.Family.String(), table.Name)
+				got := kerneltest.In(t, where, "nft", "-s", "list", "table", table.Family.String(), table.Name)
 				if diff := cmp.Diff(unordered(table.String()), unordered(got)); diff != "" {
 					t.Errorf("table %s (- ours, + nft):\n%s", table.Name, diff)
 				}

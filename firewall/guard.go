@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/nftables/expr"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/subnet"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -42,8 +43,8 @@ func guardTable(spec Spec, ifc Interface, sets []*Set) *Table {
 	if g.inside {
 		t.Place, t.Name = InWorkload, GuardPrefix+ifc.Name
 	}
-	t.shared = g.chains()
-	t.Chains = slices.Clone(t.shared.list)
+	chains := g.chains()
+	t.Shared, t.Chains = chains, slices.Clone(chains.list)
 	if g.judges() {
 		t.Sets = slices.Clone(sets)
 		for _, s := range families {
@@ -62,8 +63,8 @@ func guardTable(spec Spec, ifc Interface, sets []*Set) *Table {
 	if len(spec.Sources) > 0 {
 		t.Sets = append(t.Sets, families[0].grantedSet(spec), families[1].grantedSet(spec))
 	}
-	t.keepUsedSets()
-	t.sort()
+	keepUsedSets(t)
+	t.Sort()
 	return t
 }
 
@@ -123,7 +124,7 @@ func (g guard) hook(sent bool) *Hook {
 	h := g.ifc.hook(sent)
 	if g.inside {
 		h.Device = g.ifc.Name
-		h.Number = hookIngress + hookEgress - h.Number
+		h.Number = nft.HookIngress + nft.HookEgress - h.Number
 	}
 	return h
 }
@@ -157,7 +158,7 @@ func (g guard) senders(v6 bool) []netip.Addr {
 // senderChain lets only frames through that carry the workload's own addresses, and no VLAN tag.
 func (g guard) senderChain() *Chain {
 	c := &Chain{Name: "sender", Hook: g.hook(true)}
-	add := func(comment string, cl ...clause) { c.Rules = append(c.Rules, newRule(comment, cl...)) }
+	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
 	next := accept()
 	if g.judges() {
 		next = goTo("pair4")
@@ -169,7 +170,7 @@ func (g guard) senderChain() *Chain {
 	}
 	if g.spec.IPv6Later {
 		ipv6 := g.etherType(0x86dd)
-		ipv6.text = cmp.Or(ipv6.text, "ether type ip6")
+		ipv6.Text = cmp.Or(ipv6.Text, "ether type ip6")
 		verdict := drop()
 		if g.spec.foreignAction() == passForeign {
 			verdict = accept()
@@ -194,7 +195,7 @@ func (g guard) senderChain() *Chain {
 }
 
 // unaddressedRules let through what is sent over IPv6 before there is an address.
-func (g guard) unaddressedRules(add func(string, ...clause)) {
+func (g guard) unaddressedRules(add func(string, ...nft.Clause)) {
 	s, nobody := ruleFamily{v6: true, netdev: true}, saddrIs(netip.IPv6Unspecified())
 	for _, a := range g.addrs(true) {
 		add("is the address free?", g.etherType(0x86dd), nobody, s.icmpType(neighbourAsk, neighbourAsk), ndTarget(a), s.toMulticast(), accept())
@@ -205,13 +206,13 @@ func (g guard) unaddressedRules(add func(string, ...clause)) {
 }
 
 // otherMAC matches frames whose sender is not the interface's own MAC.
-func (g guard) otherMAC() clause {
+func (g guard) otherMAC() nft.Clause {
 	mac := []expr.Any{payload(expr.PayloadBaseLLHeader, 6, 6), unequal(g.ifc.MAC...)}
 	if g.inside {
 		// nft knows Ethernet on netdev only by the interface a frame came in by, and here is none.
-		return clause{fmt.Sprintf("@ll,48,48 != %#x", hexNumber(g.ifc.MAC)), mac}
+		return nft.Clause{Text: fmt.Sprintf("@ll,48,48 != %#x", hexNumber(g.ifc.MAC)), Exprs: mac}
 	}
-	return clause{"ether saddr != " + g.ifc.MAC.String(), append(isEthernet(), mac...)}
+	return nft.Clause{Text: "ether saddr != " + g.ifc.MAC.String(), Exprs: append(isEthernet(), mac...)}
 }
 
 func isEthernet() []expr.Any { return []expr.Any{load(expr.MetaKeyIIFTYPE), equal(1, 0)} }
@@ -231,13 +232,13 @@ func hexNumber(number []byte) uint64 {
 
 // etherType matches the frame's own type. That is what stands in the frame, where a VLAN tag cannot
 // be overlooked and a sender inside cannot say one thing and send another.
-func (g guard) etherType(n uint16) clause {
+func (g guard) etherType(n uint16) nft.Clause {
 	typ := []expr.Any{payload(expr.PayloadBaseLLHeader, 12, 2), equal(byte(n>>8), byte(n))}
 	if g.inside {
-		return clause{fmt.Sprintf("@ll,96,16 %#x", n),
-			append(typ, load(expr.MetaKeyPROTOCOL), equal(byte(n>>8), byte(n)))}
+		return nft.Clause{Text: fmt.Sprintf("@ll,96,16 %#x", n),
+			Exprs: append(typ, load(expr.MetaKeyPROTOCOL), equal(byte(n>>8), byte(n)))}
 	}
-	return clause{"", append(isEthernet(), typ...)}
+	return nft.Clause{Text: "", Exprs: append(isEthernet(), typ...)}
 }
 
 // from says in a comment what ownFrame compares by its place.
@@ -250,38 +251,38 @@ func (g guard) from(a netip.Addr) string {
 
 // ownFrame matches frames of a type with the interface's own MAC, which stand side by side and are one load,
 // and with a source address. See etherType for what the type is.
-func (g guard) ownFrame(n uint16, a netip.Addr) clause {
+func (g guard) ownFrame(n uint16, a netip.Addr) nft.Clause {
 	want := append(slices.Clone([]byte(g.ifc.MAC)), byte(n>>8), byte(n))
-	c := clause{fmt.Sprintf("@ll,48,64 %#x", hexNumber(want)), []expr.Any{payload(expr.PayloadBaseLLHeader, 6, 8), equal(want...)}}
+	c := nft.Clause{Text: fmt.Sprintf("@ll,48,64 %#x", hexNumber(want)), Exprs: []expr.Any{payload(expr.PayloadBaseLLHeader, 6, 8), equal(want...)}}
 	from := saddrIs(a)
 	if g.ifc.Detour == ToBridge {
 		// There nft knows Ethernet, and takes the type for a word that need not be said.
-		return clause{"ether saddr " + g.ifc.MAC.String() + " " + from.text, append(c.exprs, from.exprs...)}
+		return nft.Clause{Text: "ether saddr " + g.ifc.MAC.String() + " " + from.Text, Exprs: append(c.Exprs, from.Exprs...)}
 	}
 	if g.inside {
 		// A sender inside can say one type to the kernel and write another.
-		c.exprs = append(c.exprs, load(expr.MetaKeyPROTOCOL), equal(byte(n>>8), byte(n)))
+		c.Exprs = append(c.Exprs, load(expr.MetaKeyPROTOCOL), equal(byte(n>>8), byte(n)))
 	} else {
 		// Without the type in a rule of its own nft does not know that these are addresses, see [ruleFamily.known].
 		s := ruleFamily{v6: a.Is6()}
-		from.text = hexText(s.known().addr(true).text, a.AsSlice())
+		from.Text = hexText(s.known().addr(true).text, a.AsSlice())
 	}
-	return clause{c.text + " " + from.text, append(c.exprs, from.exprs...)}
+	return nft.Clause{Text: c.Text + " " + from.Text, Exprs: append(c.Exprs, from.Exprs...)}
 }
 
 // saddrIs matches one source address; its family was matched before.
-func saddrIs(a netip.Addr) clause {
+func saddrIs(a netip.Addr) nft.Clause {
 	if a.Is4() {
-		return clause{"ip saddr " + a.String(), []expr.Any{payload(expr.PayloadBaseNetworkHeader, 12, 4), equal(a.AsSlice()...)}}
+		return nft.Clause{Text: "ip saddr " + a.String(), Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 12, 4), equal(a.AsSlice()...)}}
 	}
-	return clause{"ip6 saddr " + a.String(), []expr.Any{payload(expr.PayloadBaseNetworkHeader, 8, 16), equal(a.AsSlice()...)}}
+	return nft.Clause{Text: "ip6 saddr " + a.String(), Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 8, 16), equal(a.AsSlice()...)}}
 }
 
 // arpFrom matches ARP for IPv4 on Ethernet (RFC 826) whose sender is the workload.
-func arpFrom(mac net.HardwareAddr, a netip.Addr) clause {
+func arpFrom(mac net.HardwareAddr, a netip.Addr) nft.Clause {
 	at := func(offset, length uint32) expr.Any { return payload(expr.PayloadBaseNetworkHeader, offset, length) }
-	return clause{"arp htype 1 arp ptype ip arp hlen 6 arp plen 4 arp saddr ether " + mac.String() + " arp saddr ip " + a.String(),
-		[]expr.Any{at(0, 2), equal(0, 1), at(2, 2), equal(8, 0), at(4, 1), equal(6), at(5, 1), equal(4),
+	return nft.Clause{Text: "arp htype 1 arp ptype ip arp hlen 6 arp plen 4 arp saddr ether " + mac.String() + " arp saddr ip " + a.String(),
+		Exprs: []expr.Any{at(0, 2), equal(0, 1), at(2, 2), equal(8, 0), at(4, 1), equal(6), at(5, 1), equal(4),
 			at(8, 6), equal(mac...), at(14, 4), equal(a.AsSlice()...)}}
 }
 
@@ -289,10 +290,10 @@ func arpFrom(mac net.HardwareAddr, a netip.Addr) clause {
 // stray segments with resets by itself: that is nobody's doing.
 func rawChain() *Chain {
 	c := &Chain{Name: "raw"}
-	renewalRules(c.add)
-	c.add("group membership", frameFamilies[0].igmp(), notQuery(), accept())
-	c.add("", tcpReset(), count(CounterLate), drop())
-	c.add("", count(CounterRaw), atMost(guardLogs), logTo(PrefixRaw))
-	c.add("", drop())
+	renewalRules(c.Add)
+	c.Add("group membership", frameFamilies[0].igmp(), notQuery(), accept())
+	c.Add("", tcpReset(), count(CounterLate), drop())
+	c.Add("", count(CounterRaw), atMost(guardLogs), logTo(PrefixRaw))
+	c.Add("", drop())
 	return c
 }

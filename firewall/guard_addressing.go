@@ -10,12 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
 // addressingRules let through what a workload sends before it uses an address: ARP probes (RFC 5227) for its
 // own, and DHCP (RFC 2131). A probe for another's address would keep its owner from taking it. IPv6's like
 // stands in senderChain.
-func (g guard) addressingRules(add func(string, ...clause)) {
+func (g guard) addressingRules(add func(string, ...nft.Clause)) {
 	nobody := netip.IPv4Unspecified()
 	for _, a := range g.addrs(false) {
 		add("ARP probe", g.etherType(0x0806), arpFrom(g.ifc.MAC, nobody), arpTarget(a), accept())
@@ -24,18 +25,18 @@ func (g guard) addressingRules(add func(string, ...clause)) {
 }
 
 // arpTarget matches ARP about an address.
-func arpTarget(a netip.Addr) clause {
-	return clause{"arp daddr ip " + a.String(), []expr.Any{payload(expr.PayloadBaseNetworkHeader, 24, 4), equal(a.AsSlice()...)}}
+func arpTarget(a netip.Addr) nft.Clause {
+	return nft.Clause{Text: "arp daddr ip " + a.String(), Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 24, 4), equal(a.AsSlice()...)}}
 }
 
 // renewalRules let a workload keep its address: a client that its server did not answer asks everybody.
-func renewalRules(add func(string, ...clause)) {
+func renewalRules(add func(string, ...nft.Clause)) {
 	add("DHCP", ruleFamily{netdev: true}.family(""), toDHCP(false), accept())
 	add("DHCPv6", ruleFamily{v6: true, netdev: true}.family(""), toDHCP(true), accept())
 }
 
 // toDHCP matches a client's message to all servers on its network.
-func toDHCP(v6 bool) clause {
+func toDHCP(v6 bool) nft.Clause {
 	to, offset, from, server, name := netip.AddrFrom4([4]byte{255, 255, 255, 255}), uint32(16), byte(68), byte(67), "ip"
 	if v6 { // RFC 8415, 7.1
 		to, offset, from, server, name = netip.MustParseAddr("ff02::1:2"), 24, 34, 35, "ip6"
@@ -45,10 +46,10 @@ func toDHCP(v6 bool) clause {
 		high = 2 // 546 and 547
 	}
 	port := func(low byte) int { return int(high)<<8 | int(low) }
-	c := clause{fmt.Sprintf("%s daddr %s udp sport %d udp dport %d", name, to, port(from), port(server)),
-		[]expr.Any{payload(expr.PayloadBaseNetworkHeader, offset, uint32(to.BitLen()/8)), equal(to.AsSlice()...)}}
-	c.exprs = append(c.exprs, l4(identity.UDP, "").exprs...)
-	c.exprs = append(c.exprs, payload(expr.PayloadBaseTransportHeader, 0, 2), equal(high, from),
+	c := nft.Clause{Text: fmt.Sprintf("%s daddr %s udp sport %d udp dport %d", name, to, port(from), port(server)),
+		Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, offset, uint32(to.BitLen()/8)), equal(to.AsSlice()...)}}
+	c.Exprs = append(c.Exprs, l4(identity.UDP, "").Exprs...)
+	c.Exprs = append(c.Exprs, payload(expr.PayloadBaseTransportHeader, 0, 2), equal(high, from),
 		payload(expr.PayloadBaseTransportHeader, 2, 2), equal(high, server))
 	return c
 }
@@ -68,7 +69,7 @@ func overlooked(release string) bool {
 }
 
 // tagRules end frames with a VLAN tag where ownFrame would take them for others.
-func (g guard) tagRules(add func(string, ...clause)) {
+func (g guard) tagRules(add func(string, ...nft.Clause)) {
 	if !overlooksTags() {
 		return
 	}

@@ -1,6 +1,8 @@
 package firewall
 
-import "testing"
+import (
+	"testing"
+)
 
 func TestOverlookedTags(t *testing.T) {
 	for release, want := range map[string]bool{

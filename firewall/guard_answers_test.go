@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -29,33 +30,33 @@ func TestOthers(t *testing.T) {
 	}
 	server.apply(t, policy.Enforce, both(egress(), ingress(every(0)...)))
 	// Nobody lists these ports as exact keys, so that the guard must have remembered the question.
-	stream, err := peer.dial("tcp", netip.AddrPortFrom(server.v4, 80), patience(true))
+	stream, err := peer.dial("tcp", netip.AddrPortFrom(server.v4, 80), kerneltest.Patience(true))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer stream.Close()
 	for _, others := range []int{0, maxInlinePeers - 1, maxInlinePeers, 0} {
 		server.apply(t, policy.Enforce, both(egress(), ingress(every(others)...)))
-		if !exchange(stream, []byte("still there"), patience(true)) {
+		if !exchange(stream, []byte("still there"), kerneltest.Patience(true)) {
 			t.Errorf("with %d others: the connection stopped", others)
 		}
 		for _, v6 := range []bool{false, true} {
 			for _, network := range []string{"tcp", "udp"} {
 				port := map[string]uint16{"tcp": 80, "udp": 5353}[network]
-				if !peer.talks(network, netip.AddrPortFrom(server.addr(v6), port), patience(true)) {
+				if !peer.talks(network, netip.AddrPortFrom(server.addr(v6), port), kerneltest.Patience(true)) {
 					t.Errorf("with %d others: no answer to %s over %s", others, network, familyName(v6))
 				}
 			}
-			if !peer.pings(server.addr(v6), patience(true)) {
+			if !peer.pings(server.addr(v6), kerneltest.Patience(true)) {
 				t.Errorf("with %d others: no answer to a ping over %s", others, familyName(v6))
 			}
 		}
-		if !exact.talks("tcp", netip.AddrPortFrom(server.v4, 80), patience(true)) {
+		if !exact.talks("tcp", netip.AddrPortFrom(server.v4, 80), kerneltest.Patience(true)) {
 			t.Errorf("with %d others: no answer to a peer with an exact key", others)
 		}
 	}
 	server.apply(t, policy.Enforce, both(egress(), ingress(allows(exact)...)))
-	if exchange(stream, []byte("gone"), patience(false)) || peer.talks("udp", netip.AddrPortFrom(server.v4, 5353), patience(false)) {
+	if exchange(stream, []byte("gone"), kerneltest.Patience(false)) || peer.talks("udp", netip.AddrPortFrom(server.v4, 5353), kerneltest.Patience(false)) {
 		t.Error("answered after the right was taken")
 	}
 }

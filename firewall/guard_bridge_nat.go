@@ -8,6 +8,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -43,9 +44,9 @@ func (g guard) machineWithBridgeNAT(t *Table) *Table {
 			if a.Is6() {
 				etherType = unix.ETH_P_IPV6
 			}
-			hairpin.add("from itself", g.ownFrame(etherType, a), accept())
+			hairpin.Add("from itself", g.ownFrame(etherType, a), accept())
 		}
-		t.prepend("input", hairpin.Rules)
+		prepend(t, "input", hairpin.Rules)
 		g.allowMasqueradedReplies(t, "input", "output")
 		g.allowBackendResponses(t)
 	}
@@ -60,19 +61,19 @@ func (g guard) allowBackendResponses(t *Table) {
 		out := chainBuilder{ruleFamily: s, spec: g.spec, dir: policy.Egress}
 		ports := func(response bool) key { return s.key(port(response, "udp"), port(!response, "udp")) }
 		var requests, responses Chain
-		requests.add("", udp(), out.answers("udp").notIn("served"+s.digit()), ports(false).refresh(pending, 0))
+		requests.Add("", udp(), out.answers("udp").notIn("served"+s.digit()), ports(false).refresh(pending, 0))
 		sender := s.pairAt(true, true, "udp")
 		allowed := s.wide(g.spec, policy.Egress, sender)
 		if out.isolates() {
-			allowed = append(allowed, []clause{s.pair(sender).in(out.set(""))})
+			allowed = append(allowed, []nft.Clause{s.pair(sender).in(out.set(""))})
 		}
 		for _, match := range allowed {
-			responses.add("from a backend", slices.Concat([]clause{udp(), ports(true).in(pending)}, match, []clause{accept()})...)
+			responses.Add("from a backend", slices.Concat([]nft.Clause{udp(), ports(true).in(pending)}, match, []nft.Clause{accept()})...)
 		}
-		t.prepend(out.name("_udp"), requests.Rules)
-		t.prepend("input", responses.Rules)
+		prepend(t, out.name("_udp"), requests.Rules)
+		prepend(t, "input", responses.Rules)
 	}
-	t.sort()
+	t.Sort()
 }
 
 // allowMasqueradedReplies lets the workload reply to the bridge's addresses from ports that received a request.
@@ -84,48 +85,48 @@ func (g guard) allowMasqueradedReplies(t *Table, in, out string) {
 	}
 	portKey := func(source bool, proto string) key { return ruleFamily{}.known().key(port(source, proto)) }
 	var requests, replies Chain
-	requests.add("", tcpOpens(), portKey(false, "tcp").addTo(tcpPorts, synTime))
+	requests.Add("", tcpOpens(), portKey(false, "tcp").addTo(tcpPorts, synTime))
 	notDNS := portKey(true, "udp").isNot("53", []byte{0, 53})
-	requests.add("", udp(), notDNS, portKey(false, "udp").refresh(udpPorts, 0))
+	requests.Add("", udp(), notDNS, portKey(false, "udp").refresh(udpPorts, 0))
 	for _, s := range g.ruleFamilies() {
 		first := inFragments()
 		if s.v6 {
 			first = moreFragments()
 		}
 		for _, to := range s.toEach(g.ifc.Gateways) {
-			replies.add("masqueraded", to, tcpLater(), portKey(true, "tcp").in(tcpPorts), portKey(true, "tcp").refresh(tcpPorts, 0), accept())
-			if t.set(s.fragments().Name) != nil {
-				replies.add("masqueraded", to, first, udp(), portKey(true, "udp").in(udpPorts), s.packet().refresh(s.fragments().Name, 0))
+			replies.Add("masqueraded", to, tcpLater(), portKey(true, "tcp").in(tcpPorts), portKey(true, "tcp").refresh(tcpPorts, 0), accept())
+			if t.Set(s.fragments().Name) != nil {
+				replies.Add("masqueraded", to, first, udp(), portKey(true, "udp").in(udpPorts), s.packet().refresh(s.fragments().Name, 0))
 			}
-			replies.add("masqueraded", to, udp(), portKey(true, "udp").in(udpPorts), accept())
-			replies.add("masqueraded", to, sctpLater("meta l4proto sctp @th,96,8 != 0x1"), accept())
+			replies.Add("masqueraded", to, udp(), portKey(true, "udp").in(udpPorts), accept())
+			replies.Add("masqueraded", to, sctpLater("meta l4proto sctp @th,96,8 != 0x1"), accept())
 		}
 	}
-	t.prepend(in, requests.Rules)
-	t.prepend(out, replies.Rules)
-	t.sort()
+	prepend(t, in, requests.Rules)
+	prepend(t, out, replies.Rules)
+	t.Sort()
 }
 
 // bridgedDNSTable logs bridged DNS responses to the workload after their source address was rewritten.
 func (g guard) bridgedDNSTable() *Table {
 	t := &Table{Place: AtNode, Family: FamilyINet, Name: GuardPrefix + g.ifc.Host}
-	to := &Chain{Name: toChain, Hook: &Hook{Number: hookPostrouting, Priority: afterAll}, records: true}
+	to := &Chain{Name: toChain, Hook: &Hook{Number: nft.HookPostrouting, Priority: afterAll}, Records: true}
 	responses := g.answerLogChain()
 	// Routed packets have an input interface, and reach the guard with their final address.
-	notRouted := clause{"iif 0", []expr.Any{load(expr.MetaKeyIIF), equal(0, 0, 0, 0)}}
+	notRouted := nft.Clause{Text: "iif 0", Exprs: []expr.Any{load(expr.MetaKeyIIF), equal(0, 0, 0, 0)}}
 	for _, s := range g.ruleFamilies() {
 		t.Sets = append(t.Sets, s.resolverSet(g.spec))
 		for _, own := range s.toEach(g.ifc.Addrs) {
-			to.add("", fromPort53(), notRouted, own, jumpTo(responses.Name))
+			to.Add("", fromPort53(), notRouted, own, jumpTo(responses.Name))
 		}
 	}
 	t.Chains = []*Chain{responses, to}
-	t.sort()
+	t.Sort()
 	return t
 }
 
 // toEach returns a destination match for each address of this family.
-func (s ruleFamily) toEach(addrs []netip.Addr) (out []clause) {
+func (s ruleFamily) toEach(addrs []netip.Addr) (out []nft.Clause) {
 	for _, a := range addrs {
 		if a.Is6() == s.v6 {
 			out = append(out, s.key(s.addr(false)).is(a.String(), a.AsSlice()))
@@ -135,8 +136,8 @@ func (s ruleFamily) toEach(addrs []netip.Addr) (out []clause) {
 }
 
 // prepend inserts rules at the start of a chain. It replaces the chain, which other tables may share.
-func (t *Table) prepend(chain string, rules []*Rule) {
-	i := slices.Index(t.Chains, t.chain(chain))
+func prepend(t *Table, chain string, rules []*Rule) {
+	i := slices.Index(t.Chains, t.Chain(chain))
 	c := *t.Chains[i]
 	c.Rules = slices.Concat(rules, c.Rules)
 	t.Chains[i] = &c

@@ -3,6 +3,8 @@ package firewall
 import (
 	"fmt"
 	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
 // guardShape is all that the chains of one interface's guard depend on.
@@ -25,7 +27,7 @@ type guardShape struct {
 // talk to whom, and hardly ever differs in these, which cost most of making it.
 type guardChains struct{ list []*Chain }
 
-var guards shared[guardShape, guardChains]
+var guards nft.Interner[guardShape, guardChains]
 
 func (g guard) shape() guardShape {
 	out := guardShape{shape: g.spec.shape(), hears: g.hears(), name: g.ifc.Name, host: g.ifc.Host,
@@ -48,5 +50,5 @@ func (g guard) shape() guardShape {
 
 // chains are all chains of the guard, which nobody writes to.
 func (g guard) chains() *guardChains {
-	return guards.get(g.shape(), func() *guardChains { return &guardChains{sortChains(g.buildChains())} })
+	return guards.Get(g.shape(), func() *guardChains { return &guardChains{nft.SortChains(g.buildChains())} })
 }

@@ -19,7 +19,7 @@ func TestGuardChainsShared(t *testing.T) {
 		return s
 	}
 	first := Compile(spec(func(*Spec) {}))
-	sender := func(rs *Ruleset) *Chain { return rs.Tables[1].chain("sender") }
+	sender := func(rs *Ruleset) *Chain { return rs.Tables[1].Chain("sender") }
 	if again := Compile(spec(func(s *Spec) { s.Sides.Egress.Entries = policy.ListOf(s.Sides.Egress.Entries.Slice()[1:]...) })); sender(again) != sender(first) {
 		t.Error("an entry less made the guard's chains anew")
 	}
@@ -34,7 +34,7 @@ func TestGuardChainsShared(t *testing.T) {
 	} {
 		same := func(a, b *Table) bool {
 			return slices.EqualFunc(a.Chains, b.Chains, func(a, b *Chain) bool {
-				return slices.EqualFunc(a.Rules, b.Rules, (*Rule).same) && reflect.DeepEqual(a.Hook, b.Hook)
+				return slices.EqualFunc(a.Rules, b.Rules, (*Rule).Same) && reflect.DeepEqual(a.Hook, b.Hook)
 			})
 		}
 		other := Compile(spec(change))
@@ -48,9 +48,9 @@ func TestGuardChainsShared(t *testing.T) {
 	for range 3 {
 		runtime.GC()
 	}
-	guards.mu.Lock()
-	defer guards.mu.Unlock()
-	if guards.of[kept].Value() != nil {
+	guards.Mu.Lock()
+	defer guards.Mu.Unlock()
+	if guards.Of[kept].Value() != nil {
 		t.Error("chains that no ruleset holds are kept")
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -73,16 +75,16 @@ func (g guard) spoofChains() []*Chain {
 		return []*Chain{g.foreignChain("spoof")}
 	}
 	c := &Chain{Name: "spoof"}
-	c.add("from an enforcing workload", macKey(6).in("protected_macs"), goTo("forged"))
-	c.add("to an enforcing workload", macKey(0).in("protected_macs"), goTo("forged"))
-	c.add("", g.carries(unix.ETH_P_ARP, "arp"), goTo("spoof_arp"))
-	c.add("", g.carries(unix.ETH_P_IP, "ip"), goTo("spoof4"))
-	c.add("", g.carries(unix.ETH_P_IPV6, "ip6"), goTo("spoof6"))
+	c.Add("from an enforcing workload", macKey(6).in("protected_macs"), goTo("forged"))
+	c.Add("to an enforcing workload", macKey(0).in("protected_macs"), goTo("forged"))
+	c.Add("", g.carries(unix.ETH_P_ARP, "arp"), goTo("spoof_arp"))
+	c.Add("", g.carries(unix.ETH_P_IP, "ip"), goTo("spoof4"))
+	c.Add("", g.carries(unix.ETH_P_IPV6, "ip6"), goTo("spoof6"))
 	if g.inside {
-		c.add("the type cannot be trusted", goTo("forged"))
+		c.Add("the type cannot be trusted", goTo("forged"))
 	} else {
-		c.add("a second tag hides the addresses", g.carries(unix.ETH_P_8021Q, "8021q"), goTo("forged"))
-		c.add("a second tag hides the addresses", g.carries(unix.ETH_P_8021AD, "8021ad"), goTo("forged"))
+		c.Add("a second tag hides the addresses", g.carries(unix.ETH_P_8021Q, "8021q"), goTo("forged"))
+		c.Add("a second tag hides the addresses", g.carries(unix.ETH_P_8021AD, "8021ad"), goTo("forged"))
 		passUnicast(c)
 	}
 	return []*Chain{c, spoofARPChain(), spoof4Chain(), spoof6Chain(), forgedChain("forged"), g.foreignChain("foreign")}
@@ -90,8 +92,8 @@ func (g guard) spoofChains() []*Chain {
 
 func forgedChain(name string) *Chain {
 	c := &Chain{Name: name}
-	c.add("", count(CounterSpoofed), atMost(guardLogs), logTo(PrefixSpoof))
-	c.add("", drop())
+	c.Add("", count(CounterSpoofed), atMost(guardLogs), logTo(PrefixSpoof))
+	c.Add("", drop())
 	return c
 }
 
@@ -99,12 +101,12 @@ func forgedChain(name string) *Chain {
 func (g guard) foreignChain(name string) *Chain {
 	c := &Chain{Name: name}
 	for _, s := range g.ruleFamilies() {
-		c.add("", s.addrPair().in("foreign"+s.digit()), accept())
-		c.add("", s.isFamily(), atMost(guardLogs), logTo(prefixForeign), s.addrPair().addTo("foreign"+s.digit(), 0))
-		c.add("", s.isFamily(), accept())
+		c.Add("", s.addrPair().in("foreign"+s.digit()), accept())
+		c.Add("", s.isFamily(), atMost(guardLogs), logTo(nftnames.PrefixForeign), s.addrPair().addTo("foreign"+s.digit(), 0))
+		c.Add("", s.isFamily(), accept())
 	}
-	c.add("", atMost(guardLogs), logTo(prefixForeign))
-	c.add("", accept())
+	c.Add("", atMost(guardLogs), logTo(nftnames.PrefixForeign))
+	c.Add("", accept())
 	return c
 }
 
@@ -112,18 +114,18 @@ func spoofARPChain() *Chain {
 	c, s := &Chain{Name: "spoof_arp"}, ruleFamily{}.known()
 	sender, target := s.key(rawField("nh", 14, 4)), s.key(rawField("nh", 24, 4))
 	for _, set := range []string{"protected4", "neighbours4"} {
-		c.add("sender", sender.in(set), goTo("forged"))
+		c.Add("sender", sender.in(set), goTo("forged"))
 	}
-	c.add("target", target.in("protected4"), goTo("forged"))
-	c.add("", goTo("foreign"))
+	c.Add("target", target.in("protected4"), goTo("forged"))
+	c.Add("", goTo("foreign"))
 	return c
 }
 
 func spoof4Chain() *Chain {
 	c, s := &Chain{Name: "spoof4"}, frameFamilies[0]
 	s.dropProtected(c)
-	c.add("", s.igmp(), notQuery(), goTo("foreign"))
-	c.add("options can route it elsewhere", s.known().key(rawField("nh", 0, 1)).isNot("0x45", []byte{0x45}), goTo("forged"))
+	c.Add("", s.igmp(), notQuery(), goTo("foreign"))
+	c.Add("options can route it elsewhere", s.known().key(rawField("nh", 0, 1)).isNot("0x45", []byte{0x45}), goTo("forged"))
 	s.dropToNodes(c)
 	passUnicast(c)
 	return c
@@ -132,43 +134,43 @@ func spoof4Chain() *Chain {
 func spoof6Chain() *Chain {
 	c, s := &Chain{Name: "spoof6"}, frameFamilies[1]
 	s.dropProtected(c)
-	c.add("", routingHeader(), goTo("forged"))
+	c.Add("", routingHeader(), goTo("forged"))
 	// A later fragment has no type: its data must not be taken for neighbour discovery.
-	c.add("", s.laterFragment(), toGroupMAC(), goTo("forged"))
+	c.Add("", s.laterFragment(), toGroupMAC(), goTo("forged"))
 	discovery := s.icmpType(neighbourAsk, neighbourAdvert)
-	c.add("", discovery, ndTargetKey().in("protected6"), goTo("forged"))
-	c.add("", discovery, s.key(s.addr(true)).in("neighbours6"), goTo("forged"))
-	c.add("", s.icmpType(neighbourAdvert, neighbourAdvert), ndTargetKey().in("neighbours6"), goTo("forged"))
-	for _, types := range []clause{discovery, s.icmpType(mldReport, mldDone), s.icmpType(mld2Report, mld2Report)} {
-		c.add("", types, goTo("foreign"))
+	c.Add("", discovery, ndTargetKey().in("protected6"), goTo("forged"))
+	c.Add("", discovery, s.key(s.addr(true)).in("neighbours6"), goTo("forged"))
+	c.Add("", s.icmpType(neighbourAdvert, neighbourAdvert), ndTargetKey().in("neighbours6"), goTo("forged"))
+	for _, types := range []nft.Clause{discovery, s.icmpType(mldReport, mldDone), s.icmpType(mld2Report, mld2Report)} {
+		c.Add("", types, goTo("foreign"))
 	}
-	c.add("", s.icmpType(routerSolicit, redirectMessage), goTo("forged"))
+	c.Add("", s.icmpType(routerSolicit, redirectMessage), goTo("forged"))
 	s.dropToNodes(c)
 	passUnicast(c)
 	return c
 }
 
 func (s ruleFamily) dropProtected(c *Chain) {
-	c.add("", s.key(s.addr(true)).in("protected"+s.digit()), goTo("forged"))
-	c.add("", s.key(s.addr(false)).in("protected"+s.digit()), goTo("forged"))
+	c.Add("", s.key(s.addr(true)).in("protected"+s.digit()), goTo("forged"))
+	c.Add("", s.key(s.addr(false)).in("protected"+s.digit()), goTo("forged"))
 }
 
 func (s ruleFamily) dropToNodes(c *Chain) {
 	toNode := s.key(s.addr(false)).in("nodes" + s.digit())
-	c.add("", toNode, tcpLater(), goTo("foreign"))
-	c.add("", toNode, goTo("forged"))
+	c.Add("", toNode, tcpLater(), goTo("foreign"))
+	c.Add("", toNode, goTo("forged"))
 }
 
 // passUnicast ends a chain. Multicast and broadcast frames reach every workload on the link.
 func passUnicast(c *Chain) {
-	c.add("multicast or broadcast", toGroupMAC(), goTo("forged"))
-	c.add("", goTo("foreign"))
+	c.Add("multicast or broadcast", toGroupMAC(), goTo("forged"))
+	c.Add("", goTo("foreign"))
 }
 
 // duplicateAddressRules decide on duplicate address detection for an address that is not the workload's. The
 // kernel probes an address that it forms before the daemon can know it, so nothing is logged. A dropped probe
 // does no harm: without a response the address counts as free.
-func (g guard) duplicateAddressRules(add func(string, ...clause), probe ...clause) {
+func (g guard) duplicateAddressRules(add func(string, ...nft.Clause), probe ...nft.Clause) {
 	if g.spec.foreignAction() == passForeign {
 		add("", append(probe, accept())...)
 		return
@@ -184,7 +186,7 @@ func (g guard) foreignSets() (out []*Set) {
 	}
 	for _, s := range families {
 		out = append(out, &Set{Name: "foreign" + s.digit(), Key: Key{s.addrPart(), s.addrPart()}, Dynamic: true,
-			Size: foreignPairs, Timeout: seenTime, Comment: "source . destination: logged"})
+			Size: foreignPairs, Timeout: nftnames.SeenTime, Comment: "source . destination: logged"})
 	}
 	if action == passForeign {
 		return out
@@ -201,15 +203,15 @@ func (g guard) foreignSets() (out []*Set) {
 			macs.done()
 		}
 	}
-	return append(out, &Set{Name: "protected_macs", Key: Key{etherAddr}, elements: macs.keys(false)})
+	return append(out, &Set{Name: "protected_macs", Key: Key{nft.EtherAddr}, Members: macs.keys(false)})
 }
 
 // carries matches the protocol of a frame's payload. On the node that is the protocol after one VLAN tag.
-func (g guard) carries(protocol uint16, name string) clause {
-	c := clause{"meta protocol " + name, []expr.Any{load(expr.MetaKeyPROTOCOL), equal(byte(protocol>>8), byte(protocol))}}
+func (g guard) carries(protocol uint16, name string) nft.Clause {
+	c := nft.Clause{Text: "meta protocol " + name, Exprs: []expr.Any{load(expr.MetaKeyPROTOCOL), equal(byte(protocol>>8), byte(protocol))}}
 	if g.inside {
 		typ := g.etherType(protocol)
-		return clause{typ.text + " " + c.text, typ.exprs}
+		return nft.Clause{Text: typ.Text + " " + c.Text, Exprs: typ.Exprs}
 	}
 	return c
 }
@@ -224,7 +226,7 @@ func macKey(offset int) key { return ruleFamily{}.known().key(rawField("ll", off
 
 func ndTargetKey() key { return ruleFamily{}.known().key(rawField("th", 8, 16)) }
 
-func toGroupMAC() clause {
-	return clause{"@ll,0,8 & 0x1 == 0x1", []expr.Any{payload(expr.PayloadBaseLLHeader, 0, 1),
+func toGroupMAC() nft.Clause {
+	return nft.Clause{Text: "@ll,0,8 & 0x1 == 0x1", Exprs: []expr.Any{payload(expr.PayloadBaseLLHeader, 0, 1),
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{1}, Xor: []byte{0}}, equal(1)}}
 }

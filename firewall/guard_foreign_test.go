@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/gopacket"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -67,7 +68,7 @@ func TestForeignFrames(t *testing.T) {
 		{"from the enforcer's MAC", forger{t, sender, learner, enforcer.ifc.MAC, own.v4, own.v6}.udp(53), false, false},
 	}
 	// As a hub, the bridge shows every frame to the learner.
-	testIn(t, node.path, "ip", "link", "set", "br0", "type", "bridge", "ageing_time", "0")
+	kerneltest.In(t, node.path, "ip", "link", "set", "br0", "type", "bridge", "ageing_time", "0")
 	states := []struct {
 		name    string
 		spec    Spec
@@ -100,7 +101,7 @@ func TestForeignFrames(t *testing.T) {
 				for i, row := range rows {
 					if want := state.arrives(i); want || !silent {
 						testFrame(t, sender.path, "eth0", row.frame)
-						if got := heard(capture, patience(want), row.frame); got != want {
+						if got := heard(capture, kerneltest.Patience(want), row.frame); got != want {
 							t.Errorf("%s: arrived %v, want %v", row.name, got, want)
 						}
 					}

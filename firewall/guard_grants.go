@@ -4,6 +4,8 @@ import (
 	"net/netip"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
 // grantedSet holds the source addresses that an operator granted. The destination is part of the key only
@@ -16,7 +18,7 @@ func (s ruleFamily) grantedSet(spec Spec) *Set {
 	var spans []span
 	for _, block := range spec.Sources {
 		if block.Addr().Is6() == s.v6 {
-			spans = append(spans, span{block.Masked().Addr(), lastOf(block)})
+			spans = append(spans, span{block.Masked().Addr(), nft.LastOf(block)})
 		}
 	}
 	var p packing
@@ -25,14 +27,14 @@ func (s ruleFamily) grantedSet(spec Spec) *Set {
 		p.addr(all.Addr())
 		p.done()
 		p.addr(sp.hi)
-		p.addr(lastOf(all))
+		p.addr(nft.LastOf(all))
 		p.done()
 	}
-	return &Set{Name: "granted" + s.digit(), Key: Key{s.addrPart(), s.addrPart()}, Interval: true, elements: p.keys(true)}
+	return &Set{Name: "granted" + s.digit(), Key: Key{s.addrPart(), s.addrPart()}, Interval: true, Members: p.keys(true)}
 }
 
 // grantRules treat packets from granted addresses as the workload's own. They follow the check of the MAC.
-func (g guard) grantRules(add func(string, ...clause), next4 clause) {
+func (g guard) grantRules(add func(string, ...nft.Clause), next4 nft.Clause) {
 	if len(g.spec.Sources) == 0 {
 		return
 	}

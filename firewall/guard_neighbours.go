@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
 // Types of ICMPv6 messages (RFC 4861, RFC 2710, RFC 3810).
@@ -34,7 +35,7 @@ const (
 // addresses and its own MAC, and nothing beside that; it is no router and asks no path.
 func (g guard) neighbourChain() *Chain {
 	c := &Chain{Name: "sent6"}
-	add := func(comment string, cl ...clause) { c.Rules = append(c.Rules, newRule(comment, cl...)) }
+	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
 	s := ruleFamily{v6: true, netdev: true}
 	next := accept()
 	if g.judges() {
@@ -70,37 +71,37 @@ func (g guard) neighbourChain() *Chain {
 
 // nextHeader matches packets whose transport follows the IPv6 header at once. Every frame meets it:
 // nft would print "ip6 nexthdr" only where the family was asked for once more.
-func nextHeader(p identity.Protocol) clause {
-	return clause{fmt.Sprintf("@nh,48,8 %#x", byte(p)), []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 1), equal(byte(p))}}
+func nextHeader(p identity.Protocol) nft.Clause {
+	return nft.Clause{Text: fmt.Sprintf("@nh,48,8 %#x", byte(p)), Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 1), equal(byte(p))}}
 }
 
 // routingHeader matches packets that ask for a path (RFC 8200, 4.4): they reach others than whom they
 // are addressed to.
-func routingHeader() clause {
-	return clause{"exthdr rt exists", []expr.Any{
+func routingHeader() nft.Clause {
+	return nft.Clause{Text: "exthdr rt exists", Exprs: []expr.Any{
 		&expr.Exthdr{DestRegister: 1, Type: unix.IPPROTO_ROUTING, Offset: 0, Len: 1, Flags: unix.NFT_EXTHDR_F_PRESENT, Op: expr.ExthdrOpIpv6},
 		equal(1)}}
 }
 
-func notL4(p identity.Protocol) clause {
-	return clause{"meta l4proto != " + protocolNames[int(p)], []expr.Any{load(expr.MetaKeyL4PROTO), unequal(byte(p))}}
+func notL4(p identity.Protocol) nft.Clause {
+	return nft.Clause{Text: "meta l4proto != " + nft.ProtocolNames[int(p)], Exprs: []expr.Any{load(expr.MetaKeyL4PROTO), unequal(byte(p))}}
 }
 
 // bare matches packets of so many bytes behind the IPv6 header: a message without options has 24, one
 // with a link-layer address 32 (RFC 4861, 4.3, 4.4). What is longer could say two things at once.
-func (s ruleFamily) bare(n uint16) clause {
-	return clause{fmt.Sprintf("ip6 length %d", n),
-		append(s.family("").exprs, payload(expr.PayloadBaseNetworkHeader, 4, 2), equal(byte(n>>8), byte(n)))}
+func (s ruleFamily) bare(n uint16) nft.Clause {
+	return nft.Clause{Text: fmt.Sprintf("ip6 length %d", n),
+		Exprs: append(s.family("").Exprs, payload(expr.PayloadBaseNetworkHeader, 4, 2), equal(byte(n>>8), byte(n)))}
 }
 
 // linkLayer matches a first option of the given type that holds the MAC.
-func linkLayer(option byte, mac net.HardwareAddr) clause {
+func linkLayer(option byte, mac net.HardwareAddr) nft.Clause {
 	// Of eight bytes also where the MAC is none of Ethernet, which is refused when it is applied.
 	want := append(append([]byte{option, 1}, mac...), make([]byte, 6)...)[:8]
-	return clause{fmt.Sprintf("@th,192,64 %#x", binary.BigEndian.Uint64(want)), []expr.Any{payload(expr.PayloadBaseTransportHeader, 24, 8), equal(want...)}}
+	return nft.Clause{Text: fmt.Sprintf("@th,192,64 %#x", binary.BigEndian.Uint64(want)), Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 24, 8), equal(want...)}}
 }
 
 // toMulticast matches packets to a group: what routers and snooping switches listen to.
-func (s ruleFamily) toMulticast() clause {
-	return clause{"ip6 daddr ff00::/8", append(s.family("").exprs, payload(expr.PayloadBaseNetworkHeader, 24, 1), equal(0xff))}
+func (s ruleFamily) toMulticast() nft.Clause {
+	return nft.Clause{Text: "ip6 daddr ff00::/8", Exprs: append(s.family("").Exprs, payload(expr.PayloadBaseNetworkHeader, 24, 1), equal(0xff))}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/google/nftables/expr"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -15,33 +16,33 @@ import (
 func (g guard) pairChain(s ruleFamily) *Chain {
 	c := &Chain{Name: "pair" + s.digit()}
 	if !s.v6 { // sentChain sorts those of IPv6 out
-		c.add("in fragments", inFragments(), goTo("pieces4"))
+		c.Add("in fragments", inFragments(), goTo("pieces4"))
 	}
 	g.pairRules(s, c, accept())
-	g.resetRule(s, c.add)
-	c.add("", goTo("raw"))
+	g.resetRule(s, c.Add)
+	c.Add("", goTo("raw"))
 	return c
 }
 
 // pairRules end a packet that is allowed. ICMP has a chain of its own beside c.
-func (g guard) pairRules(s ruleFamily, c *Chain, end clause) {
+func (g guard) pairRules(s ruleFamily, c *Chain, end nft.Clause) {
 	asks := s.key(s.addr(false), protocolField(), port(false, "th"))
 	answers := func(proto string) key { return s.key(s.addr(false), protocolField(), port(true, proto)) }
 	set := func(d policy.Direction) string { return d.String() + s.digit() }
 	if g.spec.isolates(policy.Egress) {
-		c.add("", asks.in(set(policy.Egress)), end)
+		c.Add("", asks.in(set(policy.Egress)), end)
 	}
-	answer := func(k func(proto string) key, name string, end clause) {
-		c.add("", tcpLater(), k("tcp").in(name), end)
-		c.add("", l4(identity.UDP, ""), k("udp").in(name), end)
-		c.add("", sctpLater("@th,96,8 != 0x1"), k("sctp").in(name), end)
+	answer := func(k func(proto string) key, name string, end nft.Clause) {
+		c.Add("", tcpLater(), k("tcp").in(name), end)
+		c.Add("", l4(identity.UDP, ""), k("udp").in(name), end)
+		c.Add("", sctpLater("@th,96,8 != 0x1"), k("sctp").in(name), end)
 	}
 	if g.spec.isolates(policy.Ingress) {
 		answer(answers, set(policy.Ingress), end)
 	}
 	answer(answers, "served"+s.digit(), end)
-	c.add("", isL4(s.icmp()), goTo(c.Name+"_icmp"))
-	addEach(s.wide(g.spec, policy.Egress, s.pairAt(false, false, "th")), end, c.add)
+	c.Add("", isL4(s.icmp()), goTo(c.Name+"_icmp"))
+	addEach(s.wide(g.spec, policy.Egress, s.pairAt(false, false, "th")), end, c.Add)
 	answer(func(proto string) key { return portKey(port(true, proto)) }, s.servedPorts(), g.fallback(s, c.Name, end).verdict())
 }
 
@@ -49,37 +50,37 @@ func (g guard) pairRules(s ruleFamily, c *Chain, end clause) {
 func (g guard) messageChain(s ruleFamily) *Chain {
 	c := &Chain{Name: "pair" + s.digit() + "_icmp"}
 	for _, t := range s.errorTypes() {
-		c.add("", t, jumpTo("pair"+s.digit()+"_errors"))
+		c.Add("", t, jumpTo("pair"+s.digit()+"_errors"))
 	}
 	g.messageRules(s, c, accept())
-	c.add("", goTo("raw"))
+	c.Add("", goTo("raw"))
 	return c
 }
 
-func (g guard) messageRules(s ruleFamily, c *Chain, end clause) {
+func (g guard) messageRules(s ruleFamily, c *Chain, end nft.Clause) {
 	_, reply := s.echoTypes()
-	c.add("", s.icmpType(reply, reply), s.key(s.addr(false), protocolField(), s.echoID()).in("served"+s.digit()), end)
-	c.add("", s.icmpType(reply, reply), portKey(s.echoID()).in(s.servedPorts()), end)
-	addEach(s.typesICMP(g.spec, policy.Egress, false), end, c.add)
-	addEach(s.wideICMP(g.spec, policy.Egress, false), end, c.add)
+	c.Add("", s.icmpType(reply, reply), s.key(s.addr(false), protocolField(), s.echoID()).in("served"+s.digit()), end)
+	c.Add("", s.icmpType(reply, reply), portKey(s.echoID()).in(s.servedPorts()), end)
+	addEach(s.typesICMP(g.spec, policy.Egress, false), end, c.Add)
+	addEach(s.wideICMP(g.spec, policy.Egress, false), end, c.Add)
 }
 
 // replyAllowedChain sees frames to the workload, and only remembers and tells.
 func (g guard) replyAllowedChain() *Chain {
-	c := &Chain{Name: "served", Hook: g.hook(false), records: true}
+	c := &Chain{Name: "served", Hook: g.hook(false), Records: true}
 	if g.judges() {
 		for _, s := range g.ruleFamilies() {
 			c.Rules = append(c.Rules, g.passOthersRules(s)...)
 		}
 	}
 	if g.hears() {
-		c.Rules = append(c.Rules, newRule("", fromPort53(), jumpTo("answers")))
+		c.Rules = append(c.Rules, nft.NewRule("", fromPort53(), jumpTo("answers")))
 	}
 	if !g.judges() {
 		return c
 	}
 	for _, s := range g.ruleFamilies() {
-		c.Rules = append(c.Rules, newRule("", s.isFamily(), goTo("served"+s.digit())))
+		c.Rules = append(c.Rules, nft.NewRule("", s.isFamily(), goTo("served"+s.digit())))
 	}
 	return c
 }
@@ -92,12 +93,12 @@ func (g guard) replyAllowedChain() *Chain {
 func (g guard) callersChain(s ruleFamily) *Chain {
 	c := g.callerRules(s, accept())
 	if g.onlyHostsAnyPort(s) {
-		c = &Chain{Name: c.Name, records: true, Rules: []*Rule{
-			newRule("", s.key(s.addr(true)).in(policy.Ingress.String()+s.digit()+"_any"), goTo("asked"+s.digit())),
+		c = &Chain{Name: c.Name, Records: true, Rules: []*Rule{
+			nft.NewRule("", s.key(s.addr(true)).in(policy.Ingress.String()+s.digit()+"_any"), goTo("asked"+s.digit())),
 			g.rememberPing(s),
 		}}
 	}
-	c.remembering = g.callerRules(s, goTo("remember"+s.digit()))
+	c.Remembering = g.callerRules(s, goTo("remember"+s.digit()))
 	return c
 }
 
@@ -136,38 +137,38 @@ func (g guard) passOthersRules(s ruleFamily) []*Rule {
 	if !few {
 		return nil
 	}
-	clauses := []clause{s.isFamily()}
+	clauses := []nft.Clause{s.isFamily()}
 	if len(peers) > 0 {
-		clauses[0].text = "" // the address says so
+		clauses[0].Text = "" // the address says so
 	}
 	for _, a := range peers {
 		clauses = append(clauses, s.known().key(s.addr(true)).isNot(a.String(), a.AsSlice()))
 	}
 	clauses = append(clauses, isNotL4(s.icmp()))
 	if g.hears() {
-		clauses = append(clauses, clause{"th sport != 53", []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 2), unequal(0, 53)}})
+		clauses = append(clauses, nft.Clause{Text: "th sport != 53", Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 2), unequal(0, 53)}})
 	}
-	return []*Rule{newRule("nothing to remember", append(clauses, accept())...)}
+	return []*Rule{nft.NewRule("nothing to remember", append(clauses, accept())...)}
 }
 
 // rememberPing sends echo requests to pingedChain.
 func (g guard) rememberPing(s ruleFamily) *Rule {
 	request, _ := s.echoTypes()
-	return newRule("", append(s.undeniedICMP(g.spec, policy.Ingress, true), s.icmpType(request, request), goTo("pinged"+s.digit()))...)
+	return nft.NewRule("", append(s.undeniedICMP(g.spec, policy.Ingress, true), s.icmpType(request, request), goTo("pinged"+s.digit()))...)
 }
 
 // pingedChain records an echo request, so that its reply may leave.
 func (g guard) pingedChain(s ruleFamily) *Chain {
-	c := &Chain{Name: "pinged" + s.digit(), records: true}
+	c := &Chain{Name: "pinged" + s.digit(), Records: true}
 	request, _ := s.echoTypes()
-	c.add("", s.icmpType(request, request), s.key(s.addr(true), protocolField(), s.echoID()).refresh("served"+s.digit(), 0), accept())
-	c.add("", s.icmpType(request, request), portKey(s.echoID()).refresh(s.servedPorts(), 0), accept())
+	c.Add("", s.icmpType(request, request), s.key(s.addr(true), protocolField(), s.echoID()).refresh("served"+s.digit(), 0), accept())
+	c.Add("", s.icmpType(request, request), portKey(s.echoID()).refresh(s.servedPorts(), 0), accept())
 	return c
 }
 
-func (g guard) callerRules(s ruleFamily, exact clause) *Chain {
-	c := &Chain{Name: "served" + s.digit(), records: true}
-	add := c.add
+func (g guard) callerRules(s ruleFamily, exact nft.Clause) *Chain {
+	c := &Chain{Name: "served" + s.digit(), Records: true}
+	add := c.Add
 	asks := s.key(s.addr(true), protocolField(), port(false, "th"))
 	if g.spec.isolates(policy.Ingress) {
 		add("", asks.in(policy.Ingress.String()+s.digit()), exact)
@@ -182,7 +183,7 @@ func (g guard) callerRules(s ruleFamily, exact clause) *Chain {
 		if g.spec.denies(policy.Egress, s.v6)&(deniesPort|deniesNets) == 0 {
 			dgram = isL4(identity.UDP) // no port follows that says so
 		}
-		r := append([]clause{dgram}, s.undenied(g.spec, policy.Egress, s.pairAt(true, true, "udp"))...)
+		r := append([]nft.Clause{dgram}, s.undenied(g.spec, policy.Egress, s.pairAt(true, true, "udp"))...)
 		add("answers of servers", append(r, accept())...)
 	}
 	addEach(s.wide(g.spec, policy.Ingress, s.pairAt(true, false, "th")), goTo("remember"+s.digit()), add)
@@ -191,8 +192,8 @@ func (g guard) callerRules(s ruleFamily, exact clause) *Chain {
 }
 
 func (g guard) rememberChain(s ruleFamily) *Chain {
-	c := &Chain{Name: "remember" + s.digit(), records: true}
-	add := c.add
+	c := &Chain{Name: "remember" + s.digit(), Records: true}
+	add := c.Add
 	key := func(proto string) key { return s.key(s.addr(true), protocolField(), port(false, proto)) }
 	add("", udp(), key("udp").refresh("served"+s.digit(), 0), accept())
 	s.rememberTCP(add, key("tcp"))

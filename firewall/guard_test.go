@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -169,7 +170,7 @@ func silence(t *testing.T, from, to *testWorkload, refused [][]byte) bool {
 	t.Helper()
 	capture := to.sniffer(t)
 	testFrame(t, from.path, "eth0", refused...)
-	if !heard(capture, patience(false), refused...) {
+	if !heard(capture, kerneltest.Patience(false), refused...) {
 		return true
 	}
 	t.Error("a frame arrived that may not")
@@ -180,10 +181,10 @@ func silence(t *testing.T, from, to *testWorkload, refused [][]byte) bool {
 func (w *testWorkload) shape(t testing.TB) {
 	t.Helper()
 	node := filepath.Base(w.node.path)
-	testRun(t, "ip", "-n", node, "link", "add", "shaper", "type", "ifb")
-	testRun(t, "ip", "-n", node, "link", "set", "shaper", "up")
-	testIn(t, w.node.path, "tc", "qdisc", "add", "dev", w.ifc.Host, "ingress")
-	testIn(t, w.node.path, "tc", "filter", "add", "dev", w.ifc.Host, "parent", "ffff:", "protocol", "all", "prio", "1",
+	kerneltest.Run(t, "ip", "-n", node, "link", "add", "shaper", "type", "ifb")
+	kerneltest.Run(t, "ip", "-n", node, "link", "set", "shaper", "up")
+	kerneltest.In(t, w.node.path, "tc", "qdisc", "add", "dev", w.ifc.Host, "ingress")
+	kerneltest.In(t, w.node.path, "tc", "filter", "add", "dev", w.ifc.Host, "parent", "ffff:", "protocol", "all", "prio", "1",
 		"u32", "match", "u32", "0", "0", "action", "mirred", "egress", "redirect", "dev", "shaper")
 	w.ifc.Detour = ToBridge
 	err := netns.Enter(w.node.path, func() error {
@@ -270,7 +271,7 @@ func TestFrames(t *testing.T) {
 					t.Run(fmt.Sprintf("%s/%s/%s", guard.name, mode, row.name), func(t *testing.T) {
 						capture := victim.sniffer(t)
 						testFrame(t, attacker.path, "eth0", row.frame)
-						if got := heard(capture, patience(want), row.frame); got != want {
+						if got := heard(capture, kerneltest.Patience(want), row.frame); got != want {
 							t.Errorf("arrived: %v, want %v", got, want)
 						}
 					})

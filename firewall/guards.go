@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 )
 
@@ -15,7 +16,7 @@ import (
 //
 // Its methods may be called from several goroutines.
 type Guards struct {
-	sock *socket
+	sock *nft.Socket
 
 	mu      sync.Mutex
 	busy    bool // somebody commits what waits
@@ -31,13 +32,13 @@ type Guards struct {
 
 // guardChange is a transaction that waits to be part of the next one.
 type guardChange struct {
-	*batch
+	*nft.Batch
 	done chan error
 }
 
 // NewGuards makes one for the caller's network namespace. Close it after its Namespaces.
 func NewGuards() (*Guards, error) {
-	node, err := openNode(netns.OwnPath)
+	node, err := nft.OpenNode(netns.OwnPath)
 	if err != nil {
 		return nil, err
 	}
@@ -46,14 +47,14 @@ func NewGuards() (*Guards, error) {
 }
 
 func newGuards(node *os.File) (*Guards, error) {
-	s, err := openSocket(node, "the node's namespace")
+	s, err := nft.OpenSocket(node, "the node's namespace")
 	if err != nil {
 		return nil, err
 	}
-	if _, err := s.others(); err != nil {
-		return nil, errors.Join(err, s.close())
+	if _, err := s.ForeignChanges(); err != nil {
+		return nil, errors.Join(err, s.Close())
 	}
-	s.foreign = 0
+	s.Foreign = 0
 	return &Guards{sock: s, inUse: map[string]bool{}}, nil
 }
 
@@ -61,29 +62,29 @@ func newGuards(node *os.File) (*Guards, error) {
 func (g *Guards) Untouched(generation uint32) bool {
 	g.kernel.Lock()
 	defer g.kernel.Unlock()
-	return g.sock.foreign == 0 && g.sock.known == generation
+	return g.sock.Foreign == 0 && g.sock.Known == generation
 }
 
 // Close lets go of the guards. They stay active.
 func (g *Guards) Close() error {
 	g.kernel.Lock()
 	defer g.kernel.Unlock()
-	return g.sock.close()
+	return g.sock.Close()
 }
 
 // others counts what somebody else wrote on the node.
 func (g *Guards) others() (uint32, error) {
 	g.kernel.Lock()
 	defer g.kernel.Unlock()
-	return g.sock.others()
+	return g.sock.ForeignChanges()
 }
 
 // commit carries out a transaction, together with those of others that come at the same time. Who comes first does it
 // for all, once everybody who is about to commit has come.
-func (g *Guards) commit(b *batch) error {
+func (g *Guards) commit(b *nft.Batch) error {
 	mine := &guardChange{b, make(chan error, 1)}
 	g.mu.Lock()
-	for _, c := range b.tables {
+	for _, c := range b.Tables {
 		if c.Op == CreateTable {
 			g.inUse[c.Table.Name] = true
 		} else {
@@ -119,14 +120,14 @@ func (g *Guards) together(all []*guardChange) {
 	g.kernel.Lock()
 	defer g.kernel.Unlock()
 	if len(all) > 1 {
-		b := newBatch()
+		b := nft.NewBatch()
 		for _, c := range all {
-			b.buf = append(b.buf, c.buf[beginSize:]...)
-			b.labels = append(b.labels, c.labels[1:]...)
-			b.writes = b.writes || c.writes
+			b.Buf = append(b.Buf, c.Buf[nft.BeginSize:]...)
+			b.Labels = append(b.Labels, c.Labels[1:]...)
+			b.Writes = b.Writes || c.Writes
 		}
-		err := g.sock.commit(b)
-		if err == nil || errors.Is(err, errAgain) { // if its answer was lost, nobody knows: all read what is there
+		err := g.sock.Commit(b)
+		if err == nil || errors.Is(err, nft.ErrAgain) { // if its answer was lost, nobody knows: all read what is there
 			for _, c := range all {
 				c.done <- err
 			}
@@ -134,7 +135,7 @@ func (g *Guards) together(all []*guardChange) {
 		}
 	}
 	for _, c := range all {
-		c.done <- g.sock.commit(c.batch)
+		c.done <- g.sock.Commit(c.Batch)
 	}
 }
 
@@ -162,10 +163,10 @@ func (g *Guards) Sweep(keep map[string]bool) ([]string, error) {
 	defer g.mu.Unlock()
 	g.kernel.Lock()
 	defer g.kernel.Unlock()
-	list, err := g.sock.orphans(keep)
+	list, err := orphans(g.sock, keep)
 	if err != nil {
 		return nil, err
 	}
 	list = slices.DeleteFunc(list, func(o orphan) bool { return g.inUse[o.table.Name] })
-	return removeOrphans(list, g.sock.commit)
+	return removeOrphans(list, g.sock.Commit)
 }

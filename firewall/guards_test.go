@@ -9,13 +9,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // guards owns the guards of a node's workloads.
 func (n *testNode) guards(t *testing.T) *Guards {
 	t.Helper()
-	file, err := openNode(n.path)
+	file, err := nft.OpenNode(n.path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,8 +61,8 @@ func TestGuards(t *testing.T) {
 		made := &Table{Place: AtNode, Family: FamilyINet, Name: "mine"}
 		var list []*guardChange
 		for _, c := range []Change{{Op: DeleteTable, Table: &Table{Family: FamilyINet, Name: "nowhere"}}, {Op: CreateTable, Table: made}} {
-			b := newBatch()
-			c.encode(b, 0)
+			b := nft.NewBatch()
+			nft.EncodeChange(c, b, 0)
 			list = append(list, &guardChange{b, make(chan error, 1)})
 		}
 		g.together(list)

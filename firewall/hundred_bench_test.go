@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -44,7 +46,7 @@ func BenchmarkHundred(b *testing.B) {
 		for _, ns := range all { // as if a Meter read them
 			ns.connectedPeers.known, ns.connectedPeers.read = true, time.Now()
 		}
-		begin := processTime(b)
+		begin := kerneltest.ProcessTime(b)
 		errs := make([]error, len(all))
 		var each sync.WaitGroup
 		for k, ns := range all {
@@ -54,7 +56,7 @@ func BenchmarkHundred(b *testing.B) {
 			})
 		}
 		each.Wait()
-		ours[i%2] += processTime(b) - begin
+		ours[i%2] += kerneltest.ProcessTime(b) - begin
 		if err := errors.Join(errs...); err != nil {
 			b.Fatal(err)
 		}
@@ -73,7 +75,7 @@ func BenchmarkHundred(b *testing.B) {
 // writeAlone adds entries to the exact sets of ingress or deletes them: a transaction for each namespace, and one for all guards.
 func writeAlone(b *testing.B, all []*Namespace, guards *Guards, op Op, v4, v6 policy.Entry) time.Duration {
 	atNode := all[0].features.batch()
-	inside := make([]*batch, len(all))
+	inside := make([]*nft.Batch, len(all))
 	for i, ns := range all {
 		inside[i] = ns.features.batch()
 		for _, t := range ns.have.Tables {
@@ -84,17 +86,17 @@ func writeAlone(b *testing.B, all []*Namespace, guards *Guards, op Op, v4, v6 po
 			for name, e := range map[string]policy.Entry{"ingress4": v4, "ingress6": v6} {
 				var p packing
 				p.entry(e)
-				Change{Op: op, Table: t, Name: name, Set: t.set(name), Elements: p.keys(false)}.encode(to, 0)
+				nft.EncodeChange(Change{Op: op, Table: t, Name: name, Set: t.Set(name), Elements: p.keys(false)}, to, 0)
 			}
 		}
 	}
-	begin := processTime(b)
-	err := guards.sock.commit(atNode)
+	begin := kerneltest.ProcessTime(b)
+	err := guards.sock.Commit(atNode)
 	for i, ns := range all {
-		err = errors.Join(err, ns.in.commit(inside[i]))
+		err = errors.Join(err, ns.in.Commit(inside[i]))
 	}
 	if err != nil {
 		b.Fatal(err)
 	}
-	return processTime(b) - begin
+	return kerneltest.ProcessTime(b) - begin
 }

@@ -3,6 +3,7 @@ package firewall
 import (
 	"github.com/google/nftables/expr"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -31,11 +32,11 @@ func (g guard) errorChain(s ruleFamily) *Chain {
 	c := &Chain{Name: "pair" + s.digit() + "_errors"}
 	_, daddr, _, _, _ := s.quote()
 	for _, a := range g.addrs(s.v6) {
-		own := clause{hexText(daddr.text, a.AsSlice()), []expr.Any{daddr.load(1), equal(a.AsSlice()...)}}
+		own := nft.Clause{Text: hexText(daddr.text, a.AsSlice()), Exprs: []expr.Any{daddr.load(1), equal(a.AsSlice()...)}}
 		if g.spec.rejects(policy.Ingress) {
-			c.add("refused", s.adminProhibited(), own, accept())
+			c.Add("refused", s.adminProhibited(), own, accept())
 		}
-		c.add("about a packet to "+a.String(), own, goTo("pair"+s.digit()+"_quoted"))
+		c.Add("about a packet to "+a.String(), own, goTo("pair"+s.digit()+"_quoted"))
 	}
 	return c
 }
@@ -45,7 +46,7 @@ func (g guard) quotedChain(s ruleFamily) *Chain {
 	c := &Chain{Name: "pair" + s.digit() + "_quoted"}
 	version, _, protocol, sport, dport := s.quote()
 	if !s.v6 {
-		c.add("options", clause{version.text + " != 0x45", []expr.Any{version.load(1), unequal(0x45)}}, drop())
+		c.Add("options", nft.Clause{Text: version.text + " != 0x45", Exprs: []expr.Any{version.load(1), unequal(0x45)}}, drop())
 	}
 	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
 		at := pairAt{s.addr(false), protocol, dport}
@@ -53,17 +54,17 @@ func (g guard) quotedChain(s ruleFamily) *Chain {
 			at.port = sport
 		}
 		if g.spec.isolates(d) {
-			c.add("", s.pair(at).in(d.String()+s.digit()), accept())
+			c.Add("", s.pair(at).in(d.String()+s.digit()), accept())
 		}
-		addEach(s.wide(g.spec, d, at), accept(), c.add)
+		addEach(s.wide(g.spec, d, at), accept(), c.Add)
 	}
 	return c
 }
 
 // errorTypes are the messages that tell of errors.
-func (s ruleFamily) errorTypes() []clause {
+func (s ruleFamily) errorTypes() []nft.Clause {
 	if s.v6 {
-		return []clause{s.icmpType(1, 4)}
+		return []nft.Clause{s.icmpType(1, 4)}
 	}
-	return []clause{s.icmpType(3, 3), s.icmpType(11, 12)}
+	return []nft.Clause{s.icmpType(3, 3), s.icmpType(11, 12)}
 }

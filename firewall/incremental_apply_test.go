@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -100,8 +101,8 @@ func TestIncrementsAreWhole(t *testing.T) {
 // TestKernelFollowsIncrements does it to the kernel, some thousand times, and looks at what is active.
 func TestKernelFollowsIncrements(t *testing.T) {
 	t.Parallel()
-	node, inside := testNamespace(t), testNamespace(t)
-	testRun(t, "ip", "-n", filepath.Base(node), "link", "add", "host0", "type", "veth", "peer", "name", "eth0", "netns", filepath.Base(inside))
+	node, inside := kerneltest.Namespace(t), kerneltest.Namespace(t)
+	kerneltest.Run(t, "ip", "-n", filepath.Base(node), "link", "add", "host0", "type", "veth", "peer", "name", "eth0", "netns", filepath.Base(inside))
 	rnd := rand.New(rand.NewPCG(18, 6))
 	ns := testOpen(t, Config{NetNS: inside, Node: node, Interfaces: []Interface{shopInterface("host0")}})
 	spec := Spec{Mode: policy.Enforce, Sides: stepsBegin(), Interfaces: []Interface{shopInterface("host0")}}

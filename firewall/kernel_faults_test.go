@@ -9,6 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -24,7 +26,7 @@ func TestFaults(t *testing.T) {
 		both(denyOut(egress(allBlocks()...), churn(3)...), ingress(churn(2)...)),
 	}
 	w.apply(t, policy.Enforce, rows[0])
-	for i, fault := range []error{unix.ENOBUFS, unix.EINTR, unix.EBUSY, errAgain} {
+	for i, fault := range []error{unix.ENOBUFS, unix.EINTR, unix.EBUSY, nft.ErrAgain} {
 		for _, after := range []bool{false, true} {
 			for at, struck := 0, true; struck; at++ {
 				n := 0
@@ -39,9 +41,9 @@ func TestFaults(t *testing.T) {
 					struck = true
 					return fault
 				}
-				w.ns.in.fault, w.ns.at.fault = strike, strike
+				w.ns.in.Fault, w.ns.at.Fault = strike, strike
 				_, err := w.ns.Apply(Compile(w.spec(policy.Enforce, rows[(i+at)%2])))
-				w.ns.in.fault, w.ns.at.fault = nil, nil
+				w.ns.in.Fault, w.ns.at.Fault = nil, nil
 				if err != nil {
 					t.Errorf("%v at step %d, after %v: %v", fault, at, after, err)
 				}
@@ -56,11 +58,11 @@ func TestFaults(t *testing.T) {
 	}
 	// For ever: that is an error, which changes nothing about the next time.
 	w.apply(t, policy.Enforce, rows[1])
-	w.ns.in.fault = func(bool) error { return unix.ENOBUFS }
+	w.ns.in.Fault = func(bool) error { return unix.ENOBUFS }
 	if _, err := w.ns.Apply(Compile(w.spec(policy.Enforce, rows[0]))); !errors.Is(err, unix.ENOBUFS) {
 		t.Errorf("with ENOBUFS for ever: %v", err)
 	}
-	w.ns.in.fault = nil
+	w.ns.in.Fault = nil
 	w.apply(t, policy.Enforce, rows[1])
 	if err := w.ns.Check(); err != nil {
 		t.Error(err)
@@ -80,11 +82,11 @@ func TestContention(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	other, err := openSocket(file, w.path)
+	other, err := nft.OpenSocket(file, w.path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer other.close()
+	defer other.Close()
 	go func() {
 		n := 0
 		defer func() { stopped <- n }()
@@ -95,10 +97,10 @@ func TestContention(t *testing.T) {
 				return
 			default:
 			}
-			b := newBatch()
-			b.newTable(table, 0)
-			Change{Op: DeleteTable, Table: table}.encode(b, 0)
-			_ = other.commit(b)
+			b := nft.NewBatch()
+			b.NewTable(table, 0)
+			nft.EncodeChange(Change{Op: DeleteTable, Table: table}, b, 0)
+			_ = other.Commit(b)
 			time.Sleep(200 * time.Microsecond)
 		}
 	}()
@@ -119,7 +121,7 @@ func TestNobodyFillsOurBuffer(t *testing.T) {
 	node := newTestNode(t)
 	w := node.workload(t)
 	w.apply(t, policy.Enforce, egress())
-	err := testForge(w.path, unix.NETLINK_NETFILTER, w.ns.in.port, 0, unix.NLMSG_ERROR, make([]byte, 20))
+	err := kerneltest.Forge(w.path, unix.NETLINK_NETFILTER, w.ns.in.Port, 0, unix.NLMSG_ERROR, make([]byte, 20))
 	if !errors.Is(err, unix.ECONNREFUSED) {
 		t.Errorf("a message to our socket: %v; want it refused", err)
 	}

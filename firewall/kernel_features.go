@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 	"sync"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
 // ErrUnsupported means that the kernel lacks a feature without which policy cannot be enforced.
@@ -54,7 +56,7 @@ func kernelFeatures() (features, error) {
 }
 
 // volatile reports whether the kernel deletes an owned table when its socket is closed.
-func (f *features) volatile() bool { return f.tableFlags == tableOwner }
+func (f *features) volatile() bool { return f.tableFlags == nft.TableOwner }
 
 // flags returns the flags for tables in one place. Containers cannot reach the node's tables, so those do without
 // an owner if having one would tie their lifetime to the daemon's.
@@ -87,8 +89,8 @@ func (f *features) supports(d Detour) bool {
 }
 
 // batch begins a transaction in the encoding that this kernel supports.
-func (f *features) batch() *batch {
-	b := newBatch()
-	b.compat, b.destroys, b.resizes = f.compat, f.destroys, f.resizes
+func (f *features) batch() *nft.Batch {
+	b := nft.NewBatch()
+	b.Compat, b.Destroys, b.Resizes = f.compat, f.destroys, f.resizes
 	return b
 }

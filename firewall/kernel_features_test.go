@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -14,7 +16,7 @@ import (
 // kernelWithout turns features off until the test ends, and discards the cached probe. The test cannot be parallel.
 func kernelWithout(t *testing.T, names string) {
 	roottest.Need(t)
-	t.Setenv(simulationVariable, names)
+	t.Setenv(nft.SimulationVariable, names)
 	kernel.Lock()
 	defer kernel.Unlock()
 	before := kernel.known
@@ -85,8 +87,8 @@ func TestProbeIsNotFooled(t *testing.T) {
 	node := newTestNode(t)
 	w := node.workload(t)
 	want := w.open(t).features
-	testLoad(t, w.path, "table inet probe1 { }")
-	kernelWithout(t, strings.Join(disabledFeatures(), ","))
+	kerneltest.Load(t, w.path, "table inet probe1 { }")
+	kernelWithout(t, strings.Join(nft.DisabledFeatures(), ","))
 	got := testOpen(t, Config{NetNS: w.path, Node: node.path}).features
 	if got.tableFlags != want.tableFlags || !slices.Equal(got.warnings, want.warnings) {
 		t.Errorf("with a conflicting table: %+v; without: %+v", got, want)
@@ -104,7 +106,7 @@ func TestKernelWithoutTableOwner(t *testing.T) {
 	wantTraffic(t, "without a daemon", w, peer, false)
 	w.open(t)
 	w.apply(t, policy.Enforce, egress())
-	testIn(t, w.path, "nft", "flush", "ruleset")
+	kerneltest.In(t, w.path, "nft", "flush", "ruleset")
 	if err := w.ns.Check(); !errors.As(err, new(*Drift)) {
 		t.Errorf("a flush is not detected: %v", err)
 	}
@@ -121,13 +123,13 @@ func TestKernelWithoutDiag(t *testing.T) {
 	client.serve(t, 80, 53)
 	for _, v6 := range []bool{false, true} {
 		server.apply(t, policy.Learn, policy.Sides{})
-		c, err := client.dial("tcp", netip.AddrPortFrom(server.addr(v6), 80), patience(true))
+		c, err := client.dial("tcp", netip.AddrPortFrom(server.addr(v6), 80), kerneltest.Patience(true))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer c.Close()
 		server.apply(t, policy.Enforce, egress())
-		if !exchange(c, []byte("hello"), patience(true)) {
+		if !exchange(c, []byte("hello"), kerneltest.Patience(true)) {
 			t.Errorf("%s: an allowed connection stalled", familyName(v6))
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/kmod"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -30,25 +31,25 @@ func (w *testWorkload) useHooks(t *testing.T, d Detour) {
 	if err := kmod.LoadBridgeNetfilter(); err != nil {
 		t.Fatal(err)
 	}
-	testIn(t, w.node.path, "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1",
+	kerneltest.In(t, w.node.path, "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1",
 		"net.bridge.bridge-nf-call-iptables=1", "net.bridge.bridge-nf-call-ip6tables=1")
-	testIn(t, w.path, "ip", "-6", "route", "add", "default", "via", "fd77::1")
+	kerneltest.In(t, w.path, "ip", "-6", "route", "add", "default", "via", "fd77::1")
 	w.ifc.Detour, w.ifc.HostIndex = d, hostIndex(t, w.node, w.ifc.Host)
 	if d == ToBridge {
 		w.ifc.Gateways = testGateways
 		return
 	}
-	testIn(t, w.node.path, "sh", "-ec", fmt.Sprintf(`ip link set %[1]s nomaster
+	kerneltest.In(t, w.node.path, "sh", "-ec", fmt.Sprintf(`ip link set %[1]s nomaster
 		ip addr add 10.77.0.1/32 dev %[1]s; ip addr add fd77::1/128 dev %[1]s nodad
 		ip route add %[2]s dev %[1]s; ip route add %[3]s dev %[1]s`, w.ifc.Host, w.v4, w.v6))
-	testIn(t, w.path, "sh", "-ec", `ip route add 10.77.0.2/31 via 10.77.0.1; ip route add 10.77.0.4/30 via 10.77.0.1
+	kerneltest.In(t, w.path, "sh", "-ec", `ip route add 10.77.0.2/31 via 10.77.0.1; ip route add 10.77.0.4/30 via 10.77.0.1
 		ip route add fd77::2/127 via fd77::1; ip route add fd77::4/126 via fd77::1`)
 }
 
 // serviceFor creates Service addresses for a backend, and returns them as a workload that can only be addressed.
 func (n *testNode) serviceFor(t *testing.T, backend *testWorkload, postrouting string) *testWorkload {
 	vip := &testWorkload{v4: netip.MustParseAddr("198.51.100.10"), v6: netip.MustParseAddr("2001:db8::10")}
-	testLoad(t, n.path, fmt.Sprintf(`table inet proxy {
+	kerneltest.Load(t, n.path, fmt.Sprintf(`table inet proxy {
 		chain pre { type nat hook prerouting priority -100; ip daddr %s dnat ip to %s; ip6 daddr %s dnat ip6 to %s; }
 		chain post { type nat hook postrouting priority 100; %s; }
 	}`, vip.v4, backend.v4, vip.v6, backend.v6, postrouting))
@@ -76,7 +77,7 @@ func TestFallbackGuards(t *testing.T) {
 				t.Errorf("trace: %s: %+v", got, traced)
 			}
 			w.stop(t)
-			testIn(t, w.path, "nft", "flush", "ruleset")
+			kerneltest.In(t, w.path, "nft", "flush", "ruleset")
 			wantTraffic(t, "allowed", w, allowed, true)
 			wantTraffic(t, "denied", w, denied, false)
 			wantTraffic(t, "replies", denied, w, true)
@@ -97,7 +98,7 @@ func TestFallbackRepliesToMasqueradedClients(t *testing.T) {
 			server.apply(t, policy.Enforce, egress())
 			for _, v6 := range []bool{false, true} {
 				for _, p := range probes[:2] { // Services have no ICMP
-					if !p.try(client, vip, v6, patience(true)) {
+					if !p.try(client, vip, v6, kerneltest.Patience(true)) {
 						t.Fatalf("%s %s: no reply", familyName(v6), p.name)
 					}
 				}
@@ -105,7 +106,7 @@ func TestFallbackRepliesToMasqueradedClients(t *testing.T) {
 			host := &testWorkload{path: node.path, v4: testGateways[0], v6: testGateways[1]}
 			host.serve(t, 80, 53)
 			server.stop(t)
-			testIn(t, server.path, "nft", "flush", "ruleset")
+			kerneltest.In(t, server.path, "nft", "flush", "ruleset")
 			wantTraffic(t, "requests to the node", server, host, false)
 		})
 	}
@@ -131,7 +132,7 @@ func TestFallbackLearnsNamesThroughService(t *testing.T) {
 				c := l.dialDNS("udp", v6)
 				defer c.Close()
 				got := ask(t, c, "api.example.com", kind)
-				if len(got) != 1 || !l.client.talks("tcp", netip.AddrPortFrom(got[0], 80), patience(true)) {
+				if len(got) != 1 || !l.client.talks("tcp", netip.AddrPortFrom(got[0], 80), kerneltest.Patience(true)) {
 					t.Fatalf("%s: resolved %v and cannot connect", familyName(v6), got)
 				}
 			}

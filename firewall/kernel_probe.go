@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -21,13 +22,13 @@ const scratchName = "scratch namespace"
 type prober struct {
 	features
 	ns     *os.File
-	sock   *socket
+	sock   *nft.Socket
 	tables int   // created so far
 	err    error // the first inconclusive result, which invalidates the whole probe
 }
 
 func probeKernel() (features, error) {
-	if err := checkSimulation(); err != nil {
+	if err := nft.CheckSimulation(); err != nil {
 		return features{}, err
 	}
 	ns, err := netns.Scratch()
@@ -36,12 +37,12 @@ func probeKernel() (features, error) {
 	}
 	defer ns.Close()
 	p := &prober{ns: ns}
-	p.sock, err = openSocket(ns, scratchName)
+	p.sock, err = nft.OpenSocket(ns, scratchName)
 	if errors.Is(err, unix.EPROTONOSUPPORT) {
 		return features{}, unsupported("module nfnetlink (CONFIG_NETFILTER_NETLINK), needed for all rules")
 	}
 	if err == nil {
-		defer p.sock.close()
+		defer p.sock.Close()
 		err = p.run()
 	}
 	if err != nil && !errors.Is(err, ErrUnsupported) {
@@ -84,12 +85,12 @@ func (p *prober) works(err error) bool {
 func (p *prober) load(t *Table, flags uint32, more ...Change) (err error) {
 	p.tables++
 	t.Name = fmt.Sprintf("probe%d", p.tables)
-	for range applyTries {
+	for range nft.ApplyTries {
 		b := p.batch()
 		for _, c := range append(Diff(nil, &Ruleset{Tables: []*Table{t}}), more...) {
-			c.encode(b, flags)
+			nft.EncodeChange(c, b, flags)
 		}
-		if err = p.sock.commit(b); !again(err) {
+		if err = p.sock.Commit(b); !nft.Retry(err) {
 			break
 		}
 	}
@@ -100,11 +101,13 @@ func (p *prober) hasChain(f Family, c *Chain) bool {
 	return p.works(p.load(&Table{Family: f, Chains: []*Chain{c}}, 0))
 }
 
-func (p *prober) hasHook(f Family, h Hook) bool { return p.hasChain(f, &Chain{Name: "hook", Hook: &h}) }
+func (p *prober) hasHook(f Family, h Hook) bool {
+	return p.hasChain(f, &Chain{Name: "hook", Hook: &h})
+}
 
-func (p *prober) hasRule(cl clause, counters ...string) bool {
+func (p *prober) hasRule(cl nft.Clause, counters ...string) bool {
 	c := &Chain{Name: "rule"}
-	c.add("", cl)
+	c.Add("", cl)
 	return p.works(p.load(&Table{Family: FamilyINet, Counters: counters, Chains: []*Chain{c}}, 0))
 }
 
@@ -113,7 +116,7 @@ func (p *prober) warn(feature, consequence string) {
 }
 
 func (p *prober) probeTableFlags() {
-	for _, flags := range []uint32{tableOwner | tablePersist, tableOwner} {
+	for _, flags := range []uint32{nft.TableOwner | nft.TablePersist, nft.TableOwner} {
 		if p.works(p.load(&Table{Family: FamilyINet}, flags)) {
 			p.tableFlags = flags
 			return
@@ -123,12 +126,12 @@ func (p *prober) probeTableFlags() {
 }
 
 func (p *prober) probeHooks() {
-	p.noBridge = !p.hasHook(FamilyBridge, Hook{Number: hookPrerouting})
+	p.noBridge = !p.hasHook(FamilyBridge, Hook{Number: nft.HookPrerouting})
 	var feature string
 	switch {
-	case !p.hasHook(FamilyNetdev, Hook{Number: hookIngress, Device: "lo"}):
+	case !p.hasHook(FamilyNetdev, Hook{Number: nft.HookIngress, Device: "lo"}):
 		feature = "the netdev family (CONFIG_NF_TABLES_NETDEV, CONFIG_NETFILTER_INGRESS)"
-	case !p.hasHook(FamilyNetdev, Hook{Number: hookEgress, Device: "lo"}):
+	case !p.hasHook(FamilyNetdev, Hook{Number: nft.HookEgress, Device: "lo"}):
 		feature = "the egress hook (CONFIG_NETFILTER_EGRESS)"
 	default:
 		return // the few workloads that need the bridge family get their own warning
@@ -151,8 +154,8 @@ func (p *prober) probeSets() {
 	// Older kernels either reject the new size or ignore it.
 	p.resizes = true
 	if p.resizes = p.load(t, 0) == nil; p.resizes {
-		st, err := p.sock.readTable(t)
-		p.resizes = p.works(err) && st != nil && len(st.table.Sets) == 1 && st.table.Sets[0].Size == set.Size
+		st, err := p.sock.ReadTable(t)
+		p.resizes = p.works(err) && st != nil && len(st.Table.Sets) == 1 && st.Table.Sets[0].Size == set.Size
 	}
 }
 
@@ -174,13 +177,13 @@ func (p *prober) probeSockets() {
 		defer d.Close()
 		_, err = d.TCP()
 	}
-	if !p.works(err) || simulatedWithout("diag") {
+	if !p.works(err) || nft.SimulatedWithout("diag") {
 		p.noDiag, p.noCut = true, true
 		p.warn("module inet_diag or tcp_diag (CONFIG_INET_DIAG)", "alerts name no process, and "+stayOpen)
 		return
 	}
 	_, err = d.Destroy([]sockdiag.Socket{{Family: unix.AF_INET}})
-	if p.noCut = errors.Is(err, unix.EOPNOTSUPP) || simulatedWithout("destroy"); p.noCut {
+	if p.noCut = errors.Is(err, unix.EOPNOTSUPP) || nft.SimulatedWithout("destroy"); p.noCut {
 		p.warn("CONFIG_INET_DIAG_DESTROY", stayOpen)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -27,8 +28,8 @@ func (p *prober) missingRequirements() (missing []string) {
 		return present
 	}
 	_, err := netns.CookieFile(p.ns)
-	need(p.works(err) && !simulatedWithout("cookie"), "network namespace cookies (SO_NETNS_COOKIE, Linux 5.14), needed to identify containers")
-	if !need(p.hasHook(FamilyINet, Hook{Number: hookInput}), "module nf_tables (CONFIG_NF_TABLES, CONFIG_NF_TABLES_INET), needed for all rules") {
+	need(p.works(err) && !nft.SimulatedWithout("cookie"), "network namespace cookies (SO_NETNS_COOKIE, Linux 5.14), needed to identify containers")
+	if !need(p.hasHook(FamilyINet, Hook{Number: nft.HookInput}), "module nf_tables (CONFIG_NF_TABLES, CONFIG_NF_TABLES_INET), needed for all rules") {
 		return missing
 	}
 	if need(p.hasSubsystem(unix.NFNL_SUBSYS_ULOG, logConfigMessage), "module nfnetlink_log (CONFIG_NETFILTER_NETLINK_LOG), needed to record connections") {
@@ -50,14 +51,14 @@ const (
 // hasSubsystem binds group or queue 0 of the packet log or the packet queue. Both use the same command.
 func (p *prober) hasSubsystem(subsystem, message uint16) bool {
 	const command, bind = 1, 1
-	body := netlink.AppendAttribute(make([]byte, genSize), command, []byte{bind, 0, 0, 0})
-	p.sock.seq++
-	p.sock.drain()
-	if !p.works(p.sock.send(netlink.AppendMessage(nil, subsystem<<8|message, unix.NLM_F_REQUEST, p.sock.seq, body))) {
+	body := netlink.AppendAttribute(make([]byte, nft.GenSize), command, []byte{bind, 0, 0, 0})
+	p.sock.Seq++
+	p.sock.Drain()
+	if !p.works(p.sock.Send(netlink.AppendMessage(nil, subsystem<<8|message, unix.NLM_F_REQUEST, p.sock.Seq, body))) {
 		return false
 	}
 	var refusal error
-	err := p.sock.receive(func(m netlink.Message) bool {
+	err := p.sock.Receive(func(m netlink.Message) bool {
 		if m.Kind == unix.NLMSG_ERROR {
 			refusal, _ = m.Errno()
 		}

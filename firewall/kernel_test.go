@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -40,37 +41,37 @@ type testWorkload struct {
 }
 
 func newTestNode(t testing.TB) *testNode {
-	n := &testNode{path: testNamespace(t), count: 1}
+	n := &testNode{path: kerneltest.Namespace(t), count: 1}
 	quickIPv6(t, n.path)
 	name := filepath.Base(n.path)
-	testRun(t, "ip", "-n", name, "link", "add", "br0", "type", "bridge", "mcast_snooping", "0")
-	testRun(t, "ip", "-n", name, "addr", "add", "10.77.0.1/24", "dev", "br0")
-	testRun(t, "ip", "-n", name, "addr", "add", "fd77::1/64", "dev", "br0", "nodad")
-	testRun(t, "ip", "-n", name, "link", "set", "br0", "up")
+	kerneltest.Run(t, "ip", "-n", name, "link", "add", "br0", "type", "bridge", "mcast_snooping", "0")
+	kerneltest.Run(t, "ip", "-n", name, "addr", "add", "10.77.0.1/24", "dev", "br0")
+	kerneltest.Run(t, "ip", "-n", name, "addr", "add", "fd77::1/64", "dev", "br0", "nodad")
+	kerneltest.Run(t, "ip", "-n", name, "link", "set", "br0", "up")
 	return n
 }
 
 // quickIPv6 lets addresses be used at once.
 func quickIPv6(t testing.TB, path string) {
-	testIn(t, path, "sysctl", "-qw", "net.ipv6.conf.all.accept_dad=0", "net.ipv6.conf.default.accept_dad=0")
+	kerneltest.In(t, path, "sysctl", "-qw", "net.ipv6.conf.all.accept_dad=0", "net.ipv6.conf.default.accept_dad=0")
 }
 
 func (n *testNode) workload(t testing.TB) *testWorkload {
 	t.Helper()
 	n.count++
 	i := n.count
-	w := &testWorkload{t: t, path: testNamespace(t), node: n,
+	w := &testWorkload{t: t, path: kerneltest.Namespace(t), node: n,
 		v4: netip.AddrFrom4([4]byte{10, 77, 0, byte(i)}),
 		v6: netip.MustParseAddr(fmt.Sprintf("fd77::%x", i))}
 	quickIPv6(t, w.path)
 	host, inside := fmt.Sprintf("host%d", i), filepath.Base(w.path)
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, byte(i)}
-	testRun(t, "ip", "-n", filepath.Base(n.path), "link", "add", host, "type", "veth", "peer", "name", "eth0", "address", mac.String(), "netns", inside)
-	testRun(t, "ip", "-n", filepath.Base(n.path), "link", "set", host, "master", "br0", "up")
-	testRun(t, "ip", "-n", inside, "addr", "add", w.v4.String()+"/24", "dev", "eth0")
-	testRun(t, "ip", "-n", inside, "addr", "add", w.v6.String()+"/64", "dev", "eth0", "nodad")
-	testRun(t, "ip", "-n", inside, "link", "set", "eth0", "up")
-	testRun(t, "ip", "-n", inside, "route", "add", "default", "via", "10.77.0.1")
+	kerneltest.Run(t, "ip", "-n", filepath.Base(n.path), "link", "add", host, "type", "veth", "peer", "name", "eth0", "address", mac.String(), "netns", inside)
+	kerneltest.Run(t, "ip", "-n", filepath.Base(n.path), "link", "set", host, "master", "br0", "up")
+	kerneltest.Run(t, "ip", "-n", inside, "addr", "add", w.v4.String()+"/24", "dev", "eth0")
+	kerneltest.Run(t, "ip", "-n", inside, "addr", "add", w.v6.String()+"/64", "dev", "eth0", "nodad")
+	kerneltest.Run(t, "ip", "-n", inside, "link", "set", "eth0", "up")
+	kerneltest.Run(t, "ip", "-n", inside, "route", "add", "default", "via", "10.77.0.1")
 	w.ifc = Interface{Name: "eth0", Host: host, MAC: mac, Addrs: []netip.Addr{w.v4, w.v6}}
 	return w
 }
@@ -105,13 +106,13 @@ func (w *testWorkload) open(t testing.TB) *Namespace {
 // our sockets until it runs, and the tables belong to them.
 func (w *testWorkload) close(t testing.TB) {
 	t.Helper()
-	ports := map[string]uint32{w.path: w.ns.in.port, w.node.path: w.ns.at.port}
+	ports := map[string]uint32{w.path: w.ns.in.Port, w.node.path: w.ns.at.Port}
 	if err := w.ns.Close(); err != nil {
 		t.Fatal(err)
 	}
 	for path, port := range ports {
 		row := regexp.MustCompile(fmt.Sprintf(` %d +%d `, unix.NETLINK_NETFILTER, port))
-		until(t, "our socket is closed", func() bool {
+		kerneltest.Until(t, "our socket is closed", func() bool {
 			var list []byte
 			err := netns.Enter(path, func() (err error) {
 				list, err = os.ReadFile("/proc/thread-self/net/netlink")
@@ -227,16 +228,7 @@ func echoUDP(c *net.UDPConn) {
 	}
 }
 
-// patience is how long a probe waits for an answer: long where there should be one, since the machine
-// may be busy, short where there should be none.
-func patience(want bool) time.Duration {
-	if want {
-		return 30 * time.Second
-	}
-	return 250 * time.Millisecond
-}
-
-func deadline(want bool) time.Time { return time.Now().Add(patience(want)) }
+func deadline(want bool) time.Time { return time.Now().Add(kerneltest.Patience(want)) }
 
 // dial connects from inside the workload.
 func (w *testWorkload) dial(network string, to netip.AddrPort, patience time.Duration) (net.Conn, error) {

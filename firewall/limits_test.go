@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -21,14 +22,14 @@ func generation(t *testing.T, path string) uint32 {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	s, err := openSocket(file, path)
+	s, err := nft.OpenSocket(file, path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.close()
+	defer s.Close()
 	const genID = 1 // NFTA_GEN_ID
 	var n uint32
-	if found, err := s.get(unix.NFT_MSG_GETGEN, unix.AF_UNSPEC, "generation", nil, func(_ Family, a []byte) { n = be32(find(a, genID)) }); err != nil || !found {
+	if found, err := s.Get(unix.NFT_MSG_GETGEN, unix.AF_UNSPEC, "generation", nil, func(_ Family, a []byte) { n = nft.BE32(nft.Find(a, genID)) }); err != nil || !found {
 		t.Fatalf("generation: found %v, %v", found, err)
 	}
 	return n
@@ -84,13 +85,13 @@ func TestSmallBuffers(t *testing.T) {
 	node := newTestNode(t)
 	w := node.workload(t)
 	shrink := func() {
-		for _, s := range []*socket{w.ns.in, w.ns.at} {
+		for _, s := range []*nft.Socket{w.ns.in, w.ns.at} {
 			for _, opt := range []int{unix.SO_SNDBUFFORCE, unix.SO_RCVBUFFORCE} {
-				if err := unix.SetsockoptInt(s.fd, unix.SOL_SOCKET, opt, 1); err != nil {
+				if err := unix.SetsockoptInt(s.FD, unix.SOL_SOCKET, opt, 1); err != nil {
 					t.Fatal(err)
 				}
 			}
-			s.room = 0
+			s.Room = 0
 		}
 	}
 	for i := range 3 {

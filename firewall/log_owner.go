@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/flowlog"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/nflog"
 )
@@ -16,7 +17,7 @@ func (ns *Namespace) LogTo(r *Reader) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	ns.reader = r
-	r.remembers(cmp.Or(ns.fallback[TableName], TableName))
+	flowlog.UseTable(r, cmp.Or(ns.fallback[TableName], TableName))
 }
 
 // log is who reads the namespace's flow log; nil: nobody.
@@ -41,8 +42,8 @@ func (ns *Namespace) FreeLog() (process string, pid int, err error) {
 	if err != nil {
 		return who.name, who.pid, fmt.Errorf("free the flow log: %w", err)
 	}
-	defer socket.close()
-	return who.name, who.pid, socket.send(nflog.Release(LogGroup))
+	defer socket.Close()
+	return who.name, who.pid, socket.Send(nflog.Release(LogGroup))
 }
 
 // logPort is the port of the socket that reads the flow log; zero: none does. Source: seq_show in

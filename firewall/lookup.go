@@ -6,6 +6,8 @@ import (
 
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
 // field is one part of a key as a rule loads it from a packet.
@@ -78,7 +80,7 @@ type key struct {
 func (s ruleFamily) key(fields ...field) key {
 	var k key
 	if !s.familyKnown {
-		k.exprs = s.family("").exprs
+		k.exprs = s.family("").Exprs
 	}
 	at := 0
 	for i, f := range fields {
@@ -116,41 +118,41 @@ func register(at int) uint32 {
 
 // in matches packets whose key is in the set, notIn the others. A counted element counts what in
 // matches; notIn leaves it alone.
-func (k key) in(set string) clause {
-	return clause{k.text + " @" + set, append(k.exprs[:len(k.exprs):len(k.exprs)],
+func (k key) in(set string) nft.Clause {
+	return nft.Clause{Text: k.text + " @" + set, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)],
 		&expr.Lookup{SourceRegister: 1, SetName: set})}
 }
 
-func (k key) notIn(set string) clause {
-	return clause{k.text + " != @" + set, append(k.exprs[:len(k.exprs):len(k.exprs)],
+func (k key) notIn(set string) nft.Clause {
+	return nft.Clause{Text: k.text + " != @" + set, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)],
 		&expr.Lookup{SourceRegister: 1, SetName: set, Invert: true})}
 }
 
 // addTo puts the key in a dynamic set, or leaves it there as it is; refresh starts its time anew.
 // Both count the packet, and both end the rule where the set is full.
-func (k key) addTo(set string, timeout time.Duration) clause {
+func (k key) addTo(set string, timeout time.Duration) nft.Clause {
 	return k.dynamic("add", unix.NFT_DYNSET_OP_ADD, set, timeout)
 }
 
-func (k key) refresh(set string, timeout time.Duration) clause {
+func (k key) refresh(set string, timeout time.Duration) nft.Clause {
 	return k.dynamic("update", unix.NFT_DYNSET_OP_UPDATE, set, timeout)
 }
 
-func (k key) dynamic(word string, op uint32, set string, timeout time.Duration) clause {
+func (k key) dynamic(word string, op uint32, set string, timeout time.Duration) nft.Clause {
 	text := fmt.Sprintf("%s @%s { %s }", word, set, k.text)
 	if timeout > 0 {
-		text = fmt.Sprintf("%s @%s { %s timeout %s }", word, set, k.text, spanText(timeout))
+		text = fmt.Sprintf("%s @%s { %s timeout %s }", word, set, k.text, nft.SpanText(timeout))
 	}
-	return clause{text, append(k.exprs[:len(k.exprs):len(k.exprs)],
+	return nft.Clause{Text: text, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)],
 		&expr.Dynset{SrcRegKey: 1, SetName: set, Operation: op, Timeout: timeout})}
 }
 
 // isNot matches every other value of a field.
-func (k key) isNot(text string, value []byte) clause {
-	return clause{k.text + " != " + text, append(k.exprs[:len(k.exprs):len(k.exprs)], unequal(value...))}
+func (k key) isNot(text string, value []byte) nft.Clause {
+	return nft.Clause{Text: k.text + " != " + text, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)], unequal(value...))}
 }
 
 // is matches one value of a field, with the family before it.
-func (k key) is(text string, value []byte) clause {
-	return clause{k.text + " " + text, append(k.exprs[:len(k.exprs):len(k.exprs)], equal(value...))}
+func (k key) is(text string, value []byte) nft.Clause {
+	return nft.Clause{Text: k.text + " " + text, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)], equal(value...))}
 }

@@ -9,9 +9,10 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nswatch"
 	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -27,7 +28,7 @@ import (
 // Its methods may be called from several goroutines.
 type Masquerade struct {
 	mu    sync.Mutex
-	sock  *socket
+	sock  *nft.Socket
 	flags uint32
 	table *Table
 	of    map[string]func() masqueradedSets // by workload; made when the table is, or is to be, active
@@ -56,18 +57,18 @@ func NewMasquerade() (*Masquerade, error) {
 }
 
 // openNodeSocket opens a socket in the caller's namespace, and returns the flags for tables there.
-func openNodeSocket() (s *socket, tableFlags uint32, err error) {
-	node, err := openNode(netns.OwnPath)
+func openNodeSocket() (s *nft.Socket, tableFlags uint32, err error) {
+	node, err := nft.OpenNode(netns.OwnPath)
 	if err != nil {
 		return nil, 0, err
 	}
 	defer node.Close()
-	if s, err = openSocket(node, "the node's namespace"); err != nil {
+	if s, err = nft.OpenSocket(node, "the node's namespace"); err != nil {
 		return nil, 0, err
 	}
 	f, err := kernelFeatures()
 	if err != nil {
-		return nil, 0, errors.Join(err, s.close())
+		return nil, 0, errors.Join(err, s.Close())
 	}
 	return s, f.flags(AtNode), nil
 }
@@ -76,7 +77,7 @@ func openNodeSocket() (s *socket, tableFlags uint32, err error) {
 func (m *Masquerade) Join(g *Guards) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.sock.guards, m.sock.port = g, g.sock.port
+	m.sock.CommitThrough(g.sock, g.commit)
 }
 
 // Needed says whether anybody can be masqueraded: somebody translates addresses on the node, or connections are
@@ -85,7 +86,7 @@ func (m *Masquerade) Needed() (bool, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.on {
-		m.on = !m.sock.lost(m.table, m.flags) // Begin restores it
+		m.on = !m.sock.Lost(m.table, m.flags) // Begin restores it
 		return true, nil
 	}
 	if n, err := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_count"); err == nil && strings.TrimSpace(string(n)) != "0" {
@@ -96,14 +97,14 @@ func (m *Masquerade) Needed() (bool, error) {
 			return true, nil
 		}
 	}
-	generation, err := m.sock.generation()
+	generation, err := m.sock.Generation()
 	if err == nil && generation == m.seen {
 		return false, nil
 	}
 	found := false
 	for _, f := range []Family{unix.NFPROTO_IPV4, unix.NFPROTO_IPV6, FamilyINet} { // the guards, of which a node has many, are of others
-		err := m.sock.dump(unix.NFT_MSG_GETCHAIN, f, "chains", nil, func(_ Family, at []byte) {
-			found = found || cstring(find(at, unix.NFTA_CHAIN_TYPE)) == "nat"
+		err := m.sock.Dump(unix.NFT_MSG_GETCHAIN, f, "chains", nil, func(_ Family, at []byte) {
+			found = found || nft.CString(nft.Find(at, unix.NFTA_CHAIN_TYPE)) == "nat"
 		})
 		if found || err != nil {
 			return found, err
@@ -116,13 +117,13 @@ func (m *Masquerade) Needed() (bool, error) {
 // HearRules signals when somebody else than the guards' owner writes to nftables in the caller's namespace, until stop
 // is called. It never waits.
 func HearRules(written chan<- struct{}, own *Guards) (stop func(), err error) {
-	s, err := netlink.Listen("", unix.NETLINK_NETFILTER, watchBuffer)
+	s, err := netlink.Listen("", unix.NETLINK_NETFILTER, nswatch.WatchBuffer)
 	if err != nil {
 		return func() {}, err
 	}
 	err = s.Control(func(fd int) error {
-		return errors.Join(ignorePorts(fd, []uint32{own.sock.port}),
-			unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_ADD_MEMBERSHIP, watchGroupNftables))
+		return errors.Join(nswatch.IgnorePorts(fd, []uint32{own.sock.Port}),
+			unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_ADD_MEMBERSHIP, nswatch.WatchGroupNftables))
 	})
 	if err != nil {
 		return func() {}, errors.Join(err, s.Close())
@@ -153,18 +154,18 @@ func (m *Masquerade) Begin() error {
 	if m.on {
 		return nil
 	}
-	b := newBatch()
-	b.newTable(m.table, m.flags) // there may be none to delete
-	Change{Op: DeleteTable, Table: m.table}.encode(b, m.flags)
+	b := nft.NewBatch()
+	b.NewTable(m.table, m.flags) // there may be none to delete
+	nft.EncodeChange(Change{Op: DeleteTable, Table: m.table}, b, m.flags)
 	for _, c := range Diff(nil, &Ruleset{Tables: []*Table{m.table}}) {
-		c.encode(b, m.flags)
+		nft.EncodeChange(c, b, m.flags)
 	}
 	for _, sets := range m.of {
 		for _, c := range m.changes(nil, sets()) {
-			c.encode(b, m.flags)
+			nft.EncodeChange(c, b, m.flags)
 		}
 	}
-	if err := m.sock.commit(b); err != nil {
+	if err := m.sock.Commit(b); err != nil {
 		return fmt.Errorf("judge who is masqueraded: %w", err)
 	}
 	m.on = true
@@ -205,11 +206,11 @@ func (m *Masquerade) put(id string, sets func() masqueradedSets) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	b := newBatch()
+	b := nft.NewBatch()
 	for _, c := range changes {
-		c.encode(b, m.flags)
+		nft.EncodeChange(c, b, m.flags)
 	}
-	if err := m.sock.commit(b); err != nil {
+	if err := m.sock.Commit(b); err != nil {
 		m.on = false // Begin writes all of it
 		return fmt.Errorf("judge who is masqueraded: %w", err)
 	}
@@ -219,7 +220,7 @@ func (m *Masquerade) put(id string, sets func() masqueradedSets) error {
 func (m *Masquerade) changes(before, now masqueradedSets) []Change {
 	var less, more []Change
 	for _, s := range m.table.Sets {
-		del, add := diffElements(before[s.Name], now[s.Name])
+		del, add := nft.DiffElements(before[s.Name], now[s.Name])
 		if len(del) > 0 {
 			less = append(less, Change{Op: DeleteElements, Table: m.table, Name: s.Name, Set: s, Elements: del})
 		}
@@ -234,7 +235,7 @@ func (m *Masquerade) changes(before, now masqueradedSets) []Change {
 func (m *Masquerade) Close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.sock.close()
+	return m.sock.Close()
 }
 
 // Sets of workloads by how they are judged.
@@ -258,8 +259,8 @@ func masqueraded(spec Spec, self []policy.Entry) masqueradedSets {
 			w := &written{list: side.allowed.list, but: denied}
 			n := policy.Ingress.String() + s.digit()
 			lists = append(s.denied(policy.Ingress, deniesPort|deniesPeer|deniesNets|deniesTypes, &written{list: denied}),
-				&Set{Name: n, Key: s.flowKey(), from: s.from(w, holdsPorts)}, &Set{Name: n + "_any", Key: Key{s.addrPart()}, from: s.from(w, holdsPeers)},
-				&Set{Name: n + "_nets", Key: s.flowKey(), from: s.from(w, holdsBlocks)}, &Set{Name: n + "_icmp", Key: s.icmpKey(), from: s.from(w, holdsTypes)})
+				&Set{Name: n, Key: s.flowKey(), Source: s.from(w, holdsPorts)}, &Set{Name: n + "_any", Key: Key{s.addrPart()}, Source: s.from(w, holdsPeers)},
+				&Set{Name: n + "_nets", Key: s.flowKey(), Source: s.from(w, holdsBlocks)}, &Set{Name: n + "_icmp", Key: s.icmpKey(), Source: s.from(w, holdsTypes)})
 		}
 		for _, ifc := range spec.Interfaces {
 			for _, a := range ifc.Addrs {
@@ -278,7 +279,7 @@ func masqueraded(spec Spec, self []policy.Entry) masqueradedSets {
 				mark(alertSet, spec.Mode != policy.Enforce)
 				for _, set := range lists {
 					for _, e := range set.Elements() {
-						out[set.Name] = append(out[set.Name], set.rekey(own, e))
+						out[set.Name] = append(out[set.Name], rekey(set, own, e))
 					}
 				}
 				out[itselfSet+s.digit()] = append(out[itselfSet+s.digit()], Element{Key: own + own})
@@ -286,28 +287,20 @@ func masqueraded(spec Spec, self []policy.Entry) masqueradedSets {
 		}
 	}
 	for name := range out {
-		sortElements(out[name])
+		nft.SortElements(out[name])
 		out[name] = slices.Compact(out[name])
 	}
 	return out
 }
 
 // rekey puts a workload's address before an element, and the client's, which is first there, last.
-func (s *Set) rekey(own string, e Element) Element {
-	n := s.Key[0].padded()
+func rekey(s *Set, own string, e Element) Element {
+	n := s.Key[0].Padded()
 	turn := func(k string) string {
 		if k == "" {
 			return ""
 		}
 		return own + k[n:] + k[:n]
 	}
-	return Element{turn(e.Key), turn(e.End)}
+	return Element{Key: turn(e.Key), End: turn(e.End)}
 }
-
-// Keys that the library does not know (uapi/linux/netfilter/nf_tables.h).
-const (
-	ctSourceIP  expr.CtKey = 19 // NFT_CT_SRC_IP
-	ctDestIP    expr.CtKey = 20 // NFT_CT_DST_IP
-	ctSourceIP6 expr.CtKey = 21 // NFT_CT_SRC_IP6
-	ctDestIP6   expr.CtKey = 22 // NFT_CT_DST_IP6
-)

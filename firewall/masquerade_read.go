@@ -10,6 +10,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/flowlog"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -26,8 +28,8 @@ func (m *Masquerade) Read(whose func(netip.Addr) string) ([]flow.Record, error) 
 	for _, s := range families {
 		for _, name := range []string{"passed", "refused"} {
 			now := map[string]uint64{}
-			set := m.table.set(name + s.digit())
-			err := m.sock.eachElement(m.table, set, func(key string, packets uint64) {
+			set := m.table.Set(name + s.digit())
+			err := eachElement(m.sock, m.table, set, func(key string, packets uint64) {
 				now[key] = packets
 				before, known := m.last[set.Name][key]
 				if packets > before || !known {
@@ -47,7 +49,7 @@ func (m *Masquerade) Read(whose func(netip.Addr) string) ([]flow.Record, error) 
 }
 
 func (s ruleFamily) masqueradedRecord(key string, refused, known bool, count uint64, whose func(netip.Addr) string) flow.Record {
-	n := s.addrPart().padded()
+	n := s.addrPart().Padded()
 	server, _ := netip.AddrFromSlice([]byte(key[:n]))
 	client, _ := netip.AddrFromSlice([]byte(key[n+8 : n+8+n]))
 	r := flow.Record{Time: time.Now(), Workload: whose(server), Sensor: flow.InNamespace, Event: flow.NewConnection, Direction: policy.Ingress, Verdict: policy.Allow,
@@ -62,24 +64,6 @@ func (s ruleFamily) masqueradedRecord(key string, refused, known bool, count uin
 		r.Event, r.Verdict = flow.Denied, policy.Deny
 	}
 	return r
-}
-
-// eachElement calls f for each element of a set in one of our tables. packets is zero if the set has no counters.
-func (s *socket) eachElement(t *Table, set *Set, f func(key string, packets uint64)) error {
-	s.ignoreInterrupted = true // concurrent transactions change other tables
-	defer func() { s.ignoreInterrupted = false }()
-	return s.dump(unix.NFT_MSG_GETSETELEM, t.Family, "elements of set "+set.Name, func(a *attrs) {
-		a.name(unix.NFTA_SET_ELEM_LIST_TABLE, t.Name)
-		a.name(unix.NFTA_SET_ELEM_LIST_SET, set.Name)
-	}, func(_ Family, at []byte) {
-		for _, e := range netlink.Attributes(find(at, unix.NFTA_SET_ELEM_LIST_ELEMENTS)) {
-			key := find(find(e, unix.NFTA_SET_ELEM_KEY), unix.NFTA_DATA_VALUE)
-			counter, ok := usageExpression(find(e, unix.NFTA_SET_ELEM_EXPR))
-			if len(key) == set.Key.size() && (ok || !set.Counted) {
-				f(string(key), counter.packets)
-			}
-		}
-	})
 }
 
 // Hides says whether a connection that a workload saw from the node was masqueraded: the node passed it on for
@@ -110,14 +94,32 @@ func (m *Masquerade) Hides(r flow.Record) bool {
 		return false
 	}
 	p.port(r.ClientPort)
-	found, err := m.sock.get(unix.NFT_MSG_GETSETELEM, FamilyINet, "set "+portsSet, func(a *attrs) {
-		a.name(unix.NFTA_SET_ELEM_LIST_TABLE, m.table.Name)
-		a.name(unix.NFTA_SET_ELEM_LIST_SET, portsSet+s.digit())
-		a.nest(unix.NFTA_SET_ELEM_LIST_ELEMENTS, func() {
-			a.nest(unix.NFTA_LIST_ELEM, func() {
-				a.nest(unix.NFTA_SET_ELEM_KEY, func() { a.bytes(unix.NFTA_DATA_VALUE, p.buf) })
+	found, err := m.sock.Get(unix.NFT_MSG_GETSETELEM, FamilyINet, "set "+portsSet, func(a *nft.Attrs) {
+		a.Name(unix.NFTA_SET_ELEM_LIST_TABLE, m.table.Name)
+		a.Name(unix.NFTA_SET_ELEM_LIST_SET, portsSet+s.digit())
+		a.Nest(unix.NFTA_SET_ELEM_LIST_ELEMENTS, func() {
+			a.Nest(unix.NFTA_LIST_ELEM, func() {
+				a.Nest(unix.NFTA_SET_ELEM_KEY, func() { a.Bytes(unix.NFTA_DATA_VALUE, p.buf) })
 			})
 		})
 	}, func(Family, []byte) {})
 	return found && err == nil
+}
+
+// eachElement calls f for each element of a set in one of our tables. packets is zero if the set has no counters.
+func eachElement(s *nft.Socket, t *Table, set *Set, f func(key string, packets uint64)) error {
+	s.IgnoreInterrupted = true // concurrent transactions change other tables
+	defer func() { s.IgnoreInterrupted = false }()
+	return s.Dump(unix.NFT_MSG_GETSETELEM, t.Family, "elements of set "+set.Name, func(a *nft.Attrs) {
+		a.Name(unix.NFTA_SET_ELEM_LIST_TABLE, t.Name)
+		a.Name(unix.NFTA_SET_ELEM_LIST_SET, set.Name)
+	}, func(_ Family, at []byte) {
+		for _, e := range netlink.Attributes(nft.Find(at, unix.NFTA_SET_ELEM_LIST_ELEMENTS)) {
+			key := nft.Find(nft.Find(e, unix.NFTA_SET_ELEM_KEY), unix.NFTA_DATA_VALUE)
+			counter, ok := flowlog.ParseExpression(nft.Find(e, unix.NFTA_SET_ELEM_EXPR))
+			if len(key) == set.Key.Size() && (ok || !set.Counted) {
+				f(string(key), counter.Packets)
+			}
+		}
+	})
 }

@@ -2,36 +2,37 @@ package firewall
 
 import (
 	"github.com/google/nftables/expr"
-	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // masqueradeTable is the table without elements.
 func masqueradeTable() *Table {
 	t := &Table{Place: AtNode, Family: FamilyINet, Name: MasqueradeTable}
-	post := &Chain{Name: "postrouting", Hook: &Hook{Number: hookPostrouting, Priority: behindNAT}}
+	post := &Chain{Name: "postrouting", Hook: &Hook{Number: nft.HookPostrouting, Priority: behindNAT}}
 	load := func(k expr.CtKey) expr.Any { return &expr.Ct{Key: k, Register: 1} }
 	const sourceNAT, original = 1 << 4, 0 // IPS_SRC_NAT, IP_CT_DIR_ORIGINAL
 	// In one rule: what is not tracked has neither, and must pass.
-	post.add("", clause{"ct status snat ct direction original", []expr.Any{load(expr.CtKeySTATUS),
+	post.Add("", nft.Clause{Text: "ct status snat ct direction original", Exprs: []expr.Any{load(expr.CtKeySTATUS),
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: native32(sourceNAT), Xor: native32(0)}, unequal(native32(0)...),
 		load(expr.CtKeyDIRECTION), equal(original)}}, goTo("masqueraded"))
 	sent := &Chain{Name: "masqueraded"}
 	for _, s := range families {
 		t.Sets = append(t.Sets, s.masqueradeSets()...)
 		t.Chains = append(t.Chains, s.masqueradeChains()...)
-		sent.add("", s.key(s.addr(false)).in(heldSet+s.digit()), goTo("client"+s.digit()))
+		sent.Add("", s.key(s.addr(false)).in(heldSet+s.digit()), goTo("client"+s.digit()))
 	}
 	t.Chains = append(t.Chains, post, sent)
-	t.sort()
+	t.Sort()
 	return t
 }
 
 // ctStateNew matches the packets of a connection until the first reply.
-func ctStateNew() clause {
+func ctStateNew() nft.Clause {
 	const stateNew = 1 << 3
-	return clause{"ct state new", []expr.Any{&expr.Ct{Key: expr.CtKeySTATE, Register: 1},
+	return nft.Clause{Text: "ct state new", Exprs: []expr.Any{&expr.Ct{Key: expr.CtKeySTATE, Register: 1},
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: native32(stateNew), Xor: native32(0)}, unequal(native32(0)...)}}
 }
 
@@ -54,11 +55,11 @@ func (s ruleFamily) masqueradeSets() []*Set {
 			&Set{Name: n + deny + "_nets", Key: flow, Interval: true}, &Set{Name: n + deny + "_icmp", Key: Key{a, icmp, a}, Interval: true})
 	}
 	for _, name := range []string{"passed", "refused"} {
-		out = append(out, &Set{Name: name + s.digit(), Key: flow, Dynamic: true, Size: DeniedSize, Timeout: seenTime, Counted: true,
+		out = append(out, &Set{Name: name + s.digit(), Key: flow, Dynamic: true, Size: DeniedSize, Timeout: nftnames.SeenTime, Counted: true,
 			Comment: "workload . protocol . port . client"})
 	}
 	return append(out, &Set{Name: portsSet + s.digit(), Key: Key{a, InetProto, InetService, InetService}, Dynamic: true, Size: SeenSize,
-		Timeout: seenTime, Comment: "workload . protocol . port . client's port, as the workload sees it"})
+		Timeout: nftnames.SeenTime, Comment: "workload . protocol . port . client's port, as the workload sees it"})
 }
 
 // portsSet remembers how masqueraded connections look in the workload's namespace.
@@ -66,23 +67,11 @@ const portsSet = "ports"
 
 // client is who sent the first packet, to whom, as it was before any translation.
 func (s ruleFamily) client() field {
-	size, key := 4, ctSourceIP
+	size, key := 4, nft.CtSourceIP
 	if s.v6 {
-		size, key = 16, ctSourceIP6
+		size, key = 16, nft.CtSourceIP6
 	}
 	return field{"ct original " + s.ip() + " saddr", size, func(r uint32) expr.Any { return &expr.Ct{Key: key, Register: r} }}
-}
-
-// marshalClient writes an address of a tracked connection, whose direction the library leaves out.
-func marshalClient(e *expr.Ct) []byte {
-	var a attrs
-	a.name(unix.NFTA_EXPR_NAME, "ct")
-	a.nest(unix.NFTA_EXPR_DATA, func() {
-		a.u32(unix.NFTA_CT_KEY, uint32(e.Key))
-		a.u32(unix.NFTA_CT_DREG, e.Register)
-		a.bytes(unix.NFTA_CT_DIRECTION, []byte{byte(e.Direction)})
-	})
-	return a
 }
 
 func (s ruleFamily) masqueradeChains() []*Chain {
@@ -91,33 +80,33 @@ func (s ruleFamily) masqueradeChains() []*Chain {
 	pair, typed := s.key(own, s.client()), s.key(own, s.typeField(), s.client())
 	passed, refused := goTo("passed"+s.digit()), goTo("refused"+s.digit())
 	c := &Chain{Name: "client" + s.digit()}
-	c.add("", s.key(own).notIn(judgedSet+s.digit()), passed)
-	c.add("", flow.in(n), passed)
+	c.Add("", s.key(own).notIn(judgedSet+s.digit()), passed)
+	c.Add("", flow.in(n), passed)
 	icmp := isL4(s.icmp())
 	for _, deny := range []struct {
 		suffix string
-		then   clause
+		then   nft.Clause
 	}{{denySuffix, refused}, {"", passed}} {
 		if deny.suffix != "" {
-			c.add("", flow.in(n+denySuffix), deny.then)
-			c.add("", pair.in(itselfSet+s.digit()), passed)
+			c.Add("", flow.in(n+denySuffix), deny.then)
+			c.Add("", pair.in(itselfSet+s.digit()), passed)
 		}
-		c.add("", pair.in(n+deny.suffix+"_any"), deny.then)
-		c.add("", flow.in(n+deny.suffix+"_nets"), deny.then)
-		c.add("", icmp, typed.in(n+deny.suffix+"_icmp"), deny.then)
+		c.Add("", pair.in(n+deny.suffix+"_any"), deny.then)
+		c.Add("", flow.in(n+deny.suffix+"_nets"), deny.then)
+		c.Add("", icmp, typed.in(n+deny.suffix+"_icmp"), deny.then)
 	}
-	c.add("", s.key(own).in(openSet+s.digit()), passed)
-	c.add("", refused)
+	c.Add("", s.key(own).in(openSet+s.digit()), passed)
+	c.Add("", refused)
 
 	begins := ctStateNew()
 	seen := s.key(own, protocolField(), port(false, "th"), port(true, "th")).refresh(portsSet+s.digit(), 0)
 	yes, no := &Chain{Name: "passed" + s.digit()}, &Chain{Name: "refused" + s.digit()}
-	yes.add("", begins, seen)
-	yes.add("", begins, flow.refresh(yes.Name, 0))
-	yes.add("", accept())
-	no.add("", flow.refresh(no.Name, 0))
-	no.add("", s.key(own).notIn(alertSet+s.digit()), drop())
-	no.add("", seen)
-	no.add("", accept())
+	yes.Add("", begins, seen)
+	yes.Add("", begins, flow.refresh(yes.Name, 0))
+	yes.Add("", accept())
+	no.Add("", flow.refresh(no.Name, 0))
+	no.Add("", s.key(own).notIn(alertSet+s.digit()), drop())
+	no.Add("", seen)
+	no.Add("", accept())
 	return []*Chain{c, yes, no}
 }

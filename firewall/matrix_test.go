@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -52,9 +53,9 @@ func verdictRow(t *testing.T, client, server *testWorkload, dir policy.Direction
 	for _, v6 := range []bool{false, true} {
 		for _, p := range probes {
 			want := allow || mode != policy.Enforce
-			if got := p.try(client, server, v6, patience(want)); got != want {
+			if got := p.try(client, server, v6, kerneltest.Patience(want)); got != want {
 				t.Errorf("%s %s: answered %v, want %v\n%s", familyName(v6), p.name, got, want,
-					testIn(t, judged.path, "nft", "list", "table", "inet", TableName))
+					kerneltest.In(t, judged.path, "nft", "list", "table", "inet", TableName))
 			}
 		}
 	}
@@ -105,7 +106,7 @@ func TestWideVerdicts(t *testing.T) {
 				server.apply(t, policy.Enforce, row.server)
 				for _, v6 := range []bool{false, true} {
 					for _, p := range probes {
-						if got := p.try(client, server, v6, patience(row.want)); got != row.want {
+						if got := p.try(client, server, v6, kerneltest.Patience(row.want)); got != row.want {
 							t.Errorf("%s %s: answered %v, want %v", familyName(v6), p.name, got, row.want)
 						}
 					}

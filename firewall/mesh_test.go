@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -74,27 +75,27 @@ func TestSidecar(t *testing.T) {
 			}
 			outbound, inbound := sidecarProxy(t, client, 15001), sidecarProxy(t, server, 15006)
 			to := netip.AddrPortFrom(server.v4, 80)
-			if !client.talks("tcp", to, patience(true)) {
+			if !client.talks("tcp", to, kerneltest.Patience(true)) {
 				t.Error("no answer through both sidecars")
 			}
 			if o, i := outbound(), inbound(); o != to.String() || i != to.String() {
 				t.Errorf("the client's sidecar relayed to %q, the server's to %q; want %s", o, i, to)
 			}
-			if !client.talks("udp", netip.AddrPortFrom(server.v4, 53), patience(true)) {
+			if !client.talks("udp", netip.AddrPortFrom(server.v4, 53), kerneltest.Patience(true)) {
 				t.Error("no answer by UDP, which the sidecar leaves alone")
 			}
-			if other.talks("tcp", to, patience(false)) || inbound() != "" {
+			if other.talks("tcp", to, kerneltest.Patience(false)) || inbound() != "" {
 				t.Error("whom policy does not name reaches the sidecar")
 			}
-			if client.talks("tcp", netip.AddrPortFrom(server.v4, 81), patience(false)) || inbound() != "" {
+			if client.talks("tcp", netip.AddrPortFrom(server.v4, 81), kerneltest.Patience(false)) || inbound() != "" {
 				t.Error("a port that policy does not name is reached through the sidecar")
 			}
 			apply(append(allows(server), testEntry(server.v4.String(), 6, 81, 81)), allows(client))
-			if client.talks("tcp", netip.AddrPortFrom(server.v4, 81), patience(false)) || inbound() != "" {
+			if client.talks("tcp", netip.AddrPortFrom(server.v4, 81), kerneltest.Patience(false)) || inbound() != "" {
 				t.Error("a port that the server's end does not name is reached through the sidecars")
 			}
 			apply(nil, allows(client))
-			if client.talks("tcp", to, patience(false)) || inbound() != "" {
+			if client.talks("tcp", to, kerneltest.Patience(false)) || inbound() != "" {
 				t.Error("the client's sidecar reaches what policy denies")
 			}
 			for _, w := range meshed {
@@ -173,7 +174,7 @@ func (w *testWorkload) relay(in net.Conn, to netip.AddrPort) {
 		if err != nil {
 			return err
 		}
-		tv := unix.NsecToTimeval(int64(patience(true)))
+		tv := unix.NsecToTimeval(int64(kerneltest.Patience(true)))
 		_ = unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_SNDTIMEO, &tv)
 		if err := unix.Connect(fd, &unix.SockaddrInet4{Port: int(to.Port()), Addr: to.Addr().As4()}); err != nil {
 			unix.Close(fd)

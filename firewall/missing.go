@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
 // Missing returns the tables that [Open] expected and did not find, as "family name". For a workload that had rules
@@ -25,7 +27,7 @@ func (ns *Namespace) findMissing(expected *Ruleset) (missing []string) {
 // inOtherFamily reports whether a guard on the node exists on other hooks than expected.
 func (ns *Namespace) inOtherFamily(t *Table) bool {
 	return t.Place == AtNode && slices.ContainsFunc(guardFamilies, func(f Family) bool {
-		st, _ := ns.at.readHead(&Table{Family: f, Name: t.Name})
+		st, _ := ns.at.ReadHead(&Table{Family: f, Name: t.Name})
 		return st != nil
 	})
 }
@@ -33,20 +35,20 @@ func (ns *Namespace) inOtherFamily(t *Table) bool {
 // Deleted returns the node's interfaces whose guard may have been deleted by another program, for example by a reload
 // of the host's firewall. That can happen only on kernels where guards have no owner. [Namespace.Sweep] confirms it.
 func (g *Guards) Deleted() (hosts []string, err error) {
-	if f, err := kernelFeatures(); err != nil || f.flags(AtNode)&tableOwner != 0 {
+	if f, err := kernelFeatures(); err != nil || f.flags(AtNode)&nft.TableOwner != 0 {
 		return nil, err
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.kernel.Lock()
 	defer g.kernel.Unlock()
-	writes, err := g.sock.others()
+	writes, err := g.sock.ForeignChanges()
 	if err != nil || writes == g.completeAt {
 		return nil, err
 	}
 	absent := maps.Clone(g.inUse)
-	err = g.sock.dump(unix.NFT_MSG_GETTABLE, 0, "tables", nil, func(_ Family, at []byte) {
-		delete(absent, cstring(find(at, unix.NFTA_TABLE_NAME)))
+	err = g.sock.Dump(unix.NFT_MSG_GETTABLE, 0, "tables", nil, func(_ Family, at []byte) {
+		delete(absent, nft.CString(nft.Find(at, unix.NFTA_TABLE_NAME)))
 	})
 	if err != nil {
 		return nil, err

@@ -15,6 +15,8 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -147,29 +149,29 @@ func carry(have *Ruleset, changes []Change) *Ruleset {
 			t.Counters = slices.DeleteFunc(t.Counters, func(n string) bool { return n == c.Name })
 		case AddSet:
 			s := *c.Set
-			s.elements, s.from = nil, nil
+			s.Members, s.Source = nil, nil
 			t.Sets = append(t.Sets, &s)
 		case DeleteSet:
 			t.Sets = slices.DeleteFunc(t.Sets, func(s *Set) bool { return s.Name == c.Name })
 		case AddElements:
-			s := t.set(c.Name)
-			s.elements = append(s.elements, c.Elements...)
-			sortElements(s.elements)
+			s := t.Set(c.Name)
+			s.Members = append(s.Members, c.Elements...)
+			nft.SortElements(s.Members)
 		case DeleteElements:
-			s := t.set(c.Name)
-			s.elements = slices.DeleteFunc(s.elements, func(e Element) bool { return slices.Contains(c.Elements, e) })
+			s := t.Set(c.Name)
+			s.Members = slices.DeleteFunc(s.Members, func(e Element) bool { return slices.Contains(c.Elements, e) })
 		case AddChain:
 			t.Chains = append(t.Chains, &Chain{Name: c.Name, Hook: c.Chain.Hook})
 		case FlushChain:
-			t.chain(c.Name).Rules = nil
+			t.Chain(c.Name).Rules = nil
 		case AddRules:
-			t.chain(c.Name).Rules = append(t.chain(c.Name).Rules, c.Chain.Rules...)
+			t.Chain(c.Name).Rules = append(t.Chain(c.Name).Rules, c.Chain.Rules...)
 		case DeleteChain:
 			t.Chains = slices.DeleteFunc(t.Chains, func(x *Chain) bool { return x.Name == c.Name })
 		}
 	}
 	for _, t := range out.Tables {
-		t.sort()
+		t.Sort()
 	}
 	return out
 }
@@ -178,7 +180,7 @@ func cloneTable(t *Table) *Table {
 	c := &Table{Place: t.Place, Family: t.Family, Name: t.Name, Counters: slices.Clone(t.Counters)}
 	for _, s := range t.Sets {
 		s := *s
-		s.elements, s.from = slices.Clone(s.Elements()), nil
+		s.Members, s.Source = slices.Clone(s.Elements()), nil
 		c.Sets = append(c.Sets, &s)
 	}
 	for _, ch := range t.Chains {
@@ -302,8 +304,8 @@ func TestSpecEqual(t *testing.T) {
 // TestKernelFollowsDiff does the same with the kernel, and compares what it reads back.
 func TestKernelFollowsDiff(t *testing.T) {
 	t.Parallel()
-	node, inside := testNamespace(t), testNamespace(t)
-	testRun(t, "ip", "-n", filepath.Base(node), "link", "add", "host0", "type", "veth", "peer", "name", "eth0", "netns", filepath.Base(inside))
+	node, inside := kerneltest.Namespace(t), kerneltest.Namespace(t)
+	kerneltest.Run(t, "ip", "-n", filepath.Base(node), "link", "add", "host0", "type", "veth", "peer", "name", "eth0", "netns", filepath.Base(inside))
 	rnd := rand.New(rand.NewPCG(5, 6))
 	ns := testOpen(t, Config{NetNS: inside, Node: node, Interfaces: []Interface{shopInterface("host0")}})
 	for round := range 80 {

@@ -6,6 +6,8 @@ import (
 
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
 // igmpQuery is the type of a membership query (RFC 3376, 4).
@@ -14,7 +16,7 @@ const igmpQuery = 0x11
 // multicastRules accept, without a record, group membership messages and the copy of its own multicast or
 // broadcast that the kernel delivers to a sender. They precede only the rules that record or deny a packet,
 // so known peers do not pay for them. MLD is in alwaysRules.
-func (w chainBuilder) multicastRules(add func(string, ...clause)) {
+func (w chainBuilder) multicastRules(add func(string, ...nft.Clause)) {
 	s := w.ruleFamily
 	s.familyKnown = false
 	switch {
@@ -25,7 +27,7 @@ func (w chainBuilder) multicastRules(add func(string, ...clause)) {
 		add("group membership", s.igmp(), accept())
 	}
 	if !w.out() && !w.spec.machine {
-		notUnicast := clause{"meta pkttype != host", []expr.Any{load(expr.MetaKeyPKTTYPE), unequal(unix.PACKET_HOST)}}
+		notUnicast := nft.Clause{Text: "meta pkttype != host", Exprs: []expr.Any{load(expr.MetaKeyPKTTYPE), unequal(unix.PACKET_HOST)}}
 		add("own copy", notUnicast, s.key(s.addr(true)).in("own"+s.digit()), accept())
 	}
 }
@@ -48,12 +50,12 @@ func (s ruleFamily) addrSet(name string, addrs, except []netip.Addr) *Set {
 			p.done()
 		}
 	}
-	return &Set{Name: name + s.digit(), Key: Key{s.addrPart()}, elements: p.keys(false)}
+	return &Set{Name: name + s.digit(), Key: Key{s.addrPart()}, Members: p.keys(false)}
 }
 
 // igmp matches IGMP messages that are sent to a group and cannot leave the link.
-func (s ruleFamily) igmp() clause {
-	return clause{"ip ttl 1 ip protocol igmp ip daddr 224.0.0.0/4", slices.Concat(s.family("").exprs,
+func (s ruleFamily) igmp() nft.Clause {
+	return nft.Clause{Text: "ip ttl 1 ip protocol igmp ip daddr 224.0.0.0/4", Exprs: slices.Concat(s.family("").Exprs,
 		[]expr.Any{payload(expr.PayloadBaseNetworkHeader, 8, 2), equal(1, unix.IPPROTO_IGMP),
 			payload(expr.PayloadBaseNetworkHeader, 16, 4),
 			&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: []byte{0xf0, 0, 0, 0}, Xor: make([]byte, 4)},
@@ -61,10 +63,10 @@ func (s ruleFamily) igmp() clause {
 }
 
 // notQuery excludes IGMP queries: a bridge forwards all groups to the port of a querier.
-func notQuery() clause {
-	return clause{"igmp type != membership-query", []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 1), unequal(igmpQuery)}}
+func notQuery() nft.Clause {
+	return nft.Clause{Text: "igmp type != membership-query", Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 1), unequal(igmpQuery)}}
 }
 
-func multicastFrame() clause {
-	return clause{"meta pkttype multicast", []expr.Any{load(expr.MetaKeyPKTTYPE), equal(unix.PACKET_MULTICAST)}}
+func multicastFrame() nft.Clause {
+	return nft.Clause{Text: "meta pkttype multicast", Exprs: []expr.Any{load(expr.MetaKeyPKTTYPE), equal(unix.PACKET_MULTICAST)}}
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -45,7 +46,7 @@ func TestMulticast(t *testing.T) {
 		t.Run(fmt.Sprint("redirected=", redirected), func(t *testing.T) {
 			t.Parallel()
 			node := newTestNode(t)
-			testIn(t, node.path, "ip", "link", "set", "br0", "type", "bridge", "mcast_snooping", "1")
+			kerneltest.In(t, node.path, "ip", "link", "set", "br0", "type", "bridge", "mcast_snooping", "1")
 			member, friend, stranger := node.workload(t), node.workload(t), node.workload(t)
 			spec := member.spec(policy.Enforce, both(
 				egress(testEntry("239.6.7.8", identity.UDP, 53, 53), testEntry("ff05::678", identity.UDP, 53, 53)), ingress(allows(friend)...)))
@@ -56,8 +57,8 @@ func TestMulticast(t *testing.T) {
 			for _, address := range []string{"239.6.7.8", "ff05::678"} {
 				group := netip.AddrPortFrom(netip.MustParseAddr(address), 53)
 				own := member.join(t, group)
-				until(t, "the bridge has the membership", func() bool {
-					return strings.Contains(testIn(t, node.path, "bridge", "mdb"), member.ifc.Host+" grp "+address)
+				kerneltest.Until(t, "the bridge has the membership", func() bool {
+					return strings.Contains(kerneltest.In(t, node.path, "bridge", "mdb"), member.ifc.Host+" grp "+address)
 				})
 				for i, sender := range []*net.UDPConn{own, friend.join(t, group), stranger.join(t, group)} {
 					text, want := strconv.Itoa(i), i < 2

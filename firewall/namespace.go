@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 )
 
@@ -39,6 +40,8 @@ type Config struct {
 // Namespace is one workload's rules in the kernel: it holds the namespace and owns the tables.
 // Its methods may be called from several goroutines; one at a time does its work.
 type Namespace struct {
+	guards *Guards // commits the tables on the node; nil if the namespace does so itself
+
 	path string
 	file *os.File
 	stat unix.Stat_t // of file
@@ -47,16 +50,16 @@ type Namespace struct {
 	missing []string // see Missing; constant after Open
 
 	mu             sync.Mutex
-	in             *socket // in the workload's namespace
-	at             *socket // in the node's
+	in             *nft.Socket // in the workload's namespace
+	at             *nft.Socket // in the node's
 	features       features
-	standby        *standby    // nil on kernels that need none
-	batches        [2]*batch   // by place, see [Namespace.transaction]
-	have           *Ruleset    // what is active, as far as we know
-	dirty          bool        // something failed: read before the next change
-	applied        *Ruleset    // what was last asked for, nil before the first Apply
-	verified       [2]verified // by place
-	intactAt       time.Time   // of Open, or of the last check that found no drift
+	standby        *standby      // nil on kernels that need none
+	batches        [2]*nft.Batch // by place, see [Namespace.transaction]
+	have           *Ruleset      // what is active, as far as we know
+	dirty          bool          // something failed: read before the next change
+	applied        *Ruleset      // what was last asked for, nil before the first Apply
+	verified       [2]verified   // by place
+	intactAt       time.Time     // of Open, or of the last check that found no drift
 	closed         bool
 	names          nameState
 	connectedPeers connectedPeers
@@ -95,7 +98,7 @@ func (ns *Namespace) open(cfg Config) (err error) {
 	if node == "" {
 		node, name = netns.OwnPath, "the node's namespace"
 	}
-	if ns.node, err = openNode(node); err != nil {
+	if ns.node, err = nft.OpenNode(node); err != nil {
 		return err
 	}
 	if same, err := netns.Same(ns.file, ns.node); err != nil {
@@ -107,7 +110,7 @@ func (ns *Namespace) open(cfg Config) (err error) {
 		return err
 	}
 	ns.pendingRevocation = !ns.kept || cfg.Left == ""
-	if ns.at, err = openSocket(ns.node, name); err != nil {
+	if ns.at, err = nft.OpenSocket(ns.node, name); err != nil {
 		return err
 	}
 	if ns.features, err = kernelFeatures(); err != nil {
@@ -117,10 +120,11 @@ func (ns *Namespace) open(cfg Config) (err error) {
 		ns.standby = &standby{sock: ns.in, features: &ns.features}
 	}
 	if cfg.Guards != nil {
-		ns.at.guards, ns.at.port = cfg.Guards, cfg.Guards.sock.port
+		ns.at.CommitThrough(cfg.Guards.sock, cfg.Guards.commit)
+		ns.guards = cfg.Guards
 	}
 	if cfg.Want != nil && cfg.Left != "" && cfg.Left == ns.digest(ns.placed(cfg.Want)) {
-		ns.trusted = [2]bool{InWorkload: ns.kept && ns.features.tableFlags&tableOwner != 0, AtNode: cfg.Untouched}
+		ns.trusted = [2]bool{InWorkload: ns.kept && ns.features.tableFlags&nft.TableOwner != 0, AtNode: cfg.Untouched}
 	}
 	defer func() { ns.trusted = [2]bool{} }()
 	return ns.takeTables(cfg)
@@ -155,33 +159,18 @@ func (ns *Namespace) takeTables(cfg Config) error {
 		if err == nil {
 			ns.missing = ns.findMissing(like)
 		}
-		if !again(err) || try == applyTries {
+		if !nft.Retry(err) || try == nft.ApplyTries {
 			return err
 		}
 	}
-}
-
-// openNode opens the node's namespace. The caller's own is that of its thread, which is asked on a
-// goroutine that no one has moved elsewhere.
-func openNode(path string) (f *os.File, err error) {
-	if path != netns.OwnPath {
-		return netns.Open(path)
-	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		f, err = netns.Open(path)
-	}()
-	<-done
-	return f, err
 }
 
 // read finds out what is active, of the tables that like has.
 func (ns *Namespace) read(like *Ruleset) error {
 	have := &Ruleset{}
 	for _, t := range like.Tables {
-		if t.stray {
-			if st, err := ns.socket(t.Place).readHead(t); err != nil {
+		if t.Stray {
+			if st, err := ns.socket(t.Place).ReadHead(t); err != nil {
 				return err
 			} else if st != nil {
 				have.Tables = append(have.Tables, t)
@@ -200,7 +189,7 @@ func (ns *Namespace) read(like *Ruleset) error {
 	return nil
 }
 
-func (ns *Namespace) socket(p Place) *socket {
+func (ns *Namespace) socket(p Place) *nft.Socket {
 	if p == AtNode {
 		return ns.at
 	}
@@ -266,9 +255,9 @@ func (ns *Namespace) Close() error {
 	ns.closed = true
 	ns.rewriting.close()
 	if ns.at != nil {
-		ns.at.guards.take(ns.have, true)
+		ns.guards.take(ns.have, true)
 	}
-	err := errors.Join(ns.in.close(), ns.at.close())
+	err := errors.Join(ns.in.Close(), ns.at.Close())
 	for _, f := range []*os.File{ns.file, ns.node} {
 		if f != nil {
 			err = errors.Join(err, f.Close())

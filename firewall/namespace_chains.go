@@ -2,6 +2,7 @@ package firewall
 
 import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -36,7 +37,8 @@ func (w chainBuilder) opposite() chainBuilder {
 	return w
 }
 
-func (w chainBuilder) judges() bool   { return w.spec.judges(w.dir) }
+func (w chainBuilder) judges() bool { return w.spec.judges(w.dir) }
+
 func (w chainBuilder) isolates() bool { return w.spec.isolates(w.dir) }
 
 func (w chainBuilder) enforces() bool { return w.spec.Mode == policy.Enforce }
@@ -51,7 +53,8 @@ func (w chainBuilder) version() int {
 	return 4
 }
 
-func (w chainBuilder) seen() string   { return SeenSet(w.dir, w.version()) }
+func (w chainBuilder) seen() string { return SeenSet(w.dir, w.version()) }
+
 func (w chainBuilder) denied() string { return DeniedSet(w.dir, w.version()) }
 
 // peer is the other end's address.
@@ -78,8 +81,9 @@ func (w chainBuilder) flow(proto string) key {
 	return w.key(w.peer(), port(!w.out(), proto), port(w.out(), proto))
 }
 
-func tcp() clause { return l4(identity.TCP, "") }
-func udp() clause { return l4(identity.UDP, "") }
+func tcp() nft.Clause { return l4(identity.TCP, "") }
+
+func udp() nft.Clause { return l4(identity.UDP, "") }
 
 // first is the chain that the base chain leads to.
 func (w chainBuilder) first() string {
@@ -114,7 +118,7 @@ func (w chainBuilder) chains() []*Chain {
 // judgeChain holds new connections and datagrams against the sets of the side, exact keys first.
 func (w chainBuilder) judgeChain() *Chain {
 	c := &Chain{Name: w.name("")}
-	add := func(comment string, cl ...clause) { c.Rules = append(c.Rules, newRule(comment, cl...)) }
+	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
 	if !w.spec.newConnectionsOnly(w.dir) {
 		add("", tcpLater(), goTo(w.name("_pair")))
 	}
@@ -134,7 +138,7 @@ func (w chainBuilder) judgeChain() *Chain {
 }
 
 // denyRules end a chain of packets that nothing allowed.
-func (w chainBuilder) denyRules(add func(string, ...clause)) {
+func (w chainBuilder) denyRules(add func(string, ...nft.Clause)) {
 	w.multicastRules(add)
 	if w.enforces() {
 		w.denyBy(add, w.asks("th"))
@@ -143,7 +147,7 @@ func (w chainBuilder) denyRules(add func(string, ...clause)) {
 	add("", goTo(w.name("_alert")))
 }
 
-func (w chainBuilder) denyBy(add func(string, ...clause), k key) {
+func (w chainBuilder) denyBy(add func(string, ...nft.Clause), k key) {
 	prefix := PrefixOutDeny
 	if !w.out() {
 		prefix = PrefixInDeny
@@ -163,7 +167,7 @@ func (w chainBuilder) alertPrefix() string {
 // alertChain remembers and logs what enforce would deny. An answer to it is no second alert.
 func (w chainBuilder) alertChain() *Chain {
 	c := &Chain{Name: w.name("_alert")}
-	add := func(comment string, cl ...clause) { c.Rules = append(c.Rules, newRule(comment, cl...)) }
+	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
 	dgram, any := w.asks("udp"), w.asks("th")
 	request, set := w.requestKey("udp")
 	add("", udp(), w.expectAnswer("udp"))
@@ -179,7 +183,7 @@ func (w chainBuilder) alertChain() *Chain {
 // icmpChain holds ICMP against the side's types; a reply passes when its request did.
 func (w chainBuilder) icmpChain() *Chain {
 	c := &Chain{Name: w.name("_icmp")}
-	add := func(comment string, cl ...clause) { c.Rules = append(c.Rules, newRule(comment, cl...)) }
+	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
 	w.alwaysRules(add)
 	_, reply := w.echoTypes()
 	if w.enforces() {
@@ -204,7 +208,7 @@ func (w chainBuilder) icmpChain() *Chain {
 
 // alwaysRules pass errors that belong to a transport; for IPv6 also neighbour discovery and multicast
 // listener discovery, without which there is no IPv6. The guard looks closer at those.
-func (s ruleFamily) alwaysRules(add func(string, ...clause)) {
+func (s ruleFamily) alwaysRules(add func(string, ...nft.Clause)) {
 	if s.v6 {
 		add("errors", s.icmpType(1, 4), accept())
 		add("MLD and ND", s.icmpType(130, 137), accept())
@@ -227,7 +231,7 @@ func (s ruleFamily) echoTypes() (request, reply byte) {
 // direction.
 func (w chainBuilder) pairChain() *Chain {
 	c := &Chain{Name: w.name("_pair")}
-	add := func(comment string, cl ...clause) { c.Rules = append(c.Rules, newRule(comment, cl...)) }
+	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
 	if w.isolates() {
 		add("", w.asks("th").in(w.set("")), accept())
 	}

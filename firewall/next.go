@@ -1,6 +1,8 @@
 package firewall
 
-import "slices"
+import (
+	"slices"
+)
 
 // Compile is the function of that name for what is to be applied next, which mostly differs little from what was.
 func (ns *Namespace) Compile(spec Spec) *Ruleset {
@@ -12,63 +14,14 @@ func (ns *Namespace) Compile(spec Spec) *Ruleset {
 	return ns.applied.next(spec)
 }
 
-// next is [Compile] for a spec that takes the place of the one that rs was made from, which may be nil. Where only peers
-// come or go, it takes as long as they are many, and shares all else with rs.
-func (rs *Ruleset) next(spec Spec) *Ruleset {
-	if rs == nil || !rs.spec.sameChains(spec) {
-		return Compile(spec)
-	}
-	out := &Ruleset{spec: spec, Tables: make([]*Table, len(rs.Tables)), sides: slices.Clone(rs.sides)}
-	out.spec.Interfaces = rs.spec.Interfaces
-	for i, was := range rs.sides {
-		if is := spec.written(was.dir); !is.same(was) {
-			out.sides[i] = is
-		}
-	}
-	made := make([]madeSet, 0, 8) // the tables hold the same sets
-	for i, t := range rs.Tables {
-		n := *t
-		n.Sets = slices.Clone(t.Sets)
-		for k, s := range n.Sets {
-			if s.from == nil {
-				continue
-			}
-			is := out.insteadOf(rs, s.from.written)
-			if is == s.from.written {
-				continue
-			}
-			at := slices.IndexFunc(made, func(m madeSet) bool { return m.was == s })
-			if at < 0 {
-				at = len(made)
-				made = append(made, madeSet{was: s, is: s.made(is)})
-			}
-			n.Sets[k] = made[at].is
-		}
-		out.Tables[i] = &n
-	}
-	return out
-}
-
 type madeSet struct{ was, is *Set }
 
-// made is the same set, from another list.
-func (s *Set) made(from *written) *Set {
+// regenerated is the same set, from another list.
+func regenerated(s *Set, from *written) *Set {
 	next := *s
-	next.from = s.from.site.from(from, s.from.forms)
+	old := s.Source.(*source)
+	next.Source = old.site.from(from, old.forms)
 	return &next
-}
-
-// insteadOf gives what sets are made from that were made from one of rs.
-func (out *Ruleset) insteadOf(rs *Ruleset, was *written) *written {
-	for i, side := range rs.sides {
-		switch was {
-		case side.allowed:
-			return out.sides[i].allowed
-		case side.denied:
-			return out.sides[i].denied
-		}
-	}
-	return was
 }
 
 // same says that both make the same sets.
@@ -76,7 +29,7 @@ func (s judgedSide) same(o judgedSide) bool {
 	return s.allowed.list.Same(o.allowed.list) && s.allowed.but.Same(o.allowed.but) && s.denied.list.Same(o.denied.list)
 }
 
-// sameChains says that two specs compile to tables that differ in nothing but the elements of sets.
+// SameChains says that two specs compile to tables that differ in nothing but the elements of sets.
 func (spec Spec) sameChains(o Spec) bool {
 	but := o
 	but.Sides = spec.Sides

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
 	"github.com/bulkhead-firewall/bulkhead/internal/watch"
 )
@@ -78,7 +79,7 @@ func nodeLink(attributes []byte) (l NodeLink) {
 	for kind, v := range netlink.Attributes(attributes) {
 		switch {
 		case kind == unix.IFLA_IFNAME:
-			l.Name = cstring(v)
+			l.Name = nft.CString(v)
 		case kind == unix.IFLA_STATS64 && len(v) >= sentAt+8:
 			l.Received, l.Sent = binary.NativeEndian.Uint64(v[receivedAt:]), binary.NativeEndian.Uint64(v[sentAt:])
 		case kind == unix.IFLA_XDP:

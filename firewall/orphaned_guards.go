@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 )
 
@@ -14,21 +15,21 @@ import (
 // namespace, which is the caller's own. It returns their interfaces, sorted. Call it only while no daemon
 // runs: on kernels without persistent tables, its guards have no owner either.
 func SweepGuards(keep map[string]bool) ([]string, error) {
-	node, err := openNode(netns.OwnPath)
+	node, err := nft.OpenNode(netns.OwnPath)
 	if err != nil {
 		return nil, err
 	}
 	defer node.Close()
-	s, err := openSocket(node, "the node's namespace")
+	s, err := nft.OpenSocket(node, "the node's namespace")
 	if err != nil {
 		return nil, err
 	}
-	defer s.close()
-	list, err := s.orphans(keep)
+	defer s.Close()
+	list, err := orphans(s, keep)
 	if err != nil {
 		return nil, err
 	}
-	return removeOrphans(list, s.commit)
+	return removeOrphans(list, s.Commit)
 }
 
 // orphan is a guard of a workload that is gone.
@@ -38,25 +39,25 @@ type orphan struct {
 }
 
 // orphans lists the guards whose interface is not in keep and that no other socket owns.
-func (s *socket) orphans(keep map[string]bool) (out []orphan, err error) {
-	err = s.dump(unix.NFT_MSG_GETTABLE, 0, "tables", nil, func(f Family, at []byte) {
-		name := cstring(find(at, unix.NFTA_TABLE_NAME))
+func orphans(s *nft.Socket, keep map[string]bool) (out []orphan, err error) {
+	err = s.Dump(unix.NFT_MSG_GETTABLE, 0, "tables", nil, func(f Family, at []byte) {
+		name := nft.CString(nft.Find(at, unix.NFTA_TABLE_NAME))
 		host, ours := strings.CutPrefix(name, GuardPrefix)
 		host = strings.TrimSuffix(host, machineSuffix)
-		owner := be32(find(at, nftaTableOwner))
-		if ours && slices.Contains(guardFamilies, f) && !keep[host] && (owner == 0 || owner == s.port) {
+		owner := nft.BE32(nft.Find(at, nft.NftaTableOwner))
+		if ours && slices.Contains(guardFamilies, f) && !keep[host] && (owner == 0 || owner == s.Port) {
 			out = append(out, orphan{host, &Table{Place: AtNode, Family: f, Name: name}})
 		}
 	})
 	return out, err
 }
 
-func removeOrphans(list []orphan, commit func(*batch) error) ([]string, error) {
+func removeOrphans(list []orphan, commit func(*nft.Batch) error) ([]string, error) {
 	var removed []string
 	var errs []error
 	for _, o := range list {
-		b := newBatch()
-		Change{Op: DeleteTable, Table: o.table}.encode(b, 0)
+		b := nft.NewBatch()
+		nft.EncodeChange(Change{Op: DeleteTable, Table: o.table}, b, 0)
 		// One transaction each: somebody may have taken or deleted one since.
 		if err := commit(b); err == nil {
 			removed = append(removed, o.host)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -17,21 +18,21 @@ func TestSweep(t *testing.T) {
 	w.apply(t, policy.Enforce, egress(testEntry("10.77.0.9", identity.TCP, 80, 80)))
 	sweep := func() (asked uint32) {
 		t.Helper()
-		before := w.ns.in.seq + w.ns.at.seq
+		before := w.ns.in.Seq + w.ns.at.Seq
 		if err := w.ns.Sweep(); err != nil {
 			t.Fatal(err)
 		}
-		return w.ns.in.seq + w.ns.at.seq - before
+		return w.ns.in.Seq + w.ns.at.Seq - before
 	}
 	w.apply(t, policy.Enforce, egress(testEntry("10.77.0.9", identity.TCP, 81, 81)))
 	if asked := sweep(); asked != 2 {
 		t.Errorf("a sweep after changes of ours asked %d questions, want the number of the transaction in each namespace", asked)
 	}
 	for _, table := range w.ns.have.Tables {
-		b := newBatch()
-		Change{Op: FlushChain, Table: table, Name: table.Chains[0].Name, Chain: table.Chains[0]}.encode(b, 0)
+		b := nft.NewBatch()
+		nft.EncodeChange(Change{Op: FlushChain, Table: table, Name: table.Chains[0].Name, Chain: table.Chains[0]}, b, 0)
 		s := *w.ns.socket(table.Place) // somebody else with a copy of it, since the table belongs to it
-		if err := s.commit(b); err != nil {
+		if err := s.Commit(b); err != nil {
 			t.Fatal(err)
 		}
 		var drift *Drift

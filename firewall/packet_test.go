@@ -14,6 +14,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -47,16 +48,16 @@ func TestFragments(t *testing.T) {
 				client.apply(t, policy.Enforce, row.client)
 				server.apply(t, policy.Enforce, row.server)
 				for _, v6 := range []bool{false, true} {
-					c, err := client.dial("udp", netip.AddrPortFrom(server.addr(v6), 53), patience(true))
+					c, err := client.dial("udp", netip.AddrPortFrom(server.addr(v6), 53), kerneltest.Patience(true))
 					if err != nil {
 						t.Fatal(err)
 					}
 					defer c.Close()
-					if got := exchange(c, big, patience(row.want)); got != row.want {
+					if got := exchange(c, big, kerneltest.Patience(row.want)); got != row.want {
 						t.Errorf("%s: answered %v, want %v", familyName(v6), got, row.want)
 					}
 					want := row.want && (v6 || row.name != "block") // which names no ICMP
-					if got := client.pingsWith(server.addr(v6), len(big), patience(want)); got != want {
+					if got := client.pingsWith(server.addr(v6), len(big), kerneltest.Patience(want)); got != want {
 						t.Errorf("%s: ping answered %v, want %v", familyName(v6), got, want)
 					}
 				}
@@ -132,11 +133,11 @@ func TestAlertsOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	records := testRecords(t, r)
+	records := kerneltest.Records(t, r)
 	for range 3 {
 		for _, v6 := range []bool{false, true} {
 			for _, p := range probes {
-				if !p.try(client, server, v6, patience(true)) {
+				if !p.try(client, server, v6, kerneltest.Patience(true)) {
 					t.Errorf("%s %s: no answer in alert mode", familyName(v6), p.name)
 				}
 			}
@@ -144,7 +145,7 @@ func TestAlertsOnce(t *testing.T) {
 	}
 	got := map[string]int{}
 	for range 6 {
-		rec := testNext(t, records)
+		rec := kerneltest.Next(t, records)
 		got[fmt.Sprintf("%s %s %s %d %s", rec.Direction, rec.Client, rec.Protocol, rec.Port, rec.Verdict)]++
 		if rec.Event != flow.NewConnection {
 			t.Errorf("event %d; want a new connection: %+v", rec.Event, rec)
@@ -174,14 +175,14 @@ func TestLateAnswer(t *testing.T) {
 			node := newTestNode(t)
 			client, server := node.workload(t), node.workload(t)
 			mine, theirs := udpSocket(t, client, 40000), udpSocket(t, server, 53)
-			var records []<-chan testRecord
+			var records []<-chan kerneltest.Record
 			for _, w := range []*testWorkload{client, server} {
 				w.apply(t, mode, both(egress(), ingress()))
 				r, err := NewReader(ReaderConfig{Namespace: w.path, Workload: w.path})
 				if err != nil {
 					t.Fatal(err)
 				}
-				records = append(records, testRecords(t, r))
+				records = append(records, kerneltest.Records(t, r))
 			}
 			to := func(from *net.UDPConn, w *testWorkload, port uint16, at *net.UDPConn) {
 				t.Helper()
@@ -191,7 +192,7 @@ func TestLateAnswer(t *testing.T) {
 			}
 			to(mine, server, 53, theirs)
 			for i, r := range records {
-				if rec := testNext(t, r); rec.Port != 53 {
+				if rec := kerneltest.Next(t, r); rec.Port != 53 {
 					t.Fatalf("end %d told %+v; want the question", i, rec)
 				}
 			}
@@ -210,7 +211,7 @@ func TestLateAnswer(t *testing.T) {
 			to(theirs, client, 40000, mine)
 			to(mine, server, 53, theirs) // what is told next
 			for i, r := range records {
-				if rec := testNext(t, r); rec.Port != 53 {
+				if rec := kerneltest.Next(t, r); rec.Port != 53 {
 					t.Errorf("end %d: the late answer is told as %+v", i, rec)
 				}
 			}
@@ -244,25 +245,25 @@ func TestMesh(t *testing.T) {
 			client, server := node.workload(t), node.workload(t)
 			server.serve(t, 80, 0)
 			if before {
-				testLoad(t, client.path, mesh)
+				kerneltest.Load(t, client.path, mesh)
 			}
 			client.apply(t, policy.Enforce, both(egress(allows(server)...), ingress()))
 			if !before {
-				testLoad(t, client.path, mesh)
+				kerneltest.Load(t, client.path, mesh)
 			}
 			relayed := proxy(t, client, netip.AddrPortFrom(server.v4, 80))
-			if !client.talks("tcp", netip.AddrPortFrom(server.v4, 80), patience(true)) {
+			if !client.talks("tcp", netip.AddrPortFrom(server.v4, 80), kerneltest.Patience(true)) {
 				t.Error("no answer through the proxy")
 			}
 			if n := relayed.Load(); n != 1 {
 				t.Errorf("the proxy relayed %d connections, want 1", n)
 			}
-			rules := testIn(t, client.path, "nft", "list", "table", "ip", "mesh")
+			rules := kerneltest.In(t, client.path, "nft", "list", "table", "ip", "mesh")
 			if strings.Contains(rules, "0x00000539 counter packets 0 ") {
 				t.Errorf("the proxy's mark is lost:\n%s", rules)
 			}
 			client.apply(t, policy.Enforce, both(egress(), ingress()))
-			if client.talks("tcp", netip.AddrPortFrom(server.v4, 80), patience(false)) {
+			if client.talks("tcp", netip.AddrPortFrom(server.v4, 80), kerneltest.Patience(false)) {
 				t.Error("the proxy reaches what policy denies")
 			}
 			if err := client.ns.Check(); err != nil {

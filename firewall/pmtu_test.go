@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -22,20 +23,20 @@ import (
 //	workload ── br0 node ══ 1300 ══ middle ── 1500 ── far 10.79.0.2, fd79::2
 func (n *testNode) farAway(t testing.TB) *testWorkload {
 	t.Helper()
-	middle, far := testNamespace(t), testNamespace(t)
+	middle, far := kerneltest.Namespace(t), kerneltest.Namespace(t)
 	node, mid, end := filepath.Base(n.path), filepath.Base(middle), filepath.Base(far)
 	for _, path := range []string{middle, far} {
 		quickIPv6(t, path)
 	}
 	for _, path := range []string{n.path, middle} {
-		testIn(t, path, "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
+		kerneltest.In(t, path, "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
 	}
 	wire := func(a, nameA, b, nameB, net4, net6, mtu string) {
-		testRun(t, "ip", "-n", a, "link", "add", nameA, "mtu", mtu, "type", "veth", "peer", "name", nameB, "mtu", mtu, "netns", b)
+		kerneltest.Run(t, "ip", "-n", a, "link", "add", nameA, "mtu", mtu, "type", "veth", "peer", "name", nameB, "mtu", mtu, "netns", b)
 		for _, x := range []struct{ ns, name, host string }{{a, nameA, "1"}, {b, nameB, "2"}} {
-			testRun(t, "ip", "-n", x.ns, "addr", "add", net4+x.host+"/24", "dev", x.name)
-			testRun(t, "ip", "-n", x.ns, "addr", "add", net6+x.host+"/64", "dev", x.name, "nodad")
-			testRun(t, "ip", "-n", x.ns, "link", "set", x.name, "up")
+			kerneltest.Run(t, "ip", "-n", x.ns, "addr", "add", net4+x.host+"/24", "dev", x.name)
+			kerneltest.Run(t, "ip", "-n", x.ns, "addr", "add", net6+x.host+"/64", "dev", x.name, "nodad")
+			kerneltest.Run(t, "ip", "-n", x.ns, "link", "set", x.name, "up")
 		}
 	}
 	wire(node, "narrow", mid, "narrow", "10.78.0.", "fd78::", "1300")
@@ -45,7 +46,7 @@ func (n *testNode) farAway(t testing.TB) *testWorkload {
 		{mid, "10.77.0.0/24", "10.78.0.1"}, {mid, "fd77::/64", "fd78::1"},
 		{end, "default", "10.79.0.1"}, {end, "::/0", "fd79::1"},
 	} {
-		testRun(t, "ip", "-n", r.ns, "route", "add", r.to, "via", r.via)
+		kerneltest.Run(t, "ip", "-n", r.ns, "route", "add", r.to, "via", r.via)
 	}
 	return &testWorkload{t: t, path: far, node: n, v4: netip.MustParseAddr("10.79.0.2"), v6: netip.MustParseAddr("fd79::2")}
 }
@@ -56,7 +57,7 @@ func TestPathMTU(t *testing.T) {
 	t.Parallel()
 	node := newTestNode(t)
 	far, w := node.farAway(t), node.workload(t)
-	testRun(t, "ip", "-n", filepath.Base(w.path), "route", "add", "::/0", "via", "fd77::1")
+	kerneltest.Run(t, "ip", "-n", filepath.Base(w.path), "route", "add", "::/0", "via", "fd77::1")
 	far.serve(t, 80, 0)
 	w.serve(t, 80, 0)
 	only := func(a *testWorkload) []policy.Entry {
@@ -75,15 +76,15 @@ func TestPathMTU(t *testing.T) {
 			}{{"as client", w, far}, {"as server", far, w}} {
 				t.Run(fmt.Sprintf("guarded=%v/%s/%s", guarded, familyName(v6), row.name), func(t *testing.T) {
 					for _, path := range []string{w.path, far.path} { // what was learned before
-						testIn(t, path, "ip", "route", "flush", "cache")
-						testIn(t, path, "ip", "-6", "route", "flush", "cache")
+						kerneltest.In(t, path, "ip", "route", "flush", "cache")
+						kerneltest.In(t, path, "ip", "-6", "route", "flush", "cache")
 					}
-					c, err := row.from.dial("tcp", netip.AddrPortFrom(row.to.addr(v6), 80), patience(true))
+					c, err := row.from.dial("tcp", netip.AddrPortFrom(row.to.addr(v6), 80), kerneltest.Patience(true))
 					if err != nil {
 						t.Fatal(err)
 					}
 					defer c.Close()
-					if !exchange(c, much, patience(true)) {
+					if !exchange(c, much, kerneltest.Patience(true)) {
 						t.Error("a large transfer does not come through")
 					}
 				})
@@ -91,7 +92,7 @@ func TestPathMTU(t *testing.T) {
 		}
 	}
 	w.apply(t, policy.Enforce, both(egress(), ingress()))
-	if w.talks("tcp", netip.AddrPortFrom(far.v4, 80), patience(false)) {
+	if w.talks("tcp", netip.AddrPortFrom(far.v4, 80), kerneltest.Patience(false)) {
 		t.Error("what is denied is reached")
 	}
 }
@@ -104,23 +105,23 @@ func TestNeighbours(t *testing.T) {
 	first, second := node.workload(t), node.workload(t)
 	for _, w := range []*testWorkload{first, second} {
 		name := filepath.Base(w.path)
-		testRun(t, "ip", "-n", name, "link", "set", "eth0", "down")
-		testRun(t, "ip", "-n", name, "addr", "flush", "dev", "eth0")
-		testIn(t, w.path, "sysctl", "-qw", "net.ipv6.conf.all.accept_dad=1", "net.ipv6.conf.eth0.accept_dad=1")
+		kerneltest.Run(t, "ip", "-n", name, "link", "set", "eth0", "down")
+		kerneltest.Run(t, "ip", "-n", name, "addr", "flush", "dev", "eth0")
+		kerneltest.In(t, w.path, "sysctl", "-qw", "net.ipv6.conf.all.accept_dad=1", "net.ipv6.conf.eth0.accept_dad=1")
 		w.ifc.Addrs = []netip.Addr{first.v4, first.v6} // both believe that it is theirs
 		w.apply(t, policy.Enforce, rejecting(both(egress(), ingress())))
 	}
 	capture := second.sniffer(t)
 	up := func(w *testWorkload) {
 		name := filepath.Base(w.path)
-		testRun(t, "ip", "-n", name, "link", "set", "eth0", "up")
-		testRun(t, "ip", "-n", name, "addr", "add", first.v6.String()+"/64", "dev", "eth0")
+		kerneltest.Run(t, "ip", "-n", name, "link", "set", "eth0", "up")
+		kerneltest.Run(t, "ip", "-n", name, "addr", "add", first.v6.String()+"/64", "dev", "eth0")
 	}
 	state := func(w *testWorkload, taken bool) {
 		t.Helper()
 		var got string
 		for end := deadline(true); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-			got = testIn(t, w.path, "ip", "-6", "addr", "show", "dev", "eth0", "scope", "global")
+			got = kerneltest.In(t, w.path, "ip", "-6", "addr", "show", "dev", "eth0", "scope", "global")
 			failed := strings.Contains(got, "dadfailed")
 			if strings.Contains(got, first.v6.String()) && failed == taken && (taken || !strings.Contains(got, "tentative")) {
 				return
@@ -128,7 +129,7 @@ func TestNeighbours(t *testing.T) {
 		}
 		t.Errorf("address taken: want %v, have:\n%s", taken, got)
 	}
-	testRun(t, "ip", "-n", filepath.Base(second.path), "link", "set", "eth0", "up")
+	kerneltest.Run(t, "ip", "-n", filepath.Base(second.path), "link", "set", "eth0", "up")
 	up(first)
 	state(first, false)
 	if !hears(capture, first.ifc.MAC, 135) || !hears(capture, first.ifc.MAC, 143) {
@@ -138,7 +139,7 @@ func TestNeighbours(t *testing.T) {
 	state(second, true)
 	// Nothing but neighbour discovery is allowed; who asks is told so at once.
 	asker := &testWorkload{t: t, path: node.path}
-	if _, err := asker.dial("tcp", netip.AddrPortFrom(first.v6, 80), patience(true)); !errors.Is(err, unix.ECONNREFUSED) {
+	if _, err := asker.dial("tcp", netip.AddrPortFrom(first.v6, 80), kerneltest.Patience(true)); !errors.Is(err, unix.ECONNREFUSED) {
 		t.Errorf("the node does not find its neighbour: %v", err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -54,11 +55,11 @@ func TestPortlessProtocols(t *testing.T) {
 		server.apply(t, policy.Enforce, row.server)
 		for _, v6 := range []bool{false, true} {
 			for p, want := range map[identity.Protocol]bool{row.allowed: true, row.denied: false} {
-				if got := client.sendsRaw(t, server, p, v6, patience(want)); got != want {
+				if got := client.sendsRaw(t, server, p, v6, kerneltest.Patience(want)); got != want {
 					t.Errorf("%s, %s: %s arrived = %v", row.name, familyName(v6), p.Name(), got)
 				}
 			}
-			if !server.sendsRaw(t, client, row.allowed, v6, patience(true)) {
+			if !server.sendsRaw(t, client, row.allowed, v6, kerneltest.Patience(true)) {
 				t.Errorf("%s, %s: the reply did not arrive", row.name, familyName(v6))
 			}
 		}

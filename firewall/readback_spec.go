@@ -8,6 +8,7 @@ import (
 	"go4.org/netipx"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -20,13 +21,13 @@ func (ns *Namespace) readSpec(want *Ruleset) {
 		return
 	}
 	inside := have.table(ns.placed(&Ruleset{Tables: want.Tables[:1]}).Tables[0])
-	if inside == nil || inside.foreign != "" || !inside.denies() && want.spec.Sides.Egress.Denied.Len()+want.spec.Sides.Ingress.Denied.Len() == 0 {
+	if inside == nil || inside.Foreign != "" || !tableDenies(inside) && want.spec.Sides.Egress.Denied.Len()+want.spec.Sides.Ingress.Denied.Len() == 0 {
 		return
 	}
 	spec := want.spec
-	spec.Sides.Egress = inside.side(policy.Egress, want.spec.Sides.Egress)
-	spec.Sides.Ingress = inside.side(policy.Ingress, want.spec.Sides.Ingress)
-	if len(diffChains(inside, namespaceTable(spec, nil))) == 0 {
+	spec.Sides.Egress = readSide(inside, policy.Egress, want.spec.Sides.Egress)
+	spec.Sides.Ingress = readSide(inside, policy.Ingress, want.spec.Sides.Ingress)
+	if nft.SameChains(inside, namespaceTable(spec, nil)) {
 		have.spec = spec
 	}
 }
@@ -40,14 +41,14 @@ func (ns *Namespace) ActiveSides(mode policy.Mode) policy.Sides {
 		return ns.have.spec.Sides
 	}
 	t := ns.have.table(ns.ownTable())
-	if t == nil || t.foreign != "" || (t.chain("in4_alert") != nil || t.chain("out4_alert") != nil) != (mode == policy.AlertMode) {
+	if t == nil || t.Foreign != "" || (t.Chain("in4_alert") != nil || t.Chain("out4_alert") != nil) != (mode == policy.AlertMode) {
 		return policy.Sides{}
 	}
-	return policy.Sides{Egress: t.side(policy.Egress, policy.Side{}), Ingress: t.side(policy.Ingress, policy.Side{})}
+	return policy.Sides{Egress: readSide(t, policy.Egress, policy.Side{}), Ingress: readSide(t, policy.Ingress, policy.Side{})}
 }
 
-// denies says whether one of the table's sets is of what is denied and holds something.
-func (t *Table) denies() bool {
+// tableDenies says whether one of the table's sets is of what is denied and holds something.
+func tableDenies(t *Table) bool {
 	for _, s := range t.Sets {
 		if denySet(s.Name) && len(s.Elements()) > 0 {
 			return true
@@ -56,21 +57,21 @@ func (t *Table) denies() bool {
 	return false
 }
 
-// side reads a side back from the sets it was made to; like is how it is wanted now, for what no set
+// readSide reads a side back from the sets it was made to; like is how it is wanted now, for what no set
 // tells.
-func (t *Table) side(d policy.Direction, like policy.Side) policy.Side {
+func readSide(t *Table, d policy.Direction, like policy.Side) policy.Side {
 	var entries, denied []policy.Entry
 	for _, s := range families {
 		n := d.String() + s.digit()
 		for _, suffix := range []string{"", "_any", "_nets", "_icmp"} {
-			entries = append(entries, s.entries(t.set(n+suffix))...)
+			entries = append(entries, s.entries(t.Set(n+suffix))...)
 		}
 		for _, suffix := range []string{denySuffix, denyPeerSuffix, denyNetsSuffix, denyTypeSuffix} {
-			denied = append(denied, s.entries(t.set(n+suffix))...)
+			denied = append(denied, s.entries(t.Set(n+suffix))...)
 		}
 	}
 	return policy.Side{
-		Isolated: t.set(d.String()+"4") != nil, // an open side has no set of what it allows
+		Isolated: t.Set(d.String()+"4") != nil, // an open side has no set of what it allows
 		Entries:  policy.ListOf(entries...), Denied: policy.ListOf(denied...), Names: like.Names, OnDeny: like.OnDeny,
 	}
 }
@@ -80,7 +81,7 @@ func (s ruleFamily) entries(set *Set) (out []policy.Entry) {
 	if set == nil || set.Dynamic {
 		return nil
 	}
-	size := set.Key[0].padded()
+	size := set.Key[0].Padded()
 	add := func(from, to netip.Addr, e policy.Entry) {
 		for _, p := range (span{from, to}).prefixes() {
 			e.Peer = p

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -20,7 +22,7 @@ func TestReadWhileTheKernelMakesRoom(t *testing.T) {
 	for range 5 {
 		w := node.workload(t)
 		w.apply(t, policy.Enforce, both(egress(few...), ingress()))
-		s, err := openSocket(w.ns.file, w.path)
+		s, err := nft.OpenSocket(w.ns.file, w.path)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -29,14 +31,14 @@ func TestReadWhileTheKernelMakesRoom(t *testing.T) {
 			defer close(done)
 			for full := 0; full < 3; {
 				set := &Set{Name: "egress4"}
-				err := s.readElements(&Table{Family: FamilyINet, Name: TableName}, set, "test")
-				switch n := len(set.elements); {
-				case errors.Is(err, errAgain): // the change came in the middle
+				err := s.ReadElements(&Table{Family: FamilyINet, Name: TableName}, set, "test")
+				switch n := len(set.Members); {
+				case errors.Is(err, nft.ErrAgain): // the change came in the middle
 				case err != nil:
 					t.Error(err)
 					return
-				case hasDuplicates(set.elements), full > 0 && n != manyOf4:
-					t.Errorf("%d elements, some twice: %v; %d are there", n, hasDuplicates(set.elements), manyOf4)
+				case nft.HasDuplicates(set.Members), full > 0 && n != manyOf4:
+					t.Errorf("%d elements, some twice: %v; %d are there", n, nft.HasDuplicates(set.Members), manyOf4)
 					full++
 				case n == manyOf4:
 					full++
@@ -45,7 +47,7 @@ func TestReadWhileTheKernelMakesRoom(t *testing.T) {
 		}()
 		w.apply(t, policy.Enforce, both(egress(many...), ingress()))
 		<-done
-		if err := s.close(); err != nil {
+		if err := s.Close(); err != nil {
 			t.Error(err)
 		}
 	}
@@ -61,24 +63,24 @@ func TestReadNoMoreThanOurs(t *testing.T) {
 	if err := w.ns.Close(); err != nil {
 		t.Fatal(err)
 	}
-	mostElements = 1000
-	t.Cleanup(func() { mostElements = 4 << 20 })
+	nft.MostElements = 1000
+	t.Cleanup(func() { nft.MostElements = 4 << 20 })
 	var much strings.Builder
 	for i := range 3000 {
 		fmt.Fprintf(&much, "10.99.%d.%d . tcp . 80,", i/250, i%250)
 	}
 	stray := TableName + "-0123456789abcdef"
-	testLoad(t, w.path, fmt.Sprintf("table inet %s { set egress4 { type ipv4_addr . inet_proto . inet_service; elements = { %s }; }; }", stray, much.String()))
-	testIn(t, w.path, "nft", "add element inet "+TableName+" egress4 { "+strings.TrimSuffix(much.String(), ",")+" }")
+	kerneltest.Load(t, w.path, fmt.Sprintf("table inet %s { set egress4 { type ipv4_addr . inet_proto . inet_service; elements = { %s }; }; }", stray, much.String()))
+	kerneltest.In(t, w.path, "nft", "add element inet "+TableName+" egress4 { "+strings.TrimSuffix(much.String(), ",")+" }")
 	var rules strings.Builder
-	for range mostParts + 500 {
+	for range nft.MostParts + 500 {
 		fmt.Fprintf(&rules, "add rule inet %s output accept\n", TableName)
 	}
-	testLoad(t, w.path, rules.String())
+	kerneltest.Load(t, w.path, rules.String())
 	w.open(t)
 	for _, have := range w.ns.have.Tables {
 		for _, c := range have.Chains {
-			if len(c.Rules) > mostParts {
+			if len(c.Rules) > nft.MostParts {
 				t.Errorf("%d rules of chain %s were read", len(c.Rules), c.Name)
 			}
 		}
@@ -86,7 +88,7 @@ func TestReadNoMoreThanOurs(t *testing.T) {
 			t.Error("the left-over was read")
 		}
 		for _, s := range have.Sets {
-			if n := len(s.elements); n > mostElements {
+			if n := len(s.Members); n > nft.MostElements {
 				t.Errorf("%d elements of %s %s were read", n, have.Name, s.Name)
 			}
 		}
@@ -95,7 +97,7 @@ func TestReadNoMoreThanOurs(t *testing.T) {
 	if err := w.ns.Check(); err != nil {
 		t.Error(err)
 	}
-	if list := testIn(t, w.path, "nft", "list", "tables"); strings.Contains(list, stray) {
+	if list := kerneltest.In(t, w.path, "nft", "list", "tables"); strings.Contains(list, stray) {
 		t.Errorf("left: %s", list)
 	}
 }

@@ -1,7 +1,6 @@
 package firewall
 
 import (
-	"encoding/binary"
 	"net/netip"
 	"path/filepath"
 	"sync/atomic"
@@ -11,33 +10,22 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
-	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
-	"github.com/bulkhead-firewall/bulkhead/internal/nflog"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
-
-// processTime is the CPU time of the whole process so far.
-func processTime(t testing.TB) time.Duration {
-	t.Helper()
-	var u unix.Rusage
-	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
-		t.Fatal(err)
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
 
 // benchLog opens Readers over a namespace with our real rules in mode learn, and a way to send to it.
 func benchLog(b *testing.B) (send func(to netip.AddrPort), heard *atomic.Uint64, r *Reader) {
 	b.Helper()
-	path := testNamespace(b)
-	name, sink := filepath.Base(path), testNamespace(b) // where what is sent ends
-	testRun(b, "ip", "-n", name, "link", "add", "d0", "type", "veth", "peer", "name", "d0", "netns", filepath.Base(sink))
-	testRun(b, "ip", "-n", filepath.Base(sink), "link", "set", "d0", "up")
-	testRun(b, "ip", "-n", name, "link", "set", "d0", "up")
-	testRun(b, "ip", "-n", name, "addr", "add", "10.1.0.5/8", "dev", "d0")
-	testRun(b, "ip", "-n", name, "neigh", "add", "10.2.0.1", "lladdr", "02:00:00:00:00:01", "dev", "d0")
-	ns, err := Open(Config{NetNS: path, Node: testNamespace(b)})
+	path := kerneltest.Namespace(b)
+	name, sink := filepath.Base(path), kerneltest.Namespace(b) // where what is sent ends
+	kerneltest.Run(b, "ip", "-n", name, "link", "add", "d0", "type", "veth", "peer", "name", "d0", "netns", filepath.Base(sink))
+	kerneltest.Run(b, "ip", "-n", filepath.Base(sink), "link", "set", "d0", "up")
+	kerneltest.Run(b, "ip", "-n", name, "link", "set", "d0", "up")
+	kerneltest.Run(b, "ip", "-n", name, "addr", "add", "10.1.0.5/8", "dev", "d0")
+	kerneltest.Run(b, "ip", "-n", name, "neigh", "add", "10.2.0.1", "lladdr", "02:00:00:00:00:01", "dev", "d0")
+	ns, err := Open(Config{NetNS: path, Node: kerneltest.Namespace(b)})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -96,27 +84,4 @@ func BenchmarkLogDistinct(b *testing.B) {
 	}
 	b.ReportMetric(float64(heard.Load())/float64(n), "heard/op")
 	b.ReportMetric(float64(r.Stats().Lost)/float64(n), "lost/op")
-}
-
-// BenchmarkLogRead is what one message costs the reader alone, without the socket.
-func BenchmarkLogRead(b *testing.B) {
-	r, buffer := &Reader{}, &decodeBuffer{}
-	var read []byte
-	for range 48 {
-		body := testLogMessage(2, 0, PrefixOutAllow, testPacket(b, testIPv4(6), testSYN()))
-		msg := netlink.AppendMessage(nil, nflog.PacketKind, 0, 0, body)
-		binary.NativeEndian.PutUint32(msg, uint32(len(msg)))
-		for len(msg)%4 != 0 {
-			msg = append(msg, 0)
-		}
-		read = append(read, msg...)
-	}
-	now := time.Now()
-	before := processTime(b)
-	b.ReportAllocs()
-	n := 0
-	for b.Loop() {
-		n += r.batch(buffer, read, now, func(flow.Record, int) {})
-	}
-	b.ReportMetric(float64((processTime(b)-before).Nanoseconds())/float64(max(n, 1)), "cpu-ns/message")
 }

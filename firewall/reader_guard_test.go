@@ -11,17 +11,18 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 func TestReaderGuardFrames(t *testing.T) {
 	t.Parallel()
-	node, pod := testNamespace(t), testNamespace(t)
-	testRun(t, "ip", "-n", filepath.Base(node), "link", "add", "vhost", "type", "veth", "peer", "name", "eth0", "netns", filepath.Base(pod))
-	testRun(t, "ip", "-n", filepath.Base(node), "link", "set", "vhost", "up")
-	testRun(t, "ip", "-n", filepath.Base(pod), "link", "set", "eth0", "address", "02:00:00:00:00:05", "up")
-	testLoad(t, node, `
+	node, pod := kerneltest.Namespace(t), kerneltest.Namespace(t)
+	kerneltest.Run(t, "ip", "-n", filepath.Base(node), "link", "add", "vhost", "type", "veth", "peer", "name", "eth0", "netns", filepath.Base(pod))
+	kerneltest.Run(t, "ip", "-n", filepath.Base(node), "link", "set", "vhost", "up")
+	kerneltest.Run(t, "ip", "-n", filepath.Base(pod), "link", "set", "eth0", "address", "02:00:00:00:00:05", "up")
+	kerneltest.Load(t, node, `
 table netdev bulkhead-vhost {
 	chain ingress {
 		type filter hook ingress device vhost priority filter; policy drop;
@@ -34,14 +35,14 @@ table netdev bulkhead-vhost {
 	if err != nil {
 		t.Fatal(err)
 	}
-	records := testRecords(t, r)
+	records := kerneltest.Records(t, r)
 	var vhost *net.Interface
 	if err := netns.Enter(node, func() (err error) { vhost, err = net.InterfaceByName("vhost"); return err }); err != nil {
 		t.Fatal(err)
 	}
 
-	ip4 := testPacket(t, testIPv4(6), testSYN())
-	ip6 := testPacket(t, testIPv6(6), testSYN())
+	ip4 := kerneltest.Packet(t, kerneltest.IPv4(6), kerneltest.SYN())
+	ip6 := kerneltest.Packet(t, kerneltest.IPv6(6), kerneltest.SYN())
 	arp := []byte{0, 1, 8, 0, 6, 4, 0, 2, 2, 0, 0, 0, 0, 5, 10, 1, 0, 9, 0, 0, 0, 0, 0, 0, 10, 1, 0, 1}
 	own, foreign := net.HardwareAddr{2, 0, 0, 0, 0, 5}, net.HardwareAddr{2, 0, 0, 0, 0, 6}
 	for _, c := range []struct {
@@ -71,9 +72,9 @@ table netdev bulkhead-vhost {
 			if c.client != "" {
 				client = netip.MustParseAddr(c.client)
 			}
-			if got.Client != client || got.Protocol != c.protocol || got.Port != c.port || got.ifindex != vhost.Index ||
+			if got.Client != client || got.Protocol != c.protocol || got.Port != c.port || got.Ifindex != vhost.Index ||
 				got.Sensor != flow.AtGuard || got.Verdict != policy.Deny || string(got.SourceMAC[:]) != string(c.mac) {
-				t.Errorf("got %+v, ifindex %d want %d", got.Record, got.ifindex, vhost.Index)
+				t.Errorf("got %+v, ifindex %d want %d", got.Record, got.Ifindex, vhost.Index)
 			}
 		})
 	}
@@ -85,10 +86,10 @@ table netdev bulkhead-vhost {
 // An interface without a host's end has its guard inside, which hands over whole frames.
 func TestReaderGuardInside(t *testing.T) {
 	t.Parallel()
-	node, pod := testNamespace(t), testNamespace(t)
-	testRun(t, "ip", "-n", filepath.Base(node), "link", "add", "vhost", "up", "type", "veth", "peer", "name", "eth0", "netns", filepath.Base(pod))
-	testRun(t, "ip", "-n", filepath.Base(pod), "link", "set", "eth0", "up")
-	testLoad(t, pod, `
+	node, pod := kerneltest.Namespace(t), kerneltest.Namespace(t)
+	kerneltest.Run(t, "ip", "-n", filepath.Base(node), "link", "add", "vhost", "up", "type", "veth", "peer", "name", "eth0", "netns", filepath.Base(pod))
+	kerneltest.Run(t, "ip", "-n", filepath.Base(pod), "link", "set", "eth0", "up")
+	kerneltest.Load(t, pod, `
 table netdev bulkhead-eth0 {
 	chain egress {
 		type filter hook egress device eth0 priority filter; policy drop;
@@ -99,20 +100,20 @@ table netdev bulkhead-eth0 {
 	if err != nil {
 		t.Fatal(err)
 	}
-	records := testRecords(t, r)
+	records := kerneltest.Records(t, r)
 	mac := []byte{2, 0, 0, 0, 0, 9}
-	testFrame(t, pod, "eth0", append(append([]byte{2, 0, 0, 0, 0, 1}, append(mac, 0x86, 0xdd)...), testPacket(t, testIPv6(6), testSYN())...))
+	testFrame(t, pod, "eth0", append(append([]byte{2, 0, 0, 0, 0, 1}, append(mac, 0x86, 0xdd)...), kerneltest.Packet(t, kerneltest.IPv6(6), kerneltest.SYN())...))
 	got := testNextFrom(t, records, 0x86dd, flow.Raw)
-	if got.Client != decode6a || got.Port != 80 || string(got.SourceMAC[:]) != string(mac) || got.Workload != "cart" || got.ifindex != 0 {
+	if got.Client != kerneltest.Client6 || got.Port != 80 || string(got.SourceMAC[:]) != string(mac) || got.Workload != "cart" || got.Ifindex != 0 {
 		t.Errorf("%+v", got)
 	}
 }
 
 // testNextFrom skips what the namespace itself sends (MLD, router solicitations).
-func testNextFrom(t testing.TB, records <-chan testRecord, etherType uint16, event flow.Event) testRecord {
+func testNextFrom(t testing.TB, records <-chan kerneltest.Record, etherType uint16, event flow.Event) kerneltest.Record {
 	t.Helper()
 	for {
-		r := testNext(t, records)
+		r := kerneltest.Next(t, records)
 		if r.Protocol != identity.ICMPv6 && r.Protocol != 0 || r.EtherType != 0x86dd {
 			if r.EtherType != etherType || r.Event != event {
 				t.Errorf("unexpected %+v", r.Record)

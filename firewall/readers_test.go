@@ -11,12 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/gopacket"
 	"go.uber.org/goleak"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
-	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/nflog"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -74,16 +72,6 @@ func (h *testHeard) all() []flow.Record {
 	return append([]flow.Record(nil), h.records...)
 }
 
-// until waits for a condition.
-func until(t testing.TB, what string, f func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !f(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not within a minute", what)
-		}
-	}
-}
-
 // join opens a reader of a namespace and adds it.
 func (h *testHeard) join(t testing.TB, p *Readers, cfg ReaderConfig) *Reader {
 	t.Helper()
@@ -108,10 +96,10 @@ func TestReadersShareAGoroutine(t *testing.T) {
 	roottest.Need(t)
 	var paths []string
 	for range 12 {
-		paths = append(paths, testNamespace(t))
+		paths = append(paths, kerneltest.Namespace(t))
 	}
 	for _, path := range paths {
-		testLoad(t, path, readerRules)
+		kerneltest.Load(t, path, kerneltest.ReaderRules)
 	}
 	p := testReaders(t)
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
@@ -122,11 +110,11 @@ func TestReadersShareAGoroutine(t *testing.T) {
 	}
 	for _, path := range paths {
 		for range 3 {
-			testSend(t, path, "127.0.0.1:53", 1)
+			kerneltest.Send(t, path, "127.0.0.1:53", 1)
 		}
 	}
 	for i := range paths {
-		until(t, "records of "+paths[i], func() bool { return heard.count(fmt.Sprint(i)) == 3 })
+		kerneltest.Until(t, "records of "+paths[i], func() bool { return heard.count(fmt.Sprint(i)) == 3 })
 	}
 	if n := runtime.NumGoroutine(); n > before {
 		t.Errorf("%d goroutines for %d logs", n-before, len(paths))
@@ -136,9 +124,9 @@ func TestReadersShareAGoroutine(t *testing.T) {
 // One namespace floods with records; the others' come through, none of them is lost, and the flood
 // has its share and no more. What it lost is counted to the last message.
 func TestReadersAreFair(t *testing.T) {
-	flooder, honest := testNamespace(t), testNamespace(t)
+	flooder, honest := kerneltest.Namespace(t), kerneltest.Namespace(t)
 	for _, path := range []string{flooder, honest} {
-		testLoad(t, path, readerRules)
+		kerneltest.Load(t, path, kerneltest.ReaderRules)
 	}
 	p := testReaders(t)
 	var heard testHeard
@@ -156,27 +144,27 @@ func TestReadersAreFair(t *testing.T) {
 			case <-stop:
 				return
 			default:
-				testSend(t, flooder, "127.0.0.1:53", 1000)
+				kerneltest.Send(t, flooder, "127.0.0.1:53", 1000)
 			}
 		}
 	}()
-	until(t, "the flood has had its share", func() bool { return flood.Stats().Held > 0 })
+	kerneltest.Until(t, "the flood has had its share", func() bool { return flood.Stats().Held > 0 })
 	start := time.Now()
 	for i := range uint64(50) {
-		testSend(t, honest, "127.0.0.1:53", 1)
-		until(t, "an honest record under flood", func() bool { return heard.count("honest") > i })
+		kerneltest.Send(t, honest, "127.0.0.1:53", 1)
+		kerneltest.Until(t, "an honest record under flood", func() bool { return heard.count("honest") > i })
 	}
 	took := time.Since(start)
-	until(t, "the flood loses", func() bool { return flood.Stats().Lost > 0 })
+	kerneltest.Until(t, "the flood loses", func() bool { return flood.Stats().Lost > 0 })
 	calm()
 	if s := quiet.Stats(); s.Lost != 0 || s.Overruns != 0 || s.Records != 50 {
 		t.Errorf("honest log: %+v", s)
 	}
 	var s ReaderStats
 	logged := uint64(0)
-	until(t, "every message of the flood is accounted for", func() bool {
-		testConnect(t, flooder, "127.0.0.1:80") // the next sequence number tells of the tail
-		logged = testCounters(t, flooder)
+	kerneltest.Until(t, "every message of the flood is accounted for", func() bool {
+		kerneltest.Connect(t, flooder, "127.0.0.1:80") // the next sequence number tells of the tail
+		logged = kerneltest.Counters(t, flooder)
 		for range 50 {
 			if s = flood.Stats(); s.Records+s.Lost >= logged {
 				break
@@ -191,19 +179,19 @@ func TestReadersAreFair(t *testing.T) {
 // What waits in the kernel when a log is let go is told first: a short job's last connections count.
 func TestReadersTellTheRest(t *testing.T) {
 	t.Parallel()
-	path := testNamespace(t)
-	testLoad(t, path, readerRules)
+	path := kerneltest.Namespace(t)
+	kerneltest.Load(t, path, kerneltest.ReaderRules)
 	p := testReaders(t)
 	var heard testHeard
 	r := heard.join(t, p, ReaderConfig{Namespace: path, Workload: "job"})
 	for range 7 {
-		testSend(t, path, "127.0.0.1:53", 1)
+		kerneltest.Send(t, path, "127.0.0.1:53", 1)
 	}
 	p.Remove(r) // within the time that the kernel gathers
 	if n := heard.count("job"); n != 7 {
 		t.Errorf("%d records of 7", n)
 	}
-	testSend(t, path, "127.0.0.1:53", 7)
+	kerneltest.Send(t, path, "127.0.0.1:53", 7)
 	p.Remove(r)
 	if n := heard.count("job"); n != 7 {
 		t.Errorf("%d records after it was let go", n)
@@ -213,17 +201,17 @@ func TestReadersTellTheRest(t *testing.T) {
 // confirmWorld is a namespace with our real rules, and a peer to talk to.
 func confirmWorld(t *testing.T) (path string, peer netip.Addr) {
 	t.Helper()
-	node := testNamespace(t)
-	path = testNamespace(t)
+	node := kerneltest.Namespace(t)
+	path = kerneltest.Namespace(t)
 	n, w := filepath.Base(node), filepath.Base(path)
 	quickIPv6(t, node)
 	quickIPv6(t, path)
-	testRun(t, "ip", "-n", n, "link", "add", "vhost", "up", "type", "veth", "peer", "name", "eth0", "netns", w)
-	testRun(t, "ip", "-n", n, "addr", "add", "10.1.0.9/24", "dev", "vhost")
-	testRun(t, "ip", "-n", n, "addr", "add", "fd00::9/64", "dev", "vhost", "nodad")
-	testRun(t, "ip", "-n", w, "addr", "add", "10.1.0.5/24", "dev", "eth0")
-	testRun(t, "ip", "-n", w, "addr", "add", "fd00::5/64", "dev", "eth0", "nodad")
-	testRun(t, "ip", "-n", w, "link", "set", "eth0", "up")
+	kerneltest.Run(t, "ip", "-n", n, "link", "add", "vhost", "up", "type", "veth", "peer", "name", "eth0", "netns", w)
+	kerneltest.Run(t, "ip", "-n", n, "addr", "add", "10.1.0.9/24", "dev", "vhost")
+	kerneltest.Run(t, "ip", "-n", n, "addr", "add", "fd00::9/64", "dev", "vhost", "nodad")
+	kerneltest.Run(t, "ip", "-n", w, "addr", "add", "10.1.0.5/24", "dev", "eth0")
+	kerneltest.Run(t, "ip", "-n", w, "addr", "add", "fd00::5/64", "dev", "eth0", "nodad")
+	kerneltest.Run(t, "ip", "-n", w, "link", "set", "eth0", "up")
 	ns, err := Open(Config{NetNS: path, Node: node})
 	if err != nil {
 		t.Fatal(err)
@@ -243,14 +231,14 @@ func TestReadersRefuseForgedRules(t *testing.T) {
 	p := testReaders(t)
 	var heard testHeard
 	r := heard.join(t, p, ReaderConfig{Namespace: path, Workload: "cart", Confirm: true})
-	testConnect(t, path, "10.1.0.9:80")
-	testConnect(t, path, "[fd00::9]:81")
-	testSend(t, path, "10.1.0.9:53", 1)
-	testSend(t, path, "[fd00::9]:53", 1)
-	testRun(t, "ip", "netns", "exec", filepath.Base(path), "busybox", "ping", "-c1", "-W1", "10.1.0.9")
-	testRun(t, "ip", "netns", "exec", filepath.Base(path), "busybox", "ping", "-c1", "-W1", "fd00::9")
+	kerneltest.Connect(t, path, "10.1.0.9:80")
+	kerneltest.Connect(t, path, "[fd00::9]:81")
+	kerneltest.Send(t, path, "10.1.0.9:53", 1)
+	kerneltest.Send(t, path, "[fd00::9]:53", 1)
+	kerneltest.Run(t, "ip", "netns", "exec", filepath.Base(path), "busybox", "ping", "-c1", "-W1", "10.1.0.9")
+	kerneltest.Run(t, "ip", "netns", "exec", filepath.Base(path), "busybox", "ping", "-c1", "-W1", "fd00::9")
 	want := []string{"TCP/80", "TCP/81", "UDP/53", "UDP/53", "ICMP/8", "ICMPv6/128"}
-	until(t, "honest records", func() bool {
+	kerneltest.Until(t, "honest records", func() bool {
 		text := recordText(heard.all())
 		for _, w := range want {
 			if !strings.Contains(text, w) {
@@ -265,7 +253,7 @@ func TestReadersRefuseForgedRules(t *testing.T) {
 	honest := len(heard.all())
 
 	// The packet is logged as if we had let it out, and goes nowhere; and one as if it had come in.
-	testLoad(t, path, `
+	kerneltest.Load(t, path, `
 table ip evil {
 	chain output {
 		type filter hook output priority -300; policy accept;
@@ -275,9 +263,9 @@ table ip evil {
 	}
 }`)
 	for range 4 { // to an address of our own network: nobody is there, the packet is dropped
-		testSend(t, path, "10.1.0.77:53", 1)
+		kerneltest.Send(t, path, "10.1.0.77:53", 1)
 	}
-	until(t, "forged records are counted", func() bool { return r.Stats().Forged == 12 })
+	kerneltest.Until(t, "forged records are counted", func() bool { return r.Stats().Forged == 12 })
 	if got := heard.all(); len(got) != honest {
 		t.Errorf("forged records were handed on:\n%s", recordText(got[honest:]))
 	}
@@ -289,28 +277,4 @@ func recordText(records []flow.Record) string {
 		fmt.Fprintf(&b, "%s %s > %s %s/%d\n", r.Direction, r.Client, r.Server, r.Protocol, r.Port)
 	}
 	return b.String()
-}
-
-// The protocols that have no ports are confirmed by what stands where ports would.
-func TestConfirmKey(t *testing.T) {
-	for _, c := range []struct {
-		name  string
-		etype uint16
-		data  []byte
-		want  logKey
-	}{
-		{"TCP", 0x0800, testPacket(t, testIPv4(6), testSYN()), logKey{decode4b, policy.Egress, false, 6, 80}},
-		{"TCP in IPv6", 0x86dd, testPacket(t, testIPv6(6), testSYN()), logKey{decode6b, policy.Egress, false, 6, 80}},
-		{"GRE", 0x0800, testPacket(t, testIPv4(47), gopacket.Payload{1, 2, 3, 4}), logKey{decode4b, policy.Egress, false, 47, 0x0304}},
-		{"GRE in IPv6", 0x86dd, testPacket(t, testIPv6(47), gopacket.Payload{1, 2, 3, 4}), logKey{decode6b, policy.Egress, false, 47, 0x0304}},
-	} {
-		var r flow.Record
-		key, _ := decodeRecord(&nflog.Message{EtherType: c.etype, Payload: c.data, Prefix: []byte(PrefixOutAllow)}, &r)
-		if key != c.want {
-			t.Errorf("%s: %+v, want %+v", c.name, key, c.want)
-		}
-	}
-	if set := (logKey{peer: decode6b, dir: policy.Ingress, denied: true, protocol: uint8(identity.UDP)}).set(); set != "denied_in6" {
-		t.Error(set)
-	}
 }

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -38,17 +39,17 @@ func (ns *Namespace) Redirects() (bool, error) {
 	if err := ns.ready(); err != nil {
 		return false, err
 	}
-	generation, err := ns.in.generation()
+	generation, err := ns.in.Generation()
 	if err != nil {
 		return false, err
 	}
 	r := &ns.rewriting
 	if r.generation != generation {
 		found := false
-		err := ns.in.dump(unix.NFT_MSG_GETCHAIN, 0, "chains", nil, func(f Family, at []byte) {
-			kind := cstring(find(at, unix.NFTA_CHAIN_TYPE))
-			hook := find(at, unix.NFTA_CHAIN_HOOK)
-			if kind == "nat" && hook != nil && be32(find(hook, unix.NFTA_HOOK_HOOKNUM)) == hookPrerouting {
+		err := ns.in.Dump(unix.NFT_MSG_GETCHAIN, 0, "chains", nil, func(f Family, at []byte) {
+			kind := nft.CString(nft.Find(at, unix.NFTA_CHAIN_TYPE))
+			hook := nft.Find(at, unix.NFTA_CHAIN_HOOK)
+			if kind == "nat" && hook != nil && nft.BE32(nft.Find(hook, unix.NFTA_HOOK_HOOKNUM)) == nft.HookPrerouting {
 				found = true
 			}
 		})
@@ -137,7 +138,7 @@ func (s *sideRights) allowsPeer(peer netip.Addr) bool {
 // redirected says that the active rules judge what comes in before it is rewritten.
 func (ns *Namespace) redirected() bool {
 	for _, t := range ns.tables(InWorkload) {
-		if t.chain(arrivalChain) != nil {
+		if t.Chain(arrivalChain) != nil {
 			return true
 		}
 	}

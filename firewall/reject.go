@@ -7,6 +7,7 @@ import (
 	"github.com/google/nftables/expr"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -58,7 +59,7 @@ func rejectChainName(d policy.Direction) string {
 }
 
 // refuse ends a rule for what is denied.
-func (w chainBuilder) refuse() clause {
+func (w chainBuilder) refuse() nft.Clause {
 	atPostrouting := w.out() && w.spec.atBoundary() && !w.beforePostrouting
 	if w.spec.rejects(w.dir) && !atPostrouting {
 		return goTo(rejectChainName(w.dir))
@@ -72,7 +73,7 @@ func (w chainBuilder) refuse() clause {
 // an answer is made from the packet alone (net/ipv4/netfilter/nf_reject_ipv4.c).
 func rejectChain(spec Spec, d policy.Direction) *Chain {
 	c := &Chain{Name: rejectChainName(d)}
-	add := func(comment string, cl ...clause) { c.Rules = append(c.Rules, newRule(comment, cl...)) }
+	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
 	add("", moreThan(rejectsPerSecond), drop())
 	if spec.resets(d) {
 		add("", isL4(identity.TCP), rejectWith("tcp reset", rejectTCPReset, 0))
@@ -83,14 +84,14 @@ func rejectChain(spec Spec, d policy.Direction) *Chain {
 
 const rejectText = "reject with "
 
-func rejectWith(text string, kind uint32, code uint8) clause {
-	return clause{rejectText + text, []expr.Any{&expr.Reject{Type: kind, Code: code}}}
+func rejectWith(text string, kind uint32, code uint8) nft.Clause {
+	return nft.Clause{Text: rejectText + text, Exprs: []expr.Any{&expr.Reject{Type: kind, Code: code}}}
 }
 
 // moreThan matches what exceeds a number of packets a second, bursts of twice as many aside.
-func moreThan(perSecond uint64) clause {
-	return clause{fmt.Sprintf("limit rate over %d/second burst %d packets", perSecond, 2*perSecond),
-		[]expr.Any{&expr.Limit{Type: expr.LimitTypePkts, Rate: perSecond, Unit: expr.LimitTimeSecond, Burst: uint32(2 * perSecond), Over: true}}}
+func moreThan(perSecond uint64) nft.Clause {
+	return nft.Clause{Text: fmt.Sprintf("limit rate over %d/second burst %d packets", perSecond, 2*perSecond),
+		Exprs: []expr.Any{&expr.Limit{Type: expr.LimitTypePkts, Rate: perSecond, Unit: expr.LimitTimeSecond, Burst: uint32(2 * perSecond), Over: true}}}
 }
 
 // expectsResets says that a guard must let resets out that the workload's own chains send: it judges
@@ -106,7 +107,7 @@ func (s ruleFamily) refused() *Set {
 }
 
 // refusedRule remembers a new connection that nothing allowed, on its way to the workload.
-func (g guard) refusedRule(s ruleFamily, add func(string, ...clause)) {
+func (g guard) refusedRule(s ruleFamily, add func(string, ...nft.Clause)) {
 	if g.expectsResets() {
 		add("will be reset", tcpOpens(), s.key(s.addr(true), port(true, "tcp"), port(false, "tcp")).addTo("refused"+s.digit(), 0))
 	}
@@ -115,7 +116,7 @@ func (g guard) refusedRule(s ruleFamily, add func(string, ...clause)) {
 // resetRule lets out the answer to such a new connection, once: a bare reset as the kernel makes it, of no
 // sequence number and without data (RFC 9293, 3.10.7.1). That is all a raw socket can send by it, to
 // who has just asked.
-func (g guard) resetRule(s ruleFamily, add func(string, ...clause)) {
+func (g guard) resetRule(s ruleFamily, add func(string, ...nft.Clause)) {
 	if g.expectsResets() {
 		s.familyKnown = false // bareReset asks for it
 		k := s.key(s.addr(false), port(false, "tcp"), port(true, "tcp"))
@@ -124,14 +125,14 @@ func (g guard) resetRule(s ruleFamily, add func(string, ...clause)) {
 }
 
 // bareReset matches a TCP header alone, of flags RST and ACK and sequence number 0.
-func (s ruleFamily) bareReset() clause {
+func (s ruleFamily) bareReset() nft.Clause {
 	length, offset, bytes := "ip length 40", uint32(2), uint16(40)
 	if s.v6 {
 		length, offset, bytes = "ip6 length 20", 4, 20
 	}
-	e := append(s.family("").exprs, payload(expr.PayloadBaseNetworkHeader, offset, 2), equal(byte(bytes>>8), byte(bytes)),
+	e := append(s.family("").Exprs, payload(expr.PayloadBaseNetworkHeader, offset, 2), equal(byte(bytes>>8), byte(bytes)),
 		load(expr.MetaKeyL4PROTO), equal(byte(identity.TCP)),
 		payload(expr.PayloadBaseTransportHeader, 4, 4), equal(0, 0, 0, 0),
 		payload(expr.PayloadBaseTransportHeader, 13, 1), equal(tcpRST|tcpACK))
-	return clause{length + " tcp sequence 0 tcp flags == 0x14", e}
+	return nft.Clause{Text: length + " tcp sequence 0 tcp flags == 0x14", Exprs: e}
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -25,7 +26,7 @@ func TestReject(t *testing.T) {
 	client, server := node.workload(t), node.workload(t)
 	server.serve(t, 80, 53)
 	// The kernel's own bound of one error a second and peer is not what is tested (icmp(7)).
-	testIn(t, server.path, "sysctl", "-qw", "net.ipv4.icmp_ratelimit=0", "net.ipv6.icmp.ratelimit=0")
+	kerneltest.In(t, server.path, "sysctl", "-qw", "net.ipv4.icmp_ratelimit=0", "net.ipv6.icmp.ratelimit=0")
 	for _, guarded := range []bool{true, false} {
 		if !guarded {
 			for _, w := range []*testWorkload{client, server} {
@@ -61,7 +62,7 @@ func TestReject(t *testing.T) {
 						ports = ports[:1] // what the client may not ask is not answered by the server
 					}
 					for _, port := range ports {
-						_, err := client.dial("tcp", netip.AddrPortFrom(server.addr(v6), port), patience(true))
+						_, err := client.dial("tcp", netip.AddrPortFrom(server.addr(v6), port), kerneltest.Patience(true))
 						if !errors.Is(err, refused) {
 							t.Errorf("%s TCP/%d: %v, want %v", familyName(v6), port, err, refused)
 						}
@@ -90,7 +91,7 @@ func TestReject(t *testing.T) {
 // asksUDP sends a datagram from a connected socket, and gives the error that comes back.
 func (w *testWorkload) asksUDP(t testing.TB, to netip.Addr) error {
 	t.Helper()
-	c, err := w.dial("udp", netip.AddrPortFrom(to, 53), patience(true))
+	c, err := w.dial("udp", netip.AddrPortFrom(to, 53), kerneltest.Patience(true))
 	if err != nil {
 		return err
 	}
@@ -140,7 +141,7 @@ func (f forger) syn(sport, dport uint16) []byte {
 
 // countResets counts the resets from an address until nothing more comes.
 func countResets(fd int, from netip.Addr) int {
-	tv := unix.NsecToTimeval(int64(patience(false)))
+	tv := unix.NsecToTimeval(int64(kerneltest.Patience(false)))
 	_ = unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &tv)
 	buf, n := make([]byte, 200), 0
 	for {
@@ -183,7 +184,7 @@ func TestNoOtherResets(t *testing.T) {
 		return f.build(f.ether(layers.EthernetTypeIPv4), ip, s, gopacket.Payload(data))
 	}
 	// The attacker keeps its own kernel from answering, so that what it forges is the first answer.
-	testLoad(t, attacker.path, "table inet quiet {\n chain in {\n type filter hook input priority -300;\n tcp flags syn drop\n }\n}")
+	kerneltest.Load(t, attacker.path, "table inet quiet {\n chain in {\n type filter hook input priority -300;\n tcp flags syn drop\n }\n}")
 	for _, row := range []struct {
 		name  string
 		asked bool
@@ -223,16 +224,16 @@ func TestRejectOrDrop(t *testing.T) {
 	to := netip.AddrPortFrom(server.v4, 80)
 	for range 3 {
 		client.apply(t, policy.Enforce, rejecting(egress()))
-		if _, err := client.dial("tcp", to, patience(true)); !errors.Is(err, unix.ECONNREFUSED) {
+		if _, err := client.dial("tcp", to, kerneltest.Patience(true)); !errors.Is(err, unix.ECONNREFUSED) {
 			t.Errorf("Reject: %v", err)
 		}
 		client.apply(t, policy.Enforce, egress())
 		var e net.Error
-		if _, err := client.dial("tcp", to, patience(false)); !errors.As(err, &e) || !e.Timeout() {
+		if _, err := client.dial("tcp", to, kerneltest.Patience(false)); !errors.As(err, &e) || !e.Timeout() {
 			t.Errorf("Drop: %v", err)
 		}
 		client.apply(t, policy.AlertMode, rejecting(egress()))
-		if !client.talks("tcp", to, patience(true)) {
+		if !client.talks("tcp", to, kerneltest.Patience(true)) {
 			t.Error("mode alert rejects")
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
 // Release deletes every table of ours in a workload's namespace, whatever is in it, and says how many there
@@ -18,19 +20,19 @@ func Release(ns, owner *os.File) (tables int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	defer s.close()
-	b := newBatch()
-	err = s.dump(unix.NFT_MSG_GETTABLE, 0, "tables", nil, func(f Family, at []byte) {
-		name := cstring(find(at, unix.NFTA_TABLE_NAME))
+	defer s.Close()
+	b := nft.NewBatch()
+	err = s.Dump(unix.NFT_MSG_GETTABLE, 0, "tables", nil, func(f Family, at []byte) {
+		name := nft.CString(nft.Find(at, unix.NFTA_TABLE_NAME))
 		if (f == FamilyINet || f == FamilyNetdev) && (name == TableName || strings.HasPrefix(name, GuardPrefix)) {
-			Change{Op: DeleteTable, Table: &Table{Family: f, Name: name}}.encode(b, 0)
+			nft.EncodeChange(Change{Op: DeleteTable, Table: &Table{Family: f, Name: name}}, b, 0)
 			tables++
 		}
 	})
 	if err != nil {
 		return 0, err
 	}
-	if err := s.commit(b); err != nil {
+	if err := s.Commit(b); err != nil {
 		return 0, fmt.Errorf("release rules: %w", err)
 	}
 	return tables, nil

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -21,7 +23,6 @@ import (
 // records therefore need no revocation.
 const (
 	spillPrefix = "spill_"
-	portsPrefix = "ports_"
 
 	spillSize = 131072
 	// spillTime is how long connection tracking waits for a UDP response (nf_conntrack_udp_timeout).
@@ -39,38 +40,38 @@ func spillSet(of *Set) *Set {
 
 // localPortsSet returns the last fallback of a reply set.
 func localPortsSet(of *Set) *Set {
-	return &Set{Name: portsPrefix + of.Name, Key: Key{InetProto, InetService}, Dynamic: true, Size: portsSize, Timeout: answerTime,
+	return &Set{Name: nftnames.PortsPrefix + of.Name, Key: Key{InetProto, InetService}, Dynamic: true, Size: portsSize, Timeout: answerTime,
 		Comment: "local ports of requests that did not fit in " + of.Name}
 }
 
-func (s ruleFamily) servedPorts() string { return portsPrefix + "served" + s.digit() }
+func (s ruleFamily) servedPorts() string { return nftnames.PortsPrefix + "served" + s.digit() }
 
 // portKey is the key of a ports set.
 func portKey(local field) key { return ruleFamily{}.known().key(protocolField(), local) }
 
 // requestAllowed returns the conditions under which policy allows the request, in direction d, to which a packet
 // responds. It returns nil if all requests are allowed.
-func (s ruleFamily) requestAllowed(spec Spec, d policy.Direction) [][]clause {
+func (s ruleFamily) requestAllowed(spec Spec, d policy.Direction) [][]nft.Clause {
 	if spec.Mode != policy.Enforce || !spec.isolates(d) && spec.denies(d, s.v6) == 0 {
 		return nil
 	}
 	at := s.pairAt(d == policy.Egress, true, "th")
 	rules := s.wide(spec, d, at)
 	if spec.isolates(d) {
-		rules = append(rules, []clause{s.pair(at).in(d.String() + s.digit())})
+		rules = append(rules, []nft.Clause{s.pair(at).in(d.String() + s.digit())})
 	}
 	return rules
 }
 
 // fallbackCheck applies policy to a response that matched a fallback record.
 type fallbackCheck struct {
-	name    string     // of the chain
-	allowed [][]clause // see requestAllowed
-	pass    clause
+	name    string         // of the chain
+	allowed [][]nft.Clause // see requestAllowed
+	pass    nft.Clause
 }
 
 // verdict ends a rule that matches a fallback record.
-func (f fallbackCheck) verdict() clause {
+func (f fallbackCheck) verdict() nft.Clause {
 	if f.allowed == nil {
 		return f.pass
 	}
@@ -83,7 +84,7 @@ func (f fallbackCheck) chains() []*Chain {
 		return nil
 	}
 	c := &Chain{Name: f.name}
-	addEach(f.allowed, f.pass, c.add)
+	addEach(f.allowed, f.pass, c.Add)
 	return []*Chain{c}
 }
 
@@ -92,23 +93,23 @@ func (w chainBuilder) fallback() fallbackCheck {
 }
 
 // fallback is the check for one of the guard's chains.
-func (g guard) fallback(s ruleFamily, chain string, pass clause) fallbackCheck {
+func (g guard) fallback(s ruleFamily, chain string, pass nft.Clause) fallbackCheck {
 	return fallbackCheck{chain + "_fallback", s.requestAllowed(g.spec, policy.Ingress), pass}
 }
 
 // udpFallbackRules accept responses to UDP requests that did not fit in the reply set.
-func (w chainBuilder) udpFallbackRules(add func(string, ...clause)) {
+func (w chainBuilder) udpFallbackRules(add func(string, ...nft.Clause)) {
 	k, set := w.responseKey("udp")
 	add("", udp(), k.in(spillPrefix+set), w.fallback().verdict())
-	add("", udp(), portKey(port(w.out(), "udp")).in(portsPrefix+set), w.fallback().verdict())
+	add("", udp(), portKey(port(w.out(), "udp")).in(nftnames.PortsPrefix+set), w.fallback().verdict())
 }
 
 // spillChain records a UDP request that did not fit in the reply set.
 func (w chainBuilder) spillChain() *Chain {
 	c := &Chain{Name: w.name("_spill")}
 	k, set := w.requestKey("th")
-	c.add("", k.refresh(spillPrefix+set, 0))
-	c.add("", k.notIn(spillPrefix+set), portKey(port(w.out(), "th")).refresh(portsPrefix+set, 0))
+	c.Add("", k.refresh(spillPrefix+set, 0))
+	c.Add("", k.notIn(spillPrefix+set), portKey(port(w.out(), "th")).refresh(nftnames.PortsPrefix+set, 0))
 	return c
 }
 
@@ -118,7 +119,7 @@ func (w chainBuilder) spillChain() *Chain {
 // Only a SYN creates a record. Otherwise a server could keep a revoked outgoing connection alive, if the workload
 // has no socket for it that could be closed. The exception is a port that overflowed: its connections move to the
 // reply set as soon as they fit, so that the port's record can expire.
-func (s ruleFamily) rememberTCP(add func(string, ...clause), k key) {
+func (s ruleFamily) rememberTCP(add func(string, ...nft.Clause), k key) {
 	served, local := "served"+s.digit(), portKey(port(false, "tcp"))
 	add("", tcpLater(), k.in(served), k.refresh(served, replyAllowedTime), accept())
 	add("", tcpLater(), local.notIn(s.servedPorts()), accept())
@@ -129,7 +130,7 @@ func (s ruleFamily) rememberTCP(add func(string, ...clause), k key) {
 }
 
 // rememberSCTP records an incoming SCTP packet.
-func (s ruleFamily) rememberSCTP(add func(string, ...clause), k key) {
+func (s ruleFamily) rememberSCTP(add func(string, ...nft.Clause), k key) {
 	served, sctp := "served"+s.digit(), l4(identity.SCTP, "")
 	add("", sctp, k.refresh(served, replyAllowedTime))
 	add("", sctp, k.notIn(served), portKey(port(false, "sctp")).refresh(s.servedPorts(), replyAllowedTime))

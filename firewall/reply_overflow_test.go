@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -36,9 +37,9 @@ func eachCrowdLab(t *testing.T, small []string, test func(*crowdLab)) {
 				t.Parallel()
 				node := newTestNode(t)
 				l := &crowdLab{t, node.workload(t), node.workload(t), node.workload(t), v6, small}
-				testIn(t, l.pod.path, "ip", "route", "add", l.block(), "via", l.crowd.addr(v6).String())
-				testIn(t, l.crowd.path, "ip", "route", "add", "local", l.block(), "dev", "lo")
-				testIn(t, l.crowd.path, "sysctl", "-qw", "net.ipv6.ip_nonlocal_bind=1")
+				kerneltest.In(t, l.pod.path, "ip", "route", "add", l.block(), "via", l.crowd.addr(v6).String())
+				kerneltest.In(t, l.crowd.path, "ip", "route", "add", "local", l.block(), "dev", "lo")
+				kerneltest.In(t, l.crowd.path, "sysctl", "-qw", "net.ipv6.ip_nonlocal_bind=1")
 				if !guarded {
 					l.pod.unguarded()
 				}
@@ -95,7 +96,7 @@ func (l *crowdLab) apply(mode policy.Mode, sides policy.Sides) {
 func (l *crowdLab) call(network string, i int) (c net.Conn) {
 	l.Helper()
 	from := netip.AddrPortFrom(l.peer(i), 0)
-	d := net.Dialer{Timeout: patience(true), LocalAddr: net.TCPAddrFromAddrPort(from)}
+	d := net.Dialer{Timeout: kerneltest.Patience(true), LocalAddr: net.TCPAddrFromAddrPort(from)}
 	if network == "udp" {
 		d.LocalAddr = net.UDPAddrFromAddrPort(from)
 	}
@@ -108,7 +109,7 @@ func (l *crowdLab) call(network string, i int) (c net.Conn) {
 	}
 	l.Cleanup(func() { c.Close() })
 	for range 3 { // later datagrams take other rules than the first
-		if !exchange(c, []byte("hello"), patience(true)) {
+		if !exchange(c, []byte("hello"), kerneltest.Patience(true)) {
 			l.Fatalf("%s client %d got no response", network, i)
 		}
 	}
@@ -163,21 +164,21 @@ func TestFullSetsServeEveryClient(t *testing.T) {
 		for i := range crowdSize {
 			l.call("tcp", i)
 			last = l.call("udp", i)
-			if !exchange(last, make([]byte, 4000), patience(true)) {
+			if !exchange(last, make([]byte, 4000), kerneltest.Patience(true)) {
 				l.Fatalf("client %d lost a fragmented response", i)
 			}
 			_, _ = server.WriteToUDPAddrPort(nil, l.at(l.stranger, uint16(1000+i))) // fills the denied set
 		}
-		if !l.crowd.pings(l.pod.addr(l.v6), patience(true)) {
+		if !l.crowd.pings(l.pod.addr(l.v6), kerneltest.Patience(true)) {
 			l.Error("no echo reply")
 		}
 		if served, ports := l.elements("served"), l.elements("ports_served"); served != smallSet || ports != 3 {
 			l.Errorf("%d clients and %d ports recorded, want %d and 3", served, ports, smallSet)
 		}
-		if l.pod.talks("tcp", l.at(l.crowd, 81), patience(false)) || l.pod.talks("udp", l.at(l.crowd, 81), patience(false)) {
+		if l.pod.talks("tcp", l.at(l.crowd, 81), kerneltest.Patience(false)) || l.pod.talks("udp", l.at(l.crowd, 81), kerneltest.Patience(false)) {
 			l.Error("denied egress passed")
 		}
-		if l.stranger.talks("tcp", l.at(l.pod, 80), patience(false)) {
+		if l.stranger.talks("tcp", l.at(l.pod, 80), kerneltest.Patience(false)) {
 			l.Error("denied ingress passed")
 		}
 		if delivered(server, l.socket(l.stranger, 82), l.at(l.stranger, 82), false) {
@@ -248,7 +249,7 @@ func TestEnforceWithMoreClientsThanFit(t *testing.T) {
 		}
 		l.apply(policy.Enforce, egress())
 		for i, c := range open {
-			if !exchange(c, []byte("again"), patience(true)) {
+			if !exchange(c, []byte("again"), kerneltest.Patience(true)) {
 				l.Fatalf("connection %d was cut", i)
 			}
 		}
@@ -270,7 +271,7 @@ func TestReclaimReplies(t *testing.T) {
 		for _, c := range open[1 : crowdSize-1] {
 			c.Close()
 		}
-		until(l.T, "the connections are closed", func() bool {
+		kerneltest.Until(l.T, "the connections are closed", func() bool {
 			sockets, err := l.pod.ns.sockets()
 			return err == nil && len(sockets.Open) == 2
 		})
@@ -278,7 +279,7 @@ func TestReclaimReplies(t *testing.T) {
 			l.Fatalf("%d ports stay in fallback and %d clients are recorded, want 0 and 2", lasting, clients)
 		}
 		for _, c := range []net.Conn{open[0], open[crowdSize-1]} {
-			if !exchange(c, []byte("again"), patience(true)) {
+			if !exchange(c, []byte("again"), kerneltest.Patience(true)) {
 				l.Errorf("the connection from %s was cut", c.LocalAddr())
 			}
 		}
@@ -293,7 +294,7 @@ func (l *crowdLab) reclaim() (lasting int) {
 		l.Fatal(err)
 	}
 	for _, t := range ns.have.Tables {
-		s := t.set(ruleFamily{v6: l.v6}.servedPorts())
+		s := t.Set(ruleFamily{v6: l.v6}.servedPorts())
 		ports, _, err := ns.established(t, s)
 		if lasting += len(ports); err == nil && len(ports) == 0 {
 			err = ns.commit([]Change{{Op: FlushSet, Table: t, Name: s.Name, Set: s}})

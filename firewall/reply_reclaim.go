@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
 )
 
@@ -26,11 +27,11 @@ func (ns *Namespace) ReclaimReplies() error {
 	}
 	for _, t := range ns.have.Tables {
 		for _, s := range families {
-			if t.set(s.servedPorts()) == nil {
+			if t.Set(s.servedPorts()) == nil {
 				continue
 			}
 			// If packets changed the set meanwhile, the fallback stays until the next call.
-			if err := ns.reclaimPorts(t, s); err != nil && !errors.Is(err, unix.ENFILE) && !stale(err) && !again(err) {
+			if err := ns.reclaimPorts(t, s); err != nil && !errors.Is(err, unix.ENFILE) && !nft.Stale(err) && !nft.Retry(err) {
 				return fmt.Errorf("reclaim reply set: %w", err)
 			}
 		}
@@ -46,7 +47,7 @@ func (spec Spec) socketsComplete() bool {
 // reclaimPorts rebuilds the elements of overflowed ports from the open sockets. The ports' own records let all responses
 // pass in the meantime, and if a step fails.
 func (ns *Namespace) reclaimPorts(t *Table, s ruleFamily) error {
-	served, fallback := t.set("served"+s.digit()), t.set(s.servedPorts())
+	served, fallback := t.Set("served"+s.digit()), t.Set(s.servedPorts())
 	ports, _, err := ns.established(t, fallback)
 	if err != nil || len(ports) == 0 {
 		return err
@@ -76,22 +77,22 @@ func (ns *Namespace) reclaimPorts(t *Table, s ruleFamily) error {
 		return err
 	}
 	return ns.commit([]Change{
-		{Op: AddElements, Table: t, Name: served.Name, Set: served, Elements: s.connectedTo(ports, sockets), timeout: replyAllowedTime},
+		{Op: AddElements, Table: t, Name: served.Name, Set: served, Elements: s.connectedTo(ports, sockets), Timeout: replyAllowedTime},
 		{Op: DeleteElements, Table: t, Name: fallback.Name, Set: fallback, Elements: ports},
-		{Op: AddElements, Table: t, Name: fallback.Name, Set: fallback, Elements: ports, timeout: synTime}, // for handshakes in progress
+		{Op: AddElements, Table: t, Name: fallback.Name, Set: fallback, Elements: ports, Timeout: synTime}, // for handshakes in progress
 	})
 }
 
 // established returns the sorted TCP elements of served or its ports set that outlast a handshake, and the number of
 // all elements.
 func (ns *Namespace) established(t *Table, s *Set) (list []Element, total int, err error) {
-	err = ns.socket(t.Place).eachExpiring(t, s, func(key []byte, left time.Duration) {
+	err = ns.socket(t.Place).EachExpiring(t, s, func(key []byte, left time.Duration) {
 		total++
 		if left > synTime && identity.Protocol(key[len(key)-portKeySize]) == identity.TCP {
 			list = append(list, Element{Key: string(key)})
 		}
 	})
-	sortElements(list)
+	nft.SortElements(list)
 	return slices.Compact(list), total, err
 }
 
@@ -103,11 +104,11 @@ func (s ruleFamily) connectedTo(ports []Element, sockets sockdiag.Sockets) (list
 			list = append(list, e)
 		}
 	}
-	sortElements(list)
+	nft.SortElements(list)
 	return slices.Compact(list)
 }
 
 func hasElement(sorted []Element, e Element) bool {
-	_, found := slices.BinarySearchFunc(sorted, e, Element.compare)
+	_, found := slices.BinarySearchFunc(sorted, e, Element.Compare)
 	return found
 }

@@ -8,6 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 )
 
 // ownTable identifies the table in the workload's namespace.
@@ -17,17 +19,17 @@ func (ns *Namespace) ownTable() *Table {
 
 // copyRequests returns the changes that copy a reply set and its fallbacks from the namespace to a guard.
 func (ns *Namespace) copyRequests(guard *Table, name string) ([]Change, error) {
-	served, ports := guard.set(name), guard.set(portsPrefix+name)
+	served, ports := guard.Set(name), guard.Set(nftnames.PortsPrefix+name)
 	exact, err := ns.remembered(ns.ownTable(), served)
 	if err != nil {
 		return nil, err
 	}
 	var overflowed []Element
 	for _, s := range []*Set{spillSet(served), localPortsSet(served)} {
-		if _, err := ns.in.listElements(ns.ownTable(), s, "table "+TableName); err != nil && !errors.Is(err, unix.ENOENT) {
+		if _, err := ns.in.ListElements(ns.ownTable(), s, "table "+TableName); err != nil && !errors.Is(err, unix.ENOENT) {
 			return nil, err
 		}
-		overflowed = append(overflowed, s.elements...)
+		overflowed = append(overflowed, s.Members...)
 	}
 	return []Change{
 		{Op: AddElements, Table: guard, Name: served.Name, Set: served, Elements: exact},
@@ -38,9 +40,9 @@ func (ns *Namespace) copyRequests(guard *Table, name string) ([]Change, error) {
 // covers reports whether policy still allows the request that an element of a reply set records.
 func (r *rights) covers(s *Set, e Element) bool {
 	if strings.HasPrefix(s.Name, "clients") {
-		return r.egress.allow(s.readRight(e))
+		return r.egress.allow(readRight(s, e))
 	}
-	return r.allowReply(s.readRight(e))
+	return r.allowReply(readRight(s, e))
 }
 
 // rebuilt replaces deletions from reply sets with changes that flush the sets and restore the allowed elements.
@@ -53,9 +55,9 @@ func (ns *Namespace) rebuilt(deletions []Change, r *rights) (out []Change, err e
 		all = slices.DeleteFunc(all, func(e Element) bool { return !r.covers(c.Set, e) })
 		c.Op, c.Elements = AddElements, nil
 		flush, datagrams, connections := c, c, c
-		flush.Op, connections.timeout = FlushSet, replyAllowedTime
+		flush.Op, connections.Timeout = FlushSet, replyAllowedTime
 		for _, e := range all[:min(len(all), int(c.Set.Size))] {
-			if p := c.Set.readRight(e).proto; p == identity.TCP || p == identity.SCTP {
+			if p := readRight(c.Set, e).proto; p == identity.TCP || p == identity.SCTP {
 				connections.Elements = append(connections.Elements, e)
 			} else {
 				datagrams.Elements = append(datagrams.Elements, e)
@@ -71,8 +73,8 @@ func byPort(seeds []Change) []Change {
 	out := slices.Clone(seeds)
 	for i := range out {
 		c := &out[i]
-		c.Name = portsPrefix + strings.TrimPrefix(c.Name, portsPrefix)
-		c.Set, c.Elements = c.Table.set(c.Name), portsOf(c.Elements)
+		c.Name = nftnames.PortsPrefix + strings.TrimPrefix(c.Name, nftnames.PortsPrefix)
+		c.Set, c.Elements = c.Table.Set(c.Name), portsOf(c.Elements)
 	}
 	return out
 }
@@ -81,14 +83,16 @@ func byPort(seeds []Change) []Change {
 const portKeySize = 8
 
 // portOf returns the element of a ports set that covers an element of served.
-func portOf(e Element) Element { return Element{Key: e.Key[max(0, len(e.Key)-portKeySize):]} }
+func portOf(e Element) Element {
+	return Element{Key: e.Key[max(0, len(e.Key)-portKeySize):]}
+}
 
 func portsOf(list []Element) (ports []Element) {
 	for _, e := range list {
-		if e != catchall {
+		if e != nft.Catchall {
 			ports = append(ports, portOf(e))
 		}
 	}
-	sortElements(ports)
+	nft.SortElements(ports)
 	return slices.Compact(ports)
 }

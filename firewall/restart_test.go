@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -28,10 +29,10 @@ func TestRestart(t *testing.T) {
 	for _, s := range streams {
 		s.wait(t, 5) // nobody owns the rules now, and they are active
 	}
-	if client.talks("tcp", netip.AddrPortFrom(server.v4, 81), patience(false)) {
+	if client.talks("tcp", netip.AddrPortFrom(server.v4, 81), kerneltest.Patience(false)) {
 		t.Error("a port that is not allowed answers")
 	}
-	before := testIn(t, server.path, "nft", "-a", "list", "table", "inet", TableName)
+	before := kerneltest.In(t, server.path, "nft", "-a", "list", "table", "inet", TableName)
 	server.open(t)
 	if n := server.apply(t, policy.Enforce, sides); n != 0 {
 		t.Errorf("%d changes after a restart without any; want none", n)
@@ -48,7 +49,7 @@ func TestRestart(t *testing.T) {
 		}
 		return strings.Join(out, "\n")
 	}
-	if after := testIn(t, server.path, "nft", "-a", "list", "table", "inet", TableName); handles(after) != handles(before) {
+	if after := kerneltest.In(t, server.path, "nft", "-a", "list", "table", "inet", TableName); handles(after) != handles(before) {
 		t.Errorf("rules were written anew:\n%s\n%s", handles(before), handles(after))
 	}
 	if n := server.apply(t, policy.Enforce, both(egress(), ingress(append(churn(2), allows(client)...)...))); n == 0 {
@@ -162,11 +163,11 @@ func TestNamespaceGone(t *testing.T) {
 	t.Parallel()
 	node := newTestNode(t)
 	w := &testWorkload{t: t, node: node, path: "/run/netns/" + filepath.Base(node.path) + "w"}
-	testRun(t, "ip", "netns", "add", filepath.Base(w.path))
-	testRun(t, "ip", "-n", filepath.Base(node.path), "link", "add", "gone0", "type", "veth", "peer", "name", "eth0", "netns", filepath.Base(w.path))
+	kerneltest.Run(t, "ip", "netns", "add", filepath.Base(w.path))
+	kerneltest.Run(t, "ip", "-n", filepath.Base(node.path), "link", "add", "gone0", "type", "veth", "peer", "name", "eth0", "netns", filepath.Base(w.path))
 	w.ifc = shopInterface("gone0")
 	w.apply(t, policy.Enforce, shopSides())
-	testRun(t, "ip", "netns", "del", filepath.Base(w.path))
+	kerneltest.Run(t, "ip", "netns", "del", filepath.Base(w.path))
 	_, err := w.ns.Apply(Compile(w.spec(policy.Learn, shopSides())))
 	if !errors.Is(err, ErrGone) {
 		t.Errorf("Apply: %v; want ErrGone", err)
@@ -180,14 +181,14 @@ func TestNamespaceGone(t *testing.T) {
 	if err := w.ns.Remove(); err != nil {
 		t.Error(err)
 	}
-	if left := testIn(t, node.path, "nft", "list", "tables"); left != "" {
+	if left := kerneltest.In(t, node.path, "nft", "list", "tables"); left != "" {
 		t.Errorf("left on the node: %s", left)
 	}
 	if _, err := w.ns.Apply(Compile(Spec{})); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("Apply after Remove: %v; want os.ErrClosed", err)
 	}
 	// The veth goes with the last hold on the namespace.
-	until(t, "nobody holds the namespace", func() bool {
+	kerneltest.Until(t, "nobody holds the namespace", func() bool {
 		_, err := commandIn(node.path, "ip", "link", "show", "gone0")
 		return err != nil
 	})
@@ -216,7 +217,7 @@ func TestNoInterface(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), row.want) {
 			t.Errorf("%s: %v; want %q", row.name, err, row.want)
 		}
-		if out := testIn(t, w.path, "nft", "list", "tables") + testIn(t, node.path, "nft", "list", "tables"); out != "" {
+		if out := kerneltest.In(t, w.path, "nft", "list", "tables") + kerneltest.In(t, node.path, "nft", "list", "tables"); out != "" {
 			t.Errorf("%s: something is active: %s", row.name, out)
 		}
 		_ = ns.Close()
@@ -239,7 +240,7 @@ func TestManyEntries(t *testing.T) {
 	}
 	for _, v6 := range []bool{false, true} {
 		for _, p := range probes {
-			if !p.try(client, server, v6, patience(true)) {
+			if !p.try(client, server, v6, kerneltest.Patience(true)) {
 				t.Errorf("%s %s: no answer", familyName(v6), p.name)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -45,12 +46,12 @@ func revokedBy(changes []Change) (r revoked) {
 }
 
 func (r *revoked) take(into *[]right, c Change) {
-	if len(c.Elements) > fewRights || slices.Contains(c.Elements, catchall) {
+	if len(c.Elements) > fewRights || slices.Contains(c.Elements, nft.Catchall) {
 		r.all = true
 		return
 	}
 	for _, e := range c.Elements {
-		if k := c.Set.readRight(e); !slices.Contains(*into, k) { // the guards hold the same
+		if k := readRight(c.Set, e); !slices.Contains(*into, k) { // the guards hold the same
 			*into = append(*into, k)
 		}
 	}
@@ -81,34 +82,34 @@ type rightIn struct {
 	right right
 }
 
-// there gives those of one namespace that are there. All are asked for at once.
-func (s *socket) there(list []rightIn) ([]rightIn, error) {
+// hasElements gives those of one namespace that are there. All are asked for at once.
+func hasElements(s *nft.Socket, list []rightIn) ([]rightIn, error) {
 	if len(list) == 0 {
 		return nil, nil
 	}
-	first := s.seq + 1
-	s.seq += uint32(len(list))
-	s.drain()
-	buf := attrs(s.question[:0])
+	first := s.Seq + 1
+	s.Seq += uint32(len(list))
+	s.Drain()
+	buf := nft.Attrs(s.Question[:0])
 	for i, m := range list {
 		at := len(buf)
-		buf = appendHeader(buf, unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETSETELEM, unix.NLM_F_REQUEST|unix.NLM_F_ACK, uint8(m.table.Family))
-		buf.name(unix.NFTA_SET_ELEM_LIST_TABLE, m.table.Name)
-		buf.name(unix.NFTA_SET_ELEM_LIST_SET, m.set.Name)
-		buf.nest(unix.NFTA_SET_ELEM_LIST_ELEMENTS, func() { m.set.element(&buf, m.right.element(), 0) })
+		buf = nft.AppendHeader(buf, unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETSETELEM, unix.NLM_F_REQUEST|unix.NLM_F_ACK, uint8(m.table.Family))
+		buf.Name(unix.NFTA_SET_ELEM_LIST_TABLE, m.table.Name)
+		buf.Name(unix.NFTA_SET_ELEM_LIST_SET, m.set.Name)
+		buf.Nest(unix.NFTA_SET_ELEM_LIST_ELEMENTS, func() { nft.EncodeElement(m.set, &buf, m.right.element(), 0) })
 		binary.NativeEndian.PutUint32(buf[at:], uint32(len(buf)-at))
 		binary.NativeEndian.PutUint32(buf[at+8:], first+uint32(i))
 	}
-	s.question = buf
-	err := s.send(buf)
+	s.Question = buf
+	err := s.Send(buf)
 	if err != nil {
-		return nil, fmt.Errorf("%s: look for elements: %w", s.where, err)
+		return nil, fmt.Errorf("%s: look for elements: %w", s.Where, err)
 	}
 	var found []rightIn
 	var failed error
 	left := len(list)
-	err = s.receive(func(m netlink.Message) bool {
-		if m.Kind != unix.NLMSG_ERROR || m.Seq < first || m.Seq > s.seq {
+	err = s.Receive(func(m netlink.Message) bool {
+		if m.Kind != unix.NLMSG_ERROR || m.Seq < first || m.Seq > s.Seq {
 			return true
 		}
 		of := list[m.Seq-first]
@@ -117,19 +118,19 @@ func (s *socket) there(list []rightIn) ([]rightIn, error) {
 			found = append(found, of)
 		case unix.ENOENT:
 		default:
-			failed = s.refusal(fmt.Sprintf("table %s: look for an element of set %s", of.table.Name, of.set.Name), errno, text)
+			failed = s.Refusal(fmt.Sprintf("table %s: look for an element of set %s", of.table.Name, of.set.Name), errno, text)
 		}
 		left--
 		return left > 0
 	})
-	s.asked = s.asked && left > 0
+	s.Asked = s.Asked && left > 0
 	switch {
 	case err != nil:
 		return nil, err
 	case failed != nil:
 		return nil, failed
 	case left > 0:
-		return nil, fmt.Errorf("%s: look for elements: %w", s.where, errAgain)
+		return nil, fmt.Errorf("%s: look for elements: %w", s.Where, nft.ErrAgain)
 	}
 	return found, nil
 }

@@ -1,42 +1,62 @@
 package firewall
 
 import (
+	"fmt"
+	"slices"
 	"strings"
-	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// Place says in which network namespace a table lives.
-type Place uint8
-
-const (
-	InWorkload Place = iota // the workload's own namespace
-	AtNode                  // the node's namespace, on the host's end of a veth
-)
-
-func (p Place) String() string {
-	if p == AtNode {
-		return "node"
+// next is [Compile] for a spec that takes the place of the one that rs was made from, which may be nil. Where only peers
+// come or go, it takes as long as they are many, and shares all else with rs.
+func (rs *Ruleset) next(spec Spec) *Ruleset {
+	if rs == nil || !rs.spec.sameChains(spec) {
+		return Compile(spec)
 	}
-	return "workload"
+	out := &Ruleset{spec: spec, Tables: make([]*Table, len(rs.Tables)), sides: slices.Clone(rs.sides)}
+	out.spec.Interfaces = rs.spec.Interfaces
+	for i, was := range rs.sides {
+		if is := spec.written(was.dir); !is.same(was) {
+			out.sides[i] = is
+		}
+	}
+	made := make([]madeSet, 0, 8) // the tables hold the same sets
+	for i, t := range rs.Tables {
+		n := *t
+		n.Sets = slices.Clone(t.Sets)
+		for k, s := range n.Sets {
+			from, generated := s.Source.(*source)
+			if !generated {
+				continue
+			}
+			is := out.insteadOf(rs, from.written)
+			if is == from.written {
+				continue
+			}
+			at := slices.IndexFunc(made, func(m madeSet) bool { return m.was == s })
+			if at < 0 {
+				at = len(made)
+				made = append(made, madeSet{was: s, is: regenerated(s, is)})
+			}
+			n.Sets[k] = made[at].is
+		}
+		out.Tables[i] = &n
+	}
+	return out
 }
 
-// Family is nftables' address family of a table (NFPROTO_*).
-type Family uint8
-
-const (
-	FamilyINet   Family = 1
-	FamilyNetdev Family = 5
-	FamilyBridge Family = 7
-)
-
-func (f Family) String() string {
-	switch f {
-	case FamilyNetdev:
-		return "netdev"
-	case FamilyBridge:
-		return "bridge"
+// insteadOf gives what sets are made from that were made from one of rs.
+func (out *Ruleset) insteadOf(rs *Ruleset, was *written) *written {
+	for i, side := range rs.sides {
+		switch was {
+		case side.allowed:
+			return out.sides[i].allowed
+		case side.denied:
+			return out.sides[i].denied
+		}
 	}
-	return "inet"
+	return was
 }
 
 // Ruleset is everything that one workload holds in the kernel: the inet table in its namespace
@@ -49,138 +69,40 @@ type Ruleset struct {
 	sides []judgedSide // likewise
 }
 
-// Table is one nftables table. Sets, chains and counters are sorted by name.
-type Table struct {
-	Place    Place
-	Family   Family
-	Name     string
-	Counters []string
-	Sets     []*Set
-	Chains   []*Chain
-
-	shared  *guardChains // where Chains come from, kept as long as the table is
-	foreign string       // why it cannot be brought to the wanted state by increments; empty for what we wrote
-	stray   bool         // it is only to be deleted, and what is in it is not read: that may be anything
-}
-
-// Set is a named set. A dynamic set is filled by packets and has no elements here.
-type Set struct {
-	Name     string
-	Key      Key
-	Interval bool
-	Dynamic  bool
-	Size     uint32        // elements at most; 0: no bound of its own
-	Timeout  time.Duration // of an element; 0: none
-	Counted  bool          // each element counts packets and bytes
-	Comment  string
-
-	// One of the two, see [Set.Elements].
-	elements []Element // as read from the kernel, or where there are few
-	from     *source   // what they are made from when somebody asks
-}
-
-// Element is one member of a set as the kernel has it: the parts of its key in network byte order,
-// each padded to four bytes. End is the last member of an interval and empty otherwise.
-type Element struct {
-	Key string
-	End string
-}
-
-// Chain is a base chain where Hook is set.
-type Chain struct {
-	Name  string
-	Hook  *Hook
-	Rules []*Rule
-
-	// records says that packets pass here to be remembered and never to be judged, so that the chain
-	// can be active before the chains that rely on what it remembers.
-	records     bool
-	remembering *Chain // the same chain, remembering more; see callersChain
-}
-
-func (c *Chain) add(comment string, cl ...clause) { c.Rules = append(c.Rules, newRule(comment, cl...)) }
-
-// Hook is where packets meet a base chain.
-type Hook struct {
-	Number   uint32 // NF_INET_* or NF_NETDEV_*
-	Priority int32
-	Device   string // for netdev: the interface's name
-	Drop     bool   // policy
-}
-
-// Rule is one rule. Text is what nft prints of it, for people; the rest is what the kernel holds. One that was
-// read from there and is none of those we made is only its id.
-type Rule struct {
-	Text    string
-	Comment string
-
-	sets []string // that it asks or fills
-	wire []byte   // NFTA_RULE_EXPRESSIONS
-	id   uint64   // see identify
-
-	// The same for kernels without an expression that wire has, empty where it has none of those.
-	compat   []byte
-	compatID uint64
-}
-
-func (r *Rule) same(o *Rule) bool {
-	return r == o || r.id == o.id || r.compatID != 0 && r.compatID == o.id || o.compatID != 0 && o.compatID == r.id
-}
-
-func (e Element) compare(o Element) int {
-	if c := strings.Compare(e.Key, o.Key); c != 0 {
-		return c
-	}
-	return strings.Compare(e.End, o.End)
-}
-
-func (t *Table) set(name string) *Set {
-	for _, s := range t.Sets {
-		if s.Name == name {
-			return s
-		}
-	}
-	return nil
-}
-
-// setNear is set where the set is likely to be the i-th.
-func (t *Table) setNear(i int, name string) *Set {
-	if i < len(t.Sets) && t.Sets[i].Name == name {
-		return t.Sets[i]
-	}
-	return t.set(name)
-}
-
-// chainNear is chain where the chain is likely to be the i-th.
-func (t *Table) chainNear(i int, name string) *Chain {
-	if i < len(t.Chains) && t.Chains[i].Name == name {
-		return t.Chains[i]
-	}
-	return t.chain(name)
-}
-
-func (t *Table) chain(name string) *Chain {
-	for _, c := range t.Chains {
-		if c.Name == name {
-			return c
-		}
-	}
-	return nil
-}
-
 // table finds the table of the same place, family and name.
 func (rs *Ruleset) table(like *Table) *Table {
 	if rs == nil {
 		return nil
 	}
-	for _, t := range rs.Tables {
-		if t.sameAs(like) {
-			return t
-		}
-	}
-	return nil
+	return nft.FindTable(rs.Tables, like)
 }
 
-func (t *Table) sameAs(o *Table) bool {
-	return t.Place == o.Place && t.Family == o.Family && t.Name == o.Name
+// String prints the ruleset as nft does, counters' values left out. The tables of the node come
+// after a line that says where they are.
+func (rs *Ruleset) String() string {
+	var b strings.Builder
+	for i, t := range rs.Tables {
+		if i > 0 {
+			b.WriteByte('\n')
+		}
+		fmt.Fprintf(&b, "# in the %s's namespace\n", t.Place)
+		t.Print(&b)
+	}
+	return b.String()
+}
+
+// Diff tells how to get from one ruleset to the other, in the order in which it must be done. It is
+// pure; no change means nothing to do. have may be nil.
+//
+// Only elements are touched where only elements differ. A chain whose rules differ has them replaced
+// in the same transaction; its hook stays registered. A table that cannot be brought there by
+// increments (a set of another type, a hook or policy that is not ours) is deleted and made anew,
+// also in one transaction.
+func Diff(have, want *Ruleset) []Change {
+	var tables []*Table
+	if have != nil {
+		tables = have.Tables
+	}
+	// A connection that passed with an alert must be logged again when new rules drop it.
+	return nft.Diff(tables, want.Tables, func(s *Set) bool { return s.Dynamic && s.Size == DeniedSize })
 }

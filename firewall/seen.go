@@ -2,6 +2,7 @@ package firewall
 
 import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
 // bookkeeping are the chains that remember and log what was let through.
@@ -13,22 +14,22 @@ func (w chainBuilder) bookkeeping() []*Chain {
 // seenChain accepts what is known, and sorts the rest.
 func (w chainBuilder) seenChain() *Chain {
 	c := &Chain{Name: w.name("_seen")}
-	c.add("", tcp(), w.asks("tcp").in(w.seen()), accept())
-	c.add("", isL4(identity.UDP), goTo(w.name("_udp")))
+	c.Add("", tcp(), w.asks("tcp").in(w.seen()), accept())
+	c.Add("", isL4(identity.UDP), goTo(w.name("_udp")))
 	if !w.judges() { // else it was sorted out before
-		c.add("", isL4(w.icmp()), goTo(w.name("_ping")))
+		c.Add("", isL4(w.icmp()), goTo(w.name("_ping")))
 	}
-	c.add("", sctpLater("meta l4proto sctp @th,96,8 != 0x1"), accept())
-	c.add("", goTo(w.name("_new")))
+	c.Add("", sctpLater("meta l4proto sctp @th,96,8 != 0x1"), accept())
+	c.Add("", goTo(w.name("_new")))
 	return c
 }
 
 // newChain remembers new connections and first datagrams, and logs each (peer, protocol, port) when it is new.
 func (w chainBuilder) newChain() *Chain {
 	c := &Chain{Name: w.name("_new")}
-	w.multicastRules(c.add)
-	w.firstSight(c.add, w.asks("th"))
-	c.add("", count(CounterOverflow), accept())
+	w.multicastRules(c.Add)
+	w.firstSight(c.Add, w.asks("th"))
+	c.Add("", count(CounterOverflow), accept())
 	return c
 }
 
@@ -40,7 +41,7 @@ func (w chainBuilder) allowPrefix() string {
 }
 
 // firstSight accepts what is known, remembers and logs what is not.
-func (w chainBuilder) firstSight(add func(string, ...clause), k key, given ...clause) {
+func (w chainBuilder) firstSight(add func(string, ...nft.Clause), k key, given ...nft.Clause) {
 	add("", append(given[:len(given):len(given)], k.in(w.seen()), accept())...)
 	add("", append(given[:len(given):len(given)], k.addTo(w.seen(), 0), logTo(w.allowPrefix()), accept())...)
 }
@@ -49,7 +50,7 @@ func (w chainBuilder) firstSight(add func(string, ...clause), k key, given ...cl
 // server that it may answer. What is not known yet is a first question, or an answer.
 func (w chainBuilder) udpChain() *Chain {
 	c := &Chain{Name: w.name("_udp")}
-	add := func(comment string, cl ...clause) { c.Rules = append(c.Rules, newRule(comment, cl...)) }
+	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
 	k := w.asks("th")
 	add("", k.notIn(w.seen()), goTo(w.name("_reply")))
 	if w.out() {
@@ -68,7 +69,7 @@ func (w chainBuilder) udpChain() *Chain {
 // pingChain is seenChain for ICMP.
 func (w chainBuilder) pingChain() *Chain {
 	c := &Chain{Name: w.name("_ping")}
-	add := func(comment string, cl ...clause) { c.Rules = append(c.Rules, newRule(comment, cl...)) }
+	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
 	if !w.judges() {
 		w.alwaysRules(add)
 	}
@@ -84,7 +85,7 @@ func (w chainBuilder) pingChain() *Chain {
 // wideChain remembers what comes in for a port that no exact key names, so that it may be answered.
 func (w chainBuilder) wideChain() *Chain {
 	c := &Chain{Name: w.name("_wide")}
-	add := func(comment string, cl ...clause) { c.Rules = append(c.Rules, newRule(comment, cl...)) }
+	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
 	if w.opposite().isolates() {
 		add("answers of servers", tcpLater(), w.answers("tcp").in(w.opposite().set("")), accept())
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
 	"github.com/bulkhead-firewall/bulkhead/internal/testseed"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -28,8 +29,8 @@ func TestElementsReturn(t *testing.T) {
 		churn = n
 	}
 	random := rand.New(rand.NewPCG(testseed.Get(t), 0))
-	path := testNamespace(t)
-	ns, err := Open(Config{NetNS: path, Node: testNamespace(t)})
+	path := kerneltest.Namespace(t)
+	ns, err := Open(Config{NetNS: path, Node: kerneltest.Namespace(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +58,7 @@ func TestElementsReturn(t *testing.T) {
 	}
 	apply()
 	element := regexp.MustCompile(`10\.\d+\.\d+\.\d+`)
-	count := func() int { return len(element.FindAllString(testIn(t, path, "nft", "list", "ruleset"), -1)) }
+	count := func() int { return len(element.FindAllString(kerneltest.In(t, path, "nft", "list", "ruleset"), -1)) }
 	before := count()
 	for range churn {
 		i := 20 + random.IntN(180)

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -40,15 +41,7 @@ func (s ruleFamily) from(w *written, forms []policy.Form) *source {
 // exact says that each entry is one element, whatever the others are.
 func (f *source) exact() bool { return f.forms[0] == policy.FormPort || f.forms[0] == policy.FormPeer }
 
-// Elements are the set's members, sorted and disjoint.
-func (s *Set) Elements() []Element {
-	if s.from == nil {
-		return s.elements
-	}
-	return s.from.elements()
-}
-
-func (f *source) elements() []Element {
+func (f *source) Elements() []Element {
 	if f.exact() {
 		return f.keys()
 	}
@@ -125,8 +118,7 @@ func (f *source) intervals() []Element {
 
 // difference is in what two of them differ.
 type difference struct {
-	have, want *written
-	list, but  []policy.Entry
+	list, but []policy.Entry
 }
 
 func newDifference(have, want *written) *difference {
@@ -134,7 +126,7 @@ func newDifference(have, want *written) *difference {
 		gone, come := a.Diff(b)
 		return append(gone, come...)
 	}
-	return &difference{have, want, differ(have.list, want.list), differ(have.but, want.but)}
+	return &difference{differ(have.list, want.list), differ(have.but, want.but)}
 }
 
 // diff tells what to take out of a set and what to put in, given in what differs what both are made from.
@@ -146,7 +138,7 @@ func (f *source) diff(want *source, d *difference) (del, add []Element) {
 		if !slices.ContainsFunc(d.list, about) {
 			return nil, nil
 		}
-		return diffElements(f.elements(), want.elements())
+		return nft.DiffElements(f.Elements(), want.Elements())
 	}
 	var some []policy.Entry // that may be in one of them and not in the other
 	for _, e := range d.list {
@@ -181,4 +173,16 @@ func (f *source) has(e policy.Entry, but *named) bool {
 		o.Rule = e.Rule
 		return o == e
 	}) && !but.names(right{e.Peer.Addr(), e.Protocol, e.Port})
+}
+
+// Changes implements nft.ElementSource. The sets of one direction share the difference of their entries.
+func (f *source) Changes(to nft.ElementSource, memo map[any]any) (del, add []Element) {
+	want := to.(*source)
+	key := [2]*written{f.written, want.written}
+	d, known := memo[key].(*difference)
+	if !known {
+		d = newDifference(f.written, want.written)
+		memo[key] = d
+	}
+	return f.diff(want, d)
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -48,8 +50,8 @@ func (p *packing) keys(interval bool) []Element {
 		out = append(out, e)
 	}
 	// Entries come sorted, so that there is mostly nothing to do.
-	if !slices.IsSortedFunc(out, Element.compare) {
-		sortElements(out)
+	if !slices.IsSortedFunc(out, Element.Compare) {
+		nft.SortElements(out)
 	}
 	return slices.Compact(out)
 }
@@ -61,7 +63,7 @@ func (s ruleFamily) hasBlocks(l policy.List) bool {
 
 // icmpInterval is an ICMP entry as an interval: its types are the ports, 0 to 65535 for all of them.
 func icmpInterval(e policy.Entry) interval {
-	b := interval{span: span{e.Peer.Masked().Addr(), lastOf(e.Peer)}, protoLo: 1, protoHi: 1, portLo: e.Port, portHi: e.EndPort}
+	b := interval{span: span{e.Peer.Masked().Addr(), nft.LastOf(e.Peer)}, protoLo: 1, protoHi: 1, portLo: e.Port, portHi: e.EndPort}
 	if b.portLo == 0 && b.portHi >= 255 {
 		b.portHi = 65535
 	}
@@ -70,7 +72,6 @@ func icmpInterval(e policy.Entry) interval {
 
 // Timeouts of what the sets remember.
 const (
-	seenTime     = SeenTimeout * time.Second
 	deniedTime   = DeniedTimeout * time.Second
 	answerTime   = UDPTimeout * time.Second
 	udpCacheTime = UDPCacheTimeout * time.Second
@@ -103,10 +104,10 @@ func (s ruleFamily) judged(spec Spec, sides []judgedSide) []*Set {
 	for _, side := range sides {
 		n := side.dir.String() + s.digit()
 		out = append(out,
-			&Set{Name: n, Key: s.flowKey(), from: s.from(side.allowed, holdsPorts)},
-			&Set{Name: n + "_any", Key: Key{s.addrPart()}, from: s.from(side.allowed, holdsPeers), Comment: "every protocol and port"},
-			&Set{Name: n + "_nets", Key: s.flowKey(), Interval: true, from: s.from(side.allowed, holdsBlocks)},
-			&Set{Name: n + "_icmp", Key: s.icmpKey(), Interval: true, from: s.from(side.allowed, holdsTypes)})
+			&Set{Name: n, Key: s.flowKey(), Source: s.from(side.allowed, holdsPorts)},
+			&Set{Name: n + "_any", Key: Key{s.addrPart()}, Source: s.from(side.allowed, holdsPeers), Comment: "every protocol and port"},
+			&Set{Name: n + "_nets", Key: s.flowKey(), Interval: true, Source: s.from(side.allowed, holdsBlocks)},
+			&Set{Name: n + "_icmp", Key: s.icmpKey(), Interval: true, Source: s.from(side.allowed, holdsTypes)})
 		if has := spec.denies(side.dir, s.v6); has != 0 {
 			out = append(out, s.denied(side.dir, has, side.denied)...)
 		}
@@ -132,7 +133,7 @@ func (s ruleFamily) remembered() []*Set {
 			family = 6
 		}
 		out = append(out,
-			&Set{Name: SeenSet(d, family), Key: s.flowKey(), Dynamic: true, Size: SeenSize, Timeout: seenTime, Counted: true},
+			&Set{Name: SeenSet(d, family), Key: s.flowKey(), Dynamic: true, Size: SeenSize, Timeout: nftnames.SeenTime, Counted: true},
 			&Set{Name: DeniedSet(d, family), Key: s.flowKey(), Dynamic: true, Size: DeniedSize, Timeout: deniedTime, Counted: true})
 	}
 	served := s.replyAllowed()

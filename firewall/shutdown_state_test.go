@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -28,7 +29,7 @@ func TestShutdownState(t *testing.T) {
 		{name: "somebody writes on the node while it starts", port: asBefore, kept: true, untouched: true, meanwhile: emptyGuard, drift: true},
 		{name: "another interface of the name", port: asBefore, kept: true, untouched: true, meanwhile: takeChain, changes: true},
 		{name: "rules that were nobody's", port: asBefore, untouched: true, changes: true, meanwhile: func(t *testing.T, w *testWorkload) {
-			testRun(t, "ip", "netns", "exec", filepath.Base(w.path), "nft", "flush chain inet "+TableName+" input")
+			kerneltest.Run(t, "ip", "netns", "exec", filepath.Base(w.path), "nft", "flush chain inet "+TableName+" input")
 		}},
 	} {
 		shutdownState := func(t *testing.T, shared bool) {
@@ -85,11 +86,11 @@ func TestShutdownState(t *testing.T) {
 }
 
 func emptyGuard(t *testing.T, w *testWorkload) {
-	testRun(t, "ip", "netns", "exec", filepath.Base(w.node.path), "nft", "flush chain netdev "+GuardPrefix+w.ifc.Host+" sender")
+	kerneltest.Run(t, "ip", "netns", "exec", filepath.Base(w.node.path), "nft", "flush chain netdev "+GuardPrefix+w.ifc.Host+" sender")
 }
 
 // takeChain does what older kernels do when an interface goes.
 func takeChain(t *testing.T, w *testWorkload) {
 	emptyGuard(t, w)
-	testRun(t, "ip", "netns", "exec", filepath.Base(w.node.path), "nft", "delete chain netdev "+GuardPrefix+w.ifc.Host+" sender")
+	kerneltest.Run(t, "ip", "netns", "exec", filepath.Base(w.node.path), "nft", "delete chain netdev "+GuardPrefix+w.ifc.Host+" sender")
 }

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 )
 
@@ -19,7 +20,7 @@ func (ns *Namespace) Hold() (*os.File, error) {
 	if ns.closed {
 		return nil, fmt.Errorf("network namespace %s: %w", ns.path, os.ErrClosed)
 	}
-	fd, err := unix.FcntlInt(uintptr(ns.in.fd), unix.F_DUPFD_CLOEXEC, 0)
+	fd, err := unix.FcntlInt(uintptr(ns.in.FD), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
 		return nil, fmt.Errorf("copy nftables socket of %s: %w", ns.path, err)
 	}
@@ -28,18 +29,18 @@ func (ns *Namespace) Hold() (*os.File, error) {
 
 // insideSocket gives the socket for the workload's namespace: the one that was kept, if it belongs
 // there, else a new one.
-func insideSocket(held, ns *os.File, where string) (s *socket, kept bool, err error) {
+func insideSocket(held, ns *os.File, where string) (s *nft.Socket, kept bool, err error) {
 	if held != nil {
 		if s, err = takeUp(held, ns, where); s != nil || err != nil {
 			return s, true, err
 		}
 	}
-	s, err = openSocket(ns, where)
+	s, err = nft.OpenSocket(ns, where)
 	return s, false, err
 }
 
 // takeUp makes a socket of a copy of one that a former daemon had; nil: it belongs to another namespace.
-func takeUp(held, ns *os.File, where string) (*socket, error) {
+func takeUp(held, ns *os.File, where string) (*nft.Socket, error) {
 	cookie, err := netns.CookieFile(ns)
 	if err != nil {
 		return nil, err
@@ -55,14 +56,14 @@ func takeUp(held, ns *os.File, where string) (*socket, error) {
 	if err != nil {
 		return nil, fmt.Errorf("copy the held socket of %s: %w", where, err)
 	}
-	s := &socket{fd: fd, where: where, seq: 1, asked: true}
+	s := &nft.Socket{FD: fd, Where: where, Seq: 1, Asked: true}
 	if err := unix.SetNonblock(fd, true); err != nil { // os.File.Fd makes it block
-		return nil, errors.Join(fmt.Errorf("set up the held socket of %s: %w", where, err), s.close())
+		return nil, errors.Join(fmt.Errorf("set up the held socket of %s: %w", where, err), s.Close())
 	}
 	// Answers to what the former daemon asked may lie there still.
-	s.drain()
-	if err := s.prepare(); err != nil {
-		return nil, errors.Join(fmt.Errorf("set up the held socket of %s: %w", where, err), s.close())
+	s.Drain()
+	if err := s.Prepare(); err != nil {
+		return nil, errors.Join(fmt.Errorf("set up the held socket of %s: %w", where, err), s.Close())
 	}
 	return s, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -23,7 +24,7 @@ import (
 //
 // A standby is protected by the mutex of its Namespace. A nil standby does nothing.
 type standby struct {
-	sock     *socket
+	sock     *nft.Socket
 	features *features
 	state    standbyState
 	err      error // of the last sync
@@ -77,7 +78,7 @@ func (s *standby) remove() error {
 }
 
 func (s *standby) become(state standbyState, originals []*Table) {
-	for try := 0; s.state != state && try < applyTries; try++ {
+	for try := 0; s.state != state && try < nft.ApplyTries; try++ {
 		s.state = standbyUnknown
 		if s.err = s.reconcile(originals); s.err == nil {
 			s.state = state
@@ -94,7 +95,7 @@ func (s *standby) reconcile(originals []*Table) error {
 	for _, t := range originals {
 		if t.Place == InWorkload {
 			want := standbyTable(t)
-			obsolete = slices.DeleteFunc(obsolete, want.sameAs)
+			obsolete = slices.DeleteFunc(obsolete, want.SameAs)
 			err = errors.Join(err, s.reconcileTable(t, want))
 		}
 	}
@@ -102,9 +103,9 @@ func (s *standby) reconcile(originals []*Table) error {
 }
 
 func (s *standby) list() (tables []*Table, err error) {
-	err = s.sock.dump(unix.NFT_MSG_GETTABLE, 0, "tables", nil, func(f Family, at []byte) {
-		name := cstring(find(at, unix.NFTA_TABLE_NAME))
-		if strings.HasPrefix(name, TableName) && strings.HasSuffix(name, standbySuffix) && len(tables) < mostParts {
+	err = s.sock.Dump(unix.NFT_MSG_GETTABLE, 0, "tables", nil, func(f Family, at []byte) {
+		name := nft.CString(nft.Find(at, unix.NFTA_TABLE_NAME))
+		if strings.HasPrefix(name, TableName) && strings.HasSuffix(name, standbySuffix) && len(tables) < nft.MostParts {
 			tables = append(tables, &Table{Family: f, Name: name})
 		}
 	})
@@ -114,20 +115,20 @@ func (s *standby) list() (tables []*Table, err error) {
 // reconcileTable brings one copy up to date, including the elements that packets and DNS responses added.
 func (s *standby) reconcileTable(original, want *Table) error {
 	have := &Ruleset{}
-	if st, err := s.sock.readTable(want); err != nil {
+	if st, err := s.sock.ReadTable(want); err != nil {
 		return err
 	} else if st != nil {
-		have.Tables = []*Table{st.checked(0)}
+		have.Tables = []*Table{st.Checked(0)}
 	}
 	changes := Diff(have, &Ruleset{Tables: []*Table{want}})
 	for _, set := range want.Sets {
-		if set.filled() && !set.Dynamic {
+		if nft.FilledAtRuntime(set) && !set.Dynamic {
 			changes = append(changes, Change{Op: FlushSet, Table: want, Name: set.Name, Set: set})
 		}
 	}
 	// The second pass adds the requests that were sent between reading the state and activating the rules.
 	for range 2 {
-		state, err := s.sock.copyElements(original, want, holdsState)
+		state, err := copyElements(s.sock, original, want, holdsState)
 		if err != nil {
 			return err
 		}
@@ -152,7 +153,7 @@ func (s *standby) mirror(changes []Change) {
 	}
 	var copies []Change
 	for _, c := range changes {
-		if c.Table.Place != InWorkload || c.Table.stray {
+		if c.Table.Place != InWorkload || c.Table.Stray {
 			continue
 		}
 		c.Table = standbyName(c.Table)
@@ -175,7 +176,7 @@ func (s *standby) inherit(changes []Change) (state []Change) {
 	for _, c := range changes {
 		if c.Op == CreateTable && s.covers(c.Table) {
 			// Unreadable state costs some replies; it must not keep the rules from being restored.
-			some, _ := s.sock.copyElements(standbyName(c.Table), c.Table, func(set *Set) bool { return set.Dynamic && holdsState(set) })
+			some, _ := copyElements(s.sock, standbyName(c.Table), c.Table, func(set *Set) bool { return set.Dynamic && holdsState(set) })
 			state = append(state, some...)
 		}
 	}
@@ -187,17 +188,17 @@ func (s *standby) covers(t *Table) bool {
 	if s == nil || t.Place != InWorkload {
 		return false
 	}
-	st, err := s.sock.readTable(standbyName(t))
-	return err == nil && st != nil && st.flags == 0 &&
-		slices.ContainsFunc(st.table.Chains, func(c *Chain) bool { return c.Hook != nil && len(c.Rules) > 0 })
+	st, err := s.sock.ReadTable(standbyName(t))
+	return err == nil && st != nil && st.Flags == 0 &&
+		slices.ContainsFunc(st.Table.Chains, func(c *Chain) bool { return c.Hook != nil && len(c.Rules) > 0 })
 }
 
 func (s *standby) commit(changes []Change) error {
 	b := s.features.batch()
 	for _, c := range changes {
-		c.encode(b, 0)
+		nft.EncodeChange(c, b, 0)
 	}
-	return s.sock.commit(b)
+	return s.sock.Commit(b)
 }
 
 func (s *standby) warnings() []string {

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
 )
 
@@ -13,7 +14,9 @@ import (
 const standbySuffix = "-unowned-standby-copy"
 
 // standbyName returns an empty table that identifies the copy of t.
-func standbyName(t *Table) *Table { return &Table{Family: t.Family, Name: t.Name + standbySuffix} }
+func standbyName(t *Table) *Table {
+	return &Table{Family: t.Family, Name: t.Name + standbySuffix}
+}
 
 // standbyTable returns the copy of t.
 func standbyTable(t *Table) *Table {
@@ -43,58 +46,58 @@ func standbyChain(c *Chain) *Chain {
 
 // standbyRule returns r without logging, or nil if r queues packets: the other rules accept those packets too.
 func standbyRule(r *Rule) *Rule {
-	var wire attrs
-	for _, e := range netlink.Attributes(r.wire) {
-		switch string(ctext(find(e, unix.NFTA_EXPR_NAME))) {
+	var wire nft.Attrs
+	for _, e := range netlink.Attributes(r.Wire) {
+		switch string(nft.CText(nft.Find(e, unix.NFTA_EXPR_NAME))) {
 		case "queue":
 			return nil
 		case "log":
 		default:
-			wire.bytes(unix.NFTA_LIST_ELEM|nlaNested, e)
+			wire.Bytes(unix.NFTA_LIST_ELEM|nft.Nested, e)
 		}
 	}
-	if len(wire) == len(r.wire) {
+	if len(wire) == len(r.Wire) {
 		return r
 	}
-	return &Rule{Text: r.Text, Comment: r.Comment, sets: r.sets, wire: wire, id: identify(wire, []byte(r.Comment))}
+	return &Rule{Text: r.Text, Comment: r.Comment, Sets: r.Sets, Wire: wire, ID: nft.Identify(wire, []byte(r.Comment))}
 }
 
 // holdsState reports whether a set has elements that affect verdicts and are not part of the ruleset. Sets with
 // counters only deduplicate log messages.
-func holdsState(s *Set) bool { return s.filled() && !s.Counted }
+func holdsState(s *Set) bool { return nft.FilledAtRuntime(s) && !s.Counted }
 
 // copyElements returns the changes that add the elements of the selected sets in one table to the same sets in
 // another. Elements keep their remaining lifetime, rounded up to a second.
-func (s *socket) copyElements(from, to *Table, selected func(*Set) bool) (changes []Change, err error) {
+func copyElements(s *nft.Socket, from, to *Table, selected func(*Set) bool) (changes []Change, err error) {
 	for _, set := range to.Sets {
 		if !selected(set) {
 			continue
 		}
-		byLifetime, err := s.elementsByLifetime(from, set)
+		byLifetime, err := elementsByLifetime(s, from, set)
 		if err != nil && !errors.Is(err, unix.ENOENT) {
 			return nil, err
 		}
 		for lifetime, list := range byLifetime {
-			changes = append(changes, Change{Op: AddElements, Table: to, Name: set.Name, Set: set, Elements: list, timeout: lifetime})
+			changes = append(changes, Change{Op: AddElements, Table: to, Name: set.Name, Set: set, Elements: list, Timeout: lifetime})
 		}
 	}
 	return changes, nil
 }
 
-func (s *socket) elementsByLifetime(t *Table, set *Set) (map[time.Duration][]Element, error) {
+func elementsByLifetime(s *nft.Socket, t *Table, set *Set) (map[time.Duration][]Element, error) {
 	out, n := map[time.Duration][]Element{}, uint32(0)
-	err := s.dump(unix.NFT_MSG_GETSETELEM, t.Family, "table "+t.Name+": elements of set "+set.Name,
-		func(a *attrs) {
-			a.name(unix.NFTA_SET_ELEM_LIST_TABLE, t.Name)
-			a.name(unix.NFTA_SET_ELEM_LIST_SET, set.Name)
+	err := s.Dump(unix.NFT_MSG_GETSETELEM, t.Family, "table "+t.Name+": elements of set "+set.Name,
+		func(a *nft.Attrs) {
+			a.Name(unix.NFTA_SET_ELEM_LIST_TABLE, t.Name)
+			a.Name(unix.NFTA_SET_ELEM_LIST_SET, set.Name)
 		},
 		func(_ Family, at []byte) {
-			for _, in := range netlink.Attributes(find(at, unix.NFTA_SET_ELEM_LIST_ELEMENTS)) {
-				e := Element{Key: readValue(find(in, unix.NFTA_SET_ELEM_KEY)), End: readValue(find(in, nftaSetElemKeyEnd))}
-				if len(e.Key) != set.Key.size() || n == set.Size {
+			for _, in := range netlink.Attributes(nft.Find(at, unix.NFTA_SET_ELEM_LIST_ELEMENTS)) {
+				e := Element{Key: nft.ReadValue(nft.Find(in, unix.NFTA_SET_ELEM_KEY)), End: nft.ReadValue(nft.Find(in, nft.NftaSetElemKeyEnd))}
+				if len(e.Key) != set.Key.Size() || n == set.Size {
 					continue
 				}
-				left := time.Duration(be64(find(in, unix.NFTA_SET_ELEM_EXPIRATION))) * time.Millisecond
+				left := time.Duration(nft.BE64(nft.Find(in, unix.NFTA_SET_ELEM_EXPIRATION))) * time.Millisecond
 				left = left.Truncate(time.Second) + time.Second
 				out[left] = append(out[left], e)
 				n++

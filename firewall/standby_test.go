@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -18,7 +20,7 @@ func wantTraffic(t *testing.T, when string, client, server *testWorkload, want b
 	for _, v6 := range []bool{false, true} {
 		for _, p := range probes {
 			all.Go(func() {
-				if got := p.try(client, server, v6, patience(want)); got != want {
+				if got := p.try(client, server, v6, kerneltest.Patience(want)); got != want {
 					t.Errorf("%s: %s from %s to %s: passed %v, want %v", when, p.name, client.addr(v6), server.addr(v6), got, want)
 				}
 			})
@@ -31,11 +33,13 @@ func wantTraffic(t *testing.T, when string, client, server *testWorkload, want b
 func (w *testWorkload) stop(t *testing.T) {
 	t.Helper()
 	w.close(t)
-	until(t, "the owned table is deleted", func() bool { return !strings.Contains(w.tables(t), " "+TableName+"\n") })
+	kerneltest.Until(t, "the owned table is deleted", func() bool { return !strings.Contains(w.tables(t), " "+TableName+"\n") })
 	w.ns = nil
 }
 
-func (w *testWorkload) tables(t *testing.T) string { return testIn(t, w.path, "nft", "list", "tables") }
+func (w *testWorkload) tables(t *testing.T) string {
+	return kerneltest.In(t, w.path, "nft", "list", "tables")
+}
 
 func TestStandbyEnforces(t *testing.T) {
 	kernelWithout(t, "persist")
@@ -90,7 +94,7 @@ func TestStandbyKeepsReplyState(t *testing.T) {
 	}
 	w.apply(t, policy.Enforce, sides)
 	respond("enforcing")
-	testIn(t, w.path, "nft", "flush", "ruleset")
+	kerneltest.In(t, w.path, "nft", "flush", "ruleset")
 	if err := w.ns.Sweep(); err != nil || !strings.Contains(w.tables(t), standbySuffix) {
 		t.Fatalf("the copy was not restored: %v", err)
 	}
@@ -119,7 +123,7 @@ func TestStandbyFollowsNames(t *testing.T) {
 	}
 	w.stop(t)
 	for _, peer := range []*testWorkload{before, after} {
-		if !w.talks("tcp", netip.AddrPortFrom(peer.v4, 80), patience(true)) {
+		if !w.talks("tcp", netip.AddrPortFrom(peer.v4, 80), kerneltest.Patience(true)) {
 			t.Errorf("%s is allowed by name and unreachable", peer.v4)
 		}
 	}
@@ -132,15 +136,15 @@ func TestStandbyCannotBlockUpdates(t *testing.T) {
 	w, peer := node.workload(t), node.workload(t)
 	w.serve(t, 80, 53)
 	w.apply(t, policy.Enforce, ingress(allows(peer)...))
-	other, err := openSocket(w.ns.file, w.path)
+	other, err := nft.OpenSocket(w.ns.file, w.path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer other.close()
-	b, table := newBatch(), standbyName(w.ns.have.Tables[0])
-	Change{Op: DeleteTable, Table: table}.encode(b, 0)
-	b.newTable(table, tableOwner)
-	if err := other.commit(b); err != nil {
+	defer other.Close()
+	b, table := nft.NewBatch(), standbyName(w.ns.have.Tables[0])
+	nft.EncodeChange(Change{Op: DeleteTable, Table: table}, b, 0)
+	b.NewTable(table, nft.TableOwner)
+	if err := other.Commit(b); err != nil {
 		t.Fatal(err)
 	}
 	w.apply(t, policy.Enforce, ingress())

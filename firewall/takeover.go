@@ -15,6 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/flowlog"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 )
@@ -50,12 +52,12 @@ func (ns *Namespace) Seizures() []Takeover {
 // reclaimTries bounds a race with somebody who takes the table again and again.
 const reclaimTries = 20
 
-// take is takeOver, which does not stop at somebody who holds the table: from a process of the
+// take is TakeOver, which does not stop at somebody who holds the table: from a process of the
 // container it is taken back, and where that does not succeed our rules go to a table beside.
 func (ns *Namespace) take(like *Table) (*Table, error) {
 	s := ns.socket(like.Place)
-	got, err := s.takeOver(like, ns.features.flags(like.Place), ns.trusted[like.Place])
-	var owned *ownedError
+	got, err := s.TakeOver(like, ns.features.flags(like.Place), ns.trusted[like.Place])
+	var owned *nft.OwnedError
 	if like.Place == AtNode || !errors.As(err, &owned) {
 		if err == nil {
 			ns.noteTableName(like, "")
@@ -63,7 +65,7 @@ func (ns *Namespace) take(like *Table) (*Table, error) {
 		return got, err
 	}
 	ns.pendingRevocation = true
-	foreignOwner, reclaimErr := ns.reclaim(like, owned.port)
+	foreignOwner, reclaimErr := ns.reclaim(like, owned.Port)
 	if errors.Is(reclaimErr, errOnNode) {
 		return nil, err // another daemon, or what keeps sockets for one
 	}
@@ -71,7 +73,7 @@ func (ns *Namespace) take(like *Table) (*Table, error) {
 	if reclaimErr == nil {
 		ns.noteTableName(like, "")
 		ns.takeovers = append(ns.takeovers, told)
-		return s.takeOver(like, ns.features.tableFlags, false)
+		return s.TakeOver(like, ns.features.tableFlags, false)
 	}
 	if ns.fallback[like.Name] == "" {
 		ns.noteTableName(like, like.Name+"-"+randomName())
@@ -80,7 +82,7 @@ func (ns *Namespace) take(like *Table) (*Table, error) {
 	}
 	other := *like
 	other.Name = ns.fallback[like.Name]
-	return s.takeOver(&other, ns.features.tableFlags, false)
+	return s.TakeOver(&other, ns.features.tableFlags, false)
 }
 
 // noteTableName notes where a table's rules are: under its own name, or under another beside it.
@@ -93,7 +95,7 @@ func (ns *Namespace) noteTableName(like *Table, fallback string) {
 		ns.fallback[like.Name] = fallback
 	}
 	if like.Place == InWorkload && like.Name == TableName {
-		ns.reader.remembers(cmp.Or(fallback, TableName))
+		flowlog.UseTable(ns.reader, cmp.Or(fallback, TableName))
 	}
 }
 
@@ -130,18 +132,18 @@ func (ns *Namespace) placed(rs *Ruleset) *Ruleset {
 
 // strays are tables beside ours that a former daemon left, when the taken over one is free again.
 func (ns *Namespace) strays(like *Ruleset) (out []*Table, err error) {
-	ns.in.ignoreInterrupted = true // of a stray that comes meanwhile the next Open takes care
-	defer func() { ns.in.ignoreInterrupted = false }()
+	ns.in.IgnoreInterrupted = true // of a stray that comes meanwhile the next Open takes care
+	defer func() { ns.in.IgnoreInterrupted = false }()
 	for _, t := range like.Tables {
 		if t.Place != InWorkload {
 			continue
 		}
-		err = ns.in.dump(unix.NFT_MSG_GETTABLE, t.Family, "tables", nil, func(f Family, at []byte) {
-			name := cstring(find(at, unix.NFTA_TABLE_NAME))
+		err = ns.in.Dump(unix.NFT_MSG_GETTABLE, t.Family, "tables", nil, func(f Family, at []byte) {
+			name := nft.CString(nft.Find(at, unix.NFTA_TABLE_NAME))
 			end, ours := strings.CutPrefix(name, t.Name+"-")
 			_, err := hex.DecodeString(end)
-			if ours && err == nil && len(end) == 16 && f == t.Family && be32(find(at, nftaTableOwner)) == 0 {
-				out = append(out, &Table{Place: InWorkload, Family: f, Name: name, stray: true})
+			if ours && err == nil && len(end) == 16 && f == t.Family && nft.BE32(nft.Find(at, nft.NftaTableOwner)) == 0 {
+				out = append(out, &Table{Place: InWorkload, Family: f, Name: name, Stray: true})
 			}
 		})
 		if err != nil {
@@ -175,17 +177,17 @@ func (ns *Namespace) reclaim(t *Table, port uint32) (foreignOwner, error) {
 			return who, err
 		}
 		who = holder
-		b := newBatch()
-		Change{Op: DeleteTable, Table: t}.encode(b, 0)
-		_ = socket.commit(b)
-		_ = socket.close()
-		b = newBatch()
-		b.newTable(t, ns.features.tableFlags)
-		_ = ns.in.commit(b)
-		if port, err = ns.in.ownerOf(t); err != nil {
+		b := nft.NewBatch()
+		nft.EncodeChange(Change{Op: DeleteTable, Table: t}, b, 0)
+		_ = socket.Commit(b)
+		_ = socket.Close()
+		b = nft.NewBatch()
+		b.NewTable(t, ns.features.tableFlags)
+		_ = ns.in.Commit(b)
+		if port, err = ownerOf(ns.in, t); err != nil {
 			return who, err
 		}
-		if port == ns.in.port || port == 0 {
+		if port == ns.in.Port || port == 0 {
 			return who, nil
 		}
 	}
@@ -193,14 +195,14 @@ func (ns *Namespace) reclaim(t *Table, port uint32) (foreignOwner, error) {
 }
 
 // ownerOf asks for the port of a table's owner; zero: none, or there is no such table.
-func (s *socket) ownerOf(t *Table) (port uint32, err error) {
-	_, err = s.get(unix.NFT_MSG_GETTABLE, t.Family, "table "+t.Name, func(a *attrs) { a.name(unix.NFTA_TABLE_NAME, t.Name) },
-		func(_ Family, at []byte) { port = be32(find(at, nftaTableOwner)) })
+func ownerOf(s *nft.Socket, t *Table) (port uint32, err error) {
+	_, err = s.Get(unix.NFT_MSG_GETTABLE, t.Family, "table "+t.Name, func(a *nft.Attrs) { a.Name(unix.NFTA_TABLE_NAME, t.Name) },
+		func(_ Family, at []byte) { port = nft.BE32(nft.Find(at, nft.NftaTableOwner)) })
 	return port, err
 }
 
 // socketOf gives a copy of the netfilter socket with a port in the workload's namespace, and who has it.
-func (ns *Namespace) socketOf(port uint32) (*socket, foreignOwner, error) {
+func (ns *Namespace) socketOf(port uint32) (*nft.Socket, foreignOwner, error) {
 	var inode string
 	err := netns.EnterFile(ns.file, func() (err error) {
 		inode, err = netlinkInode("/proc/thread-self/net/netlink", unix.NETLINK_NETFILTER, port)
@@ -261,7 +263,7 @@ func netlinkInode(list string, protocol int, port uint32) (string, error) {
 
 // copySocket copies a descriptor of another process. It is looked at before it is used: the process
 // may have put something else in its place.
-func (ns *Namespace) copySocket(pid, fd int, port uint32) (*socket, error) {
+func (ns *Namespace) copySocket(pid, fd int, port uint32) (*nft.Socket, error) {
 	process, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
 		return nil, err
@@ -271,20 +273,20 @@ func (ns *Namespace) copySocket(pid, fd int, port uint32) (*socket, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &socket{fd: n, where: ns.path, seq: 1 << 30}
+	s := &nft.Socket{FD: n, Where: ns.path, Seq: 1 << 30}
 	name, err := unix.Getsockname(n)
 	if a, ok := name.(*unix.SockaddrNetlink); err != nil || !ok || a.Pid != port {
-		return nil, errors.Join(fmt.Errorf("descriptor %d is another one now", fd), err, s.close())
+		return nil, errors.Join(fmt.Errorf("descriptor %d is another one now", fd), err, s.Close())
 	}
 	theirs, err := unix.GetsockoptUint64(n, unix.SOL_SOCKET, unix.SO_NETNS_COOKIE)
 	if err != nil {
-		return nil, errors.Join(err, s.close())
+		return nil, errors.Join(err, s.Close())
 	}
-	if own, err := unix.GetsockoptUint64(ns.in.fd, unix.SOL_SOCKET, unix.SO_NETNS_COOKIE); err != nil || own != theirs {
-		return nil, errors.Join(errors.New("it belongs to another namespace"), err, s.close())
+	if own, err := unix.GetsockoptUint64(ns.in.FD, unix.SOL_SOCKET, unix.SO_NETNS_COOKIE); err != nil || own != theirs {
+		return nil, errors.Join(errors.New("it belongs to another namespace"), err, s.Close())
 	}
-	if err := s.prepare(); err != nil {
-		return nil, errors.Join(err, s.close())
+	if err := s.Prepare(); err != nil {
+		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
 }

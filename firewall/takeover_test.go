@@ -15,6 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -29,25 +31,25 @@ func TestForeignOwner(t *testing.T) {
 	if how == "" {
 		return
 	}
-	file, err := openNode(netns.OwnPath)
+	file, err := nft.OpenNode(netns.OwnPath)
 	if err != nil {
 		t.Fatal(err)
 	}
-	takeTable := func() (*socket, error) {
-		s, err := openSocket(file, "the container")
+	takeTable := func() (*nft.Socket, error) {
+		s, err := nft.OpenSocket(file, "the container")
 		if err != nil {
 			return nil, err
 		}
 		table := &Table{Family: FamilyINet, Name: TableName}
-		b := newBatch() // take the orphan, and put one that lets everything through in its place
-		b.newTable(table, tableOwner|tablePersist)
-		if err := s.commit(b); err != nil {
+		b := nft.NewBatch() // take the orphan, and put one that lets everything through in its place
+		b.NewTable(table, nft.TableOwner|nft.TablePersist)
+		if err := s.Commit(b); err != nil {
 			return s, err
 		}
-		b = newBatch()
-		Change{Op: DeleteTable, Table: table}.encode(b, 0)
-		b.newTable(table, tableOwner|tablePersist)
-		return s, s.commit(b)
+		b = nft.NewBatch()
+		nft.EncodeChange(Change{Op: DeleteTable, Table: table}, b, 0)
+		b.NewTable(table, nft.TableOwner|nft.TablePersist)
+		return s, s.Commit(b)
 	}
 	s, err := takeTable()
 	if err != nil {
@@ -58,10 +60,10 @@ func TestForeignOwner(t *testing.T) {
 		// A socket on its way in another one is in no process's list of descriptors.
 		pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_DGRAM, 0)
 		if err == nil {
-			err = unix.Sendmsg(pair[0], []byte{1}, unix.UnixRights(s.fd), nil, 0)
+			err = unix.Sendmsg(pair[0], []byte{1}, unix.UnixRights(s.FD), nil, 0)
 		}
 		if err == nil {
-			err = s.close()
+			err = s.Close()
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -149,7 +151,7 @@ func TestTableTakeover(t *testing.T) {
 				t.Error("what is denied got through")
 			}
 			// What our rules log is believed, wherever they stand; and counted from there.
-			until(t, "the record of what was denied", func() bool { return strings.Contains(recordText(heard.all()), "TCP/80") })
+			kerneltest.Until(t, "the record of what was denied", func() bool { return strings.Contains(recordText(heard.all()), "TCP/80") })
 			if s := reader.Stats(); s.Forged != 0 || s.Doubtful != 0 {
 				t.Errorf("records of our own rules: %+v", s)
 			}
@@ -159,7 +161,7 @@ func TestTableTakeover(t *testing.T) {
 			if err := w.ns.Check(); err != nil {
 				t.Errorf("check: %v", err)
 			}
-			if list := testIn(t, w.path, "nft", "list", "tables"); strings.Contains(list, "inet bulkhead-") != c.fallback {
+			if list := kerneltest.In(t, w.path, "nft", "list", "tables"); strings.Contains(list, "inet bulkhead-") != c.fallback {
 				t.Errorf("tables: %s", list)
 			}
 			if got := strings.Join(w.ns.Warnings(), "\n"); strings.Contains(got, "is held by somebody") != c.fallback {
@@ -181,7 +183,7 @@ func TestTableTakeover(t *testing.T) {
 			if err := w.ns.Check(); err != nil {
 				t.Errorf("check: %v", err)
 			}
-			if list := testIn(t, w.path, "nft", "list", "tables"); list != "table netdev bulkhead-eth0\ntable inet bulkhead\n" && list != "table inet bulkhead\ntable netdev bulkhead-eth0\n" {
+			if list := kerneltest.In(t, w.path, "nft", "list", "tables"); list != "table netdev bulkhead-eth0\ntable inet bulkhead\n" && list != "table inet bulkhead\ntable netdev bulkhead-eth0\n" {
 				t.Errorf("tables left:\n%s", list)
 			}
 			if w.talks("tcp", to, 300*time.Millisecond) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/nftables/expr"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -25,9 +26,8 @@ const (
 // The bridge and inet families use the same hook numbers. The priorities let a guard see the same addresses as its
 // workload.
 const (
-	hookPostrouting = 4
-	beforeAll       = -450 // before defragmentation (-400) and destination NAT
-	afterAll        = 200  // after source NAT (100) and the filter for masqueraded clients
+	beforeAll = -450 // before defragmentation (-400) and destination NAT
+	afterAll  = 200  // after source NAT (100) and the filter for masqueraded clients
 )
 
 // machineSuffix ends the name of a table that judges for a virtual machine.
@@ -50,9 +50,9 @@ func (ifc Interface) guardFamily() Family {
 // hook is where the interface's frames are seen on the node: those that the workload sends, or gets.
 func (ifc Interface) hook(sent bool) *Hook {
 	if sent {
-		return &Hook{Device: ifc.Host, Number: hookIngress, Drop: true}
+		return &Hook{Device: ifc.Host, Number: nft.HookIngress, Drop: true}
 	}
-	return &Hook{Device: ifc.Host, Number: hookEgress}
+	return &Hook{Device: ifc.Host, Number: nft.HookEgress}
 }
 
 // moveHook hangs chains elsewhere that would hang on the interface, and do not see its frames there. The hooks of
@@ -68,16 +68,16 @@ func (ifc Interface) moveHook(chains []*Chain) []*Chain {
 			continue
 		}
 		hook, on := ifc.sharedHook(c.Hook)
-		base := &Chain{Name: fromChain, Hook: hook, records: c.records}
-		if hook.Number == hookPostrouting {
+		base := &Chain{Name: fromChain, Hook: hook, Records: c.Records}
+		if hook.Number == nft.HookPostrouting {
 			base.Name = toChain
 		}
-		base.add("", on, goTo(c.Name))
+		base.Add("", on, goTo(c.Name))
 		rules := c.Rules
 		if c.Hook.Drop {
-			rules = append(rules[:len(rules):len(rules)], newRule("", drop()))
+			rules = append(rules[:len(rules):len(rules)], nft.NewRule("", drop()))
 		}
-		out = append(out, &Chain{Name: c.Name, Rules: rules, records: c.records, remembering: c.remembering}, base)
+		out = append(out, &Chain{Name: c.Name, Rules: rules, Records: c.Records, Remembering: c.Remembering}, base)
 	}
 	return out
 }
@@ -89,14 +89,14 @@ const (
 )
 
 // sharedHook returns the bridge or inet hook that replaces a netdev hook, and the match for this interface's frames.
-func (ifc Interface) sharedHook(netdev *Hook) (*Hook, clause) {
-	hook, key, text := &Hook{Number: hookPrerouting, Priority: beforeAll}, expr.MetaKeyIIF, "iif"
-	if netdev.Number == hookEgress {
-		hook, key, text = &Hook{Number: hookPostrouting, Priority: afterAll}, expr.MetaKeyOIF, "oif"
+func (ifc Interface) sharedHook(netdev *Hook) (*Hook, nft.Clause) {
+	hook, key, text := &Hook{Number: nft.HookPrerouting, Priority: beforeAll}, expr.MetaKeyIIF, "iif"
+	if netdev.Number == nft.HookEgress {
+		hook, key, text = &Hook{Number: nft.HookPostrouting, Priority: afterAll}, expr.MetaKeyOIF, "oif"
 	}
 	hook.Priority += netdev.Priority
-	return hook, clause{fmt.Sprintf("%s %q", text, ifc.Host),
-		[]expr.Any{load(key), equal(binary.NativeEndian.AppendUint32(nil, uint32(ifc.HostIndex))...)}}
+	return hook, nft.Clause{Text: fmt.Sprintf("%s %q", text, ifc.Host),
+		Exprs: []expr.Any{load(key), equal(binary.NativeEndian.AppendUint32(nil, uint32(ifc.HostIndex))...)}}
 }
 
 // machineSpec is a spec for frames that the namespace's own hooks never see: a virtual machine gets them from
@@ -122,7 +122,7 @@ func machineTable(spec Spec, ifc Interface, sets []*Set) *Table {
 		}
 	}
 	t.Chains = ifc.moveHook(t.Chains)
-	t.sort()
+	t.Sort()
 	return t
 }
 
@@ -142,5 +142,5 @@ func (spec Spec) judged(both []ruleFamily) []ruleFamily {
 	return both
 }
 
-// atGuards says that a table is none of those in which the workload's own packets are judged: it holds up frames.
-func (t *Table) atGuards() bool { return t.Place == AtNode || t.Family == FamilyNetdev }
+// isGuardTable says that a table is none of those in which the workload's own packets are judged: it holds up frames.
+func isGuardTable(t *Table) bool { return t.Place == AtNode || t.Family == FamilyNetdev }

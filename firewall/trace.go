@@ -187,7 +187,7 @@ func (t *Trace) collect(ctx context.Context) ([]traceEvent, error) {
 func (t *Trace) wait(d time.Duration) ([]traceEvent, error) {
 	fds := make([]unix.PollFd, len(t.parts))
 	for i, p := range t.parts {
-		fds[i] = unix.PollFd{Fd: int32(p.capture.fd), Events: unix.POLLIN}
+		fds[i] = unix.PollFd{Fd: int32(p.capture.FD), Events: unix.POLLIN}
 	}
 	if _, err := unix.Poll(fds, max(1, int(d.Milliseconds()))); err != nil && !errors.Is(err, unix.EINTR) {
 		return nil, fmt.Errorf("wait for the kernel: %w", err)

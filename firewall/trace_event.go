@@ -5,6 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
 	"github.com/bulkhead-firewall/bulkhead/internal/watch"
 )
@@ -42,9 +43,9 @@ type traceEvent struct {
 // trace as well.
 func (p *tracePart) read() ([]traceEvent, error) {
 	var out []traceEvent
-	err := p.capture.receive(func(m netlink.Message) bool {
-		if m.Kind == unix.NFNL_SUBSYS_NFTABLES<<8|nftMsgTrace && len(m.Body) >= genSize {
-			if e, ok := p.event(Family(m.Body[0]), m.Body[genSize:]); ok {
+	err := p.capture.Receive(func(m netlink.Message) bool {
+		if m.Kind == unix.NFNL_SUBSYS_NFTABLES<<8|nftMsgTrace && len(m.Body) >= nft.GenSize {
+			if e, ok := p.event(Family(m.Body[0]), m.Body[nft.GenSize:]); ok {
 				out = append(out, e)
 			}
 		}
@@ -65,19 +66,19 @@ func (p *tracePart) event(family Family, body []byte) (e traceEvent, ok bool) {
 		case nftaTraceChain:
 			e.chain = netlink.Text(v)
 		case nftaTraceHandle:
-			handle = be64(v)
+			handle = nft.BE64(v)
 		case nftaTraceType:
-			kind = be32(v)
+			kind = nft.BE32(v)
 		case nftaTraceID:
-			id = be32(v)
+			id = nft.BE32(v)
 		case nftaTraceNetworkHeader:
 			e.dest = destination(v)
 		case nftaTracePolicy:
-			policy = int32(be32(v))
+			policy = int32(nft.BE32(v))
 		case nftaTraceVerdict:
 			for at, v := range netlink.Attributes(v) {
 				if at == unix.NFTA_VERDICT_CODE {
-					verdict = int32(be32(v))
+					verdict = int32(nft.BE32(v))
 				}
 			}
 		}
@@ -125,7 +126,7 @@ func (p *tracePart) rule(table, chain string, handle uint64) Rule {
 		}
 		for _, t := range p.judging {
 			if t.Family.String()+" "+t.Name == table {
-				if c := t.chain(chain); c != nil && i < len(c.Rules) {
+				if c := t.Chain(chain); c != nil && i < len(c.Rules) {
 					return *c.Rules[i]
 				}
 			}

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -82,10 +83,10 @@ func (t *Trace) probeElement(peer netip.Addr) Element {
 // holds says whether a set of the namespace's own table has an element.
 func (ns *Namespace) holds(s *Set, e Element) (there bool, err error) {
 	err = ns.locked(func() (err error) {
-		there, err = ns.in.get(unix.NFT_MSG_GETSETELEM, FamilyINet, "element of set "+s.Name, func(a *attrs) {
-			a.name(unix.NFTA_SET_ELEM_LIST_TABLE, cmp.Or(ns.fallback[TableName], TableName))
-			a.name(unix.NFTA_SET_ELEM_LIST_SET, s.Name)
-			a.nest(unix.NFTA_SET_ELEM_LIST_ELEMENTS, func() { s.element(a, e, 0) })
+		there, err = ns.in.Get(unix.NFT_MSG_GETSETELEM, FamilyINet, "element of set "+s.Name, func(a *nft.Attrs) {
+			a.Name(unix.NFTA_SET_ELEM_LIST_TABLE, cmp.Or(ns.fallback[TableName], TableName))
+			a.Name(unix.NFTA_SET_ELEM_LIST_SET, s.Name)
+			a.Nest(unix.NFTA_SET_ELEM_LIST_ELEMENTS, func() { nft.EncodeElement(s, a, e, 0) })
 		}, func(Family, []byte) {})
 		return err
 	})
@@ -95,10 +96,10 @@ func (ns *Namespace) holds(s *Set, e Element) (there bool, err error) {
 // drop takes an element out of a set of the namespace's own table, if it is there.
 func (ns *Namespace) drop(s *Set, e Element) error {
 	err := ns.locked(func() error {
-		b := newBatch()
+		b := nft.NewBatch()
 		t := &Table{Place: InWorkload, Family: FamilyINet, Name: cmp.Or(ns.fallback[TableName], TableName)}
-		Change{Op: DeleteElements, Table: t, Name: s.Name, Set: s, Elements: []Element{e}}.encode(b, 0)
-		return ns.in.commit(b)
+		nft.EncodeChange(Change{Op: DeleteElements, Table: t, Name: s.Name, Set: s, Elements: []Element{e}}, b, 0)
+		return ns.in.Commit(b)
 	})
 	if errors.Is(err, unix.ENOENT) {
 		return nil

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
 const (
@@ -25,8 +26,8 @@ type tracePart struct {
 	place   *Namespace
 	at      Place
 	stages  map[string]Stage // of a table or chain, by what events say of it
-	own     *socket
-	capture *socket
+	own     *nft.Socket
+	capture *nft.Socket
 	tables  []*Table
 	judging []*Table            // whose rules the packet is to meet
 	handles map[string][]uint64 // of our tables' rules, by table and chain
@@ -47,13 +48,13 @@ func (t *Trace) listen() error {
 		}
 		return p
 	}
-	parts := []*tracePart{inside(t.from, "output", hookOutput, AtClient, AtClientGuard)}
+	parts := []*tracePart{inside(t.from, "output", nft.HookOutput, AtClient, AtClientGuard)}
 	node := &tracePart{place: t.from, at: AtNode, stages: map[string]Stage{}}
 	ends := []*Namespace{t.from}
 	if t.to != nil {
-		chain, hook := "input", uint32(hookInput)
+		chain, hook := "input", uint32(nft.HookInput)
 		if t.to.redirected() {
-			chain, hook = arrivalChain, hookPrerouting
+			chain, hook = arrivalChain, nft.HookPrerouting
 		}
 		parts = append(parts, inside(t.to, chain, hook, AtServer, AtServerGuard))
 		ends = append(ends, t.to)
@@ -79,16 +80,16 @@ func (t *Trace) listen() error {
 }
 
 // match gives the clauses that match the probe and nothing else.
-func (t *Trace) match() func(ruleFamily) []clause {
+func (t *Trace) match() func(ruleFamily) []nft.Clause {
 	p := t.probe
-	return func(s ruleFamily) []clause {
+	return func(s ruleFamily) []nft.Clause {
 		s.v6 = p.Server.Is6()
 		source, dest := s.key(s.addr(true)), s.key(s.addr(false))
-		out := []clause{
+		out := []nft.Clause{
 			source.is(p.Client.String(), p.Client.AsSlice()), dest.is(p.Server.String(), p.Server.AsSlice()),
 			l4(p.Protocol, ""),
 		}
-		number := func(f field, n uint16) clause {
+		number := func(f field, n uint16) nft.Clause {
 			return s.key(f).is(fmt.Sprint(n), binary.BigEndian.AppendUint16(nil, n))
 		}
 		if p.Protocol.IsICMP() {
@@ -104,33 +105,33 @@ func (t *Trace) match() func(ruleFamily) []clause {
 }
 
 // traceOn turns tracing on for the packet.
-func traceOn() clause {
-	return clause{"meta nftrace set 1", []expr.Any{
+func traceOn() nft.Clause {
+	return nft.Clause{Text: "meta nftrace set 1", Exprs: []expr.Any{
 		&expr.Immediate{Register: 1, Data: []byte{1}},
 		&expr.Meta{Key: expr.MetaKeyNFTRACE, SourceRegister: true, Register: 1},
 	}}
 }
 
-func (p *tracePart) add(t *Table, chain string, hook Hook, stage Stage, match []clause) {
+func (p *tracePart) add(t *Table, chain string, hook Hook, stage Stage, match []nft.Clause) {
 	t.Place = p.at
 	p.stages[t.Family.String()+" "+t.Name+" "+chain] = stage
 	if len(t.Chains) == 0 {
 		p.tables = append(p.tables, t)
 	}
-	t.Chains = append(t.Chains, &Chain{Name: chain, Hook: &hook, Rules: []*Rule{newRule("", append(match, traceOn())...)}})
+	t.Chains = append(t.Chains, &Chain{Name: chain, Hook: &hook, Rules: []*Rule{nft.NewRule("", append(match, traceOn())...)}})
 	if t.Family == FamilyINet && p.at == InWorkload {
 		p.stages["inet "+TableName] = stage
 	}
 }
 
 // guard adds a chain before the guard of an interface: what the client sends, what the server gets.
-func (p *tracePart) guard(ifc Interface, stage Stage, m func(ruleFamily) []clause) {
+func (p *tracePart) guard(ifc Interface, stage Stage, m func(ruleFamily) []nft.Clause) {
 	g := guard{ifc: ifc, inside: ifc.Host == ""}
 	hook := g.hook(stage == AtClientGuard)
 	hook.Priority, hook.Drop = traceFirst, false
 	family, device, match := ifc.guardFamily(), hook.Device, m(ruleFamily{netdev: true})
 	if family != FamilyNetdev {
-		var on clause
+		var on nft.Clause
 		hook.Priority = -2 // before the guard and the table of a virtual machine
 		hook, on = ifc.sharedHook(hook)
 		match = append(match, on)
@@ -157,22 +158,22 @@ func (p *tracePart) open() error {
 		if p.at == AtNode {
 			own, file = p.place.at, p.place.node
 		}
-		if err := p.hear(file, own.where); err != nil {
+		if err := p.hear(file, own.Where); err != nil {
 			return err
 		}
-		flags := p.place.features.tableFlags &^ tablePersist
+		flags := p.place.features.tableFlags &^ nft.TablePersist
 		if flags == 0 {
 			p.sweep(own)
 		}
-		b := newBatch()
+		b := nft.NewBatch()
 		for _, t := range p.tables {
-			b.newTable(t, flags)
+			b.NewTable(t, flags)
 			for _, c := range t.Chains {
-				Change{Op: AddChain, Table: t, Name: c.Name, Chain: c}.encode(b, 0)
-				Change{Op: AddRules, Table: t, Name: c.Name, Chain: c}.encode(b, 0)
+				nft.EncodeChange(Change{Op: AddChain, Table: t, Name: c.Name, Chain: c}, b, 0)
+				nft.EncodeChange(Change{Op: AddRules, Table: t, Name: c.Name, Chain: c}, b, 0)
 			}
 		}
-		if err := own.commit(b); err != nil {
+		if err := own.Commit(b); err != nil {
 			if errors.Is(err, unix.EEXIST) || errors.Is(err, unix.EPERM) {
 				return fmt.Errorf("%w; another trace is under way, or somebody made a table %s", err, TraceTable)
 			}
@@ -184,36 +185,36 @@ func (p *tracePart) open() error {
 }
 
 // sweep deletes what a trace left whose daemon died, on a kernel where tables have no owner to go with.
-func (p *tracePart) sweep(own *socket) {
+func (p *tracePart) sweep(own *nft.Socket) {
 	for _, t := range p.tables {
-		b := newBatch()
-		Change{Op: DeleteTable, Table: t}.encode(b, 0)
-		_ = own.commit(b) // mostly there is none
+		b := nft.NewBatch()
+		nft.EncodeChange(Change{Op: DeleteTable, Table: t}, b, 0)
+		_ = own.Commit(b) // mostly there is none
 	}
 }
 
 // hear opens the capture: the multicast group to which the kernel tells what rules a traced packet meets.
 func (p *tracePart) hear(file *os.File, where string) (err error) {
-	if p.capture, err = openSocket(file, where); err != nil {
+	if p.capture, err = nft.OpenSocket(file, where); err != nil {
 		return err
 	}
 	const group = 9 // NFNLGRP_NFTRACE (uapi/linux/netfilter/nfnetlink.h)
-	if err := unix.SetsockoptInt(p.capture.fd, unix.SOL_NETLINK, unix.NETLINK_ADD_MEMBERSHIP, group); err != nil {
+	if err := unix.SetsockoptInt(p.capture.FD, unix.SOL_NETLINK, unix.NETLINK_ADD_MEMBERSHIP, group); err != nil {
 		return fmt.Errorf("%s: listen to nftables' tracing: %w", where, err)
 	}
 	return nil
 }
 
 // readHandles asks for the numbers by which the kernel will name our rules.
-func (p *tracePart) readHandles(own *socket) error {
+func (p *tracePart) readHandles(own *nft.Socket) error {
 	p.handles = map[string][]uint64{}
 	for _, t := range p.judging {
 		what := fmt.Sprintf("table %s %s: rules", t.Family, t.Name)
-		err := own.dump(unix.NFT_MSG_GETRULE, t.Family, what, func(a *attrs) { a.name(unix.NFTA_RULE_TABLE, t.Name) },
+		err := own.Dump(unix.NFT_MSG_GETRULE, t.Family, what, func(a *nft.Attrs) { a.Name(unix.NFTA_RULE_TABLE, t.Name) },
 			func(f Family, at []byte) {
-				if f == t.Family && cstring(find(at, unix.NFTA_RULE_TABLE)) == t.Name {
-					key := t.Family.String() + " " + t.Name + " " + cstring(find(at, unix.NFTA_RULE_CHAIN))
-					p.handles[key] = append(p.handles[key], be64(find(at, unix.NFTA_RULE_HANDLE)))
+				if f == t.Family && nft.CString(nft.Find(at, unix.NFTA_RULE_TABLE)) == t.Name {
+					key := t.Family.String() + " " + t.Name + " " + nft.CString(nft.Find(at, unix.NFTA_RULE_CHAIN))
+					p.handles[key] = append(p.handles[key], nft.BE64(nft.Find(at, unix.NFTA_RULE_HANDLE)))
 				}
 			})
 		if err != nil {
@@ -225,16 +226,16 @@ func (p *tracePart) readHandles(own *socket) error {
 
 // close takes the tables away, also where the namespace was closed meanwhile: then they went with it.
 func (p *tracePart) close() error {
-	err := p.capture.close()
+	err := p.capture.Close()
 	if p.own == nil {
 		return err
 	}
 	gone := p.place.locked(func() error {
-		b := newBatch()
+		b := nft.NewBatch()
 		for _, t := range p.tables {
-			Change{Op: DeleteTable, Table: t}.encode(b, 0)
+			nft.EncodeChange(Change{Op: DeleteTable, Table: t}, b, 0)
 		}
-		return p.own.commit(b)
+		return p.own.Commit(b)
 	})
 	if errors.Is(gone, os.ErrClosed) || errors.Is(gone, unix.ENOENT) {
 		gone = nil

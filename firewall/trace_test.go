@@ -9,6 +9,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -101,7 +103,7 @@ func TestTrace(t *testing.T) {
 			}
 		}
 		for _, path := range []string{node.path, client.path, server.path} {
-			if out := testIn(t, path, "nft", "list", "tables"); strings.Contains(out, TraceTable) {
+			if out := kerneltest.In(t, path, "nft", "list", "tables"); strings.Contains(out, TraceTable) {
 				t.Errorf("left behind: %s", out)
 			}
 		}
@@ -135,10 +137,10 @@ func TestTraceSeesOthers(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			if row.rules != "" {
-				testLoad(t, row.where, row.rules)
+				kerneltest.Load(t, row.where, row.rules)
 				defer func() {
 					_, table, _ := strings.Cut(row.rules, "table ")
-					testIn(t, row.where, append([]string{"nft", "delete", "table"}, strings.Fields(table)[:2]...)...)
+					kerneltest.In(t, row.where, append([]string{"nft", "delete", "table"}, strings.Fields(table)[:2]...)...)
 				}()
 			}
 			got, traced := fates(t, client, row.to, row.probe)
@@ -172,7 +174,7 @@ func TestTraceLeavesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	records := testRecords(t, r)
+	records := kerneltest.Records(t, r)
 	for _, proto := range []identity.Protocol{identity.TCP, identity.UDP, identity.ICMP} {
 		tr, err := OpenTrace(client.ns, server.ns, probeTo(client, server, false, proto))
 		if err != nil {
@@ -184,15 +186,15 @@ func TestTraceLeavesNothing(t *testing.T) {
 		if err := tr.Close(); err != nil {
 			t.Error(err)
 		}
-		if rec := testNext(t, records); rec.ClientPort != tr.ClientPort || rec.Protocol != proto {
+		if rec := kerneltest.Next(t, records); rec.ClientPort != tr.ClientPort || rec.Protocol != proto {
 			t.Errorf("%s: told of port %d, want the probe's %d: %+v", proto, rec.ClientPort, tr.ClientPort, rec)
 		}
 	}
 	for i, p := range probes {
-		if !p.try(client, server, false, patience(true)) {
+		if !p.try(client, server, false, kerneltest.Patience(true)) {
 			t.Errorf("%s: no answer", p.name)
 		}
-		if rec := testNext(t, records); rec.Event != flow.NewConnection || rec.Protocol != []identity.Protocol{identity.TCP, identity.UDP, identity.ICMP}[i] {
+		if rec := kerneltest.Next(t, records); rec.Event != flow.NewConnection || rec.Protocol != []identity.Protocol{identity.TCP, identity.UDP, identity.ICMP}[i] {
 			t.Errorf("%s: %+v; want its first packet", p.name, rec)
 		}
 	}
@@ -216,7 +218,7 @@ func TestTraceEndsWithItsOwner(t *testing.T) {
 		w.close(t)
 	}
 	for _, path := range []string{node.path, client.path, server.path} {
-		if out := testIn(t, path, "nft", "list", "tables"); strings.Contains(out, TraceTable) {
+		if out := kerneltest.In(t, path, "nft", "list", "tables"); strings.Contains(out, TraceTable) {
 			t.Errorf("left behind: %s", out)
 		}
 	}
@@ -256,13 +258,13 @@ func benchPair(b *testing.B) (client, server *testWorkload) {
 }
 
 func benchExchange(b *testing.B, client, server *testWorkload) {
-	c, err := client.dial("tcp", netip.AddrPortFrom(server.v4, 80), patience(true))
+	c, err := client.dial("tcp", netip.AddrPortFrom(server.v4, 80), kerneltest.Patience(true))
 	if err != nil {
 		b.Fatal(err)
 	}
 	defer c.Close()
 	for b.Loop() {
-		if !exchange(c, []byte("hello"), patience(true)) {
+		if !exchange(c, []byte("hello"), kerneltest.Patience(true)) {
 			b.Fatal("no answer")
 		}
 	}
@@ -281,21 +283,21 @@ func TestTraceHearsTheKernelOnly(t *testing.T) {
 	}
 	defer tr.Close()
 	event := func(table, chain string, verdict uint32) []byte {
-		b := attrs{byte(FamilyINet), 0, 0, 0}
-		b.name(nftaTraceTable, table)
-		b.name(nftaTraceChain, chain)
-		b.u32(nftaTraceType, traceByRule)
-		b.u32(nftaTraceID, 4711)
-		b.nest(nftaTraceVerdict, func() { b.u32(1, verdict) }) // NFTA_VERDICT_CODE
+		b := nft.Attrs{byte(FamilyINet), 0, 0, 0}
+		b.Name(nftaTraceTable, table)
+		b.Name(nftaTraceChain, chain)
+		b.U32(nftaTraceType, traceByRule)
+		b.U32(nftaTraceID, 4711)
+		b.Nest(nftaTraceVerdict, func() { b.U32(1, verdict) }) // NFTA_VERDICT_CODE
 		return b
 	}
 	lies := [][]byte{event(TraceTable, "output", 1), event(TableName, "output", 0)}
 	for _, body := range lies {
-		if _, ok := tr.parts[0].event(FamilyINet, body[genSize:]); !ok {
+		if _, ok := tr.parts[0].event(FamilyINet, body[nft.GenSize:]); !ok {
 			t.Fatal("the lie is not even well told")
 		}
-		_ = testForge(client.path, 12, tr.parts[0].capture.port, 0, 10<<8|nftMsgTrace, body) // NETLINK_NETFILTER, NFNL_SUBSYS_NFTABLES
-		_ = testForge(client.path, 12, 0, 1<<8, 10<<8|nftMsgTrace, body)                     // to the group
+		_ = kerneltest.Forge(client.path, 12, tr.parts[0].capture.Port, 0, 10<<8|nftMsgTrace, body) // NETLINK_NETFILTER, NFNL_SUBSYS_NFTABLES
+		_ = kerneltest.Forge(client.path, 12, 0, 1<<8, 10<<8|nftMsgTrace, body)                     // to the group
 	}
 	got, err := tr.Run(context.Background())
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -15,7 +16,7 @@ import (
 func (w *testWorkload) udpCacheIs(t *testing.T, out, in int) {
 	t.Helper()
 	var got [2]int
-	for end := time.Now().Add(patience(true)); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(kerneltest.Patience(true)); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		for i, name := range []string{udpCacheOut, udpCacheIn} {
 			got[i] = 0
 			for _, s := range families {
@@ -70,14 +71,14 @@ func TestUDPCacheEnds(t *testing.T) {
 				server.serve(t, 80, 53)
 				var socks []net.Conn
 				for _, v6 := range []bool{false, true} {
-					c, err := client.dial("udp", netip.AddrPortFrom(server.addr(v6), 53), patience(true))
+					c, err := client.dial("udp", netip.AddrPortFrom(server.addr(v6), 53), kerneltest.Patience(true))
 					if err != nil {
 						t.Fatal(err)
 					}
 					t.Cleanup(func() { c.Close() })
 					socks = append(socks, c)
 					for i := range 4 {
-						if !exchange(c, []byte("hello"), patience(true)) {
+						if !exchange(c, []byte("hello"), kerneltest.Patience(true)) {
 							t.Fatalf("%s: no answer %d", familyName(v6), i)
 						}
 					}
@@ -93,7 +94,7 @@ func TestUDPCacheEnds(t *testing.T) {
 					server.udpCacheIs(t, 0, 0)
 				}
 				for _, c := range socks {
-					if exchange(c, []byte("again"), patience(false)) {
+					if exchange(c, []byte("again"), kerneltest.Patience(false)) {
 						t.Errorf("%s: answered after the right was taken", c.LocalAddr())
 					}
 				}
@@ -113,21 +114,21 @@ func TestUDPCacheAlert(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	records := testRecords(t, r)
-	c, err := client.dial("udp", netip.AddrPortFrom(server.v4, 53), patience(true))
+	records := kerneltest.Records(t, r)
+	c, err := client.dial("udp", netip.AddrPortFrom(server.v4, 53), kerneltest.Patience(true))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
 	ask := func(what string) {
-		if !exchange(c, []byte(what), patience(true)) {
+		if !exchange(c, []byte(what), kerneltest.Patience(true)) {
 			t.Fatalf("%s: no answer", what)
 		}
 	}
 	for range 3 {
 		ask("allowed")
 	}
-	if rec := testNext(t, records); rec.Verdict != policy.Allow || rec.Protocol != identity.UDP {
+	if rec := kerneltest.Next(t, records); rec.Verdict != policy.Allow || rec.Protocol != identity.UDP {
 		t.Fatalf("told %+v; want a datagram that is allowed", rec)
 	}
 	server.udpCacheIs(t, 0, 1)
@@ -135,7 +136,7 @@ func TestUDPCacheAlert(t *testing.T) {
 	for range 3 {
 		ask("no longer")
 	}
-	if rec := testNext(t, records); rec.Verdict != policy.Alert || rec.Protocol != identity.UDP {
+	if rec := kerneltest.Next(t, records); rec.Verdict != policy.Alert || rec.Protocol != identity.UDP {
 		t.Errorf("told %+v; want the same as an alert", rec)
 	}
 	server.udpCacheIs(t, 0, 0)

@@ -1,9 +1,13 @@
 package firewall
 
+import (
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+)
+
 // answerRules lets answers through. A server's answer needs no memory where the set that allows the
 // question names its port; where it allows every port, the question must have been seen. A client
 // gets answers to what it sent.
-func (w chainBuilder) answerRules(add func(string, ...clause)) {
+func (w chainBuilder) answerRules(add func(string, ...nft.Clause)) {
 	later := sctpLater("")
 	if w.out() {
 		if w.opposite().isolates() {
@@ -17,7 +21,7 @@ func (w chainBuilder) answerRules(add func(string, ...clause)) {
 		add("not INIT: judged when opened", sctpLater("meta l4proto sctp @th,96,8 != 0x1"), accept())
 		return
 	}
-	later.text = "@th,96,8 != 0x1"
+	later.Text = "@th,96,8 != 0x1"
 	if w.out() || w.opposite().isolates() {
 		if w.opposite().isolates() {
 			add("", later, w.answers("sctp").in(w.opposite().set("")), accept())
@@ -49,7 +53,7 @@ const clientPorts = 1 << 15
 // They are on the way of most datagrams, and stand first: what is in these sets was let through by
 // the present rules, see [Namespace.forget]. The port only tells which set to ask first. What is in
 // none is judged, and puts itself there.
-func (w chainBuilder) udpCacheRules(add func(string, ...clause)) {
+func (w chainBuilder) udpCacheRules(add func(string, ...nft.Clause)) {
 	if w.out() {
 		add("answer", toClient(), w.key(w.peer(), port(true, "udp")).in(w.opposite().udpCache()), accept())
 		add("asked before", udp(), w.flow("udp").in(w.udpCache()), accept())
@@ -77,7 +81,7 @@ func (w chainBuilder) responseKey(proto string) (k key, set string) {
 
 // expectAnswer records a request, in every mode, so that no response is lost when the mode changes. It ends the
 // rule if the reply set is full.
-func (w chainBuilder) expectAnswer(proto string) clause {
+func (w chainBuilder) expectAnswer(proto string) nft.Clause {
 	k, set := w.requestKey(proto)
 	return k.refresh(set, 0)
 }
@@ -86,10 +90,10 @@ func (w chainBuilder) expectAnswer(proto string) clause {
 func (w chainBuilder) replyChain() *Chain {
 	c := &Chain{Name: w.name("_reply")}
 	k, set := w.responseKey("th")
-	c.add("answers open no connection", k.in(set), accept())
-	w.udpFallbackRules(c.add)
-	c.add("", w.expectAnswer("th"), goTo(w.name("_new")))
-	c.add("", jumpTo(w.name("_spill")))
-	c.add("", goTo(w.name("_new")))
+	c.Add("answers open no connection", k.in(set), accept())
+	w.udpFallbackRules(c.Add)
+	c.Add("", w.expectAnswer("th"), goTo(w.name("_new")))
+	c.Add("", jumpTo(w.name("_spill")))
+	c.Add("", goTo(w.name("_new")))
 	return c
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -36,7 +37,7 @@ func (ns *Namespace) forget(tables []*Table, spec Spec, gone revoked) error {
 		switch {
 		case err == nil && len(changes) > 0 && try < forgetTries:
 			judged = nil
-		case !stale(err) || try == forgetTries:
+		case !nft.Stale(err) || try == forgetTries:
 			return err
 		}
 	}
@@ -97,7 +98,7 @@ func (ns *Namespace) stale(tables []*Table, r func() *rights, gone revoked) ([]C
 		}
 	}
 	for p, list := range some {
-		found, err := ns.socket(Place(p)).there(list)
+		found, err := hasElements(ns.socket(Place(p)), list)
 		if err != nil {
 			return nil, err
 		}
@@ -113,17 +114,17 @@ func (ns *Namespace) stale(tables []*Table, r func() *rights, gone revoked) ([]C
 // remembered reads what packets put in a dynamic set.
 func (ns *Namespace) remembered(t *Table, s *Set) ([]Element, error) {
 	got := &Set{Name: s.Name, Key: s.Key, Dynamic: true}
-	err := ns.socket(t.Place).readElements(t, got, "table "+t.Name)
-	return got.elements, err
+	err := ns.socket(t.Place).ReadElements(t, got, "table "+t.Name)
+	return got.Members, err
 }
 
 // readRight reads an element of served (peer . protocol . own port) or of clients (peer . peer's
 // port . own port) as the right that it stands on.
-func (s *Set) readRight(e Element) right {
-	if e == catchall { // somebody else's
+func readRight(s *Set, e Element) right {
+	if e == nft.Catchall { // somebody else's
 		return right{}
 	}
-	n := s.Key[0].padded()
+	n := s.Key[0].Padded()
 	addr, _ := netip.AddrFromSlice([]byte(e.Key[:n]))
 	rest := []byte(e.Key[n:])
 	if s.Key[1] == InetService {
@@ -134,12 +135,12 @@ func (s *Set) readRight(e Element) right {
 
 // widens says whether a change takes exact keys from ingress whose peers stay allowed by a right that
 // names no port. What those asked was not remembered, and must be from now on to be answered.
-func (c Change) widens(ingress func() *sideRights) bool {
+func widens(c Change, ingress func() *sideRights) bool {
 	if c.Op != DeleteElements || c.Name != "ingress4" && c.Name != "ingress6" {
 		return false
 	}
 	for _, e := range c.Elements {
-		if ingress().unnamed(c.Set.readRight(e)) {
+		if ingress().unnamed(readRight(c.Set, e)) {
 			return true
 		}
 	}
@@ -148,31 +149,31 @@ func (c Change) widens(ingress func() *sideRights) bool {
 
 // deniesAsking says whether a change takes rights of egress away that answers may have passed by, so
 // that what they answered was not remembered.
-func (c Change) deniesAsking() bool {
+func deniesAsking(c Change) bool {
 	return c.Op == AddElements && denySet(c.Name) && strings.HasPrefix(c.Name, policy.Egress.String())
 }
 
 // removesEgress says whether a change takes exact keys of egress away. Segments from such a peer and port
 // passed as answers of a server, so that what came in from there was not remembered; it must be, where
 // the peer may come in by a right that names no port.
-func (c Change) removesEgress(ingress func() *sideRights) bool {
+func removesEgress(c Change, ingress func() *sideRights) bool {
 	return c.Op == DeleteElements && (c.Name == "egress4" || c.Name == "egress6") &&
-		slices.ContainsFunc(c.Elements, func(e Element) bool { return ingress().admits(c.Set.readRight(e).peer) })
+		slices.ContainsFunc(c.Elements, func(e Element) bool { return ingress().admits(readRight(c.Set, e).peer) })
 }
 
 // rememberAsked lets guards remember what is asked by exact keys, before those are taken away, and no
 // longer than that.
 func rememberAsked(ingress func() *sideRights, changes []Change) (before, after []Change) {
 	for _, c := range changes {
-		if !c.widens(ingress) {
+		if !widens(c, ingress) {
 			continue
 		}
-		chain := c.Table.chain("served" + c.Name[len("ingress"):])
-		if chain == nil || chain.remembering == nil {
+		chain := c.Table.Chain("served" + c.Name[len("ingress"):])
+		if chain == nil || chain.Remembering == nil {
 			continue
 		}
 		flush := Change{Op: FlushChain, Table: c.Table, Name: chain.Name, Chain: chain}
-		add := Change{Op: AddRules, Table: c.Table, Name: chain.Name, Chain: chain.remembering}
+		add := Change{Op: AddRules, Table: c.Table, Name: chain.Name, Chain: chain.Remembering}
 		before = append(before, flush, add)
 		add.Chain = chain
 		after = append(after, flush, add)
@@ -198,11 +199,11 @@ func (ns *Namespace) seeds(spec Spec, ingress func() *sideRights, changes []Chan
 	for _, t := range tables {
 		for i, s := range families {
 			name := "served" + s.digit()
-			if t.set(name) == nil { // see Spec.IPv6Later
+			if t.Set(name) == nil { // see Spec.IPv6Later
 				continue
 			}
-			out = append(out, Change{Op: AddElements, Table: t, Name: name, Set: t.set(name), Elements: answering[i], timeout: replyAllowedTime})
-			if !t.atGuards() {
+			out = append(out, Change{Op: AddElements, Table: t, Name: name, Set: t.Set(name), Elements: answering[i], Timeout: replyAllowedTime})
+			if !isGuardTable(t) {
 				continue
 			}
 			copied, err := ns.copyRequests(t, name)
@@ -219,17 +220,17 @@ func (ns *Namespace) seeds(spec Spec, ingress func() *sideRights, changes []Chan
 func seeded(ingress func() *sideRights, changes []Change) (tables []*Table, answers func(sockdiag.Socket) bool) {
 	unasked, all := map[right]bool{}, false
 	for _, c := range changes {
-		guard := c.Table.atGuards()
-		needed := guard && (c.Op == AddRules && c.Name == "sender" || c.deniesAsking()) ||
-			c.Op == AddChain && c.Name == "in4_wide" || c.widens(ingress) && (guard || c.Table.chain("in4_wide") != nil)
+		guard := isGuardTable(c.Table)
+		needed := guard && (c.Op == AddRules && c.Name == "sender" || deniesAsking(c)) ||
+			c.Op == AddChain && c.Name == "in4_wide" || widens(c, ingress) && (guard || c.Table.Chain("in4_wide") != nil)
 		all = all || needed
-		if (guard || c.Table.chain("in4_wide") != nil) && c.removesEgress(ingress) {
+		if (guard || c.Table.Chain("in4_wide") != nil) && removesEgress(c, ingress) {
 			needed = true
 			for _, e := range c.Elements {
-				unasked[c.Set.readRight(e)] = true
+				unasked[readRight(c.Set, e)] = true
 			}
 		}
-		if needed && c.Table.set("served4") != nil && !slices.Contains(tables, c.Table) {
+		if needed && c.Table.Set("served4") != nil && !slices.Contains(tables, c.Table) {
 			tables = append(tables, c.Table)
 		}
 	}

@@ -24,7 +24,7 @@ func TestForgetWhileTheyEnd(t *testing.T) {
 			}
 			client.ns.features.destroys = !older
 			table := client.ns.have.table(&Table{Place: InWorkload, Family: FamilyINet, Name: TableName})
-			set := table.set("clients4")
+			set := table.Set("clients4")
 			client.askedByMany(t, set, server)
 			time.Sleep(time.Second)
 			began := time.Now()
@@ -46,7 +46,7 @@ func TestReadWhileTheyEnd(t *testing.T) {
 	client, server := node.workload(t), node.workload(t)
 	client.apply(t, policy.Enforce, asking(server, 53))
 	table := client.ns.have.table(&Table{Place: InWorkload, Family: FamilyINet, Name: TableName})
-	set := table.set("clients4")
+	set := table.Set("clients4")
 	client.askedByMany(t, set, server)
 	var before []Element
 	for read := range 10_000 {
@@ -56,7 +56,7 @@ func TestReadWhileTheyEnd(t *testing.T) {
 		}
 		lacks := 0
 		for _, e := range now {
-			if _, there := slices.BinarySearchFunc(before, e, Element.compare); !there && read > 0 {
+			if _, there := slices.BinarySearchFunc(before, e, Element.Compare); !there && read > 0 {
 				lacks++
 			}
 		}
@@ -87,7 +87,7 @@ func (w *testWorkload) askedByMany(t *testing.T, set *Set, server *testWorkload)
 			p.port(uint16(1024 + i*each + j))
 			p.done()
 		}
-		flood := Change{Op: AddElements, Table: table, Name: set.Name, Set: set, Elements: p.keys(false), timeout: time.Second + time.Duration(i)*5*time.Millisecond}
+		flood := Change{Op: AddElements, Table: table, Name: set.Name, Set: set, Elements: p.keys(false), Timeout: time.Second + time.Duration(i)*5*time.Millisecond}
 		if err := w.ns.commit([]Change{flood}); err != nil {
 			t.Fatal(err)
 		}

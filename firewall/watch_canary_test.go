@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nswatch"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -14,7 +17,7 @@ import (
 // Each cut of the canary table is told with who did it, and it is laid again.
 func TestWatchCanary(t *testing.T) {
 	t.Parallel()
-	path := testNamespace(t)
+	path := kerneltest.Namespace(t)
 	ns, err := Open(Config{NetNS: path})
 	if err != nil {
 		t.Fatal(err)
@@ -24,8 +27,8 @@ func TestWatchCanary(t *testing.T) {
 		t.Fatal(err)
 	}
 	ev := testWatch(t, WatchConfig{Namespace: path, Own: ns})
-	list := func() string { return testIn(t, path, "nft", "list", "tables") }
-	if !strings.Contains(testIn(t, path, "nft", "list", "ruleset"), canaryComment) {
+	list := func() string { return kerneltest.In(t, path, "nft", "list", "tables") }
+	if !strings.Contains(kerneltest.In(t, path, "nft", "list", "ruleset"), nswatch.CanaryComment) {
 		t.Error("the canary table says nothing of its purpose")
 	}
 	for _, c := range []struct{ command, what string }{
@@ -35,7 +38,7 @@ func TestWatchCanary(t *testing.T) {
 		{"delete table inet bulkhead-tripwire; add table inet bulkhead-tripwire",
 			"the ruleset was flushed, or table inet bulkhead-tripwire deleted, table inet bulkhead-tripwire was added"},
 	} {
-		testLoad(t, path, strings.ReplaceAll(c.command, "; ", "\n"))
+		kerneltest.Load(t, path, strings.ReplaceAll(c.command, "; ", "\n"))
 		e := ev.next(t)
 		if !e.Flushed || e.Process != "nft" || e.PID == 0 || e.What != c.what && !strings.HasPrefix(e.What, "the ruleset was flushed") {
 			t.Errorf("%s: %+v", c.command, e)
@@ -43,7 +46,7 @@ func TestWatchCanary(t *testing.T) {
 		if e.What != c.what {
 			t.Logf("%s: %s", c.command, e.What)
 		}
-		until(t, c.command+": the canary table is laid again", func() bool { return strings.Contains(list(), CanaryTable) })
+		kerneltest.Until(t, c.command+": the canary table is laid again", func() bool { return strings.Contains(list(), CanaryTable) })
 		if !strings.Contains(list(), "inet bulkhead\n") {
 			t.Errorf("%s: our table is gone", c.command)
 		}
@@ -65,7 +68,7 @@ func TestWatchCanary(t *testing.T) {
 // Two processes at once: each transaction is told with its own doer.
 func TestWatchKeepsDoersApart(t *testing.T) {
 	t.Parallel()
-	path := testNamespace(t)
+	path := kerneltest.Namespace(t)
 	ns, err := Open(Config{NetNS: path})
 	if err != nil {
 		t.Fatal(err)
@@ -101,37 +104,36 @@ func TestWatchKeepsDoersApart(t *testing.T) {
 // the canary table is laid when it can be.
 func TestCanaryTaken(t *testing.T) {
 	t.Parallel()
-	path := testNamespace(t)
+	path := kerneltest.Namespace(t)
 	ns, err := netns.Open(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ns.Close()
-	foreignOwner, err := openSocket(ns, path)
+	foreignOwner, err := nft.OpenSocket(ns, path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := newBatch()
-	b.newTable(&Table{Family: FamilyINet, Name: CanaryTable}, tableOwner)
-	if err := foreignOwner.commit(b); err != nil {
+	b := nft.NewBatch()
+	b.NewTable(&Table{Family: FamilyINet, Name: CanaryTable}, nft.TableOwner)
+	if err := foreignOwner.Commit(b); err != nil {
 		t.Fatal(err)
 	}
 	ev := testWatch(t, WatchConfig{Namespace: path})
 	if e := ev.next(t); !strings.Contains(e.What, "canary table cannot be created") {
 		t.Errorf("told %+v", e)
 	}
-	testIn(t, path, "ip", "link", "add", "evil0", "type", "bridge")
+	kerneltest.In(t, path, "ip", "link", "add", "evil0", "type", "bridge")
 	if e := ev.next(t); !strings.Contains(e.What, "evil0") {
 		t.Errorf("told %+v", e)
 	}
-	if err := foreignOwner.close(); err != nil { // the table goes with it
+	if err := foreignOwner.Close(); err != nil { // the table goes with it
 		t.Fatal(err)
 	}
-	until(t, "the canary table", func() bool {
+	kerneltest.Until(t, "the canary table", func() bool {
 		if err := ev.Look(); err != nil {
 			t.Fatal(err)
 		}
-		there, err := ev.canary.there()
-		return err == nil && there
+		return strings.Contains(kerneltest.In(t, path, "nft", "list", "ruleset"), nswatch.CanaryComment)
 	})
 }

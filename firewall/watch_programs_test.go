@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 )
 
@@ -56,8 +57,8 @@ func testTCX(t *testing.T, path, device string, attach uint32) (undo func()) {
 // there at the beginning is no news, and one that comes back is.
 func TestWatchPrograms(t *testing.T) {
 	t.Parallel()
-	node, path := testNamespace(t), testNamespace(t)
-	testRun(t, "ip", "-n", filepath.Base(node), "link", "add", "vhost", "up", "type", "veth", "peer", "name", "eth0", "netns", filepath.Base(path))
+	node, path := kerneltest.Namespace(t), kerneltest.Namespace(t)
+	kerneltest.Run(t, "ip", "-n", filepath.Base(node), "link", "add", "vhost", "up", "type", "veth", "peer", "name", "eth0", "netns", filepath.Base(path))
 	defer testTCX(t, path, "eth0", tcxIngress)()
 	ev := testWatch(t, WatchConfig{Namespace: path})
 	look := func() {

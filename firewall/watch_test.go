@@ -16,6 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nswatch"
 	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -59,7 +62,7 @@ func testWatchLater(t testing.TB, cfg WatchConfig) *testEvents {
 			if err != nil {
 				t.Error(err)
 			}
-		case <-time.After(patience(true)):
+		case <-time.After(kerneltest.Patience(true)):
 			t.Error("Run goes on after its context")
 		}
 		for _, err := range []error{ev.Close(), of.Close()} {
@@ -78,8 +81,8 @@ func (ev *testEvents) next(t testing.TB) Event {
 	select {
 	case e := <-ev.got:
 		return e
-	case <-time.After(patience(true)):
-		t.Fatalf("no event in %v", patience(true))
+	case <-time.After(kerneltest.Patience(true)):
+		t.Fatalf("no event in %v", kerneltest.Patience(true))
 		return Event{}
 	}
 }
@@ -87,7 +90,7 @@ func (ev *testEvents) next(t testing.TB) Event {
 // quiet sees that nothing was told, by an event that is sure to come.
 func (ev *testEvents) quiet(t testing.TB, path string) {
 	t.Helper()
-	testIn(t, path, "nft", "add", "table", "ip", "marker")
+	kerneltest.In(t, path, "nft", "add", "table", "ip", "marker")
 	for {
 		e := ev.next(t)
 		if e.Table == "ip marker" && e.What == "table ip marker was added" {
@@ -95,14 +98,14 @@ func (ev *testEvents) quiet(t testing.TB, path string) {
 		}
 		t.Errorf("unexpected event: %+v", e)
 	}
-	testIn(t, path, "nft", "delete", "table", "ip", "marker")
+	kerneltest.In(t, path, "nft", "delete", "table", "ip", "marker")
 	if e := ev.next(t); e.What != "table ip marker was deleted" {
 		t.Errorf("unexpected event: %+v", e)
 	}
 }
 
 func TestWatchTellsForeignChanges(t *testing.T) {
-	path := testNamespace(t)
+	path := kerneltest.Namespace(t)
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	ev := testWatch(t, WatchConfig{Namespace: path})
 	for _, c := range []struct{ name, rules, what, table, chain string }{
@@ -124,7 +127,7 @@ func TestWatchTellsForeignChanges(t *testing.T) {
 			"ip m", "a"},
 	} {
 		began := time.Now()
-		testLoad(t, path, c.rules)
+		kerneltest.Load(t, path, c.rules)
 		e := ev.next(t)
 		if e.Kind != EventNftables || e.What != c.what || e.Table != c.table || e.Chain != c.chain ||
 			e.Process != "nft" || e.PID == 0 || e.Flushed || e.Time.Before(began) || e.Time.After(time.Now()) {
@@ -137,7 +140,7 @@ func TestWatchTellsForeignChanges(t *testing.T) {
 // What we do ourselves is never told, through whichever socket, and whoever does it at the same time.
 func TestWatchIgnoresOwnChanges(t *testing.T) {
 	t.Parallel()
-	path := testNamespace(t)
+	path := kerneltest.Namespace(t)
 	ns, err := Open(Config{NetNS: path})
 	if err != nil {
 		t.Fatal(err)
@@ -149,15 +152,14 @@ func TestWatchIgnoresOwnChanges(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	other, err := openCanary(ns.file, path) // a socket that the Watch does not know
+	other, err := nft.OpenSocket(ns.file, path) // a socket that the Watch does not know
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer other.close()
-	if err := other.remove(); err != nil {
-		t.Error(err)
-	}
-	if err := other.create(); err != nil {
+	defer other.Close()
+	b := nft.NewBatch()
+	b.NewTable(&Table{Family: FamilyINet, Name: "other"}, 0)
+	if err := other.Commit(b); err != nil {
 		t.Error(err)
 	}
 	ev.quiet(t, path)
@@ -166,12 +168,12 @@ func TestWatchIgnoresOwnChanges(t *testing.T) {
 // A flush while no daemon was there is told by the next one.
 func TestWatchTellsWhatItMissed(t *testing.T) {
 	t.Parallel()
-	path := testNamespace(t)
+	path := kerneltest.Namespace(t)
 	testWatch(t, WatchConfig{Namespace: path}).stop()
 	ev := testWatch(t, WatchConfig{Namespace: path, Adopted: true})
 	ev.quiet(t, path)
 	ev.stop()
-	testIn(t, path, "nft", "flush", "ruleset")
+	kerneltest.In(t, path, "nft", "flush", "ruleset")
 	ev = testWatch(t, WatchConfig{Namespace: path, Adopted: true})
 	if e := ev.next(t); !e.Flushed || !strings.Contains(e.What, "while nobody watched") {
 		t.Errorf("%+v", e)
@@ -181,16 +183,16 @@ func TestWatchTellsWhatItMissed(t *testing.T) {
 
 func TestWatchLinksAndAddresses(t *testing.T) {
 	t.Parallel()
-	node, path := testNamespace(t), testNamespace(t)
+	node, path := kerneltest.Namespace(t), kerneltest.Namespace(t)
 	pod, ip := filepath.Base(path), func(argv ...string) {
 		t.Helper()
-		testRun(t, append([]string{"ip", "-n", filepath.Base(path)}, argv...)...)
+		kerneltest.Run(t, append([]string{"ip", "-n", filepath.Base(path)}, argv...)...)
 	}
-	testRun(t, "ip", "-n", filepath.Base(node), "link", "add", "vhost", "up", "type", "veth", "peer", "name", "eth0", "netns", pod)
+	kerneltest.Run(t, "ip", "-n", filepath.Base(node), "link", "add", "vhost", "up", "type", "veth", "peer", "name", "eth0", "netns", pod)
 	ip("addr", "add", "10.1.0.5/24", "dev", "eth0")
 	// A link-local address that waits for duplicate detection comes a second later, when the MAC that
 	// it was made from has changed already.
-	testIn(t, path, "sh", "-c", "echo 0 >/proc/sys/net/ipv6/conf/eth0/accept_dad")
+	kerneltest.In(t, path, "sh", "-c", "echo 0 >/proc/sys/net/ipv6/conf/eth0/accept_dad")
 	ev := testWatch(t, WatchConfig{Namespace: path})
 	// The link-local address of its own MAC, and addresses that were there, are no news.
 	ip("link", "set", "eth0", "up")
@@ -226,14 +228,14 @@ func TestWatchLinksAndAddresses(t *testing.T) {
 // Routes, rules of routing, traffic control and sysctls of which the kernel tells.
 func TestWatchRoutesTrafficSysctls(t *testing.T) {
 	t.Parallel()
-	node, path := testNamespace(t), testNamespace(t)
+	node, path := kerneltest.Namespace(t), kerneltest.Namespace(t)
 	pod := filepath.Base(path)
-	testRun(t, "ip", "-n", filepath.Base(node), "link", "add", "vhost", "up", "type", "veth", "peer", "name", "eth0", "netns", pod)
+	kerneltest.Run(t, "ip", "-n", filepath.Base(node), "link", "add", "vhost", "up", "type", "veth", "peer", "name", "eth0", "netns", pod)
 	for _, c := range []string{"addr add 10.1.0.5/24 dev eth0", "addr add fd00::5/64 dev eth0 nodad", "link set eth0 up", "link set lo up",
 		"route add default via 10.1.0.1"} {
-		testRun(t, append([]string{"ip", "-n", pod}, strings.Fields(c)...)...)
+		kerneltest.Run(t, append([]string{"ip", "-n", pod}, strings.Fields(c)...)...)
 	}
-	testIn(t, path, "sysctl", "-w", "net.ipv4.conf.eth0.forwarding=0") // new namespaces have what the machine has
+	kerneltest.In(t, path, "sysctl", "-w", "net.ipv4.conf.eth0.forwarding=0") // new namespaces have what the machine has
 	ev := testWatch(t, WatchConfig{Namespace: path})
 	ev.quiet(t, path)
 	for _, c := range []struct {
@@ -256,7 +258,7 @@ func TestWatchRoutesTrafficSysctls(t *testing.T) {
 		if strings.Contains(c.command, "bytecode") {
 			argv[len(argv)-1] = strings.ReplaceAll(argv[len(argv)-1], "-", " ") // one argument
 		}
-		testIn(t, path, argv...)
+		kerneltest.In(t, path, argv...)
 		for _, want := range c.want {
 			if e := ev.next(t); e.Kind != c.kind || !strings.HasPrefix(e.What, want) {
 				t.Errorf("%s: got %+v, want %s", c.command, e, want)
@@ -274,7 +276,7 @@ func TestWatchRoutesTrafficSysctls(t *testing.T) {
 		"net.ipv4.conf.eth0.accept_redirects=0": "sysctl net.ipv4.conf.eth0.accept_redirects was changed from 1 to 0",
 		"net.ipv4.ip_nonlocal_bind=1":           "sysctl net.ipv4.ip_nonlocal_bind was changed from 0 to 1",
 	} {
-		testIn(t, path, "sysctl", "-w", command)
+		kerneltest.In(t, path, "sysctl", "-w", command)
 		for range 2 { // and told once
 			if err := ev.Look(); err != nil {
 				t.Fatal(err)
@@ -289,7 +291,7 @@ func TestWatchRoutesTrafficSysctls(t *testing.T) {
 
 // BenchmarkWatchLook is what a look costs, of which there is one each few seconds for each workload.
 func BenchmarkWatchLook(b *testing.B) {
-	path := testNamespace(b)
+	path := kerneltest.Namespace(b)
 	ev := testWatch(b, WatchConfig{Namespace: path})
 	b.ReportAllocs()
 	for b.Loop() {
@@ -301,7 +303,7 @@ func BenchmarkWatchLook(b *testing.B) {
 
 // Whoever causes more than a share is made to wait, and others go on.
 func TestWatchIsFair(t *testing.T) {
-	loud, calm := testNamespace(t), testNamespace(t)
+	loud, calm := kerneltest.Namespace(t), kerneltest.Namespace(t)
 	of, err := NewWatcher()
 	if err != nil {
 		t.Fatal(err)
@@ -342,14 +344,14 @@ func TestWatchIsFair(t *testing.T) {
 	}()
 	for range 5 {
 		begin := time.Now()
-		testIn(t, calm, "nft", "add", "table", "ip", "x")
+		kerneltest.In(t, calm, "nft", "add", "table", "ip", "x")
 		select {
 		case <-got:
 			t.Logf("told after %v", time.Since(begin))
-		case <-time.After(patience(true)):
+		case <-time.After(kerneltest.Patience(true)):
 			t.Fatal("the calm namespace is not heard")
 		}
-		testIn(t, calm, "nft", "delete", "table", "ip", "x")
+		kerneltest.In(t, calm, "nft", "delete", "table", "ip", "x")
 		<-got
 	}
 	close(stop)
@@ -363,19 +365,19 @@ func TestWatchIsFair(t *testing.T) {
 // Too many changes at once: that some were missed is told, and the Watch goes on.
 func TestWatchTellsThatItIsBlind(t *testing.T) {
 	t.Parallel()
-	path := testNamespace(t)
+	path := kerneltest.Namespace(t)
 	ev := testWatchLater(t, WatchConfig{Namespace: path})
-	testReadBuffer(t, ev.nft)
+	testReadBuffer(t, nswatch.RulesetSocket(ev.Watch))
 	var b strings.Builder
 	b.WriteString("add table ip t\n")
 	for i := range 500 {
 		fmt.Fprintf(&b, "add chain ip t c%d\n", i)
 	}
-	testLoad(t, path, b.String()) // nobody reads yet
+	kerneltest.Load(t, path, b.String()) // nobody reads yet
 	ev.run()
 	for ev.next(t).Kind != EventBlind {
 	}
-	testIn(t, path, "nft", "delete", "chain", "ip", "t", "c7")
+	kerneltest.In(t, path, "nft", "delete", "chain", "ip", "t", "c7")
 	for e := ev.next(t); e.What != "chain ip t c7 was deleted"; e = ev.next(t) {
 		if e.Kind != EventBlind {
 			t.Logf("%+v", e)
@@ -394,14 +396,14 @@ func testReadBuffer(t testing.TB, s *netlink.Polled) {
 // Our own changes, however many, do not even fill the buffer: no one of theirs is lost for them.
 func TestWatchIsNotBlindedByUs(t *testing.T) {
 	t.Parallel()
-	path := testNamespace(t)
+	path := kerneltest.Namespace(t)
 	ns, err := Open(Config{NetNS: path})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { ns.Close() })
 	ev := testWatchLater(t, WatchConfig{Namespace: path, Own: ns})
-	testReadBuffer(t, ev.nft)
+	testReadBuffer(t, nswatch.RulesetSocket(ev.Watch))
 	spec := Spec{Mode: policy.Enforce}
 	spec.Sides.Egress.Isolated = true
 	var entries []policy.Entry
@@ -422,12 +424,12 @@ func TestWatchIsNotBlindedByUs(t *testing.T) {
 // A process in the container can send to our group, but the kernel tells whose message it is.
 func TestWatchRefusesForgedEvents(t *testing.T) {
 	t.Parallel()
-	path := testNamespace(t)
+	path := kerneltest.Namespace(t)
 	ev := testWatch(t, WatchConfig{Namespace: path})
 	table := netlink.AppendAttribute([]byte{2, 0, 0, 0}, 1, []byte("forged\x00"))
 	gen := netlink.AppendAttribute([]byte{0, 0, 0, 0}, 3, []byte("innocent\x00"))
 	for kind, body := range map[uint16][]byte{unix.NFT_MSG_NEWTABLE: table, unix.NFT_MSG_NEWGEN: gen} {
-		err := testForge(path, unix.NETLINK_NETFILTER, 0, 1<<(watchGroupNftables-1), unix.NFNL_SUBSYS_NFTABLES<<8|kind, body)
+		err := kerneltest.Forge(path, unix.NETLINK_NETFILTER, 0, 1<<(nswatch.WatchGroupNftables-1), unix.NFNL_SUBSYS_NFTABLES<<8|kind, body)
 		if err != nil {
 			t.Logf("the kernel refuses to send it: %v", err)
 		}
@@ -438,22 +440,22 @@ func TestWatchRefusesForgedEvents(t *testing.T) {
 // A process that sends to our group without end costs one read in a turn: other sockets are not held up.
 func TestPollIsNotHeldByForgedMessages(t *testing.T) {
 	t.Parallel()
-	path := testNamespace(t)
+	path := kerneltest.Namespace(t)
 	ev := testWatchLater(t, WatchConfig{Namespace: path})
 	const forged = 20
 	for range forged {
-		if err := testForge(path, unix.NETLINK_NETFILTER, 0, 1<<(watchGroupNftables-1),
+		if err := kerneltest.Forge(path, unix.NETLINK_NETFILTER, 0, 1<<(nswatch.WatchGroupNftables-1),
 			unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_NEWGEN, []byte{0, 0, 0, 0}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	buf := make([]byte, netlink.ReadSize)
 	for i := range forged {
-		if b, err := ev.nft.Listener.Poll(buf); err != nil || len(b) != 0 {
+		if b, err := nswatch.RulesetSocket(ev.Watch).Listener.Poll(buf); err != nil || len(b) != 0 {
 			t.Errorf("read %d: %d bytes, %v", i, len(b), err)
 		}
 	}
-	if _, err := ev.nft.Listener.Poll(buf); err != unix.EAGAIN {
+	if _, err := nswatch.RulesetSocket(ev.Watch).Listener.Poll(buf); err != unix.EAGAIN {
 		t.Errorf("after the last: %v", err)
 	}
 }

@@ -1,0 +1,120 @@
+package flowlog
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
+	"github.com/bulkhead-firewall/bulkhead/internal/nflog"
+)
+
+// decodeBuffer is what reading needs and nobody keeps: one serves all logs that one goroutine reads.
+type decodeBuffer struct{ entries []logEntry } // of one read
+
+// logEntry is one record on its way.
+type logEntry struct {
+	record    flow.Record
+	indev     int
+	key       LogKey
+	confirmed bool
+}
+
+// batch reads the messages of one read, and hands on what is confirmed. It says how many there were.
+func (r *Reader) batch(buffer *decodeBuffer, b []byte, now time.Time, f func(flow.Record, int)) (messages int) {
+	buffer.entries = buffer.entries[:0]
+	for msg := range netlink.Messages(b) {
+		if msg.Kind != nflog.PacketKind {
+			continue // the end of a batch
+		}
+		messages++
+		r.message(buffer, msg.Body, now)
+	}
+	if r.confirm != nil && !r.confirmEntries(buffer.entries) {
+		return messages
+	}
+	for i := range buffer.entries {
+		e := &buffer.entries[i]
+		if r.confirm != nil && e.key.Peer.IsValid() && !e.confirmed {
+			emptied := e.key.denied && now.UnixNano()-r.emptied.Load() < int64(emptiedWait)
+			if !emptied && (r.cfg.Probe == nil || !r.cfg.Probe(&e.record)) {
+				r.forged.Add(1)
+			}
+			continue
+		}
+		r.records.Add(1)
+		f(e.record, e.indev)
+	}
+	return messages
+}
+
+// emptiedWait is how long after the sets of denials were emptied a message from before may still be read.
+const emptiedWait = time.Second
+
+// Emptied says that rules have changed, by which the sets of denials are emptied: what was logged just before cannot
+// be confirmed any more, and is no forgery. The next packet is logged anew.
+func (r *Reader) Emptied() {
+	if r != nil {
+		r.emptied.Store(time.Now().UnixNano())
+	}
+}
+
+// confirmEntries holds the entries against the sets; false says that nothing is known of any.
+func (r *Reader) confirmEntries(entries []logEntry) bool {
+	for try := 1; ; try++ {
+		err := r.confirm.confirm(entries)
+		if err == nil {
+			return true
+		}
+		if try == nft.ApplyTries {
+			r.doubtful.Add(uint64(len(entries)))
+			return false
+		}
+	}
+}
+
+// LogDelay is how much later than its packet a message is read, where nothing holds us up.
+const LogDelay = logWait*10*time.Millisecond + 10*time.Millisecond
+
+// logAge bounds how long one waits that we are held up by.
+const logAge = time.Minute
+
+// packetTime is when a packet came, or now where the kernel does not say, or says what cannot be: somebody may have
+// set the clock.
+func packetTime(said, now time.Time) time.Time {
+	if said.After(now) || said.Before(now.Add(-logAge)) {
+		return now
+	}
+	return said
+}
+
+// message adds one message to the buffer's entries, unless no record can be made of it.
+func (r *Reader) message(buffer *decodeBuffer, body []byte, now time.Time) {
+	m, ok := nflog.Parse(body)
+	if m.Numbered {
+		r.lost.Add(uint64(m.Sequence - r.next)) // in 32 bits, so that it may wrap
+		r.next = m.Sequence + 1
+	}
+	if !ok {
+		r.malformed.Add(1)
+		return
+	}
+	e := logEntry{record: flow.Record{Time: packetTime(m.Time, now), Workload: r.cfg.Workload}, indev: m.InDev}
+	var outcome decodeOutcome
+	e.key, outcome = decodeRecord(&m, &e.record)
+	switch outcome {
+	case decodeForeign:
+		r.foreign.Add(1)
+		return
+	case decodeMalformed:
+		r.malformed.Add(1)
+		return
+	case decodePartial:
+		r.malformed.Add(1)
+	}
+	if e.record.Sensor == flow.InNamespace {
+		e.indev = cmp.Or(m.InDev, m.OutDev) // of a virtual machine, whose rules are on the node
+	}
+	buffer.entries = append(buffer.entries, e)
+}

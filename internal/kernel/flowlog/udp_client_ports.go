@@ -1,0 +1,60 @@
+package flowlog
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
+	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+)
+
+// ClientPorts is where the ports begin that the kernel gives to clients in the namespace at path
+// (net.ipv4.ip_local_port_range).
+func ClientPorts(path string) (uint16, error) {
+	var text []byte
+	err := netns.Enter(path, func() (err error) {
+		text, err = os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range")
+		return err
+	})
+	first, _, _ := strings.Cut(string(text), "\t")
+	n, notNumber := strconv.ParseUint(first, 10, 16)
+	if err := errors.Join(err, notNumber); err != nil {
+		return 0, fmt.Errorf("ports of clients in %s: %w", path, err)
+	}
+	return uint16(n), nil
+}
+
+// Asking lists the ports from which programs of the namespace asked somebody by datagrams within UDPTimeout, as
+// its rules remember it, whoever it was that they asked.
+func (r *Reader) Asking() (map[uint16]bool, error) {
+	table := nftnames.TableName
+	if r.confirm != nil && r.confirm.table.Load() != nil {
+		table = *r.confirm.table.Load()
+	}
+	c, err := openConfirmer(r.cfg.Namespace)
+	if err != nil {
+		return nil, errors.Join(err, c.close())
+	}
+	defer c.close()
+	out := map[uint16]bool{}
+	for family, addr := range map[string]nft.Part{"4": nft.IPv4Addr, "6": nft.IPv6Addr} {
+		set := &nft.Set{Name: "clients" + family, Dynamic: true}
+		if err := c.sock.ReadElements(&nft.Table{Family: nft.FamilyINet, Name: table}, set, "table "+table); err != nil && !errors.Is(err, unix.ENOENT) {
+			return nil, err
+		}
+		own := addr.Padded() + nft.InetService.Padded()
+		for _, e := range set.Members {
+			if len(e.Key) >= own+2 { // else somebody else's
+				out[binary.BigEndian.Uint16([]byte(e.Key[own:]))] = true
+			}
+		}
+	}
+	return out, nil
+}

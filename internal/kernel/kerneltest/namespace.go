@@ -1,0 +1,128 @@
+// Package kerneltest has the namespaces, packets and waits that the tests of the kernel packages share.
+package kerneltest
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
+)
+
+// Namespace makes a network namespace with loopback up and returns its path; it is gone after
+// the test.
+func Namespace(t testing.TB) string {
+	t.Helper()
+	roottest.Need(t)
+	var b [4]byte
+	_, _ = rand.Read(b[:])
+	name := "bhfw" + hex.EncodeToString(b[:])
+	Run(t, "ip", "netns", "add", name)
+	t.Cleanup(func() {
+		if t.Failed() {
+			rules, _ := exec.Command("ip", "netns", "exec", name, "nft", "list", "ruleset").CombinedOutput()
+			t.Logf("rules and counters in %s:\n%.20000s", name, rules)
+		}
+		Run(t, "ip", "netns", "del", name)
+	})
+	Run(t, "ip", "-n", name, "link", "set", "lo", "up")
+	return "/run/netns/" + name
+}
+
+// Run runs a program that must succeed and returns what it printed.
+func Run(t testing.TB, argv ...string) string {
+	t.Helper()
+	cmd := exec.Command(argv[0], argv[1:]...)
+	var warnings strings.Builder
+	cmd.Stderr = &warnings
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s%s", strings.Join(argv, " "), err, warnings.String(), out)
+	}
+	return string(out)
+}
+
+// In runs a program inside the namespace at path; it must succeed.
+func In(t testing.TB, path string, argv ...string) string {
+	t.Helper()
+	return Run(t, append([]string{"ip", "netns", "exec", filepath.Base(path)}, argv...)...)
+}
+
+// Load loads nft text into the namespace at path.
+func Load(t testing.TB, path, ruleset string) {
+	t.Helper()
+	cmd := exec.Command("ip", "netns", "exec", filepath.Base(path), "nft", "-f", "-")
+	cmd.Stdin = strings.NewReader(ruleset)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("nft -f: %v\n%s\n%s", err, out, ruleset)
+	}
+}
+
+// Counters sums what the rules of the output chain counted, TCP twice: it is logged on its way
+// in as well.
+func Counters(t testing.TB, path string) uint64 {
+	t.Helper()
+	var sum uint64
+	for i, m := range regexp.MustCompile(`counter packets (\d+)`).FindAllStringSubmatch(In(t, path, "nft", "list", "ruleset"), -1) {
+		n, _ := strconv.ParseUint(m[1], 10, 64)
+		if i == 0 {
+			n *= 2
+		}
+		sum += n
+	}
+	return sum
+}
+
+// ReaderRules log like the real ones, without sets, so that every new connection is told.
+const ReaderRules = `
+table inet bulkhead {
+	chain output {
+		type filter hook output priority filter; policy accept;
+		tcp flags & (syn | ack) == syn counter log prefix "bh out allow" group 4711 snaplen 128
+		udp dport 53 counter log prefix "bh out allow" group 4711 snaplen 128
+		icmp type echo-request log prefix "bh out deny" group 4711 snaplen 128 drop
+		icmpv6 type echo-request log prefix "bh out alert" group 4711 snaplen 128
+		udp dport 9 counter log prefix "SPAM: " group 4711
+	}
+	chain input {
+		type filter hook input priority filter; policy accept;
+		tcp flags & (syn | ack) == syn log prefix "bh in allow" group 4711 snaplen 128
+	}
+}`
+
+// ProcessTime is the CPU time of the whole process so far.
+func ProcessTime(t testing.TB) time.Duration {
+	t.Helper()
+	var u unix.Rusage
+	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
+		t.Fatal(err)
+	}
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
+
+// Patience is how long a probe waits for an answer: long where there should be one, since the machine
+// may be busy, short where there should be none.
+func Patience(want bool) time.Duration {
+	if want {
+		return 30 * time.Second
+	}
+	return 250 * time.Millisecond
+}
+
+// Until waits for a condition.
+func Until(t testing.TB, what string, f func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); !f(); time.Sleep(5 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("%s: not within a minute", what)
+		}
+	}
+}

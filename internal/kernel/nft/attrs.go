@@ -1,0 +1,77 @@
+package nft
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
+)
+
+// Attrs builds netlink attributes in place. Every number is big-endian, as nf_tables wants.
+type Attrs []byte
+
+const Nested = 0x8000
+
+func (a *Attrs) Bytes(kind uint16, v []byte) { *a = netlink.AppendAttribute(*a, kind, v) }
+
+func (a *Attrs) text(kind uint16, v string) { *a = netlink.AppendAttribute(*a, kind, v) }
+
+// Name is a text with the zero byte that names need.
+func (a *Attrs) Name(kind uint16, v string) { a.text(kind, v+"\x00") }
+
+func (a *Attrs) U32(kind uint16, v uint32) {
+	*a = binary.NativeEndian.AppendUint16(*a, 8)
+	*a = binary.NativeEndian.AppendUint16(*a, kind)
+	*a = binary.BigEndian.AppendUint32(*a, v)
+}
+
+func (a *Attrs) u64(kind uint16, v uint64) {
+	*a = binary.NativeEndian.AppendUint16(*a, 12)
+	*a = binary.NativeEndian.AppendUint16(*a, kind)
+	*a = binary.BigEndian.AppendUint64(*a, v)
+}
+
+// Nest encloses what f writes.
+func (a *Attrs) Nest(kind uint16, f func()) {
+	at := len(*a)
+	*a = binary.NativeEndian.AppendUint16(*a, 0)
+	*a = binary.NativeEndian.AppendUint16(*a, kind|Nested)
+	f()
+	binary.NativeEndian.PutUint16((*a)[at:], uint16(len(*a)-at))
+}
+
+// Find gives the data of the first attribute of a kind, nil where there is none. What does not parse
+// ends the list.
+func Find(list []byte, kind uint16) []byte {
+	for k, data := range netlink.Attributes(list) {
+		if k == kind {
+			return data
+		}
+	}
+	return nil
+}
+
+func BE32(b []byte) uint32 {
+	if len(b) < 4 {
+		return 0
+	}
+	return binary.BigEndian.Uint32(b)
+}
+
+func BE64(b []byte) uint64 {
+	if len(b) < 8 {
+		return 0
+	}
+	return binary.BigEndian.Uint64(b)
+}
+
+// CString is text up to the zero byte.
+func CString(b []byte) string { return string(CText(b)) }
+
+// CText is the same, for comparing, where nothing needs to be kept.
+func CText(b []byte) []byte {
+	if i := bytes.IndexByte(b, 0); i >= 0 {
+		return b[:i]
+	}
+	return b
+}

@@ -1,0 +1,125 @@
+package nft
+
+import (
+	"bytes"
+	"encoding/hex"
+	"hash/maphash"
+	"slices"
+	"strconv"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
+)
+
+// forms says of an expression which attributes hold attributes; which hold a name, with or without a
+// zero at its end; which are gone once the kernel has the rule.
+var forms = map[string]struct{ nested, names, passing []uint16 }{
+	"immediate": {nested: []uint16{unix.NFTA_IMMEDIATE_DATA}},
+	"cmp":       {nested: []uint16{unix.NFTA_CMP_DATA}},
+	"bitwise":   {nested: []uint16{unix.NFTA_BITWISE_MASK, unix.NFTA_BITWISE_XOR}},
+	"lookup":    {names: []uint16{unix.NFTA_LOOKUP_SET}, passing: []uint16{unix.NFTA_LOOKUP_SET_ID}},
+	"dynset":    {names: []uint16{unix.NFTA_DYNSET_SET_NAME}, passing: []uint16{unix.NFTA_DYNSET_SET_ID}},
+	"objref":    {names: []uint16{unix.NFTA_OBJREF_IMM_NAME}},
+	"log":       {names: []uint16{unix.NFTA_LOG_PREFIX}},
+}
+
+// Canonical brings a rule's expressions to a form that is the same for what is sent and for what
+// the kernel gives back: attributes sorted, zeros that are defaults left out. What is not known to
+// be harmless stays in: a rule with an expression of somebody else's never equals one of ours.
+func (c *CanonScratch) Canonical(exprs []byte) []byte {
+	out := c.out[:0]
+	for _, elem := range netlink.Attributes(exprs) {
+		name := CText(Find(elem, unix.NFTA_EXPR_NAME))
+		known := forms[string(name)]
+		out = append(append(out, name...), '[')
+		from := len(out)
+		parts := c.parts[:0]
+		for kind, data := range netlink.Attributes(Find(elem, unix.NFTA_EXPR_DATA)) {
+			at := len(out)
+			out = append(strconv.AppendUint(append(out, ' '), uint64(kind), 10), '=')
+			switch {
+			case among(known.passing, kind):
+				out = out[:at]
+			case among(known.names, kind):
+				out = strconv.AppendQuote(out, CString(data))
+			case among(known.nested, kind):
+				out = canonicalData(out, data)
+			case len(data) <= 8 && zero(data):
+				out = out[:at]
+			default:
+				out = hex.AppendEncode(out, data)
+			}
+			if len(out) > at {
+				parts = append(parts, [2]int{at, len(out)})
+			}
+		}
+		out = c.sort(out, from, parts)
+		out = append(out, ']')
+		c.parts = parts
+	}
+	c.out = out
+	return out
+}
+
+// ruleSeed keeps what a rule is known by from who would make another one of the same.
+var ruleSeed = maphash.MakeSeed()
+
+// Identify tells a rule from every other: it is the same number for what is sent and for what the kernel gives
+// back. Thousands of rules are held, and read in a row.
+func Identify(exprs, comment []byte) uint64 {
+	room := canonRoom.Get().(*CanonScratch)
+	defer canonRoom.Put(room)
+	room.out = append(append(room.Canonical(exprs), 0), comment...)
+	return maphash.Bytes(ruleSeed, room.out)
+}
+
+// CanonScratch is what canonical works in.
+type CanonScratch struct {
+	out, sorted []byte
+	parts       [][2]int // of out: the parts of one expression
+}
+
+var canonRoom = sync.Pool{New: func() any { return new(CanonScratch) }}
+
+// sort puts the parts that stand in out, from from on, in order.
+func (c *CanonScratch) sort(out []byte, from int, parts [][2]int) []byte {
+	less := func(a, b [2]int) int { return bytes.Compare(out[a[0]:a[1]], out[b[0]:b[1]]) }
+	if slices.IsSortedFunc(parts, less) {
+		return out
+	}
+	slices.SortFunc(parts, less)
+	c.sorted = c.sorted[:0]
+	for _, p := range parts {
+		c.sorted = append(c.sorted, out[p[0]:p[1]]...)
+	}
+	return append(out[:from], c.sorted...)
+}
+
+// canonicalData is canonical for NFTA_DATA_*: bytes, or a verdict with the chain it leads to.
+func canonicalData(out, data []byte) []byte {
+	if v := Find(data, unix.NFTA_DATA_VERDICT); v != nil {
+		out = hex.AppendEncode(append(out, "verdict "...), Find(v, unix.NFTA_VERDICT_CODE))
+		return strconv.AppendQuote(append(out, ' '), CString(Find(v, unix.NFTA_VERDICT_CHAIN)))
+	}
+	return hex.AppendEncode(out, Find(data, unix.NFTA_DATA_VALUE))
+}
+
+func among(list []uint16, kind uint16) bool {
+	for _, k := range list {
+		if k == kind {
+			return true
+		}
+	}
+	return false
+}
+
+func zero(b []byte) bool {
+	for _, c := range b {
+		if c != 0 {
+			return false
+		}
+	}
+	return true
+}

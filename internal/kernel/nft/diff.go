@@ -1,0 +1,293 @@
+package nft
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Op is what a change does. The order of the constants is the order in which the changes of a table
+// are carried out: what is referred to comes before what refers to it.
+type Op uint8
+
+const (
+	DeleteTable Op = iota + 1
+	CreateTable
+	AddCounter
+	AddSet
+	DeleteElements
+	AddElements
+	FlushSet
+	AddChain
+	FlushChain
+	AddRules
+	DeleteChain
+	DeleteSet
+	DeleteCounter
+)
+
+// Change is one step from what is there to what is wanted.
+type Change struct {
+	Op       Op
+	Table    *Table
+	Name     string // of the counter, set or chain
+	Set      *Set
+	Chain    *Chain
+	Elements []Element
+
+	Timeout time.Duration // of the elements, for a dynamic set
+}
+
+// String says it in a line.
+func (c Change) String() string {
+	t := fmt.Sprintf("table %s %s", c.Table.Family, c.Table.Name)
+	switch c.Op {
+	case DeleteTable:
+		return t + ": delete"
+	case CreateTable:
+		return t + ": create"
+	case AddCounter:
+		return fmt.Sprintf("%s: add counter %s", t, c.Name)
+	case AddSet:
+		return fmt.Sprintf("%s: add set %s", t, c.Name)
+	case DeleteElements:
+		return fmt.Sprintf("%s: set %s: delete %s", t, c.Name, c.elementText())
+	case AddElements:
+		return fmt.Sprintf("%s: set %s: add %s", t, c.Name, c.elementText())
+	case FlushSet:
+		return fmt.Sprintf("%s: flush set %s", t, c.Name)
+	case AddChain:
+		return fmt.Sprintf("%s: add chain %s", t, c.Name)
+	case FlushChain:
+		return fmt.Sprintf("%s: chain %s: remove its rules", t, c.Name)
+	case AddRules:
+		return fmt.Sprintf("%s: chain %s: add %d rules", t, c.Name, len(c.Chain.Rules))
+	case DeleteChain:
+		return fmt.Sprintf("%s: delete chain %s", t, c.Name)
+	case DeleteSet:
+		return fmt.Sprintf("%s: delete set %s", t, c.Name)
+	case DeleteCounter:
+		return fmt.Sprintf("%s: delete counter %s", t, c.Name)
+	}
+	return t
+}
+
+func (c Change) elementText() string {
+	first := c.Set.Key.Text(c.Elements[0])
+	if c.Elements[0] == Catchall {
+		first = "*"
+	}
+	if n := len(c.Elements); n > 1 {
+		return fmt.Sprintf("%d elements, %s first", n, first)
+	}
+	return first
+}
+
+// Catchall stands for the element that matches every key. We never write one; somebody else may.
+var Catchall = Element{Key: "*"}
+
+// differences remembers what two sets differ in: the namespace's table and its guards hold the same ones, and
+// each may have tens of thousands of elements.
+type differences struct {
+	sets  []setDifference
+	memo  map[any]any
+	flush func(*Set) bool
+}
+
+type setDifference struct {
+	have, want *Set
+	del, add   []Element
+}
+
+func (d *differences) elements(have, want *Set) (del, add []Element) {
+	for i := range d.sets {
+		if e := &d.sets[i]; e.have == have && e.want == want {
+			return e.del, e.add
+		}
+	}
+	if have.Source != nil && want.Source != nil {
+		del, add = have.Source.Changes(want.Source, d.memo)
+	} else {
+		del, add = DiffElements(have.Elements(), want.Elements())
+	}
+	d.sets = append(d.sets, setDifference{have, want, del, add})
+	return del, add
+}
+
+func (d *differences) diffTable(have, want *Table) []Change {
+	var out []Change
+	if have != nil && have.mismatch(want) != "" {
+		out = append(out, Change{Op: DeleteTable, Table: have})
+		have = nil
+	}
+	if have == nil {
+		out = append(out, Change{Op: CreateTable, Table: want})
+		have = &Table{}
+	}
+	for _, name := range want.Counters {
+		if !slices.Contains(have.Counters, name) {
+			out = append(out, Change{Op: AddCounter, Table: want, Name: name})
+		}
+	}
+	for _, name := range have.Counters {
+		if !slices.Contains(want.Counters, name) {
+			out = append(out, Change{Op: DeleteCounter, Table: want, Name: name})
+		}
+	}
+	out = append(out, d.diffSets(have, want)...)
+	out = append(out, d.diffChains(have, want)...)
+	slices.SortStableFunc(out, func(a, b Change) int { return int(a.Op) - int(b.Op) })
+	return out
+}
+
+// mismatch says what of a table cannot be changed in place.
+func (t *Table) mismatch(want *Table) string {
+	if t.Foreign != "" {
+		return t.Foreign
+	}
+	for i, s := range want.Sets {
+		if h := t.setNear(i, s.Name); h != nil && h != s && !SameKind(h, s) {
+			return "set " + s.Name + " is of another type"
+		}
+	}
+	for i, c := range want.Chains {
+		h := t.chainNear(i, c.Name)
+		if h != nil && h != c && (h.Hook == nil) != (c.Hook == nil) || h != nil && h.Hook != nil && *h.Hook != *c.Hook {
+			return "chain " + c.Name + " has another hook or policy"
+		}
+	}
+	return ""
+}
+
+func SameKind(s *Set, o *Set) bool {
+	return slices.Equal(s.Key, o.Key) && s.Interval == o.Interval && s.Dynamic == o.Dynamic && s.Size == o.Size &&
+		s.Timeout == o.Timeout && s.Counted == o.Counted && s.Comment == o.Comment
+}
+
+func (d *differences) diffSets(have, want *Table) []Change {
+	var out []Change
+	for i, s := range want.Sets {
+		h := have.setNear(i, s.Name)
+		if h == nil {
+			out = append(out, Change{Op: AddSet, Table: want, Name: s.Name, Set: s})
+			h = &Set{}
+		}
+		if h == s || FilledAtRuntime(s) {
+			continue
+		}
+		del, add := d.elements(h, s)
+		if len(del) > 0 {
+			out = append(out, Change{Op: DeleteElements, Table: want, Name: s.Name, Set: s, Elements: del})
+		}
+		if len(add) > 0 {
+			out = append(out, Change{Op: AddElements, Table: want, Name: s.Name, Set: s, Elements: add})
+		}
+	}
+	for i, s := range have.Sets {
+		if want.setNear(i, s.Name) == nil {
+			out = append(out, Change{Op: DeleteSet, Table: want, Name: s.Name, Set: s})
+		}
+	}
+	return out
+}
+
+// DiffElements walks two sorted lists.
+func DiffElements(have, want []Element) (del, add []Element) {
+	if len(have) > 0 && len(have) == len(want) && &have[0] == &want[0] {
+		return nil, nil
+	}
+	for len(have) > 0 && len(want) > 0 {
+		c := 0
+		if have[0] != want[0] {
+			c = have[0].Compare(want[0])
+		}
+		switch {
+		case c == 0:
+			have, want = have[1:], want[1:]
+		case c < 0:
+			del, have = append(del, have[0]), have[1:]
+		default:
+			add, want = append(add, want[0]), want[1:]
+		}
+	}
+	return append(del, have...), append(add, want...)
+}
+
+func (d *differences) diffChains(have, want *Table) []Change {
+	var out []Change
+	judges := false // the rules of a chain that was there differ
+	for i, c := range want.Chains {
+		h := have.chainNear(i, c.Name)
+		if h == c { // specs of one shape share them
+			continue
+		}
+		if h == nil {
+			out = append(out, Change{Op: AddChain, Table: want, Name: c.Name, Chain: c})
+			h = &Chain{}
+		} else {
+			judges = judges || !slices.EqualFunc(h.Rules, c.Rules, (*Rule).Same)
+		}
+		if slices.EqualFunc(h.Rules, c.Rules, (*Rule).Same) {
+			continue
+		}
+		if len(h.Rules) > 0 {
+			out = append(out, Change{Op: FlushChain, Table: want, Name: c.Name, Chain: c})
+		}
+		if len(c.Rules) > 0 {
+			out = append(out, Change{Op: AddRules, Table: want, Name: c.Name, Chain: c})
+		}
+	}
+	for i, c := range have.Chains {
+		if want.chainNear(i, c.Name) == nil {
+			// Its rules must go before the chains and sets they refer to.
+			out = append(out, Change{Op: FlushChain, Table: want, Name: c.Name, Chain: c},
+				Change{Op: DeleteChain, Table: want, Name: c.Name, Chain: c})
+			judges = true
+		}
+	}
+	if judges {
+		out = append(out, d.flushSets(have, want)...)
+	}
+	return out
+}
+
+// flushSets empties the sets that must not outlast a change of rules.
+// dropped.
+func (d *differences) flushSets(have, want *Table) []Change {
+	var out []Change
+	for _, s := range want.Sets {
+		if d.flush(s) && have.Set(s.Name) != nil {
+			out = append(out, Change{Op: FlushSet, Table: want, Name: s.Name, Set: s})
+		}
+	}
+	return out
+}
+
+// Diff returns the changes that turn have into want, in the order in which they must be applied. Sets for which
+// flush returns true are emptied when the rules of their table change.
+func Diff(have, want []*Table, flush func(*Set) bool) (out []Change) {
+	for _, t := range have {
+		if FindTable(want, t) == nil {
+			out = append(out, Change{Op: DeleteTable, Table: t})
+		}
+	}
+	d := differences{sets: make([]setDifference, 0, 8), memo: map[any]any{}, flush: flush}
+	for _, t := range want {
+		out = append(out, d.diffTable(FindTable(have, t), t)...)
+	}
+	return out
+}
+
+// FindTable returns the table with the same place, family and name, or nil.
+func FindTable(tables []*Table, like *Table) *Table {
+	if i := slices.IndexFunc(tables, like.SameAs); i >= 0 {
+		return tables[i]
+	}
+	return nil
+}
+
+// SameChains reports whether two tables have the same chains and rules.
+func SameChains(a, b *Table) bool {
+	d := differences{flush: func(*Set) bool { return false }}
+	return len(d.diffChains(a, b)) == 0
+}

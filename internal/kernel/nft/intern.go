@@ -1,0 +1,43 @@
+package nft
+
+import (
+	"sync"
+	"weak"
+)
+
+// Interner makes things once that are the same in many rulesets, and remembers them for as long as one holds them.
+// Nobody writes to them.
+type Interner[K comparable, V any] struct {
+	Mu      sync.Mutex
+	Of      map[K]weak.Pointer[V]
+	sweepAt int
+}
+
+// find is what was made under a key and is still held by somebody, or nil.
+func (s *Interner[K, V]) find(k K) *V {
+	s.Mu.Lock()
+	defer s.Mu.Unlock()
+	return s.Of[k].Value()
+}
+
+func (s *Interner[K, V]) Get(k K, build func() *V) *V {
+	s.Mu.Lock()
+	defer s.Mu.Unlock()
+	if v := s.Of[k].Value(); v != nil {
+		return v
+	}
+	v := build()
+	if s.Of == nil {
+		s.Of = map[K]weak.Pointer[V]{}
+	}
+	if len(s.Of) >= s.sweepAt {
+		for k, p := range s.Of {
+			if p.Value() == nil {
+				delete(s.Of, k)
+			}
+		}
+		s.sweepAt = 64 + 2*len(s.Of)
+	}
+	s.Of[k] = weak.Make(v)
+	return v
+}

@@ -1,0 +1,64 @@
+package nft
+
+import (
+	"reflect"
+	"slices"
+
+	"github.com/google/nftables/expr"
+)
+
+// widestCompare is how many bytes one comparison takes (struct nft_data).
+const widestCompare = 16
+
+// optimize says the same in fewer expressions, of which the kernel needs some 3 µs each to make a rule: what was asked
+// once is not asked again, and fields that stand side by side are compared at once. nft prints them one by one.
+func optimize(exprs []expr.Any) []expr.Any {
+	var out []expr.Any
+	for i := 0; i < len(exprs); i++ {
+		if i+1 == len(exprs) {
+			return append(out, exprs[i])
+		}
+		want, ok := exprs[i+1].(*expr.Cmp)
+		if !ok || want.Op != expr.CmpOpEq {
+			out = append(out, exprs[i])
+			continue
+		}
+		switch load := exprs[i].(type) {
+		case *expr.Meta:
+			if !asked(out, load, want) {
+				out = append(out, load, want)
+			}
+		case *expr.Payload:
+			out = compare(out, load, want)
+		default:
+			out = append(out, load, want)
+		}
+		i++
+	}
+	return out
+}
+
+// asked says whether expressions have this question already.
+func asked(exprs []expr.Any, load *expr.Meta, want *expr.Cmp) bool {
+	for i := range exprs[min(1, len(exprs)):] {
+		if reflect.DeepEqual(exprs[i], load) && reflect.DeepEqual(exprs[i+1], want) {
+			return true
+		}
+	}
+	return false
+}
+
+// compare adds the comparison of a field, or makes the one before it longer.
+func compare(exprs []expr.Any, load *expr.Payload, want *expr.Cmp) []expr.Any {
+	if n := len(exprs); n >= 2 {
+		before, ok := exprs[n-2].(*expr.Payload)
+		value, same := exprs[n-1].(*expr.Cmp)
+		if ok && same && value.Op == expr.CmpOpEq && before.Base == load.Base && before.Offset+before.Len == load.Offset &&
+			before.Len+load.Len <= widestCompare {
+			both := *before
+			both.Len += load.Len
+			return append(exprs[:n-2], &both, &expr.Cmp{Op: expr.CmpOpEq, Register: value.Register, Data: slices.Concat(value.Data, want.Data)})
+		}
+	}
+	return append(exprs, load, want)
+}

@@ -1,0 +1,108 @@
+package nft
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/google/nftables/expr"
+	"github.com/google/nftables/xt"
+	"golang.org/x/sys/unix"
+)
+
+// Clause is one part of a rule: what nft prints of it, and what the kernel runs.
+//
+// nft leaves out what a later part implies ("meta nfproto ipv4" before "ip daddr"), so a clause may
+// have no text. It needs those parts all the same: without them it prints "@nh,128,32" for an
+// address.
+type Clause struct {
+	Text  string
+	Exprs []expr.Any
+}
+
+// rules are all rules that were made, by their id. Every workload has hundreds, of which few say who it is.
+var rules Interner[uint64, Rule]
+
+// NewRule joins clauses. They come from this file and always encode.
+func NewRule(comment string, clauses ...Clause) *Rule {
+	var text, sets []string
+	var wire, compat Attrs // compat only where it differs
+	var exprs []expr.Any
+	for _, c := range clauses {
+		if c.Text != "" {
+			text = append(text, c.Text)
+		}
+		exprs = append(exprs, c.Exprs...)
+	}
+	for _, e := range optimize(exprs) {
+		data := marshal(e, text)
+		switch e := e.(type) {
+		case *expr.Lookup:
+			sets = append(sets, e.SetName)
+		case *expr.Dynset:
+			sets = append(sets, e.SetName)
+		}
+		if q, ok := e.(*expr.Queue); ok {
+			if compat == nil {
+				compat = slices.Clone(wire)
+			}
+			compat.Bytes(unix.NFTA_LIST_ELEM|Nested, marshal(target(q), text))
+		} else if compat != nil {
+			compat.Bytes(unix.NFTA_LIST_ELEM|Nested, data)
+		}
+		wire.Bytes(unix.NFTA_LIST_ELEM|Nested, data)
+	}
+	id := Identify(wire, []byte(comment))
+	return rules.Get(id, func() *Rule {
+		// It is held for long: without the room that it grew in.
+		r := &Rule{Text: strings.Join(text, " "), Comment: comment, Sets: sets, Wire: bytes.Clone(wire), ID: id}
+		if compat != nil {
+			r.compat, r.compatID = bytes.Clone(compat), Identify(compat, []byte(comment))
+		}
+		return r
+	})
+}
+
+func marshal(e expr.Any, text []string) []byte {
+	if ct, ok := e.(*expr.Ct); ok && (ct.Key >= CtSourceIP || ct.Key == expr.CtKeyPROTODST) {
+		return marshalClient(ct)
+	}
+	data, err := expr.Marshal(unix.NFPROTO_INET, e)
+	if err != nil {
+		panic(fmt.Sprintf("rule %q: %v", strings.Join(text, " "), err))
+	}
+	return data
+}
+
+// target is the same for kernels without nft's queue: the iptables target, which nft's compatibility
+// layer loads.
+// Source: struct xt_NFQ_info_v3 in uapi/linux/netfilter/xt_NFQUEUE.h.
+func target(q *expr.Queue) *expr.Target {
+	info := binary.NativeEndian.AppendUint16(nil, q.Num)
+	info = binary.NativeEndian.AppendUint16(info, q.Total)
+	info = binary.NativeEndian.AppendUint16(info, uint16(q.Flag))
+	info = append(info, 0, 0) // aligned to eight bytes
+	return &expr.Target{Name: "NFQUEUE", Rev: 3, Info: (*xt.Unknown)(&info)}
+}
+
+// marshalClient writes an address of a tracked connection, whose direction the library leaves out.
+func marshalClient(e *expr.Ct) []byte {
+	var a Attrs
+	a.Name(unix.NFTA_EXPR_NAME, "ct")
+	a.Nest(unix.NFTA_EXPR_DATA, func() {
+		a.U32(unix.NFTA_CT_KEY, uint32(e.Key))
+		a.U32(unix.NFTA_CT_DREG, e.Register)
+		a.Bytes(unix.NFTA_CT_DIRECTION, []byte{byte(e.Direction)})
+	})
+	return a
+}
+
+// Keys that the library does not know (uapi/linux/netfilter/nf_tables.h).
+const (
+	CtSourceIP  expr.CtKey = 19 // NFT_CT_SRC_IP
+	CtDestIP    expr.CtKey = 20 // NFT_CT_DST_IP
+	CtSourceIP6 expr.CtKey = 21 // NFT_CT_SRC_IP6
+	CtDestIP6   expr.CtKey = 22 // NFT_CT_DST_IP6
+)
