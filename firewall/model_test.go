@@ -285,6 +285,8 @@ func TestSpecEqual(t *testing.T) {
 				f.SetInt(f.Int() + 1)
 			case reflect.String:
 				f.SetString(f.String() + "x")
+			case reflect.Pointer:
+				f.Set(reflect.New(f.Type().Elem()))
 			case reflect.Slice:
 				f.Set(reflect.MakeSlice(f.Type(), f.Len()+1, f.Len()+1))
 			default:
