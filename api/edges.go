@@ -32,3 +32,23 @@ func (c *Client) ExportEdges(ctx context.Context) (string, error) {
 func (c *Client) ImportEdges(ctx context.Context, r ImportRequest) (ImportResult, error) {
 	return send[ImportResult](ctx, c, http.MethodPost, PathEdges, r)
 }
+
+// PathEdgesForget removes learned edges: POST ForgetRequest: ForgetResult.
+const PathEdgesForget = "/v1/edges/forget"
+
+// ForgetRequest names either a service or a namespace.
+type ForgetRequest struct {
+	Service   string `json:"service,omitempty"` // namespace/name
+	Namespace string `json:"namespace,omitempty"`
+	DryRun    bool   `json:"dryRun,omitempty"` // only count the edges
+}
+
+// ForgetResult is the number of edges from and to them.
+type ForgetResult struct {
+	Edges int `json:"edges"`
+}
+
+// ForgetEdges removes the learned edges and review decisions of a service or namespace from all nodes.
+func (c *Client) ForgetEdges(ctx context.Context, r ForgetRequest) (ForgetResult, error) {
+	return send[ForgetResult](ctx, c, http.MethodPost, PathEdgesForget, r)
+}

@@ -37,3 +37,22 @@ type ServiceLearning struct {
 func (c *Client) Learning(ctx context.Context) (Learning, error) {
 	return get[Learning](ctx, c, PathLearning, nil)
 }
+
+// GenerateRequest has all options of [Client.Generate].
+type GenerateRequest struct {
+	Namespace, Service, Format string
+	OpenSilent                 bool // leave open a direction in which nothing was seen
+	ObservedOnly               bool // omit inferred rules
+}
+
+// GenerateWith is Generate with all options.
+func (c *Client) GenerateWith(ctx context.Context, r GenerateRequest) (string, error) {
+	q := values("namespace", r.Namespace, "service", r.Service, "format", r.Format)
+	if r.OpenSilent {
+		q.Set("open-silent", "true")
+	}
+	if r.ObservedOnly {
+		q.Set("observed-only", "true")
+	}
+	return c.text(ctx, PathGenerate, q)
+}

@@ -100,6 +100,10 @@ type Preview struct {
 	Unused   []string `json:"unused,omitempty"`  // allowing rules of created and changed policies that no seen edge needs
 	Warnings []string `json:"warnings,omitempty"`
 
+	Incomplete []string `json:"incomplete,omitempty"` // why connections may be missing from this preview
+	Enforced   bool     `json:"enforced,omitempty"`   // the change can drop packets as soon as it is applied
+	Risks      []string `json:"risks,omitempty"`      // traffic that was never seen, is likely to occur, and would be denied
+
 	Token string `json:"token,omitempty"` // for the request that makes this change
 }
 

@@ -12,9 +12,11 @@ const PathReview = "/v1/review"
 
 // Review is what a person should look at before it becomes policy.
 type Review struct {
-	Held   []HeldEdge `json:"held"`
-	Probes []Probe    `json:"probes,omitempty"`
-	Grants []Grant    `json:"grants,omitempty"`
+	Held       []HeldEdge   `json:"held"`
+	Probes     []Probe      `json:"probes,omitempty"`
+	Unseen     []Dependency `json:"unseen,omitempty"`
+	Incomplete []string     `json:"incomplete,omitempty"` // why entries may be missing
+	Grants     []Grant      `json:"grants,omitempty"`
 }
 
 // HeldEdge is an edge that `policy generate` leaves out until somebody accepts it.
@@ -24,6 +26,15 @@ type HeldEdge struct {
 	Reason  string     `json:"reason"` // why it is held, in one sentence
 	By      string     `json:"by,omitempty"`
 	Decided *time.Time `json:"decided,omitempty"`
+}
+
+// Dependency is declared in a manifest and was never observed. It can be accepted if both ends are known.
+type Dependency struct {
+	Client   string `json:"client,omitempty"`
+	Server   string `json:"server,omitempty"`
+	Protocol string `json:"protocol,omitempty"`
+	Port     uint16 `json:"port,omitempty"`
+	Reason   string `json:"reason"`
 }
 
 // Probe is a workload that tried many ports at which nobody listens.

@@ -141,12 +141,22 @@ func (d *Daemon) Graph(ctx context.Context) (api.Graph, error) {
 
 // Generate returns policies that allow the learned edges.
 func (d *Daemon) Generate(ctx context.Context, namespace, service, format string) (string, error) {
-	return d.node.Query.Generate(ctx, namespace, service, format)
+	return d.GenerateWith(ctx, api.GenerateRequest{Namespace: namespace, Service: service, Format: format})
 }
 
 // GenerateOpen leaves open a direction in which nothing was seen.
 func (d *Daemon) GenerateOpen(ctx context.Context, namespace, service, format string) (string, error) {
-	return d.node.Query.GenerateOpen(ctx, namespace, service, format)
+	return d.GenerateWith(ctx, api.GenerateRequest{Namespace: namespace, Service: service, Format: format, OpenSilent: true})
+}
+
+// GenerateWith is Generate with all options.
+func (d *Daemon) GenerateWith(ctx context.Context, r api.GenerateRequest) (string, error) {
+	return d.node.Query.Generate(ctx, r)
+}
+
+// ForgetEdges removes the learned edges of a service or namespace from the cluster.
+func (d *Daemon) ForgetEdges(ctx context.Context, r api.ForgetRequest) (api.ForgetResult, error) {
+	return d.node.Observer.ForgetEdges(ctx, r)
 }
 
 // GraphAt returns the graph as it was at a time, evaluated against the policies and modes of that time. Its notes

@@ -131,6 +131,7 @@ func (b *Baseline) takeLocked(k Key, how How, at time.Time, byClient, byServer b
 	if !byClient && !byServer {
 		return false
 	}
+	k = k.AnyNode()
 	e := b.known[k]
 	if e == nil {
 		payer := charge(k)
@@ -179,7 +180,7 @@ func (b *Baseline) Knows(s Sighting) (breaks identity.Service, known bool) {
 func (b *Baseline) knowsLocked(k Key) (identity.Service, bool) {
 	has := func(of func(*Known) bool) bool {
 		// A world address is known by itself, or because so many were learned that all are.
-		for _, k := range [2]Key{k, k.Wide()} {
+		for _, k := range [2]Key{k.AnyNode(), k.Wide()} {
 			if e := b.known[k]; e != nil && of(e) && b.held[k] == "" {
 				return true
 			}

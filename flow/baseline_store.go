@@ -37,7 +37,7 @@ func (b *Baseline) Restore(list []Known) {
 	defer b.mu.Unlock()
 	for _, e := range list {
 		if b.takeLocked(e.Key, e.How, e.At, e.ByClient, e.ByServer) {
-			b.known[e.Key].Labelled = e.Labelled
+			b.known[e.Key.AnyNode()].Labelled = e.Labelled
 		}
 		delete(b.dirty, e.Key)
 	}

@@ -17,9 +17,9 @@ const (
 	// leastWatched is how long a service is watched at least: what it does when it starts says nothing of
 	// what it does later.
 	leastWatched = 2 * starting
-	// quietEnough is the time without a new edge after which a service is ready however little traffic it has.
+	// QuietEnough is the time without a new edge after which a service is ready however little traffic it has.
 	// It covers a weekly cycle.
-	quietEnough = 8 * 24 * time.Hour
+	QuietEnough = 8 * 24 * time.Hour
 	// idleUse is the time for which an open connection counts as one use of its edge.
 	idleUse = time.Minute
 )
@@ -176,7 +176,7 @@ func (s *sample) finish(now time.Time) Progress {
 	if s.uses > 0 {
 		s.Unseen = min(1, s.unseen(now)/float64(s.uses))
 	}
-	s.Ready = (s.Unseen <= enough || now.Sub(s.LastNew) >= quietEnough) && s.StartSeen && !s.Since.IsZero() && now.Sub(s.Since) >= leastWatched
+	s.Ready = (s.Unseen <= enough || now.Sub(s.LastNew) >= QuietEnough) && s.StartSeen && !s.Since.IsZero() && now.Sub(s.Since) >= leastWatched
 	return s.Progress
 }
 

@@ -6,11 +6,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// Resolve renames the ends of edges by what is known now: an address that belongs to a workload, a Service that
+// Resolve renames the ends of edges by what is known now: an address that belongs to a workload or node, a Service that
 // has backends, an outside host whose name another replica looked up. The result may contain a key more than
 // once, and shares its lists with edges.
 func Resolve(edges []Edge, v *identity.View) []Edge {
-	names := hostNames(edges)
+	names, onNodes := hostNames(edges), hostNetworkServices(v)
 	out := make([]Edge, 0, len(edges))
 	for _, e := range edges {
 		e.Client, e.Server = currentEnd(v, e.Client), currentEnd(v, e.Server)
@@ -19,10 +19,14 @@ func Resolve(edges []Edge, v *identity.View) []Edge {
 		}
 		targets := currentTargets(v, &e)
 		if len(targets) == 0 {
-			out = append(out, e)
+			targets = []target{{e.Server, e.Protocol, e.Port}}
 		}
 		for _, t := range targets {
-			e.Server, e.Port = t.server, t.port
+			if e.Server, e.Port = t.server, t.port; isAPIServer(v, t) {
+				e.Server = apiServer
+			} else if t.server.Kind == identity.Pod && onNodes[t.server.Service] {
+				e.Server = anyNode
+			}
 			out = append(out, e)
 		}
 	}
@@ -51,10 +55,35 @@ func currentEnd(v *identity.View, end End) End {
 	if end.Kind != identity.World || !end.Addr.IsValid() {
 		return end
 	}
-	if w := v.Owner(end.Addr); w != nil {
-		return EndOf(identity.Peer{Kind: identity.Pod, Workload: w})
+	if p := v.Peer(end.Addr); p.Kind == identity.Pod {
+		return EndOf(p)
+	}
+	if node := v.NodeAt(end.Addr); node != "" && end.Addr.IsGlobalUnicast() {
+		return End{Kind: identity.Network, Name: "node:" + node}
+	}
+	if slices.ContainsFunc(v.APIServer(), func(e identity.Endpoint) bool { return e.Addr == end.Addr }) {
+		return apiServer
 	}
 	return end
+}
+
+// hostNetworkServices returns the services that run in their nodes' network. No pod selector matches them.
+func hostNetworkServices(v *identity.View) map[identity.Service]bool {
+	out := map[identity.Service]bool{}
+	for _, w := range v.Workloads {
+		if w.HostNetwork && v.Remembered(w.Service) == nil {
+			out[w.Service] = true
+		}
+	}
+	return out
+}
+
+// isAPIServer reports whether a port of a node is the API server's.
+func isAPIServer(v *identity.View, t target) bool {
+	_, isNode := t.server.NodeName()
+	return isNode && slices.ContainsFunc(v.APIServer(), func(e identity.Endpoint) bool {
+		return e.Protocol == t.protocol && e.Port == t.port && currentEnd(v, End{Addr: e.Addr}) == t.server
+	})
 }
 
 // currentTargets returns the backends of a Service that had no known workload when it was called.

@@ -15,18 +15,20 @@ const (
 	evictPause = time.Minute
 )
 
-// Forget removes the edges that match, and returns how many. match must not retain the edge or call the graph.
-func (g *Graph) Forget(match func(*Edge) bool) (n int) {
+// Forget removes the edges that match, and returns their keys. match must not call the graph, nor retain an
+// edge that it does not match.
+func (g *Graph) Forget(match func(*Edge) bool) map[Key]bool {
+	removed := map[Key]bool{}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for k, e := range g.edges {
 		if match(&e.Edge) {
 			g.forgetLocked(k)
-			n++
+			removed[k] = true
 		}
 	}
-	g.news += uint64(n)
-	return n
+	g.news += uint64(len(removed))
+	return removed
 }
 
 // makeRoomLocked evicts the least recently used stale edges if a new edge, used at the given time, would exceed

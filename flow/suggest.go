@@ -32,6 +32,7 @@ type Options struct {
 
 	ObservedOnly bool                                          // infer nothing: no rules between members, port ranges, or future release tracks
 	Listening    map[identity.Service][]identity.ContainerPort // ports on which the services' workloads listen
+	Notes        []string                                      // lines for the beginning of the summary
 }
 
 // Suggestion is the policy of one service, or of several with the same rules. One without a policy holds

@@ -84,13 +84,16 @@ func (s *suggester) needs(svc identity.Service, dir policy.Direction) []need {
 }
 
 func (s *suggester) addEdges(set needSet, svc identity.Service, dir policy.Direction, inferred string) {
-	few := s.fewOutside(svc, dir)
+	few, nodes := s.fewOutside(svc, dir), s.nodeGroups(svc, dir)
 	for _, e := range s.edgesOf(svc, dir) {
 		if s.builtIn(e, dir) || !s.canSay(e) {
 			continue
 		}
 		p, dynamic := ports{e.Protocol, e.Port}, s.dynamic[e]
 		for _, end := range s.peerEnds(e, dir, few) {
+			if _, isNode := end.NodeName(); isNode {
+				end = nodes[p]
+			}
 			k := needKey{peer: end, span: dynamic.portRange, inferred: cmp.Or(inferred, dynamic.reason)}
 			if e.acceptedUnseen() {
 				k.inferred = "declared in a manifest and accepted in review."

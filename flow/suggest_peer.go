@@ -36,6 +36,8 @@ func (s *suggester) peersOf(svc identity.Service, n need, dir policy.Direction) 
 	case identity.Network:
 		prefixes := s.view.Networks[n.peer.Name]
 		switch {
+		case n.peer == anyNode || n.peer == controlPlane || n.peer == apiServer && len(prefixes) == 0:
+			return s.nodePeer(n.peer, dir)
 		case len(prefixes) == 0:
 			return nil, fmt.Sprintf("network %s is configured no more", n.peer.Name)
 		case s.Format == Native:
@@ -84,6 +86,10 @@ func (s *suggester) named(network string, addrs []netip.Addr) ([]policy.Peer, st
 	if s.Format == Native {
 		return []policy.Peer{{Network: network}}, ""
 	}
+	return currentAddresses(network, addrs)
+}
+
+func currentAddresses(network string, addrs []netip.Addr) ([]policy.Peer, string) {
 	if len(addrs) == 0 {
 		return nil, fmt.Sprintf("no address of %s is known now", network)
 	}

@@ -113,7 +113,7 @@ func (s *suggester) isResolver(a netip.Addr) bool { return slices.Contains(s.vie
 
 // canSay says whether the format has words for the edge's protocol.
 func (s *suggester) canSay(e *Edge) bool {
-	return e.Protocol.HasPorts() || e.Protocol.IsICMP() && s.Format == Native
+	return e.Protocol.HasPorts() || s.Format == Native
 }
 
 func peerEnd(e *Edge, dir policy.Direction) End {

@@ -13,7 +13,7 @@ import (
 
 // summary tells in a few lines what the policies close and leave open beyond what was seen.
 func (s *suggester) summary(list []Suggestion) []string {
-	var out []string
+	out := slices.Clone(s.Notes)
 	if s.Format == Kubernetes && !s.view.NoDNS {
 		out = append(out, "Bulkhead lets everybody ask for names. Other engines need a rule for that: UDP and TCP port 53.")
 	}

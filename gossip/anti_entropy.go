@@ -105,3 +105,11 @@ func (s *State) onWant(w *want) ([][]byte, error) {
 	}
 	return out, nil
 }
+
+// Request returns a message to which another node's [State.Receive] responds with the parts of a node state that
+// this node lacks.
+func (s *State) Request(owner string, kind Kind) []byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return encode(msgWant, &want{NodeStates: []wantState{s.wanted(owner, kind)}})
+}

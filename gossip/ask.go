@@ -49,10 +49,17 @@ func (g *Cluster) Ask(ctx context.Context, node, what string, body []byte) ([]by
 		delete(g.waiting, id)
 		g.mu.Unlock()
 	}()
-	if err := list.SendReliable(to, g.frame(encode(msgQuestion, &question{ID: id, What: what, Body: body}))); err != nil {
-		return nil, fmt.Errorf("gossip: ask node %q: %w: %w", node, ErrUnreachable, err)
+	failed := make(chan error, 1)
+	if ctx.Err() == nil {
+		go func() { // SendReliable takes no context; it ends with memberlist's TCP timeout
+			if err := list.SendReliable(to, g.frame(encode(msgQuestion, &question{ID: id, What: what, Body: body}))); err != nil {
+				failed <- err
+			}
+		}()
 	}
 	select {
+	case err := <-failed:
+		return nil, fmt.Errorf("gossip: ask node %q: %w: %w", node, ErrUnreachable, err)
 	case a := <-got:
 		if a.Error != "" {
 			return nil, fmt.Errorf("gossip: node %q answers: %s", node, a.Error)

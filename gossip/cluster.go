@@ -38,6 +38,8 @@ type Config struct {
 	Check func(Record) (rank uint64, err error)
 	// Trust is a short hash of what Check goes by, shown to the others: see [Member].
 	Trust []byte
+	// Orphaned receives the edges of a node that is being forgotten. It must not block or call the cluster.
+	Orphaned func([]Entry)
 	// Alarm is told of what no honest member does, repeats once a minute. It must not block. nil: logged only.
 	Alarm     func(Alarm)
 	Now       func() time.Time     // nil: time.Now
@@ -127,6 +129,7 @@ func Join(ctx context.Context, c Config) (*Cluster, error) {
 	maps.Copy(g.handlers, c.Handlers)
 	g.queue = NewQueue(func() int { return int(g.alive.Load()) })
 	g.State = NewState(StateConfig{Node: c.Node, Key: c.Key, Now: c.Now, Broadcast: g.broadcast, Check: c.Check})
+	g.State.orphaned = c.Orphaned
 	if c.Stored != nil {
 		if err := g.State.Restore(c.Stored); errors.Is(err, errMalformed) {
 			return nil, err

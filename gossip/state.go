@@ -26,6 +26,7 @@ type State struct {
 	pins       map[string]ed25519.PublicKey // by node: whose signature its node states carry
 	changes    changes
 	fetching   map[any]struct{} // stateID or ID: what news told of, to be passed on when it is here
+	orphaned   func([]Entry)    // see [Config].Orphaned
 	check      func(Record) (uint64, error)
 	outbox     func(name string, full, brief []byte) // queues a broadcast; a later one of the same name takes its place
 }
@@ -216,8 +217,12 @@ func (s *State) Forget(node string) {
 		s.toggleState(b)
 		s.stateBytes -= b.bytes
 		delete(s.states, id)
-		for _, e := range b.Entries() {
+		entries := b.Entries()
+		for _, e := range entries {
 			s.changes.entry(node, k, e.Key)
+		}
+		if k == Edges && s.orphaned != nil {
+			s.orphaned(entries)
 		}
 	}
 }

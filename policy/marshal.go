@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -369,9 +371,18 @@ func selectorNode(s *metav1.LabelSelector) *yaml.Node {
 	return n.Node
 }
 
+// plainWord matches text that needs no quotes unless it is a keyword of YAML 1.1.
+var (
+	plainWord    = regexp.MustCompile(`^[A-Za-z][\w./-]*$`)
+	yamlKeywords = []string{"y", "n", "yes", "no", "on", "off", "true", "false", "null"}
+)
+
 // str makes a string node, in quotes where it would be read as something else, by YAML 1.1 readers
 // too.
 func str(s string) *yaml.Node {
+	if plainWord.MatchString(s) && !slices.Contains(yamlKeywords, strings.ToLower(s)) { // Encode runs an emitter and a parser
+		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s}
+	}
 	n := &yaml.Node{}
 	if err := n.Encode(s); err != nil {
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s, Style: yaml.DoubleQuotedStyle}

@@ -53,6 +53,9 @@ func (s *Server) routes() *http.ServeMux {
 		m.HandleFunc("GET "+api.PathEdges, s.exportEdges)
 		m.HandleFunc("POST "+api.PathEdges, posted(s, s.cfg.MaxBody, b.ImportEdges))
 	}
+	if b, ok := b.(edgeForgetter); ok {
+		m.HandleFunc("POST "+api.PathEdgesForget, posted(s, s.cfg.MaxBody, b.ForgetEdges))
+	}
 	if b, ok := b.(AlertBackend); ok {
 		m.HandleFunc("POST "+api.PathAlertMark, posted(s, s.cfg.MaxBody, b.MarkAlert))
 		m.HandleFunc("POST "+api.PathAlertChange, posted(s, s.cfg.MaxBody, b.AlertChange))
@@ -194,20 +197,35 @@ type openGenerator interface {
 	GenerateOpen(ctx context.Context, namespace, service, format string) (string, error)
 }
 
+// optionGenerator is a Backend that supports all options of generation.
+type optionGenerator interface {
+	GenerateWith(ctx context.Context, r api.GenerateRequest) (string, error)
+}
+
+// edgeForgetter is a Backend that can remove learned edges.
+type edgeForgetter interface {
+	ForgetEdges(ctx context.Context, r api.ForgetRequest) (api.ForgetResult, error)
+}
+
 func (s *Server) generate(w http.ResponseWriter, r *http.Request) {
-	q, err := query(r, "namespace", "service", "format", "open-silent")
-	format := q.oneOf("format", &err, "native", "kubernetes")
-	generate := s.backend.Generate
-	if q.flag("open-silent", &err) {
-		if b, ok := s.backend.(openGenerator); ok {
-			generate = b.GenerateOpen
-		} else if err == nil {
-			err = api.Errorf(api.BadRequest, "open-silent: not supported by this server")
-		}
-	}
+	q, err := query(r, "namespace", "service", "format", "open-silent", "observed-only")
+	g := api.GenerateRequest{Namespace: q.Get("namespace"), Service: q.Get("service"), Format: q.oneOf("format", &err, "native", "kubernetes"),
+		OpenSilent: q.flag("open-silent", &err), ObservedOnly: q.flag("observed-only", &err)}
+	all, hasAll := s.backend.(optionGenerator)
+	open, hasOpen := s.backend.(openGenerator)
 	var text string
-	if err == nil {
-		text, err = generate(r.Context(), q.Get("namespace"), q.Get("service"), format)
+	switch {
+	case err != nil:
+	case !g.OpenSilent && !g.ObservedOnly:
+		text, err = s.backend.Generate(r.Context(), g.Namespace, g.Service, g.Format)
+	case hasAll:
+		text, err = all.GenerateWith(r.Context(), g)
+	case g.ObservedOnly:
+		err = api.Errorf(api.BadRequest, "observed-only: not supported by this server")
+	case hasOpen:
+		text, err = open.GenerateOpen(r.Context(), g.Namespace, g.Service, g.Format)
+	default:
+		err = api.Errorf(api.BadRequest, "open-silent: not supported by this server")
 	}
 	s.text(w, r, "text/yaml; charset=utf-8", text, err)
 }

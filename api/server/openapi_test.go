@@ -133,7 +133,7 @@ func (d *description) operation(r route) object {
 
 func typeOf(parameter string) string {
 	switch parameter {
-	case "follow", "guard", "open-silent":
+	case "follow", "guard", "open-silent", "observed-only":
 		return "boolean"
 	case "limit", "generation":
 		return "integer"

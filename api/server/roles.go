@@ -55,6 +55,7 @@ var roles = map[string]Role{
 	"PUT " + api.PathModes:          Operator,
 	"POST " + api.PathReview:        Operator,
 	"POST " + api.PathEdges:         Operator,
+	"POST " + api.PathEdgesForget:   Operator,
 	"POST " + api.PathAlertMark:     Operator,
 	"POST " + api.PathUnprotected:   Operator,
 	"POST " + api.PathTrace:         Operator, // it sends packets from a container

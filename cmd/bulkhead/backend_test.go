@@ -83,6 +83,11 @@ func (b *files) ImportEdges(_ context.Context, r api.ImportRequest) (api.ImportR
 	return answer[api.ImportResult](b, "imported")
 }
 
+func (b *files) ForgetEdges(_ context.Context, r api.ForgetRequest) (api.ForgetResult, error) {
+	b.note("forget %+v", r)
+	return answer[api.ForgetResult](b, "forgotten")
+}
+
 func (b *files) Review(context.Context) (api.Review, error) {
 	return answer[api.Review](b, "review")
 }

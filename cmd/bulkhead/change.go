@@ -14,6 +14,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
+// mayBreakUnseen completes the prompt for an incomplete preview.
+const mayBreakUnseen = "may break connections that the incomplete preview does not show"
+
 // change is what every command that changes policies shares: it looks first, asks, does, tells, and
 // where the change must be confirmed asks again.
 type change struct {
@@ -57,6 +60,7 @@ func (a *app) run(cmd *cobra.Command, c *change) error {
 	if c.dryRun {
 		return a.Print(p, func() error { return a.PrintPreview(p) })
 	}
+	cli.PrintCaveats(a.Err, p.Risks, p.Incomplete)
 	if !c.yes {
 		a.warn(p.Warnings)
 		if err := a.agree(p, c.removals); err != nil {
@@ -102,7 +106,8 @@ func (a *app) agree(p api.Preview, removals bool) error {
 	if !a.Interactive {
 		p.Opened = nil
 	}
-	if len(p.Breaks)+len(p.Opened) == 0 && !(removals && len(p.Removed) > 0) {
+	blind := p.Enforced && len(p.Incomplete) > 0
+	if len(p.Breaks)+len(p.Opened) == 0 && !blind && !(removals && len(p.Removed) > 0) {
 		if fresh, text := cli.Denials(p.Denies); text != "" {
 			a.warnRows("denies", fresh)
 			fmt.Fprintf(a.Err, "nothing breaks now; %s\n", text)
@@ -128,6 +133,9 @@ func (a *app) agree(p api.Preview, removals bool) error {
 			more = fmt.Sprintf(" and %d more", n-3)
 		}
 		does = append(does, "opens "+strings.Join(p.Opened[:min(n, 3)], ", ")+more)
+	}
+	if blind {
+		does = append(does, mayBreakUnseen)
 	}
 	return a.Confirm("this " + strings.Join(does, " and "))
 }

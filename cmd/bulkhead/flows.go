@@ -70,7 +70,7 @@ func (a *app) flows() *cobra.Command {
 	f.IntVar(&q.Limit, "limit", 0, "maximum number of recent flows (0 for all)")
 	cli.Complete(cmd, "verdict", verdicts...)
 	a.completeServices(cmd, "service")
-	cmd.AddCommand(a.flowsExport(), a.flowsImport())
+	cmd.AddCommand(a.flowsExport(), a.flowsImport(), a.flowsForget())
 	return cmd
 }
 

@@ -122,11 +122,16 @@ func (a *app) setMode(cmd *cobra.Command, want api.ServiceMode, yes bool) error 
 			return err
 		}
 		a.warnRows("breaks", p.Breaks)
+		cli.PrintCaveats(a.Err, p.Risks, p.Incomplete)
+		effect := mayBreakUnseen
 		if len(p.Breaks) > 0 {
+			effect = "breaks " + cli.Plural(len(p.Breaks), "seen edge", "seen edges")
+		}
+		if len(p.Breaks)+len(p.Incomplete) > 0 {
 			for _, w := range p.Warnings {
 				fmt.Fprintf(a.Err, "warning  %s\n", w)
 			}
-			if err := a.Confirm(fmt.Sprintf("enforce breaks %s", cli.Plural(len(p.Breaks), "seen edge", "seen edges"))); err != nil {
+			if err := a.Confirm("enforce " + effect); err != nil {
 				return err
 			}
 		}

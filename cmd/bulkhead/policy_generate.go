@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -18,7 +19,7 @@ var policyFormats = []string{"native", "kubernetes"}
 // generateOptions are what `policy generate` is asked for.
 type generateOptions struct {
 	namespace, service, format, dir, evidence string
-	openSilent                                bool
+	openSilent, observedOnly                  bool
 }
 
 func (a *app) policyGenerate() *cobra.Command {
@@ -42,6 +43,7 @@ inventory.json in the same directory. Without --out, the tests are printed after
 	f.StringVar(&g.service, "service", "", "only this service")
 	f.StringVar(&g.format, "format", "native", "native, or kubernetes for networking.k8s.io/v1 NetworkPolicy")
 	f.BoolVar(&g.openSilent, "open-silent", false, "do not restrict a direction in which a service had no traffic")
+	f.BoolVar(&g.observedOnly, "observed-only", false, "omit inferred rules: between members of a stateful set, for port ranges, and for future release tracks")
 	f.StringVar(&g.dir, "out", "", "write one file per policy to this directory (default: stdout)")
 	f.StringVar(&g.evidence, "with-evidence", "", "also generate policy tests from the observed traffic")
 	f.Lookup("with-evidence").NoOptDefVal = besidePolicies
@@ -65,11 +67,9 @@ func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 	case service != "":
 		service = cli.Qualified(service)
 	}
-	ask := a.Client().Generate
-	if g.openSilent {
-		ask = a.Client().GenerateOpen
-	}
-	text, err := ask(cmd.Context(), g.namespace, service, g.format)
+	text, err := a.Client().GenerateWith(cmd.Context(), api.GenerateRequest{
+		Namespace: g.namespace, Service: service, Format: g.format, OpenSilent: g.openSilent, ObservedOnly: g.observedOnly,
+	})
 	if err != nil {
 		return err
 	}

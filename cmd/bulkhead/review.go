@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -20,7 +21,10 @@ func (a *app) review() *cobra.Command {
 		Long: `List suspicious learned connections that need review.
 
 An attack during learning must not become policy. Suspicious connections are therefore held for review,
-and "bulkhead policy generate" omits them until you accept them.`,
+and "bulkhead policy generate" omits them until you accept them.
+
+Lines that begin with "unseen" are dependencies that a manifest declares and that were never observed. To allow
+one, accept it with its client, server and port.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := a.Client().Review(cmd.Context())
@@ -31,7 +35,8 @@ and "bulkhead policy generate" omits them until you accept them.`,
 			r.Held = slices.DeleteFunc(r.Held, func(e api.HeldEdge) bool { return !all && e.State != "held" || !about(e.Client) })
 			r.Probes = slices.DeleteFunc(r.Probes, func(p api.Probe) bool { return !about(p.Service) })
 			r.Grants = slices.DeleteFunc(r.Grants, func(g api.Grant) bool { return !about(g.Service) })
-			if service != "" && len(r.Held)+len(r.Probes) == 0 {
+			r.Unseen = slices.DeleteFunc(r.Unseen, func(d api.Dependency) bool { return !about(cmp.Or(d.Client, d.Server)) })
+			if service != "" && len(r.Unseen)+len(r.Held)+len(r.Probes) == 0 {
 				if err := a.knows(cmd.Context(), cli.Qualified(service)); err != nil {
 					return err
 				}
@@ -67,7 +72,8 @@ func (a *app) printReview(r api.Review) error {
 	for _, p := range r.Probes {
 		fmt.Fprintf(a.Out, "%s tried %d closed ports, starting with %s, %s ago\n", quote.Text(p.Workload), p.Ports, quote.Text(p.Server), cli.Age(p.First))
 	}
-	if a.printGrants(r.Grants) > 0 && waits == 0 {
+	cli.PrintCaveats(a.Out, nil, r.Incomplete)
+	if a.printUnseen(r.Unseen)+a.printGrants(r.Grants) > 0 && waits == 0 {
 		return nil
 	}
 	if waits == 0 {
@@ -76,6 +82,22 @@ func (a *app) printReview(r api.Review) error {
 	}
 	_, err := fmt.Fprintf(a.Out, "%s held for review and excluded from generated policies\nnext: bulkhead review accept|refuse CLIENT [SERVER PROTOCOL/PORT]\n", cli.Plural(waits, "connection is", "connections are"))
 	return err
+}
+
+// printUnseen prints declared dependencies, and returns how many of them can be accepted.
+func (a *app) printUnseen(list []api.Dependency) (decidable int) {
+	for _, d := range list {
+		subject := cmp.Or(d.Client, d.Server+" "+cli.PortOf(d.Protocol, d.Port))
+		if d.Client != "" && d.Server != "" {
+			subject += " → " + d.Server + " " + cli.PortOf(d.Protocol, d.Port)
+			decidable++
+		}
+		fmt.Fprintf(a.Out, "unseen  %s\n  %s\n", quote.Text(subject), quote.Text(d.Reason))
+	}
+	if decidable > 0 {
+		fmt.Fprintln(a.Out, "to decide an unseen dependency: bulkhead review accept|refuse CLIENT SERVER PROTOCOL/PORT")
+	}
+	return decidable
 }
 
 func heldServer(e api.HeldEdge) string {

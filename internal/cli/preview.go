@@ -3,11 +3,13 @@ package cli
 import (
 	"bufio"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/count"
+	"github.com/bulkhead-firewall/bulkhead/internal/quote"
 )
 
 // PrintPreview prints the effect of a change on the observed edges.
@@ -39,9 +41,27 @@ func (env *Env) PrintPreview(p api.Preview) error {
 	if until != "" {
 		until = "; " + until
 	}
+	until += PrintCaveats(env.Out, p.Risks, p.Incomplete)
 	_, err := fmt.Fprintf(env.Out, "%s would break, %s would open%s\n", Plural(len(p.Breaks), "seen edge", "seen edges"),
 		Plural(len(p.Opens), "seen edge", "seen edges"), until)
 	return err
+}
+
+// PrintCaveats prints the limits of a preview, and returns the text to append to its summary line.
+func PrintCaveats(w io.Writer, risks, incomplete []string) (summary string) {
+	for _, text := range risks {
+		fmt.Fprintf(w, "risk  %s\n", quote.Text(text))
+	}
+	for _, text := range incomplete {
+		fmt.Fprintf(w, "incomplete  %s\n", quote.Text(text))
+	}
+	if len(risks) > 0 {
+		summary = "; " + Plural(len(risks), "risk", "risks")
+	}
+	if len(incomplete) > 0 {
+		summary += "; the preview is incomplete"
+	}
+	return summary
 }
 
 // Denials returns the edges that a change newly denies by policy while their mode still lets them pass, and a

@@ -26,6 +26,8 @@ func (n *Node) connect() {
 	})
 	n.Observer.Connect(observe.Hooks{
 		Cluster:          n.Cluster,
+		Manifests:        n.Inventory,
+		LearnOpen:        n.Attach.LearnOpen,
 		Counted:          n.Shadows.Count,
 		Report:           n.Alerting.Report,
 		ProtocolDetected: n.Alerting.ProtocolDetected,

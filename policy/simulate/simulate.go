@@ -8,7 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// maxPairs bounds the (client, server) workloads tried for one edge.
+// maxPairs is the number of (client, server) pairs of an edge up to which all are evaluated.
 const maxPairs = 64
 
 // Edge is connections that were seen, folded to who and where to.
@@ -25,6 +25,21 @@ type Edge struct {
 	// Via and ViaPort are the Service address that the clients called, if they did.
 	Via     identity.Peer
 	ViaPort uint16
+}
+
+// pairs yields the connections that represent the edge. Beyond maxPairs, every client and every server still
+// appears in at least one.
+func (e *Edge) pairs(yield func(policy.Connection) bool) {
+	clients, servers := len(e.Clients), len(e.Servers)
+	n, step := clients*servers, servers
+	if n > maxPairs {
+		n, step = max(clients, servers), 1
+	}
+	for i := range n {
+		if !yield(policy.Connection{Client: e.Clients[i/step%clients], Server: e.Servers[i%servers], Protocol: e.Protocol, Port: e.Port, Names: e.Names}) {
+			return
+		}
+	}
 }
 
 // World is one state of policies and modes.
@@ -133,40 +148,33 @@ func Compare(from *World, to World, edges []Edge) Report {
 // part in it.
 func compare(from, to *World, e *Edge, rules map[string]bool) (worst fate, out Change) {
 	worst = allowed + 1
-	tried := 0
-	for _, c := range e.Clients {
-		for _, s := range e.Servers {
-			if tried++; tried > maxPairs {
-				return worst, out
+	for q := range e.pairs {
+		will, was := to.judge(q), judged{}
+		will.note(rules)
+		switch {
+		case from != nil:
+			was = from.judge(q)
+		case e.Count > 0: // the evidence
+			was.Verdict, was.outcome = policy.Allow, policy.Allow
+		}
+		if f := fateOf(&was, &will, e.Count > 0); f < worst {
+			worst, out = f, Change{Edge: *e, Who: q, Before: was.Verdict}
+			out.Side, out.Rule, out.Reason = to.decider(&will, q)
+			if f == breaks || f == denies {
+				out.Reason += to.otherBackends(e, q)
 			}
-			q := policy.Connection{Client: c, Server: s, Protocol: e.Protocol, Port: e.Port, Names: e.Names}
-			will, was := to.judge(q), judged{}
-			will.note(rules)
-			switch {
-			case from != nil:
-				was = from.judge(q)
-			case e.Count > 0: // the evidence
-				was.Verdict, was.outcome = policy.Allow, policy.Allow
+			if f == opens && will.Verdict == policy.Allow { // the end that denied it says why it does so no more
+				switch e, i := was.Egress.Verdict, was.Ingress.Verdict; {
+				case e != policy.Allow && i == policy.Allow:
+					out.Side, out.Rule, out.Reason = policy.Egress, will.Egress.Rule, will.Egress.Reason
+				case e == policy.Allow && i != policy.Allow:
+					out.Side, out.Rule, out.Reason = policy.Ingress, will.Ingress.Rule, will.Ingress.Reason
+				}
 			}
-			if f := fateOf(&was, &will, e.Count > 0); f < worst {
-				worst, out = f, Change{Edge: *e, Who: q, Before: was.Verdict}
-				out.Side, out.Rule, out.Reason = to.decider(&will, q)
-				if f == breaks || f == denies {
-					out.Reason += to.otherBackends(e, q)
-				}
-				if f == opens && will.Verdict == policy.Allow { // the end that denied it says why it does so no more
-					switch e, i := was.Egress.Verdict, was.Ingress.Verdict; {
-					case e != policy.Allow && i == policy.Allow:
-						out.Side, out.Rule, out.Reason = policy.Egress, will.Egress.Rule, will.Egress.Reason
-					case e == policy.Allow && i != policy.Allow:
-						out.Side, out.Rule, out.Reason = policy.Ingress, will.Ingress.Rule, will.Ingress.Reason
-					}
-				}
-				if _, _, reason := decider(was.Decision); f == opens && will.Verdict == policy.Deny {
-					out.Reason = "the mode lets it pass; policy still denies it"
-				} else if f == opens && reason != "" {
-					out.Reason += "; denied until now: " + reason
-				}
+			if _, _, reason := decider(was.Decision); f == opens && will.Verdict == policy.Deny {
+				out.Reason = "the mode lets it pass; policy still denies it"
+			} else if f == opens && reason != "" {
+				out.Reason += "; denied until now: " + reason
 			}
 		}
 	}
@@ -254,16 +262,10 @@ func (j *judged) note(rules map[string]bool) {
 // Strictest is what the world makes of an edge: the decision for that pair of its workloads which it treats
 // worst, and what happens to the packets. False: nobody stands for one of its ends any more.
 func (w *World) Strictest(e *Edge) (d policy.Decision, outcome policy.Verdict, ok bool) {
-	tried := 0
-	for _, c := range e.Clients {
-		for _, s := range e.Servers {
-			if tried++; tried > maxPairs {
-				return d, outcome, ok
-			}
-			j := w.judge(policy.Connection{Client: c, Server: s, Protocol: e.Protocol, Port: e.Port, Names: e.Names})
-			if !ok || j.outcome < outcome || j.outcome == outcome && j.Verdict < d.Verdict {
-				d, outcome, ok = j.Decision, j.outcome, true
-			}
+	for q := range e.pairs {
+		j := w.judge(q)
+		if !ok || j.outcome < outcome || j.outcome == outcome && j.Verdict < d.Verdict {
+			d, outcome, ok = j.Decision, j.outcome, true
 		}
 	}
 	return d, outcome, ok

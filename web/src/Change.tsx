@@ -73,9 +73,10 @@ export function Change({ request, does, confirms = true, actions, onDone, code }
       {code && line && <button onClick={() => code.current?.goTo(Number(line))}>Go to line {line}</button>}
       {preview && <Summary p={preview} actions={actions} />}
       <div class="buttons">
-        <Act class={preview?.breaks.length ? 'primary bad' : 'primary'} disabled={!preview || busy} onClick={apply}>
+        <Act class={preview?.breaks.length || preview?.incomplete ? 'primary bad' : 'primary'} disabled={!preview || busy} onClick={apply}>
           {does}
           {preview && preview.breaks.length > 0 && `, and break ${count(preview.breaks.length, 'edge')}`}
+          {preview?.incomplete && ', despite the incomplete preview'}
         </Act>
         <label>
           undo it unless confirmed within{' '}
@@ -99,9 +100,16 @@ function Summary({ p, actions }: { p: Preview; actions: Actions }) {
   return (
     <div class="summary">
       <p class="totals" aria-live="polite">
-        <strong class={p.breaks.length ? 'breaks' : 'good'}>{p.breaks.length ? '×' : '✓'} {count(p.breaks.length, 'seen edge')} would break</strong>
+        <strong class={p.breaks.length || p.incomplete ? 'breaks' : 'good'}>{p.breaks.length ? '×' : p.incomplete ? '?' : '✓'} {count(p.breaks.length, 'seen edge')} would break</strong>
         <strong class={p.opens.length ? 'opens' : ''}>{p.opens.length ? '+ ' : ''}{count(p.opens.length, 'seen edge')} would open</strong>
       </p>
+      {p.incomplete?.map((gap) => <p key={gap} class="breaks">Incomplete: {show(gap)}</p>)}
+      {p.risks && (
+        <details open={p.risks.length <= 3}>
+          <summary>{count(p.risks.length, 'risk')} in traffic that was never seen</summary>
+          <ul class="plain">{p.risks.map((r) => <li key={r}>{show(r)}</li>)}</ul>
+        </details>
+      )}
       <Rows title="Would break" class="breaks" rows={p.breaks} actions={actions} />
       <Rows title="Newly open" class="opens" rows={p.opens} actions={actions} />
       <Rows title="Denied by policy, passes until enforce" class="denies" rows={(p.denies ?? []).filter((r) => !r.already)} actions={actions} />

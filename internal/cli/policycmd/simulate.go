@@ -24,6 +24,9 @@ type simulation struct {
 	Allowed int          `json:"allowed"` // edges that stay allowed; of recorded ones only
 	Denied  int          `json:"denied"`  // edges that stay denied; of recorded ones only
 	Unknown []cli.Edge   `json:"unknown"` // edges with an end that nobody stands for any more: not judged
+
+	Risks      []string `json:"risks,omitempty"`
+	Incomplete []string `json:"incomplete,omitempty"`
 }
 
 type unusedRule struct {
@@ -50,7 +53,7 @@ With --flows, no daemon is needed. FILE is the output of "bulkhead graph -o json
 and -f provides the policies and the inventory (see "bulkhead policy verdicts"). Recorded edges are assumed to
 be allowed today, unless you pass the current policies with --in-force.
 
-Exits with 1 if an edge would break.`,
+Exits with 1 if an edge would break or the preview is incomplete.`,
 		Example: "  bulkhead policy simulate -f policies/\n  bulkhead policy simulate -f policies/ -f cluster.yaml --flows graph.json --only",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -77,7 +80,7 @@ Exits with 1 if an edge would break.`,
 			if err := a.Print(out, func() error { return a.printSimulation(out) }); err != nil {
 				return err
 			}
-			if len(out.Breaks) > 0 {
+			if len(out.Breaks)+len(out.Incomplete) > 0 {
 				return cli.ExitWith(cli.ExitError)
 			}
 			return nil
@@ -102,6 +105,7 @@ func (a *app) simulateLive(ctx context.Context, paths []string, only bool) (simu
 		return simulation{}, err
 	}
 	out := newSimulation(&simulate.Report{})
+	out.Risks, out.Incomplete = p.Risks, p.Incomplete
 	for _, r := range slices.Concat(p.Breaks, p.Denies) { // as if everything were enforced
 		out.Breaks = append(out.Breaks, cli.EdgeOfRow(&r))
 	}
@@ -210,6 +214,6 @@ func (a *app) printSimulation(s simulation) error {
 	if s.Allowed+s.Denied > 0 {
 		text += fmt.Sprintf(", %d stay allowed, %d stay denied", s.Allowed, s.Denied)
 	}
-	_, err := fmt.Fprintln(a.Out, text)
+	_, err := fmt.Fprintln(a.Out, text+cli.PrintCaveats(a.Out, s.Risks, s.Incomplete))
 	return err
 }

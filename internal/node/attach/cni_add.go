@@ -53,8 +53,9 @@ func (h *Handler) CNI(ctx context.Context, req api.CNIRequest) error {
 // attachment is one ADD from any source.
 type attachment struct {
 	api.CNIRequest
-	startSeen bool           // the container does nothing before attach returns
-	found     runtimes.Found // what its runtime says of it; without Source the runtimes are asked
+	startSeen   bool           // the container does nothing before attach returns
+	justStarted bool           // see [store.Workload]
+	found       runtimes.Found // what its runtime says of it; without Source the runtimes are asked
 }
 
 // attach adds a workload, or another interface of one. It returns when the rules are active and local peers know it.
@@ -81,7 +82,7 @@ func (h *Handler) attach(ctx context.Context, a attachment) error {
 		return err
 	}
 	defer ns.Close()
-	record.StartSeen = a.startSeen
+	record.StartSeen, record.JustStarted = a.startSeen, a.justStarted
 	late := false
 	if a.found.Source == "" {
 		late = h.identify(ctx, req, &record)

@@ -5,6 +5,7 @@ package attach
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -40,6 +41,8 @@ type Handler struct {
 	unprotected unprotected
 	chain       *chain.Monitor
 	rescan      chan struct{} // requests a search for unprotected containers
+
+	sampling sync.Mutex // serializes LearnOpen: each listing walks the TCP table of the whole machine
 }
 
 // Hooks are the calls into components that know about pods and other nodes.

@@ -25,6 +25,9 @@ func (h *Handler) adoptJournal(ctx context.Context, journal cni.Journal) {
 	if err != nil {
 		h.log.Error("journal of the plugin not read", "dir", journal.Dir, "err", err)
 	}
+	if len(list) > 0 {
+		defer h.LearnOpen() // once all of them have their identity
+	}
 	for _, p := range list {
 		id, ifname := p.Request.ContainerID, p.Request.IfName
 		err := h.attach(ctx, attachment{CNIRequest: p.Request})

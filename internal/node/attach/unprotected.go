@@ -184,7 +184,7 @@ func (h *Handler) adoptHarmless(ctx context.Context, found []candidate) {
 			rest = append(rest, b.row)
 		}
 	}
-	for i, err := range h.adoptAll(ctx, containersOf(harmless)) {
+	for i, err := range h.adoptAll(ctx, containersOf(harmless), false) {
 		b := &harmless[i]
 		if err != nil {
 			b.row.Error = err.Error()
@@ -248,7 +248,7 @@ func (h *Handler) Adopt(ctx context.Context, r api.AdoptRequest) ([]api.Unprotec
 	}
 	out := []api.Unprotected{}
 	var changes []api.AuditChange
-	for i, err := range h.adoptAll(ctx, containersOf(wanted)) {
+	for i, err := range h.adoptAll(ctx, containersOf(wanted), false) {
 		if err != nil {
 			wanted[i].row.Error = err.Error()
 		}

@@ -3,14 +3,15 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unicode"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 )
@@ -25,11 +26,10 @@ const (
 	// edgesRefresh is how old what was told of a living edge may be.
 	edgesRefresh = 10 * time.Minute
 	// maxSharedEdges limits the edges that one node publishes; each takes about 500 bytes on every node.
+	// Further edges go to the archive, which holds one copy for all nodes.
 	maxSharedEdges = 4096
-	// maxRemoteEdges limits the edges read from all other nodes.
-	maxRemoteEdges = 65_536
-	// namedMembers limits the workloads that are named with an edge.
-	namedMembers = 4
+	// maxSharedKey is the limit of package gossip for a key, in bytes.
+	maxSharedKey = 512
 )
 
 // edges tracks the edges that this node publishes and those that it has received.
@@ -38,27 +38,44 @@ type edges struct {
 	shared  map[string]sharedEdge // by key; bounded by maxSharedEdges
 	due     map[string]flow.Edge  // that changed; bounded by the graph
 	gone    map[string]bool
-	beyond  uint64 // that found no room
 	known   []flow.Edge
 	knownOf string // versions of the node states that known is of
+
+	overflowed atomic.Bool // edges were archived, and other nodes were not notified yet
 }
 
 // sharedEdge is the published state of an edge.
 type sharedEdge struct {
-	count                  uint64
-	allowed, denied, would bool
-	decided                time.Time
-	last                   time.Time
+	traits          edgeTraits
+	count, activity uint64
+	last            time.Time
+}
+
+// edgeTraits are published whenever they change: review, readiness and previews depend on them.
+type edgeTraits struct {
+	allowed, denied, would, early bool
+	decided                       int64
+	clients, servers, vips, times int
 }
 
 func sharedOf(e *flow.Edge) sharedEdge {
-	return sharedEdge{count: e.Count() + e.WouldDeny() + e.Denied(), allowed: e.Allowed(), denied: e.Denied() > 0, would: e.WouldDeny() > 0, decided: e.Decision.At, last: e.Last}
+	members := func(l flow.Earliest[flow.Member]) int {
+		if l.More {
+			return resolve.NamedMembers + 1
+		}
+		return min(len(l.Items), resolve.NamedMembers+1)
+	}
+	return sharedEdge{count: e.Count() + e.WouldDeny() + e.Denied(), activity: e.Activity, last: e.Last, traits: edgeTraits{
+		allowed: e.Allowed(), denied: e.Denied() > 0, would: e.WouldDeny() > 0, early: e.Early, decided: e.Decision.At.UnixNano(),
+		clients: members(e.Clients), servers: members(e.Servers), vips: len(e.VIPs.Items), times: len(e.Times),
+	}}
 }
 
 // worth reports whether an edge has changed enough to be published again.
 func (t sharedEdge) worth(e *flow.Edge) bool {
 	now := sharedOf(e)
-	return now.allowed != t.allowed || now.denied != t.denied || now.would != t.would || !now.decided.Equal(t.decided) || now.count >= 2*t.count || now.last.Sub(t.last) >= edgesRefresh
+	refresh := min(edgesRefresh, max(t.last.Sub(e.First), time.Minute/2)) // young edges are refreshed sooner
+	return now.traits != t.traits || now.count >= 2*t.count || now.activity > t.activity+t.activity/4 || now.last.Sub(t.last) >= refresh
 }
 
 // ShareEdges queues changed and removed local edges for publication.
@@ -91,8 +108,7 @@ func (c *Member) ShareEdges(changed []flow.Edge, removed []flow.Key) {
 
 // routineEdges publishes edges until ctx ends.
 func (c *Member) routineEdges(ctx context.Context) error {
-	c.openEdges()
-	return routine.Every(ctx, observe.EdgeShareInterval, c.publishEdges)
+	return routine.Every(ctx, observe.EdgeShareInterval, func() { c.publishEdges(edgeBatch) })
 }
 
 // openEdges reconciles the published edges with the restored graph.
@@ -102,61 +118,64 @@ func (c *Member) openEdges() {
 	defer c.edges.mu.Unlock()
 	for _, e := range c.State.Entries(c.cfg.Node, gossip.Edges) {
 		if _, still := c.edges.due[e.Key]; !still {
-			c.edges.gone[e.Key] = true
+			c.edges.gone[e.Key], c.edges.shared[e.Key] = true, sharedEdge{}
 		} else if was, err := decodeSharedEdge(e.Value); err == nil {
 			c.edges.shared[e.Key] = sharedOf(&was)
 		}
 	}
 }
 
-// publishEdges publishes one batch of queued edges.
-func (c *Member) publishEdges() {
+// publishEdges publishes up to limit queued changes, and archives the edges that cannot be published.
+func (c *Member) publishEdges(limit int) {
 	c.edges.mu.Lock()
 	defer c.edges.mu.Unlock()
-	var list []gossip.Entry
-	for id := range c.edges.gone {
-		delete(c.edges.gone, id)
-		delete(c.edges.shared, id)
-		if list = append(list, gossip.Entry{Key: id}); len(list) >= edgeBatch {
+	list, overflow := c.edges.takeLocked(limit)
+	if len(list) > 0 {
+		if _, err := c.State.Write(gossip.Edges, list...); err != nil {
+			c.log.Warn("edges archived instead of published", "err", err)
+			overflow = append(overflow, c.decodeEdges(list)...)
+		}
+		c.markDirty()
+	}
+	if c.archiveEdges(overflow) {
+		c.edges.overflowed.Store(true)
+	}
+}
+
+func (s *edges) takeLocked(limit int) (list []gossip.Entry, overflow []flow.Edge) {
+	for id := range s.gone {
+		delete(s.gone, id)
+		if _, shared := s.shared[id]; shared {
+			delete(s.shared, id)
+			list = append(list, gossip.Entry{Key: id})
+		}
+	}
+	for id, e := range s.due {
+		if len(list) >= limit {
 			break
 		}
-	}
-	for id, e := range c.edges.due {
-		if len(list) >= edgeBatch {
-			break
+		delete(s.due, id)
+		switch t, shared := s.shared[id]; {
+		case shared && !t.worth(&e):
+		case !shared && len(s.shared) >= maxSharedEdges || len(id) > maxSharedKey:
+			overflow = append(overflow, e)
+		default:
+			if value, err := encodeSharedEdge(e); err == nil { // else it cannot be stored either, which the store reports
+				s.shared[id] = sharedOf(&e)
+				list = append(list, gossip.Entry{Key: id, Value: value})
+			}
 		}
-		delete(c.edges.due, id)
-		t, told := c.edges.shared[id]
-		if told && !t.worth(&e) {
-			continue
-		}
-		if !told && len(c.edges.shared) >= maxSharedEdges {
-			c.edges.beyond++
-			continue
-		}
-		value, err := encodeSharedEdge(e)
-		if err != nil {
-			continue // an edge that cannot be stored either; the store says so
-		}
-		c.edges.shared[id] = sharedOf(&e)
-		list = append(list, gossip.Entry{Key: id, Value: value})
 	}
-	if len(list) == 0 {
-		return
-	}
-	_, err := c.State.Write(gossip.Edges, list...)
-	text := ""
-	if err != nil {
-		text = fmt.Sprintf("edges that this node saw are not told to others: %v", err)
-	}
-	c.health.Warn("cluster edges", text)
-	c.markDirty()
+	return list, overflow
 }
 
 // encodeSharedEdge encodes an edge with only a few of its workloads.
 func encodeSharedEdge(e flow.Edge) ([]byte, error) {
-	e.Clients.Items = slices.Clone(e.Clients.Items[:min(len(e.Clients.Items), namedMembers)])
-	e.Servers.Items = slices.Clone(e.Servers.Items[:min(len(e.Servers.Items), namedMembers)])
+	for _, l := range []*flow.Earliest[flow.Member]{&e.Clients, &e.Servers} {
+		if len(l.Items) > resolve.NamedMembers {
+			l.Items, l.More = l.Items[:resolve.NamedMembers], true
+		}
+	}
 	return flow.EncodeEdge(e)
 }
 
@@ -181,24 +200,31 @@ func (c *Member) RemoteEdges() []flow.Edge {
 			owners = append(owners, h.Owner)
 		}
 	}
+	c.archiveDeparted()
+	fmt.Fprint(&versions, c.observer.Archive.Version())
 	c.edges.mu.Lock()
 	defer c.edges.mu.Unlock()
 	if c.edges.knownOf == versions.String() {
 		return c.edges.known
 	}
-	var all []flow.Edge
+	merged := flow.NewGraph(observe.ClusterLimits)
 	for _, owner := range owners {
-		for _, entry := range c.State.Entries(owner, gossip.Edges) {
-			e, err := decodeSharedEdge(entry.Value)
-			if err != nil || e.Key.ID() != entry.Key || len(all) >= maxRemoteEdges {
-				c.log.Debug("edge refused", "node", owner, "edge", entry.Key, "err", err)
-				continue
-			}
-			all = append(all, e)
+		merged.Restore(c.decodeEdges(c.State.Entries(owner, gossip.Edges)))
+	}
+	c.edges.known, c.edges.knownOf = merged.Edges(), versions.String()
+	return c.edges.known
+}
+
+// decodeEdges skips invalid and obsolete edges.
+func (c *Member) decodeEdges(entries []gossip.Entry) (out []flow.Edge) {
+	for _, entry := range entries {
+		if e, err := decodeSharedEdge(entry.Value); err != nil || e.Key.ID() != entry.Key {
+			c.log.Debug("edge refused", "edge", entry.Key, "err", err)
+		} else if !c.observer.Archive.Obsolete(&e) {
+			out = append(out, e)
 		}
 	}
-	c.edges.known, c.edges.knownOf = all, versions.String()
-	return all
+	return out
 }
 
 // RemoteEdgesVersion returns a value that changes with the edges of other nodes.

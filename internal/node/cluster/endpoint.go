@@ -23,6 +23,7 @@ type endpoint struct {
 	Addrs     [][]byte          `cbor:"6,keyasint,omitempty"` // 4 or 16 bytes each
 	Ports     []endpointPort    `cbor:"7,keyasint,omitempty"`
 	Owned     bool              `cbor:"8,keyasint,omitempty"` // Service is what its owner makes; versions before named it by one label
+	Operated  bool              `cbor:"9,keyasint,omitempty"`
 }
 
 type endpointPort struct {
@@ -59,7 +60,7 @@ var endpointEncoder, endpointDecoder = func() (cbor.EncMode, cbor.DecMode) {
 
 // encodeEndpoint encodes a local workload.
 func encodeEndpoint(w *identity.Workload) ([]byte, error) {
-	e := endpoint{Namespace: w.Namespace, Name: w.Name, Service: w.Service.Name, Labels: w.Labels, Owned: true}
+	e := endpoint{Namespace: w.Namespace, Name: w.Name, Service: w.Service.Name, Labels: w.Labels, Owned: true, Operated: w.Operated}
 	for k, v := range w.NamespaceLabels {
 		if k != spaceName {
 			if e.Space == nil {
@@ -95,7 +96,7 @@ func decodeEndpoint(owner, key string, value []byte) (identity.Workload, error) 
 		return identity.Workload{}, fmt.Errorf("endpoint %q from %s: %w", key, owner, err)
 	}
 	w := identity.Workload{
-		ID: endpointID(owner, key), Namespace: e.Namespace, Name: e.Name, Node: owner, Labels: e.Labels, Source: identity.SourceGossip,
+		ID: endpointID(owner, key), Namespace: e.Namespace, Name: e.Name, Node: owner, Labels: e.Labels, Source: identity.SourceGossip, Operated: e.Operated,
 	}
 	if e.Service != "" && e.Owned {
 		w.Service = identity.Service{Namespace: e.Namespace, Name: e.Service}

@@ -158,7 +158,7 @@ func (c *Member) receiveEndpoint(view *identity.View, owner, key string) bool {
 	w.Addrs = c.grant(owner, key, &w)
 	// Whose address it is says who was heard of later, by this node's clock: clocks of others may be
 	// hours off.
-	w.Since = c.now()
+	w.Since, w.Adopted = c.now(), true // only its own node knows when it started
 	if old := view.Workload(id); old != nil && slices.Equal(old.Addrs, w.Addrs) {
 		w.Since = old.Since
 	}

@@ -32,6 +32,9 @@ func (c *Member) Stop() {
 	if c == nil {
 		return
 	}
+	if c.leaving.Load() && c.life.Err() == nil {
+		c.OfferEdges(c.life)
+	}
 	c.storeSnapshot()
 	c.cancel()
 	c.tasks.Wait()

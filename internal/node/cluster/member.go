@@ -66,6 +66,7 @@ type Member struct {
 	propagation convergence
 	starts      starts
 	edges       edges
+	departures  departures
 	partial     map[string]partialChange // by writer; routineReplicatedKeys' own
 	taking      sync.Mutex               // held while changes of others are told to the index
 	life        context.Context
@@ -137,6 +138,9 @@ func (c *Member) Join(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("cluster %s: %w", c.settings.Name, err)
 	}
+	if conf.Stored == nil {
+		c.desired.WantHistory()
+	}
 	if len(conf.Keyring) == 0 {
 		c.health.Warn("cluster keys", "the cluster's messages are not encrypted: whoever reaches the port can read them and write policies; set cluster.keyFile")
 	}
@@ -163,6 +167,7 @@ func (c *Member) CatchUp(ctx context.Context) {
 	}
 	c.applyChanges()
 	c.followAll(ctx)
+	c.openEdges()
 	close(c.ready)
 }
 
@@ -182,8 +187,9 @@ func (c *Member) gossipConfig() (gossip.Config, error) {
 	conf := gossip.Config{
 		Node: c.cfg.Node, Label: c.settings.Name, Bind: c.settings.Bind, Advertise: c.settings.Advertise, Seeds: c.settings.Seeds, Blocks: c.settings.NodePodBlocks,
 		Version: version.Program(), Log: c.log, Now: c.now,
-		Handlers: map[string]gossip.Handler{"force": c.answers(c.onActive), "position": c.answers(c.onPosition), "greet": c.answers(c.onPeerSync)},
-		Check:    c.desired.Signing.CheckRecord, Trust: c.desired.Signing.Hash(), Alarm: c.onAlarm,
+		Handlers: map[string]gossip.Handler{"force": c.answers(c.onActive), "position": c.answers(c.onPosition), "greet": c.answers(c.onPeerSync),
+			"edges": c.answers(c.onEdges), "archive": c.answers(c.onArchive), "offer": c.answers(c.onOffer), "history": c.answers(c.onHistory)},
+		Check: c.desired.Signing.CheckRecord, Trust: c.desired.Signing.Hash(), Alarm: c.onAlarm, Orphaned: c.departures.add,
 	}
 	if c.cfg.Kubernetes != nil {
 		conf.Nodes = func() []netip.Addr { return c.index.View().NodesWith(func(identity.Labels) bool { return true }) }
@@ -248,5 +254,5 @@ func (c *Member) Run(ctx context.Context) error {
 	if c == nil {
 		return nil
 	}
-	return routine.Group(ctx, c.routineCluster, c.routineReplicatedKeys, c.routineEdges, c.routineEnded, c.routineSetup, c.routineSharedAlerts, c.routineSnapshot)
+	return routine.Group(ctx, c.routineCluster, c.routineReplicatedKeys, c.routineEdges, c.routineHandover, c.routineEnded, c.routineSetup, c.routineSharedAlerts, c.routineSnapshot)
 }

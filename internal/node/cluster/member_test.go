@@ -27,12 +27,13 @@ func testMember(t *testing.T, name string) *Member {
 	t.Cleanup(func() { _ = db.Close() })
 	cfg := &config.Config{Node: name, Cluster: &config.Cluster{Name: "test", Grace: time.Hour}}
 	log, index := slog.New(slog.DiscardHandler), identity.NewIndex(name)
+	state := desired.New(desired.Options{Config: cfg, Log: log, Now: time.Now, Index: index})
 	return New(Options{
 		Config: cfg, Log: log, Now: time.Now, Store: db, Index: index, Health: health.New(log),
 		Alerts:    &alerting.Pipeline{Dispatcher: alert.NewDispatcher(nil, nil, nil)}, // not running: alerts stay queued
 		Audit:     auditing.New(auditing.Options{Config: cfg, Now: time.Now, Store: db, Health: health.New(log)}),
-		Desired:   desired.New(desired.Options{Config: cfg, Log: log, Now: time.Now, Index: index}),
-		Dataplane: dataplane.New(dataplane.Options{Config: cfg, Log: log, Index: index}),
-		Observer:  observe.New(observe.Options{Config: cfg, Index: index}),
+		Desired:   state,
+		Dataplane: dataplane.New(dataplane.Options{Config: cfg, Log: log, Index: index, Desired: state}),
+		Observer:  observe.New(observe.Options{Config: cfg, Now: time.Now, Index: index}),
 	})
 }

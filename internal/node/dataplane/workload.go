@@ -201,7 +201,7 @@ func (w *Workload) identity(listed, inAPI bool) identity.Workload {
 	}
 	me := identity.Workload{
 		ID: r.ID, Namespace: r.Namespace, Name: r.Name, Node: w.dp.cfg.Node, Labels: r.Labels,
-		Addrs: store.AddrsOf(r.Interfaces), Local: true, Source: identity.SourceCNI, Since: r.Since,
+		Addrs: store.AddrsOf(r.Interfaces), Local: true, Source: identity.SourceCNI, Since: r.Since, Adopted: !r.StartSeen && !r.JustStarted,
 	}
 	for _, i := range r.Interfaces {
 		for _, a := range i.Addrs {

@@ -56,6 +56,7 @@ type State struct {
 	confirms      chan struct{}                 // signals that pending changed
 	newest        atomic.Int64                  // time of the newest generation, in Unix nanoseconds
 	expiryChecked atomic.Int64                  // time of the last check for expired rules, in Unix nanoseconds
+	joined        atomic.Pointer[time.Time]     // when this node joined its cluster, while it waits for a history
 	dirLint       atomic.Pointer[policyDirLint]
 }
 

@@ -1,6 +1,9 @@
 package desired
 
 import (
+	"net/netip"
+	"slices"
+
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
@@ -17,11 +20,30 @@ func Outcome(d policy.Decision, client, server policy.Mode) policy.Verdict {
 func World(view *identity.View, set *policy.Set, m *Modes) simulate.World {
 	return simulate.World{
 		Set:   set,
-		Judge: func(c policy.Connection) policy.Decision { return set.Evaluate(view, c) },
+		Judge: func(c policy.Connection) policy.Decision { return set.Evaluate(atOwnNode(view, c)) },
 		Outcome: func(d policy.Decision, c policy.Connection) policy.Verdict {
 			return Outcome(d, m.ModeOf(c.Client), m.ModeOf(c.Server))
 		},
 	}
+}
+
+// atOwnNode resolves the end "node" of an edge. It is the node of the workload at the other end, whichever node
+// evaluates the edge.
+func atOwnNode(view *identity.View, c policy.Connection) (*identity.View, policy.Connection) {
+	node, w := &c.Client, c.Server.Workload
+	if c.Server.Kind == identity.Node {
+		node, w = &c.Server, c.Client.Workload
+	}
+	switch {
+	case node.Kind != identity.Node || w == nil:
+	case node == &c.Server && c.Port == 53 && slices.Contains(view.Resolvers, node.Addr):
+	case len(view.Nodes[w.Node].Addrs) > 0:
+		node.Addr = view.Nodes[w.Node].Addrs[0]
+	case !view.IsHere(w): // a node without an address is the one that evaluates
+		there := *view
+		there.Node, node.Addr, view = w.Node, netip.Addr{}, &there
+	}
+	return view, c
 }
 
 func onDenyFor(o config.OnDeny, d policy.Direction) policy.OnDeny {

@@ -35,6 +35,8 @@ type Inventory struct {
 	inventoryFiles  lastgood.Files[*kube.Inventory]
 	inventoryStamp  string // of the directory at the last reload
 
+	localPods, cronJobs manifestCache
+
 	publishing sync.Mutex // orders updates of the index, so that the latest wins
 
 	mu     sync.Mutex

@@ -11,7 +11,8 @@ import (
 )
 
 // ExportEdges returns the learned edges of the cluster as a file for another cluster.
-func (ob *Observer) ExportEdges(context.Context) (string, error) {
+func (ob *Observer) ExportEdges(ctx context.Context) (string, error) {
+	ob.hooks.Cluster.Survey(ctx)
 	ob.ReviewNow()
 	var out strings.Builder
 	program := ""
@@ -27,6 +28,9 @@ func (ob *Observer) ImportEdges(ctx context.Context, r api.ImportRequest) (api.I
 	header, edges, err := flow.ReadExport(r.Name, []byte(r.Data))
 	if err != nil {
 		return api.ImportResult{}, api.Errorf(api.BadRequest, "%v; nothing was changed", err)
+	}
+	if ob.Archive.Readmit(edges) {
+		defer ob.hooks.Cluster.OfferEdges(ctx)
 	}
 	added, refused := ob.Graph.Import(edges)
 	ob.ReviewNow()

@@ -111,6 +111,19 @@ func (ob *Observer) updateBaselines(state *desired.Snapshot, c *alert.Case, coun
 		ob.Baseline.Learn(c.Sighting, r.Time)
 	}
 	c.Baseline, c.Known = ob.Baseline.Knows(c.Sighting)
+	if k := c.Sighting.Key; !c.Known { // earlier versions learned other nodes and the API server by address
+		k.Client, k.Server = byAddress(k.Client, r.Client), byAddress(k.Server, r.Server)
+		if _, known := ob.Baseline.Knows(flow.Sighting{Key: k, More: c.Sighting.More}); known {
+			c.Baseline, c.Known = identity.Service{}, true
+		}
+	}
+}
+
+func byAddress(end flow.End, a netip.Addr) flow.End {
+	if _, isNode := end.NodeName(); isNode || end.Kind == identity.Network && end.Name == identity.APIServerName {
+		return flow.End{Addr: a}
+	}
+	return end
 }
 
 // evaluate evaluates policy once for all consumers: at both ends for a new or denied connection, otherwise at the
@@ -147,13 +160,24 @@ func behindVIP(view *identity.View, r *flow.Record, server identity.Peer) (ident
 		return server, nil
 	}
 	backends := view.Backends(identity.VIPKey{Addr: r.Server, Protocol: r.Protocol, Port: r.Port})
-	if len(backends) > 0 && !backends[0].Known() { // no service to put the edge down for
-		backends = nil
+	if len(backends) > 0 && !backends[0].Known() {
+		backends = endpointOwners(view, backends)
 	}
 	if name, ok := view.VIPNames[r.Server]; ok {
 		server = identity.Peer{Kind: identity.VIP, Addr: r.Server, Network: name}
 	}
 	return server, backends
+}
+
+// endpointOwners returns the workloads behind a Service without selector, or nil unless all endpoints are workloads.
+func endpointOwners(view *identity.View, endpoints []identity.Backend) (out []identity.Backend) {
+	for _, b := range endpoints {
+		if b.Workload = view.Owner(b.Workload.Addrs[0]); b.Workload == nil {
+			return nil
+		}
+		out = append(out, b)
+	}
+	return out
 }
 
 // nameAt returns the owner of an address at the time of a packet. For outgoing and counted packets only an upper

@@ -5,7 +5,10 @@ package observe
 import (
 	"context"
 	"log/slog"
+	"net/netip"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
@@ -13,6 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/auditing"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/archive"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/feed"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
@@ -38,7 +42,8 @@ type Observer struct {
 	dataplane *dataplane.Manager
 	hooks     Hooks
 
-	// Graph and Baseline are safe for concurrent use.
+	// Archive, Graph and Baseline are safe for concurrent use.
+	Archive  *archive.Archive
 	Graph    *flow.Graph
 	Baseline *flow.Baseline
 
@@ -54,11 +59,17 @@ type Observer struct {
 	dirty           routine.Flusher
 	formerStored    uint64 // version of the former address owners in the store; guarded by review.storing
 	clock           int64  // last reading of the clock in Unix nanoseconds; used only by FollowClock
+
+	sharing   sync.Mutex                   // orders the changes that are passed to the cluster; taken after review.storing
+	resolvers atomic.Pointer[[]netip.Addr] // of all nodes
 }
 
 // Hooks are the calls into components that import this package. All are synchronous.
 type Hooks struct {
-	Cluster EdgeExchange
+	Cluster   EdgeExchange
+	Manifests Manifests
+	// LearnOpen passes the open connections of local workloads to HandleRecord, and describes any failures.
+	LearnOpen func() []string
 	// Counted receives each record that counts in the graph.
 	Counted func(Observation)
 	// Report receives each new or denied connection as a candidate for an alert.
@@ -88,6 +99,10 @@ type EdgeExchange interface {
 	RemoteEdges() []flow.Edge
 	// RemoteEdgesVersion returns a value that changes with those edges.
 	RemoteEdgesVersion() string
+	// Survey fetches the current edges of the other nodes, and returns their reports.
+	Survey(ctx context.Context) map[string]Report
+	// OfferEdges makes the other nodes fetch this node's edges and archive.
+	OfferEdges(ctx context.Context)
 	// Observers returns the other nodes that share edges.
 	Observers() map[string]bool
 }
@@ -111,6 +126,7 @@ func New(o Options) *Observer {
 	return &Observer{
 		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts, health: o.Health,
 		audit: o.Audit, desired: o.Desired, dataplane: o.Dataplane,
+		Archive:  archive.New(o.Index, o.Now),
 		Graph:    flow.NewGraph(flow.Limits{}),
 		Baseline: flow.NewBaseline(flow.Limits{}),
 		dirty:    routine.NewFlusher(),
@@ -126,6 +142,8 @@ func (ob *Observer) Run(ctx context.Context) {
 	routine.All(ctx,
 		func(ctx context.Context) { ob.dirty.Run(ctx, ob.storeLearned) },
 		func(ctx context.Context) { _ = routine.Every(ctx, time.Minute, ob.storeVolumes) },
+		func(ctx context.Context) { _ = routine.Every(ctx, time.Hour, ob.expire) },
+		func(ctx context.Context) { _ = routine.Every(ctx, pruneEvery, ob.prune) },
 		func(ctx context.Context) { _ = routine.Every(ctx, time.Second, ob.FollowClock) })
 }
 
@@ -145,15 +163,16 @@ func (ob *Observer) Edges() []flow.Edge {
 	return slices.DeleteFunc(ob.AllEdges().Edges(), func(e flow.Edge) bool { return e.Unanswered() || e.Last.IsZero() })
 }
 
-// AllEdges returns the local graph merged with the edges of other nodes.
+// AllEdges returns the local graph merged with the edges of other nodes and the archive.
 func (ob *Observer) AllEdges() *flow.Graph {
 	remote := ob.hooks.Cluster.RemoteEdges()
-	if len(remote) == 0 {
+	if len(remote)+ob.Archive.Len() == 0 {
 		return ob.Graph
 	}
-	g := flow.NewGraph(flow.Limits{})
+	g := flow.NewGraph(ClusterLimits)
 	g.Restore(ob.Graph.Edges())
 	g.Restore(ob.renamed(remote))
+	g.Import(ob.renamed(ob.Archive.Edges()))
 	return g
 }
 

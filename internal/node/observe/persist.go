@@ -26,6 +26,10 @@ func (ob *Observer) Restore() {
 	}
 	ob.Graph.Restore(edges)
 	ob.Baseline.Restore(known)
+	archived, err := store.Archive(ob.store)
+	if err := errors.Join(err, ob.Archive.Restore(archived)); err != nil {
+		ob.log.Error("archived edges lost", "err", err)
+	}
 	ob.restoreVolumes()
 }
 
@@ -53,10 +57,13 @@ func (ob *Observer) storeLearned() bool {
 	ob.reviewIfDue()
 	ob.review.storing.Lock()
 	defer ob.review.storing.Unlock()
+	ob.sharing.Lock()
 	changed, removed := ob.Graph.Dirty()
 	ob.hooks.Cluster.ShareEdges(changed, removed)
+	ob.sharing.Unlock()
 	known := ob.Baseline.Dirty()
-	err := errors.Join(ob.storeServices(), ob.storeFormer(), ob.store.PutLearned(changed, removed, known))
+	err := errors.Join(ob.storeServices(), ob.storeFormer(), ob.store.PutLearned(changed, removed, known),
+		ob.Archive.Save(func(entries map[string][]byte) error { return store.PutArchive(ob.store, entries) }))
 	if err != nil {
 		ob.Graph.Redo(changed, removed)
 		ob.Baseline.Redo(known)
@@ -65,6 +72,17 @@ func (ob *Observer) storeLearned() bool {
 	}
 	ob.health.Warn("learned", "")
 	return true
+}
+
+// shareNow passes the changes of the graph to the cluster without waiting for the disk.
+func (ob *Observer) shareNow() {
+	ob.sharing.Lock()
+	defer ob.sharing.Unlock()
+	if changed, removed := ob.Graph.Dirty(); len(changed)+len(removed) > 0 {
+		ob.hooks.Cluster.ShareEdges(changed, removed)
+		ob.Graph.Redo(changed, removed)
+		ob.markDirty()
+	}
 }
 
 func (ob *Observer) storeServices() error {

@@ -12,51 +12,63 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // Learning reports the learning progress of each service.
-func (ob *Observer) Learning(context.Context) (api.Learning, error) {
-	edges, m := ob.Edges(), ob.desired.Snapshot().Modes
-	all, each := ob.progress(edges)
-	out := api.Learning{All: learningRow(all)}
+func (ob *Observer) Learning(ctx context.Context) (api.Learning, error) {
+	return ob.learning(ob.Evidence(ctx)), nil
+}
+
+func (ob *Observer) learning(ev *Evidence) api.Learning {
+	modes, uncalled, unseen := ob.desired.Snapshot().Modes, uncalledPorts(ev), map[identity.Service]int{}
+	for _, d := range ev.Unseen {
+		if d.Complete() {
+			unseen[d.Client.Service]++
+		}
+	}
+	all, each := ob.progress(ev)
+	out, waiting := api.Learning{All: learningRow(all)}, 0
 	for _, p := range each {
 		row := learningRow(p)
-		row.Service, row.Mode = p.Service.String(), m.Of(p.Service).String()
+		row.Service, row.Mode, row.Uncalled = p.Service.String(), modes.Of(p.Service).String(), uncalled[p.Service]
+		if n := unseen[p.Service]; n > 0 {
+			row.Ready, row.Missing = false, append(row.Missing, count.Of(n, "declared dependency was", "declared dependencies were")+" not seen")
+		}
+		if !row.Ready {
+			waiting++
+		}
 		out.Services = append(out.Services, row)
 	}
-	ob.addUncalled(out.Services, edges)
+	if len(each) > 0 { // the busiest services dominate the total, so it does not decide
+		out.All.Ready, out.All.Missing = waiting+len(ev.Gaps) == 0, ev.Gaps
+	}
+	if waiting > 0 {
+		out.All.Missing = append([]string{fmt.Sprintf("not ready: %d of %s", waiting, count.Of(len(each), "service", "services"))}, ev.Gaps...)
+	}
 	switch {
-	case all.Held > 0:
+	case all.Held+len(unseen) > 0:
 		out.Next = "bulkhead review"
 	case out.All.Ready:
 		out.Next = "bulkhead policy generate --out policies/"
 	default:
 		out.Next = "bulkhead learn, later"
 	}
-	return out, nil
+	return out
 }
 
 // progress is flow.ProgressOf of services that run, or did something.
-func (ob *Observer) progress(edges []flow.Edge) (all flow.Progress, each []flow.Progress) {
+func (ob *Observer) progress(ev *Evidence) (all flow.Progress, each []flow.Progress) {
 	started, running := map[identity.Service]bool{}, map[identity.Service]time.Time{}
-	view := ob.index.View()
-	for _, w := range ob.dataplane.Workloads() {
-		if me := view.Workload(w.ID()); me != nil {
-			r := w.Record()
-			started[me.Service] = started[me.Service] || r.StartSeen
-			if at, known := running[me.Service]; !known || r.Since.Before(at) {
-				running[me.Service] = r.Since
-			}
-		}
+	for s, r := range ev.Services {
+		started[s], running[s] = r.StartSeen, r.Since
 	}
-	all, each = flow.ProgressOf(edges, started, ob.now())
+	all, each = flow.ProgressOf(ev.Edges, started, ob.now())
 	for _, p := range each {
 		delete(running, p.Service)
 	}
 	for s, since := range running {
-		each = append(each, flow.Progress{Service: s, Since: since, StartSeen: started[s], Unseen: 1})
+		each = append(each, flow.Progress{Service: s, Since: since, StartSeen: started[s], Unseen: 1, Ready: started[s] && ob.now().Sub(since) >= flow.QuietEnough})
 	}
 	slices.SortFunc(each, func(a, b flow.Progress) int { return resolve.CompareServices(a.Service, b.Service) })
 	return all, each
@@ -75,7 +87,7 @@ func learningRow(p flow.Progress) api.ServiceLearning {
 	}
 	missing := func(format string, args ...any) { out.Missing = append(out.Missing, fmt.Sprintf(format, args...)) }
 	switch percent := math.Ceil(100 * p.Unseen); {
-	case p.Calls == 0:
+	case !p.Ready && p.Calls == 0:
 		missing("no connection was seen")
 	case !p.Ready && percent > 1 && p.Once == 0:
 		missing("only %s seen", count.Of(p.Calls, "connection was", "connections were"))
@@ -93,50 +105,31 @@ func learningRow(p flow.Progress) api.ServiceLearning {
 	return out
 }
 
-// addUncalled adds the listening ports that were never called, checking one local workload for each service.
-func (ob *Observer) addUncalled(rows []api.ServiceLearning, edges []flow.Edge) {
-	called := map[string]map[procinfo.Port]bool{}
-	for i := range edges {
-		e := &edges[i]
-		name := e.Server.String()
-		if called[name] == nil {
-			called[name] = map[procinfo.Port]bool{}
-		}
-		called[name][procinfo.Port{Protocol: e.Protocol, Number: e.Port}] = true
+// uncalledPorts returns the listening ports of each service that have no edge.
+func uncalledPorts(ev *Evidence) map[identity.Service][]string {
+	called, out := map[flow.Key]bool{}, map[identity.Service][]string{}
+	for i := range ev.Edges {
+		e := &ev.Edges[i]
+		called[flow.Key{Server: e.Server, Protocol: e.Protocol, Port: e.Port}] = true
 	}
-	view, asked := ob.index.View(), map[string]bool{}
-	for _, w := range ob.dataplane.Workloads() {
-		me := view.Workload(w.ID())
-		if me == nil || asked[me.Service.String()] {
-			continue
-		}
-		name := me.Service.String()
-		i := slices.IndexFunc(rows, func(r api.ServiceLearning) bool { return r.Service == name })
-		ports, err := w.Listening()
-		if i < 0 || err != nil {
-			continue // it is just ending
-		}
-		asked[name] = true
-		for _, p := range ports {
-			if !called[name][p] {
-				rows[i].Uncalled = append(rows[i].Uncalled, flow.PortName(p.Protocol, p.Number))
+	for s, r := range ev.Services {
+		for _, p := range r.Listening {
+			if !called[flow.Key{Server: flow.End{Kind: identity.Pod, Service: s}, Protocol: p.Protocol, Port: p.Port}] {
+				out[s] = append(out[s], flow.PortName(p.Protocol, p.Port))
 			}
 		}
 	}
+	return out
 }
 
 // NotReady explains why services, or all if none is given, are not ready for enforcement. It skips enforced
 // services.
-func (ob *Observer) NotReady(services []identity.Service) []string {
-	m := ob.desired.Snapshot().Modes
-	_, each := ob.progress(ob.Edges())
-	var out []string
-	for _, p := range each {
-		row := learningRow(p)
-		if row.Ready || m.Of(p.Service) == policy.Enforce || len(services) > 0 && !slices.Contains(services, p.Service) {
-			continue
+func (ob *Observer) NotReady(ev *Evidence, services []identity.Service) (out []string) {
+	for _, row := range ob.learning(ev).Services {
+		wanted := len(services) == 0 || slices.ContainsFunc(services, func(s identity.Service) bool { return s.String() == row.Service })
+		if wanted && !row.Ready && row.Mode != policy.Enforce.String() {
+			out = append(out, fmt.Sprintf("%s is not ready to be enforced: %s; see bulkhead learn", row.Service, row.Missing[0]))
 		}
-		out = append(out, fmt.Sprintf("%s is not ready to be enforced: %s; see bulkhead learn", p.Service, row.Missing[0]))
 	}
 	return out
 }

@@ -2,13 +2,13 @@ package observe
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -68,11 +68,13 @@ func (ob *Observer) ReviewNow() {
 func (ob *Observer) reviewLocked() {
 	rv := &ob.review
 	ob.hooks.Cluster.RemoteEdges()
-	seen, remote := ob.Graph.News(), ob.hooks.Cluster.RemoteEdgesVersion()
+	seen, remote := ob.Graph.News(), fmt.Sprint(ob.hooks.Cluster.RemoteEdgesVersion(), ob.Archive.Version())
 	if rv.ready && seen == rv.seen && remote == rv.remote {
 		return
 	}
 	began := time.Now()
+	ob.removeEdges(ob.Archive.Obsolete)
+	ob.attributeLate()
 	ob.nameLate()
 	edges := ob.AllEdges().Edges()
 	view := ob.index.View()
@@ -91,7 +93,7 @@ func (ob *Observer) reviewLocked() {
 		}
 	}
 	ob.Baseline.Hold(masked)
-	ob.warnIfFull()
+	ob.health.Warn("edges", strings.Join(ob.capacityGaps(), "; "))
 	if !rv.ready {
 		rv.reported = probes // by a former daemon
 	} else if rv.unreported = append(rv.unreported, news...); rv.reportAt.IsZero() && (len(rv.unreported) > 0 || len(probes) > len(rv.reported)) {
@@ -217,16 +219,4 @@ func (rv *review) probed(p flow.Probe) bool {
 		}
 	}
 	return false
-}
-
-// warnIfFull warns about services that have reached their limit of edges.
-func (ob *Observer) warnIfFull() {
-	text := ""
-	if full := ob.Graph.Full(); len(full) > 0 {
-		text = fmt.Sprintf("%s has as many different connections as are kept of one service, and what else it does is not learned", full[0])
-		if len(full) > 1 {
-			text += "; the same holds for " + count.Of(len(full)-1, "other", "others")
-		}
-	}
-	ob.health.Warn("edges", text)
 }

@@ -3,19 +3,25 @@ package observe
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/auditing"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
 // Review lists held edges and earlier decisions.
-func (ob *Observer) Review(context.Context) (api.Review, error) {
-	ob.ReviewNow()
-	out := api.Review{Held: []api.HeldEdge{}}
-	for _, e := range ob.AllEdges().Edges() {
+func (ob *Observer) Review(ctx context.Context) (api.Review, error) {
+	ev := ob.Evidence(ctx)
+	out := api.Review{Held: []api.HeldEdge{}, Incomplete: slices.Concat(ev.Gaps, ev.Unread)}
+	for _, d := range ev.Unseen {
+		out.Unseen = append(out.Unseen, dependencyRow(d))
+	}
+	for _, e := range ev.Edges {
 		if e.Waits() || !e.Decision.At.IsZero() {
 			out.Held = append(out.Held, heldRow(&e))
 		}
@@ -27,6 +33,35 @@ func (ob *Observer) Review(context.Context) (api.Review, error) {
 			Ports: p.Ports, First: p.First, Last: p.Last})
 	}
 	return out, nil
+}
+
+func dependencyRow(d declared.Dependency) api.Dependency {
+	row := api.Dependency{Reason: d.Reason}
+	if d.Client.Kind == identity.Pod {
+		row.Client = d.Client.String()
+	}
+	if d.Server.Kind == identity.Pod {
+		row.Server, row.Protocol, row.Port = d.Server.String(), d.Protocol.String(), d.Port
+	}
+	return row
+}
+
+// decidable returns the edges that a request decides. A declared dependency must be named in full.
+func (ev *Evidence) decidable(r api.ReviewRequest) (out []flow.Edge) {
+	named := func(k flow.Key) bool {
+		return k.Client.String() == r.Client && k.Server.String() == r.Server && k.Protocol.String() == r.Protocol && k.Port == r.Port
+	}
+	for _, e := range ev.Edges {
+		if e.Waits() && r.Server == "" && e.Client.String() == r.Client || (e.Waits() || !e.Decision.At.IsZero()) && named(e.Key) {
+			out = append(out, e)
+		}
+	}
+	for _, d := range ev.Unseen {
+		if d.Complete() && named(d.Key) {
+			out = append(out, flow.Edge{Key: d.Key, Held: d.Reason})
+		}
+	}
+	return out
 }
 
 func heldRow(e *flow.Edge) api.HeldEdge {
@@ -49,16 +84,10 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 	if r.Client == "" || r.Server == "" && (r.Protocol != "" || r.Port != 0) {
 		return api.Review{}, api.Errorf(api.BadRequest, "want a client alone, for all that is held of it, or client, server, protocol and port")
 	}
-	ob.ReviewNow()
 	decision := ob.Decision(ctx, r.Decision == "accept")
 	out := api.Review{Held: []api.HeldEdge{}}
 	var changes []api.AuditChange
-	for _, e := range ob.AllEdges().Edges() {
-		wanted := e.Waits() && r.Server == "" || r.Server != "" && (e.Waits() || !e.Decision.At.IsZero()) && e.Server.String() == r.Server &&
-			e.Protocol.String() == r.Protocol && e.Port == r.Port
-		if !wanted || e.Client.String() != r.Client {
-			continue
-		}
+	for _, e := range ob.Evidence(ctx).decidable(r) {
 		if !ob.Graph.Decide(e.Key, decision) {
 			return out, api.Errorf(api.Internal, "%s: the graph is full; nothing was noted of it", e.Key)
 		}

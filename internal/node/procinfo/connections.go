@@ -4,62 +4,75 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-const (
-	// tcpEstablished is TCP_ESTABLISHED of include/net/tcp_states.h.
-	tcpEstablished = 1
-	// maxOpen limits how many different connections of one container are learned when it is adopted.
-	maxOpen = 4096
-)
+// maxOpen limits the distinct peers and ports that are listed for one container.
+const maxOpen = 4096
+
+// ErrTooMany accompanies a list that was cut off at its limit.
+var ErrTooMany = fmt.Errorf("connections to more than %d peers and ports", maxOpen)
 
 // OpenConnection stands for the established TCP connections with one peer and server port.
 type OpenConnection struct {
 	Direction      policy.Direction // Egress: the container opened it
 	Client, Server netip.Addr
 	Port           uint16 // the server's
+	Guessed        bool   // no local listener, but the ports are unusual for a client, so Direction may be wrong
+
+	Exchanges uint64        // see [sockdiag.Activity]
+	Idle      time.Duration // of the most recently active one
 }
 
-// OpenConnections lists the TCP connections of a network namespace with others, each (peer, port) once. One
-// whose own port has a listener was opened by the peer.
+// OpenConnections lists the TCP connections of a network namespace with others, each peer and port once.
 func OpenConnections(path string) ([]OpenConnection, error) {
-	h, err := openSockDiag(path)
+	ns, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	defer h.Close()
-	v4, err4 := h.SocketDiagTCP(unix.AF_INET)
-	v6, err6 := h.SocketDiagTCP(unix.AF_INET6)
-	if err := errors.Join(err4, err6); err != nil {
-		return nil, fmt.Errorf("connections of %s: %w", path, err)
+	defer ns.Close()
+	conn, err := sockdiag.Open(ns, path)
+	if err != nil {
+		return nil, err
 	}
-	all := append(v4, v6...)
-	listens := map[uint16]bool{}
-	for _, s := range all {
-		if s.State == tcpListen {
-			listens[s.ID.SourcePort] = true
-		}
-	}
-	known := map[OpenConnection]bool{}
+	defer conn.Close()
+	listening := map[uint16]bool{}
+	listErr := conn.Waiting(func(protocol uint8, local netip.AddrPort) {
+		listening[local.Port()] = listening[local.Port()] || protocol == unix.IPPROTO_TCP
+	})
 	var out []OpenConnection
-	for _, s := range all {
-		own, _ := netip.AddrFromSlice(s.ID.Source)
-		peer, _ := netip.AddrFromSlice(s.ID.Destination)
-		if own, peer = own.Unmap(), peer.Unmap(); s.State != tcpEstablished || peer.IsLoopback() || peer == own {
-			continue
-		}
-		c := OpenConnection{policy.Egress, own, peer, s.ID.DestinationPort}
-		if listens[s.ID.SourcePort] {
-			c = OpenConnection{policy.Ingress, peer, own, s.ID.SourcePort}
-		}
-		if !known[c] && len(out) < maxOpen {
-			known[c] = true
+	at := map[OpenConnection]int{}
+	err = conn.Established(func(s sockdiag.Socket, a sockdiag.Activity) {
+		c := orient(s, listening)
+		switch i, known := at[c]; {
+		case s.Remote.Addr().IsLoopback() || c.Client == c.Server:
+		case known:
+			out[i].Exchanges, out[i].Idle = out[i].Exchanges+a.Exchanges, min(out[i].Idle, a.Idle)
+		case len(out) == maxOpen:
+			listErr = ErrTooMany
+		default:
+			at[c] = len(out)
+			c.Exchanges, c.Idle = a.Exchanges, a.Idle
 			out = append(out, c)
 		}
+	})
+	return out, errors.Join(err, listErr)
+}
+
+// orient determines which end opened a connection. A server may have closed its listener, during a graceful
+// shutdown or after accepting a transfer; such a socket looks like a client's, apart from its ports.
+func orient(s sockdiag.Socket, listening map[uint16]bool) OpenConnection {
+	const firstEphemeral = 32768
+	own, peer := s.Local, s.Remote
+	if listening[own.Port()] {
+		return OpenConnection{Direction: policy.Ingress, Client: peer.Addr(), Server: own.Addr(), Port: own.Port()}
 	}
-	return out, nil
+	return OpenConnection{Direction: policy.Egress, Client: own.Addr(), Server: peer.Addr(), Port: peer.Port(),
+		Guessed: own.Port() < firstEphemeral || peer.Port() >= firstEphemeral}
 }

@@ -3,11 +3,13 @@ package query
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -42,8 +44,18 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 	r := api.ApplyRequest{Mode: want.Mode, Services: []string{want.Service}}
 	var does api.Preview
 	var early []string
+	var ev *observe.Evidence
+	if want.Mode == policy.Enforce.String() {
+		ev = q.observer.Evidence(ctx)
+	}
 	result, _, err := q.desired.Apply(ctx, r, func(p *desired.Plan) error {
-		does, early = q.ComparePlan(p), q.whyNotReady(r, p)
+		if ev == nil && want.Token == "" {
+			return nil // leaving mode enforce breaks nothing, and may be urgent
+		}
+		does, early = q.ComparePlan(p), q.whyNotReady(ev, r, p)
+		if ev != nil && want.Token == "" { // the caller has seen no preview
+			early = slices.Concat(early, ev.Gaps, risks(p, ev))
+		}
 		return checkToken(p, want.Token, &does)
 	})
 	if err != nil {
@@ -69,10 +81,10 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 }
 
 // whyNotReady says why it is early to enforce the services of a request.
-func (q *Service) whyNotReady(r api.ApplyRequest, p *desired.Plan) []string {
+func (q *Service) whyNotReady(ev *observe.Evidence, r api.ApplyRequest, p *desired.Plan) []string {
 	services, err := q.desired.KnownServices(r.Services, p.Wanted)
-	if r.Mode != policy.Enforce.String() || len(r.Services) == 0 || err != nil {
+	if ev == nil || r.Mode != policy.Enforce.String() || len(r.Services) == 0 || err != nil {
 		return nil
 	}
-	return q.observer.NotReady(services)
+	return q.observer.NotReady(ev, services)
 }

@@ -3,6 +3,7 @@ package query
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -25,7 +26,7 @@ func (q *Service) Graph(context.Context) (api.Graph, error) {
 
 // graphOf returns the service graph evaluated against policies and modes.
 func (q *Service) graphOf(set *policy.Set, m *desired.Modes) api.Graph {
-	view := q.index.View()
+	view := q.observer.ClusterView()
 	nodes := map[string]*api.GraphNode{}
 	service := func(s identity.Service) *api.GraphNode {
 		if nodes[s.String()] == nil {
@@ -79,16 +80,10 @@ func verdictOf(judge *simulate.World, view *identity.View, e *flow.Edge) string 
 }
 
 // Generate returns policies that allow the learned edges.
-func (q *Service) Generate(_ context.Context, namespace, service, format string) (string, error) {
-	return q.generate(flow.Options{Namespace: namespace, Service: service, Format: flow.Format(format)})
-}
-
-// GenerateOpen leaves open a direction in which nothing was seen.
-func (q *Service) GenerateOpen(_ context.Context, namespace, service, format string) (string, error) {
-	return q.generate(flow.Options{Namespace: namespace, Service: service, Format: flow.Format(format), OpenSilent: true})
-}
-
-func (q *Service) generate(o flow.Options) (string, error) {
+func (q *Service) Generate(ctx context.Context, r api.GenerateRequest) (string, error) {
+	o := flow.Options{Namespace: r.Namespace, Service: r.Service, Format: flow.Format(r.Format), OpenSilent: r.OpenSilent, ObservedOnly: r.ObservedOnly,
+		Listening: map[identity.Service][]identity.ContainerPort{}}
+	ev := q.observer.Evidence(ctx)
 	if o.Service != "" {
 		if _, err := q.desired.KnownService(o.Service, q.desired.Snapshot().Policies.ByRef); err != nil {
 			return "", err
@@ -97,7 +92,16 @@ func (q *Service) generate(o flow.Options) (string, error) {
 		return "", err
 	}
 	o.LabelOrder, o.Nodes, o.Now = q.cfg.LabelOrder, q.cluster.Observers(), q.now()
-	suggestions := flow.Suggest(q.observer.Edges(), q.index.View(), o)
+	for s, report := range ev.Services {
+		o.Listening[s] = report.Listening
+	}
+	for _, gap := range ev.Gaps {
+		o.Notes = append(o.Notes, "Incomplete: "+gap+".")
+	}
+	if n := len(ev.Unseen); n > 0 && o.Service+o.Namespace == "" {
+		o.Notes = append(o.Notes, fmt.Sprintf("Declared but not seen, and not allowed: %d, see bulkhead review.", n))
+	}
+	suggestions := flow.Suggest(ev.Edges, ev.View, o)
 	if err := q.mentionGrants(suggestions); err != nil {
 		return "", err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/lint"
@@ -20,16 +21,23 @@ import (
 )
 
 // Preview reports the effect of a request on the learned edges. It changes nothing.
-func (q *Service) Preview(_ context.Context, r api.ApplyRequest) (api.Preview, error) {
+func (q *Service) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview, error) {
 	p, err := q.desired.DryRun(r)
 	if err != nil {
 		return api.Preview{}, err
 	}
+	var ev *observe.Evidence
+	if canDeny(p, q.index.View()) {
+		ev = q.observer.Evidence(ctx)
+	}
 	out := q.ComparePlan(p)
+	if ev != nil {
+		out.Incomplete, out.Risks, out.Enforced = ev.Gaps, risks(p, ev), enforces(p, ev.View)
+	}
 	out.Token = previewToken(p, &out)
 	out.Created, out.Changed, out.Removed, out.Modes = p.Result.Created, p.Result.Changed, p.Result.Removed, p.Result.Modes
 	open, enforced := q.desired.Unisolated(p)
-	out.Opened, out.Warnings = enforced, slices.Concat(open, q.lint(p), q.whyNotReady(r, p))
+	out.Opened, out.Warnings = enforced, slices.Concat(open, q.lint(p), q.whyNotReady(ev, r, p))
 	return out, nil
 }
 
@@ -89,7 +97,7 @@ func (q *Service) lint(p *desired.Plan) []string {
 
 // ComparePlan evaluates the learned edges before and after a plan.
 func (q *Service) ComparePlan(p *desired.Plan) api.Preview {
-	view := q.index.View()
+	view := q.observer.ClusterView()
 	edges := q.observer.Edges()
 	seen := make([]simulate.Edge, 0, len(edges))
 	rows := make(map[string]*flow.Edge, len(edges))

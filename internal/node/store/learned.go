@@ -43,6 +43,21 @@ func (s *Store) PutLearned(changed []flow.Edge, removed []flow.Key, known []flow
 	})
 }
 
+// DeleteKnown deletes edges from the baseline.
+func DeleteKnown(s *Store, keys []flow.Key) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	return s.update("baseline", func(tx *bbolt.Tx) error {
+		for _, k := range keys {
+			if err := tx.Bucket(bucketBaseline).Delete([]byte(k.ID())); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
 // Learned returns the graph and the baseline. Unreadable records are skipped and reported in the error.
 func (s *Store) Learned() ([]flow.Edge, []flow.Known, error) {
 	edges, err := decodeAll(s.db, bucketEdges, flow.DecodeEdge)

@@ -28,7 +28,9 @@ type Workload struct {
 	Gateways   []netip.Addr `json:"gateways,omitempty"`
 	Since      time.Time    `json:"since"`
 	StartSeen  bool         `json:"startSeen"`
-	Unstored   bool         `json:"unstored,omitempty"` // of a copy: the store did not take it
+	// JustStarted means that it was adopted right after its start, as containers of Docker always are.
+	JustStarted bool `json:"justStarted,omitempty"`
+	Unstored    bool `json:"unstored,omitempty"` // of a copy: the store did not take it
 }
 
 // Interface is one interface of a StoredWorkload.

@@ -18,6 +18,10 @@ rules:
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [get, list, watch]
+# Jobs that have not run yet, for bulkhead review.
+- apiGroups: [batch]
+  resources: [cronjobs]
+  verbs: [list]
 # Policies.
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]

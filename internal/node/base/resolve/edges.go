@@ -1,6 +1,7 @@
 package resolve
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -9,8 +10,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
-// PeersOf returns peers that represent one end of an edge. For a service these are the observed workloads that still
-// exist, else its current ones, else a stand-in.
+// NamedMembers is the number of workloads per end of an edge that nodes share.
+const NamedMembers = 4
+
+// PeersOf returns peers that represent one end of an edge. For a service these are the observed workloads if all
+// of them are known and still exist, else its current ones, else a stand-in.
 func PeersOf(view *identity.View, end flow.End, seen flow.Earliest[flow.Member], hosts flow.Earliest[netip.Addr]) []identity.Peer {
 	switch end.Kind {
 	case identity.Pod:
@@ -20,11 +24,11 @@ func PeersOf(view *identity.View, end flow.End, seen flow.Earliest[flow.Member],
 				out = append(out, PodPeer(w))
 			}
 		}
-		if len(out) > 0 {
+		if len(out) > 0 && len(out) == len(seen.Items) && len(out) <= NamedMembers && !seen.More {
 			return out
 		}
 		if out = servicePeers(view, end.Service); len(out) > 0 {
-			return out
+			return distinctLabels(out)
 		}
 		if w := view.StandIn(end.Service); w != nil {
 			return []identity.Peer{{Kind: identity.Pod, Workload: w}}
@@ -75,6 +79,16 @@ func servicePeers(view *identity.View, s identity.Service) []identity.Peer {
 	for _, w := range view.In(s.Namespace) {
 		if w.Service == s && (len(w.Addrs) > 0 || w.Local) {
 			out = append(out, PodPeer(w))
+		}
+	}
+	return out
+}
+
+// distinctLabels keeps one of the replicas that have the same labels.
+func distinctLabels(peers []identity.Peer) (out []identity.Peer) {
+	for _, p := range peers {
+		if !slices.ContainsFunc(out, func(o identity.Peer) bool { return maps.Equal(o.Workload.Labels, p.Workload.Labels) }) {
+			out = append(out, p)
 		}
 	}
 	return out

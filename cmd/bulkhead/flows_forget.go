@@ -1,0 +1,58 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+)
+
+func (a *app) flowsForget() *cobra.Command {
+	var req api.ForgetRequest
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "forget SERVICE | --namespace NAMESPACE",
+		Short: "Remove the learned edges of a service or namespace",
+		Long: `Remove the learned edges from and to a service or namespace, with their review decisions, on all nodes.
+
+Policies do not change. Edges that are still in use are learned again. To keep a copy, run
+"bulkhead flows export" first.`,
+		Example:           "  bulkhead flows forget shop/old-cart\n  bulkhead flows forget --namespace preview-1234 --yes",
+		Args:              cli.MaxArgs(1, "one: SERVICE"),
+		ValidArgsFunction: a.oneOf(a.serviceNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if (len(args) == 0) == (req.Namespace == "") {
+				return cli.Usage(cmd, "specify either a service or --namespace")
+			}
+			if len(args) == 1 {
+				req.Service = cli.Qualified(args[0])
+			}
+			return a.forgetEdges(cmd.Context(), req, yes)
+		},
+	}
+	cmd.Flags().StringVar(&req.Namespace, "namespace", "", "all services of this namespace")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
+	return cmd
+}
+
+func (a *app) forgetEdges(ctx context.Context, req api.ForgetRequest, yes bool) error {
+	req.DryRun = !yes
+	r, err := a.Client().ForgetEdges(ctx, req)
+	if err != nil {
+		return err
+	}
+	edges := cli.Plural(r.Edges, "learned edge", "learned edges")
+	if req.DryRun {
+		if err := a.Confirm("this removes " + edges); err != nil {
+			return err
+		}
+		return a.forgetEdges(ctx, req, true)
+	}
+	return a.Print(r, func() error {
+		_, err := fmt.Fprintln(a.Out, "removed", edges)
+		return err
+	})
+}

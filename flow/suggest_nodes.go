@@ -1,0 +1,93 @@
+package flow
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// controlPlaneLabel marks the nodes that run the API server.
+const controlPlaneLabel = "node-role.kubernetes.io/control-plane"
+
+// Nodes are replaced and pods move between them, so rules and baselines never name a single one.
+var (
+	anyNode      = End{Kind: identity.Network, Name: "node:*"}
+	controlPlane = End{Kind: identity.Network, Name: "node:" + controlPlaneLabel}
+	apiServer    = End{Kind: identity.Network, Name: identity.APIServerName}
+)
+
+// NodeName returns the name of the other node that an end is, if it is one.
+func (e End) NodeName() (string, bool) {
+	name, ok := identity.NodeName(e.Name)
+	return name, ok && e.Kind == identity.Network
+}
+
+// AnyNode returns the key without the name of a particular node.
+func (k Key) AnyNode() Key {
+	if _, ok := k.Client.NodeName(); ok {
+		k.Client = anyNode
+	}
+	if _, ok := k.Server.NodeName(); ok {
+		k.Server = anyNode
+	}
+	return k
+}
+
+// nodeGroups returns, for each port that a service uses with nodes, the control plane if only that was seen, and
+// otherwise all nodes.
+func (s *suggester) nodeGroups(svc identity.Service, dir policy.Direction) map[ports]End {
+	out := map[ports]End{}
+	for _, e := range s.edgesOf(svc, dir) {
+		end, p := peerEnd(e, dir), ports{e.Protocol, e.Port}
+		name, isNode := end.NodeName()
+		if _, control := s.view.Nodes[name].Labels[controlPlaneLabel]; isNode && control {
+			out[p] = cmp.Or(out[p], controlPlane)
+		} else if isNode || end.Kind == identity.Node {
+			out[p] = anyNode
+		}
+	}
+	return out
+}
+
+// nodePeer writes anyNode, controlPlane or apiServer.
+func (s *suggester) nodePeer(end End, dir policy.Direction) ([]policy.Peer, string) {
+	peer, name := policy.Peer{NodeSelector: &metav1.LabelSelector{}}, "all nodes"
+	switch end {
+	case apiServer:
+		peer, name = policy.Peer{APIServer: true}, "the API server"
+	case controlPlane:
+		name = "the control plane nodes"
+		peer.NodeSelector.MatchExpressions = []metav1.LabelSelectorRequirement{{Key: controlPlaneLabel, Operator: metav1.LabelSelectorOpExists}}
+	}
+	if s.Format == Native {
+		return []policy.Peer{peer}, ""
+	}
+	return currentAddresses(name, s.nodeAddrs(end, dir))
+}
+
+func (s *suggester) nodeAddrs(end End, dir policy.Direction) (out []netip.Addr) {
+	switch {
+	case end == apiServer && dir == policy.Ingress:
+		return s.view.APIServerSources()
+	case end == apiServer:
+		for _, e := range s.view.APIServer() {
+			out = append(out, e.Addr)
+		}
+		return out
+	}
+	for name, addrs := range s.view.AddrsByNode() {
+		node, described := s.view.Nodes[name]
+		if described { // the same on every node: this one also knows its local bridges
+			addrs = slices.Concat(node.Addrs, node.Overlay)
+		}
+		if _, control := node.Labels[controlPlaneLabel]; control || end == anyNode {
+			out = append(out, addrs...)
+		}
+	}
+	return out
+}

@@ -1,0 +1,73 @@
+package flow
+
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// TestNodePeers: rules for nodes and the API server still apply after nodes are replaced.
+func TestNodePeers(t *testing.T) {
+	h := newShopHistory()
+	layout := func(control, worker string) {
+		node := func(addr, labels string) identity.NodeInfo {
+			return identity.NodeInfo{Labels: labelsOf(labels), Addrs: []netip.Addr{netip.MustParseAddr(addr)}}
+		}
+		h.ix.SetNodes(map[string]identity.NodeInfo{control: node(control, controlPlaneLabel), worker: node(worker, "")})
+		h.ix.SetServices([]identity.KubeService{{Namespace: "default", Name: "kubernetes", Addrs: []netip.Addr{netip.MustParseAddr("10.96.0.1")},
+			Ports:     []identity.ServicePort{{Protocol: identity.TCP, Port: 443}},
+			Endpoints: []identity.Endpoint{{Addr: netip.MustParseAddr(control), Protocol: identity.TCP, Port: 6443}}}})
+		h.view = h.ix.View()
+	}
+	layout("172.16.0.1", "172.16.0.2")
+	h.owned(10, "", "operator", "app=operator")
+	h.tcp(10, "10.96.0.1", 443)
+	h.log[0].backends = nil
+	h.call("172.16.0.1", podAddr(10), identity.TCP, 9443)
+	h.call("172.16.0.2", podAddr(10), identity.TCP, 8080)
+	edges := replay(t, h.log, Limits{}).Edges()
+	allowed(t, parse(t, generate(t, edges, h.view, Options{Format: Kubernetes})), h.view, h.log)
+	text := generate(t, edges, h.view, Options{})
+	layout("172.16.0.3", "172.16.0.4")
+	for _, c := range []struct {
+		client, server string
+		port           uint16
+		want           policy.Verdict
+	}{
+		{podAddr(10), "10.96.0.1", 443, policy.Allow}, {podAddr(10), "172.16.0.4", 6443, policy.Deny},
+		{"172.16.0.3", podAddr(10), 9443, policy.Allow}, {"172.16.0.4", podAddr(10), 9443, policy.Deny},
+		{"172.16.0.4", podAddr(10), 8080, policy.Allow}, {"172.16.0.2", podAddr(10), 8080, policy.Deny},
+	} {
+		conn := policy.Connection{Client: h.view.Peer(netip.MustParseAddr(c.client)), Server: h.view.Peer(netip.MustParseAddr(c.server)), Protocol: identity.TCP, Port: c.port}
+		if got := parse(t, text).Evaluate(h.view, conn).Verdict; got != c.want {
+			t.Errorf("%+v: %s under\n%s", c, got, text)
+		}
+	}
+}
+
+func TestBaselineKnowsNewNodes(t *testing.T) {
+	db := End{Kind: identity.Pod, Service: identity.Service{Namespace: "shop", Name: "db"}}
+	from := func(network string) Sighting {
+		return Sighting{Key: Key{Client: End{Kind: identity.Network, Name: network}, Server: db, Protocol: identity.TCP, Port: 80}}
+	}
+	b := NewBaseline(Limits{})
+	b.Learn(from("node:old"), morning)
+	b.Lock(db.Service, morning)
+	for network, want := range map[string]bool{"node:new": true, "office": false} {
+		if _, known := b.Knows(from(network)); known != want {
+			t.Errorf("%s: known %v, want %v", network, known, want)
+		}
+	}
+}
+
+func TestPortlessProtocol(t *testing.T) {
+	const vrrp = 112
+	h := newShopHistory()
+	h.owned(10, "", "lb", "app=lb")
+	h.owned(11, "", "lb", "app=lb")
+	h.call(podAddr(10), podAddr(11), vrrp, 0)
+	h.tcp(10, podAddr(11), 80)
+	allowed(t, parse(t, generate(t, replay(t, h.log, Limits{}).Edges(), h.view, Options{})), h.view, h.log)
+}

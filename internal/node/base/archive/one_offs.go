@@ -1,0 +1,76 @@
+package archive
+
+import (
+	"cmp"
+	"math"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+const (
+	// oneRun is the longest time between the first and the last connection of a service that ran only once.
+	oneRun = 6 * time.Hour
+	// keptRuns is the number of such services that are kept per name pattern.
+	keptRuns = 64
+)
+
+// generatedPart matches the words of a name that contain a digit or no vowel.
+var generatedPart = regexp.MustCompile(`[[:alnum:]]*[0-9][[:alnum:]]*|\b[b-df-hj-np-tv-z]{5,}\b`)
+
+// OneOffs finds uniquely named jobs, such as those of CI: services that ran once, have ended, and share the
+// pattern of their name with many later ones. A yearly job has a name of its own, and is not among them.
+func OneOffs(edges []flow.Edge, v *identity.View) map[identity.Service]bool {
+	type span struct{ first, last int64 }
+	spans := map[identity.Service]span{}
+	for i := range edges {
+		e := &edges[i]
+		for _, end := range []flow.End{e.Client, e.Server} {
+			if end.Kind == identity.Pod {
+				s := cmp.Or(spans[end.Service], span{math.MaxInt64, math.MinInt64})
+				spans[end.Service] = span{min(s.first, e.First.Unix()), max(s.last, e.Last.Unix())}
+			}
+		}
+	}
+	for _, w := range v.Workloads {
+		delete(spans, w.Service)
+	}
+	families := map[string][]identity.Service{}
+	for svc, s := range spans {
+		if s.last-s.first <= int64(oneRun/time.Second) {
+			pattern := generatedPart.ReplaceAllString(svc.String(), "*")
+			families[pattern] = append(families[pattern], svc)
+		}
+	}
+	out := map[identity.Service]bool{}
+	for _, runs := range families {
+		slices.SortFunc(runs, func(a, b identity.Service) int {
+			return cmp.Or(cmp.Compare(spans[b].last, spans[a].last), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+		})
+		for _, svc := range runs[min(len(runs), keptRuns):] {
+			out[svc] = true
+		}
+	}
+	return out
+}
+
+// Superseded returns a function that matches the edges of removed nodes for which an existing node has the same
+// edge. Under an autoscaler they would otherwise accumulate with every node.
+func Superseded(edges []flow.Edge, v *identity.View) func(*flow.Edge) bool {
+	removed := func(e *flow.Edge) bool {
+		return slices.ContainsFunc([]flow.End{e.Client, e.Server}, func(end flow.End) bool {
+			name, isNode := end.NodeName()
+			return isNode && len(v.AddrsByNode()[name]) == 0
+		})
+	}
+	current := map[flow.Key]bool{}
+	for i := range edges {
+		if e := &edges[i]; e.AnyNode() != e.Key && e.Allowed() && !removed(e) {
+			current[e.AnyNode()] = true
+		}
+	}
+	return func(e *flow.Edge) bool { return removed(e) && current[e.AnyNode()] }
+}

@@ -1,0 +1,113 @@
+package declared
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// Dependency is declared and was not observed. The client of a Service port that nobody called is unknown, as is
+// the server of a CronJob that has not run: that end of the key is zero.
+type Dependency struct {
+	flow.Key
+	Reason string
+}
+
+// Complete reports whether both ends are known, so that the dependency can be accepted as an edge.
+func (d Dependency) Complete() bool { return d.Client != flow.End{} && d.Server != flow.End{} }
+
+// String describes the dependency in one line.
+func (d Dependency) String() string {
+	switch {
+	case d.Complete():
+		return d.Key.String() + ": " + d.Reason
+	case d.Client != flow.End{}:
+		return d.Client.String() + ": " + d.Reason
+	}
+	return d.Server.String() + " " + flow.PortName(d.Protocol, d.Port) + ": " + d.Reason
+}
+
+// Unseen returns the dependencies that have neither traffic nor a review decision, sorted.
+func Unseen(edges []flow.Edge, v *identity.View, refs []Reference, cronJobs []identity.Workload) (out []Dependency) {
+	used, decided := usage(edges)
+	isUsed := func(k flow.Key) bool { return used[k] }
+	services := indexServices(v)
+	for _, r := range refs {
+		s := services[r.Service.Name+"."+r.Service.Namespace]
+		if s == nil {
+			continue
+		}
+		var keys []flow.Key
+		for _, p := range s.Ports {
+			if r.Port == 0 || r.Port == p.Port {
+				keys = append(keys, targets(v, s, p, podEnd(r.Client))...)
+			}
+		}
+		if slices.ContainsFunc(keys, func(k flow.Key) bool { return used[k] || k.Client == k.Server }) {
+			continue
+		}
+		for _, k := range slices.DeleteFunc(keys, func(k flow.Key) bool { return decided[k] }) {
+			out = append(out, Dependency{k, fmt.Sprintf("the client's environment or arguments name the Service %s, but no connection was seen", r.Service)})
+		}
+	}
+	for _, job := range cronJobs {
+		if k := (flow.Key{Client: podEnd(job.Service)}); !used[k] && !job.HostNetwork {
+			out = append(out, Dependency{k, "no connection of this CronJob was seen; run it once before you enforce"})
+		}
+	}
+	for i := range v.Services {
+		s := &v.Services[i]
+		for _, p := range s.Ports {
+			if keys := targets(v, s, p, flow.End{}); len(keys) > 0 && !slices.ContainsFunc(keys, isUsed) {
+				out = append(out, Dependency{keys[0], fmt.Sprintf("no client was seen on port %d of the Service %s/%s", p.Port, s.Namespace, s.Name)})
+			}
+		}
+	}
+	slices.SortFunc(out, func(a, b Dependency) int { return cmp.Or(a.Compare(b.Key), strings.Compare(a.Reason, b.Reason)) })
+	return slices.CompactFunc(out, func(a, b Dependency) bool { return a.Key == b.Key })
+}
+
+// usage indexes edges by their key, and by each end alone. A node's probes are not use.
+func usage(edges []flow.Edge) (used, decided map[flow.Key]bool) {
+	used, decided = map[flow.Key]bool{}, map[flow.Key]bool{}
+	for i := range edges {
+		e := &edges[i]
+		if !e.Decision.At.IsZero() {
+			decided[e.Key] = true
+		}
+		if e.Passed()+e.Denied() > 0 && e.Client.Kind != identity.Node {
+			used[e.Key], used[flow.Key{Client: e.Client}], used[flow.Key{Server: e.Server, Protocol: e.Protocol, Port: e.Port}] = true, true, true
+		}
+	}
+	return used, decided
+}
+
+// targets returns the edges that a call to a Service's port would make, sorted. DNS needs no rule, and is omitted.
+func targets(v *identity.View, s *identity.KubeService, p identity.ServicePort, client flow.End) (out []flow.Key) {
+	protocol := cmp.Or(p.Protocol, identity.TCP)
+	add := func(w *identity.Workload, port uint16) {
+		if w != nil && !w.HostNetwork && port != 0 && p.Port != 53 {
+			out = append(out, flow.Key{Client: client, Server: podEnd(w.Service), Protocol: protocol, Port: port})
+		}
+	}
+	for _, w := range v.Behind(s.Namespace, s.Name) {
+		if p.TargetName != "" {
+			add(w, w.PortNamed(p.TargetName, protocol))
+		} else if len(s.Selector) > 0 {
+			add(w, cmp.Or(p.Target, p.Port))
+		}
+	}
+	for _, e := range s.Endpoints {
+		if e.PortName == p.Name {
+			add(v.Owner(e.Addr), e.Port)
+		}
+	}
+	slices.SortFunc(out, flow.Key.Compare)
+	return slices.Compact(out)
+}
+
+func podEnd(s identity.Service) flow.End { return flow.End{Kind: identity.Pod, Service: s} }

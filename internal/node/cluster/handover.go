@@ -1,0 +1,155 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+)
+
+// Edges and policy history outlive the node that recorded them. Every node archives the edges of a node that
+// leaves, and a node that joins copies the archive and the history from the others.
+
+const (
+	// archiveSyncEvery is the interval at which the archive is compared with a random node's. After a change of
+	// membership it starts at followEvery and doubles.
+	archiveSyncEvery = 5 * time.Minute
+	// offerEvery limits how often other nodes are notified of edges beyond this node's quota.
+	offerEvery = time.Minute
+)
+
+// departures queues the edges of forgotten nodes. Package gossip reports them under its locks.
+type departures struct {
+	mu      sync.Mutex
+	entries []gossip.Entry // limited by the size of the gossip state, and drained every second
+
+	archiving sync.Mutex
+	archived  map[string]gossip.Version // of nodes that are down
+}
+
+func (d *departures) add(entries []gossip.Entry) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.entries = append(d.entries, entries...)
+}
+
+// archiveDeparted returns when the edges of all nodes forgotten so far are in the archive.
+func (c *Member) archiveDeparted() {
+	d := &c.departures
+	d.archiving.Lock()
+	defer d.archiving.Unlock()
+	d.mu.Lock()
+	entries := d.entries
+	d.entries = nil
+	d.mu.Unlock()
+	c.archiveEdges(c.decodeEdges(entries))
+}
+
+// archiveAbsent archives the edges of nodes that are down, except those that a peer has: a peer that never met
+// a node does not accept its signed state.
+func (c *Member) archiveAbsent(except []string) {
+	d := &c.departures
+	d.archiving.Lock()
+	next := map[string]gossip.Version{}
+	for _, node := range c.absentOwners() {
+		next[node] = d.archived[node]
+		if v := c.State.Version(node, gossip.Edges); v != next[node] && !slices.Contains(except, node) {
+			d.add(c.State.Entries(node, gossip.Edges))
+			next[node] = v
+		}
+	}
+	d.archived = next
+	d.archiving.Unlock()
+	c.archiveDeparted()
+}
+
+func (c *Member) archiveEdges(edges []flow.Edge) (changed bool) {
+	before := c.observer.Archive.Version()
+	c.observer.Archive.Add(edges)
+	if changed = c.observer.Archive.Version() != before; changed {
+		c.observer.ArchiveChanged()
+	}
+	return changed
+}
+
+// OfferEdges makes all reachable nodes fetch this node's edges and archive now. The others do so later.
+func (c *Member) OfferEdges(ctx context.Context) {
+	if c == nil {
+		return
+	}
+	c.forEachNode(ctx, c.others(gossip.Alive), func(ctx context.Context, node string) (observe.Report, error) {
+		_, err := c.Ask(ctx, node, "offer", nil)
+		return observe.Report{}, err
+	})
+}
+
+func (c *Member) onOffer(ctx context.Context, from string, _ []byte) ([]byte, error) {
+	return nil, c.syncWith(ctx, from)
+}
+
+func (c *Member) onArchive(_ context.Context, _ string, request []byte) ([]byte, error) {
+	return c.observer.Archive.Serve(request)
+}
+
+// routineHandover synchronizes with random nodes until ctx ends.
+func (c *Member) routineHandover(ctx context.Context) error {
+	var members []string
+	var next, nextOffer time.Time
+	pause := followEvery
+	return routine.Every(ctx, followEvery, func() {
+		c.archiveDeparted()
+		if now := c.others(gossip.Alive); !slices.Equal(now, members) {
+			members, next, pause = now, time.Time{}, followEvery
+		}
+		if time.Now().After(nextOffer) && c.edges.overflowed.Swap(false) {
+			c.OfferEdges(ctx)
+			nextOffer = time.Now().Add(offerEvery)
+		}
+		if len(members) == 0 || time.Now().Before(next) {
+			return
+		}
+		node := members[rand.IntN(len(members))]
+		if err := c.syncWith(ctx, node); err != nil {
+			c.log.Debug("edges and history not synchronized", "node", node, "err", err)
+		}
+		next, pause = time.Now().Add(pause), min(2*pause, archiveSyncEvery)
+	})
+}
+
+func (c *Member) syncWith(ctx context.Context, node string) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if _, err := c.pullEdges(ctx, node, false); err != nil {
+		return err
+	}
+	request, wanted := c.desired.HistoryWanted()
+	if !wanted {
+		return nil
+	}
+	var history store.History
+	if err := c.askJSON(ctx, node, "history", request, &history); err != nil {
+		return err
+	}
+	return c.desired.AdoptHistory(request, history)
+}
+
+func (c *Member) onHistory(_ context.Context, _ string, body []byte) ([]byte, error) {
+	var request desired.HistoryRequest
+	if err := json.Unmarshal(body, &request); err != nil {
+		return nil, err
+	}
+	history, err := c.desired.ExportHistory(request)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(history)
+}

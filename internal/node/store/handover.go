@@ -1,0 +1,97 @@
+package store
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"go.etcd.io/bbolt"
+)
+
+// maxExport limits an exported history, in bytes, so that it fits into one message between nodes.
+const maxExport = 8 << 20
+
+// bucketArchive holds the entries of package archive.
+var bucketArchive = []byte("archive")
+
+// PutArchive writes entries of the edge archive; a nil value deletes.
+func PutArchive(s *Store, entries map[string][]byte) error {
+	return s.update("archived edges", func(tx *bbolt.Tx) error {
+		b, err := tx.CreateBucketIfNotExists(bucketArchive)
+		for _, key := range slices.Sorted(maps.Keys(entries)) {
+			switch {
+			case err != nil:
+				return err
+			case entries[key] == nil:
+				err = b.Delete([]byte(key))
+			default:
+				err = b.Put([]byte(key), entries[key])
+			}
+		}
+		return err
+	})
+}
+
+// Archive returns the entries that PutArchive wrote.
+func Archive(s *Store) (map[string][]byte, error) {
+	out := map[string][]byte{}
+	return out, eachJSON(s.db, bucketArchive, func(key string, raw json.RawMessage) { out[key] = raw })
+}
+
+// History is consecutive generations, newest first, with the policy texts that they replaced.
+type History struct {
+	Generations []Generation
+	Texts       map[Hash]string
+}
+
+// ExportHistory returns the newest generations within maxExport, or nothing if no generation is relevant.
+func ExportHistory(s *Store, relevant func(*Generation) bool) (History, error) {
+	var all []Generation
+	found := false
+	err := s.Generations(func(g Generation) bool {
+		all, found = append(all, g), found || relevant(&g)
+		return true
+	})
+	if err != nil || !found {
+		return History{}, err
+	}
+	out, size := History{Texts: map[Hash]string{}}, 0
+	for _, g := range all {
+		texts, err := s.Texts(g.kept())
+		raw, encodeErr := json.Marshal(History{[]Generation{g}, texts})
+		if size += len(raw); err != nil || encodeErr != nil || size > maxExport {
+			return out, errors.Join(err, encodeErr)
+		}
+		out.Generations = append(out.Generations, g)
+		maps.Copy(out.Texts, texts)
+	}
+	return out, nil
+}
+
+// ReplaceHistory stores another node's non-empty history instead of this one's, and returns the newest number.
+// Generations keep their numbers unless these would fall below atLeast.
+func ReplaceHistory(s *Store, h History, atLeast uint64) (newest uint64, err error) {
+	newest = max(min(h.Generations[0].Number, math.MaxUint32), atLeast, uint64(len(h.Generations)))
+	return newest, s.update("history", func(tx *bbolt.Tx) error {
+		errs := []error{tx.Bucket(bucketMeta).Delete(keyHistoryBytes)}
+		for _, name := range [][]byte{bucketHistory, bucketTexts, bucketTextUses} {
+			errs = append(errs, tx.DeleteBucket(name))
+			if _, err := tx.CreateBucket(name); err != nil {
+				return err
+			}
+		}
+		for i, g := range slices.Backward(h.Generations) {
+			if slices.ContainsFunc(g.kept(), func(hash Hash) bool { return HashOf(h.Texts[hash]) != hash }) {
+				return fmt.Errorf("generation %d: a policy text is missing or does not match its hash", g.Number)
+			}
+			if g.Number = newest - uint64(i); g.State == StatePending { // only its own node can confirm it
+				g.State = ""
+			}
+			errs = append(errs, putGeneration(tx, &Change{Generation: &g, Texts: h.Texts}))
+		}
+		return errors.Join(errs...)
+	})
+}

@@ -1,0 +1,19 @@
+package kube
+
+import (
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+)
+
+// CronJobPods returns, for each CronJob of the manifests, a pod like those that it will create.
+func (inv *Inventory) CronJobPods() (out []corev1.Pod) {
+	for _, key := range slices.Sorted(maps.Keys(inv.controllers)) {
+		if c := inv.controllers[key]; c.kind == "CronJob" {
+			c.Spec.Parallelism = nil
+			out = append(out, c.pods(nil)[0])
+		}
+	}
+	return out
+}
