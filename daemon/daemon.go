@@ -122,6 +122,10 @@ func (d *Daemon) takeOver(ctx context.Context) error {
 	if err := n.Dataplane.Restore(); err != nil {
 		return err
 	}
+	if err := n.Attach.RestoreUnidentified(); err != nil {
+		return err
+	}
+	n.Desired.MigrateModes()
 	n.Observer.RenameServices()
 	n.Observer.LockBaselines()
 	n.Dataplane.Start(ctx)

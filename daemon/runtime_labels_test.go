@@ -30,6 +30,10 @@ func (e *events) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, "[]")
 		return
 	}
+	if !strings.HasSuffix(r.URL.Path, "/events") {
+		http.NotFound(w, r)
+		return
+	}
 	_, rest, _ := strings.Cut(r.URL.Query().Get("filters"), `"container":["`)
 	id, _, _ := strings.Cut(rest, `"`)
 	e.mu.Lock()

@@ -226,6 +226,7 @@ func (ix *Index) completeLocked(r *record) Workload {
 			w.NamespaceLabels = d.told.NamespaceLabels
 		}
 		w.Operated = w.Operated || d.told.Operated
+		w.Ownership = max(w.Ownership, d.told.Ownership)
 		w.Unready = w.Unready || d.told.Unready
 		if len(w.Ports) == 0 {
 			w.Ports = d.told.Ports

@@ -49,6 +49,7 @@ func application(ns string, l Labels) Service {
 type memory struct {
 	mu     sync.RWMutex
 	spaces map[string]map[string]*Remembered // by namespace and name; what they point to is never written to
+	owned  sync.Map                          // set of the services that have a controller
 	size   int
 	room   int              // beyond this size some are forgotten
 	dirty  map[Service]bool // changed since Dirty was called
@@ -76,6 +77,7 @@ func (m *memory) note(w *Workload, now time.Time, living func() map[Service]bool
 	if w.HostNetwork || w.Service.Name == "" {
 		return // no selector finds it
 	}
+	m.noteOwner(w)
 	old := m.of(w.Service)
 	next := &Remembered{w.Service.Namespace, w.Service.Name, w.Labels, now}
 	if old != nil {
@@ -140,6 +142,7 @@ func (m *memory) forgetLocked(living map[Service]bool) {
 	for _, r := range gone[:min(len(gone), maxRemembered/10)] {
 		delete(m.spaces[r.Namespace], r.Name)
 		m.dirty[r.Service()] = true
+		m.owned.Delete(r.Service())
 		m.size--
 	}
 	m.room = max(maxRemembered, m.size+maxRemembered/10) // those with a workload are bounded by these

@@ -50,6 +50,7 @@ type Workload struct {
 	Local           bool // it runs on this node and we hold its namespace
 	Adopted         bool // it was running before Since, so its start was not observed
 	Operated        bool // a custom controller owns the pod directly; see IsStateful
+	Ownership       Ownership
 	Unready         bool // its Pod object says that it is not ready, so Services normally send it no connections
 	Source          Source
 	Since           time.Time // from when on its addresses are its own
@@ -72,7 +73,7 @@ type NodeInfo struct {
 func (w *Workload) same(o *Workload) bool {
 	return w.ID == o.ID && w.Namespace == o.Namespace && w.Name == o.Name && w.Node == o.Node && w.Service == o.Service &&
 		w.HostNetwork == o.HostNetwork && w.Local == o.Local && w.Source == o.Source && w.Since.Equal(o.Since) &&
-		w.Adopted == o.Adopted && w.Operated == o.Operated && w.Unready == o.Unready && slices.Equal(w.Addrs, o.Addrs) && slices.Equal(w.Ports, o.Ports) &&
+		w.Adopted == o.Adopted && w.Operated == o.Operated && w.Ownership == o.Ownership && w.Unready == o.Unready && slices.Equal(w.Addrs, o.Addrs) && slices.Equal(w.Ports, o.Ports) &&
 		maps.Equal(w.Networks, o.Networks) && maps.Equal(w.Labels, o.Labels) && maps.Equal(w.NamespaceLabels, o.NamespaceLabels)
 }
 

@@ -127,6 +127,26 @@ func (s *Sources) Labels(ctx context.Context, containerID string) (Found, error)
 	return Found{}, errors.Join(errs...)
 }
 
+// LabelsOfStarted is like Labels, but also inspects the container, which works when Podman's event log is disabled or
+// was lost in a reboot. Do not call it during an ADD: Podman holds the container's lock then.
+func (s *Sources) LabelsOfStarted(ctx context.Context, containerID string) (Found, error) {
+	found, err := s.Labels(ctx, containerID)
+	i := slices.IndexFunc(s.engines, func(e engine) bool { return e.name == "podman" })
+	if found.Source != "" || i < 0 {
+		return found, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerWait)
+	defer cancel()
+	c, running, inspectErr := s.engines[i].container(ctx, containerID)
+	if running {
+		return c.Found, nil
+	}
+	if err == nil && !notThere(inspectErr) {
+		err = inspectErr
+	}
+	return Found{}, err
+}
+
 // Await asks again for a container that no runtime knew, with growing pauses over 80 s: the service
 // was restarted, the machine overloaded, the event not written yet. After that it asks each minute as
 // long as a runtime fails to answer. It returns false when ctx ended, nobody knows, or no runtime has a

@@ -20,6 +20,7 @@ func (n *Node) connect() {
 		Listed:          n.Inventory.Listed,
 		NetworksChanged: n.Attach.SyncNetworks,
 		Changed: func(id string) {
+			n.Attach.WorkloadChanged(id)
 			n.Cluster.WorkloadChanged(id)
 			n.Observer.WorkloadChanged(id)
 		},

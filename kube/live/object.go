@@ -209,6 +209,7 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 		p.Status.Phase, p.Status.PodIP, p.Status.PodIPs, p.Status.StartTime = t.Status.Phase, t.Status.PodIP, t.Status.PodIPs, t.Status.StartTime
 		o.Pod = kube.Workload(&p, order)
 		o.Pod.ID, o.Pod.Source = "pod:"+o.Key(), identity.SourceKube
+		o.Pod.Ownership = ownership(&p, o.Pod.Service)
 		o.Pod.Unready = len(t.Status.Conditions) > 0
 	case Namespaces:
 		o.Labels = kube.NamespaceLabels(&corev1.Namespace{ObjectMeta: m})
@@ -230,6 +231,17 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 	data, err := json.Marshal(&t)
 	o.Data = data
 	return out, err
+}
+
+// ownership does not count a pod that its controller has orphaned as ByLabels: its name still shows the service.
+func ownership(p *corev1.Pod, service identity.Service) identity.Ownership {
+	switch {
+	case metav1.GetControllerOf(p) != nil:
+		return identity.ByOwner
+	case identity.ServiceOf(p.Namespace, p.Name, nil, nil) != service:
+		return identity.ByLabels
+	}
+	return 0
 }
 
 func itemOf(o *Object, m *meta) *item {

@@ -16,7 +16,7 @@ services:
   db: &service
     image: bb:1
     command: [/bin/nc, -ll, -p, "5432", -e, /bin/sh, -c, echo hello]
-    stop_grace_period: 10ms
+    stop_signal: SIGKILL
     deploy: {endpoint_mode: dnsrr}
   web: *service
   other: *service
@@ -75,7 +75,8 @@ func (d *docker) redeploy(prefix string, replace func(service string)) {
 	if call("other") == nil {
 		d.t.Error("another service reaches the new db")
 	}
-	if alerts := bulkhead("alerts", "--kind", "tamper"); strings.Contains(alerts, prefix) {
+	// An overlay interface has no guard, which is reported as for macvlan.
+	if alerts := bulkhead("alerts", "--kind", "tamper"); strings.Count(alerts, prefix) > strings.Count(alerts, "AF_XDP") {
 		d.t.Errorf("redeploying raised alerts: %s", alerts)
 	}
 }

@@ -85,15 +85,12 @@ func (h *Handler) attach(ctx context.Context, a attachment) error {
 	record.StartSeen, record.JustStarted = a.startSeen, a.justStarted
 	late := false
 	if a.found.Source == "" {
-		late = h.identify(ctx, req, &record)
+		late = h.identify(ctx, a.CNIRequest, &record)
 	} else {
 		h.nameByRuntime(&record, req, a.found)
 	}
-	if len(a.Interfaces) == 0 {
-		h.warnIfUnnamed(late)
-	}
 	unresolved := h.findResolvers(&record)
-	w, known, before, err := h.dataplane.Add(record)
+	w, known, before, err := h.add(record)
 	if err != nil {
 		return err
 	}
@@ -111,7 +108,9 @@ func (h *Handler) attach(ctx context.Context, a attachment) error {
 		}
 		return apirow.Errorf(api.Internal, "attach %s: %w", w, err)
 	}
-	if late {
+	if w.Record().AwaitsLabels != "" && !known {
+		h.releaseWhenIdentified(w, req)
+	} else if late && record.AwaitsLabels == "" {
 		h.awaitLabels(w, req)
 	}
 	if unresolved && !known {

@@ -3,8 +3,6 @@ package attach
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"time"
@@ -138,18 +136,4 @@ func overlayAddrs(r store.Workload, assigned []netip.Addr) []netip.Addr {
 		}
 	}
 	return out
-}
-
-// warnIfUnnamed warns when the names and labels of containers reported by the hook cannot be read, so that no policy
-// selects them.
-func (h *Handler) warnIfUnnamed(unknown bool) {
-	text := ""
-	if unknown {
-		if c, err := net.DialTimeout("unix", h.cfg.Podman, time.Second); err == nil { // systemd leaves the file of a stopped socket
-			_ = c.Close()
-		} else {
-			text = fmt.Sprintf("names and labels of Podman's containers are not known, so policies do not select them: %v; systemctl enable --now podman.socket, then restart them", err)
-		}
-	}
-	h.health.Warn("podman names", text)
 }

@@ -37,6 +37,7 @@ type Handler struct {
 	hooks     Hooks
 
 	runtimes    *runtimes.Sources
+	adding      sync.Map // IDs of the workloads that are being added
 	unresolved  unresolved
 	unprotected unprotected
 	chain       *chain.Monitor

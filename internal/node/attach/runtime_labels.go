@@ -30,6 +30,7 @@ func (h *Handler) identify(ctx context.Context, req api.CNIRequest, record *stor
 		h.log.Warn("labels not known yet", "workload", record.Namespace+"/"+record.Name, "err", err)
 	}
 	if found.Source == "" {
+		record.AwaitsLabels = h.expectedSource(req, err)
 		return true
 	}
 	h.nameByRuntime(record, req, found)

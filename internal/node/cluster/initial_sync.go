@@ -73,6 +73,9 @@ func (c *Member) seed(ids []gossip.ID) error {
 				if err != nil {
 					return err
 				}
+				if desired.IsMembership(s) && c.desired.Signing.Verifies() {
+					continue // it has no signature
+				}
 				mode = m.OwnOf(s)
 			}
 			if mode == nil {

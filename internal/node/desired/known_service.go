@@ -74,7 +74,9 @@ func (st *State) Services() map[identity.Service]bool {
 		out[r.Service()] = true
 	}
 	for s := range st.Snapshot().Modes.Own {
-		out[s] = true
+		if !IsMembership(s) {
+			out[s] = true
+		}
 	}
 	for _, e := range st.hooks.Edges() {
 		for _, end := range []flow.End{e.Client, e.Server} {

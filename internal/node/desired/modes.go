@@ -42,8 +42,8 @@ func (m *Modes) ExplicitDefault() *policy.Mode {
 	return &standard
 }
 
-// Of returns the mode of a service. In order of precedence: its own mode, that of its application (the name that
-// older versions gave to all services with one name label), a default set through the API, the configured mode of
+// Of returns the mode of a service. In order of precedence: its own mode, that of its application (see
+// applications.go), a default set through the API, the configured mode of
 // its namespace, the configured default.
 func (m *Modes) Of(s identity.Service) policy.Mode {
 	if mode, set := m.Own[s]; set {
@@ -52,21 +52,25 @@ func (m *Modes) Of(s identity.Service) policy.Mode {
 	if mode, set := m.Own[m.Follows(s)]; set {
 		return mode
 	}
-	if mode, set := m.spaces[s.Namespace]; set && !m.DefaultSet {
+	return m.defaultOf(s.Namespace)
+}
+
+// defaultOf returns the mode of the services of a namespace that have no exception.
+func (m *Modes) defaultOf(namespace string) policy.Mode {
+	if mode, set := m.spaces[namespace]; set && !m.DefaultSet {
 		return mode
 	}
 	return m.Default
 }
 
-// Follows returns the application whose mode a service inherits, or zero.
-func (m *Modes) Follows(s identity.Service) identity.Service {
-	if _, own := m.Own[s]; own || len(m.Own) == 0 {
-		return identity.Service{}
+// enforcesIn reports whether any service of a namespace can be in mode enforce.
+func (m *Modes) enforcesIn(namespace string) bool {
+	for s, mode := range m.Own {
+		if mode == policy.Enforce && s.Namespace == namespace {
+			return true
+		}
 	}
-	if r := m.index.Remembered(s); r != nil {
-		return r.Application()
-	}
-	return identity.Service{}
+	return m.defaultOf(namespace) == policy.Enforce
 }
 
 // with returns a copy with a mode for the services. nil sets the default and removes all exceptions.
@@ -82,8 +86,15 @@ func (m *Modes) with(services []identity.Service, mode policy.Mode) *Modes {
 	return next
 }
 
-// ModeOf is the mode of a peer's service.
-func (m *Modes) ModeOf(p identity.Peer) policy.Mode { return m.ModeOfEnd(flow.EndOf(p)) }
+// ModeOf returns the mode of a peer's service. A bare pod does not get the exception of a controller's service by
+// copying its labels.
+func (m *Modes) ModeOf(p identity.Peer) policy.Mode {
+	mode := m.ModeOfEnd(flow.EndOf(p))
+	if p.Kind == identity.Pod && p.Workload != nil && m.index.IsStray(p.Workload) {
+		return max(mode, m.defaultOf(p.Workload.Namespace))
+	}
+	return mode
+}
 
 // ModeOfEnd returns the mode of an end of an edge. Ends that are not workloads enforce nothing.
 func (m *Modes) ModeOfEnd(e flow.End) policy.Mode {

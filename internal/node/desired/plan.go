@@ -181,7 +181,7 @@ func (p *Plan) diffModes() []store.ModeChange {
 		}
 		p.Change.Modes[s.String()] = after
 		out = append(out, store.ModeChange{Service: s.String(), Before: before, After: after})
-		if was, is := p.ModesBefore.Of(s), p.Modes.Of(s); was != is {
+		if was, is := p.ModesBefore.Of(s), p.Modes.Of(s); was != is && !IsMembership(s) {
 			p.Result.Modes = append(p.Result.Modes, fmt.Sprintf("%s: %s → %s", s, was, is))
 		}
 	}

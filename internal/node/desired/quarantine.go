@@ -26,15 +26,27 @@ func QuarantineSet(namespace, why string) (*policy.Set, error) {
 	}})
 }
 
+// isolation returns the policies that replace those of a workload, or nil. An unidentified workload is isolated only
+// while its labels could put it under an enforced policy.
+func (s *Snapshot) isolation(id string) *policy.Set {
+	if set := s.Quarantines[id]; set != nil {
+		return set
+	}
+	if set := s.unidentified[id]; set != nil && s.Policies.Set.Len() > 0 && s.Modes.enforcesIn(set.Policies()[0].Namespace) {
+		return set
+	}
+	return nil
+}
+
 // SetOf returns the policies that a workload's rules are made of.
 func (s *Snapshot) SetOf(id string) *policy.Set {
-	return cmp.Or(s.Quarantines[id], s.Policies.Set)
+	return cmp.Or(s.isolation(id), s.Policies.Set)
 }
 
 // QuarantinedPeer returns the set of a peer in quarantine, else nil.
 func (s *Snapshot) QuarantinedPeer(p identity.Peer) *policy.Set {
 	if p.Kind == identity.Pod && p.Workload != nil {
-		return s.Quarantines[p.Workload.ID]
+		return s.isolation(p.Workload.ID)
 	}
 	return nil
 }
@@ -66,14 +78,23 @@ func (s *Snapshot) ModeOf(p identity.Peer) policy.Mode {
 
 // Quarantine sets the quarantine of a workload, or ends it if set is nil. The caller reconciles the workload.
 func (st *State) Quarantine(id string, set *policy.Set) {
-	st.swapSnapshot(func(s *Snapshot) {
-		next := quarantines{}
-		maps.Copy(next, s.Quarantines)
-		if next[id] = set; set == nil {
-			delete(next, id)
-		}
-		s.Quarantines = next
-	})
+	st.swapSnapshot(func(s *Snapshot) { s.Quarantines = s.Quarantines.with(id, set) })
+}
+
+// SetUnidentified is like Quarantine, for a workload whose labels are not known yet.
+func (st *State) SetUnidentified(id string, set *policy.Set) {
+	if st.Snapshot().unidentified[id] != set {
+		st.swapSnapshot(func(s *Snapshot) { s.unidentified = s.unidentified.with(id, set) })
+	}
+}
+
+func (q quarantines) with(id string, set *policy.Set) quarantines {
+	next := quarantines{}
+	maps.Copy(next, q)
+	if next[id] = set; set == nil {
+		delete(next, id)
+	}
+	return next
 }
 
 // Enforces reports whether the rules of a workload are in enforce mode.

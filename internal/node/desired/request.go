@@ -225,7 +225,7 @@ func (st *State) planModes(p *Plan, r api.ApplyRequest) error {
 			services = nil
 		}
 	}
-	p.Modes = p.Modes.with(services, mode)
+	p.Modes = p.Modes.with(services, mode).withMembers(p.Modes.onlyApplications(services))
 	if len(p.Modes.Own) > maxModes {
 		return api.Errorf(api.BadRequest, "%d services with a mode of their own, bound %d", len(p.Modes.Own), maxModes)
 	}

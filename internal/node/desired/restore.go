@@ -44,6 +44,7 @@ func (st *State) restoreModes() error {
 			return err
 		}
 		m.Own[s] = mode
+		st.restoredModes = append(st.restoredModes, s)
 	}
 	st.swapSnapshot(func(next *Snapshot) { next.Modes = m })
 	return nil

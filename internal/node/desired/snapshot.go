@@ -7,6 +7,8 @@ type Snapshot struct {
 	Modes       *Modes
 	Quarantines quarantines
 	Generation  uint64 // of the last committed change
+
+	unidentified quarantines // workloads whose labels are not known yet
 }
 
 // Snapshot returns the current state without blocking.

@@ -48,6 +48,8 @@ type State struct {
 	policyFiles  lastgood.Files[[]policy.Policy]
 	undone       *Plan // reverts pending; active but not stored yet
 
+	restoredModes []identity.Service // that had a mode in the store at the start; see MigrateModes
+
 	// publishing serializes writers of current. A quarantine takes only this lock, so it never waits for a change.
 	publishing sync.Mutex
 	current    atomic.Pointer[Snapshot]

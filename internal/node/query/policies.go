@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -78,6 +79,7 @@ func (q *Service) Modes(context.Context) ([]api.ServiceMode, error) {
 			count[app] = n
 		}
 	}
+	lost := m.LostModes(view)
 	out := []api.ServiceMode{{Service: desired.AllServices, Mode: m.Default.String()}}
 	for _, s := range resolve.SortedServices(count) {
 		row := api.ServiceMode{Service: s.String(), Mode: m.Of(s).String(), Workloads: count[s], Isolated: slices.Sorted(maps.Keys(isolated[s]))}
@@ -85,6 +87,9 @@ func (q *Service) Modes(context.Context) ([]api.ServiceMode, error) {
 			row.Warnings = cutOff
 		} else if m.Of(s) != policy.Learn && !about[s] {
 			row.Warnings = append(row.Warnings, "no policy selects it: everything passes")
+		}
+		if text := cmp.Or(lost[s], m.IgnoredApplication(s)); text != "" {
+			row.Warnings = append(row.Warnings, text)
 		}
 		out = append(out, row)
 	}

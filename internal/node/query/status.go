@@ -2,13 +2,16 @@ package query
 
 import (
 	"context"
+	"maps"
 	"os"
+	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/api/server"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/version"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
@@ -46,6 +49,8 @@ func (q *Service) Status(ctx context.Context) (api.Status, error) {
 	s.Warnings = append(s.Warnings, q.delivery.Warnings()...)
 	s.Warnings = append(s.Warnings, q.http.CertificateWarnings()...)
 	s.Warnings = append(s.Warnings, store.AuditFailure(q.store)...)
+	lost := slices.Sorted(maps.Values(m.LostModes(view)))
+	s.Warnings = append(s.Warnings, lost[:min(len(lost), desired.MaxReported)]...)
 	s.Unprotected = q.attach.LastUnprotected()
 	s.CNIConfDir, s.Unchained = q.attach.Chain()
 	return s, nil

@@ -14,9 +14,10 @@ const (
 	Responses Value = "responses" // active automatic responses
 	Volumes   Value = "volumes"   // bytes sent, by service
 
-	NetworkSetup Value = "networkSetup" // changes that pods make to their own network, by service
-	PostedEvents Value = "postedEvents" // hashes of the Kubernetes Events about policies
-	PartialCache Value = "partialCache" // the cached Kubernetes objects are not a complete view
+	NetworkSetup    Value = "networkSetup"    // changes that pods make to their own network, by service
+	PostedEvents    Value = "postedEvents"    // hashes of the Kubernetes Events about policies
+	MembersRecorded Value = "membersRecorded" // true once the modes of applications list their members
+	PartialCache    Value = "partialCache"    // the cached Kubernetes objects are not a complete view
 )
 
 // PutValue stores an encoded value.

@@ -20,6 +20,8 @@ type Workload struct {
 
 	// RuntimeLabels are what the container's runtime said; they count where the inventory says nothing.
 	RuntimeLabels identity.Labels `json:"runtimeLabels,omitempty"`
+	// AwaitsLabels names the runtime that has yet to report them, if any.
+	AwaitsLabels string `json:"awaitsLabels,omitempty"`
 
 	Cookie     uint64       `json:"cookie"`
 	Boot       string       `json:"boot,omitempty"` // of the machine, in which the cookie was given; empty: stored by an earlier program

@@ -1,0 +1,137 @@
+package desired
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// An application is all services with the same name label. Whoever deploys a service chooses its labels, so the mode of
+// an application relaxes only its members: the services that had the label when an operator set that mode.
+//
+// A membership is an entry of Modes.Own under a derived name. It is therefore stored, replicated and rolled back
+// together with the mode, and older versions pass it on. Its value is not used.
+const memberOf = " as a member of "
+
+func membership(s, application identity.Service) identity.Service {
+	return identity.Service{Namespace: s.Namespace, Name: s.Name + memberOf + application.Name}
+}
+
+// IsMembership reports whether a key of Modes.Own records a membership instead of naming a service.
+func IsMembership(key identity.Service) bool { return strings.Contains(key.Name, memberOf) }
+
+// Follows returns the application whose mode a service inherits, or zero. An application without a mode is returned too.
+func (m *Modes) Follows(s identity.Service) identity.Service {
+	application := m.applicationOf(s)
+	if mode, set := m.Own[application]; set && mode < m.defaultOf(s.Namespace) {
+		if _, member := m.Own[membership(s, application)]; !member {
+			return identity.Service{}
+		}
+	}
+	return application
+}
+
+// applicationOf returns the application in the labels of a service that has no mode of its own, or zero.
+func (m *Modes) applicationOf(s identity.Service) identity.Service {
+	if _, own := m.Own[s]; own || len(m.Own) == 0 {
+		return identity.Service{}
+	}
+	if r := m.index.Remembered(s); r != nil {
+		return r.Application()
+	}
+	return identity.Service{}
+}
+
+// withMembers returns a copy in which the current services of the applications are their members.
+func (m *Modes) withMembers(applications []identity.Service) *Modes {
+	relaxed := map[identity.Service]policy.Mode{}
+	for _, application := range applications {
+		if mode, set := m.Own[application]; set && mode != policy.Enforce {
+			relaxed[application] = mode
+		}
+	}
+	if len(relaxed) == 0 {
+		return m
+	}
+	next := m.with([]identity.Service{}, policy.Learn) // a copy
+	for _, r := range m.index.Services() {
+		application := m.applicationOf(r.Service())
+		if mode, ok := relaxed[application]; ok && m.OwnOf(membership(r.Service(), application)) == nil {
+			next.Own[membership(r.Service(), application)] = mode
+		}
+	}
+	return next
+}
+
+// onlyApplications drops the names of services: an exception for one service covers no other.
+func (m *Modes) onlyApplications(names []identity.Service) []identity.Service {
+	return slices.DeleteFunc(slices.Clone(names), func(s identity.Service) bool { return m.index.Remembered(s) != nil })
+}
+
+// MigrateModes records, once, the services that the modes stored by an older version cover. Call it when the workloads
+// are known and before their rules are applied.
+func (st *State) MigrateModes() {
+	st.change.Lock()
+	defer st.change.Unlock()
+	var done bool
+	if err := store.ReadValue(st.store, store.MembersRecorded, &done); err == nil && done {
+		return
+	}
+	p := st.newPlan(CauseMode)
+	p.Modes = p.Modes.withMembers(st.restoredModes)
+	p.Remote = st.Signing.Verifies() // other nodes would reject it without a signature; each migrates its own store
+	var err error
+	if len(p.diffModes()) > 0 {
+		err = st.commit(p)
+		st.swapSnapshot(func(next *Snapshot) { next.Modes = p.Modes }) // even on a full disk
+	}
+	if err == nil {
+		err = store.PutValue(st.store, store.MembersRecorded, []byte("true"))
+	}
+	if err != nil {
+		st.log.Warn("members of applications not stored; retrying at the next start", "err", err)
+	}
+}
+
+// IgnoredApplication explains why a service does not have the mode of the application in its labels, or returns "".
+func (m *Modes) IgnoredApplication(s identity.Service) string {
+	application := m.applicationOf(s)
+	if application == m.Follows(s) {
+		return ""
+	}
+	return fmt.Sprintf("it has the label of %s, but a label never relaxes a mode; to exempt it too: bulkhead mode %s %s", application, s, m.Own[application])
+}
+
+// LostModes returns a warning for each running service that has a weaker mode than another release of the same
+// program, as after a blue/green deployment. Giving the service its own mode clears the warning.
+func (m *Modes) LostModes(view *identity.View) map[identity.Service]string {
+	strictest := map[identity.Program]identity.Service{}
+	for s, mode := range m.Own {
+		r := m.index.Remembered(s)
+		if r == nil || r.Application().Name == "" {
+			continue
+		}
+		if other, seen := strictest[r.Program()]; !seen || cmp.Or(cmp.Compare(mode, m.Own[other]), strings.Compare(other.Name, s.Name)) > 0 {
+			strictest[r.Program()] = s
+		}
+	}
+	out, checked := map[identity.Service]string{}, map[identity.Service]bool{}
+	for _, w := range view.Workloads {
+		s := w.Service
+		if len(strictest) == 0 || checked[s] {
+			continue
+		}
+		checked[s] = true
+		if r := m.index.Remembered(s); r != nil && m.OwnOf(s) == nil {
+			if other, ok := strictest[r.Program()]; ok && m.Own[other] > m.Of(s) {
+				out[s] = fmt.Sprintf("%s is in mode %s, but looks like another release of %s, which is in mode %s; set its mode: bulkhead mode %[1]s %[4]s", s, m.Of(s), other, m.Own[other])
+			}
+		}
+	}
+	return out
+}
