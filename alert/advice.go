@@ -19,7 +19,7 @@ func explain(k flow.Key) string {
 // look at where one line cannot.
 func allowing(c *Case, k flow.Key, dir policy.Direction, side policy.SideDecision) string {
 	if side.Rule != "" {
-		return fmt.Sprintf("if it belongs there, narrow rule %s, which denies it; why: %s", side.Rule, explain(k))
+		return fmt.Sprintf("if this is expected, narrow rule %s, which denies it; details: %s", side.Rule, explain(k))
 	}
 	peer, end, word, svc := c.Client, k.Client, "from", k.Server.Service
 	if dir == policy.Egress {
@@ -34,9 +34,9 @@ func allowing(c *Case, k flow.Key, dir policy.Direction, side policy.SideDecisio
 	}
 	selector := selecting(peer, end, svc.Namespace)
 	if selector == "" || !k.Protocol.HasPorts() {
-		return "if it belongs there, allow it in " + where + "; why it is denied: " + explain(k)
+		return "if this is expected, allow it in " + where + "; details: " + explain(k)
 	}
-	return fmt.Sprintf("if it belongs there, add to %s of %s: - {%s: [%s], ports: [{protocol: %s, port: %d}]}",
+	return fmt.Sprintf("if this is expected, add to %s of %s: - {%s: [%s], ports: [{protocol: %s, port: %d}]}",
 		dir, where, word, selector, k.Protocol, k.Port)
 }
 

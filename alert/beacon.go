@@ -103,6 +103,6 @@ func Beacon(c *Case, calls int, interval time.Duration) Alert {
 	a.Kind, a.Severity, a.Verdict, a.cause = Beaconing, High, c.Record.Verdict, "calls "+k.String()
 	a.Reason = quote.Text(fmt.Sprintf("%s connects to %s about every %s (%d times so far), which resembles command-and-control traffic; %s did not do this during learning",
 		a.Client.name(), a.target(k), interval, calls, k.Client))
-	a.Advice = "identify the program; if it belongs there (telemetry, a licence check), name that host in a rule: bulkhead policy generate --service " + quote.Shell(k.Client.String())
+	a.Advice = "identify the program; if this is expected (telemetry, a licence check), name that host in a rule: bulkhead policy generate --service " + quote.Shell(k.Client.String())
 	return a
 }

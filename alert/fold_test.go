@@ -155,7 +155,7 @@ func TestSeveralEdges(t *testing.T) {
 	}
 	got := b.see(3*time.Second, list...)
 	want := "medium denied shop/web → shop/db deny: shop/web 2.4 wants 3 new edges since 08:00 UTC: shop/db on TCP/80, shop/cart on TCP/80 and shop/ad on TCP/80; all were stopped\n" +
-		"  if they belong there, one change allows all of them: bulkhead alerts allow " + idOf("shop/web") + "; if not: bulkhead alerts block " + idOf("shop/web")
+		"  if these are expected, allow them all: bulkhead alerts allow " + idOf("shop/web") + "; otherwise: bulkhead alerts block " + idOf("shop/web")
 	if len(got) != 1 || line(got[0]) != want {
 		t.Errorf("got\n%s\nwant\n%s", line(got[0]), want)
 	}

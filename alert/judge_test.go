@@ -153,7 +153,7 @@ func TestJudge(t *testing.T) {
 			func(s *scene) { s.modes["shop/db"] = policy.Enforce },
 			func(s *scene) Case { return s.seen(policy.Ingress, evil, db, identity.TCP, 22, policy.Deny) },
 			"medium denied shop/evil → shop/db deny: shop/evil-1 tried shop/db on TCP/22 and was stopped: ingress of shop/db-1 is isolated by shop/db, and no rule allows TCP/22 from shop/evil-1 [policy shop/db]\n" +
-				"  if it belongs there, add to ingress of policy shop/db: - {from: [{podSelector: {matchLabels: {app: evil}}}], ports: [{protocol: TCP, port: 22}]}"},
+				"  if this is expected, add to ingress of policy shop/db: - {from: [{podSelector: {matchLabels: {app: evil}}}], ports: [{protocol: TCP, port: 22}]}"},
 
 		{"the client's own record of it is no second alert: it was let out", onlyWebMayCallDB,
 			func(s *scene) { s.modes["shop/db"] = policy.Enforce },
@@ -163,31 +163,31 @@ func TestJudge(t *testing.T) {
 			func(s *scene) { s.modes["shop/web"] = policy.Enforce },
 			func(s *scene) Case { return s.seen(policy.Egress, web, outside, identity.TCP, 443, policy.Deny) },
 			"medium denied shop/web → world deny: shop/web-1 tried 198.51.100.7 on TCP/443 and was stopped: egress of shop/web-1 is isolated by shop/web, and no rule allows TCP/443 to world (198.51.100.7) [policy shop/web]\n" +
-				"  if it belongs there, add to egress of policy shop/web: - {to: [{ipBlock: {cidr: 198.51.100.7/32}}], ports: [{protocol: TCP, port: 443}]}"},
+				"  if this is expected, add to egress of policy shop/web: - {to: [{ipBlock: {cidr: 198.51.100.7/32}}], ports: [{protocol: TCP, port: 443}]}"},
 
 		{"let through by mode alert", onlyWebMayCallDB,
 			func(s *scene) { s.modes["shop/web"] = policy.AlertMode },
 			func(s *scene) Case { return s.seen(policy.Egress, web, outside, identity.TCP, 443, policy.Alert) },
 			"low denied shop/web → world alert: shop/web-1 tried 198.51.100.7 on TCP/443 and was let through by mode alert: egress of shop/web-1 is isolated by shop/web, and no rule allows TCP/443 to world (198.51.100.7) [policy shop/web]\n" +
-				"  if it belongs there, add to egress of policy shop/web: - {to: [{ipBlock: {cidr: 198.51.100.7/32}}], ports: [{protocol: TCP, port: 443}]}"},
+				"  if this is expected, add to egress of policy shop/web: - {to: [{ipBlock: {cidr: 198.51.100.7/32}}], ports: [{protocol: TCP, port: 443}]}"},
 
 		{"through a virtual address: the backend's port", strings.ReplaceAll(onlyWebMayCallDB, "5432", "5433"),
 			func(s *scene) { s.modes["shop/web"] = policy.Enforce },
 			func(s *scene) Case { return s.seen(policy.Egress, web, vip, identity.TCP, 80, policy.Deny) },
 			"medium denied shop/web → shop/db deny: shop/web-1 tried shop/db on TCP/5432 and was stopped: service shop/db: a workload behind it is not allowed: egress of shop/web-1 is isolated by shop/web, and no rule allows TCP/5432 to shop/db-1; nearest: shop/web egress[0] allows TCP/5433 only [policy shop/web]\n" +
-				"  if it belongs there, add to egress of policy shop/web: - {to: [{podSelector: {matchLabels: {app: db}}}], ports: [{protocol: TCP, port: 5432}]}"},
+				"  if this is expected, add to egress of policy shop/web: - {to: [{podSelector: {matchLabels: {app: db}}}], ports: [{protocol: TCP, port: 5432}]}"},
 
 		{"the metadata server matters more", onlyWebMayCallDB,
 			func(s *scene) { s.modes["shop/web"] = policy.Enforce },
 			func(s *scene) Case { return s.seen(policy.Egress, web, metadataServer, identity.TCP, 80, policy.Deny) },
 			"high denied shop/web → metadata deny: shop/web-1 tried metadata on TCP/80 and was stopped: egress of shop/web-1 is isolated by shop/web, and no rule allows TCP/80 to metadata (169.254.169.254) [policy shop/web]\n" +
-				"  if it belongs there, add to egress of policy shop/web: - {to: [{network: metadata}], ports: [{protocol: TCP, port: 80}]}"},
+				"  if this is expected, add to egress of policy shop/web: - {to: [{network: metadata}], ports: [{protocol: TCP, port: 80}]}"},
 
 		{"denied by rules of a moment ago", onlyWebMayCallDB,
 			func(s *scene) { s.modes["shop/db"] = policy.Enforce },
 			func(s *scene) Case { return s.seen(policy.Ingress, web, db, identity.TCP, 5432, policy.Deny) },
-			"medium denied shop/web → shop/db deny: shop/web-1 tried shop/db on TCP/5432 and was stopped by rules that changed since: the present policies allow it\n" +
-				"  nothing, unless it goes on; then: bulkhead explain shop/web shop/db tcp/5432"},
+			"medium denied shop/web → shop/db deny: shop/web-1 tried shop/db on TCP/5432 and was stopped by rules that have since changed; the current policies allow it\n" +
+				"  no action is needed unless it continues; in that case, run: bulkhead explain shop/web shop/db tcp/5432"},
 
 		{"a locked baseline knows it", "",
 			func(s *scene) {
@@ -200,14 +200,14 @@ func TestJudge(t *testing.T) {
 		{"new to the server's locked baseline", "",
 			func(s *scene) { s.baseline.Lock(identity.Service{Namespace: "shop", Name: "db"}, morning) },
 			func(s *scene) Case { return s.seen(policy.Ingress, evil, db, identity.TCP, 22, policy.Allow) },
-			"medium new-edge shop/evil → shop/db allow: shop/evil-1 called shop/db on TCP/22, which nothing of shop/evil did while shop/db learned; no policy denies it and it was let through [baseline shop/db]\n" +
-				"  if it belongs there, learn it: bulkhead mode shop/db learn; if not, isolate it: bulkhead policy generate --service shop/db"},
+			"medium new-edge shop/evil → shop/db allow: shop/evil-1 called shop/db on TCP/22, which no workload of shop/evil did while shop/db was learning; no policy denies it and it was let through [baseline shop/db]\n" +
+				"  if this is expected, learn it: bulkhead mode shop/db learn; if not, isolate it: bulkhead policy generate --service shop/db"},
 
 		{"the very first connection to a new outside address", "",
 			func(s *scene) { s.baseline.Lock(identity.Service{Namespace: "shop", Name: "web"}, morning) },
 			func(s *scene) Case { return s.seen(policy.Egress, web, outside, identity.TCP, 443, policy.Allow) },
-			"medium new-edge shop/web → world allow: shop/web-1 called 198.51.100.7 on TCP/443, which shop/web never did while it learned; no policy denies it and it was let through [baseline shop/web]\n" +
-				"  if it belongs there, learn it: bulkhead mode shop/web learn; if not, isolate it: bulkhead policy generate --service shop/web"},
+			"medium new-edge shop/web → world allow: shop/web-1 called 198.51.100.7 on TCP/443, which shop/web never did during learning; no policy denies it and it was let through [baseline shop/web]\n" +
+				"  if this is expected, learn it: bulkhead mode shop/web learn; if not, isolate it: bulkhead policy generate --service shop/web"},
 
 		{"a frame with another's sender", "", nil, func(s *scene) Case {
 			c := s.makeCase(flow.Record{Time: morning, Event: flow.Spoof, Sensor: flow.AtGuard, Direction: policy.Egress,
@@ -222,13 +222,13 @@ func TestJudge(t *testing.T) {
 			c := s.makeCase(flow.Record{Time: morning, Event: flow.Raw, Sensor: flow.AtGuard, Direction: policy.Egress,
 				Client: netip.MustParseAddr(evil), Server: netip.MustParseAddr(db), Protocol: identity.TCP, Port: 22, EtherType: 0x0800})
 			return c
-		}, "high raw-socket shop/evil → shop/db deny: shop/evil-1 sent an IPv4 frame to shop/db on TCP/22 past the rules of its own namespace, by a raw socket (AF_PACKET, AF_XDP) or the like; the guard dropped it\n" +
-			"  find out what runs in shop/evil-1; CAP_NET_RAW, which it takes, can be dropped"},
+		}, "high raw-socket shop/evil → shop/db deny: shop/evil-1 sent an IPv4 frame to shop/db on TCP/22 past the rules of its own namespace, probably through a raw socket (AF_PACKET, AF_XDP); the guard dropped it\n" +
+			"  find out what runs in shop/evil-1; consider dropping CAP_NET_RAW"},
 
 		{"a VLAN tag", "", nil, func(s *scene) Case {
 			return Case{Record: flow.Record{Time: morning, Event: flow.Raw, EtherType: 0x8100}, Workload: s.view.Find("shop", "evil-1")}
-		}, "high raw-socket shop/evil →  deny: shop/evil-1 sent a VLAN-tagged frame past the rules of its own namespace, by a raw socket (AF_PACKET, AF_XDP) or the like; the guard dropped it\n" +
-			"  find out what runs in shop/evil-1; CAP_NET_RAW, which it takes, can be dropped"},
+		}, "high raw-socket shop/evil →  deny: shop/evil-1 sent a VLAN-tagged frame past the rules of its own namespace, probably through a raw socket (AF_PACKET, AF_XDP); the guard dropped it\n" +
+			"  find out what runs in shop/evil-1; consider dropping CAP_NET_RAW"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

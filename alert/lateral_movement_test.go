@@ -66,7 +66,7 @@ func TestLateralMovement(t *testing.T) {
 			note := func(list []Alert) {
 				for _, a := range list {
 					text, _, _ := strings.Cut(strings.ReplaceAll(a.Reason, "shop/evil-1 tried", "\n"), "\n")
-					text, _, _ = strings.Cut(text, ", which nothing")
+					text, _, _ = strings.Cut(text, ", which no workload")
 					text, _, _ = strings.Cut(text, ", which shop")
 					got = append(got, string(a.Kind)+" "+a.Client.Service+": "+text)
 					ids[a.ID] = true

@@ -106,14 +106,14 @@ func denied(c *Case) Alert {
 	dir, side := denyingSide(c)
 	if c.Expired != "" && !flow.IsMetadata(k.Server) {
 		a.Severity, a.Server.Name = Low, c.Expired
-		a.Reason = fmt.Sprintf("%s tried %s and %s: policy allows that name, but this address of it was not open: it was looked up too long ago, or while no daemon ran",
+		a.Reason = fmt.Sprintf("%s tried %s and %s: policy allows that name, but not this address, because the DNS response expired or arrived while the daemon was down",
 			a.Client.name(), a.target(k), end)
-		a.Advice = "let the program look the name up again before it connects: it keeps answers for longer than they hold"
+		a.Advice = "make the program resolve the name again before connecting; it caches DNS responses beyond their TTL"
 		return a
 	}
 	if dir == 0 {
-		a.Reason = fmt.Sprintf("%s tried %s and %s by rules that changed since: the present policies allow it", a.Client.name(), a.target(k), end)
-		a.Advice = "nothing, unless it goes on; then: " + explain(k)
+		a.Reason = fmt.Sprintf("%s tried %s and %s by rules that have since changed; the current policies allow it", a.Client.name(), a.target(k), end)
+		a.Advice = "no action is needed unless it continues; in that case, run: " + explain(k)
 		return a
 	}
 	if a.Breaks = policies(side.Policies); side.Rule != "" {
@@ -121,7 +121,7 @@ func denied(c *Case) Alert {
 	}
 	a.Reason = fmt.Sprintf("%s tried %s and %s: %s", a.Client.name(), a.target(k), end, side.Reason)
 	if side.Note != "" && !strings.Contains(side.Reason, side.Note) {
-		a.Reason += "; the policy says why: " + side.Note
+		a.Reason += "; policy note: " + side.Note
 	}
 	if side.Severity != "" {
 		a.Severity = Severity(side.Severity)
@@ -164,14 +164,14 @@ func newEdge(c *Case) Alert {
 		a.Severity = High
 	}
 	a.Breaks = "baseline " + c.Baseline.String()
-	a.Reason = fmt.Sprintf("%s called %s, which %s never did while it learned; no policy denies it and it was let through",
+	a.Reason = fmt.Sprintf("%s called %s, which %s never did during learning; no policy denies it and it was let through",
 		a.Client.name(), a.target(k), k.Client)
 	if k.Client.Kind != identity.Pod || c.Baseline != k.Client.Service {
-		a.Reason = fmt.Sprintf("%s called %s, which nothing of %s did while %s learned; no policy denies it and it was let through",
+		a.Reason = fmt.Sprintf("%s called %s, which no workload of %s did while %s was learning; no policy denies it and it was let through",
 			a.Client.name(), a.target(k), k.Client, c.Baseline)
 	}
 	svc := quote.Shell(c.Baseline.String())
-	a.Advice = fmt.Sprintf("if it belongs there, learn it: bulkhead mode %s learn; if not, isolate it: bulkhead policy generate --service %s", svc, svc)
+	a.Advice = fmt.Sprintf("if this is expected, learn it: bulkhead mode %s learn; if not, isolate it: bulkhead policy generate --service %s", svc, svc)
 	return a
 }
 
@@ -186,14 +186,14 @@ func lateAnswer(c *Case, a Alert) Alert {
 	}
 	if c.Elsewhere {
 		a.cause = "answers from where nobody asked"
-		a.Reason = fmt.Sprintf("%s answered %s from %s, where it was not asked; it %s", a.Client.name(), a.Server.name(), port, end)
+		a.Reason = fmt.Sprintf("%s replied to %s from %s, which had received no request; the reply %s", a.Client.name(), a.Server.name(), port, end)
 		a.Advice = "if the client needs it (TFTP, SSDP, some games and voice), allow UDP ports 32768 to 60999 from that server: in the client's ingress, and in the server's egress"
 		return a
 	}
 	a.cause = "answers from " + port
-	a.Reason = fmt.Sprintf("%s sent %s an answer from %s to a port that had asked nothing in the last three minutes; it %s",
+	a.Reason = fmt.Sprintf("%s sent %s a reply from %s to a port that had sent no request in the last three minutes; it %s",
 		a.Client.name(), a.Server.name(), port, end)
-	a.Advice = "nothing, unless the client misses it: then it has to ask again before it waits for more"
+	a.Advice = "no action is needed unless the client expects this reply; in that case, it must repeat its request periodically"
 	return a
 }
 
@@ -207,7 +207,7 @@ func sender(c *Case) Party {
 
 func workloadParty(w *identity.Workload) Party {
 	if w == nil {
-		return Party{Service: "a workload that ended"}
+		return Party{Service: "a terminated workload"}
 	}
 	p := Party{Service: w.Service.String(), Workload: w.Namespace + "/" + w.Name}
 	if len(w.Addrs) > 0 {
@@ -219,11 +219,11 @@ func workloadParty(w *identity.Workload) Party {
 // What ICMPv6 says of neighbours and routers (RFC 4861, RFC 2710, RFC 3810), and why a workload may not.
 var neighbourMessages = map[uint16]string{
 	130: "a multicast listener query, which only routers send",
-	133: "a router solicitation to something else than all routers",
-	134: "a router advertisement, with which it would become its neighbours' router",
-	135: "a neighbour solicitation that gives another MAC than its own",
+	133: "a router solicitation that is not addressed to all routers",
+	134: "a router advertisement, which would make it its neighbours' router",
+	135: "a neighbour solicitation with a MAC that is not its own",
 	136: "a neighbour advertisement for an address or a MAC that is not its own",
-	137: "a redirect, with which it would lead its neighbours' packets elsewhere",
+	137: "a redirect, which would divert its neighbours' packets",
 	143: "a multicast listener report to a single host",
 }
 
@@ -250,9 +250,9 @@ func spoof(c *Case) Alert {
 	case !r.Client.IsValid():
 		a.Reason = fmt.Sprintf("%s sent %s with sender %s, which is not its own", a.Client.name(), frame(r), mac)
 	case own && c.OwnMAC && r.EtherType == 0x86dd:
-		a.Reason = fmt.Sprintf("%s sent an IPv6 frame with a routing header, which would lead it elsewhere than it says", a.Client.name())
+		a.Reason = fmt.Sprintf("%s sent an IPv6 frame with a routing header, which hides its real destination", a.Client.name())
 	case own && c.OwnMAC:
-		a.Reason = fmt.Sprintf("%s sent %s that gives another MAC for its address", a.Client.name(), frame(r))
+		a.Reason = fmt.Sprintf("%s sent %s that announces a different MAC for its address", a.Client.name(), frame(r))
 	case own:
 		a.Reason = fmt.Sprintf("%s sent %s with sender %s, which is not its own", a.Client.name(), frame(r), mac)
 	case c.OwnMAC:
@@ -281,9 +281,9 @@ func rawSocket(c *Case) Alert {
 		}
 	}
 	a.cause = "past the rules" // they are one, wherever they were sent
-	a.Reason = fmt.Sprintf("%s sent %s%s past the rules of its own namespace, by a raw socket (AF_PACKET, AF_XDP) or the like; the guard dropped it",
+	a.Reason = fmt.Sprintf("%s sent %s%s past the rules of its own namespace, probably through a raw socket (AF_PACKET, AF_XDP); the guard dropped it",
 		a.Client.name(), frame(r), to)
-	a.Advice = "find out what runs in " + a.Client.name() + "; CAP_NET_RAW, which it takes, can be dropped"
+	a.Advice = "find out what runs in " + a.Client.name() + "; consider dropping CAP_NET_RAW"
 	return a
 }
 

@@ -25,8 +25,8 @@ func (a Alert) copied() Alert {
 func (a Alert) told() Alert {
 	a = a.copied()
 	allows := a.connection() && a.Kind != NewDestination // bulkhead alerts allow knows what to do
-	if rule, ok := strings.CutPrefix(a.Advice, "if it belongs there, "); ok && allows && (strings.HasPrefix(rule, "add") || strings.HasPrefix(rule, "allow")) {
-		a.Advice = fmt.Sprintf("if it belongs there: bulkhead alerts allow %s, or %s", a.ID, rule)
+	if rule, ok := strings.CutPrefix(a.Advice, "if this is expected, "); ok && allows && (strings.HasPrefix(rule, "add") || strings.HasPrefix(rule, "allow")) {
+		a.Advice = fmt.Sprintf("if this is expected: bulkhead alerts allow %s, or %s", a.ID, rule)
 	}
 	current := a.Details.current()
 	if a.connection() && len(current) > 1 {
@@ -35,9 +35,9 @@ func (a Alert) told() Alert {
 		a.Reason = cmp.Or(current[0].Reason, a.Reason)
 	}
 	if allows && len(current) > 1 {
-		a.Advice = fmt.Sprintf("if they belong there, one change allows all of them: bulkhead alerts allow %s; if not: bulkhead alerts block %s", a.ID, a.ID)
+		a.Advice = fmt.Sprintf("if these are expected, allow them all: bulkhead alerts allow %s; otherwise: bulkhead alerts block %s", a.ID, a.ID)
 	} else if allows && len(a.Details.Edges) > 1 {
-		a.Advice = fmt.Sprintf("if it belongs there: bulkhead alerts allow %s; if not: bulkhead alerts block %s", a.ID, a.ID)
+		a.Advice = fmt.Sprintf("if this is expected: bulkhead alerts allow %s; if not: bulkhead alerts block %s", a.ID, a.ID)
 	}
 	began := "passed until"
 	if a.Verdict != policy.Deny { // it still passes
@@ -84,7 +84,7 @@ func several(a *Alert) string {
 	since := a.First.Local().Format("15:04 MST")
 	who := strings.TrimSpace(a.Client.Service + " " + d.Version)
 	if a.Kind == NewDestination {
-		return fmt.Sprintf("%s, which hardly ever calls a new outside host, calls %d since %s: %s; a wide rule lets them through", who, len(edges), since, list)
+		return fmt.Sprintf("%s, which rarely calls a new external host, has called %d since %s: %s; a broad rule allows them", who, len(edges), since, list)
 	}
 	became := "all were stopped"
 	switch {

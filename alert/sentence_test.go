@@ -22,8 +22,8 @@ func TestFrameSentences(t *testing.T) {
 	}{
 		{"another's MAC", flow.Record{Client: own, EtherType: 0x0800}, false, "sent an IPv4 frame with sender MAC 02:00:00:00:00:09, which is not its own"},
 		{"another's address", flow.Record{Client: other, EtherType: 0x0800}, true, "sent an IPv4 frame with sender address 10.1.0.99, which is not its own"},
-		{"a router advertisement", flow.Record{Client: linkLocal, EtherType: 0x86dd, Protocol: identity.ICMPv6, Port: 134}, true, "sent a router advertisement, with which it would become its neighbours' router"},
-		{"a redirect", flow.Record{Client: linkLocal, EtherType: 0x86dd, Protocol: identity.ICMPv6, Port: 137}, true, "sent a redirect, with which it would lead its neighbours' packets elsewhere"},
+		{"a router advertisement", flow.Record{Client: linkLocal, EtherType: 0x86dd, Protocol: identity.ICMPv6, Port: 134}, true, "sent a router advertisement, which would make it its neighbours' router"},
+		{"a redirect", flow.Record{Client: linkLocal, EtherType: 0x86dd, Protocol: identity.ICMPv6, Port: 137}, true, "sent a redirect, which would divert its neighbours' packets"},
 		{"for another's address", flow.Record{Client: linkLocal, EtherType: 0x86dd, Protocol: identity.ICMPv6, Port: 136}, true, "sent a neighbour advertisement for an address or a MAC that is not its own"},
 		{"a routing header", flow.Record{Client: linkLocal, EtherType: 0x86dd, Protocol: identity.TCP, Port: 80}, true, "sent an IPv6 frame with a routing header"},
 		{"a VLAN tag", flow.Record{EtherType: 0x8100}, true, "sent a VLAN-tagged frame; only IP and ARP may leave a workload"},
@@ -70,12 +70,12 @@ func TestOthersWords(t *testing.T) {
 
 // TestAdviceBeginsWithTheCommand: who is new reads the command that allows it before the rule that does the same.
 func TestAdviceBeginsWithTheCommand(t *testing.T) {
-	a := Alert{Kind: DeniedBy, ID: "jwvnch", Advice: "if it belongs there, add to ingress of policy shop/db: …", Details: &Details{}}
-	if got, want := a.told().Advice, "if it belongs there: bulkhead alerts allow jwvnch, or add to ingress of policy shop/db: …"; got != want {
+	a := Alert{Kind: DeniedBy, ID: "jwvnch", Advice: "if this is expected, add to ingress of policy shop/db: …", Details: &Details{}}
+	if got, want := a.told().Advice, "if this is expected: bulkhead alerts allow jwvnch, or add to ingress of policy shop/db: …"; got != want {
 		t.Errorf("advice %q, want %q", got, want)
 	}
 	for _, kind := range []Kind{Shadow, NewDestination} { // of which that command knows nothing
-		a := Alert{Kind: kind, ID: "jwvnch", Advice: "if it belongs there, allow it in the shadow", Details: &Details{Edges: make([]Edge, 2)}}
+		a := Alert{Kind: kind, ID: "jwvnch", Advice: "if this is expected, allow it in the shadow", Details: &Details{Edges: make([]Edge, 2)}}
 		if got := a.told().Advice; got != a.Advice {
 			t.Errorf("%s: advice %q, want %q", kind, got, a.Advice)
 		}
@@ -96,7 +96,7 @@ func TestAdviceNamesTheChange(t *testing.T) {
 		{"let through", policy.Alert, []string{onN1}, "reported since " + onN1 + "; "},
 		{"seen by two nodes", policy.Deny, []string{onN1, onN2}, "passed until " + onN1 + "; "},
 		{"one of two", policy.Alert, []string{onN1, ""}, "1 of them reported since " + onN1 + "; "},
-		{"it never passed", policy.Deny, []string{"", ""}, "if they belong there"},
+		{"it never passed", policy.Deny, []string{"", ""}, "if these are expected"},
 	} {
 		a := Alert{Kind: DeniedBy, Verdict: tt.verdict, Advice: "narrow it", Details: &Details{}}
 		for _, until := range tt.until {

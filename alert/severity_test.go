@@ -36,10 +36,10 @@ func TestSeverityAndNote(t *testing.T) {
 		if a.Severity != c.want || a.Verdict != c.verdict {
 			t.Errorf("%+v: severity %s, verdict %s", c, a.Severity, a.Verdict)
 		}
-		if a.Breaks != "rule shop/no-ssh egress[0]" || !strings.HasPrefix(a.Advice, "if it belongs there, narrow rule shop/no-ssh egress[0], which denies it") {
+		if a.Breaks != "rule shop/no-ssh egress[0]" || !strings.HasPrefix(a.Advice, "if this is expected, narrow rule shop/no-ssh egress[0], which denies it") {
 			t.Errorf("breaks %q, advice %q", a.Breaks, a.Advice)
 		}
-		if !strings.HasSuffix(a.Reason, "; the policy says why: nobody logs in from here") {
+		if !strings.HasSuffix(a.Reason, "; policy note: nobody logs in from here") {
 			t.Errorf("reason %q", a.Reason)
 		}
 	}

@@ -234,7 +234,7 @@ func (p *keyParser) attachments(c *Config) {
 	}
 	for i, a := range c.Valid {
 		if a.ContainerID == "" || a.IfName == "" {
-			p.errorf("cni.dev/valid-attachments[%d]: containerID and ifname must both be there", i)
+			p.errorf("cni.dev/valid-attachments[%d]: containerID and ifname are both required", i)
 			return
 		}
 	}
@@ -251,7 +251,7 @@ func (p *keyParser) unknown() {
 	}
 	slices.Sort(names)
 	for _, k := range names {
-		p.errorf("%q: unknown key; known are %s", k, strings.Join(ownKeys, ", "))
+		p.errorf("%q: unknown key; valid keys are %s", k, strings.Join(ownKeys, ", "))
 	}
 }
 
@@ -264,7 +264,7 @@ func misfit(key string, err error) error {
 	if e.Field != "" {
 		key += "." + e.Field
 	}
-	return fmt.Errorf("%s: a JSON %s does not fit there", key, e.Value)
+	return fmt.Errorf("%s: a JSON %s is not valid here", key, e.Value)
 }
 
 // short cuts what is quoted in an error.
@@ -296,4 +296,4 @@ func ParseArgs(s string) (map[string]string, error) {
 	return args, nil
 }
 
-var errNoPrevResult = errors.New("no prevResult; bulkhead-cni makes no interface, so it stands after the plugin that does")
+var errNoPrevResult = errors.New("no prevResult; bulkhead-cni creates no interface, so it must follow the plugin that does")

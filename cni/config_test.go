@@ -73,13 +73,13 @@ func TestBadConfig(t *testing.T) {
 		`"timeout":"0s"`:           `timeout "0s": out of range, more than 0 and at most 5m0s`,
 		`"timeout":"1h"`:           `timeout "1h": out of range, more than 0 and at most 5m0s`,
 		`"pendingDir":"pending"`:   `pendingDir "pending": want an absolute path`,
-		`"failurepolicy":"open"`:   `"failurepolicy": unknown key; known are socket, failurePolicy, timeout, pendingDir`,
-		`"runtimeConfig":[]`:       `runtimeConfig: a JSON array does not fit there`,
-		`"runtimeConfig":{"dns":{"servers":"10.0.0.1"}}`:            `runtimeConfig.dns.Servers: a JSON string does not fit there`,
+		`"failurepolicy":"open"`:   `"failurepolicy": unknown key; valid keys are socket, failurePolicy, timeout, pendingDir`,
+		`"runtimeConfig":[]`:       `runtimeConfig: a JSON array is not valid here`,
+		`"runtimeConfig":{"dns":{"servers":"10.0.0.1"}}`:            `runtimeConfig.dns.Servers: a JSON string is not valid here`,
 		`"args":{"cni":{"labels":[{"value":"x"}]}}`:                 `args.cni.labels: a label without a key`,
-		`"cni.dev/valid-attachments":{}`:                            `cni.dev/valid-attachments: a JSON object does not fit there`,
-		`"cni.dev/valid-attachments":[{"ifname":"eth0"}]`:           `cni.dev/valid-attachments[0]: containerID and ifname must both be there`,
-		`"timeout":"x","zzz":1,"aaa":2,"failurePolicy":"half-open"`: `failurePolicy "half-open": want closed or open; timeout "x": want a duration such as "10s"; "aaa": unknown key; known are socket, failurePolicy, timeout, pendingDir; "zzz": unknown key; known are socket, failurePolicy, timeout, pendingDir`,
+		`"cni.dev/valid-attachments":{}`:                            `cni.dev/valid-attachments: a JSON object is not valid here`,
+		`"cni.dev/valid-attachments":[{"ifname":"eth0"}]`:           `cni.dev/valid-attachments[0]: containerID and ifname are both required`,
+		`"timeout":"x","zzz":1,"aaa":2,"failurePolicy":"half-open"`: `failurePolicy "half-open": want closed or open; timeout "x": want a duration such as "10s"; "aaa": unknown key; valid keys are socket, failurePolicy, timeout, pendingDir; "zzz": unknown key; valid keys are socket, failurePolicy, timeout, pendingDir`,
 	} {
 		c, err := ParseConfig([]byte("{" + defaults + "," + in + "}"))
 		if want = `network "pods": ` + want; err == nil || err.Code != types.ErrInvalidNetworkConfig || err.Msg != want {

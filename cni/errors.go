@@ -49,9 +49,9 @@ func awaySentence(err error, timeout time.Duration) string {
 	case errors.As(err, &e):
 		return "bulkheadd is not ready"
 	case errors.As(err, &dial):
-		return "bulkheadd is away"
+		return "bulkheadd is unreachable"
 	}
-	return "bulkheadd broke off"
+	return "bulkheadd closed the connection"
 }
 
 // addError is what an ADD fails with. In Kubernetes it stands in the pod's events, and the daemon is a pod, too.
@@ -93,7 +93,7 @@ func daemonError(command string, err error, c *Config) *types.Error {
 // consequence is the second half of the sentence when the daemon is away.
 var consequence = map[string]string{
 	"ADD":    "the container would start without its rules; try again later",
-	"CHECK":  "what is active cannot be told; try again later",
+	"CHECK":  "the active rules cannot be checked; try again later",
 	"GC":     "nothing was cleaned; try again later",
 	"STATUS": "no container can be added",
 }

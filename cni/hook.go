@@ -112,7 +112,7 @@ func hookStart(c *Config, req api.CNIRequest) error {
 }
 
 const (
-	unseen       = "Bulkhead does not see the network of rootless containers"
+	unseen       = "Bulkhead cannot access the network of rootless containers"
 	unseenAdvice = "run the container as root, or let this user's containers start without rules: hooks_dir = [] below [engine] in ~/.config/containers/containers.conf"
 )
 

@@ -98,7 +98,7 @@ func TestHookFails(t *testing.T) {
 		argv        []string
 		want        string // of stderr; with "0 " before it the container starts
 	}{
-		{"nobody there", state, []string{bin, "hook", "--socket", away}, "bulkheadd is away: the container would start without its rules; try again later"},
+		{"nobody there", state, []string{bin, "hook", "--socket", away}, "bulkheadd is unreachable: the container would start without its rules; try again later"},
 		{"refused", state, []string{bin, "hook", "--socket", d.socket}, "4096 workloads, bound 4096"},
 		{"policy open", state, []string{bin, "hook", "--socket", away, "--failure-policy", "open"}, "0 runs without rules until bulkheadd adopts it"},
 		{"rootless", state, append(user[:2:2], bin, "hook", "--socket", d.socket), "rootless containers; run the container as root"},

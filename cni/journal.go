@@ -186,7 +186,7 @@ func (j Journal) read(path string) (p Pending, err error) {
 	}
 	want, err := j.path(p.Request.ContainerID, p.Request.IfName)
 	if err == nil && want != path {
-		err = fmt.Errorf("holds the attachment of %s", filepath.Base(want))
+		err = fmt.Errorf("contains the attachment of %s", filepath.Base(want))
 	}
 	if err != nil {
 		return p, fmt.Errorf("%s: %w", path, err)

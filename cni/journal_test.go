@@ -112,7 +112,7 @@ func TestJournalIsDamaged(t *testing.T) {
 	}
 	want := strings.ReplaceAll(`D/half@eth0.json: unexpected end of JSON input
 D/s@eth0.json: not a file of at most 1048576 bytes
-D/x@eth0.json: holds the attachment of y@eth0.json
+D/x@eth0.json: contains the attachment of y@eth0.json
 D/z@eth0.json: invalid characters in containerID; ../z`, "D/", j.Dir+"/")
 	if err == nil || err.Error() != want {
 		t.Errorf("got\n%v\nwant\n%s", err, want)

@@ -122,7 +122,7 @@ func namespaceNumber(path string) (int32, error) {
 	case kind == unix.NLMSG_ERROR && len(body) >= 4:
 		return -1, unix.Errno(-int32(order.Uint32(body)))
 	case kind != unix.RTM_NEWNSID || len(body) < generic+unix.SizeofRtAttr+4 || order.Uint16(body[generic+2:]) != unix.NETNSA_NSID:
-		return -1, errors.New("the kernel's answer has no number")
+		return -1, errors.New("the kernel's response has no status code")
 	}
 	return int32(order.Uint32(body[generic+unix.SizeofRtAttr:])), nil
 }

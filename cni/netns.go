@@ -58,14 +58,14 @@ func checkNetNS(path string) *types.Error {
 		return fail(types.ErrInvalidNetNS, nil, "CNI_NETNS %q: want an absolute path", path)
 	}
 	if clean := filepath.Clean(path); strings.HasPrefix(clean, "/proc/self/") || strings.HasPrefix(clean, "/proc/thread-self/") {
-		return fail(types.ErrInvalidNetNS, nil, "CNI_NETNS %s: means something else in every process; give the path of a mounted namespace or /proc/PID/ns/net", path)
+		return fail(types.ErrInvalidNetNS, nil, "CNI_NETNS %s: depends on the calling process; use the path of a mounted namespace or /proc/PID/ns/net", path)
 	}
 	id, err := namespaceAt(path)
 	if err != nil {
 		return fail(types.ErrInvalidNetNS, err, "CNI_NETNS %s: no network namespace is there", path)
 	}
 	if isHost(id) {
-		return fail(types.ErrInvalidNetNS, nil, "CNI_NETNS %s: this is the host's own namespace, which is no workload", path)
+		return fail(types.ErrInvalidNetNS, nil, "CNI_NETNS %s: this is the host's own namespace, which is not a workload", path)
 	}
 	return nil
 }

@@ -158,7 +158,7 @@ func GC(args *skel.CmdArgs) error {
 	}
 	if !c.ValidSet {
 		return fail(types.ErrInvalidNetworkConfig, nil,
-			"network %q: no cni.dev/valid-attachments; nothing was cleaned, for only a list that is there and empty says that nothing is valid", c.Network)
+			"network %q: no cni.dev/valid-attachments; nothing was cleaned, because only an explicit empty list means that no attachment is valid", c.Network)
 	}
 	req := request("GC", args, c)
 	req.Valid = make([]api.CNIAttachment, len(c.Valid))
@@ -185,7 +185,7 @@ func Status(args *skel.CmdArgs) error {
 	err := askStatus(c, request("STATUS", args, c))
 	if c.Open && away(err) {
 		if full := (Journal{Dir: c.PendingDir}).Room(); full != nil {
-			return fail(codeUnavailable, fmt.Errorf("%w; %w", err, full), "%s, and its journal takes no more", awaySentence(err, c.Timeout))
+			return fail(codeUnavailable, fmt.Errorf("%w; %w", err, full), "%s, and its journal is full or not writable", awaySentence(err, c.Timeout))
 		}
 		return nil
 	}

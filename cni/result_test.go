@@ -88,7 +88,7 @@ func TestResultIn(t *testing.T) {
 
 func TestBadResults(t *testing.T) {
 	for in, want := range map[string]string{
-		`[]`:                      `prevResult: a JSON array does not fit there`,
+		`[]`:                      `prevResult: a JSON array is not valid here`,
 		`{"cniVersion":1}`:        `prevResult: cniVersion 1: want a string`,
 		`{"cniVersion":"7.0.0"}`:  `prevResult: unsupported CNI result version "7.0.0"`,
 		`{"interfaces":[null]}`:   `prevResult: null among interfaces or ips`,

@@ -27,7 +27,7 @@ func TestAllowAndBlock(t *testing.T) {
 	}
 	told := d.wantAlert(alert.DeniedBy, "about web", func(a alert.Alert) bool { return a.Client.Service == "shop/web" })
 	id := told.ID
-	if !strings.HasPrefix(told.Advice, "passed until generation 1 of "+told.Node+", ") || !strings.Contains(told.Advice, " (to undo it and what came after: bulkhead policy rollback 0); if it belongs there") {
+	if !strings.HasPrefix(told.Advice, "passed until generation 1 of "+told.Node+", ") || !strings.Contains(told.Advice, " (to undo it and what came after: bulkhead policy rollback 0); if this is expected") {
 		t.Errorf("advice: %s", told.Advice)
 	}
 

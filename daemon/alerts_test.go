@@ -67,11 +67,11 @@ func TestAlertsSayWhatWasDone(t *testing.T) {
 	n.must(slow.send(8080, netip.AddrPortFrom(other.v4, 45678))) // who asked so long ago that nobody knows
 	d.wantAlert(alert.DeniedBy, "about the answer", func(a alert.Alert) bool {
 		return a.Client.Service == "shop/slow" && a.Severity == alert.Low && a.Port == 0 &&
-			strings.HasPrefix(a.Reason, "shop/slow-1 sent shop/friend-2 an answer from UDP/8080 to a port that had asked nothing")
+			strings.HasPrefix(a.Reason, "shop/slow-1 sent shop/friend-2 a reply from UDP/8080 to a port that had sent no request")
 	})
 	n.must(web.advertiseRouter())
 	d.wantAlert(alert.Spoof, "about the router", func(a alert.Alert) bool {
-		return a.Reason == "shop/web-1 sent a router advertisement, with which it would become its neighbours' router; the guard dropped it"
+		return a.Reason == "shop/web-1 sent a router advertisement, which would make it its neighbours' router; the guard dropped it"
 	})
 	if all := d.alertsOf(""); len(all) != 3 {
 		t.Errorf("%d alerts, want 3: %+v", len(all), all)

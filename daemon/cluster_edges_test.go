@@ -53,9 +53,9 @@ func TestClusterEdges(t *testing.T) {
 	}
 	a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "web")}, Shadow: true})
 	a.refuses(api.ApplyRequest{Do: api.DoPromote, After: 5, Names: []api.PolicyName{{Namespace: "shop", Name: "cart"}}}, api.Conflict,
-		"selects no workload of node "+a.n.name, "give the command on node "+l.nodes[1].name)
+		"selects no workload of node "+a.n.name, "run the command on node "+l.nodes[1].name)
 	all, err := a.client.Policies(ctx)
-	if err != nil || len(all) != 1 || all[0].Shadow == nil || !strings.HasSuffix(strings.Join(all[0].Shadow.Missing, "\n"), "give the command on node "+l.nodes[1].name) {
+	if err != nil || len(all) != 1 || all[0].Shadow == nil || !strings.HasSuffix(strings.Join(all[0].Shadow.Missing, "\n"), "run the command on node "+l.nodes[1].name) {
 		t.Errorf("the shadow on a: %+v, %v", all, err)
 	}
 	a.stop()

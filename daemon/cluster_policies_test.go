@@ -146,7 +146,7 @@ func TestClusterRefused(t *testing.T) {
 	}
 	l.agree("the rest is active", "cart=file more=web", b)
 	s, err := b.client.Status(ctx)
-	if err != nil || !strings.Contains(strings.Join(s.PolicyErrors, "\n"), "which holds on") {
+	if err != nil || !strings.Contains(strings.Join(s.PolicyErrors, "\n"), "which takes precedence") {
 		t.Errorf("status says %q %v", s.PolicyErrors, err)
 	}
 	b.wantAlert("cluster", "what b cannot take", func(x alert.Alert) bool { return strings.Contains(x.Reason, l.nodes[0].name) })

@@ -83,7 +83,7 @@ func TestConfirm(t *testing.T) {
 	if s := d.state(late); s != "rolled back" {
 		t.Errorf("generation %d is %q", late, s)
 	}
-	if _, err := d.client.Confirm(ctx, api.ConfirmRequest{}); !api.HasCode(err, api.Conflict) || err.Error() != fmt.Sprintf("generation %d was rolled back: it was not confirmed in time, or not wanted", late) {
+	if _, err := d.client.Confirm(ctx, api.ConfirmRequest{}); !api.HasCode(err, api.Conflict) || err.Error() != fmt.Sprintf("generation %d was rolled back: it was not confirmed in time, or was declined", late) {
 		t.Errorf("too late: %v", err)
 	}
 
@@ -120,7 +120,7 @@ func TestConfirm(t *testing.T) {
 	if m, err := d.client.Modes(ctx); err != nil || m[2].Service != "shop/web" || m[2].Mode != "alert" {
 		t.Errorf("modes %+v, %v", m, err)
 	}
-	d.refuses(cutting("1ms"), api.BadRequest, `confirmWithin "1ms": want a span of 1s to 24h0m0s`)
+	d.refuses(cutting("1ms"), api.BadRequest, `confirmWithin "1ms": want a duration of 1s to 24h0m0s`)
 	d.refuses(cutting("soon"), api.BadRequest, `confirmWithin "soon"`)
 }
 

@@ -97,7 +97,7 @@ func TestSilentEngine(t *testing.T) {
 	n.soon("status says no more that Docker is not followed", func() bool {
 		st, err := d.client.Status(ctx)
 		n.must(err)
-		return !strings.Contains(fmt.Sprint(st.Warnings), "containers of Docker get no rules")
+		return !strings.Contains(fmt.Sprint(st.Warnings), "new Docker containers get no rules")
 	})
 	time.Sleep(time.Second) // in which its answer is used
 	if tables := n.in(n.name, "nft", "list", "tables"); !has(web.v4.String()) || !strings.Contains(tables, "bulkhead-"+web.host) {

@@ -53,7 +53,7 @@ func TestGraphAt(t *testing.T) {
 		d.mode("shop/cart", "enforce")
 		d.mode("shop/cart", "alert")
 	}
-	if g := at(enforced); len(g.Notes) != 1 || !strings.Contains(g.Notes[0], "are not kept: judged by the oldest that are") {
+	if g := at(enforced); len(g.Notes) != 1 || !strings.Contains(g.Notes[0], "are no longer stored; using the oldest available") {
 		t.Errorf("after 100 more generations: notes %q", g.Notes)
 	}
 }

@@ -107,7 +107,7 @@ func TestHistory(t *testing.T) {
 		t.Errorf("rolled back: %+v", r)
 	}
 	d.wantRows("back at 2", "a=ad b=web")
-	if p, err = d.client.Preview(ctx, api.ApplyRequest{Do: api.DoRollback}); err != nil || !strings.Contains(fmt.Sprint(p.Warnings), "generation 6 was an undo itself (rollback to 2)") {
+	if p, err = d.client.Preview(ctx, api.ApplyRequest{Do: api.DoRollback}); err != nil || !strings.Contains(fmt.Sprint(p.Warnings), "generation 6 was itself a rollback (rollback to 2)") {
 		t.Errorf("undo of an undo: %+v, %v", p, err)
 	}
 	d.do(api.ApplyRequest{Do: api.DoRollback}) // undoes the rollback
@@ -139,7 +139,7 @@ func TestHistoryAndFiles(t *testing.T) {
 		}
 		return nil
 	})
-	d.refuses(api.ApplyRequest{Do: api.DoRollback}, api.Conflict, "NetworkPolicy shop/a was different, and "+file+" holds it")
+	d.refuses(api.ApplyRequest{Do: api.DoRollback}, api.Conflict, "NetworkPolicy shop/a was different, and "+file+" manages it")
 	d.refuses(api.ApplyRequest{Do: api.DoRollback, Generation: number64(1)}, api.Conflict, file, "--keep-files")
 	r := d.do(api.ApplyRequest{Do: api.DoRollback, Generation: number64(1), KeepFiles: true})
 	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], file) {
@@ -153,7 +153,7 @@ func TestHistoryAndFiles(t *testing.T) {
 		}
 		return nil
 	})
-	d.refuses(api.ApplyRequest{Do: api.DoRollback}, api.Conflict, "was held by "+file+", which has it no more")
+	d.refuses(api.ApplyRequest{Do: api.DoRollback}, api.Conflict, "was managed by "+file+", which no longer contains it")
 
 	// What changes in the folder while no daemon runs is a generation as well.
 	d.kill()

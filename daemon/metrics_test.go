@@ -286,7 +286,7 @@ func TestMetricsPortTaken(t *testing.T) {
 	warned := func() bool {
 		s, err := d.client.Status(ctx)
 		n.must(err)
-		return slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.Contains(w, "metrics and probes are not answered") })
+		return slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.Contains(w, "metrics and probes are not served") })
 	}
 	eventually(t, "warning", func() error {
 		if !warned() {

@@ -51,7 +51,7 @@ func TestClusterWide(t *testing.T) {
 	if m, err := d.client.Modes(ctx); err != nil || len(m) != 4 || len(m[1].Warnings)+len(m[1].Isolated) != 0 {
 		t.Errorf("modes %+v, %v", m, err)
 	}
-	d.refuses(api.ApplyRequest{Do: api.DoDelete, Names: []api.PolicyName{{Name: "no-bad"}}}, api.Conflict, "ClusterNetworkPolicy no-bad is held by "+file)
+	d.refuses(api.ApplyRequest{Do: api.DoDelete, Names: []api.PolicyName{{Name: "no-bad"}}}, api.Conflict, "ClusterNetworkPolicy no-bad is managed by "+file)
 
 	n.must(os.Remove(file))
 	eventually(t, "the file is gone", func() error { return bad.reaches(cart.v4, 8080) })

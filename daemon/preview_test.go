@@ -91,7 +91,7 @@ func TestPreviewTellsWhatOpens(t *testing.T) {
 	d.add(n.pod("cart-1"))
 	d.apply("", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
 	for data, want := range map[string]string{
-		strings.Replace(fixture.CartOnly, "app: cart", "app: crat", 1):                  "ingress of shop/cart is no longer isolated: everything passes that no policy denies",
+		strings.Replace(fixture.CartOnly, "app: cart", "app: crat", 1):                  "ingress of shop/cart is no longer isolated: all traffic passes unless a policy denies it",
 		strings.Replace(fixture.CartOnly, "}], ports", "}]}, {ports", 1):                "(stray-dash)",
 		strings.Replace(fixture.CartOnly, "{from", "{ports: [{port: 9090}]}, {from", 1): "the rule opens TCP/9090 from everybody",
 	} {

@@ -142,7 +142,7 @@ func TestResponseForNobody(t *testing.T) {
 	d := newNode(t).start("responses: [{kinds: [denied], do: quarantine, services: [web]}]")
 	eventually(t, "a warning", func() error {
 		s, err := d.client.Status(ctx)
-		if err != nil || !strings.Contains(strings.Join(s.Warnings, "\n"), `service "web": want namespace/name; no response is made for it`) {
+		if err != nil || !strings.Contains(strings.Join(s.Warnings, "\n"), `service "web": want namespace/name; the entry is ignored`) {
 			return fmt.Errorf("%q, %v", s.Warnings, err)
 		}
 		return nil

@@ -177,7 +177,7 @@ func TestPromote(t *testing.T) {
 		if err == nil && time.Since(began) > time.Minute { // a slow machine: they have run that long by now
 			return nil
 		}
-		want := "NetworkPolicy shop/cart stays a shadow: no connection of a workload was seen that ran longer than 1m0s; to apply it all the same: --now"
+		want := "NetworkPolicy shop/cart stays a shadow: no connection was seen from a workload older than 1m0s; to apply it anyway: --now"
 		if err == nil || err.Error() != want {
 			return fmt.Errorf("%v", err)
 		}

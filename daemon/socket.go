@@ -31,7 +31,7 @@ func groupID(key, group string) (int, error) {
 	}
 	g, err := user.LookupGroup(group)
 	if err != nil {
-		return 0, fmt.Errorf("%s %q: %w; make it: groupadd --system %s", key, group, err, group)
+		return 0, fmt.Errorf("%s %q: %w; create it: groupadd --system %s", key, group, err, group)
 	}
 	return strconv.Atoi(g.Gid)
 }

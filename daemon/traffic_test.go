@@ -146,7 +146,7 @@ func TestPolicyConflicts(t *testing.T) {
 		return err
 	}
 	other := strings.Replace(fixture.CartOnly, "name: cart", "name: other", 1)
-	if err := apply(api.File{Name: "mine.yaml", Data: fixture.CartOnly}); !api.HasCode(err, api.Conflict) || !strings.Contains(err.Error(), "NetworkPolicy shop/cart is held by "+file) {
+	if err := apply(api.File{Name: "mine.yaml", Data: fixture.CartOnly}); !api.HasCode(err, api.Conflict) || !strings.Contains(err.Error(), "NetworkPolicy shop/cart is managed by "+file) {
 		t.Errorf("a policy of the folder: %v", err)
 	}
 	if err := apply(api.File{Name: "o.yaml", Data: other}, api.File{Name: "bad.yaml", Data: "kind: Policy\n"}); !api.HasCode(err, api.BadRequest) || !strings.Contains(err.Error(), "bad.yaml:1:1:") {
@@ -165,7 +165,7 @@ func TestPolicyConflicts(t *testing.T) {
 	n.must(os.WriteFile(second, []byte(other), 0o600))
 	eventually(t, "conflict told", func() error {
 		s, err := d.client.Status(ctx)
-		if err == nil && (len(s.PolicyErrors) != 1 || !strings.Contains(s.PolicyErrors[0], "NetworkPolicy shop/other is held by api already")) {
+		if err == nil && (len(s.PolicyErrors) != 1 || !strings.Contains(s.PolicyErrors[0], "NetworkPolicy shop/other is managed by api already")) {
 			err = fmt.Errorf("%q", s.PolicyErrors)
 		}
 		return err

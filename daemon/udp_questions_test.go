@@ -82,7 +82,7 @@ spec: {podSelector: {matchLabels: {app: boot}}, policyTypes: [Ingress]}
 	if exchange(files, silence()) {
 		t.Error("enforce lets an answer in from a port that was not asked")
 	}
-	a := d.wantAlert(alert.DeniedBy, "of the answer", func(a alert.Alert) bool { return strings.Contains(a.Reason, "where it was not asked") })
+	a := d.wantAlert(alert.DeniedBy, "of the answer", func(a alert.Alert) bool { return strings.Contains(a.Reason, "which had received no request") })
 	if !strings.Contains(a.Advice, "TFTP") {
 		t.Errorf("alert %+v", a)
 	}

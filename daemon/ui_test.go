@@ -67,7 +67,7 @@ func TestSharedMap(t *testing.T) {
 		{"a viewer looks", "eve", "GET", "/v1/status", "", "same-origin", 200, `"role":"viewer"`},
 		{"a viewer changes something", "eve", "POST", "/v1/policies", alertAll, "same-origin", 403, "POST /v1/policies needs the role operator, and eve has viewer"},
 		{"somebody else", "mallory", "GET", "/", "", "none", 403, `\"mallory\" is neither in ui.viewers nor in ui.operators`},
-		{"nobody", "", "GET", "/v1/graph", "", "same-origin", 403, "who asks is not known"},
+		{"nobody", "", "GET", "/v1/graph", "", "same-origin", 403, "cannot identify the user"},
 		{"another site, with an operator's browser", "alice", "POST", "/v1/policies", alertAll, "cross-site", 403, "cross-origin"},
 		{"an operator changes something", "alice", "POST", "/v1/policies", alertAll, "same-origin", 200, `"generation":1`},
 		{"the container runtime's call", "alice", "POST", "/v1/cni", "{}", "same-origin", 404, "404"},

@@ -64,7 +64,7 @@ func ReadExport(file string, data []byte) (h ExportHeader, edges []Edge, err err
 		case len(line) == 0:
 		case h.Format == "":
 			if err := json.Unmarshal(line, &h); err != nil || h.Format != exportFormat || h.Version < 1 {
-				return fail("no export of Bulkhead's flows; write one with: bulkhead flows export")
+				return fail("not a Bulkhead flow export; create one with: bulkhead flows export")
 			}
 			if h.Version > exportVersion {
 				return fail("version %d of the format, written by bulkhead %s on node %s; this program knows 1 to %d, use the newer one", h.Version, h.Program, h.Node, exportVersion)
@@ -84,7 +84,7 @@ func ReadExport(file string, data []byte) (h ExportHeader, edges []Edge, err err
 	case h.Format == "":
 		return fail("empty; write an export with: bulkhead flows export")
 	case len(edges) != h.Edges:
-		return fail("%d edges, and the first line says %d; the file is not whole", len(edges), h.Edges)
+		return fail("%d edges, and the first line says %d; the file is incomplete", len(edges), h.Edges)
 	}
 	return h, edges, nil
 }

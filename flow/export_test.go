@@ -52,10 +52,10 @@ func TestReadExport(t *testing.T) {
 	const header = `{"format":"bulkhead-flows","version":1,"edges":1}` + "\n"
 	for name, c := range map[string]struct{ text, want string }{
 		"empty":           {"\n", `a.jsonl:1: empty; write an export with: bulkhead flows export`},
-		"something else":  {"kind: Policy\n", `a.jsonl:1: no export of Bulkhead's flows; write one with: bulkhead flows export`},
-		"another format":  {`{"format":"x","version":1}`, `a.jsonl:1: no export of Bulkhead's flows; write one with: bulkhead flows export`},
+		"something else":  {"kind: Policy\n", `a.jsonl:1: not a Bulkhead flow export; create one with: bulkhead flows export`},
+		"another format":  {`{"format":"x","version":1}`, `a.jsonl:1: not a Bulkhead flow export; create one with: bulkhead flows export`},
 		"a later version": {`{"format":"bulkhead-flows","version":7,"program":"v9.1.0","node":"n1"}`, `a.jsonl:1: version 7 of the format, written by bulkhead v9.1.0 on node n1; this program knows 1 to 1, use the newer one`},
-		"cut off":         {header, `a.jsonl:1: 0 edges, and the first line says 1; the file is not whole`},
+		"cut off":         {header, `a.jsonl:1: 0 edges, and the first line says 1; the file is incomplete`},
 		"a bad edge":      {header + `{"v":1,"protocol":"x"}`, `a.jsonl:2: stored edge: `},
 		"a later edge":    {header + `{"v":99,"client":{"kind":"node"},"server":{"kind":"node"},"protocol":"TCP"}`, `a.jsonl:2: stored edge: schema 99: this program knows`},
 		"an endless line": {header + strings.Repeat("x", exportLine+1), `a.jsonl:2: a line of more than 1048576 bytes`},

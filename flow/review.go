@@ -94,7 +94,7 @@ func (r *reviewer) reason(e *Edge) string {
 		return ""
 	}
 	if p := r.probing(e); p != nil {
-		return fmt.Sprintf("%s first called it at the time when it tried %d ports at which nobody listens, first of %s", p.Client, p.Ports, p.Server)
+		return fmt.Sprintf("%s first called it while probing %d closed ports, starting with %s", p.Client, p.Ports, p.Server)
 	}
 	if n := r.ports[pair{e.Client, e.Server}]; n >= scanPorts {
 		return fmt.Sprintf("scan-like: %s called %d or more ports of %s", e.Client, n/scanPorts*scanPorts, e.Server)
@@ -140,7 +140,7 @@ func (r *reviewer) bareAddress(e *Edge) string {
 		h.viaService == 0 && r.all.viaService <= r.all.bare {
 		return ""
 	}
-	return fmt.Sprintf("one workload of %s called a pod of %s by its own address, past the Service that leads there and that others are called through", e.Client, e.Server)
+	return fmt.Sprintf("one workload of %s called a pod of %s directly by its address, although it normally uses Services", e.Client, e.Server)
 }
 
 // otherNamespace is about the first call into a namespace, long after the client was first seen.
@@ -162,7 +162,7 @@ func (r *reviewer) unnamedHost(e *Edge) string {
 	if len(e.Names.Items) > 0 || h.unnamed || !r.named || !h.resolves {
 		return ""
 	}
-	return fmt.Sprintf("one workload of %s called a host outside by its address; no name was looked up for it, as is done for others", e.Client)
+	return fmt.Sprintf("one workload of %s called an external host by its address, although it normally resolves names first", e.Client)
 }
 
 // firstOutside is about the first call to the outside, long after the client was first seen.
@@ -171,7 +171,7 @@ func (r *reviewer) firstOutside(e *Edge) string {
 	if late < settled || r.calledBefore(e, func(o *Edge) bool { return o.Server.Kind == identity.World }) {
 		return ""
 	}
-	return fmt.Sprintf("the first call of %s to a host outside, after %s without one", e.Client, span(late))
+	return fmt.Sprintf("the first call of %s to an external host, after %s without one", e.Client, span(late))
 }
 
 // late is how long after its client an edge was first seen.
@@ -205,10 +205,10 @@ func span(d time.Duration) string {
 func reviewAddr(server End) string {
 	switch a := server.Addr; {
 	case IsMetadata(server):
-		return "metadata address of a cloud: it hands out credentials to whoever asks"
+		return "cloud metadata address, which provides credentials to any client"
 	case server.Kind != identity.World || !a.IsValid():
 	case a.IsLinkLocalUnicast():
-		return "link-local address that no resolver or node of ours has"
+		return "link-local address that belongs to no known resolver or node"
 	}
 	return ""
 }

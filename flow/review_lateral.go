@@ -70,5 +70,5 @@ func (r *reviewer) lateral(e *Edge) string {
 	if first {
 		return fmt.Sprintf("the first call of %s to another service, after %s without one", e.Client, span(late))
 	}
-	return fmt.Sprintf("one workload of %s called %s, with which it had nothing to do for %s: no service calls both, or is called by both", e.Client, e.Server, span(late))
+	return fmt.Sprintf("one workload of %s called %s, which had been unrelated to it for %s: no service calls both, or is called by both", e.Client, e.Server, span(late))
 }

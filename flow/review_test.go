@@ -27,8 +27,8 @@ func TestReviews(t *testing.T) {
 		got[k.String()] = reason
 	}
 	want := map[string]string{
-		"shop/web → 169.254.169.254 TCP/80": "metadata address of a cloud: it hands out credentials to whoever asks",
-		"shop/web → fe80::1 TCP/80":         "link-local address that no resolver or node of ours has",
+		"shop/web → 169.254.169.254 TCP/80": "cloud metadata address, which provides credentials to any client",
+		"shop/web → fe80::1 TCP/80":         "link-local address that belongs to no known resolver or node",
 		"shop/evil → shop/db TCP/1":         "scan-like: shop/evil called 30 or more ports of shop/db",
 		"shop/web → shop/db TCP/5432":       "",
 	}
@@ -121,17 +121,17 @@ func TestReview(t *testing.T) {
 		}, nil},
 		{"an outside host of which no name was looked up", func(h *habitual) {
 			h.call("adservice", 0, outside, 443)
-		}, []string{"default/adservice → 192.0.2.66 TCP/443: no name was looked up"}},
+		}, []string{"default/adservice → 192.0.2.66 TCP/443: it normally resolves names first"}},
 		{"more outside hosts without a name than are kept apart", func(h *habitual) {
 			for i := range byte(12) {
 				h.call("adservice", 0, netip.AddrFrom4([4]byte{192, 0, 2, 66 + i}), 443)
 			}
-		}, []string{"default/adservice → world TCP/443: no name was looked up"}},
+		}, []string{"default/adservice → world TCP/443: it normally resolves names first"}},
 		{"the first outside host after two days without one, by its name", func(h *habitual) {
 			h.now = h.now.Add(48 * time.Hour)
 			h.call("paymentservice", 0, outside, 443)
 			h.graph.NameHost(Key{Client: EndOf(h.view.Peer(h.peers["paymentservice"][0])), Server: End{Addr: outside}, Protocol: identity.TCP, Port: 443}, "evil.example")
-		}, []string{"default/paymentservice → evil.example TCP/443: to a host outside, after 2 days without one"}},
+		}, []string{"default/paymentservice → evil.example TCP/443: to an external host, after 2 days without one"}},
 		{"a closed port is no edge, and no reason to hold anything", func(h *habitual) {
 			h.knock("frontend", 0, h.peers["paymentservice"][0], 9999)
 			to, port := vip(h, "paymentservice")

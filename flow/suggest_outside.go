@@ -99,9 +99,9 @@ func (s *suggester) hostPeer(n need) ([]policy.Peer, string) {
 		return []policy.Peer{{DNSName: n.peer.Name}}, ""
 	}
 	if found := single(n.addrs); len(found) == 1 {
-		return blocks(found), fmt.Sprintf("%s, by the address that it had: NetworkPolicy knows no names.", n.peer.Name)
+		return blocks(found), fmt.Sprintf("%s, by its observed address, because NetworkPolicy does not support DNS names.", n.peer.Name)
 	}
-	return s.internet(), fmt.Sprintf("%s, whose address changes: NetworkPolicy knows no names, so this is the whole internet.", n.peer.Name)
+	return s.internet(), fmt.Sprintf("%s, whose address changes: NetworkPolicy does not support DNS names, so this is the whole internet.", n.peer.Name)
 }
 
 // internet is every address outside of the cluster.

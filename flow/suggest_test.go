@@ -131,7 +131,7 @@ func TestSuggest(t *testing.T) {
 			h.call("10.1.0.10", "198.51.100.7", identity.ICMP, 8)
 			h.callName("10.1.0.10", "api.example.com", "198.51.100.8", 443)
 		}, []string{"kind: NetworkPolicy", "cidr: 10.1.0.1/32", "cidr: 192.0.2.0/24",
-			"# api.example.com, by the address that it had: NetworkPolicy knows no names.", "cidr: 198.51.100.8/32",
+			"# api.example.com, by its observed address, because NetworkPolicy does not support DNS names.", "cidr: 198.51.100.8/32",
 			"# Left out, egress of shop/web: a kubernetes policy has no words for ICMP/8."}, []string{"network:", "protocol: ICMP", "dnsName"}},
 
 		{"an address that changes is one name", Options{}, func(h *shopHistory) {
@@ -145,7 +145,7 @@ func TestSuggest(t *testing.T) {
 			h.pod("shop/web-1", "app=web", "10.1.0.10")
 			h.callName("10.1.0.10", "assets.cdn.example", "198.51.100.8", 443)
 			h.callName("10.1.0.10", "assets.cdn.example", "198.51.100.9", 443)
-		}, []string{"# assets.cdn.example, whose address changes: NetworkPolicy knows no names, so this is the whole internet.",
+		}, []string{"# assets.cdn.example, whose address changes: NetworkPolicy does not support DNS names, so this is the whole internet.",
 			"cidr: 0.0.0.0/0, except: [10.1.0.0/16]", "cidr: '::/0', except: ['fd00:1::/64']"}, nil},
 
 		{"a name that the cluster answers for is an address", Options{}, func(h *shopHistory) {

@@ -29,7 +29,7 @@ func refusedByServer(apiVersion string, p *Policy) []problem {
 				continue
 			}
 			if cidr, err := netip.ParsePrefix(x.IPBlock.CIDR); err == nil && cidr != cidr.Masked() {
-				c.add(fmt.Sprintf("%s.to[%d].ipBlock.cidr", at, j), "%s has bits behind its prefix; write %s", cidr, cidr.Masked())
+				c.add(fmt.Sprintf("%s.to[%d].ipBlock.cidr", at, j), "%s has host bits set; write %s", cidr, cidr.Masked())
 			}
 		}
 	}

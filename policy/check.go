@@ -63,7 +63,7 @@ func check(p *Policy) []problem {
 	}
 	switch {
 	case clusterScoped(p.Kind) && p.Namespace != "":
-		c.add("metadata.namespace", "metadata.namespace: a %s belongs to no namespace", p.Kind)
+		c.add("metadata.namespace", "metadata.namespace: a %s is cluster-scoped", p.Kind)
 	case clusterScoped(p.Kind):
 	case p.Namespace == "":
 		c.add("metadata.namespace", "metadata.namespace is empty")
@@ -92,7 +92,7 @@ func (c *checker) spec(p *Policy) {
 	}
 	switch {
 	case c.cluster() == (s.Tier == NamespaceTier):
-		c.add("spec.tier", "tier %s: not of a %s", s.Tier, p.Kind)
+		c.add("spec.tier", "tier %s: not valid in a %s", s.Tier, p.Kind)
 	case !clusterScoped(p.Kind) && s.NamespaceSelector != nil:
 		c.add("spec.namespaceSelector", "namespaceSelector: only cluster-wide kinds select namespaces")
 	}
@@ -140,10 +140,10 @@ const maxRuleName = 100
 
 func (c *checker) rule(path string, d Direction, r Rule) {
 	if n := len([]rune(r.Name)); n > maxRuleName {
-		c.add(path+".name", "a name of %d letters; want at most %d", n, maxRuleName)
+		c.add(path+".name", "a name of %d characters; want at most %d", n, maxRuleName)
 	}
 	if c.kind == KindNetworkPolicy && r.Action != ActionAllow || c.native() && r.Action == ActionPass {
-		c.add(path+".action", "action %s: not of a %s", r.Action, c.kind)
+		c.add(path+".action", "action %s: not valid in a %s", r.Action, c.kind)
 	}
 	c.word(path+".severity", "severity", r.Severity, severities)
 	peers := "from"
@@ -237,7 +237,7 @@ func (c *checker) port(path string, p Port) {
 	case p.Port == nil:
 		c.add(path+".endPort", "endPort %d without port: a range needs its first port", *p.EndPort)
 	case named:
-		c.add(path+".endPort", "endPort %d beside a port's name: a range needs a number in port", *p.EndPort)
+		c.add(path+".endPort", "endPort %d with a named port: a range needs a number in port", *p.EndPort)
 	case *p.EndPort < low || *p.EndPort > high:
 		c.add(path+".endPort", "endPort %d: out of range %d-%d", *p.EndPort, low, high)
 	case *p.EndPort < p.Port.IntVal:

@@ -46,14 +46,14 @@ func (c *checker) peer(path string, d Direction, r Rule, p Peer) {
 			continue
 		}
 		if len(set) > 0 {
-			c.add(path+"."+form.name, "%s beside %s: a peer is one of them; make them two list items", form.name, beside(set[0]))
+			c.add(path+"."+form.name, "%s cannot be combined with %s in one peer; use two list items", form.name, beside(set[0]))
 		} else if !form.known {
 			c.add(path+"."+form.name, "%s: %s of a %s has no such peers", form.name, d, c.kind)
 		}
 		set = append(set, form.name)
 	}
 	if len(set) == 0 {
-		c.add(path, "the peer is empty; want %s (for everybody leave the list of peers out)", list(c.forms(d)))
+		c.add(path, "the peer is empty; want %s (to match all peers, omit the list)", list(c.forms(d)))
 	}
 	c.peerParts(path, d, r, p)
 }
@@ -134,9 +134,9 @@ func (c *checker) dnsName(path string, r Rule, name string) {
 	glob := strings.ContainsAny(strings.TrimPrefix(name, "*."), "*?")
 	switch {
 	case len(name) > maxDNSName:
-		c.add(path, "DNS name of %d letters; want at most %d", len(name), maxDNSName)
+		c.add(path, "DNS name of %d characters; want at most %d", len(name), maxDNSName)
 	case glob && !c.native():
-		c.add(path, "DNS name %q: * stands for whole labels at the beginning only: *.example.com", shorten(name))
+		c.add(path, "DNS name %q: * may only replace whole leading labels: *.example.com", shorten(name))
 	case strings.Contains(name, "**"):
 		c.add(path, "DNS name %q: ** is not a wildcard; a leading *. matches one or more labels", shorten(name))
 	case glob && !dnsNamePattern.MatchString(wildcardsAsLetters.Replace(name)), !glob && !dnsNamePattern.MatchString(name):
@@ -148,7 +148,7 @@ func (c *checker) dnsName(path string, r Rule, name string) {
 	}
 	for _, label := range strings.Split(name, ".") {
 		if len(label) > maxDNSLabel {
-			c.add(path, "DNS name %q: a part of %d letters; want at most %d", shorten(name), len(label), maxDNSLabel)
+			c.add(path, "DNS name %q: a label of %d characters; want at most %d", shorten(name), len(label), maxDNSLabel)
 			return
 		}
 	}
@@ -159,7 +159,7 @@ func hostBits(p *Policy) []string {
 	var out []string
 	see := func(path, text string) {
 		if cidr, err := netip.ParsePrefix(text); err == nil && cidr != cidr.Masked() {
-			out = append(out, fmt.Sprintf("%s: %s has host bits behind its prefix; it is read as %s", path, text, cidr.Masked()))
+			out = append(out, fmt.Sprintf("%s: %s has host bits set; it is read as %s", path, text, cidr.Masked()))
 		}
 	}
 	for _, d := range []Direction{Ingress, Egress} {

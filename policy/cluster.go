@@ -151,7 +151,7 @@ func (c *converter) subject(p *Policy, s clusterSubject) {
 	c.places["spec.namespaceSelector"] = "spec.subject"
 	switch {
 	case s.Namespaces != nil && s.Pods != nil:
-		c.add("spec.subject", "namespaces beside pods: a subject is one of them")
+		c.add("spec.subject", "a subject has either namespaces or pods, not both")
 	case s.Namespaces != nil:
 		p.Spec.NamespaceSelector = s.Namespaces
 		c.places["spec.namespaceSelector"] = "spec.subject.namespaces"
@@ -269,7 +269,7 @@ func (c *converter) numbered(rule *Rule, at, item string, protocol identity.Prot
 	port := ports.DestinationPort
 	switch {
 	case port == nil:
-		c.add(path, "%s: {} says nothing; want a destinationPort, for all of them range: {start: 1, end: 65535}", field)
+		c.add(path, "%s: {} is empty; want a destinationPort, or for all ports range: {start: 1, end: 65535}", field)
 	case (port.Number == nil) == (port.Range == nil):
 		c.add(path+".destinationPort", "want one of number or range")
 	case port.Number != nil:

@@ -24,7 +24,7 @@ func (s *side) explain(q *ask, f found) {
 	if f.rule == nil || f.rule.policy.Spec.Tier != AdminTier {
 		for _, c := range s.isolators {
 			s.Steps = append(s.Steps, Step{Tier: "namespace", Policy: c.String(), Source: c.Source, Outcome: "isolate",
-				Text: fmt.Sprintf("%s isolates %s: what nothing allows is denied", c, q.dir)})
+				Text: fmt.Sprintf("%s isolates %s: traffic is denied unless a rule allows it", c, q.dir)})
 		}
 	}
 	switch {

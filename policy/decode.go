@@ -210,7 +210,7 @@ func (d *decoder) sequence(n *yaml.Node, v reflect.Value, path string) {
 
 func (d *decoder) mapping(n *yaml.Node, v reflect.Value, path string) {
 	if n.Kind != yaml.MappingNode {
-		d.add(n, "want keys with values, got %s%s", describe(n), unspaced(n))
+		d.add(n, "want a mapping, got %s%s", describe(n), unspaced(n))
 		return
 	}
 	v.Set(reflect.MakeMap(v.Type()))
@@ -225,7 +225,7 @@ func (d *decoder) structure(n *yaml.Node, v reflect.Value, path string) {
 	targets := map[string]reflect.Value{}
 	jsonFields(v, targets)
 	if n.Kind != yaml.MappingNode {
-		d.add(n, "want fields with values, got %s%s", describe(n), instead(n, v.Type(), path, sortedKeys(targets)))
+		d.add(n, "want a mapping, got %s%s", describe(n), instead(n, v.Type(), path, sortedKeys(targets)))
 		return
 	}
 	d.levels = append(d.levels, level{fields: v.Type()})
@@ -260,7 +260,7 @@ func jsonFields(v reflect.Value, out map[string]reflect.Value) {
 }
 
 // unrendered is how {{ .Values.x }} is told of, which is YAML: a key that is a mapping.
-const unrendered = "a template, which must be rendered first, a Helm chart by: helm template"
+const unrendered = "a template, which must be rendered first; for a Helm chart, run: helm template"
 
 // describe says what a node is, for people.
 func describe(n *yaml.Node) string {
@@ -269,7 +269,7 @@ func describe(n *yaml.Node) string {
 		if len(n.Content) > 0 && n.Content[0].Kind == yaml.MappingNode {
 			return unrendered
 		}
-		return "fields with values"
+		return "a mapping"
 	case yaml.SequenceNode:
 		return "a list"
 	case yaml.AliasNode:
@@ -279,7 +279,7 @@ func describe(n *yaml.Node) string {
 	case "!!int", "!!float":
 		return "the number " + shorten(n.Value)
 	case "!!bool":
-		return "the truth value " + shorten(n.Value)
+		return "the boolean " + shorten(n.Value)
 	case "!!null":
 		return "nothing"
 	}

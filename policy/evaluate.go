@@ -184,7 +184,7 @@ func (s *Set) newSide(q *ask, end identity.Peer) (out side, isOpen bool) {
 	}
 	switch {
 	case q.subject == nil:
-		return open("%s is no workload: no policy can select it", end)
+		return open("%s is not a workload: no policy can select it", end)
 	case q.subject.HostNetwork:
 		return open("%s/%s shares its node's network: no policy can select it", q.subject.Namespace, q.subject.Name)
 	}
@@ -291,6 +291,6 @@ func (s side) judge(q *ask) SideDecision {
 
 var builtInReasons = map[string]string{
 	BuiltInNode: "built-in node: the node may always talk to its own workloads",
-	BuiltInDNS:  "built-in dns: workloads may ask their resolvers, unless a rule denies it",
-	BuiltInSelf: "built-in self: a workload's traffic with itself is never judged",
+	BuiltInDNS:  "built-in dns: workloads may query their resolvers, unless a rule denies it",
+	BuiltInSelf: "built-in self: a workload's traffic with itself is never filtered",
 }

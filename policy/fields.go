@@ -28,7 +28,7 @@ func (d *decoder) fields(n *yaml.Node) []field {
 		case seen[key]:
 			hint := ""
 			if key == "apiVersion" {
-				hint = "; is a line of --- missing above it?"
+				hint = "; is a --- separator missing above it?"
 			}
 			d.add(at, "%q is given twice%s", key, hint)
 		default:

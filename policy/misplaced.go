@@ -54,7 +54,7 @@ func instead(n *yaml.Node, t reflect.Type, path string, known []string) string {
 	case only != "":
 		return "; write " + only
 	case t != reflect.TypeFor[metav1.LabelSelector]() || n.Kind != yaml.ScalarNode:
-		return "; known are " + strings.Join(known, ", ")
+		return "; valid fields are " + strings.Join(known, ", ")
 	case strings.HasSuffix(path, "namespaceSelector") && len(validation.IsDNS1123Label(n.Value)) == 0:
 		return fmt.Sprintf("; write {matchLabels: {kubernetes.io/metadata.name: %s}}", n.Value)
 	}
@@ -68,7 +68,7 @@ func unspaced(n *yaml.Node) string {
 	if n.Kind != yaml.ScalarNode || n.Style != 0 || !noSpace.MatchString(n.Value) {
 		return ""
 	}
-	return "; a space is missing behind the colon"
+	return "; a space is missing after the colon"
 }
 
 // unknown says what to do about a field that its struct does not have: it is mistyped, stands at the wrong
@@ -79,12 +79,12 @@ func (d *decoder) unknown(f field, t reflect.Type, path string, known []string) 
 	}
 	switch {
 	case f.key.Value == "$patch":
-		return "; a patch is no policy: give what kustomize build prints"
+		return "; this is a patch, not a policy: pass the output of kustomize build"
 	case f.key.Value == "ports" && slices.Contains(known, "protocols"):
 		return "; write protocols: [{tcp: {destinationPort: {number: 80}}}]"
 	}
 	if t == reflect.TypeFor[metav1.LabelSelector]() && f.value.Kind == yaml.ScalarNode {
-		return `; labels stand below "matchLabels"`
+		return `; labels belong under "matchLabels"`
 	}
 	from := t
 	if path == "metadata" {
@@ -102,7 +102,7 @@ func (d *decoder) unknown(f field, t reflect.Type, path string, known []string) 
 		return fmt.Sprintf("; only a %s of %s has it", KindPolicy, NativeVersion)
 	}
 	if len(known) <= 12 {
-		return "; known are " + strings.Join(known, ", ")
+		return "; valid fields are " + strings.Join(known, ", ")
 	}
 	return ""
 }

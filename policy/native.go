@@ -157,7 +157,7 @@ func (e *expiry) UnmarshalJSON(text []byte) error {
 	for _, layout := range []string{time.RFC3339, time.DateOnly} {
 		if t, err := time.Parse(layout, s); err == nil {
 			if t.Year() < 2000 || t.Year() > 9999 {
-				return fmt.Errorf("%q: no year that a policy could end in", shorten(s))
+				return fmt.Errorf("%q: the year is out of range", shorten(s))
 			}
 			e.Time = t.UTC()
 			return nil

@@ -326,7 +326,7 @@ func (f *file) keep(d *document, n *yaml.Node, p Policy, dec *decoder) {
 	s := fileKey{p.Key(), p.Shadow}
 	if first, twice := f.seen[s]; twice && p.Name != "" && !f.duplicates {
 		at := dec.node("metadata.name")
-		f.add(d.Line+at.Line-1, at.Column, "%s is defined already at %s", p.Key(), first)
+		f.add(d.Line+at.Line-1, at.Column, "%s is already defined at %s", p.Key(), first)
 		return
 	}
 	f.seen[s] = p.Source

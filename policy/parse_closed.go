@@ -19,7 +19,7 @@ func ParseClosed(name string, data []byte) (p Policy, wrong error, ok bool) {
 		return list[0], nil, true
 	}
 	if wrong == nil {
-		wrong = fmt.Errorf("%s: holds %d policies, want one", name, len(list))
+		wrong = fmt.Errorf("%s: contains %d policies, want one", name, len(list))
 	}
 	c := closing{name: name}
 	if yaml.Unmarshal(data, &c.doc) != nil {

@@ -172,7 +172,7 @@ func TestClusterRoundTrip(t *testing.T) {
 // TestReadingWarnings: what reading had to settle is told.
 func TestReadingWarnings(t *testing.T) {
 	for _, p := range parsed(t, netpol(KindNetworkPolicy, "x", "{podSelector: {}, ingress: [{from: [{ipBlock: {cidr: 10.1.2.3/8, except: [10.1.0.0/16]}}]}]}")) {
-		if got := strings.Join(p.Warnings, "\n"); got != "ingress[0] peer 0: 10.1.2.3/8 has host bits behind its prefix; it is read as 10.0.0.0/8" {
+		if got := strings.Join(p.Warnings, "\n"); got != "ingress[0] peer 0: 10.1.2.3/8 has host bits set; it is read as 10.0.0.0/8" {
 			t.Errorf("%q", got)
 		}
 	}

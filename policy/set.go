@@ -99,7 +99,7 @@ func NewSet(policies ...Policy) (*Set, error) {
 		p := &policies[i]
 		at := decider{p.Key(), p.Shadow}
 		if first := seen[at]; first != nil {
-			errs = append(errs, fmt.Errorf("%s%s is defined already%s", place(p), p.Key(), where(first)))
+			errs = append(errs, fmt.Errorf("%s%s is already defined%s", place(p), p.Key(), where(first)))
 			continue
 		}
 		seen[at] = p

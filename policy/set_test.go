@@ -60,7 +60,7 @@ egress: allow: no policy isolates egress of web/front: everything is allowed
 ingress of this end is isolated by default/db, default/deny
 ingress: deny: ingress of default/db is isolated by default/db, default/deny, and no rule allows TCP/5432 from web/front; nearest: default/db ingress[0] allows it from pods role=api only`,
 		"203.0.113.9 > default/bare TCP/5432": `
-egress: allow: 203.0.113.9 is no workload: no policy can select it
+egress: allow: 203.0.113.9 is not a workload: no policy can select it
 ingress of this end is isolated by default/deny
 ingress: deny: ingress of default/bare is isolated by default/deny, which has no ingress rule: nothing is allowed`,
 		"default/api > 10.96.0.7 TCP/80": `
@@ -74,7 +74,7 @@ egress: deny: service default/db: a workload behind it is not allowed: egress of
 ingress of this end is isolated by default/db, default/deny
 ingress: deny: behind service default/db: ingress of default/db is isolated by default/db, default/deny, and no rule allows TCP/5432 from default/bare; nearest: default/db ingress[0] allows it from pods role=api only`,
 		"node > default/db TCP/1": `
-egress: allow: node is no workload: no policy can select it
+egress: allow: node is not a workload: no policy can select it
 ingress of this end is isolated by default/db, default/deny
 ingress: allow: built-in node: the node may always talk to its own workloads`,
 	} {
@@ -167,8 +167,8 @@ func TestNewSetErrors(t *testing.T) {
 	bad := list[0]
 	bad.Name, bad.Spec.Ingress = "b", []Rule{{Peers: []Peer{{}}}}
 	_, err := NewSet(append(list, bad)...)
-	want := `x.yaml:2: Policy default/a is defined already at x.yaml:2
-x.yaml:2: Policy default/b: spec.ingress[0].from[0]: the peer is empty; want podSelector, namespaceSelector, ipBlock, network, service, nodes, remoteNodes, apiServer or addressGroup (for everybody leave the list of peers out)`
+	want := `x.yaml:2: Policy default/a is already defined at x.yaml:2
+x.yaml:2: Policy default/b: spec.ingress[0].from[0]: the peer is empty; want podSelector, namespaceSelector, ipBlock, network, service, nodes, remoteNodes, apiServer or addressGroup (to match all peers, omit the list)`
 	if err == nil || err.Error() != want {
 		t.Errorf("got %v\nwant %s", err, want)
 	}

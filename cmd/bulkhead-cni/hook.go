@@ -11,9 +11,9 @@ import (
 )
 
 const hookUsage = `Usage:
-  bulkhead-cni hook install [flags]     have Podman call this program, as bulkhead-cni install does where Podman has no CNI
-  bulkhead-cni hook uninstall [flags]   undo that; containers that run keep their rules
-  bulkhead-cni hook [flags]             what Podman calls then: an OCI hook, with the container's state on stdin
+  bulkhead-cni hook install [flags]     install the Podman hook (bulkhead-cni install does this if Podman does not use CNI)
+  bulkhead-cni hook uninstall [flags]   remove the hook; running containers keep their rules
+  bulkhead-cni hook [flags]             run as an OCI hook, with the container's state on stdin
 
 Flags:
 `
@@ -35,7 +35,7 @@ func hook(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	flags.Func("failure-policy", "`closed`: without bulkheadd no container starts; open: it starts without rules, and bulkheadd adopts it on its return (default closed)", c.SetFailurePolicy)
 	flags.Func("timeout", "`duration` of one call to bulkheadd (default "+c.Timeout.String()+")", c.SetTimeout)
 	dir := flags.String("dir", cni.HooksDir, "install, uninstall: `folder` of hooks, hooks_dir of containers.conf")
-	program := flags.String("program", "", "install: `path` at which Podman finds this program (default where it is)")
+	program := flags.String("program", "", "install: `path` at which Podman finds this program (default: its current path)")
 	if err := flags.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return 0

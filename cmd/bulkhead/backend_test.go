@@ -236,7 +236,7 @@ func (b *files) ClusterKeys(_ context.Context, o api.KeyOrder) (api.KeyReport, e
 
 func (b *files) ClusterForce(context.Context) (api.ClusterForce, error) {
 	if b.read("force", &api.ClusterForce{}) != nil {
-		return api.ClusterForce{}, api.Errorf(api.NotFound, "this node is in no cluster; set cluster in its configuration")
+		return api.ClusterForce{}, api.Errorf(api.NotFound, "this node is not in a cluster; set cluster in its configuration")
 	}
 	return answer[api.ClusterForce](b, "force")
 }

@@ -15,12 +15,12 @@ import (
 )
 
 const usage = `Usage:
-  bulkhead-cni install [flags]     have this node's container runtimes call the plugin: a place in their CNI
-                                   configuration, or a hook where Podman has no CNI
+  bulkhead-cni install [flags]     add the plugin to the CNI configuration of this node's container runtimes,
+                                   or install a hook if Podman does not use CNI
   bulkhead-cni uninstall [flags]   restore their configuration
   bulkhead-cni status [flags]      show that configuration, and containers that run without rules;
-                                   exit code 3: something is wrong
-  bulkhead-cni hook install        the hook alone; see bulkhead-cni hook --help
+                                   exits with 3 if there is a problem
+  bulkhead-cni hook install        install only the hook; see bulkhead-cni hook --help
 
 A container runtime calls the same program with its request in CNI_* variables.
 
@@ -45,16 +45,16 @@ func Main(args []string, stdout, stderr io.Writer) int {
 		fmt.Fprint(stderr, usage)
 		flags.PrintDefaults()
 	}
-	flags.StringVar(&o.Root, "root", "", "`folder` where the node's files are, in a container: put before all other paths")
-	flags.StringVar(&o.ConfDir, "conf-dir", "", "`folder` of the runtime's networks (default: what containerd's or CRI-O's configuration says, else "+defaultConfDir+")")
-	flags.StringVar(&o.BinDir, "bin-dir", "", "`folder` of the runtime's plugins (default: likewise, else the first that is there of "+strings.Join(defaultBinDirs, ", ")+")")
-	flags.StringVar(&o.StateDir, "state-dir", "/var/lib/bulkhead", "the daemon's state `folder`, where the original is kept")
+	flags.StringVar(&o.Root, "root", "", "`folder` at which the node's file system is mounted; prefixed to all other paths")
+	flags.StringVar(&o.ConfDir, "conf-dir", "", "`folder` of the CNI configuration (default: from the containerd or CRI-O configuration, else "+defaultConfDir+")")
+	flags.StringVar(&o.BinDir, "bin-dir", "", "`folder` of the CNI plugins (default: from the runtime's configuration, else the first that exists of "+strings.Join(defaultBinDirs, ", ")+")")
+	flags.StringVar(&o.StateDir, "state-dir", "/var/lib/bulkhead", "the daemon's state `folder`, where the original configuration is backed up")
 	flags.StringVar(&o.Socket, "socket", api.DefaultSocket, "the daemon's `socket`")
 	flags.StringVar(&o.FailurePolicy, "failure-policy", "", "install: `closed` or open: whether new containers start while the daemon is down (default: the previous choice, else closed)")
-	flags.BoolVar(&o.All, "all", false, "every network of the folder; else the one that pods get and those of nerdctl, or all where Podman has CNI")
-	flags.BoolVar(&o.DryRun, "dry-run", false, "print what would be changed, and change nothing")
+	flags.BoolVar(&o.All, "all", false, "all networks in the folder (default: the pod network and nerdctl's networks, or all if Podman uses CNI)")
+	flags.BoolVar(&o.DryRun, "dry-run", false, "print the changes without making them")
 	flags.DurationVar(&o.Wait, "wait", 0, "install: how long to wait for a network and for the daemon")
-	flags.BoolVar(&watch, "watch", false, "install: never end; take the place again whenever the main plugin writes its list anew")
+	flags.BoolVar(&watch, "watch", false, "install: keep running, and add the plugin again whenever the configuration is rewritten")
 	flags.BoolVar(&o.noCopy, "no-copy", false, "install: add no NAME"+copySuffix+", for runtimes that attach pods to every file of the folder (default: the previous choice)")
 	command := ""
 	if len(args) > 0 {
@@ -116,7 +116,7 @@ func (o Options) check(rest []string, watch bool) error {
 	case o.FailurePolicy != "" && o.FailurePolicy != "open" && o.FailurePolicy != "closed":
 		return fmt.Errorf("--failure-policy %q: want closed or open", o.FailurePolicy)
 	case watch && o.DryRun:
-		return errors.New("--watch and --dry-run: give one of them")
+		return errors.New("--watch cannot be combined with --dry-run")
 	}
 	return nil
 }

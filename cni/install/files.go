@@ -104,7 +104,7 @@ func (h host) remove(path string) error {
 func advice(err error) string {
 	switch {
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
-		return "; make room on that disk and try again"
+		return "; free space on that disk and try again"
 	case errors.Is(err, unix.EROFS):
 		return "; it is mounted read-only: mount it writable, or name another folder (--conf-dir, --bin-dir)"
 	case errors.Is(err, fs.ErrPermission):

@@ -23,7 +23,7 @@ func (h host) gaps(stateDir string) (out []string) {
 		}
 		switch {
 		case err != nil:
-			out = append(out, fmt.Sprintf("%s:%v; its network's containers cannot start until it is whole again", file, err))
+			out = append(out, fmt.Sprintf("%s:%v; its network's containers cannot start until it is fixed", file, err))
 		case list.ours() < 0:
 			out = append(out, file+": bulkhead-cni was taken out of the chain, so new containers start without rules; run bulkhead-cni install, with --watch where that happens again")
 		}

@@ -197,7 +197,7 @@ func (o Options) chain(ctx context.Context, h host, n network) (bool, error) {
 	if err := o.putList(h, n, after); err != nil {
 		return false, err
 	}
-	fmt.Fprintf(o.Out, "%s: bulkhead-cni now stands last in the chain of network %q, behind %s; the program is %s\n", n.to, list.name, list.kinds(), strings.Join(copies, " and "))
+	fmt.Fprintf(o.Out, "%s: bulkhead-cni is now last in the chain of network %q, after %s; the program is %s\n", n.to, list.name, list.kinds(), strings.Join(copies, " and "))
 	return true, nil
 }
 
@@ -265,7 +265,7 @@ func runs(file string) error {
 	case errors.As(err, &start): // for another architecture, or from a disk whose programs may not run
 		return fmt.Errorf("a copy of this program cannot be started from there: %w", errors.New(start.Err.Error()))
 	case err != nil || !bytes.Contains(out, []byte("supportedVersions")):
-		return fmt.Errorf("a copy of this program gives no answer there: %w %s", err, bytes.TrimSpace(out))
+		return fmt.Errorf("a copy of this program does not respond there: %w %s", err, bytes.TrimSpace(out))
 	}
 	return nil
 }
@@ -310,7 +310,7 @@ func (o Options) askDaemon(ctx context.Context, h host) error {
 type noDaemonError struct{ error }
 
 func (e *noDaemonError) Error() string {
-	return fmt.Sprintf("bulkheadd takes no containers yet, so none would start with the plugin in the chain: %v; nothing was changed", e.error)
+	return fmt.Sprintf("bulkheadd does not accept containers yet, so none would start with the plugin in the chain: %v; nothing was changed", e.error)
 }
 
 func (e *noDaemonError) Unwrap() error { return e.error }

@@ -45,7 +45,7 @@ func TestInstall(t *testing.T) {
 				t.Errorf("a dry run changed something: %s", diff)
 			}
 			n.want(exitNot, "is not in it", "status")
-			n.want(exitOK, "bulkhead-cni now stands last", "install")
+			n.want(exitOK, "bulkhead-cni is now last", "install")
 			chain := n.works()
 			if chain[len(chain)-1] != pluginName {
 				t.Errorf("the chain is %v", chain)
@@ -194,9 +194,9 @@ func TestDisks(t *testing.T) {
 	for _, c := range []struct{ name, dir, options, want string }{
 		{"plugins on a read-only disk", plugins, "ro", "it is mounted read-only"},
 		{"lists on a read-only disk", lists, "ro", "it is mounted read-only"},
-		{"no room for the plugin", plugins, "size=64k", "make room on that disk"},
+		{"no room for the plugin", plugins, "size=64k", "free space on that disk"},
 		{"no programs may run there", plugins, "noexec", "cannot be started from there: permission denied"},
-		{"no room for the original", "/var/lib/bulkhead/", "size=4k,nr_inodes=3", "make room on that disk"},
+		{"no room for the original", "/var/lib/bulkhead/", "size=4k,nr_inodes=3", "free space on that disk"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			n := newNode(t, lists+"10-a.conflist", main)
@@ -240,7 +240,7 @@ func TestGaps(t *testing.T) {
 	if got := gaps(); got != "" {
 		t.Errorf("before the installation: %s", got)
 	}
-	n.want(exitOK, "now stands last", "install")
+	n.want(exitOK, "is now last", "install")
 	if got := gaps(); got != "" {
 		t.Errorf("after the installation: %s", got)
 	}
@@ -325,7 +325,7 @@ func TestStatus(t *testing.T) {
 	n.daemon(api.Unprotected{Namespace: "shop", Name: "db-0", Reason: "it is older than Bulkhead on this node", Restart: "kubectl delete pod --namespace shop db-0"},
 		api.Unprotected{Namespace: "kube-system", Name: "proxy", HostNetwork: true})
 	n.want(exitOK, "", "install")
-	out := n.want(exitNot, "no rules   shop/db-0: it is older than Bulkhead on this node; bulkhead adopt shop/db-0, or start it anew: kubectl delete pod --namespace shop db-0", "status")
+	out := n.want(exitNot, "no rules   shop/db-0: it is older than Bulkhead on this node; bulkhead adopt shop/db-0, or restart it: kubectl delete pod --namespace shop db-0", "status")
 	if !strings.Contains(out, "host net   kube-system/proxy") {
 		t.Error(out)
 	}

@@ -31,7 +31,7 @@ func (o Options) Status(ctx context.Context) (good bool, err error) {
 	if hook {
 		say(true, "hook", "%s: Podman calls bulkhead-cni for each container", hookFile)
 	} else if o.podman == "netavark" {
-		say(false, "hook", "Podman has no CNI here, and nothing to call instead: bulkhead-cni install")
+		say(false, "hook", "Podman does not use CNI here, and the hook is missing: bulkhead-cni install")
 	}
 	for _, f := range places {
 		networks, err := o.networks(h, f)
@@ -40,7 +40,7 @@ func (o Options) Status(ctx context.Context) (good bool, err error) {
 		}
 		for _, n := range networks {
 			if hook && n.list.ours() < 0 && !h.runsPods() {
-				say(true, "chain", "%s (network %q): not in use, for only Podman runs here", n.file, n.list.name)
+				say(true, "chain", "%s (network %q): not in use, because only Podman runs here", n.file, n.list.name)
 				continue
 			}
 			if n.list.ours() < 0 {
@@ -69,10 +69,10 @@ func (o Options) Status(ctx context.Context) (good bool, err error) {
 	say(true, "daemon", "answers on %s", o.Socket)
 	for _, u := range list {
 		if u.HostNetwork {
-			say(true, "host net", "%s/%s: on the node's own network, which has no rules", u.Namespace, u.Name)
+			say(true, "host net", "%s/%s: on the host network, which is not filtered", u.Namespace, u.Name)
 			continue
 		}
-		say(false, "no rules", "%s/%s: %s; bulkhead adopt %s/%s, or start it anew: %s", u.Namespace, u.Name, u.Reason, u.Namespace, u.Name, u.Restart)
+		say(false, "no rules", "%s/%s: %s; bulkhead adopt %s/%s, or restart it: %s", u.Namespace, u.Name, u.Reason, u.Namespace, u.Name, u.Restart)
 	}
 	return good, nil
 }
@@ -88,7 +88,7 @@ func (o Options) statusOfProgram(h host, bins []string, say func(bool, string, s
 		if err == nil && h.holds(file, program) {
 			say(true, "plugin", "%s", file)
 		} else {
-			say(true, "plugin", "%s, which is another version than this one: bulkhead-cni install", file)
+			say(true, "plugin", "%s, which is a different version: bulkhead-cni install", file)
 		}
 		return
 	}

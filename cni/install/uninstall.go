@@ -118,9 +118,9 @@ func (o Options) restore(h host, file string, list *conflist) error {
 	was, before, err := k.originalOf(file)
 	how := "as it was before"
 	if err != nil || !k.holds(k.installed(file), list.text) {
-		was, before, how = file, list.without(), "without our element; all else in it stays, for others wrote it since"
+		was, before, how = file, list.without(), "removed bulkhead-cni and kept the changes that other programs made"
 		if len(list.plugins) == 1 {
-			return fmt.Errorf("%s: bulkhead-cni is the only plugin in it; nothing was changed there: remove the file, which makes no network", file)
+			return fmt.Errorf("%s: bulkhead-cni is the only plugin in it; nothing was changed there: remove the file, which defines no network", file)
 		}
 	}
 	if o.DryRun {
@@ -156,7 +156,7 @@ func (o Options) removeProgram(h host, bins []string, wait time.Duration) error 
 			case len(left) == 0:
 				fmt.Fprintf(o.Out, "%s: removed\n", file)
 			default:
-				fmt.Fprintf(o.Out, "%s stays, and answers when these end or are started anew, since their runtime will call it; it removes itself with the last: %s\n",
+				fmt.Fprintf(o.Out, "%s stays because the runtime calls it when these containers stop or restart; it removes itself after the last one: %s\n",
 					file, names(left))
 			}
 		} else if left := h.attachments(); h.remembersChains() && len(left) > 0 {

@@ -35,7 +35,7 @@ func (o Options) Watch(ctx context.Context) error {
 			logged = ""
 		} else if err.Error() != logged && ctx.Err() == nil {
 			logged = err.Error()
-			fmt.Fprintf(o.Out, "%s; it is tried again\n", logged)
+			fmt.Fprintf(o.Out, "%s; retrying\n", logged)
 		}
 	}
 	if !o.awaitDaemon(ctx, report) {
@@ -135,7 +135,7 @@ func (o Options) follow(events *fsnotify.Watcher) {
 }
 
 // errStoodDown ends a watch whose work is another's, or nobody's.
-var errStoodDown = errors.New("the plugin was uninstalled, or another watch has begun: this one does nothing any more")
+var errStoodDown = errors.New("the plugin was uninstalled or another watcher has started; this watcher is now idle")
 
 // watchFile is among the kept files, and says which watch is at work.
 func (o Options) watchFile() (string, error) {

@@ -72,9 +72,9 @@ func TestWatch(t *testing.T) {
 		n.eventually(text, func() bool { return strings.Contains(out.String(), text) })
 	}
 
-	says("takes no containers yet")
+	says("does not accept containers yet")
 	n.daemon()
-	says("no network is configured there yet; it is tried again")
+	says("no network is configured there yet; retrying")
 	n.write(lists+"10-a.conflist", main)
 	n.eventually("the chain", n.chained(lists+"10-a.conflist"))
 	other := strings.Replace(main, "bridge", "ptp", 1)
@@ -86,7 +86,7 @@ func TestWatch(t *testing.T) {
 	}
 	n.want(exitOK, "as it was before", "uninstall")
 	n.must(os.WriteFile(n.root+lists+"10-a.conflist", []byte(other), 0o644))
-	says("this one does nothing any more")
+	says("this watcher is now idle")
 	if n.chained(lists + "10-a.conflist")() {
 		t.Error("it is back after it was uninstalled")
 	}
@@ -103,7 +103,7 @@ func TestWatchInVain(t *testing.T) {
 	cmd, out := n.command("install", "--watch"), &output{}
 	cmd.Stdout, cmd.Stderr = out, out
 	n.must(cmd.Start())
-	n.eventually("the first try", func() bool { return strings.Contains(out.String(), "takes no containers yet") })
+	n.eventually("the first try", func() bool { return strings.Contains(out.String(), "does not accept containers yet") })
 	n.must(cmd.Process.Signal(unix.SIGTERM))
 	n.must(cmd.Wait())
 	if left := n.files(); !maps.Equal(left, before) {
@@ -126,7 +126,7 @@ func TestUninstallAgain(t *testing.T) {
 	n.daemon()
 	n.want(exitOK, "", "install")
 	result := n.attach("web-1")
-	n.want(exitOK, "it removes itself with the last: shop/web-1", "uninstall")
+	n.want(exitOK, "it removes itself after the last one: shop/web-1", "uninstall")
 	n.must(os.Remove(n.root + result))
 	n.want(exitOK, pluginName+": removed", "uninstall")
 	if left := n.files(); len(left) != 1 {
@@ -153,7 +153,7 @@ func testLastDel(t *testing.T, runtime string) {
 	for _, id := range pods {
 		results = append(results, n.attach(id))
 	}
-	n.want(exitOK, "it removes itself with the last: shop/web-1, shop/web-2, shop/web-3", "uninstall")
+	n.want(exitOK, "it removes itself after the last one: shop/web-1, shop/web-2, shop/web-3", "uninstall")
 	del := func(id string, left bool) {
 		t.Helper()
 		// The plugin looks for the cache where it lies on a node.
@@ -171,7 +171,7 @@ func testLastDel(t *testing.T, runtime string) {
 	n.must(os.Remove(n.root + results[0]))
 	// The last two end at once: libcni forgets them when the other plugins have answered, too.
 	del(pods[1], true)
-	n.want(exitOK, "it removes itself with the last: shop/web-3\n", "uninstall")
+	n.want(exitOK, "it removes itself after the last one: shop/web-3\n", "uninstall")
 	del(pods[2], false)
 	n.want(exitOK, "", "uninstall")
 	n.must(errors.Join(os.Remove(n.root+results[1]), os.Remove(n.root+results[2])))
@@ -186,7 +186,7 @@ func TestNerdctl(t *testing.T) {
 	ofShop := strings.Replace(main, "{", `{ "nerdctlID": "1",`, 1)
 	n := newNode(t, lists+"10-pods.conflist", main, lists+"20-other.conflist", main, bridge, main, shop, ofShop, "/run/libpod/alive", "")
 	n.daemon()
-	n.want(exitOK, "now stands last", "install")
+	n.want(exitOK, "is now last", "install")
 	for file, want := range map[string]bool{lists + "10-pods.conflist": true, lists + "20-other.conflist": false, bridge: true, shop: true} {
 		if n.chained(file)() != want {
 			t.Errorf("%s: chained %t", file, !want)

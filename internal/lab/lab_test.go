@@ -152,9 +152,9 @@ func TestProbesArrive(t *testing.T) {
 		// what cannot be asked
 		"shop/a shop/b TCP/nope":      "error: port nope: shop/b has no TCP port of that name",
 		"shop/a shop/zzz TCP/80":      "error: server: shop/zzz: no pod, node or address of this lab",
-		"10.96.0.7 shop/a TCP/80":     "error: client: 10.96.0.7: a Service's address opens no connections",
+		"10.96.0.7 shop/a TCP/80":     "error: client: 10.96.0.7: a Service address cannot be a client",
 		"203.0.113.9 shop/six TCP/80": "error: client and server have no address family in common",
-		"shop/a fe80::1 TCP/80":       "error: server: address fe80::1: link-local; it says nothing without an interface",
+		"shop/a fe80::1 TCP/80":       "error: server: address fe80::1: link-local; it is ambiguous without an interface",
 	})
 	// With the kernel's sockets the listener names itself, with raw ones its address does.
 	sctp := asked(t, l, []string{"shop/a shop/b SCTP/3868"})["shop/a shop/b SCTP/3868"]

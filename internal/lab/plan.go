@@ -165,9 +165,9 @@ func containerID() string {
 func unicast(a netip.Addr) error {
 	switch {
 	case a.IsUnspecified(), a.IsLoopback(), a.IsMulticast(), a == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
-		return fmt.Errorf("address %s: not a host's", a)
+		return fmt.Errorf("address %s: not a host address", a)
 	case a.Is6() && a.IsLinkLocalUnicast():
-		return fmt.Errorf("address %s: link-local; it says nothing without an interface", a)
+		return fmt.Errorf("address %s: link-local; it is ambiguous without an interface", a)
 	}
 	return nil
 }

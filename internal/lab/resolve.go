@@ -135,7 +135,7 @@ func (d *directory) resolve(p *Probe) (probeSocket, []netip.Addr, error) {
 		return probeSocket{}, nil, fmt.Errorf("client: %w", err)
 	}
 	if client.vip {
-		return probeSocket{}, nil, fmt.Errorf("client: %s: a Service's address opens no connections", p.Client)
+		return probeSocket{}, nil, fmt.Errorf("client: %s: a Service address cannot be a client", p.Client)
 	}
 	server, err := d.find(p.Server, p)
 	if err != nil {

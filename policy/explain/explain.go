@@ -141,7 +141,7 @@ func (a *asker) rule(p *policy.Policy, i int, decides string) (Rule, bool) {
 	case expired:
 		return out, false
 	case a.tried(p, r):
-		out.Match, out.Why = Matches, verbs[r.Action]+" "+other+" on "+port+", and another rule is asked first"
+		out.Match, out.Why = Matches, verbs[r.Action]+" "+other+" on "+port+", but another rule takes precedence"
 		if out.Rule == decides {
 			out.Match, out.Why = Decides, verbs[r.Action]+" "+other+" on "+port
 			if !r.Expires.IsZero() {
@@ -150,14 +150,14 @@ func (a *asker) rule(p *policy.Policy, i int, decides string) (Rule, bool) {
 		}
 		return out, true
 	case a.tried(p, withoutPorts(r)):
-		out.Match, out.Why = Near, "is about "+other+", but on "+ports(r)+" only"
+		out.Match, out.Why = Near, "applies to "+other+", but on "+ports(r)+" only"
 		return out, true
 	case a.tried(p, withoutPeers(r)):
 		why := a.peers(p, r)
 		if why == "" {
 			return out, false
 		}
-		out.Match, out.Why = Near, "is about "+port+", but "+why
+		out.Match, out.Why = Near, "applies to "+port+", but "+why
 		return out, true
 	}
 	return out, false

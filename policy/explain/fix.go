@@ -91,7 +91,7 @@ func (a *asker) undeny(rule string) *Fix {
 			if name(p, a.dir, i) != rule {
 				continue
 			}
-			text := fmt.Sprintf("%s denies it: take %s out of it, or allow it in a policy that is asked first", where(p, path(a.dir, i)), a.otherName())
+			text := fmt.Sprintf("%s denies it: remove %s from that rule, or allow it in a policy with higher precedence", where(p, path(a.dir, i)), a.otherName())
 			if p.Spec.Tier != policy.NamespaceTier {
 				return &Fix{Text: text + " (a rule before it in the " + p.Spec.Tier.String() + " tier)"}
 			}
@@ -134,7 +134,7 @@ func (a *asker) expired(p *policy.Policy, i int) bool {
 func (a *asker) renew(p *policy.Policy) *Fix {
 	for i, r := range p.Rules(a.dir) {
 		if r.Action == policy.ActionAllow && a.expired(p, i) && a.tried(p, r) {
-			return &Fix{Text: "give a later date to " + where(p, path(a.dir, i)+".expires")}
+			return &Fix{Text: "extend the expiry of " + where(p, path(a.dir, i)+".expires")}
 		}
 	}
 	return nil

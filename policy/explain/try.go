@@ -100,7 +100,7 @@ func (a *asker) peer(p *policy.Policy, r policy.Rule, peer policy.Peer) string {
 		x := peer
 		x.NamespaceSelector = &metav1.LabelSelector{}
 		if with(x) {
-			return fmt.Sprintf("has no namespaceSelector, and so is about pods of namespace %s only; %s is another one", a.subject.Namespace, a.otherName())
+			return fmt.Sprintf("has no namespaceSelector, so it matches only pods in namespace %s, not in %s", a.subject.Namespace, a.otherName())
 		}
 	}
 	for _, s := range []struct {
@@ -117,7 +117,7 @@ func (a *asker) peer(p *policy.Policy, r policy.Rule, peer policy.Peer) string {
 			x := peer
 			s.set(&x, less.selector)
 			if with(x) {
-				return fmt.Sprintf("asks for %s %s, and %s has %s", s.label, less.asked, s.whose, has(s.labels, less.key))
+				return fmt.Sprintf("requires %s %s, but %s has %s", s.label, less.asked, s.whose, has(s.labels, less.key))
 			}
 		}
 	}
@@ -154,7 +154,7 @@ func has(l identity.Labels, key string) string {
 	if value, ok := l[key]; ok {
 		return key + "=" + value
 	}
-	return "none of that name"
+	return "no such label"
 }
 
 // elsewhere finds rules that would allow, of a policy that does not select this end for one label.

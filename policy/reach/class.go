@@ -177,7 +177,7 @@ func (v *vocabulary) cells() []*class {
 		case world[p], p.Bits() == 0 && !v.world:
 			c.name = World
 		case p.Bits() == 0:
-			c.name = "addresses that are nobody's"
+			c.name = "unassigned addresses"
 		case inner:
 			c.name += " (the rest)"
 		}

@@ -55,7 +55,7 @@ var ErrEmpty = errors.New("the document is empty")
 // readers might read differently: aliases, merge keys, keys given twice, numbers with a point. [ErrEmpty].
 func Open(text []byte) (*Document, error) {
 	if len(text) > maxDocument {
-		return nil, fmt.Errorf("document of %d bytes, bound %d", len(text), maxDocument)
+		return nil, fmt.Errorf("document of %d bytes exceeds the limit of %d", len(text), maxDocument)
 	}
 	dec := yaml.NewDecoder(bytes.NewReader(text))
 	var root, more yaml.Node
@@ -76,7 +76,7 @@ func Open(text []byte) (*Document, error) {
 	}
 	content, ok := value.(map[string]any)
 	if !ok {
-		return nil, errors.New("want a policy, got no mapping")
+		return nil, errors.New("want a policy, but the document is not a mapping")
 	}
 	d := &Document{text: text, root: root.Content[0], content: content}
 	d.kind, _ = content["kind"].(string)
@@ -101,7 +101,7 @@ func (d *Document) strip() error {
 	}
 	notes, ok := meta["annotations"].(map[string]any)
 	if meta["annotations"] != nil && !ok {
-		return errors.New("metadata.annotations: want keys with values")
+		return errors.New("metadata.annotations: want a mapping")
 	}
 	d.notes = maps.Clone(notes)
 	for _, key := range notSignedAnnotations {
@@ -140,7 +140,7 @@ func plain(n *yaml.Node, depth int) (any, error) {
 	}
 	switch n.Kind {
 	case yaml.AliasNode:
-		return bad("an alias: a signed document writes everything out")
+		return bad("YAML aliases are not allowed in a signed document")
 	case yaml.MappingNode:
 		return mapping(n, depth)
 	case yaml.SequenceNode:
@@ -168,11 +168,11 @@ func plain(n *yaml.Node, depth int) (any, error) {
 	case "!!int":
 		var v int64
 		if err := n.Decode(&v); err != nil {
-			return bad("%q: no whole number of 64 bits", n.Value)
+			return bad("%q: not a 64-bit integer", n.Value)
 		}
 		return json.Number(strconv.FormatInt(v, 10)), nil
 	default:
-		return bad("a value of type %s: no policy has one", tag)
+		return bad("unsupported value of type %s", tag)
 	}
 }
 
@@ -181,7 +181,7 @@ func mapping(n *yaml.Node, depth int) (any, error) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i]
 		if key.Kind != yaml.ScalarNode || key.ShortTag() != "!!str" {
-			return nil, fmt.Errorf("line %d: a key that is no string: a signed document writes everything out", key.Line)
+			return nil, fmt.Errorf("line %d: keys of a signed document must be strings", key.Line)
 		}
 		if _, twice := out[key.Value]; twice {
 			return nil, fmt.Errorf("line %d: %q is given twice", key.Line, key.Value)

@@ -149,18 +149,18 @@ func TestVerify(t *testing.T) {
 // What could be read in two ways is not signed at all.
 func TestNotSigned(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
-		{"metadata: {name: a}\nkind: &k Policy\nspec: *k\n", "line 3: an alias: a signed document writes everything out"},
-		{"metadata: {name: a}\nspec: {<<: {a: b}}\n", "line 2: a key that is no string: a signed document writes everything out"},
+		{"metadata: {name: a}\nkind: &k Policy\nspec: *k\n", "line 3: YAML aliases are not allowed in a signed document"},
+		{"metadata: {name: a}\nspec: {<<: {a: b}}\n", "line 2: keys of a signed document must be strings"},
 		{"metadata: {name: a, name: b}\n", `line 1: "name" is given twice`},
-		{"metadata: {name: a}\nx: 1.5\n", "line 2: a value of type !!float: no policy has one"},
-		{"metadata: {name: a}\nx: 99999999999999999999\n", `line 2: a value of type !!float: no policy has one`},
-		{"metadata: {name: a}\nx: !!binary aGk=\n", "line 2: a value of type !!binary: no policy has one"},
+		{"metadata: {name: a}\nx: 1.5\n", "line 2: unsupported value of type !!float"},
+		{"metadata: {name: a}\nx: 99999999999999999999\n", `line 2: unsupported value of type !!float`},
+		{"metadata: {name: a}\nx: !!binary aGk=\n", "line 2: unsupported value of type !!binary"},
 		{"metadata: {name: a}\n...\nmetadata: {name: b}\n", "two documents without --- between them"},
-		{"- a\n", "want a policy, got no mapping"},
+		{"- a\n", "want a policy, but the document is not a mapping"},
 		{"kind: Policy\n", "metadata is missing"},
 		{"kind: NetworkPolicyList\nmetadata: {}\nitems: []\n", "a NetworkPolicyList: sign its items as separate documents"},
 		{"kind: List\nitems: []\n", "a List: sign its items as separate documents"},
-		{"metadata: {annotations: x}\n", "metadata.annotations: want keys with values"},
+		{"metadata: {annotations: x}\n", "metadata.annotations: want a mapping"},
 		{"a: " + strings.Repeat("[", 100) + strings.Repeat("]", 100) + "\nmetadata: {}\n", "line 1: values nested more than 64 deep"},
 	} {
 		if _, _, err := Text([]byte(c.text), keyOf(1), moment, false); err == nil || err.Error() != c.want {

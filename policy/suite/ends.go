@@ -14,7 +14,7 @@ import (
 )
 
 // ErrUnknown is what errors of names that mean nobody are.
-var ErrUnknown = errors.New("nobody of that name")
+var ErrUnknown = errors.New("unknown name")
 
 // unknown is such an error, in a sentence of its own.
 type unknown string
@@ -49,7 +49,7 @@ func (c *Cluster) probeEnd(name string, p *Probe) (Member, error) {
 	if w := c.bare[name]; w != nil {
 		return c.workload(w)
 	}
-	return Member{}, nobody("%s: no pod, node or Service of the inventory, and no address", name)
+	return Member{}, nobody("%s: not an address, or a pod, node or Service in the inventory", name)
 }
 
 // hasPort says whether a Service has the port that a probe asks for.
@@ -92,9 +92,9 @@ func (c *Cluster) address(a netip.Addr) (Member, error) {
 func host(a netip.Addr) error {
 	switch {
 	case a.IsUnspecified(), a.IsLoopback(), a.IsMulticast(), a == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
-		return fmt.Errorf("address %s: not a host's", a)
+		return fmt.Errorf("address %s: not a host address", a)
 	case a.Is6() && a.IsLinkLocalUnicast():
-		return fmt.Errorf("address %s: link-local; it says nothing without an interface", a)
+		return fmt.Errorf("address %s: link-local; it is ambiguous without an interface", a)
 	}
 	return nil
 }
@@ -150,7 +150,7 @@ func (c *Cluster) Find(name string, other []Member) ([]Member, error) {
 		return c.vip(name)
 	}
 	if block, err := netip.ParsePrefix(name); err == nil {
-		return nil, nobody("%q is a block; write addresses of it, as %s", name, block.Masked().Addr().Next())
+		return nil, nobody("%q is a CIDR block; use an address in it, such as %s", name, block.Masked().Addr().Next())
 	}
 	return nil, nobody("%q: no pod, service or Service of that name%s", name, c.hint(name))
 }
@@ -201,7 +201,7 @@ func (c *Cluster) nodesOf(other []Member) ([]Member, error) {
 		}
 	}
 	if len(out) == 0 {
-		return nil, errors.New("node: the other end is no workload; name the node")
+		return nil, errors.New("node: the other endpoint is not a workload; specify the node's name")
 	}
 	return out, nil
 }

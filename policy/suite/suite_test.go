@@ -60,12 +60,12 @@ func TestFind(t *testing.T) {
 		{"172.18.0.2", "172.18.0.2"},
 		{"world", "203.0.113.1"},
 		{"8.8.8.8", "8.8.8.8"},
-		{"10.0.0.0/8", `"10.0.0.0/8" is a block; write addresses of it, as 10.0.0.1`},
+		{"10.0.0.0/8", `"10.0.0.0/8" is a CIDR block; use an address in it, such as 10.0.0.1`},
 		{"shop/wbe", `"shop/wbe": no pod, service or Service of that name; did you mean "shop/web"?`},
 		{"nowhere", `"nowhere": want namespace/name, an address, node or world`},
 		{"shop/job-1", "pod shop/job-1 has no address: it has ended, or another pod has its address"},
 		{"shop/app=none", `"shop/app=none": no workload of namespace shop has these labels`},
-		{"127.0.0.1", "address 127.0.0.1: not a host's"},
+		{"127.0.0.1", "address 127.0.0.1: not a host address"},
 		{"vip:shop/web", `"shop/web": no Service of that name has an address`},
 	} {
 		list, err := c.Find(row.name, nil)

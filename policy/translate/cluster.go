@@ -27,10 +27,10 @@ func (c *conversion) cluster() {
 		c.lose("spec.mode", "only Bulkhead reads annotation "+policy.ModeAnnotation+"; every other engine would enforce the policy", "written as that annotation")
 	}
 	if p.Spec.OnDeny != policy.OnDenyDefault {
-		c.lose("spec.onDeny", "only Bulkhead reads annotation "+policy.OnDenyAnnotation+"; other engines drop what is denied", "written as that annotation")
+		c.lose("spec.onDeny", "only Bulkhead reads annotation "+policy.OnDenyAnnotation+"; other engines drop denied packets", "written as that annotation")
 	}
 	if p.Spec.Severity != "" {
-		c.lose("spec.severity", "a ClusterNetworkPolicy says nothing of alerts", "left out")
+		c.lose("spec.severity", "a ClusterNetworkPolicy has no alert settings", "left out")
 	}
 	if p.Spec.Reason != "" {
 		out.Comment = append(out.Comment, p.Spec.Reason)
@@ -41,7 +41,7 @@ func (c *conversion) cluster() {
 	}
 	isolating := len(explicit(p)) > 0
 	if isolating {
-		c.lose("spec", "policies of a namespace add up and are asked before the Baseline tier; this is asked only where none of them isolates", "written in the Baseline tier, with a denial of the rest at its end")
+		c.lose("spec", "namespace policies are additive and take precedence over the Baseline tier; this policy applies only if none of them isolates the pod", "written in the Baseline tier, with a final deny-all rule")
 	} else {
 		out.Spec.Tier = policy.AdminTier
 		c.lose("spec", "a denial of the Admin tier overrules every policy of the namespace", fmt.Sprintf("written in the Admin tier with priority %d", out.Spec.Priority))
@@ -69,13 +69,13 @@ func (c *conversion) ordered(d policy.Direction) []policy.Rule {
 	for i, r := range c.of.Rules(d) {
 		path := fmt.Sprintf("spec.%s[%d]", d, i)
 		if !r.Expires.IsZero() && r.Action == policy.ActionAllow {
-			c.lose(path+".expires", "a ClusterNetworkPolicy's rule does not end by itself", "the rule is left out; add it without expires and remove it on "+r.Expires.UTC().Format("2006-01-02"))
+			c.lose(path+".expires", "a ClusterNetworkPolicy rule cannot expire", "the rule is left out; add it without expires and remove it on "+r.Expires.UTC().Format("2006-01-02"))
 			continue
 		} else if !r.Expires.IsZero() {
-			c.lose(path+".expires", "a ClusterNetworkPolicy's rule does not end by itself", "the denial is written without its end")
+			c.lose(path+".expires", "a ClusterNetworkPolicy rule cannot expire", "the deny rule is written without an expiry")
 		}
 		if r.Severity != "" {
-			c.lose(path+".severity", "a ClusterNetworkPolicy says nothing of alerts", "left out")
+			c.lose(path+".severity", "a ClusterNetworkPolicy has no alert settings", "left out")
 		}
 		rule, ok := c.clusterRule(path, d, r)
 		switch {
@@ -97,7 +97,7 @@ func (c *conversion) ordered(d policy.Direction) []policy.Rule {
 func (c *conversion) rest(d policy.Direction) policy.Rule {
 	rule := policy.Rule{Name: "deny-the-rest", Action: policy.ActionDeny, Peers: everyPod()}
 	if d == policy.Ingress {
-		c.lose("spec.ingress", "a ClusterNetworkPolicy denies ingress from pods only, not from outside of the cluster", "the denial at the end is from every namespace")
+		c.lose("spec.ingress", "a ClusterNetworkPolicy denies ingress from pods only, not from outside of the cluster", "the final deny rule covers all namespaces")
 		return rule
 	}
 	rule.Peers = append(rule.Peers, blocks("0.0.0.0/0", "::/0")...)
@@ -119,7 +119,7 @@ func (c *conversion) clusterRule(path string, d policy.Direction, r policy.Rule)
 	if len(r.Peers) == 0 {
 		out.Peers = everyPod()
 		if d == policy.Ingress {
-			c.lose(path, "a ClusterNetworkPolicy's ingress knows pods only; everybody is more", "written as every pod of every namespace")
+			c.lose(path, "ClusterNetworkPolicy ingress can match only pods, not all sources", "written as every pod of every namespace")
 		} else {
 			out.Peers = append(out.Peers, blocks("0.0.0.0/0", "::/0")...)
 		}
@@ -137,7 +137,7 @@ func (c *conversion) everyProtocol(path string, in []policy.Port) []policy.Port 
 			out = append(out, x)
 			continue
 		}
-		c.lose(fmt.Sprintf("%s.ports[%d]", path, i), "a ClusterNetworkPolicy's named port is of any protocol", "written without the protocol")
+		c.lose(fmt.Sprintf("%s.ports[%d]", path, i), "a ClusterNetworkPolicy's named port matches any protocol", "written without the protocol")
 		for _, protocol := range []identity.Protocol{identity.TCP, identity.UDP, identity.SCTP} {
 			out = append(out, policy.PortName(protocol, x.Port.StrVal))
 		}
@@ -175,15 +175,15 @@ func (c *conversion) clusterPeer(path string, d policy.Direction, x policy.Peer)
 	case x.DNSName != "", x.NodeSelector != nil:
 		return []policy.Peer{x}
 	case x.Service != nil:
-		c.lose(path+".service", "a ClusterNetworkPolicy selects by labels, not by Service", "the peer is left out; pods with the Service's own selector say the same")
+		c.lose(path+".service", "a ClusterNetworkPolicy selects by labels, not by Service", "the peer is left out; select the pods with the Service's selector instead")
 	case x.Network == policy.NetworkCluster:
 		return everyPod()
 	case x.Network == policy.NetworkMetadata && d == policy.Egress:
 		return blocks("169.254.169.254/32", "fd00:ec2::254/128")
 	case x.Network != "":
-		c.lose(path+".network", fmt.Sprintf("a ClusterNetworkPolicy knows no network %q", x.Network), "the peer is left out")
+		c.lose(path+".network", fmt.Sprintf("a ClusterNetworkPolicy does not support network %q", x.Network), "the peer is left out")
 	case x.IPBlock != nil && d == policy.Ingress:
-		c.lose(path+".ipBlock", "a ClusterNetworkPolicy's ingress knows pods only, no addresses", "the peer is left out")
+		c.lose(path+".ipBlock", "ClusterNetworkPolicy ingress can match only pods, not addresses", "the peer is left out")
 	case x.IPBlock != nil:
 		return piecesOf(x)
 	case x.NamespaceSelector == nil:

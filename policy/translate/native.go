@@ -39,19 +39,19 @@ func (c *conversion) namespaces(kind string) {
 	p := c.of
 	names := namesOf(p)
 	if names == nil {
-		c.lose("spec.subject", fmt.Sprintf("a %s is of one namespace; this subject selects namespaces by their labels", kind),
+		c.lose("spec.subject", fmt.Sprintf("a %s applies to one namespace; this subject selects namespaces by their labels", kind),
 			"nothing was written; select them by name ("+nameLabel+": a, b), or write one for each")
 		return
 	}
 	if kind == policy.KindNetworkPolicy {
-		c.lose("spec", "a NetworkPolicy has no tier and denies nothing by a rule; its rules isolate what it selects",
-			"nothing was written; an isolating NetworkPolicy in each namespace comes nearest")
+		c.lose("spec", "a NetworkPolicy has no tiers or deny rules, and it isolates the pods that it selects",
+			"nothing was written; an isolating NetworkPolicy in each namespace is the closest equivalent")
 		return
 	}
 	if p.Spec.Tier == policy.BaselineTier {
-		c.lose("spec.tier", "policies of namespaces are asked before the Baseline tier, not after it", "written with priority 1000, after all others of the namespace")
+		c.lose("spec.tier", "namespace policies are evaluated before the Baseline tier, not after it", "written with priority 1000, after all others of the namespace")
 	} else {
-		c.lose("spec.tier", "policies of namespaces are asked after the Admin tier, and may be overruled by it", "written with its own priority, before most others of the namespace")
+		c.lose("spec.tier", "namespace policies are evaluated after the Admin tier, which can override them", "written with its own priority, before most others of the namespace")
 	}
 	out := c.renamed(kind, "")
 	out.Spec.NamespaceSelector = nil
@@ -92,8 +92,8 @@ func (c *conversion) denials(d policy.Direction) []policy.Rule {
 	for i, r := range c.of.Rules(d) {
 		path := fmt.Sprintf("spec.%s[%d]", d, i)
 		if r.Action != policy.ActionDeny {
-			c.lose(path+".action", fmt.Sprintf("a native rule that allows isolates the workload, this one (%s) does not", r.Action),
-				"the rule is left out; denials after it hold for what it let through")
+			c.lose(path+".action", fmt.Sprintf("a native allow rule isolates the workload, but this rule (%s) does not", r.Action),
+				"the rule is left out; later deny rules now apply to the traffic that it allowed")
 			continue
 		}
 		r.Comment = c.comments.rules[path]

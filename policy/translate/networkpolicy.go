@@ -17,7 +17,7 @@ func (c *conversion) networkPolicy() {
 	p := c.of
 	types := explicit(p)
 	if len(types) == 0 {
-		c.lose("spec", "a NetworkPolicy that denies without isolating does not exist", "nothing was written; leave what is denied out of the allowing policies")
+		c.lose("spec", "a NetworkPolicy cannot deny without isolating", "nothing was written; remove the denied traffic from the policies that allow it")
 		return
 	}
 	out := c.renamed(policy.KindNetworkPolicy, p.Namespace)
@@ -31,10 +31,10 @@ func (c *conversion) networkPolicy() {
 func (c *conversion) plain(out *policy.Policy) {
 	s := &out.Spec
 	if s.Priority != 0 && s.Priority != networkPolicyPriority {
-		c.lose("spec.priority", "NetworkPolicies have no order", "left out; priority matters only beside denying rules")
+		c.lose("spec.priority", "NetworkPolicies have no order", "left out; priority matters only with deny rules")
 	}
 	if s.Severity != "" {
-		c.lose("spec.severity", "a NetworkPolicy says nothing of alerts", "left out")
+		c.lose("spec.severity", "a NetworkPolicy has no alert settings", "left out")
 	}
 	if s.Reason != "" {
 		out.Comment = append(out.Comment, s.Reason)
@@ -43,7 +43,7 @@ func (c *conversion) plain(out *policy.Policy) {
 		c.lose("spec.mode", "only Bulkhead reads annotation "+policy.ModeAnnotation+"; every other engine would enforce the policy", "written as that annotation")
 	}
 	if s.OnDeny != policy.OnDenyDefault {
-		c.lose("spec.onDeny", "only Bulkhead reads annotation "+policy.OnDenyAnnotation+"; other engines drop what is denied", "written as that annotation")
+		c.lose("spec.onDeny", "only Bulkhead reads annotation "+policy.OnDenyAnnotation+"; other engines drop denied packets", "written as that annotation")
 	}
 	s.Priority, s.Severity, s.Reason = 0, "", ""
 }
@@ -57,10 +57,10 @@ func (c *conversion) allowing(d policy.Direction) []policy.Rule {
 		path := fmt.Sprintf("spec.%s[%d]", d, i)
 		switch {
 		case r.Action == policy.ActionDeny:
-			c.lose(path+".action", "NetworkPolicies only allow", "the denial is left out: what other rules allow of it stays allowed")
+			c.lose(path+".action", "NetworkPolicies only allow", "the deny rule is left out; traffic that other rules allow stays allowed")
 			continue
 		case !r.Expires.IsZero():
-			c.lose(path+".expires", "a NetworkPolicy's rule does not end by itself", "the rule is left out; add it without expires and remove it on "+r.Expires.UTC().Format("2006-01-02"))
+			c.lose(path+".expires", "a NetworkPolicy rule cannot expire", "the rule is left out; add it without expires and remove it on "+r.Expires.UTC().Format("2006-01-02"))
 			continue
 		}
 		peers, ok := c.peers(path, d, r.Peers, c.plainPeer)
@@ -69,7 +69,7 @@ func (c *conversion) allowing(d policy.Direction) []policy.Rule {
 			continue
 		}
 		if r.Severity != "" {
-			c.lose(path+".severity", "a NetworkPolicy says nothing of alerts", "left out")
+			c.lose(path+".severity", "a NetworkPolicy has no alert settings", "left out")
 		}
 		comment := slices.Clone(c.comments.rules[path])
 		if r.Name != "" {
@@ -97,9 +97,9 @@ func (c *conversion) plainPeer(path string, d policy.Direction, x policy.Peer) [
 	case x.NodeSelector != nil, x.APIServer, x.AddressGroup != "", x.External:
 		c.lose(path, "a NetworkPolicy cannot select "+x.String(), "the peer is left out; use an ipBlock")
 	case x.DNSName != "":
-		c.lose(path+".dnsName", "a NetworkPolicy knows no DNS names", "the peer is left out; an ipBlock of the addresses that "+x.DNSName+" has today comes nearest")
+		c.lose(path+".dnsName", "a NetworkPolicy does not support DNS names", "the peer is left out; an ipBlock of the addresses that "+x.DNSName+" currently resolves to is the closest equivalent")
 	case x.Service != nil:
-		c.lose(path+".service", "a NetworkPolicy selects by labels, not by Service", "the peer is left out; a podSelector with the Service's own selector says the same")
+		c.lose(path+".service", "a NetworkPolicy selects by labels, not by Service", "the peer is left out; a podSelector with the Service's own selector is equivalent")
 	case x.Network != "":
 		return c.plainNetwork(path+".network", d, x.Network)
 	default:
@@ -116,20 +116,20 @@ func (c *conversion) plainNetwork(path string, d policy.Direction, name string) 
 		return []policy.Peer{{NamespaceSelector: &metav1.LabelSelector{}}}
 	case policy.NetworkNode:
 		if d == policy.Ingress {
-			c.lose(path, "a NetworkPolicy does not name the node", "the peer is left out; the node may connect to its own pods anyhow")
+			c.lose(path, "a NetworkPolicy cannot select the node", "the peer is left out; the node can always connect to its own pods")
 		} else {
-			c.lose(path, "a NetworkPolicy does not name the node", "the peer is left out; an ipBlock of the nodes' addresses comes nearest")
+			c.lose(path, "a NetworkPolicy cannot select the node", "the peer is left out; an ipBlock of the nodes' addresses is the closest equivalent")
 		}
 	case policy.NetworkDNS:
-		c.lose(path, "a NetworkPolicy does not name the workload's resolvers", "written as the pods with k8s-app=kube-dns of kube-system")
+		c.lose(path, "a NetworkPolicy cannot select the workload's resolvers", "written as the pods with k8s-app=kube-dns of kube-system")
 		return []policy.Peer{{
 			NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{nameLabel: "kube-system"}},
 			PodSelector:       &metav1.LabelSelector{MatchLabels: map[string]string{"k8s-app": "kube-dns"}},
 		}}
 	case policy.NetworkWorld:
-		c.lose(path, "a NetworkPolicy cannot say all that is outside of the cluster", "the peer is left out; ipBlock 0.0.0.0/0 with the cluster's own ranges as except comes nearest")
+		c.lose(path, "a NetworkPolicy has no peer for everything outside the cluster", "the peer is left out; ipBlock 0.0.0.0/0 with the cluster's own ranges as except is the closest equivalent")
 	default:
-		c.lose(path, fmt.Sprintf("network %q is known to the daemon's configuration only", name), "the peer is left out; write ipBlocks of its ranges")
+		c.lose(path, fmt.Sprintf("network %q is defined only in the daemon's configuration", name), "the peer is left out; write ipBlocks of its ranges")
 	}
 	return nil
 }
@@ -146,8 +146,8 @@ func blocks(cidrs ...string) []policy.Peer {
 func (c *conversion) ports(path string, in []policy.Port) (out []policy.Port, ok bool) {
 	for i, x := range in {
 		if x.Protocol != 0 && !x.Protocol.HasPorts() {
-			c.lose(fmt.Sprintf("%s.ports[%d].protocol", path, i), fmt.Sprintf("%s is not a protocol that the other kind knows", x.Protocol.Name()),
-				"the port is left out; errors that belong to a connection pass anyhow")
+			c.lose(fmt.Sprintf("%s.ports[%d].protocol", path, i), fmt.Sprintf("the target kind does not support protocol %s", x.Protocol.Name()),
+				"the port is left out; ICMP errors related to a connection still pass")
 			continue
 		}
 		out = append(out, x)

@@ -103,7 +103,7 @@ func (d *docker) adopted(t *testing.T) {
 	}
 }
 
-const lateDocker = "Docker tells of a container once it runs"
+const lateDocker = "Docker reports a container only after it starts"
 
 // wantSilence: from now on only one of two gets out.
 func (n *node) wantSilence(bad, good string) {

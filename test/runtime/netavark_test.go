@@ -135,7 +135,7 @@ func (n *node) wantQuiet() {
 func (p podman) hookWithoutDaemon(t *testing.T) {
 	p.stopDaemon()
 	out, err := p.try(p.argv(p.runArgs("early", "--label", "app=good")...)...)
-	const sentence = "bulkheadd is away: the container would start without its rules; try again later"
+	const sentence = "bulkheadd is unreachable: the container would start without its rules; try again later"
 	if err == nil || !strings.Contains(out, sentence) {
 		t.Errorf("run without the daemon: %v; want %q in\n%s", err, sentence, out)
 	}

@@ -100,7 +100,7 @@ func (p podman) firstPacket(t *testing.T) {
 	p.wantWorkload("default/good", "default/good", map[string]string{"app": "good"})
 	p.eventually("the good one's connections", func() error {
 		if p.world.heard("good") < 3 {
-			return errors.New("not heard yet")
+			return errors.New("not received yet")
 		}
 		return nil
 	})
@@ -209,7 +209,7 @@ func (p podman) daemonAway(t *testing.T) {
 	before := p.leases("bh")
 	p.stopDaemon()
 	out, err := p.try(p.argv(p.runArgs("early", "--label", "app=good")...)...)
-	const sentence = "bulkheadd is away: the container would start without its rules; try again later"
+	const sentence = "bulkheadd is unreachable: the container would start without its rules; try again later"
 	if err == nil || !strings.Contains(out, sentence) {
 		t.Errorf("run without the daemon: %v; want %q in\n%s", err, sentence, out)
 	}

@@ -33,7 +33,7 @@ func (c *podRuntime) firstPacket(t *testing.T) {
 	good := c.wantWorkload("shop/good-1", "shop/good", goodLabels)
 	c.eventually("the good one's connections", func() error {
 		if c.world.heard(good.Addrs...) < 3 {
-			return errors.New("not heard yet")
+			return errors.New("not received yet")
 		}
 		return nil
 	})
@@ -86,7 +86,7 @@ func (c *podRuntime) daemonAway(t *testing.T) {
 	good := c.wantWorkload("shop/good-1", "shop/good", goodLabels)
 	c.stopDaemon()
 	_, err := c.tryRun(c.pod("early-1", 0, goodLabels))
-	const sentence = "bulkheadd is away: the container would start without its rules; try again later"
+	const sentence = "bulkheadd is unreachable: the container would start without its rules; try again later"
 	if err == nil || !strings.Contains(err.Error(), sentence) {
 		t.Errorf("run without the daemon: %v; want %q in it", err, sentence)
 	}

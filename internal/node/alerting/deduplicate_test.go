@@ -83,7 +83,7 @@ func TestBeaconSentence(t *testing.T) {
 		d.Alerts.Work()
 	}
 	want := []string{string(alert.Beaconing) + " shop/web-1 connects to 203.0.113.9 on TCP/443 about every 1m0s (25 times so far), which resembles command-and-control traffic; shop/web did not do this during learning",
-		"new-edge shop/web-1 called 203.0.113.9 on TCP/443, which shop/web never did while it learned; no policy denies it and it was let through"}
+		"new-edge shop/web-1 called 203.0.113.9 on TCP/443, which shop/web never did during learning; no policy denies it and it was let through"}
 	if got := sentences(d, &now); strings.Join(got, "\n") != strings.Join(want, "\n") {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}

@@ -32,7 +32,7 @@ func ServersOfAlert(id string, servers []string, list []alert.Alert) error {
 	known = slices.Compact(known)
 	for _, s := range servers {
 		if len(known) > 0 && !slices.Contains(known, s) {
-			return api.Errorf(api.NotFound, "alert %s is about no connection to %s; it is about %s", id, s, strings.Join(known, ", "))
+			return api.Errorf(api.NotFound, "alert %s has no connection to %s; its servers are %s", id, s, strings.Join(known, ", "))
 		}
 	}
 	return nil

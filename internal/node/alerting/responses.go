@@ -58,7 +58,7 @@ func (am *Manager) RunResponses(ctx context.Context) error {
 	for _, r := range am.cfg.Responses {
 		for _, s := range r.Services {
 			if _, err := identity.ParseService(s); err != nil {
-				am.health.Warn("responses", fmt.Sprintf("responses.services of the configuration: %v; no response is made for it", err))
+				am.health.Warn("responses", fmt.Sprintf("responses.services of the configuration: %v; the entry is ignored", err))
 			}
 		}
 	}

@@ -18,7 +18,7 @@ const (
 )
 
 // lateDocker is the warning that is shown while Docker containers exist.
-const lateDocker = "Docker tells of a container once it runs: its connections are judged from a moment after its start on, and the first packets are not"
+const lateDocker = "Docker reports a container only after it starts, so its first packets are not filtered"
 
 // dockerTries are the pauses after which a container is tried again: Docker is slow to answer while it starts many.
 var dockerTries = []time.Duration{0, 100 * time.Millisecond, time.Second, 5 * time.Second}
@@ -64,7 +64,7 @@ func (h *Handler) routineDocker(ctx context.Context) error {
 		})
 		text := ""
 		if err != nil {
-			text = "containers of Docker get no rules when they start: " + err.Error()
+			text = "new Docker containers get no rules: " + err.Error()
 		}
 		h.health.Warn("docker", text)
 	})
@@ -85,14 +85,14 @@ func (s *dockers) adopt(ctx context.Context, id string) {
 		}
 		switch {
 		case api.HasCode(err, api.BadRequest): // it has ended, or no network that leads here
-			s.h.log.Debug("container of Docker not adopted", "workload", id, "err", err)
+			s.h.log.Debug("Docker container not adopted", "workload", id, "err", err)
 			return
 		case err == nil:
 			s.note(id, ok)
 			return
 		}
 	}
-	s.h.log.Error("container of Docker not adopted: it runs without rules", "workload", id, "err", err)
+	s.h.log.Error("Docker container not adopted: it runs without rules", "workload", id, "err", err)
 }
 
 // note tracks running containers and shows the warning while there are any.

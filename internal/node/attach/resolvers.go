@@ -108,6 +108,6 @@ func (h *Handler) ResolverWarning() string {
 	if n == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s no resolver that is known (%s first): allowDNS allows them nothing, and policies by DNS name open nothing; "+
+	return fmt.Sprintf("%s no known resolver (%s first): allowDNS and DNS name rules have no effect; "+
 		`add "dns": true to the plugin's capabilities, or set resolvers in the configuration`, count.Of(n, "workload has", "workloads have"), first)
 }

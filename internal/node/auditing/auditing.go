@@ -68,7 +68,7 @@ func (l *Log) Record(ctx context.Context, action string, changes ...api.AuditCha
 	e.Changes = changes
 	text := ""
 	if err := l.store.Commit(store.Change{Audit: e}); err != nil {
-		text = fmt.Sprintf("audit log: %s by %s is not in it: %v", action, e.Who, err)
+		text = fmt.Sprintf("audit log: %s by %s was not recorded: %v", action, e.Who, err)
 	}
 	l.health.Warn("audit", text)
 }

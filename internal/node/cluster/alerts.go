@@ -37,7 +37,7 @@ func (c *Member) routineSharedAlerts(ctx context.Context) error {
 		for _, s := range changed {
 			value, err := json.Marshal(s)
 			if err != nil || len(value) > maxSharedAlert {
-				c.log.Debug("alert not told to other nodes", "alert", s.Alert.ID, "bytes", len(value), "err", err)
+				c.log.Debug("alert not sent to other nodes", "alert", s.Alert.ID, "bytes", len(value), "err", err)
 				continue
 			}
 			delete(former, alertKey+s.Key)
@@ -56,7 +56,7 @@ func (c *Member) routineSharedAlerts(ctx context.Context) error {
 		_, err := c.State.Write(gossip.Endpoints, list...)
 		text := ""
 		if err != nil {
-			text = fmt.Sprintf("other nodes are not told of alerts of this one: %v", err)
+			text = fmt.Sprintf("cannot share this node's alerts with other nodes: %v", err)
 		}
 		c.health.Warn("cluster alerts", text)
 		c.markDirty()

@@ -10,7 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
-var errAlone = api.Errorf(api.NotFound, "this node is in no cluster; set cluster in its configuration")
+var errAlone = api.Errorf(api.NotFound, "this node is not in a cluster; set cluster in its configuration")
 
 // ClusterForget removes a node permanently, or allows it to rejoin.
 func (c *Member) ClusterForget(ctx context.Context, r api.ClusterForget) (api.ClusterForget, error) {
@@ -48,11 +48,11 @@ func (c *Member) ClusterForget(ctx context.Context, r api.ClusterForget) (api.Cl
 // forgettable returns the key of a node. It fails if the node is unknown or alive.
 func (c *Member) forgettable(node string) (ed25519.PublicKey, error) {
 	if node == c.cfg.Node {
-		return nil, api.Errorf(api.BadRequest, "this is node %s itself; ask another one", node)
+		return nil, api.Errorf(api.BadRequest, "this is node %s itself; run the command on another node", node)
 	}
 	for _, m := range c.Members() {
 		if m.Node == node && m.Status == gossip.Alive {
-			return nil, api.Errorf(api.Conflict, "node %s is alive; stop its bulkheadd, and wait until bulkhead cluster status calls it dead or left. If it is not to be trusted, replace the cluster's keys (bulkhead cluster keys)", node)
+			return nil, api.Errorf(api.Conflict, "node %s is alive; stop its bulkheadd, and wait until bulkhead cluster status shows it as dead or left. If it is compromised, rotate the cluster's keys (bulkhead cluster keys)", node)
 		}
 	}
 	key := c.State.KeyOf(node)
@@ -68,12 +68,12 @@ func (c *Member) forget(rec gossip.Record) {
 		return
 	}
 	if rec.Key == c.cfg.Node {
-		c.health.Warn("cluster forgotten", "the cluster has forgotten this node: what it tells is not taken; remove "+c.cfg.StateDir+"/node.key and start again to join as a new one")
+		c.health.Warn("cluster forgotten", "the cluster has forgotten this node: its updates are rejected; remove "+c.cfg.StateDir+"/node.key and start again to join as a new one")
 		return
 	}
 	for _, m := range c.Members() {
 		if m.Node == rec.Key && m.Status == gossip.Alive { // an honest node does not forget one that lives
-			c.clusterAlarm(gossip.Alarm{Node: rec.Node, Kind: gossip.AlarmRefused, What: fmt.Sprintf("it says that node %q is gone for good, which is alive", rec.Key)})
+			c.clusterAlarm(gossip.Alarm{Node: rec.Node, Kind: gossip.AlarmRefused, What: fmt.Sprintf("it tried to remove node %q, which is alive", rec.Key)})
 			return
 		}
 	}

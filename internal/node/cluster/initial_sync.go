@@ -34,7 +34,7 @@ func (c *Member) followAll(ctx context.Context) {
 	}
 	list := slices.SortedFunc(maps.Keys(ids), desired.CompareIDs)
 	if err := c.seed(list); err != nil {
-		c.log.Error("what this node had before is not told to the cluster", "err", err)
+		c.log.Error("existing local state not sent to the cluster", "err", err)
 	}
 	if !c.follow(ctx, list) {
 		c.enqueue(list...)

@@ -61,7 +61,7 @@ func readKeyring(file string) ([][]byte, error) {
 		return nil, err
 	}
 	if info.Size() > maxKeyFile {
-		return nil, fmt.Errorf("%s: %d bytes, bound %d", file, info.Size(), maxKeyFile)
+		return nil, fmt.Errorf("%s: %d bytes, limit %d", file, info.Size(), maxKeyFile)
 	}
 	if err := secret(file, "the cluster's keys"); err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func readKeyring(file string) ([][]byte, error) {
 		keys = append(keys, key)
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("%s: holds no key; make one: head -c 32 /dev/urandom | base64", file)
+		return nil, fmt.Errorf("%s: contains no key; generate one: head -c 32 /dev/urandom | base64", file)
 	}
 	return keys, nil
 }

@@ -51,7 +51,7 @@ func (c *Member) orderKeys(ctx context.Context, o api.KeyOrder) ([]gossip.KeySta
 	case api.KeysInstall:
 		key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(o.Key))
 		if err != nil || !slices.Contains([]int{16, 24, 32}, len(key)) {
-			return nil, api.Errorf(api.BadRequest, "key: want 16, 24 or 32 bytes in base64, as bulkhead cluster keys generate prints them")
+			return nil, api.Errorf(api.BadRequest, "key: want 16, 24 or 32 bytes in base64, from bulkhead cluster keys generate")
 		}
 		return c.InstallKey(ctx, key)
 	case api.KeysUse, api.KeysRemove:
@@ -70,7 +70,7 @@ func (c *Member) orderKeys(ctx context.Context, o api.KeyOrder) ([]gossip.KeySta
 // keyNamed expands a prefix of a fingerprint.
 func (c *Member) keyNamed(ctx context.Context, typed string) (string, error) {
 	if typed == "" {
-		return "", api.Errorf(api.BadRequest, "which key? give its fingerprint, see bulkhead cluster keys list")
+		return "", api.Errorf(api.BadRequest, "a key fingerprint is required; see bulkhead cluster keys list")
 	}
 	states, _ := c.Keys(ctx) // who cannot be asked is named by the order itself
 	var found []string
@@ -87,5 +87,5 @@ func (c *Member) keyNamed(ctx context.Context, typed string) (string, error) {
 	case 1:
 		return found[0], nil
 	}
-	return "", api.Errorf(api.BadRequest, "key %s: %s all begin so; give more of it", typed, strings.Join(found, ", "))
+	return "", api.Errorf(api.BadRequest, "key %s: the prefix matches %s; use a longer one", typed, strings.Join(found, ", "))
 }

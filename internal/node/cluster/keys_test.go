@@ -84,7 +84,7 @@ func TestReplaceClusterKey(t *testing.T) {
 	refused(api.KeyOrder{Do: api.KeysInstall, Key: "short"}, "want 16, 24 or 32 bytes in base64")
 	refused(api.KeyOrder{Do: "burn"}, `do "burn"`)
 	order(api.KeyOrder{Do: api.KeysInstall, Key: fresh}, old+"\n"+fresh+"\n")
-	refused(api.KeyOrder{Do: api.KeysUse}, "which key?")
+	refused(api.KeyOrder{Do: api.KeysUse}, "a key fingerprint is required")
 	order(api.KeyOrder{Do: api.KeysUse, Fingerprint: freshName[:6]}, fresh+"\n"+old+"\n")
 	order(api.KeyOrder{Do: api.KeysRemove, Fingerprint: oldName[:6]}, fresh+"\n")
 }

@@ -25,7 +25,7 @@ const syncPoll = 10 * time.Millisecond
 func (c *Member) onPeerSync(ctx context.Context, from string, body []byte) ([]byte, error) {
 	var q syncRequest
 	if err := rpcDecoder.Unmarshal(body, &q); err != nil {
-		return nil, fmt.Errorf("malformed question: %w", err)
+		return nil, fmt.Errorf("malformed request: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(startFollow, time.Duration(q.Wait)*time.Millisecond))
 	defer cancel()
@@ -39,7 +39,7 @@ func (c *Member) onPeerSync(ctx context.Context, from string, body []byte) ([]by
 	for c.State.Version(from, gossip.Endpoints).Before(want) {
 		select {
 		case <-ctx.Done():
-			return nil, errors.New("not heard yet")
+			return nil, errors.New("not received yet")
 		case <-time.After(syncPoll):
 		}
 	}

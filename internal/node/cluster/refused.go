@@ -61,7 +61,7 @@ func (c *Member) refusal(r refusedRecord) alert.Alert {
 	return alert.Alert{
 		Kind: alert.Cluster, Severity: alert.Medium, Verdict: policy.Alert, Time: now, First: now, Last: now, Count: 1, Node: c.cfg.Node,
 		Client: alert.Party{Service: "node"},
-		Reason: fmt.Sprintf("what node %s wrote for all is not active here: %v", r.node, r.err),
+		Reason: fmt.Sprintf("a change from node %s is not active here: %v", r.node, r.err),
 		Advice: "run the same version of bulkheadd on all nodes, and see bulkhead cluster status",
 	}
 }
@@ -77,7 +77,7 @@ func (c *Member) checkTrust(members []gossip.Member) {
 	}
 	text := ""
 	if len(differ) > 0 {
-		text = fmt.Sprintf("%s another cluster.trust or cluster.unsigned than this one (%s): make them the same everywhere",
+		text = fmt.Sprintf("%s a different cluster.trust or cluster.unsigned than this one (%s): make them the same everywhere",
 			count.Of(len(differ), "node has", "nodes have"), differ[0])
 	}
 	c.health.Warn("cluster trust", text)

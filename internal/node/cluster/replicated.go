@@ -55,7 +55,7 @@ func (c *Member) Publish(list []gossip.Record) {
 	}
 	text := ""
 	if err := c.State.Put(list...); err != nil {
-		text = fmt.Sprintf("a change of this node is not told to the others: %v", err)
+		text = fmt.Sprintf("cannot send a local change to other nodes: %v", err)
 	}
 	c.health.Warn("cluster registers", text)
 	c.markDirty()
@@ -70,7 +70,7 @@ func (c *Member) Publish(list []gossip.Record) {
 func (c *Member) replay() error {
 	list, err := c.store.Said()
 	if err != nil {
-		return fmt.Errorf("changes that were not told to the cluster yet: %w", err)
+		return fmt.Errorf("changes that were not sent to the cluster yet: %w", err)
 	}
 	return c.State.Put(list...)
 }

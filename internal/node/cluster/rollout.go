@@ -79,7 +79,7 @@ func writesOf(list []gossip.Record) []writeTime {
 func (c *Member) onActive(ctx context.Context, _ string, body []byte) ([]byte, error) {
 	var q activeRequest
 	if err := rpcDecoder.Unmarshal(body, &q); err != nil {
-		return nil, fmt.Errorf("malformed question: %w", err)
+		return nil, fmt.Errorf("malformed request: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, desired.SyncTimeout)
 	defer cancel()

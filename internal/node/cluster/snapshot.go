@@ -67,7 +67,7 @@ func (c *Member) storeSnapshot() bool {
 	}
 	text := ""
 	if err != nil {
-		text = fmt.Sprintf("what is known of other nodes is not stored: %v; a restart needs them to tell it again", err)
+		text = fmt.Sprintf("the state of other nodes is not stored: %v; it must be fetched again after a restart", err)
 	}
 	c.health.Warn("cluster state", text)
 	return err == nil

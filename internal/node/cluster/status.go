@@ -114,7 +114,7 @@ func (c *Member) members() []api.ClusterMember {
 	for _, owner := range c.State.Owners() {
 		if !seen[owner] {
 			out = append(out, api.ClusterMember{Node: owner, State: string(gossip.Dead), Since: c.health.StartTime(), Fingerprint: fingerprint(c.State.KeyOf(owner)),
-				Error: "not met since this daemon started"})
+				Error: "not seen since this daemon started"})
 			if err := c.Waits(); err != nil && owner == c.cfg.Node {
 				out[len(out)-1].Error = err.Error()
 			}

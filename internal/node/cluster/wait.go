@@ -125,7 +125,7 @@ func (c *Member) Overwritten(writes []gossip.Record) (out []string) {
 		if s, err := store.ParsePolicyRef(rec.Key); rec.Class == desired.ClassPolicy && err == nil {
 			what = s.String()
 		}
-		out = append(out, fmt.Sprintf("%s was changed on %s at the same time, and that holds: bulkhead policy history", what, now.Node))
+		out = append(out, fmt.Sprintf("%s was changed on %s at the same time, and that change wins: bulkhead policy history", what, now.Node))
 	}
 	return out
 }
@@ -136,7 +136,7 @@ func (c *Member) awaitActive(ctx context.Context, writes []gossip.Record, begin 
 	out := c.askAll(ctx, c.others(gossip.Alive), writes, begin)
 	for _, node := range dead {
 		if !slices.ContainsFunc(out, func(n api.NodeForce) bool { return n.Node == node }) { // it came back meanwhile
-			out = append(out, api.NodeForce{Node: node, Error: "dead; it takes the change when it is back"})
+			out = append(out, api.NodeForce{Node: node, Error: "dead; it will receive the change when it returns"})
 		}
 	}
 	slices.SortFunc(out, func(a, b api.NodeForce) int { return strings.Compare(a.Node, b.Node) })

@@ -104,7 +104,7 @@ func decodeCluster(name, key string, value *yaml.Node, into **Cluster) []error {
 	errs := decodeFields(name, key+".", value, c.fields())
 	for i := 0; i+1 < len(value.Content); i += 2 { // a template that was not filled in must not open the cluster
 		if k, v := value.Content[i], value.Content[i+1]; k.Value == "keyFile" && (v.Tag == "!!null" || strings.TrimSpace(v.Value) == "") {
-			errs = append(errs, at(name, k, "%s.keyFile: empty; want the file of the cluster's keys, or %s to send in the clear", key, noEncryption))
+			errs = append(errs, at(name, k, "%s.keyFile: empty; want the file of the cluster's keys, or %s to disable encryption", key, noEncryption))
 		}
 	}
 	if c.KeyFile == noEncryption {
@@ -129,7 +129,7 @@ func (c *Cluster) check(node string, bad func(key, format string, args ...any)) 
 		bad("cluster.name", "%d bytes; want 1 to 255", len(c.Name))
 	}
 	if len(node) > 253 || strings.ContainsAny(node, "/ \t\n") {
-		bad("node", "%q: want a name of at most 253 bytes without slash or space, the only one of it in the cluster", node)
+		bad("node", "%q: want a name of at most 253 bytes without slash or space, unique in the cluster", node)
 	}
 	if c.KeyFile != "" && !filepath.IsAbs(c.KeyFile) {
 		bad("cluster.keyFile", "%q: want an absolute path", c.KeyFile)
@@ -146,9 +146,9 @@ func (c *Cluster) check(node string, bad func(key, format string, args ...any)) 
 		bad("cluster.unsigned", "%q: want %s", c.Unsigned, strings.Join(how, ", "))
 	}
 	if c.StartWait < 0 || c.StartWait > maxStartWait {
-		bad("cluster.startWait", "%v: want a span of 0 to %v", c.StartWait, maxStartWait)
+		bad("cluster.startWait", "%v: want a duration of 0 to %v", c.StartWait, maxStartWait)
 	}
 	if c.Grace < 0 || c.Grace > maxGrace {
-		bad("cluster.grace", "%v: want a span of 0 to %v", c.Grace, maxGrace)
+		bad("cluster.grace", "%v: want a duration of 0 to %v", c.Grace, maxGrace)
 	}
 }

@@ -40,7 +40,7 @@ func TestParseClusterConfig(t *testing.T) {
 
 func TestParseClusterConfigErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		"cluster:\n  name: x\n  keyFile:":                  "f:4:3: cluster.keyFile: empty; want the file of the cluster's keys, or none to send in the clear",
+		"cluster:\n  name: x\n  keyFile:":                  "f:4:3: cluster.keyFile: empty; want the file of the cluster's keys, or none to disable encryption",
 		"cluster:\n  name: x\n  keyFile: ~":                "f:4:3: cluster.keyFile: empty;",
 		"cluster:\n  name: x\n  keyFile: ' '":              "f:4:3: cluster.keyFile: empty;",
 		"cluster: prod":                                    "f:2:10: cluster: want a mapping of keys to values",
@@ -48,10 +48,10 @@ func TestParseClusterConfigErrors(t *testing.T) {
 		"cluster:\n  name: x\n  name: y":                   "f:4:3: cluster.name: given twice",
 		"cluster:\n  bind: host:1":                         `f:3:9: cluster.bind: "host:1": want address or address:port`,
 		"cluster:\n  name: x\n  trust: [YQ==]":             `f:4:11: cluster.trust: key "YQ==": 1 bytes, want 32 in base64`,
-		"cluster:\n  name: x\n  grace: soon":               "f:4:10: cluster.grace: \"soon\": want a time with its unit",
+		"cluster:\n  name: x\n  grace: soon":               "f:4:10: cluster.grace: \"soon\": want a duration",
 		"cluster: {}":                                      "f: cluster.name: 0 bytes; want 1 to 255",
 		"cluster: {name: x, unsigned: maybe}":              `f: cluster.unsigned: "maybe": want accept, alert, refuse`,
-		"cluster: {name: x, startWait: 1m}":                "f: cluster.startWait: 1m0s: want a span of 0 to 10s",
+		"cluster: {name: x, startWait: 1m}":                "f: cluster.startWait: 1m0s: want a duration of 0 to 10s",
 		"cluster: {name: x, keyFile: k}":                   `f: cluster.keyFile: "k": want an absolute path`,
 		"cluster: {name: x, seeds: ['file:s']}":            `f: cluster.seeds: "file:s": want host, host:port or file:`,
 		"cluster: {name: x, advertise: '0.0.0.0:1'}":       "f: cluster.advertise: 0.0.0.0:1: want an address of this node",

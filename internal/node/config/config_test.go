@@ -100,7 +100,7 @@ func TestParseConfigErrors(t *testing.T) {
 		{"unknown kind of alert", "alerts: {scans: {}}\n", "f.yaml:1:10: alerts.scans: unknown key; did you mean scan?"},
 		{"unknown parameter", "alerts:\n  volume: {mb: 3}\n", "f.yaml:2:12: alerts.volume.mb: unknown key; did you mean mib?"},
 		{"parameter without sense", "alerts: {scan: {honestSuccess: 0.1}}\n", "f.yaml: alerts.scan: honestSuccess must be above scannerSuccess, and detection above falseAlarms"},
-		{"time without unit", "alerts: {lateralMovement: {within: 30}}\n", `f.yaml:1:36: alerts.lateralMovement.within: "30": want a time with its unit, such as 30m`},
+		{"time without unit", "alerts: {lateralMovement: {within: 30}}\n", `f.yaml:1:36: alerts.lateralMovement.within: "30": want a duration, such as 30m`},
 		{"a response without end", "responses: [{kinds: [volume], do: capture, for: 48h}]\n", "f.yaml:1:13: responses.for: 48h0m0s: want 1s to 24h0m0s"},
 		{"a response to nothing", "responses: [{do: capture}]\n", "f.yaml:1:13: responses.kinds: none given; want a list of kinds of alerts"},
 		{"a response for no service", "responses: [{kinds: [volume], do: capture, services: []}]\n", "f.yaml:1:13: responses.services: empty; name services, leave the key out for all, or remove the response for none"},

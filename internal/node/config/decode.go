@@ -35,7 +35,7 @@ func decodeFields(name, prefix string, mapping *yaml.Node, fields map[string]any
 		switch {
 		case !known:
 			known := keys(fields)
-			errs = append(errs, at(name, key, "%s: unknown key; %s", prefix+key.Value, nearest.Hint(key.Value, known, "known are "+strings.Join(known, ", "))))
+			errs = append(errs, at(name, key, "%s: unknown key; %s", prefix+key.Value, nearest.Hint(key.Value, known, "valid keys are "+strings.Join(known, ", "))))
 		case seen[key.Value]:
 			errs = append(errs, at(name, key, "%s: given twice", prefix+key.Value))
 		default:
@@ -102,7 +102,7 @@ func wanted(into any) string {
 	case *netip.Prefix:
 		return "a range of addresses, such as 10.4.0.0/16"
 	case *time.Duration:
-		return "a time with its unit, such as 30m"
+		return "a duration, such as 30m"
 	case *[]netip.Addr, *[]netip.Prefix, *[]string:
 		return "a list, such as [a, b]"
 	case *bool:

@@ -32,7 +32,7 @@ func (o *OnDeny) UnmarshalYAML(n *yaml.Node) error {
 		case policy.Ingress.String():
 			err = readOnDeny(n.Content[i+1], &o.Ingress)
 		default:
-			err = fmt.Errorf("unknown key %q; known are egress, ingress", key)
+			err = fmt.Errorf("unknown key %q; valid keys are egress, ingress", key)
 		}
 		if err != nil {
 			return err

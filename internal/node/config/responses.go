@@ -70,7 +70,7 @@ func (r *Response) check() error {
 	}
 	for _, kind := range r.Kinds {
 		if !slices.Contains(alert.Kinds, alert.Kind(kind)) {
-			return fmt.Errorf("kinds: %q: no kind of alert; %s", kind, nearest.Hint(kind, kinds(), "known are "+strings.Join(kinds(), ", ")))
+			return fmt.Errorf("kinds: %q: unknown alert kind; %s", kind, nearest.Hint(kind, kinds(), "valid kinds are "+strings.Join(kinds(), ", ")))
 		}
 	}
 	if !slices.Contains(alert.Severities, r.Severity) {

@@ -58,7 +58,7 @@ func decodeSink(name, key string, item *yaml.Node) (c sink.Config, errs []error)
 			continue
 		}
 		if c.Kind != "" {
-			return c, []error{at(name, item.Content[i], "%s: %s and %s in one; each is an item of its own", key, c.Kind, k)}
+			return c, []error{at(name, item.Content[i], "%s: %s and %s in one item; use a separate item for each", key, c.Kind, k)}
 		}
 		c.Kind, c.URL = k, *urls[k]
 	}

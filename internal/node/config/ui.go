@@ -37,12 +37,12 @@ func (c *UI) check(bad func(key, format string, args ...any)) {
 		bad("ui.listen", "missing; want address:port, such as :7443")
 	}
 	if !filepath.IsAbs(c.TLS) {
-		bad("ui.tls", "%q: want the absolute path of a folder with tls.crt, tls.key, and ca.crt for client certificates: the map is served to others with TLS only, and to nobody without a certificate", c.TLS)
+		bad("ui.tls", "%q: want the absolute path of a folder with tls.crt, tls.key, and ca.crt for client certificates: remote access to the map requires mutual TLS", c.TLS)
 	}
 	if c.IdentityHeader != "" && !httpguts.ValidHeaderFieldName(c.IdentityHeader) {
 		bad("ui.identityHeader", "%q: want the name of an HTTP header", c.IdentityHeader)
 	}
 	if len(c.Viewers)+len(c.Operators) == 0 {
-		bad("ui", "nobody may open it; name people in ui.viewers or ui.operators, or \"*\" for all who are known")
+		bad("ui", "no user has access; list users in ui.viewers or ui.operators, or \"*\" for all authenticated users")
 	}
 }

@@ -10,8 +10,8 @@ func TestUIErrors(t *testing.T) {
 		"ui: {listen: ':7443', tls: /tls, viewers: ['*']}": "",
 		"ui: {tls: /tls, viewers: [a]}":                    "f: ui.listen: missing; want address:port, such as :7443",
 		"ui: {listen: ':7443', viewers: [a]}": `f: ui.tls: "": want the absolute path of a folder with tls.crt, tls.key, and ca.crt for client certificates: ` +
-			"the map is served to others with TLS only, and to nobody without a certificate",
-		"ui: {listen: ':7443', tls: /tls}":                                    `f: ui: nobody may open it; name people in ui.viewers or ui.operators, or "*" for all who are known`,
+			"remote access to the map requires mutual TLS",
+		"ui: {listen: ':7443', tls: /tls}":                                    `f: ui: no user has access; list users in ui.viewers or ui.operators, or "*" for all authenticated users`,
 		"ui: {listen: ':7443', tls: /tls, viewers: [a], identityHeader: a b}": `f: ui.identityHeader: "a b": want the name of an HTTP header`,
 		"ui: {listen: ':7443', tls: /tls, viewer: [a]}":                       "f:1:34: ui.viewer: unknown key; did you mean viewers?",
 		"ui: yes": "f:1:5: ui: want a mapping of keys to values",

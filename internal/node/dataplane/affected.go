@@ -48,7 +48,7 @@ func (w *Workload) sides(g *nsHandle, set *policy.Set, view *identity.View, me *
 		return b.sides // these share what they hold with what is active
 	}
 	if !touched {
-		w.log.Error("rules were out of date", "reason", "a change that concerned them was taken for one that does not; put right by the sweep")
+		w.log.Error("rules were out of date", "reason", "an incremental update missed this workload; the periodic check repaired it")
 	}
 	*b = basis{set: set, generation: view.Generation, compiler: compiler, sides: sides, proven: proven}
 	return sides

@@ -53,8 +53,8 @@ func (w *Workload) followHostEnds(g *nsHandle) {
 	w.Kick("interfaces")
 	for _, what := range renamed {
 		w.alert(alert.Tampering{Time: w.dp.now(), What: what, Harmless: true, Severity: alert.High,
-			Why:    "only the node can do that; where the kernel ties a chain to a name, its guard was off until now, at most a second, and the rules in its namespace held",
-			Advice: "find out what renames interfaces on this node (a rule of udev, a .link file) and have it leave the ends of containers alone"})
+			Why:    "only a process on the node can do this; on kernels that bind chains to interface names, the guard was inactive for up to a second, while the namespace rules stayed active",
+			Advice: "find out what renames interfaces on this node (a udev rule or a .link file) and exclude container interfaces"})
 	}
 }
 
@@ -76,7 +76,7 @@ func (w *Workload) locate(g *nsHandle) {
 	links, found, own, err := w.inspectLinks(before, were)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) { // the routine looks for the namespace itself
-			w.log.Warn("interfaces not looked at", "err", err)
+			w.log.Warn("interfaces not inspected", "err", err)
 		}
 		return
 	}

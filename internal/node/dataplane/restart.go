@@ -39,7 +39,7 @@ func (dp *Manager) readShutdownState() (err error) {
 		return err
 	}
 	if dp.left.former, err = dp.store.TakeLeft(); err != nil {
-		dp.log.Warn("every workload's rules and connections are looked at", "err", err)
+		dp.log.Warn("verifying the rules and connections of every workload", "err", err)
 	}
 	if !store.SameBoot(dp.left.former.Boot) {
 		dp.left.former = store.Shutdown{}
@@ -52,7 +52,7 @@ func (dp *Manager) readShutdownState() (err error) {
 func (dp *Manager) leaves(w *Workload, ns *firewall.Namespace) {
 	left := ns.Left()
 	if left == "" {
-		w.log.Debug("left with something to end")
+		w.log.Debug("stopped with revoked connections still open")
 		return
 	}
 	dp.left.mu.Lock()
@@ -67,13 +67,13 @@ func (dp *Manager) writeShutdownState() {
 	dp.left.next.Boot = store.BootID()
 	err := dp.hostGuards.Close()
 	if err != nil {
-		dp.log.Warn("guards not let go", "err", err)
+		dp.log.Warn("guards not released", "err", err)
 	}
 	if dp.left.next.Node, err = firewall.Generation(); err == nil {
 		err = dp.store.PutLeft(dp.left.next)
 	}
 	if err != nil {
-		dp.log.Warn("the next start looks at every workload's rules and connections", "err", err)
+		dp.log.Warn("the next start verifies every workload's rules and connections", "err", err)
 	}
 }
 

@@ -150,14 +150,14 @@ func (d *Sinks) Warnings() (out []string) {
 		waits, lost := d.queue.Backlog(x.key)
 		where := x.cfg.Kind + " " + x.cfg.Host()
 		if f := x.failure.Load(); f != nil {
-			out = append(out, fmt.Sprintf("%s cannot be delivered to %s since %s: %v; they wait on disk",
+			out = append(out, fmt.Sprintf("%s cannot be delivered to %s since %s: %v; they are queued on disk",
 				count.Of(waits, "alert", "alerts"), where, f.since.Format("15:04 MST"), f.err))
 		}
 		if lost > 0 {
 			out = append(out, fmt.Sprintf("%s lost for %s: the queue on disk was full", count.Of(lost, "alert was", "alerts were"), where))
 		}
 		if n := x.rejected.Load(); n > 0 {
-			out = append(out, fmt.Sprintf("%s not taken by %s; the daemon's log says why", count.Of(n, "alert was", "alerts were"), where))
+			out = append(out, fmt.Sprintf("%s rejected by %s; see the daemon's log", count.Of(n, "alert was", "alerts were"), where))
 		}
 	}
 	return out

@@ -99,7 +99,7 @@ func (st *State) Confirm(ctx context.Context, r api.ConfirmRequest) (api.Pending
 		return api.Pending{}, st.nothingToConfirm(r.Generation, p)
 	}
 	if timeLeft(p, st.moment()) <= 0 {
-		return api.Pending{}, api.Errorf(api.Conflict, "generation %d: its time is over, it is being undone", p.Generation)
+		return api.Pending{}, api.Errorf(api.Conflict, "generation %d: the deadline has passed and it is being rolled back", p.Generation)
 	}
 	var none *store.Pending
 	e := st.audit.Entry(ctx, "confirm")
@@ -120,7 +120,7 @@ func (st *State) nothingToConfirm(n uint64, waits *store.Pending) error {
 	if g, err := st.stored(n); n != 0 && err == nil {
 		switch g.State {
 		case store.StateRolledBack:
-			return api.Errorf(api.Conflict, "generation %d was rolled back: it was not confirmed in time, or not wanted", n)
+			return api.Errorf(api.Conflict, "generation %d was rolled back: it was not confirmed in time, or was declined", n)
 		case store.StateConfirmed:
 			return api.Errorf(api.Conflict, "generation %d is confirmed already", n)
 		}

@@ -39,9 +39,9 @@ func expiries(held map[store.PolicyRef]Policy) []expiry {
 				if r.Expires.IsZero() {
 					continue
 				}
-				e := expiry{s, fmt.Sprintf("%s %s[%d]", &h.Policy, dir, i), r.Expires, "what it alone allowed is denied now"}
+				e := expiry{s, fmt.Sprintf("%s %s[%d]", &h.Policy, dir, i), r.Expires, "traffic that only this rule allowed is denied now"}
 				if r.Action != policy.ActionAllow {
-					e.then = "what it alone denied is allowed now"
+					e.then = "traffic that only this rule denied is allowed now"
 				}
 				if r.Name != "" {
 					e.rule += " (" + r.Name + ")"
@@ -97,7 +97,7 @@ func (st *State) expireRules(ctx context.Context) {
 	if was != is {
 		next, err := snap.as(now)
 		if err != nil {
-			st.health.Warn("expiry", fmt.Sprintf("rules that have expired hold on: %v", err))
+			st.health.Warn("expiry", fmt.Sprintf("expired rules are still active: %v", err))
 			return
 		}
 		st.health.Warn("expiry", "")
@@ -106,7 +106,7 @@ func (st *State) expireRules(ctx context.Context) {
 		defer cancel()
 		held := st.hooks.Dataplane.Sync(wait, "expiry")
 		if is < was {
-			st.log.Warn("the clock was set back, rules that had expired hold again", "count", was-is)
+			st.log.Warn("the clock was set back, expired rules are active again", "count", was-is)
 		} else {
 			st.log.Info("rules expired", "count", is-was, "workloads", held)
 		}
@@ -126,9 +126,9 @@ func (st *State) alertExpired(snap *Policies, now time.Time) {
 		st.alerts.Send(alert.Alert{
 			Kind: alert.Expired, Severity: alert.Low, Verdict: policy.Deny, Count: 1, First: e.at, Last: e.at, Node: st.cfg.Node,
 			Client: alert.Party{Service: "node"},
-			Reason: fmt.Sprintf("rule %s of %s ended at %s: %s", e.rule, e.PolicyRef, e.at.UTC().Format(time.RFC3339), e.then),
+			Reason: fmt.Sprintf("rule %s of %s expired at %s: %s", e.rule, e.PolicyRef, e.at.UTC().Format(time.RFC3339), e.then),
 			Breaks: "policy " + e.PolicyRef.String(),
-			Advice: "if it is still needed, give it a later date and apply it, else take it out",
+			Advice: "if it is still needed, extend its expiry and apply it; otherwise remove it",
 		})
 	}
 	st.expiryChecked.Store(now.UnixNano())
@@ -136,7 +136,7 @@ func (st *State) alertExpired(snap *Policies, now time.Time) {
 		return
 	}
 	if err := st.store.PutLooked(now); err != nil {
-		st.log.Warn("time of the last look at expiries not stored", "err", err)
+		st.log.Warn("time of the last expiry check not stored", "err", err)
 	}
 }
 
@@ -146,7 +146,7 @@ func (st *State) Expiring(snap *Policies) []string {
 	var out []string
 	for _, e := range snap.ends[snap.ended(now):] {
 		if left := e.at.Sub(now); !e.Shadow && left <= expiresSoon {
-			out = append(out, fmt.Sprintf("rule %s of %s ends in %s, at %s", e.rule, e.PolicyRef, days(left), e.at.UTC().Format(time.RFC3339)))
+			out = append(out, fmt.Sprintf("rule %s of %s expires in %s, at %s", e.rule, e.PolicyRef, days(left), e.at.UTC().Format(time.RFC3339)))
 		}
 	}
 	return out

@@ -78,7 +78,7 @@ func TestExpiryAndClock(t *testing.T) {
 	}
 	check("before", morning.Add(3*time.Hour), policy.Allow)
 	status, err := d.Query.Status(t.Context())
-	if err != nil || len(status.Expiring) != 1 || status.Expiring[0] != "rule shop/cart ingress[0] (migration) of Policy shop/cart ends in 1h0m0s, at 2026-03-02T12:00:00Z" {
+	if err != nil || len(status.Expiring) != 1 || status.Expiring[0] != "rule shop/cart ingress[0] (migration) of Policy shop/cart expires in 1h0m0s, at 2026-03-02T12:00:00Z" {
 		t.Errorf("status: %q, %v", status.Expiring, err)
 	}
 	check("at the very time", morning.Add(4*time.Hour), policy.Deny)
@@ -90,7 +90,7 @@ func TestExpiryAndClock(t *testing.T) {
 		t.Errorf("policies: %+v, %v", list, err)
 	}
 	alerts := expiryAlerts(t, d)
-	if len(alerts) == 0 || alerts[0].Severity != alert.Low || alerts[0].Reason != "rule shop/cart ingress[0] (migration) of Policy shop/cart ended at 2026-03-02T12:00:00Z: what it alone allowed is denied now" {
+	if len(alerts) == 0 || alerts[0].Severity != alert.Low || alerts[0].Reason != "rule shop/cart ingress[0] (migration) of Policy shop/cart expired at 2026-03-02T12:00:00Z: traffic that only this rule allowed is denied now" {
 		t.Errorf("alerts: %+v", alerts)
 	}
 

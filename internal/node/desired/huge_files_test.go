@@ -50,10 +50,10 @@ func TestHugeFileSets(t *testing.T) {
 		files []api.File
 		want  string
 	}{
-		{"one more", []api.File{many(20_000, 20_001)}, "20001 policies, bound 20000; nothing was changed"},
+		{"one more", []api.File{many(20_000, 20_001)}, "20001 policies, limit 20000; nothing was changed"},
 		{"too many in a file", []api.File{many(0, 25_000)}, "p0.yaml: more than 20000 policies with the files before it; nothing was changed"},
 		{"a mistake in the last file", []api.File{many(0, 3000), mistake}, "p20000.yaml:5:"},
-		{"10 MB, and a policy twice", []api.File{{Name: "big.yaml", Data: big}, many(0, 1)}, "p0.yaml:2: NetworkPolicy n0/p0 is defined already at big.yaml:"},
+		{"10 MB, and a policy twice", []api.File{{Name: "big.yaml", Data: big}, many(0, 1)}, "p0.yaml:2: NetworkPolicy n0/p0 is already defined at big.yaml:"},
 		{"more than a file may have", []api.File{{Name: "huge.yaml", Data: strings.Repeat("#\n", 9<<20)}}, "huge.yaml: more than 16 MiB of policies with the files before it"},
 	} {
 		begin := time.Now()

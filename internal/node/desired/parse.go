@@ -17,7 +17,7 @@ const maxPolicyBytes = 16 << 20
 // unquoted "yes" as text.
 func parsePolicies(name string, data []byte) ([]policy.Policy, error) {
 	if len(data) > maxPolicyBytes {
-		return nil, fmt.Errorf("%s: %d bytes, bound %d; split the file", name, len(data), maxPolicyBytes)
+		return nil, fmt.Errorf("%s: %d bytes, limit %d; split the file", name, len(data), maxPolicyBytes)
 	}
 	list, err := policy.ParseAmong(name, data)
 	if err != nil {
@@ -45,7 +45,7 @@ func parseFiles(files []api.File, shadow bool) ([]policy.Policy, error) {
 			p := &list[i]
 			p.Shadow = p.Shadow || shadow
 			if at, twice := first[store.PolicyRefOf(p)]; twice {
-				errs = append(errs, fmt.Errorf("%s: %s is defined already at %s", p.Source, store.PolicyRefOf(p), at))
+				errs = append(errs, fmt.Errorf("%s: %s is already defined at %s", p.Source, store.PolicyRefOf(p), at))
 			}
 			first[store.PolicyRefOf(p)] = p.Source
 		}
@@ -60,7 +60,7 @@ func parseFiles(files []api.File, shadow bool) ([]policy.Policy, error) {
 func parseStored(s store.PolicyRef, file, text string) (policy.Policy, error) {
 	list, err := policy.Parse(file, []byte(text))
 	if err == nil && (len(list) != 1 || list[0].Key() != s.Key) {
-		err = fmt.Errorf("holds %d policies, want one of that name", len(list))
+		err = fmt.Errorf("contains %d policies, want one of that name", len(list))
 	}
 	if err != nil {
 		return policy.Policy{}, fmt.Errorf("%s: %w", s.StoreKey(), err)

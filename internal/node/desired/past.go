@@ -93,7 +93,7 @@ func (st *State) StateAt(at time.Time) (*formerState, error) {
 		return nil, err
 	}
 	if !kept {
-		out.Notes = append(out.Notes, fmt.Sprintf("policies of before %s are not kept: judged by the oldest that are, those of generation %d",
+		out.Notes = append(out.Notes, fmt.Sprintf("policies from before %s are no longer stored; using the oldest available, generation %d",
 			oldest.UTC().Format(time.RFC3339), out.Generation))
 	}
 	was, err := st.stateAfter(out.Generation)
@@ -113,7 +113,7 @@ func (st *State) StateAt(at time.Time) (*formerState, error) {
 		}
 	}
 	if later > 0 {
-		out.Notes = append(out.Notes, fmt.Sprintf("%d policies of Kubernetes came or changed since: judged as they are now", later))
+		out.Notes = append(out.Notes, fmt.Sprintf("%d Kubernetes policies were added or changed since then; using their current versions", later))
 	}
 	if err := p.finish(); err != nil {
 		return nil, err

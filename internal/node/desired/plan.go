@@ -209,7 +209,7 @@ func (st *State) Unisolated(p *Plan) (warnings, enforced []string) {
 				continue
 			}
 			side := fmt.Sprintf("%s of %s", dir, w.Service)
-			text := side + " is no longer isolated: everything passes that no policy denies"
+			text := side + " is no longer isolated: all traffic passes unless a policy denies it"
 			if slices.Contains(warnings, text) || len(warnings) >= MaxWarnings {
 				continue
 			}

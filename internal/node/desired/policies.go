@@ -51,7 +51,7 @@ func document(text string) string {
 // newPolicies compiles policies as of a time.
 func newPolicies(held map[store.PolicyRef]Policy, at time.Time) (*Policies, error) {
 	if len(held) > maxPolicies {
-		return nil, fmt.Errorf("%d policies, bound %d; nothing was changed", len(held), maxPolicies)
+		return nil, fmt.Errorf("%d policies, limit %d; nothing was changed", len(held), maxPolicies)
 	}
 	list := make([]policy.Policy, 0, len(held))
 	for s, h := range held {
@@ -68,7 +68,7 @@ func newPolicies(held map[store.PolicyRef]Policy, at time.Time) (*Policies, erro
 // skip them.
 func (snap *Policies) with(held map[store.PolicyRef]Policy, changes []policyRefChange, at time.Time) (*Policies, error) {
 	if len(held) > maxPolicies {
-		return nil, fmt.Errorf("%d policies, bound %d; nothing was changed", len(held), maxPolicies)
+		return nil, fmt.Errorf("%d policies, limit %d; nothing was changed", len(held), maxPolicies)
 	}
 	var gone []policy.Key
 	var fresh []policy.Policy
@@ -183,7 +183,7 @@ func (snap *Policies) pick(names []api.PolicyName, only func(store.PolicyRef) bo
 		case 1:
 			out = append(out, found[0])
 		default:
-			return nil, api.Errorf(api.BadRequest, "%s: %s and %s both fit; name kind and namespace", text, store.PolicyRef{Key: found[0]}, store.PolicyRef{Key: found[1]})
+			return nil, api.Errorf(api.BadRequest, "%s: %s and %s both match; specify kind and namespace", text, store.PolicyRef{Key: found[0]}, store.PolicyRef{Key: found[1]})
 		}
 	}
 	return out, nil

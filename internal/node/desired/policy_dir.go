@@ -21,7 +21,7 @@ func (st *State) reloadPolicies() {
 	defer st.change.Unlock()
 	files, errs, err := st.policyFolder.Files()
 	if err != nil && !lastgood.DirAbsent(err, len(st.policyFiles.Good)) {
-		st.health.SetErrors(store.FolderPolicies, []error{fmt.Errorf("policyDir: %w; what it held stays active", err)})
+		st.health.SetErrors(store.FolderPolicies, []error{fmt.Errorf("policyDir: %w; the previous policies stay active", err)})
 		return
 	}
 	next, changed := st.policyFiles.Read(files, st.Signing.parseFile)
@@ -85,7 +85,7 @@ func withFiles(held map[store.PolicyRef]Policy, files, before lastgood.Files[[]p
 		switch {
 		case again:
 		case len(next) > maxPolicies:
-			return nil, fmt.Errorf("%d policies, bound %d", len(next), maxPolicies)
+			return nil, fmt.Errorf("%d policies, limit %d", len(next), maxPolicies)
 		default:
 			return next, nil
 		}
@@ -95,7 +95,7 @@ func withFiles(held map[store.PolicyRef]Policy, files, before lastgood.Files[[]p
 func addFile(next, before map[store.PolicyRef]Policy, path string, list []policy.Policy, now time.Time) error {
 	for i := range list {
 		if other, taken := next[store.PolicyRefOf(&list[i])]; taken && other.From != path {
-			return fmt.Errorf("%s: %s is held by %s already; remove it from one of them", list[i].Source, store.PolicyRefOf(&list[i]), other.From)
+			return fmt.Errorf("%s: %s is managed by %s already; remove it from one of them", list[i].Source, store.PolicyRefOf(&list[i]), other.From)
 		}
 	}
 	for i := range list {

@@ -93,14 +93,14 @@ func (st *State) applyRecords(ctx context.Context, records []gossip.Record, repo
 		}
 	}
 	if len(p.Modes.Own) > maxModes {
-		return true, fmt.Errorf("%d services with a mode of their own, bound %d", len(p.Modes.Own), maxModes)
+		return true, fmt.Errorf("%d services with a mode of their own, limit %d", len(p.Modes.Own), maxModes)
 	}
 	if err := p.finish(); err != nil {
 		return true, err
 	}
 	p.stamp()
 	if _, err := st.commitAndApply(ctx, p); err != nil {
-		st.health.Warn("cluster follow", fmt.Sprintf("what another node wrote is not active: %v", err))
+		st.health.Warn("cluster follow", fmt.Sprintf("a change from another node is not active: %v", err))
 		return false, nil
 	}
 	st.health.Warn("cluster follow", "")
@@ -127,7 +127,7 @@ func (p *Plan) applyPolicyRecord(rec gossip.Record) error {
 	old, held := p.Wanted[s]
 	switch {
 	case held && old.From != store.SourceAPI && there:
-		return fmt.Errorf("%s is held by %s on this node, which holds on; remove it there", s, old.From)
+		return fmt.Errorf("%s is managed by %s on this node, which takes precedence; remove it there", s, old.From)
 	case held && old.From != store.SourceAPI:
 		return nil
 	case !there:
@@ -138,7 +138,7 @@ func (p *Plan) applyPolicyRecord(rec gossip.Record) error {
 	}
 	parsed, err := parseStored(s, fmt.Sprintf("%s from %s", s.StoreKey(), rec.Node), text)
 	if err != nil {
-		return fmt.Errorf("%w; what was active stays", err)
+		return fmt.Errorf("%w; the previous version stays active", err)
 	}
 	p.Wanted[s] = Policy{parsed, store.SourceAPI, p.At}
 	return nil

@@ -65,32 +65,32 @@ func checkRequest(r *api.ApplyRequest) error {
 	bad := func(format string, args ...any) error { return api.Errorf(api.BadRequest, format, args...) }
 	for _, f := range r.Files {
 		if len(f.Name) > maxFileName {
-			return bad("a file's name of %d bytes, bound %d", len(f.Name), maxFileName)
+			return bad("a file's name of %d bytes, limit %d", len(f.Name), maxFileName)
 		}
 	}
 	switch {
 	case !goodWait(r.Wait):
-		return bad("wait %q: want a span of up to %v, such as 30s", r.Wait, maxWait)
+		return bad("wait %q: want a duration of up to %v, such as 30s", r.Wait, maxWait)
 	case len(r.Message) > MaxMessage:
-		return bad("message of %d bytes, bound %d", len(r.Message), MaxMessage)
+		return bad("message of %d bytes, limit %d", len(r.Message), MaxMessage)
 	case r.Do != api.DoApply && (r.Prune || r.Mode != "" || len(r.Services) > 0):
-		return bad("prune, mode and services go with an apply only")
+		return bad("prune, mode and services are valid only with apply")
 	case r.Mode != "" && len(r.Services) == 0 && (len(r.Files) == 0 || r.Services != nil):
 		return bad("mode %s of no service; name services (* is all), or give files and no services for those that the files select", r.Mode)
 	case r.Do != api.DoPromote && (r.After > 0 || r.Now):
-		return bad("after and now go with promote only")
+		return bad("after and now are valid only with promote")
 	case r.After > 0 && r.Now:
-		return bad("after waits for evidence and now does not; give one of them")
+		return bad("after cannot be combined with now")
 	case r.Do != api.DoRollback && (r.Generation != nil || r.Pending != 0 || r.KeepFiles):
-		return bad("generation, pending and keepFiles go with rollback only")
+		return bad("generation, pending and keepFiles are valid only with rollback")
 	case r.Generation != nil && r.Pending != 0:
-		return bad("generation is where to go back to and pending what to undo; give one of them")
+		return bad("generation cannot be combined with pending")
 	case (r.Do == api.DoApply || r.Do == api.DoRollback) && len(r.Names) > 0:
-		return bad("names go with delete and promote only")
+		return bad("names are valid only with delete and promote")
 	case (r.Do == api.DoPromote || r.Do == api.DoRollback) && len(r.Files) > 0:
-		return bad("files go with apply and delete only")
+		return bad("files are valid only with apply and delete")
 	case (r.Do == api.DoDelete || r.Do == api.DoPromote) && len(r.Files)+len(r.Names) == 0:
-		return bad("%s of nothing; name policies", r.Do)
+		return bad("%s requires at least one policy", r.Do)
 	}
 	return nil
 }
@@ -98,7 +98,7 @@ func checkRequest(r *api.ApplyRequest) error {
 func parseConfirm(text string) (time.Duration, error) {
 	span, err := time.ParseDuration(text)
 	if err != nil || span < minConfirm || span > maxConfirm {
-		return 0, api.Errorf(api.BadRequest, "confirmWithin %q: want a span of %v to %v, such as 60s", text, minConfirm, maxConfirm)
+		return 0, api.Errorf(api.BadRequest, "confirmWithin %q: want a duration of %v to %v, such as 60s", text, minConfirm, maxConfirm)
 	}
 	return span, nil
 }
@@ -128,7 +128,7 @@ func (st *State) planApply(r api.ApplyRequest) (*Plan, error) {
 		old, exists := p.Before.ByRef[s]
 		switch {
 		case exists && old.From != store.SourceAPI:
-			return nil, api.Errorf(api.Conflict, "%s: %s is held by %s; change %s", f.Source, s, SourceName(old.From), changeThere(old.From))
+			return nil, api.Errorf(api.Conflict, "%s: %s is managed by %s; change %s", f.Source, s, SourceName(old.From), changeThere(old.From))
 		case exists && SameText(old.Text, f.Text):
 			p.Result.Unchanged = append(p.Result.Unchanged, s.String())
 			continue
@@ -188,7 +188,7 @@ func (p *Plan) warn(f *policy.Policy) {
 	for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
 		for i, r := range f.Rules(dir) {
 			if !r.Expires.IsZero() && !r.Expires.After(p.At) {
-				say("%s: rule %s[%d] ended at %s: it means nothing", f.Source, dir, i, r.Expires.UTC().Format(time.RFC3339))
+				say("%s: rule %s[%d] expired at %s and has no effect", f.Source, dir, i, r.Expires.UTC().Format(time.RFC3339))
 			}
 		}
 	}
@@ -227,7 +227,7 @@ func (st *State) planModes(p *Plan, r api.ApplyRequest) error {
 	}
 	p.Modes = p.Modes.with(services, mode).withMembers(p.Modes.onlyApplications(services))
 	if len(p.Modes.Own) > maxModes {
-		return api.Errorf(api.BadRequest, "%d services with a mode of their own, bound %d", len(p.Modes.Own), maxModes)
+		return api.Errorf(api.BadRequest, "%d services with a mode of their own, limit %d", len(p.Modes.Own), maxModes)
 	}
 	return nil
 }

@@ -47,7 +47,7 @@ func TestSelectionsOfNothing(t *testing.T) {
 		{api.ApplyRequest{Mode: "enforce"}, "mode enforce of no service"},
 		{api.ApplyRequest{Mode: "enforce", Services: []string{}, Files: file}, "mode enforce of no service"},
 		{api.ApplyRequest{Mode: "enforce", Services: []string{""}}, `service "": want namespace/name`},
-		{api.ApplyRequest{Do: api.DoDelete}, "name policies"},
+		{api.ApplyRequest{Do: api.DoDelete}, "requires at least one policy"},
 	} {
 		if _, err := d.Query.Apply(t.Context(), row.r); !api.HasCode(err, api.BadRequest) || !strings.Contains(err.Error(), row.want) {
 			t.Errorf("%+v: %v, want %q", row.r, err, row.want)

@@ -74,7 +74,7 @@ func (st *State) storedPolicies() (map[store.PolicyRef]Policy, error) {
 func (st *State) RestorePending() {
 	pending, err := st.store.Pending()
 	if err != nil {
-		st.health.Warn("pending", fmt.Sprintf("what waits for confirmation cannot be read: %v; what is active stays, see bulkhead policy history", err))
+		st.health.Warn("pending", fmt.Sprintf("the pending change cannot be read: %v; the active policies are unchanged, see bulkhead policy history", err))
 		return
 	}
 	st.setPending(pending)

@@ -38,7 +38,7 @@ func (st *State) planRollback(r api.ApplyRequest) (*Plan, error) {
 		last, err := st.stored(newest + 1)
 		isUndo := func(cause string) bool { return err == nil && strings.HasPrefix(last.Cause, cause) }
 		if slices.ContainsFunc([]string{causeRollback, causeRefused, causeDeadline}, isUndo) {
-			warning = fmt.Sprintf("generation %d was an undo itself (%s): this applies again what it took back; to go further back, name a generation of bulkhead policy history", last.Number, last.Cause)
+			warning = fmt.Sprintf("generation %d was itself a rollback (%s), so this restores the change that it reverted; to go further back, specify a generation from bulkhead policy history", last.Number, last.Cause)
 		}
 	}
 	was, err := st.stateAfter(newest)
@@ -51,7 +51,7 @@ func (st *State) planRollback(r api.ApplyRequest) (*Plan, error) {
 		return nil, err
 	}
 	if len(left) > 0 && !r.KeepFiles {
-		return nil, api.Errorf(api.Conflict, "%s; files of policyDir say what their policies are: change them, or keep what they hold as it is (--keep-files)",
+		return nil, api.Errorf(api.Conflict, "%s; policies in policyDir are defined by their files: edit the files, or use --keep-files to leave them unchanged",
 			strings.Join(left[:min(3, len(left))], "; "))
 	}
 	if warning != "" {
@@ -114,10 +114,10 @@ func (st *State) restorePast(p *Plan, was *past) (left []string, err error) {
 		case then == nil && !held, then != nil && held && store.HashOf(now.Text) == then.Text:
 			delete(was.policies, s)
 		case held && now.From != store.SourceAPI:
-			left = append(left, fmt.Sprintf("%s was different, and %s holds it", s, now.From))
+			left = append(left, fmt.Sprintf("%s was different, and %s manages it", s, now.From))
 			delete(was.policies, s)
 		case then != nil && then.From != store.SourceAPI:
-			left = append(left, fmt.Sprintf("%s was held by %s, which has it no more", s, then.From))
+			left = append(left, fmt.Sprintf("%s was managed by %s, which no longer contains it", s, then.From))
 			delete(was.policies, s)
 		case then != nil:
 			texts = append(texts, then.Text)

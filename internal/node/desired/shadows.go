@@ -59,7 +59,7 @@ func newShadowSets(snap *Policies) (*shadowSets, error) {
 // r.After the promotion waits for it.
 func (st *State) planPromote(r api.ApplyRequest) (*Plan, error) {
 	p := st.newPlan(causePromote)
-	keys, err := p.Before.pick(r.Names, func(s store.PolicyRef) bool { return s.Shadow }, "no shadow of it; bulkhead policy shadow lists those that are")
+	keys, err := p.Before.pick(r.Names, func(s store.PolicyRef) bool { return s.Shadow }, "no shadow of it; list shadows with: bulkhead policy shadow")
 	if err != nil {
 		return nil, err
 	}
@@ -91,10 +91,10 @@ func (st *State) planPromote(r api.ApplyRequest) (*Plan, error) {
 func (p *Plan) Promote(key policy.Key) error {
 	shadow := p.Wanted[store.PolicyRef{Key: key, Shadow: true}]
 	if shadow.From != store.SourceAPI {
-		return api.Errorf(api.Conflict, "%s is held by %s; set its mode to enforce there", store.PolicyRef{Key: key, Shadow: true}, shadow.From)
+		return api.Errorf(api.Conflict, "%s is managed by %s; set its mode to enforce there", store.PolicyRef{Key: key, Shadow: true}, shadow.From)
 	}
 	if now, held := p.Wanted[store.PolicyRef{Key: key}]; held && now.From != store.SourceAPI {
-		return api.Errorf(api.Conflict, "%s is held by %s; put the shadow's text there", store.PolicyRef{Key: key}, now.From)
+		return api.Errorf(api.Conflict, "%s is managed by %s; put the shadow's text there", store.PolicyRef{Key: key}, now.From)
 	}
 	enforced, err := enforce(shadow.Policy)
 	if err != nil {
@@ -115,7 +115,7 @@ func enforce(p policy.Policy) (policy.Policy, error) {
 	}
 	list, err := policy.Parse(p.Source, []byte(text))
 	if err != nil || len(list) != 1 || list[0].Shadow || list[0].Key() != p.Key() {
-		return p, fmt.Errorf("%s: its text cannot be made that of an active policy (%v); apply it with mode enforce", p.Key(), err)
+		return p, fmt.Errorf("%s: it cannot be converted to an active policy (%v); apply it with mode enforce", p.Key(), err)
 	}
 	out.Text, out.Spec, out.Annotations = text, list[0].Spec, list[0].Annotations
 	return out, nil

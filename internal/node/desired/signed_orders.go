@@ -61,7 +61,7 @@ func (p *Plan) applyRemoval(o order, wanted map[store.PolicyRef]bool) error {
 		p.Result.Unchanged = append(p.Result.Unchanged, s.String())
 		return nil
 	case h.From != store.SourceAPI:
-		return api.Errorf(api.Conflict, "%s: %s is held by %s; remove it there", o.at, s, h.From)
+		return api.Errorf(api.Conflict, "%s: %s is managed by %s; remove it there", o.at, s, h.From)
 	}
 	delete(p.Wanted, s)
 	p.order(ClassPolicy, s.StoreKey(), o.text)
@@ -88,7 +88,7 @@ func (p *Plan) applyMode(o order) error {
 		next.Own[service] = mode
 	}
 	if len(next.Own) > maxModes {
-		return api.Errorf(api.BadRequest, "%d services with a mode of their own, bound %d", len(next.Own), maxModes)
+		return api.Errorf(api.BadRequest, "%d services with a mode of their own, limit %d", len(next.Own), maxModes)
 	}
 	p.Modes = next
 	p.order(ClassMode, name, o.text)
@@ -109,7 +109,7 @@ func (s signing) allow(p *Plan) error {
 		return nil
 	}
 	if p.confirm > 0 {
-		return api.Errorf(api.Denied, "a change that undoes itself would do so without a signature; try it as a shadow first (--shadow), and leave --confirm-within away")
+		return api.Errorf(api.Denied, "an automatic rollback would be unsigned; omit --confirm-within and test the change with --shadow first")
 	}
 	for _, x := range p.Diff {
 		if err := s.allowPolicyRef(p, x); err != nil {

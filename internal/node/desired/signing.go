@@ -221,7 +221,7 @@ func Refusal(err error) error {
 		return api.Errorf(api.Denied, "%v", err)
 	}
 	if errors.Is(err, gossip.ErrOutranked) {
-		return api.Errorf(api.Conflict, "%v; sign it anew: bulkhead policy sign --renew", err)
+		return api.Errorf(api.Conflict, "%v; sign it again: bulkhead policy sign --renew", err)
 	}
 	return err
 }
@@ -244,6 +244,6 @@ func (s signing) parseFile(name string, data []byte) ([]policy.Policy, error) {
 func (st *State) alertUnsigned(what string) {
 	now := st.now()
 	st.alerts.Send(alert.Alert{Kind: alert.Cluster, Severity: alert.High, Time: now, First: now, Last: now, Count: 1, Node: st.cfg.Node,
-		Client: alert.Party{Service: "node"}, Verdict: policy.Alert, Reason: "taken although no trusted key has signed it: " + what,
+		Client: alert.Party{Service: "node"}, Verdict: policy.Alert, Reason: "accepted without a trusted signature: " + what,
 		Advice: "sign it (bulkhead policy sign), and set cluster.unsigned: refuse when everything is signed"})
 }

@@ -30,7 +30,7 @@ func changeThere(from string) string {
 // where says how a policy is changed that this daemon does not own.
 func (h Policy) where(s store.PolicyRef) string {
 	if h.From != store.SourceKubernetes {
-		return fmt.Sprintf("%s is held by %s; remove it there", s, h.From)
+		return fmt.Sprintf("%s is managed by %s; remove it there", s, h.From)
 	}
 	command := "kubectl delete " + strings.ToLower(s.Kind) + " " + s.Name
 	if s.Kind == policy.KindPolicy {
@@ -39,5 +39,5 @@ func (h Policy) where(s store.PolicyRef) string {
 	if s.Namespace != "" {
 		command += " -n " + s.Namespace
 	}
-	return fmt.Sprintf("%s is held by the Kubernetes API; remove it there: %s", s, command)
+	return fmt.Sprintf("%s is managed by the Kubernetes API; remove it there: %s", s, command)
 }

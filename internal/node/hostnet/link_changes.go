@@ -26,7 +26,7 @@ func (hn *Monitor) watchLinks(ctx context.Context) error {
 		err = s.Run(ctx, make([]byte, netlink.ReadSize), func([]byte, error) { hn.linkChanges.Add(1) })
 	}
 	if err != nil {
-		hn.log.Warn("interfaces of the node are asked for their names every second", "err", err)
+		hn.log.Warn("polling the node's interface names every second", "err", err)
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ type nodeLinks struct {
 func (hn *Monitor) ReadLinks() bool {
 	links, err := firewall.NodeLinks()
 	if err != nil {
-		hn.log.Warn("interfaces not looked at", "err", err)
+		hn.log.Warn("interfaces not inspected", "err", err)
 		return false
 	}
 	hn.links.Store(&nodeLinks{time.Now(), links})

@@ -27,7 +27,7 @@ func (sv *Server) CertificateWarnings() (out []string) {
 	}
 	if sv.cfg.UI != nil {
 		if _, err := loadKeyPair(sv.cfg.UI); err != nil {
-			out = append(out, fmt.Sprintf("ui.tls: the certificate in %s cannot be used: %v; the former one serves until bulkheadd is restarted", sv.cfg.UI.TLS, err))
+			out = append(out, fmt.Sprintf("ui.tls: the certificate in %s cannot be used: %v; the previous one is used until bulkheadd is restarted", sv.cfg.UI.TLS, err))
 		}
 	}
 	now := sv.now()
@@ -47,9 +47,9 @@ func (sv *Server) CertificateWarnings() (out []string) {
 		at := c.NotAfter.Local().Format("Jan _2 15:04 MST")
 		switch left := c.NotAfter.Sub(now); {
 		case left <= 0:
-			out = append(out, fmt.Sprintf("certificate %s ended %s, connections with it are refused; renew it, no restart is needed", file, at))
+			out = append(out, fmt.Sprintf("certificate %s expired %s, connections with it are refused; renew it, no restart is needed", file, at))
 		case left < min(renewWithin, c.NotAfter.Sub(c.NotBefore)/10):
-			out = append(out, fmt.Sprintf("certificate %s ends %s; renew it, no restart is needed", file, at))
+			out = append(out, fmt.Sprintf("certificate %s expires %s; renew it, no restart is needed", file, at))
 		}
 	}
 	return out

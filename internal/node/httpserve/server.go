@@ -67,7 +67,7 @@ func (sv *Server) routineMetrics(ctx context.Context) {
 	if sv.cfg.Metrics == "" {
 		return
 	}
-	sv.keepListening(ctx, "metrics", "metrics and probes are not answered", string(sv.cfg.Metrics), func() (*http.Server, error) {
+	sv.keepListening(ctx, "metrics", "metrics and probes are not served", string(sv.cfg.Metrics), func() (*http.Server, error) {
 		return &http.Server{Handler: sv.metricsHandler(), ReadTimeout: metricsTimeout, WriteTimeout: metricsTimeout, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10}, nil
 	})
 }

@@ -56,7 +56,7 @@ func TestCertificateNames(t *testing.T) {
 	s.TLS = config
 	s.StartTLS()
 	t.Cleanup(s.Close)
-	for name, want := range map[string]string{"alice": "alice operator", "eve": "eve viewer", "": "who asks is not known"} {
+	for name, want := range map[string]string{"alice": "alice operator", "eve": "eve viewer", "": "cannot identify the user"} {
 		transport := &http.Transport{TLSClientConfig: ca.Client(ca.Pair(name))}
 		_, text, err := fixture.Get(&http.Client{Transport: transport}, s.URL)
 		if err != nil || !strings.HasPrefix(text, want) {

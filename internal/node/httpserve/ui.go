@@ -69,11 +69,11 @@ func (c *sharedMap) tls(former *tls.Certificate) (*tls.Config, error) {
 	file := filepath.Join(c.TLS, "ca.crt")
 	text, err := os.ReadFile(file)
 	if err != nil {
-		return nil, fmt.Errorf("ui.tls: %w; it signs the certificates of those who may connect", err)
+		return nil, fmt.Errorf("ui.tls: %w; it is the CA for client certificates", err)
 	}
 	clients := x509.NewCertPool()
 	if !clients.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("ui.tls: %s: holds no certificate in PEM", file)
+		return nil, fmt.Errorf("ui.tls: %s: contains no PEM certificate", file)
 	}
 	return &tls.Config{Certificates: []tls.Certificate{own}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: clients,
 		MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"}}, nil
@@ -108,7 +108,7 @@ func (c *sharedMap) person(r *http.Request) (string, error) {
 		from, names = "the proxy's header "+c.IdentityHeader, r.Header.Values(c.IdentityHeader)
 	}
 	if len(names) != 1 || strings.TrimSpace(names[0]) == "" || len(names[0]) > maxPerson {
-		return "", fmt.Errorf("who asks is not known: want one name of at most %d bytes as %s", maxPerson, from)
+		return "", fmt.Errorf("cannot identify the user: want one name of at most %d bytes as %s", maxPerson, from)
 	}
 	return names[0], nil
 }

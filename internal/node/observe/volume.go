@@ -86,14 +86,14 @@ func (ob *Observer) storeVolumes() {
 		err = store.PutValue(ob.store, store.Volumes, raw)
 	}
 	if err != nil {
-		ob.log.Warn("what services send is not stored", "err", err)
+		ob.log.Warn("traffic volumes not stored", "err", err)
 	}
 }
 
 func (ob *Observer) restoreVolumes() {
 	err := store.ReadValue(ob.store, store.Volumes, &ob.volumes.of)
 	if err != nil {
-		ob.log.Error("what services send is forgotten", "err", fmt.Errorf("read volumes: %w", err))
+		ob.log.Error("traffic volumes not restored", "err", fmt.Errorf("read volumes: %w", err))
 	}
 }
 

@@ -129,7 +129,7 @@ func portOf(r api.ExplainRequest, protocol identity.Protocol, server identity.Pe
 		return r.Port, nil
 	}
 	if server.Workload == nil {
-		return 0, api.Errorf(api.BadRequest, "port %q: %s is no workload; give a number", r.PortName, r.Server)
+		return 0, api.Errorf(api.BadRequest, "port %q: %s is not a workload; use a number", r.PortName, r.Server)
 	}
 	port := server.Workload.PortNamed(r.PortName, protocol)
 	if port == 0 {
@@ -156,7 +156,7 @@ func (q *Service) resolveServers(view *identity.View, client identity.Peer, r ap
 		return resolve.All(view, name)
 	}
 	if len(addrs) > 1 {
-		*notes = append(*notes, fmt.Sprintf("%s is %d addresses; %s stands for them", name, len(addrs), addrs[0]))
+		*notes = append(*notes, fmt.Sprintf("%s has %d addresses; showing %s", name, len(addrs), addrs[0]))
 	}
 	return []identity.Peer{view.Peer(addrs[0])}, nil
 }

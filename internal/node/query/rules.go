@@ -15,7 +15,7 @@ import (
 func (q *Service) Rules(_ context.Context, name string, guard bool) (string, error) {
 	w := q.dataplane.Find(name)
 	if w == nil {
-		return "", api.Errorf(api.NotFound, "workload %q: none of that id or namespace/name runs on this node%s", name, q.runsAs(name))
+		return "", api.Errorf(api.NotFound, "workload %q: no workload with that ID or namespace/name runs on this node%s", name, q.runsAs(name))
 	}
 	held := w.Active()
 	if !held.Valid {

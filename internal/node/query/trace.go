@@ -79,7 +79,7 @@ func (q *Service) probed(view *identity.View, r api.TraceRequest, notes *[]strin
 	}
 	switch w := c.Client.Workload; {
 	case w == nil:
-		return c, api.Errorf(api.BadRequest, "%s: it is no workload; a probe is sent from a workload's namespace", r.Client)
+		return c, api.Errorf(api.BadRequest, "%s: not a workload; a probe is sent from a workload's namespace", r.Client)
 	case !w.Local:
 		return c, api.Errorf(api.NotFound, "%s runs on node %s; trace it there", r.Client, cmp.Or(w.Node, "unknown to this one"))
 	}
@@ -97,7 +97,7 @@ func (q *Service) probed(view *identity.View, r api.TraceRequest, notes *[]strin
 			return c, nil
 		}
 	}
-	return c, api.Errorf(api.BadRequest, "%s and %s have no address of one family for %s", r.Client, r.Server, c.Protocol)
+	return c, api.Errorf(api.BadRequest, "%s and %s have no common address family for %s", r.Client, r.Server, c.Protocol)
 }
 
 // addrOf is an end's address of a family: the one that was named, if it is of that family.
@@ -118,11 +118,11 @@ func addrOf(p identity.Peer, v6 bool) netip.Addr {
 func elsewhere(p identity.Peer) string {
 	switch {
 	case p.Workload != nil:
-		return fmt.Sprintf("%s runs on node %s: what is judged there is not seen here", resolve.EndName(p), cmp.Or(p.Workload.Node, "unknown to this one"))
+		return fmt.Sprintf("%s runs on node %s: its rules are not traced", resolve.EndName(p), cmp.Or(p.Workload.Node, "unknown to this one"))
 	case p.Kind == identity.VIP:
-		return fmt.Sprintf("%s is a virtual address: whom the packet went to behind it is not seen here", p.Network)
+		return fmt.Sprintf("%s is a virtual address: the selected backend is not traced", p.Network)
 	}
-	return fmt.Sprintf("%s is no workload: what becomes of the packet there is not seen here", resolve.EndName(p))
+	return fmt.Sprintf("%s is not a workload: the trace ends at this node", resolve.EndName(p))
 }
 
 // why is the rule that policy decides by, or the sentence where there is none.

@@ -29,12 +29,12 @@ func (tr *Tracker) CheckPromotion(snap *desired.Policies, of []store.PolicyRef, 
 	}
 	missing := tr.missing(snap, of, after)
 	if after == 0 && len(missing) > 0 {
-		return nil, nil, api.Errorf(api.Conflict, "%s stays a shadow: %s; to apply it all the same: --now", of[0].Key, strings.Join(missing, "; "))
+		return nil, nil, api.Errorf(api.Conflict, "%s stays a shadow: %s; to apply it anyway: --now", of[0].Key, strings.Join(missing, "; "))
 	}
 	seen := map[store.PolicyRef]*store.Evidence{}
 	for _, at := range of {
 		if seen[at] = tr.shadows.of(at); seen[at] == nil {
-			return nil, nil, api.Errorf(api.NotFound, "%s has seen nothing yet; ask again", at)
+			return nil, nil, api.Errorf(api.NotFound, "%s has no evidence yet; try again later", at)
 		}
 	}
 	return seen, missing, nil
@@ -83,7 +83,7 @@ func (tr *Tracker) promoteArmed(ctx context.Context) {
 		}
 		text := ""
 		if err != nil {
-			text = fmt.Sprintf("%s has the evidence it waited for and cannot be enforced: %v", at, err)
+			text = fmt.Sprintf("%s has enough evidence but cannot be enforced: %v", at, err)
 		}
 		tr.health.Warn("promote "+at.StoreKey(), text)
 	}
@@ -117,7 +117,7 @@ func (tr *Tracker) missing(snap *desired.Policies, of []store.PolicyRef, need ui
 
 // seenOn reports whether another node knows what a shadow has seen.
 func (tr *Tracker) seenOn(node string) string {
-	return fmt.Sprintf("it selects no workload of node %s, which has seen nothing of it; give the command on node %s", tr.cfg.Node, node)
+	return fmt.Sprintf("it selects no workload of node %s, which has no evidence for it; run the command on node %s", tr.cfg.Node, node)
 }
 
 // unproven lists the evidence that shadows lack: connections (need, or the configured number), a life phase, or
@@ -157,7 +157,7 @@ func (tr *Tracker) unseenPhases(snap *desired.Policies, at store.PolicyRef, e *s
 	}
 	var out []string
 	if steady == 0 {
-		out = append(out, fmt.Sprintf("no connection of a workload was seen that ran longer than %v", startPhase))
+		out = append(out, fmt.Sprintf("no connection was seen from a workload older than %v", startPhase))
 	}
 	unseen := map[identity.Service]bool{}
 	for _, w := range tr.index.View().Workloads {
@@ -211,7 +211,7 @@ func (tr *Tracker) stillDenied(snap *desired.Policies, of []store.PolicyRef, edg
 			}
 		}
 		if e.Beyond > 0 {
-			out = append(out, fmt.Sprintf("%d differences found no room to be kept apart", e.Beyond))
+			out = append(out, fmt.Sprintf("%d differences were not recorded individually because the limit was reached", e.Beyond))
 		}
 	}
 	for i := range edges {

@@ -81,7 +81,7 @@ func readCopy(dir string) (*rulesCopy, error) {
 	}
 	line, text, _ := bytes.Cut(raw, []byte("\n"))
 	if sum := sha256.Sum256(text); hex.EncodeToString(sum[:]) != string(line) {
-		return nil, fmt.Errorf("%s: %w: its checksum is another", file, ErrDamaged)
+		return nil, fmt.Errorf("%s: %w: checksum mismatch", file, ErrDamaged)
 	}
 	var c rulesCopy
 	if err := json.Unmarshal(text, &c); err != nil {

@@ -27,7 +27,7 @@ func Recover(s *Store, dir string, now time.Time, log *slog.Logger) (Recovery, e
 	if errors.Is(err, ErrDamaged) {
 		file := filepath.Join(dir, FileName)
 		aside := file + ".damaged-" + now.UTC().Format("20060102T150405.000000")
-		damage = fmt.Sprintf("%v; it was set aside as %s, with the history, what was learned, and counts", err, aside)
+		damage = fmt.Sprintf("%v; it was set aside as %s, with the history, learned edges and counters", err, aside)
 		if err := os.Rename(file, aside); err != nil {
 			return Recovery{}, err
 		}

@@ -33,7 +33,7 @@ func (s *Store) TakeLeft() (Shutdown, error) {
 	}
 	var l Shutdown
 	if err := json.Unmarshal(raw, &l); err != nil {
-		return Shutdown{}, fmt.Errorf("how the former daemon left: %w", err)
+		return Shutdown{}, fmt.Errorf("read the previous shutdown state: %w", err)
 	}
 	return l, nil
 }

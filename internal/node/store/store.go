@@ -128,7 +128,7 @@ func (s *Store) migrate() error {
 			return fmt.Errorf("%w: schema %d", ErrDamaged, v)
 		}
 		if v > schema {
-			return fmt.Errorf("schema %d, this program knows %d; use the newer bulkheadd", v, schema)
+			return fmt.Errorf("schema %d, this version supports %d; use the newer bulkheadd", v, schema)
 		}
 		current = v == schema
 		for _, name := range buckets {

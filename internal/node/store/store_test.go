@@ -100,7 +100,7 @@ func TestStoreRefuses(t *testing.T) {
 	if err != nil || s.Close() != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(dir); err == nil || !strings.HasSuffix(err.Error(), "schema 3, this program knows 2; use the newer bulkheadd") {
+	if _, err := Open(dir); err == nil || !strings.HasSuffix(err.Error(), "schema 3, this version supports 2; use the newer bulkheadd") {
 		t.Errorf("later schema: %v", err)
 	}
 	other := t.TempDir()

@@ -98,7 +98,7 @@ func sendSpans(ctx context.Context, client *http.Client, to string, spans *colle
 	defer answer.Body.Close()
 	_, _ = io.CopyN(io.Discard, answer.Body, 1<<16) // so that the connection can be used again
 	if answer.StatusCode/100 != 2 {
-		return fmt.Errorf("the collector answers %s", answer.Status)
+		return fmt.Errorf("the collector returned %s", answer.Status)
 	}
 	return nil
 }
@@ -114,7 +114,7 @@ func (ex *Exporter) Export(p *desired.Plan, begin time.Time, held int) {
 		"bulkhead.workloads", fmt.Sprintf("%d of %d", held, len(all)))
 	root.SpanId, root.ParentSpanId = t.root(p)
 	if held < len(all) {
-		root.Status = &tracepb.Status{Code: tracepb.Status_STATUS_CODE_ERROR, Message: "not all workloads hold it; see bulkhead status"}
+		root.Status = &tracepb.Status{Code: tracepb.Status_STATUS_CODE_ERROR, Message: "not all workloads have applied it; see bulkhead status"}
 	}
 	if !p.Planned.IsZero() {
 		t.add(root, "plan", p.Began, p.Planned)

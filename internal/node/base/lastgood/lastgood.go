@@ -50,9 +50,9 @@ func (l Files[T]) Read(files map[string][]byte, parse func(name string, data []b
 		}
 		value, err := parse(path, data)
 		if len(bytes.TrimSpace(data)) == 0 { // a copy or an editor that failed, or a full disk
-			err = fmt.Errorf("%s: is empty; write what it should hold, or remove the file", path)
+			err = fmt.Errorf("%s: is empty; add content or remove the file", path)
 		} else if known && err == nil && cutOff(data, old.data) {
-			err = fmt.Errorf("%s: ends within a line, as a copy that was cut off; end it with a newline if it is whole", path)
+			err = fmt.Errorf("%s: ends within a line and may be truncated; add a final newline if it is complete", path)
 		}
 		if err != nil {
 			next.bad[path] = badFile{data: data, err: err}
@@ -153,7 +153,7 @@ func Load[T any](status *health.Status, f folder.Folder, name string, before Fil
 	files, errs, err := f.Files()
 	if err != nil {
 		if !DirAbsent(err, len(before.Good)) {
-			status.SetErrors(name, []error{fmt.Errorf("%s: %w; what it held stays active", name, err)})
+			status.SetErrors(name, []error{fmt.Errorf("%s: %w; its previous version stays active", name, err)})
 		}
 		return before, false
 	}

@@ -35,7 +35,7 @@ func TestLastGood(t *testing.T) {
 		{"removed", map[string][]byte{"b": []byte("b")}, map[string]string{"b": "b"}, nil, true},
 		{"with a newline", map[string][]byte{"b": []byte("b: 1\nc: 23\n")}, map[string]string{"b": "b: 1\nc: 23\n"}, nil, true},
 		{"cut off", map[string][]byte{"b": []byte("b: 1\nc: 2")}, map[string]string{"b": "b: 1\nc: 23\n"},
-			[]string{"b: ends within a line, as a copy that was cut off; end it with a newline if it is whole"}, false},
+			[]string{"b: ends within a line and may be truncated; add a final newline if it is complete"}, false},
 		{"without the last line and its newline", map[string][]byte{"b": []byte("b: 1")}, map[string]string{"b": "b: 1"}, nil, true},
 		{"with a newline again", map[string][]byte{"b": []byte("b: 1\nc: 23\n")}, map[string]string{"b": "b: 1\nc: 23\n"}, nil, true},
 		{"with another end and no newline", map[string][]byte{"b": []byte("b: 1\nc: 4")}, map[string]string{"b": "b: 1\nc: 4"}, nil, true},

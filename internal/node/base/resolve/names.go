@@ -48,7 +48,7 @@ func All(view *identity.View, name string) ([]identity.Peer, error) {
 	if vips := SortedVIPs(view, name); len(vips) > 0 {
 		return []identity.Peer{{Kind: identity.VIP, Network: name, Addr: vips[0]}}, nil
 	}
-	return nil, api.Errorf(api.NotFound, "%s: no workload, service or Service of that name is known; bulkhead workloads lists those that are", name)
+	return nil, api.Errorf(api.NotFound, "%s: no workload, service or Service of that name is known; list workloads with: bulkhead workloads", name)
 }
 
 // First resolves a name to one peer and adds a note if there are more.
@@ -58,7 +58,7 @@ func First(view *identity.View, name string, notes *[]string) (identity.Peer, er
 		return identity.Peer{}, err
 	}
 	if len(list) > 1 {
-		*notes = append(*notes, fmt.Sprintf("%s is %d workloads; %s stands for them", name, len(list), explain.NameOf(list[0])))
+		*notes = append(*notes, fmt.Sprintf("%s has %d workloads; showing %s", name, len(list), explain.NameOf(list[0])))
 	}
 	return list[0], nil
 }
