@@ -87,7 +87,7 @@ func TestHook(t *testing.T) {
 // TestHookFails: the text goes to whoever ran the container.
 func TestHookFails(t *testing.T) {
 	roottest.Need(t)
-	d := &daemon{socket: filepath.Join(t.TempDir(), "api.sock"), answer: refuse(api.BadRequest, "4096 workloads, bound 4096")}
+	d := &daemon{socket: filepath.Join(t.TempDir(), "api.sock"), answer: refuse(api.BadRequest, "4096 workloads, limit 4096")}
 	d.start(t)
 	pod, bin := newPod(t), filepath.Join(plugin(t), "bulkhead-cni")
 	state := bundle(t, os.Getpid(), fmt.Sprintf(`, {"type": "network", "path": %q}`, pod))
@@ -99,7 +99,7 @@ func TestHookFails(t *testing.T) {
 		want        string // of stderr; with "0 " before it the container starts
 	}{
 		{"nobody there", state, []string{bin, "hook", "--socket", away}, "bulkheadd is unreachable: the container would start without its rules; try again later"},
-		{"refused", state, []string{bin, "hook", "--socket", d.socket}, "4096 workloads, bound 4096"},
+		{"refused", state, []string{bin, "hook", "--socket", d.socket}, "4096 workloads, limit 4096"},
 		{"policy open", state, []string{bin, "hook", "--socket", away, "--failure-policy", "open"}, "0 runs without rules until bulkheadd adopts it"},
 		{"rootless", state, append(user[:2:2], bin, "hook", "--socket", d.socket), "rootless containers; run the container as root"},
 		{"rootless, policy open", state, append(user[:2:2], bin, "hook", "--socket", away, "--failure-policy", "open"), "0 rootless containers"},

@@ -69,7 +69,9 @@ func TestAllowAndBlock(t *testing.T) {
 	}
 	n.must(friend.reaches(cart.v4, 8080))
 	again, err := d.client.AlertChange(ctx, api.AlertChangeRequest{ID: id, Allow: true, Servers: []string{"shop/cart"}})
-	if err != nil || !slices.ContainsFunc(again.Notes, func(s string) bool { return strings.HasSuffix(s, "to end that: bulkhead policy delete shop/block-"+id) }) {
+	if err != nil || !slices.ContainsFunc(again.Notes, func(s string) bool {
+		return strings.HasSuffix(s, "to unblock it: bulkhead policy delete shop/block-"+id)
+	}) {
 		t.Errorf("to allow what was blocked: %+v, %v", again, err)
 	}
 

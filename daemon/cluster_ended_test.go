@@ -22,7 +22,7 @@ func TestClusterEndedJob(t *testing.T) {
 	})
 	a.cni(job.request("DEL"))
 	eventually(t, "the job's labels are told", func() error {
-		if !strings.Contains(a.out.String(), "services without a workload told") {
+		if !strings.Contains(a.out.String(), "services without a workload sent") {
 			return errors.New("its log does not say so")
 		}
 		return nil

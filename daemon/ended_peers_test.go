@@ -46,7 +46,7 @@ spec: {podSelector: {matchLabels: {app: web}}, policyTypes: [Egress], egress: [{
 				t.Errorf("alert %s", text)
 			}
 			change, err := d.client.AlertChange(ctx, api.AlertChangeRequest{ID: told.ID, Allow: true})
-			if err != nil || len(change.Rules) > 0 || !strings.Contains(strings.Join(change.Notes, ""), "was the address of shop/db-1, which had ended") {
+			if err != nil || len(change.Rules) > 0 || !strings.Contains(strings.Join(change.Notes, ""), "was the address of shop/db-1, which has terminated") {
 				t.Errorf("to allow it: %+v, %v", change, err)
 			}
 		})

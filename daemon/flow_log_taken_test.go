@@ -68,7 +68,7 @@ func TestGuardLogTaken(t *testing.T) {
 	warned := func() bool {
 		s, err := d.client.Status(ctx)
 		n.must(err)
-		return strings.Contains(fmt.Sprint(s.Warnings), "guards drop what is forged")
+		return strings.Contains(fmt.Sprint(s.Warnings), "guards drop forged frames")
 	}
 	eventually(t, "it is said", func() error {
 		if !warned() {

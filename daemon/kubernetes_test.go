@@ -215,7 +215,7 @@ func TestKubernetesSlip(t *testing.T) {
 	said := func() bool {
 		s, err := d.client.Status(context.Background())
 		n.must(err)
-		return strings.Contains(strings.Join(s.Warnings, "\n"), "NetworkPolicy shop/cart: spec.ingress[0].ports[0].port: no workload that it could mean has a TCP "+want)
+		return strings.Contains(strings.Join(s.Warnings, "\n"), "NetworkPolicy shop/cart: spec.ingress[0].ports[0].port: no matching workload has a TCP "+want)
 	}
 	eventually(t, "the Event", func() error {
 		if all := strings.Join(server.Written(), "\n"); !strings.Contains(all, "PolicyNotAsMeant") || !said() {

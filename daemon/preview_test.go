@@ -93,7 +93,7 @@ func TestPreviewTellsWhatOpens(t *testing.T) {
 	for data, want := range map[string]string{
 		strings.Replace(fixture.CartOnly, "app: cart", "app: crat", 1):                  "ingress of shop/cart is no longer isolated: all traffic passes unless a policy denies it",
 		strings.Replace(fixture.CartOnly, "}], ports", "}]}, {ports", 1):                "(stray-dash)",
-		strings.Replace(fixture.CartOnly, "{from", "{ports: [{port: 9090}]}, {from", 1): "the rule opens TCP/9090 from everybody",
+		strings.Replace(fixture.CartOnly, "{from", "{ports: [{port: 9090}]}, {from", 1): "the rule opens TCP/9090 from any peer",
 	} {
 		p, err := d.client.Preview(ctx, api.ApplyRequest{Files: []api.File{{Name: "cart.yaml", Data: data}}})
 		n.must(err)

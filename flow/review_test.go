@@ -114,7 +114,7 @@ func TestReview(t *testing.T) {
 		}, []string{"default/adservice → default/paymentservice TCP/50051: the first call of default/adservice to another service, after an hour"}},
 		{"a first call to a pod's own address", func(h *habitual) {
 			h.call("adservice", 0, h.peers["paymentservice"][0], 50051)
-		}, []string{"default/adservice → default/paymentservice TCP/50051: past the Service"}},
+		}, []string{"default/adservice → default/paymentservice TCP/50051: directly by its address"}},
 		{"the same by all workloads of the service", func(h *habitual) {
 			h.call("adservice", 0, h.peers["paymentservice"][0], 50051)
 			h.call("adservice", 1, h.peers["paymentservice"][0], 50051)
@@ -146,8 +146,8 @@ func TestReview(t *testing.T) {
 			to, port = vip(h, "emailservice")
 			h.call("adservice", 0, to, port)
 		}, []string{
-			"default/adservice → default/emailservice TCP/8080: tried 30 ports",
-			"default/adservice → default/paymentservice TCP/50051: tried 30 ports",
+			"default/adservice → default/emailservice TCP/8080: probing 30 closed ports",
+			"default/adservice → default/paymentservice TCP/50051: probing 30 closed ports",
 		}},
 		{"a dependency that is not there yet, at all its ports", func(h *habitual) {
 			for _, p := range []uint16{80, 443, 8080, 9090} {

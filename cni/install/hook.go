@@ -68,7 +68,7 @@ func InstallHook(out io.Writer, dir, program string, c *cni.Config) (err error) 
 	}
 	fmt.Fprintf(out, "wrote %s: Podman calls %s for each container that it starts from now on\n", file, program)
 	if !c.Open {
-		fmt.Fprintln(out, "rootless containers do not start any more, for Bulkhead does not see their network; --failure-policy open lets them")
+		fmt.Fprintln(out, "rootless containers will no longer start, because Bulkhead cannot access their network; --failure-policy open allows them")
 	}
 	return nil
 }

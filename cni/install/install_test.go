@@ -77,7 +77,7 @@ func TestChangedSince(t *testing.T) {
 	n.daemon()
 	n.want(exitOK, "", "install")
 	n.write(lists+"10-a.conflist", strings.Replace(n.files()[lists+"10-a.conflist"], `"name": "pods"`, `"name": "pods", "mtu": 1400`, 1))
-	n.want(exitOK, "without our element", "uninstall")
+	n.want(exitOK, "kept the changes that other programs made", "uninstall")
 	if got, want := n.files()[lists+"10-a.conflist"], strings.Replace(main, `"name": "pods"`, `"name": "pods", "mtu": 1400`, 1); got != want {
 		t.Errorf("left: %s", got)
 	}

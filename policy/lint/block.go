@@ -22,7 +22,7 @@ func (l *linter) block(r *rule, path string, x policy.Peer, p peer) {
 		l.hostBits(r, fmt.Sprintf("%s.except[%d]", path, i), e)
 	}
 	if len(p.ranges) == 0 {
-		l.add(r.of, path+".except", checkExcept, "the exceptions cover all of %s; the peer is nobody", x.IPBlock.CIDR).
+		l.add(r.of, path+".except", checkExcept, "the exceptions cover all of %s; the peer matches nothing", x.IPBlock.CIDR).
 			fix("remove the exception that is too wide, or the peer")
 		return
 	}
@@ -33,8 +33,8 @@ func (l *linter) block(r *rule, path string, x policy.Peer, p peer) {
 
 func (l *linter) hostBits(r *rule, path, text string) {
 	if p, err := netip.ParsePrefix(text); err == nil && p != p.Masked() {
-		l.add(r.of, path, checkHostBits, "%s has bits behind its prefix; it is read as %s", text, p.Masked()).
-			fix("write %s, or %s for the one address", p.Masked(), identity.Single(p.Addr())).replace(text, p.Masked().String())
+		l.add(r.of, path, checkHostBits, "%s has host bits set; it is read as %s", text, p.Masked()).
+			fix("write %s, or %s for a single address", p.Masked(), identity.Single(p.Addr())).replace(text, p.Masked().String())
 	}
 }
 
@@ -49,7 +49,7 @@ func (l *linter) podBlock(r *rule, path string, block netip.Prefix, p peer) {
 		return
 	}
 	if block.Bits() > 0 && covered(block, identity.Union(l.view.PodBlocks)) {
-		l.add(r.of, path, checkPodBlock, "%s lies in the cluster's pod blocks; which pods have these addresses changes", block).
+		l.add(r.of, path, checkPodBlock, "%s is in the cluster's pod CIDRs, where addresses are reassigned", block).
 			fix("select the pods by labels")
 		return
 	}
@@ -57,7 +57,7 @@ func (l *linter) podBlock(r *rule, path string, block netip.Prefix, p peer) {
 		return
 	}
 	if w := l.firstIn(block); w != nil {
-		l.add(r.of, path, checkPodBlock, "%s holds pods, %s/%s for one; which pods have these addresses changes", block, w.Namespace, w.Name).
+		l.add(r.of, path, checkPodBlock, "%s contains pods, such as %s/%s, and pod addresses are reassigned", block, w.Namespace, w.Name).
 			fix("select the pods by labels")
 	}
 }
@@ -71,7 +71,7 @@ func (l *linter) serviceBlock(r *rule, path string, block netip.Prefix) {
 	a := block.Addr()
 	if !block.IsSingleIP() {
 		if l.view.VIPNames[a.Next()] == "default/kubernetes" && l.firstIn(block) == nil {
-			l.add(r.of, path, checkServiceBlock, "%s is where the cluster's Services have their addresses; connections to them are judged by the workloads behind", block).
+			l.add(r.of, path, checkServiceBlock, "%s is the cluster's Service range; connections to a Service are evaluated against its backends", block).
 				fix("select the workloads by labels, on their own ports")
 		}
 		return
@@ -92,7 +92,7 @@ func (l *linter) serviceBlock(r *rule, path string, block netip.Prefix) {
 			}
 		}
 	}
-	const what = "%s is the address of Service %s; connections to it are judged by the workloads behind"
+	const what = "%s is the address of Service %s; connections to it are evaluated against its backends"
 	switch {
 	case len(pods) > 0:
 		l.add(r.of, path, checkServiceBlock, what, a, l.view.VIPNames[a]).fix("select them by labels, on %s", some(pods))
@@ -142,8 +142,8 @@ func (l *linter) noResolver(r *rule, path, name string) {
 	if l.view == nil || len(l.view.Resolvers) > 0 {
 		return
 	}
-	l.add(r.of, path+".dnsName", checkNoResolver, "no resolver is known, so %s may never open", name).
-		fix("add the resolver's Service to the inventory, or see that bulkhead status names the workload's resolvers; where it does not, set resolvers in the daemon's configuration")
+	l.add(r.of, path+".dnsName", checkNoResolver, "no resolver is known, so %s may never be allowed", name).
+		fix("add the resolver's Service to the inventory, or check that bulkhead status lists the workload's resolvers; if it does not, set resolvers in the daemon's configuration")
 }
 
 // clusterName tells of a Service's own name as a DNS peer.
@@ -151,7 +151,7 @@ func (l *linter) clusterName(r *rule, path, name string) {
 	if !strings.HasSuffix(name, ".svc.cluster.local") {
 		return
 	}
-	f := l.add(r.of, path+".dnsName", checkClusterName, "%s is a name inside of the cluster", name)
+	f := l.add(r.of, path+".dnsName", checkClusterName, "%s is a cluster-internal name", name)
 	if parts := strings.Split(name, "."); len(parts) == 5 && parts[0] != "*" {
 		f.fix("write service: {name: %s, namespace: %s}", parts[0], parts[1])
 	} else {

@@ -135,7 +135,7 @@ func (l *linter) dns(p *policy.Policy) {
 	}
 	switch {
 	case !udp:
-		f := l.add(p, "spec.egress", checkDNS, "egress is isolated and no rule lets the workloads ask a resolver (UDP and TCP port %d)", port)
+		f := l.add(p, "spec.egress", checkDNS, "egress is isolated and no rule lets the workloads query a resolver (UDP and TCP port %d)", port)
 		if p.Native() {
 			daemon := "Bulkhead's own allowDNS, on by default, does the same"
 			if l.view != nil && l.options.Strict && l.view.NoDNS {
@@ -152,7 +152,7 @@ func (l *linter) dns(p *policy.Policy) {
 			}
 		}
 	case !lets(identity.TCP):
-		l.add(p, "spec.egress", checkDNSTCP, "DNS is allowed by UDP only; long answers come by TCP").fix("add {protocol: TCP, port: %d} beside UDP/%d", port, port)
+		l.add(p, "spec.egress", checkDNSTCP, "DNS is allowed over UDP only; large responses need TCP").fix("add {protocol: TCP, port: %d} beside UDP/%d", port, port)
 	}
 }
 
@@ -170,8 +170,8 @@ func (l *linter) deniesDNS(r *rule) {
 	if !l.asks(r.of, func(first *rule) bool {
 		return first.before(r) && l.opensDNS(first, identity.UDP) && r.subject.within(first.subject)
 	}) {
-		l.add(r.of, r.path(), checkDNSDenied, "the rule denies questions to the cluster's resolvers, too, so that no name is found").
-			fix("allow UDP and TCP port %d to them in a rule that is asked first, or take them out of its peers", l.dnsPorts[0])
+		l.add(r.of, r.path(), checkDNSDenied, "the rule also denies queries to the cluster's resolvers, so name resolution fails").
+			fix("allow UDP and TCP port %d to them in a rule with higher precedence, or remove them from its peers", l.dnsPorts[0])
 	}
 }
 

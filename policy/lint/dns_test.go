@@ -52,7 +52,7 @@ func TestDNSBehindAnotherPort(t *testing.T) {
 		view *identity.View
 		want string
 	}{
-		{53, cluster, "a.yaml:7:3: warning: egress is isolated and no rule lets the workloads ask a resolver (UDP and TCP port 5353); add an egress rule with ports: [{protocol: UDP, port: 5353}, {protocol: TCP, port: 5353}] (dns-forgotten)\n"},
+		{53, cluster, "a.yaml:7:3: warning: egress is isolated and no rule lets the workloads query a resolver (UDP and TCP port 5353); add an egress rule with ports: [{protocol: UDP, port: 5353}, {protocol: TCP, port: 5353}] (dns-forgotten)\n"},
 		{5353, cluster, ""},
 		{53, nil, ""},
 		{5353, nil, ""},

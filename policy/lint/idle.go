@@ -27,5 +27,5 @@ func (l *linter) unused(r *rule) {
 		return
 	}
 	l.add(r.of, r.path(), checkIdle, "the rule %s %s, %s ago", what, day(last), inDays(l.options.Now.Sub(last))).
-		fix("remove it, or give it an expires if it is for something rare")
+		fix("remove it, or set expires if it covers rare traffic")
 }

@@ -207,9 +207,9 @@ func (l *linter) expiry(r *rule) {
 	path := r.path() + ".expires"
 	switch left := r.Expires.Sub(l.options.Now); {
 	case left <= 0:
-		l.add(r.of, path, checkExpired, "the rule ended on %s and means nothing any more", day(r.Expires)).fix("remove it, or give it a later date")
+		l.add(r.of, path, checkExpired, "the rule expired on %s and has no effect", day(r.Expires)).fix("remove it, or give it a later date")
 	case left < l.options.Soon:
-		l.add(r.of, path, checkExpires, "the rule ends on %s, in %s", day(r.Expires), inDays(left)).fix("give it a later date if it is still needed")
+		l.add(r.of, path, checkExpires, "the rule expires on %s, in %s", day(r.Expires), inDays(left)).fix("give it a later date if it is still needed")
 	}
 }
 

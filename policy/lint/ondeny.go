@@ -33,8 +33,8 @@ func (l *linter) manners(s *policy.Set) {
 					continue
 				}
 				told[p.Key()] = true
-				l.add(p, onDenyPath(p), checkOnDeny, "%s says Drop for %s of %s/%s, so nothing is rejected there",
-					drops, d, w.Namespace, w.Name).fix("say the same in both, or leave it out of one")
+				l.add(p, onDenyPath(p), checkOnDeny, "%s sets Drop for %s of %s/%s, so nothing is rejected there",
+					drops, d, w.Namespace, w.Name).fix("set the same value in both, or remove it from one")
 			}
 		}
 	}

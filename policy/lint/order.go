@@ -89,7 +89,7 @@ func (l *linter) order() {
 	}
 	o.collisions()
 	if o.pairs > o.options.Bound && len(live) > 0 {
-		l.add(live[0].of, "", checkTooMany, "%d rules are too many to hold each against all others; shadowed and redundant ones may be missing", len(live)).
+		l.add(live[0].of, "", checkTooMany, "%d rules are too many to compare pairwise; shadowed and redundant ones may be missing", len(live)).
 			fix("lint one namespace at a time")
 	}
 }
@@ -186,9 +186,9 @@ func (o *ordering) dead(r *rule, by []*rule) {
 			fix("remove one of them, or give one policy a lower priority number")
 		return
 	}
-	f := o.add(r.of, r.path(), checkShadowed, "it never decides: everything that it %s is %s before by %s", verb(r.Action), done(first.Action), names(by))
+	f := o.add(r.of, r.path(), checkShadowed, "it never takes effect: everything that it %s is %s earlier by %s", verb(r.Action), done(first.Action), names(by))
 	if r.of.Spec.Tier == first.of.Spec.Tier {
-		f.fix("remove it, or have it asked earlier")
+		f.fix("remove it, or raise its precedence")
 	} else {
 		f.fix("remove it, or have the %s tier pass it on", first.of.Spec.Tier)
 	}
@@ -213,7 +213,7 @@ func names(list []*rule) string {
 
 func (o *ordering) redundant(r *rule, by []*rule) {
 	f := o.add(r.of, r.path(), checkRedundant, "everything that it %s is %s already by %s", verb(r.Action), done(r.Action), names(by))
-	f.fix("remove it, unless the others may go before it does")
+	f.fix("remove it, unless the others may be removed first")
 	if slices.ContainsFunc(by, func(b *rule) bool { return b.of != r.of }) {
 		f.as(Note)
 	}
@@ -278,7 +278,7 @@ func (o *ordering) collisions() {
 					continue
 				}
 				told[pair] = true
-				o.add(a.of, "spec.priority", checkCollision, "%s and %s have the same priority %d and answer differently; the name decides which is asked first", a, b, a.of.Spec.Priority).
+				o.add(a.of, "spec.priority", checkCollision, "%s and %s have the same priority %d and different verdicts; they are evaluated in order of name", a, b, a.of.Spec.Priority).
 					fix("give one of them another priority")
 			}
 		}

@@ -42,10 +42,10 @@ func (l *linter) port(r *rule, i int, servers []*identity.Workload, known bool) 
 	p, path := r.ports[i], r.portPath(i)
 	switch {
 	case p.name != "" && r.dir == policy.Egress && !slices.ContainsFunc(r.peers, hasNames):
-		l.add(r.of, path+".port", checkNever, "port name %q is looked up at the server's container ports, and these peers are no workloads", p.name).
+		l.add(r.of, path+".port", checkNever, "port name %q is resolved against the server's container ports, and these peers are not workloads", p.name).
 			fix("write the port's number")
 	case p.protocol.IsICMP() && l.otherFamily(r, p.protocol):
-		l.add(r.of, path+".protocol", checkNever, "%s does not exist between addresses of the other family, and all peers are of that", p.protocol).
+		l.add(r.of, path+".protocol", checkNever, "%s does not apply to these peers, which are all in the other address family", p.protocol).
 			fix("write %s", otherICMP(p.protocol)).replace(p.protocol.String(), otherICMP(p.protocol).String())
 	case l.apiServerPort(r, p, path+".port"):
 	case !known || len(servers) == 0:
@@ -96,7 +96,7 @@ func (l *linter) portName(r *rule, p ports, path string, servers []*identity.Wor
 		}
 	}
 	slices.Sort(names)
-	f := l.add(r.of, path, checkPortName, "no workload that it could mean has a %s port named %q", p.protocol, p.name)
+	f := l.add(r.of, path, checkPortName, "no matching workload has a %s port named %q", p.protocol, p.name)
 	near := policy.Nearest(p.name, names)
 	for _, protocol := range []identity.Protocol{identity.TCP, identity.UDP, identity.SCTP} {
 		if others[protocol] {
@@ -108,7 +108,7 @@ func (l *linter) portName(r *rule, p ports, path string, servers []*identity.Wor
 	case near != "":
 		f.fix("write %s", near).replace(p.name, near)
 	case len(names) > 0:
-		f.fix("names there are %s", some(names))
+		f.fix("available names are %s", some(names))
 	default:
 		f.fix("give the container port a name, or write the port's number")
 	}

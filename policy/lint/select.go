@@ -23,16 +23,16 @@ func (l *linter) blank(p *policy.Policy) {
 	for _, path := range p.Blank {
 		switch _, label, isLabel := strings.Cut(path, ".matchLabels["); {
 		case path == "spec.podSelector":
-			l.add(p, path, checkBlank, "podSelector is not given: the policy is about every workload%s", inWhich(p)).fix("write whom it is about, or podSelector: {}")
+			l.add(p, path, checkBlank, "podSelector is missing: the policy selects every workload%s", inWhich(p)).fix("add a selector, or write podSelector: {}")
 		case isLabel:
 			label = strings.TrimSuffix(label, "]")
-			l.add(p, path, checkBlank, "label %s has nothing behind it, so only an empty value matches", label).fix("write the value, or for any value matchExpressions: [{key: %s, operator: Exists}]", label)
+			l.add(p, path, checkBlank, "label %s has no value, so only an empty value matches", label).fix("write the value, or for any value matchExpressions: [{key: %s, operator: Exists}]", label)
 		default:
 			key, so := path[strings.LastIndexByte(path, '.')+1:], "it limits nothing"
 			if slices.Contains(withDefault, key) {
-				so = "its default holds"
+				so = "its default applies"
 			}
-			l.add(p, path, checkBlank, "%s has nothing behind it, so %s", key, so).fix("write what is meant, or remove the key")
+			l.add(p, path, checkBlank, "%s has no value, so %s", key, so).fix("set a value, or remove the key")
 		}
 	}
 }
@@ -62,7 +62,7 @@ func (l *linter) selected(p *policy.Policy) {
 		return
 	case !clusterWide(p) && len(l.view.In(p.Namespace)) == 0:
 		f := l.add(p, "metadata.namespace", checkNothing, "no workload of namespace %s is known%s", p.Namespace, didYouMean(p.Namespace, l.known.namespaces))
-		f.fix("correct the namespace, or deploy what the policy is for")
+		f.fix("correct the namespace, or deploy the workloads")
 		if !l.written(p, "metadata", "namespace") { // kubectl's and Helm's -n are not in the file
 			f.fix("add metadata.namespace: a policy that names none is in namespace %s", p.Namespace)
 			return
@@ -94,7 +94,7 @@ func (l *linter) orJob() string {
 	if l.options.Strict {
 		return ""
 	}
-	return "; or is it a job that does not run now? then add its manifest to the inventory"
+	return "; if it is a job that is not running, add its manifest to the inventory"
 }
 
 func inWhich(p *policy.Policy) string {
@@ -127,7 +127,7 @@ func (l *linter) servicesOf(p *policy.Policy) string {
 	if len(names) == 0 {
 		return "there are no workloads that a policy could select"
 	}
-	return "services there are " + some(names)
+	return "existing services are " + some(names)
 }
 
 // matching lists the workloads that are meant, and counts those that would be if they had a network
@@ -301,7 +301,7 @@ func (l *linter) elsewhere(x policy.Peer, p *policy.Policy) string {
 	own := readLabels(x.PodSelector)
 	for _, w := range l.candidates(pods{own: own}) {
 		if !w.HostNetwork && own.matches(w.Labels) {
-			return fmt.Sprintf(" of namespace %s; namespace %s has some, and a podSelector alone is about the policy's own namespace: add namespaceSelector: {matchLabels: {%s: %s}} to the same list item",
+			return fmt.Sprintf(" of namespace %s; namespace %s has some, and a podSelector alone matches only the policy's own namespace: add namespaceSelector: {matchLabels: {%s: %s}} to the same list item",
 				p.Namespace, w.Namespace, nameLabel, w.Namespace)
 		}
 	}
@@ -318,13 +318,13 @@ func (l *linter) network(r *rule, path, name string) {
 		return
 	}
 	near := policy.Nearest(name, known)
-	f := l.add(r.of, path+".network", checkNetwork, "network %q is none of the built-in ones (%s); without it in the daemon's configuration the peer is nobody",
+	f := l.add(r.of, path+".network", checkNetwork, "network %q is not built in (%s); the peer matches nothing unless the daemon's configuration defines it",
 		name, strings.Join(built, ", "))
 	switch {
 	case near != "":
 		f.fix("write network: %s", near).replace(name, near)
 	case !l.options.Strict:
-		f.fix("see that networks of the daemon's configuration has it").as(Note)
+		f.fix("check that it is listed under networks in the daemon's configuration").as(Note)
 	default:
 		f.fix("add it to networks of the daemon's configuration")
 	}

@@ -20,7 +20,7 @@ func (l *linter) strayRule(r *rule) bool {
 		if i > r.at {
 			key = "from"
 		}
-		l.add(r.of, r.path(), checkStray, "two rules: this one opens %s from everybody, the other every port from its peers", r.portsName()).
+		l.add(r.of, r.path(), checkStray, "two rules: this one opens %s from any peer, the other every port from its peers", r.portsName()).
 			fix(`if these peers and ports belong together, remove the "- " before %s`, key)
 		return true
 	}

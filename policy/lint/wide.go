@@ -76,14 +76,14 @@ func (l *linter) width(r *rule) {
 	}
 	if len(r.Peers) == 0 {
 		if r.allPorts() {
-			f := l.add(r.of, r.path(), checkWide, "the rule allows everything %s everybody, inside and outside of the cluster", way).
-				fix("say %s whom and on which ports", from)
+			f := l.add(r.of, r.path(), checkWide, "the rule allows everything %s any peer, inside and outside of the cluster", way).
+				fix("specify the ports, and the peers under %s", from)
 			if r.dir == policy.Egress && !tiered(r.of) && !l.overridesEgress(r) {
 				f.as(Note) // the same as not isolating egress, and the default of many charts
 			}
 		} else if !r.onlyDNS() && !l.strayRule(r) {
-			l.add(r.of, r.path(), checkEverybody, "the rule opens %s %s everybody, inside and outside of the cluster", r.portsName(), way).
-				fix("say %s whom, if not everybody is meant", from)
+			l.add(r.of, r.path(), checkEverybody, "the rule opens %s %s any peer, inside and outside of the cluster", r.portsName(), way).
+				fix("list the peers under %s, unless the port is meant to be public", from)
 		}
 		return
 	}

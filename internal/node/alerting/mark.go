@@ -16,10 +16,10 @@ import (
 func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMarked, error) {
 	list := am.ByID(m.ID)
 	if len(list) == 0 {
-		return api.AlertMarked{}, api.Errorf(api.NotFound, "alert %q: not known; bulkhead alerts lists those that are", m.ID)
+		return api.AlertMarked{}, api.Errorf(api.NotFound, "alert %q: not known; list alerts with: bulkhead alerts", m.ID)
 	}
 	if len(m.Message) > desired.MaxMessage {
-		return api.AlertMarked{}, api.Errorf(api.BadRequest, "message of %d bytes, bound %d", len(m.Message), desired.MaxMessage)
+		return api.AlertMarked{}, api.Errorf(api.BadRequest, "message of %d bytes, limit %d", len(m.Message), desired.MaxMessage)
 	}
 	if err := ServersOfAlert(m.ID, m.Servers, list); err != nil {
 		return api.AlertMarked{}, err

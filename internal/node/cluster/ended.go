@@ -50,7 +50,7 @@ func (c *Member) publishEnded() {
 	if err != nil {
 		c.log.Error("services without a workload not shared with other nodes", "err", err)
 	} else if n > 0 {
-		c.log.Debug("services without a workload told to other nodes", "count", n)
+		c.log.Debug("services without a workload sent to other nodes", "count", n)
 	}
 }
 

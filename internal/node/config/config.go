@@ -120,7 +120,7 @@ func Load(file string) (Config, error) {
 		return Config{}, err
 	}
 	if info.Size() > maxConfig {
-		return Config{}, fmt.Errorf("%s: %d bytes, bound %d", file, info.Size(), maxConfig)
+		return Config{}, fmt.Errorf("%s: %d bytes, limit %d", file, info.Size(), maxConfig)
 	}
 	data, err := os.ReadFile(file)
 	if err != nil {
@@ -143,7 +143,7 @@ func Parse(name string, data []byte) (Config, error) {
 		case err != nil:
 			return Config{}, fmt.Errorf("%s:%w", name, err)
 		case n != nil && root != nil:
-			return Config{}, fmt.Errorf("%s:%d: a second document; the configuration is one", name, d.Line)
+			return Config{}, fmt.Errorf("%s:%d: a second document; the configuration must be a single document", name, d.Line)
 		case n != nil:
 			root = n
 			shift(root, d.Line-1)
@@ -199,7 +199,7 @@ func (c Config) check(name string) error {
 		bad("alertLogSize", "%d: want 1 or more (MiB)", c.AlertLogSize)
 	}
 	if c.PromoteAge < 0 {
-		bad("promoteAge", "%v: want a span of 0 or more, such as 1h", c.PromoteAge)
+		bad("promoteAge", "%v: want a duration of 0 or more, such as 1h", c.PromoteAge)
 	}
 	if _, err := ParseLevel(c.LogLevel); err != nil {
 		bad("logLevel", "%s", err)

@@ -32,7 +32,7 @@ func (c *Kubernetes) check(bad func(key, format string, args ...any)) {
 	switch {
 	case c == nil:
 	case (c.Kubeconfig != "") == c.InCluster:
-		bad("kubernetes", "want kubeconfig: FILE or inCluster: true, one of them")
+		bad("kubernetes", "want exactly one of kubeconfig: FILE and inCluster: true")
 	case c.Kubeconfig != "" && !filepath.IsAbs(c.Kubeconfig):
 		bad("kubernetes.kubeconfig", "%q: want an absolute path", c.Kubeconfig)
 	case c.DaemonSet != "" && strings.Count(c.DaemonSet, "/") != 1:

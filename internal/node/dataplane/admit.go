@@ -64,7 +64,7 @@ func (dp *Manager) Ready() error {
 	dp.mu.Lock()
 	defer dp.mu.Unlock()
 	if len(dp.workloads) >= maxWorkloads {
-		return apirow.Errorf(api.NotReady, "%d workloads, bound %d", len(dp.workloads), maxWorkloads)
+		return apirow.Errorf(api.NotReady, "%d workloads, limit %d", len(dp.workloads), maxWorkloads)
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ func (dp *Manager) extend(w *Workload, record store.Workload) error {
 		return nil
 	}
 	if len(now.Interfaces) > MaxInterfaces {
-		return apirow.Errorf(api.BadRequest, "workload %s: %d interfaces, bound %d", w, len(now.Interfaces), MaxInterfaces)
+		return apirow.Errorf(api.BadRequest, "workload %s: %d interfaces, limit %d", w, len(now.Interfaces), MaxInterfaces)
 	}
 	if err := dp.keep(now); err != nil {
 		return apirow.Errorf(api.Internal, "%w", err)

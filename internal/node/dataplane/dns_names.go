@@ -85,7 +85,7 @@ func (w *Workload) listen(ctx context.Context, g *nsHandle, spec firewall.Spec) 
 	}
 	a, err := firewall.OpenAnswers(cfg)
 	if err != nil {
-		w.dp.health.Warn(about, fmt.Sprintf("%s: no names are learned, and what policy allows by name stays as it is: %v", w, err))
+		w.dp.health.Warn(about, fmt.Sprintf("%s: no names are learned, and the addresses allowed by name are not updated: %v", w, err))
 		return
 	}
 	w.dp.health.Warn(about, "")
@@ -100,7 +100,7 @@ func (w *Workload) listen(ctx context.Context, g *nsHandle, spec firewall.Spec) 
 			w.dp.netlinkErrors.Count(telemetry.NetlinkNames, err)
 			return err
 		}); err != nil {
-			w.log.Error("DNS answers are read no more", "err", err)
+			w.log.Error("DNS response reader stopped", "err", err)
 		}
 	}()
 }

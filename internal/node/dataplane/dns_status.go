@@ -50,7 +50,7 @@ func (w *Workload) reportNameErrors(l *dnsReader) {
 		w.names.load.Store(l.Load())
 		s := l.Stats()
 		if s.Unseen > l.unseen {
-			text = fmt.Sprintf("%s: %d DNS answers came from inside its own namespace, and were not believed", w, s.Unseen)
+			text = fmt.Sprintf("%s: %d DNS answers came from inside its own namespace, and were ignored", w, s.Unseen)
 		}
 		if n := s.Failed - l.failed; n > 0 && text == "" {
 			text = fmt.Sprintf("%s: names of %d DNS answers could not be applied", w, n)

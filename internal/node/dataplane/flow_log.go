@@ -55,11 +55,11 @@ func (w *Workload) freeLog(g *nsHandle) *firewall.Reader {
 	process, pid, free := g.ns.FreeLog()
 	reader, err := w.takeLog()
 	t := alert.Tampering{Time: w.dp.now(), Process: process, PID: pid, Harmless: true, Severity: alert.High,
-		What:   "while nobody read it, the flow log was taken by another program; it was taken back",
-		Why:    "who reads it keeps connections from being told",
-		Advice: fmt.Sprintf("end that container, unless a program of yours reads NFLOG group %d there", firewall.LogGroup)}
+		What:   "another program bound the flow log while the daemon was not reading it; the daemon has reclaimed it",
+		Why:    "a program that binds the flow log can hide connections",
+		Advice: fmt.Sprintf("stop that container, unless a program of yours reads NFLOG group %d there", firewall.LogGroup)}
 	if err != nil {
-		t.What = fmt.Sprintf("another program reads the flow log and keeps it: connections are told up to %v late", UsageEvery)
+		t.What = fmt.Sprintf("another program reads the flow log and has not released it: connections are reported up to %v late", UsageEvery)
 	}
 	switch {
 	case err != nil && !g.logGap, err == nil && pid == 0:
@@ -130,7 +130,7 @@ func (w *Workload) checkLog(g *nsHandle) {
 	now := g.reader.Stats()
 	if now.Forged > g.logReported.Forged {
 		w.alert(alert.Tampering{Time: w.dp.now(), Harmless: true, What: fmt.Sprintf(
-			"flow records are forged: a rule that is not Bulkhead's logs to NFLOG group %d with its prefix; none was believed", firewall.LogGroup)})
+			"flow records are forged: a rule that is not Bulkhead's logs to NFLOG group %d with its prefix; they were ignored", firewall.LogGroup)})
 	}
 	g.logGap = g.logGap || now.Lost+now.Doubtful > g.logReported.Lost+g.logReported.Doubtful
 	g.logReported = now
@@ -187,7 +187,7 @@ func (c *counters) addReader(s firewall.ReaderStats) {
 func (dp *Manager) routineGuards(ctx context.Context) error {
 	reader, err := firewall.NewReader(firewall.ReaderConfig{})
 	for errors.Is(err, unix.EPERM) {
-		dp.health.Warn("guards", fmt.Sprintf("guards drop what is forged, and nobody is told: %v", err))
+		dp.health.Warn("guards", fmt.Sprintf("guards drop forged frames but cannot report them: %v", err))
 		select {
 		case <-time.After(routine.RetryEvery):
 		case <-ctx.Done():

@@ -51,7 +51,7 @@ func (dp *Manager) routineMasquerade(ctx context.Context) error {
 			return ""
 		})
 		if err != nil {
-			dp.log.Warn("not known who is masqueraded", "err", err)
+			dp.log.Warn("cannot determine masqueraded clients", "err", err)
 		}
 		for _, r := range records {
 			if w := dp.index.View().Workload(r.Workload); w != nil && r.Verdict == policy.Deny && dp.desired.Snapshot().Modes.Of(w.Service) != policy.Enforce {
@@ -69,7 +69,7 @@ func (dp *Manager) startMasqueradeFilter() {
 	}
 	text := ""
 	if err := dp.masquerade.Begin(); err != nil {
-		text = "whoever the node masquerades counts as the node: " + err.Error()
+		text = "masqueraded clients are treated as the node: " + err.Error()
 	}
 	dp.health.Warn("masquerade", text)
 }

@@ -42,7 +42,7 @@ func (dp *Manager) openHolder() {
 func (dp *Manager) warnHolder(err error) {
 	text := ""
 	if err != nil && time.Since(dp.health.StartTime()) > HolderWait {
-		text = fmt.Sprintf("no holder at %s: while bulkheadd is away, root in a container with CAP_NET_ADMIN could remove the rules in its own namespace (guards stay active); run bulkheadd holder: %v",
+		text = fmt.Sprintf("no holder at %s: while bulkheadd is down, root in a container with CAP_NET_ADMIN could remove the rules in its own namespace (guards stay active); run bulkheadd holder: %v",
 			dp.cfg.Holder, err)
 	}
 	dp.health.Warn("holder", text)

@@ -43,7 +43,7 @@ func (dp *Manager) routineWatcher(ctx context.Context) {
 	if err := dp.watcher.Run(ctx); err != nil {
 		dp.unwatched.Store(true)
 		dp.log.Error("namespaces are not watched any more; the sweep goes on", "err", err)
-		dp.health.Warn("watcher", "changes in containers are noticed by the sweep only: "+err.Error())
+		dp.health.Warn("watcher", "changes in containers are detected only by the periodic check: "+err.Error())
 	}
 }
 
@@ -58,7 +58,7 @@ func (w *Workload) openWatch(g *nsHandle) error {
 			g.layout.signal() // it may have changed before the watch began
 		}
 	} else {
-		text = fmt.Sprintf("%s: what others change there is noticed by the sweep only: %v", w, err)
+		text = fmt.Sprintf("%s: changes in its namespace are detected only by the periodic check: %v", w, err)
 	}
 	w.dp.health.Warn("watch "+w.id, text)
 	return err
@@ -102,7 +102,7 @@ func (w *Workload) processEvents(g *nsHandle) {
 	events, began := s.pending, time.Now()
 	s.pending, s.due = nil, nil
 	if s.lost.Swap(false) {
-		events = append(events, firewall.Event{Time: began, Kind: firewall.EventBlind, What: "more happened than could be told"})
+		events = append(events, firewall.Event{Time: began, Kind: firewall.EventBlind, What: "too many events to report"})
 	}
 	drift, err := checkRules(g.ns)
 	w.repair(err)
@@ -206,7 +206,7 @@ func (w *Workload) poll(g *nsHandle) {
 		return
 	}
 	if err := g.watch.Look(); err != nil {
-		w.log.Warn("namespace not looked at", "err", err)
+		w.log.Warn("namespace not inspected", "err", err)
 	}
 }
 
@@ -214,8 +214,8 @@ func (w *Workload) poll(g *nsHandle) {
 func (w *Workload) alertSeizures(g *nsHandle) {
 	for _, s := range g.ns.Seizures() {
 		w.alert(alert.Tampering{Time: w.dp.now(), What: s.String(), Table: s.Table, Process: s.Process, PID: s.PID,
-			Why:    "until then the namespace's own rules were whatever that process wanted; the guard on the host's end held",
-			Advice: "end that container, and run bulkheadd holder, so that the rules belong to somebody while the daemon is away"})
+			Why:    "that process controlled the namespace's rules until now; the guard on the host stayed active",
+			Advice: "stop that container, and run bulkheadd holder so that the rules stay protected while the daemon is down"})
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-const adviceDrift = "find out who is root on this node and changes nftables there; in a container nobody can change what is owned"
+const adviceDrift = "find the root process that changes nftables on this node; a container cannot change these tables"
 
 // classifyTampering returns the explanation, advice and severity for a foreign change. It is more severe without a guard.
 func (w *Workload) classifyTampering(e firewall.Event) (why, advice string, severity alert.Severity) {
@@ -20,25 +20,25 @@ func (w *Workload) classifyTampering(e firewall.Event) (why, advice string, seve
 	case e.Flushed:
 		return "an attempt to remove the firewall rules", "", severity
 	case e.Kind == firewall.EventNftables:
-		return "other rules let nothing through that Bulkhead drops, but they can hide and rewrite packets", "", severity
+		return "other rules cannot allow traffic that Bulkhead drops, but they can hide and rewrite packets", "", severity
 	case w.guarded():
 		severity = alert.High
 	}
 	switch e.Kind {
 	case firewall.EventLink:
-		why = "a way out beside the one that the runtime gave it; what is sent is judged by the namespace's rules and by the guard of the interface by which it leaves the node"
+		why = "the runtime did not create this interface; its traffic is still filtered by the namespace's rules and by the guard of the outgoing interface"
 	case firewall.EventAddress:
-		why = "another sender than the runtime gave it; the guard drops what is sent from it"
+		why = "the runtime did not assign this source address; the guard drops frames that use it"
 	case firewall.EventRoute:
-		why = "packets go another way; whom they may reach is the same"
+		why = "packets take a different route; the allowed peers are unchanged"
 	case firewall.EventTraffic:
-		why = "traffic control stands behind the namespace's rules and can rewrite what they let out; the guard judges it again"
+		why = "traffic control runs after the namespace's rules and can rewrite packets; the guard filters them again"
 	case firewall.EventSysctl:
-		why = "it changes whose packets are taken or passed on; the rules are the same"
-		advice = "see whether the pod's own settings (sysctls) ask for it; else find out what runs there with CAP_NET_ADMIN, and drop that capability"
+		why = "this changes which packets are accepted or forwarded; the rules are unchanged"
+		advice = "check whether the pod's sysctls request it; otherwise find out what runs there with CAP_NET_ADMIN, and drop that capability"
 	}
 	if !w.guarded() {
-		why += "; this workload has an interface without an end on the host, where no guard stands"
+		why += "; this workload has an interface without a host-side peer, which cannot be guarded"
 	}
 	return why, advice, severity
 }

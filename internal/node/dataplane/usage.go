@@ -106,12 +106,12 @@ func (w *Workload) reportFullSets(g *nsHandle, sets []firewall.SetFill) {
 			}
 			names = append(names, name)
 		}
-		text = w.String() + ": sets " + strings.Join(names, ", ") + " are full: new peers are judged, but neither told nor counted"
+		text = w.String() + ": sets " + strings.Join(names, ", ") + " are full: new peers are filtered, but neither reported nor counted"
 		if !g.meter.full {
 			now, most := w.dp.now(), sets[0]
 			a := alert.Alert{Kind: alert.Bound, Severity: alert.High, Time: now, First: now, Last: now, Count: 1, Node: w.dp.cfg.Node,
 				Client: alert.Party{Service: "world", Addr: most.Most}, Server: alert.Party{Workload: w.String()}, Reason: text, Verdict: policy.Allow,
-				Advice: "find out what fills them: a scan, or a client of very many peers; room comes within a minute after it ends"}
+				Advice: "find out what fills them: a scan, or a client of very many peers; they drain within a minute after it ends"}
 			if owner := view.Owner(most.Most); owner != nil {
 				a.Client.Service, a.Client.Workload = owner.Service.String(), owner.Namespace+"/"+owner.Name
 			}

@@ -97,7 +97,7 @@ func TestSlipsOfFolder(t *testing.T) {
 	for _, tt := range []struct{ old, new, want string }{
 		{"", "", ""},
 		{"namespace: shop", "namespace: shpo", `no workload of namespace shpo is known; did you mean "shop"?`},
-		{"app: web", "app: wbe", "nobody has label app=wbe; app=web is in use"},
+		{"app: web", "app: wbe", "no workload has label app=wbe; app=web is in use"},
 		{"port: 8080", "port: htpt", `TCP port named "htpt"`},
 	} {
 		if err := os.WriteFile(filepath.Join(folder, "cart.yaml"), []byte(strings.Replace(fixture.CartOnly, tt.old, tt.new, 1)), 0o644); err != nil {

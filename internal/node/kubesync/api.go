@@ -143,7 +143,7 @@ func (k *API) CatchUp(ctx context.Context) {
 	}
 	begin := time.Now()
 	if !k.await(ctx, func() bool { return k.source.Status().Synced }) {
-		k.log.Warn("starts with what the Kubernetes API said last", "took", time.Since(begin), "err", k.source.Status().Why)
+		k.log.Warn("starting with cached Kubernetes objects", "took", time.Since(begin), "err", k.source.Status().Why)
 	}
 	k.updateCoverage()
 }
@@ -175,7 +175,7 @@ func (k *API) await(ctx context.Context, holds func() bool) bool {
 }
 
 // NoObject is logged when an ADD continues without the pod object.
-const NoObject = "the Kubernetes API has not told of this pod yet; what its runtime says of it counts until then"
+const NoObject = "the Kubernetes API has not reported this pod yet; using the runtime's metadata until then"
 
 // AwaitPod waits for the object of a new pod and reports whether it exists. It does not wait if uid is empty, as it
 // is outside Kubernetes.

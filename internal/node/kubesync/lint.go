@@ -71,7 +71,7 @@ func (k *API) lint() {
 		}
 		var err error
 		if told[key] != found[key] {
-			k.log.Warn("policy has a slip", "policy", s.String(), "err", found[key])
+			k.log.Warn("policy has a lint finding", "policy", s.String(), "err", found[key])
 			err = k.warnOnce(live.Reference{Kind: kindOf(s), Namespace: s.Namespace, Name: s.Name, UID: uids[key]}, "PolicyNotAsMeant", found[key])
 		}
 		k.mu.Lock()

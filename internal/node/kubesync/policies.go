@@ -153,7 +153,7 @@ func (k *API) planOne(p *desired.Plan, key string, o *live.Object, old []store.P
 		k.mu.Lock()
 		k.refused[key] = o
 		k.mu.Unlock()
-		return nil, fmt.Errorf("%s is not active: %s holds another of that name; remove it there", s, desired.SourceName(held.From))
+		return nil, fmt.Errorf("%s is not active: %s defines another policy with that name; remove it there", s, desired.SourceName(held.From))
 	}
 	k.mu.Lock()
 	delete(k.refused, key)
@@ -165,7 +165,7 @@ func (k *API) planOne(p *desired.Plan, key string, o *live.Object, old []store.P
 	}
 	p.Wanted[s] = desired.Policy{Policy: one, From: store.SourceKubernetes, Applied: p.At}
 	if wrong != nil {
-		return []store.PolicyRef{s}, fmt.Errorf("%w; what cannot be read allows nothing", wrong)
+		return []store.PolicyRef{s}, fmt.Errorf("%w; the invalid parts allow nothing", wrong)
 	}
 	return []store.PolicyRef{s}, nil
 }

@@ -38,7 +38,7 @@ func (k *API) save() {
 	}
 	text := ""
 	if err := k.putObjects(list, partial); err != nil {
-		text = fmt.Sprintf("a restart while the Kubernetes API is away would know an older state of it: %v", err)
+		text = fmt.Sprintf("the Kubernetes cache is not stored, so a restart during an API outage would use stale objects: %v", err)
 		k.mu.Lock()
 		for key, data := range list {
 			if _, newer := k.unstored[key]; !newer {

@@ -27,7 +27,7 @@ import (
 func (q *Service) AlertChange(_ context.Context, r api.AlertChangeRequest) (api.AlertChange, error) {
 	list := q.alerting.ByID(r.ID)
 	if len(list) == 0 {
-		return api.AlertChange{}, api.Errorf(api.NotFound, "alert %q: not known; bulkhead alerts lists those that are", r.ID)
+		return api.AlertChange{}, api.Errorf(api.NotFound, "alert %q: not known; list alerts with: bulkhead alerts", r.ID)
 	}
 	if err := alerting.ServersOfAlert(r.ID, r.Servers, list); err != nil {
 		return api.AlertChange{}, err
@@ -52,7 +52,7 @@ func (q *Service) AlertChange(_ context.Context, r api.AlertChangeRequest) (api.
 		}
 	}
 	if len(c.parts) == 0 && len(c.out.Rules)+len(c.out.Learn)+len(c.out.Notes) == 0 {
-		return c.out, api.Errorf(api.BadRequest, "alert %s is about no connection that a policy could allow or deny", r.ID)
+		return c.out, api.Errorf(api.BadRequest, "alert %s has no connection that a policy could allow or deny", r.ID)
 	}
 	out, err := c.finish()
 	if err == nil {
@@ -127,7 +127,7 @@ func (c *alertChange) edge(a *alert.Alert, e alert.Edge, allow bool) {
 	for _, end := range []string{alerting.EndOfAlert(a), e.Server} {
 		if addr, err := netip.ParseAddr(end); err == nil {
 			if w := c.index.LastOwner(addr, e.Last); w != nil {
-				c.note("%s: %s was the address of %s/%s, which had ended; a rule for it would be about whoever gets it next", name, addr, w.Namespace, w.Name)
+				c.note("%s: %s was the address of %s/%s, which has terminated; a rule for it would apply to its next owner", name, addr, w.Namespace, w.Name)
 				return
 			}
 		}
@@ -172,9 +172,9 @@ func (c *alertChange) edge(a *alert.Alert, e alert.Edge, allow bool) {
 			return // either end is enough
 		case end.is.Verdict == policy.Allow:
 		case end.is.By.Name == blockPrefix+c.id:
-			c.note("%s: blocked by %s; to end that: bulkhead policy delete %s/%s", name, end.is.By, end.is.By.Namespace, end.is.By.Name)
+			c.note("%s: blocked by %s; to unblock it: bulkhead policy delete %s/%s", name, end.is.By, end.is.By.Namespace, end.is.By.Name)
 		case end.is.Rule != "":
-			c.note("%s: rule %s denies it; that rule is to be changed by hand", name, end.is.Rule)
+			c.note("%s: rule %s denies it; edit that rule manually", name, end.is.Rule)
 		default:
 			c.allow(end.dir, end.subject.Workload, end.other, e)
 		}

@@ -55,7 +55,7 @@ func AwaitCleanup(c config.Config, ctx context.Context, log *slog.Logger) {
 // If gossipSecret is set, it also keeps a gossip key in that Secret.
 func Cleanup(c config.Config, ctx context.Context, gossipSecret string, out io.Writer) error {
 	if c.Kubernetes == nil || c.Kubernetes.DaemonSet == "" {
-		return errors.New("kubernetes.daemonSet is not configured: nobody says when this node is to be cleaned up")
+		return errors.New("kubernetes.daemonSet is not configured: cannot determine when to clean up this node")
 	}
 	namespace, name, _ := strings.Cut(c.Kubernetes.DaemonSet, "/")
 	r, err := live.NewRemoval(live.Config{Kubeconfig: c.Kubernetes.Kubeconfig, InCluster: c.Kubernetes.InCluster, Agent: "bulkheadd/" + version.Program()}, namespace, name, slog.New(slog.NewTextHandler(out, nil)))
@@ -88,7 +88,7 @@ func Cleanup(c config.Config, ctx context.Context, gossipSecret string, out io.W
 	}
 	for begin := time.Now(); ; time.Sleep(100 * time.Millisecond) {
 		if takenOver(c, mine) {
-			fmt.Fprintf(out, "the DaemonSet %s was deleted and made again: its next pods take this node as it is\n", c.Kubernetes.DaemonSet)
+			fmt.Fprintf(out, "the DaemonSet %s was deleted and recreated: its new pods take over this node\n", c.Kubernetes.DaemonSet)
 			return nil
 		}
 		alone, err := server.Alone(c.Socket)
