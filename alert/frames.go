@@ -71,6 +71,14 @@ func frameOf(c *Case, server string, own bool) Frame {
 	return f
 }
 
+// linkMaintenance reports whether a frame is one that the kernel sends for any new interface, such as a bridge in
+// front of a guest: IGMP, MLD, a router solicitation or duplicate address detection. Dropping it breaks nothing.
+func linkMaintenance(f Frame) bool {
+	const igmp = 2
+	probe := f.Port == 135 && f.Source.IsUnspecified()
+	return f.Kind == OtherFrame && (f.Protocol == igmp || f.Protocol == identity.ICMPv6 && (probe || slices.Contains([]uint16{131, 132, 133, 143}, f.Port)))
+}
+
 // addFrame counts a frame.
 func (d *Details) addFrame(f Frame) {
 	same := func(o Frame) bool {
@@ -105,7 +113,9 @@ func (d *Details) addFrame(f Frame) {
 // describeFrame completes a spoof alert with its frame, the guard's verdict and the remedy.
 func (a *Alert) describeFrame(c *Case, own bool) {
 	f, owner := frameOf(c, a.Server.Service, own), c.Client
-	a.Details = &Details{Frames: []Frame{f}}
+	if !linkMaintenance(f) {
+		a.Details = &Details{Frames: []Frame{f}}
+	}
 	known := !own && f.Source.IsValid() && owner.Kind != identity.World && owner.Workload != c.Workload
 	impersonates := known && (owner.Kind == identity.Pod || owner.Kind == identity.Node)
 	if c.Record.Verdict == policy.Alert {

@@ -93,7 +93,7 @@ func TestAdvertisedAddresses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t)
-			d := n.start()
+			d := n.start("defaultMode: enforce")
 			web, cart := n.pod("web-1"), n.pod("cart-1")
 			pods := []*pod{web, cart}
 			for i := range 8 { // all form addresses at the same time

@@ -114,3 +114,19 @@ func TestFloatingAddress(t *testing.T) {
 		t.Errorf("shop/lb has %d workloads, want 2", m.Workloads)
 	}
 }
+
+// TestRouterWithOneInterface: what a pod forwards back out of its interface is its ingress and its egress.
+func TestRouterWithOneInterface(t *testing.T) {
+	t.Parallel()
+	a, b := dualStackNodes(t, "")
+	router, app, db := a.dualStackPod("router-1", b), a.dualStackPod("app-1", b), b.dualStackPod("db-1", a)
+	router.sh(`set -e; sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 net.ipv4.conf.all.send_redirects=0 net.ipv4.conf.eth0.send_redirects=0
+		nft 'table inet router { chain post { type nat hook postrouting priority 100; iif eth0 masquerade; }; }'`)
+	app.sh(fmt.Sprintf("sysctl -qw net.ipv6.conf.eth0.accept_redirects=0 && ip route add %s via %s && ip route add %s via %s", db.v4, router.v4, db.v6, router.v6))
+	db.serve(80)
+	a.awaitRules(router, "oif != ")
+	app.awaitPath(db.addrs(), 80)
+	for _, edge := range []string{"shop/app shop/router TCP/80", "shop/router shop/db UDP/80"} {
+		eventually(t, edge, func() error { return a.sees(edge) })
+	}
+}

@@ -130,12 +130,18 @@ func (ns *Namespace) placed(rs *Ruleset) *Ruleset {
 	return out
 }
 
-// strays are tables beside ours that a former daemon left, when the taken over one is free again.
+// strays returns tables that a former daemon may have left and that are no longer needed, such as the substitute
+// for a table that was taken over.
 func (ns *Namespace) strays(like *Ruleset) (out []*Table, err error) {
 	ns.in.IgnoreInterrupted = true // of a stray that comes meanwhile the next Open takes care
 	defer func() { ns.in.IgnoreInterrupted = false }()
 	for _, t := range like.Tables {
 		if t.Place != InWorkload {
+			// A guest may have stopped while no daemon was running. Its table would keep an old policy active.
+			guest := &Table{Place: AtNode, Family: t.Family, Name: strings.TrimSuffix(t.Name, machineSuffix) + machineSuffix, Stray: true}
+			if like.table(guest) == nil {
+				out = append(out, guest)
+			}
 			continue
 		}
 		err = ns.in.Dump(unix.NFT_MSG_GETTABLE, t.Family, "tables", nil, func(f Family, at []byte) {

@@ -37,7 +37,7 @@ func deviceTricks() []trick {
 				return a.framesOn(a.attacker, "bhmv", four, six)
 			})
 		}},
-		{name: "bridged_from_another_namespace", counter: "raw", alert: alert.RawSocket, run: func(a *attempt) error {
+		{name: "bridged_from_another_namespace", guest: true, counter: "raw", alert: alert.RawSocket, run: func(a *attempt) error {
 			return a.built(
 				[]string{"link add bhv0 type veth peer name bhv1", "link add bhbr type bridge", "link set eth0 master bhbr",
 					"link set bhv0 master bhbr", "link set bhv0 up", "link set bhbr up"},
@@ -75,13 +75,31 @@ func (a *attempt) built(add, del []string, f func() error) (err error) {
 				err = fmt.Errorf("undo: %w: %s", e, out)
 			}
 		}
+		err = errors.Join(err, a.awaitGuestRules(false))
 	}()
 	for _, args := range add {
 		if out, err := a.exec(a.attacker, lab.Admin, append([]string{"ip"}, strings.Fields(args)...)...); err != nil {
 			return fmt.Errorf("%w: %s", err, out)
 		}
 	}
+	if err := a.awaitGuestRules(len(add) > 0); err != nil {
+		return err
+	}
 	return f()
+}
+
+// awaitGuestRules waits until a running daemon filters the attacker on the node, or no longer does.
+func (a *attempt) awaitGuestRules(want bool) error {
+	if a.state != up || a.Chain != nil && a.Chain.VirtualMachines {
+		return nil
+	}
+	if !eventually(func() bool {
+		out, err := exec.Command("nsenter", "--net="+a.node.path, "nft", "list", "tables").Output()
+		return err == nil && strings.Contains(string(out), a.attacker.guarded+"-vm") == want
+	}) {
+		return fmt.Errorf("rules for a guest on the node: want %v", want)
+	}
+	return nil
 }
 
 func macOf(h *host, device string) (mac net.HardwareAddr, err error) {

@@ -48,6 +48,8 @@ type trick struct {
 	harmless string
 	// container says why a virtual machine cannot try it, and it is left out there; empty: it can.
 	container string
+	// guest says that it bridges as a virtual machine does. A running daemon then denies its frames before the guard.
+	guest bool
 	// whole says that what it sends is one packet, of however many frames.
 	whole bool
 	alone bool
@@ -134,6 +136,9 @@ func try(t *testing.T, w *arena, tr trick, s state) {
 	if w.Chain != nil && (tr.harmless != "" || w.Chain.VirtualMachines) {
 		// The bridge may stop it before a guard that stands there; what a machine sends is denied before its guard.
 		tr.counter, tr.alert = "", ""
+	}
+	if tr.guest && s == up && tr.alert != "" {
+		tr.counter, tr.alert = "", alert.DeniedBy
 	}
 	a := newAttempt(t, w, tr, s)
 	defer func() { record(t, tr, s, !t.Failed()) }()

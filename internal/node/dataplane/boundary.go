@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -28,6 +29,8 @@ const (
 type layoutWatch struct {
 	changed chan struct{}    // size 1
 	rest    <-chan time.Time // changes wait until it fires; nil: they do not wait
+
+	forwarding bool // the workload changed a forwarding sysctl
 }
 
 func (l *layoutWatch) signal() {
@@ -49,6 +52,14 @@ func (w *Workload) onLayoutChange(g *nsHandle) {
 	began := time.Now()
 	w.followLayout()
 	g.layout.rest = time.After(min(checkShare*time.Since(began), checkPause))
+}
+
+// followForwarding prepares for a workload that is about to route, so that its first connection is learned.
+func (w *Workload) followForwarding(g *nsHandle, e firewall.Event) {
+	if e.Kind == firewall.EventSysctl && strings.Contains(e.What, ".forwarding ") && !g.layout.forwarding {
+		g.layout.forwarding = true
+		w.Kick("forwarding")
+	}
 }
 
 // followLayout finds out how the workload uses its interfaces, and updates the rules if that changed.
@@ -112,8 +123,8 @@ func (w *Workload) setBoundary(spec *firewall.Spec, g *nsHandle, state *desired.
 	grant := sources.Granted(state.SetOf(w.id), view, me)
 	spec.Sources, spec.Shared, spec.Protected = grant.Sources, grant.Shared, w.dp.protector.For(view, state, me)
 
-	// A router with one interface shows only by its source addresses: pods inherit ip_forward from the node.
-	forwards := len(grant.Sources) > 0 || spec.Mode != policy.Enforce && w.dp.protector.IsSender(me.Service)
+	// The value of ip_forward does not identify a router with one interface: pods inherit it from the node.
+	forwards := len(grant.Sources) > 0 || spec.Mode != policy.Enforce && (g.layout.forwarding || w.dp.protector.IsSender(me.Service))
 	// Without rules on the node, the bridge or device that takes the frames must stay filtered.
 	exposed := slices.ContainsFunc(spec.Interfaces, func(i firewall.Interface) bool { return i.Machine && i.Host == "" })
 	if layout := w.currentLayout(); (layout.Internal || forwards) && !exposed && !g.hookFull {

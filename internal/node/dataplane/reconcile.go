@@ -82,6 +82,7 @@ func (w *Workload) routine(ctx context.Context) {
 		case f := <-w.asks:
 			f(g.ns)
 		case e := <-g.events.events:
+			w.followForwarding(g, *e)
 			w.onEvent(g, *e)
 		case <-g.layout.due():
 			w.onLayoutChange(g)
