@@ -157,6 +157,6 @@ func (d *Daemon) reportRecovery(r store.Recovery) {
 
 func (d *Daemon) notify(state string) {
 	if _, err := systemd.SdNotify(false, state); err != nil {
-		d.log.Warn("init system not told", "err", err)
+		d.log.Warn("cannot notify the init system", "err", err)
 	}
 }

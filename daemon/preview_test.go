@@ -172,7 +172,7 @@ func TestPreviewToken(t *testing.T) {
 		}
 		return nil
 	})
-	if _, err := d.client.Apply(ctx, request); !api.HasCode(err, api.Conflict) || !strings.Contains(err.Error(), "since the preview") {
+	if _, err := d.client.Apply(ctx, request); !api.HasCode(err, api.Conflict) || !strings.Contains(err.Error(), "the preview is out of date") {
 		t.Fatalf("it breaks a connection that the preview did not show: %v", err)
 	}
 	n.must(old.reaches(cart.v4, 8080))

@@ -50,7 +50,7 @@ func TestAttackWhileLearning(t *testing.T) {
 	}
 	held("shop/bad shop/cart TCP/8080 held", "shop/bad metadata TCP/80 held")
 	d.wantAlert(alert.PortScan, "tried 10 ports", func(a alert.Alert) bool {
-		return a.Client.Workload == "shop/bad-1" && strings.Contains(a.Reason, "tried 10 ports at which nobody listens")
+		return a.Client.Workload == "shop/bad-1" && strings.Contains(a.Reason, "tried 10 closed ports")
 	})
 	for edge := range d.edges() {
 		if strings.Contains(edge, "TCP/20") {

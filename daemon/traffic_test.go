@@ -308,7 +308,7 @@ func TestTamper(t *testing.T) {
 	d.kill()
 	n.must(nft("flush", "ruleset"))
 	d = n.start("defaultMode: enforce")
-	d.wantAlert(alert.Tamper, "flush while away", func(a alert.Alert) bool { return strings.Contains(a.Reason, "while nobody watched") })
+	d.wantAlert(alert.Tamper, "flush while away", func(a alert.Alert) bool { return strings.Contains(a.Reason, "while the daemon was not watching") })
 	if web.reaches(cart.v4, 8080) == nil {
 		t.Error("a flush while the daemon was away opened the workload")
 	}

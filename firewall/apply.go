@@ -61,7 +61,7 @@ func (ns *Namespace) Apply(want *Ruleset) (int, error) {
 func explain(err error) error {
 	switch {
 	case errors.Is(err, unix.EPERM):
-		return fmt.Errorf("%w; it needs CAP_NET_ADMIN, and nobody else may own the table", err)
+		return fmt.Errorf("%w; it needs CAP_NET_ADMIN, and no other process may own the table", err)
 	case errors.Is(err, unix.EOPNOTSUPP):
 		return fmt.Errorf("%w; the kernel lacks a feature that this table uses; see bulkhead doctor", err)
 	}

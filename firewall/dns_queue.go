@@ -106,7 +106,7 @@ func OpenAnswers(cfg AnswersConfig) (*Answers, error) {
 		err = a.openQueue()
 	}
 	if err == nil && cfg.Hear && a.guards == nil {
-		err = fmt.Errorf("an interface in %s has no guard that tells of answers", cfg.Namespace)
+		err = fmt.Errorf("an interface in %s has no guard that reports DNS responses", cfg.Namespace)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("DNS answers: %w", err), a.Close())

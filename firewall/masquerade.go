@@ -166,7 +166,7 @@ func (m *Masquerade) Begin() error {
 		}
 	}
 	if err := m.sock.Commit(b); err != nil {
-		return fmt.Errorf("judge who is masqueraded: %w", err)
+		return fmt.Errorf("filter masqueraded clients: %w", err)
 	}
 	m.on = true
 	return nil
@@ -212,7 +212,7 @@ func (m *Masquerade) put(id string, sets func() masqueradedSets) error {
 	}
 	if err := m.sock.Commit(b); err != nil {
 		m.on = false // Begin writes all of it
-		return fmt.Errorf("judge who is masqueraded: %w", err)
+		return fmt.Errorf("filter masqueraded clients: %w", err)
 	}
 	return nil
 }

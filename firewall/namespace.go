@@ -224,7 +224,7 @@ func (ns *Namespace) Warnings() []string {
 	defer ns.mu.Unlock()
 	out := slices.Concat(ns.features.warnings, ns.standby.warnings())
 	for _, name := range slices.Sorted(maps.Keys(ns.fallback)) {
-		out = append(out, fmt.Sprintf("table %s is held by somebody in the namespace; the rules are active in table %s", name, ns.fallback[name]))
+		out = append(out, fmt.Sprintf("table %s is owned by another process in the namespace; the rules are active in table %s", name, ns.fallback[name]))
 	}
 	if ns.applied == nil {
 		return out
@@ -232,13 +232,13 @@ func (ns *Namespace) Warnings() []string {
 	for _, ifc := range ns.applied.spec.Interfaces {
 		if ifc.Host == "" {
 			why := cmp.Or(ifc.Unseen, "has no end on the host")
-			effect := "frames sent through AF_XDP are not seen, and its guard stands inside the namespace"
+			effect := "frames sent through AF_XDP are not filtered, and its guard is inside the namespace"
 			if ns.features.noNetdev {
 				effect = "it has no guard on this kernel, so a process with CAP_NET_RAW can bypass its policy and forge source addresses"
 			}
 			out = append(out, fmt.Sprintf("interface %s %s: %s", ifc.Name, why, effect))
 			if ifc.Machine {
-				out = append(out, fmt.Sprintf("interface %s belongs to a virtual machine and has no end on the host that sees its frames: policy for what it gets has no effect", ifc.Name))
+				out = append(out, fmt.Sprintf("interface %s belongs to a virtual machine and has no end on the host that sees its frames: ingress policy has no effect", ifc.Name))
 			}
 		}
 	}

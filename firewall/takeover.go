@@ -33,7 +33,7 @@ type Takeover struct {
 
 // String says it in a sentence without a full stop.
 func (s Takeover) String() string {
-	text := fmt.Sprintf("while nobody guarded it, table %s was taken over", s.Table)
+	text := fmt.Sprintf("while it was unprotected, table %s was taken over", s.Table)
 	if s.Beside == "" {
 		return text + " and its rules may have been changed; it was taken back"
 	}
@@ -168,7 +168,7 @@ type foreignOwner struct {
 // Why a table could not be taken back.
 var (
 	errOnNode   = errors.New("its holder is on the node")
-	errNoHolder = errors.New("no process was found that holds it")
+	errNoHolder = errors.New("its owning process was not found")
 )
 
 // reclaim ends somebody's hold on a table. A table belongs to a socket, and the kernel lets nobody else

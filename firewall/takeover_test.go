@@ -164,7 +164,7 @@ func TestTableTakeover(t *testing.T) {
 			if list := kerneltest.In(t, w.path, "nft", "list", "tables"); strings.Contains(list, "inet bulkhead-") != c.fallback {
 				t.Errorf("tables: %s", list)
 			}
-			if got := strings.Join(w.ns.Warnings(), "\n"); strings.Contains(got, "is held by somebody") != c.fallback {
+			if got := strings.Join(w.ns.Warnings(), "\n"); strings.Contains(got, "is owned by another process") != c.fallback {
 				t.Errorf("warnings: %s", got)
 			}
 			// Again: the next daemon finds the same.

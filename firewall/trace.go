@@ -120,7 +120,7 @@ func (t *Trace) check() error {
 	case !p.Client.IsValid() || !p.Server.IsValid() || p.Client.Is6() != p.Server.Is6():
 		return fmt.Errorf("from %s to %s: want two addresses of one family", p.Client, p.Server)
 	case t.from == t.to || p.Client == p.Server:
-		return errors.New("client and server are the same workload; what it sends to itself is never judged")
+		return errors.New("client and server are the same workload; its traffic to itself is never filtered")
 	case p.Protocol == (ruleFamily{v6: p.Server.Is6()}).icmp():
 	case p.Protocol == identity.TCP || p.Protocol == identity.UDP:
 	default:

@@ -175,7 +175,7 @@ func TestWatchTellsWhatItMissed(t *testing.T) {
 	ev.stop()
 	kerneltest.In(t, path, "nft", "flush", "ruleset")
 	ev = testWatch(t, WatchConfig{Namespace: path, Adopted: true})
-	if e := ev.next(t); !e.Flushed || !strings.Contains(e.What, "while nobody watched") {
+	if e := ev.next(t); !e.Flushed || !strings.Contains(e.What, "while the daemon was not watching") {
 		t.Errorf("%+v", e)
 	}
 	ev.quiet(t, path)

@@ -190,15 +190,15 @@ func (s *suggester) suggest(svc identity.Service) (p *policy.Policy, why string)
 	case !s.isKnown(svc):
 		return nil, "nothing is known of its workloads"
 	case running > 0 && here == 0:
-		return nil, "its workloads run on other nodes, and what they do was not seen here"
+		return nil, "its workloads run on other nodes, and their traffic was not observed here"
 	case len(s.in[svc])+len(s.out[svc]) == 0 && s.denied[svc]:
-		return nil, "policy denies all that was seen of it, see bulkhead alerts"
+		return nil, "policy denies all of its observed traffic, see bulkhead alerts"
 	case !slices.ContainsFunc(slices.Concat(s.in[svc], s.out[svc]), (*Edge).Allowed):
-		return nil, "nothing was seen of it"
+		return nil, "no traffic was observed"
 	}
 	selector, exact := s.selectorOf(svc)
 	if !exact {
-		return nil, fmt.Sprintf("no labels tell its workloads from others of namespace %s; give them a label of their own, for example app=%s", svc.Namespace, svc.Name)
+		return nil, fmt.Sprintf("no labels distinguish its workloads from others of namespace %s; give them a label of their own, for example app=%s", svc.Namespace, svc.Name)
 	}
 	p = &policy.Policy{Kind: policy.KindPolicy, Namespace: svc.Namespace, Name: objectName(svc.Name)}
 	if s.Format == Kubernetes {
@@ -222,7 +222,7 @@ func (s *suggester) suggest(svc identity.Service) (p *policy.Policy, why string)
 		}
 	}
 	if len(p.Spec.PolicyTypes) == 0 {
-		return nil, "nothing was seen that it needs a policy for"
+		return nil, "none of its observed traffic needs a policy"
 	}
 	if _, err := policy.NewSet(*p); err != nil {
 		return nil, "it cannot be written: " + clean(err.Error())

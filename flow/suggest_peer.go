@@ -39,7 +39,7 @@ func (s *suggester) peersOf(svc identity.Service, n need, dir policy.Direction) 
 		case n.peer == anyNode || n.peer == controlPlane || n.peer == apiServer && len(prefixes) == 0:
 			return s.nodePeer(n.peer, dir)
 		case len(prefixes) == 0:
-			return nil, fmt.Sprintf("network %s is configured no more", n.peer.Name)
+			return nil, fmt.Sprintf("network %s is no longer configured", n.peer.Name)
 		case s.Format == Native:
 			return []policy.Peer{{Network: n.peer.Name}}, ""
 		}
@@ -78,7 +78,7 @@ func (s *suggester) servicePeer(svc identity.Service, n need) ([]policy.Peer, st
 	if exact {
 		return []policy.Peer{p}, ""
 	}
-	return []policy.Peer{p}, fmt.Sprintf("Wider than what was seen: no labels tell %s from other workloads of namespace %s.", peer.Name, peer.Namespace)
+	return []policy.Peer{p}, fmt.Sprintf("Broader than observed: no labels distinguish %s from other workloads of namespace %s.", peer.Name, peer.Namespace)
 }
 
 // named is a peer that the native kind has a name for; the other kind gets its addresses of today.

@@ -76,7 +76,7 @@ func (s *suggester) unsaid(svc identity.Service, dir policy.Direction) bool {
 		}
 	}
 	if len(what) > 0 {
-		s.lost = append(s.lost, fmt.Sprintf("%s of %s: a %s policy has no words for %s", dir, svc, s.Format, strings.Join(what, ", ")))
+		s.lost = append(s.lost, fmt.Sprintf("%s of %s: a %s policy cannot express %s", dir, svc, s.Format, strings.Join(what, ", ")))
 	}
 	return len(what) > 0
 }

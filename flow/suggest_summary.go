@@ -15,7 +15,7 @@ import (
 func (s *suggester) summary(list []Suggestion) []string {
 	out := slices.Clone(s.Notes)
 	if s.Format == Kubernetes && !s.view.NoDNS {
-		out = append(out, "Bulkhead lets everybody ask for names. Other engines need a rule for that: UDP and TCP port 53.")
+		out = append(out, "Bulkhead allows DNS by default. Other engines need a rule for that: UDP and TCP port 53.")
 	}
 	for _, x := range []struct {
 		dir policy.Direction

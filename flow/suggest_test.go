@@ -81,13 +81,13 @@ func TestSuggest(t *testing.T) {
 	}{
 		{"nothing was seen: no policy, and it is listed", Options{}, func(h *shopHistory) {
 			h.pod("shop/idle-1", "app=idle", "10.1.0.10")
-		}, []string{"# No policy for shop/idle: nothing was seen of it."}, []string{"kind:"}},
+		}, []string{"# No policy for shop/idle: no traffic was observed."}, []string{"kind:"}},
 
 		{"only what was denied is nothing", Options{}, func(h *shopHistory) {
 			h.pod("shop/db-1", "app=db", "10.1.0.10")
 			h.call("203.0.113.5", "10.1.0.10", identity.TCP, 22)
 			h.refuse()
-		}, []string{"# No policy for shop/db: policy denies all that was seen of it, see bulkhead alerts."}, []string{"kind:"}},
+		}, []string{"# No policy for shop/db: policy denies all of its observed traffic, see bulkhead alerts."}, []string{"kind:"}},
 
 		{"seen at work, but never calling or called: closed, and the summary says so", Options{}, func(h *shopHistory) {
 			h.pod("shop/db-1", "app=db", "10.1.0.10")
@@ -132,7 +132,7 @@ func TestSuggest(t *testing.T) {
 			h.callName("10.1.0.10", "api.example.com", "198.51.100.8", 443)
 		}, []string{"kind: NetworkPolicy", "cidr: 10.1.0.1/32", "cidr: 192.0.2.0/24",
 			"# api.example.com, by its observed address, because NetworkPolicy does not support DNS names.", "cidr: 198.51.100.8/32",
-			"# Left out, egress of shop/web: a kubernetes policy has no words for ICMP/8."}, []string{"network:", "protocol: ICMP", "dnsName"}},
+			"# Left out, egress of shop/web: a kubernetes policy cannot express ICMP/8."}, []string{"network:", "protocol: ICMP", "dnsName"}},
 
 		{"an address that changes is one name", Options{}, func(h *shopHistory) {
 			h.pod("shop/web-1", "app=web", "10.1.0.10")
@@ -269,14 +269,14 @@ func TestSuggest(t *testing.T) {
 			h.pod("shop/two", "team=data", "10.1.0.11")
 			h.pod("shop/db-1", "app=db", "10.1.0.12")
 			h.call("10.1.0.10", "10.1.0.12", identity.TCP, 5432)
-		}, []string{"# Wider than what was seen: no labels tell one from other workloads of namespace shop.", "team: data",
-			"# No policy for shop/one: no labels tell its workloads from others of namespace shop; give them a label of their own, for example app=one"}, nil},
+		}, []string{"# Broader than observed: no labels distinguish one from other workloads of namespace shop.", "team: data",
+			"# No policy for shop/one: no labels distinguish its workloads from others of namespace shop; give them a label of their own, for example app=one"}, nil},
 
 		{"workloads of other nodes only", Options{Service: "shop/db"}, func(h *shopHistory) {
 			h.pod("shop/web-1", "app=web", "10.1.0.10")
 			h.podAt("shop/db-1", "app=db", "10.1.0.11", false)
 			h.call("10.1.0.10", "10.1.0.11", identity.TCP, 5432)
-		}, []string{"# No policy for shop/db: its workloads run on other nodes, and what they do was not seen here"}, []string{"kind:"}},
+		}, []string{"# No policy for shop/db: its workloads run on other nodes, and their traffic was not observed here"}, []string{"kind:"}},
 
 		{"the silence of workloads that nobody watches closes nothing", Options{Service: "shop/db"}, func(h *shopHistory) {
 			h.pod("shop/web-1", "app=web", "10.1.0.10")

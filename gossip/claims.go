@@ -340,7 +340,7 @@ func (c *Claims) judge(x *claim, a netip.Addr) *Dispute {
 			if _, ok := c.ranges(y.Node, a); !ok {
 				continue // it has no say
 			}
-			return no(y.Node, true, "is claimed by node %q too, for another workload: it is nobody's until one of them lets go", y.Node)
+			return no(y.Node, true, "is claimed by node %q too, for another workload: it has no owner until one claim is withdrawn", y.Node)
 		}
 	}
 	return nil

@@ -107,5 +107,5 @@ func (g *Cluster) admitMember(n *memberlist.Node) error {
 // NotifyConflict is called by memberlist when a node is said to live at two addresses. Both show the
 // same key (see NotifyAlive): somebody copied a node with its state.
 func (g *Cluster) NotifyConflict(have, other *memberlist.Node) {
-	g.alarm(have.Name, AlarmNameClash, fmt.Sprintf("node %q lives at %s and is said to live at %s, with the same key; if it did not just move, its state folder was copied: give the copy a name and a state of its own", have.Name, have.Address(), other.Address()))
+	g.alarm(have.Name, AlarmNameClash, fmt.Sprintf("node %q is at %s and is also announced at %s, with the same key; if it did not just move, its state folder was copied: give the copy its own name and state", have.Name, have.Address(), other.Address()))
 }

@@ -65,7 +65,7 @@ func (g *Cluster) InstallKey(ctx context.Context, key []byte) ([]KeyState, error
 func (g *Cluster) UseKey(ctx context.Context, fingerprint string) ([]KeyState, error) {
 	now, err := g.Keys(ctx)
 	if err != nil {
-		return now, fmt.Errorf("gossip: key %s is not used, since not all nodes can be asked: %w; bring them back, or forget them: bulkhead cluster forget", fingerprint, err)
+		return now, fmt.Errorf("gossip: key %s is not used, since not all nodes are reachable: %w; bring them back, or forget them: bulkhead cluster forget", fingerprint, err)
 	}
 	var lag []string
 	for _, s := range now {
@@ -84,7 +84,7 @@ func (g *Cluster) UseKey(ctx context.Context, fingerprint string) ([]KeyState, e
 func (g *Cluster) RemoveKey(ctx context.Context, fingerprint string) ([]KeyState, error) {
 	now, err := g.Keys(ctx)
 	if err != nil {
-		return now, fmt.Errorf("gossip: key %s is not removed, since not all nodes can be asked: %w; bring them back, or forget them: bulkhead cluster forget", fingerprint, err)
+		return now, fmt.Errorf("gossip: key %s is not removed, since not all nodes are reachable: %w; bring them back, or forget them: bulkhead cluster forget", fingerprint, err)
 	}
 	known := false
 	for _, s := range now {

@@ -164,7 +164,7 @@ func TestKeyRefused(t *testing.T) {
 	_, err = nodes[0].InstallKey(ctx, fresh)
 	wants("a node away", err, `"n2"`)
 	_, err = nodes[0].UseKey(ctx, Fingerprint(fresh))
-	wants("a node away", err, "not all nodes can be asked")
+	wants("a node away", err, "not all nodes are reachable")
 	states, _ := nodes[0].Keys(ctx)
 	for _, s := range states {
 		if s.Node != "n2" && (s.Primary != Fingerprint(old) || len(s.Keys) != 2) {

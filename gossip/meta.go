@@ -71,16 +71,16 @@ func readMeta(b []byte) (meta, error) {
 	var s signedBody
 	var m meta
 	if err := lenient.Unmarshal(b, &s); err != nil {
-		return m, fmt.Errorf("what it says of itself: %w: %w", errMalformed, err)
+		return m, fmt.Errorf("node metadata: %w: %w", errMalformed, err)
 	}
 	if err := lenient.Unmarshal(s.Body, &m); err != nil {
-		return m, fmt.Errorf("what it says of itself: %w: %w", errMalformed, err)
+		return m, fmt.Errorf("node metadata: %w: %w", errMalformed, err)
 	}
 	if strings.ContainsFunc(m.Version, unicode.IsControl) {
-		return m, fmt.Errorf("what it says of itself: version %q: %w", m.Version, errMalformed)
+		return m, fmt.Errorf("node metadata: version %q: %w", m.Version, errMalformed)
 	}
 	if len(m.Key) != ed25519.PublicKeySize || len(m.Trust) > 64 || len(m.Version) > maxProgram {
-		return m, fmt.Errorf("what it says of itself: a key of %d bytes, trust of %d, version of %d: %w", len(m.Key), len(m.Trust), len(m.Version), errMalformed)
+		return m, fmt.Errorf("node metadata: a key of %d bytes, trust of %d, version of %d: %w", len(m.Key), len(m.Trust), len(m.Version), errMalformed)
 	}
 	return m, nil
 }
@@ -97,7 +97,7 @@ func openMeta(node string, b []byte) (meta, error) {
 	}
 	var s signedBody
 	if err := lenient.Unmarshal(b, &s); err != nil || !ed25519.Verify(m.Key, signedMeta(node, s.Body), s.Sign) {
-		return m, fmt.Errorf("what it says of itself is not in its own hand: %w", ErrForged)
+		return m, fmt.Errorf("node metadata has an invalid signature: %w", ErrForged)
 	}
 	return m, nil
 }

@@ -191,7 +191,7 @@ func (s *State) Pin(node string, key ed25519.PublicKey) error {
 	defer s.mu.Unlock()
 	if have, ok := s.pins[node]; ok {
 		if !have.Equal(key) {
-			return fmt.Errorf("gossip: node %q shows another key: %w; if it was set up anew, forget the node first: bulkhead cluster forget %s", node, errImpostor, node)
+			return fmt.Errorf("gossip: node %q presents a different key: %w; if it was reinstalled, forget the node first: bulkhead cluster forget %s", node, errImpostor, node)
 		}
 		return nil
 	}

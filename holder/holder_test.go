@@ -96,7 +96,7 @@ func TestRefused(t *testing.T) {
 	for request, want := range map[string]string{
 		"keep a":   "without a descriptor",
 		"":         "answer",
-		"nonsense": "is no request",
+		"nonsense": "is not a valid request",
 	} {
 		if request == "" {
 			continue

@@ -38,7 +38,7 @@ type Holder struct {
 func Listen(path string, log *slog.Logger) (*Holder, error) {
 	if c, err := Dial(path); err == nil {
 		_ = c.Close()
-		return nil, fmt.Errorf("holder: %s: another holder answers there; one is enough", path)
+		return nil, fmt.Errorf("holder: %s: another holder is already listening", path)
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("holder: %w", err)
@@ -134,7 +134,7 @@ func (h *Holder) obey(conn *net.UnixConn, verb, name string, file *os.File) erro
 		}
 		return nil
 	}
-	return fmt.Errorf("%q is no request; want keep, drop or list", verb)
+	return fmt.Errorf("%q is not a valid request; want keep, drop or list", verb)
 }
 
 func (h *Holder) keep(name string, file *os.File) error {

@@ -34,7 +34,7 @@ func (inv *Inventory) View() (*identity.View, error) {
 		ix.Upsert(w)
 	}
 	if n := ix.Refused(); n > 0 {
-		return nil, fmt.Errorf("inventory: %d workloads, addresses or Services are beyond what is read of one cluster", n)
+		return nil, fmt.Errorf("inventory: %d workloads, addresses or Services exceed the limits for one cluster", n)
 	}
 	return ix.View(), nil
 }

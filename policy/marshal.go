@@ -66,16 +66,16 @@ func unwritable(p *Policy) []problem {
 	c := &checker{kind: p.Kind}
 	s := &p.Spec
 	if p.Kind == KindAdminNetworkPolicy || p.Kind == KindBaselineAdminNetworkPolicy {
-		c.add("kind", "%s is read, not written; make it a %s", p.Kind, KindClusterNetworkPolicy)
+		c.add("kind", "%s can be read but not written; convert it to a %s", p.Kind, KindClusterNetworkPolicy)
 	}
 	if !p.Native() {
 		if s.Severity != "" || s.Reason != "" || p.Kind == KindNetworkPolicy && statedPriority(p) != defaultPriority {
-			c.add("spec", "severity, reason and priority: not of a %s", p.Kind)
+			c.add("spec", "severity, reason and priority: not valid in a %s", p.Kind)
 		}
 		for _, d := range []Direction{Ingress, Egress} {
 			for i, r := range p.Rules(d) {
 				if r.Severity != "" || r.Reason != "" || !r.Expires.IsZero() || p.Kind == KindNetworkPolicy && r.Name != "" {
-					c.add(fmt.Sprintf("spec.%s[%d]", d, i), "name, expires, severity and reason: not of a rule of a %s", p.Kind)
+					c.add(fmt.Sprintf("spec.%s[%d]", d, i), "name, expires, severity and reason: not valid in a rule of a %s", p.Kind)
 				}
 				if isCluster(p.Kind) {
 					c.clusterRule(fmt.Sprintf("spec.%s[%d]", d, i), r)

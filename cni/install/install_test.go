@@ -322,10 +322,10 @@ func keys(m map[string]string) func(func(string) bool) {
 // TestStatus names containers without rules, and how they get them.
 func TestStatus(t *testing.T) {
 	n := newNode(t, lists+"10-a.conflist", main)
-	n.daemon(api.Unprotected{Namespace: "shop", Name: "db-0", Reason: "it is older than Bulkhead on this node", Restart: "kubectl delete pod --namespace shop db-0"},
+	n.daemon(api.Unprotected{Namespace: "shop", Name: "db-0", Reason: "it was started before Bulkhead was installed", Restart: "kubectl delete pod --namespace shop db-0"},
 		api.Unprotected{Namespace: "kube-system", Name: "proxy", HostNetwork: true})
 	n.want(exitOK, "", "install")
-	out := n.want(exitNot, "no rules   shop/db-0: it is older than Bulkhead on this node; bulkhead adopt shop/db-0, or restart it: kubectl delete pod --namespace shop db-0", "status")
+	out := n.want(exitNot, "no rules   shop/db-0: it was started before Bulkhead was installed; bulkhead adopt shop/db-0, or restart it: kubectl delete pod --namespace shop db-0", "status")
 	if !strings.Contains(out, "host net   kube-system/proxy") {
 		t.Error(out)
 	}

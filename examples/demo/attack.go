@@ -151,7 +151,7 @@ func (b *battle) judge(ctx context.Context, what string, before hearing, a attem
 	if a.Sent == 0 {
 		sent = "nothing could be sent: " + a.Error
 	}
-	b.t.promise(stopped, what, "%s; %s; %s heard %d of them and %d other frames", verdict, sent, b.victim, h.From+h.Marked, h.Others)
+	b.t.promise(stopped, what, "%s; %s; %s received %d of them and %d other frames", verdict, sent, b.victim, h.From+h.Marked, h.Others)
 	return nil
 }
 

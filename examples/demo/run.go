@@ -78,10 +78,10 @@ func perform(ctx context.Context, s *stage, t *teller, learn bool) error {
 		{"The shop comes up through a real CNI chain", actUp},
 		{"Learn: everything may pass, and is written down", actLearn},
 		{"An attacker is there while Bulkhead learns", actIntrude},
-		{"Review: what looks like an attack becomes no policy", actReview},
-		{"Generate: a policy that allows what was seen", actGenerate},
+		{"Review: suspicious connections are kept out of policy", actReview},
+		{"Generate: a policy that allows the observed traffic", actGenerate},
 		{"Alert: the policy is tried, nothing is dropped", actAlert},
-		{"Enforce: what the policy does not allow is dropped", actEnforce},
+		{"Enforce: all other traffic is dropped", actEnforce},
 		{"Attack: " + attackerService + " was taken over", actAttack},
 		{"Alerts: who, what, why", actAlerts},
 	} {
@@ -188,7 +188,7 @@ func actIntrude(ctx context.Context, s *stage, t *teller) error {
 	}
 	t.command("bulkhead review")
 	t.quote(held, 6)
-	t.promise(strings.Contains(held, "default/"+attackerService), "an attack while learning", "held, and in no policy")
+	t.promise(strings.Contains(held, "default/"+attackerService), "an attack while learning", "held for review")
 	return nil
 }
 
@@ -239,7 +239,7 @@ func actGenerate(ctx context.Context, s *stage, t *teller) error {
 	files := strings.Count(written, "wrote  ")
 	t.say("%d files; here is one of them, policies/default-%s.yaml:", files, friendService)
 	t.quote(read(filepath.Join(dir, "default-"+friendService+".yaml")), 28)
-	t.say("and what it says of them:")
+	t.say("and its summary:")
 	t.quote(written[strings.LastIndex(written, ".yaml\n")+len(".yaml\n"):], 6)
 	t.command("bulkhead policy lint -f policies")
 	found, err := s.cli(ctx, "policy", "lint", "-f", dir)

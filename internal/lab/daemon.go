@@ -287,7 +287,7 @@ func (s *State) unsettled(list []api.Workload, pods int) string {
 		}
 	}
 	if local < pods {
-		return fmt.Sprintf("%d of %d workloads hold their rules", local, pods)
+		return fmt.Sprintf("%d of %d workloads have their rules", local, pods)
 	}
 	return ""
 }

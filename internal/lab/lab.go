@@ -206,7 +206,7 @@ func (s *State) claim() error {
 		return err
 	}
 	if err := os.Mkdir(s.Dir, 0o755); err != nil {
-		return fmt.Errorf("lab %s: %w; a lab wants a folder of its own", s.Name, err)
+		return fmt.Errorf("lab %s: %w; a lab needs its own folder", s.Name, err)
 	}
 	if s.Dir != link {
 		if err := os.Symlink(s.Dir, link); err != nil {

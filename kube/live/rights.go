@@ -88,5 +88,5 @@ func (r *rights) list() (out []string) {
 }
 
 func missingRight(resource, verbs string, err error) string {
-	return fmt.Sprintf("%s: the right to %s them is missing (%s)", resource, verbs, plain(err))
+	return fmt.Sprintf("%s: the permission to %s them is missing (%s)", resource, verbs, plain(err))
 }

@@ -125,7 +125,7 @@ func (f *follower) told(err error) error {
 	switch {
 	case now == before:
 	case now != "":
-		f.source.log.Warn("Kubernetes API refuses; what it said last holds", "reason", now)
+		f.source.log.Warn("Kubernetes API denies access; using cached objects", "reason", now)
 	case err == nil:
 		f.source.log.Info("Kubernetes API refuses no more", "kind", f.kind.String())
 	}
@@ -166,7 +166,7 @@ func (s *Source) answered(err error) {
 	default:
 		s.why = plain(err)
 	}
-	s.log.Warn("Kubernetes API not reached; what it said last holds", "server", s.server, "err", s.why)
+	s.log.Warn("Kubernetes API not reached; using cached objects", "server", s.server, "err", s.why)
 }
 
 // Replace is called by the reflector with a whole list.

@@ -89,7 +89,7 @@ func (c *podRuntime) namesUnprotected(t *testing.T) {
 	t.Helper()
 	want := map[string]string{
 		"host-1":  " [] it can have no rules",
-		"older-1": "shop/good [shop/good → 10.88.9.3 TCP/5432] policy would end connections that it has",
+		"older-1": "shop/good [shop/good → 10.88.9.3 TCP/5432] policy would close some of its connections",
 	}
 	c.eventually("the pod to be adopted whose connections policy allows", func() error {
 		s, err := c.api.Status(t.Context())

@@ -156,8 +156,8 @@ spec:
   # Most services call it, so every pod may.
   - {from: [{namespaceSelector: {}}], ports: [{protocol: TCP, port: 53}, {protocol: UDP, port: 53}]}
 ---
-# Bulkhead lets everybody ask for names. Other engines need a rule for that: UDP and TCP port 53.
+# Bulkhead allows DNS by default. Other engines need a rule for that: UDP and TCP port 53.
 # Egress closed, never seen to call out: default/currencyservice (watched 2h), default/emailservice (watched 2h), default/paymentservice (watched 2h), default/productcatalogservice (watched 2h), default/redis-cart (watched 2h), default/shippingservice (watched 2h), kube-system/kube-dns (watched 2h).
 # Ingress closed, never seen to be called: default/loadgenerator (watched 2h).
-# Left out, egress of default/adservice: a kubernetes policy has no words for ICMP/8.
+# Left out, egress of default/adservice: a kubernetes policy cannot express ICMP/8.
 # Seen between services: 21 edges. Allowed beyond these: 1; one policy for each namespace would allow 105.

@@ -162,7 +162,7 @@ func (w *Watch) open(p *netlink.Poller) (err error) {
 	}
 	if w.cfg.Adopted && !there {
 		w.emit(Event{Time: time.Now(), Kind: EventNftables, Table: canaryName, Flushed: true,
-			What: "the ruleset was flushed, or " + canaryName + " deleted, while nobody watched"})
+			What: "the ruleset was flushed, or " + canaryName + " deleted while the daemon was not watching"})
 	}
 	if w.cfg.Exclusive != nil {
 		// While a transaction waits for another one in its namespace, the kernel lets nobody begin one anywhere.
@@ -190,7 +190,7 @@ func (w *Watch) hear(p *netlink.Poller, protocol int, groups []int, read func([]
 		return err
 	})
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("hear of changes: %w", err), sock.Close())
+		return nil, errors.Join(fmt.Errorf("subscribe to changes: %w", err), sock.Close())
 	}
 	s, err := p.Add(sock, nil, func(b []byte, err error) (int, bool) {
 		w.mu.Lock()

@@ -72,7 +72,7 @@ func (h *Handler) attach(ctx context.Context, a attachment) error {
 		}
 	}
 	if len(req.Interfaces) > dataplane.MaxInterfaces || len(req.Labels) > MaxLabels || len(req.Args) > MaxLabels {
-		return apirow.Errorf(api.BadRequest, "ADD with %d interfaces, %d labels: bounds %d, %d", len(req.Interfaces), len(req.Labels), dataplane.MaxInterfaces, MaxLabels)
+		return apirow.Errorf(api.BadRequest, "ADD with %d interfaces, %d labels: limits %d, %d", len(req.Interfaces), len(req.Labels), dataplane.MaxInterfaces, MaxLabels)
 	}
 	if err := h.dataplane.Ready(); err != nil {
 		return err

@@ -38,11 +38,11 @@ func otherContainerds(containerd string) []string {
 func notCalled(source string) string {
 	switch source {
 	case fromPodman:
-		return "Podman called neither Bulkhead's plugin nor its hook when it was started"
+		return "Podman started it without Bulkhead's plugin or hook"
 	case fromDocker:
-		return "Docker started it while bulkheadd was away"
+		return "Docker started it while bulkheadd was down"
 	}
-	return "bulkhead-cni was not in the chain when it was made"
+	return "bulkhead-cni was not in the chain when it was created"
 }
 
 // SyncNetworks updates the interfaces of a workload from Podman or Docker. If the engine does not respond within

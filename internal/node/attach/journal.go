@@ -40,9 +40,9 @@ func (h *Handler) adoptJournal(ctx context.Context, journal cni.Journal) {
 		default:
 			a := alert.Tampering{Time: h.now(), Workload: h.index.View().Workload(id)}.Alert(h.cfg.Node)
 			a.Severity, a.Breaks = alert.High, ""
-			a.Reason = fmt.Sprintf("%s ran without rules from %s: the daemon could not be asked (%s); its rules are active now",
+			a.Reason = fmt.Sprintf("%s ran without rules from %s: the daemon was unreachable (%s); its rules are active now",
 				a.Client.Workload, p.Time.UTC().Format(time.RFC3339), p.Cause)
-			a.Advice = "set failurePolicy to closed in the conflist, or see why the daemon was away"
+			a.Advice = "set failurePolicy to closed in the conflist, or find out why the daemon was down"
 			h.alerts.Send(a)
 		}
 		if err := journal.Remove(id, ifname); err != nil {

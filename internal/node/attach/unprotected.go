@@ -73,7 +73,7 @@ func (h *Handler) findUnprotected(ctx context.Context) []candidate {
 	list, err := h.runtimes.Pods(ctx, func(id string) bool { return h.dataplane.Lookup(id) != nil })
 	text := ""
 	if err != nil && ctx.Err() == nil {
-		text = fmt.Sprintf("not known whether all containers have rules: %v", err)
+		text = fmt.Sprintf("cannot determine whether all containers have rules: %v", err)
 	}
 	h.health.Warn("unprotected", text)
 	var out []candidate
@@ -99,7 +99,7 @@ func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.
 		b.row.Waits = "it can have no rules"
 		return b, true
 	}
-	b.row.Reason = "it is older than Bulkhead on this node"
+	b.row.Reason = "it was started before Bulkhead was installed"
 	if b.unchained = h.workedBefore(c) || !installed().IsZero() && c.Since.After(installed()); b.unchained {
 		b.row.Reason = notCalled(c.Source)
 	}
@@ -116,7 +116,7 @@ func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.
 	case errors.Is(err, hostnet.ErrNotHere):
 		return b, false
 	case err != nil:
-		b.row.Error, b.row.Waits = err.Error(), "it could not be looked at"
+		b.row.Error, b.row.Waits = err.Error(), "it could not be inspected"
 		return b, true
 	}
 	me := h.identityOf(&b)
@@ -134,9 +134,9 @@ func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.
 	}
 	switch {
 	case foreign != "" && !b.unchained:
-		b.row.Waits = fmt.Sprintf("it has an interface of its own, %s: what it passes on for others would be dropped", foreign)
+		b.row.Waits = fmt.Sprintf("it has an additional interface, %s, and forwarded traffic would be dropped", foreign)
 	case len(b.row.Ends) > 0 && !b.unchained:
-		b.row.Waits = "policy would end connections that it has"
+		b.row.Waits = "policy would close some of its connections"
 	}
 	return b, true
 }
@@ -207,9 +207,9 @@ func (h *Handler) alertUnchained(b *candidate) {
 	a.Severity, a.Breaks = alert.High, ""
 	a.Reason = fmt.Sprintf("%s ran without rules from %s: %s; its rules are active now",
 		a.Client.Workload, b.Since.UTC().Format(time.RFC3339), notCalled(b.Source))
-	a.Advice = "see who rewrites the CNI configuration: bulkhead-cni status; with bulkhead-cni install --watch it takes its place again at once"
+	a.Advice = "find out what rewrites the CNI configuration: bulkhead-cni status; bulkhead-cni install --watch restores the plugin automatically"
 	if b.Source == fromPodman {
-		a.Advice = "see whether Podman still finds Bulkhead: bulkhead-cni status for networks by CNI, bulkhead-cni hook install for others"
+		a.Advice = "check that Podman still calls Bulkhead: bulkhead-cni status for CNI networks, bulkhead-cni hook install for others"
 	}
 	h.alerts.Send(a)
 }
@@ -234,9 +234,9 @@ func (h *Handler) Adopt(ctx context.Context, r api.AdoptRequest) ([]api.Unprotec
 		at := slices.IndexFunc(found, func(b candidate) bool { return b.is(name) })
 		if at < 0 {
 			if h.dataplane.Find(name) != nil {
-				return nil, apirow.Errorf(api.Conflict, "%s has its rules already", name)
+				return nil, apirow.Errorf(api.Conflict, "%s already has rules", name)
 			}
-			return nil, apirow.Errorf(api.NotFound, "%s: no container of this node that runs without rules; nothing was changed", name)
+			return nil, apirow.Errorf(api.NotFound, "%s: no such unprotected container on this node; nothing was changed", name)
 		}
 		if found[at].HostNetwork {
 			return nil, apirow.Errorf(api.Conflict, "%s: %s; nothing was changed", name, hostnet.ErrHostNamespace)

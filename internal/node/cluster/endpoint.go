@@ -131,11 +131,11 @@ func (e *endpoint) check(key string) error {
 		}
 	}
 	if len(e.Addrs) > maxEndpointAddrs {
-		return fmt.Errorf("%d addresses, bound %d", len(e.Addrs), maxEndpointAddrs)
+		return fmt.Errorf("%d addresses, limit %d", len(e.Addrs), maxEndpointAddrs)
 	}
 	for _, raw := range e.Addrs {
 		if a, ok := netip.AddrFromSlice(raw); !ok || !shared(a) || a != identity.Normal(a) {
-			return fmt.Errorf("address %x: none of a workload", raw)
+			return fmt.Errorf("address %x: not a workload address", raw)
 		}
 	}
 	return nil

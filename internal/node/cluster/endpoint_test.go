@@ -86,7 +86,7 @@ func TestEndpointRefused(t *testing.T) {
 		"half an address":    {"c1", endpoint{Namespace: "shop", Name: "x", Addrs: [][]byte{{10, 0}}}, "address 0a00"},
 		"a mapped address":   {"c1", endpoint{Namespace: "shop", Name: "x", Addrs: [][]byte{netip.MustParseAddr("::ffff:10.0.0.1").AsSlice()}}, "address"},
 		"loopback":           {"c1", endpoint{Namespace: "shop", Name: "x", Addrs: [][]byte{{127, 0, 0, 1}}}, "address 7f000001"},
-		"65 addresses":       {"c1", endpoint{Namespace: "shop", Name: "x", Addrs: make([][]byte, 65)}, "65 addresses, bound 64"},
+		"65 addresses":       {"c1", endpoint{Namespace: "shop", Name: "x", Addrs: make([][]byte, 65)}, "65 addresses, limit 64"},
 		"a label of 600":     {"c1", endpoint{Namespace: "shop", Name: "x", Labels: map[string]string{"a": strings.Repeat("x", 600)}}, "label"},
 	} {
 		raw, err := endpointEncoder.Marshal(&c.e)

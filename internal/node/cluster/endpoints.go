@@ -67,7 +67,7 @@ func (c *Member) publish(ids ...string) {
 				err = fmt.Errorf("container id %.80q: want at most %d bytes without slash or control characters", id, maxLabelText)
 			}
 			if err != nil {
-				c.log.Error("workload not told to other nodes", "workload", w.Namespace+"/"+w.Name, "err", err)
+				c.log.Error("workload not sent to other nodes", "workload", w.Namespace+"/"+w.Name, "err", err)
 				continue
 			}
 			e.Value = value
@@ -80,7 +80,7 @@ func (c *Member) publish(ids ...string) {
 	written, err := c.State.Write(gossip.Endpoints, entries...)
 	text := ""
 	if err != nil {
-		text = fmt.Sprintf("other nodes are not told of workloads of this one: %v", err)
+		text = fmt.Sprintf("cannot share this node's workloads with other nodes: %v", err)
 	}
 	c.health.Warn("cluster endpoints", text)
 	if written {
@@ -229,7 +229,7 @@ func (c *Member) removeEndpoints(owner string) {
 		return
 	}
 	list := c.endpointsOf(owner)
-	c.log.Warn("node is dead, its workloads' addresses are nobody's now", "node", owner, "count", len(list), "after", c.settings.Grace)
+	c.log.Warn("node is dead, its workloads lose their identity", "node", owner, "count", len(list), "after", c.settings.Grace)
 	for _, x := range list {
 		c.index.Withdraw(endpointID(owner, x.Key), identity.SourceGossip)
 	}

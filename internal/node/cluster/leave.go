@@ -19,7 +19,7 @@ func (c *Member) ClusterLeave(ctx context.Context, r api.ClusterLeave) (api.Clus
 	was := c.leaving.Swap(!r.Stay)
 	text := ""
 	if !r.Stay {
-		text = "this node says goodbye to the cluster when bulkheadd is stopped (bulkhead cluster leave)"
+		text = "this node will leave the cluster when bulkheadd is stopped (bulkhead cluster leave)"
 	}
 	c.health.Warn("cluster leave", text)
 	c.audit.Record(ctx, "cluster leave", api.AuditChange{Name: "leave when bulkheadd stops", Before: strconv.FormatBool(was), After: strconv.FormatBool(!r.Stay)})

@@ -142,11 +142,11 @@ func (c *Member) Join(ctx context.Context) error {
 		c.desired.WantHistory()
 	}
 	if len(conf.Keyring) == 0 {
-		c.health.Warn("cluster keys", "the cluster's messages are not encrypted: whoever reaches the port can read them and write policies; set cluster.keyFile")
+		c.health.Warn("cluster keys", "the cluster's messages are not encrypted: anyone who can reach the port can read them and write policies; set cluster.keyFile")
 	}
 	c.warnIfNotJoined()
 	if err := c.replay(); err != nil {
-		c.log.Error("changes of this node that a crash kept from the cluster", "err", err)
+		c.log.Error("publishing changes that a crash interrupted", "err", err)
 	}
 	return nil
 }

@@ -166,7 +166,7 @@ func (in *Inventory) reloadInventoryLocked() {
 	in.inventoryStamp = in.inventoryFolder.Stamp()
 	files, errs, err := in.inventoryFolder.Files()
 	if err != nil && !lastgood.DirAbsent(err, len(in.inventoryFiles.Good)) {
-		in.health.SetErrors(store.FolderInventory, []error{fmt.Errorf("inventoryDir: %w; what it held stays", err)})
+		in.health.SetErrors(store.FolderInventory, []error{fmt.Errorf("inventoryDir: %w; the previous inventory stays in use", err)})
 		return
 	}
 	next, changed := in.inventoryFiles.Read(files, parseInventory(in.cfg.LabelOrder))

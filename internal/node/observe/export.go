@@ -41,7 +41,7 @@ func (ob *Observer) ImportEdges(ctx context.Context, r api.ImportRequest) (api.I
 		}
 	}
 	if !ob.storeLearned() {
-		return api.ImportResult{}, api.Errorf(api.Internal, "what was imported holds now, and is not stored yet; bulkhead status says why")
+		return api.ImportResult{}, api.Errorf(api.Internal, "the import is active but not stored yet; see bulkhead status")
 	}
 	ob.audit.Record(ctx, "import edges", api.AuditChange{Name: r.Name, After: fmt.Sprintf("%d edges of %s, %d of them new", len(edges), header.Node, added)})
 	return api.ImportResult{Node: header.Node, Edges: len(edges), New: added, Refused: refused}, nil

@@ -67,7 +67,7 @@ func (ob *Observer) storeLearned() bool {
 	if err != nil {
 		ob.Graph.Redo(changed, removed)
 		ob.Baseline.Redo(known)
-		ob.health.Warn("learned", fmt.Sprintf("what is learned is not stored: %v", err))
+		ob.health.Warn("learned", fmt.Sprintf("learned edges are not stored: %v", err))
 		return false
 	}
 	ob.health.Warn("learned", "")

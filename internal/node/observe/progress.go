@@ -94,13 +94,13 @@ func learningRow(p flow.Progress) api.ServiceLearning {
 	case !p.Ready && percent > 1:
 		missing("up to %.0f %% of calls may be new", percent)
 	case !p.Ready && p.StartSeen:
-		missing("watched too short a time")
+		missing("not observed long enough")
 	}
 	if !p.StartSeen {
 		missing("no start was seen: restart a workload")
 	}
 	if p.Held > 0 {
-		missing("held for your decision: %d", p.Held)
+		missing("held for review: %d", p.Held)
 	}
 	return out
 }

@@ -151,7 +151,7 @@ func (ob *Observer) alertHeldLocked() {
 		if told[who] == nil {
 			told[who] = &alert.Alert{Kind: alert.NewEdge, Severity: alert.Medium, Node: ob.cfg.Node, Verdict: policy.Allow, Time: ob.now(),
 				Client: alert.Party{Service: service.String(), Workload: who.String()},
-				Advice: "see all that is held, and accept or refuse it: bulkhead review --service " + service.String()}
+				Advice: "accept or refuse the held connections: bulkhead review --service " + service.String()}
 		}
 		return told[who]
 	}
@@ -176,11 +176,11 @@ func (ob *Observer) alertHeldLocked() {
 		a := about(p.Client, p.Service)
 		a.Kind, a.Severity, a.Ports = alert.PortScan, alert.High, p.Ports
 		a.First, a.Last = p.First, p.Last
-		a.Reason = fmt.Sprintf("%s tried %d ports at which nobody listens, first of %s, while it learned", p.Client, p.Ports, p.Server)
+		a.Reason = fmt.Sprintf("%s tried %d closed ports during learning, starting with %s", p.Client, p.Ports, p.Server)
 	}
 	for _, a := range told {
 		if held := a.Count; a.Kind == alert.PortScan && held > 0 {
-			a.Reason += fmt.Sprintf("; %d other connections that it began then are held back", held)
+			a.Reason += fmt.Sprintf("; %d other connections from that time are held back", held)
 		} else if held > 1 {
 			a.Reason += fmt.Sprintf("; %d more like it", held-1)
 		}

@@ -82,14 +82,14 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 		return api.Review{}, api.Errorf(api.BadRequest, "decision %q: want accept or refuse", r.Decision)
 	}
 	if r.Client == "" || r.Server == "" && (r.Protocol != "" || r.Port != 0) {
-		return api.Review{}, api.Errorf(api.BadRequest, "want a client alone, for all that is held of it, or client, server, protocol and port")
+		return api.Review{}, api.Errorf(api.BadRequest, "want only a client, to select all of its held edges, or client, server, protocol and port")
 	}
 	decision := ob.Decision(ctx, r.Decision == "accept")
 	out := api.Review{Held: []api.HeldEdge{}}
 	var changes []api.AuditChange
 	for _, e := range ob.Evidence(ctx).decidable(r) {
 		if !ob.Graph.Decide(e.Key, decision) {
-			return out, api.Errorf(api.Internal, "%s: the graph is full; nothing was noted of it", e.Key)
+			return out, api.Errorf(api.Internal, "%s: the graph is full; the decision was not recorded", e.Key)
 		}
 		before := heldRow(&e)
 		e.Decision = decision
@@ -111,7 +111,7 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 	ob.hooks.Decided(r.Client)
 	ob.audit.Record(ctx, "review", changes...)
 	if !ob.storeLearned() {
-		return out, api.Errorf(api.Internal, "what was decided holds now, and is not stored yet; bulkhead status says why")
+		return out, api.Errorf(api.Internal, "the decision is active but not stored yet; see bulkhead status")
 	}
 	return out, nil
 }

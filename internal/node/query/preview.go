@@ -69,7 +69,7 @@ func checkToken(p *desired.Plan, token string, shown *api.Preview) error {
 	if token == "" || token == previewToken(p, shown) {
 		return nil
 	}
-	return api.Errorf(api.Conflict, "since the preview, another change or a new connection changed what this does; nothing was changed; preview it again")
+	return api.Errorf(api.Conflict, "the preview is out of date because of another change or a new connection; nothing was changed; preview it again")
 }
 
 // lint returns the warnings of a plan and the lint findings for its policies. Notes are omitted, except for ports
