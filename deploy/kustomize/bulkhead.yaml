@@ -270,7 +270,8 @@ spec:
                         - message: port is 1 to 65535; the type of ICMP and ICMPv6
                             is 0 to 255
                           rule: '!has(self.port) || type(self.port) != int || (has(self.protocol)
-                            && (type(self.protocol) == int || self.protocol.startsWith(''ICMP''))
+                            && (type(self.protocol) == int ? self.protocol == 1 ||
+                            self.protocol == 58 : self.protocol.startsWith(''ICMP''))
                             ? self.port <= 255 : self.port >= 1)'
                       maxItems: 500
                       type: array
@@ -1000,7 +1001,8 @@ spec:
                         - message: port is 1 to 65535; the type of ICMP and ICMPv6
                             is 0 to 255
                           rule: '!has(self.port) || type(self.port) != int || (has(self.protocol)
-                            && (type(self.protocol) == int || self.protocol.startsWith(''ICMP''))
+                            && (type(self.protocol) == int ? self.protocol == 1 ||
+                            self.protocol == 58 : self.protocol.startsWith(''ICMP''))
                             ? self.port <= 255 : self.port >= 1)'
                       maxItems: 500
                       type: array
@@ -1344,7 +1346,8 @@ spec:
                         - message: port is 1 to 65535; the type of ICMP and ICMPv6
                             is 0 to 255
                           rule: '!has(self.port) || type(self.port) != int || (has(self.protocol)
-                            && (type(self.protocol) == int || self.protocol.startsWith(''ICMP''))
+                            && (type(self.protocol) == int ? self.protocol == 1 ||
+                            self.protocol == 58 : self.protocol.startsWith(''ICMP''))
                             ? self.port <= 255 : self.port >= 1)'
                       maxItems: 500
                       type: array
@@ -2074,7 +2077,8 @@ spec:
                         - message: port is 1 to 65535; the type of ICMP and ICMPv6
                             is 0 to 255
                           rule: '!has(self.port) || type(self.port) != int || (has(self.protocol)
-                            && (type(self.protocol) == int || self.protocol.startsWith(''ICMP''))
+                            && (type(self.protocol) == int ? self.protocol == 1 ||
+                            self.protocol == 58 : self.protocol.startsWith(''ICMP''))
                             ? self.port <= 255 : self.port >= 1)'
                       maxItems: 500
                       type: array

@@ -30,7 +30,7 @@ var celRules = map[string][]celRule{
 	"port": {
 		{`!has(self.endPort) || has(self.port) && type(self.port) == int && self.port <= self.endPort`,
 			"endPort needs a number in port that is not above it"},
-		{`!has(self.port) || type(self.port) != int || (has(self.protocol) && (type(self.protocol) == int || self.protocol.startsWith('ICMP')) ? self.port <= 255 : self.port >= 1)`,
+		{`!has(self.port) || type(self.port) != int || (has(self.protocol) && (type(self.protocol) == int ? self.protocol == 1 || self.protocol == 58 : self.protocol.startsWith('ICMP')) ? self.port <= 255 : self.port >= 1)`,
 			"port is 1 to 65535; the type of ICMP and ICMPv6 is 0 to 255"},
 	},
 	"labelSelectorRequirement": {

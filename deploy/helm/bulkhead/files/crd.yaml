@@ -114,7 +114,8 @@ spec:
                         - message: port is 1 to 65535; the type of ICMP and ICMPv6
                             is 0 to 255
                           rule: '!has(self.port) || type(self.port) != int || (has(self.protocol)
-                            && (type(self.protocol) == int || self.protocol.startsWith(''ICMP''))
+                            && (type(self.protocol) == int ? self.protocol == 1 ||
+                            self.protocol == 58 : self.protocol.startsWith(''ICMP''))
                             ? self.port <= 255 : self.port >= 1)'
                       maxItems: 500
                       type: array
@@ -844,7 +845,8 @@ spec:
                         - message: port is 1 to 65535; the type of ICMP and ICMPv6
                             is 0 to 255
                           rule: '!has(self.port) || type(self.port) != int || (has(self.protocol)
-                            && (type(self.protocol) == int || self.protocol.startsWith(''ICMP''))
+                            && (type(self.protocol) == int ? self.protocol == 1 ||
+                            self.protocol == 58 : self.protocol.startsWith(''ICMP''))
                             ? self.port <= 255 : self.port >= 1)'
                       maxItems: 500
                       type: array
