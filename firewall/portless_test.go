@@ -46,10 +46,12 @@ func TestPortlessProtocols(t *testing.T) {
 		name            string
 		client, server  policy.Sides
 		allowed, denied identity.Protocol
+		reply           bool // replies are not tracked and need their own rule
 	}{
-		{"egress", both(egress(only(server, gre)...), ingress()), open, gre, vrrp},
-		{"ingress", open, both(egress(), ingress(only(client, esp)...)), esp, gre},
-		{"deny", denyOut(open, only(server, gre)...), open, vrrp, gre},
+		{"egress", both(egress(only(server, gre)...), ingress()), open, gre, vrrp, false},
+		{"both directions", both(egress(only(server, gre)...), ingress(only(server, gre)...)), open, gre, vrrp, true},
+		{"ingress", open, both(egress(), ingress(only(client, esp)...)), esp, gre, false},
+		{"deny", denyOut(open, only(server, gre)...), open, vrrp, gre, true},
 	} {
 		client.apply(t, policy.Enforce, row.client)
 		server.apply(t, policy.Enforce, row.server)
@@ -59,8 +61,8 @@ func TestPortlessProtocols(t *testing.T) {
 					t.Errorf("%s, %s: %s arrived = %v", row.name, familyName(v6), p.Name(), got)
 				}
 			}
-			if !server.sendsRaw(t, client, row.allowed, v6, kerneltest.Patience(true)) {
-				t.Errorf("%s, %s: the reply did not arrive", row.name, familyName(v6))
+			if got := server.sendsRaw(t, client, row.allowed, v6, kerneltest.Patience(row.reply)); got != row.reply {
+				t.Errorf("%s, %s: the reply arrived = %v", row.name, familyName(v6), got)
 			}
 		}
 	}
