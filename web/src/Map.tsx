@@ -3,7 +3,7 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { between, type Point } from './layout';
-import { outside, type Card, type Group, type Line, type Picture } from './model';
+import { clusterNodes, outside, type Card, type Group, type Line, type Picture } from './model';
 import { Places, type Place, type Scene } from './places';
 import { count, port, show } from './text';
 
@@ -145,7 +145,7 @@ function CardButton({ card: c, place, alerts, selected, faded, onPick }: CardPro
       {alerts > 0 && <span class="badge bad" title={count(alerts, 'alert')} aria-label={count(alerts, 'alert')}>▲ {alerts}</span>}
       <span class="facts">
         {mode}
-        {c.kind === 'namespace' && <span>{count(c.services, c.id === outside ? 'host' : 'service')}</span>}
+        {c.kind === 'namespace' && <span>{count(c.services, c.id === outside || c.id === clusterNodes ? 'host' : 'service')}</span>}
         {c.kind === 'service' && c.workloads !== 1 && <span title={count(c.workloads, 'workload')}>×{c.workloads}</span>}
         {(c.kind === 'namespace' ? [] : c.shared.toSorted((a, b) => a.length - b.length)).map((s) => (
           <span class="badge" key={s} title={`connected to the shared service ${show(s)}`}>{badge(s)}</span>

@@ -40,6 +40,7 @@ export interface Picture {
 export const outside = ' outside';
 export const inside = ' internet';
 export const everybody = ' everybody';
+export const clusterNodes = ' nodes';
 const visitors = '→ ';
 const many = 5; // from how many others on a service can be everybody's
 const unfolded = 40; // services that are drawn one by one unless somebody asks for more
@@ -93,7 +94,7 @@ export function picture(graph: Graph, view: View): Picture {
 
   const group = (id: string, title: string): Group => {
     if (!groups.has(id)) {
-      const folds = !id.startsWith(' ') || id === outside;
+      const folds = !id.startsWith(' ') || id === outside || id === clusterNodes;
       const folded = folds && view.focus === undefined && !(view.open.get(id) ?? services <= unfolded);
       groups.set(id, { id, title, folds, folded, cards: [] });
     }
@@ -118,6 +119,7 @@ export function picture(graph: Graph, view: View): Picture {
   for (const n of nodes) {
     if (shared.has(n.name) && n.name !== view.focus) add(group(everybody, 'shared services'), n.name, short(n.name), n);
     else if (n.kind === 'service') add(group(namespaceOf(n.name), show(namespaceOf(n.name))), n.name, short(n.name), n);
+    else if (n.name.startsWith('node:') || n.name === 'kube-apiserver') add(group(clusterNodes, 'nodes'), n.name, show(n.name), n);
     else {
       if (callsIn.has(n.name)) add(group(inside, 'internet'), visitors + n.name, n.kind === 'world' ? 'visitors' : show(n.name), n);
       if (called.has(n.name)) add(group(outside, 'outside'), n.name, show(called.get(n.name)!.names?.[0] ?? n.name), n);

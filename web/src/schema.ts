@@ -9,7 +9,7 @@ interface Schema {
   description?: string;
   properties?: Record<string, Schema>;
   items?: Schema;
-  enum?: string[];
+  enum?: (string | boolean)[];
   const?: string;
   examples?: string[];
   allOf?: Schema[];
@@ -17,7 +17,15 @@ interface Schema {
   definitions?: Record<string, Schema>;
 }
 
-const policy: Promise<Schema> = fetch('schema.json').then((answer) => answer.json());
+const schemas = new Map<string, Promise<Schema>>();
+
+/** schemaAt returns the schema for the kind of the YAML document that contains the position. */
+function schemaAt(text: string, position: number): Promise<Schema> {
+  const index = text.slice(0, position).split(/^---/m).length - 1;
+  const kind = /^kind:\s*["']?(GlobalPolicy|AddressGroup)\b/m.exec(text.split(/^---/m)[index])?.[1] ?? 'Policy';
+  if (!schemas.has(kind)) schemas.set(kind, fetch(`schema.json?kind=${kind}`).then((answer) => answer.json()));
+  return schemas.get(kind)!;
+}
 
 /** complete offers the fields that may stand at the cursor, or the values of the one that it stands behind. */
 export async function complete(c: CompletionContext): Promise<CompletionResult | null> {
@@ -37,7 +45,7 @@ export async function complete(c: CompletionContext): Promise<CompletionResult |
   const pairs: SyntaxNode[] = []; // that it stands in, the outermost first
   for (let n: SyntaxNode | null = at; n; n = n.parent) if (n.name === 'Pair') pairs.unshift(n);
   const own = value ? undefined : pairs.pop();
-  const top = await policy;
+  const top = await schemaAt(text, c.pos);
   const whole = (s: Schema): Schema => {
     const more = [...(s.allOf ?? []), ...(s.$ref ? [top.definitions![s.$ref.slice('#/definitions/'.length)]] : [])];
     return more.reduce<Schema>((all, one) => ({ ...whole(one), ...all }), s);
@@ -52,7 +60,7 @@ export async function complete(c: CompletionContext): Promise<CompletionResult |
   const values = schema.enum ?? schema.examples ?? (schema.const ? [schema.const] : []);
   const options = [
     ...fields.map(([key, s]) => ({ label: key, type: 'property', apply: key + ': ', info: whole(s).description })),
-    ...values.map((v) => ({ label: v, type: 'constant' })),
+    ...values.map((v) => ({ label: String(v), type: 'constant' })),
   ];
   return options.length ? { from: word.from, options, validFor: /^[\w./-]*$/ } : null;
 }
