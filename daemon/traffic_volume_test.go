@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -44,12 +45,45 @@ func TestVolumeAfterStart(t *testing.T) {
 }
 
 // knowsVolumes makes a stopped daemon's state know for an hour that a service sends nothing.
-func (n *node) knowsVolumes(service string) {
+func (n *node) knowsVolumes(services ...string) {
 	n.t.Helper()
 	s, err := store.Open(filepath.Join(n.dir, "state"))
 	n.must(err)
-	raw, err := json.Marshal(map[string]alert.Volumes{service: {Since: time.Now().Add(-time.Hour)}})
+	known := map[string]alert.Volumes{}
+	for _, service := range services {
+		known[service] = alert.Volumes{Since: time.Now().Add(-time.Hour)}
+	}
+	raw, err := json.Marshal(known)
 	n.must(err)
 	n.must(store.PutValue(s, store.Volumes, raw))
 	n.must(s.Close())
+}
+
+// TestBackupIsRoutine verifies that the payload of a connection that closes between two readings counts for its edge,
+// and that a server that sends it to a new client raises no alert. The client sends as much, and does.
+func TestBackupIsRoutine(t *testing.T) {
+	t.Parallel()
+	const size = 64 << 20
+	n := newNode(t)
+	n.knowsVolumes("shop/job", "shop/db")
+	d := n.start("defaultMode: alert")
+	db, job := n.pod("db-1"), n.pod("job-1")
+	d.add(db, job)
+	db.serve(5432)
+	c, err := job.dial(db.v6, 5432)
+	n.must(err)
+	go func() { _, _ = c.Write(make([]byte, size)) }()
+	_, err = io.CopyN(io.Discard, c, size) // the server echoes
+	n.must(errors.Join(err, c.Close()))
+	d.wantAlert(alert.Volume, "for the client", func(a alert.Alert) bool { return a.Client.Service == "shop/job" })
+	eventually(t, "the payload", func() error {
+		if got := d.edges()["shop/job shop/db TCP/5432"].Bytes; got < 2*size-1<<20 || got > 2*size+1<<20 {
+			return fmt.Errorf("%d bytes, want %d", got, 2*size)
+		}
+		return nil
+	})
+	d.stop() // both workloads are read in the same round, and all alerts are sent before the exit
+	if all := n.start().alertsOf(alert.Volume); len(all) != 1 {
+		t.Errorf("alerts: %+v", all)
+	}
 }

@@ -3,8 +3,6 @@ package firewall
 import (
 	"net/netip"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
 )
@@ -28,15 +26,10 @@ func SentMost(path string) (most Sending, found bool, err error) {
 		return most, false, err
 	}
 	defer d.Close()
-	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
-		err := d.Sent(family, func(s sockdiag.Socket, bytes uint64) {
-			if bytes > most.Bytes {
-				most, found = Sending{s.Local, s.Remote, bytes}, true
-			}
-		})
-		if err != nil {
-			return most, found, err
+	err = d.Transfers(func(t sockdiag.Transfer) {
+		if t.Sent > most.Bytes {
+			most, found = Sending{t.Local, t.Remote, t.Sent}, true
 		}
-	}
-	return most, found, nil
+	})
+	return most, found, err
 }

@@ -182,22 +182,6 @@ func (d *Conn) Destroy(list []Socket) (n int, err error) {
 	return n, err
 }
 
-// Sent hands over the connections of one family with what the other end has of them, in bytes.
-func (d *Conn) Sent(family uint8, f func(s Socket, bytes uint64)) error {
-	const (
-		info    = 2   // INET_DIAG_INFO: struct tcp_info (uapi/linux/tcp.h)
-		ackedAt = 120 // tcpi_bytes_acked in it
-	)
-	request := d.request(unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP, family, unix.IPPROTO_TCP, 1<<(info-1), allStates&^(1<<tcpListen), make([]byte, 48))
-	return d.ask(request, func(body []byte) {
-		for kind, v := range netlink.Attributes(body[diagMessage:]) {
-			if kind == info && len(v) >= ackedAt+8 {
-				f(readSocket(body), binary.NativeEndian.Uint64(v[ackedAt:]))
-			}
-		}
-	})
-}
-
 // Waiting hands over the sockets that wait for clients: listening ones of TCP, and those of UDP that are not connected.
 // It costs a list of these, not one of all connections of the machine.
 func (d *Conn) Waiting(f func(protocol uint8, local netip.AddrPort)) error {

@@ -72,7 +72,9 @@ func TestConnection(t *testing.T) {
 	}
 
 	sent := ""
-	if err := d.Sent(unix.AF_INET, func(s Socket, bytes uint64) {
+	if err := d.Transfers(func(x Transfer) {
+		s, bytes := x.Socket, x.Sent
+
 		if ours(s) {
 			sent += fmt.Sprint(bytes)
 		}

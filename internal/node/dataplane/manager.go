@@ -94,11 +94,11 @@ type Manager struct {
 
 // Hooks are the calls into components that import this package. All are synchronous.
 type Hooks struct {
-	Flow            func(id string, r flow.Record)                      // a workload reported a flow
-	Sent            func(w *Workload, bytes uint64, from, to time.Time) // a workload sent data in an interval
-	Changed         func(id string)                                     // a workload was added to the index, updated or removed
-	Listed          func(pod string) (inInventory, inAPI bool)          // reports which sources know a pod
-	NetworksChanged func(ctx context.Context, w *Workload)              // the container engine may have changed its networks
+	Flow            func(id string, r flow.Record)             // a workload reported a flow
+	Sent            func(w *Workload, v Volume)                // a workload sent data in an interval
+	Changed         func(id string)                            // a workload was added to the index, updated or removed
+	Listed          func(pod string) (inInventory, inAPI bool) // reports which sources know a pod
+	NetworksChanged func(ctx context.Context, w *Workload)     // the container engine may have changed its networks
 }
 
 // Options are the dependencies of the [Manager].

@@ -18,6 +18,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
 )
 
 const (
@@ -41,7 +42,8 @@ type nsHandle struct {
 	logTaken    bool                 // somebody else has it, and that was told
 	searched    time.Time            // when who has it was looked for
 	meter       *meter
-	sent        sent // by the workload
+	transfers   *procinfo.Transfers // nil if they cannot be measured
+	sent        sent                // by the workload
 	watch       *firewall.Watch
 	events      watchEvents // of watch
 	inspected   time.Time
@@ -367,6 +369,7 @@ func (w *Workload) release(ctx context.Context, g *nsHandle) {
 	g.answers.close(w)
 	w.leaveLog(g)
 	w.readUsage(g) // what passed since the last time is not lost
+	w.closeTransfers(g)
 	var err error
 	if errors.Is(context.Cause(ctx), errRemoved) {
 		if g.watch != nil {

@@ -293,5 +293,5 @@ func (l *timelapse) callsName(p *lapsedPod, host string) {
 
 // sends is what a workload sent within ten seconds.
 func (l *timelapse) sends(p *lapsedPod, bytes uint64) {
-	l.d.Observer.Sent(p.w, bytes, l.now.Add(-dataplane.UsageEvery), l.now)
+	l.d.Observer.Sent(p.w, dataplane.Volume{From: l.now.Add(-dataplane.UsageEvery), To: l.now, Sent: bytes})
 }

@@ -13,7 +13,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -36,6 +38,7 @@ func (w *Workload) openMeter(g *nsHandle) error {
 		return err
 	}
 	g.meter = &meter{Meter: m}
+	w.openTransfers(g)
 	w.readUsage(g) // what was met while nobody listened is told now
 	return nil
 }
@@ -130,25 +133,64 @@ func addrName(view *identity.View, a netip.Addr) string {
 	return a.String()
 }
 
-// sent is the byte counter of a workload at the last reading.
-type sent struct {
-	bytes uint64
-	at    time.Time
+// bulkBytes is the traffic in one interval from which the open connections of a workload are listed.
+const bulkBytes = 1 << 20
+
+// Volume is the traffic of a workload in one interval.
+type Volume struct {
+	From, To  time.Time           // From is zero if Sent is not known
+	Sent      uint64              // bytes, as counted by the host interfaces
+	Transfers []sockdiag.Transfer // the large TCP connections
 }
 
-// readVolume reports the bytes sent since the last reading, from the counters of the host interfaces.
+// sent has the byte counters of a workload at the last reading.
+type sent struct {
+	bytes, received uint64
+	at              time.Time
+}
+
+// readVolume reports the traffic since the last reading.
 func (w *Workload) readVolume(g *nsHandle) {
 	links := w.dp.host.Links()
 	if links == nil || !links.At.After(g.sent.at) {
 		return
 	}
-	now := sent{at: links.At}
+	before, now := g.sent, sent{at: links.At}
 	for _, i := range w.Record().Interfaces {
 		now.bytes += links.Of[i.HostIndex].Received
+		now.received += links.Of[i.HostIndex].Sent
 	}
-	before := g.sent
 	g.sent = now
 	if !before.at.IsZero() && now.bytes >= before.bytes {
-		w.dp.hooks.Sent(w, now.bytes-before.bytes, before.at, now.at)
+		bulk := now.bytes+now.received >= before.bytes+before.received+bulkBytes
+		w.dp.hooks.Sent(w, Volume{From: before.at, To: now.at, Sent: now.bytes - before.bytes, Transfers: w.readTransfers(g, bulk)})
+	}
+}
+
+// openTransfers starts measuring connections. Without it, edges count only the bytes of first packets.
+func (w *Workload) openTransfers(g *nsHandle) {
+	var err error
+	if g.transfers, err = procinfo.OpenTransfers(w.Record().NetNS); err != nil {
+		w.log.Debug("transfers not measured", "err", err)
+	}
+	w.readTransfers(g, w.adopted) // the previous daemon has counted these
+}
+
+func (w *Workload) readTransfers(g *nsHandle, listOpen bool) []sockdiag.Transfer {
+	if g.transfers == nil {
+		return nil
+	}
+	list, err := g.transfers.Read(listOpen)
+	if err != nil {
+		w.log.Debug("transfers not read", "err", err)
+	}
+	return list
+}
+
+// closeTransfers reports the last connections, since a job may end before the next reading.
+func (w *Workload) closeTransfers(g *nsHandle) {
+	if g.transfers != nil {
+		w.dp.hooks.Sent(w, Volume{To: w.dp.now(), Transfers: w.readTransfers(g, false)})
+		_ = g.transfers.Close()
 	}
 }

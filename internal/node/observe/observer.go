@@ -48,6 +48,7 @@ type Observer struct {
 	Baseline *flow.Baseline
 
 	review          review
+	routineSent     routineSent
 	workedElsewhere workedElsewhere
 	udpRequests     udpRequests
 	processes       procinfo.Finder
@@ -152,6 +153,7 @@ func (ob *Observer) WorkloadChanged(id string) {
 	if me := ob.index.View().Workload(id); me != nil {
 		ob.lockBaseline(ob.desired.Snapshot().Modes, me.Service)
 	} else {
+		ob.routineSent.swap(id, 0)
 		ob.markDirty()
 	}
 }

@@ -98,15 +98,19 @@ func (ob *Observer) restoreVolumes() {
 }
 
 // Sent records how much a workload sent in an interval and raises an alert if that is unusual for its service.
-func (ob *Observer) Sent(w *dataplane.Workload, bytes uint64, from, to time.Time) {
+func (ob *Observer) Sent(w *dataplane.Workload, v dataplane.Volume) {
 	me := ob.index.View().Workload(w.ID())
 	if me == nil {
 		return
 	}
-	usual, odd := ob.volumes.note(me.Service, ob.cfg.Alerts.Volume, bytes, to)
-	if !odd || ob.desired.Snapshot().Modes.Of(me.Service) == policy.Learn {
+	expected := ob.addTransfers(me, v)
+	if v.From.IsZero() {
 		return
 	}
-	s := alert.Sent{Time: ob.now(), Span: to.Sub(from), Workload: me, Bytes: bytes, Usual: usual, Peers: ob.recentPeers(w, me, bytes, from)}
+	usual, odd := ob.volumes.note(me.Service, ob.cfg.Alerts.Volume, v.Sent, v.To)
+	if !odd || expected >= v.Sent/2 || ob.desired.Snapshot().Modes.Of(me.Service) == policy.Learn {
+		return
+	}
+	s := alert.Sent{Time: ob.now(), Span: v.To.Sub(v.From), Workload: me, Bytes: v.Sent, Usual: usual, Peers: ob.recentPeers(w, me, v.Sent, v.From)}
 	ob.alerts.Send(s.Alert(ob.cfg.Node))
 }

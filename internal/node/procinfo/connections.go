@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -32,12 +31,7 @@ type OpenConnection struct {
 
 // OpenConnections lists the TCP connections of a network namespace with others, each peer and port once.
 func OpenConnections(path string) ([]OpenConnection, error) {
-	ns, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer ns.Close()
-	conn, err := sockdiag.Open(ns, path)
+	conn, err := openDiag(path)
 	if err != nil {
 		return nil, err
 	}

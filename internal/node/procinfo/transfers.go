@@ -1,0 +1,107 @@
+package procinfo
+
+import (
+	"errors"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
+)
+
+const (
+	// minTransfer is the payload below which a connection is not counted, in bytes.
+	minTransfer = 64 << 10
+	// maxTransfers limits the open connections that are tracked for one namespace.
+	maxTransfers = 4096
+	// busyPause is how long closed connections are not counted after their notifications have overflowed, so that
+	// a workload with many short connections does not pay for them.
+	busyPause = 30 * time.Minute
+)
+
+// Transfers measures the payload of large TCP connections from their sockets. The rules count only first packets.
+// It is not safe for concurrent use.
+type Transfers struct {
+	path    string
+	closed  *sockdiag.Conn
+	resume  time.Time                    // end of a pause; zero while closed connections are counted
+	counted map[uint64]sockdiag.Transfer // open connections, by cookie
+}
+
+// OpenTransfers starts measuring a namespace, which it keeps alive until Close.
+func OpenTransfers(path string) (*Transfers, error) {
+	conn, err := openDiag(path)
+	if err != nil {
+		return nil, err
+	}
+	if err := conn.WatchClosed(true); err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return &Transfers{path: path, closed: conn}, nil
+}
+
+// Close stops measuring.
+func (t *Transfers) Close() error { return t.closed.Close() }
+
+// Read returns the payload since the last call. It includes open connections only if listOpen is set, because for
+// that the kernel walks all connections of the machine.
+func (t *Transfers) Read(listOpen bool) (out []sockdiag.Transfer, err error) {
+	add := func(x sockdiag.Transfer) {
+		was := t.counted[x.Cookie()]
+		x.Sent, x.Received = x.Sent-min(was.Sent, x.Sent), x.Received-min(was.Received, x.Received)
+		if x.Sent+x.Received >= minTransfer && !x.Remote.Addr().IsLoopback() {
+			out = append(out, x)
+		}
+	}
+	open := map[uint64]sockdiag.Transfer{}
+	if listOpen {
+		err = t.list(open)
+	}
+	err = errors.Join(err, t.readClosed(func(x sockdiag.Transfer) {
+		delete(open, x.Cookie())
+		add(x)
+	}))
+	for _, x := range open {
+		add(x)
+	}
+	if listOpen {
+		t.counted = open
+	}
+	return out, err
+}
+
+func (t *Transfers) list(open map[uint64]sockdiag.Transfer) error {
+	conn, err := openDiag(t.path)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	return conn.Transfers(func(x sockdiag.Transfer) {
+		if x.Sent+x.Received >= minTransfer && len(open) < maxTransfers {
+			open[x.Cookie()] = x
+		}
+	})
+}
+
+func (t *Transfers) readClosed(f func(sockdiag.Transfer)) error {
+	err := t.closed.Closed(f)
+	switch {
+	case errors.Is(err, unix.ENOBUFS):
+		t.resume = time.Now().Add(busyPause)
+		return errors.Join(t.closed.WatchClosed(false), t.closed.Closed(f))
+	case !t.resume.IsZero() && time.Now().After(t.resume):
+		t.resume = time.Time{}
+		return t.closed.WatchClosed(true)
+	}
+	return err
+}
+
+func openDiag(path string) (*sockdiag.Conn, error) {
+	ns, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer ns.Close()
+	return sockdiag.Open(ns, path)
+}
