@@ -275,7 +275,8 @@ func (v *View) StandIn(s Service) *Workload {
 	if r == nil {
 		return nil
 	}
-	w := &Workload{Namespace: s.Namespace, Name: s.Name, Service: s, Labels: r.Labels, NamespaceLabels: Labels{metadataName: s.Namespace}}
+	w := &Workload{ID: "stand-in:" + s.String(), Namespace: s.Namespace, Name: s.Name, Service: s, Labels: r.Labels,
+		NamespaceLabels: Labels{metadataName: s.Namespace}}
 	if others := v.In(s.Namespace); len(others) > 0 {
 		w.NamespaceLabels = others[0].NamespaceLabels
 	}

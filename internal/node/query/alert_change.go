@@ -34,6 +34,7 @@ func (q *Service) AlertChange(_ context.Context, r api.AlertChangeRequest) (api.
 	}
 	rules := q.desired.Snapshot().Policies
 	c := alertChange{index: q.index, view: q.index.View(), set: rules.Set, id: r.ID}
+	c.past = c.view.Past(q.now())
 	for _, a := range list {
 		if r.Allow && len(r.Servers) == 0 {
 			for _, change := range a.Details.Changes {
@@ -98,6 +99,7 @@ type alertChange struct {
 	index *identity.Index
 	view  *identity.View
 	set   *policy.Set
+	past  []*identity.Workload // stand-ins for services without a running workload
 	id    string
 	parts []alertRules
 	out   api.AlertChange
@@ -185,6 +187,11 @@ func (c *alertChange) edge(a *alert.Alert, e alert.Edge, allow bool) {
 // to its workloads.
 func (c *alertChange) all(name string) ([]identity.Peer, error) {
 	list, err := resolve.All(c.view, name)
+	if s, bad := identity.ParseService(name); bad == nil && (err != nil || list[0].Kind == identity.VIP) {
+		if w := c.view.StandIn(s); w != nil { // a finished job, or a service that is scaled to zero
+			return []identity.Peer{resolve.PodPeer(w)}, nil
+		}
+	}
 	for i := range list {
 		if list[i].Kind == identity.Node && name != "node" {
 			list[i].Kind = identity.World
@@ -211,7 +218,7 @@ func (c *alertChange) allow(dir policy.Direction, w *identity.Workload, other id
 // selectsOthers reports whether a policy also selects other services.
 func (c *alertChange) selectsOthers(p *policy.Policy, w *identity.Workload, dir policy.Direction) bool {
 	s := p.Spec.PodSelector
-	return len(s.MatchLabels)+len(s.MatchExpressions) == 0 || slices.ContainsFunc(c.view.In(w.Namespace), func(o *identity.Workload) bool {
+	return len(s.MatchLabels)+len(s.MatchExpressions) == 0 || slices.ContainsFunc(slices.Concat(c.view.In(w.Namespace), c.past), func(o *identity.Workload) bool {
 		return o.Service != w.Service && slices.Contains(c.set.Selecting(o, dir), p)
 	})
 }
