@@ -73,7 +73,7 @@ func parseGrant(p *Policy) (g *Grant, bad []problem) {
 			g = &Grant{}
 		}
 		err := g.parse(name, strings.Split(value, ","))
-		if !isCluster(p.Kind) {
+		if !isCluster(p.Kind) && p.Kind != KindGlobalPolicy {
 			err = fmt.Errorf("a namespaced policy cannot grant addresses; ask a cluster operator for a %s", KindClusterNetworkPolicy)
 		}
 		if err != nil {

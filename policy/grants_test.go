@@ -78,3 +78,10 @@ func TestGrant(t *testing.T) {
 		}
 	}
 }
+
+func TestGlobalPolicyGrants(t *testing.T) {
+	set, err := NewSet(Policy{Kind: KindGlobalPolicy, Name: "grant", Annotations: map[string]string{SourceAddressesAnnotation: NetworkWorld}})
+	if err != nil || !set.HasGrants() {
+		t.Errorf("a GlobalPolicy grants nothing: %v", err)
+	}
+}
