@@ -27,6 +27,7 @@ func Compile(spec Spec) *Ruleset {
 	for _, ifc := range spec.Interfaces {
 		g := guard{spec: spec, ifc: ifc}
 		rs.Tables = append(rs.Tables, g.withBridgeNAT(guardTable(spec, ifc, sets))...)
+		rs.Tables = append(rs.Tables, g.linkLocalTables()...)
 		if ifc.Machine && ifc.Host != "" {
 			rs.Tables = append(rs.Tables, g.machineWithBridgeNAT(machineTable(spec, ifc, sets)))
 		}

@@ -158,6 +158,8 @@ func goldenFile(name string, t *Table) string {
 	switch {
 	case strings.HasSuffix(t.Name, machineSuffix):
 		name += machineSuffix
+	case t.Chain(linkLocalChain) != nil:
+		name += "-link-local"
 	case isGuardTable(t):
 		name += "-guard"
 	}
@@ -224,7 +226,7 @@ func TestGoldenInKernel(t *testing.T) {
 			if _, err := ns.Apply(rs); err != nil {
 				t.Fatal(err)
 			}
-			for _, table := range rs.Tables {
+			for _, table := range Loadable(rs).Tables {
 				where := inside
 				if table.Place == AtNode {
 					where = node

@@ -14,17 +14,18 @@ var ErrUnsupported = errors.New("this kernel cannot run Bulkhead")
 // features describes the running kernel. Every field is the result of a probe, never of a version number:
 // distributions backport some features and leave out others.
 type features struct {
-	tableFlags uint32 // the flags that tables support; see flags
-	warnings   []string
-	compat     bool // there is no queue expression; the NFQUEUE target replaces it
-	noQueue    bool // there is neither
-	noReject   bool // denied packets can only be dropped
-	destroys   bool // deleting a missing element can succeed
-	resizes    bool // the size limit of a set can be changed
-	noDiag     bool // sockets can be listed through /proc only
-	noCut      bool // connections cannot be closed
-	noNetdev   bool // the netdev family or one of its two hooks is missing
-	noBridge   bool // the bridge family is missing
+	tableFlags  uint32 // the flags that tables support; see flags
+	warnings    []string
+	compat      bool // there is no queue expression; the NFQUEUE target replaces it
+	noQueue     bool // there is neither
+	noReject    bool // denied packets can only be dropped
+	destroys    bool // deleting a missing element can succeed
+	resizes     bool // the size limit of a set can be changed
+	noDiag      bool // sockets can be listed through /proc only
+	noCut       bool // connections cannot be closed
+	noNetdev    bool // the netdev family or one of its two hooks is missing
+	ingressOnly bool // the netdev family has only its ingress hook
+	noBridge    bool // the bridge family is missing
 }
 
 // kernel caches the result of the first successful probe.
@@ -67,15 +68,26 @@ func (f *features) flags(p Place) uint32 {
 	return f.tableFlags
 }
 
-// loadable returns the ruleset without the guards inside the workload if the kernel has no hooks for them.
+// Loadable returns the ruleset without the tables that cannot work on this kernel, which [Namespace.Apply] omits.
+func Loadable(rs *Ruleset) *Ruleset {
+	f, _ := kernelFeatures() // if the probe fails, so does Open
+	return f.loadable(rs)
+}
+
 func (f *features) loadable(rs *Ruleset) *Ruleset {
-	inside := func(t *Table) bool { return t.Place == InWorkload && t.Family == FamilyNetdev }
-	if !f.noNetdev || !slices.ContainsFunc(rs.Tables, inside) {
+	if !slices.ContainsFunc(rs.Tables, f.omits) {
 		return rs
 	}
 	out := *rs
-	out.Tables = slices.DeleteFunc(slices.Clone(rs.Tables), inside)
+	out.Tables = slices.DeleteFunc(slices.Clone(rs.Tables), f.omits)
 	return &out
+}
+
+func (f *features) omits(t *Table) bool {
+	if len(t.Chains) == 1 && t.Chains[0].Name == linkLocalChain {
+		return !f.ingressOnly // otherwise the ingress hook is missing too, or traffic control bypasses it
+	}
+	return f.noNetdev && t.Place == InWorkload && t.Family == FamilyNetdev
 }
 
 // Supported reports whether the kernel has the hooks that a guard with this detour uses.

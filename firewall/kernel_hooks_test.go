@@ -3,7 +3,9 @@ package firewall
 import (
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -177,5 +179,30 @@ func TestFallbackLoadsEveryRuleset(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestFallbackFiltersLinkLocalFrames checks whether the bridge learns a forged MAC from an LLDP frame.
+func TestFallbackFiltersLinkLocalFrames(t *testing.T) {
+	kernelWithout(t, "egress")
+	w := newTestNode(t).workload(t)
+	w.useHooks(t, ToBridge)
+	for i, mode := range []policy.Mode{policy.Learn, policy.Enforce} {
+		spec := w.spec(mode, policy.Sides{})
+		spec.Protected = &Protected{}
+		if w.ns == nil {
+			w.open(t)
+		}
+		if _, err := w.ns.Apply(Compile(spec)); err != nil {
+			t.Fatal(err)
+		}
+		forged := net.HardwareAddr{2, 0, 0, 0, 0x77, byte(i)}
+		testFrame(t, w.path, "eth0", slices.Concat([]byte{0x01, 0x80, 0xc2, 0, 0, 0x0e}, forged, []byte{0x88, 0xcc}, make([]byte, 46)))
+		if !w.pings(testGateways[0], kerneltest.Patience(true)) { // the bridge has handled the frame by then
+			t.Fatal("the bridge does not respond")
+		}
+		if learned := strings.Contains(kerneltest.In(t, w.node.path, "bridge", "fdb"), forged.String()); learned != (mode == policy.Learn) {
+			t.Errorf("%v: the bridge learned the forged MAC: %v", mode, learned)
+		}
 	}
 }

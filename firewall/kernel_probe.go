@@ -132,7 +132,7 @@ func (p *prober) probeHooks() {
 	case !p.hasHook(FamilyNetdev, Hook{Number: nft.HookIngress, Device: "lo"}):
 		feature = "the netdev family (CONFIG_NF_TABLES_NETDEV, CONFIG_NETFILTER_INGRESS)"
 	case !p.hasHook(FamilyNetdev, Hook{Number: nft.HookEgress, Device: "lo"}):
-		feature = "the egress hook (CONFIG_NETFILTER_EGRESS)"
+		feature, p.ingressOnly = "the egress hook (CONFIG_NETFILTER_EGRESS)", true
 	default:
 		return // the few workloads that need the bridge family get their own warning
 	}

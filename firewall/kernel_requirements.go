@@ -82,7 +82,7 @@ func (p *prober) loadRulesets() error {
 				MAC: net.HardwareAddr{2, 0, 0, 0, 0, 1}, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")}})
 		}
 	}
-	for _, t := range Compile(spec).Tables {
+	for _, t := range p.loadable(Compile(spec)).Tables {
 		if err := p.load(t, 0); featureMissing(err) {
 			return fmt.Errorf("%w: it rejects the ruleset: %w; boot another kernel", ErrUnsupported, err)
 		} else if err != nil {

@@ -21,7 +21,7 @@ func (q *Service) Rules(_ context.Context, name string, guard bool) (string, err
 	if !held.Valid {
 		return "", api.Errorf(api.NotReady, "workload %s: its rules are not active yet", w)
 	}
-	rs := firewall.Compile(held.Spec)
+	rs := firewall.Loadable(firewall.Compile(held.Spec))
 	view := q.index.View()
 	var b strings.Builder
 	for _, t := range rs.Tables {

@@ -1,0 +1,27 @@
+package firewall
+
+import (
+	"github.com/google/nftables/expr"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+)
+
+const linkLocalChain = "link_local"
+
+// linkLocalTables completes a guard in the bridge family. A bridge handles frames to the IEEE 802.1D reserved
+// addresses, such as LLDP, before its prerouting hook, and learns their source MAC (br_handle_frame in
+// net/bridge/br_input.c). A forged one would redirect a neighbor's traffic, and only the ingress hook can stop it.
+func (g guard) linkLocalTables() []*Table {
+	action := g.spec.foreignAction()
+	if g.ifc.guardFamily() != FamilyBridge || action == passForeign {
+		return nil
+	}
+	c := &Chain{Name: linkLocalChain, Hook: &Hook{Device: g.ifc.Host, Number: nft.HookIngress}}
+	reserved := nft.Clause{Text: "@ll,0,40 0x180c20000", Exprs: []expr.Any{payload(expr.PayloadBaseLLHeader, 0, 5), equal(0x01, 0x80, 0xc2, 0, 0)}}
+	if action == dropForeign {
+		c.Add("", reserved, drop())
+	} else {
+		c.Add("", reserved, g.otherMAC(), drop())
+	}
+	return []*Table{{Place: AtNode, Family: FamilyNetdev, Name: GuardPrefix + g.ifc.Host, Chains: []*Chain{c}}}
+}
