@@ -158,7 +158,7 @@ var kinds = []Kind{
 	{checkDuplicate, Warning, false, "A policy is defined twice", "Both copies are identical, so one is ignored. `bulkhead policy apply` rejects duplicates.",
 		"Remove one copy."},
 	{checkForeign, Note, false, "A policy of another engine", "Bulkhead neither checks nor enforces it.",
-		"Run `bulkhead policy convert -f FILE` on Cilium and Calico policies."},
+		"Run `bulkhead policy convert -f policies/` on Cilium and Calico policies."},
 	{checkIgnore, Warning, false, "An unknown check is ignored", "The annotation " + IgnoreAnnotation + " names a check that does not exist, so it silences nothing.",
 		"Correct or remove the name."},
 	{checkTooMany, Note, false, "Too many rules to compare", "The comparison limit was reached, so some rules were not compared with the others.",
