@@ -15,6 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/holder"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/version"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/delivery"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/uninstall"
 )
 
@@ -26,6 +27,7 @@ const usage = `Usage:
   bulkheadd holder [flags]               protect the rules while bulkheadd is stopped
   bulkheadd release [flags] [NETNS ...]  remove all rules, while bulkheadd is stopped
   bulkheadd cleanup [flags]              clean this node up when Kubernetes deletes the DaemonSet
+  bulkheadd test-sinks [flags]           send a test alert to every sink and print each result
 
 Flags:
 `
@@ -39,6 +41,8 @@ func Main(args []string, stdout, stderr io.Writer) int {
 			return mainHolder(args[1:], stderr)
 		case "release":
 			return mainRelease(args[1:], stdout, stderr)
+		case "test-sinks":
+			return mainTestSinks(args[1:], stdout, stderr)
 		case "cleanup":
 			return mainCleanup(args[1:], stderr)
 		}
@@ -128,6 +132,24 @@ func mainRelease(args []string, stdout, stderr io.Writer) int {
 	}
 	if err != nil {
 		fmt.Fprintln(stderr, "bulkheadd release:", err)
+		return 1
+	}
+	return 0
+}
+
+// mainTestSinks is "bulkheadd test-sinks".
+func mainTestSinks(args []string, stdout, stderr io.Writer) int {
+	flags := flag.NewFlagSet("bulkheadd test-sinks", flag.ContinueOnError)
+	file := flags.String("config", DefaultConfigFile, "YAML `file` with the sinks")
+	if code, ended := onlyFlags(flags, args, stderr); ended {
+		return code
+	}
+	cfg, err := configOf(flags, *file, "")
+	if err == nil {
+		err = delivery.Probe(context.Background(), &cfg, stdout)
+	}
+	if err != nil {
+		fmt.Fprintln(stderr, "bulkheadd test-sinks:", err)
 		return 1
 	}
 	return 0

@@ -100,6 +100,19 @@ func (s *alertmanagerSink) send(ctx context.Context, list []*firing) error {
 	return err
 }
 
+// levels maps severities to the values that Alertmanager routes customarily match.
+var levels = map[alert.Severity]string{alert.Low: "info", alert.Medium: "warning", alert.High: "warning", alert.Critical: "critical"}
+
+// namespaceOf returns the namespace of the client, or else of the server.
+func namespaceOf(a *alert.Alert) string {
+	for _, name := range []string{a.Client.Service, a.Client.Workload, a.Server.Service, a.Server.Workload} {
+		if namespace, _, found := strings.Cut(name, "/"); found && !strings.ContainsAny(namespace, ".:") { // not a CIDR block
+			return namespace
+		}
+	}
+	return ""
+}
+
 // alertOf is an alert with labels that are the same on every node, so that one cause is one alert.
 func alertOf(a *alert.Alert, now time.Time) model.Alert {
 	name := ""
@@ -107,7 +120,9 @@ func alertOf(a *alert.Alert, now time.Time) model.Alert {
 		name += strings.ToUpper(word[:1]) + word[1:]
 	}
 	labels := model.LabelSet{"alertname": model.LabelValue("Bulkhead" + name), "severity": model.LabelValue(a.Severity), "id": model.LabelValue(a.ID)}
-	for label, value := range map[model.LabelName]string{"service": a.Client.Service, "technique": a.Technique} {
+	for label, value := range map[model.LabelName]string{
+		"service": a.Client.Service, "technique": a.Technique, "namespace": namespaceOf(a), "level": levels[a.Severity],
+	} {
 		if value != "" {
 			labels[label] = model.LabelValue(strings.ToValidUTF8(value, "�"))
 		}

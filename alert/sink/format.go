@@ -1,7 +1,10 @@
 package sink
 
 import (
+	"cmp"
 	"encoding/json"
+	"fmt"
+	"strings"
 
 	"github.com/cloudevents/sdk-go/v2/event"
 )
@@ -11,10 +14,11 @@ const (
 	FormatAlert       = "alert"       // as in the alert log
 	FormatCloudEvents = "cloudevents" // the same as data of a CloudEvent
 	FormatOCSF        = "ocsf"        // a Detection Finding of the Open Cybersecurity Schema Framework
+	FormatSlack       = "slack"       // a text for Slack's incoming webhooks
 )
 
 // Formats are all of them.
-var Formats = []string{FormatAlert, FormatCloudEvents, FormatOCSF}
+var Formats = []string{FormatAlert, FormatCloudEvents, FormatOCSF, FormatSlack}
 
 // encode writes a message, and says what type of content it is.
 func (m *Message) encode(format string) (body []byte, contentType string, err error) {
@@ -32,8 +36,20 @@ func (m *Message) encode(format string) (body []byte, contentType string, err er
 		return body, event.ApplicationCloudEventsJSON, err
 	case FormatOCSF:
 		body, err = json.Marshal(m.ocsf())
+	case FormatSlack:
+		body, err = json.Marshal(map[string]any{"text": m.slackText(), "mrkdwn": false, "unfurl_links": false})
 	default:
 		body, err = json.Marshal(m.Alert)
 	}
 	return body, event.ApplicationJSON, err
+}
+
+func (m *Message) title() string { return cmp.Or(m.Title, string(m.Kind)) }
+
+// slackEscaper keeps text that a workload chose from becoming a mention or a disguised link.
+var slackEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
+
+func (m *Message) slackText() string {
+	return slackEscaper.Replace(fmt.Sprintf("[%s] %s\n%s\nAlert %s (%s) on node %s",
+		m.Severity, m.title(), strings.TrimSpace(m.Reason+"\n"+m.Advice), m.Alert.ID, m.Kind, m.Node))
 }

@@ -11,10 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"strings"
 	"time"
-
-	"github.com/bulkhead-firewall/bulkhead/internal/quote"
 )
 
 const (
@@ -22,8 +19,6 @@ const (
 	sendTimeout = 15 * time.Second
 	// maxAnswer is what is read of an answer, in bytes.
 	maxAnswer = 64 << 10
-	// saidOfAnswer is how much of it a message repeats.
-	saidOfAnswer = 200
 )
 
 // tls is the configuration for a new connection.
@@ -77,12 +72,8 @@ func (p *poster) post(ctx context.Context, to, contentType string, body []byte, 
 	}
 	r.Header.Set("Content-Type", contentType)
 	r.Header.Set("User-Agent", "bulkheadd")
-	if p.cfg.TokenFile != "" {
-		token, err := os.ReadFile(p.cfg.TokenFile)
-		if err != nil {
-			return nil, err
-		}
-		r.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
+	if err := p.cfg.addHeaders(r.Header); err != nil {
+		return nil, err
 	}
 	answer, err := p.client.Do(r)
 	if err != nil {
@@ -95,20 +86,7 @@ func (p *poster) post(ctx context.Context, to, contentType string, body []byte, 
 		p.close()
 		return nil, withoutURL(err)
 	}
-	return text, judge(answer, text)
-}
-
-// judge says what an answer means: what is wrong with the message stays wrong, all else may pass.
-func judge(answer *http.Response, text []byte) error {
-	if answer.StatusCode/100 == 2 {
-		return nil
-	}
-	err := fmt.Errorf("the receiver returned %s: %s", answer.Status, quote.Text(string(text[:min(len(text), saidOfAnswer)])))
-	switch answer.StatusCode {
-	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
-		return fmt.Errorf("%w: %w", ErrRejected, err)
-	}
-	return err
+	return text, checkStatus(answer, text)
 }
 
 // withoutURL takes out of an error where the request went: a URL may hold a secret.

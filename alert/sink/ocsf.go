@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"cmp"
 	"net/netip"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
@@ -15,6 +16,7 @@ const (
 	ocsfFindings  = 2
 	ocsfDetection = 2004
 	ocsfCreate    = 1
+	ocsfUpdate    = 2
 	ocsfNew       = 1 // status
 
 	ocsfAllowed = 1 // action and disposition
@@ -40,7 +42,8 @@ type ocsfFinding struct {
 	Message       string           `json:"message"`
 	Metadata      ocsfMetadata     `json:"metadata"`
 	FindingInfo   ocsfInfo         `json:"finding_info"`
-	Evidences     []ocsfEvidence   `json:"evidences"`
+	Evidences     []ocsfEvidence   `json:"evidences,omitempty"`
+	Resources     []ocsfResource   `json:"resources,omitempty"`
 	Attacks       []ocsfAttack     `json:"attacks,omitempty"`
 	Remediation   *ocsfRemediation `json:"remediation,omitempty"`
 }
@@ -67,16 +70,27 @@ type ocsfInfo struct {
 }
 
 type ocsfEvidence struct {
-	Source      ocsfEndpoint    `json:"src_endpoint"`
-	Destination ocsfEndpoint    `json:"dst_endpoint"`
+	Source      ocsfEndpoint    `json:"src_endpoint,omitzero"`
+	Destination ocsfEndpoint    `json:"dst_endpoint,omitzero"`
+	Process     *ocsfProcess    `json:"process,omitempty"`
 	Connection  *ocsfConnection `json:"connection_info,omitempty"`
+}
+
+type ocsfProcess struct {
+	PID  int    `json:"pid"`
+	Name string `json:"name,omitempty"`
+}
+
+type ocsfResource struct {
+	Name string `json:"name"`
+	Type string `json:"type"`
 }
 
 type ocsfEndpoint struct {
 	IP       string `json:"ip,omitempty"`
 	Port     uint16 `json:"port,omitempty"`
 	Hostname string `json:"hostname,omitempty"`
-	Name     string `json:"name,omitempty"`     // the workload
+	Name     string `json:"name,omitempty"`     // the workload, or else the service
 	Service  string `json:"svc_name,omitempty"` // its service
 }
 
@@ -102,15 +116,18 @@ func (m *Message) ocsf() *ocsfFinding {
 		Time: m.Time.UnixMilli(), StartTime: m.First.UnixMilli(), EndTime: m.Last.UnixMilli(), Count: m.Count, Message: m.Reason,
 		Metadata: ocsfMetadata{Version: ocsfVersion, UID: m.ID, Profiles: []string{"security_control"},
 			Product: ocsfProduct{"Bulkhead", "Bulkhead", m.Version}},
-		FindingInfo: ocsfInfo{UID: m.Alert.ID + "/" + string(m.Kind), Title: m.Reason, Types: []string{string(m.Kind)},
+		FindingInfo: ocsfInfo{UID: m.Alert.ID + "/" + string(m.Kind), Title: m.title(), Types: []string{string(m.Kind)},
 			FirstSeen: m.First.UnixMilli(), LastSeen: m.Last.UnixMilli()},
-		Evidences: []ocsfEvidence{{Source: endpoint(&m.Client, 0), Destination: endpoint(&m.Server, m.Port)}},
+		Evidences: m.evidences(),
 	}
 	if m.Verdict == policy.Deny {
 		out.ActionID, out.DispositionID = ocsfDenied, ocsfDenied
 	}
-	if name := transport(&m.Alert); name != "" {
-		out.Evidences[0].Connection = &ocsfConnection{Protocol: name}
+	if m.Update {
+		out.ActivityID, out.TypeUID = ocsfUpdate, ocsfDetection*100+ocsfUpdate
+	}
+	if m.Node != "" {
+		out.Resources = []ocsfResource{{Name: m.Node, Type: "node"}}
 	}
 	if m.Technique != "" {
 		out.Attacks = make([]ocsfAttack, 1)
@@ -122,10 +139,28 @@ func (m *Message) ocsf() *ocsfFinding {
 	return out
 }
 
+// evidences omits objects that nothing identifies, which the schema forbids.
+func (m *Message) evidences() []ocsfEvidence {
+	e := ocsfEvidence{Source: endpoint(&m.Client, 0), Destination: endpoint(&m.Server, m.Port)}
+	if name := transport(&m.Alert); name != "" {
+		e.Connection = &ocsfConnection{Protocol: name}
+	}
+	if p := m.Client.Process; p != nil && p.PID != 0 {
+		e.Process = &ocsfProcess{PID: p.PID, Name: p.Command}
+	}
+	if e == (ocsfEvidence{}) {
+		return nil
+	}
+	return []ocsfEvidence{e}
+}
+
 func endpoint(p *alert.Party, port uint16) ocsfEndpoint {
-	out := ocsfEndpoint{Port: port, Hostname: p.Name, Name: p.Workload, Service: p.Service}
+	out := ocsfEndpoint{Hostname: p.Name, Name: cmp.Or(p.Workload, p.Service), Service: p.Service}
 	if p.Addr != (netip.Addr{}) {
 		out.IP = p.Addr.String()
+	}
+	if out != (ocsfEndpoint{}) {
+		out.Port = port
 	}
 	return out
 }

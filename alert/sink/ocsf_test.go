@@ -14,6 +14,7 @@ import (
 	_ "github.com/valllabh/ocsf-schema-golang/ocsfvalidate" // its module has the schema
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -83,6 +84,15 @@ func TestOCSF(t *testing.T) {
 			if _, err := check(m); err != nil {
 				t.Errorf("%s, %s: %v", severity, verdict, err)
 			}
+		}
+	}
+	for _, kind := range alert.Kinds {
+		m := scan()
+		m.Kind, m.Server, m.Update, m.Client.Process = kind, alert.Party{}, true, &flow.Process{PID: 7, Command: "nft"}
+		v, err := check(m)
+		evidence := v["evidences"].([]any)[0].(map[string]any)
+		if err != nil || evidence["dst_endpoint"] != nil || evidence["process"] == nil || v["resources"] == nil || v["type_uid"] != 200402.0 {
+			t.Errorf("%s: %v in %v", kind, err, v)
 		}
 	}
 	bare := &Message{ID: "1", Alert: alert.Alert{Kind: alert.State, Severity: alert.Critical}}

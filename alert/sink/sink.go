@@ -38,6 +38,8 @@ type Message struct {
 	ID      string
 	Version string // of Bulkhead
 	alert.Alert
+
+	Update bool // the receiver already has an earlier state of this alert
 }
 
 // The kinds of sinks, as the configuration names them.
@@ -54,14 +56,17 @@ var Kinds = []string{Syslog, Webhook, Alertmanager, OTLP}
 // Config is one sink. Files are read when they are needed, so that a new secret needs no restart.
 type Config struct {
 	Kind, URL string         // syslog, webhook, alertmanager or otlp: URL of the receiver
-	Format    string         // format: of syslog and webhook: alert, cloudevents or ocsf (1.2)
-	Severity  alert.Severity // severity: and worse
+	Format    string         // format: of syslog and webhook: alert, cloudevents or ocsf (1.2); of webhook also slack
+	Severity  alert.Severity // severity: lowest severity that is sent
 
-	SecretFile string // secretFile: key with which a webhook is signed
+	SecretFile string // secretFile: keys that sign a webhook, separated by an empty line
 	TokenFile  string // tokenFile: bearer token for HTTP
-	CAFile     string // caFile: for TLS, who may sign the receiver's certificate; default: the system's authorities
+	CAFile     string // caFile: for TLS, the authorities for the receiver's certificate; default: the system's authorities
 	CertFile   string // certFile: for TLS, the daemon's own certificate
-	KeyFile    string // keyFile: its key
+	KeyFile    string // keyFile: private key of certFile
+
+	HeadersFile string // headersFile: additional HTTP headers, one "Name: value" per line
+	Framing     string // framing: of syslog over TCP and TLS: octet-counting or newline; default: octet-counting
 }
 
 // schemes are the addresses that a kind takes.
@@ -84,9 +89,7 @@ func (c *Config) Check(bad func(key, format string, args ...any)) {
 	case c.Kind == Syslog && u.Scheme != "unix" && (u.Port() == "" || u.Path != ""):
 		bad(c.Kind, "want %s://host:port", u.Scheme)
 	}
-	if !slices.Contains(Formats, c.Format) {
-		bad("format", "%q: want %s", c.Format, strings.Join(Formats, ", "))
-	}
+	c.checkEncoding(bad)
 	if !slices.Contains(alert.Severities, c.Severity) {
 		bad("severity", "%q: want low, medium, high or critical", c.Severity)
 	}
@@ -95,6 +98,7 @@ func (c *Config) Check(bad func(key, format string, args ...any)) {
 		kinds     []string
 	}{
 		{"secretFile", c.SecretFile, []string{Webhook}}, {"tokenFile", c.TokenFile, []string{Webhook, Alertmanager, OTLP}},
+		{"headersFile", c.HeadersFile, []string{Webhook, Alertmanager, OTLP}},
 		{"caFile", c.CAFile, Kinds}, {"certFile", c.CertFile, Kinds}, {"keyFile", c.KeyFile, Kinds},
 	} {
 		switch {
@@ -108,8 +112,21 @@ func (c *Config) Check(bad func(key, format string, args ...any)) {
 	if (c.CertFile == "") != (c.KeyFile == "") {
 		bad("certFile", "certFile and keyFile must be set together")
 	}
-	if c.Format != FormatAlert && c.Kind != Syslog && c.Kind != Webhook {
+}
+
+func (c *Config) checkEncoding(bad func(key, format string, args ...any)) {
+	switch {
+	case !slices.Contains(Formats, c.Format):
+		bad("format", "%q: want %s", c.Format, strings.Join(Formats, ", "))
+	case c.Format != FormatAlert && c.Kind != Webhook && (c.Kind != Syslog || c.Format == FormatSlack):
 		bad("format", "not supported for %s", c.Kind)
+	}
+	switch {
+	case c.Framing == "":
+	case c.Framing != framingOctets && c.Framing != framingNewline:
+		bad("framing", "%q: want %s or %s", c.Framing, framingOctets, framingNewline)
+	case !strings.HasPrefix(c.URL, "tcp:") && !strings.HasPrefix(c.URL, "tls:"):
+		bad("framing", "supported only for syslog over tcp:// and tls://")
 	}
 }
 
@@ -142,9 +159,11 @@ func Open(c Config) (Sink, error) {
 
 // below adds the path of an API to its server's URL, unless it is there.
 func below(base, path string) string {
-	base = strings.TrimSuffix(base, "/")
-	if strings.HasSuffix(base, path) {
-		return base
+	base, _, _ = strings.Cut(base, "#")
+	base, query, hasQuery := strings.Cut(base, "?")
+	base = strings.TrimSuffix(strings.TrimSuffix(base, "/"), path) + path
+	if hasQuery {
+		return base + "?" + query
 	}
-	return base + path
+	return base
 }

@@ -211,7 +211,8 @@ func TestAlertmanager(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := next()
-	want := map[string]string{"alertname": "BulkheadPortScan", "severity": "high", "service": "shop/evil", "id": "b0bb1e", "technique": "T1046"}
+	want := map[string]string{"alertname": "BulkheadPortScan", "severity": "high", "service": "shop/evil", "id": "b0bb1e", "technique": "T1046",
+		"namespace": "shop", "level": "warning"}
 	if diff := cmp.Diff(want, first.Labels); diff != "" || !first.StartsAt.Equal(m.First) || time.Until(first.EndsAt) < time.Minute || first.Annotations["summary"] != m.Reason {
 		t.Errorf("%+v\n%s", first, diff)
 	}

@@ -22,7 +22,7 @@ const (
 var syslogSeverities = map[alert.Severity]uint8{alert.Critical: 2, alert.High: 3, alert.Medium: 4, alert.Low: 5}
 
 // syslogSink sends messages of RFC 5424: as datagrams to a unix socket or by UDP (RFC 5426), or as a stream by
-// TCP (RFC 6587, with octet counting) or TLS (RFC 5425).
+// TCP (RFC 6587) or TLS (RFC 5425).
 type syslogSink struct {
 	cfg  Config
 	conn *syslogConn // nil: not connected

@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -24,11 +25,24 @@ const ackEvery = 2 * time.Millisecond
 // refusedWithin is how long the answer of a machine is waited for on which nobody listens at the UDP port.
 const refusedWithin = 50 * time.Millisecond
 
+// sessionProbation is how long a receiver has to refuse a new stream.
+const sessionProbation = time.Second
+
+// Framings of a stream.
+const (
+	framingOctets  = "octet-counting"
+	framingNewline = "newline"
+)
+
 // syslogConn is a connection to a syslog server.
 type syslogConn struct {
 	net.Conn
-	tcp  syscall.RawConn // nil: datagrams
-	gone chan struct{}   // closed when the receiver ended a stream
+	tcp     syscall.RawConn // nil: datagrams
+	gone    chan struct{}   // closed when the receiver ended a stream
+	readErr error           // why, if not by an orderly close; valid once gone is closed
+
+	newline  bool // the framing
+	accepted bool // the stream outlasted sessionProbation
 }
 
 func dialSyslog(ctx context.Context, cfg *Config) (*syslogConn, error) {
@@ -47,7 +61,7 @@ func dialSyslog(ctx context.Context, cfg *Config) (*syslogConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &syslogConn{Conn: conn}
+	c := &syslogConn{Conn: conn, newline: cfg.Framing == framingNewline}
 	stream, isStream := conn.(*net.TCPConn)
 	if !isStream {
 		return c, nil
@@ -70,7 +84,7 @@ func dialSyslog(ctx context.Context, cfg *Config) (*syslogConn, error) {
 	c.gone = make(chan struct{})
 	go func() { // ends with the connection
 		defer close(c.gone)
-		_, _ = io.Copy(io.Discard, c.Conn)
+		_, c.readErr = io.Copy(io.Discard, c.Conn)
 	}()
 	return c, nil
 }
@@ -99,7 +113,7 @@ func (c *syslogConn) send(ctx context.Context, line string) error {
 		}
 		return err
 	}
-	if _, err := fmt.Fprintf(c.Conn, "%d %s", len(line), line); err != nil {
+	if err := c.writeFrame(ctx, line); err != nil {
 		return err
 	}
 	tick := time.NewTicker(ackEvery)
@@ -120,6 +134,31 @@ func (c *syslogConn) send(ctx context.Context, line string) error {
 			return fmt.Errorf("%d bytes are not acknowledged: %w", waits, ctx.Err())
 		}
 	}
+}
+
+// writeFrame writes a message to a stream. A receiver that expects TLS, or refuses our certificate, closes the stream
+// only after its kernel has acknowledged our data. The last byte of the first message is therefore delayed: a close
+// before it proves that the message was not received.
+func (c *syslogConn) writeFrame(ctx context.Context, line string) error {
+	frame := line + "\n" // JSON contains no line breaks
+	if !c.newline {
+		frame = fmt.Sprintf("%d %s", len(line), line)
+	}
+	if last := len(frame) - 1; !c.accepted {
+		if _, err := io.WriteString(c.Conn, frame[:last]); err != nil {
+			return err
+		}
+		select {
+		case <-c.gone:
+			return fmt.Errorf("%w; check whether it expects tls:// and accepts certFile", cmp.Or(c.readErr, errHungUp))
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(sessionProbation):
+		}
+		c.accepted, frame = true, frame[last:]
+	}
+	_, err := io.WriteString(c.Conn, frame)
+	return err
 }
 
 // refused waits for an ICMP error about what was sent.

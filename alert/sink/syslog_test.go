@@ -89,6 +89,7 @@ func listen(t *testing.T) net.Listener {
 
 // TestSyslog sends by each transport and reads what came with a parser of RFC 5424.
 func TestSyslog(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	unix, err := net.ListenPacket("unixgram", filepath.Join(dir, "log"))
 	if err != nil {
@@ -139,6 +140,7 @@ func TestSyslog(t *testing.T) {
 
 // TestSyslogReceiverRestarts: a receiver that ended the connection gets the next message by a new one.
 func TestSyslogReceiverRestarts(t *testing.T) {
+	t.Parallel()
 	l := listen(t)
 	got := streams(t, l, 1)
 	s := open(t, Config{Kind: Syslog, URL: "tcp://" + l.Addr().String()}).(*syslogSink)

@@ -23,30 +23,40 @@ func (w *webhookSink) Deliver(ctx context.Context, m *Message) error {
 		return fmt.Errorf("%w: %w", ErrRejected, err)
 	}
 	header := http.Header{}
-	header.Set(standardwebhooks.HeaderWebhookID, m.ID)
+	id, now := strings.ReplaceAll(m.ID, ".", "_"), time.Now() // dots separate the signed fields
+	header.Set(standardwebhooks.HeaderWebhookID, id)
+	header.Set(standardwebhooks.HeaderWebhookTimestamp, fmt.Sprint(now.Unix()))
 	if w.cfg.SecretFile != "" {
-		now := time.Now()
-		signature, err := w.sign(m.ID, now, body)
+		signature, err := w.sign(id, now, body)
 		if err != nil {
 			return err
 		}
-		header.Set(standardwebhooks.HeaderWebhookTimestamp, fmt.Sprint(now.Unix()))
 		header.Set(standardwebhooks.HeaderWebhookSignature, signature)
 	}
 	_, err = w.client.post(ctx, w.cfg.URL, contentType, body, header)
 	return err
 }
 
+// sign returns one signature per key. Empty lines separate the keys, because base64 tools wrap long ones.
 func (w *webhookSink) sign(id string, now time.Time, body []byte) (string, error) {
 	secret, err := os.ReadFile(w.cfg.SecretFile)
 	if err != nil {
 		return "", err
 	}
-	key, err := standardwebhooks.NewWebhook(strings.TrimSpace(string(secret)))
-	if err != nil {
-		return "", fmt.Errorf("%s: want a key in base64, for example from: openssl rand -base64 32", w.cfg.SecretFile)
+	var signatures []string
+	for text := range strings.SplitSeq(strings.TrimSpace(strings.ReplaceAll(string(secret), "\r", "")), "\n\n") {
+		text = strings.TrimSpace(text)
+		key, err := standardwebhooks.NewWebhook(text)
+		if err != nil || text == "" {
+			return "", fmt.Errorf("%s: want keys in base64, separated by one empty line; create one with: openssl rand -base64 32", w.cfg.SecretFile)
+		}
+		signature, err := key.Sign(id, now, body)
+		if err != nil {
+			return "", err
+		}
+		signatures = append(signatures, signature)
 	}
-	return key.Sign(id, now, body)
+	return strings.Join(signatures, " "), nil
 }
 
 func (w *webhookSink) Close() error {

@@ -42,7 +42,7 @@ func decodeSink(name, key string, item *yaml.Node) (c sink.Config, errs []error)
 	c = sink.Config{Format: sink.FormatAlert, Severity: alert.Low}
 	urls := map[string]*string{}
 	fields := map[string]any{"format": &c.Format, "severity": &c.Severity, "secretFile": &c.SecretFile, "tokenFile": &c.TokenFile,
-		"caFile": &c.CAFile, "certFile": &c.CertFile, "keyFile": &c.KeyFile}
+		"caFile": &c.CAFile, "certFile": &c.CertFile, "keyFile": &c.KeyFile, "headersFile": &c.HeadersFile, "framing": &c.Framing}
 	for _, kind := range sink.Kinds {
 		urls[kind] = new(string)
 		fields[kind] = urls[kind]

@@ -98,7 +98,8 @@ func (d *Sinks) startSinks() (func(), error) {
 			return nil, err
 		}
 		sum := sha256.Sum256([]byte(cfg.Kind + " " + cfg.URL))
-		x := &sender{Sink: out, d: d, cfg: cfg, name: cfg.Kind, key: hex.EncodeToString(sum[:8]), news: make(chan struct{}, 1), again: make(chan struct{}, 1)}
+		x := &sender{Sink: out, d: d, cfg: cfg, name: cfg.Kind, key: hex.EncodeToString(sum[:8]), news: make(chan struct{}, 1), again: make(chan struct{}, 1),
+			sent: map[finding]bool{}, overtaking: overtaking{done: map[uint64]bool{}}}
 		if number[cfg.Kind]++; number[cfg.Kind] > 1 {
 			x.name = fmt.Sprintf("%s-%d", cfg.Kind, number[cfg.Kind])
 		}
@@ -147,11 +148,14 @@ func (d *Sinks) Refresh() {
 // Warnings returns the delivery problems for the status.
 func (d *Sinks) Warnings() (out []string) {
 	for _, x := range d.all {
-		waits, lost := d.queue.Backlog(x.key)
+		waits, lost := x.backlog()
 		where := x.cfg.Kind + " " + x.cfg.Host()
 		if f := x.failure.Load(); f != nil {
 			out = append(out, fmt.Sprintf("%s cannot be delivered to %s since %s: %v; they are queued on disk",
 				count.Of(waits, "alert", "alerts"), where, f.since.Format("15:04 MST"), f.err))
+		}
+		if err := x.refreshErr.Load(); err != nil {
+			out = append(out, fmt.Sprintf("ongoing alerts cannot be refreshed at %s, which may resolve them: %v", where, *err))
 		}
 		if lost > 0 {
 			out = append(out, fmt.Sprintf("%s lost for %s: the queue on disk was full", count.Of(lost, "alert was", "alerts were"), where))

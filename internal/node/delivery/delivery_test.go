@@ -77,9 +77,14 @@ func newHook(t *testing.T) *hook {
 // sending is a daemon that only delivers alerts, from a store in dir. stop ends it as a restart would.
 func sending(t *testing.T, dir string, urls ...string) (d *Sinks, stop func()) {
 	t.Helper()
+	return sendingAs(t, sink.Webhook, dir, urls...)
+}
+
+func sendingAs(t *testing.T, kind, dir string, urls ...string) (d *Sinks, stop func()) {
+	t.Helper()
 	cfg := config.Default()
 	for _, u := range urls {
-		cfg.Sinks = append(cfg.Sinks, sink.Config{Kind: sink.Webhook, URL: u, Format: sink.FormatAlert, Severity: alert.Medium})
+		cfg.Sinks = append(cfg.Sinks, sink.Config{Kind: kind, URL: u, Format: sink.FormatAlert, Severity: alert.Medium})
 	}
 	d = New(Options{Config: &cfg, Log: slog.New(slog.DiscardHandler), Now: time.Now})
 	var err error
@@ -98,7 +103,7 @@ func sending(t *testing.T, dir string, urls ...string) (d *Sinks, stop func()) {
 func (d *Sinks) tell(t *testing.T, ids ...string) {
 	t.Helper()
 	for _, id := range ids {
-		a := alert.Alert{ID: id, Severity: alert.High}
+		a := alert.Alert{ID: id, Kind: alert.DeniedBy, Severity: alert.High}
 		if id == "low" {
 			a.Severity = alert.Low
 		}

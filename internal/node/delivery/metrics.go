@@ -9,6 +9,7 @@ import (
 // Collectors returns the metrics of the component.
 func (d *Sinks) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{
+		telemetry.Fill("sink-queue", func() float64 { return d.queue.Fill() }),
 		telemetry.Gauge("bulkhead_sink_queued_alerts", "Alerts queued on disk for a sink.",
 			d.readQueued, "sink"),
 		telemetry.Counter("bulkhead_sink_delivered_alerts_total", "Alerts that a sink has accepted.",
@@ -20,7 +21,7 @@ func (d *Sinks) Collectors() []prometheus.Collector {
 
 func (d *Sinks) readQueued(out telemetry.Emit) {
 	for _, x := range d.all {
-		waits, _ := d.queue.Backlog(x.key)
+		waits, _ := x.backlog()
 		out(float64(waits), x.name)
 	}
 }
@@ -33,7 +34,7 @@ func (d *Sinks) readDelivered(out telemetry.Emit) {
 
 func (d *Sinks) readUndelivered(out telemetry.Emit) {
 	for _, x := range d.all {
-		_, lost := d.queue.Backlog(x.key)
+		_, lost := x.backlog()
 		out(float64(lost), x.name, "overflow")
 		out(float64(x.rejected.Load()), x.name, "rejected")
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -20,6 +21,8 @@ const (
 	sinkRetryMax = time.Minute
 	// lastDeliveries limits the time spent on deliveries during shutdown. The next daemon sends the rest.
 	lastDeliveries = 2 * time.Second
+	// maxSent limits sender.sent. It exceeds the number of alerts that a node lists.
+	maxSent = 16384
 )
 
 // sender sends queued alerts to one sink.
@@ -32,8 +35,18 @@ type sender struct {
 	news  chan struct{} // size 1: there may be more in the queue
 	again chan struct{} // size 1: somebody took notice of an alert
 
+	sent       map[finding]bool // delivered since the start
+	overtaking overtaking
+
+	refreshErr          atomic.Pointer[error] // nil: the last refresh worked
 	delivered, rejected atomic.Uint64
 	failure             atomic.Pointer[failure] // nil: the last delivery worked
+}
+
+// finding identifies an alert across its updates.
+type finding struct {
+	id   string
+	kind alert.Kind
 }
 
 type failure struct {
@@ -51,11 +64,15 @@ func (x *sender) run(ctx context.Context, stop <-chan struct{}) {
 		more, err := x.deliver(ctx)
 		x.recordResult(err)
 		var wait <-chan time.Time
-		news := x.news
-		switch {
+		news, again, tick := x.news, x.again, refresh.C
+		switch pause := requestedPause(err); {
+		case pause > 0:
+			wait, news, again, tick = time.After(pause+rand.N(sinkRetry)), nil, nil, nil
 		case err != nil:
-			wait, news = time.After(retry), nil // in order: what is new waits, too
-			retry = min(2*retry, sinkRetryMax)
+			wait = time.After(retry - rand.N(retry/4)) // so that nodes do not retry in step
+			if retry = min(2*retry, sinkRetryMax); !mayDependOnAlert(err) {
+				news = nil
+			}
 		case more:
 			retry = sinkRetry
 			continue
@@ -63,9 +80,9 @@ func (x *sender) run(ctx context.Context, stop <-chan struct{}) {
 		select {
 		case <-news:
 		case <-wait:
-		case <-x.again:
+		case <-again:
 			x.refresh(ctx)
-		case <-refresh.C:
+		case <-tick:
 			x.refresh(ctx)
 		case <-stop:
 			if err == nil {
@@ -85,34 +102,67 @@ func (x *sender) drain(ctx context.Context) {
 	}
 }
 
-// deliver sends the next alert, and reports whether there was one.
-func (x *sender) deliver(ctx context.Context) (bool, error) {
-	n, a, err := x.d.queue.Next(x.key)
-	switch {
-	case n == 0:
-		return false, nil
-	case err != nil:
-		x.rejected.Add(1)
-		x.d.log.Error("alert lost", "sink", x.name, "err", err)
-	case a.Severity.AtLeast(x.cfg.Severity):
-		err := x.Deliver(ctx, &sink.Message{ID: fmt.Sprintf("%s-%d-%x", x.d.cfg.Node, n, a.Time.UnixMilli()), Version: version.Program(), Alert: *a})
-		switch {
-		case errors.Is(err, sink.ErrRejected):
-			x.rejected.Add(1)
-			x.d.log.Error("alert not taken", "sink", x.name, "id", a.ID, "err", err)
-		case err != nil:
-			return true, err
-		default:
-			x.delivered.Add(1)
-		}
+// requestedPause returns how long the receiver wants no requests.
+func requestedPause(err error) time.Duration {
+	var status *sink.StatusError
+	if errors.As(err, &status) {
+		return status.RetryAfter
 	}
+	return 0
+}
+
+// deliver sends the oldest queued alert, and reports whether there was one.
+func (x *sender) deliver(ctx context.Context) (bool, error) {
+	n, err := x.sendNext(ctx, 0)
+	if n == 0 {
+		return false, nil
+	}
+	if mayDependOnAlert(err) {
+		err = x.overtake(ctx, n, err)
+	}
+	if err != nil {
+		return true, err
+	}
+	x.overtaking.forget(n)
 	if err := x.d.queue.Done(x.key, n); err != nil {
-		x.d.log.Error("a restart sends an alert again", "sink", x.name, "id", a.ID, "err", err)
+		x.d.log.Error("a restart sends an alert again", "sink", x.name, "err", err)
 	}
 	return true, nil
 }
 
-// refresh resends the current alerts if the sink needs it.
+// sendNext sends the first queued alert after a number and returns its number, or 0 if there is none. It returns an
+// error only if the alert must be sent again.
+func (x *sender) sendNext(ctx context.Context, after uint64) (uint64, error) {
+	n, a, err := x.d.queue.Next(x.key, after)
+	switch {
+	case n == 0 || x.overtaking.done[n]:
+	case err != nil:
+		x.lose(err)
+	case a.Severity.AtLeast(x.cfg.Severity):
+		id, f := fmt.Sprintf("%s-%d-%x", x.d.cfg.Node, n, a.Time.UnixMilli()), finding{a.ID, a.Kind}
+		switch err := x.Deliver(ctx, &sink.Message{ID: id, Version: version.Program(), Alert: *a, Update: x.sent[f]}); {
+		case errors.Is(err, sink.ErrRejected):
+			x.lose(fmt.Errorf("alert %s: %w", a.ID, err))
+		case err != nil:
+			return n, err
+		default:
+			x.delivered.Add(1)
+			if len(x.sent) >= maxSent {
+				clear(x.sent)
+			}
+			x.sent[f] = true
+		}
+	}
+	return n, nil
+}
+
+// lose counts an alert that the sink will never receive.
+func (x *sender) lose(err error) {
+	x.rejected.Add(1)
+	x.d.log.Error("alert lost", "sink", x.name, "err", err)
+}
+
+// refresh resends this node's current alerts if the sink needs it.
 func (x *sender) refresh(ctx context.Context) {
 	r, wants := x.Sink.(sink.Refresher)
 	if !wants {
@@ -120,12 +170,14 @@ func (x *sender) refresh(ctx context.Context) {
 	}
 	var list []alert.Alert
 	for _, a := range x.d.hooks.Alerts() {
-		if a.Severity.AtLeast(x.cfg.Severity) {
+		if a.Severity.AtLeast(x.cfg.Severity) && (a.Node == x.d.cfg.Node || x.sent[finding{a.ID, a.Kind}]) {
 			list = append(list, a)
 		}
 	}
-	if err := r.Refresh(ctx, list); err != nil {
-		x.d.log.Debug("alerts not refreshed", "sink", x.name, "err", err)
+	if err := r.Refresh(ctx, list); err == nil {
+		x.refreshErr.Store(nil)
+	} else if x.refreshErr.Swap(&err) == nil {
+		x.d.log.Warn("alerts not refreshed", "sink", x.name, "err", err)
 	}
 }
 

@@ -102,6 +102,9 @@ func (q *AlertQueue) Add(a *alert.Alert) error {
 	if err != nil {
 		if len(q.unstored) > maxUnstored {
 			delete(q.unstored, q.last)
+			for s := range q.has {
+				q.lost[s]++
+			}
 			q.last--
 			q.bytes -= len(data)
 			return err
@@ -138,14 +141,13 @@ func putPositions(tx *bbolt.Tx, has map[string]uint64) error {
 	return nil
 }
 
-// Next returns the oldest alert that a sink does not have; 0: it has all.
-func (q *AlertQueue) Next(sink string) (n uint64, a *alert.Alert, err error) {
+// Next returns the oldest alert after a number that a sink does not have; n is 0 if there is none.
+func (q *AlertQueue) Next(sink string, after uint64) (n uint64, a *alert.Alert, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.has[sink] >= q.last {
+	if n = max(q.has[sink], after) + 1; n > q.last {
 		return 0, nil, nil
 	}
-	n = q.has[sink] + 1
 	if data := q.unstored[n]; data != nil {
 		err = json.Unmarshal(data, &a)
 		return n, a, err
@@ -192,6 +194,16 @@ func (q *AlertQueue) Done(sink string, n uint64) error {
 		q.first, q.bytes = first, bytes
 	}
 	return err
+}
+
+// Fill returns the usage of the queue's limits, from 0 to 1. A nil queue is empty.
+func (q *AlertQueue) Fill() float64 {
+	if q == nil {
+		return 0
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return max(float64(q.last+1-q.first)/float64(q.Limit), float64(q.bytes)/maxUnsentBytes)
 }
 
 // Backlog is how many alerts a sink does not have yet, and how many it will never have.

@@ -16,7 +16,7 @@ func TestAlertQueueFreesDelivered(t *testing.T) {
 	if err := errors.Join(q.Add(&alert.Alert{ID: "a"}), q.Add(&alert.Alert{ID: "b"}), q.Done("fast", 2)); err != nil {
 		t.Fatal(err)
 	}
-	if n, a, err := q.Next("slow"); err != nil || n != 1 || a.ID != "a" {
+	if n, a, err := q.Next("slow", 0); err != nil || n != 1 || a.ID != "a" {
 		t.Fatalf("next for the slow sink: %d, %+v, %v", n, a, err)
 	}
 	if err := q.Done("slow", 2); err != nil || q.first != q.last+1 || q.bytes != 0 {

@@ -1,0 +1,53 @@
+package sink
+
+import (
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/quote"
+)
+
+const (
+	// maxQuoted is how many bytes of a response an error repeats.
+	maxQuoted = 200
+	// maxRetryAfter limits the pause that a receiver can request.
+	maxRetryAfter = time.Hour
+)
+
+// StatusError is an unsuccessful HTTP response.
+type StatusError struct {
+	Code       int
+	RetryAfter time.Duration // how long to send nothing; 0 if the receiver requested no pause
+
+	text string
+}
+
+func (e *StatusError) Error() string { return "the receiver returned " + e.text }
+
+// checkStatus returns the error for a response, which wraps ErrRejected if the message itself is at fault.
+func checkStatus(r *http.Response, body []byte) error {
+	if r.StatusCode/100 == 2 {
+		return nil
+	}
+	err := &StatusError{Code: r.StatusCode, RetryAfter: retryAfter(r.Header.Get("Retry-After"), time.Now()),
+		text: quote.Text(r.Status) + ": " + quote.Text(string(body[:min(len(body), maxQuoted)]))}
+	switch r.StatusCode {
+	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
+		return fmt.Errorf("%w: %w", ErrRejected, err)
+	case http.StatusGone:
+		err.RetryAfter = maxRetryAfter
+	}
+	return err
+}
+
+// retryAfter parses a number of seconds or a date.
+func retryAfter(value string, now time.Time) (pause time.Duration) {
+	if seconds, err := strconv.ParseUint(value, 10, 32); err == nil {
+		pause = time.Duration(seconds) * time.Second
+	} else if at, err := http.ParseTime(value); err == nil {
+		pause = at.Sub(now)
+	}
+	return min(max(pause, 0), maxRetryAfter)
+}

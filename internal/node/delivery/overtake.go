@@ -1,0 +1,81 @@
+package delivery
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net/http"
+	"sync/atomic"
+
+	"github.com/bulkhead-firewall/bulkhead/alert/sink"
+)
+
+const (
+	// maxAttempts is how often an alert may fail while the receiver accepts others.
+	maxAttempts = 5
+	// maxFailedProbes limits the additional requests per retry to a receiver that fails on every alert.
+	maxFailedProbes = 4
+)
+
+// overtaking is the state of a sender whose oldest alert fails in a way that later ones may not.
+type overtaking struct {
+	head      uint64 // number of the failing alert
+	delivered uint64 // sender.delivered when it first failed
+	attempts  int    // failures since the receiver accepted another alert
+	cursor    uint64 // the last later alert that was tried
+
+	done  map[uint64]bool // later alerts that are finished but still queued; limited by the queue
+	count atomic.Uint64   // len(done), for other goroutines
+}
+
+// forget drops the state of the alerts up to n.
+func (o *overtaking) forget(n uint64) {
+	maps.DeleteFunc(o.done, func(k uint64, _ bool) bool { return k <= n })
+	o.count.Store(uint64(len(o.done)))
+}
+
+// mayDependOnAlert reports whether the content of an alert may have caused an error: the receiver failed on it, or a
+// web application firewall blocked it.
+func mayDependOnAlert(err error) bool {
+	var status *sink.StatusError
+	return errors.As(err, &status) && status.RetryAfter == 0 &&
+		(status.Code == http.StatusInternalServerError || status.Code == http.StatusForbidden)
+}
+
+// overtake sends the alerts behind one that failed repeatedly. It returns nil if it gives that alert up, which it
+// never does while the receiver fails on all alerts.
+func (x *sender) overtake(ctx context.Context, head uint64, cause error) error {
+	o := &x.overtaking
+	if o.head != head {
+		o.forget(head)
+		o.head, o.delivered, o.attempts, o.cursor = head, x.delivered.Load(), 0, head
+		return cause // a single failure keeps the order
+	}
+	if x.delivered.Load() > o.delivered {
+		if o.attempts++; o.attempts == maxAttempts {
+			x.lose(cause)
+			return nil
+		}
+	}
+	for failed := 0; failed < maxFailedProbes; {
+		n, err := x.sendNext(ctx, o.cursor)
+		switch o.cursor = max(n, head); {
+		case n == 0:
+			return cause
+		case err == nil:
+			o.done[n] = true
+			o.count.Store(uint64(len(o.done)))
+		case mayDependOnAlert(err):
+			failed++
+		default:
+			return err
+		}
+	}
+	return cause
+}
+
+// backlog returns how many alerts wait for the sink, and how many did not fit in the queue.
+func (x *sender) backlog() (waiting, lost uint64) {
+	waiting, lost = x.d.queue.Backlog(x.key)
+	return waiting - min(waiting, x.overtaking.count.Load()), lost
+}
