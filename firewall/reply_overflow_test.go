@@ -28,6 +28,19 @@ type crowdLab struct {
 	small                []string // prefixes of the names of the small sets
 }
 
+func newCrowdLab(t *testing.T, guarded, v6 bool, small []string) *crowdLab {
+	node := newTestNode(t)
+	l := &crowdLab{t, node.workload(t), node.workload(t), node.workload(t), v6, small}
+	kerneltest.In(t, l.pod.path, "ip", "route", "add", l.block(), "via", l.crowd.addr(v6).String())
+	kerneltest.In(t, l.crowd.path, "ip", "route", "add", "local", l.block(), "dev", "lo")
+	kerneltest.In(t, l.crowd.path, "sysctl", "-qw", "net.ipv6.ip_nonlocal_bind=1")
+	if !guarded {
+		l.pod.unguarded()
+	}
+	l.pod.open(t)
+	return l
+}
+
 // eachCrowdLab runs a test for both families, with and without a guard.
 func eachCrowdLab(t *testing.T, small []string, test func(*crowdLab)) {
 	t.Parallel()
@@ -35,16 +48,7 @@ func eachCrowdLab(t *testing.T, small []string, test func(*crowdLab)) {
 		for _, v6 := range []bool{false, true} {
 			t.Run(fmt.Sprintf("guarded=%v/%s", guarded, familyName(v6)), func(t *testing.T) {
 				t.Parallel()
-				node := newTestNode(t)
-				l := &crowdLab{t, node.workload(t), node.workload(t), node.workload(t), v6, small}
-				kerneltest.In(t, l.pod.path, "ip", "route", "add", l.block(), "via", l.crowd.addr(v6).String())
-				kerneltest.In(t, l.crowd.path, "ip", "route", "add", "local", l.block(), "dev", "lo")
-				kerneltest.In(t, l.crowd.path, "sysctl", "-qw", "net.ipv6.ip_nonlocal_bind=1")
-				if !guarded {
-					l.pod.unguarded()
-				}
-				l.pod.open(t)
-				test(l)
+				test(newCrowdLab(t, guarded, v6, small))
 			})
 		}
 	}
