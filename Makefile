@@ -18,7 +18,7 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help build tools web docs screenshots test slow bench bench-policy bench-cluster bench-kube e2e engines kernels eval timelapse attack lint demo cover fuzz netpol soak release clean
+.PHONY: help build tools web docs screenshots test slow bench bench-policy bench-cluster bench-kube e2e engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak release clean
 
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 15
@@ -89,6 +89,11 @@ eval: ## learning, policies and alerts on six shops whose true graph is known: a
 	@scripts/need.sh test
 	@$(MAKE) --no-print-directory -s tools
 	@BULKHEAD_BIN=$(BIN) go run ./test/eval $(FLAGS) $(or $(SHOPS),test/eval/shops)
+
+daytwo: ## generated policy under scaling and failover of five real clustered servers, which it installs; FLAGS=-observed-only (root)
+	@scripts/need.sh daytwo
+	@$(MAKE) --no-print-directory -s tools
+	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) go test ./test/daytwo -count=1 -timeout 0 -v -servers '*' $(FLAGS)
 
 timelapse: ## false alerts and attacks found, in simulated weeks of CLUSTERS (5) clusters; SEED=N
 	@BULKHEAD_CLUSTERS=$(or $(CLUSTERS),5) BULKHEAD_SEED=$(SEED) go test ./internal/node/dataplane -run 'TestTimelapse$$' -count=1 -timeout 0 -v | grep -vE '^ *(=== |--- PASS)'

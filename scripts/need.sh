@@ -34,6 +34,18 @@ need nsenter util-linux
 if [ "$1" = test ]; then
   need curl curl
 fi
+if [ "$1" = test ] || [ "$1" = daytwo ]; then
+  need redis-server redis-server
+fi
+if [ "$1" = daytwo ]; then
+  need curl curl
+  [ -x /usr/bin/etcd ] || packages="$packages etcd-server"
+  need etcdctl etcd-client
+  need patroni "patroni python3-etcd"
+  need pg_ctlcluster postgresql
+  need nats-server nats-server
+  need mariadbd "mariadb-server galera-4 rsync lsof"
+fi
 if [ "$1" = bench ]; then
   need iptables iptables
   need ipset ipset
