@@ -216,6 +216,16 @@ func TestClusterReview(t *testing.T) {
 	_, err := a.client.Decide(ctx, api.ReviewRequest{Decision: "accept", Client: "shop/web"})
 	a.n.must(err)
 	state(c, "accepted")
+	_, err = a.client.ClusterLeave(ctx, api.ClusterLeave{})
+	a.n.must(err)
+	a.stop()
+	eventually(t, "the deciding node has left", func() error {
+		if r, err := c.client.Review(ctx); err != nil || len(r.Incomplete) > 0 {
+			return fmt.Errorf("%q, %v", r.Incomplete, err)
+		}
+		return nil
+	})
+	state(c, "accepted")
 }
 
 // TestLearning: what was seen of services, what was not, and that enforcing is early.

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
-	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/archive"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 )
@@ -49,13 +48,6 @@ func (c *Member) Survey(ctx context.Context) map[string]observe.Report {
 	for _, node := range c.absentOwners() {
 		if !c.kubernetes.RemovedNode(c.cfg.Node, node) {
 			reports[node] = gap("it is down, so its recent connections are unknown; if it is gone for good, run: bulkhead cluster forget " + node)
-		}
-	}
-	view := c.index.View()
-	for _, w := range view.Workloads {
-		_, reported := reports[w.Node]
-		if _, exists := view.Nodes[w.Node]; exists && !reported && w.Source == identity.SourceKube && !view.IsHere(w) && !w.HostNetwork && len(w.Addrs) > 0 {
-			reports[w.Node] = gap("it runs pods but is not a member of the cluster, so its connections are unknown")
 		}
 	}
 	return reports

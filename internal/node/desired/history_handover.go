@@ -19,7 +19,7 @@ type HistoryRequest struct {
 	Joined time.Time
 }
 
-// WantHistory marks this node as a new member, unless it has made changes of its own.
+// WantHistory marks this node as a new member.
 func (st *State) WantHistory() {
 	now := st.now()
 	st.joined.Store(&now)

@@ -3,6 +3,7 @@ package observe
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -95,6 +96,7 @@ func (r ServiceReport) addTo(services map[identity.Service]ServiceReport) {
 func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	reports := map[string]Report{ob.cfg.Node: ob.Report(ctx)}
 	maps.Copy(reports, ob.hooks.Cluster.Survey(ctx))
+	addNonMembers(reports, ob.index.View())
 	out := &Evidence{Services: map[identity.Service]ServiceReport{}}
 	jobs, refs, err := ob.hooks.Manifests.CronJobs(ctx)
 	if err != nil {
@@ -106,6 +108,7 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 		out.add(node, &r)
 		refs, resolvers = append(refs, r.References...), append(resolvers, r.Resolvers...)
 	}
+	out.Gaps, out.Unread = abridged(out.Gaps), abridged(out.Unread)
 	ob.resolvers.Store(&resolvers)
 	ob.ReviewNow()
 	graph := ob.AllEdges()
@@ -116,6 +119,25 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	out.Unseen = declared.Unseen(out.Edges, out.View, refs, jobs)
 	ob.rememberAccepted(out.Edges, jobs)
 	return out
+}
+
+// addNonMembers adds a gap for each Kubernetes node that runs pods and has no report.
+func addNonMembers(reports map[string]Report, view *identity.View) {
+	for _, w := range view.Workloads {
+		_, reported := reports[w.Node]
+		if _, exists := view.Nodes[w.Node]; exists && !reported && w.Source == identity.SourceKube && !w.HostNetwork && len(w.Addrs) > 0 {
+			reports[w.Node] = Report{Gaps: []string{"it runs pods but is not a gossip member, so its connections are unknown"}}
+		}
+	}
+}
+
+// abridged keeps a list of one line per node readable in a large cluster.
+func abridged(lines []string) []string {
+	const shown = 20
+	if len(lines) <= shown {
+		return lines
+	}
+	return append(lines[:shown], fmt.Sprintf("and %d more", len(lines)-shown))
 }
 
 // rememberAccepted records the labels of CronJobs that have an accepted dependency, so that rules can select them

@@ -67,7 +67,7 @@ var collections = map[string]string{
 	"Namespace": "/api/v1/namespaces", "Node": "/api/v1/nodes", "Service": "/api/v1/services", "Pod": "/api/v1/pods",
 	"EndpointSlice": "/apis/discovery.k8s.io/v1/endpointslices", "NetworkPolicy": "/apis/networking.k8s.io/v1/networkpolicies",
 	"ClusterNetworkPolicy": "/apis/policy.networking.k8s.io/v1alpha2/clusternetworkpolicies", "Policy": "/apis/bulkhead.dev/v1alpha1/policies",
-	"Event": "/api/v1/namespaces/shop/events", "Secret": "/api/v1/namespaces/shop/secrets",
+	"Event": "/api/v1/namespaces/shop/events", "Secret": "/api/v1/namespaces/shop/secrets", "CronJob": "/apis/batch/v1/cronjobs",
 	"GlobalPolicy": nativeGroup + "/v1alpha1/globalpolicies", "AddressGroup": nativeGroup + "/v1alpha1/addressgroups",
 	"AdminNetworkPolicy": policyGroup + "/v1alpha1/adminnetworkpolicies", "BaselineAdminNetworkPolicy": policyGroup + "/v1alpha1/baselineadminnetworkpolicies",
 }
