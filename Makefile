@@ -162,12 +162,12 @@ netpol: ## random policies, kernel against evaluator, for BUDGET (10m); SEED=N r
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) BULKHEAD_BUDGET=$(BUDGET) BULKHEAD_SEED=$(or $(SEED),new) \
 	  go test ./test/netpol -run 'TestEvaluator|TestKernel|TestRandom' -count=1 -timeout 0 -v | grep -vE '^ *(=== |--- PASS)'
 
-soak: ## edits, churn, attacks and crashes at random for BUDGET (10m); SEED=N repeats a run; CHURN, FLOWS, REUSES (root)
+soak: ## random attacks and crashes, then traffic with and without Bulkhead, each for BUDGET (10m); SEED=N repeats a run; CHURN, FLOWS, REUSES (root)
 	@scripts/need.sh test
 	@$(MAKE) --no-print-directory -s tools
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) BULKHEAD_BUDGET=$(BUDGET) BULKHEAD_SEED=$(or $(SEED),new) \
 	  BULKHEAD_CHURN=$(or $(CHURN),2000) BULKHEAD_FLOWS=$(or $(FLOWS),1000000) BULKHEAD_REUSES=$(or $(REUSES),50) \
-	  go test ./test/attack -run 'TestSoak|TestReusedAddresses|TestFlood' -count=1 -timeout 0 -v | grep -vE '^ *=== '
+	  go test -p 1 ./test/attack ./test/traffic -run 'TestDifferential|TestSoak|TestReusedAddresses|TestFlood' -count=1 -timeout 0 -v | grep -vE '^ *=== '
 
 release: ## image, packages, chart, manifests and checksums of the last commit into dist/
 	@scripts/need.sh build

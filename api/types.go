@@ -167,7 +167,7 @@ type Flow struct {
 	OnDeny      string    `json:"onDeny,omitempty"` // how a denial was told: "reject" or "drop"
 	Rule        string    `json:"rule,omitempty"`   // which rule said so
 	Count       uint64    `json:"count"`
-	Event       string    `json:"event"`                 // birth, denied, spoof, raw
+	Event       string    `json:"event"`                 // birth, denied, ended, spoof, raw
 	AppProtocol string    `json:"appProtocol,omitempty"` // that is spoken on such connections, see Edge
 	Process     *Process  `json:"process,omitempty"`     // of the client, where the connection was new, odd or denied
 }

@@ -64,7 +64,7 @@ func OpenBackendFilter(g *Guards) (*BackendFilter, error) {
 		f.active = f.active || err == nil
 	}
 	f.dirty = f.active
-	_ = f.put(inheritedOwner, inherited) // Read retries and reports a failure
+	_ = f.putLocked(inheritedOwner, inherited) // Read retries and reports a failure
 	return f, nil
 }
 
@@ -75,15 +75,19 @@ func (f *BackendFilter) Put(id string, rules ...BackendRules) error {
 	for _, r := range rules {
 		elements = append(elements, r.elements()...)
 	}
-	return f.put(id, elements)
-}
-
-// DropInherited removes the elements of the previous daemon that no workload has put again.
-func (f *BackendFilter) DropInherited() error { return f.put(inheritedOwner, nil) }
-
-func (f *BackendFilter) put(id string, elements []backendElement) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	return f.putLocked(id, elements)
+}
+
+// DropInherited removes the previous daemon's elements for the matching client addresses, unless they were put again.
+func (f *BackendFilter) DropInherited(match func(client netip.Addr) bool) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.putLocked(inheritedOwner, slices.DeleteFunc(slices.Clone(f.owners[inheritedOwner]), func(e backendElement) bool { return match(e.client()) }))
+}
+
+func (f *BackendFilter) putLocked(id string, elements []backendElement) error {
 	var added, removed []backendElement
 	for _, e := range elements {
 		if f.refs[e]++; f.refs[e] == 1 {

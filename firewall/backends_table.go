@@ -3,6 +3,7 @@ package firewall
 import (
 	"encoding/binary"
 	"net/netip"
+	"strings"
 
 	"github.com/google/nftables/expr"
 
@@ -87,6 +88,12 @@ func dialedPort() field {
 
 // backendElement is a key in one of the static sets.
 type backendElement struct{ set, key string }
+
+func (e backendElement) client() netip.Addr {
+	size := ruleFamily{v6: strings.HasSuffix(e.set, "6")}.addrPart().Padded()
+	a, _ := netip.AddrFromSlice([]byte(e.key[:size]))
+	return a
+}
 
 func (r BackendRules) elements() (out []backendElement) {
 	add := func(set string, server netip.AddrPort, protocol identity.Protocol, service netip.Addr) {

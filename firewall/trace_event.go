@@ -98,9 +98,7 @@ func (p *tracePart) event(family Family, body []byte) (e traceEvent, ok bool) {
 	if !known {
 		return e, false
 	}
-	if stage != onNode {
-		p.known[id] = stage
-	}
+	p.known[id] = stage
 	e.stage, e.ours = stage, ours
 	e.drop = kind == traceByRule && verdict == 0 || kind == traceByPolicy && policy == 0 // NF_DROP
 	e.rule = p.rule(e.table, e.chain, handle)

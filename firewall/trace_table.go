@@ -68,6 +68,7 @@ func (t *Trace) listen() error {
 		}
 	}
 	if len(node.tables) > 0 {
+		t.followTranslation(node)
 		parts = append(parts, node)
 	}
 	for _, p := range parts {
@@ -136,17 +137,34 @@ func (p *tracePart) guard(ifc Interface, stage Stage, m func(ruleFamily) []nft.C
 		hook, on = ifc.sharedHook(hook)
 		match = append(match, on)
 	}
-	var t *Table
-	for _, have := range p.tables {
-		if have.Family == family {
-			t = have
+	p.add(p.table(family), fmt.Sprintf("%s_%s", []string{"", "sent", "came"}[stage], device), *hook, stage, match)
+	p.stages[family.String()+" "+GuardPrefix+device] = stage
+}
+
+// table returns the part's table of a family, or a new one.
+func (p *tracePart) table(family Family) *Table {
+	for _, t := range p.tables {
+		if t.Family == family {
+			return t
 		}
 	}
-	if t == nil {
-		t = &Table{Family: family, Name: TraceTable}
+	return &Table{Family: family, Name: TraceTable}
+}
+
+// followTranslation adds chains before the [BackendFilter] that recognize the probe after its destination was
+// translated. The kernel may have given it another trace ID by then.
+func (t *Trace) followTranslation(node *tracePart) {
+	p := t.probe
+	if t.to != nil || p.Protocol.IsICMP() {
+		return
 	}
-	p.add(t, fmt.Sprintf("%s_%s", []string{"", "sent", "came"}[stage], device), *hook, stage, match)
-	p.stages[family.String()+" "+GuardPrefix+device] = stage
+	s := ruleFamily{v6: p.Server.Is6()}
+	match := []nft.Clause{
+		s.key(s.addr(true)).is(p.Client.String(), p.Client.AsSlice()), s.key(s.addr(false)).isNot(p.Server.String(), p.Server.AsSlice()),
+		l4(p.Protocol, ""), s.key(port(true, "th")).is(fmt.Sprint(t.ClientPort), binary.BigEndian.AppendUint16(nil, t.ClientPort)),
+	}
+	node.add(node.table(FamilyINet), "translated_out", Hook{Number: nft.HookPostrouting, Priority: beforeSourceNAT - 1}, onNode, match)
+	node.add(node.table(FamilyINet), "translated_in", Hook{Number: nft.HookInput, Priority: afterIPVS - 1}, onNode, match)
 }
 
 // open makes the tables. They belong to the socket by which the namespace's own rules are written, so

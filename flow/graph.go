@@ -149,8 +149,8 @@ func sided(r *Record) bool {
 }
 
 // observeVIP records a connection to a virtual address for what stands behind it: the backend's
-// service and the backend's port. Which of several the connection went to is not known here, and
-// policy must allow all of them, so each gets its edge.
+// service and the backend's port. Which of several the connection went to is not known here,
+// so each gets its edge.
 func (g *Graph) observeVIP(r *Record, key Key, client, server identity.Peer, backends []identity.Backend) (Sighting, bool) {
 	via := dialled(r, server)
 	var first Sighting

@@ -46,7 +46,7 @@ func TestGraph(t *testing.T) {
 			w.call(peerOf(w.pod("shop", "web", 1)), w.vip("10.96.0.7", "shop/mail", identity.TCP, 80, 8080, mail, w.pod("shop", "mail", 2)), identity.TCP, 80)
 		}, []string{"shop/web → shop/mail TCP/8080 ×1"}},
 
-		{"two services behind one virtual address: policy must allow both", func(w *fixture) {
+		{"two services behind one virtual address: each gets an edge", func(w *fixture) {
 			v := w.vip("10.96.0.8", "shop/details", identity.TCP, 80, 9080, w.pod("shop", "details-v1", 1))
 			w.vip("10.96.0.8", "shop/details", identity.TCP, 80, 9081, w.pod("shop", "details-v2", 1))
 			w.call(peerOf(w.pod("shop", "web", 1)), v, identity.TCP, 80)

@@ -9,11 +9,13 @@ import (
 // Service, not the node. The opposite also occurs: the external address of a Service may be the node's real address.
 
 // SetProxyAddrs replaces the addresses that exist only on the Service proxy's own interface. They do not count as the
-// node's, even if [Index.SetNode] lists them. Cluster IPs never do, on any interface.
-func (ix *Index) SetProxyAddrs(addrs []netip.Addr) {
+// node's, even if [Index.SetNode] lists them. Cluster IPs never do, on any interface. It reports whether they changed.
+func (ix *Index) SetProxyAddrs(addrs []netip.Addr) bool {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
-	ix.tell(set(ix, &ix.proxyAddrs, normalAddrs(addrs)))
+	changed := set(ix, &ix.proxyAddrs, normalAddrs(addrs))
+	ix.tell(changed)
+	return changed
 }
 
 // splitNodeAddrsLocked separates the node's own addresses from the Service addresses on its interfaces.

@@ -275,6 +275,7 @@ func (d dice) workload(i int) identity.Workload {
 		Ports: d.ports(), Node: d.pick("n1", "n2", ""), HostNetwork: d.chance(12), Source: identity.SourceInventory,
 	}
 	w.Local = w.Node == "n1"
+	w.Unready = len(w.Ports) == 1
 	for range 1 + d.IntN(2) {
 		w.Addrs = append(w.Addrs, d.addr())
 	}
@@ -389,6 +390,7 @@ func TestEntriesAgreeWithEvaluate(t *testing.T) {
 				}
 				compared++
 				compare(t, s, v, w, sides, key.Addr, key.Protocol, key.Port)
+				compareBackends(t, s, v, w, sides.Egress, key)
 			}
 		}
 	}

@@ -53,9 +53,6 @@ func (s side) evaluateVIP(q *ask) SideDecision {
 			best = x
 		}
 	}
-	if i := slices.IndexFunc(results, func(x backendResult) bool { return !x.allow }); i >= 0 && best.allow { // until the daemon runs the node filter
-		best, allowed = &results[i], 0
-	}
 	if allowed == 0 && s.allowEmpty(q) {
 		return s.SideDecision
 	}

@@ -32,9 +32,6 @@ func (b *builder) port(have *lookup, key identity.VIPKey) {
 			best = x
 		}
 	}
-	if i := slices.IndexFunc(results, func(x decided) bool { return !x.allow }); i >= 0 && best.allow { // until the daemon runs the node filter
-		best = results[i]
-	}
 	if !best.allow {
 		if x, ok := b.orderedRules.allowedStandIn(b.view, b.subject, b.view.EmptyPort(key)); ok {
 			best = x.decided()

@@ -25,7 +25,7 @@ func Resolve(c *suite.Cluster, edges []api.Edge) []simulate.Edge {
 		if vip, err := netip.ParseAddrPort(e.VIP); err == nil && slices.Contains(c.View().Resolvers, vip.Addr()) { // rules about network dns count, too
 			out[i].Servers, out[i].Port = []identity.Peer{c.View().Peer(vip.Addr())}, vip.Port()
 		} else if err == nil {
-			out[i].Via, out[i].ViaPort = c.View().Peer(vip.Addr()), vip.Port()
+			out[i].Through(c.View(), vip)
 		}
 	}
 	return out

@@ -1,7 +1,6 @@
 package simulate
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -22,7 +21,7 @@ type Edge struct {
 	Denied           uint64
 	First, Last      time.Time
 
-	// Via and ViaPort are the Service address that the clients called, if they did.
+	// Via and ViaPort are the Service address that the clients called, if they did. See [Edge.Through].
 	Via     identity.Peer
 	ViaPort uint16
 }
@@ -179,19 +178,6 @@ func compare(from, to *World, e *Edge, rules map[string]bool) (worst fate, out C
 		}
 	}
 	return worst, out
-}
-
-// otherBackends returns a remark if the client of a denied edge still reaches other backends of the Service that it called.
-func (w *World) otherBackends(e *Edge, q policy.Connection) string {
-	if e.Via.Kind != identity.VIP {
-		return ""
-	}
-	q.Server, q.Port = e.Via, e.ViaPort
-	d := w.Judge(q).Ingress
-	if d.AllowedBackends == 0 {
-		return ""
-	}
-	return fmt.Sprintf("; service %s: %d of %d backends allowed", e.Via, d.AllowedBackends, d.Backends)
 }
 
 func fateOf(was, will *judged, passed bool) fate {

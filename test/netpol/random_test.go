@@ -49,11 +49,11 @@ func TestRandom(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	t.Logf("%d worlds, %d sets (%d of them by new labels), %d verdicts (%d allow, %d deny), %d probes whose answer is chance left out",
-		total.worlds, total.sets, total.relabelled, total.allow+total.deny, total.allow, total.deny, total.chance)
+	t.Logf("%d worlds, %d sets (%d of them by new labels), %d verdicts (%d allow, %d deny), %d probes of empty Services left out",
+		total.worlds, total.sets, total.relabelled, total.allow+total.deny, total.allow, total.deny, total.empty)
 }
 
-type tally struct{ worlds, sets, relabelled, allow, deny, chance int }
+type tally struct{ worlds, sets, relabelled, allow, deny, empty int }
 
 // trial is one world with its lab.
 type trial struct {
@@ -132,8 +132,7 @@ func (r *trial) round(list []policy.Policy, text string) {
 	}
 }
 
-// certain leaves out probes whose answer is chance: through a Service's address to pods of which some
-// let the client in and some do not, or to nobody at all.
+// certain leaves out the probes of Service ports without backends, which are not answered even if they are allowed.
 func (r *trial) certain(text string, probes []probe) ([]probe, []verdict, error) {
 	set, err := setOf(text)
 	if err != nil {
@@ -146,34 +145,11 @@ func (r *trial) certain(text string, probes []probe) ([]probe, []verdict, error)
 	var keep []probe
 	var verdicts []verdict
 	for i, p := range probes {
-		if r.eval.chancy(set, p) {
-			r.tally.chance++
+		if r.eval.unanswered(p) {
+			r.tally.empty++
 			continue
 		}
 		keep, verdicts = append(keep, p), append(verdicts, want[i])
 	}
 	return keep, verdicts, nil
-}
-
-// chancy says whether a probe to a Service's address can end in more than one way.
-func (e *evaluator) chancy(set *policy.Set, p probe) bool {
-	backends, vip := e.backends(p)
-	if !vip || len(backends) == 0 {
-		return vip
-	}
-	if via := e.one(set, p); via.Err != nil || via.Decision.Egress.Verdict == policy.Deny {
-		return false
-	}
-	seen := map[policy.Verdict]bool{}
-	for _, b := range backends {
-		if b.Server == p.Client && len(backends) > 1 {
-			return true // through the Service it is judged otherwise than directly
-		}
-		a := e.one(set, b)
-		if a.Err != nil {
-			return true
-		}
-		seen[a.Decision.Ingress.Verdict] = true
-	}
-	return len(seen) > 1
 }

@@ -122,28 +122,15 @@ func (e *evaluator) one(set *policy.Set, p probe) suite.Answer {
 	return e.cluster.Ask(set, &asked[0])
 }
 
-// backends are the questions that one to a Service's address leads to; false: it is none.
-func (e *evaluator) backends(p probe) (out []probe, vip bool) {
+// unanswered reports whether a probe goes to a Service address that has no backends on its port.
+func (e *evaluator) unanswered(p probe) bool {
 	view := e.cluster.View()
 	addr, err := netip.ParseAddr(p.Server)
-	if err != nil {
-		return nil, false
-	}
-	if _, vip = view.VIPNames[addr]; !vip {
-		return nil, false
+	if err != nil || view.VIPNames[addr] == "" {
+		return false
 	}
 	protocol, err := identity.ParseProtocol(p.Protocol)
-	if err != nil {
-		return nil, true
-	}
-	for _, b := range view.Backends(identity.VIPKey{Addr: addr, Protocol: protocol, Port: p.Port.Number}) {
-		for _, a := range b.Workload.Addrs {
-			if a.Is4() == addr.Is4() {
-				out = append(out, probe{Client: p.Client, Server: a.String(), Protocol: p.Protocol, Port: lab.Port{Number: b.Port}})
-			}
-		}
-	}
-	return out, true
+	return err != nil || len(view.Backends(identity.VIPKey{Addr: addr, Protocol: protocol, Port: p.Port.Number})) == 0
 }
 
 // kernel is the side that sends packets: a lab whose daemons are given one set of policies after the

@@ -221,7 +221,7 @@ func (dp *Manager) UpdateNodeAddrs() {
 	}
 	slices.SortFunc(addrs, netip.Addr.Compare)
 	addrs = slices.Compact(addrs)
-	same := slices.Equal(addrs, dp.nodeAddrs)
+	same := !dp.index.SetProxyAddrs(dp.host.ProxyAddrs()) && slices.Equal(addrs, dp.nodeAddrs)
 	dp.nodeAddrs = addrs
 	if !same {
 		dp.index.SetNode(addrs)

@@ -56,7 +56,7 @@ func (w *Workload) constrain(ctx context.Context, g *nsHandle, spec *firewall.Sp
 	}
 	w.reportEntries(g, entries)
 	// A container that starts now has no traffic to cut, and must not start unprotected.
-	deferred := coverage != Complete && (w.adopted || !w.Record().StartSeen)
+	deferred := coverage != Complete && w.wasRunning()
 	if !deferred && entries <= limit {
 		return nil, nil
 	}
@@ -76,6 +76,18 @@ func (w *Workload) constrain(ctx context.Context, g *nsHandle, spec *firewall.Sp
 		spec.Mode = policy.Learn
 	}
 	return reduced, nil
+}
+
+// wasRunning reports whether the container started before this daemon could apply its rules.
+func (w *Workload) wasRunning() bool { return w.adopted || !w.Record().StartSeen }
+
+// egressDeferred reports whether constrain will keep the active egress permissions instead of enforcing those of spec.
+func (w *Workload) egressDeferred(ctx context.Context, g *nsHandle, spec firewall.Spec, coverage Coverage) bool {
+	if coverage == Complete || spec.Mode != policy.Enforce || !w.wasRunning() {
+		return false
+	}
+	active, err := w.activeSides(ctx, g, spec.Mode) // constrain returns the error
+	return err != nil || coverage == Partial || spec.Sides.Egress.Isolated && !active.Egress.Isolated
 }
 
 // activeSides returns the policy that the kernel applies in a mode. After a restart, only the kernel knows it.

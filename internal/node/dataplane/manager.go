@@ -22,6 +22,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/backends"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
@@ -56,6 +57,7 @@ type Manager struct {
 	logs       *firewall.Readers
 	watcher    *firewall.Watcher
 	masquerade *firewall.Masquerade
+	backends   *backends.Node
 	hostGuards *firewall.Guards
 
 	lastHeartbeat time.Time // of the previous daemon; set by Open
@@ -95,6 +97,7 @@ type Manager struct {
 // Hooks are the calls into components that import this package. All are synchronous.
 type Hooks struct {
 	Flow            func(id string, r flow.Record)             // a workload reported a flow
+	Ended           func(id string, r flow.Record)             // connections of a workload were ended
 	Sent            func(w *Workload, v Volume)                // a workload sent data in an interval
 	Changed         func(id string)                            // a workload was added to the index, updated or removed
 	Listed          func(pod string) (inInventory, inAPI bool) // reports which sources know a pod
@@ -172,6 +175,10 @@ func (dp *Manager) Open(policiesLost bool) (_ func(), err error) {
 	}
 	opened = append(opened, dp.hostGuards)
 	dp.masquerade.Join(dp.hostGuards)
+	if dp.backends, err = backends.Open(backends.Config{Guards: dp.hostGuards, Index: dp.index, Flow: dp.hooks.Flow, Ended: dp.hooks.Ended, Warn: dp.health.Warn}); err != nil {
+		return nil, err
+	}
+	opened = append(opened, dp.backends)
 	dp.openHolder()
 	return release, nil
 }
@@ -184,7 +191,7 @@ func (dp *Manager) Serve(ctx context.Context) {
 
 // Run does the periodic checks and reads the logs of the node until ctx ends. Call it after Start.
 func (dp *Manager) Run(ctx context.Context) error {
-	return routine.Group(ctx, dp.routineMasquerade, dp.routineGuards, dp.routineSweep, dp.routineHolder, dp.routineRounds)
+	return routine.Group(ctx, dp.routineMasquerade, dp.backends.Run, dp.routineGuards, dp.routineSweep, dp.routineHolder, dp.routineRounds)
 }
 
 // Go runs f on a goroutine that Stop waits for. f must return when the context of its workload ends.

@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -27,13 +28,13 @@ type traces struct {
 	sent []sentProbe
 }
 
-func (t *traces) add(p firewall.Probe, clientPort uint16, now time.Time) {
+func (t *traces) add(p firewall.Probe, clientPort uint16, now time.Time, backends ...identity.Backend) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.sent) == probesKept {
 		t.sent = t.sent[1:]
 	}
-	t.sent = append(t.sent, sentProbe{p, clientPort, now.Add(probeKept)})
+	t.sent = append(t.sent, sentProbe{p, clientPort, now.Add(probeKept), backends})
 }
 
 // mine reports whether a record is of a probe, or of an answer to one.
@@ -49,7 +50,7 @@ func (t *traces) mine(r *flow.Record) bool {
 		}
 		there := r.Client == p.Client && r.Server == p.Server && r.ClientPort == p.clientPort && (r.Port == p.Port || p.Protocol.IsICMP())
 		back := r.Client == p.Server && r.Server == p.Client && (r.ClientPort == p.Port && r.Port == p.clientPort || p.Protocol.IsICMP() && r.ClientPort == p.clientPort)
-		if there || back {
+		if there || back || p.atBackend(r) {
 			return true
 		}
 	}
@@ -60,6 +61,13 @@ type sentProbe struct {
 	firewall.Probe
 	clientPort uint16
 	until      time.Time
+	backends   []identity.Backend // if the server is a Service
+}
+
+// atBackend reports whether a record is of the probe after its Service address was translated.
+func (p sentProbe) atBackend(r *flow.Record) bool {
+	return r.Client == p.Client && r.ClientPort == p.clientPort &&
+		slices.ContainsFunc(p.backends, func(b identity.Backend) bool { return b.Port == r.Port && slices.Contains(b.Workload.Addrs, r.Server) })
 }
 
 // SendProbe runs one trace. The probe is registered before it is sent.
@@ -70,8 +78,8 @@ func (dp *Manager) SendProbe(ctx context.Context, from, to *firewall.Namespace, 
 	if err != nil {
 		return 0, traced, api.Errorf(api.BadRequest, "%v", err)
 	}
-	dp.traces.add(p, t.ClientPort, dp.now())
-	traced, err = t.Run(ctx)
+	dp.traces.add(p, t.ClientPort, dp.now(), dp.index.View().Backends(identity.VIPKey{Addr: p.Server, Protocol: p.Protocol, Port: p.Port})...)
+	traced, err = dp.backends.Trace(ctx, t, p)
 	if e := t.Close(); err == nil {
 		err = e
 	}

@@ -13,9 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/backends"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
@@ -57,6 +60,7 @@ type nsHandle struct {
 	basis       basis
 
 	masqueraded masqueraded
+	backends    *backends.Client
 }
 
 // routine owns the workload's namespace until ctx ends: the cause says whether the rules go.
@@ -64,6 +68,7 @@ func (w *Workload) routine(ctx context.Context) {
 	defer close(w.done)
 	g := &nsHandle{events: watchEvents{events: make(chan *firewall.Event, tamperQueue)}}
 	g.layout.changed = make(chan struct{}, 1)
+	g.backends = w.dp.backends.Client(w.id, w.wasRunning(), w.names.Of)
 	defer w.release(ctx, g)
 	switch {
 	case w.adopted:
@@ -187,18 +192,23 @@ func (w *Workload) reconcile(ctx context.Context, g *nsHandle, cause string) err
 	if state.Quarantines[w.id] != nil {
 		coverage = Complete // a quarantine does not depend on peers
 	}
-	spec, err := w.desiredSpec(g, state)
+	view := w.dp.index.View()
+	spec, err := w.desiredSpec(g, state, view)
 	if err != nil {
 		return err
 	}
 	spec.IPv6Later = g.ns == nil && w.startsWithout6(spec)
 	held, opened := w.Active(), g.ns == nil
+	if !w.egressDeferred(ctx, g, spec, coverage) {
+		spec.Sides.Egress = g.backends.Prepare(state.SetOf(w.id), view, spec)
+	}
 	reduced, err := w.constrain(ctx, g, &spec, coverage)
 	if err != nil {
 		return err
 	}
 	w.syncMasqueradeFilter(g, state, spec)
 	if held.Valid && held.Spec.Equal(spec) {
+		g.backends.Finish(ctx, g.ns)
 		return reduced
 	}
 	rules, expected := g.ns.Compile(spec), spec
@@ -227,6 +237,7 @@ func (w *Workload) reconcile(ctx context.Context, g *nsHandle, cause string) err
 	if err != nil {
 		return err
 	}
+	g.backends.Finish(ctx, g.ns)
 	w.mu.Lock()
 	w.state.Spec, w.state.Valid, w.state.applied = spec, true, w.dp.now()
 	w.mu.Unlock()
@@ -272,8 +283,7 @@ func (w *Workload) reportWarnings(g *nsHandle) {
 }
 
 // desiredSpec returns the specification of the desired rules.
-func (w *Workload) desiredSpec(g *nsHandle, state *desired.Snapshot) (firewall.Spec, error) {
-	view := w.dp.index.View()
+func (w *Workload) desiredSpec(g *nsHandle, state *desired.Snapshot, view *identity.View) (firewall.Spec, error) {
 	me := view.Workload(w.id)
 	if me == nil {
 		return firewall.Spec{}, ErrWithdrawn
@@ -323,6 +333,7 @@ func (w *Workload) open(ctx context.Context, g *nsHandle, want *firewall.Ruleset
 		return errors.Join(err, reader.Close())
 	}
 	w.dp.holder.used(w.cookie)
+	ns.OnEnded(func(r flow.Record) { w.dp.hooks.Ended(w.id, r) })
 	g.ns, g.inode = ns, 0
 	if reader == nil {
 		reader = w.freeLog(g)
@@ -355,6 +366,9 @@ func (w *Workload) openBeside(g *nsHandle) *sync.WaitGroup {
 
 // release releases the namespace, or takes the rules out of it.
 func (w *Workload) release(ctx context.Context, g *nsHandle) {
+	if !errors.Is(context.Cause(ctx), errStopping) {
+		defer g.backends.Remove()
+	}
 	if g.ns == nil {
 		if errors.Is(context.Cause(ctx), errRemoved) {
 			// It was never opened, or the adoption failed: rules of a former daemon may be there.

@@ -18,14 +18,15 @@ import (
 // nodeAddrs lists the addresses of the daemon's own namespace, IPv6 link-local ones included: the
 // node probes its workloads from any of them. The link-local address of a bridge's port is left out:
 // the bridge speaks for it, and there is one for every workload.
-func nodeAddrs() ([]netip.Addr, error) {
+// proxy is the subset that exists only on an interface of the Service proxy.
+func nodeAddrs() (all, proxy []netip.Addr, err error) {
 	links, err := firewall.NodeLinks()
 	if err != nil {
-		return nil, fmt.Errorf("links of this node: %w", err)
+		return nil, nil, fmt.Errorf("links of this node: %w", err)
 	}
 	list, err := firewall.NodeAddrs()
 	if err != nil {
-		return nil, fmt.Errorf("addresses of this node: %w", err)
+		return nil, nil, fmt.Errorf("addresses of this node: %w", err)
 	}
 	var out []netip.Addr
 	for _, a := range list {
@@ -34,7 +35,29 @@ func nodeAddrs() ([]netip.Addr, error) {
 		}
 	}
 	slices.SortFunc(out, netip.Addr.Compare)
-	return slices.Compact(out), nil
+	return slices.Compact(out), proxyAddrs(list, links), nil
+}
+
+// proxyLinks are the interfaces to which kube-proxy and kube-router assign Service addresses for IPVS.
+var proxyLinks = []string{"kube-ipvs0", "kube-dummy-if"}
+
+func proxyAddrs(list []firewall.NodeAddr, links map[int]firewall.NodeLink) (out []netip.Addr) {
+	elsewhere := map[netip.Addr]bool{}
+	for _, a := range list {
+		if slices.Contains(proxyLinks, links[a.Link].Name) {
+			out = append(out, a.Addr)
+		} else {
+			elsewhere[a.Addr] = true
+		}
+	}
+	return slices.DeleteFunc(out, func(a netip.Addr) bool { return elsewhere[a] })
+}
+
+// ProxyAddrs returns the Addrs that exist only on an interface of the Service proxy. The caller must not modify them.
+func (hn *Monitor) ProxyAddrs() []netip.Addr {
+	hn.mu.Lock()
+	defer hn.mu.Unlock()
+	return hn.proxyAddrs
 }
 
 // addrBuffer is the kernel's buffer for changes of addresses, some 1,300 of them: a node may start hundreds of
@@ -126,12 +149,12 @@ func (hn *Monitor) changesNode(e netlink.AddrUpdate) bool {
 
 // RefreshAddrs reads the addresses of the node and calls the hook.
 func (hn *Monitor) RefreshAddrs() error {
-	addrs, err := nodeAddrs()
+	addrs, proxy, err := nodeAddrs()
 	if err != nil {
 		return err
 	}
 	hn.mu.Lock()
-	hn.linkAddrs = addrs
+	hn.linkAddrs, hn.proxyAddrs = addrs, proxy
 	hn.mu.Unlock()
 	hn.hooks.AddrsChanged()
 	return nil

@@ -24,8 +24,9 @@ type Monitor struct {
 	linkChanges atomic.Uint64             // number of link changes; 0 if unknown
 	redirects   tcRedirects
 
-	mu        sync.Mutex
-	linkAddrs []netip.Addr
+	mu         sync.Mutex
+	linkAddrs  []netip.Addr
+	proxyAddrs []netip.Addr
 }
 
 // Hooks connect the monitor to the workloads.

@@ -84,7 +84,7 @@ func TestListsAmongChanges(t *testing.T) {
 	const links = 300 // more than the kernel tells of at once
 	inNamespaceOfLinks(t, links, func(*netlink.Handle) error {
 		for range 100 {
-			if list, err := nodeAddrs(); err != nil || len(list) < links {
+			if list, _, err := nodeAddrs(); err != nil || len(list) < links {
 				return fmt.Errorf("%d addresses, %w", len(list), err)
 			}
 		}

@@ -54,7 +54,7 @@ func (ob *Observer) HandleRecord(id string, r flow.Record) {
 	ob.timeCall(id, &c, conn)
 	c.Answer, c.Elsewhere = c.Answer || answer == lateAnswer || answer == strayAnswer, answer == strayAnswer
 	ob.findProcess(&c)
-	if !ob.openMissed(&c) && !ob.callsEnded(&c) {
+	if !ob.openMissed(&c) && !ob.callsEnded(&c) && !refusedByProxy(view, &c) {
 		ob.hooks.Report(c, conn)
 	}
 	ob.detectProtocol(&c)
@@ -69,12 +69,14 @@ func (ob *Observer) HandleRecord(id string, r flow.Record) {
 func (ob *Observer) nameEnds(id string, view *identity.View, c *alert.Case) bool {
 	r, self := &c.Record, c.Workload
 	client, server := view.PeerFor(self, ob.nameAt(r.Client, r)), view.PeerFor(self, ob.nameAt(r.Server, r))
+	client = proxyAsNode(view, self, client)
 	if ob.dataplane.Masqueraded(r, client) {
 		return false
 	}
 	client, server = ob.endedEnds(view, r, client, server)
 	c.Client, server = reportingEnd(self, r, client, server)
 	c.Server, c.Backends = behindVIP(view, r, server)
+	c.Backends = ob.likelyBackends(view, c)
 	r.Unanswered = ob.unanswered(id, r, c.Client, c.Server)
 	if r.Direction == policy.Egress {
 		c.Names = ob.dataplane.NamesOf(id, r.Server)

@@ -20,7 +20,7 @@ import (
 // Explain returns the verdict for a connection and the reasons.
 func (q *Service) Explain(_ context.Context, r api.ExplainRequest) (api.Explanation, error) {
 	state := q.desired.Snapshot()
-	view, m, set := q.index.View(), state.Modes, state.Policies.Set
+	view, set := q.index.View(), state.Policies.Set
 	protocol, err := identity.ParseProtocol(r.Protocol)
 	if err != nil {
 		return api.Explanation{}, api.Errorf(api.BadRequest, "%v", err)
@@ -60,7 +60,7 @@ func (q *Service) Explain(_ context.Context, r api.ExplainRequest) (api.Explanat
 	x.Egress, x.Ingress = explainSide(decision.Egress, why.Egress, client, cm), explainSide(decision.Ingress, why.Ingress, server, sm)
 	x.Egress.OnDeny, x.Ingress.OnDeny = desired.DenyAction(q.cfg.OnDeny, decision.Egress, policy.Egress, cm), desired.DenyAction(q.cfg.OnDeny, decision.Ingress, policy.Ingress, sm)
 	x.OnDeny = cmp.Or(x.Egress.OnDeny, x.Ingress.OnDeny)
-	x.Notes = append(x.Notes, q.throughVIP(view, m, decision, c, &x)...)
+	explainBackends(&x, state, view, c)
 	x.Seen = q.findEdge(view, c)
 	return x, nil
 }
@@ -78,26 +78,6 @@ func explainSide(s policy.SideDecision, why explain.Side, p identity.Peer, m pol
 		out.Fix = &fix
 	}
 	return out
-}
-
-// throughVIP names the backends of a virtual address, and lets the strictest mode among them count:
-// any of them may get the connection.
-func (q *Service) throughVIP(view *identity.View, m *desired.Modes, decision policy.Decision, c policy.Connection, x *api.Explanation) []string {
-	if c.Server.Kind != identity.VIP {
-		return nil
-	}
-	backends := view.Backends(identity.VIPKey{Addr: c.Server.Addr, Protocol: c.Protocol, Port: c.Port})
-	if len(backends) == 0 {
-		return []string{fmt.Sprintf("service %s has no known workload behind %s", c.Server.Network, flow.PortName(c.Protocol, c.Port))}
-	}
-	var names []string
-	strictest := desired.Outcome(decision, m.ModeOf(c.Client), policy.Learn)
-	for _, b := range backends {
-		names = append(names, fmt.Sprintf("%s/%s %s", b.Workload.Namespace, b.Workload.Name, flow.PortName(c.Protocol, b.Port)))
-		strictest = min(strictest, decision.Ingress.Under(m.Of(b.Workload.Service)))
-	}
-	x.Verdict = strictest.String()
-	return []string{fmt.Sprintf("behind service %s: %s", c.Server.Network, strings.Join(names, ", "))}
 }
 
 // findEdge finds the edge of a connection in the graph.

@@ -48,11 +48,15 @@ func (q *Service) Trace(ctx context.Context, r api.TraceRequest) (api.Trace, err
 	if traced.Unsent != nil {
 		out.Notes = append(out.Notes, fmt.Sprintf("the packet was not sent: %v", traced.Unsent))
 	}
-	if n := traced.Node; n.Fate == firewall.Dropped {
+	if n := traced.Node; n.Fate == firewall.Dropped && !traced.BackendDenied {
 		out.Notes = append(out.Notes, fmt.Sprintf("dropped on the node, between the guards, by table %s, chain %s, which is not Bulkhead's", n.Table, n.Chain))
 	}
 	decision := state.Decide(view, set, c)
+	if traced.BackendDenied && decision.Egress.Verdict == policy.Deny { // a draining port
+		decision.Egress = policy.SideDecision{Verdict: policy.Allow, Reason: "the Service is denied, but has open connections to allowed pods; the node drops new ones"}
+	}
 	compareTrace(&out, traced, decision.Egress.Under(state.ModeOf(c.Client)), decision.Ingress.Under(state.ModeOf(c.Server)), decision)
+	traceBackend(&out, state, view, c, traced)
 	return out, nil
 }
 

@@ -140,6 +140,8 @@ func SeenEdge(view *identity.View, e *flow.Edge) simulate.Edge {
 	}
 	if list := e.VIPs.Items; len(list) > 0 && slices.Contains(view.Resolvers, list[0].What.Key.Addr) { // rules about network dns count, too
 		out.Servers, out.Port = []identity.Peer{view.Peer(list[0].What.Key.Addr)}, list[0].What.Key.Port
+	} else if len(list) > 0 {
+		out.Through(view, netip.AddrPortFrom(list[0].What.Key.Addr, list[0].What.Key.Port))
 	}
 	return out
 }

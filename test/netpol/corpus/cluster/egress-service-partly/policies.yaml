@@ -1,4 +1,4 @@
-# A Service's address is allowed on a port when every pod behind it is: api-2 listens on another number.
+# A Service is reachable if any of its pods is allowed. api-2 is denied because it listens on another port.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: p, namespace: web}

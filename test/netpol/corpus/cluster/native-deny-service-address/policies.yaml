@@ -1,4 +1,4 @@
-# A deny of one pod behind a Service: its address is denied too.
+# One pod behind a Service is denied. The Service still leads to the other.
 apiVersion: bulkhead.dev/v1alpha1
 kind: Policy
 metadata: {name: p, namespace: web}

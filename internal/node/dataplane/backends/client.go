@@ -1,6 +1,7 @@
 package backends
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -100,12 +101,16 @@ func (c *Client) revokes(next policy.Side) bool {
 // Finish removes the filter rules that only the previous ruleset needed, and ends the connections to denied backends.
 func (c *Client) Finish(ctx context.Context, ns *firewall.Namespace) {
 	if c.unfinished {
-		c.node.warnFilter(c.node.filter.Put(c.id, c.wanted))
+		inherited := c.node.filter.DropInherited(func(a netip.Addr) bool { return slices.Contains(c.wanted.Clients, a) })
+		c.node.warnFilter(cmp.Or(c.node.filter.Put(c.id, c.wanted), inherited))
 		c.applied, c.unfinished = c.wanted, false
 	}
-	if len(c.denied) == 0 {
-		return
+	if len(c.denied) > 0 {
+		c.endDenied(ctx, ns)
 	}
+}
+
+func (c *Client) endDenied(ctx context.Context, ns *firewall.Namespace) {
 	sockets, counts := map[[2]netip.AddrPort]bool{}, map[flow.Record]uint64{}
 	for _, x := range c.denied {
 		protocol := identity.Protocol(x.Protocol)
@@ -124,6 +129,9 @@ func (c *Client) Finish(ctx context.Context, ns *firewall.Namespace) {
 		c.node.cfg.Ended(c.id, r)
 	}
 }
+
+// Remove removes the rules of a workload that has ended.
+func (c *Client) Remove() { c.node.warnFilter(c.node.filter.Put(c.id)) }
 
 // sources lists the addresses from which a workload sends. Granted ranges are left out, because other workloads
 // may have addresses in them.

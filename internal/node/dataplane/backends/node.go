@@ -8,6 +8,7 @@ package backends
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -32,8 +33,9 @@ type Config struct {
 
 // Node is the state that the workloads of a node share. It is safe for concurrent use.
 type Node struct {
-	cfg    Config
-	filter *firewall.BackendFilter
+	cfg     Config
+	filter  *firewall.BackendFilter
+	reading sync.Mutex // held while the filter's records are read, and during a trace
 
 	mu       sync.Mutex
 	listed   map[netip.Addr][]conntrack.Connection
@@ -52,31 +54,54 @@ func Open(cfg Config) (*Node, error) {
 // Close leaves the filter active.
 func (n *Node) Close() error { return n.filter.Close() }
 
-// Restored removes the previous daemon's rules. Call it when all running workloads have been reconciled.
-func (n *Node) Restored() { n.warnFilter(n.filter.DropInherited()) }
-
-// Forget removes the rules of a workload that has ended.
-func (n *Node) Forget(id string) { n.warnFilter(n.filter.Put(id)) }
+// Restored removes the previous daemon's rules for workloads that no longer run. Call it when all are in the index.
+func (n *Node) Restored() {
+	view := n.cfg.Index.View()
+	n.warnFilter(n.filter.DropInherited(func(a netip.Addr) bool {
+		w := view.Owner(a)
+		return w == nil || !w.Local
+	}))
+}
 
 // Run reports the connections that match the filter until ctx ends.
-func (n *Node) Run(ctx context.Context) {
+func (n *Node) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
-			return
+			return nil
 		case <-aligned.Tick(pollInterval):
 		}
-		records, err := n.filter.Read()
-		n.warnFilter(err)
-		for _, r := range records {
-			if w := n.cfg.Index.View().Owner(r.Client); w != nil {
-				r.Workload = w.ID
-				n.cfg.Flow(w.ID, r)
-			}
-		}
+		n.reading.Lock()
+		n.report(n.filter.Read())
+		n.reading.Unlock()
 		n.mu.Lock()
 		n.listed, n.listedAt = nil, time.Time{} // it may be large
 		n.mu.Unlock()
+	}
+}
+
+// Trace runs the trace of a probe. If the probe matches the filter, it is not reported as the workload's connection.
+func (n *Node) Trace(ctx context.Context, t *firewall.Trace, p firewall.Probe) (firewall.Traced, error) {
+	n.reading.Lock()
+	defer n.reading.Unlock()
+	traced, err := t.Run(ctx)
+	records, readErr := n.filter.Read()
+	if i := slices.IndexFunc(records, func(r flow.Record) bool {
+		return r.Client == p.Client && r.Protocol == p.Protocol && (r.Server == traced.Backend || r.Server == p.Server)
+	}); i >= 0 {
+		records[i].Count--
+	}
+	n.report(records, readErr)
+	return traced, err
+}
+
+func (n *Node) report(records []flow.Record, err error) {
+	n.warnFilter(err)
+	for _, r := range records {
+		if w := n.cfg.Index.View().Owner(r.Client); w != nil && r.Count > 0 {
+			r.Workload = w.ID
+			n.cfg.Flow(w.ID, r)
+		}
 	}
 }
 

@@ -1,0 +1,63 @@
+package query
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/explain"
+)
+
+// explainBackends lists the backends of a Service address, and sets the verdict to that of the most permissive one.
+func explainBackends(x *api.Explanation, state *desired.Snapshot, view *identity.View, c policy.Connection) {
+	if !isService(view, c.Server) {
+		return
+	}
+	backends := state.DecideBackends(view, c)
+	x.Notes = append(x.Notes, explain.BackendsNote(view, c, backends))
+	if len(backends) == 0 || view.EmptyPort(identity.VIPKey{Addr: c.Server.Addr, Protocol: c.Protocol, Port: c.Port}) != nil {
+		return
+	}
+	best := policy.Deny
+	for _, b := range backends {
+		best = max(best, desired.Outcome(b.Decision, state.ModeOf(c.Client), state.ModeOf(b.Server)))
+	}
+	x.Verdict = best.String()
+}
+
+// traceBackend reports which backend of a Service a probe was sent to, and checks the node filter against policy.
+func traceBackend(out *api.Trace, state *desired.Snapshot, view *identity.View, c policy.Connection, traced firewall.Traced) {
+	if !isService(view, c.Server) {
+		return
+	}
+	backends := state.DecideBackends(view, c)
+	out.Notes = append(out.Notes, explain.BackendsNote(view, c, backends))
+	if !traced.Backend.IsValid() {
+		return
+	}
+	note := fmt.Sprintf("the node sent the packet to %s", explain.NameOf(view.Peer(traced.Backend)))
+	if traced.BackendDenied {
+		note += " and dropped it"
+	}
+	if i := slices.IndexFunc(backends, func(b policy.BackendDecision) bool { return b.Server.Addr == traced.Backend }); i >= 0 {
+		b := backends[i]
+		denied := b.Egress.Under(state.ModeOf(c.Client)) == policy.Deny
+		out.Agrees = out.Agrees && denied == traced.BackendDenied
+		switch {
+		case b.Egress.Verdict != policy.Allow:
+			note += ": " + b.Egress.Reason
+		case b.Ingress.Verdict != policy.Allow:
+			note += ", whose policy denies it: " + b.Ingress.Reason
+		}
+	}
+	out.Notes = append(out.Notes, note)
+}
+
+// isService reports whether a peer is a Service address, which may also be a resolver's or the node's.
+func isService(view *identity.View, p identity.Peer) bool {
+	return p.Workload == nil && view.VIPNames[p.Addr] != ""
+}
