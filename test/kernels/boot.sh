@@ -34,9 +34,10 @@ for share in usr=/usr "modules=$kernel/lib/modules" "repo=$repo"; do
   path=${share#*=}
   shares+=(-virtfs "local,mount_tag=${share%%=*},path=${path//,/,,},readonly=on,security_model=none,multidevs=remap")
 done
+faster="mitigations=off norandmaps init_on_alloc=0 cryptomgr.notests initcall_blacklist=tracer_init_tracefs,ftrace_check_for_weak_functions"
 # With -icount the guest's clock follows its instructions, so slow emulation does not cause timeouts in the tests.
 timeout --foreground 1h qemu-system-x86_64 -nodefaults -display none -no-reboot -accel tcg -icount shift=0 -m 3G \
   -kernel "$kernel"/boot/vmlinuz-* -initrd "$work/initrd.cpio" -drive "file=${disk//,/,,},format=raw,if=virtio,cache=unsafe" "${shares[@]}" \
-  -append "console=ttyS0 quiet panic=-1 no_timer_check mitigations=off norandmaps init_on_alloc=0 cryptomgr.notests guest_init=$init" \
+  -append "console=ttyS0 quiet panic=-1 no_timer_check $faster guest_init=$init" \
   -serial stdio -serial "file:$work/status" </dev/null
 [ "$(tr -d '\r' <"$work/status")" = 0 ]

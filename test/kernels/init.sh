@@ -48,7 +48,7 @@ END
   for unit in getty.target dbus.service dbus.socket systemd-logind.service ldconfig.service; do
     ln -sf /dev/null etc/systemd/system/$unit
   done
-  exec switch_root . /lib/systemd/systemd --unit=multi-user.target
+  exec switch_root . /lib/systemd/systemd
 fi
 
 mount -t proc proc proc

@@ -53,7 +53,7 @@ install)
   start web 'nc -ll -p 90 -e cat' --ip 10.88.0.99
   bulkhead policy apply -f test/kernels/testdata/web.yaml --mode enforce --yes
   for client in friend stranger; do
-    start $client "while sleep .1; do echo hello | timeout 1 nc 10.88.0.99 90 >>/results/$client; echo >>/results/$client.tries; done"
+    start $client "while sleep .3; do echo hello | timeout 1 nc 10.88.0.99 90 >>/results/$client; echo >>/results/$client.tries; done"
   done
   enforced
   for action in restart stop start 'kill -s KILL'; do
