@@ -22,6 +22,8 @@ const (
 	QuietEnough = 8 * 24 * time.Hour
 	// idleUse is the time for which an open connection counts as one use of its edge.
 	idleUse = time.Minute
+	// enoughRuns is the number of runs with the same edges after which a job is ready.
+	enoughRuns = 3
 )
 
 // Progress is how much of what a service does was seen.
@@ -33,7 +35,7 @@ type Progress struct {
 	Once      int    // edges seen one time only
 	Calls     uint64 // connections; without those that are always allowed: probes of the node, and DNS
 	Runs      int    // workloads of it that were seen, as far as they are remembered
-	StartSeen bool   // one of them was seen starting, or it calls nobody
+	StartSeen bool   // one of them was seen starting, or none runs and it calls nobody
 	Held      int    // edges that wait for a decision
 	// Unseen is the part of the traffic that goes over edges not seen yet, at most: an upper bound of the
 	// estimate of Good and Turing, which is the part of traffic on edges seen once. Rare edges come in all
@@ -43,11 +45,11 @@ type Progress struct {
 	// Source: I. J. Good, The population frequencies of species and the estimation of population parameters,
 	// Biometrika 40 (1953), 237-264.
 	Unseen float64
-	Ready  bool // a start was seen, and Unseen is at most one percent or no edge is new for eight days
+	Ready  bool // a start was seen, and Unseen is at most one percent, a job repeats itself, or no edge is new for eight days
 }
 
-// ProgressOf tells how far learning has come: of all services together, and of each, sorted. started are
-// those of which a workload is there that was seen from its first packet.
+// ProgressOf tells how far learning has come: of all services together, and of each, sorted. started has an
+// entry for each running service: whether one of its workloads was observed from its first packet.
 func ProgressOf(edges []Edge, started map[identity.Service]bool, now time.Time) (all Progress, each []Progress) {
 	total, of := &sample{}, map[identity.Service]*sample{}
 	total.StartSeen = true
@@ -72,7 +74,9 @@ func ProgressOf(edges []Edge, started map[identity.Service]bool, now time.Time) 
 		}
 	}
 	for _, s := range of {
-		s.StartSeen = s.started || !s.calls || started[s.Service]
+		fromStart, running := started[s.Service]
+		s.StartSeen = s.started || fromStart || !running && !s.calls
+		s.repeats = !running && s.calls && !s.varies
 		each = append(each, s.finish(now))
 		total.StartSeen = total.StartSeen && s.StartSeen
 	}
@@ -91,6 +95,8 @@ type sample struct {
 	runs  map[Member]bool
 
 	calls, started bool // others, at all and when it started
+	varies         bool // it serves, or has an edge that fewer than enoughRuns runs used
+	repeats        bool // it is a job between runs, and does not vary
 }
 
 // weight sums edges by how many connections each of their times has.
@@ -162,6 +168,9 @@ func (s *sample) met(e *Edge, end End) {
 		s.calls = s.calls || e.Count() > 0 && e.Port != 53
 		s.started = s.started || e.Early
 	}
+	if e.Client.Kind != identity.Node && (end != e.Client || len(e.Clients.Items) < enoughRuns || e.times() < enoughRuns) {
+		s.varies = true
+	}
 	if s.runs == nil {
 		s.runs = map[Member]bool{}
 	}
@@ -176,7 +185,7 @@ func (s *sample) finish(now time.Time) Progress {
 	if s.uses > 0 {
 		s.Unseen = min(1, s.unseen(now)/float64(s.uses))
 	}
-	s.Ready = (s.Unseen <= enough || now.Sub(s.LastNew) >= QuietEnough) && s.StartSeen && !s.Since.IsZero() && now.Sub(s.Since) >= leastWatched
+	s.Ready = (s.Unseen <= enough || s.repeats || now.Sub(s.LastNew) >= QuietEnough) && s.StartSeen && !s.Since.IsZero() && now.Sub(s.Since) >= leastWatched
 	return s.Progress
 }
 

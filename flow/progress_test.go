@@ -172,3 +172,19 @@ func TestProgressWithOpenConnections(t *testing.T) {
 		}
 	}
 }
+
+// TestProgressOfJob: a job is ready after three equal runs. Its adopted server is not, although it calls nothing.
+func TestProgressOfJob(t *testing.T) {
+	w := newFixture(t)
+	db := w.pod("shop", "db", 1)
+	for run, want := range []bool{false, false, true} {
+		w.now = w.now.Add(time.Hour)
+		job := w.pod("shop", "backup", run)
+		job.Since = w.now
+		w.call(peerOf(job), peerOf(db), identity.TCP, 5432)
+		_, each := ProgressOf(replay(t, w.log, Limits{}).Edges(), map[identity.Service]bool{db.Service: false}, w.now)
+		if each[0].Ready != want || each[1].StartSeen {
+			t.Errorf("after %d runs: %+v", run+1, each)
+		}
+	}
+}

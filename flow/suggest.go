@@ -206,15 +206,13 @@ func (s *suggester) suggest(svc identity.Service) (p *policy.Policy, why string)
 	}
 	p.Spec.PodSelector = selector
 	for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
-		rules, lost := s.side(svc, dir)
-		if len(rules) == 0 {
+		rules, silent, lost := s.side(svc, dir)
+		if silent {
 			if lost || s.OpenSilent || here < running {
 				continue // silence of workloads that nobody watches proves nothing
 			}
 			s.closed[dir] = append(s.closed[dir], svc)
 		}
-		members, _ := s.rules(svc, dir, s.memberNeeds(svc))
-		rules = append(rules, members...)
 		if dir == policy.Ingress {
 			p.Spec.PolicyTypes, p.Spec.Ingress = append(p.Spec.PolicyTypes, networkingv1.PolicyTypeIngress), rules
 		} else {

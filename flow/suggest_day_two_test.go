@@ -11,6 +11,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
 // owned adds a pod of namespace shop at 10.1.0.host. kind is that of its owner, and service the owner's name.
@@ -156,6 +157,10 @@ func TestDayTwo(t *testing.T) {
 				text := generate(t, replay(t, h.log, Limits{}).Edges(), h.view, o)
 				set := parse(t, text)
 				allowed(t, set, h.view, h.log)
+				report := simulate.Compare(nil, simulate.World{Set: set}, nil)
+				if got, want := len(report.Rules)-len(report.Unused()), strings.Count(text, simulate.InferredMark); got != want {
+					t.Errorf("%d of %d inferred rules are exempt from being unused:\n%s", got, want, text)
+				}
 				if tt.change != nil {
 					tt.change(h)
 				}
@@ -171,7 +176,7 @@ func TestDayTwo(t *testing.T) {
 				check(tt.pass, true)
 				check(tt.inferred, !o.ObservedOnly)
 				check(tt.deny, false)
-				if n := strings.Count(text, "# "+inferredMark); n > 0 && (o.ObservedOnly || !strings.Contains(text, fmt.Sprintf("marked with a comment: %d;", n))) {
+				if n := strings.Count(text, "# "+simulate.InferredMark); n > 0 && (o.ObservedOnly || !strings.Contains(text, fmt.Sprintf("marked with a comment: %d;", n))) {
 					t.Errorf("%d inferred rules are not wanted or not counted:\n%s", n, text)
 				}
 			})
@@ -251,5 +256,16 @@ func BenchmarkSuggest(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+// TestMemberRuleIsNotRepeated: an observed edge between members adds no redundant rule.
+func TestMemberRuleIsNotRepeated(t *testing.T) {
+	h := newShopHistory()
+	h.owned(10, "StatefulSet", "db", "app=db", 2379, 2380)
+	h.owned(11, "StatefulSet", "db", "app=db", 2379, 2380)
+	h.tcp(10, podAddr(11), 2380)
+	if text := generate(t, replay(t, h.log, Limits{}).Edges(), h.view, Options{OpenSilent: true}); strings.Count(text, "port: 2380") != 2 {
+		t.Errorf("want one rule per direction:\n%s", text)
 	}
 }

@@ -43,6 +43,21 @@ func (s *suggester) memberNeeds(svc identity.Service) (out []need) {
 	return out
 }
 
+// withoutMembers omits the needs that the rules between members make redundant.
+func (s *suggester) withoutMembers(needs, members []need) []need {
+	covers := func(m, n *need) bool {
+		if n.peer.Service.Namespace != m.peer.Service.Namespace || n.selector != nil || n.span != m.span {
+			return false
+		}
+		own, _ := s.selectorOf(n.peer.Service)
+		isMember := n.peer == m.peer || len(m.selector) > 0 && includes(own.MatchLabels, m.selector)
+		return isMember && !slices.ContainsFunc(n.ports, func(p ports) bool { return !slices.Contains(m.ports, p) })
+	}
+	return slices.DeleteFunc(slices.Clone(needs), func(n need) bool {
+		return slices.ContainsFunc(members, func(m need) bool { return covers(&m, &n) })
+	})
+}
+
 // declaredPorts returns the container ports of each service, and the target ports of the Services in front of it.
 func declaredPorts(v *identity.View) map[identity.Service]map[ports]bool {
 	out := map[identity.Service]map[ports]bool{}

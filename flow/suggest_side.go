@@ -8,20 +8,21 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
-const (
-	// manyPorts is the number of ports above which adjacent ones are merged into a range.
-	manyPorts = 16
-	// inferredMark begins the comment of a rule that goes beyond observation.
-	inferredMark = "Inferred: "
-)
+// manyPorts is the number of ports above which adjacent ones are merged into a range.
+const manyPorts = 16
 
-// side makes the rules for the edges of one direction of a service. lost reports that an edge cannot be
-// expressed: such a direction must not be closed.
-func (s *suggester) side(svc identity.Service, dir policy.Direction) (rules []policy.Rule, lost bool) {
-	rules, lost = s.rules(svc, dir, s.needs(svc, dir))
-	return rules, s.unsaid(svc, dir) || lost
+// side makes the rules of one direction of a service. silent reports that no edge led to a rule, and lost that an
+// edge cannot be expressed: a direction with both must not be closed.
+func (s *suggester) side(svc identity.Service, dir policy.Direction) (rules []policy.Rule, silent, lost bool) {
+	needs, members := s.needs(svc, dir), s.memberNeeds(svc)
+	others := s.withoutMembers(needs, members)
+	rules, lost = s.rules(svc, dir, others)
+	silent = len(rules) == 0 && len(others) == len(needs)
+	between, _ := s.rules(svc, dir, members)
+	return append(rules, between...), silent, s.unsaid(svc, dir) || lost
 }
 
 // rules makes one rule of the needs that have the same ports and comment.
@@ -56,7 +57,7 @@ func (n *need) rule(peers []policy.Peer, remark string) policy.Rule {
 		r.Ports[0].EndPort = &last
 	}
 	if n.inferred != "" {
-		r.Comment = append(r.Comment, inferredMark+n.inferred)
+		r.Comment = append(r.Comment, simulate.InferredMark+n.inferred)
 	}
 	if remark != "" {
 		r.Comment = append(r.Comment, clean(remark))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
 // summary tells in a few lines what the policies close and leave open beyond what was seen.
@@ -56,7 +57,7 @@ func (s *suggester) summary(list []Suggestion) []string {
 func inferredRules(list []Suggestion) (n int) {
 	for _, x := range list {
 		for _, r := range slices.Concat(x.Policy.Spec.Ingress, x.Policy.Spec.Egress) {
-			if len(r.Comment) > 0 && strings.HasPrefix(r.Comment[0], inferredMark) {
+			if len(r.Comment) > 0 && strings.HasPrefix(r.Comment[0], simulate.InferredMark) {
 				n++
 			}
 		}

@@ -61,18 +61,13 @@ func (s *suggester) findTracks() {
 			continue
 		}
 		g.id = fmt.Sprint(g.Selector)
-		var live, idle []identity.Service
-		for _, svc := range g.Services {
-			if slices.ContainsFunc(s.in[svc], func(e *Edge) bool { return e.dialledAs(name) }) {
-				live = append(live, svc)
-			} else {
-				idle = append(idle, svc)
-			}
-		}
+		idle := slices.ContainsFunc(g.Services, func(svc identity.Service) bool {
+			return !slices.ContainsFunc(s.in[svc], func(e *Edge) bool { return e.dialledAs(name) })
+		})
 		if g.Versions || len(g.Selector) == len(ks.Selector) {
 			s.behind[name] = g
 		}
-		if !g.Versions && len(idle) > 0 || slices.ContainsFunc(g.Services, s.isStateful) {
+		if !g.Versions && idle || slices.ContainsFunc(g.Services, s.isStateful) {
 			continue
 		}
 		for _, svc := range g.Services {
@@ -128,13 +123,17 @@ func (s *suggester) groupOf(e *Edge, peer identity.Service, dir policy.Direction
 	if g == nil {
 		return nil
 	}
-	own, _ := s.selectorOf(peer)
-	covers := len(own.MatchExpressions) == 0
-	for k, v := range own.MatchLabels {
-		covers = covers && g.Selector[k] == v
-	}
-	if covers {
+	if own, _ := s.selectorOf(peer); len(own.MatchExpressions) == 0 && includes(g.Selector, own.MatchLabels) {
 		return nil
 	}
 	return g
+}
+
+func includes(labels, subset identity.Labels) bool {
+	for k, v := range subset {
+		if have, ok := labels[k]; !ok || have != v {
+			return false
+		}
+	}
+	return true
 }

@@ -66,6 +66,7 @@ type Use struct {
 	Rule        string // "shop/cart ingress[0]"
 	Source      string // of the policy: "shop.yaml:14"
 	Action      policy.Action
+	Inferred    bool   // see InferredMark
 	Edges       int    // that it decides
 	Connections uint64 // of them
 }
@@ -81,11 +82,11 @@ type Report struct {
 	Rules   []Use    // every rule of the new set, in the order of the set
 }
 
-// Unused lists the rules that decide none of the edges.
+// Unused lists the rules that decide none of the edges, except inferred ones: these are meant for failovers and releases.
 func (r *Report) Unused() []Use {
 	var out []Use
 	for _, u := range r.Rules {
-		if u.Edges == 0 {
+		if u.Edges == 0 && !u.Inferred {
 			out = append(out, u)
 		}
 	}
