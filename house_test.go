@@ -19,8 +19,8 @@ const module = "github.com/bulkhead-firewall/bulkhead"
 // import all of them: commands, the daemon, examples and tests stand on top.
 var rooms = map[string][]string{
 	"identity": {},
-	"policy":   {"identity"},
-	"flow":     {"policy", "identity"},
+	"policy":   {"identity", "internal/servicename"},
+	"flow":     {"policy", "identity", "internal/servicename"},
 	"alert":    {"flow", "policy", "identity", "internal/aligned"},
 	"firewall": {"internal/kernel", "flow", "policy", "identity", "internal/watch", "internal/sockdiag", "internal/dnspacket", "internal/packet", "internal/nflog", "internal/netlink", "internal/netns", "internal/subnet"},
 	"kube":     {"policy", "identity", "internal/subnet"},

@@ -115,33 +115,6 @@ func TestPreviewTellsWhatOpens(t *testing.T) {
 	}
 }
 
-// TestMisspeltService: a service that nobody knows is an error that names the one that was meant, and changes
-// nothing.
-func TestMisspeltService(t *testing.T) {
-	t.Parallel()
-	n := newNode(t)
-	d := n.start()
-	d.add(n.pod("cart-1"))
-	const want = "service shop/crat: not known; did you mean shop/cart?"
-	_, mode := d.client.SetMode(ctx, api.ServiceMode{Service: "shop/crat", Mode: "enforce"})
-	_, preview := d.client.Preview(ctx, api.ApplyRequest{Mode: "enforce", Services: []string{"shop/crat"}})
-	_, flows := d.client.Flows(ctx, api.FlowQuery{Service: "shop/crat"})
-	follow := d.client.FollowFlows(ctx, api.FlowQuery{Service: "shop/crat"}, func(api.Flow) error { return errors.New("a flow came") })
-	_, generate := d.client.Generate(ctx, "", "shop/crat", "")
-	for what, err := range map[string]error{"mode": mode, "preview": preview, "flows": flows, "follow": follow, "generate": generate} {
-		if !api.HasCode(err, api.NotFound) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", what, err)
-		}
-	}
-	if all, err := d.client.Modes(ctx); err != nil || len(all) != 2 {
-		t.Errorf("modes %+v, %v", all, err)
-	}
-	d.apply("", api.File{Name: "later.yaml", Data: strings.ReplaceAll(fixture.CartOnly, "cart", "later")})
-	if m := d.mode("shop/later", "enforce"); m.Mode != "enforce" {
-		t.Errorf("a service to come, which a policy names: %+v", m)
-	}
-}
-
 // TestPreviewToken: an apply with the token of a preview does what that showed, or nothing.
 func TestPreviewToken(t *testing.T) {
 	t.Parallel()

@@ -9,6 +9,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -165,7 +166,7 @@ func (s *suggester) services() []identity.Service {
 	}
 	var list []identity.Service
 	for svc := range set {
-		if (s.Namespace == "" || svc.Namespace == s.Namespace) && (s.Service == "" || svc.String() == s.Service) {
+		if (s.Namespace == "" || svc.Namespace == s.Namespace) && servicename.Matches(s.view, s.Service, svc.String()) {
 			list = append(list, svc)
 		}
 	}

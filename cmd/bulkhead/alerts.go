@@ -30,6 +30,7 @@ type alertFilter struct {
 	limit                          int
 	all                            bool // those that somebody took notice of, too
 	from                           time.Time
+	selected                       serviceFilter
 }
 
 func (f *alertFilter) flags(a *app, cmd *cobra.Command) {
@@ -45,7 +46,7 @@ func (f *alertFilter) flags(a *app, cmd *cobra.Command) {
 	a.completeServices(cmd, "service")
 }
 
-func (f *alertFilter) check(cmd *cobra.Command) (err error) {
+func (f *alertFilter) check(a *app, cmd *cobra.Command) (err error) {
 	if f.kind != "" && !slices.Contains(alertKinds, f.kind) {
 		return cli.Usage(cmd, "kind %q: want %s", f.kind, strings.Join(alertKinds, ", "))
 	}
@@ -54,11 +55,15 @@ func (f *alertFilter) check(cmd *cobra.Command) (err error) {
 	}
 	if f.service != "" {
 		f.service = cli.Endpoint(f.service)
+		f.selected = serviceFilter{f.service}
 	}
 	if f.from, err = parseSince(f.since, time.Now()); err != nil {
 		return cli.Usage(cmd, "%v", err)
 	}
-	return nil
+	if strings.ContainsRune(f.service, '/') {
+		f.selected, err = a.selectServices(cmd.Context(), f.service)
+	}
+	return err
 }
 
 // parseSince reads a span before now, a date, or a time.
@@ -82,8 +87,8 @@ func (f *alertFilter) wants(al *alert.Alert) bool {
 	if d := al.Details; d != nil && !f.all && (!d.Acked.IsZero() || d.Muted.After(time.Now())) {
 		return false
 	}
-	about := f.service == "" || al.Client.Service == f.service || al.Server.Service == f.service ||
-		al.Details != nil && slices.ContainsFunc(al.Details.Edges, func(e alert.Edge) bool { return e.Server == f.service })
+	about := f.selected.matches(al.Client.Service) || f.selected.matches(al.Server.Service) ||
+		al.Details != nil && slices.ContainsFunc(al.Details.Edges, func(e alert.Edge) bool { return f.selected.matches(e.Server) })
 	return about && !al.Last.Before(f.from) && slices.Index(severities, string(al.Severity)) >= slices.Index(severities, f.severity)
 }
 
@@ -98,7 +103,7 @@ func (a *app) alerts() *cobra.Command {
 Use -o wide for the full message, and "bulkhead alerts show ID" for the details of one alert.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := filter.check(cmd); err != nil {
+			if err := filter.check(a, cmd); err != nil {
 				return err
 			}
 			if follow {
@@ -107,11 +112,6 @@ Use -o wide for the full message, and "bulkhead alerts show ID" for the details 
 			all, err := a.listAlerts(cmd, &filter)
 			if err != nil {
 				return err
-			}
-			if strings.ContainsRune(filter.service, '/') && len(all) == 0 {
-				if err := a.knows(cmd.Context(), filter.service); err != nil {
-					return err
-				}
 			}
 			return cli.PrintList(a.Env, all, all, func(al alert.Alert) string { return al.ID }, func() error { return a.printAlerts(all) })
 		},

@@ -30,6 +30,9 @@ func (a *app) flows() *cobra.Command {
 				q.Service = cli.Qualified(q.Service)
 			}
 			if follow {
+				if err := a.checkScope(cmd.Context(), "", q.Service); err != nil {
+					return err
+				}
 				show := func(f api.Flow) error { return a.PrintNext(f, func() string { return a.flowLine(f) }) }
 				if a.Output == "table" || a.Output == "wide" {
 					show = oncePerConnection(show)
@@ -37,6 +40,9 @@ func (a *app) flows() *cobra.Command {
 				return a.Client().FollowFlows(cmd.Context(), q, show)
 			}
 			flows, err := a.Client().Flows(cmd.Context(), q)
+			if err == nil && len(flows) == 0 {
+				err = a.checkScope(cmd.Context(), "", q.Service)
+			}
 			if err != nil {
 				return err
 			}

@@ -1,9 +1,7 @@
 package main
 
 import (
-	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -12,7 +10,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/nearest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -78,12 +75,12 @@ func (a *app) listModes(cmd *cobra.Command, service string) error {
 	}
 	kept := []api.ServiceMode{}
 	for _, m := range modes {
-		if service == "*" || m.Service == service {
+		if service == "*" || m.Service == service || m.Application == service {
 			kept = append(kept, m)
 		}
 	}
 	if len(kept) == 0 && service != "*" {
-		return a.knows(cmd.Context(), service)
+		return unknownService(service, modes)
 	}
 	name := func(m api.ServiceMode) string { return strings.TrimPrefix(m.Service, "*") }
 	return cli.PrintList(a.Env, kept, kept, name, func() error {
@@ -97,22 +94,6 @@ func (a *app) listModes(cmd *cobra.Command, service string) error {
 		}
 		return a.Table("SERVICE MODE ISOLATED WORKLOADS WARNING", rows)
 	})
-}
-
-// knows refuses the name of a service that the daemon does not know.
-func (a *app) knows(ctx context.Context, service string) error {
-	modes, err := a.Client().Modes(ctx)
-	if err != nil {
-		return err
-	}
-	names := make([]string, 0, len(modes))
-	for _, m := range modes {
-		names = append(names, m.Service)
-	}
-	if slices.Contains(names, service) {
-		return nil
-	}
-	return fmt.Errorf("service %s: not known; %s", service, nearest.Hint(service, names, "bulkhead mode lists those that are"))
 }
 
 func (a *app) setMode(cmd *cobra.Command, want api.ServiceMode, yes bool) error {

@@ -67,6 +67,9 @@ func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 	case service != "":
 		service = cli.Qualified(service)
 	}
+	if err := a.checkScope(cmd.Context(), g.namespace, service); err != nil {
+		return err
+	}
 	text, err := a.Client().GenerateWith(cmd.Context(), api.GenerateRequest{
 		Namespace: g.namespace, Service: service, Format: g.format, OpenSilent: g.openSilent, ObservedOnly: g.observedOnly,
 	})

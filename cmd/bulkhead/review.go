@@ -31,16 +31,14 @@ one, accept it with its client, server and port.`,
 			if err != nil {
 				return err
 			}
-			about := func(client string) bool { return service == "" || client == cli.Qualified(service) }
-			r.Held = slices.DeleteFunc(r.Held, func(e api.HeldEdge) bool { return !all && e.State != "held" || !about(e.Client) })
-			r.Probes = slices.DeleteFunc(r.Probes, func(p api.Probe) bool { return !about(p.Service) })
-			r.Grants = slices.DeleteFunc(r.Grants, func(g api.Grant) bool { return !about(g.Service) })
-			r.Unseen = slices.DeleteFunc(r.Unseen, func(d api.Dependency) bool { return !about(cmp.Or(d.Client, d.Server)) })
-			if service != "" && len(r.Unseen)+len(r.Held)+len(r.Probes) == 0 {
-				if err := a.knows(cmd.Context(), cli.Qualified(service)); err != nil {
-					return err
-				}
+			selected, err := a.selectServices(cmd.Context(), service)
+			if err != nil {
+				return err
 			}
+			r.Held = slices.DeleteFunc(r.Held, func(e api.HeldEdge) bool { return !all && e.State != "held" || !selected.matches(e.Client) })
+			r.Probes = slices.DeleteFunc(r.Probes, func(p api.Probe) bool { return !selected.matches(p.Service) })
+			r.Grants = slices.DeleteFunc(r.Grants, func(g api.Grant) bool { return !selected.matches(g.Service) })
+			r.Unseen = slices.DeleteFunc(r.Unseen, func(d api.Dependency) bool { return !selected.matches(cmp.Or(d.Client, d.Server)) })
 			name := func(e api.HeldEdge) string { return edgeArgs(e.Client, e.Server, e.Protocol, e.Port) }
 			return cli.PrintList(a.Env, r, r.Held, name, func() error { return a.printReview(r) })
 		},

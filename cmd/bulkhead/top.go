@@ -28,6 +28,7 @@ const counted = 10 * time.Second
 
 func (a *app) top() *cobra.Command {
 	var service string
+	var selected serviceFilter
 	var limit int
 	var interval time.Duration
 	var before api.Graph
@@ -43,10 +44,8 @@ the kernel's counters every 10 seconds, so a shorter --interval shows spurious b
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if at.IsZero() {
 				var err error
-				if service != "" {
-					if err := a.knows(cmd.Context(), cli.Qualified(service)); err != nil {
-						return err
-					}
+				if selected, err = a.selectServices(cmd.Context(), service); err != nil {
+					return err
 				}
 				if before, err = a.Client().Graph(cmd.Context()); err != nil {
 					return err
@@ -61,7 +60,7 @@ the kernel's counters every 10 seconds, so a shorter --interval shows spurious b
 			if err != nil {
 				return err
 			}
-			rows := busiest(before, now, time.Since(at), service)
+			rows := busiest(before, now, time.Since(at), selected)
 			before, at = now, time.Now()
 			if limit > 0 && len(rows) > limit {
 				rows = rows[:limit]
@@ -83,7 +82,7 @@ the kernel's counters every 10 seconds, so a shorter --interval shows spurious b
 }
 
 // busiest compares two readings of the graph.
-func busiest(before, now api.Graph, took time.Duration, service string) []topEdge {
+func busiest(before, now api.Graph, took time.Duration, selected serviceFilter) []topEdge {
 	type key struct {
 		client, server, protocol string
 		port                     uint16
@@ -100,7 +99,7 @@ func busiest(before, now api.Graph, took time.Duration, service string) []topEdg
 	}
 	out := []topEdge{}
 	for _, e := range now.Edges {
-		if service != "" && e.Client != cli.Qualified(service) && e.Server != cli.Qualified(service) {
+		if !selected.matches(e.Client) && !selected.matches(e.Server) {
 			continue
 		}
 		o := old[key{e.Client, e.Server, e.Protocol, e.Port}]

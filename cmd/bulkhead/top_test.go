@@ -20,10 +20,10 @@ func TestBusiest(t *testing.T) {
 		return topEdge{Client: client, Server: "shop/db", Protocol: "TCP", Port: 5432, Bytes: bytes, Connections: count, Denied: denied}
 	}
 	want := []topEdge{row("shop/new", 45000, 1, 0), row("shop/web", 1000, 2, 0), row("shop/began-anew", 10, 0, 0), row("shop/evil", 0, 0, 3)}
-	if diff := cmp.Diff(want, busiest(before, now, 2*time.Second, "")); diff != "" {
+	if diff := cmp.Diff(want, busiest(before, now, 2*time.Second, nil)); diff != "" {
 		t.Error(diff)
 	}
-	if got := busiest(before, now, time.Second, "shop/web"); len(got) != 1 {
+	if got := busiest(before, now, time.Second, serviceFilter{"shop/web"}); len(got) != 1 {
 		t.Errorf("of shop/web: %+v", got)
 	}
 	for n, want := range map[float64]string{7: "7", 999: "999", 4210: "4.2k", 31e6: "31.0M", 2e12: "2000.0G"} {

@@ -21,15 +21,14 @@ func (a *app) workloads() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			selected, err := a.selectServices(cmd.Context(), service)
+			if err != nil {
+				return err
+			}
 			kept := all[:0]
 			for _, w := range all {
-				if service == "" || w.Service == cli.Qualified(service) {
+				if selected.matches(w.Service) {
 					kept = append(kept, w)
-				}
-			}
-			if service != "" && len(kept) == 0 {
-				if err := a.knows(cmd.Context(), cli.Qualified(service)); err != nil {
-					return err
 				}
 			}
 			return cli.PrintList(a.Env, kept, kept, func(w api.Workload) string { return w.Namespace + "/" + w.Name }, func() error {

@@ -32,6 +32,7 @@ type Env struct {
 
 	Watch         bool // --watch was given
 	WatchInterval time.Duration
+	lastWarning   string
 
 	command   string // path of the running command, such as "bulkhead policy lint"
 	StdinArgs string // arguments that make the command read stdin, for hints; empty means "-f -"

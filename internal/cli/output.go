@@ -46,9 +46,12 @@ func (env *Env) PrintNext(v any, line func() string) error {
 	return err
 }
 
-// Warn prints a warning to stderr.
+// Warn prints a warning to stderr. It skips an immediate repeat, as --watch would cause.
 func (env *Env) Warn(format string, args ...any) {
-	fmt.Fprintln(env.Err, "bulkhead: warning: "+quote.Text(fmt.Sprintf(format, args...)))
+	if text := quote.Text(fmt.Sprintf(format, args...)); text != env.lastWarning {
+		env.lastWarning = text
+		fmt.Fprintln(env.Err, "bulkhead: warning: "+text)
+	}
 }
 
 func (env *Env) writeJSON(v any, indent string) error {

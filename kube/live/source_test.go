@@ -134,7 +134,7 @@ func TestMissingRight(t *testing.T) {
 	server.Apply(t, web)
 	s, store := follow(t, server)
 	eventually(t, "the rest goes on", func() bool { return s.Status().Synced && store.keys() == "pods shop/web-0" })
-	if got := s.Status().Missing; len(got) != 1 || !strings.HasPrefix(got[0], "nodes: the right to list and watch them is missing") {
+	if got := s.Status().Missing; len(got) != 1 || !strings.HasPrefix(got[0], "nodes: the permission to list and watch them is missing") {
 		t.Errorf("missing: %q", got)
 	}
 	server.Refuse("Node", 0)
@@ -145,7 +145,7 @@ func TestMissingRight(t *testing.T) {
 	if err := s.WarnOnce(about, "Test", "a"); err == nil {
 		t.Error("an Event that is refused was written")
 	}
-	if got := s.Status().Missing; len(got) != 1 || !strings.HasPrefix(got[0], "events: the right to create and patch them is missing") {
+	if got := s.Status().Missing; len(got) != 1 || !strings.HasPrefix(got[0], "events: the permission to create and patch them is missing") {
 		t.Errorf("missing: %q", got)
 	}
 	s.CheckRights(t.Context())

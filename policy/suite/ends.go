@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -40,6 +41,9 @@ func (c *Cluster) probeEnd(name string, p *Probe) (Member, error) {
 	}
 	namespace, rest, _ := strings.Cut(name, "/")
 	workloads := c.services[identity.Service{Namespace: namespace, Name: rest}]
+	if len(workloads) == 0 {
+		workloads = servicename.Workloads(c.view, name)
+	}
 	if addrs := c.vips[name]; len(addrs) > 0 && (len(workloads) == 0 || name == p.Server && c.hasPort(addrs[0], p)) {
 		return Member{Addrs: addrs[:1], VIP: true}, nil
 	}
@@ -144,6 +148,9 @@ func (c *Cluster) Find(name string, other []Member) ([]Member, error) {
 		return c.labelled(namespace, rest)
 	}
 	if list := c.services[identity.Service{Namespace: namespace, Name: rest}]; len(list) > 0 {
+		return members(list), nil
+	}
+	if list := servicename.Workloads(c.view, name); len(list) > 0 {
 		return members(list), nil
 	}
 	if len(c.vips[name]) > 0 {

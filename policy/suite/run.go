@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -52,11 +53,11 @@ func (f *File) Run(c *Cluster, set *policy.Set) []Result {
 func (r *Result) run(c *Cluster, set *policy.Set) error {
 	for _, client := range r.Clients {
 		for _, server := range r.Servers {
-			from, to, err := c.Ends(client, server)
-			if err != nil {
-				return err
-			}
 			for _, port := range r.Ports {
+				from, to, err := c.EndsOn(client, server, port)
+				if err != nil {
+					return err
+				}
 				if err := r.port(c, set, from, to, port); err != nil {
 					return fmt.Errorf("%s → %s %s: %w", client, server, port, err)
 				}
@@ -86,6 +87,16 @@ func (c *Cluster) Ends(client, server string) (from, to []Member, err error) {
 		}
 	}
 	return from, to, nil
+}
+
+// EndsOn is like [Cluster.Ends] for one port. If server names both an application and a Kubernetes Service, it
+// means the Service on the ports that the Service exposes, and the application's workloads on other ports.
+func (c *Cluster) EndsOn(client, server string, port Port) (from, to []Member, err error) {
+	probe := Probe{Protocol: port.Protocol, Port: port.Number, PortName: port.Name}
+	if vips := c.vips[server]; len(vips) > 0 && client != NameNode && c.hasPort(vips[0], &probe) && len(servicename.Workloads(c.view, server)) > 0 {
+		server = "vip:" + server
+	}
+	return c.Ends(client, server)
 }
 
 func (r *Result) port(c *Cluster, set *policy.Set, from, to []Member, port Port) error {

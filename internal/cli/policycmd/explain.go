@@ -60,7 +60,7 @@ observed traffic into account, use "bulkhead explain". Exits with 3 if the verdi
 func explainOffline(off *offline.Input, client, server string, port suite.Port) (api.Explanation, error) {
 	var x api.Explanation
 	c := off.Cluster
-	from, to, err := c.Ends(client, server)
+	from, to, err := c.EndsOn(client, server, port)
 	if err != nil {
 		return x, err
 	}

@@ -29,7 +29,7 @@ func (am *Manager) Reevaluate() {
 	view := am.index.View()
 	am.alerts.List.Reconsider(func(a *alert.Alert, e alert.Edge) bool {
 		clients, err1 := resolve.All(view, EndOfAlert(a))
-		servers, err2 := resolve.All(view, e.Server)
+		servers, err2 := resolve.Servers(view, e.Server, e.Port)
 		if err1 != nil || err2 != nil {
 			return false
 		}

@@ -1,67 +1,41 @@
 package desired
 
 import (
+	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/nearest"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
-// KnownService parses a service name and checks it against known services and the given policies. The error suggests
-// a similar name.
-func (st *State) KnownService(name string, held map[store.PolicyRef]Policy) (identity.Service, error) {
-	s, err := identity.ParseService(name)
-	if err != nil {
-		return s, api.Errorf(api.BadRequest, "%v", err)
+// warnUnknownServices adds a warning for each service that is neither known nor selected by the plan's policies.
+// It is not an error, because a mode may be set before the service is deployed.
+func (st *State) warnUnknownServices(p *Plan, prefix string, services ...identity.Service) {
+	if len(services) == 0 {
+		return
 	}
-	all := st.Services()
-	isApplication := func(r *identity.Remembered) bool { return r.Application() == s }
-	if all[s] || slices.ContainsFunc(st.index.Services(), isApplication) || selectsByName(held, s, st.index.Services()) {
-		return s, nil
+	known, remembered := st.Services(), st.index.Services()
+	for _, r := range remembered {
+		if app := r.Application(); app.Name != "" {
+			known[app] = true
+		}
 	}
-	return s, notKnown(name, slices.Collect(maps.Keys(all)))
-}
-
-// notKnown returns an error that suggests a similar service.
-func notKnown(name string, all []identity.Service) error {
-	names := make([]string, 0, len(all))
-	for _, s := range all {
+	var names []string
+	for s := range known {
 		names = append(names, s.String())
 	}
-	return api.Errorf(api.NotFound, "service %s: not known; %s", name, nearest.Hint(name, names, "bulkhead mode lists those that are"))
-}
-
-// KnownNamespace refuses a namespace in which there is no service; "" is all of them.
-func (st *State) KnownNamespace(name string) error {
-	var names []string
-	for s := range st.Services() {
-		if name == "" || s.Namespace == name {
-			return nil
+	for _, s := range services {
+		if !known[s] && len(p.Result.Warnings) < MaxWarnings && !selectsByName(p.Wanted, s, remembered) {
+			hint := nearest.Hint(s.String(), names, "the mode applies once it is deployed")
+			p.Result.Warnings = append(p.Result.Warnings, fmt.Sprintf("%sservice %s: not known; %s", prefix, s, hint))
 		}
-		names = append(names, s.Namespace)
 	}
-	if name == "" {
-		return nil
-	}
-	return api.Errorf(api.NotFound, "namespace %s: no service is in it; %s", name, nearest.Hint(name, names, "bulkhead mode lists those that are known"))
-}
-
-// KnownEnd rejects an unknown service name in a query. Other ends of flows have no namespace.
-func (st *State) KnownEnd(name string) error {
-	if !strings.Contains(name, "/") || len(resolve.SortedVIPs(st.index.View(), name)) > 0 {
-		return nil
-	}
-	_, err := st.KnownService(name, st.Snapshot().Policies.ByRef)
-	return err
 }
 
 // Services returns the services that run, have run, are in the inventory or the graph, or have their own mode.

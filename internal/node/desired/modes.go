@@ -4,9 +4,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -104,16 +104,16 @@ func (m *Modes) ModeOfEnd(e flow.End) policy.Mode {
 	return m.Of(e.Service)
 }
 
-// KnownServices reads the services of a request; nil is all of them.
-func (st *State) KnownServices(names []string, held map[store.PolicyRef]Policy) ([]identity.Service, error) {
+// ParseServices parses the service names of a request. It returns nil for all services.
+func ParseServices(names []string) ([]identity.Service, error) {
 	if slices.Contains(names, AllServices) {
 		return nil, nil
 	}
 	out := make([]identity.Service, 0, len(names))
 	for _, name := range names {
-		s, err := st.KnownService(name, held)
+		s, err := identity.ParseService(name)
 		if err != nil {
-			return nil, err
+			return nil, api.Errorf(api.BadRequest, "%v", err)
 		}
 		out = append(out, s)
 	}

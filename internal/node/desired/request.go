@@ -143,8 +143,8 @@ func (st *State) planApply(r api.ApplyRequest) (*Plan, error) {
 	}
 	for _, o := range orders {
 		if name := serviceOfMode(&o.Order); o.Kind == sign.KindMode && name != AllServices {
-			if _, err := st.KnownService(name, p.Wanted); err != nil {
-				p.Result.Warnings = append(p.Result.Warnings, fmt.Sprintf("%s: %v", o.at, err)) // a file may come before its service
+			if s, err := identity.ParseService(name); err == nil {
+				st.warnUnknownServices(p, o.at+": ", s)
 			}
 		}
 	}
@@ -205,9 +205,10 @@ func (st *State) planModes(p *Plan, r api.ApplyRequest) error {
 	}
 	var services []identity.Service
 	if len(r.Services) > 0 {
-		if services, err = st.KnownServices(r.Services, p.Wanted); err != nil {
+		if services, err = ParseServices(r.Services); err != nil {
 			return err
 		}
+		st.warnUnknownServices(p, "", services...)
 	} else {
 		set, err := policy.NewSet(enforced(p.fresh)...)
 		if err != nil {

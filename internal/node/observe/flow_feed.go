@@ -9,28 +9,25 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // Flows returns recent flows, newest last.
 func (ob *Observer) Flows(_ context.Context, q api.FlowQuery) ([]api.Flow, error) {
-	if err := ob.desired.KnownEnd(q.Service); err != nil {
-		return nil, err
-	}
-	return ob.withAppProtocols(ob.flows.Last(q.Limit, matches(q))), nil
+	return ob.withAppProtocols(ob.flows.Last(q.Limit, ob.matches(q))), nil
 }
 
 // FollowFlows streams matching flows until ctx ends.
 func (ob *Observer) FollowFlows(ctx context.Context, q api.FlowQuery, send func(api.Flow) error) error {
-	if err := ob.desired.KnownEnd(q.Service); err != nil {
-		return err
-	}
-	return ob.flows.Each(ctx, q.Limit, matches(q), send)
+	return ob.flows.Each(ctx, q.Limit, ob.matches(q), send)
 }
 
-func matches(q api.FlowQuery) func(api.Flow) bool {
+func (ob *Observer) matches(q api.FlowQuery) func(api.Flow) bool {
+	view := ob.index.View() // its remembered services stay current
 	return func(f api.Flow) bool {
-		return (q.Service == "" || f.Client == q.Service || f.Server == q.Service) && (q.Verdict == "" || f.Verdict == q.Verdict)
+		involved := servicename.Matches(view, q.Service, f.Client) || servicename.Matches(view, q.Service, f.Server)
+		return involved && (q.Verdict == "" || f.Verdict == q.Verdict)
 	}
 }
 

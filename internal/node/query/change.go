@@ -73,7 +73,7 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 			}
 		}
 	}
-	is.Warnings = append(is.Warnings, early...)
+	is.Warnings = slices.Concat(result.Warnings, is.Warnings, early)
 	for _, b := range does.Breaks {
 		is.Warnings = append(is.Warnings, fmt.Sprintf("%s was seen and is denied now: %s", apirow.NameOfRow(&b.Edge), b.Reason))
 	}
@@ -82,7 +82,7 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 
 // whyNotReady says why it is early to enforce the services of a request.
 func (q *Service) whyNotReady(ev *observe.Evidence, r api.ApplyRequest, p *desired.Plan) []string {
-	services, err := q.desired.KnownServices(r.Services, p.Wanted)
+	services, err := desired.ParseServices(r.Services)
 	if ev == nil || r.Mode != policy.Enforce.String() || len(r.Services) == 0 || err != nil {
 		return nil
 	}

@@ -84,13 +84,6 @@ func (q *Service) Generate(ctx context.Context, r api.GenerateRequest) (string, 
 	o := flow.Options{Namespace: r.Namespace, Service: r.Service, Format: flow.Format(r.Format), OpenSilent: r.OpenSilent, ObservedOnly: r.ObservedOnly,
 		Listening: map[identity.Service][]identity.ContainerPort{}}
 	ev := q.observer.Evidence(ctx)
-	if o.Service != "" {
-		if _, err := q.desired.KnownService(o.Service, q.desired.Snapshot().Policies.ByRef); err != nil {
-			return "", err
-		}
-	} else if err := q.desired.KnownNamespace(o.Namespace); err != nil {
-		return "", err
-	}
 	o.LabelOrder, o.Nodes, o.Now = q.cfg.LabelOrder, q.cluster.Observers(), q.now()
 	for s, report := range ev.Services {
 		o.Listening[s] = report.Listening

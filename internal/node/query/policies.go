@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -83,6 +84,7 @@ func (q *Service) Modes(context.Context) ([]api.ServiceMode, error) {
 	out := []api.ServiceMode{{Service: desired.AllServices, Mode: m.Default.String()}}
 	for _, s := range resolve.SortedServices(count) {
 		row := api.ServiceMode{Service: s.String(), Mode: m.Of(s).String(), Workloads: count[s], Isolated: slices.Sorted(maps.Keys(isolated[s]))}
+		row.Application = servicename.Alias(view, s)
 		if cutOff := q.quarantineRows(s); len(cutOff) > 0 {
 			row.Warnings = cutOff
 		} else if m.Of(s) != policy.Learn && !about[s] {

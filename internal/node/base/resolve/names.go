@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/policy/explain"
 )
 
@@ -45,10 +46,31 @@ func All(view *identity.View, name string) ([]identity.Peer, error) {
 	if list := servicePeers(view, s); len(list) > 0 {
 		return list, nil
 	}
+	if list := applicationPeers(view, name); len(list) > 0 {
+		return list, nil
+	}
 	if vips := SortedVIPs(view, name); len(vips) > 0 {
 		return []identity.Peer{{Kind: identity.VIP, Network: name, Addr: vips[0]}}, nil
 	}
 	return nil, api.Errorf(api.NotFound, "%s: no workload, service or Service of that name is known; list workloads with: bulkhead workloads", name)
+}
+
+// Servers is like [All] for the server of a request. If its name is both an application and a Kubernetes Service,
+// it means the Service on the ports that the Service exposes, and the application's workloads on other ports.
+func Servers(view *identity.View, name string, port uint16) ([]identity.Peer, error) {
+	vips := SortedVIPs(view, name)
+	exposed := len(vips) > 0 && slices.ContainsFunc(view.PortsOf(vips[0]), func(k identity.VIPKey) bool { return k.Port == port })
+	if exposed && len(applicationPeers(view, name)) > 0 {
+		return []identity.Peer{{Kind: identity.VIP, Network: name, Addr: vips[0]}}, nil
+	}
+	return All(view, name)
+}
+
+func applicationPeers(view *identity.View, name string) (out []identity.Peer) {
+	for _, w := range servicename.Workloads(view, name) {
+		out = append(out, PodPeer(w))
+	}
+	return out
 }
 
 // First resolves a name to one peer and adds a note if there are more.
