@@ -61,7 +61,6 @@ var only = map[string][]string{
 	"github.com/containerd":           {"runtimes", "test"},
 	"google.golang.org/grpc":          {"runtimes", "test"},
 	"k8s.io/cri-api":                  {"runtimes", "test"},
-	"github.com/chromedp":             {"test"},
 	"github.com/prometheus":           {"internal/node", "alert"},
 	"github.com/cloudevents":          {"alert"},
 	"go.opentelemetry.io":             {"alert", "internal/node"},

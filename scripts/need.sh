@@ -17,7 +17,7 @@ lowest=$(printf '%s\n%s\n' "$want" "$have" | sort -V | head -n 1)
 [ "${1:-build}" = build ] && exit 0
 if [ "$1" = web ]; then
   command -v npm >/dev/null 2>&1 && node -e 'const [a, b] = process.versions.node.split("."); process.exit(a > 20 || (a == 20 && b >= 19) ? 0 : 1)' ||
-    die "make web: needs Node 20.19 or newer with npm; only who changes the page does: what it builds is committed"
+    die "make web: needs Node 20.19 or newer with npm; other targets use the committed web/dist"
   exit 0
 fi
 

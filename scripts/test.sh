@@ -11,7 +11,13 @@ cd "$(dirname "$0")/.."
 how=$1; shift
 run() { go test -json -exec 'env -u GOGC CGO_ENABLED=0' -vet=off -count=1 -p 3 -parallel 4 -timeout 15m "$@"; }
 alone() { grep -E '/(flow|policy|examples|test|cmd/bulkhead-lab)(/|$)' | grep -v '/test/attack$'; }
-packages=$(go list "$@")
+# The browser tests are a separate module, which package patterns do not reach.
+browser= patterns=()
+for p; do
+  case $p in ./... | ./test/... | ./test/ui*) browser=1 ;; esac
+  case $p in ./test/ui*) ;; *) patterns+=("$p") ;; esac
+done
+packages=$([ ${#patterns[@]} = 0 ] || go list "${patterns[@]}")
 without=$(alone <<<"$packages" || true)
 with=$(grep -vxFf <(echo "$without") <<<"$packages" || true)
 # A package without tests would be compiled all the same.
@@ -25,6 +31,7 @@ else
   [ -z "$with" ] || files=$(go list -f '{{range .TestGoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}' $with | xargs -r grep -lx '//go:build !race' || true)
   [ -z "${files-}" ] || run -run "^($(sed -n 's/^func \(Test[A-Za-z0-9]*\)(t .*/\1/p' $files | paste -sd'|'))\$" $(dirname $files | sort -u) || failed=1
   [ -z "$without" ] || run $without || failed=1
+  [ -z "$browser" ] || (cd test/ui && run ./...) || failed=1
   wait
 fi
 exit $failed

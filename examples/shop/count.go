@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"sync"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
 )
 
 // Count is what one client did over one edge. A call is counted when it has ended.
@@ -57,10 +59,7 @@ func (l *ledger) write(path string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(path+".new", b, 0o644); err != nil {
-		return fmt.Errorf("write report: %w", err)
-	}
-	return os.Rename(path+".new", path)
+	return atomicfile.Options{NoSync: true}.Write(path, b, 0o644)
 }
 
 // ReadReport reads what a player wrote.

@@ -54,16 +54,16 @@ func build(dir string) error {
 	return os.Symlink(plugins, filepath.Join(dir, "cni"))
 }
 
-// checkout is the folder with go.mod at or above the working directory.
+// checkout returns the root of the repository, at or above the working directory.
 func checkout() (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {
 		return "", err
 	}
 	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
+		if _, err := os.Stat(filepath.Join(dir, "cmd", "bulkheadd")); err == nil {
 			return dir, nil
 		}
 	}
-	return "", errors.New("no go.mod at or above the working directory")
+	return "", errors.New("no Bulkhead checkout at or above the working directory")
 }

@@ -2,10 +2,10 @@ package lab
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 )
 
@@ -38,11 +38,7 @@ func (s *State) writeInventory(n *Node, inv *kube.Inventory, allPods bool) error
 	if err != nil {
 		return err
 	}
-	next := filepath.Join(n.Dir, "inventory.new") // outside the directory that the daemon watches
-	if err := os.WriteFile(next, text, 0o644); err != nil {
-		return err
-	}
-	return os.Rename(next, filepath.Join(n.Dir, "inventory", "lab.json"))
+	return atomicfile.Options{NoSync: true}.Write(filepath.Join(n.Dir, "inventory", "lab.json"), text, 0o644)
 }
 
 // endpointSlices writes the endpoints of a Service back as manifests, one for each endpoint.

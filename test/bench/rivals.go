@@ -47,7 +47,7 @@ func benchRivals(ctx context.Context, o options) error {
 		rule(len(header))
 		var curves []curve
 		for _, name := range names {
-			c := curve{name: name, points: map[int]ratio{}}
+			c := curve{Name: name, Points: map[int]point{}}
 			cells := []string{name}
 			for _, n := range o.sizes {
 				j := slices.IndexFunc(pairs, func(p pair) bool { return p.name == name && p.pairs == n })
@@ -56,7 +56,7 @@ func benchRivals(ctx context.Context, o options) error {
 					continue
 				}
 				r := compare(figures[i][0].cpu, figures[i][j].cpu)
-				c.points[n] = r
+				c.Points[n] = point{r.value, r.low, r.high}
 				cells = append(cells, fmt.Sprintf("%v · %s", r, figures[i][j].hookShare()))
 			}
 			row(cells)

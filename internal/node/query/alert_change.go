@@ -123,8 +123,8 @@ const blockPrefix = "block-"
 
 // edge adds the rules that one connection needs at each end.
 func (c *alertChange) edge(a *alert.Alert, e alert.Edge, allow bool) {
-	clients, err1 := c.all(alerting.EndOfAlert(a))
-	servers, err2 := c.all(e.Server)
+	clients, err1 := c.all(alerting.EndOfAlert(a), 0)
+	servers, err2 := c.all(e.Server, e.Port)
 	name := fmt.Sprintf("%s → %s %s/%d", a.Client.Service, e.Server, e.Protocol, e.Port)
 	for _, end := range []string{alerting.EndOfAlert(a), e.Server} {
 		if addr, err := netip.ParseAddr(end); err == nil {
@@ -184,9 +184,9 @@ func (c *alertChange) edge(a *alert.Alert, e alert.Edge, allow bool) {
 }
 
 // all resolves an end of an alert. If another node reported an address of this node, that address is external
-// to its workloads.
-func (c *alertChange) all(name string) ([]identity.Peer, error) {
-	list, err := resolve.All(c.view, name)
+// to its workloads. port is 0 for the client.
+func (c *alertChange) all(name string, port uint16) ([]identity.Peer, error) {
+	list, err := resolve.Servers(c.view, name, port)
 	if s, bad := identity.ParseService(name); bad == nil && (err != nil || list[0].Kind == identity.VIP) {
 		if w := c.view.StandIn(s); w != nil { // a finished job, or a service that is scaled to zero
 			return []identity.Peer{resolve.PodPeer(w)}, nil
