@@ -1,5 +1,4 @@
-// Package alert decides what makes a connection odd, folds repeats, and sends alerts to their
-// destinations.
+// Package alert detects suspicious connections, deduplicates the resulting alerts and dispatches them.
 //
 // A [Dispatcher] owns the one goroutine: it hands cases to [Judge], what Judge says to [Folder], and
 // what is left to each [Sink]. Judge and Folder are pure but for their clock, which tests set. No

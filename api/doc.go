@@ -1,4 +1,3 @@
-// Package api holds the types that the daemon speaks over its unix socket (HTTP/JSON, and SSE for
-// streams) and a client for them. The CNI plugin links it: it imports the standard library only.
-// The server is in api/server.
+// Package api defines the types of the daemon's HTTP API and provides a client for its unix socket. The CNI plugin
+// links it: it imports the standard library only. The server is in api/server.
 package api

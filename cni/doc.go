@@ -1,6 +1,5 @@
-// Package cni is the chained plugin: it stands last in a CNI conflist, tells the daemon over its
-// socket which namespace the plugins before it have made, and returns when the rules are active.
-// Its entry points are [Add], [Check], [Del], [GC] and [Status], for the CNI skeleton; its main
+// Package cni implements the chained CNI plugin, which reports a new network namespace to the daemon and returns when
+// its rules are active. Its entry points are [Add], [Check], [Del], [GC] and [Status], for the CNI skeleton; its main
 // types are [Config] and [Journal].
 //
 // It judges nothing and touches no namespace: the daemon does. What an ADD has failed for it cuts off on

@@ -52,8 +52,8 @@ func Main(args []string, stdout, stderr io.Writer) int {
 		fmt.Fprint(stderr, usage)
 		flags.PrintDefaults()
 	}
-	file := flags.String("config", DefaultConfigFile, "YAML `file`; without the flag the default one may be missing")
-	check := flags.Bool("check-config", false, "only check the configuration; 0 when it is good")
+	file := flags.String("config", DefaultConfigFile, "YAML configuration `file`; the default file is optional")
+	check := flags.Bool("check-config", false, "validate the configuration and exit")
 	level := flags.String("log-level", "", "debug, info, warn or error; overrides the configuration's logLevel")
 	showVersion := flags.Bool("version", false, "print the version")
 	if code, ended := onlyFlags(flags, args, stderr); ended {
@@ -69,7 +69,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 		return 1
 	}
 	if *check {
-		fmt.Fprintln(stdout, "configuration is good")
+		fmt.Fprintln(stdout, "configuration is valid")
 		return 0
 	}
 	if err := run(cfg, stderr); err != nil {
@@ -95,7 +95,7 @@ func run(c config.Config, stderr io.Writer) error {
 // mainHolder is "bulkheadd holder".
 func mainHolder(args []string, stderr io.Writer) int {
 	flags := flag.NewFlagSet("bulkheadd holder", flag.ContinueOnError)
-	socket := flags.String("socket", config.Default().Holder, "unix `socket` to answer on")
+	socket := flags.String("socket", config.Default().Holder, "unix `socket` to listen on")
 	takeOver := flags.Bool("take-over", false, "if another holder is running, copy its sockets and replace it when it exits")
 	if code, ended := onlyFlags(flags, args, stderr); ended {
 		return code
@@ -122,7 +122,7 @@ func mainHolder(args []string, stderr io.Writer) int {
 // mainRelease is "bulkheadd release".
 func mainRelease(args []string, stdout, stderr io.Writer) int {
 	flags := flag.NewFlagSet("bulkheadd release", flag.ContinueOnError)
-	file := flags.String("config", DefaultConfigFile, "YAML `file` of the daemon that does not run")
+	file := flags.String("config", DefaultConfigFile, "configuration `file` of the stopped daemon")
 	if code, ended := parseFlags(flags, args, stderr); ended {
 		return code
 	}
@@ -193,7 +193,7 @@ func configOf(flags *flag.FlagSet, file, level string) (config.Config, error) {
 // mainCleanup is "bulkheadd cleanup".
 func mainCleanup(args []string, stderr io.Writer) int {
 	flags := flag.NewFlagSet("bulkheadd cleanup", flag.ContinueOnError)
-	file := flags.String("config", DefaultConfigFile, "YAML `file` of the daemon")
+	file := flags.String("config", DefaultConfigFile, "configuration `file` of the daemon")
 	secret := flags.String("gossip-secret", "", "`name` of a Secret in which to generate the gossip key if it has none")
 	if code, ended := onlyFlags(flags, args, stderr); ended {
 		return code

@@ -23,7 +23,7 @@ func TestMainArguments(t *testing.T) {
 		code int
 		says string // on either stream
 	}{
-		{[]string{"--config", good, "--check-config"}, 0, "configuration is good\n"},
+		{[]string{"--config", good, "--check-config"}, 0, "configuration is valid\n"},
 		{[]string{"--config", bad, "--check-config"}, 1, bad + `:2:14: defaultMode: mode "block": want learn, alert or enforce`},
 		{[]string{"--config", bad}, 1, bad + ":2:14: "},
 		{[]string{"--config", filepath.Join(dir, "none.yaml"), "--check-config"}, 1, "none.yaml: no such file or directory"},

@@ -152,7 +152,7 @@ func checkTable(t *testing.T, text string) {
 		}
 		table += fmt.Sprintf("| `%s` | %s | %s | %s |\n", name, strings.ToLower(f.GetType().String()), strings.Join(labels, ", "), f.GetHelp())
 	}
-	manual.Generated(t, "../docs/monitoring.md", "go test ./daemon -run TestMetrics -update", table, *update)
+	manual.Generated(t, "../docs/metrics.md", "go test ./daemon -run TestMetrics -update", table, *update)
 }
 
 // scraper is a running Prometheus.

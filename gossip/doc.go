@@ -1,6 +1,5 @@
-// Package gossip keeps a cluster's nodes of one mind without a server: who runs where, what is allowed
-// in which mode, and which connections were seen. Membership and transport are memberlist's (SWIM with
-// Lifeguard); the replicated state is this package's.
+// Package gossip replicates identities, policies, modes and learned edges between nodes without a central server.
+// Membership and transport are memberlist's (SWIM with Lifeguard); the replicated state is this package's.
 //
 // There are two kinds of state:
 //

@@ -1,4 +1,4 @@
-// Package holder keeps sockets open for a daemon that goes away and comes back.
+// Package holder keeps the daemon's sockets open while it restarts.
 //
 // A table in a container's namespace belongs to the netlink socket that made it, and nobody else can
 // change it: not even root in the container. When the daemon ends, its sockets close, and until the next

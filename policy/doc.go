@@ -1,5 +1,4 @@
-// Package policy holds the YAML kinds, their meaning, and nothing that touches a kernel or a disk:
-// parse, select, evaluate, explain, and compile to a sorted list of [Entry].
+// Package policy parses and evaluates policies and compiles them to a sorted list of [Entry], without any I/O.
 //
 // [Parse] reads [Policy] documents, [NewSet] makes an immutable [Set] of them, [Set.Evaluate] judges
 // a [Connection] with reasons, and [Set.Entries] says what one workload's namespace must hold. The

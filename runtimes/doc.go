@@ -1,6 +1,5 @@
-// Package runtimes asks the container runtimes of this node for the labels of a container that is
-// just being made. Its main types are [Sources], [Found]
-// and [Container].
+// Package runtimes queries the node's container runtimes for containers and their labels. Its main types are
+// [Sources], [Found] and [Container].
 //
 // A CNI ADD brings a name at most, never labels, and while it lasts the runtime is busy with that
 // very container: Podman holds its lock, so that inspect and ps wait for ADD to return, and

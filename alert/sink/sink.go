@@ -1,4 +1,4 @@
-// Package sink delivers alerts to programs of others: syslog, webhooks, Alertmanager, OpenTelemetry.
+// Package sink delivers alerts to external systems: syslog, webhooks, Alertmanager and OpenTelemetry.
 //
 // A [Sink] sends one alert at a time and says whether the receiver has it. Who calls it keeps the alert until
 // then, tries again, and keeps the order.
@@ -56,13 +56,13 @@ var Kinds = []string{Syslog, Webhook, Alertmanager, OTLP}
 // Config is one sink. Files are read when they are needed, so that a new secret needs no restart.
 type Config struct {
 	Kind, URL string         // syslog, webhook, alertmanager or otlp: URL of the receiver
-	Format    string         // format: of syslog and webhook: alert, cloudevents or ocsf (1.2); of webhook also slack
+	Format    string         // format: payload format for syslog and webhook: alert, cloudevents or ocsf (1.2); of webhook also slack
 	Severity  alert.Severity // severity: lowest severity that is sent
 
 	SecretFile string // secretFile: keys that sign a webhook, separated by an empty line
 	TokenFile  string // tokenFile: bearer token for HTTP
 	CAFile     string // caFile: for TLS, the authorities for the receiver's certificate; default: the system's authorities
-	CertFile   string // certFile: for TLS, the daemon's own certificate
+	CertFile   string // certFile: the daemon's TLS client certificate
 	KeyFile    string // keyFile: private key of certFile
 
 	HeadersFile string // headersFile: additional HTTP headers, one "Name: value" per line

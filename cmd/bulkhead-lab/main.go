@@ -1,5 +1,5 @@
-// Command bulkhead-lab makes a cluster on one machine out of Kubernetes manifests: nodes and pods
-// as network namespaces, each node with its own bulkheadd. Package internal/lab says how.
+// Command bulkhead-lab creates a test cluster on one machine from Kubernetes manifests, with a network namespace for
+// each node and pod. Package internal/lab says how.
 package main
 
 import (

@@ -56,11 +56,11 @@ func (a *app) doctor() *cobra.Command {
 	var confDir, hooksDir string
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Check this node's installation, with a remedy for each fault",
-		Long: `Check this node's installation, and say what to do about what is wrong: daemon, kernel, CNI configuration,
+		Short: "Check this node's installation and suggest a fix for each problem",
+		Long: `Check this node's installation and suggest a fix for each problem. It covers the daemon, kernel, CNI configuration,
 workloads, policies, cluster and clock. Nothing is changed.
 
-Exit codes: 0 nothing fails, though there may be warnings; 1 something fails.`,
+Exit codes: 0 no check failed (there may be warnings), 1 a check failed.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			d := &doctor{}
@@ -120,10 +120,10 @@ func (d *doctor) daemon(ctx context.Context, c *api.Client) {
 		}
 	}
 	for _, e := range s.PolicyErrors {
-		d.say(checkFail, "policies", "mend the file; its last good version is active until then", "%s", e)
+		d.say(checkFail, "policies", "fix the file; its last good version is active until then", "%s", e)
 	}
 	if k := s.Kubernetes; k != nil && !k.Reached {
-		d.say(checkFail, "kubernetes", "what is active stays; see that this node reaches the API server", "%s does not answer: %s", k.Server, k.Error)
+		d.say(checkFail, "kubernetes", "the active policies are unchanged; check that this node can reach the API server", "%s does not answer: %s", k.Server, k.Error)
 	}
 	if m := s.Cluster; m != nil {
 		d.cluster(m)
@@ -159,7 +159,7 @@ func (d *doctor) workloads(ctx context.Context, c *api.Client) {
 		here++
 		switch name := w.Namespace + "/" + w.Name; {
 		case w.Error != "":
-			d.say(checkFail, "workloads", "its former rules hold; the daemon tries again by itself", "%s does not hold what policy says: %s", name, w.Error)
+			d.say(checkFail, "workloads", "its previous rules stay active, and the daemon retries automatically", "%s has rules that do not match policy: %s", name, w.Error)
 		case !w.Guarded:
 			d.say(checkWarn, "workloads", "use a network whose interfaces are veth pairs, or drop CAP_NET_RAW and CAP_NET_ADMIN there",
 				"%s", strings.TrimSpace(name+" has an interface without a guard outside of it "+w.Unguarded))
@@ -177,13 +177,13 @@ func (d *doctor) workloads(ctx context.Context, c *api.Client) {
 
 func (d *doctor) cluster(m *api.Members) {
 	if len(m.Dead) > 0 {
-		d.say(checkWarn, "cluster", "bulkhead cluster status; if they are gone for good: bulkhead cluster forget NODE", "%s: no answer from %s", m.Name, strings.Join(m.Dead, ", "))
+		d.say(checkWarn, "cluster", "bulkhead cluster status; if they will not return: bulkhead cluster forget NODE", "%s: no answer from %s", m.Name, strings.Join(m.Dead, ", "))
 	} else {
 		d.say(checkOK, "cluster", "", "%s: %s alive", m.Name, cli.Plural(m.Alive, "node", "nodes"))
 	}
 	var t unix.Timex
 	if state, err := unix.Adjtimex(&t); err == nil && state == unix.TIME_ERROR { // it only reads
-		d.say(checkWarn, "clock", "start an NTP client, such as systemd-timesyncd or chrony", "not synchronized: which of two changes is the newer one is decided by time")
+		d.say(checkWarn, "clock", "start an NTP client, such as systemd-timesyncd or chrony", "not synchronized: concurrent changes are ordered by their timestamps")
 	}
 }
 
@@ -226,7 +226,7 @@ func (d *doctor) conflist(ctx context.Context, dir string, hook bool) {
 	}
 	chains, err := install.Chains(ctx, dir)
 	if err != nil {
-		d.say(checkFail, "cni", "mend the file: containers do not start with it", "%v", err)
+		d.say(checkFail, "cni", "fix the file: containers do not start with it", "%v", err)
 	}
 	for _, c := range chains {
 		switch {
@@ -240,6 +240,6 @@ func (d *doctor) conflist(ctx context.Context, dir string, hook bool) {
 		}
 	}
 	if len(chains) == 0 && err == nil && !hook {
-		d.say(checkWarn, "cni", "fine with Docker; else give --cni-conf-dir", "no CNI configuration in %s", where)
+		d.say(checkWarn, "cni", "this is expected with Docker; otherwise set --cni-conf-dir", "no CNI configuration in %s", where)
 	}
 }

@@ -1,6 +1,5 @@
-// Command bulkhead is how a person asks the daemon: what runs, who talks to whom, which policy
-// says so, and what to change. It holds no state and touches no kernel; all but the commands that
-// work on files goes through the daemon's unix socket.
+// Command bulkhead is the command-line client that inspects traffic and manages policies and modes. It holds no state
+// and touches no kernel; all but the commands that work on files goes through the daemon's unix socket.
 //
 // Exit codes: 0 done, 1 an error, 2 wrong usage, 3 refused or denied.
 package main

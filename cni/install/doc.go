@@ -1,5 +1,5 @@
-// Package install puts bulkhead-cni into the chain of a node's container runtime and takes it out again: what
-// `bulkhead-cni install`, `uninstall` and `status` do.
+// Package install adds bulkhead-cni to the CNI configuration of a node's container runtime, reports its status and
+// removes it.
 //
 // The chain is a file that the main network plugin wrote, mostly read by the runtime within a second of any
 // change, and without it no container gets a network. So nothing is ever written in place: a whole file takes the

@@ -55,7 +55,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, job: kube-system/bulkhead, instance: a}
       exp_annotations:
-        summary: bulkheadd on a does not answer
+        summary: bulkheadd on a is not responding
         description: The active rules stay. New containers do not start there, and nothing is learned or alerted.
         runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheaddown
   - eval_time: 50m
@@ -63,8 +63,8 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, instance: a}
       exp_annotations:
-        summary: A workload on a does not hold what policy says
-        description: The oldest change that is not active is 50m 0s old. The former rules hold meanwhile.
+        summary: A workload on a has rules that do not match policy
+        description: The oldest change that is not active is 50m 0s old. The previous rules remain active.
         runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadpolicynotinforce
   - eval_time: 50m
     alertname: BulkheadManyDenials
@@ -72,7 +72,7 @@ tests:
     - exp_labels: {severity: warning, instance: a}
       exp_annotations:
         summary: Policy denies 10 connections a second on a
-        description: Either somebody attacks, or a policy lacks a rule and keeps a service from its work.
+        description: This is either an attack or a missing rule that disrupts a service.
         runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadmanydenials
   - eval_time: 50m
     alertname: BulkheadAlert
@@ -88,38 +88,38 @@ tests:
     - exp_labels: {severity: warning, instance: a}
       exp_annotations:
         summary: Protection on a is reduced
-        description: Run "bulkhead status" there, it names the 2 reasons.
+        description: Run "bulkhead status" there to list the 2 reasons.
         runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadprotectionreduced
   - eval_time: 50m
     alertname: BulkheadPolicyRefused
     exp_alerts:
     - exp_labels: {severity: warning, instance: a}
       exp_annotations:
-        summary: Files of policies on a are refused
-        description: Their last good version stays active. Run "bulkhead status" there, it names file and line.
+        summary: Policy files on a are refused
+        description: Their last good version stays active. Run "bulkhead status" there for the file and line.
         runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadpolicyrefused
   - eval_time: 50m
     alertname: BulkheadEntriesNearLimit
     exp_alerts:
     - exp_labels: {severity: warning, instance: a}
       exp_annotations:
-        summary: A workload on a holds 90% of the entries that it may
-        description: A change beyond the limit is refused whole for that workload.
+        summary: A workload on a uses 90% of its entry limit
+        description: A change beyond the limit is refused for that workload.
         runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadentriesnearlimit
   - eval_time: 50m
     alertname: BulkheadFlowsLost
     exp_alerts:
     - exp_labels: {severity: warning, instance: a, queue: flow-log}
       exp_annotations:
-        summary: Bulkhead on a loses what it sees (flow-log)
-        description: Verdicts are not concerned. Connections may be missing in the graph and in alerts.
+        summary: Bulkhead on a is dropping observations (flow-log)
+        description: Verdicts are not affected. Connections may be missing in the graph and in alerts.
         runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadflowslost
   - eval_time: 50m
     alertname: BulkheadMemberDead
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations:
-        summary: "Members of the cluster that do not answer: 1"
+        summary: "Unreachable cluster members: 1"
         description: Policy changes do not reach them.
         runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadmemberdead
   - eval_time: 50m
@@ -128,7 +128,7 @@ tests:
     - exp_labels: {severity: warning, instance: a, sink: syslog}
       exp_annotations:
         summary: Alerts of a do not reach syslog
-        description: They wait on disk (7), up to 10000. Run "bulkhead status" there, it says why.
+        description: They are queued on disk (7), up to 10000. Run "bulkhead status" there for the cause.
         runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadsinkdown
   - eval_time: 50m
     alertname: BulkheadUnprotectedContainers
@@ -136,7 +136,7 @@ tests:
     - exp_labels: {severity: warning, instance: a}
       exp_annotations:
         summary: "Containers without rules on a: 2"
-        description: They are older than Bulkhead, or started past it. Run "bulkhead adopt" there.
+        description: They started before Bulkhead was installed, or bypassed its plugin. Run "bulkhead adopt" there.
         runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadunprotectedcontainers
 - name: the plugin is not chained
   interval: 1m

@@ -8,7 +8,7 @@ groups:
     for: 5m
     labels: {severity: critical}
     annotations:
-      summary: bulkheadd on {{ $labels.instance }} does not answer
+      summary: bulkheadd on {{ $labels.instance }} is not responding
       description: The active rules stay. New containers do not start there, and nothing is learned or alerted.
       runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheaddown
   - alert: BulkheadPolicyNotInForce
@@ -16,8 +16,8 @@ groups:
     for: 2m
     labels: {severity: critical}
     annotations:
-      summary: A workload on {{ $labels.instance }} does not hold what policy says
-      description: The oldest change that is not active is {{ $value | humanizeDuration }} old. The former rules hold meanwhile.
+      summary: A workload on {{ $labels.instance }} has rules that do not match policy
+      description: The oldest change that is not active is {{ $value | humanizeDuration }} old. The previous rules remain active.
       runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadpolicynotinforce
   - alert: BulkheadUnprotectedContainers
     expr: bulkhead_unprotected_containers > 0
@@ -25,7 +25,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "Containers without rules on {{ $labels.instance }}: {{ $value }}"
-      description: They are older than Bulkhead, or started past it. Run "bulkhead adopt" there.
+      description: They started before Bulkhead was installed, or bypassed its plugin. Run "bulkhead adopt" there.
       runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadunprotectedcontainers
   - alert: BulkheadNotChained
     expr: bulkhead_cni_chained == 0
@@ -41,7 +41,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: Policy denies {{ $value | humanize }} connections a second on {{ $labels.instance }}
-      description: Either somebody attacks, or a policy lacks a rule and keeps a service from its work.
+      description: This is either an attack or a missing rule that disrupts a service.
       runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadmanydenials
   - alert: BulkheadAlert
     expr: sum by (instance, kind) (increase(bulkhead_alerts_total{severity=~"high|critical"}[10m])) > 0
@@ -56,31 +56,31 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: Protection on {{ $labels.instance }} is reduced
-      description: Run "bulkhead status" there, it names the {{ $value }} reasons.
+      description: Run "bulkhead status" there to list the {{ $value }} reasons.
       runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadprotectionreduced
   - alert: BulkheadPolicyRefused
     expr: bulkhead_policy_errors > 0
     for: 10m
     labels: {severity: warning}
     annotations:
-      summary: Files of policies on {{ $labels.instance }} are refused
-      description: Their last good version stays active. Run "bulkhead status" there, it names file and line.
+      summary: Policy files on {{ $labels.instance }} are refused
+      description: Their last good version stays active. Run "bulkhead status" there for the file and line.
       runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadpolicyrefused
   - alert: BulkheadEntriesNearLimit
     expr: bulkhead_workload_entries_max / bulkhead_workload_entries_limit > 0.8
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: A workload on {{ $labels.instance }} holds {{ $value | humanizePercentage }} of the entries that it may
-      description: A change beyond the limit is refused whole for that workload.
+      summary: A workload on {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its entry limit
+      description: A change beyond the limit is refused for that workload.
       runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadentriesnearlimit
   - alert: BulkheadFlowsLost
     expr: sum by (instance, queue) (rate(bulkhead_lost_total[10m])) > 0
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: Bulkhead on {{ $labels.instance }} loses what it sees ({{ $labels.queue }})
-      description: Verdicts are not concerned. Connections may be missing in the graph and in alerts.
+      summary: Bulkhead on {{ $labels.instance }} is dropping observations ({{ $labels.queue }})
+      description: Verdicts are not affected. Connections may be missing in the graph and in alerts.
       runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadflowslost
   - alert: BulkheadSinkDown
     expr: bulkhead_sink_queued_alerts > 0
@@ -88,13 +88,13 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: Alerts of {{ $labels.instance }} do not reach {{ $labels.sink }}
-      description: They wait on disk ({{ $value }}), up to 10000. Run "bulkhead status" there, it says why.
+      description: They are queued on disk ({{ $value }}), up to 10000. Run "bulkhead status" there for the cause.
       runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadsinkdown
   - alert: BulkheadMemberDead
     expr: max(bulkhead_cluster_members{state="dead"}) > 0
     for: 15m
     labels: {severity: warning}
     annotations:
-      summary: "Members of the cluster that do not answer: {{ $value }}"
+      summary: "Unreachable cluster members: {{ $value }}"
       description: Policy changes do not reach them.
       runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadmemberdead

@@ -1,5 +1,4 @@
-// Package aligned makes periodic work happen at the same moments, so that the process wakes once for all of it: a
-// wakeup costs more than most of that work.
+// Package aligned schedules periodic tasks at common instants, because a wakeup costs more than most of the tasks.
 package aligned
 
 import "time"

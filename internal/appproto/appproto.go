@@ -1,5 +1,5 @@
-// Package appproto names the protocol that is spoken on a connection by the first bytes of a packet. Its one
-// function is [Of].
+// Package appproto identifies the application protocol of a connection from its first bytes. Its one function is
+// [Of].
 //
 // A packet from the middle of a connection is named where its own form is enough. Where nothing fits exactly,
 // nothing is said: a name is shown to people, and a change of it is an alert.

@@ -1,5 +1,5 @@
-// Package audit keeps the log of changes: JSON lines, each with the hash of the one before, in files that are
-// rotated. Who keeps the newest line elsewhere, too, can tell when any line was changed or taken away.
+// Package audit stores the audit log as hash-chained JSON lines in rotated files. Who keeps the newest line
+// elsewhere, too, can tell when any line was changed or taken away.
 package audit
 
 import (

@@ -1,4 +1,4 @@
-// Package count writes numbers of things as sentences have them.
+// Package count formats a number with a singular or plural noun.
 package count
 
 import "fmt"

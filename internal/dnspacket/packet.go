@@ -1,5 +1,4 @@
-// Package dnspacket finds DNS messages in what servers send: [Read] reads a packet, and [Streams] puts together what comes
-// over TCP.
+// Package dnspacket extracts DNS responses from packets ([Read]) and reassembled TCP streams ([Streams]).
 package dnspacket
 
 import (

@@ -1,6 +1,6 @@
-// Package manifest reads files as people's tools write them and as kubectl takes them: [Text] makes plain
-// text of any encoding, [Split] cuts it into documents, and [Document.Root] gives a document's YAML tree
-// with its lines. [Tag] and [Settle] say what the API server makes of a value without quotes.
+// Package manifest reads YAML manifests as kubectl does: [Text] decodes a file, [Split] separates its documents, and
+// [Document.Root] parses one with line numbers. [Tag] and [Settle] say what the API server makes of a value without
+// quotes.
 //
 // It knows no kind and no field: packages kube, policy and policy/suite do.
 package manifest

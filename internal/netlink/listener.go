@@ -1,5 +1,5 @@
-// Package netlink hears the kernel, and nobody else, on sockets inside network namespaces: one with a goroutine of its
-// own ([Listener.Run]), many with one ([Poller]), or what waits on any socket ([Receive]).
+// Package netlink receives kernel messages on netlink sockets in network namespaces, with one goroutine per socket
+// ([Listener.Run]), one for many ([Poller]), or on demand ([Receive]).
 package netlink
 
 import (

@@ -1,4 +1,4 @@
-// Package netns opens network namespaces, runs functions inside them and tells them apart.
+// Package netns opens and identifies network namespaces and runs functions inside them.
 package netns
 
 import (

@@ -1,4 +1,4 @@
-// Package nflog takes a group of the kernel's packet log (NFLOG) and reads what is logged there.
+// Package nflog binds to an NFLOG group and reads the logged packets.
 package nflog
 
 import (

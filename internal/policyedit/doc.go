@@ -1,3 +1,3 @@
-// Package policyedit adds rules to policies in the files that people wrote, and leaves everything else in them
-// as it is: comments, order and layout.
+// Package policyedit adds rules to policy files and merges regenerated policies, preserving comments, order and
+// layout.
 package policyedit

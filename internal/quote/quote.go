@@ -1,6 +1,6 @@
-// Package quote writes text that somebody else chose (names, labels, reasons, messages, file names) so
-// that it stays text where it goes. There is one function for each destination: [Text] for terminals,
-// logs and comments, [YAML], [Shell], [Mermaid] and [Dot], which give one line, and [JSON].
+// Package quote escapes untrusted text, such as names, labels and messages, for each output format. There is one
+// function for each destination: [Text] for terminals, logs and comments, [YAML], [Shell], [Mermaid] and [Dot], which
+// give one line, and [JSON].
 package quote
 
 import (

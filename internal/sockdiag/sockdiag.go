@@ -1,4 +1,4 @@
-// Package sockdiag asks the kernel who is connected with whom in a network namespace, and ends connections (sock_diag(7)).
+// Package sockdiag lists and closes the sockets of a network namespace with sock_diag(7).
 package sockdiag
 
 import (

@@ -1,4 +1,4 @@
-// Package subnet works out addresses: those of a block, the next free block, and an interface's link-local one.
+// Package subnet computes the addresses of a block, the next free block, and link-local addresses.
 package subnet
 
 import (

@@ -1,4 +1,4 @@
-// Package tcptest is for tests of what drops packets.
+// Package tcptest lets tests detect dropped and leaked packets without relying on timeouts.
 package tcptest
 
 import (

@@ -1,5 +1,5 @@
-// Package watch tells what others change in a network namespace, by what the kernel says: a [Snapshot] knows interfaces,
-// addresses, routes, traffic control and sysctls, [Transactions] the ruleset of nftables.
+// Package watch detects changes in a network namespace: [Snapshot] tracks interfaces, addresses, routes, traffic
+// control and sysctls, and [Transactions] tracks nftables.
 package watch
 
 import (

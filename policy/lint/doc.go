@@ -1,5 +1,5 @@
-// Package lint finds what policies write and cannot mean: rules that never match or never decide,
-// selectors that select nobody, peers that are wider than anybody wants, names nobody has.
+// Package lint finds likely mistakes in policies, such as ineffective rules, unmatched selectors, overly broad peers
+// and unknown names.
 //
 // [Check] takes a [policy.Set] and, where there is one, an [identity.View] of the workloads and
 // Services that the policies are for; without a view the checks that need one stay silent. What it

@@ -1,6 +1,6 @@
-// Package schema holds the JSON Schema (draft-07) of bulkhead.dev/v1alpha1 Policy, for editors and for
-// checks without this program. It is generated from the types of package policy and the comments of
-// their fields by this package's test: go test ./policy/schema -update.
+// Package schema provides the JSON Schemas (draft-07) of the native policy kinds for editors and external validators.
+// It is generated from the types of package policy and the comments of their fields by this package's test: go test
+// ./policy/schema -update.
 //
 // The schema says what a document looks like; [policy.Parse] says more, such as that an exception lies
 // within its block. What the parser takes, the schema takes, but for a spec that is left out and for

@@ -1,5 +1,5 @@
-// Package sign puts ed25519 signatures into policies, so that nodes take them from whoever passes them
-// on and believe only those who may write them. Its main types are [Signature], [Trust] and [Order].
+// Package sign signs and verifies policies with ed25519, so that nodes can accept them from untrusted peers. Its main
+// types are [Signature], [Trust] and [Order].
 //
 // A signature is an annotation of the document and covers what the document says, not how it is
 // written: comments, the order of keys, and what an API server adds do not matter, every value does. It

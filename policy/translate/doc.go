@@ -1,4 +1,4 @@
-// Package translate writes policies of one kind as another, and says what is lost on the way.
+// Package translate converts policies between kinds and reports the fields that cannot be converted.
 //
 // [Convert] brings one [policy.Policy] to the native kind, to NetworkPolicy or to
 // ClusterNetworkPolicy. What the other kind cannot say is left out, never so that a list of peers or

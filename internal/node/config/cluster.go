@@ -15,13 +15,13 @@ import (
 
 // Cluster is the cluster section of the configuration. Without it the node works alone.
 type Cluster struct {
-	Name          string         // name: the cluster's name, required; nodes of another name are ignored
-	KeyFile       string         // keyFile: AES keys in base64, one a line; the first encrypts, all decrypt; none sends in the clear
-	Bind          netip.AddrPort // bind: address and port to listen on, UDP and TCP; [::]:7946 hears both families
+	Name          string         // name: the cluster's name, required; nodes with a different cluster name are ignored
+	KeyFile       string         // keyFile: AES keys in base64, one per line; the first encrypts, all decrypt; none disables encryption
+	Bind          netip.AddrPort // bind: address and port to listen on, UDP and TCP; [::]:7946 listens on IPv4 and IPv6
 	Advertise     netip.AddrPort // advertise: address at which others reach this node; default: bind, else that of the route to the seeds
-	Seeds         []string       // seeds: nodes to join: host, host:port, or file:/PATH with one a line; in Kubernetes also all nodes that the API lists
+	Seeds         []string       // seeds: nodes to join: host, host:port, or file:/PATH with one per line; in Kubernetes also all nodes that the API lists
 	Trust         []PublicKey    // trust: public keys that may sign policies
-	Unsigned      string         // unsigned: what happens to policies without a trusted signature: accept, alert or refuse; default: refuse where trust is set, else accept
+	Unsigned      string         // unsigned: action for policies without a trusted signature: accept, alert or refuse; default: refuse where trust is set, else accept
 	NodePodBlocks []netip.Prefix // nodePodBlocks: this node's own pod ranges
 	StartWait     time.Duration  // startWait: how long a new container waits until the nodes of its peers know it; 0 to 10s
 	Grace         time.Duration  // grace: how long a dead node's workloads keep their identity; 0 to 24h

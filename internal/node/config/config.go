@@ -27,40 +27,40 @@ type Config struct {
 	Socket             string                    // socket: unix socket of the API
 	Node               string                    // node: this node's name; default: BULKHEAD_NODE of the environment, else the host's name
 	StateDir           string                    // stateDir: folder of the store
-	PolicyDir          string                    // policyDir: watched folder of policies; "" watches none
-	InventoryDir       string                    // inventoryDir: watched folder of Kubernetes manifests, for labels, Services and pods of other nodes; "" watches none
-	DefaultMode        policy.Mode               // defaultMode: mode of a service that was given none: learn, alert or enforce
-	NamespaceModes     map[string]policy.Mode    // namespaceModes: default modes of single namespaces, such as {kube-system: learn}
-	PromoteConnections uint64                    // promoteConnections: connections that a shadow must have seen before policy promote takes it
-	PromoteAge         time.Duration             // promoteAge: time since a shadow was applied before policy promote takes it
+	PolicyDir          string                    // policyDir: watched folder of policies; "" disables it
+	InventoryDir       string                    // inventoryDir: watched folder of Kubernetes manifests, for labels, Services and pods of other nodes; "" disables it
+	DefaultMode        policy.Mode               // defaultMode: mode of services without their own: learn, alert or enforce
+	NamespaceModes     map[string]policy.Mode    // namespaceModes: default modes by namespace, such as {kube-system: learn}
+	PromoteConnections uint64                    // promoteConnections: minimum number of connections for promoting a shadow
+	PromoteAge         time.Duration             // promoteAge: minimum age for promoting a shadow
 	AllowNode          bool                      // allowNode: the node may always connect to its own workloads
 	NodeSources        []NodeSource              // nodeSources: further source addresses that count as the node, for probes that it translates; istio-ambient stands for those of Istio
-	AllowDNS           bool                      // allowDNS: workloads may ask their own resolvers, unless a rule denies it
-	OnDeny             OnDeny                    // onDeny: what happens to denied packets where no policy says it: Drop, Reject, or {egress: Reject, ingress: Drop}
+	AllowDNS           bool                      // allowDNS: workloads may query their own resolvers, unless a rule denies it
+	OnDeny             OnDeny                    // onDeny: action for denied packets unless a policy sets one: Drop, Reject, or {egress: Reject, ingress: Drop}
 	MaxEntries         int                       // maxEntries: allowed and denied entries (peer, protocol, port) of one workload, about 220 bytes of kernel memory each; more raise an alert, and additions beyond twice as many are refused
-	DropUnreadAnswers  bool                      // dropUnreadAnswers: while the daemon is away, drop DNS answers to workloads whose policies allow DNS names; otherwise they pass unread
-	Namespace          string                    // namespace: of workloads whose runtime has none, such as Podman
-	Containerd         string                    // containerd: socket of containerd, asked for running pods and labels; "" asks nobody
-	Podman             string                    // podman: socket of Podman's API, asked for labels; "" asks nobody
-	Docker             string                    // docker: socket of dockerd, followed for containers that start; "" follows none
-	CRIO               string                    // crio: socket of CRI-O, asked for running pods; "" asks nobody
+	DropUnreadAnswers  bool                      // dropUnreadAnswers: while the daemon is down, drop DNS responses to workloads whose policies allow DNS names; otherwise they pass unread
+	Namespace          string                    // namespace: namespace for workloads whose runtime has none, such as Podman
+	Containerd         string                    // containerd: socket of containerd, queried for running pods and labels; "" disables it
+	Podman             string                    // podman: socket of Podman's API, queried for labels; "" disables it
+	Docker             string                    // docker: socket of dockerd, watched for new containers; "" disables it
+	CRIO               string                    // crio: socket of CRI-O, queried for running pods; "" disables it
 	Resolvers          []netip.Addr              // resolvers: resolvers of all workloads, besides those that the runtime configured for each
 	Networks           map[string][]netip.Prefix // networks: named networks for policies and the graph, such as {office: [192.0.2.0/24]}
 	PodBlocks          []netip.Prefix            // podBlocks: the cluster's pod ranges
-	AlertLog           string                    // alertLog: file of alerts, one JSON object a line; "" writes none
+	AlertLog           string                    // alertLog: file of alerts, one JSON object per line; "" disables it
 	AlertLogSize       int64                     // alertLogSize: MiB at which the alert log is rotated
 	Alerts             Alerts                    // alerts: parameters of detection
 	Sinks              []sink.Config             // sinks: receivers of alerts
-	Responses          []Response                // responses: what is done about alerts automatically
+	Responses          []Response                // responses: automatic responses to alerts
 	Traces             CollectorURL              // traces: URL of an OpenTelemetry collector for traces of policy changes
 	Metrics            ListenAddress             // metrics: address:port for Prometheus and probes; default: off
 	LabelOrder         []string                  // labelOrder: labels that name a service, the first found wins; default: the name of the workload's owner
 	LogLevel           string                    // logLevel: debug, info, warn or error
 	Holder             string                    // holder: socket of bulkheadd holder; "" works without one
 	Group              string                    // group: numeric id or name of the operators' group; default: root only
-	ViewerGroup        string                    // viewerGroup: likewise of the viewers, who may read everything and change nothing
-	Cluster            *Cluster                  // cluster: the other nodes; default: the node is alone
-	Kubernetes         *Kubernetes               // kubernetes: the API server whose pods and policies count; default: none
+	ViewerGroup        string                    // viewerGroup: numeric id or name of the group with read-only access
+	Cluster            *Cluster                  // cluster: cluster membership; default: standalone
+	Kubernetes         *Kubernetes               // kubernetes: the API server that provides pods and policies; default: none
 	UI                 *UI                       // ui: serves the service map over the network; default: off
 }
 

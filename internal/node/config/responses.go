@@ -24,12 +24,12 @@ const MaxResponse = 24 * time.Hour
 
 // Response is a rule for an automatic response to alerts.
 type Response struct {
-	Kinds    []string       // kinds: of alerts, at least one
-	Severity alert.Severity // severity: and worse
-	Services []string       // services: of the client; default: all
+	Kinds    []string       // kinds: alert kinds that trigger the response; at least one
+	Severity alert.Severity // severity: minimum severity
+	Services []string       // services: client services to which it applies; default: all
 	Do       string         // do: quarantine, enforce or capture
-	For      time.Duration  // for: how long, at most 24h
-	Preview  bool           // preview: only tell what would be done
+	For      time.Duration  // for: duration, at most 24h
+	Preview  bool           // preview: report the response without carrying it out
 }
 
 // decodeResponses reads a list of rules:

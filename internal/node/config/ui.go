@@ -11,9 +11,9 @@ import (
 type UI struct {
 	Listen         ListenAddress // listen: address:port, such as :7443
 	TLS            string        // tls: folder of tls.crt, tls.key, and ca.crt, which signs the clients' certificates
-	IdentityHeader string        // identityHeader: HTTP header in which a proxy names who asks; default: the client certificate's common name
-	Viewers        []string      // viewers: people who may read everything; "*": all who are named
-	Operators      []string      // operators: people who may change policies and modes, too
+	IdentityHeader string        // identityHeader: HTTP header in which a proxy passes the user name; default: the client certificate's common name
+	Viewers        []string      // viewers: users with read-only access; "*" for all authenticated users
+	Operators      []string      // operators: users who may also change policies and modes
 }
 
 // decodeUI reads what stands below ui.
