@@ -33,22 +33,23 @@ build: ## build the programs into bin/
 tools: build ## build the reference CNI plugins (pinned in test/tools) into bin/cni/
 	@test/tools/build.sh $(BIN)/cni
 
-web: ## build the page of `bulkhead ui` into web/dist, which is committed (Node)
+web: ## type-check, lint and test the map, and build it into web/dist, which is committed (Node)
 	@scripts/need.sh web
 	cd web && npm ci --silent && npm run --silent build
 	@gzip -n9 <web/node_modules/axe-core/axe.min.js >test/ui/testdata/axe.min.js.gz
 	@go test ./web -run TestDistIsOfTheseSources -built
 
-docs: ## renew the generated parts of the manual
+docs: ## regenerate the generated parts of the manual
 	@go test -count=1 -p 1 -run 'Reference$$|TestLimits$$' . ./alert ./cmd/bulkhead ./cmd/bulkhead-cni ./cmd/bulkhead-lab \
 	  ./daemon ./internal/node/config ./policy/lint ./test/manual -update
 
-screenshots: ## renew the pictures of `bulkhead ui` in docs/ from the demo's shop; FLAGS="-to DIR -width 1920 -height 1080" (root)
+screenshots: ## regenerate the pictures of `bulkhead ui` in docs/ from the demo's shop; FLAGS="-to DIR -width 1920 -height 1080" (root)
 	@scripts/need.sh test
 	@$(MAKE) --no-print-directory -s tools
-	@go run ./test/ui/shots -bin $(BIN) $(FLAGS)
+	@go build -C test/ui -o $(BIN)/ ./shots
+	@$(BIN)/shots -bin $(BIN) $(FLAGS)
 
-demo: ## the whole job on one machine, narrated; KEEP=1 leaves it up, KEEP=learn as soon as it is learned (root)
+demo: ## a narrated demo on one machine; KEEP=1 leaves it running, KEEP=learn stops after learning (root)
 	@scripts/need.sh demo
 	@$(MAKE) --no-print-directory -s tools
 	@KEEP=$(KEEP) $(BIN)/demo
@@ -74,10 +75,10 @@ bench: ## CPU ratios against no rules, in the same interleaved run (root)
 	@$(MAKE) --no-print-directory -s tools
 	@BULKHEAD_BIN=$(BIN) go run ./test/bench -plot docs/rules-cost.png
 
-bench-policy: ## what one workload's coming costs among many, and many policies: table, docs/policy-cost.svg
+bench-policy: ## cost of adding one workload, by number of workloads and policies: table, docs/policy-cost.svg
 	@go test -run '^$$' -bench BenchmarkChange -benchtime 300ms ./policy | go run ./test/bench/curves docs/policy-cost.svg
 
-bench-cluster: ## how long a change takes to all nodes: real ones with loss, then many simulated (root)
+bench-cluster: ## how long a change takes to reach all nodes: real ones with loss, then many simulated (root)
 	@scripts/need.sh test
 	@$(MAKE) --no-print-directory -s tools
 	@BULKHEAD_BIN=$(BIN) go run ./test/cluster/measure
@@ -118,7 +119,7 @@ kernels: ## the demo, verdicts, restarts, attacks and the .deb on Debian's kerne
 	@$(MAKE) --no-print-directory -s tools
 	@test/kernels/run.sh
 
-bench-kube: ## ADD latency, an idle node, one change for many, and the API's answer to a connection judged, beside references (root)
+bench-kube: ## ADD latency, idle cost and policy latency in Kubernetes, compared with reference implementations (root)
 	@scripts/need.sh e2e
 	@$(MAKE) --no-print-directory -s tools
 	@test/kube/build.sh $(KUBE_BIN)
@@ -139,6 +140,7 @@ lint: ## gofmt, go.mod, vet, staticcheck, functions that nothing calls
 	go mod tidy -diff
 	go vet ./...
 	go run $(STATICCHECK) ./...
+	for module in test/ui test/bench/plot; do (cd $$module; go mod tidy -diff; go vet ./...; go run $(STATICCHECK) ./...); done
 	@go run $(DEADCODE) -test ./... >.cache/dead.txt
 	@! grep -vE '/(deprecated|config_names)\.go:' .cache/dead.txt || { echo "nothing calls these: remove them, or move what programs outside may call to deprecated.go"; exit 1; }
 

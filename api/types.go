@@ -246,6 +246,8 @@ type ServiceMode struct {
 	Workloads int      `json:"workloads,omitempty"`
 	Warnings  []string `json:"warnings,omitempty"`
 	Token     string   `json:"token,omitempty"` // asked for: as in ApplyRequest
+
+	Application string `json:"application,omitempty"` // "namespace/name" from the application label, if that name also selects the service
 }
 
 // ExplainRequest asks for a verdict. Ends are namespace/service, namespace/workload, "node",

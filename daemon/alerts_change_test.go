@@ -60,7 +60,7 @@ func TestAllowAndBlock(t *testing.T) {
 		t.Fatalf("to block it: %+v", block)
 	}
 	_, err = d.client.AlertChange(ctx, api.AlertChangeRequest{ID: id, Servers: []string{"shop/cart", "shop/crat"}})
-	if !api.HasCode(err, api.NotFound) || !strings.Contains(err.Error(), "no connection to shop/crat; it is about shop/cart") {
+	if !api.HasCode(err, api.NotFound) || !strings.Contains(err.Error(), "no connection to shop/crat; its servers are shop/cart") {
 		t.Errorf("a misspelt server: %v", err)
 	}
 	d.apply("", api.File{Name: "block.yaml", Data: block.Rules[0].YAML})

@@ -40,7 +40,7 @@ func TestCrowdedHook(t *testing.T) {
 	if bad.reaches(cart.v4, 8080) == nil {
 		t.Error("a policy is not applied")
 	}
-	if s, err := d.client.Status(ctx); err != nil || len(s.Warnings) > 0 && strings.Contains(fmt.Sprint(s.Warnings), "does not hold") {
+	if s, err := d.client.Status(ctx); err != nil || len(s.Warnings) > 0 && strings.Contains(fmt.Sprint(s.Warnings), "do not match policy") {
 		t.Errorf("status: %v, %v", s.Warnings, err)
 	}
 }

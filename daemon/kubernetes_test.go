@@ -117,7 +117,7 @@ func TestKubernetes(t *testing.T) {
 	server.Hangup()
 	eventually(t, "the missing right is named", func() error {
 		s, err := d.client.Status(context.Background())
-		if err == nil && !strings.Contains(strings.Join(s.Kubernetes.Missing, ""), "networkpolicies.networking.k8s.io: the right") {
+		if err == nil && !strings.Contains(strings.Join(s.Kubernetes.Missing, ""), "networkpolicies.networking.k8s.io: the permission") {
 			err = fmt.Errorf("%+v", s.Kubernetes)
 		}
 		return err

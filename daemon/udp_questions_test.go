@@ -142,7 +142,7 @@ spec: {podSelector: {matchLabels: {app: phone}}, policyTypes: [Ingress]}
 		t.Error("enforce lets an answer in from who was not asked")
 	}
 	d.wantAlert(alert.DeniedBy, "of the answer", func(a alert.Alert) bool {
-		return strings.Contains(a.Reason, "shop/relay-1 answered shop/phone-1") && strings.Contains(a.Advice, "SSDP")
+		return strings.Contains(a.Reason, "shop/relay-1 replied to shop/phone-1") && strings.Contains(a.Advice, "SSDP")
 	})
 	n.must(check())
 }

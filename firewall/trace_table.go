@@ -193,7 +193,7 @@ func (p *tracePart) open() error {
 		}
 		if err := own.Commit(b); err != nil {
 			if errors.Is(err, unix.EEXIST) || errors.Is(err, unix.EPERM) {
-				return fmt.Errorf("%w; another trace is under way, or somebody made a table %s", err, TraceTable)
+				return fmt.Errorf("%w; another trace is under way, or another process created a table %s", err, TraceTable)
 			}
 			return err
 		}

@@ -147,7 +147,7 @@ func TestSeats(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	for _, text := range []string{one + one, shadow + shadow} {
-		if _, err := Parse("x", []byte(text)); err == nil || !strings.Contains(err.Error(), "defined already") {
+		if _, err := Parse("x", []byte(text)); err == nil || !strings.Contains(err.Error(), "already defined") {
 			t.Errorf("%v", err)
 		}
 	}

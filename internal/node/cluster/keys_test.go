@@ -43,7 +43,7 @@ func TestReplaceClusterKey(t *testing.T) {
 		nodes = append(nodes, g)
 	}
 	var d *Member
-	if _, err := d.ClusterKeys(t.Context(), api.KeyOrder{Do: api.KeysList}); err == nil || !strings.Contains(err.Error(), "no cluster") {
+	if _, err := d.ClusterKeys(t.Context(), api.KeyOrder{Do: api.KeysList}); err == nil || !strings.Contains(err.Error(), "not in a cluster") {
 		t.Errorf("alone: %v", err)
 	}
 	d = testMember(t, "me")

@@ -138,7 +138,7 @@ func TestLoadConfig(t *testing.T) {
 	if err := os.WriteFile(file, []byte(strings.Repeat("# x\n", maxConfig/4+1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Load(file); err == nil || !strings.Contains(err.Error(), "bound 1048576") {
+	if _, err := Load(file); err == nil || !strings.Contains(err.Error(), "limit 1048576") {
 		t.Errorf("huge file: %v", err)
 	}
 }

@@ -219,7 +219,7 @@ func (dp *Manager) Stop() {
 	select {
 	case <-done:
 	case <-time.After(stopWait):
-		dp.log.Error("workloads do not end", "took", stopWait)
+		dp.log.Error("timed out waiting for workloads to stop", "took", stopWait)
 		return
 	}
 	dp.writeShutdownState()

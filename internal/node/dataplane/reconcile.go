@@ -179,7 +179,7 @@ func (w *Workload) serve(ctx context.Context, g *nsHandle) <-chan time.Time {
 func (w *Workload) report(err error) {
 	text := ""
 	if err != nil {
-		text = fmt.Sprintf("%s does not hold what policy says: %v", w, err)
+		text = fmt.Sprintf("the rules of %s do not match policy: %v", w, err)
 	}
 	w.dp.health.Warn("workload "+w.id, text)
 }

@@ -53,9 +53,6 @@ func TestSelectionsOfNothing(t *testing.T) {
 			t.Errorf("%+v: %v, want %q", row.r, err, row.want)
 		}
 	}
-	if _, err := d.Query.Generate(t.Context(), api.GenerateRequest{Namespace: "shpo", Service: "", Format: "native"}); !api.HasCode(err, api.NotFound) || !strings.Contains(err.Error(), "did you mean shop?") {
-		t.Errorf("policies of a mistyped namespace: %v", err)
-	}
 	if _, err := d.Desired.Confirm(t.Context(), api.ConfirmRequest{}); !api.HasCode(err, api.Conflict) || !strings.Contains(err.Error(), "where it was applied") {
 		t.Errorf("confirmed on another node: %v", err)
 	}

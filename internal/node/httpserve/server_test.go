@@ -78,8 +78,8 @@ func TestEndingCertificates(t *testing.T) {
 		want  string
 	}{
 		{0, ""},
-		{55 * time.Minute, "/tls.crt ends "},
-		{2 * time.Hour, "/tls.crt ended "},
+		{55 * time.Minute, "/tls.crt expires "},
+		{2 * time.Hour, "/tls.crt expired "},
 	} {
 		d.now = func() time.Time { return time.Now().Add(c.after) }
 		got := d.CertificateWarnings()

@@ -133,7 +133,7 @@ func (q *Service) resolveServers(view *identity.View, client identity.Peer, r ap
 		}
 	}
 	if len(addrs) == 0 {
-		return resolve.All(view, name)
+		return resolve.Servers(view, name, r.Port)
 	}
 	if len(addrs) > 1 {
 		*notes = append(*notes, fmt.Sprintf("%s has %d addresses; showing %s", name, len(addrs), addrs[0]))

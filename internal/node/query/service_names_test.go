@@ -37,7 +37,7 @@ func TestUnknownService(t *testing.T) {
 	if got := d.Desired.Snapshot().Modes.Of(identity.Service{Namespace: "shop", Name: "crat"}); got != policy.Enforce {
 		t.Errorf("stored mode %v, want enforce", got)
 	}
-	r, err := d.Query.Apply(ctx, api.ApplyRequest{Files: []api.File{fixture.Allowing("later", "web")}, Mode: "enforce", Services: []string{"shop/later"}})
+	r, err := d.Query.Apply(ctx, api.ApplyRequest{Files: []api.File{{Name: "later.yaml", Data: strings.ReplaceAll(fixture.CartOnly, "cart", "later")}}, Mode: "enforce", Services: []string{"shop/later"}})
 	if err != nil || strings.Contains(strings.Join(r.Warnings, "\n"), "shop/later: not known") {
 		t.Errorf("a service that a policy selects: %q, %v", r.Warnings, err)
 	}
