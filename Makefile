@@ -142,7 +142,7 @@ lint: ## gofmt, go.mod, vet, staticcheck, functions that nothing calls
 	go run $(STATICCHECK) ./...
 	for module in test/ui test/bench/plot; do (cd $$module; go mod tidy -diff; go vet ./...; go run $(STATICCHECK) ./...); done
 	@go run $(DEADCODE) -test ./... >.cache/dead.txt
-	@! grep -vE '/(deprecated|config_names)\.go:' .cache/dead.txt || { echo "nothing calls these: remove them, or move what programs outside may call to deprecated.go"; exit 1; }
+	@! grep -vE '/(deprecated|config_names|aliases)\.go:' .cache/dead.txt || { echo "nothing calls these: remove them, or move what programs outside may call to deprecated.go"; exit 1; }
 
 cover: ## coverage of all packages as coverage.html (root)
 	@scripts/need.sh test

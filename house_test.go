@@ -22,8 +22,8 @@ var rooms = map[string][]string{
 	"policy":   {"identity", "internal/servicename"},
 	"flow":     {"policy", "identity", "internal/servicename"},
 	"alert":    {"flow", "policy", "identity", "internal/aligned"},
-	"firewall": {"internal/kernel", "flow", "policy", "identity", "internal/watch", "internal/sockdiag", "internal/dnspacket", "internal/packet", "internal/nflog", "internal/netlink", "internal/netns", "internal/subnet"},
-	"kube":     {"policy", "identity", "internal/subnet"},
+	"firewall": {"internal/kernel", "flow", "policy", "identity", "internal/protocol"},
+	"kube":     {"policy", "identity", "internal/protocol"},
 	"api":      {},
 	"cni":      {"api"},
 	"web":      {"api", "policy"}, // the schema of policies, for the editor
@@ -31,33 +31,23 @@ var rooms = map[string][]string{
 	"holder":   {},
 	"gossip":   {},
 
-	"internal/appproto":  {},
-	"internal/aligned":   {},
-	"internal/capture":   {},
-	"internal/count":     {},
-	"internal/dnspacket": {"internal/packet"},
-	"internal/folder":    {},
-	"internal/manifest":  {},
-	"internal/netlink":   {"internal/netns"},
-	"internal/netns":     {},
-	"internal/nflog":     {"internal/netlink"},
-	"internal/packet":    {"identity"},
-	"internal/quote":     {},
-	"internal/subnet":    {},
-	"internal/sockdiag":  {"internal/netlink", "internal/netns"},
-	"internal/watch":     {"internal/netlink", "internal/netns", "internal/subnet"},
+	"internal/aligned":  {},
+	"internal/text":     {},
+	"internal/files":    {"api"},
+	"internal/protocol": {"identity"},
+	"internal/kernel":   {"flow", "policy", "identity", "internal/protocol", "internal/testkit"},
 }
 
 // shared are the packages that every room may import: they know none of ours.
-var shared = []string{"internal/atomicfile", "internal/logfile", "internal/count", "internal/manifest", "internal/quote"}
+var shared = []string{"internal/files", "internal/text"}
 
 // only says which outside modules belong to one room alone.
 var only = map[string][]string{
 	"github.com/google/nftables":      {"internal/kernel", "firewall", "test"},
 	"github.com/hashicorp/memberlist": {"gossip"},
 	"k8s.io/client-go":                {"kube"},
-	"github.com/google/gopacket":      {"internal/kernel", "internal/capture", "test", "examples"},
-	"golang.org/x/net/dns":            {"flow", "internal/appproto", "examples", "test"},
+	"github.com/google/gopacket":      {"internal/kernel", "test", "examples"},
+	"golang.org/x/net/dns":            {"flow", "internal/protocol", "examples", "test"},
 	"github.com/containerd":           {"runtimes", "test"},
 	"google.golang.org/grpc":          {"runtimes", "test"},
 	"k8s.io/cri-api":                  {"runtimes", "test"},

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/manual"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/manual"
 )
 
-var update = flag.Bool("update", false, "write the generated part of docs/design.md")
+var update = flag.Bool("update", false, "write the generated part of docs/packages.md")
 
-// TestPackageReference: docs/design.md lists every package with what its comment says first, and what it may import.
+// TestPackageReference: docs/packages.md lists every package with what its comment says first, and what it may import.
 func TestPackageReference(t *testing.T) {
 	link := regexp.MustCompile(`\[(\w[\w.]*)\]`)
 	page := "| package | what it does | may import |\n|---|---|---|\n"
@@ -29,5 +29,5 @@ func TestPackageReference(t *testing.T) {
 		_, does, _ = strings.Cut(does, " ") // "Package name"
 		page += fmt.Sprintf("| `%s` | %s | %s |\n", path, does, may)
 	}
-	manual.Generated(t, "docs/design.md", "go test . -run TestPackageReference -update", page, *update)
+	manual.Generated(t, "docs/packages.md", "go test . -run TestPackageReference -update", page, *update)
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 // BeaconTest says when calls are so regular that a program makes them to hear what it is to do. The score is that of

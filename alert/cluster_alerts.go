@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 // Nodes tell each other of their alerts, so that one cause is one message in the whole cluster and each node can

@@ -3,7 +3,7 @@ package alert
 import (
 	"fmt"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 // DestinationTest says when a new outside host of a service is odd that may call any: when the service hardly

@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/logfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/logfile"
 )
 
 // File writes one JSON object a line, mode 0640, and rotates by size: path, path.1 (newer) to

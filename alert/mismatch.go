@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
-	"github.com/bulkhead-firewall/bulkhead/internal/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 // ProtocolTest says when another protocol on an edge is odd.

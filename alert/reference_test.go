@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/manual"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/manual"
 )
 
 var update = flag.Bool("update", false, "write the generated part of docs/alerts.md")

@@ -14,7 +14,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/cni"
-	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 )
 
 // hookRun calls the built hook as Podman does, with a container's state, and returns its exit code and stderr.

@@ -15,7 +15,7 @@ import (
 	"github.com/containernetworking/cni/pkg/utils"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/atomicfile"
 )
 
 const (

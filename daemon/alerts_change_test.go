@@ -7,7 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 )
 
 // TestAllowAndBlock: what an alert offers does what it says, and no more.

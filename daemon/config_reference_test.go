@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/manual"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/manual"
 )
 
 // TestUsageReference: docs/commands.md has what --help prints.

@@ -24,8 +24,8 @@ import (
 	"github.com/prometheus/common/model"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/manual"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/manual"
 )
 
 var update = flag.Bool("update", false, "write the generated parts of pages under docs/")

@@ -9,7 +9,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
 )
 
 // crossing removes the connections that are routed through an internal interface, such as a tunnel: policy does

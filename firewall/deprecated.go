@@ -3,7 +3,7 @@ package firewall
 import (
 	"os"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
 // Former names. They stay so that programs written for them still compile.

@@ -9,11 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/dnspacket"
-	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
-	"github.com/bulkhead-firewall/bulkhead/internal/nflog"
-	"github.com/bulkhead-firewall/bulkhead/internal/packet"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nflog"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/dnspacket"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/packet"
 )
 
 // Bounds of what guards told that nobody has asked for yet.

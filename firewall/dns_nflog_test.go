@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/dnspacket"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/dnspacket"
 )
 
 // FuzzAnswerPacket: no packet breaks the parsers, and what is read lies inside of it.

@@ -13,10 +13,10 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/dnspacket"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
-	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
-	"github.com/bulkhead-firewall/bulkhead/internal/packet"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/dnspacket"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/packet"
 )
 
 // What the kernel fixes. Source: uapi/linux/netfilter/nfnetlink_queue.h.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

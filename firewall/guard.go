@@ -12,7 +12,7 @@ import (
 	"github.com/google/nftables/expr"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
-	"github.com/bulkhead-firewall/bulkhead/internal/subnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/subnet"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

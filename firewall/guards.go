@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 )
 
 // Guards owns what many Namespaces have in the node's network namespace, by one socket. With each transaction the

@@ -8,8 +8,8 @@ import (
 	"os"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/flowlog"
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
-	"github.com/bulkhead-firewall/bulkhead/internal/nflog"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nflog"
 )
 
 // LogTo tells the reader of the namespace's flow log where our sets are, now and whenever they move.

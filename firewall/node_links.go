@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
-	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
-	"github.com/bulkhead-firewall/bulkhead/internal/watch"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/watch"
 )
 
 // NodeLink is what the kernel says of an interface of the node.

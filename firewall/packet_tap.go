@@ -12,7 +12,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	headers "github.com/bulkhead-firewall/bulkhead/internal/packet"
+	headers "github.com/bulkhead-firewall/bulkhead/internal/protocol/packet"
 )
 
 const (

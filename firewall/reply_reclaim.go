@@ -11,7 +11,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
-	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
 )
 
 // ReclaimReplies removes clients without an open TCP connection from reply sets that overflowed. If the remaining

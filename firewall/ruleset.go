@@ -2,62 +2,10 @@ package firewall
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
-
-// next is [Compile] for a spec that takes the place of the one that rs was made from, which may be nil. Where only peers
-// come or go, it takes as long as they are many, and shares all else with rs.
-func (rs *Ruleset) next(spec Spec) *Ruleset {
-	if rs == nil || !rs.spec.sameChains(spec) {
-		return Compile(spec)
-	}
-	out := &Ruleset{spec: spec, Tables: make([]*Table, len(rs.Tables)), sides: slices.Clone(rs.sides)}
-	out.spec.Interfaces = rs.spec.Interfaces
-	for i, was := range rs.sides {
-		if is := spec.written(was.dir); !is.same(was) {
-			out.sides[i] = is
-		}
-	}
-	made := make([]madeSet, 0, 8) // the tables hold the same sets
-	for i, t := range rs.Tables {
-		n := *t
-		n.Sets = slices.Clone(t.Sets)
-		for k, s := range n.Sets {
-			from, generated := s.Source.(*source)
-			if !generated {
-				continue
-			}
-			is := out.insteadOf(rs, from.written)
-			if is == from.written {
-				continue
-			}
-			at := slices.IndexFunc(made, func(m madeSet) bool { return m.was == s })
-			if at < 0 {
-				at = len(made)
-				made = append(made, madeSet{was: s, is: regenerated(s, is)})
-			}
-			n.Sets[k] = made[at].is
-		}
-		out.Tables[i] = &n
-	}
-	return out
-}
-
-// insteadOf gives what sets are made from that were made from one of rs.
-func (out *Ruleset) insteadOf(rs *Ruleset, was *written) *written {
-	for i, side := range rs.sides {
-		switch was {
-		case side.allowed:
-			return out.sides[i].allowed
-		case side.denied:
-			return out.sides[i].denied
-		}
-	}
-	return was
-}
 
 // Ruleset is everything that one workload holds in the kernel: the inet table in its namespace
 // first, then one guard for each interface. [Compile] makes what is wanted, [Open] reads what is

@@ -10,8 +10,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
-	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
-	"github.com/bulkhead-firewall/bulkhead/internal/testseed"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

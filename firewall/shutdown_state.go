@@ -4,8 +4,8 @@ import (
 	"crypto/sha256"
 	"errors"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 )
 
 // Left names what a daemon leaves active in a workload's namespace and at its guards, for [Config] of the

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
-	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
 )
 
 // SocketOf asks for the client's socket of a record, in the client's namespace at path: its inode, as /proc/PID/fd

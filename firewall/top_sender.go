@@ -3,8 +3,8 @@ package firewall
 import (
 	"net/netip"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
-	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
 )
 
 // Sending is a TCP connection with what the other end has of it.

@@ -5,9 +5,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
-	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
-	"github.com/bulkhead-firewall/bulkhead/internal/watch"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/watch"
 )
 
 // What the kernel tells of a packet that is traced.

@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
 // unconnected says that the namespace has no TCP socket at all, as before its first program. The kernel counts

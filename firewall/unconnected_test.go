@@ -4,7 +4,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
 // TestUnconnected: a socket of either family counts, and one of another namespace does not.

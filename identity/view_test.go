@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/testseed"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 )
 
 // TestVIPs: who is behind which port of a Service's address.

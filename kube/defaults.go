@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/subnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/subnet"
 )
 
 // DefaultNode is where pods without a node run.

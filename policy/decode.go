@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/manifest"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 )
 
 // decoder fills Go values from YAML nodes by their json tags, strictly, and remembers where each

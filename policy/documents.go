@@ -6,7 +6,7 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/manifest"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 )
 
 // document is one document of a file, with the lines of its text once they are asked for.

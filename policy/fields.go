@@ -3,7 +3,7 @@ package policy
 import (
 	"go.yaml.in/yaml/v3"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/manifest"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 )
 
 type field struct{ key, value *yaml.Node }

@@ -9,7 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 	networkingv1 "k8s.io/api/networking/v1"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/manifest"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 )
 
 // What one call of Parse takes at most. An API server stores 1.5 MiB of one object (etcd's bound);

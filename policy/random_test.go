@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/testseed"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 )
 
 // dice makes random clusters and policies from small vocabularies, so that things often meet.

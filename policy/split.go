@@ -1,6 +1,6 @@
 package policy
 
-import "github.com/bulkhead-firewall/bulkhead/internal/manifest"
+import "github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 
 // Split parts a file into its documents, as [Parse] does. Together they are the file, byte for byte.
 func Split(data []byte) [][]byte {

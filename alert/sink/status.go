@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/cni/install"
-	"github.com/bulkhead-firewall/bulkhead/internal/manual"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/manual"
 )
 
 // TestReference: docs/commands.md has what --help prints.

@@ -4,7 +4,7 @@ import (
 	"flag"
 	"testing"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/manual"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/manual"
 )
 
 var update = flag.Bool("update", false, "write the commands into docs/commands.md")

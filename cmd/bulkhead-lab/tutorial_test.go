@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 )
 
 // TestTutorial types what docs/alerts.md shows, command by command, and wants the same answers: an odd connection, one

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
 func up(w *which) *cobra.Command {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 )
 
 func (a *app) alertChange(allow bool) *cobra.Command {

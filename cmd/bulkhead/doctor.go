@@ -18,7 +18,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/cni"
 	"github.com/bulkhead-firewall/bulkhead/cni/install"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 // How a check ends.

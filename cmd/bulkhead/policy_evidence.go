@@ -12,8 +12,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
-	"github.com/bulkhead-firewall/bulkhead/internal/flowfile"
-	"github.com/bulkhead-firewall/bulkhead/internal/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/flowfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/policy/suite"
 )
 

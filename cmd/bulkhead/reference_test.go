@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/manual"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/manual"
 )
 
 var update = flag.Bool("update", false, "write the commands into docs/commands.md")

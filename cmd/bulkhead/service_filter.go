@@ -8,7 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/nearest"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/nearest"
 )
 
 // serviceFilter is the set of services selected by a --service flag. An empty filter selects all services.

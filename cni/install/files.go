@@ -11,7 +11,7 @@ import (
 	securejoin "github.com/cyphar/filepath-securejoin"
 	"golang.org/x/sys/unix"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/atomicfile"
 )
 
 // host is the node's files: at root in a container, else as they are.

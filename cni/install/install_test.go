@@ -15,8 +15,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/cni"
-	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
-	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/atomicfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 // Status prints where the plugin stands, whether its daemon answers, and which containers run without rules. It says

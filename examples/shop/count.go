@@ -6,7 +6,7 @@ import (
 	"os"
 	"sync"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/atomicfile"
 )
 
 // Count is what one client did over one edge. A call is counted when it has ended.

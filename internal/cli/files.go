@@ -10,8 +10,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
-	"github.com/bulkhead-firewall/bulkhead/internal/manifest"
-	"github.com/bulkhead-firewall/bulkhead/internal/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 )
 

@@ -4,7 +4,7 @@ import (
 	"reflect"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 // Sanitize escapes control characters in all strings reachable from the pointer v, because names, labels and

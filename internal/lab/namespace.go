@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
 // nsDir is where ip-netns(8) keeps names of namespaces; ours are there so that `ip netns exec`

@@ -15,7 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/subnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/subnet"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 )
 

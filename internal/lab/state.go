@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/atomicfile"
 )
 
 // root is where labs keep their state unless told otherwise; a lab elsewhere has a link here.

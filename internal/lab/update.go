@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/atomicfile"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 )
 

@@ -12,8 +12,8 @@ import (
 	vnetns "github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/kmod"
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kmod"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
 // Settings of the namespaces, below /proc/sys/net. Duplicate address detection would hold each new

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
-	"github.com/bulkhead-firewall/bulkhead/internal/tcptest"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/tcptest"
 )
 
 // onlyStays lets one of two clients call the server, as the server's policy and as the client's.

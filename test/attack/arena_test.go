@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
-	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 )
 
 // manifests are the lab of this package, see its comment.

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 )
 
 // lay starts the servers of pair i and puts rules on both of its ends. undo ends both.

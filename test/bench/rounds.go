@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 )
 
 // figure is what one kind of traffic cost over one pair: µs of CPU per operation, round by round, and

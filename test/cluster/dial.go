@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/tcptest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/tcptest"
 )
 
 // Dial opens a TCP connection from a pod.

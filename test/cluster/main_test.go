@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
-	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 )
 
 // TestMain builds the programs that labs are made of, unless BULKHEAD_BIN names them, and takes the

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
-	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 )
 
 // mixed are three nodes whose pods' addresses lie in one block, so that any of them can have any.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
-	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 )
 
 var (

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
-	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 )
 
 // elsewhere are commands that need a place of their own, by how they begin, with the file that runs them there and

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	manual "github.com/bulkhead-firewall/bulkhead/internal/manual"
+	manual "github.com/bulkhead-firewall/bulkhead/internal/testkit/manual"
 )
 
 var update = flag.Bool("update", false, "write the generated parts of pages under docs/")

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	manual "github.com/bulkhead-firewall/bulkhead/internal/manual"
+	manual "github.com/bulkhead-firewall/bulkhead/internal/testkit/manual"
 )
 
 // trafficLimits are the limits that packets and peers can reach. label is that of bulkhead_limit_fill_ratio.
@@ -28,7 +28,7 @@ var trafficLimits = []struct{ dir, name, what, label, allowed, denied string }{
 	{"flow", "answerAddrs", "addresses in one DNS answer", "", "further addresses are denied", "denied"},
 	{"firewall", "answersWaiting", "DNS answers that wait for the daemon", "", "answers pass and are read from the guard's log, if there is one; the first packet may be lost", "denied"},
 	{"firewall", "answersPerSecond", "DNS answers per second, with a `dnsName` rule", "dns-answers", "answers pass unread; new addresses need a new lookup", "denied"},
-	{"internal/dnspacket", "Max", "concurrent DNS connections over TCP", "", "the same, for the oldest connection", "denied"},
+	{"internal/protocol/dnspacket", "Max", "concurrent DNS connections over TCP", "", "the same, for the oldest connection", "denied"},
 	{"firewall", "labelsPerSecond", "DNS answers per second, without a `dnsName` rule", "", "passes; flows lack names", "denied"},
 	{"identity", "maxWorkloads", "pods of a cluster", "identities", "further remote pods match no selector", "the same"},
 	{"identity", "maxServices", "Services of a cluster", "identities", "further Service addresses match no selector", "the same"},

@@ -13,7 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/testseed"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 )
 
 // dice makes random clusters, policies and probes from small vocabularies, so that things often meet.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
 // webPolicy lets one network in, and only to the port of the program.

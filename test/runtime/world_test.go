@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
 // world is a namespace outside of the node that counts who connects to port 9999, by address and by the name that

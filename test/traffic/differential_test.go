@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
-	"github.com/bulkhead-firewall/bulkhead/internal/testseed"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"github.com/google/gopacket/layers"
 	"golang.org/x/sys/unix"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/atomicfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/atomicfile"
 )
 
 // heard is what reached the namespace since the capture opened.

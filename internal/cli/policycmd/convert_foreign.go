@@ -8,7 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/migrate"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/migrate"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

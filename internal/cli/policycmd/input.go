@@ -8,8 +8,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
-	"github.com/bulkhead-firewall/bulkhead/internal/flowfile"
-	"github.com/bulkhead-firewall/bulkhead/internal/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/flowfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

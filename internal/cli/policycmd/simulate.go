@@ -11,7 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
-	"github.com/bulkhead-firewall/bulkhead/internal/flowfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/flowfile"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )

@@ -5,9 +5,9 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nflog"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
-	"github.com/bulkhead-firewall/bulkhead/internal/nflog"
-	"github.com/bulkhead-firewall/bulkhead/internal/packet"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/packet"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nflog"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
-	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
-	"github.com/bulkhead-firewall/bulkhead/internal/nflog"
 )
 
 // decodeBuffer is what reading needs and nobody keeps: one serves all logs that one goroutine reads.

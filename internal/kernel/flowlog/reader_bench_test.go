@@ -7,9 +7,9 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nflog"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
-	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
-	"github.com/bulkhead-firewall/bulkhead/internal/nflog"
 )
 
 // BenchmarkLogRead is what one message costs the reader alone, without the socket.

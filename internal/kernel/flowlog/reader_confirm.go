@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
-	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
-	"github.com/bulkhead-firewall/bulkhead/internal/packet"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/packet"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

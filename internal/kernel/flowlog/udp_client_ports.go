@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
 )
 
 // ClientPorts is where the ports begin that the kernel gives to clients in the namespace at path

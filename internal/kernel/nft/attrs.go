@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
 
 // Attrs builds netlink attributes in place. Every number is big-endian, as nf_tables wants.

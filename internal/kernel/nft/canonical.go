@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
 
 // forms says of an expression which attributes hold attributes; which hold a name, with or without a

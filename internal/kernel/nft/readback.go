@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
 
 // tableState is a table as the kernel has it, with who owns it.

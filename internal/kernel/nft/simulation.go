@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/netlink"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
 
 // SimulationVariable is the environment variable that turns kernel features off for tests: a comma-separated list

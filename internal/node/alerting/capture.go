@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/capture"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/capture"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert/sink"
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/manifest"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

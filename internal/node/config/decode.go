@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/bulkhead-firewall/bulkhead/alert/sink"
-	"github.com/bulkhead-firewall/bulkhead/internal/nearest"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/nearest"
 )
 
 // shift moves a tree's lines from those of its document to those of the file.

@@ -9,7 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
-	"github.com/bulkhead-firewall/bulkhead/internal/nearest"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/nearest"
 )
 
 // What a response rule does.

@@ -16,7 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
-	"github.com/bulkhead-firewall/bulkhead/internal/subnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/subnet"
 )
 
 // maxFormed limits the addresses of one interface that the kernel formed: a prefix has one that stays and, a

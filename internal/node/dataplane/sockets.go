@@ -12,8 +12,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
-	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/nearest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/nearest"
 )
 
 // warnUnknownServices adds a warning for each service that is neither known nor selected by the plan's policies.

@@ -15,7 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/folder"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/auditing"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/lastgood"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"

@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/folder"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/lastgood"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/sockdiag"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
 // Refusal is a way in which a connection fails at a closed port.

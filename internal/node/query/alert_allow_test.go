@@ -14,7 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
-	"github.com/bulkhead-firewall/bulkhead/internal/testseed"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

@@ -6,7 +6,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/audit"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/audit"
 )
 
 // AuditFile is the name of the audit log in stateDir.

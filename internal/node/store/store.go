@@ -16,7 +16,7 @@ import (
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/audit"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/audit"
 )
 
 // schema is the version of what the store's buckets hold. A store of a later version is refused,

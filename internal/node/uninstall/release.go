@@ -16,11 +16,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api/server"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/holder"
-	"github.com/bulkhead-firewall/bulkhead/internal/count"
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
 // Release removes the rules of all workloads while no daemon is running. It finds them through the store and the

@@ -10,7 +10,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/folder"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/conntrack"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/conntrack"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

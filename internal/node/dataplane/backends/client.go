@@ -11,7 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/conntrack"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/conntrack"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
-	"github.com/bulkhead-firewall/bulkhead/internal/conntrack"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/conntrack"
 )
 
 // pollInterval is how often the filter's records are read, and a failed write is retried.

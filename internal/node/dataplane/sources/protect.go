@@ -10,7 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/subnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/subnet"
 )
 
 const (

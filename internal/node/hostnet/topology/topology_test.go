@@ -8,8 +8,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/netns"
-	"github.com/bulkhead-firewall/bulkhead/internal/roottest"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 )
 
 func TestRead(t *testing.T) {

@@ -1,0 +1,152 @@
+// Package audit stores the audit log as hash-chained JSON lines in rotated files. Who keeps the newest line
+// elsewhere, too, can tell when any line was changed or taken away.
+package audit
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/logfile"
+)
+
+const (
+	maxFile    = 16 << 20 // bytes at which a file is rotated
+	maxWaiting = 16 << 20 // bytes of lines that wait for room on the disk; the oldest go first
+	oldFiles   = 9        // PATH.1 is the newest of them
+)
+
+// Log is the files at Path, Path.1 and so on. Its calls must not overlap.
+type Log struct {
+	path    string
+	max     int64
+	keep    int
+	last    api.AuditEntry // the newest line
+	waiting []byte         // lines that the disk did not take
+	failed  error
+}
+
+// Open continues a log whose newest line the caller kept; nil: there was none. It adds that line where a crash
+// kept it from the file.
+func Open(path string, newest []byte) *Log {
+	l := &Log{path: path, max: maxFile, keep: oldFiles}
+	l.start(newest)
+	return l
+}
+
+func (l *Log) start(newest []byte) {
+	var written api.AuditEntry
+	written, l.failed = l.newest()
+	if json.Unmarshal(newest, &l.last) != nil { // there is none
+		l.last = written
+	} else if written.Line+1 == l.last.Line && written.Hash == l.last.Previous {
+		l.failed = l.write(newest)
+	}
+}
+
+// Failed is what keeps lines from the disk now; nil: nothing.
+func (l *Log) Failed() error { return l.failed }
+
+// newest reads the last whole line, and takes away what a crash left of one behind it.
+func (l *Log) newest() (e api.AuditEntry, err error) {
+	for _, path := range []string{l.path, l.old(1)} {
+		text, err := os.ReadFile(path)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return e, err
+		}
+		end := bytes.LastIndexByte(text, '\n') + 1
+		if end < len(text) {
+			if err := os.Truncate(path, int64(end)); err != nil {
+				return e, err
+			}
+		}
+		if end > 0 {
+			line := text[bytes.LastIndexByte(text[:end-1], '\n')+1 : end]
+			_ = json.Unmarshal(line, &e) // one that was changed continues nothing, and Verify names it
+			return e, nil
+		}
+	}
+	return e, nil
+}
+
+func (l *Log) old(n int) string { return logfile.Name(l.path, n) }
+
+// Next makes the line that follows the newest one. It is part of the log from Add on.
+func (l *Log) Next(e api.AuditEntry) []byte {
+	e.Line, e.Previous, e.First, e.Hash = l.last.Line+1, l.last.Hash, max(l.last.First, 1), ""
+	if info, err := os.Stat(l.path); err == nil && info.Size() >= l.max {
+		// Keep one extra file until Add has written the line that records its removal. If rotation fails, the
+		// current file keeps growing.
+		_ = logfile.Rotate(l.path, l.keep+1)
+		if oldest, err := firstLine(l.old(l.keep)); err == nil {
+			e.First = oldest
+		}
+	}
+	line, _ := json.Marshal(e) // texts and numbers
+	body := bytes.TrimSuffix(line, []byte(hashField+`"}`))
+	return append(body, hashField+sum(body)+"\"}\n"...)
+}
+
+// Add writes a line that Next made. Where the disk has no room it is kept and written with the next one.
+func (l *Log) Add(line []byte) {
+	l.last = api.AuditEntry{}
+	_ = json.Unmarshal(line, &l.last) // it was made by Marshal
+	if l.failed = l.write(line); l.failed == nil {
+		if err := os.Remove(l.old(l.keep + 1)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			l.failed = fmt.Errorf("rotate audit log: %w", err)
+		}
+	}
+}
+
+// write appends whole lines or nothing.
+func (l *Log) write(line []byte) (err error) {
+	l.waiting = slices.Concat(l.waiting, line)
+	for len(l.waiting) > maxWaiting {
+		l.waiting = l.waiting[bytes.IndexByte(l.waiting, '\n')+1:]
+	}
+	f, err := os.OpenFile(l.path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	if err != nil {
+		return fmt.Errorf("write audit log: %w", err)
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	info, err := f.Stat()
+	if err != nil {
+		return fmt.Errorf("write audit log: %w", err)
+	}
+	if err := logfile.Append(f, info.Size(), l.waiting); err != nil {
+		return fmt.Errorf("write audit log: %w", err)
+	}
+	l.waiting = nil
+	return nil
+}
+
+// Entries gives the newest lines, oldest first; 0: all. A line that is none is left out: Verify names it.
+func (l *Log) Entries(limit int) ([]api.AuditEntry, error) {
+	out := []api.AuditEntry{}
+	for n := 0; n <= l.keep && (limit == 0 || len(out) < limit); n++ {
+		text, err := os.ReadFile(l.old(n))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		var in []api.AuditEntry
+		for line := range bytes.Lines(text) {
+			var e api.AuditEntry
+			if json.Unmarshal(line, &e) == nil {
+				in = append(in, e)
+			}
+		}
+		out = append(in, out...)
+	}
+	if limit > 0 {
+		out = out[max(0, len(out)-limit):]
+	}
+	return out, nil
+}

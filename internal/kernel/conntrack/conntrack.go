@@ -1,0 +1,152 @@
+// Package conntrack lists and deletes the connections whose destination the node has translated.
+//
+// It decodes only the two address tuples and discards other entries as they arrive, because a node may track a million
+// connections. Source: uapi/linux/netfilter/nfnetlink_conntrack.h.
+package conntrack
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
+)
+
+const (
+	msgGet    = unix.NFNL_SUBSYS_CTNETLINK<<8 | 1
+	msgDelete = unix.NFNL_SUBSYS_CTNETLINK<<8 | 2
+
+	headerSize = 4 // struct nfgenmsg
+
+	attrOriginal, attrReply, attrProtoInfo, attrID, attrZone = 1, 2, 4, 12, 18 // enum ctattr_type
+	tupleIP, tupleProto                                      = 1, 2            // enum ctattr_tuple
+	ipSource4, ipDest4, ipSource6, ipDest6                   = 1, 2, 3, 4      // enum ctattr_ip
+	protoNumber, protoSourcePort, protoDestPort              = 1, 2, 3         // enum ctattr_l4proto
+	infoTCP, infoTCPState                                    = 1, 1            // enum ctattr_protoinfo, ctattr_protoinfo_tcp
+	tcpTimeWait, tcpClose                                    = 7, 8            // enum tcp_conntrack
+)
+
+// Connection is an open connection with a translated destination.
+type Connection struct {
+	Protocol uint8
+	Client   netip.AddrPort
+	Dialed   netip.AddrPort // the destination before translation
+	Backend  netip.AddrPort // the destination after translation
+
+	key string // the body of a request that identifies this entry
+}
+
+// Translated lists the translated connections of the caller's network namespace by client address.
+func Translated() (map[netip.Addr][]Connection, error) {
+	fd, err := open()
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(fd)
+	out := map[netip.Addr][]Connection{}
+	err = netlink.List(fd, msgGet, make([]byte, headerSize), 1, func(m netlink.Message) {
+		if c, ok := decode(m.Body); ok {
+			out[c.Client.Addr()] = append(out[c.Client.Addr()], c)
+		}
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list tracked connections: %w", err)
+	}
+	return out, nil
+}
+
+// Delete removes connections from the table, so that their next packet is translated again. Missing ones are ignored.
+func Delete(list []Connection) error {
+	fd, err := open()
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	for i, c := range list {
+		err := netlink.Send(fd, netlink.AppendMessage(nil, msgDelete, unix.NLM_F_REQUEST|unix.NLM_F_ACK, uint32(i), []byte(c.key)))
+		var errno unix.Errno
+		if err == nil {
+			err = netlink.Receive(fd, func(m netlink.Message) bool {
+				errno, _ = m.Errno()
+				return false
+			})
+		}
+		if errno != 0 {
+			err = errno
+		}
+		if err != nil && !errors.Is(err, unix.ENOENT) {
+			return fmt.Errorf("delete tracked connection from %s to %s: %w", c.Client, c.Dialed, err)
+		}
+	}
+	return nil
+}
+
+func open() (int, error) {
+	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_NETFILTER)
+	if err != nil {
+		return -1, fmt.Errorf("open conntrack socket: %w", err)
+	}
+	return fd, nil
+}
+
+// decode returns false for an entry that is closed or not translated. It compares the tuples because IPVS does not set
+// the DNAT status bit.
+func decode(body []byte) (c Connection, ok bool) {
+	if len(body) < headerSize {
+		return c, false
+	}
+	attrs := body[headerSize:]
+	original := find(attrs, attrOriginal)
+	c.Protocol, c.Client, c.Dialed = decodeTuple(original)
+	_, c.Backend, _ = decodeTuple(find(attrs, attrReply))
+	if c.Dialed == c.Backend || !c.Client.IsValid() || !c.Dialed.IsValid() || !c.Backend.IsValid() {
+		return c, false
+	}
+	if state := find(find(find(attrs, attrProtoInfo), infoTCP), infoTCPState); len(state) == 1 && (state[0] == tcpTimeWait || state[0] == tcpClose) {
+		return c, false
+	}
+	key := netlink.AppendAttribute([]byte{body[0], 0, 0, 0}, attrOriginal|unix.NLA_F_NESTED, original)
+	for _, kind := range []uint16{attrID, attrZone} {
+		if v := find(attrs, kind); v != nil {
+			key = netlink.AppendAttribute(key, kind, v)
+		}
+	}
+	c.key = string(key)
+	return c, true
+}
+
+// decodeTuple returns invalid addresses for a protocol without ports.
+func decodeTuple(tuple []byte) (protocol uint8, src, dst netip.AddrPort) {
+	var from, to netip.Addr
+	for kind, v := range netlink.Attributes(find(tuple, tupleIP)) {
+		switch kind {
+		case ipSource4, ipSource6:
+			from, _ = netip.AddrFromSlice(v)
+		case ipDest4, ipDest6:
+			to, _ = netip.AddrFromSlice(v)
+		}
+	}
+	for kind, v := range netlink.Attributes(find(tuple, tupleProto)) {
+		switch {
+		case kind == protoNumber && len(v) == 1:
+			protocol = v[0]
+		case kind == protoSourcePort && len(v) == 2:
+			src = netip.AddrPortFrom(from, binary.BigEndian.Uint16(v))
+		case kind == protoDestPort && len(v) == 2:
+			dst = netip.AddrPortFrom(to, binary.BigEndian.Uint16(v))
+		}
+	}
+	return protocol, src, dst
+}
+
+func find(attrs []byte, want uint16) []byte {
+	for kind, v := range netlink.Attributes(attrs) {
+		if kind == want {
+			return v
+		}
+	}
+	return nil
+}

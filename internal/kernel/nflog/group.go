@@ -1,0 +1,60 @@
+// Package nflog binds to an NFLOG group and reads the logged packets.
+package nflog
+
+import (
+	"encoding/binary"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
+)
+
+// Source: uapi/linux/netfilter/nfnetlink_log.h.
+const (
+	configKind = unix.NFNL_SUBSYS_ULOG<<8 | 1
+
+	configCommand = 1 // __u8: bind or unbind
+	configMode    = 2 // __be32 bytes to copy, __u8 mode (2: packet), padding
+	configBuffer  = 3 // __be32 bytes of a batch
+	configTimeout = 4 // __be32 hundredths of a second
+	configBatch   = 5 // __be32 messages of a batch
+	configFlags   = 6 // __be16, 1: sequence numbers
+
+	commandBind, commandUnbind = 1, 2
+)
+
+// Group says how one group is logged.
+type Group struct {
+	Number uint16
+	Snap   uint32 // bytes of a packet
+	// The kernel tells of packets when it has gathered so many messages, or so many bytes, or waited so long, in
+	// hundredths of a second. Zero: as the kernel has it.
+	Messages, Bytes, Wait uint32
+}
+
+// Take has the kernel log the group to a socket, and number its messages.
+//
+// Errors: EPERM when somebody else reads this group in this namespace, or without CAP_NET_ADMIN.
+// Source: net/netfilter/nfnetlink_log.c.
+func (g Group) Take(s *netlink.Listener) error {
+	be := func(n uint32) []byte { return binary.BigEndian.AppendUint32(nil, n) }
+	b := g.config(configCommand, []byte{commandBind})
+	b = netlink.AppendAttribute(b, configMode, append(be(g.Snap), 2, 0))
+	for kind, n := range map[uint16]uint32{configBuffer: g.Bytes, configTimeout: g.Wait, configBatch: g.Messages} {
+		if n != 0 {
+			b = netlink.AppendAttribute(b, kind, be(n))
+		}
+	}
+	return s.Execute(configKind, netlink.AppendAttribute(b, configFlags, []byte{0, 1}))
+}
+
+// Release is the message by which the kernel hands over what it gathered for a group, and then logs nothing more to the
+// socket that has it.
+func Release(group uint16) []byte {
+	return netlink.AppendMessage(nil, configKind, unix.NLM_F_REQUEST, 0, Group{Number: group}.config(configCommand, []byte{commandUnbind}))
+}
+
+// config begins a message about the group: struct nfgenmsg and an attribute.
+func (g Group) config(kind uint16, v []byte) []byte {
+	return netlink.AppendAttribute([]byte{unix.AF_UNSPEC, 0, byte(g.Number >> 8), byte(g.Number)}, kind, v)
+}

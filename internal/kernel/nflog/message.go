@@ -1,0 +1,95 @@
+package nflog
+
+import (
+	"cmp"
+	"encoding/binary"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
+)
+
+// PacketKind is the kind of netlink message that tells of a packet.
+const PacketKind = unix.NFNL_SUBSYS_ULOG << 8
+
+// Attributes of an NFLOG message that are read here.
+// Source: enum nfulnl_attr_type in uapi/linux/netfilter/nfnetlink_log.h.
+const (
+	attrPacketHeader = 1 // __be16 ethertype, __u8 hook
+	attrTimestamp    = 3 // __be64 seconds, __be64 microseconds: of packets that come in, since Linux 5.18
+	attrInDev        = 4 // __be32 ifindex
+	attrOutDev       = 5 // __be32 ifindex
+	attrPortIn       = 6 // __be32 ifindex: of the bridge's port that it came by; indev is the bridge then
+	attrPortOut      = 7
+	attrHardwareAddr = 8  // __be16 length, padding, __u8 address[8]: the frame's sender
+	attrPayload      = 9  // from the network header on; netdev egress: from the Ethernet header on
+	attrPrefix       = 10 // string with its zero
+	attrSequence     = 12 // __be32, one more with every packet the kernel logged to this group
+)
+
+// Message is one NFLOG message, cut in its parts. Everything refers to the receive buffer.
+type Message struct {
+	Family    byte // of the chain: 2 IPv4, 10 IPv6, 5 netdev
+	EtherType uint16
+	InDev     int
+	OutDev    int
+	MAC       []byte
+	Payload   []byte
+	Prefix    []byte
+	Sequence  uint32
+	Numbered  bool
+	Time      time.Time // zero: the kernel does not say
+}
+
+// Parse cuts the body of a netlink message (struct nfgenmsg and attributes) in its parts. It
+// is false where a part is missing that every message has.
+func Parse(body []byte) (m Message, ok bool) {
+	if len(body) < headerBytes {
+		return m, false
+	}
+	m.Family = body[0]
+	port, portOut := 0, 0
+	for kind, v := range netlink.Attributes(body[headerBytes:]) {
+		switch {
+		case kind == attrPacketHeader && len(v) >= 3:
+			m.EtherType = binary.BigEndian.Uint16(v)
+		case kind == attrTimestamp && len(v) == 16:
+			m.Time = time.Unix(int64(binary.BigEndian.Uint64(v)), int64(binary.BigEndian.Uint64(v[8:]))*1000)
+		case kind == attrInDev && len(v) == 4:
+			m.InDev = int(binary.BigEndian.Uint32(v))
+		case kind == attrOutDev && len(v) == 4:
+			m.OutDev = int(binary.BigEndian.Uint32(v))
+		case kind == attrPortIn && len(v) == 4:
+			port = int(binary.BigEndian.Uint32(v))
+		case kind == attrPortOut && len(v) == 4:
+			portOut = int(binary.BigEndian.Uint32(v))
+		case kind == attrHardwareAddr && len(v) == 12 && binary.BigEndian.Uint16(v) == 6:
+			m.MAC = v[4:10]
+		case kind == attrPayload:
+			m.Payload = v
+		case kind == attrPrefix:
+			m.Prefix = v
+			if n := len(v); n > 0 && v[n-1] == 0 {
+				m.Prefix = v[:n-1]
+			}
+		case kind == attrSequence && len(v) == 4:
+			m.Sequence, m.Numbered = binary.BigEndian.Uint32(v), true
+		}
+	}
+	if m.Family == unix.AF_BRIDGE {
+		m.InDev, m.OutDev = cmp.Or(port, m.InDev), cmp.Or(portOut, m.OutDev)
+	}
+	if m.Family == familyNetdev && m.InDev == 0 && m.OutDev != 0 && len(m.Payload) >= ethernetHeader {
+		// A guard inside the namespace, on its way out: the frame is whole.
+		m.MAC, m.EtherType = m.Payload[6:12], binary.BigEndian.Uint16(m.Payload[12:])
+		m.Payload = m.Payload[ethernetHeader:]
+	}
+	return m, m.Prefix != nil && m.Payload != nil
+}
+
+const (
+	familyNetdev   = 5  // NFPROTO_NETDEV
+	ethernetHeader = 14 // addresses and ethertype
+	headerBytes    = 4  // struct nfgenmsg: family, version, group
+)

@@ -1,0 +1,230 @@
+// Package sockdiag lists and closes the sockets of a network namespace with sock_diag(7).
+package sockdiag
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
+)
+
+// Conn asks about the sockets of one namespace. It is for one goroutine.
+type Conn struct {
+	fd    int
+	where string // for errors: the namespace
+	seq   uint32 // of the latest request
+}
+
+// Open opens one in a namespace.
+func Open(ns *os.File, where string) (*Conn, error) {
+	d := &Conn{where: where}
+	err := netns.EnterFile(ns, func() (err error) {
+		d.fd, err = unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_SOCK_DIAG)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("open sock_diag socket in %s: %w", where, err)
+	}
+	return d, nil
+}
+
+func (d *Conn) Close() error { return unix.Close(d.fd) }
+
+// Socket is one TCP connection. Addresses are unmapped and without zone.
+type Socket struct {
+	Local, Remote netip.AddrPort
+	Family        uint8
+	id            [48]byte // struct inet_diag_sockid
+}
+
+// Sockets are the TCP connections of a namespace, and the ports that somebody listens on.
+type Sockets struct {
+	Open      []Socket
+	Listening map[uint16]bool
+}
+
+// TCP states (include/net/tcp_states.h), as bits of a mask.
+const (
+	tcpTimeWait = 6
+	tcpClose    = 7
+	tcpListen   = 10
+	allStates   = 0xfff &^ (1<<tcpTimeWait | 1<<tcpClose)
+
+	listTCP     = 18 // TCPDIAG_GETSOCK
+	sockDestroy = 21
+
+	diagMessage = 72 // struct inet_diag_msg
+)
+
+// request is struct inet_diag_req_v2 (uapi/linux/inet_diag.h) behind a netlink header. more asks for attributes.
+func (d *Conn) request(kind, flags uint16, family, protocol, more uint8, states uint32, id []byte) []byte {
+	d.seq++
+	b := binary.NativeEndian.AppendUint32([]byte{family, protocol, more, 0}, states)
+	return netlink.AppendMessage(nil, kind, flags|unix.NLM_F_REQUEST, d.seq, append(b, id...))
+}
+
+// ask sends one request, and hands over each struct inet_diag_msg that answers it, with what follows. EINTR says that
+// the end of a list was lost.
+func (d *Conn) ask(request []byte, f func(body []byte)) error {
+	if err := netlink.Send(d.fd, request); err != nil {
+		return err
+	}
+	list := binary.NativeEndian.Uint16(request[6:])&unix.NLM_F_DUMP != 0
+	refused, complete := unix.Errno(0), !list
+	err := netlink.Receive(d.fd, func(m netlink.Message) bool {
+		switch {
+		case m.Seq != d.seq:
+		case m.Kind == unix.NLMSG_DONE:
+			complete = true
+			if len(m.Body) >= 4 { // a dump reports its error here, for example that tcp_diag is missing
+				refused = unix.Errno(max(0, -int32(binary.NativeEndian.Uint32(m.Body))))
+			}
+		case m.Kind == unix.NLMSG_ERROR:
+			refused, _ = m.Errno()
+		case len(m.Body) >= diagMessage:
+			f(m.Body)
+		}
+		return true
+	})
+	switch {
+	case refused != 0:
+		return refused
+	case err != unix.EAGAIN: // the end of what waits
+		return err
+	case !complete:
+		return unix.EINTR
+	}
+	return nil
+}
+
+// TCP lists what is connected, being connected or listening. It asks in the older form, struct inet_diag_req, which is
+// of both families: for each list the kernel walks its table of all connections of the machine.
+func (d *Conn) TCP() (Sockets, error) {
+	d.seq++
+	b := binary.NativeEndian.AppendUint32(make([]byte, 4+48, 60), allStates)
+	out := Sockets{Listening: map[uint16]bool{}}
+	err := d.ask(netlink.AppendMessage(nil, listTCP, unix.NLM_F_DUMP|unix.NLM_F_REQUEST, d.seq, append(b, 0, 0, 0, 0)), out.add)
+	if err != nil {
+		return out, fmt.Errorf("%s: list sockets: %w", d.where, err)
+	}
+	return out, nil
+}
+
+// add reads struct inet_diag_msg: family, state, timer, retransmits, and the socket's id.
+func (t *Sockets) add(b []byte) {
+	if b[1] == tcpListen {
+		t.Listening[binary.BigEndian.Uint16(b[4:])] = true
+		return
+	}
+	t.Open = append(t.Open, readSocket(b))
+}
+
+func readSocket(b []byte) Socket {
+	s := Socket{Family: b[0], id: [48]byte(b[4:52])}
+	id := s.id[:]
+	addr := func(at int) netip.Addr {
+		if s.Family == unix.AF_INET {
+			return netip.AddrFrom4([4]byte(id[at : at+4]))
+		}
+		return netip.AddrFrom16([16]byte(id[at : at+16])).Unmap()
+	}
+	s.Local = netip.AddrPortFrom(addr(4), binary.BigEndian.Uint16(id))
+	s.Remote = netip.AddrPortFrom(addr(20), binary.BigEndian.Uint16(id[2:]))
+	return s
+}
+
+// AtOnce is how many connections one send ends: the answers must fit the socket's buffer, should
+// all of them be refused.
+const AtOnce = 64
+
+// Destroy ends connections, AtOnce at most, and says how many (CONFIG_INET_DIAG_DESTROY). The
+// kernel is done with all of them when send returns, and answers only for those that it did not end. One
+// that had ended already is none.
+// It moves the n sockets that it destroyed to the front of list.
+func (d *Conn) Destroy(list []Socket) (n int, err error) {
+	var b []byte
+	first := d.seq + 1
+	for _, s := range list {
+		b = append(b, d.request(sockDestroy, 0, s.Family, unix.IPPROTO_TCP, 0, allStates, s.id[:])...)
+	}
+	if err := netlink.Send(d.fd, b); err != nil {
+		return 0, err
+	}
+	failed := make([]bool, len(list))
+	lost := netlink.Receive(d.fd, func(m netlink.Message) bool {
+		i := int(m.Seq - first)
+		if i < 0 || i >= len(list) || m.Kind != unix.NLMSG_ERROR {
+			return true
+		}
+		if errno, _ := m.Errno(); errno != 0 {
+			failed[i] = true
+			if errno != unix.ENOENT && err == nil {
+				err = fmt.Errorf("%s to %s: %w", list[i].Local, list[i].Remote, errno)
+			}
+		}
+		return true
+	})
+	if lost != unix.EAGAIN { // the end of what waits
+		err = errors.Join(err, lost)
+	}
+	for i := range list {
+		if !failed[i] {
+			list[n], list[i] = list[i], list[n]
+			n++
+		}
+	}
+	return n, err
+}
+
+// Waiting hands over the sockets that wait for clients: listening ones of TCP, and those of UDP that are not connected.
+// It costs a list of these, not one of all connections of the machine.
+func (d *Conn) Waiting(f func(protocol uint8, local netip.AddrPort)) error {
+	for _, protocol := range []uint8{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {
+		state := uint32(1 << tcpListen)
+		if protocol == unix.IPPROTO_UDP {
+			state = 1 << tcpClose
+		}
+		for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
+			request := d.request(unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP, family, protocol, 0, state, make([]byte, 48))
+			if err := d.ask(request, func(b []byte) { f(protocol, readSocket(b).Local) }); err != nil {
+				return fmt.Errorf("%s: list waiting sockets: %w", d.where, err)
+			}
+		}
+	}
+	return nil
+}
+
+// Owner gives the inode of a socket, as /proc/PID/fd has it, and the user who made it. That of a datagram is looked up
+// as the receiver of what the peer sends.
+//
+// Errors: ENOENT when it is closed already.
+// Source: inet_diag_get_exact in net/ipv4/inet_diag.c, udp_dump_one in net/ipv4/udp_diag.c.
+func (d *Conn) Owner(protocol uint8, own, peer netip.AddrPort) (inode, uid uint32, err error) {
+	if protocol == unix.IPPROTO_UDP {
+		own, peer = peer, own
+	}
+	family := uint8(unix.AF_INET)
+	if own.Addr().Is6() {
+		family = unix.AF_INET6
+	}
+	var id [48]byte // struct inet_diag_sockid
+	binary.BigEndian.PutUint16(id[0:], own.Port())
+	binary.BigEndian.PutUint16(id[2:], peer.Port())
+	copy(id[4:20], own.Addr().AsSlice())
+	copy(id[20:36], peer.Addr().AsSlice())
+	binary.NativeEndian.PutUint64(id[40:], ^uint64(0)) // whatever its cookie
+	err = unix.ENOENT
+	refused := d.ask(d.request(unix.SOCK_DIAG_BY_FAMILY, 0, family, protocol, 0, allStates, id[:]), func(b []byte) {
+		uid, inode, err = binary.NativeEndian.Uint32(b[64:]), binary.NativeEndian.Uint32(b[68:]), nil
+	})
+	if refused != nil {
+		err = refused
+	}
+	return inode, uid, err
+}

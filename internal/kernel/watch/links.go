@@ -1,0 +1,164 @@
+package watch
+
+import (
+	"encoding/binary"
+	"fmt"
+	"net"
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/subnet"
+)
+
+type linkState struct {
+	name, kind string
+	mac        string // as bytes
+	loopback   bool
+	master     int32 // the bridge or bond that it is a port of
+	program    uint32
+	listed     uint64 // hash of the message that listed it last; zero: something was noted since
+}
+
+type linkAddress struct {
+	link   int32
+	prefix netip.Prefix
+}
+
+// XDP finds the program in IFLA_XDP; zero: none. Source: uapi/linux/if_link.h.
+func XDP(nested []byte) (id uint32) {
+	const attached, anyProgram, driver, generic, hardware = 2, 4, 5, 6, 7
+	for kind, v := range netlink.Attributes(nested) {
+		switch {
+		case kind == attached && len(v) > 0 && v[0] != 0 && id == 0:
+			id = 1 // some program
+		case (kind == anyProgram || kind == driver || kind == generic || kind == hardware) && len(v) == 4:
+			id = binary.NativeEndian.Uint32(v)
+		}
+	}
+	return id
+}
+
+// link reads struct ifinfomsg and its attributes.
+func (p *Snapshot) link(gone bool, body []byte) (out []Change) {
+	index := int32(binary.NativeEndian.Uint32(body[4:]))
+	now := linkState{loopback: binary.NativeEndian.Uint32(body[8:])&unix.IFF_LOOPBACK != 0}
+	var conf []byte
+	for kind, v := range netlink.Attributes(body[unix.SizeofIfInfomsg:]) {
+		switch kind {
+		case unix.IFLA_IFNAME:
+			now.name = netlink.Text(v)
+		case unix.IFLA_ADDRESS:
+			now.mac = string(v)
+		case unix.IFLA_MASTER:
+			if len(v) == 4 {
+				now.master = int32(binary.NativeEndian.Uint32(v))
+			}
+		case unix.IFLA_XDP:
+			now.program = XDP(v)
+		case unix.IFLA_AF_SPEC:
+			conf = v
+		case unix.IFLA_LINKINFO:
+			for kind, v := range netlink.Attributes(v) {
+				if kind == unix.IFLA_INFO_KIND {
+					now.kind = netlink.Text(v)
+				}
+			}
+		}
+	}
+	was, known := p.links[index]
+	say := func(format string, args ...any) {
+		out = append(out, Change{Kind: Link, Index: int(index), What: fmt.Sprintf(format, args...)})
+	}
+	if gone {
+		p.forget(index)
+		if known {
+			say("interface %s is gone: deleted, or moved to another namespace", now)
+		}
+		return out
+	}
+	if !known {
+		say("interface %s was added", now)
+		out[0].Came = true
+	} else {
+		if was.name != now.name {
+			say("interface %s was renamed to %s", was.name, now.name)
+		}
+		if was.mac != now.mac {
+			say("the MAC address of interface %s was changed from %s to %s", now.name, net.HardwareAddr(was.mac), net.HardwareAddr(now.mac))
+			out[len(out)-1].MAC = net.HardwareAddr(now.mac).String()
+		}
+		if was.master != now.master && now.master != 0 {
+			say("interface %s was made a port of %s", now.name, p.name(now.master))
+		}
+	}
+	if was.program != now.program && now.program != 0 {
+		say("an XDP program was put on interface %s", now.name)
+	}
+	if known || len(p.links) < maxLinks {
+		p.links[index] = now
+	}
+	return append(out, p.sysctls.link(index, now.name, conf)...)
+}
+
+// forget drops what is known of an interface that is gone: its index may come again.
+func (p *Snapshot) forget(index int32) {
+	delete(p.links, index)
+	p.sysctls.forget(index)
+	for a := range p.addresses {
+		if a.link == index {
+			delete(p.addresses, a)
+		}
+	}
+	for r := range p.routes {
+		if r.link == index {
+			delete(p.routes, r)
+		}
+	}
+	for q := range p.qdiscs {
+		if q.link == index {
+			delete(p.qdiscs, q)
+		}
+	}
+}
+
+// name is an interface's name, or its number where it is not known.
+func (p *Snapshot) name(index int32) string {
+	if l, known := p.links[index]; known {
+		return l.name
+	}
+	return fmt.Sprintf("interface %d", index)
+}
+
+func (k linkState) String() string {
+	if k.kind == "" {
+		return k.name
+	}
+	return k.name + " (" + k.kind + ")"
+}
+
+// address reads struct ifaddrmsg and its attributes.
+func (p *Snapshot) address(gone bool, body []byte) (Change, bool) {
+	addr := netlink.Address(body[unix.SizeofIfAddrmsg:])
+	a := linkAddress{int32(binary.NativeEndian.Uint32(body[4:])), netip.PrefixFrom(addr, int(body[1]))}
+	if gone {
+		delete(p.addresses, a)
+		return Change{}, false
+	}
+	if _, known := p.addresses[a]; known || !a.prefix.IsValid() {
+		return Change{}, false
+	}
+	if len(p.addresses) < maxAddresses {
+		p.addresses[a] = struct{}{}
+	}
+	link, known := p.links[a.link]
+	if !known { // one of more than are kept
+		link.name = fmt.Sprintf("number %d", a.link)
+	}
+	if link.loopback && addr.IsLoopback() || addr == subnet.LinkLocal(net.HardwareAddr(link.mac)) {
+		return Change{}, false // the kernel gives these by itself
+	}
+	return Change{Kind: Address, Index: int(a.link), Addr: addr.Unmap(),
+		What: fmt.Sprintf("address %s was added to interface %s", a.prefix, link)}, true
+}

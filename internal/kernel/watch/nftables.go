@@ -1,0 +1,226 @@
+package watch
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
+)
+
+const (
+	// maxPhrases bounds how much of one transaction is told.
+	maxPhrases = 6
+	// maxTables limits the tables listed for one transaction.
+	maxTables = 16
+
+	headerSize = 4 // struct nfgenmsg: family, version, generation
+
+	// Source: enum nft_gen_attributes in uapi/linux/netfilter/nf_tables.h.
+	genProcPID  = 2 // of the thread, in the machine's first PID namespace
+	genProcName = 3
+)
+
+// Transactions tells what others change in the ruleset: it gathers each transaction until the kernel says whose it was.
+type Transactions struct {
+	Canary string                             // family and name of a table that only others delete
+	Own    func(port uint32, thread int) bool // whether a transaction is ours
+
+	now transaction
+}
+
+// transaction is what one did until now.
+type transaction struct {
+	generation uint16 // of the ruleset that it made; zero before its first message
+	change     Change
+	phrases    []string
+	tables     []string // at most maxTables+1
+	last       phrase
+	count      int // how many of it
+	more       int // phrases beyond the bound
+}
+
+// Forget drops what is gathered, since messages were lost.
+func (t *Transactions) Forget() { t.now = transaction{} }
+
+// Read reads a message of nftables. It gives the change that ends with it, if it is not ours.
+func (t *Transactions) Read(m netlink.Message) (c Change, foreign bool) {
+	if m.Kind>>8 != unix.NFNL_SUBSYS_NFTABLES || len(m.Body) < headerSize {
+		return c, false
+	}
+	// What is gathered of another generation never ends: its end was lost.
+	if g := binary.BigEndian.Uint16(m.Body[2:]); t.now.generation != g {
+		t.now = transaction{generation: g}
+	}
+	if m.Kind&0xff != unix.NFT_MSG_NEWGEN {
+		t.now.note(m, t.Canary)
+		return c, false
+	}
+	defer t.Forget()
+	return t.end(m)
+}
+
+// verbs says which messages tell of a change, and of what.
+var verbs = map[uint16]struct{ noun, verb string }{
+	unix.NFT_MSG_NEWTABLE: {"table", "added"}, unix.NFT_MSG_DELTABLE: {"table", "deleted"},
+	unix.NFT_MSG_NEWCHAIN: {"chain", "added"}, unix.NFT_MSG_DELCHAIN: {"chain", "deleted"},
+	unix.NFT_MSG_NEWRULE: {"rule", "added"}, unix.NFT_MSG_DELRULE: {"rule", "deleted"},
+	unix.NFT_MSG_NEWSET: {"set", "added"}, unix.NFT_MSG_DELSET: {"set", "deleted"},
+	unix.NFT_MSG_NEWSETELEM: {"element", "added"}, unix.NFT_MSG_DELSETELEM: {"element", "deleted"},
+	unix.NFT_MSG_NEWOBJ: {"object", "added"}, unix.NFT_MSG_DELOBJ: {"object", "deleted"},
+	unix.NFT_MSG_NEWFLOWTABLE: {"flowtable", "added"}, unix.NFT_MSG_DELFLOWTABLE: {"flowtable", "deleted"},
+}
+
+// FamilyName is how nft calls a family of tables.
+func FamilyName(family byte) string {
+	return map[byte]string{1: "inet", 2: "ip", 3: "arp", 5: "netdev", 7: "bridge", 10: "ip6"}[family]
+}
+
+// note adds one message of a transaction.
+func (c *transaction) note(m netlink.Message, canary string) {
+	v, ok := verbs[m.Kind&0xff]
+	if !ok {
+		return
+	}
+	var at [8][]byte // the attributes that are read: 1 to 7
+	for kind, data := range netlink.Attributes(m.Body[headerSize:]) {
+		if int(kind) < len(at) {
+			at[kind] = data
+		}
+	}
+	table := FamilyName(m.Body[0]) + " " + netlink.Text(at[1]) // NFTA_*_TABLE and NFTA_TABLE_NAME are 1
+	name := ""
+	switch v.noun {
+	case "chain":
+		name = netlink.Text(at[unix.NFTA_CHAIN_NAME])
+	case "rule", "set", "element", "object", "flowtable": // NFTA_RULE_CHAIN, NFTA_*_NAME
+		name = netlink.Text(at[2])
+	}
+	if len(c.tables) <= maxTables && !slices.Contains(c.tables, table) {
+		c.tables = append(c.tables, table)
+	}
+	if c.change.Table == "" {
+		c.change.Table = table
+	}
+	if c.change.Chain == "" && (v.noun == "chain" || v.noun == "rule") {
+		c.change.Chain = name
+	}
+	if table == canary && m.Kind&0xff == unix.NFT_MSG_DELTABLE {
+		c.change.Flushed = true
+		return
+	}
+	p := phrase{noun: v.noun, of: table + " " + name, verb: v.verb}
+	switch v.noun {
+	case "table":
+		p.of = table
+	case "chain":
+		p.of += hookText(m.Body[0], at[unix.NFTA_CHAIN_HOOK])
+	case "rule":
+		p.of = "chain " + p.of
+	case "element":
+		p.of = "set " + p.of
+	}
+	c.say(p)
+}
+
+// phrase is what happened to one thing, or to several of one place.
+type phrase struct{ noun, of, verb string }
+
+func (p phrase) text(n int) string {
+	switch {
+	case p.noun != "rule" && p.noun != "element":
+		return fmt.Sprintf("%s %s was %s", p.noun, p.of, p.verb)
+	case n > 1:
+		return fmt.Sprintf("%d %ss of %s were %s", n, p.noun, p.of, p.verb)
+	case p.noun == "element":
+		return fmt.Sprintf("an element of %s was %s", p.of, p.verb)
+	}
+	return fmt.Sprintf("a rule of %s was %s", p.of, p.verb)
+}
+
+// say adds a phrase, or counts the one before.
+func (c *transaction) say(p phrase) {
+	if p != c.last {
+		c.flush()
+		c.last = p
+	}
+	c.count++
+}
+
+// flush ends the phrase that is being counted.
+func (c *transaction) flush() {
+	switch {
+	case c.count == 0:
+	case len(c.phrases) < maxPhrases:
+		c.phrases = append(c.phrases, c.last.text(c.count))
+	default:
+		c.more++
+	}
+	c.count = 0
+}
+
+// end closes a transaction; foreign is false for one of ours.
+func (t *Transactions) end(gen netlink.Message) (c Change, foreign bool) {
+	c = t.now.change
+	c.Kind = Nftables
+	for kind, v := range netlink.Attributes(gen.Body[headerSize:]) {
+		switch {
+		case kind == genProcPID && len(v) == 4:
+			c.PID = int(binary.BigEndian.Uint32(v))
+		case kind == genProcName:
+			c.Process = netlink.Text(v)
+		}
+	}
+	if t.Own(gen.Port, c.PID) {
+		return c, false
+	}
+	if len(t.now.tables) <= maxTables {
+		c.Tables = strings.Join(t.now.tables, "\n")
+	}
+	t.now.flush()
+	phrases := t.now.phrases
+	if c.Flushed {
+		phrases = append([]string{"the ruleset was flushed, or table " + t.Canary + " deleted"}, phrases...)
+	}
+	if t.now.more > 0 {
+		phrases = append(phrases, fmt.Sprintf("and %d more", t.now.more))
+	}
+	c.What = cmp.Or(strings.Join(phrases, ", "), "the ruleset was changed")
+	return c, true
+}
+
+// hooks are the hooks of the families that see IP packets, then those of netdev.
+// Source: enum nf_inet_hooks and nf_dev_hooks in uapi/linux/netfilter.h.
+var (
+	hooks       = [...]string{"prerouting", "input", "forward", "output", "postrouting", "ingress"}
+	netdevHooks = [...]string{"ingress", "egress"}
+)
+
+// hookText says where a base chain hangs: " (hook output, priority -300)".
+func hookText(family byte, nested []byte) string {
+	if nested == nil {
+		return ""
+	}
+	var number, priority uint32
+	for kind, v := range netlink.Attributes(nested) {
+		switch {
+		case kind == unix.NFTA_HOOK_HOOKNUM && len(v) == 4:
+			number = binary.BigEndian.Uint32(v)
+		case kind == unix.NFTA_HOOK_PRIORITY && len(v) == 4:
+			priority = binary.BigEndian.Uint32(v)
+		}
+	}
+	names := hooks[:]
+	if FamilyName(family) == "netdev" {
+		names = netdevHooks[:]
+	}
+	name := "?"
+	if int(number) < len(names) {
+		name = names[number]
+	}
+	return fmt.Sprintf(" (hook %s, priority %d)", name, int32(priority))
+}

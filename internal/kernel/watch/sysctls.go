@@ -1,0 +1,202 @@
+package watch
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
+)
+
+// Sysctls that change where packets may come from or go to. Of most the kernel tells nobody: it tells
+// of forwarding, reverse path filters and proxies (RTM_NEWNETCONF); what interfaces have comes with
+// every list of interfaces; what holds for all of a namespace is read from /proc.
+var (
+	// The place in IFLA_INET_CONF is the number less one (uapi/linux/ip.h).
+	linkSysctls4 = map[int]string{3: "proxy_arp", 4: "accept_redirects", 5: "secure_redirects", 6: "send_redirects",
+		8: "rp_filter", 9: "accept_source_route", 13: "arp_filter", 18: "arp_announce", 19: "arp_ignore", 21: "arp_accept",
+		23: "accept_local", 25: "proxy_arp_pvlan", 26: "route_localnet"}
+	// The place in IFLA_INET6_CONF is the number (uapi/linux/ipv6.h).
+	linkSysctls6 = map[int]string{3: "accept_ra", 4: "accept_redirects", 5: "autoconf", 17: "accept_ra_defrtr", 18: "accept_ra_pinfo",
+		24: "accept_source_route", 44: "seg6_enabled", 51: "rpl_seg_enabled"}
+	// The kernel tells of these. Source: uapi/linux/netconf.h.
+	toldSysctls = map[uint16]string{2: "forwarding", 3: "rp_filter", 4: "mc_forwarding", 5: "proxy", 8: "bc_forwarding"}
+
+	sysctlFiles = []string{
+		"ipv4/conf/all/accept_redirects", "ipv4/conf/all/secure_redirects", "ipv4/conf/all/send_redirects",
+		"ipv4/conf/all/accept_source_route", "ipv4/conf/all/arp_filter", "ipv4/conf/all/arp_announce",
+		"ipv4/conf/all/arp_ignore", "ipv4/conf/all/arp_accept", "ipv4/conf/all/accept_local",
+		"ipv4/conf/all/route_localnet", "ipv4/ip_nonlocal_bind", "ipv6/ip_nonlocal_bind",
+		"ipv6/conf/all/accept_source_route", "ipv6/conf/all/seg6_enabled",
+	}
+)
+
+// sysctls is what they were.
+type sysctls struct {
+	told  map[toldKey]int32
+	links map[int32]*[2]linkSysctls
+	all   []sysctlText // of sysctlFiles
+	files []int        // descriptors of sysctlFiles, -1 where this kernel has none; nil: not open yet
+}
+
+// toldKey names a value that the kernel tells of: a family, an interface (or all, or default), which.
+type toldKey struct {
+	family byte
+	link   int32
+	which  uint16
+}
+
+// linkSysctls are an interface's values of one family, in the order of the kernel.
+type linkSysctls [64]int32
+
+func newSysctls() sysctls {
+	return sysctls{told: map[toldKey]int32{}, links: map[int32]*[2]linkSysctls{}}
+}
+
+func sysctlChange(index int32, name string, was, now any) Change {
+	return Change{Kind: Sysctl, Index: int(max(index, 0)),
+		What: fmt.Sprintf("sysctl net.%s was changed from %v to %v", name, was, now)}
+}
+
+// netconf reads struct netconfmsg and its attributes: what the kernel tells of.
+func (s *sysctls) netconf(body []byte, links map[int32]linkState) (out []Change) {
+	const all, byDefault = -1, -2
+	family, index := "ipv4", int32(byDefault)
+	if body[0] == unix.AF_INET6 {
+		family = "ipv6"
+	}
+	values := map[uint16]int32{}
+	for kind, v := range netlink.Attributes(body[4:]) {
+		if len(v) != 4 {
+			continue
+		}
+		if n := int32(binary.NativeEndian.Uint32(v)); kind == 1 {
+			index = n
+		} else if toldSysctls[kind] != "" {
+			values[kind] = n
+		}
+	}
+	if index == byDefault { // of interfaces to come, which are told of
+		return nil
+	}
+	link, known := links[index]
+	name := link.name
+	if index == all {
+		name, known = "all", true
+	}
+	for kind, n := range values {
+		key := toldKey{body[0], index, kind}
+		was, had := s.told[key]
+		if known || had {
+			s.told[key] = n
+		}
+		if had && was != n {
+			what := toldSysctls[kind]
+			if what == "proxy" {
+				what = map[string]string{"ipv4": "proxy_arp", "ipv6": "proxy_ndp"}[family]
+			}
+			out = append(out, sysctlChange(index, family+".conf."+name+"."+what, was, n))
+		}
+	}
+	return out
+}
+
+// link reads IFLA_AF_SPEC: the values of one interface, of both families.
+func (s *sysctls) link(index int32, name string, spec []byte) (out []Change) {
+	now := &[2]linkSysctls{}
+	had := s.links[index]
+	for family, v := range netlink.Attributes(spec) {
+		at, words, prefix, names, shift := 0, uint16(1), "ipv4", linkSysctls4, 1
+		if family == unix.AF_INET6 {
+			at, words, prefix, names, shift = 1, 2, "ipv6", linkSysctls6, 0
+		} else if family != unix.AF_INET {
+			continue
+		}
+		for kind, v := range netlink.Attributes(v) {
+			if kind != words {
+				continue
+			}
+			for i := 0; i < len(now[at]) && len(v) >= 4; i, v = i+1, v[4:] {
+				now[at][i] = int32(binary.NativeEndian.Uint32(v))
+				what := names[i+shift]
+				_, told := s.told[toldKey{byte(family), index, 3}]
+				if what == "" || had == nil || had[at][i] == now[at][i] || told && (what == "rp_filter" || what == "proxy_arp") {
+					continue
+				}
+				out = append(out, sysctlChange(index, prefix+".conf."+name+"."+what, had[at][i], now[at][i]))
+			}
+		}
+	}
+	if had != nil || len(s.links) < maxLinks {
+		s.links[index] = now
+	}
+	return out
+}
+
+// open opens what holds for all of the namespace, whose thread this must be. The files are kept: to find one
+// by its name costs the more the more namespaces the machine has.
+func (s *sysctls) open() {
+	for _, name := range sysctlFiles {
+		s.files = append(s.files, openSysctl(name))
+	}
+}
+
+func (s *sysctls) close() {
+	for _, fd := range s.files {
+		if fd >= 0 {
+			_ = unix.Close(fd)
+		}
+	}
+	s.files = nil
+}
+
+// lookAll reads what holds for all of the namespace.
+func (s *sysctls) lookAll() (out []Change) {
+	drawn := s.all != nil
+	if !drawn {
+		s.all = make([]sysctlText, len(s.files))
+	}
+	for i, fd := range s.files {
+		was, now := s.all[i], readSysctl(fd)
+		if drawn && now != was && now != (sysctlText{}) {
+			out = append(out, sysctlChange(0, strings.ReplaceAll(sysctlFiles[i], "/", "."), was, now))
+		}
+		s.all[i] = now
+	}
+	return out
+}
+
+// openSysctl gives a descriptor, -1 where this kernel has none of that name. It is read often, so that the
+// runtime's own poller is left out of it.
+func openSysctl(name string) int {
+	fd, err := unix.Open("/proc/sys/net/"+name, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return -1
+	}
+	return fd
+}
+
+// sysctlText is a number as /proc has it, with room for the longest; empty where it could not be read.
+type sysctlText [12]byte
+
+func (t sysctlText) String() string { return string(bytes.TrimRight(t[:], "\n\x00")) }
+
+func readSysctl(fd int) (t sysctlText) {
+	if _, err := unix.Pread(fd, t[:], 0); err != nil {
+		return sysctlText{}
+	}
+	return t
+}
+
+// forget drops an interface that is gone.
+func (s *sysctls) forget(index int32) {
+	delete(s.links, index)
+	for k := range s.told {
+		if k.link == index {
+			delete(s.told, k)
+		}
+	}
+}

@@ -1,0 +1,51 @@
+package watch
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
+)
+
+// sizeofTcMsg is the size of struct tcmsg (uapi/linux/rtnetlink.h).
+const sizeofTcMsg = 20
+
+type qdisc struct {
+	link   int32
+	handle uint32
+	kind   string
+}
+
+// traffic reads struct tcmsg and its attributes: a qdisc or a filter of traffic control. Filters of
+// clsact stand behind our own chain on egress.
+func (p *Snapshot) traffic(message uint16, body []byte) (Change, bool) {
+	const tcaKind = 1
+	q := qdisc{link: int32(binary.NativeEndian.Uint32(body[4:])), handle: binary.NativeEndian.Uint32(body[8:])}
+	for kind, v := range netlink.Attributes(body[sizeofTcMsg:]) {
+		if kind == tcaKind {
+			q.kind = netlink.Text(v)
+		}
+	}
+	e := Change{Kind: Traffic, Index: int(q.link)}
+	if message == unix.RTM_NEWTFILTER {
+		e.What = fmt.Sprintf("a filter of traffic control (%s) was added to interface %s", q.kind, p.name(q.link))
+		return e, true
+	}
+	if message == unix.RTM_DELQDISC {
+		delete(p.qdiscs, q)
+		return e, false
+	}
+	if _, known := p.qdiscs[q]; known {
+		return e, false
+	}
+	if len(p.qdiscs) < maxQdiscs {
+		p.qdiscs[q] = struct{}{}
+	}
+	if q.handle == 0 {
+		return e, false // the one that an interface has by itself
+	}
+	e.What = fmt.Sprintf("the qdisc %s was added to interface %s", q.kind, p.name(q.link))
+	return e, true
+}

@@ -1,0 +1,170 @@
+package migrate
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const calicoV3 = "projectcalico.org/v3"
+
+func global(name, spec string) string {
+	return doc(calicoV3, "GlobalNetworkPolicy", "name: "+name, spec)
+}
+func shop(name, spec string) string {
+	return doc(calicoV3, "NetworkPolicy", "namespace: shop, name: "+name, spec)
+}
+
+var networkSets = doc(calicoV3, "GlobalNetworkSet", "name: a, labels: {app: db}", "nets: [198.51.100.1]") +
+	doc(calicoV3, "NetworkSet", "name: a, namespace: shop, labels: {app: db}", "nets: [198.51.100.2/32]")
+
+// "Reference" cites https://docs.tigera.io/calico/latest/reference/resources/networkpolicy and
+// globalnetworkpolicy. The Go files are in github.com/projectcalico/calico: rules.go in libcalico-go's
+// updateprocessors, and policy_sorter.go in felix/calc.
+var calicoCases = []testCase{
+	{
+		"Reference, types: a policy without rules denies",
+		global("a", `order: 2000, selector: all(), types: [Ingress]`),
+		Exact, "-world shop/db TCP/1, -shop/web ops/db TCP/1, +shop/web world TCP/1",
+	},
+	{
+		"Reference, types: egress rules alone leave ingress open",
+		shop("a", `egress: [{action: Allow, protocol: UDP}]`),
+		Exact, "+world shop/web TCP/1, +shop/web world UDP/1, -shop/web world TCP/1",
+	},
+	{
+		"policy_sorter.go: a stored policy without types has both",
+		doc("crd.projectcalico.org/v1", "GlobalNetworkPolicy", "name: default.a", `egress: [{action: Allow}]`),
+		Exact, "-world shop/web TCP/1, +shop/web world TCP/1",
+	},
+	{
+		"Reference: rules are ordered",
+		shop("a", `ingress: [{action: Log}, {action: Allow, source: {nets: [198.51.100.1/32]}}, {action: Deny, source: {nets: [198.51.100.0/24]}}, {action: Pass}]`),
+		Exact, "+198.51.100.1 shop/web TCP/1, -198.51.100.2 shop/web TCP/1, +world shop/web TCP/1, +198.51.100.2 ops/db TCP/1",
+	},
+	{
+		"rules.go: a selector is limited to the namespace, and matches its sets",
+		networkSets + shop("a", `egress: [{action: Allow, destination: {selector: app == 'db'}}]`),
+		Exact, "+shop/web shop/db TCP/1, -shop/web ops/db TCP/1, +shop/web 198.51.100.2 TCP/1, -shop/web 198.51.100.1 TCP/1",
+	},
+	{
+		"rules.go: a global selector matches everywhere",
+		networkSets + global("a", `egress: [{action: Allow, destination: {selector: app == 'db'}}]`),
+		Exact, "+shop/web ops/db TCP/1, +shop/web 198.51.100.2 TCP/1, +shop/web 198.51.100.1 TCP/1, -shop/web world TCP/1",
+	},
+	{
+		"rules.go: global() excludes namespaces",
+		networkSets + shop("a", `egress: [{action: Allow, destination: {namespaceSelector: global(), selector: has(app)}}]`),
+		Exact, "-shop/web shop/db TCP/1, -shop/web 198.51.100.2 TCP/1, +shop/web 198.51.100.1 TCP/1",
+	},
+	{
+		"rules.go: all() excludes global sets",
+		networkSets + shop("a", `egress: [{action: Allow, destination: {namespaceSelector: all()}}]`),
+		Exact, "+shop/web ops/db TCP/1, +shop/web 198.51.100.2 TCP/1, -shop/web 198.51.100.1 TCP/1",
+	},
+	{
+		"rules.go: a namespaced notSelector stays in the namespace",
+		shop("a", `ingress: [{action: Allow, source: {notSelector: app == 'db'}}]`),
+		Exact, "+shop/web shop/db TCP/1, -shop/db shop/web TCP/1, -ops/proxy shop/web TCP/1, -world shop/web TCP/1",
+	},
+	{
+		"rules.go: a global notSelector matches unknown addresses",
+		networkSets + global("a", `ingress: [{action: Allow, source: {notSelector: app == 'db'}}]`),
+		Exact, "-shop/db shop/web TCP/1, +ops/proxy shop/web TCP/1, +world shop/web TCP/1, +n2 shop/web TCP/1, -198.51.100.1 shop/web TCP/1",
+	},
+	{
+		"Reference, selectors: namespaces and alternatives",
+		global("a", `selector: "projectcalico.org/namespace == 'ops' || has(tier)", ingress: [{action: Allow, source: {namespaceSelector: "projectcalico.org/name == 'shop' && team != 'x'"}}]`),
+		Exact, "-world ops/db TCP/1, -ops/db shop/web TCP/1, +world shop/db TCP/1, +shop/web ops/db TCP/1",
+	},
+	{
+		"rules.go: an ingress rule can select its destination",
+		shop("a", `ingress: [{action: Allow, destination: {selector: app == 'web'}}]`),
+		Exact, "+world shop/web TCP/1, -world shop/db TCP/1",
+	},
+	{
+		"Reference, nets: they match pods",
+		shop("a", `egress: [{action: Allow, destination: {nets: [10.0.0.0/8], notNets: [10.8.1.0/24]}}]`),
+		Exact, "+shop/web shop/db TCP/1, -shop/web ops/db TCP/1",
+	},
+	{
+		"Reference, ipVersion",
+		shop("a", `egress: [{action: Allow, ipVersion: 6}]`),
+		Exact, "+shop/web 2001:db8::1 TCP/1, -shop/web world TCP/1",
+	},
+	{
+		"Reference, ports",
+		shop("a", `ingress: [{action: Allow, protocol: TCP, destination: {ports: ["10:20", main]}}, {action: Allow, protocol: 17, destination: {notPorts: [53]}}]`),
+		Exact, "+shop/db shop/web TCP/20, -shop/db shop/web TCP/21, +shop/db shop/web TCP/8080, +shop/db shop/web UDP/54, -shop/db shop/web UDP/53",
+	},
+	{
+		"Reference, ICMP and protocol numbers",
+		shop("a", `ingress: [{action: Allow, protocol: ICMP, icmp: {type: 8}}, {action: Allow, protocol: 47}], egress: [{action: Allow, protocol: ICMP, notICMP: {type: 8}}]`),
+		Exact, "+world shop/web ICMP/8, -world shop/web ICMP/13, +world shop/web GRE/0, -shop/web world ICMP/8, +shop/web world ICMP/13",
+	},
+	{
+		"Reference, services: endpoints on their ports",
+		shop("a", `egress: [{action: Allow, destination: {services: {name: sql}}}, {action: Allow, destination: {services: {name: kubernetes, namespace: default}}}]`),
+		Exact, "+shop/web shop/db TCP/5432, -shop/web shop/db TCP/22, +shop/web 10.96.0.1 TCP/443, -shop/web n2 TCP/10250",
+	},
+	{
+		"source ports are not ignored",
+		shop("a", `ingress: [{action: Allow, protocol: UDP, source: {ports: [53]}}]`),
+		Stricter, "-world shop/web UDP/1",
+	},
+	{
+		"service accounts are ignored on request",
+		shop("a", `ingress: [{action: Allow, source: {serviceAccounts: {names: [x]}}}]`),
+		Looser, "+shop/db shop/web TCP/1, -ops/db shop/web TCP/1",
+	},
+	{
+		"a missing deny list does not open anything",
+		shop("a", `egress: [{action: Deny, destination: {namespaceSelector: global()}}, {action: Allow}]`),
+		Stricter, "-shop/web world TCP/1",
+	},
+}
+
+func TestCalico(t *testing.T) { run(t, calicoCases) }
+
+// TestCalicoOrder compares converted policies with first-match evaluation of the original rules, with
+// a Kubernetes NetworkPolicy at order 1000.
+func TestCalicoOrder(t *testing.T) {
+	const ports = 8
+	rng, c := rand.New(rand.NewPCG(testseed.Get(t), 0)), testCluster()
+	for range 60 {
+		input, want := "", map[string]bool{}
+		connection := func(namespace string, port int) string { return fmt.Sprintf("world %s/db TCP/%d", namespace, port) }
+		match := func(namespace string, port int, allow bool) {
+			if _, decided := want[connection(namespace, port)]; !decided {
+				want[connection(namespace, port)] = allow
+			}
+		}
+		for i, order := range []string{"-5", "1.5", "1.5", "2", "950", "999", "1001", "1e6", "null", "null"} {
+			if order == "1001" {
+				input += doc(policy.KubernetesVersion, "NetworkPolicy", "name: k, namespace: shop", "ingress: [{ports: [{port: 1}]}]")
+				match("shop", 1, true)
+			}
+			namespaces := [][]string{{"shop"}, {"ops"}, {"shop", "ops"}}[rng.IntN(3)]
+			rules := ""
+			for range rng.IntN(4) {
+				action, port := []string{"Allow", "Deny"}[rng.IntN(2)], 1+rng.IntN(ports)
+				rules += fmt.Sprintf("{action: %s, protocol: TCP, destination: {ports: [%d]}},", action, port)
+				for _, namespace := range namespaces {
+					match(namespace, port, action == "Allow")
+				}
+			}
+			kind := strings.Repeat("Global", len(namespaces)-1) + "NetworkPolicy"
+			input = doc(calicoV3, kind, fmt.Sprintf("name: p%d, namespace: %s", i, namespaces[0]), "order: "+order+", ingress: ["+rules+"]") + input
+		}
+		_, set := convert(t, input, false)
+		for conn, allow := range want {
+			if d := evaluate(c, set, conn); (d.Verdict == policy.Allow) != allow {
+				t.Fatalf("%s: got %s\n%s", conn, d.Reasons(), input)
+			}
+		}
+	}
+}

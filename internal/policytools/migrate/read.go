@@ -1,0 +1,94 @@
+package migrate
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// object is a Kubernetes object and the result of its conversion.
+type object struct {
+	Result
+	group  string
+	file   string
+	offset int // lines in the file before its document
+	root   value
+}
+
+// Add reads the objects of a UTF-8 file, including the items of lists. It returns YAML syntax errors.
+func (c *Converter) Add(file string, text []byte) error {
+	var errs []error
+	for _, doc := range manifest.Split(text) {
+		root, err := doc.Root()
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s:%w", file, err))
+		} else if root != nil {
+			c.add(file, doc, root, "", "")
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// add reads an object or a list. The items of a typed list inherit apiVersion and kind.
+func (c *Converter) add(file string, doc manifest.Document, n *yaml.Node, apiVersion, kind string) {
+	apiVersion, kind = cmp.Or(child(n, "apiVersion").Value, apiVersion), cmp.Or(child(n, "kind").Value, kind)
+	if item, ok := strings.CutSuffix(kind, "List"); ok {
+		if items := child(n, "items"); items != n {
+			for _, n := range items.Content {
+				c.add(file, doc, n, apiVersion, item)
+			}
+		}
+		return
+	}
+	group, _, _ := strings.Cut(apiVersion, "/")
+	o := &object{Result: Result{Kind: kind}, group: group, file: file, offset: doc.Line - 1}
+	switch {
+	case IsForeign(group, kind):
+		c.objects = append(c.objects, o)
+	case apiVersion == "v1" && (kind == "Service" || kind == "Namespace"), isCalico(group) && kind == "HostEndpoint":
+		c.context[kind] = append(c.context[kind], o)
+	default:
+		return
+	}
+	o.decode(doc, n)
+}
+
+func (o *object) decode(doc manifest.Document, n *yaml.Node) {
+	o.root = value{object: o, node: n}
+	o.Source = o.root.source()
+	manifest.Settle(n, false)
+	if err := n.Decode(&o.root.data); err != nil {
+		o.root.invalid("line %s", doc.Place(err))
+		return
+	}
+	meta := o.root.get("metadata")
+	if o.Name = meta.get("name").text(); o.Name == "" {
+		meta.invalid("name is missing")
+	}
+	if !slices.Contains([]string{"CiliumNetworkPolicy", "NetworkPolicy", "NetworkSet", "Service"}, o.Kind) {
+		return
+	}
+	if o.Namespace = meta.get("namespace").text(); o.Namespace == "" {
+		o.Namespace = policy.DefaultNamespace
+		meta.report(Exact, "namespace is missing; assuming %s", o.Namespace)
+	}
+}
+
+func (o *object) labels() map[string]string { return o.root.get("metadata").get("labels").textMap() }
+
+// find returns a context object, or nil.
+func (c *Converter) find(kind, namespace, name string) *object {
+	for _, o := range c.context[kind] {
+		if o.Namespace == namespace && o.Name == name {
+			return o
+		}
+	}
+	return nil
+}

@@ -1,0 +1,59 @@
+package policyedit
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// FileNames assigns a file to each policy: the file that already contains it, otherwise NAMESPACE-NAME.yaml, or
+// NAMESPACE_NAME.yaml on a collision. Kubernetes names cannot contain an underscore.
+type FileNames struct {
+	dir  string
+	of   map[policy.Key]string // policies of the folder
+	used map[string]bool
+}
+
+// NewFileNames indexes the policies in dir, which need not exist.
+func NewFileNames(dir string) (*FileNames, error) {
+	n := &FileNames{dir: dir, of: map[policy.Key]string{}, used: map[string]bool{}}
+	files, err := manifest.Folder(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return n, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("write policies: %w", err)
+	}
+	for _, f := range files {
+		n.used[filepath.Base(f)] = true
+		data, err := os.ReadFile(f)
+		if err != nil {
+			return nil, fmt.Errorf("write policies: %w", err)
+		}
+		list, err := policy.ParseAmong(f, data)
+		if err != nil {
+			continue // it is left alone
+		}
+		for _, p := range list {
+			n.of[p.Key()] = filepath.Base(f)
+		}
+	}
+	return n, nil
+}
+
+// Path returns the file for a policy.
+func (n *FileNames) Path(key policy.Key) string {
+	name, there := n.of[key]
+	if !there {
+		if name = key.Namespace + "-" + key.Name + ".yaml"; n.used[name] {
+			name = key.Namespace + "_" + key.Name + ".yaml"
+		}
+		n.of[key], n.used[name] = name, true
+	}
+	return filepath.Join(n.dir, name)
+}

@@ -1,0 +1,161 @@
+package policyedit
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// permission is one peer on one port, of a rule that allows several. An empty list of either is one that
+// allows all, and nil here.
+type permission struct {
+	peer *policy.Peer
+	port *policy.Port
+}
+
+func (p permission) key() string {
+	text, err := json.Marshal([]any{p.peer, p.port})
+	if err != nil {
+		panic(err) // texts and numbers
+	}
+	return string(text)
+}
+
+// permissions lists what a policy allows in a direction, in order.
+func permissions(p *policy.Policy, d policy.Direction) []permission {
+	var out []permission
+	for _, r := range p.Rules(d) {
+		if r.Action != policy.ActionAllow {
+			continue
+		}
+		for i := range max(len(r.Peers), 1) {
+			for j := range max(len(r.Ports), 1) {
+				var x permission
+				if len(r.Peers) > 0 {
+					x.peer = &r.Peers[i]
+				}
+				if len(r.Ports) > 0 {
+					x.port = &r.Ports[j]
+				}
+				out = append(out, x)
+			}
+		}
+	}
+	return out
+}
+
+// without returns the permissions of list that are in none of the others.
+func without(list []permission, others ...[]permission) []permission {
+	known := map[string]bool{}
+	for _, x := range slices.Concat(others...) {
+		known[x.key()] = true
+	}
+	return slices.DeleteFunc(slices.Clone(list), func(x permission) bool { return known[x.key()] })
+}
+
+// addLearned appends rules to mine for the permissions that fresh adds to base. It returns nil if fresh has other
+// changes or mine cannot be edited.
+func addLearned(base, mine, fresh []byte, key policy.Key) []byte {
+	was, is, now := find(base, key), find(mine, key), find(fresh, key)
+	if was == nil || is == nil || now == nil || specWithoutRules(was) != specWithoutRules(now) {
+		return nil
+	}
+	text := string(mine)
+	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
+		before, after := permissions(was, d), permissions(now, d)
+		if len(without(before, after)) > 0 {
+			return nil
+		}
+		add := without(after, before, permissions(is, d))
+		if len(add) == 0 {
+			continue
+		}
+		rules, err := rulesOf(*now, d, add)
+		if err == nil {
+			text, err = Add(text, key.Kind, key.Namespace, key.Name, d.String(), rules)
+		}
+		if err != nil {
+			return nil
+		}
+	}
+	if find([]byte(text), key) == nil {
+		return nil
+	}
+	return []byte(text)
+}
+
+// allowsAll reports whether mine selects the same workloads as fresh and allows at least as much.
+func allowsAll(mine, fresh []byte, key *policy.Key) bool {
+	if key == nil {
+		return false
+	}
+	is, now := find(mine, *key), find(fresh, *key)
+	return is != nil && now != nil && specWithoutRules(is) == specWithoutRules(now) &&
+		len(without(permissions(now, policy.Ingress), permissions(is, policy.Ingress))) == 0 &&
+		len(without(permissions(now, policy.Egress), permissions(is, policy.Egress))) == 0
+}
+
+// documentOf returns the YAML document of a policy, or the whole text if the policy is not found.
+func documentOf(text []byte, key *policy.Key) []byte {
+	for _, d := range manifest.Split(text) {
+		if key != nil && find(d.Text, *key) != nil {
+			return bytes.TrimPrefix(d.Text, []byte("---\n"))
+		}
+	}
+	return text
+}
+
+// specWithoutRules serializes the remaining fields of a policy, such as its selector, for comparison.
+func specWithoutRules(p *policy.Policy) string {
+	spec := p.Spec
+	spec.Ingress, spec.Egress = nil, nil
+	text, err := json.Marshal(spec)
+	if err != nil {
+		panic(err) // texts and numbers
+	}
+	return string(text)
+}
+
+// find returns one policy of text, or nil if it is missing or the text is invalid.
+func find(text []byte, key policy.Key) *policy.Policy {
+	list, err := policy.ParseAmong("generated", text)
+	if i := slices.IndexFunc(list, func(p policy.Policy) bool { return p.Key() == key }); err == nil && i >= 0 {
+		return &list[i]
+	}
+	return nil
+}
+
+// rulesOf writes permissions as a list of rules of a policy, one for the ports of each peer.
+func rulesOf(p policy.Policy, d policy.Direction, add []permission) (string, error) {
+	var rules []policy.Rule
+	at := map[string]int{}
+	for _, x := range add {
+		peer := permission{peer: x.peer}.key()
+		i, known := at[peer]
+		if !known {
+			i = len(rules)
+			at[peer] = i
+			rules = append(rules, policy.Rule{})
+			if x.peer != nil {
+				rules[i].Peers = []policy.Peer{*x.peer}
+			}
+		}
+		if x.port != nil {
+			rules[i].Ports = append(rules[i].Ports, *x.port)
+		}
+	}
+	p.Spec.Ingress, p.Spec.Egress = nil, nil
+	if d == policy.Ingress {
+		p.Spec.Ingress = rules
+	} else {
+		p.Spec.Egress = rules
+	}
+	text, err := policy.MarshalShort(p)
+	if err == nil {
+		text, err = Rules(text, d.String())
+	}
+	return string(text), err
+}
