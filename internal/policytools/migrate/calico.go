@@ -60,10 +60,15 @@ func (c *Converter) calicoSubjects(spec value) []term {
 	if v := spec.get("serviceAccountSelector"); v.filled() && v.text() != "all()" {
 		v.report(NotConvertible, "selecting by service account is not supported; select the pods by label")
 	}
-	if v := spec.get("namespaceSelector"); v.filled() && o.Namespace != "" {
+	terms := narrow([]term{inNamespace(o.Namespace)}, spec, "selector")
+	switch v := spec.get("namespaceSelector"); {
+	case o.Namespace == "" || !v.filled():
+		terms = narrow(terms, spec, "namespaceSelector")
+	case o.group == "crd.projectcalico.org":
+		v.report(Exact, "ignored, because the API server removes this field from a namespaced policy")
+	default:
 		v.invalid("only a GlobalNetworkPolicy has this field")
 	}
-	terms := narrow(narrow([]term{inNamespace(o.Namespace)}, spec, "selector"), spec, "namespaceSelector")
 	selector := spec.get("selector")
 	hosts := spec.get("applyOnForward").boolean() || len(c.hostEndpoints(terms)) > 0 || slices.ContainsFunc(terms, selectsNodes)
 	pods := slices.ContainsFunc(terms, func(t term) bool { return t.matches(nil) || t.needsNamespace() })

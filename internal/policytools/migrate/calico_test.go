@@ -27,6 +27,11 @@ var networkSets = doc(calicoV3, "GlobalNetworkSet", "name: a, labels: {app: db}"
 // updateprocessors, and policy_sorter.go in felix/calc.
 var calicoCases = []testCase{
 	{
+		"Reference, spec: a namespaced policy has no namespaceSelector",
+		doc("crd.projectcalico.org/v1", "NetworkPolicy", "name: a, namespace: shop", `namespaceSelector: "team == 'ops'", types: [Ingress]`),
+		Exact, "-shop/db shop/web TCP/1, +shop/db ops/db TCP/1",
+	},
+	{
 		"Reference, types: a policy without rules denies",
 		global("a", `order: 2000, selector: all(), types: [Ingress]`),
 		Exact, "-world shop/db TCP/1, -shop/web ops/db TCP/1, +shop/web world TCP/1",

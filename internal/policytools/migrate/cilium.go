@@ -9,6 +9,11 @@ import (
 
 func (c *Converter) convertCilium(o *object) {
 	o.root.only("apiVersion", "kind", "metadata", "spec", "specs", "status")
+	for _, v := range o.root.get("status").get("conditions").items() {
+		if v.get("type").text() == "Valid" && v.get("status").text() == "False" {
+			v.report(NotConvertible, "Cilium rejected this policy and does not enforce it: %s; correct or delete it", v.get("message").text())
+		}
+	}
 	specs := o.root.get("specs").items()
 	if spec := o.root.get("spec"); spec.present() || len(specs) == 0 {
 		specs = slices.Insert(specs, 0, spec)
@@ -31,12 +36,10 @@ func (c *Converter) ciliumSpec(spec value) {
 		allow, deny := spec.get(dir.String()).items(), spec.get(dir.String()+"Deny").items()
 		defaultDeny := spec.get("enableDefaultDeny").only("ingress", "egress").get(dir.String())
 		isolate := len(allow)+len(deny) > 0
-		if defaultDeny.present() {
-			if defaultDeny.boolean() && !isolate {
-				defaultDeny.report(Stricter, "isolates %s although there are no such rules, which current Cilium ignores; remove the field or add %s: [{}]", dir, dir)
-			}
-			isolate = defaultDeny.boolean()
+		if !isolate && (defaultDeny.boolean() || !defaultDeny.present() && spec.get(dir.String()).present()) {
+			spec.report(Exact, "has no %s rules, so that direction is not isolated, as in Cilium; to isolate it, write %s: [{}]", dir, dir)
 		}
+		isolate = isolate && (!defaultDeny.present() || defaultDeny.boolean())
 		var rules []policy.Rule
 		for _, v := range deny {
 			rules = append(rules, ruleContext{c, dir, policy.ActionDeny}.ciliumRule(v)...)
@@ -50,6 +53,16 @@ func (c *Converter) ciliumSpec(spec value) {
 	if !effective {
 		spec.report(Exact, "has no effective rules and isolates nothing, so nothing was written for it")
 	}
+}
+
+// selectedNamespace returns the only namespace that a Cilium policy's endpointSelector names, or "".
+func selectedNamespace(spec value) string {
+	for _, r := range ciliumSelector(spec.get("endpointSelector")) {
+		if r.key == namespaceName && !r.not && len(r.values) == 1 {
+			return r.values[0]
+		}
+	}
+	return ""
 }
 
 func ciliumSubject(spec value) (term, bool) {

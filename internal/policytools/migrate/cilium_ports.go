@@ -52,6 +52,9 @@ func (r ruleContext) ciliumLayer7(v value) bool {
 		case !x.filled(), protocol == "dns" && slices.ContainsFunc(x.items(), anyName):
 		case protocol == "http" && slices.ContainsFunc(x.items(), anyRequest):
 			x.report(Exact, "allows every request; Bulkhead does not check that the traffic is HTTP")
+		case protocol == "dns":
+			x.report(Exact, "the pod can look up every name at its own resolvers, unless the daemon runs with allowDNS: false")
+			fallthrough
 		default:
 			return r.ignore(x, "filtering "+strings.ToUpper(protocol)+" requests is not supported")
 		}
@@ -95,6 +98,9 @@ func protocolOf(v value) identity.Protocol {
 	if err != nil {
 		v.invalid("%s", err)
 		return identity.TCP
+	}
+	if !p.HasPorts() && !p.IsICMP() {
+		v.report(Exact, "Bulkhead does not track replies of %s; they pass only if the opposite direction allows them", p.Name())
 	}
 	return p
 }

@@ -51,6 +51,26 @@ var ciliumCases = []testCase{
 		Exact, "+shop/db shop/web TCP/1, +n2 shop/web TCP/1, -world shop/web TCP/1, -shop/web shop/db TCP/1",
 	},
 	{
+		"parserules.go: enableDefaultDeny has no effect without rules",
+		web(`enableDefaultDeny: {ingress: true, egress: true}, egress: [{}]`),
+		Exact, "+shop/db shop/web TCP/1, -shop/web shop/db TCP/1",
+	},
+	{
+		"parserules.go: an empty Deny rule only isolates",
+		web(`ingressDeny: [{}], ingress: [{fromEndpoints: [{}]}]`),
+		Exact, "+shop/db shop/web TCP/1, -ops/db shop/web TCP/1",
+	},
+	{
+		"a missing namespace is taken from the selector",
+		doc("cilium.io/v2", "CiliumNetworkPolicy", "name: a", `endpointSelector: {matchLabels: {"k8s:io.kubernetes.pod.namespace": shop}}, ingress: [{fromEndpoints: [{}]}]`),
+		Exact, "+shop/db shop/web TCP/1, -ops/db shop/web TCP/1",
+	},
+	{
+		"a policy that Cilium rejected does not take effect",
+		web(`ingress: [{}]`) + `status: {conditions: [{type: Valid, status: "False", message: unsupported}]}` + "\n",
+		NotConvertible, "+shop/db shop/web TCP/1",
+	},
+	{
 		"parserules.go: an empty list of peers selects nothing",
 		web(`ingress: [{fromEndpoints: [], toPorts: [{ports: [{port: "80"}]}]}, {toPorts: [{ports: [{port: "81"}]}]}]`),
 		Exact, "-shop/db shop/web TCP/80, +world shop/web TCP/81, +shop/db shop/web UDP/81",

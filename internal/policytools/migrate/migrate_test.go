@@ -118,6 +118,18 @@ func TestRefused(t *testing.T) {
 	}
 }
 
+func TestNotes(t *testing.T) {
+	for _, tt := range []struct{ input, want string }{
+		{web(`ingress: [], egress: [{}]`), "has no ingress rules"},
+		{web(`egress: [{toPorts: [{ports: [{port: "53"}], rules: {dns: [{matchName: a.example}]}}]}]`), "can look up every name"},
+		{global("a", `egress: [{action: Allow, protocol: 47}]`), "does not track replies of GRE"},
+	} {
+		if results, _ := convert(t, tt.input, false); !strings.Contains(fmt.Sprint(results[0].Reasons), tt.want) {
+			t.Errorf("%sgot %s, want %s", tt.input, results[0].Reasons, tt.want)
+		}
+	}
+}
+
 // FuzzConvert checks that whatever is converted can be read back.
 func FuzzConvert(f *testing.F) {
 	for _, tt := range append(ciliumCases, calicoCases...) {
