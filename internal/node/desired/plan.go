@@ -92,6 +92,7 @@ func (p *Plan) finish() (err error) {
 		if p.After, err = p.Before.with(p.Wanted, p.Diff, p.At); err != nil {
 			return err
 		}
+		p.Result.Warnings = append(p.Result.Warnings, p.groupWarnings()...)
 	}
 	c := &p.Change
 	c.Put = map[string]store.Policy{}

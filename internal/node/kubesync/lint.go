@@ -1,6 +1,7 @@
 package kubesync
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -42,7 +43,8 @@ func (k *API) lint() {
 	}
 	var list []policy.Policy
 	names := map[string]store.PolicyRef{}
-	for s, h := range k.desired.Snapshot().Policies.ByRef {
+	policies := k.desired.Snapshot().Policies
+	for s, h := range policies.ByRef {
 		if h.From == store.SourceKubernetes && len(list) < desired.MaxLinted {
 			list = append(list, h.Policy)
 			names[h.Policy.Key().String()] = s
@@ -62,11 +64,12 @@ func (k *API) lint() {
 	}
 	k.mu.Lock()
 	told, uids := k.findingsReported, maps.Clone(k.uids)
-	k.findings, k.findingsReported = found, map[string]string{}
+	k.findings, k.findingsReported = maps.Clone(found), map[string]string{}
 	k.mu.Unlock()
+	missing := policies.MissingGroups() // only for Events: the status lists them for all sources
 	for _, s := range names {
 		key := policyKey(s)
-		if found[key] == "" {
+		if found[key] = cmp.Or(missing[s], found[key]); found[key] == "" {
 			continue
 		}
 		var err error

@@ -135,6 +135,7 @@ func (k *API) plan(p *desired.Plan, list map[string]*live.Object) {
 			delete(k.verdicts, key)
 			delete(k.warned, key)
 			delete(k.uids, key)
+			k.lintWithinLocked(lintSoon) // it may have been an AddressGroup in use
 		} else {
 			k.queueVerdictLocked(key, o)
 		}

@@ -40,5 +40,5 @@ func (q *Service) countErrors() int {
 func (q *Service) countWarnings() int {
 	ofAPI, _ := q.kubernetes.Warnings()
 	warnings, _ := q.health.Problems()
-	return ofAPI + len(warnings)
+	return ofAPI + len(warnings) + len(q.desired.Snapshot().Policies.MissingGroups())
 }

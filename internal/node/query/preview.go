@@ -84,7 +84,7 @@ func (q *Service) lint(p *desired.Plan) []string {
 	}
 	out := slices.Clone(p.Result.Warnings)
 	for _, f := range lint.Check(p.After.Full, q.index.View(), lint.Options{Now: p.At, Strict: true}) {
-		if p.Cause == desired.CauseApply && (f.Check == "host-bits" || f.Check == "expired") {
+		if f.Check == "unknown-address-group" || p.Cause == desired.CauseApply && (f.Check == "host-bits" || f.Check == "expired") {
 			continue // among the plan's own
 		}
 		public := f.Check == "open-to-everybody" && strings.HasPrefix(f.Path, "spec.ingress") // may be a "- " too many

@@ -1,0 +1,67 @@
+package desired
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// MissingGroups returns a message for each policy that refers to AddressGroups that are not active. Such a
+// policy is still accepted, because objects arrive in any order and its other rules must apply.
+func (snap *Policies) MissingGroups() map[store.PolicyRef]string {
+	out := map[store.PolicyRef]string{}
+	for ref, h := range snap.ByRef {
+		if text := snap.missingGroupsOf(&h.Policy); text != "" {
+			out[ref] = text
+		}
+	}
+	return out
+}
+
+func (snap *Policies) missingGroupsOf(p *policy.Policy) string {
+	var names []string
+	effect := "rules allow none of its addresses"
+	for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
+		for _, r := range p.Rules(dir) {
+			for _, peer := range r.Peers {
+				if peer.AddressGroup == "" || snap.Set.Find(policy.Key{Kind: policy.KindAddressGroup, Name: peer.AddressGroup}) != nil {
+					continue
+				}
+				names = append(names, peer.AddressGroup)
+				if r.Action == policy.ActionDeny {
+					effect = "a Deny rule blocks none of its addresses"
+				}
+			}
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	slices.Sort(names)
+	return fmt.Sprintf("missing AddressGroup %s: %s; apply the group or correct the name", strings.Join(slices.Compact(names), ", "), effect)
+}
+
+// GroupWarnings lists the missing AddressGroups for the status.
+func (snap *Policies) GroupWarnings() []string { return listByPolicy(snap.MissingGroups()) }
+
+// groupWarnings lists the missing AddressGroups of the policies that a plan changes or whose group it removes.
+func (p *Plan) groupWarnings() []string {
+	missing := p.After.MissingGroups()
+	maps.DeleteFunc(missing, func(ref store.PolicyRef, text string) bool {
+		before := p.Before.ByRef[ref]
+		return before.same(p.Wanted[ref]) && p.Before.missingGroupsOf(&before.Policy) == text
+	})
+	return listByPolicy(missing)
+}
+
+func listByPolicy(messages map[store.PolicyRef]string) (out []string) {
+	refs := slices.SortedFunc(maps.Keys(messages), store.ComparePolicyRefs)
+	for _, ref := range refs[:min(len(refs), MaxReported)] {
+		out = append(out, ref.String()+": "+messages[ref])
+	}
+	return out
+}
