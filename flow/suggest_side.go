@@ -21,8 +21,8 @@ func (s *suggester) side(svc identity.Service, dir policy.Direction) (rules []po
 	others := s.withoutMembers(needs, members)
 	rules, lost = s.rules(svc, dir, others)
 	silent = len(rules) == 0 && len(others) == len(needs)
-	between, _ := s.rules(svc, dir, members)
-	return append(rules, between...), silent, s.unsaid(svc, dir) || lost
+	inferred, _ := s.rules(svc, dir, append(members, s.replyNeeds(svc, dir, needs)...))
+	return append(rules, inferred...), silent, s.unsaid(svc, dir) || lost
 }
 
 // rules makes one rule of the needs that have the same ports and comment.
