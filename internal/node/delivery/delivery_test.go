@@ -123,7 +123,7 @@ func TestSinkAway(t *testing.T) {
 	here.has(t, "a", "b", "c")
 	fixture.Eventually(t, "warning", func() error {
 		if w := d.Warnings(); len(w) != 1 || !strings.HasPrefix(w[0], "4 alerts cannot be delivered to webhook 127.0.0.1:") ||
-			!strings.HasSuffix(w[0], "the receiver returned 503 Service Unavailable: ; they wait on disk") {
+			!strings.HasSuffix(w[0], "the receiver returned 503 Service Unavailable: ; they are queued on disk") {
 			return fmt.Errorf("%q", w)
 		}
 		return nil
@@ -136,7 +136,7 @@ func TestSinkAway(t *testing.T) {
 	away.has(t, "a", "b", "c", "d", "e")
 	here.has(t, "a", "b", "c", "d", "e")
 	stop()
-	if w := d.Warnings(); len(w) != 2 || !strings.HasPrefix(w[0], "1 alert was not taken by webhook") {
+	if w := d.Warnings(); len(w) != 2 || !strings.HasPrefix(w[0], "1 alert was rejected by webhook") {
 		t.Errorf("%q", w)
 	}
 
