@@ -10,7 +10,7 @@ import (
 // has backends, an outside host whose name another replica looked up. The result may contain a key more than
 // once, and shares its lists with edges.
 func Resolve(edges []Edge, v *identity.View) []Edge {
-	names, onNodes := hostNames(edges), hostNetworkServices(v)
+	names := hostNames(edges)
 	out := make([]Edge, 0, len(edges))
 	for _, e := range edges {
 		e.Client, e.Server = currentEnd(v, e.Client), currentEnd(v, e.Server)
@@ -24,7 +24,7 @@ func Resolve(edges []Edge, v *identity.View) []Edge {
 		for _, t := range targets {
 			if e.Server, e.Port = t.server, t.port; isAPIServer(v, t) {
 				e.Server = apiServer
-			} else if t.server.Kind == identity.Pod && onNodes[t.server.Service] {
+			} else if t.server.Kind == identity.Pod && usesHostNetwork(v, t.server.Service) {
 				e.Server = anyNode
 			}
 			out = append(out, e)
@@ -67,15 +67,9 @@ func currentEnd(v *identity.View, end End) End {
 	return end
 }
 
-// hostNetworkServices returns the services that run in their nodes' network. No pod selector matches them.
-func hostNetworkServices(v *identity.View) map[identity.Service]bool {
-	out := map[identity.Service]bool{}
-	for _, w := range v.Workloads {
-		if w.HostNetwork && v.Remembered(w.Service) == nil {
-			out[w.Service] = true
-		}
-	}
-	return out
+// usesHostNetwork reports whether a service runs only in its nodes' network, where no pod selector matches it.
+func usesHostNetwork(v *identity.View, s identity.Service) bool {
+	return v.Remembered(s) == nil && slices.ContainsFunc(v.In(s.Namespace), func(w *identity.Workload) bool { return w.HostNetwork && w.Service == s })
 }
 
 // isAPIServer reports whether a port of a node is the API server's.

@@ -1,8 +1,6 @@
 package observe
 
 import (
-	"time"
-
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -45,41 +43,4 @@ func (ob *Observer) callsEnded(c *alert.Case) bool {
 		return p.Workload != nil && ob.index.LastOwner(p.Addr, c.Record.Time) != nil
 	}
 	return c.Record.Stopped() && !c.Repeat && c.Decision.Verdict == policy.Allow && (ended(c.Client) || ended(c.Server))
-}
-
-// identityDelay is how long after its first packets a workload of another node may become known here.
-const identityDelay = 30 * time.Second
-
-// attributeLate moves recent allowed edges from an address to the workload that turned out to own it.
-func (ob *Observer) attributeLate() {
-	now := ob.now()
-	var moved []flow.Edge
-	owner := func(end flow.End, first time.Time) flow.End {
-		if end.Addr.IsValid() {
-			if p := ob.index.NameWithin(end.Addr, first, now); p.Kind == identity.Pod {
-				return flow.EndOf(p)
-			}
-		}
-		return end
-	}
-	ob.Graph.Forget(func(e *flow.Edge) bool {
-		if now.Sub(e.First) > identityDelay || e.Count() == 0 {
-			return false
-		}
-		to := *e
-		if to.Client, to.Server = owner(e.Client, e.First), owner(e.Server, e.First); to.Key != e.Key {
-			to.Held = ""
-			moved = append(moved, to)
-		}
-		return to.Key != e.Key
-	})
-	if len(moved) == 0 {
-		return
-	}
-	ob.Graph.Restore(moved)
-	ob.Graph.Redo(moved, nil)
-	for i := range moved {
-		ob.Baseline.Learn(flow.Sighting{Key: moved[i].Key}, moved[i].First)
-	}
-	ob.markDirty()
 }
