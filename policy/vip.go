@@ -101,7 +101,7 @@ func (l *orderedRules) backendResults(q *ask) []backendResult {
 // backendResult decides the egress to one backend. named is the result of the rules by name for the Service address.
 func (l *orderedRules) backendResult(q *ask, named found, backend identity.Peer, port uint16) backendResult {
 	to := *q
-	to.other, to.port, to.service, to.names = backend, port, true, nil
+	to.other, to.port, to.service = backend, port, true
 	f := l.decide(&to, byAddress)
 	deniedByName := f.allow && f.builtIn != BuiltInSelf && named.rule != nil && !named.allow && l.asksFirst(named.rule, f.rule)
 	if deniedByName || !f.allow && f.rule == nil && named.allow {

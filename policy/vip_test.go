@@ -89,3 +89,19 @@ func serviceWith(pods string) (*identity.View, identity.VIPKey) {
 	}
 	return ix.View(), key
 }
+
+// TestServiceByDNSName covers a name that resolves to a Service's address, such as that of its load balancer.
+func TestServiceByDNSName(t *testing.T) {
+	s := setOf(t, netpol(KindPolicy, "client", "{podSelector: {}, policyTypes: [Egress], egress: [{to: [{dnsName: api.test}]}]}"))
+	v, key := serviceWith("stable")
+	client, backend := v.Workload("client"), v.Backends(key)[0]
+	c := Connection{Client: v.Peer(client.Addrs[0]), Server: v.Peer(key.Addr), Protocol: key.Protocol, Port: key.Port, Names: []string{"api.test"}}
+	if !opened(s.Entries(v, client).Egress, "api.test", key.Addr, key.Protocol, key.Port) {
+		t.Error("the entries deny the name")
+	}
+	for _, d := range []SideDecision{s.EvaluateSide(v, c, Egress), s.EvaluateTranslated(v, c, netip.AddrPortFrom(backend.Workload.Addrs[0], backend.Port))} {
+		if d.Verdict != Allow {
+			t.Error(d.Reason)
+		}
+	}
+}
