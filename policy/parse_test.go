@@ -193,7 +193,7 @@ func TestBounds(t *testing.T) {
 	deep := head + "spec: " + strings.Repeat("[", 20000)
 	merges := head + "spec:\n  <<: &m {<<: *m}\n"
 	for name, c := range map[string]struct{ in, want string }{
-		"size": {strings.Repeat("#", maxFile+1), "bound 67108864"},
+		"size": {strings.Repeat("#", maxFile+1), "limit of 67108864"},
 		"aliases": {head + strings.ReplaceAll("spec:\n  podSelector: {}\n  ingress:\n  - from: [{podSelector: &p {matchExpressions: &m [@]}}]\n", "@",
 			strings.TrimSuffix(strings.Repeat("{key: a, operator: In, values: [a,b,c,d,e,f,g,h]},", 4000), ",")) +
 			strings.Repeat("  - from: [{podSelector: *p}]\n", 200), "more than 500000 values"},

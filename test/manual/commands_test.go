@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -172,7 +173,7 @@ mount --bind /run/bulkhead-lab "$W/run/bulkhead-lab"
 mount --rbind "$W/run" /run
 mount --bind "$W/state" /var/lib
 rm -rf /etc/containerd /etc/crio
-echo 'logLevel: info' >/etc/bulkhead/bulkheadd.yaml
+echo "sinks: [{syslog: 'unix://$W/syslog'}]" >/etc/bulkhead/bulkheadd.yaml
 echo '{"cniVersion": "1.0.0", "name": "pods", "plugins": [{"type": "bridge"}]}' >/etc/cni/net.d/10-pods.conflist
 ip link set lo up
 mkdir "$W/shop" && cd "$W/shop" && eval "$BEGIN" >/dev/null || exit 1
@@ -206,6 +207,11 @@ func run(t *testing.T, commands []string) {
 		}
 	}()
 	w := t.TempDir()
+	syslog, err := net.ListenPacket("unixgram", w+"/syslog")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer syslog.Close()
 	checkout, err := filepath.Abs(root)
 	if err != nil {
 		t.Fatal(err)
