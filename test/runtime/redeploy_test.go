@@ -19,7 +19,7 @@ services:
     stop_signal: SIGKILL
     deploy: {endpoint_mode: dnsrr}
   web: *service
-  other: *service
+  other: {<<: *service, deploy: {endpoint_mode: vip}}
 `
 
 func TestCompose(t *testing.T) {
@@ -38,6 +38,13 @@ func TestSwarm(t *testing.T) {
 	d.docker("stack", "deploy", "--resolve-image", "never", "-c", d.write("shop.yaml", shopProject), "shop")
 	d.redeploy("default/shop_", func(service string) {
 		d.docker("service", "update", "-d", "--force", "--no-resolve-image", "shop_"+service)
+	})
+	d.eventually("a warning about the virtual IP", func() error {
+		s, err := d.api.Status(t.Context())
+		if !strings.Contains(strings.Join(s.Warnings, "\n"), "with a virtual IP: shop_other;") {
+			return errors.Join(err, fmt.Errorf("warnings: %q", s.Warnings))
+		}
+		return nil
 	})
 }
 

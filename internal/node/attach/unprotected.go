@@ -59,6 +59,7 @@ func containersOf(list []candidate) (out []runtimes.Container) {
 func (h *Handler) routineUnprotected(ctx context.Context) error {
 	for {
 		h.adoptHarmless(ctx, h.findUnprotected(ctx))
+		h.warnSwarmVIPs(ctx)
 		select {
 		case <-ctx.Done():
 			return nil
