@@ -86,7 +86,8 @@ func (w *Workload) followLayout() {
 	was := w.layout
 	w.layout = now
 	w.mu.Unlock()
-	if now.Internal != was.Internal || !slices.Equal(now.Bypassed, was.Bypassed) || !slices.Equal(now.External, was.External) {
+	if now.Internal != was.Internal || !slices.Equal(now.Bypassed, was.Bypassed) || !slices.Equal(now.External, was.External) ||
+		slices.ContainsFunc(now.Addrs, func(a netip.Addr) bool { return a.IsGlobalUnicast() && !slices.Contains(was.Addrs, a) }) {
 		w.Kick("interface layout")
 	}
 }
@@ -121,18 +122,28 @@ func (w *Workload) layoutIsStale(g *nsHandle) bool {
 // setBoundary adds to a spec where the workload is filtered and which source addresses it may use.
 func (w *Workload) setBoundary(spec *firewall.Spec, g *nsHandle, state *desired.Snapshot, view *identity.View, me *identity.Workload) {
 	grant := sources.Granted(state.SetOf(w.id), view, me)
-	spec.Sources, spec.Shared, spec.Protected = grant.Sources, grant.Shared, w.dp.protector.For(view, state, me)
+	layout := w.currentLayout()
+	spec.Sources, spec.Shared = grant.Sources, grant.Shared
+	spec.Protected = w.dp.protector.For(view, state, me, g.layout.forwarding || expectsForeign(layout, spec))
 
 	// The value of ip_forward does not identify a router with one interface: pods inherit it from the node.
 	forwards := len(grant.Sources) > 0 || spec.Mode != policy.Enforce && (g.layout.forwarding || w.dp.protector.IsSender(me.Service))
 	// Without rules on the node, the bridge or device that takes the frames must stay filtered.
 	exposed := slices.ContainsFunc(spec.Interfaces, func(i firewall.Interface) bool { return i.Machine && i.Host == "" })
-	if layout := w.currentLayout(); (layout.Internal || forwards) && !exposed && !g.hookFull {
+	if (layout.Internal || forwards) && !exposed && !g.hookFull {
 		spec.Boundary = layout.External
 	}
 }
 
-// followRewriting detects destination NAT in the namespace, usually a mesh's.
+// expectsForeign reports whether a workload is set up like a gateway, a guest or the holder of a floating address.
+func expectsForeign(layout topology.Layout, spec *firewall.Spec) bool {
+	added := func(a netip.Addr) bool {
+		return a.IsGlobalUnicast() && !slices.ContainsFunc(spec.Interfaces, func(i firewall.Interface) bool { return slices.Contains(i.Addrs, a) })
+	}
+	return layout.Internal || len(layout.Bypassed)+len(spec.Sources)+len(spec.Shared) > 0 || slices.ContainsFunc(layout.Addrs, added)
+}
+
+// followRewriting detects NAT in the namespace, usually a mesh's.
 func (w *Workload) followRewriting(g *nsHandle) {
 	if g.ns == nil {
 		return
@@ -147,7 +158,7 @@ func (w *Workload) followRewriting(g *nsHandle) {
 	}
 	if now != g.redirected || g.hookFull {
 		g.redirected, g.hookFull = now, false
-		w.log.Info("destination NAT changed", "redirected", now)
+		w.log.Info("NAT changed", "redirected", now)
 		w.Kick("redirect")
 	}
 }

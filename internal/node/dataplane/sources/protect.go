@@ -15,8 +15,9 @@ import (
 
 const (
 	// eagerWorkloads is the number of enforcing workloads up to which every guard lists them. With more, a list
-	// in every guard would cost too much memory and too many updates. Only services that have sent a foreign
-	// frame get one then, and the guards of the others drop such frames until the first one is logged.
+	// in every guard would cost too much memory and too many updates. Only workloads that are set up to send
+	// foreign frames, or whose service has sent one, get a list then. The guards of the others drop such frames
+	// until the first one is logged.
 	eagerWorkloads = 64
 	// maxSenders limits the services that are remembered to have sent foreign frames.
 	maxSenders = 4096
@@ -61,8 +62,9 @@ func (p *Protector) IsSender(s identity.Service) bool {
 	return p.senders[s]
 }
 
-// For returns the value of [firewall.Spec.Protected] for a workload.
-func (p *Protector) For(view *identity.View, modes Enforcement, w *identity.Workload) *firewall.Protected {
+// For returns the value of [firewall.Spec.Protected] for a workload. expected is set if its network setup suggests
+// that it will send foreign frames.
+func (p *Protector) For(view *identity.View, modes Enforcement, w *identity.Workload, expected bool) *firewall.Protected {
 	if modes.Enforces(w) {
 		return nil
 	}
@@ -72,7 +74,7 @@ func (p *Protector) For(view *identity.View, modes Enforcement, w *identity.Work
 		p.protected, p.large = nil, false
 	}
 	p.modes, p.generation = modes, view.Generation
-	sender := p.senders[w.Service]
+	sender := expected || p.senders[w.Service]
 	if p.protected == nil && (sender || !p.large) {
 		limit := eagerWorkloads + 1
 		if sender {

@@ -73,13 +73,13 @@ func TestProtector(t *testing.T) {
 	index := shop()
 	p := Protector{MACs: func(string) []net.HardwareAddr { return []net.HardwareAddr{{2, 0, 0, 0, 0, 4}} }}
 	gateway := index.View().Workload("gateway")
-	if got := p.For(index.View(), enforce(""), gateway); got == nil || len(got.Addrs)+len(got.MACs) > 0 {
+	if got := p.For(index.View(), enforce(""), gateway, false); got == nil || len(got.Addrs)+len(got.MACs) > 0 {
 		t.Errorf("nothing enforces: got %+v, want an empty value", got)
 	}
-	if got := p.For(index.View(), enforce("gateway"), gateway); got != nil {
+	if got := p.For(index.View(), enforce("gateway"), gateway, false); got != nil {
 		t.Errorf("the sender enforces: got %+v, want nil", got)
 	}
-	if got, want := fmt.Sprint(p.For(index.View(), enforce("db"), gateway).Addrs), "[10.1.0.4 10.96.0.4 fe80::ff:fe00:4]"; got != want {
+	if got, want := fmt.Sprint(p.For(index.View(), enforce("db"), gateway, false).Addrs), "[10.1.0.4 10.96.0.4 fe80::ff:fe00:4]"; got != want {
 		t.Errorf("db enforces: got %s, want %s", got, want)
 	}
 	for i := range eagerWorkloads {
@@ -89,11 +89,14 @@ func TestProtector(t *testing.T) {
 			t.Fatal("a new enforcing workload does not update the guards")
 		}
 	}
-	if got := p.For(index.View(), enforce("db"), gateway); got != nil {
+	if got := p.For(index.View(), enforce("db"), gateway, false); got != nil {
 		t.Errorf("many enforce: got %d addresses before the first foreign frame, want nil", len(got.Addrs))
 	}
+	if got := p.For(index.View(), enforce("db"), gateway, true); got == nil || len(got.Addrs) != eagerWorkloads+3 {
+		t.Errorf("many enforce: got %+v for a workload that is set up as a gateway, want all addresses", got)
+	}
 	p.AddSender(gateway.Service)
-	if got := p.For(index.View(), enforce("db"), gateway); got == nil || len(got.Addrs) != eagerWorkloads+3 {
+	if got := p.For(index.View(), enforce("db"), gateway, false); got == nil || len(got.Addrs) != eagerWorkloads+3 {
 		t.Errorf("many enforce: got %+v after the first foreign frame, want all addresses", got)
 	}
 }
