@@ -1,13 +1,16 @@
 package daemon
 
 import (
+	"bufio"
 	"fmt"
 	"net"
 	"net/netip"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
@@ -90,24 +93,38 @@ func (p *pod) wantPath(to []netip.Addr, port int, want bool) {
 	}
 }
 
-// keepOpen connects to each address, and returns a check that the connections still work.
-func (p *pod) keepOpen(to []netip.Addr, port int) (check func()) {
+func (p *pod) dialEach(to []netip.Addr, port int) (open []net.Conn) {
 	p.n.t.Helper()
-	var open []net.Conn
 	for _, a := range to {
 		c, err := p.dial(a, port)
 		p.n.must(err)
 		p.n.t.Cleanup(func() { c.Close() })
+		p.n.must(echoByte(c, soon()))
 		open = append(open, c)
 	}
+	return open
+}
+
+// echoByte sends a byte and reads until the server has returned it.
+func echoByte(c net.Conn, deadline time.Time) error {
+	if err := c.SetDeadline(deadline); err != nil {
+		return err
+	}
+	if _, err := c.Write([]byte{'!'}); err != nil {
+		return err
+	}
+	_, err := bufio.NewReader(c).ReadBytes('!')
+	return err
+}
+
+// keepOpen connects to each address, and returns a check that the connections still work.
+func (p *pod) keepOpen(to []netip.Addr, port int) (check func()) {
+	p.n.t.Helper()
+	open := p.dialEach(to, port)
 	return func() {
 		p.n.t.Helper()
 		for _, c := range open {
-			p.n.must(c.SetDeadline(soon()))
-			_, err := c.Write([]byte("x"))
-			p.n.must(err)
-			_, err = c.Read(make([]byte, 1))
-			p.n.must(err)
+			p.n.must(echoByte(c, soon()))
 		}
 	}
 }
@@ -126,4 +143,30 @@ func egressTo(app string, port int) string {
 
 func ingressFrom(app string, port int) string {
 	return strings.Replace(egressTo(app, port), "egress: [{to", "ingress: [{from", 1)
+}
+
+// wantRevocation checks that an open connection into a pod with unrestricted egress stops, and is reported, when
+// its client is no longer allowed. Other clients' connections and those that inner opened stay open. The revoked
+// client must serve port 80.
+func (p *process) wantRevocation(server, inner, kept, revoked *pod, port int) {
+	p.n.t.Helper()
+	app := func(x *pod) string { return strings.TrimSuffix(x.name, "-1") }
+	admit := func(rules string) {
+		p.apply("", api.File{Name: app(server) + ".yaml", Data: fmt.Sprintf("apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\n"+
+			"metadata: {name: %s, namespace: shop}\nspec:\n  podSelector: {matchLabels: {app: %[1]s}}\n  policyTypes: [Ingress]\n  %s\n", app(server), rules)})
+	}
+	admit("ingress: [{}]")
+	incoming, outgoing := kept.keepOpen(server.addrs(), port), inner.keepOpen(revoked.addrs(), 80)
+	open := revoked.dialEach(server.addrs(), port)
+	admit(ingressFrom(app(kept), port))
+	incoming()
+	outgoing()
+	for _, c := range open {
+		if echoByte(c, silence()) == nil {
+			p.n.t.Errorf("the revoked connection to %s continues", c.RemoteAddr())
+		}
+	}
+	p.wantAlert(alert.DeniedBy, "of the revoked connection", func(x alert.Alert) bool {
+		return x.Client.Service == "shop/"+app(revoked) && int(x.Port) == port
+	})
 }

@@ -59,6 +59,7 @@ func TestNestedContainers(t *testing.T) {
 		}
 	}
 	a.wantAlert(alert.DeniedBy, "of the build", func(x alert.Alert) bool { return x.Client.Service == "shop/runner" && x.Server.Service == "shop/db" })
+	a.wantRevocation(runner, build, db, registry, 8080)
 	if raw := a.alertsOf(alert.RawSocket); len(raw) > 0 {
 		t.Errorf("forwarded packets were taken for raw frames: %+v", raw)
 	}
@@ -110,11 +111,21 @@ func TestGuestInPod(t *testing.T) {
 			a.awaitRules(vm, "-vm {")
 			other.awaitPath(vm.addrs(), 22)
 			eventually(t, "learning", func() error { return a.sees("shop/other shop/vm TCP/22") })
+			session := other.keepOpen(vm.addrs(), 22)
+			a.kill()
+			a = a.n.spawn(filepath.Join(a.n.dir, "bulkheadd.yaml"))
+			a.awaitRules(vm, "-vm {")
+			a.knows("other-1")
+			a.knows("web-1")
+			a.isolate("vm", "ingress: [{}]")
+			session()
 			a.isolate("vm", ingressFrom("web", 22), egressTo("other", 80))
 			web.awaitPath(vm.addrs(), 22)
 			guest.wantPath(other.addrs(), 80, true)
 			other.wantPath(vm.addrs(), 22, false)
 			a.wantAlert(alert.DeniedBy, "at the guest", func(x alert.Alert) bool { return x.Client.Service == "shop/other" })
+			web.serve(80)
+			a.wantRevocation(vm, guest, other, web, 22)
 		})
 	}
 }

@@ -50,10 +50,20 @@ func TestGatewayPod(t *testing.T) {
 	b.n.asPod().sh(fmt.Sprintf(routes, "10.99.0.1", "fd00:99::1"))
 	app.serve(80)
 	db.serve(80)
+	a.awaitRules(gateway, "oif != ")
 	office.awaitPath(app.addrs(), 80)
 	a.wantAlert(alert.Spoof, "of passed frames", func(x alert.Alert) bool { return x.Verdict == policy.Alert && x.Severity == alert.Medium })
 
 	grant := b.awaitGrant(office.addrs(), nil)
+	for service, want := range map[string]bool{"shop/gateway": true, "shop/app": false} {
+		eventually(t, "the generated policy of "+service, func() error {
+			text, err := b.client.Generate(ctx, "shop", service, "native")
+			if err == nil && (!strings.Contains(text, "kind: Policy") || strings.Contains(text, "# This service sends frames with a foreign source") != want) {
+				err = fmt.Errorf("want a comment about the grant = %v, got:\n%s", want, text)
+			}
+			return err
+		})
+	}
 	breaks := func(service string) bool {
 		preview, err := b.client.Preview(ctx, api.ApplyRequest{Mode: "enforce", Services: []string{service}})
 		b.n.must(err)
@@ -129,4 +139,7 @@ func TestRouterWithOneInterface(t *testing.T) {
 	for _, edge := range []string{"shop/app shop/router TCP/80", "shop/router shop/db UDP/80"} {
 		eventually(t, edge, func() error { return a.sees(edge) })
 	}
+	a.isolate("router", egressTo("db", 80))
+	app.wantPath(db.addrs(), 80, false)
+	a.wantAlert(alert.DeniedBy, "of the router's ingress", func(x alert.Alert) bool { return x.Client.Service == "shop/app" })
 }

@@ -91,7 +91,7 @@ func namespaceTable(spec Spec, sets []*Set) *Table {
 	t.Sets = slices.Clone(sets)
 	for _, s := range families {
 		t.Sets = append(t.Sets, s.remembered()...)
-		t.Sets = append(t.Sets, s.ownSet(spec))
+		t.Sets = append(t.Sets, s.ownSet(spec), s.acceptedSet())
 		if spec.reads() {
 			t.Sets = append(t.Sets, s.resolverSet(spec))
 		}
@@ -111,6 +111,7 @@ type shape struct {
 	guarded, atGuard bool
 	machine          bool
 	atBoundary       bool
+	tracksAccepted   bool
 	names            bool
 	reads, closed    bool // DNS answers
 	watchdog         bool
@@ -134,7 +135,7 @@ func (spec Spec) shape() shape {
 		return out
 	}
 	return shape{mode: spec.Mode, egress: side(policy.Egress), ingress: side(policy.Ingress), guarded: spec.guarded(),
-		atBoundary: spec.atBoundary(), machine: spec.machine,
+		atBoundary: spec.atBoundary(), machine: spec.machine, tracksAccepted: spec.tracksAccepted(),
 		names: spec.names(), reads: spec.reads(), closed: spec.AnswersClosed, watchdog: spec.AnswersWatchdog, ipv6Later: spec.IPv6Later}
 }
 
@@ -192,6 +193,9 @@ func baseChain(spec Spec, d policy.Direction) *Chain {
 	c := spec.entryChain(d)
 	if d == policy.Ingress && spec.reads() {
 		c.Add("", fromPort53(), jumpTo("answers"))
+	}
+	for _, s := range spec.ruleFamilies() {
+		chainBuilder{ruleFamily: s, spec: spec, dir: d}.acceptedRules(c.Add)
 	}
 	local := !spec.machine && !spec.atBoundary() // the chain sees loopback traffic
 	if spec.newConnectionsOnly(d) {

@@ -138,6 +138,12 @@ func (k key) refresh(set string, timeout time.Duration) nft.Clause {
 	return k.dynamic("update", unix.NFT_DYNSET_OP_UPDATE, set, timeout)
 }
 
+// deleteFrom removes the key from a dynamic set.
+func (k key) deleteFrom(set string) nft.Clause {
+	const opDelete = 2 // NFT_DYNSET_OP_DELETE
+	return k.dynamic("delete", opDelete, set, 0)
+}
+
 func (k key) dynamic(word string, op uint32, set string, timeout time.Duration) nft.Clause {
 	text := fmt.Sprintf("%s @%s { %s }", word, set, k.text)
 	if timeout > 0 {

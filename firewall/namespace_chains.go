@@ -98,6 +98,9 @@ func (w chainBuilder) first() string {
 
 func (w chainBuilder) chains() []*Chain {
 	out := w.bookkeeping()
+	if w.filtersAccepted() {
+		out = append(out, w.acceptedChain())
+	}
 	if w.judges() {
 		out = append(out, w.judgeChain(), w.icmpChain())
 		if !w.enforces() {

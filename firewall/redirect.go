@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"net/netip"
@@ -31,8 +32,8 @@ type rewriting struct {
 // nobody tells of them.
 var legacyTables = []string{"/proc/thread-self/net/ip_tables_names", "/proc/thread-self/net/ip6_tables_names"}
 
-// Redirects says whether a table of somebody else's, or iptables' own NAT, may rewrite what comes into
-// the namespace, so that Spec.Redirected is due.
+// Redirects reports whether the namespace has NAT rules that may rewrite packets on its interfaces, which requires
+// Spec.Redirected.
 func (ns *Namespace) Redirects() (bool, error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -45,14 +46,7 @@ func (ns *Namespace) Redirects() (bool, error) {
 	}
 	r := &ns.rewriting
 	if r.generation != generation {
-		found := false
-		err := ns.in.Dump(unix.NFT_MSG_GETCHAIN, 0, "chains", nil, func(f Family, at []byte) {
-			kind := nft.CString(nft.Find(at, unix.NFTA_CHAIN_TYPE))
-			hook := nft.Find(at, unix.NFTA_CHAIN_HOOK)
-			if kind == "nat" && hook != nil && nft.BE32(nft.Find(hook, unix.NFTA_HOOK_HOOKNUM)) == nft.HookPrerouting {
-				found = true
-			}
-		})
+		found, err := translates(ns.in)
 		if err != nil {
 			return false, err
 		}
@@ -62,6 +56,46 @@ func (ns *Namespace) Redirects() (bool, error) {
 		return true, nil
 	}
 	return ns.LegacyNAT()
+}
+
+// dockerResolver is the address of Docker's embedded DNS server. Ordinary containers have source NAT rules for it.
+var dockerResolver = []byte{127, 0, 0, 11}
+
+// maxSourceChains limits the source NAT chains whose rules are read. A namespace with more counts as translating.
+const maxSourceChains = 8
+
+// translates reports whether nftables has a chain for destination NAT or a rule for source NAT.
+func translates(s *nft.Socket) (found bool, err error) {
+	type chain struct {
+		family      Family
+		table, name string
+	}
+	var source []chain
+	err = s.Dump(unix.NFT_MSG_GETCHAIN, 0, "chains", nil, func(f Family, at []byte) {
+		hook := nft.Find(at, unix.NFTA_CHAIN_HOOK)
+		if found || hook == nil || nft.CString(nft.Find(at, unix.NFTA_CHAIN_TYPE)) != "nat" {
+			return
+		}
+		switch nft.BE32(nft.Find(hook, unix.NFTA_HOOK_HOOKNUM)) {
+		case nft.HookPrerouting:
+			found = true
+		case nft.HookPostrouting:
+			source = append(source, chain{f, nft.CString(nft.Find(at, unix.NFTA_CHAIN_TABLE)), nft.CString(nft.Find(at, unix.NFTA_CHAIN_NAME))})
+			found = len(source) > maxSourceChains
+		}
+	})
+	for _, c := range source {
+		if found || err != nil {
+			break
+		}
+		err = s.Dump(unix.NFT_MSG_GETRULE, c.family, "source NAT rules", func(a *nft.Attrs) {
+			a.Name(unix.NFTA_RULE_TABLE, c.table)
+			a.Name(unix.NFTA_RULE_CHAIN, c.name)
+		}, func(_ Family, at []byte) {
+			found = found || !bytes.Contains(nft.Find(at, unix.NFTA_RULE_EXPRESSIONS), dockerResolver)
+		})
+	}
+	return found, err
 }
 
 // LegacyNAT reports whether the namespace has a nat table of iptables-legacy, whose creation raises no event. It

@@ -17,16 +17,21 @@ func (ns *Namespace) ownTable() *Table {
 	return ns.placed(&Ruleset{Tables: []*Table{{Place: InWorkload, Family: FamilyINet, Name: TableName}}}).Tables[0]
 }
 
-// copyRequests returns the changes that copy a reply set and its fallbacks from the namespace to a guard.
+// copyRequests returns the changes that copy a reply set and its fallbacks to a guard, from the table of its guest
+// or else from the namespace.
 func (ns *Namespace) copyRequests(guard *Table, name string) ([]Change, error) {
 	served, ports := guard.Set(name), guard.Set(nftnames.PortsPrefix+name)
-	exact, err := ns.remembered(ns.ownTable(), served)
+	from := ns.ownTable()
+	if guest := ns.have.table(&Table{Place: AtNode, Family: guard.Family, Name: guard.Name + machineSuffix}); guest != nil && guest.Set(name) != nil {
+		from = guest
+	}
+	exact, err := ns.remembered(from, served)
 	if err != nil {
 		return nil, err
 	}
 	var overflowed []Element
 	for _, s := range []*Set{spillSet(served), localPortsSet(served)} {
-		if _, err := ns.in.ListElements(ns.ownTable(), s, "table "+TableName); err != nil && !errors.Is(err, unix.ENOENT) {
+		if _, err := ns.socket(from.Place).ListElements(from, s, "table "+from.Name); err != nil && !errors.Is(err, unix.ENOENT) {
 			return nil, err
 		}
 		overflowed = append(overflowed, s.Members...)

@@ -194,6 +194,9 @@ func (ns *Namespace) seeds(spec Spec, ingress func() *sideRights, changes []Chan
 		return nil, err
 	}
 	ns.addTranslated(spec, &sockets)
+	if err := ns.addAccepted(&sockets); err != nil {
+		return nil, err
+	}
 	answering := spec.answering(sockets, answers)
 	var out []Change
 	for _, t := range tables {

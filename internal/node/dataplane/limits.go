@@ -182,7 +182,7 @@ func (w *Workload) reportByPort(l *limitState, byPort bool) {
 // limitedSets maps values of the limit label to the prefix of the sets' names.
 var limitedSets = map[string]string{
 	"seen-peers": "seen_", "denied-peers": "denied_", "served-clients": "served", "udp-requests": "clients", "spill": "spill_",
-	"reply-ports": "ports_", "udp-cache": "recent_", "fragments": "pieces", "resets": "refused",
+	"reply-ports": "ports_", "udp-cache": "recent_", "fragments": "pieces", "resets": "refused", "guest-clients": "accepted",
 }
 
 func (dp *Manager) fillCollectors() []prometheus.Collector {
