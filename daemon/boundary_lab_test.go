@@ -44,7 +44,8 @@ func (p *process) dualStackPod(name string, other *process) *pod {
 func (p *pod) nested(name string) *pod {
 	x := &pod{n: p.n, name: name, nsName: p.nsName + "-" + name}
 	x.ns = p.n.namespace(x.nsName)
-	x.sh("sysctl -qw net.ipv6.conf.default.accept_dad=0")
+	// Package net probes for IPv6 once per process, on the loopback interface of the first listener.
+	x.sh("ip link set lo up && sysctl -qw net.ipv6.conf.default.accept_dad=0")
 	p.sh("ip link add inner up type veth peer name eth0 netns " + x.nsName)
 	return x
 }
