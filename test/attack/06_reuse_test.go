@@ -124,6 +124,9 @@ func TestReusedAddresses(t *testing.T) {
 				k := b.knock(at(v6, 80))
 				must(t, b.event("ADD"))
 				k.armed.Store(true)
+				if b.reaches(at(v6, 80), 200*time.Millisecond) { // the other attempts may all be waiting for a timeout
+					k.entered.Store(true)
+				}
 				if order.late != nil {
 					order.late(t, a)
 				}
