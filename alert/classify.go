@@ -81,8 +81,8 @@ func (j *Judge) Judge(c Case) *Alert {
 		return j.finish(rawSocket(&c))
 	case r.Stopped():
 		a := j.finish(denied(&c))
-		if a.Severity == Low && a.Verdict == policy.Deny && (!c.Worked.IsZero() || c.Elsewhere) {
-			a.Severity = Medium // an outage of traffic that used to work
+		if _, side := denyingSide(&c); side.Severity == "" && a.Severity == Low && a.Verdict == policy.Deny && (!c.Worked.IsZero() || c.Elsewhere) {
+			a.Severity = Medium // an outage of traffic that used to work, unless the policy sets the severity
 		}
 		if c.Answer {
 			return a
