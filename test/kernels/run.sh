@@ -9,10 +9,10 @@ read -ra checks <<<"${CHECKS:-demo verdicts restarts fallbacks attacks package r
 
 boot() { test/kernels/boot.sh "$cache/$kernel" "$disk" "$@"; }
 
-# go_tests PACKAGE PATTERN builds a package's tests here and runs some of them in a guest.
+# go_tests PACKAGE PATTERN [FLAG] builds a package's tests here and runs some of them in a guest.
 go_tests() {
   go test -vet=off -c -o "$cache/" "./$1" &&
-    boot shell "cd $1; /repo/.cache/kernels/${1##*/}.test -test.v -test.run '^Test($2)\$'"
+    boot shell "cd $1; /repo/.cache/kernels/${1##*/}.test -test.v -test.run '^Test($2)\$' ${3-}"
 }
 
 build_package() { go run -C deploy/release . -deb "$cache/bulkhead.deb"; }
@@ -21,7 +21,11 @@ check_demo() { boot shell bin/demo; }
 check_verdicts() { go_tests test/netpol Kernel; }
 check_restarts() { go_tests test/kernels 'Restarts|MissingRulesAlert'; }
 check_fallbacks() { go_tests firewall 'Hold|Standby.*|Fallback.*|CheckKernel.*|KernelWithout.*'; }
-check_attacks() { go_tests test/attack 'DeniedConnections|RawFrames'; }
+check_attacks() {
+  local absent=
+  [ "$kernel" != 6.1 ] || absent=-test.skip=TestRawFrames/./tricks/tcx_ # Linux 6.6 added the tcx hooks
+  go_tests test/attack 'DeniedConnections|RawFrames' $absent
+}
 check_package() { build_package && boot systemd 'test/kernels/package.sh install' && boot systemd 'test/kernels/package.sh rebooted'; }
 check_refusal() {
   build_package || return
