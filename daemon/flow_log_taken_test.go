@@ -96,9 +96,9 @@ func TestLogTaken(t *testing.T) {
 			lines := []string{"defaultMode: enforce", "holder: " + n.holder()}
 			d, cart, bad := n.victim(lines...)
 			d.kill()
-			where, says := bad.path(), "it was taken back"
+			where, says := bad.path(), "has reclaimed it"
 			if kept { // what runs on the node is not touched
-				where, says = "/run/netns/"+n.name, "keeps it"
+				where, says = "/run/netns/"+n.name, "has not released it"
 			}
 			letGo := n.foreignOwner(where, bad.path())
 			d = n.start(lines...)

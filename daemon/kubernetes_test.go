@@ -167,7 +167,7 @@ func TestKubernetesUnknownField(t *testing.T) {
 		}
 		return nil
 	})
-	if k := s.Kubernetes; len(k.Wrong) != 1 || !strings.Contains(k.Wrong[0], "serviceAccount") || !slices.ContainsFunc(k.Missing, func(m string) bool { return strings.HasPrefix(m, "services: the right") }) {
+	if k := s.Kubernetes; len(k.Wrong) != 1 || !strings.Contains(k.Wrong[0], "serviceAccount") || !slices.ContainsFunc(k.Missing, func(m string) bool { return strings.HasPrefix(m, "services: the permission") }) {
 		t.Errorf("status: %+v", k)
 	}
 }

@@ -164,6 +164,6 @@ func TestNative(t *testing.T) {
 		}
 	}
 	d.wantAlert(alert.Expired, "of the rule", func(a alert.Alert) bool {
-		return strings.Contains(a.Reason, "rule shop/cart ingress[0] of Policy shop/cart ended at")
+		return strings.Contains(a.Reason, "rule shop/cart ingress[0] of Policy shop/cart expired at")
 	})
 }

@@ -26,9 +26,8 @@ func TestStartDamaged(t *testing.T) {
 			d.apply("enforce", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
 			d.kill()
 			file := filepath.Join(n.dir, "state", store.FileName)
-			info, err := os.Stat(file)
-			n.must(err)
-			n.must(os.Truncate(file, info.Size()/2))
+			// The file is preallocated, so its second half can be unused.
+			n.must(os.Truncate(file, 3*int64(os.Getpagesize())))
 			if lost {
 				n.must(os.Remove(filepath.Join(n.dir, "state", store.CopyFile)))
 			}

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/net/dns/dnsmessage"
 
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -66,6 +67,14 @@ func (l hostsLab) freeze() (resume func()) {
 	return resume
 }
 
+// unconfirmed reports whether the watchdog is waiting for the reader.
+func (l hostsLab) unconfirmed() bool {
+	ns := l.client.ns
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	return contains(ns.in, ns.ownTable(), pendingSet, portOf(right{l.host(1), identity.UDP, 53}.element()))
+}
+
 // DNS recovers while the reader is frozen, and the reader catches up when it resumes.
 func TestFrozenReader(t *testing.T) {
 	eachHostsLab(t, func(t *testing.T, l hostsLab) {
@@ -79,10 +88,14 @@ func TestFrozenReader(t *testing.T) {
 		if !l.resolves(l.socket(), 2, true) || l.connects(l.host(2), false) {
 			t.Fatal("want an answer that allows nothing yet")
 		}
+		if !l.unconfirmed() {
+			t.Fatal("the frozen reader confirmed an answer")
+		}
 		resume()
 		if !l.connects(l.host(2), true) || l.connects(l.host(3), false) {
 			t.Fatal("want exactly the bypassed answer to be learned")
 		}
+		kerneltest.Until(t, "the watchdog is reset", func() bool { return !l.unconfirmed() })
 		l.freeze()
 		if l.resolves(l.socket(), 3, false) {
 			t.Error("answers do not wait again")

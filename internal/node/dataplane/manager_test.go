@@ -76,7 +76,7 @@ func TestScrapeHoldsNoAnswer(t *testing.T) {
 	d := testManager(t)
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(d.Collectors()...)
-	w := &Workload{dp: d, id: "a"}
+	w := &Workload{dp: d, id: "a", names: names{Names: flow.NewNames(flow.NameLimits{})}}
 	d.workloads["a"] = w
 	w.names.mu.Lock()
 	defer w.names.mu.Unlock()
