@@ -2511,7 +2511,6 @@ metadata:
 spec:
   selector:
     matchLabels: {app.kubernetes.io/name: bulkhead, app.kubernetes.io/component: holder}
-  minReadySeconds: 5
   updateStrategy:
     type: RollingUpdate
     rollingUpdate: {maxSurge: 25%, maxUnavailable: 0}
@@ -2536,6 +2535,8 @@ spec:
         image: ghcr.io/bulkhead-firewall/bulkhead:dev
         imagePullPolicy: IfNotPresent
         command: [bulkheadd, holder, --take-over, --socket, /run/bulkhead-holder/holder.sock]
+        # Leaves time to copy the sockets. With minReadySeconds instead, a surge rollout can stall.
+        startupProbe: {exec: {command: [bulkheadd, --version]}, initialDelaySeconds: 5, periodSeconds: 2, timeoutSeconds: 10, failureThreshold: 30}
         securityContext:
           runAsUser: 0 # its socket is for root alone
           capabilities: {drop: [ALL]}
