@@ -2342,6 +2342,19 @@ subjects:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
+  name: bulkhead-election
+  namespace: bulkhead-system
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+rules:
+# One elected daemon writes cluster-wide results. RBAC cannot limit create to a name.
+- {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
+- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [bulkhead], verbs: [get, update]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
   name: bulkhead-holder
   namespace: bulkhead-system
   labels:
@@ -2356,6 +2369,18 @@ rules:
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: bulkhead-election
+  namespace: bulkhead-system
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: bulkhead-election}
+subjects:
+- {kind: ServiceAccount, name: bulkhead, namespace: bulkhead-system}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

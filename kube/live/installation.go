@@ -20,6 +20,13 @@ func (s *Source) DaemonSetCreated(ctx context.Context, namespace, name string) (
 	return o.CreationTimestamp.Time, err
 }
 
+// DaemonSetOwner returns the owner references that make an object in the same namespace depend on a DaemonSet.
+func (s *Source) DaemonSetOwner(ctx context.Context, namespace, name string) ([]metav1.OwnerReference, error) {
+	var o metav1.PartialObjectMetadata
+	err := get(ctx, s.client, "/apis/apps/v1/namespaces/"+namespace+"/daemonsets/"+name, &o)
+	return []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "DaemonSet", Name: name, UID: o.UID}}, err
+}
+
 // RemoveTaint watches a node and removes the taints with the given key whenever it has any, provided that ready returns
 // true. It returns nil when the watch ends or the node is not ready; the caller then calls it again.
 func (s *Source) RemoveTaint(ctx context.Context, node, key string, ready func() bool) error {

@@ -64,6 +64,9 @@ func New(c Config, store Store, log *slog.Logger) (*Source, error) {
 	return s, nil
 }
 
+// Client returns the connection to the API server, for requests about objects that the source does not follow.
+func (s *Source) Client() rest.Interface { return s.client }
+
 // Run follows all kinds until ctx ends.
 func (s *Source) Run(ctx context.Context) {
 	ctx = klog.NewContext(ctx, klog.New(nil)) // what matters is in Status

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/leader"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/version"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
@@ -40,7 +41,8 @@ type API struct {
 	dataplane *dataplane.Manager
 	inventory *Inventory
 
-	source *live.Source
+	source  *live.Source
+	elector *leader.Elector
 
 	partialCache bool // the stored value of store.PartialCache; owned by routineStore
 
@@ -123,6 +125,7 @@ func (k *API) Open() (err error) {
 	k.source, err = live.New(live.Config{Kubeconfig: c.Kubeconfig, InCluster: c.InCluster, LabelOrder: k.cfg.LabelOrder, Agent: "bulkheadd/" + version.Program()}, k, k.log)
 	if err == nil {
 		k.recorder = k.source.Recorder(k.cfg.Node)
+		k.elector = k.newElector()
 	}
 	return err
 }
@@ -132,7 +135,7 @@ func (k *API) Run(ctx context.Context) {
 	if k == nil {
 		return
 	}
-	routine.All(ctx, k.source.Run, k.routinePolicies, k.routineStore, k.routineCoverage, k.routineReport, k.routineNode)
+	routine.All(ctx, k.source.Run, k.elector.Run, k.routinePolicies, k.routineStore, k.routineCoverage, k.routineReport, k.routineNode)
 	k.recorder.Close()
 }
 

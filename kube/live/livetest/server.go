@@ -68,6 +68,7 @@ var collections = map[string]string{
 	"EndpointSlice": "/apis/discovery.k8s.io/v1/endpointslices", "NetworkPolicy": "/apis/networking.k8s.io/v1/networkpolicies",
 	"ClusterNetworkPolicy": "/apis/policy.networking.k8s.io/v1alpha2/clusternetworkpolicies", "Policy": "/apis/bulkhead.dev/v1alpha1/policies",
 	"Event": "/api/v1/namespaces/shop/events", "Secret": "/api/v1/namespaces/shop/secrets", "CronJob": "/apis/batch/v1/cronjobs",
+	"Lease": "/apis/coordination.k8s.io/v1/leases", "ServiceGraph": nativeGroup + "/v1alpha1/servicegraphs",
 	"GlobalPolicy": nativeGroup + "/v1alpha1/globalpolicies", "AddressGroup": nativeGroup + "/v1alpha1/addressgroups",
 	"AdminNetworkPolicy": policyGroup + "/v1alpha1/adminnetworkpolicies", "BaselineAdminNetworkPolicy": policyGroup + "/v1alpha1/baselineadminnetworkpolicies",
 }
@@ -172,6 +173,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case refused != 0:
 		fail(w, refused, "refused by the test")
+	case storedPath.MatchString(r.URL.Path):
+		s.serveStored(w, r)
 	case isDiscovery(r.URL.Path):
 		s.discover(w, r)
 	case r.Method != http.MethodGet:
@@ -184,7 +187,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func fail(w http.ResponseWriter, code int, message string) {
-	reason := map[int]string{403: "Forbidden", 404: "NotFound", 410: "Expired"}[code]
+	reason := map[int]string{403: "Forbidden", 404: "NotFound", 409: "Conflict", 410: "Expired"}[code]
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
 	fmt.Fprintf(w, `{"kind":"Status","apiVersion":"v1","status":"Failure","message":%q,"reason":%q,"code":%d}`, message, reason, code)

@@ -65,6 +65,27 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: bulkhead
 subjects:
 - {kind: ServiceAccount, name: bulkhead, namespace: {{ .Release.Namespace }}}
 ---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: bulkhead-election
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "bulkhead.labels" . | nindent 4 }}
+rules:
+# One elected daemon writes cluster-wide results. RBAC cannot limit create to a name.
+- {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
+- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [bulkhead], verbs: [get, update]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: bulkhead-election
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "bulkhead.labels" . | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: bulkhead-election}
+subjects:
+- {kind: ServiceAccount, name: bulkhead, namespace: {{ .Release.Namespace }}}
+---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
