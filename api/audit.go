@@ -13,12 +13,16 @@ const (
 // AgentUI is what the web page calls itself (User-Agent).
 const AgentUI = "bulkhead-ui"
 
+// HeaderUser is the request header in which `kubectl bulkhead` names the Kubernetes user, percent-encoded. The daemon
+// records the name if the caller is root.
+const HeaderUser = "Bulkhead-User"
+
 // AuditEntry is one line of the audit log: who changed what, from where.
 type AuditEntry struct {
 	Line       uint64        `json:"line"` // its number, from 1
 	Time       time.Time     `json:"time"`
 	Node       string        `json:"node"`              // whose log it is
-	From       string        `json:"from"`              // command line, ui, api, gossip (another node), files (policyDir) or daemon (by itself)
+	From       string        `json:"from"`              // command line, kubectl, ui, api, gossip (another node), files (policyDir) or daemon (by itself)
 	Who        string        `json:"who"`               // user, with the one who logged in before sudo; of gossip: the node that wrote it
 	UID        *uint32       `json:"uid,omitempty"`     // none: no user of this node
 	PID        int32         `json:"pid,omitempty"`     // of the caller

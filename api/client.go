@@ -55,6 +55,12 @@ func NewClient(socket string) *Client {
 	}}}
 }
 
+// NewClientWithTransport returns a client that reaches a daemon through transport. The name stands for the socket in
+// messages. An *[Error] from the transport is returned unchanged.
+func NewClientWithTransport(name string, transport http.RoundTripper) *Client {
+	return &Client{socket: name, http: &http.Client{Transport: transport}}
+}
+
 // Socket is the path that the client dials.
 func (c *Client) Socket() string { return c.socket }
 
@@ -256,6 +262,9 @@ func (c *Client) open(ctx context.Context, method, path string, q url.Values, bo
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {
+		if e := (*Error)(nil); errors.As(err, &e) {
+			return nil, e
+		}
 		if d := dialError(c.socket, err); d != nil && ctx.Err() == nil {
 			return nil, d
 		}

@@ -10,6 +10,7 @@ import (
 	"crypto/subtle"
 	"embed"
 	"encoding/json"
+	"errors"
 	"io/fs"
 	"net"
 	"net/http"
@@ -59,18 +60,26 @@ type Page struct {
 // New makes a page for the daemon at a socket.
 func New(socket string) *Page {
 	var d net.Dialer
+	return NewWithTransport("the daemon at "+socket, &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return d.DialContext(ctx, "unix", socket)
+	}})
+}
+
+// NewWithTransport makes a page that reaches a daemon through transport. The name stands for the daemon in errors.
+func NewWithTransport(name string, transport http.RoundTripper) *Page {
 	p := &Page{home: "/" + rand.Text()[:8] + "/", session: rand.Text(), link: rand.Text()}
 	p.page = pageAt(p.home, &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(&url.URL{Scheme: "http", Host: "bulkhead"})
 			r.Out.Header.Del("Cookie")
+			r.Out.Header.Del(api.HeaderUser)
 			r.Out.Header.Set("User-Agent", api.AgentUI) // for the audit log
 		},
-		Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return d.DialContext(ctx, "unix", socket)
-		}},
+		Transport: transport,
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-			refuse(w, api.Errorf(api.NotReady, "the daemon at %s is not responding: %v", socket, err))
+			answer := api.Errorf(api.NotReady, "%s is not responding: %v", name, err)
+			errors.As(err, &answer)
+			refuse(w, answer)
 		},
 	})
 	return p

@@ -15,6 +15,9 @@ type Caller struct {
 	// Person is who calls where it was no process of this machine, as the page of the daemon's own knows them; UID
 	// and PID say nothing then.
 	Person string
+
+	// KubernetesUser is the user on whose behalf root calls, from api.HeaderUser.
+	KubernetesUser string
 }
 
 type callerKey struct{}

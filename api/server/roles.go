@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/url"
 	"os"
 	"os/user"
 	"slices"
@@ -91,6 +92,8 @@ func (s *Server) roleOf(p *peer) Role {
 	return None
 }
 
+const maxUserName = 512 // bytes
+
 // admit gives the context of a call whose caller has the role that it needs.
 func (s *Server) admit(r *http.Request, pattern string) (context.Context, error) {
 	needs := Needs(pattern)
@@ -109,6 +112,9 @@ func (s *Server) admit(r *http.Request, pattern string) (context.Context, error)
 		return nil, api.Errorf(api.Denied, "%s %s needs the role %v, uid %d has %v; %s", r.Method, r.URL.Path, needs, p.uid, has, s.whoHas(needs))
 	}
 	c := Caller{UID: p.uid, PID: p.pid, Role: has, Agent: r.UserAgent()}
+	if name, err := url.PathUnescape(r.Header.Get(api.HeaderUser)); err == nil && has == Runtime && len(name) <= maxUserName {
+		c.KubernetesUser = name
+	}
 	return context.WithValue(r.Context(), callerKey{}, c), nil
 }
 

@@ -54,7 +54,7 @@ func (f *alertFilter) check(a *app, cmd *cobra.Command) (err error) {
 		return cli.Usage(cmd, "severity %q: want %s", f.severity, strings.Join(severities, ", "))
 	}
 	if f.service != "" {
-		f.service = cli.Endpoint(f.service)
+		f.service = a.Endpoint(f.service)
 		f.selected = serviceFilter{f.service}
 	}
 	if f.from, err = parseSince(f.since, time.Now()); err != nil {

@@ -13,8 +13,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/cni"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/redact"
 )
@@ -68,11 +66,13 @@ type bundlePart struct {
 // bundleParts asks for everything. What cannot be had is an error in its place: a daemon that is away is a reason
 // for a report.
 func (a *app) bundleParts(ctx context.Context, confDir string) []bundlePart {
-	c := api.NewClient(a.SocketPath())
+	c := a.RawClient()
 	defer c.Close()
 	d := &doctor{}
 	d.daemon(ctx, c)
-	d.conflist(ctx, confDir, d.hook(ctx, cni.HooksDir))
+	if a.Kube == nil {
+		d.host(ctx, confDir, defaultHooksDir)
+	}
 	parts := []bundlePart{{"version", cli.ReadBuild()}, {"doctor", d.findings}}
 	add := func(name string, ask func() (any, error)) {
 		v, err := ask()

@@ -1,22 +1,15 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/cni"
-	"github.com/bulkhead-firewall/bulkhead/cni/install"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
@@ -31,9 +24,6 @@ const (
 // defaultConfDir is where runtimes read their CNI configuration.
 const defaultConfDir = "/etc/cni/net.d"
 
-// podRuntimes are those of containerd and CRI-O, which call CNI plugins where Podman does not.
-var podRuntimes = append([]string{"/run/crio/crio.sock"}, cni.ContainerdSockets...)
-
 // finding is what one check found, and what to do about it.
 type finding struct {
 	State string `json:"state"`
@@ -46,6 +36,8 @@ type finding struct {
 type doctor struct {
 	findings []finding
 	confDir  string // the CNI directory in the daemon's configuration, if any
+
+	clustered bool // the daemon is a member of a cluster
 }
 
 func (d *doctor) say(state, check, do, format string, args ...any) {
@@ -65,8 +57,8 @@ Exit codes: 0 no check failed (there may be warnings), 1 a check failed.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			d := &doctor{}
 			d.daemon(cmd.Context(), a.Client())
-			if a.Lab == "" { // no runtime of this machine starts a lab's pods
-				d.conflist(cmd.Context(), confDir, d.hook(cmd.Context(), hooksDir))
+			if a.Lab == "" && a.Kube == nil { // this machine's runtimes start neither a lab's pods nor a cluster's
+				d.host(cmd.Context(), confDir, hooksDir)
 			}
 			if err := a.Print(d.findings, func() error { return a.printChecks(d.findings) }); err != nil {
 				return err
@@ -78,7 +70,7 @@ Exit codes: 0 no check failed (there may be warnings), 1 a check failed.`,
 		},
 	}
 	cmd.Flags().StringVar(&confDir, "cni-conf-dir", defaultConfDir, "`folder` of the runtime's CNI configuration")
-	cmd.Flags().StringVar(&hooksDir, "hooks-dir", cni.HooksDir, "`folder` of Podman's hooks, hooks_dir of containers.conf")
+	cmd.Flags().StringVar(&hooksDir, "hooks-dir", defaultHooksDir, "`folder` of Podman's hooks, hooks_dir of containers.conf")
 	return cmd
 }
 
@@ -97,6 +89,10 @@ func (d *doctor) daemon(ctx context.Context, c *api.Client) {
 	s, err := c.Status(ctx)
 	if dial := (*api.DialError)(nil); errors.As(err, &dial) && dial.Unsupported() != "" {
 		d.say(checkFail, "kernel", "if the plugin is already installed, let containers start without it: bulkhead-cni uninstall", "%s", dial.Unsupported())
+		return
+	}
+	if api.HasCode(err, api.NotReady) || api.HasCode(err, api.Denied) { // the message includes the remedy
+		d.say(checkFail, "daemon", "", "%v", err)
 		return
 	}
 	if err != nil {
@@ -127,6 +123,7 @@ func (d *doctor) daemon(ctx context.Context, c *api.Client) {
 	}
 	if m := s.Cluster; m != nil {
 		d.cluster(m)
+		d.clustered = true
 	}
 }
 
@@ -180,66 +177,5 @@ func (d *doctor) cluster(m *api.Members) {
 		d.say(checkWarn, "cluster", "bulkhead cluster status; if they will not return: bulkhead cluster forget NODE", "%s: no answer from %s", m.Name, strings.Join(m.Dead, ", "))
 	} else {
 		d.say(checkOK, "cluster", "", "%s: %s alive", m.Name, cli.Plural(m.Alive, "node", "nodes"))
-	}
-	var t unix.Timex
-	if state, err := unix.Adjtimex(&t); err == nil && state == unix.TIME_ERROR { // it only reads
-		d.say(checkWarn, "clock", "start an NTP client, such as systemd-timesyncd or chrony", "not synchronized: concurrent changes are ordered by their timestamps")
-	}
-}
-
-// hook looks whether Podman calls the plugin as a hook, which it needs where it has no CNI. It says whether it is to.
-func (d *doctor) hook(ctx context.Context, dir string) bool {
-	file := filepath.Join(dir, cni.HookFile)
-	data, err := os.ReadFile(file)
-	if os.IsNotExist(err) {
-		without := cni.PodmanBackend(ctx) == "netavark"
-		if without {
-			d.say(checkFail, "hook", "bulkhead-cni install", "Podman uses no CNI here, and Bulkhead's hook is missing: its containers start without rules")
-		}
-		return without
-	}
-	var entry struct{ Hook struct{ Path string } }
-	if err == nil {
-		err = json.Unmarshal(data, &entry)
-	}
-	if err == nil {
-		_, err = os.Stat(entry.Hook.Path)
-	}
-	if err != nil { // Podman says nothing of it
-		d.say(checkFail, "hook", "bulkhead-cni hook install", "%s: %v: Podman starts containers without rules", file, err)
-	} else {
-		d.say(checkOK, "hook", "", "Podman calls %s for each container: %s", entry.Hook.Path, file)
-	}
-	return true
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
-}
-
-// conflist looks whether the runtimes call the plugin. With a hook Podman reads no list.
-func (d *doctor) conflist(ctx context.Context, dir string, hook bool) {
-	where := dir
-	if dir == defaultConfDir {
-		dir, where = d.confDir, cmp.Or(d.confDir, dir) // if empty, the runtimes' configuration decides
-	}
-	chains, err := install.Chains(ctx, dir)
-	if err != nil {
-		d.say(checkFail, "cni", "fix the file: containers do not start with it", "%v", err)
-	}
-	for _, c := range chains {
-		switch {
-		case c.Ours:
-			d.say(checkOK, "cni", "", "%s chains bulkhead-cni", c.File)
-		case hook && !slices.ContainsFunc(podRuntimes, exists): // Debian's Podman brings the file for nobody
-		case hook:
-			d.say(checkWarn, "cni", "bulkhead-cni install", "%s does not name bulkhead-cni: new containers of containerd and CRI-O get no rules", c.File)
-		default:
-			d.say(checkFail, "cni", "bulkhead-cni install", "%s does not name bulkhead-cni: new containers get no rules", c.File)
-		}
-	}
-	if len(chains) == 0 && err == nil && !hook {
-		d.say(checkWarn, "cni", "this is expected with Docker; otherwise set --cni-conf-dir", "no CNI configuration in %s", where)
 	}
 }

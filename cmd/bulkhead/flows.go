@@ -27,7 +27,7 @@ func (a *app) flows() *cobra.Command {
 				return cli.Usage(cmd, "verdict %q: want allow, alert or deny", q.Verdict)
 			}
 			if q.Service != "" {
-				q.Service = cli.Qualified(q.Service)
+				q.Service = a.Qualified(q.Service)
 			}
 			if follow {
 				if err := a.checkScope(cmd.Context(), "", q.Service); err != nil {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -24,16 +25,17 @@ Policies do not change. Edges that are still in use are learned again. To keep a
 		Args:              cli.MaxArgs(1, "one: SERVICE"),
 		ValidArgsFunction: a.oneOf(a.serviceNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if (len(args) == 0) == (req.Namespace == "") {
+			switch namespace := a.NamespaceFlag(); {
+			case len(args) == 0 && namespace != "":
+				req.Namespace = namespace
+			case len(args) == 0 || namespace != "" && strings.Contains(args[0], "/"):
 				return cli.Usage(cmd, "specify either a service or --namespace")
-			}
-			if len(args) == 1 {
-				req.Service = cli.Qualified(args[0])
+			default:
+				req.Service = a.Qualified(args[0])
 			}
 			return a.forgetEdges(cmd.Context(), req, yes)
 		},
 	}
-	cmd.Flags().StringVar(&req.Namespace, "namespace", "", "all services of this namespace")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
 	return cmd
 }

@@ -6,13 +6,17 @@ package main
 
 import (
 	"context"
+	"log/slog"
 	"os"
 	"os/signal"
 	"syscall"
 	"time"
+
+	"k8s.io/klog/v2"
 )
 
 func main() {
+	klog.SetSlogLogger(slog.New(slog.DiscardHandler)) // client-go also logs the errors that it returns
 	ctx, stop := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
@@ -30,7 +34,9 @@ func obey(signals <-chan os.Signal, stop func()) {
 	stop()
 	time.Sleep(grace)
 	number := s.(syscall.Signal)
-	_ = syscall.Kill(os.Getpid(), number) // so that a shell's script ends, too
+	if self, err := os.FindProcess(os.Getpid()); err == nil {
+		_ = self.Signal(number) // so that a calling shell script also ends
+	}
 	time.Sleep(grace)
 	os.Exit(128 + int(number)) // where the signal is ignored, as of background jobs
 }

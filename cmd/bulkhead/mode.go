@@ -35,7 +35,7 @@ with 3 if you decline. With --confirm-within, the change is rolled back unless i
 				if _, err := policy.ParseMode(args[0]); err == nil {
 					return cli.Usage(cmd, "mode %s: a service name or --all is required", args[0])
 				}
-				service, args = cli.Qualified(args[0]), args[1:]
+				service, args = a.Qualified(args[0]), args[1:]
 			}
 			if len(args) > 1 {
 				return cli.Usage(cmd, "--all takes no service, only a mode")

@@ -25,7 +25,7 @@ func (a *app) names() *cobra.Command {
 			}
 			kept := all[:0]
 			for _, n := range all {
-				if workload == "" || n.Workload == cli.Qualified(workload) {
+				if workload == "" || n.Workload == a.Qualified(workload) {
 					kept = append(kept, n)
 				}
 			}
@@ -34,8 +34,8 @@ func (a *app) names() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if !slices.ContainsFunc(here, func(w api.Workload) bool { return w.Local && w.Namespace+"/"+w.Name == cli.Qualified(workload) }) {
-					return fmt.Errorf("workload %s: does not run on this node; list workloads with: bulkhead workloads", cli.Qualified(workload))
+				if !slices.ContainsFunc(here, func(w api.Workload) bool { return w.Local && w.Namespace+"/"+w.Name == a.Qualified(workload) }) {
+					return fmt.Errorf("workload %s: does not run on this node; list workloads with: bulkhead workloads", a.Qualified(workload))
 				}
 			}
 			return cli.PrintList(a.Env, kept, kept, func(n api.Name) string { return n.Name }, func() error {

@@ -39,7 +39,6 @@ inventory.json in the same directory. Without --out, the tests are printed after
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.generate(cmd, &g) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&g.namespace, "namespace", "", "only services in this namespace")
 	f.StringVar(&g.service, "service", "", "only this service")
 	f.StringVar(&g.format, "format", "native", "native, or kubernetes for networking.k8s.io/v1 NetworkPolicy")
 	f.BoolVar(&g.openSilent, "open-silent", false, "do not restrict a direction in which a service had no traffic")
@@ -57,15 +56,16 @@ inventory.json in the same directory. Without --out, the tests are printed after
 
 func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 	service := g.service
+	if g.namespace = a.NamespaceFlag(); service == "" {
+		g.namespace = a.Namespace()
+	}
 	switch {
 	case !slices.Contains(policyFormats, g.format):
 		return cli.Usage(cmd, "format %q: want native or kubernetes", g.format)
 	case g.namespace != "" && strings.ContainsRune(service, '/'):
 		return cli.Usage(cmd, "--service %s already includes a namespace; omit --namespace", service)
-	case service != "" && g.namespace != "":
-		service = g.namespace + "/" + service
 	case service != "":
-		service = cli.Qualified(service)
+		service = a.Qualified(service)
 	}
 	if err := a.checkScope(cmd.Context(), g.namespace, service); err != nil {
 		return err

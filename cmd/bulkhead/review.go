@@ -119,7 +119,7 @@ func (a *app) decide(decision, short string) *cobra.Command {
 			return cli.Usage(cmd, "%s: %s given, want CLIENT, or CLIENT SERVER PROTOCOL/PORT", cmd.CommandPath(), cli.Plural(len(args), "argument", "arguments"))
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req := api.ReviewRequest{Decision: decision, Client: cli.Endpoint(args[0])}
+			req := api.ReviewRequest{Decision: decision, Client: a.Endpoint(args[0])}
 			if len(args) == 3 {
 				p, err := parsePort(args[2])
 				if err == nil && p.PortName != "" {
@@ -128,7 +128,7 @@ func (a *app) decide(decision, short string) *cobra.Command {
 				if err != nil {
 					return cli.Usage(cmd, "%v", err)
 				}
-				req.Server, req.Protocol, req.Port = cli.Endpoint(args[1]), p.Protocol, p.Port
+				req.Server, req.Protocol, req.Port = a.Endpoint(args[1]), p.Protocol, p.Port
 			}
 			r, err := a.Client().Decide(cmd.Context(), req)
 			if err != nil {

@@ -3,6 +3,9 @@ package main
 import (
 	"context"
 	"io"
+	"os"
+	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -16,6 +19,7 @@ type app struct{ *cli.Env }
 // deferred clean-up happens.
 func run(ctx context.Context, args []string, in io.Reader, out, err io.Writer) int {
 	a := &app{cli.NewEnv(in, out, err)}
+	a.Plugin = strings.HasPrefix(strings.ToLower(filepath.Base(os.Args[0])), "kubectl-")
 	root := a.root()
 	root.SetArgs(args)
 	root.SetIn(in)
@@ -29,7 +33,8 @@ func (a *app) root() *cobra.Command {
 		Use:   "bulkhead",
 		Short: "Control the local Bulkhead daemon",
 		Long: `Bulkhead learns which services connect to each other, generates network policies and enforces them. Most
-commands use the daemon on this machine.
+commands use the daemon on this machine. As "kubectl bulkhead", or with --context or --kubeconfig, they use
+a Kubernetes cluster.
 
 The learn and alert modes block nothing. To allow all traffic immediately, run: bulkhead mode --all learn
 
@@ -46,6 +51,9 @@ Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied.`,
 			return a.CheckGlobals(cmd)
 		},
 	}
+	if a.Plugin {
+		root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl bulkhead"}
+	}
 	root.SetVersionTemplate("bulkhead {{.Version}}\n")
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if cmd.HasSubCommands() { // a misspelt command's flags are unknown, too: tell of the command
@@ -59,6 +67,6 @@ Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied.`,
 	cli.Group(root, "Roll out policy:", a.learn(), a.review(), a.policy(), a.mode())
 	cli.Group(root, "Inspect traffic and verdicts:", a.status(), a.workloads(), a.graph(), a.flows(), a.top(), a.names(), a.alerts(), a.explain(), a.trace(), a.rules(), a.ui())
 	cli.Group(root, "Manage the installation:", a.doctor(), a.adopt(), a.cluster(), a.audit(), a.supportBundle())
-	root.AddCommand(a.version())
+	root.AddCommand(a.version(), a.dialStdio())
 	return root
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/nearest"
 )
 
@@ -24,7 +23,7 @@ func (a *app) selectServices(ctx context.Context, name string) (serviceFilter, e
 	if name == "" {
 		return nil, nil
 	}
-	name = cli.Qualified(name)
+	name = a.Qualified(name)
 	modes, err := a.Client().Modes(ctx)
 	if err != nil {
 		return nil, err

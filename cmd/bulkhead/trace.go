@@ -32,7 +32,7 @@ Exits with 3 if the packet was dropped, and with 1 if the result differs from th
 			if err != nil {
 				return cli.Usage(cmd, "%v", err)
 			}
-			req.Client, req.Server = cli.Endpoint(args[0]), cli.Endpoint(args[1])
+			req.Client, req.Server = a.Endpoint(args[0]), a.Endpoint(args[1])
 			t, err := a.Client().Trace(cmd.Context(), req)
 			if err != nil {
 				return err

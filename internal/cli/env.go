@@ -5,6 +5,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
 )
 
 // labFolder contains the API socket of each lab, at NAME/api.sock.
@@ -29,6 +31,13 @@ type Env struct {
 	socket string
 	Lab    string
 	Output string // table, wide, name, json or yaml
+
+	Plugin        bool               // the program was started as kubectl-bulkhead
+	Kube          *kubeclient.Client // nil if the command uses a local socket
+	kubeOptions   kubeclient.Options
+	transport     http.RoundTripper
+	namespace     string
+	allNamespaces bool
 
 	Watch         bool // --watch was given
 	WatchInterval time.Duration
@@ -64,14 +73,22 @@ func (env *Env) CheckGlobals(cmd *cobra.Command) error {
 	if _, err := os.Stat(filepath.Join(labFolder, env.Lab)); env.Lab != "" && os.IsNotExist(err) {
 		return fmt.Errorf("lab %s: not up; start it with: bulkhead-lab up --name %s -f FILES", env.Lab, env.Lab)
 	}
-	return nil
+	return env.selectCluster(cmd)
 }
 
 // Client returns a client for the selected daemon. It does not connect yet.
 func (env *Env) Client() *api.Client {
-	c := api.NewClient(env.SocketPath())
+	c := env.RawClient()
 	c.Each(env.Sanitize)
 	return c
+}
+
+// RawClient is like Client, but it does not make text safe for a terminal.
+func (env *Env) RawClient() *api.Client {
+	if env.transport != nil {
+		return api.NewClientWithTransport("the cluster", env.transport)
+	}
+	return api.NewClient(env.SocketPath())
 }
 
 // SocketPath returns the daemon socket selected by --lab, --socket or BULKHEAD_SOCKET.
@@ -93,5 +110,8 @@ func (env *Env) GlobalFlags(root *cobra.Command) {
 	f.StringVar(&env.socket, "socket", "", "path of the daemon's socket (environment BULKHEAD_SOCKET; default "+api.DefaultSocket+")")
 	f.StringVar(&env.Lab, "lab", "", "use the daemon of this lab ("+labFolder+"/LAB/api.sock)")
 	f.StringVarP(&env.Output, "output", "o", "table", "output format: table, wide, json or yaml; lists also support name")
+	f.StringVarP(&env.namespace, "namespace", "n", "", "limit the command to this namespace, and resolve bare names in it")
+	f.BoolVarP(&env.allNamespaces, "all-namespaces", "A", false, "ignore the namespace of the kubeconfig context")
+	env.kubeOptions.Flags(f)
 	Complete(root, "output", "table", "wide", "name", "json", "yaml")
 }

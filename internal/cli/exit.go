@@ -58,7 +58,7 @@ func (env *Env) Exit(ctx context.Context, err error) int {
 		return exitOK // Ctrl-C is the normal way to stop --follow
 	}
 	if text := err.Error(); text != "" {
-		if !strings.HasPrefix(text, "bulkhead ") { // some messages already start with the command path
+		if !strings.HasPrefix(strings.TrimPrefix(text, "kubectl "), "bulkhead ") { // some messages already start with the command path
 			text = "bulkhead: " + text
 		}
 		for line := range strings.Lines(text) { // a joined error has a line for each

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/mattn/go-isatty"
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 	"sigs.k8s.io/yaml"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -150,8 +150,8 @@ func IsTerminal(stream any) bool {
 // TerminalWidth returns the number of columns of a terminal, or 0 if it is unknown.
 func TerminalWidth(stream any) int {
 	if f, ok := stream.(*os.File); ok && IsTerminal(f) {
-		if size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ); err == nil {
-			return int(size.Col)
+		if width, _, err := term.GetSize(int(f.Fd())); err == nil {
+			return width
 		}
 	}
 	return 0

@@ -39,7 +39,7 @@ observed traffic into account, use "bulkhead explain". Exits with 3 if the verdi
 			if err != nil {
 				return err
 			}
-			x, err := explainOffline(off, cli.Endpoint(args[0]), cli.Endpoint(args[1]), port)
+			x, err := explainOffline(off, a.Endpoint(args[0]), a.Endpoint(args[1]), port)
 			if err != nil {
 				return cli.BadInput(err)
 			}

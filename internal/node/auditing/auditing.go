@@ -56,6 +56,8 @@ func (l *Log) Entry(ctx context.Context, action string) *api.AuditEntry {
 	switch {
 	case c.Agent == api.AgentUI:
 		e.From = "ui"
+	case c.KubernetesUser != "":
+		e.From = "kubectl"
 	case e.Process == "bulkhead":
 		e.From = "command line"
 	}

@@ -25,13 +25,15 @@ func SetAuthor(ctx context.Context, g *store.Generation) {
 		return
 	}
 	g.UID, g.PID = &caller.UID, caller.PID
-	g.Who += fmt.Sprintf(" (pid %d)", caller.PID)
+	if caller.KubernetesUser == "" {
+		g.Who += fmt.Sprintf(" (pid %d)", caller.PID)
+	}
 }
 
 // callerName returns the user of a caller, including the login user behind sudo.
 func callerName(c server.Caller) string {
-	if c.Person != "" {
-		return c.Person
+	if name := cmp.Or(c.Person, c.KubernetesUser); name != "" {
+		return name
 	}
 	if login, known := loginOf(c.PID); known && login != c.UID {
 		return userName(login) + " as " + userName(c.UID)

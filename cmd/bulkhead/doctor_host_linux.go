@@ -1,0 +1,92 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/cni"
+	"github.com/bulkhead-firewall/bulkhead/cni/install"
+)
+
+const defaultHooksDir = cni.HooksDir
+
+// podRuntimes are those of containerd and CRI-O, which call CNI plugins where Podman does not.
+var podRuntimes = append([]string{"/run/crio/crio.sock"}, cni.ContainerdSockets...)
+
+// host checks the machine that the command runs on.
+func (d *doctor) host(ctx context.Context, confDir, hooksDir string) {
+	if d.clustered {
+		d.clock()
+	}
+	d.conflist(ctx, confDir, d.hook(ctx, hooksDir))
+}
+
+func (d *doctor) clock() {
+	var t unix.Timex
+	if state, err := unix.Adjtimex(&t); err == nil && state == unix.TIME_ERROR { // it only reads
+		d.say(checkWarn, "clock", "start an NTP client, such as systemd-timesyncd or chrony", "not synchronized: concurrent changes are ordered by their timestamps")
+	}
+}
+
+// hook looks whether Podman calls the plugin as a hook, which it needs where it has no CNI. It says whether it is to.
+func (d *doctor) hook(ctx context.Context, dir string) bool {
+	file := filepath.Join(dir, cni.HookFile)
+	data, err := os.ReadFile(file)
+	if os.IsNotExist(err) {
+		without := cni.PodmanBackend(ctx) == "netavark"
+		if without {
+			d.say(checkFail, "hook", "bulkhead-cni install", "Podman uses no CNI here, and Bulkhead's hook is missing: its containers start without rules")
+		}
+		return without
+	}
+	var entry struct{ Hook struct{ Path string } }
+	if err == nil {
+		err = json.Unmarshal(data, &entry)
+	}
+	if err == nil {
+		_, err = os.Stat(entry.Hook.Path)
+	}
+	if err != nil { // Podman says nothing of it
+		d.say(checkFail, "hook", "bulkhead-cni hook install", "%s: %v: Podman starts containers without rules", file, err)
+	} else {
+		d.say(checkOK, "hook", "", "Podman calls %s for each container: %s", entry.Hook.Path, file)
+	}
+	return true
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// conflist looks whether the runtimes call the plugin. With a hook Podman reads no list.
+func (d *doctor) conflist(ctx context.Context, dir string, hook bool) {
+	where := dir
+	if dir == defaultConfDir {
+		dir, where = d.confDir, cmp.Or(d.confDir, dir) // if empty, the runtimes' configuration decides
+	}
+	chains, err := install.Chains(ctx, dir)
+	if err != nil {
+		d.say(checkFail, "cni", "fix the file: containers do not start with it", "%v", err)
+	}
+	for _, c := range chains {
+		switch {
+		case c.Ours:
+			d.say(checkOK, "cni", "", "%s chains bulkhead-cni", c.File)
+		case hook && !slices.ContainsFunc(podRuntimes, exists): // Debian's Podman brings the file for nobody
+		case hook:
+			d.say(checkWarn, "cni", "bulkhead-cni install", "%s does not name bulkhead-cni: new containers of containerd and CRI-O get no rules", c.File)
+		default:
+			d.say(checkFail, "cni", "bulkhead-cni install", "%s does not name bulkhead-cni: new containers get no rules", c.File)
+		}
+	}
+	if len(chains) == 0 && err == nil && !hook {
+		d.say(checkWarn, "cni", "this is expected with Docker; otherwise set --cni-conf-dir", "no CNI configuration in %s", where)
+	}
+}

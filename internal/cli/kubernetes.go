@@ -1,0 +1,75 @@
+package cli
+
+import (
+	"net/http"
+	"runtime"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
+)
+
+// selectCluster decides whether the command uses a Kubernetes cluster or a local socket.
+func (env *Env) selectCluster(cmd *cobra.Command) error {
+	local := env.socket != "" || env.Lab != ""
+	switch {
+	case env.namespace != "" && env.allNamespaces:
+		return Usage(nil, "--namespace cannot be combined with --all-namespaces")
+	case env.namespace != "" && strings.ContainsAny(env.namespace, "/%"):
+		return Usage(nil, "namespace %q: want the name of a namespace", env.namespace)
+	case env.kubeOptions.DaemonNamespace != "" && len(validation.IsDNS1123Label(env.kubeOptions.DaemonNamespace)) > 0:
+		return Usage(nil, "--bulkhead-namespace %q: want the name of a namespace", env.kubeOptions.DaemonNamespace)
+	case local && env.kubeOptions.Given():
+		return Usage(nil, "--socket and --lab cannot be combined with the flags that select a Kubernetes cluster")
+	case local || !env.Plugin && !env.kubeOptions.Given() && runtime.GOOS == "linux":
+		return nil
+	}
+	node := ""
+	if f := cmd.Flags().Lookup("node"); f != nil && f.Value.Type() == "string" {
+		node = f.Value.String()
+	}
+	version := ReadBuild().Version
+	env.Kube = kubeclient.New(env.kubeOptions, "kubectl-bulkhead/"+version)
+	env.transport = kubeclient.NewDaemon(env.Kube, node, version)
+	return nil
+}
+
+// Transport returns the transport to the daemons of the Kubernetes cluster, or nil if the command uses a local socket.
+func (env *Env) Transport() http.RoundTripper { return env.transport }
+
+// Namespace returns the namespace that the command is limited to: that of --namespace, or else of the kubeconfig
+// context. It is empty with --all-namespaces, or if neither names one.
+func (env *Env) Namespace() string {
+	if env.allNamespaces {
+		return ""
+	}
+	return env.defaultNamespace()
+}
+
+// NamespaceFlag returns the value of --namespace, for commands that must not act on a namespace by default.
+func (env *Env) NamespaceFlag() string { return env.namespace }
+
+func (env *Env) defaultNamespace() string {
+	if env.namespace == "" && env.Kube != nil {
+		return env.Kube.Namespace()
+	}
+	return env.namespace
+}
+
+// Qualified returns namespace/name. A bare name is in the selected namespace, or else in "default".
+func (env *Env) Qualified(name string) string {
+	if namespace := env.defaultNamespace(); namespace != "" && Qualified(name) != name {
+		return namespace + "/" + name
+	}
+	return Qualified(name)
+}
+
+// Endpoint is like the function [Endpoint], but a bare name is in the selected namespace.
+func (env *Env) Endpoint(s string) string {
+	if Endpoint(s) == "default/"+s {
+		return env.Qualified(s)
+	}
+	return Endpoint(s)
+}
