@@ -1,11 +1,9 @@
 package desired
 
 import (
-	"net/netip"
-	"slices"
-
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/preview"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
@@ -13,37 +11,12 @@ import (
 
 // Outcome combines a decision with the modes of both ends. The stricter end wins.
 func Outcome(d policy.Decision, client, server policy.Mode) policy.Verdict {
-	return min(d.Egress.Under(client), d.Ingress.Under(server))
+	return preview.Outcome(d, client, server)
 }
 
 // World wraps policies and modes for package simulate.
 func World(view *identity.View, set *policy.Set, m *Modes) simulate.World {
-	return simulate.World{
-		Set:   set,
-		Judge: func(c policy.Connection) policy.Decision { return set.Evaluate(atOwnNode(view, c)) },
-		Outcome: func(d policy.Decision, c policy.Connection) policy.Verdict {
-			return Outcome(d, m.ModeOf(c.Client), m.ModeOf(c.Server))
-		},
-	}
-}
-
-// atOwnNode resolves the end "node" of an edge. It is the node of the workload at the other end, whichever node
-// evaluates the edge.
-func atOwnNode(view *identity.View, c policy.Connection) (*identity.View, policy.Connection) {
-	node, w := &c.Client, c.Server.Workload
-	if c.Server.Kind == identity.Node {
-		node, w = &c.Server, c.Client.Workload
-	}
-	switch {
-	case node.Kind != identity.Node || w == nil:
-	case node == &c.Server && c.Port == 53 && slices.Contains(view.Resolvers, node.Addr):
-	case len(view.Nodes[w.Node].Addrs) > 0:
-		node.Addr = view.Nodes[w.Node].Addrs[0]
-	case !view.IsHere(w): // a node without an address is the one that evaluates
-		there := *view
-		there.Node, node.Addr, view = w.Node, netip.Addr{}, &there
-	}
-	return view, c
+	return preview.World(view, set, m.ModeOf)
 }
 
 func onDenyFor(o config.OnDeny, d policy.Direction) policy.OnDeny {

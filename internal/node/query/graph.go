@@ -1,7 +1,6 @@
 package query
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,12 +9,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/preview"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/policy"
-	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
 // Graph returns the learned edges and the running services.
@@ -27,56 +24,14 @@ func (q *Service) Graph(context.Context) (api.Graph, error) {
 // graphOf returns the service graph evaluated against policies and modes.
 func (q *Service) graphOf(set *policy.Set, m *desired.Modes) api.Graph {
 	view := q.observer.ClusterView()
-	nodes := map[string]*api.GraphNode{}
-	service := func(s identity.Service) *api.GraphNode {
-		if nodes[s.String()] == nil {
-			nodes[s.String()] = &api.GraphNode{Name: s.String(), Kind: "service", Mode: m.Of(s).String()}
-		}
-		return nodes[s.String()]
-	}
+	running := map[identity.Service]int{}
 	for _, w := range view.Workloads {
 		if len(w.Addrs) > 0 && !sources.IsSharedAddress(w) || w.Local {
-			service(w.Service).Workloads++
+			running[w.Service]++
 		}
 	}
-	out := api.Graph{Nodes: []api.GraphNode{}, Edges: []api.Edge{}}
 	judge := desired.World(view, set, m)
-	for _, e := range q.observer.Edges() {
-		for _, end := range []flow.End{e.Client, e.Server} {
-			if end.Kind == identity.Pod {
-				service(end.Service)
-			} else if name := apirow.EndText(&e, end); nodes[name] == nil {
-				nodes[name] = &api.GraphNode{Name: name, Kind: end.Kind.String()}
-			}
-		}
-		row := apirow.Edge(&e)
-		row.Verdict = verdictOf(&judge, view, &e)
-		out.Edges = append(out.Edges, row)
-	}
-	for _, n := range nodes {
-		out.Nodes = append(out.Nodes, *n)
-	}
-	slices.SortFunc(out.Nodes, func(a, b api.GraphNode) int { return cmp.Compare(a.Name, b.Name) })
-	return out
-}
-
-// verdictOf returns the verdict of policies and modes on an edge.
-func verdictOf(judge *simulate.World, view *identity.View, e *flow.Edge) string {
-	seen := resolve.SeenEdge(view, e)
-	d, outcome, ok := judge.Strictest(&seen)
-	switch {
-	case !ok:
-		return ""
-	case outcome == policy.Deny:
-		return api.VerdictDeny
-	case e.Waits():
-		return api.VerdictHeld
-	case d.Verdict == policy.Deny:
-		return api.VerdictAlert
-	case !d.Egress.Isolated && !d.Ingress.Isolated:
-		return api.VerdictOpen
-	}
-	return api.VerdictAllow
+	return preview.Graph(q.observer.Edges(), running, m.Of, func(e *flow.Edge) string { return preview.Verdict(&judge, view, e) })
 }
 
 // Generate returns policies that allow the learned edges.

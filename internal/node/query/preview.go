@@ -9,15 +9,13 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/preview"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/lint"
-	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
 // Preview reports the effect of a request on the learned edges. It changes nothing.
@@ -98,42 +96,12 @@ func (q *Service) lint(p *desired.Plan) []string {
 // ComparePlan evaluates the learned edges before and after a plan.
 func (q *Service) ComparePlan(p *desired.Plan) api.Preview {
 	view := q.observer.ClusterView()
-	edges := q.observer.Edges()
-	seen := make([]simulate.Edge, 0, len(edges))
-	rows := make(map[string]*flow.Edge, len(edges))
-	for i := range edges {
-		seen = append(seen, resolve.SeenEdge(view, &edges[i]))
-		rows[apirow.NameOfEdge(&seen[i])] = &edges[i]
-	}
 	now, next := desired.World(view, p.Before.Set, p.ModesBefore), desired.World(view, p.After.Set, p.Modes)
-	report := simulate.Compare(&now, next, seen)
-	row := func(list []simulate.Change, stops bool) []api.PreviewRow {
-		out := make([]api.PreviewRow, 0, len(list))
-		for _, c := range list {
-			e := rows[apirow.NameOfEdge(&c.Edge)]
-			if stops && e.Refused() {
-				continue // as somebody wants it
-			}
-			if e.Waits() {
-				c.Reason += "; held for review: " + e.Held
-			}
-			out = append(out, api.PreviewRow{Edge: apirow.Edge(e), Reason: c.Reason, Rule: c.Rule, Already: stops && c.Before == policy.Deny})
-		}
-		return out
-	}
-	out := api.Preview{Breaks: row(report.Breaks, true), Denies: row(report.Denies, true), Opens: row(report.Opens, false)}
-	out.Breaks = append(out.Breaks, q.droppedFrames(view, p)...)
-	for i := range report.Unknown {
-		out.Unknown = append(out.Unknown, apirow.Edge(rows[apirow.NameOfEdge(&report.Unknown[i])]))
-	}
 	touched := map[policy.Key]bool{}
 	for _, x := range p.Diff {
 		touched[x.Key] = touched[x.Key] || !x.Shadow && x.After != nil
 	}
-	for _, u := range report.Unused() {
-		if touched[u.Policy] && u.Action == policy.ActionAllow {
-			out.Unused = append(out.Unused, u.Rule)
-		}
-	}
+	out := preview.Compare(view, q.observer.Edges(), now, next, touched)
+	out.Breaks = append(out.Breaks, q.droppedFrames(view, p)...)
 	return out
 }
