@@ -81,8 +81,8 @@ func (j *Judge) Judge(c Case) *Alert {
 		return j.finish(rawSocket(&c))
 	case r.Stopped():
 		a := j.finish(denied(&c))
-		if _, side := denyingSide(&c); side.Severity == "" && a.Severity == Low && a.Verdict == policy.Deny && (!c.Worked.IsZero() || c.Elsewhere) {
-			a.Severity = Medium // an outage of traffic that used to work, unless the policy sets the severity
+		if a.Severity == Low && a.Verdict == policy.Deny && c.isOutage() {
+			a.Severity = Medium
 		}
 		if c.Answer {
 			return a
@@ -96,6 +96,14 @@ func (j *Judge) Judge(c Case) *Alert {
 		j.succeedLocked(&c)
 	}
 	return nil
+}
+
+// isOutage reports whether a denial cuts traffic that used to work. A Deny rule with a severity is a
+// deliberate cut, so it keeps that severity.
+func (c *Case) isOutage() bool {
+	_, side := denyingSide(c)
+	deliberate := side.Rule != "" && side.Severity != ""
+	return (!c.Worked.IsZero() || c.Elsewhere) && !deliberate
 }
 
 // allowed says that somebody wrote down, or it is built in, that this may be: a policy isolates one of the ends
