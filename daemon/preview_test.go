@@ -186,3 +186,31 @@ func TestJoinedLater(t *testing.T) {
 	d.apply("enforce", api.File{Name: "generated.yaml", Data: text})
 	d.wantReach("enforce", web, cart, 8080, true)
 }
+
+// TestPreviewAfterRefusal verifies that the preview includes an edge whose first connection found no listener and whose
+// retry succeeded. The retry is not logged.
+func TestPreviewAfterRefusal(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	d := n.start()
+	cart, old := n.pod("cart-1"), n.pod("old-1")
+	d.add(cart, old)
+	if old.reaches(cart.v4, 8080) == nil {
+		t.Fatal("connected without a listener")
+	}
+	eventually(t, "the server has reported the refused connection", func() error {
+		flows, err := d.client.Flows(ctx, api.FlowQuery{})
+		if !slices.ContainsFunc(flows, func(f api.Flow) bool { return f.Workload == "shop/cart-1" }) {
+			return errors.Join(err, errors.New("no flow"))
+		}
+		return nil
+	})
+	cart.serve(8080)
+	n.must(old.reaches(cart.v4, 8080))
+
+	p, err := d.client.Preview(ctx, api.ApplyRequest{Files: []api.File{{Name: "cart.yaml", Data: fixture.CartOnly}}, Mode: "enforce"})
+	n.must(err)
+	if got := edgeNames(p.Breaks); !slices.Equal(got, []string{"shop/old shop/cart"}) {
+		t.Errorf("enforce would break %v", got)
+	}
+}

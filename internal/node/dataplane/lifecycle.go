@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
@@ -21,12 +23,13 @@ func (dp *Manager) prepare(record store.Workload) *Workload {
 	w := &Workload{
 		questions: alert.Questions{Test: dp.cfg.Alerts.DNSTunnel},
 		dp:        dp, id: record.ID, cookie: record.Cookie, record: record,
-		log:    dp.log.With("workload", record.Namespace+"/"+record.Name),
-		kicks:  make(chan struct{}, 1),
-		asks:   make(chan func(*firewall.Namespace)),
-		done:   make(chan struct{}),
-		rounds: make(chan round, 1),
-		names:  names{Names: flow.NewNames(flow.NameLimits{})},
+		log:     dp.log.With("workload", record.Namespace+"/"+record.Name),
+		kicks:   make(chan struct{}, 1),
+		asks:    make(chan func(*nsHandle)),
+		sockets: sockets{listings: rate.NewLimiter(rate.Every(listingInterval), listingBurst)},
+		done:    make(chan struct{}),
+		rounds:  make(chan round, 1),
+		names:   names{Names: flow.NewNames(flow.NameLimits{})},
 	}
 	w.ctx, w.end = context.WithCancelCause(dp.life)
 	dp.mu.Lock()

@@ -94,7 +94,7 @@ func (dp *Manager) NamespaceOf(ctx context.Context, p identity.Peer) (*firewall.
 	}
 	got := make(chan *firewall.Namespace, 1)
 	select {
-	case w.asks <- func(ns *firewall.Namespace) { got <- ns }:
+	case w.asks <- func(g *nsHandle) { got <- g.ns }:
 	case <-w.done:
 		return nil, api.Errorf(api.NotFound, "workload %s: %v", w, ErrWithdrawn)
 	case <-ctx.Done():

@@ -87,7 +87,7 @@ func (w *Workload) routine(ctx context.Context) {
 		case <-retry:
 			retry = w.serve(ctx, g)
 		case f := <-w.asks:
-			f(g.ns)
+			f(g)
 		case e := <-g.events.events:
 			w.followForwarding(g, *e)
 			w.onEvent(g, *e)

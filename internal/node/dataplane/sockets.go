@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -20,12 +22,17 @@ import (
 // UDPReplyWindow is how long the rules accept a reply to a UDP request.
 const UDPReplyWindow = 3 * time.Minute
 
-// socketsAge is the minimum interval between socket listings, which limits the cost of a port scan.
-const socketsAge = 50 * time.Millisecond
+// Socket listings are rate-limited, which limits the cost of a port scan. The burst lets a server that has just opened
+// a port be listed again after a few refused connections.
+const (
+	listingInterval = 50 * time.Millisecond
+	listingBurst    = 10
+)
 
 // sockets caches the open ports of a workload.
 type sockets struct {
 	refusals procinfo.Refusals
+	listings *rate.Limiter
 
 	mu    sync.Mutex
 	taken time.Time
@@ -44,7 +51,7 @@ func (w *Workload) Unanswered(r *flow.Record) bool {
 	s := &w.sockets
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, used := s.ports[p]; !used && s.taken.Before(r.Time) && time.Since(s.taken) > socketsAge {
+	if _, used := s.ports[p]; !used && s.taken.Before(r.Time) && s.listings.Allow() {
 		s.ports, s.err = procinfo.OpenPorts(w.Record().NetNS)
 		s.taken = time.Now()
 	}

@@ -1,6 +1,8 @@
 package dataplane
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -40,6 +42,21 @@ func (w *Workload) openMeter(g *nsHandle) error {
 	g.meter = &meter{Meter: m}
 	w.openTransfers(g)
 	w.readUsage(g) // what was met while nobody listened is told now
+	return nil
+}
+
+// ReadUsage reports the traffic of all workloads since their last periodic reading. The flow log has only the first
+// connection to a peer and port, so only the counters show that a retry succeeded after a refusal.
+func (dp *Manager) ReadUsage(ctx context.Context) error {
+	for _, w := range dp.Workloads() {
+		err := w.onRoutine(ctx, func(g *nsHandle) error {
+			w.readUsage(g)
+			return nil
+		})
+		if err != nil && !errors.Is(err, ErrWithdrawn) {
+			return fmt.Errorf("the counters of %s were not read: %w", w, err)
+		}
+	}
 	return nil
 }
 

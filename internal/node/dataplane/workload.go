@@ -36,9 +36,9 @@ type Workload struct {
 
 	adopted bool // a former daemon had it
 
-	kicks chan struct{}                  // size 1: bursts fold
-	asks  chan func(*firewall.Namespace) // run by the routine; nil when it could not be opened
-	ctx   context.Context                // the routine's, ended by end or with the daemon's life
+	kicks chan struct{}        // size 1: bursts fold
+	asks  chan func(*nsHandle) // run by the routine
+	ctx   context.Context      // the routine's, ended by end or with the daemon's life
 	end   context.CancelCauseFunc
 	done  chan struct{} // closed when the routine has ended
 
@@ -168,10 +168,15 @@ func (w *Workload) await(ctx context.Context, answer <-chan error) error {
 	}
 }
 
-// withNamespace runs f on the routine, which holds the namespace, and waits for it.
+// withNamespace runs f on the routine and waits for it. The namespace is nil if it could not be opened.
 func (w *Workload) withNamespace(ctx context.Context, f func(*firewall.Namespace) error) error {
+	return w.onRoutine(ctx, func(g *nsHandle) error { return f(g.ns) })
+}
+
+// onRoutine runs f on the routine, which owns the handle, and waits for it.
+func (w *Workload) onRoutine(ctx context.Context, f func(*nsHandle) error) error {
 	answer := make(chan error, 1)
-	run := func(ns *firewall.Namespace) { answer <- f(ns) }
+	run := func(g *nsHandle) { answer <- f(g) }
 	select {
 	case w.asks <- run:
 	case <-w.done:

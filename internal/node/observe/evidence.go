@@ -49,11 +49,14 @@ type Manifests interface {
 	CronJobs(ctx context.Context) ([]identity.Workload, []declared.Reference, error)
 }
 
-// Report adds the open connections of local workloads to the graph, queues the graph's changes for the cluster,
-// and describes the workloads.
+// Report adds the open connections and latest counters of local workloads to the graph, queues the graph's changes
+// for the cluster, and describes the workloads.
 func (ob *Observer) Report(ctx context.Context) Report {
 	view := ob.index.View()
 	out := Report{Resolvers: view.Resolvers, Gaps: ob.hooks.LearnOpen()}
+	if err := ob.dataplane.ReadUsage(ctx); err != nil {
+		out.Gaps = append(out.Gaps, err.Error())
+	}
 	ob.ReviewNow()
 	ob.shareNow()
 	out.Gaps = append(out.Gaps, ob.capacityGaps()...)
