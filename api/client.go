@@ -260,6 +260,7 @@ func (c *Client) open(ctx context.Context, method, path string, q url.Values, bo
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
+	sendScope(req)
 	resp, err := c.http.Do(req)
 	if err != nil {
 		if e := (*Error)(nil); errors.As(err, &e) {
@@ -275,6 +276,7 @@ func (c *Client) open(ctx context.Context, method, path string, q url.Values, bo
 		return nil, c.wrap(method, path, err)
 	}
 	if resp.StatusCode/100 == 2 {
+		c.receiveCoverage(ctx, []byte(resp.Header.Get(HeaderCoverage)))
 		return resp, nil
 	}
 	defer resp.Body.Close()

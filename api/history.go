@@ -42,7 +42,7 @@ type GenerationChange struct {
 }
 
 // Shadow is what a shadow policy has seen since it was applied, in connections (judged datagrams for UDP)
-// of the workloads of this node that it selects. What is active is judged as if all modes were
+// of the workloads that it selects, on the nodes in the scope of the call. What is active is judged as if all modes were
 // enforce.
 type Shadow struct {
 	Since   time.Time    `json:"since"`

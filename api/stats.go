@@ -2,11 +2,13 @@ package api
 
 import "time"
 
-// PolicyStats is what an active policy was used for, by connections of this node's workloads.
+// PolicyStats is what an active policy was used for, on the nodes in the scope of the call.
 type PolicyStats struct {
 	Since time.Time   `json:"since"` // when counting began: the policy's text was applied, or this node first had it
 	Rules []RuleStats `json:"rules,omitempty"`
 	Rest  Hits        `json:"rest"` // what no rule allowed where the policy isolates
+
+	Uncounted []string `json:"uncounted,omitempty"` // nodes in the scope that did not answer or have another version of the policy
 }
 
 // RuleStats is what one rule was used for.

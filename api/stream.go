@@ -45,6 +45,8 @@ func follow[T any](ctx context.Context, c *Client, path string, q url.Values, fn
 			c.received(&v)
 			fnErr = fn(v)
 			return fnErr
+		case EventCoverage:
+			c.receiveCoverage(ctx, data)
 		case EventEnd:
 			e := &Error{}
 			if err := json.Unmarshal(data, e); err != nil {

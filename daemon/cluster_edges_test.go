@@ -52,12 +52,6 @@ func TestClusterEdges(t *testing.T) {
 		t.Errorf("the same connections seen at both ends count %d", e.Count)
 	}
 	a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "web")}, Shadow: true})
-	a.refuses(api.ApplyRequest{Do: api.DoPromote, After: 5, Names: []api.PolicyName{{Namespace: "shop", Name: "cart"}}}, api.Conflict,
-		"selects no workload of node "+a.n.name, "run the command on node "+l.nodes[1].name)
-	all, err := a.client.Policies(ctx)
-	if err != nil || len(all) != 1 || all[0].Shadow == nil || !strings.HasSuffix(strings.Join(all[0].Shadow.Missing, "\n"), "run the command on node "+l.nodes[1].name) {
-		t.Errorf("the shadow on a: %+v, %v", all, err)
-	}
 	a.stop()
 	c.stop()
 	a = l.start(0)

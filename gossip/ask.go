@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // Handler answers a question of another node. It may take its time, within ctx. An error reaches the
@@ -30,6 +31,9 @@ func (a *answer) check() error   { return nil }
 
 // ErrUnreachable says that a node is no member, or cannot be reached.
 var ErrUnreachable = errors.New("not reachable")
+
+// ErrUnknownQuestion reports that a node has no handler for a question, because it runs an older version.
+var ErrUnknownQuestion = errors.New("no such question")
 
 // Ask puts a question to another node and waits for its answer, as long as ctx lives. Errors: the node
 // is not reachable, knows no such question (it may be of another version), answered with an error, or
@@ -61,6 +65,9 @@ func (g *Cluster) Ask(ctx context.Context, node, what string, body []byte) ([]by
 	case err := <-failed:
 		return nil, fmt.Errorf("gossip: ask node %q: %w: %w", node, ErrUnreachable, err)
 	case a := <-got:
+		if strings.HasPrefix(a.Error, ErrUnknownQuestion.Error()) {
+			return nil, fmt.Errorf("gossip: node %q answers: %w: %q", node, ErrUnknownQuestion, what)
+		}
 		if a.Error != "" {
 			return nil, fmt.Errorf("gossip: node %q answers: %s", node, a.Error)
 		}
@@ -89,7 +96,7 @@ func (g *Cluster) onQuestion(ctx context.Context, f frame) error {
 		defer func() { <-g.answering }()
 		a := answer{ID: q.ID}
 		if handle := g.handlers[q.What]; handle == nil {
-			a.Error = fmt.Sprintf("no such question: %q", q.What)
+			a.Error = fmt.Sprintf("%v: %q", ErrUnknownQuestion, q.What)
 		} else if body, err := handle(ctx, f.from, q.Body); err != nil {
 			a.Error = err.Error()
 		} else {

@@ -23,7 +23,7 @@ func (s *Server) handler() http.Handler {
 			s.fail(w, r, err)
 			return
 		}
-		m.ServeHTTP(w, r.WithContext(ctx))
+		m.ServeHTTP(w, r.WithContext(withScope(ctx, w, r)))
 	})
 }
 

@@ -30,6 +30,7 @@ func stream[T any](s *Server, w http.ResponseWriter, r *http.Request, run func(c
 	}
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
+	ctx, coverage := streamScope(ctx)
 	queue := make(chan T, s.cfg.Queue)
 	send := func(v T) error {
 		if ctx.Err() != nil {
@@ -58,11 +59,11 @@ func stream[T any](s *Server, w http.ResponseWriter, r *http.Request, run func(c
 	if err := ew.start(); err != nil {
 		return
 	}
-	ew.end(follow(s, ctx, &ew, queue, done))
+	ew.end(follow(s, ctx, &ew, queue, coverage, done))
 }
 
 // follow moves items from the queue to the reader until the stream ends, and returns why.
-func follow[T any](s *Server, ctx context.Context, ew *eventWriter, queue <-chan T, done <-chan error) error {
+func follow[T any](s *Server, ctx context.Context, ew *eventWriter, queue <-chan T, coverage <-chan api.Coverage, done <-chan error) error {
 	life := time.NewTicker(s.cfg.Heartbeat)
 	defer life.Stop()
 	for {
@@ -72,6 +73,10 @@ func follow[T any](s *Server, ctx context.Context, ew *eventWriter, queue <-chan
 		select {
 		case v := <-queue:
 			if err := ew.item(v); err != nil {
+				return err
+			}
+		case c := <-coverage:
+			if err := ew.event(api.EventCoverage, c); err != nil {
 				return err
 			}
 		case <-life.C:

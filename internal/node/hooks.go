@@ -50,6 +50,9 @@ func (n *Node) connect() {
 	n.Desired.Subscribe(n.Shadows.PoliciesChanged)
 	n.Desired.Subscribe(func(*desired.Plan) { n.Observer.LockBaselines() })
 
+	if n.Cluster != nil {
+		n.Hub.Connect(n.Cluster)
+	}
 	n.Attach.Connect(attach.Hooks{
 		AwaitPod:    n.Kubernetes.AwaitPod,
 		InInventory: n.Inventory.Lists,

@@ -16,6 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/alerting"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/attach"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/auditing"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/cluster"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
@@ -38,6 +39,7 @@ import (
 type Node struct {
 	Store      *store.Store
 	Index      *identity.Index
+	Hub        *fanout.Hub
 	Metrics    *prometheus.Registry
 	Alerts     *alerting.Pipeline
 	Health     *health.Status
@@ -65,6 +67,7 @@ func New(cfg *config.Config, log *slog.Logger, now func() time.Time) *Node {
 		Store: &store.Store{}, Index: newIndex(cfg), Metrics: prometheus.NewRegistry(),
 		Alerts: alerting.NewPipeline(cfg.Node), Health: health.New(log),
 	}
+	n.Hub = newHub(cfg, n.Index)
 	netlinkErrors := telemetry.NewNetlinkErrors()
 	n.Audit = auditing.New(auditing.Options{
 		Config: cfg, Now: now, Store: n.Store, Health: n.Health,
@@ -94,7 +97,7 @@ func New(cfg *config.Config, log *slog.Logger, now func() time.Time) *Node {
 	})
 	n.Shadows = shadow.New(shadow.Options{
 		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health,
-		Desired: n.Desired, Dataplane: n.Dataplane, Observer: n.Observer,
+		Desired: n.Desired, Dataplane: n.Dataplane, Observer: n.Observer, Hub: n.Hub,
 	})
 	n.Alerting = alerting.New(alerting.Options{
 		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health,
@@ -109,7 +112,7 @@ func New(cfg *config.Config, log *slog.Logger, now func() time.Time) *Node {
 	})
 	n.Cluster = cluster.New(cluster.Options{
 		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health,
-		Audit: n.Audit, Desired: n.Desired, Setup: n.Setup, Dataplane: n.Dataplane, Observer: n.Observer, Kubernetes: n.Kubernetes,
+		Audit: n.Audit, Desired: n.Desired, Setup: n.Setup, Dataplane: n.Dataplane, Observer: n.Observer, Kubernetes: n.Kubernetes, Hub: n.Hub,
 	})
 	n.Tracing = tracing.New(tracing.Options{
 		Config: cfg, Health: n.Health, Desired: n.Desired, Dataplane: n.Dataplane,
@@ -120,11 +123,18 @@ func New(cfg *config.Config, log *slog.Logger, now func() time.Time) *Node {
 	n.Query = query.New(query.Options{
 		Config: cfg, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health, Delivery: n.Delivery,
 		Desired: n.Desired, Dataplane: n.Dataplane, Attach: n.Attach, Observer: n.Observer, Shadows: n.Shadows,
-		Alerting: n.Alerting, Kubernetes: n.Kubernetes, Cluster: n.Cluster, HTTP: n.HTTP,
+		Alerting: n.Alerting, Kubernetes: n.Kubernetes, Cluster: n.Cluster, HTTP: n.HTTP, Hub: n.Hub, Audit: n.Audit,
 	})
 	n.connect()
 	n.registerMetrics(netlinkErrors)
 	return n
+}
+
+func newHub(cfg *config.Config, index *identity.Index) *fanout.Hub {
+	if cfg.Kubernetes == nil {
+		return fanout.New(cfg.Node, nil)
+	}
+	return fanout.New(cfg.Node, index)
 }
 
 func newIndex(cfg *config.Config) *identity.Index {

@@ -17,6 +17,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/alerting"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/auditing"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/version"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
@@ -46,6 +47,7 @@ type Member struct {
 	dataplane  *dataplane.Manager
 	observer   *observe.Observer
 	kubernetes *kubesync.API
+	hub        *fanout.Hub
 	settings   config.Cluster
 
 	changed chan struct{} // size 1: the state is not as it is stored
@@ -91,6 +93,7 @@ type Options struct {
 	Dataplane  *dataplane.Manager
 	Observer   *observe.Observer
 	Kubernetes *kubesync.API
+	Hub        *fanout.Hub
 }
 
 // New creates the Member, or returns nil if none is configured.
@@ -100,7 +103,7 @@ func New(o Options) *Member {
 	}
 	return &Member{
 		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts, health: o.Health,
-		audit: o.Audit, desired: o.Desired, setup: o.Setup, dataplane: o.Dataplane, observer: o.Observer, kubernetes: o.Kubernetes,
+		audit: o.Audit, desired: o.Desired, setup: o.Setup, dataplane: o.Dataplane, observer: o.Observer, kubernetes: o.Kubernetes, hub: o.Hub,
 		changed: make(chan struct{}, 1), queued: make(chan struct{}, 1),
 		expired: map[string]bool{}, absent: map[string]time.Time{}, queue: map[gossip.ID]struct{}{},
 		refused: map[gossip.ID]refusedRecord{}, alerted: map[gossip.ID]gossip.Timestamp{},
@@ -190,6 +193,9 @@ func (c *Member) gossipConfig() (gossip.Config, error) {
 		Handlers: map[string]gossip.Handler{"force": c.answers(c.onActive), "position": c.answers(c.onPosition), "greet": c.answers(c.onPeerSync),
 			"edges": c.answers(c.onEdges), "archive": c.answers(c.onArchive), "offer": c.answers(c.onOffer), "history": c.answers(c.onHistory)},
 		Check: c.desired.Signing.CheckRecord, Trust: c.desired.Signing.Hash(), Alarm: c.onAlarm, Orphaned: c.departures.add,
+	}
+	for name, handle := range c.hub.Handlers() {
+		conf.Handlers[name] = c.answers(handle)
 	}
 	if c.cfg.Kubernetes != nil {
 		conf.Nodes = func() []netip.Addr { return c.index.View().NodesWith(func(identity.Labels) bool { return true }) }

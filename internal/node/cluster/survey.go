@@ -8,20 +8,11 @@ import (
 	"math"
 	"slices"
 	"sync"
-	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/archive"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
-)
-
-const (
-	// surveyWait limits the time until all nodes have responded.
-	surveyWait = 8 * time.Second
-	// surveyParallel limits concurrent requests.
-	surveyParallel = 64
 )
 
 // edgesRequest asks a node for the edges that the sender lacks.
@@ -55,28 +46,35 @@ func (c *Member) Survey(ctx context.Context) map[string]observe.Report {
 
 func gap(text string) observe.Report { return observe.Report{Gaps: []string{text}} }
 
-// forEachNode calls do concurrently, for at most surveyWait.
+// forEachNode calls do concurrently, for at most [fanout.Deadline].
 func (c *Member) forEachNode(ctx context.Context, nodes []string, do func(context.Context, string) (observe.Report, error)) map[string]observe.Report {
-	ctx, cancel := context.WithTimeout(ctx, surveyWait)
-	defer cancel()
 	var mu sync.Mutex
 	out := map[string]observe.Report{}
-	var group errgroup.Group
-	group.SetLimit(surveyParallel)
-	for _, node := range nodes {
-		group.Go(func() error {
-			r, err := do(ctx, node)
-			if err != nil {
-				r = gap(fmt.Sprintf("it did not report its connections (%v)", err))
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			out[node] = r
-			return nil
-		})
-	}
-	_ = group.Wait() // errors are in the reports
+	fanout.Each(ctx, nodes, func(ctx context.Context, node string) {
+		r, err := do(ctx, node)
+		if err != nil {
+			r = gap(fmt.Sprintf("it did not report its connections (%v)", err))
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		out[node] = r
+	})
 	return out
+}
+
+// Peers implements [fanout.Transport]. Nodes that left or whose Node object was deleted are neither alive nor down.
+func (c *Member) Peers() (alive, down []string) {
+	select {
+	case <-c.ready:
+	default:
+		return nil, nil // not joined yet
+	}
+	alive, left := c.others(gossip.Alive), c.others(gossip.Left)
+	down = slices.DeleteFunc(slices.Concat(c.others(gossip.Dead), c.absentOwners()), func(node string) bool {
+		return slices.Contains(alive, node) || slices.Contains(left, node) || c.kubernetes.RemovedNode(c.cfg.Node, node)
+	})
+	slices.Sort(down)
+	return alive, slices.Compact(down)
 }
 
 // absentOwners returns the nodes that are down and whose published state this node has.

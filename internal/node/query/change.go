@@ -16,6 +16,7 @@ import (
 // Apply changes policies and modes atomically.
 func (q *Service) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResult, error) {
 	begin := time.Now()
+	q.preparePromotion(ctx, r)
 	out, writes, err := q.desired.Apply(ctx, r, func(p *desired.Plan) error {
 		if r.Token == "" {
 			return nil
@@ -28,6 +29,13 @@ func (q *Service) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 		out.Warnings = append(out.Warnings, q.cluster.Overwritten(writes)...)
 	}
 	return out, err
+}
+
+// preparePromotion collects the evidence that a request depends on.
+func (q *Service) preparePromotion(ctx context.Context, r api.ApplyRequest) {
+	if r.Do == api.DoPromote && !r.Now {
+		q.shadows.PreparePromotion(ctx)
+	}
 }
 
 // DeletePolicy removes one policy that came by the API.

@@ -16,9 +16,15 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Policies lists the active policies and the shadows.
-func (q *Service) Policies(context.Context) ([]api.Policy, error) {
-	snap, view := q.desired.Snapshot().Policies, q.index.View()
+// Policies lists the active policies and the shadows, with the counts of the nodes in scope.
+func (q *Service) Policies(ctx context.Context) ([]api.Policy, error) {
+	scope := q.hub.Scope(ctx)
+	counts, err := q.shadows.Collect(ctx, scope.Node)
+	if err != nil {
+		return nil, err
+	}
+	scope.Report(counts.Coverage)
+	snap, view := counts.Policies(), q.index.View()
 	ends, now, selects := snap.ExpiriesByPolicy(), q.desired.ExpiryNow(), snap.Selects(view, q.now())
 	out := make([]api.Policy, 0, len(snap.ByRef))
 	for _, s := range snap.Refs() {
@@ -26,9 +32,12 @@ func (q *Service) Policies(context.Context) ([]api.Policy, error) {
 		row := api.Policy{Kind: s.Kind, Namespace: s.Namespace, Name: s.Name, Mode: policy.ModeEnforce, Source: h.From, Applied: h.Applied, YAML: h.Text,
 			Selects: []string{}, Types: []string{}}
 		if s.Shadow {
-			row.Mode, row.Shadow = policy.ModeShadow, q.shadows.Evidence(snap, s)
+			row.Mode, row.Shadow = policy.ModeShadow, counts.Shadow(s)
 		} else {
-			row.Stats = q.shadows.RuleStats(&h.Policy)
+			row.Stats = counts.RuleStats(s.Key)
+		}
+		if active := counts.Active(s); active.OfNodes > 1 {
+			row.Force = &active
 		}
 		for _, service := range resolve.SortedServices(selects[s]) {
 			row.Selects = append(row.Selects, service.String())

@@ -20,6 +20,7 @@ import (
 
 // Preview reports the effect of a request on the learned edges. It changes nothing.
 func (q *Service) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview, error) {
+	q.preparePromotion(ctx, r)
 	p, err := q.desired.DryRun(r)
 	if err != nil {
 		return api.Preview{}, err

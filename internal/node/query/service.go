@@ -8,6 +8,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/alerting"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/attach"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/auditing"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/cluster"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
@@ -39,6 +41,8 @@ type Service struct {
 	kubernetes *kubesync.API
 	cluster    *cluster.Member
 	http       *httpserve.Server
+	audit      *auditing.Log
+	hub        *fanout.Hub
 }
 
 // Options are the dependencies of the [Service].
@@ -59,6 +63,8 @@ type Options struct {
 	Kubernetes *kubesync.API
 	Cluster    *cluster.Member
 	HTTP       *httpserve.Server
+	Audit      *auditing.Log
+	Hub        *fanout.Hub
 }
 
 // New creates the Service.
@@ -67,5 +73,6 @@ func New(o Options) *Service {
 		cfg: o.Config, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts, health: o.Health,
 		delivery: o.Delivery, desired: o.Desired, dataplane: o.Dataplane, attach: o.Attach, observer: o.Observer,
 		shadows: o.Shadows, alerting: o.Alerting, kubernetes: o.Kubernetes, cluster: o.Cluster, http: o.HTTP,
+		audit: o.Audit, hub: o.Hub,
 	}
 }

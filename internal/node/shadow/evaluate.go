@@ -200,14 +200,15 @@ func (tr *Tracker) storeEvidence() {
 	tr.health.Warn("evidence", "")
 }
 
-// Evidence returns the evidence of a shadow for the API.
-func (tr *Tracker) Evidence(snap *desired.Policies, at store.PolicyRef) *api.Shadow {
-	e := tr.shadows.of(at)
+// Shadow returns the evidence of a shadow and the conditions for its promotion that are not met, or nil.
+func (c *Counts) Shadow(at store.PolicyRef) *api.Shadow {
+	e := c.evidence(at)
 	if e == nil {
 		return nil
 	}
+	of := []store.PolicyRef{at}
 	out := &api.Shadow{Since: e.Since, Passed: e.Passed, Denied: e.Denied, Opened: e.Opened, Refused: e.Refused, Beyond: e.Beyond, After: e.After,
-		Missing: append(tr.unproven(snap, []store.PolicyRef{at}, tr.neededFor(e)), tr.stillDenied(snap, []store.PolicyRef{at}, nil)...)}
+		Missing: append(c.unproven(of, 0), c.stillDenied(c.policies, of, nil)...)}
 	for _, x := range e.Edges {
 		row := api.ShadowEdge{Client: x.Client.String(), Server: x.Server.String(), Protocol: x.Protocol.String(), Port: x.Port,
 			Direction: directionOf(x.ShadowKey).String(), Verdict: "deny", Count: x.Count, First: x.First, Last: x.Last, Examples: x.Examples, Reason: x.Reason}

@@ -105,15 +105,32 @@ func hitOfRule(p *store.PolicyHits, d policy.Direction, index int) *store.Hit {
 	return &p.Rules[i].Hit
 }
 
-// stats returns the counters of an active policy in rule order, or nil.
-func (h *hits) stats(p *policy.Policy) *api.PolicyStats {
+// copyOf returns a copy of the counters of an active policy, or nil.
+func (h *hits) copyOf(key policy.Key) *store.PolicyHits {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	have := h.of[p.Key()]
-	if have == nil {
+	if h.of[key] == nil {
 		return nil
 	}
-	out := &api.PolicyStats{Since: have.Since, Rest: hitRow(&have.Rest)}
+	c := *h.of[key]
+	c.Rules = slices.Clone(c.Rules)
+	return &c
+}
+
+// RuleStats returns the counters of an active policy in rule order, or nil.
+func (c *Counts) RuleStats(key policy.Key) *api.PolicyStats {
+	ref := store.PolicyRef{Key: key}
+	p, known := c.policies.ByRef[ref]
+	have := c.tr.hits.copyOf(key)
+	if !known || have == nil {
+		return nil
+	}
+	if u := c.used[ref.StoreKey()]; u != nil && u.Hits != nil {
+		have = u.Hits
+	} else {
+		have = &store.PolicyHits{Since: have.Since}
+	}
+	out := &api.PolicyStats{Since: have.Since, Rest: hitRow(&have.Rest), Uncounted: c.uncounted(ref)}
 	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
 		for i, r := range p.Rules(d) {
 			row := api.RuleStats{Direction: d.String(), Index: i, Name: r.Name, Action: r.Action.String()}

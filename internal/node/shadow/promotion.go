@@ -1,6 +1,7 @@
 package shadow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,13 +21,23 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
+const (
+	// preparedFor is how long the counts of other nodes can justify a promotion.
+	preparedFor = time.Minute
+	// armedPoll is the interval at which other nodes are queried for a shadow that awaits automatic promotion.
+	armedPoll = 10 * time.Second
+)
+
+// PreparePromotion queries all nodes for CheckPromotion, which runs under the lock of changes and must not wait for
+// the network.
+func (tr *Tracker) PreparePromotion(ctx context.Context) {
+	if c, err := tr.Collect(ctx, api.AllNodes); err == nil {
+		tr.prepared.Store(c)
+	}
+}
+
 // CheckPromotion implements the hook of the same name in package desired.
 func (tr *Tracker) CheckPromotion(snap *desired.Policies, of []store.PolicyRef, after uint64) (map[store.PolicyRef]*store.Evidence, []string, error) {
-	for _, at := range of {
-		if node := tr.shadowElsewhere(snap, at); node != "" {
-			return nil, nil, api.Errorf(api.Conflict, "%s stays a shadow: %s, or --now", at.Key, tr.seenOn(node))
-		}
-	}
 	missing := tr.missing(snap, of, after)
 	if after == 0 && len(missing) > 0 {
 		return nil, nil, api.Errorf(api.Conflict, "%s stays a shadow: %s; to apply it anyway: --now", of[0].Key, strings.Join(missing, "; "))
@@ -38,22 +49,6 @@ func (tr *Tracker) CheckPromotion(snap *desired.Policies, of []store.PolicyRef, 
 		}
 	}
 	return seen, missing, nil
-}
-
-// shadowElsewhere names a node that has evidence for a shadow that selects no local workload.
-func (tr *Tracker) shadowElsewhere(snap *desired.Policies, at store.PolicyRef) (node string) {
-	for _, w := range tr.index.View().Workloads {
-		if !snap.Shadows.Has(at, w) {
-			continue
-		}
-		if w.Local {
-			return ""
-		}
-		if node == "" || w.Node != "" && w.Node < node {
-			node = w.Node
-		}
-	}
-	return node
 }
 
 // arm lets shadows be enforced by themselves after so many connections.
@@ -69,13 +64,21 @@ func (s *shadows) arm(of map[store.PolicyRef]uint64) {
 
 // promoteArmed applies those shadows that waited for evidence and have it now.
 func (tr *Tracker) promoteArmed(ctx context.Context) {
-	for _, at := range tr.shadows.armed() {
+	armed := tr.shadows.armed()
+	if len(armed) == 0 {
+		return
+	}
+	if c := tr.prepared.Load(); c != nil && time.Since(c.at) < armedPoll && !tr.hub.Alone() {
+		return
+	}
+	tr.PreparePromotion(ctx)
+	for _, at := range armed {
 		err := tr.desired.Update(ctx, desired.CauseEvidence, func(p *desired.Plan) error {
 			e := tr.shadows.of(at)
 			if e == nil || e.After == 0 || tr.desired.PendingRow() != nil || len(tr.missing(p.Before, []store.PolicyRef{at}, e.After)) > 0 {
 				return desired.ErrSkip
 			}
-			p.Cause += " of " + count.Of(e.Passed, "connection", "connections")
+			p.Cause += " of " + count.Of(tr.prepared.Load().passed(at), "connection", "connections")
 			return p.Promote(at.Key)
 		})
 		if errors.Is(err, desired.ErrSkip) {
@@ -89,93 +92,92 @@ func (tr *Tracker) promoteArmed(ctx context.Context) {
 	}
 }
 
-// armed lists the shadows that have the connections they wait for.
+// armed lists the shadows that await automatic promotion.
 func (s *shadows) armed() []store.PolicyRef {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var out []store.PolicyRef
 	for at, e := range s.seen {
-		if e.After > 0 && e.Passed >= e.After {
+		if e.After > 0 {
 			out = append(out, at)
 		}
 	}
 	return out
 }
 
-// neededFor is how many connections a shadow is to see pass.
-func (tr *Tracker) neededFor(e *store.Evidence) uint64 {
-	if e.After > 0 {
-		return e.After
-	}
-	return tr.cfg.PromoteConnections
-}
-
 // missing lists the reasons why shadows cannot be promoted together.
 func (tr *Tracker) missing(snap *desired.Policies, of []store.PolicyRef, need uint64) []string {
-	return append(tr.unproven(snap, of, need), tr.stillDenied(snap, of, tr.observer.Edges())...)
+	c := tr.prepared.Load()
+	changed := func(at store.PolicyRef) bool { return c.texts[at.StoreKey()] != store.HashOf(snap.ByRef[at].Text) }
+	if c == nil || time.Since(c.at) > preparedFor || slices.ContainsFunc(of, changed) {
+		return []string{"its evidence has not been collected yet"}
+	}
+	return append(c.unproven(of, need), c.stillDenied(snap, of, tr.observer.Edges())...)
 }
 
-// seenOn reports whether another node knows what a shadow has seen.
-func (tr *Tracker) seenOn(node string) string {
-	return fmt.Sprintf("it selects no workload of node %s, which has no evidence for it; run the command on node %s", tr.cfg.Node, node)
+// evidence returns the merged evidence of a shadow, or nil.
+func (c *Counts) evidence(at store.PolicyRef) *store.Evidence {
+	if u := c.used[at.StoreKey()]; u != nil {
+		return u.Evidence
+	}
+	return nil
 }
 
-// unproven lists the evidence that shadows lack: connections (need, or the configured number), a life phase, or
-// time.
-func (tr *Tracker) unproven(snap *desired.Policies, of []store.PolicyRef, need uint64) []string {
+func (c *Counts) passed(at store.PolicyRef) uint64 {
+	if e := c.evidence(at); e != nil {
+		return e.Passed
+	}
+	return 0
+}
+
+// unproven lists the evidence that shadows lack: that of a node, connections (need, or the configured number), a life
+// phase, or time.
+func (c *Counts) unproven(of []store.PolicyRef, need uint64) []string {
 	var out []string
+	cfg := c.tr.cfg
+	if c.only != "" {
+		out = append(out, "only node "+c.only+" was asked, and promotion needs the evidence of all nodes")
+	}
 	for _, at := range of {
-		e := tr.shadows.of(at)
+		e := c.evidence(at)
 		if e == nil {
 			return append(out, "it has seen nothing yet")
 		}
-		if node := tr.shadowElsewhere(snap, at); node != "" {
-			out = append(out, tr.seenOn(node))
-			continue
+		if nodes := c.uncounted(at); len(nodes) > 0 {
+			out = union(out, "there is no evidence from "+apirow.FirstNames(nodes)+" (see bulkhead status)")
 		}
-		if need == 0 {
-			need = tr.neededFor(e)
-		}
-		if e.Passed < need {
+		if need := cmp.Or(need, e.After, cfg.PromoteConnections); e.Passed < need {
 			out = append(out, fmt.Sprintf("%d of %d connections would pass so far", e.Passed, need))
 		}
-		if age := tr.now().Sub(e.Since); age < tr.cfg.PromoteAge {
-			out = append(out, fmt.Sprintf("it has been a shadow for %v of %v", age.Round(time.Second), tr.cfg.PromoteAge))
+		if age := c.tr.now().Sub(e.Since); age < cfg.PromoteAge {
+			out = append(out, fmt.Sprintf("it has been a shadow for %v of %v", age.Round(time.Second), cfg.PromoteAge))
 		}
-		out = append(out, tr.unseenPhases(snap, at, e)...)
+		out = append(out, c.used[at.StoreKey()].unseenPhases()...)
 	}
 	return out
 }
 
-// unseenPhases says which phases in the life of the selected services were not seen.
-func (tr *Tracker) unseenPhases(snap *desired.Policies, at store.PolicyRef, e *store.Evidence) []string {
-	phases := map[identity.Service]store.ServicePhase{}
-	steady := uint64(0)
-	for _, p := range e.Phases {
-		phases[p.Service] = p
-		steady += p.Steady
+// unseenPhases lists the phases in the life of the selected services that a shadow has not seen.
+func (u *use) unseenPhases() []string {
+	unseen := map[identity.Service]bool{}
+	for _, s := range u.Selected {
+		if !slices.Contains(u.Started, s) {
+			unseen[s] = true
+		}
 	}
-	var out []string
+	steady := uint64(0)
+	for _, p := range u.Evidence.Phases {
+		steady += p.Steady
+		if p.Start {
+			delete(unseen, p.Service)
+		}
+	}
+	var out, names []string
 	if steady == 0 {
 		out = append(out, fmt.Sprintf("no connection was seen from a workload older than %v", startPhase))
 	}
-	unseen := map[identity.Service]bool{}
-	for _, w := range tr.index.View().Workloads {
-		if !w.Local || !snap.Shadows.Has(at, w) || phases[w.Service].Start {
-			continue
-		}
-		if _, told := unseen[w.Service]; !told {
-			unseen[w.Service] = true
-		}
-		if tr.startSeen(w.ID) && !w.Since.Before(e.Since) {
-			unseen[w.Service] = false
-		}
-	}
-	var names []string
 	for _, s := range resolve.SortedServices(unseen) {
-		if unseen[s] {
-			names = append(names, s.String())
-		}
+		names = append(names, s.String())
 	}
 	if len(names) > 0 {
 		out = append(out, fmt.Sprintf("no workload of %s has started since it was applied", apirow.FirstNames(names)))
@@ -185,8 +187,10 @@ func (tr *Tracker) unseenPhases(snap *desired.Policies, at store.PolicyRef, e *s
 
 // stillDenied lists the edges seen since the shadows were applied that promoting only these shadows would deny. It
 // evaluates the recorded and the given edges against the current policies.
-func (tr *Tracker) stillDenied(snap *desired.Policies, of []store.PolicyRef, edges []flow.Edge) []string {
-	if len(edges) == 0 && !slices.ContainsFunc(of, tr.shadows.denies) {
+func (c *Counts) stillDenied(snap *desired.Policies, of []store.PolicyRef, edges []flow.Edge) []string {
+	tr := c.tr
+	denies := func(at store.PolicyRef) bool { e := c.evidence(at); return e != nil && e.Denied > 0 }
+	if len(edges) == 0 && !slices.ContainsFunc(of, denies) {
 		return nil
 	}
 	view := tr.index.View()
@@ -195,7 +199,7 @@ func (tr *Tracker) stillDenied(snap *desired.Policies, of []store.PolicyRef, edg
 	first := tr.now()
 	var out []string
 	for _, at := range of {
-		e := tr.shadows.of(at)
+		e := c.evidence(at)
 		if e == nil {
 			continue
 		}
@@ -229,11 +233,4 @@ func (tr *Tracker) stillDenied(snap *desired.Policies, of []store.PolicyRef, edg
 		out = append(out, fmt.Sprintf("it would deny %s (x%d, last at %s): %s", apirow.NameOfEdge(&c.Edge), c.Count, c.Last.UTC().Format(time.RFC3339), c.Reason))
 	}
 	return out
-}
-
-// denies reports whether a shadow has seen what it would deny.
-func (s *shadows) denies(at store.PolicyRef) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.seen[at] != nil && s.seen[at].Denied > 0
 }

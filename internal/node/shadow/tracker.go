@@ -5,10 +5,11 @@ package shadow
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
@@ -16,7 +17,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // Tracker owns the evidence of shadows and the rule counters.
@@ -31,9 +31,12 @@ type Tracker struct {
 	desired   *desired.State
 	dataplane *dataplane.Manager
 	observer  *observe.Observer
+	hub       *fanout.Hub
 
-	shadows shadows
-	hits    hits
+	shadows  shadows
+	hits     hits
+	counts   *fanout.Call[countsRequest, nodeCounts]
+	prepared atomic.Pointer[Counts] // of all nodes, for the next promotion
 }
 
 // Options are the dependencies of the [Tracker].
@@ -48,14 +51,16 @@ type Options struct {
 	Desired   *desired.State
 	Dataplane *dataplane.Manager
 	Observer  *observe.Observer
+	Hub       *fanout.Hub
 }
 
 // New creates the Tracker.
 func New(o Options) *Tracker {
 	tr := &Tracker{
 		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts, health: o.Health,
-		desired: o.Desired, dataplane: o.Dataplane, observer: o.Observer,
+		desired: o.Desired, dataplane: o.Dataplane, observer: o.Observer, hub: o.Hub,
 	}
+	tr.counts = fanout.Register(o.Hub, "counts", tr.localCounts)
 	tr.shadows.seen = map[store.PolicyRef]*evidence{}
 	tr.hits.restore(nil)
 	return tr
@@ -105,6 +110,3 @@ func (tr *Tracker) Count(o observe.Observation) {
 	tr.evaluateShadows(o.Policies, o.View, o.Workload, &o.Record, o.Connection, o.Edge, o.Decision)
 	tr.countRule(&o.Record, o.Decision)
 }
-
-// RuleStats returns the counters of an active policy, or nil.
-func (tr *Tracker) RuleStats(p *policy.Policy) *api.PolicyStats { return tr.hits.stats(p) }

@@ -1,0 +1,93 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"slices"
+	"strings"
+)
+
+const (
+	// HeaderNodes is a request header with a node name or AllNodes. Without it, a daemon responds with its own data.
+	HeaderNodes = "Bulkhead-Nodes"
+	// HeaderCoverage is a response header with a Coverage as JSON.
+	HeaderCoverage = "Bulkhead-Coverage"
+	// EventCoverage is a stream event with a Coverage. It is sent whenever the coverage changes.
+	EventCoverage = "coverage"
+	// AllNodes selects every node of the cluster.
+	AllNodes = "*"
+)
+
+// Scope selects the nodes that a call covers. It applies to Status, Flows, FollowFlows, Graph, Policies, Rules, Trace,
+// Audit, VerifyAudit and SetMode.
+type Scope struct {
+	Node   string         // a node name or AllNodes
+	Report func(Coverage) // receives the coverage of the response; may be nil
+}
+
+// Coverage lists the nodes whose data a response lacks.
+type Coverage struct {
+	Answered int           `json:"answered"`
+	Missing  []MissingNode `json:"missing,omitempty"` // by name
+}
+
+// MissingNode is a node that did not answer.
+type MissingNode struct {
+	Node   string `json:"node"`
+	Reason string `json:"reason"`
+	Idle   bool   `json:"idle,omitempty"` // it is not a member and runs no pods, so it has no traffic to report
+}
+
+// Gaps returns the names of the missing nodes that may have seen traffic.
+func (c Coverage) Gaps() []string {
+	var out []string
+	for _, m := range c.Missing {
+		if !m.Idle {
+			out = append(out, m.Node)
+		}
+	}
+	return out
+}
+
+// Equal reports whether two responses cover the same nodes.
+func (c Coverage) Equal(o Coverage) bool {
+	return c.Answered == o.Answered && slices.EqualFunc(c.Missing, o.Missing, func(a, b MissingNode) bool { return a.Node == b.Node })
+}
+
+// SortMissing orders the missing nodes by name.
+func (c *Coverage) SortMissing() {
+	slices.SortFunc(c.Missing, func(a, b MissingNode) int { return strings.Compare(a.Node, b.Node) })
+}
+
+type scopeKey struct{}
+
+// WithScope returns a context whose calls cover the nodes of s. A [Client] sends the scope to the daemon, and the
+// server passes it to its backend in the same way.
+func WithScope(ctx context.Context, s Scope) context.Context {
+	if s.Report == nil {
+		s.Report = func(Coverage) {}
+	}
+	return context.WithValue(ctx, scopeKey{}, s)
+}
+
+// ScopeOf returns the scope of a call, or false if it has none.
+func ScopeOf(ctx context.Context) (Scope, bool) {
+	s, ok := ctx.Value(scopeKey{}).(Scope)
+	return s, ok
+}
+
+func sendScope(req *http.Request) {
+	if s, ok := ScopeOf(req.Context()); ok {
+		req.Header.Set(HeaderNodes, s.Node)
+	}
+}
+
+// receiveCoverage passes an encoded Coverage to the scope of a call. A daemon of an older version sends none.
+func (c *Client) receiveCoverage(ctx context.Context, data []byte) {
+	var coverage Coverage
+	if s, ok := ScopeOf(ctx); ok && json.Unmarshal(data, &coverage) == nil {
+		c.received(&coverage)
+		s.Report(coverage)
+	}
+}

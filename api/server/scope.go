@@ -1,0 +1,40 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+// withScope passes the nodes that a request selects to the backend, and the coverage that the backend reports to the
+// response header.
+func withScope(ctx context.Context, w http.ResponseWriter, r *http.Request) context.Context {
+	node := r.Header.Get(api.HeaderNodes)
+	if node == "" {
+		return ctx
+	}
+	report := func(c api.Coverage) {
+		text, _ := json.Marshal(c) // strings and numbers
+		w.Header().Set(api.HeaderCoverage, string(text))
+	}
+	report(api.Coverage{Answered: 1})
+	return api.WithScope(ctx, api.Scope{Node: node, Report: report})
+}
+
+// streamScope redirects the coverage of a stream, whose header is already sent, to a channel.
+func streamScope(ctx context.Context) (context.Context, <-chan api.Coverage) {
+	scope, ok := api.ScopeOf(ctx)
+	if !ok {
+		return ctx, nil
+	}
+	changes := make(chan api.Coverage)
+	scope.Report = func(c api.Coverage) {
+		select {
+		case changes <- c:
+		case <-ctx.Done():
+		}
+	}
+	return api.WithScope(ctx, scope), changes
+}

@@ -1,0 +1,190 @@
+package fanout
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/nearest"
+)
+
+// maxResponse limits the bytes of one node's response, which must fit into a gossip message.
+const maxResponse = 15 << 20
+
+// Call is a function that every node serves. Q and A are encoded as JSON and may only gain fields, because nodes of
+// different versions call each other.
+type Call[Q, A any] struct {
+	hub   *Hub
+	name  string
+	local func(context.Context, Q) (A, error)
+}
+
+// response carries an error with its API code.
+type response[A any] struct {
+	Value A
+	Error *api.Error `json:",omitempty"`
+}
+
+// Register makes local available to other nodes. Call it before the node joins its cluster.
+func Register[Q, A any](h *Hub, name string, local func(context.Context, Q) (A, error)) *Call[Q, A] {
+	c := &Call[Q, A]{hub: h, name: "call/" + name, local: local}
+	h.handlers[c.name] = c.serve
+	return c
+}
+
+func (c *Call[Q, A]) serve(ctx context.Context, _ string, body []byte) ([]byte, error) {
+	var q Q
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, fmt.Errorf("malformed request: %w", err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, Deadline)
+	defer cancel()
+	var r response[A]
+	var err error
+	if r.Value, err = c.local(ctx, q); err != nil && !errors.As(err, &r.Error) {
+		r.Error = api.Errorf(api.Internal, "%v", err)
+	}
+	if body, err = json.Marshal(r); len(body) > maxResponse {
+		return nil, fmt.Errorf("the response has %d bytes, limit %d; run the command on that node with --node", len(body), maxResponse)
+	}
+	return body, err
+}
+
+// unanswered is the error of a node that did not respond, as opposed to one that responded with an error.
+type unanswered struct{ api.MissingNode }
+
+func (e *unanswered) Error() string { return "node " + e.Node + " did not answer: " + e.Reason }
+
+// Missing describes the error of a call to a node.
+func Missing(node string, err error) api.MissingNode {
+	if e := (*unanswered)(nil); errors.As(err, &e) {
+		return e.MissingNode
+	}
+	return api.MissingNode{Node: node, Reason: err.Error()}
+}
+
+// On calls one node. An error that the node returns keeps its API code.
+func (c *Call[Q, A]) On(ctx context.Context, node string, q Q) (a A, err error) {
+	if node != c.hub.self {
+		if err := c.hub.checkAlive(node); err != nil {
+			return a, err
+		}
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, Deadline)
+		defer cancel()
+	}
+	return c.ask(ctx, node, q)
+}
+
+func (h *Hub) checkAlive(node string) error {
+	known, missing := h.Nodes()
+	if slices.Contains(known, node) {
+		return nil
+	}
+	for _, m := range missing {
+		if m.Node == node {
+			return &unanswered{m}
+		}
+		known = append(known, m.Node)
+	}
+	if near := nearest.Name(node, known); near != "" {
+		return api.Errorf(api.NotFound, "node %q: not in the cluster; did you mean %q?", node, near)
+	}
+	return api.Errorf(api.NotFound, "node %q: not in the cluster; list the nodes with: bulkhead status", node)
+}
+
+func (c *Call[Q, A]) ask(ctx context.Context, node string, q Q) (A, error) {
+	if node == c.hub.self {
+		return c.local(ctx, q)
+	}
+	var r response[A]
+	body, err := json.Marshal(q)
+	if err == nil {
+		body, err = c.hub.transport.Ask(ctx, node, c.name, body)
+	}
+	if err == nil {
+		err = json.Unmarshal(body, &r)
+	}
+	switch {
+	case err != nil:
+		return *new(A), &unanswered{api.MissingNode{Node: node, Reason: reason(err)}}
+	case r.Error != nil:
+		return *new(A), r.Error
+	}
+	return r.Value, nil
+}
+
+func reason(err error) string {
+	switch {
+	case errors.Is(err, gossip.ErrUnknownQuestion):
+		return "it runs an older version; upgrade it, or run the command there"
+	case errors.Is(err, context.DeadlineExceeded):
+		return fmt.Sprintf("no response within %v", Deadline)
+	case errors.Is(err, gossip.ErrUnreachable):
+		return "it cannot be reached"
+	}
+	return err.Error()
+}
+
+// Gather calls one node or [api.AllNodes] and passes each response to merge, one at a time. The failure of a named
+// node is an error; with all nodes, failures are listed in the coverage.
+func (c *Call[Q, A]) Gather(ctx context.Context, nodes string, q Q, merge func(node string, a A)) (api.Coverage, error) {
+	return c.GatherEach(ctx, nodes, func(string) Q { return q }, merge)
+}
+
+// GatherEach is like Gather, with a request for each node. Calls of request and merge do not overlap.
+func (c *Call[Q, A]) GatherEach(ctx context.Context, nodes string, request func(node string) Q, merge func(node string, a A)) (api.Coverage, error) {
+	alive, missing := c.hub.Nodes()
+	if nodes == api.AllNodes && len(alive)+len(missing) == 1 {
+		nodes = c.hub.self
+	}
+	if nodes != api.AllNodes {
+		a, err := c.On(ctx, nodes, request(nodes))
+		if err != nil {
+			return api.Coverage{}, err
+		}
+		merge(nodes, a)
+		return api.Coverage{Answered: 1}, nil
+	}
+	var mu sync.Mutex
+	out := api.Coverage{Missing: missing}
+	Each(ctx, alive, func(ctx context.Context, node string) {
+		mu.Lock()
+		q := request(node)
+		mu.Unlock()
+		a, err := c.ask(ctx, node, q)
+		mu.Lock()
+		defer mu.Unlock()
+		if err != nil {
+			out.Missing = append(out.Missing, Missing(node, err))
+			return
+		}
+		out.Answered++
+		merge(node, a)
+	})
+	out.SortMissing()
+	return out, nil
+}
+
+// Scoped is Gather for the scope of an API call, to which it reports the coverage. Without a scope it calls this node.
+func (c *Call[Q, A]) Scoped(ctx context.Context, q Q, merge func(node string, a A)) error {
+	scope := c.hub.Scope(ctx)
+	coverage, err := c.Gather(ctx, scope.Node, q, merge)
+	if err == nil {
+		scope.Report(coverage)
+	}
+	return err
+}
+
+// Scope returns the scope of an API call, which is this node if the caller selected none.
+func (h *Hub) Scope(ctx context.Context) api.Scope {
+	if scope, ok := api.ScopeOf(ctx); ok {
+		return scope
+	}
+	return api.Scope{Node: h.self, Report: func(api.Coverage) {}}
+}

@@ -1,0 +1,113 @@
+// Package fanout calls a function on the nodes of the cluster and reports which nodes did not answer. A component
+// registers a [Call] with the [Hub]; package cluster provides the transport.
+package fanout
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+const (
+	// Deadline limits the time until all nodes have responded.
+	Deadline = 8 * time.Second
+	// parallel limits concurrent requests.
+	parallel = 64
+)
+
+// Transport reaches the other members of the cluster.
+type Transport interface {
+	// Peers returns the other members that are alive and those that are down.
+	Peers() (alive, down []string)
+	Ask(ctx context.Context, node, what string, body []byte) ([]byte, error)
+}
+
+// Hub has the registered calls and knows the nodes of the cluster.
+type Hub struct {
+	self       string
+	kubernetes *identity.Index // nil without an API server
+	transport  Transport       // nil on a single node
+	handlers   map[string]gossip.Handler
+}
+
+// New creates a Hub for a single node. If kubernetes is not nil, the Node objects in it belong to the cluster even if
+// they are not members.
+func New(self string, kubernetes *identity.Index) *Hub {
+	return &Hub{self: self, kubernetes: kubernetes, handlers: map[string]gossip.Handler{}}
+}
+
+// Connect sets the transport. Call it before any call is made.
+func (h *Hub) Connect(t Transport) { h.transport = t }
+
+// Handlers returns the gossip handlers of the registered calls.
+func (h *Hub) Handlers() map[string]gossip.Handler { return maps.Clone(h.handlers) }
+
+// Nodes returns the nodes that can be asked, starting with this one, and those that cannot.
+func (h *Hub) Nodes() (alive []string, missing []api.MissingNode) {
+	alive = []string{h.self}
+	var down []string
+	if h.transport != nil {
+		var others []string
+		others, down = h.transport.Peers()
+		alive = append(alive, others...)
+	}
+	for _, node := range down {
+		missing = append(missing, api.MissingNode{Node: node, Reason: "it is down or cut off"})
+	}
+	return alive, append(missing, h.nonMembers(slices.Concat(alive, down))...)
+}
+
+// Alone reports whether this is the only node.
+func (h *Hub) Alone() bool {
+	alive, missing := h.Nodes()
+	return len(alive)+len(missing) == 1
+}
+
+// nonMembers returns the Linux nodes of Kubernetes that are not members.
+func (h *Hub) nonMembers(members []string) []api.MissingNode {
+	if h.kubernetes == nil {
+		return nil
+	}
+	view, idle := h.kubernetes.View(), map[string]bool{}
+	for name, node := range view.Nodes {
+		if os := node.Labels["kubernetes.io/os"]; os == "" || os == "linux" {
+			idle[name] = true
+		}
+	}
+	for _, name := range members {
+		delete(idle, name)
+	}
+	if len(idle) == 0 {
+		return nil
+	}
+	for _, w := range view.Workloads {
+		if idle[w.Node] && !w.HostNetwork && len(w.Addrs) > 0 {
+			idle[w.Node] = false
+		}
+	}
+	var out []api.MissingNode
+	for _, name := range slices.Sorted(maps.Keys(idle)) {
+		out = append(out, api.MissingNode{Node: name, Idle: idle[name],
+			Reason: "it is not a gossip member; its daemon is not running, cannot be reached or has another cluster key"})
+	}
+	return out
+}
+
+// Each calls do for every node, with limited concurrency and a context that ends after [Deadline].
+func Each(ctx context.Context, nodes []string, do func(ctx context.Context, node string)) {
+	ctx, cancel := context.WithTimeout(ctx, Deadline)
+	defer cancel()
+	var group errgroup.Group
+	group.SetLimit(parallel)
+	for _, node := range nodes {
+		group.Go(func() error { do(ctx, node); return nil })
+	}
+	_ = group.Wait() // do returns no error
+}
