@@ -45,7 +45,7 @@ var shared = []string{"internal/files", "internal/text"}
 var only = map[string][]string{
 	"github.com/google/nftables":      {"internal/kernel", "firewall", "test"},
 	"github.com/hashicorp/memberlist": {"gossip"},
-	"k8s.io/client-go":                {"kube", "internal/cli"},
+	"k8s.io/client-go":                {"kube", "internal/cli", "internal/node"},
 	"github.com/google/gopacket":      {"internal/kernel", "test", "examples"},
 	"golang.org/x/net/dns":            {"flow", "internal/protocol", "examples", "test"},
 	"github.com/containerd":           {"runtimes", "test"},
