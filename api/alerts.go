@@ -40,6 +40,8 @@ type AlertChange struct {
 	Learn []string     `json:"learn,omitempty"` // edges that no policy is about: it is enough to learn them
 	Notes []string     `json:"notes,omitempty"` // what needs people
 	Files []File       `json:"files,omitempty"` // to apply: each policy whole, with its rules; without those that a file of policyDir holds
+
+	Objects []File `json:"objects,omitempty"` // like Files, for the policies of the Kubernetes API
 }
 
 // AlertRules are rules for one policy.

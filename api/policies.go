@@ -49,6 +49,11 @@ type ApplyRequest struct {
 	// Files may be absent: the mode alone changes. An empty list is refused.
 	Services []string `json:"services,omitempty"`
 
+	// Kubernetes and ModeLabels are valid only in a preview, because the daemon never writes to the Kubernetes API.
+	// With Kubernetes, an apply, Prune or a delete concerns the objects of that API.
+	Kubernetes bool        `json:"kubernetes,omitempty"`
+	ModeLabels []ModeLabel `json:"modeLabels,omitempty"`
+
 	After uint64 `json:"after,omitempty"` // promote: not now, but by itself on evidence of so many connections
 	Now   bool   `json:"now,omitempty"`   // promote: whatever the evidence
 
@@ -60,6 +65,17 @@ type ApplyRequest struct {
 	Token         string `json:"token,omitempty"`         // of the preview that was agreed to: what would do something else by now is refused
 	Message       string `json:"message,omitempty"`       // why, for the history
 	Wait          string `json:"wait,omitempty"`          // a span: the answer waits so long until it is active on all nodes of the cluster
+}
+
+// ModeDefault, as the mode of a request, removes the modes that commands have set for its services. Their modes then
+// come from Kubernetes or the configuration.
+const ModeDefault = "default"
+
+// ModeLabel proposes the mode label of a Namespace or, with Service, one of its mode annotations.
+type ModeLabel struct {
+	Namespace string `json:"namespace"`
+	Service   string `json:"service,omitempty"` // without its namespace
+	Mode      string `json:"mode,omitempty"`    // empty: remove the label or annotation
 }
 
 // PolicyName names a policy. Kind and namespace may be left out where the name is the only one.

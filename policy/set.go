@@ -270,13 +270,14 @@ func (s *Set) Without(keys ...Key) *Set {
 func (s *Set) Shadows() []*Policy { return policiesOf(s.shadows) }
 
 // Promoted is the set with the shadows of these keys, or all of them if none is given, active, in the
-// place of what is active under the same key.
+// place of what is active under the same key, or under their name without [ShadowSuffix].
 func (s *Set) Promoted(keys ...Key) *Set {
 	meant := make(map[Key]bool, len(keys))
 	for _, k := range keys {
 		meant[k] = true
 	}
 	var up, rest []*compiled
+	replaced := map[Key]bool{}
 	for _, c := range s.shadows {
 		if len(keys) > 0 && !meant[c.Key()] {
 			rest = append(rest, c)
@@ -287,8 +288,12 @@ func (s *Set) Promoted(keys ...Key) *Set {
 		promoted := *c
 		promoted.Policy = &p
 		up = append(up, promoted.again())
+		if key, ok := p.replaces(); ok {
+			replaced[key] = true
+		}
 	}
-	return newSet(slices.Concat(up, rest, others(s.policies, up)))
+	kept := slices.DeleteFunc(slices.Clone(others(s.policies, up)), func(c *compiled) bool { return replaced[c.Key()] })
+	return newSet(slices.Concat(up, rest, kept))
 }
 
 // again makes the rules of a copied policy point to the copy.

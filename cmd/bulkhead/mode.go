@@ -17,13 +17,14 @@ func (a *app) mode() *cobra.Command {
 	var all, yes bool
 	var within time.Duration
 	cmd := a.Listing(&cobra.Command{
-		Use:   "mode [SERVICE | --all] [learn|alert|enforce]",
+		Use:   "mode [SERVICE | --all] [learn|alert|enforce|default]",
 		Short: "Show or set the enforcement mode of a service: learn, alert, enforce",
 		Long: `Show or set the enforcement mode of a service.
 
   learn    all traffic passes and is recorded
   alert    all traffic passes; connections that policy would deny raise an alert
   enforce  connections that policy denies are blocked and raise an alert
+  default  remove the mode set by command, so that Namespace labels and the configuration apply
 
 If enforce would block recorded connections, the command lists them and asks for confirmation. It exits
 with 3 if you decline. With --confirm-within, the change is rolled back unless it is confirmed in time.`,
@@ -46,11 +47,11 @@ with 3 if you decline. With --confirm-within, the change is rolled back unless i
 			if a.Watch {
 				return cli.Usage(cmd, "--watch only applies to listing; omit it to set a mode")
 			}
-			if err := cli.CheckMode(cmd, args[0]); err != nil {
+			if err := cli.CheckMode(cmd, args[0]); err != nil && args[0] != api.ModeDefault {
 				return err
 			}
 			if within != 0 {
-				return a.run(cmd, &change{req: api.ApplyRequest{Mode: args[0], Services: []string{service}}, yes: yes || args[0] != "enforce", within: within})
+				return a.run(cmd, &change{req: api.ApplyRequest{Mode: args[0], Services: []string{service}}, yes: yes || !mayEnforce(args[0]), within: within})
 			}
 			return a.setMode(cmd, api.ServiceMode{Service: service, Mode: args[0]}, yes)
 		},
@@ -96,8 +97,10 @@ func (a *app) listModes(cmd *cobra.Command, service string) error {
 	})
 }
 
+func mayEnforce(mode string) bool { return mode == policy.Enforce.String() || mode == api.ModeDefault }
+
 func (a *app) setMode(cmd *cobra.Command, want api.ServiceMode, yes bool) error {
-	if want.Mode == policy.Enforce.String() && !yes {
+	if mayEnforce(want.Mode) && !yes {
 		p, err := a.Client().Preview(cmd.Context(), api.ApplyRequest{Mode: want.Mode, Services: []string{want.Service}})
 		if err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -25,7 +26,8 @@ type Object struct {
 	UID             string // of a static pod: what the kubelet gave it
 
 	Pod       identity.Workload
-	Labels    identity.Labels // of a namespace
+	Labels    identity.Labels   // of a namespace
+	Modes     map[string]string // of a namespace; see [kube.ModeLabels]
 	Node      identity.NodeInfo
 	Service   identity.KubeService
 	Endpoints Endpoints
@@ -99,7 +101,7 @@ type annotations map[string]string
 func (a *annotations) UnmarshalJSON(data []byte) error {
 	err := json.Unmarshal(data, (*map[string]string)(a))
 	maps.DeleteFunc(*a, func(key, _ string) bool {
-		return key != staticUID && key != initialEnd && !kube.IsOverlayAnnotation(key)
+		return key != staticUID && key != initialEnd && !kube.IsOverlayAnnotation(key) && !strings.HasPrefix(key, kube.ModeAnnotationPrefix)
 	})
 	return err
 }
@@ -213,6 +215,7 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 		o.Pod.Unready = len(t.Status.Conditions) > 0
 	case Namespaces:
 		o.Labels = kube.NamespaceLabels(&corev1.Namespace{ObjectMeta: m})
+		o.Modes = kube.ModeLabels(m.Labels, m.Annotations)
 	case Nodes:
 		spec := corev1.NodeSpec{PodCIDR: t.Spec.PodCIDR, PodCIDRs: t.Spec.PodCIDRs}
 		o.Node, o.Wrong = kube.Node(&corev1.Node{ObjectMeta: m, Spec: spec, Status: corev1.NodeStatus{Addresses: t.Status.Addresses}})

@@ -37,6 +37,9 @@ func (am *Manager) RememberChange(p *desired.Plan) {
 	at := now.Local().Format("Jan _2 15:04")
 	if g := p.Change.Generation; g == nil {
 		c.name = "a change of policies in the Kubernetes API, " + at
+		if len(p.Diff) == 0 {
+			c.name = "a change of mode labels in the Kubernetes API, " + at
+		}
 	} else if c.generation = g.Number; p.Cause == desired.CauseFiles { // which a rollback does not change
 		c.name = fmt.Sprintf("generation %d of %s, %s, by files of policyDir", g.Number, am.cfg.Node, at)
 	} else if node, written := p.Written(); node != "" { // each node has a number of its own for it

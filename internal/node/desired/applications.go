@@ -28,7 +28,7 @@ func IsMembership(key identity.Service) bool { return strings.Contains(key.Name,
 // Follows returns the application whose mode a service inherits, or zero. An application without a mode is returned too.
 func (m *Modes) Follows(s identity.Service) identity.Service {
 	application := m.applicationOf(s)
-	if mode, set := m.Own[application]; set && mode < m.defaultOf(s.Namespace) {
+	if mode, set := m.Own[application]; set && mode < m.inherited(s) {
 		if _, member := m.Own[membership(s, application)]; !member {
 			return identity.Service{}
 		}
@@ -58,7 +58,7 @@ func (m *Modes) withMembers(applications []identity.Service) *Modes {
 	if len(relaxed) == 0 {
 		return m
 	}
-	next := m.with([]identity.Service{}, policy.Learn) // a copy
+	next := m.clone()
 	for _, r := range m.index.Services() {
 		application := m.applicationOf(r.Service())
 		if mode, ok := relaxed[application]; ok && m.OwnOf(membership(r.Service(), application)) == nil {
@@ -111,12 +111,12 @@ func (m *Modes) IgnoredApplication(s identity.Service) string {
 // program, as after a blue/green deployment. Giving the service its own mode clears the warning.
 func (m *Modes) LostModes(view *identity.View) map[identity.Service]string {
 	strictest := map[identity.Program]identity.Service{}
-	for s, mode := range m.Own {
+	for _, s := range m.Named() {
 		r := m.index.Remembered(s)
 		if r == nil || r.Application().Name == "" {
 			continue
 		}
-		if other, seen := strictest[r.Program()]; !seen || cmp.Or(cmp.Compare(mode, m.Own[other]), strings.Compare(other.Name, s.Name)) > 0 {
+		if other, seen := strictest[r.Program()]; !seen || cmp.Or(cmp.Compare(m.Of(s), m.Of(other)), strings.Compare(other.Name, s.Name)) > 0 {
 			strictest[r.Program()] = s
 		}
 	}
@@ -127,9 +127,10 @@ func (m *Modes) LostModes(view *identity.View) map[identity.Service]string {
 			continue
 		}
 		checked[s] = true
-		if r := m.index.Remembered(s); r != nil && m.OwnOf(s) == nil {
-			if other, ok := strictest[r.Program()]; ok && m.Own[other] > m.Of(s) {
-				out[s] = fmt.Sprintf("%s is in mode %s, but looks like another release of %s, which is in mode %s; set its mode: bulkhead mode %[1]s %[4]s", s, m.Of(s), other, m.Own[other])
+		_, annotated := m.labels[s.Namespace][s.Name]
+		if r := m.index.Remembered(s); r != nil && m.OwnOf(s) == nil && !annotated {
+			if other, ok := strictest[r.Program()]; ok && m.Of(other) > m.Of(s) {
+				out[s] = fmt.Sprintf("%s is in mode %s, but looks like another release of %s, which is in mode %s; set its mode: bulkhead mode %[1]s %[4]s", s, m.Of(s), other, m.Of(other))
 			}
 		}
 	}

@@ -40,7 +40,7 @@ func (st *State) Apply(ctx context.Context, r api.ApplyRequest, check func(*Plan
 	if err := st.notPending(&r); err != nil {
 		return api.ApplyResult{}, nil, err
 	}
-	p, err := st.planRequest(r)
+	p, err := st.planRequest(r, false)
 	if err == nil {
 		err = check(p)
 	}
@@ -55,22 +55,26 @@ func (st *State) Apply(ctx context.Context, r api.ApplyRequest, check func(*Plan
 	return out, p.Records, nil
 }
 
-// DryRun returns the plan of an API request without applying it.
+// DryRun returns the plan of an API request without applying it. Unlike Apply, it accepts changes to objects of the
+// Kubernetes API.
 func (st *State) DryRun(r api.ApplyRequest) (*Plan, error) {
 	st.change.Lock()
 	defer st.change.Unlock()
-	return st.planRequest(r)
+	return st.planRequest(r, true)
 }
 
-// Mirror activates changes to policies of the Kubernetes API, which have no generation because the API server stores
-// them. It returns nil if nothing changed. The caller synchronizes the workloads and then calls Mirrored.
+// Mirror activates changes to policies and mode labels of the Kubernetes API, which have no generation because the API
+// server stores them. It returns nil if nothing changed. The caller synchronizes the workloads and then calls Mirrored.
 func (st *State) Mirror(edit func(*Plan)) (*Plan, error) {
 	st.change.Lock()
 	defer st.change.Unlock()
 	p := st.newPlan(store.SourceKubernetes)
 	edit(p)
-	if err := p.finish(); err != nil || len(p.Diff) == 0 {
+	if err := p.finish(); err != nil || len(p.Diff)+len(p.Relabeled) == 0 {
 		return nil, err
+	}
+	if len(p.Relabeled) > 0 {
+		st.storeModeLabels(p.Modes.labels)
 	}
 	st.makeCurrent(p)
 	if err := st.store.Commit(store.Change{Evidence: p.Change.Evidence}); err != nil {

@@ -47,8 +47,8 @@ func (st *State) Services() map[identity.Service]bool {
 	for _, r := range st.index.Services() {
 		out[r.Service()] = true
 	}
-	for s := range st.Snapshot().Modes.Own {
-		if !IsMembership(s) {
+	for _, s := range st.Snapshot().Modes.Named() {
+		if !IsMembership(s) && s.Name != "" {
 			out[s] = true
 		}
 	}

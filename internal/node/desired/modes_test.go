@@ -5,13 +5,14 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 func TestModesThatStayAreNotTold(t *testing.T) {
 	cart, web := identity.Service{Namespace: "shop", Name: "cart"}, identity.Service{Namespace: "shop", Name: "web"}
-	before := &Modes{Default: policy.Enforce, index: identity.NewIndex(""), Own: map[identity.Service]policy.Mode{web: policy.Learn}}
+	before := &Modes{Default: policy.Enforce, cfg: &config.Config{DefaultMode: policy.Enforce}, index: identity.NewIndex(""), Own: map[identity.Service]policy.Mode{web: policy.Learn}}
 	for _, row := range []struct {
 		name   string
 		after  *Modes

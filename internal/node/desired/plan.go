@@ -50,6 +50,7 @@ type Plan struct {
 	AutoPromote map[store.PolicyRef]uint64 // shadows that are to be applied by themselves on so many connections
 	ModesBefore *Modes
 	Modes       *Modes               // wanted
+	Relabeled   []string             // namespaces whose mode label or annotations change
 	Orders      map[gossip.ID][]byte // documents that say a removal or a mode, by the replicated key that keeps them
 
 	Began           time.Time
@@ -122,6 +123,7 @@ func (p *Plan) finish() (err error) {
 		}
 	}
 	modes := p.diffModes()
+	p.diffModeLabels()
 	if len(changes)+len(modes) > 0 {
 		c.Generation = &store.Generation{Time: p.At, Cause: p.Cause, Message: p.Message, Files: p.files, Changes: changes, Modes: modes}
 	}

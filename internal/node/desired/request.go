@@ -24,15 +24,15 @@ const (
 const MaxWarnings = 100
 
 // planRequest computes the plan of a request. The caller holds the change lock.
-func (st *State) planRequest(r api.ApplyRequest) (p *Plan, err error) {
-	if err := checkRequest(&r); err != nil {
+func (st *State) planRequest(r api.ApplyRequest, preview bool) (p *Plan, err error) {
+	if err := checkRequest(&r, preview); err != nil {
 		return nil, err
 	}
 	switch r.Do {
 	case api.DoApply:
-		p, err = st.planApply(r)
+		p, err = st.planApply(r, preview)
 	case api.DoDelete:
-		p, err = st.planDelete(r)
+		p, err = st.planDelete(r, preview)
 	case api.DoPromote:
 		p, err = st.planPromote(r)
 	case api.DoRollback:
@@ -61,7 +61,7 @@ func (st *State) planRequest(r api.ApplyRequest) (p *Plan, err error) {
 }
 
 // checkRequest rejects contradictory or empty requests.
-func checkRequest(r *api.ApplyRequest) error {
+func checkRequest(r *api.ApplyRequest, preview bool) error {
 	bad := func(format string, args ...any) error { return api.Errorf(api.BadRequest, format, args...) }
 	for _, f := range r.Files {
 		if len(f.Name) > maxFileName {
@@ -69,6 +69,12 @@ func checkRequest(r *api.ApplyRequest) error {
 		}
 	}
 	switch {
+	case !preview && (r.Kubernetes || len(r.ModeLabels) > 0):
+		return bad("kubernetes and modeLabels are valid only in a preview; change objects of the Kubernetes API with kubectl")
+	case r.Kubernetes && r.Do != api.DoApply && r.Do != api.DoDelete:
+		return bad("kubernetes is valid only with apply and delete")
+	case len(r.ModeLabels) > 0 && r.Do != api.DoApply:
+		return bad("modeLabels are valid only with apply")
 	case !goodWait(r.Wait):
 		return bad("wait %q: want a duration of up to %v, such as 30s", r.Wait, maxWait)
 	case len(r.Message) > MaxMessage:
@@ -104,7 +110,7 @@ func parseConfirm(text string) (time.Duration, error) {
 }
 
 // planApply adds the policies of files, as active policies or as shadows.
-func (st *State) planApply(r api.ApplyRequest) (*Plan, error) {
+func (st *State) planApply(r api.ApplyRequest, preview bool) (*Plan, error) {
 	files, orders, err := takeOrders(r.Files)
 	if err != nil {
 		return nil, api.Errorf(api.BadRequest, "%v", err)
@@ -122,24 +128,16 @@ func (st *State) planApply(r api.ApplyRequest) (*Plan, error) {
 		p.Cause = CauseMode
 	}
 	wanted := map[store.PolicyRef]bool{}
-	for _, f := range fresh {
-		s := store.PolicyRefOf(&f)
-		wanted[s] = true
-		old, exists := p.Before.ByRef[s]
-		switch {
-		case exists && old.From != store.SourceAPI:
-			return nil, api.Errorf(api.Conflict, "%s: %s is managed by %s; change %s", f.Source, s, SourceName(old.From), changeThere(old.From))
-		case exists && SameText(old.Text, f.Text):
-			p.Result.Unchanged = append(p.Result.Unchanged, s.String())
-			continue
-		}
-		p.Wanted[s] = Policy{f, store.SourceAPI, p.At}
-		p.warn(&f)
+	for i := range fresh {
+		wanted[store.PolicyRefOf(&fresh[i])] = true
 	}
-	for s, h := range p.Before.ByRef {
-		if h.From == store.SourceAPI && !wanted[s] && (r.Prune && p.pruned(s, &r, wanted) || p.superseded(s, wanted)) {
-			delete(p.Wanted, s)
-		}
+	if r.Kubernetes {
+		p.planObjects(r.Prune)
+	} else if err := p.planPolicies(&r, wanted, preview); err != nil {
+		return nil, err
+	}
+	if err := st.planModeLabels(p, r.ModeLabels); err != nil {
+		return nil, err
 	}
 	for _, o := range orders {
 		if name := serviceOfMode(&o.Order); o.Kind == sign.KindMode && name != AllServices {
@@ -152,6 +150,32 @@ func (st *State) planApply(r api.ApplyRequest) (*Plan, error) {
 		return nil, err
 	}
 	return p, st.planModes(p, r)
+}
+
+// planPolicies plans the files of a request as policies that the nodes store.
+func (p *Plan) planPolicies(r *api.ApplyRequest, wanted map[store.PolicyRef]bool, preview bool) error {
+	for _, f := range p.fresh {
+		s := store.PolicyRefOf(&f)
+		old, exists := p.Before.ByRef[s]
+		switch {
+		case exists && old.From == store.SourceKubernetes && preview:
+			p.PutObject(f)
+			continue
+		case exists && old.From != store.SourceAPI:
+			return api.Errorf(api.Conflict, "%s: %s is managed by %s; change %s", f.Source, s, SourceName(old.From), changeThere(old.From))
+		case exists && SameText(old.Text, f.Text):
+			p.Result.Unchanged = append(p.Result.Unchanged, s.String())
+			continue
+		}
+		p.Wanted[s] = Policy{f, store.SourceAPI, p.At}
+		p.warn(&f)
+	}
+	for s, h := range p.Before.ByRef {
+		if h.From == store.SourceAPI && !wanted[s] && (r.Prune && p.pruned(s, r, wanted) || p.superseded(s, wanted)) {
+			delete(p.Wanted, s)
+		}
+	}
+	return nil
 }
 
 // fileNames is for messages.
@@ -196,8 +220,11 @@ func (p *Plan) warn(f *policy.Policy) {
 
 // planModes adds the modes of a request: of the services it names, or of those its files select.
 func (st *State) planModes(p *Plan, r api.ApplyRequest) error {
-	if r.Mode == "" {
+	switch r.Mode {
+	case "":
 		return nil
+	case api.ModeDefault:
+		return p.unsetModes(r.Services)
 	}
 	mode, err := policy.ParseMode(r.Mode)
 	if err != nil {
@@ -235,7 +262,7 @@ func (st *State) planModes(p *Plan, r api.ApplyRequest) error {
 
 // planDelete takes policies out: those of files, and those that are named. With r.Shadow only shadows
 // go, else a policy goes with its shadow.
-func (st *State) planDelete(r api.ApplyRequest) (*Plan, error) {
+func (st *State) planDelete(r api.ApplyRequest, preview bool) (*Plan, error) {
 	p := st.newPlan(causeDelete)
 	of := func(s store.PolicyRef) bool { return s.Shadow || !r.Shadow }
 	none := "not active"
@@ -260,8 +287,8 @@ func (st *State) planDelete(r api.ApplyRequest) (*Plan, error) {
 		for _, s := range []store.PolicyRef{{Key: key, Shadow: false}, {Key: key, Shadow: true}} {
 			h, held := p.Wanted[s]
 			switch {
-			case !held || !of(s):
-			case h.From != store.SourceAPI:
+			case !held || !of(s), r.Kubernetes && h.From != store.SourceKubernetes:
+			case h.From != store.SourceAPI && !(preview && h.From == store.SourceKubernetes):
 				return nil, api.Errorf(api.Conflict, "%s", h.where(s))
 			default:
 				delete(p.Wanted, s)

@@ -34,7 +34,12 @@ func (st *State) restoreModes() error {
 	if err != nil {
 		return err
 	}
-	m := &Modes{Own: map[identity.Service]policy.Mode{}, Default: st.cfg.DefaultMode, spaces: st.cfg.NamespaceModes, index: st.index}
+	m := &Modes{Own: map[identity.Service]policy.Mode{}, Default: st.cfg.DefaultMode, cfg: st.cfg, index: st.index}
+	if st.cfg.Kubernetes != nil {
+		if err := store.ReadValue(st.store, store.ModeLabels, &m.labels); err != nil {
+			return err
+		}
+	}
 	if standard != nil {
 		m.Default, m.DefaultSet = *standard, true
 	}

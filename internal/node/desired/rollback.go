@@ -144,8 +144,7 @@ func (st *State) restorePast(p *Plan, was *past) (left []string, err error) {
 
 // as returns a copy with the modes of an earlier state.
 func (m *Modes) as(was *past, configured policy.Mode) *Modes {
-	next := &Modes{Own: map[identity.Service]policy.Mode{}, Default: m.Default, DefaultSet: m.DefaultSet, spaces: m.spaces, index: m.index}
-	maps.Copy(next.Own, m.Own)
+	next := m.clone()
 	for s, mode := range was.own {
 		if mode == nil {
 			delete(next.Own, s)

@@ -96,6 +96,9 @@ func (p *Plan) Promote(key policy.Key) error {
 	if now, held := p.Wanted[store.PolicyRef{Key: key}]; held && now.From != store.SourceAPI {
 		return api.Errorf(api.Conflict, "%s is managed by %s; put the shadow's text there", store.PolicyRef{Key: key}, now.From)
 	}
+	if name, ok := strings.CutSuffix(key.Name, policy.ShadowSuffix); ok && key.Kind != policy.KindAddressGroup {
+		return api.Errorf(api.Conflict, "%s stands for the policy %s; apply it under that name", store.PolicyRef{Key: key, Shadow: true}, name)
+	}
 	enforced, err := enforce(shadow.Policy)
 	if err != nil {
 		return api.Errorf(api.Internal, "%v", err)

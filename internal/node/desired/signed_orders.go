@@ -74,7 +74,7 @@ func (p *Plan) applyMode(o order) error {
 	if err != nil && o.Mode != sign.DefaultMode {
 		return api.Errorf(api.BadRequest, "%s: %v", o.at, err)
 	}
-	next := p.Modes.with([]identity.Service{}, policy.Learn) // a copy
+	next := p.Modes.clone()
 	switch service, bad := identity.ParseService(name); {
 	case name == AllServices && err == nil:
 		next.Default, next.DefaultSet = mode, true

@@ -117,7 +117,7 @@ func New(o Options) *State {
 	}
 	st.Signing = newSigning(st.cfg.Cluster, st.alertUnsigned)
 	none, _ := newPolicies(map[store.PolicyRef]Policy{}, st.now()) // an empty set is always valid
-	st.current.Store(&Snapshot{Policies: none, Modes: &Modes{Default: st.cfg.DefaultMode, spaces: st.cfg.NamespaceModes, index: st.index}})
+	st.current.Store(&Snapshot{Policies: none, Modes: &Modes{Default: st.cfg.DefaultMode, cfg: st.cfg, index: st.index}})
 	return st
 }
 

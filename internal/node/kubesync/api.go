@@ -53,7 +53,7 @@ type API struct {
 	mu       sync.Mutex
 	pods     map[string]podObject    // by namespace/name
 	objects  map[string]*live.Object // all others that are no policies, by objectKey
-	policies map[string]*live.Object // that changed and are not active yet, by objectKey; nil: gone
+	policies map[string]*live.Object // and Namespaces that changed and are not active yet, by objectKey; nil: gone
 	hurry    func()                  // ends the wait for workloads; nil: nobody waits
 	working  bool                    // some are being applied
 	refused  map[string]*live.Object // policies that somebody else holds
@@ -61,6 +61,8 @@ type API struct {
 	verdicts map[string]verdict      // on policies, that are not written yet
 	warned   map[string]string       // Events that were written of policies, by objectKey
 	uids     map[string]string       // of policies, by objectKey
+
+	invalidModes map[string]string // errors in mode labels and annotations, by namespace
 
 	findings         map[string]string // what lint found in policies, by objectKey
 	findingsReported map[string]string // and what of that was written as an Event
@@ -107,7 +109,7 @@ func NewAPI(o APIOptions) *API {
 		pods: map[string]podObject{}, objects: map[string]*live.Object{}, policies: map[string]*live.Object{},
 		refused: map[string]*live.Object{}, wrong: map[string]string{}, verdicts: map[string]verdict{},
 		warned: map[string]string{}, uids: map[string]string{}, unstored: map[string][]byte{},
-		news: make(chan struct{}), changed: make(chan struct{}, 1),
+		invalidModes: map[string]string{}, news: make(chan struct{}), changed: make(chan struct{}, 1),
 	}
 	k.inventory.kubernetes = k
 	if k.gatesNode() {

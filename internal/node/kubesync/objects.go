@@ -14,6 +14,9 @@ import (
 
 // Put adds or updates an object.
 func (k *API) Put(o *live.Object) {
+	if o.Kind == live.Namespaces {
+		k.enqueue(map[string]*live.Object{objectKey(o.Kind, "", o.Name): o})
+	}
 	if o.Kind.HoldsPolicies() {
 		k.queue(map[string]*live.Object{objectKey(o.Kind, o.Namespace, o.Name): o})
 	} else if k.take(o) {
@@ -23,6 +26,9 @@ func (k *API) Put(o *live.Object) {
 
 // Delete removes an object.
 func (k *API) Delete(kind live.Kind, namespace, name string) {
+	if kind == live.Namespaces {
+		k.enqueue(map[string]*live.Object{objectKey(kind, "", name): nil})
+	}
 	if kind.HoldsPolicies() {
 		k.queue(map[string]*live.Object{objectKey(kind, namespace, name): nil})
 	} else {
@@ -33,6 +39,9 @@ func (k *API) Delete(kind live.Kind, namespace, name string) {
 
 // Replace replaces all objects of a kind.
 func (k *API) Replace(kind live.Kind, all []*live.Object) {
+	if kind == live.Namespaces {
+		k.queueNamespaces(all)
+	}
 	there := make(map[string]*live.Object, len(all))
 	for _, o := range all {
 		there[objectKey(kind, o.Namespace, o.Name)] = o

@@ -2,6 +2,7 @@ package kubesync
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -22,17 +23,24 @@ const (
 	apiSettle = 10 * time.Second
 )
 
-// queue queues changed policies.
+// queue queues changed policies, and marks them for the cache.
 func (k *API) queue(changed map[string]*live.Object) {
 	k.mu.Lock()
-	maps.Copy(k.policies, changed)
-	if k.hurry != nil {
-		k.hurry()
-	}
 	for key, o := range changed {
 		if k.unstored[key] = nil; o != nil {
 			k.unstored[key] = o.Data
 		}
+	}
+	k.mu.Unlock()
+	k.enqueue(changed)
+}
+
+// enqueue passes policies and Namespaces to routinePolicies.
+func (k *API) enqueue(changed map[string]*live.Object) {
+	k.mu.Lock()
+	maps.Copy(k.policies, changed)
+	if k.hurry != nil {
+		k.hurry()
 	}
 	k.mu.Unlock()
 	select {
@@ -112,6 +120,10 @@ func (k *API) plan(p *desired.Plan, list map[string]*live.Object) {
 	was := ofKubernetes(p)
 	for _, key := range slices.Sorted(maps.Keys(list)) {
 		o, old := list[key], was[key]
+		if name, ok := strings.CutPrefix(key, string(live.Namespaces)+"/"); ok {
+			k.planNamespace(p, name, o)
+			continue
+		}
 		var next []store.PolicyRef
 		var err error
 		if o != nil {
@@ -154,7 +166,7 @@ func (k *API) planOne(p *desired.Plan, key string, o *live.Object, old []store.P
 		k.mu.Lock()
 		k.refused[key] = o
 		k.mu.Unlock()
-		return nil, fmt.Errorf("%s is not active: %s defines another policy with that name; remove it there", s, desired.SourceName(held.From))
+		return nil, errors.New(desired.Overridden(s, held.From))
 	}
 	k.mu.Lock()
 	delete(k.refused, key)

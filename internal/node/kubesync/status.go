@@ -79,7 +79,7 @@ func (k *API) Warnings() (warnings, refused int) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return warnings, len(k.wrong)
+	return warnings + len(k.invalidModes), len(k.wrong)
 }
 
 // Collectors returns the metrics of the component.

@@ -18,13 +18,7 @@ import (
 // New is a daemon without kernel and socket, whose clock the test sets: Run's first half.
 func New(t *testing.T, dir string, now *time.Time) *node.Node {
 	t.Helper()
-	cfg := config.Default()
-	cfg.StateDir, cfg.PolicyDir, cfg.InventoryDir, cfg.AlertLog = dir, filepath.Join(dir, "policies"), "", ""
-	d := node.New(&cfg, slog.New(slog.DiscardHandler), func() time.Time { return *now })
-	if _, err := store.Recover(d.Store, dir, *now, slog.New(slog.DiscardHandler)); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = d.Store.Close() })
+	d := open(t, dir, config.Default(), func() time.Time { return *now })
 	for i, name := range []string{"web-1", "cart-1"} {
 		app := strings.TrimSuffix(name, "-1")
 		d.Index.Upsert(identity.Workload{ID: name, Namespace: "shop", Name: name, Labels: identity.Labels{"app": app},
@@ -34,5 +28,16 @@ func New(t *testing.T, dir string, now *time.Time) *node.Node {
 	if err := d.Restore(); err != nil {
 		t.Fatal(err)
 	}
+	return d
+}
+
+func open(t *testing.T, dir string, cfg config.Config, now func() time.Time) *node.Node {
+	t.Helper()
+	cfg.StateDir, cfg.PolicyDir, cfg.InventoryDir, cfg.AlertLog = dir, filepath.Join(dir, "policies"), "", ""
+	d := node.New(&cfg, slog.New(slog.DiscardHandler), now)
+	if _, err := store.Recover(d.Store, dir, now(), slog.New(slog.DiscardHandler)); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = d.Store.Close() })
 	return d
 }

@@ -57,41 +57,40 @@ func (q *Service) AlertChange(_ context.Context, r api.AlertChangeRequest) (api.
 	}
 	out, err := c.finish()
 	if err == nil {
-		out.Files, err = withRules(rules, out.Rules)
+		err = addRules(rules, &out)
 	}
 	return out, err
 }
 
-// withRules returns the texts of policies with rules added to them.
-func withRules(snap *desired.Policies, list []api.AlertRules) ([]api.File, error) {
-	var out []api.File
-	for i, r := range list {
-		name := strings.ToLower(r.Kind) + "-" + r.Namespace + "-" + r.Name + ".yaml"
-		at := slices.IndexFunc(out, func(f api.File) bool { return f.Name == name })
-		if at < 0 {
-			text := ""
-			if r.Direction != "" {
-				held := snap.ByRef[store.PolicyRef{Key: policy.Key{Kind: r.Kind, Namespace: r.Namespace, Name: r.Name}}]
-				if held.From != store.SourceAPI {
-					list[i].HeldBy = held.From
+// addRules fills in the texts of the policies with the rules of a change added to them.
+func addRules(snap *desired.Policies, change *api.AlertChange) error {
+	for i, r := range change.Rules {
+		files, held := &change.Files, desired.Policy{}
+		if r.Direction != "" {
+			held = snap.ByRef[store.PolicyRef{Key: policy.Key{Kind: r.Kind, Namespace: r.Namespace, Name: r.Name}}]
+			if held.From != store.SourceAPI {
+				change.Rules[i].HeldBy, files = held.From, &change.Objects
+				if held.From != store.SourceKubernetes {
 					continue
 				}
-				text = held.Text
 			}
-			out = append(out, api.File{Name: name, Data: text})
-			at = len(out) - 1
 		}
+		name := strings.ToLower(r.Kind) + "-" + r.Namespace + "-" + r.Name + ".yaml"
+		at := slices.IndexFunc(*files, func(f api.File) bool { return f.Name == name })
+		if at < 0 {
+			at, *files = len(*files), append(*files, api.File{Name: name, Data: held.Text})
+		}
+		file := &(*files)[at]
 		if r.Direction == "" {
-			out[at].Data = strings.TrimPrefix(out[at].Data+"\n---\n"+r.YAML, "\n---\n")
+			file.Data = strings.TrimPrefix(file.Data+"\n---\n"+r.YAML, "\n---\n")
 			continue
 		}
-		text, err := policyedit.Add(out[at].Data, r.Kind, r.Namespace, r.Name, r.Direction, r.YAML)
-		if err != nil {
-			return nil, fmt.Errorf("add a rule to %s %s/%s: %w", r.Kind, r.Namespace, r.Name, err)
+		var err error
+		if file.Data, err = policyedit.Add(file.Data, r.Kind, r.Namespace, r.Name, r.Direction, r.YAML); err != nil {
+			return fmt.Errorf("add a rule to %s %s/%s: %w", r.Kind, r.Namespace, r.Name, err)
 		}
-		out[at].Data = text
 	}
-	return out, nil
+	return nil
 }
 
 // alertChange collects rules, grouped by the policy that receives them.

@@ -46,14 +46,14 @@ func (q *Service) DeletePolicy(ctx context.Context, kind, namespace, name string
 
 // SetMode sets the mode of a service, or of all with "*". It returns when the local workloads have applied it.
 func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.ServiceMode, error) {
-	if _, err := policy.ParseMode(want.Mode); err != nil {
+	if _, err := policy.ParseMode(want.Mode); err != nil && want.Mode != api.ModeDefault {
 		return api.ServiceMode{}, api.Errorf(api.BadRequest, "%v", err)
 	}
 	r := api.ApplyRequest{Mode: want.Mode, Services: []string{want.Service}}
 	var does api.Preview
 	var early []string
 	var ev *observe.Evidence
-	if want.Mode == policy.Enforce.String() {
+	if want.Mode == policy.Enforce.String() || want.Mode == api.ModeDefault {
 		ev = q.observer.Evidence(ctx)
 	}
 	result, _, err := q.desired.Apply(ctx, r, func(p *desired.Plan) error {
@@ -90,6 +90,11 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 
 // whyNotReady says why it is early to enforce the services of a request.
 func (q *Service) whyNotReady(ev *observe.Evidence, r api.ApplyRequest, p *desired.Plan) []string {
+	if ev != nil && len(p.Relabeled) > 0 {
+		if services := newlyEnforced(p, ev.View); len(services) > 0 {
+			return q.observer.NotReady(ev, services)
+		}
+	}
 	services, err := desired.ParseServices(r.Services)
 	if ev == nil || r.Mode != policy.Enforce.String() || len(r.Services) == 0 || err != nil {
 		return nil

@@ -2,7 +2,6 @@ package query
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
@@ -30,6 +29,17 @@ func startsEnforcing(p *desired.Plan, view *identity.View) bool {
 	})
 }
 
+// newlyEnforced lists the running services that a plan puts in mode enforce.
+func newlyEnforced(p *desired.Plan, view *identity.View) []identity.Service {
+	found := map[identity.Service]bool{}
+	for _, w := range view.Workloads {
+		if !w.HostNetwork && p.Modes.Of(w.Service) == policy.Enforce && p.ModesBefore.Of(w.Service) != policy.Enforce {
+			found[w.Service] = true
+		}
+	}
+	return resolve.SortedServices(found)
+}
+
 // enforces reports whether any service is in mode enforce after a plan.
 func enforces(p *desired.Plan, view *identity.View) bool {
 	return anyService(p, view, func(s identity.Service) bool { return p.Modes.Of(s) == policy.Enforce })
@@ -37,7 +47,7 @@ func enforces(p *desired.Plan, view *identity.View) bool {
 
 // anyService tests the running services, those with their own mode, and one with the default mode.
 func anyService(p *desired.Plan, view *identity.View, test func(identity.Service) bool) bool {
-	return test(identity.Service{}) || slices.ContainsFunc(slices.Collect(maps.Keys(p.Modes.Own)), test) ||
+	return test(identity.Service{}) || slices.ContainsFunc(slices.Concat(p.Modes.Named(), p.ModesBefore.Named()), test) ||
 		slices.ContainsFunc(view.Workloads, func(w *identity.Workload) bool { return test(w.Service) })
 }
 

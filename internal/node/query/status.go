@@ -43,6 +43,8 @@ func (q *Service) Status(ctx context.Context) (api.Status, error) {
 	if text := q.attach.ResolverWarning(); text != "" {
 		s.Warnings = append(s.Warnings, text)
 	}
+	s.Warnings = append(s.Warnings, state.CommandWarnings()...)
+	s.Warnings = append(s.Warnings, q.kubernetes.ModeWarnings()...)
 	s.Warnings = append(s.Warnings, snap.GroupWarnings()...)
 	s.Warnings = append(s.Warnings, q.desired.PolicyDirWarnings(snap, view)...)
 	s.Warnings = append(s.Warnings, q.kubernetes.LintWarnings()...)

@@ -17,6 +17,7 @@ const (
 	NetworkSetup    Value = "networkSetup"    // changes that pods make to their own network, by service
 	PostedEvents    Value = "postedEvents"    // hashes of the Kubernetes Events about policies
 	MembersRecorded Value = "membersRecorded" // true once the modes of applications list their members
+	ModeLabels      Value = "modeLabels"      // the last valid modes that Namespaces declare
 	PartialCache    Value = "partialCache"    // the cached Kubernetes objects are not a complete view
 )
 

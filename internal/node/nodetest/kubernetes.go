@@ -1,0 +1,72 @@
+package nodetest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Follow starts the components that follow the API server of a kubeconfig, as node1 in mode alert. They run until
+// stop is called or the test ends.
+func Follow(t *testing.T, dir, kubeconfig string, edits ...func(*config.Config)) (n *node.Node, stop func()) {
+	t.Helper()
+	cfg := config.Default()
+	cfg.Node, cfg.DefaultMode, cfg.Kubernetes = "node1", policy.AlertMode, &config.Kubernetes{Kubeconfig: kubeconfig}
+	for _, edit := range edits {
+		edit(&cfg)
+	}
+	n = open(t, dir, cfg, time.Now)
+	if err := n.Kubernetes.Open(); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Restore(); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { n.Kubernetes.Run(ctx) })
+	stop = func() {
+		cancel()
+		running.Wait()
+		_ = n.Store.Close()
+	}
+	t.Cleanup(stop)
+	return n, stop
+}
+
+// Pod returns the manifest of a pod on node1 whose service is named app. host is the last byte of its address.
+func Pod(namespace, app string, host int) string {
+	return fmt.Sprintf("apiVersion: v1\nkind: Pod\nmetadata: {name: %s-1, namespace: %s, labels: {app: %[1]s}}\n"+
+		"spec: {nodeName: node1}\nstatus: {phase: Running, podIP: 10.88.0.%[3]d}", app, namespace, host)
+}
+
+// Connect waits for two pods from [Pod] and records an allowed TCP connection between them.
+func Connect(t *testing.T, n *node.Node, client, server string, port uint16) {
+	t.Helper()
+	var peers [2]identity.Peer
+	for i, service := range []string{client, server} {
+		fixture.Eventually(t, "the pod of "+service, func() error {
+			w := n.Index.View().Workload("pod:" + service + "-1")
+			if w == nil {
+				return errors.New("not in the index")
+			}
+			peers[i] = resolve.PodPeer(w)
+			return nil
+		})
+	}
+	n.Observer.Graph.Observe(flow.Record{
+		Time: time.Now(), Event: flow.NewConnection, Workload: peers[1].Workload.ID, Direction: policy.Ingress, Verdict: policy.Allow, Protocol: identity.TCP,
+		Client: peers[0].Addr, Server: peers[1].Addr, Port: port, Count: 1,
+	}, peers[0], peers[1], nil)
+}
