@@ -171,9 +171,9 @@ soak: ## random attacks and crashes, then traffic with and without Bulkhead, eac
 	  BULKHEAD_CHURN=$(or $(CHURN),2000) BULKHEAD_FLOWS=$(or $(FLOWS),1000000) BULKHEAD_REUSES=$(or $(REUSES),50) \
 	  go test -p 1 ./test/attack ./test/traffic -run 'TestDifferential|TestSoak|TestReusedAddresses|TestFlood' -count=1 -timeout 0 -v | grep -vE '^ *=== '
 
-release: ## image, packages, chart, manifests and checksums of the last commit into dist/
+release: ## image, packages, chart, manifests and kubectl plugin of the last commit into dist/; PLATFORMS=linux/amd64,darwin/arm64
 	@scripts/need.sh build
-	go run -C deploy/release . -out $(CURDIR)/dist
+	go run -C deploy/release . -out $(CURDIR)/dist -platforms '$(PLATFORMS)'
 
 clean: ## remove what was built
 	rm -rf bin dist .cache coverage.out coverage.html

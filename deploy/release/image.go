@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/breml/rootcerts/embedded"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
@@ -23,10 +25,7 @@ const repository = "ghcr.io/bulkhead-firewall/bulkhead"
 // of their programs. containerd, Podman, skopeo and crane read it.
 func imageArchive(builds map[string]string, r release) ([]byte, error) {
 	index := mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
-	for _, arch := range architectures {
-		if builds[arch] == "" {
-			continue
-		}
+	for _, arch := range slices.Sorted(maps.Keys(builds)) {
 		img, err := image(builds[arch], arch, r)
 		if err != nil {
 			return nil, err

@@ -18,7 +18,7 @@ import (
 // TestImage: the archive is a valid image for each architecture, and made twice it has the same bytes.
 func TestImage(t *testing.T) {
 	built := t.TempDir()
-	if err := goTool("../..", runtime.GOARCH, "build", "-o", built+"/", "./cmd/bulkhead-cni"); err != nil {
+	if err := goTool("../..", platform{"linux", runtime.GOARCH}, "build", "-o", built+"/", "./cmd/bulkhead-cni"); err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range programs { // one stands for all: it is small

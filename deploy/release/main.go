@@ -1,5 +1,5 @@
 // Command release makes what people install, in one folder: image, packages, chart,
-// manifests, a list of what is in them, and checksums. It has a module of its own, so that the product's
+// manifests, the kubectl plugin, a list of what is in them, and checksums. It has a module of its own, so that the product's
 // go.mod knows none of the tools.
 package main
 
@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -31,12 +32,13 @@ func main() {
 	out := flag.String("out", "dist", "`folder` to write to")
 	root := flag.String("root", "../..", "git `checkout`; its last commit is released")
 	deb := flag.String("deb", "", "only pack the programs in bin/ into this .deb `file`, for tests")
+	only := flag.String("platforms", "", "only these `platforms`, such as linux/amd64,darwin/arm64 (default: all)")
 	flag.Parse()
 	var err error
 	if *deb != "" {
 		err = writeTestDeb(*root, *deb)
 	} else {
-		err = run(*root, *out)
+		err = run(*root, *out, *only)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "release:", err)
@@ -45,7 +47,11 @@ func main() {
 }
 
 // run builds the programs, makes everything of them, and writes it with its checksums.
-func run(root, out string) error {
+func run(root, out, only string) error {
+	targets, err := parsePlatforms(only)
+	if err != nil {
+		return err
+	}
 	work, err := os.MkdirTemp("", "bulkhead-release-")
 	if err != nil {
 		return err
@@ -57,20 +63,18 @@ func run(root, out string) error {
 		return fmt.Errorf("git clone %s: %w: %s", root, err, text)
 	}
 	root = source
-	builds := map[string]string{}
-	for _, arch := range architectures {
-		builds[arch] = filepath.Join(work, arch)
-		if err := build(root, arch, builds[arch]); err != nil {
-			return err
-		}
+	plugins, builds, err := buildAll(root, work, targets)
+	if err != nil {
+		return err
 	}
-	r, err := stamped(builds[architectures[0]])
+	r, err := stamped(plugins[targets[0]])
 	if err != nil {
 		return err
 	}
 	files := map[string][]byte{}
 	for _, step := range []func() error{
 		func() error { return chartFiles(root, r, files) },
+		func() error { return pluginFiles(root, plugins, r, files) },
 		func() error { return imageFiles(builds, r, files) },
 		func() error { return packageFiles(root, work, builds, r, files) },
 	} {
@@ -79,6 +83,25 @@ func run(root, out string) error {
 		}
 	}
 	return write(out, files)
+}
+
+// buildAll builds the programs. It returns the path of the CLI for each platform, and the folder of all programs for
+// each Linux architecture.
+func buildAll(root, work string, targets []platform) (plugins map[platform]string, builds map[string]string, err error) {
+	plugins, builds = map[platform]string{}, map[string]string{}
+	for _, p := range targets {
+		dir := filepath.Join(work, p.os+"-"+p.arch)
+		plugins[p] = filepath.Join(dir, p.executable("bulkhead"))
+		if p.os == "linux" {
+			builds[p.arch], err = dir, build(root, p.arch, dir)
+		} else {
+			err = buildFor(root, p, dir, "bulkhead")
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	return plugins, builds, nil
 }
 
 // chartFiles adds the chart, and its objects as plain manifests.
@@ -99,7 +122,10 @@ func chartFiles(root string, r release, files map[string][]byte) error {
 
 // imageFiles adds the image and the list of what is in it.
 func imageFiles(builds map[string]string, r release, files map[string][]byte) error {
-	bom, err := sbom(builds[architectures[0]], r)
+	if len(builds) == 0 {
+		return nil
+	}
+	bom, err := sbom(builds[slices.Sorted(maps.Keys(builds))[0]], r)
 	if err != nil {
 		return err
 	}
@@ -110,13 +136,16 @@ func imageFiles(builds map[string]string, r release, files map[string][]byte) er
 
 // packageFiles adds a package for each format and architecture.
 func packageFiles(root, work string, builds map[string]string, r release, files map[string][]byte) error {
+	if len(builds) == 0 {
+		return nil
+	}
 	common := filepath.Join(work, "common")
 	places, err := shared(root, common, r)
 	if err != nil {
 		return err
 	}
 	for format := range formats {
-		for _, arch := range architectures {
+		for arch := range builds {
 			data, err := pack(format, arch, root, builds[arch], common, places, r)
 			if err != nil {
 				return fmt.Errorf("%s for %s: %w", format, arch, err)

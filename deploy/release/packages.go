@@ -29,7 +29,7 @@ func shared(root, dir string, r release) (map[string]string, error) {
 		return nil, err
 	}
 	program := filepath.Join(dir, "bulkhead")
-	if err := goTool(root, "", "build", "-tags", "man", "-buildvcs=false", "-o", program, "./cmd/bulkhead"); err != nil {
+	if err := goTool(root, platform{}, "build", "-tags", "man", "-buildvcs=false", "-o", program, "./cmd/bulkhead"); err != nil {
 		return nil, err
 	}
 	cmd := exec.Command(program)

@@ -5,39 +5,40 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"time"
 )
 
 // programs are what is released, for each architecture.
-var (
-	programs      = []string{"bulkhead", "bulkheadd", "bulkhead-cni", "bulkhead-lab"}
-	architectures = []string{"amd64", "arm64"}
-)
+var programs = []string{"bulkhead", "bulkheadd", "bulkhead-cni", "bulkhead-lab"}
 
 // build makes the programs of one architecture in a folder. They are the same wherever the checkout
 // lies; Go stamps version, commit and time into them.
 func build(root, arch, dir string) error {
-	args := []string{"build", "-buildvcs=true", "-ldflags", "-s -w -buildid=", "-o", dir + "/"}
-	for _, p := range programs {
-		args = append(args, "./cmd/"+p)
-	}
-	return goTool(root, arch, args...)
+	return buildFor(root, platform{"linux", arch}, dir, programs...)
 }
 
-func goTool(root, arch string, args ...string) error {
+func buildFor(root string, p platform, dir string, names ...string) error {
+	args := []string{"build", "-buildvcs=true", "-ldflags", "-s -w -buildid=", "-o", dir + "/"}
+	for _, name := range names {
+		args = append(args, "./cmd/"+name)
+	}
+	return goTool(root, p, args...)
+}
+
+// goTool runs the go command for a platform. The zero platform is this machine's.
+func goTool(root string, p platform, args ...string) error {
 	cmd := exec.Command("go", args...)
 	cmd.Dir = root
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+arch, "GOFLAGS=-trimpath")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+p.os, "GOARCH="+p.arch, "GOFLAGS=-trimpath")
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("go %s for %s: %w: %s", args[0], arch, err, out)
+		return fmt.Errorf("go %s for %s: %w: %s", args[0], p, err, out)
 	}
 	return nil
 }
 
 // stamped reads version and time of the commit from a program.
-func stamped(dir string) (release, error) {
-	info, err := buildinfo.ReadFile(filepath.Join(dir, "bulkhead"))
+func stamped(program string) (release, error) {
+	info, err := buildinfo.ReadFile(program)
 	if err != nil {
 		return release{}, err
 	}
@@ -48,7 +49,7 @@ func stamped(dir string) (release, error) {
 		}
 	}
 	if err == nil && r.date.IsZero() {
-		err = fmt.Errorf("%s: Go stamped no commit into the programs; is git installed?", dir)
+		err = fmt.Errorf("%s: Go stamped no commit into the programs; is git installed?", program)
 	}
 	return r, err
 }

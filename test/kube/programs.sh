@@ -1,5 +1,5 @@
 #!/bin/bash
-# programs.sh BIN_DIR: puts the programs of a Kubernetes cluster, etcd, kubectl and helm into BIN_DIR. Those of
+# programs.sh BIN_DIR: puts the programs of a Kubernetes cluster, etcd, CoreDNS, kubectl and helm into BIN_DIR. Those of
 # Kubernetes and helm are conda-forge's builds where micromamba is there (seconds), else built, Kubernetes at the version
 # that go.mod beside it pins (20 minutes on two cores). Does nothing where that was done already.
 set -euo pipefail
@@ -33,5 +33,12 @@ if ! [ -x "$bin/helm" ]; then
   else
     helm=helm.sh/helm/v3
     GOBIN=$bin CGO_ENABLED=0 go install -trimpath "$helm/cmd/helm@$(go -C ../../deploy/release list -m -f '{{.Version}}' $helm)"
+  fi
+fi
+if ! [ -x "$bin/coredns" ]; then
+  if command -v micromamba >/dev/null && micromamba create -y -q -p "$bin/dns" -c conda-forge coredns >&2; then
+    ln -sf dns/bin/coredns "$bin/"
+  else
+    GOBIN=$bin CGO_ENABLED=0 go install -trimpath github.com/coredns/coredns@v1.12.1
   fi
 fi

@@ -1,0 +1,59 @@
+package main
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+)
+
+const homepage = "https://github.com/bulkhead-firewall/bulkhead"
+
+const krewHeader = `apiVersion: krew.googlecontainertools.github.com/v1alpha2
+kind: Plugin
+metadata:
+  name: bulkhead
+spec:
+  version: %s
+  homepage: ` + homepage + `
+  shortDescription: Learn, preview and enforce network policies
+  description: |
+    Shows which services connect to each other, generates network policies
+    from that traffic, and previews what a change would deny.
+  caveats: |
+    The cluster needs the Bulkhead chart of the same version.
+  platforms:
+`
+
+const krewPlatform = `  - selector:
+      matchLabels: {os: %s, arch: %s}
+    uri: ` + homepage + `/releases/download/%s/%s
+    sha256: "%x"
+    bin: %s
+`
+
+// pluginFiles adds an archive of the kubectl plugin for each platform, and the krew manifest that lists them. plugins
+// has the path of the CLI, which acts as the plugin under the name kubectl-bulkhead.
+func pluginFiles(root string, plugins map[platform]string, r release, files map[string][]byte) error {
+	license, err := os.ReadFile(filepath.Join(root, "LICENSE"))
+	if err != nil {
+		return err
+	}
+	manifest := fmt.Appendf(nil, krewHeader, r.version)
+	for _, p := range platforms {
+		if plugins[p] == "" {
+			continue
+		}
+		program, err := os.ReadFile(plugins[p])
+		if err != nil {
+			return err
+		}
+		bin, name := p.executable("kubectl-bulkhead"), fmt.Sprintf("kubectl-bulkhead_%s_%s_%s.tar.gz", r.tag(), p.os, p.arch)
+		if files[name], err = gzipped(archive([]file{{bin, 0o755, program}, {"LICENSE", 0o644, license}}, r.date)); err != nil {
+			return err
+		}
+		manifest = fmt.Appendf(manifest, krewPlatform, p.os, p.arch, r.tag(), name, sha256.Sum256(files[name]), bin)
+	}
+	files["krew-bulkhead.yaml"] = manifest
+	return nil
+}
