@@ -2,6 +2,7 @@ package identity
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 	"sync"
 )
@@ -9,22 +10,38 @@ import (
 // What a view remembers of how it came to be.
 const (
 	maxNews        = 256    // steps from one view to the next
-	maxNewsChanges = 16_384 // workloads in all of them
+	maxNewsChanges = 16_384 // workloads, Services and addresses in all of them
 )
 
 // Delta is how two views of one [Index] differ.
 type Delta struct {
 	Changes []Change // of workloads, sorted by ID
+	// Interim are the single changes of the workloads that changed more than once. A consumer needs them if it may
+	// have seen a view in between.
+	Interim []Change
 	VIPs    []VIPKey // ports of Services behind which there are others now; sorted
 	// EmptyPorts are the Service ports that became or stopped being empty, as they were while empty.
 	EmptyPorts []*EmptyPort
-	// Whole says that something else changed, or too much: nodes, resolvers, networks, Services, the
-	// world. Nothing of the former view can be relied on; the rest of the Delta is empty.
+	// Services are the Service objects that were added, modified or deleted. All their old and new ports are in VIPs.
+	Services []Service
+	// Backends are the old and new backends of those Services, and of Services whose address appeared on this node
+	// or left it. They may repeat.
+	Backends []*Workload
+	// Hosts are the old and new addresses of the nodes whose addresses or labels changed. They may repeat.
+	Hosts []netip.Addr
+	// OwnNode is set if the addresses of this node changed, and World if [View.World] did.
+	OwnNode, World bool
+	// Whole says that something else changed, or too much: resolvers, networks, pod blocks, the API server.
+	// Nothing of the former view can be relied on; the rest of the Delta is empty.
 	Whole bool
 }
 
 // Empty says that the views are the same to whoever looks.
-func (d Delta) Empty() bool { return !d.Whole && len(d.Changes) == 0 && len(d.VIPs) == 0 }
+func (d Delta) Empty() bool { return !d.Whole && !d.World && d.size()+len(d.VIPs) == 0 }
+
+func (d Delta) size() int {
+	return len(d.Changes) + len(d.Interim) + len(d.Services) + len(d.Backends) + len(d.Hosts)
+}
 
 // step is what changed from one view to the next.
 type step struct {
@@ -48,13 +65,13 @@ type memo struct {
 
 // follow is the news of the next view.
 func (n news) follow(s step) news {
-	if s.Whole || len(s.Changes) > maxNewsChanges {
+	if s.Whole || s.size() > maxNewsChanges {
 		s.Delta = Delta{Whole: true}
 	}
 	steps := append(n.steps, s) // no other view follows this one, so the array behind is ours
 	total := 0
 	for i := len(steps) - 1; i >= 0; i-- {
-		if total += len(steps[i].Changes); total > maxNewsChanges || len(steps)-i > maxNews {
+		if total += steps[i].size(); total > maxNewsChanges || len(steps)-i > maxNews {
 			steps = steps[i+1:]
 			break
 		}
@@ -99,15 +116,22 @@ func join(steps []step, from uint64) Delta {
 			id := c.id()
 			if _, known := first[id]; !known {
 				first[id] = c
+			} else {
+				d.Interim = append(d.Interim, c)
 			}
 			last[id] = c
 		}
 		d.EmptyPorts = append(d.EmptyPorts, s.EmptyPorts...)
+		d.Services, d.Backends, d.Hosts = append(d.Services, s.Services...), append(d.Backends, s.Backends...), append(d.Hosts, s.Hosts...)
+		d.OwnNode, d.World = d.OwnNode || s.OwnNode, d.World || s.World
 		for _, key := range s.VIPs {
 			vips[key] = true
 		}
 	}
 	for id, c := range first {
+		if c != last[id] {
+			d.Interim = append(d.Interim, c)
+		}
 		if c.After = last[id].After; c.Before != c.After {
 			d.Changes = append(d.Changes, c)
 		}

@@ -31,12 +31,13 @@ func TestViewsFollowOneAnother(t *testing.T) {
 			v := ix.View()
 			coherent(t, v)
 			ix.mu.Lock()
-			neighbours := ix.neighbours
+			neighbours, table := ix.neighbours, ix.serviceTable
 			all := pending{}
 			for id := range ix.records {
 				all.touch(id)
 			}
 			fresh := ix.snapshotLocked(nil, all)
+			ix.serviceTable = table
 			if ix.neighbours, neighbours = neighbours, ix.neighbours; !maps.Equal(neighbours, ix.neighbours) {
 				t.Fatalf("neighbours %v, want %v", ix.neighbours, neighbours)
 			}
@@ -83,6 +84,21 @@ func disturb(ix *Index, r *rand.Rand) {
 			list = append(list, s)
 		}
 		ix.SetServices(list)
+	case 6, 7, 8, 9, 10, 11:
+		s := KubeService{Namespace: []string{"x", "y"}[r.IntN(2)], Name: fmt.Sprint("s", r.IntN(3)),
+			Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 96, byte(r.IntN(2)), byte(r.IntN(2))}), netip.AddrFrom4([4]byte{192, 168, 0, byte(r.IntN(3))})}[:r.IntN(3)],
+			Ports: []ServicePort{{Port: 80, TargetName: "http"}, {Port: 81}}[r.IntN(2):]}
+		s.ClusterIPs = s.Addrs
+		if r.IntN(4) == 0 {
+			s.Endpoints = []Endpoint{{Addr: netip.AddrFrom4([4]byte{10, 0, 0, byte(r.IntN(30))}), Protocol: TCP, Port: 90}}
+		} else {
+			s.Selector = Labels{"app": fmt.Sprint(r.IntN(3))}
+		}
+		ix.SetService(s.name(), []*KubeService{&s, &s, nil}[r.IntN(3)])
+	case 12, 13, 14:
+		n := NodeInfo{Labels: Labels{"zone": fmt.Sprint(r.IntN(2))}, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{192, 168, 0, byte(r.IntN(3))})},
+			Overlay: []netip.Addr{netip.AddrFrom4([4]byte{10, 0, 0, byte(r.IntN(30))})}}
+		ix.SetNodeInfo(fmt.Sprint("n", r.IntN(4)), []*NodeInfo{&n, &n, nil}[r.IntN(3)])
 	default:
 		src := Source(1 + r.IntN(4))
 		id := fmt.Sprintf("%d-%d", src, r.IntN(12))
@@ -110,7 +126,10 @@ func disturb(ix *Index, r *rand.Rand) {
 
 // draw is all that a view answers, as text.
 func draw(v *View) string {
-	out := fmt.Sprintln(v.Node, v.NodeAddrs, v.hosts, v.World(), v.Cluster(), v.VIPNames, v.VIPKeys(), v.Generation)
+	out := fmt.Sprintln(v.Node, v.NodeAddrs, v.hosts, v.World(), v.Cluster(), v.VIPNames, v.VIPKeys(), v.Generation, v.Nodes, v.nodes.addrs, v.nodes.names, v.endpoints, v.proxied)
+	for e := range v.EmptyPorts() {
+		out += fmt.Sprintln(e.Key, *e.Service, e.Port)
+	}
 	ids := func(list []*Workload) (s []string) {
 		for _, w := range list {
 			s = append(s, w.ID)
@@ -129,7 +148,7 @@ func draw(v *View) string {
 	out += fmt.Sprintln(ids(v.atHosts))
 	for _, k := range v.VIPKeys() {
 		for _, b := range v.Backends(k) {
-			out += fmt.Sprintln(k, b.Workload.ID, b.Port, b.Workload == v.Workload(b.Workload.ID))
+			out += fmt.Sprintln(k, b.Workload.ID, b.Port, !b.Known() || b.Workload == v.Workload(b.Workload.ID))
 		}
 	}
 	v.fronts.Ascend(func(f front) bool { out += fmt.Sprintln(f); return true })
@@ -158,10 +177,22 @@ func honest(t *testing.T, old, v *View, d Delta) {
 	if !maps.Equal(now, want) {
 		t.Fatalf("the old view with the changes has %v, the new one %v", now, want)
 	}
-	if !reflect.DeepEqual([]any{old.hosts, old.world, old.cluster, old.VIPNames, old.Services}, []any{v.hosts, v.world, v.cluster, v.VIPNames, v.Services}) {
-		t.Fatal("more changed than was told")
+	if !slices.Equal(old.cluster, v.cluster) || !d.World && !slices.Equal(old.world, v.world) {
+		t.Fatal("blocks changed, which was not reported")
 	}
-	for _, k := range v.VIPKeys() {
+	for _, s := range slices.Concat(old.Services, v.Services) {
+		if !slices.Contains(d.Services, s.name()) && !reflect.DeepEqual(old.KubeService(s.name()), v.KubeService(s.name())) {
+			t.Fatalf("Service %v changed, which was not reported", s.name())
+		}
+	}
+	for _, view := range []*View{old, v} {
+		for a := range view.nodes.names {
+			if !slices.Contains(d.Hosts, a) && !slices.Equal(old.NodesAt(a), v.NodesAt(a)) {
+				t.Fatalf("the nodes at %v changed, which was not reported", a)
+			}
+		}
+	}
+	for _, k := range slices.Concat(old.VIPKeys(), v.VIPKeys()) {
 		_, said := slices.BinarySearchFunc(d.VIPs, k, compareVIPs)
 		if !said && !slices.Equal(old.Backends(k), v.Backends(k)) {
 			t.Fatalf("others are behind %v, which was not told", k)

@@ -59,6 +59,9 @@ type Index struct {
 	last       *View                // the last view made
 	pending    pending              // what changed since
 	neighbours map[netip.Prefix]int // of the last view: how many owned addresses are in each
+
+	serviceTable     *serviceTable // of the last view
+	servicesUnsorted bool          // by name, or a name occurs twice
 }
 
 type spaceName struct{ space, name string }
@@ -218,26 +221,6 @@ func (ix *Index) changedLocked() {
 	ix.view.Store(nil)
 }
 
-// SetServices replaces all Services. Beyond 50,000 the rest is left out and counted.
-func (ix *Index) SetServices(services []KubeService) {
-	ix.mu.Lock()
-	defer ix.mu.Unlock()
-	if len(services) > maxServices {
-		ix.refused += uint64(len(services) - maxServices)
-		services = services[:maxServices]
-	}
-	clean := make([]KubeService, len(services))
-	for i, s := range services {
-		s.Selector = maps.Clone(s.Selector)
-		s.Ports = slices.Clone(s.Ports)
-		s.Addrs, s.ClusterIPs = normalAddrs(s.Addrs), normalAddrs(s.ClusterIPs)
-		clean[i] = s
-	}
-	if set(ix, &ix.services, clean) {
-		ix.pending.services = true
-	}
-}
-
 // SetNamespaceLabels replaces the labels of all namespaces. They take precedence over what
 // workloads bring along.
 func (ix *Index) SetNamespaceLabels(spaces map[string]Labels) {
@@ -248,7 +231,7 @@ func (ix *Index) SetNamespaceLabels(spaces map[string]Labels) {
 		clean[name] = maps.Clone(l)
 	}
 	if set(ix, &ix.spaces, clean) {
-		ix.pending.services = ix.pending.services || ix.emptyPortsOutdatedLocked()
+		ix.pending.allServices = ix.pending.allServices || ix.emptyPortsOutdatedLocked()
 		for name := range ix.groups {
 			ix.mergeLocked(name)
 		}
@@ -259,7 +242,7 @@ func (ix *Index) SetNamespaceLabels(spaces map[string]Labels) {
 func (ix *Index) SetNode(addrs []netip.Addr) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
-	ix.tell(set(ix, &ix.nodeAddrs, normalAddrs(addrs)))
+	ix.pending.nodeAddrs = set(ix, &ix.nodeAddrs, normalAddrs(addrs)) || ix.pending.nodeAddrs
 }
 
 // SetResolvers replaces the resolvers of all workloads that run here.
@@ -288,17 +271,6 @@ func (ix *Index) SetPodBlocks(blocks []netip.Prefix) {
 	ix.tell(set(ix, &ix.podBlocks, normalPrefixes(blocks)))
 }
 
-// SetNodes replaces what node objects say: labels and addresses, by node name.
-func (ix *Index) SetNodes(nodes map[string]NodeInfo) {
-	ix.mu.Lock()
-	defer ix.mu.Unlock()
-	clean := make(map[string]NodeInfo, len(nodes))
-	for name, n := range nodes {
-		clean[name] = NodeInfo{Labels: maps.Clone(n.Labels), Addrs: normalAddrs(n.Addrs), Overlay: normalAddrs(n.Overlay)}
-	}
-	ix.tell(set(ix, &ix.nodes, clean))
-}
-
 // SetBuiltIns says what is allowed without a policy: that the node talks to its own workloads, and that
 // workloads ask their resolvers. Both are, unless it is said otherwise.
 func (ix *Index) SetBuiltIns(node, dns bool) {
@@ -307,7 +279,7 @@ func (ix *Index) SetBuiltIns(node, dns bool) {
 	ix.tell(set(ix, &ix.noBuiltIn, [2]bool{!node, !dns}))
 }
 
-// tell notes that something changed that is no workload and no Service.
+// tell notes a change of resolvers, networks, pod blocks or built-in rules.
 func (ix *Index) tell(changed bool) { ix.pending.told = ix.pending.told || changed }
 
 func set[T any](ix *Index, field *T, value T) bool {

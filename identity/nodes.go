@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -21,34 +22,99 @@ func NodeName(peer string) (name string, ok bool) { return strings.CutPrefix(pee
 type nodeTable struct {
 	addrs    map[string][]netip.Addr // by node; overlay addresses come last
 	names    map[netip.Addr][]string // sorted; nodes behind NAT can share an address
-	overlays map[netip.Addr]bool     // includes those that a workload owns
+	overlays map[netip.Addr][]string // includes those that a workload owns
 }
 
-func newNodeTable(v *View) nodeTable {
-	t := nodeTable{map[string][]netip.Addr{}, map[netip.Addr][]string{}, map[netip.Addr]bool{}}
-	for name, addrs := range v.hosts {
-		addrs = slices.Clip(addrs)
-		for _, a := range v.Nodes[name].Overlay {
-			t.overlays[a] = true
-			if v.Owner(a) == nil && !slices.Contains(addrs, a) {
-				addrs = append(addrs, a)
+// changedNodes adds to a set the nodes whose addresses depend on changed workloads: those in a node's network
+// namespace, and those that acquired or released an overlay address.
+func (v *View) changedNodes(set *map[string]bool, changes []Change) {
+	for _, c := range changes {
+		for _, w := range []*Workload{c.Before, c.After} {
+			if w != nil && w.HostNetwork && (w.Node != "" || w.Local) {
+				mark(set, v.hostOf(w))
+			}
+			for _, a := range w.own() {
+				for _, name := range v.nodes.overlays[a] {
+					mark(set, name)
+				}
 			}
 		}
-		t.addrs[name] = addrs
-		for _, a := range addrs {
-			t.names[a] = append(t.names[a], name)
-		}
 	}
-	for _, names := range t.names {
-		slices.Sort(names)
-	}
-	return t
 }
 
-// affectedBy reports whether a workload may have acquired or released an overlay address.
-func (t nodeTable) affectedBy(c Change) bool {
-	overlay := func(a netip.Addr) bool { return t.overlays[a] }
-	return slices.ContainsFunc(c.Before.own(), overlay) || slices.ContainsFunc(c.After.own(), overlay)
+func (v *View) hostOf(w *Workload) string {
+	if w.Local {
+		return v.Node
+	}
+	return w.Node
+}
+
+// hostAddrs gathers the addresses of some nodes: from their objects, and from the workloads in their network
+// namespaces. Unknown nodes are left out.
+func (v *View) hostAddrs(names map[string]bool) map[string][]netip.Addr {
+	hosts := map[string][]netip.Addr{}
+	for name := range names {
+		if n, known := v.Nodes[name]; known {
+			hosts[name] = slices.Clone(n.Addrs)
+		}
+	}
+	if names[v.Node] {
+		hosts[v.Node] = append(hosts[v.Node], v.NodeAddrs...)
+	}
+	for _, w := range v.atHosts {
+		if name := v.hostOf(w); names[name] && (w.Node != "" || w.Local) {
+			hosts[name] = append(hosts[name], w.Addrs...)
+		}
+	}
+	return hosts
+}
+
+// updateNodes updates the addresses of some nodes. before are the node objects that the tables reflect. It returns
+// the old and new addresses of the nodes that differ.
+func (v *View) updateNodes(names map[string]bool, before map[string]NodeInfo) (changed []netip.Addr) {
+	if len(names) == 0 {
+		return nil
+	}
+	t := nodeTable{maps.Clone(v.nodes.addrs), maps.Clone(v.nodes.names), maps.Clone(v.nodes.overlays)}
+	hosts, now := maps.Clone(v.hosts), v.hostAddrs(names)
+	for name := range names {
+		t.remove(name, before[name].Overlay)
+		delete(hosts, name)
+		if addrs, known := now[name]; known {
+			hosts[name] = normalAddrs(addrs)
+			t.add(v, name, hosts[name])
+		}
+		if !slices.Equal(hosts[name], v.hosts[name]) || !slices.Equal(t.addrs[name], v.nodes.addrs[name]) || !maps.Equal(before[name].Labels, v.Nodes[name].Labels) {
+			changed = append(append(changed, v.nodes.addrs[name]...), t.addrs[name]...)
+		}
+	}
+	v.hosts, v.nodes = hosts, t
+	return changed
+}
+
+func (t nodeTable) remove(name string, overlay []netip.Addr) {
+	for _, a := range t.addrs[name] {
+		removeFrom(t.names, a, name)
+	}
+	for _, a := range overlay {
+		removeFrom(t.overlays, a, name)
+	}
+	delete(t.addrs, name)
+}
+
+func (t nodeTable) add(v *View, name string, addrs []netip.Addr) {
+	addrs = slices.Clip(addrs)
+	for _, a := range v.Nodes[name].Overlay {
+		t.overlays[a] = append(slices.Clip(t.overlays[a]), name)
+		if v.Owner(a) == nil && !slices.Contains(addrs, a) {
+			addrs = append(addrs, a)
+		}
+	}
+	t.addrs[name] = addrs
+	for _, a := range addrs {
+		t.names[a] = append(slices.Clip(t.names[a]), name)
+		slices.Sort(t.names[a])
+	}
 }
 
 // NodesAt returns the sorted names of the nodes that have an address.
@@ -68,16 +134,13 @@ func (v *View) AddrsByNode() map[string][]netip.Addr { return v.nodes.addrs }
 
 // Endpoints returns the endpoints of a Service that has no selector.
 func (v *View) Endpoints(namespace, name string) []Endpoint {
-	for _, i := range v.plan.byName[listKey{namespace, name}] {
-		if s := &v.plan.services[i]; len(s.Selector) == 0 {
-			return s.Endpoints
-		}
-	}
-	return nil
+	return v.endpoints[Service{namespace, name}]
 }
 
+var apiServerService = Service{"default", "kubernetes"}
+
 // APIServer returns the endpoints of the Service default/kubernetes.
-func (v *View) APIServer() []Endpoint { return v.Endpoints("default", "kubernetes") }
+func (v *View) APIServer() []Endpoint { return v.endpoints[apiServerService] }
 
 // APIServerSources returns the sorted addresses that the API server connects from: its endpoints,
 // and all addresses of the nodes that host them.

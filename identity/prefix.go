@@ -98,11 +98,7 @@ func worldBlocks(v *View) []netip.Prefix {
 		holes = append(holes, Single(a))
 	}
 	holes = append(holes, v.around...)
-	for a := range v.VIPNames {
-		if a.IsPrivate() {
-			holes = append(holes, blockAround(a, 24, 112))
-		}
-	}
+	holes = append(holes, v.serviceBlocks...)
 	holes = Union(holes)
 	var out []netip.Prefix
 	for _, p := range Everything {

@@ -187,7 +187,7 @@ func (ix *Index) Remember(list []Remembered) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
 	if len(ix.services) > 0 { // see EmptyPort.Remembered
-		ix.pending.services = true
+		ix.pending.allServices = true
 		ix.changedLocked()
 	}
 	ix.memory.mu.Lock()

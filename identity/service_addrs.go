@@ -14,21 +14,36 @@ func (ix *Index) SetProxyAddrs(addrs []netip.Addr) bool {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
 	changed := set(ix, &ix.proxyAddrs, normalAddrs(addrs))
-	ix.tell(changed)
+	ix.pending.nodeAddrs = ix.pending.nodeAddrs || changed
 	return changed
 }
 
 // splitNodeAddrsLocked separates the node's own addresses from the Service addresses on its interfaces.
-func (ix *Index) splitNodeAddrsLocked(p *plan) (own, proxied []netip.Addr) {
+func (ix *Index) splitNodeAddrsLocked() (own, proxied []netip.Addr) {
 	own = make([]netip.Addr, 0, len(ix.nodeAddrs))
 	for _, a := range ix.nodeAddrs {
-		if p.clusterIPs[a] || contains(ix.proxyAddrs, a) {
+		if contains(ix.proxyAddrs, a) || ix.serviceTable.isClusterIP(a) {
 			proxied = append(proxied, a)
 		} else {
 			own = append(own, a)
 		}
 	}
 	return own, proxied
+}
+
+// proxiedChanges records in d the Service ports whose address appeared on the node's interfaces or left them.
+func (v *View) proxiedChanges(before *View, d *Delta) {
+	for _, pair := range [][2][]netip.Addr{{before.proxied, v.proxied}, {v.proxied, before.proxied}} {
+		for _, a := range pair[0] {
+			if contains(pair[1], a) {
+				continue
+			}
+			for _, key := range v.PortsOf(a) {
+				d.VIPs, d.Backends = append(d.VIPs, key), appendBackends(d.Backends, v.Backends(key))
+			}
+		}
+	}
+	d.VIPs = sortedVIPs(d.VIPs)
 }
 
 // ProxySources lists the Service addresses from which the node connects to a local workload. The kernel uses a local

@@ -3,6 +3,7 @@ package identity
 import (
 	"iter"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 )
@@ -36,6 +37,17 @@ func (v *View) EmptyPorts() iter.Seq[*EmptyPort] {
 	}
 }
 
+// FormerFronts calls do with every empty port that has a former backend at an address.
+func (v *View) FormerFronts(a netip.Addr, do func(VIPKey)) { eachFront(v.formerFronts, Single(a), do) }
+
+func (e *EmptyPort) eachFormer(do func(front)) {
+	for _, b := range e.Former {
+		for _, a := range b.Workload.Addrs {
+			do(front{a, e.Key})
+		}
+	}
+}
+
 type emptyItem struct {
 	key  VIPKey
 	port *EmptyPort
@@ -45,22 +57,24 @@ type emptyItem struct {
 // that became or stopped being empty.
 func (ix *Index) trackEmptyLocked(v, before *View, keys []VIPKey) (changed []*EmptyPort) {
 	for _, key := range keys {
-		former := v.formerBackends(before, key)
-		if len(former) > 0 {
-			v.former.ReplaceOrInsert(backing{key, former})
-		}
 		if old, found := v.empty.Delete(emptyItem{key: key}); found {
 			changed = append(changed, old.port)
+			old.port.eachFormer(func(f front) { v.formerFronts.Delete(f) })
 		}
-		if slices.ContainsFunc(v.Backends(key), func(b Backend) bool { return !b.Workload.Unready }) {
+		s, port := ix.serviceTable.owner(key)
+		former := v.formerBackends(before, key)
+		if len(former) > 0 && s != nil {
+			v.former.ReplaceOrInsert(backing{key, former})
+		} else {
+			v.former.Delete(backing{key: key})
+		}
+		if s == nil || slices.ContainsFunc(v.Backends(key), func(b Backend) bool { return !b.Workload.Unready }) {
 			continue
 		}
-		i := v.plan.serviceOf[key]
-		s, ports := &v.plan.services[i], v.plan.ports[i]
-		port := ports[slices.IndexFunc(ports, func(p servicePort) bool { return p.key == key })]
-		e := &EmptyPort{Key: key, Service: s, Port: port.ServicePort, Former: former, Remembered: ix.memory.selectedBy(s),
+		e := &EmptyPort{Key: key, Service: &s.KubeService, Port: port, Former: former, Remembered: ix.memory.selectedBy(&s.KubeService),
 			NamespaceLabels: ix.namespaceLabels(s.Namespace, nil)}
 		v.empty.ReplaceOrInsert(emptyItem{key, e})
+		e.eachFormer(func(f front) { v.formerFronts.ReplaceOrInsert(f) })
 		changed = append(changed, e)
 	}
 	return changed

@@ -25,6 +25,8 @@ type snapshot struct {
 	fronts  *btree.BTreeG[front]
 	former  *btree.BTreeG[backing]   // the backends that have left each port
 	empty   *btree.BTreeG[emptyItem] // the ports without ready backends
+
+	formerFronts *btree.BTreeG[front] // the empty ports, by the addresses of their former backends
 }
 
 type owning struct {
@@ -65,13 +67,27 @@ func newSnapshot() snapshot {
 		vips:   btree.NewG(degree, func(a, b backing) bool { return compareVIPs(a.key, b.key) < 0 }),
 		former: btree.NewG(degree, func(a, b backing) bool { return compareVIPs(a.key, b.key) < 0 }),
 		empty:  btree.NewG(degree, func(a, b emptyItem) bool { return compareVIPs(a.key, b.key) < 0 }),
-		fronts: btree.NewG(degree, func(a, b front) bool {
-			if c := a.addr.Compare(b.addr); c != 0 {
-				return c < 0
-			}
-			return compareVIPs(a.key, b.key) < 0
-		}),
+		fronts: btree.NewG(degree, front.less),
+
+		formerFronts: btree.NewG(degree, front.less),
 	}
+}
+
+func (a front) less(b front) bool {
+	if c := a.addr.Compare(b.addr); c != 0 {
+		return c < 0
+	}
+	return compareVIPs(a.key, b.key) < 0
+}
+
+func eachFront(tree *btree.BTreeG[front], p netip.Prefix, do func(VIPKey)) {
+	tree.AscendGreaterOrEqual(front{addr: p.Masked().Addr()}, func(f front) bool {
+		if !p.Contains(f.addr) {
+			return false
+		}
+		do(f.key)
+		return true
+	})
 }
 
 // clone gives a snapshot that may be written to; the old one stays as it is.
@@ -79,6 +95,7 @@ func (p snapshot) clone() snapshot {
 	return snapshot{
 		atHosts: p.atHosts, owners: p.owners.Clone(), local: p.local.Clone(), shared: p.shared, spaces: p.spaces.Clone(), labels: p.labels.Clone(),
 		served: p.served.Clone(), vips: p.vips.Clone(), fronts: p.fronts.Clone(), former: p.former.Clone(), empty: p.empty.Clone(),
+		formerFronts: p.formerFronts.Clone(),
 	}
 }
 

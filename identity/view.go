@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"go4.org/netipx"
 )
 
 // Backend is one workload behind a virtual address, with its own port.
@@ -39,7 +41,7 @@ type View struct {
 	NoDNS      bool                      // asking resolvers is not allowed by itself
 
 	snapshot
-	plan    *plan
+	keys    []VIPKey                // see VIPKeys
 	around  []netip.Prefix          // the neighbourhoods of known workloads
 	cluster []netip.Prefix          // see Cluster
 	world   []netip.Prefix          // see World
@@ -51,6 +53,10 @@ type View struct {
 	memory  *memory
 
 	egressWorld []netip.Prefix // see WorldWithoutAPIServer
+
+	endpoints      map[Service][]Endpoint // of Services without a selector
+	serviceBlocks  []netip.Prefix         // around private Service addresses
+	servicesSorted bool                   // by name
 }
 
 type namedPrefix struct {
@@ -101,16 +107,33 @@ func (v *View) Backends(key VIPKey) []Backend {
 }
 
 // VIPKeys lists every port of every virtual address, sorted.
-func (v *View) VIPKeys() []VIPKey { return v.plan.keys }
+func (v *View) VIPKeys() []VIPKey { return v.keys }
 
 // PortsOf lists the ports of a virtual address, sorted.
 func (v *View) PortsOf(a netip.Addr) []VIPKey {
-	from, _ := slices.BinarySearchFunc(v.plan.keys, a, func(k VIPKey, a netip.Addr) int { return cmp.Or(k.Addr.Compare(a), 1) })
-	to := from
-	for to < len(v.plan.keys) && v.plan.keys[to].Addr == a {
-		to++
+	from, to := portRange(v.keys, a)
+	return v.keys[from:to]
+}
+
+// portRange returns where the ports of an address are, or would be, in a sorted list.
+func portRange(keys []VIPKey, a netip.Addr) (from, to int) {
+	from, _ = slices.BinarySearchFunc(keys, a, func(k VIPKey, a netip.Addr) int { return cmp.Or(k.Addr.Compare(a), 1) })
+	for to = from; to < len(keys) && keys[to].Addr == a; to++ {
 	}
-	return v.plan.keys[from:to]
+	return from, to
+}
+
+// KubeService returns the Service of a name, or nil.
+func (v *View) KubeService(name Service) *KubeService {
+	i, found := findService(v.Services, name)
+	if !v.servicesSorted {
+		i = slices.IndexFunc(v.Services, func(s KubeService) bool { return s.name() == name })
+		found = i >= 0
+	}
+	if !found {
+		return nil
+	}
+	return &v.Services[i]
 }
 
 // Owner is the workload with a namespace of its own that has an address, in the form of [Normal]; nil:
@@ -173,6 +196,25 @@ func (v *View) Owned() iter.Seq2[netip.Addr, *Workload] {
 	}
 }
 
+// OwnedOutside iterates in order over the addresses of workloads that lie in none of the sorted, disjoint blocks.
+// It does not visit the others.
+func (v *View) OwnedOutside(blocks []netip.Prefix) iter.Seq[netip.Addr] {
+	return func(yield func(netip.Addr) bool) {
+		from, more := netip.Addr{}, true
+		for _, block := range blocks {
+			v.owners.AscendRange(owning{addr: from}, owning{addr: block.Addr()}, func(x owning) bool {
+				more = x.addr == from || yield(x.addr)
+				return more
+			})
+			if !more {
+				return
+			}
+			from = netipx.PrefixLastIP(block)
+		}
+		v.owners.AscendGreaterOrEqual(owning{addr: from}, func(x owning) bool { return x.addr == from || yield(x.addr) })
+	}
+}
+
 // In lists the workloads of a Kubernetes namespace, sorted by ID.
 func (v *View) In(namespace string) []*Workload {
 	x, _ := v.spaces.Get(workloadList{listKey: listKey{name: namespace}})
@@ -225,8 +267,7 @@ func (v *View) On(node string, addrs []netip.Addr) *View {
 	out := *v
 	out.Node, out.NodeAddrs, out.news = node, addrs, news{}
 	out.proxied = nil
-	out.hosts = hostAddrs(&out)
-	out.nodes = newNodeTable(&out)
+	out.updateNodes(map[string]bool{v.Node: true, node: true}, v.Nodes)
 	out.cluster = clusterBlocks(&out)
 	out.world = worldBlocks(&out)
 	out.egressWorld = withoutAPIServer(&out)
@@ -276,15 +317,7 @@ func (v *View) NodesWith(fits func(Labels) bool) []netip.Addr {
 
 // Fronts calls do with every Service port that has to do with addresses of a block: its own address lies
 // there, or that of a workload behind it. One port may come several times.
-func (v *View) Fronts(p netip.Prefix, do func(VIPKey)) {
-	v.fronts.AscendGreaterOrEqual(front{addr: p.Masked().Addr()}, func(f front) bool {
-		if !p.Contains(f.addr) {
-			return false
-		}
-		do(f.key)
-		return true
-	})
-}
+func (v *View) Fronts(p netip.Prefix, do func(VIPKey)) { eachFront(v.fronts, p, do) }
 
 // Behind lists the workloads that a Service selects, those that have ended left out, sorted by ID. Nil:
 // no such Service, or one without selector, or nobody.
@@ -296,29 +329,6 @@ func (v *View) Behind(namespace, service string) []*Workload {
 // IsBehind says whether a workload is one of those behind a Service.
 func (v *View) IsBehind(namespace, service string, w *Workload) bool {
 	return byID(v.Behind(namespace, service), w.ID) == w
-}
-
-// hostAddrs gathers the addresses of every node: from node objects, and from the workloads in its
-// network namespace.
-func hostAddrs(v *View) map[string][]netip.Addr {
-	hosts := map[string][]netip.Addr{v.Node: slices.Clone(v.NodeAddrs)}
-	for name, n := range v.Nodes {
-		hosts[name] = append(hosts[name], n.Addrs...)
-	}
-	for _, w := range v.atHosts {
-		if w.Node != "" || w.Local {
-			node := w.Node
-			if w.Local {
-				node = v.Node
-			}
-			hosts[node] = append(hosts[node], w.Addrs...)
-		}
-	}
-	for node, addrs := range hosts {
-		slices.SortFunc(addrs, netip.Addr.Compare)
-		hosts[node] = slices.Compact(addrs)
-	}
-	return hosts
 }
 
 // longestFirst lists named networks by the length of their prefixes.

@@ -3,7 +3,6 @@ package identity
 import (
 	"maps"
 	"net/netip"
-	"reflect"
 	"slices"
 )
 
@@ -28,52 +27,59 @@ func (ix *Index) View() *View {
 // pending is what may not be as in the last view.
 type pending struct {
 	workloads map[string]bool // by ID
-	services  bool
-	told      bool // anything else
+	services  map[Service]bool
+	nodes     map[string]bool
+
+	allServices bool
+	nodeAddrs   bool // of this node's interfaces
+	told        bool // anything else
 }
 
-func (p *pending) touch(id string) {
-	if p.workloads == nil {
-		p.workloads = map[string]bool{}
+func (p *pending) touch(id string) { mark(&p.workloads, id) }
+
+// emptyView is what the first view follows.
+func emptyView() *View {
+	return &View{
+		snapshot: newSnapshot(), VIPNames: map[netip.Addr]string{}, endpoints: map[Service][]Endpoint{}, hosts: map[string][]netip.Addr{},
+		nodes: nodeTable{map[string][]netip.Addr{}, map[netip.Addr][]string{}, map[netip.Addr][]string{}},
 	}
-	p.workloads[id] = true
 }
 
 // snapshotLocked makes the view that follows another, or the first one (nil).
 func (ix *Index) snapshotLocked(last *View, p pending) *View {
-	v := &View{
-		Generation: ix.generation, Node: ix.node,
-		Resolvers: ix.resolvers, Networks: ix.networks, PodBlocks: ix.podBlocks,
-		Services: ix.services, Nodes: ix.nodes, NoNode: ix.noBuiltIn[0], NoDNS: ix.noBuiltIn[1],
-		news: news{memo: &memo{}}, memory: ix.memory,
-	}
 	before := last
 	if last == nil {
-		before = &View{snapshot: newSnapshot()}
-		p.services, p.told = true, true
-		ix.neighbours = map[netip.Prefix]int{}
+		before = emptyView()
+		p.allServices, p.nodeAddrs, p.told = true, true, true
+		mark(&p.nodes, ix.node)
+		for name := range ix.nodes {
+			p.nodes[name] = true
+		}
+		ix.neighbours, ix.serviceTable = map[netip.Prefix]int{}, newServiceTable()
 	}
-	changes := ix.changesLocked(before, p.workloads)
-	v.Workloads = merge(before.Workloads, changes)
+	v := new(View)
+	*v = *before
+	v.Generation, v.Node, v.memory, v.news = ix.generation, ix.node, ix.memory, news{memo: &memo{}}
+	v.Resolvers, v.Networks, v.PodBlocks, v.NoNode, v.NoDNS = ix.resolvers, ix.networks, ix.podBlocks, ix.noBuiltIn[0], ix.noBuiltIn[1]
+	v.Services, v.servicesSorted, v.Nodes = ix.services, !ix.servicesUnsorted, ix.nodes
+
+	d := Delta{Changes: ix.changesLocked(before, p.workloads), Whole: p.told}
+	v.Workloads = merge(before.Workloads, d.Changes)
 	v.snapshot = before.snapshot.clone()
-	v.around = ix.ownLocked(v, before, changes)
-	v.updateLists(changes)
-	var keys []VIPKey
-	if v.plan = before.plan; p.services {
-		v.serveAnew(newPlan(ix.services))
-		keys = v.plan.keys
-	} else {
-		keys = v.plan.serve(&v.snapshot, changes)
+	v.around = ix.ownLocked(v, before, d.Changes)
+	v.updateLists(d.Changes)
+	d.VIPs = ix.serviceTable.serve(&v.snapshot, d.Changes)
+	if ix.updateServicesLocked(v, p, &d) {
+		v.serviceBlocks = slices.SortedFunc(maps.Keys(ix.serviceTable.blocks), ComparePrefixes)
 	}
-	v.VIPNames = v.plan.names
-	empty := ix.trackEmptyLocked(v, before, keys)
-	if v.NodeAddrs, v.proxied = before.NodeAddrs, before.proxied; p.told || p.services {
-		v.NodeAddrs, v.proxied = ix.splitNodeAddrsLocked(v.plan)
-		p.told = p.told || !slices.Equal(v.NodeAddrs, before.NodeAddrs)
+	d.EmptyPorts = ix.trackEmptyLocked(v, before, d.VIPs)
+	if p.nodeAddrs || p.allServices || len(p.services) > 0 {
+		v.NodeAddrs, v.proxied = ix.splitNodeAddrsLocked()
+		v.proxiedChanges(before, &d)
 	}
-	other := v.settle(before, p, changes)
+	v.settle(before, p, &d)
 	if last != nil {
-		v.news = last.news.follow(step{last.Generation, Delta{Changes: changes, VIPs: keys, EmptyPorts: empty, Whole: other}})
+		v.news = last.news.follow(step{last.Generation, d})
 	}
 	return v
 }
@@ -117,44 +123,24 @@ func (ix *Index) ownLocked(v, before *View, changes []Change) []netip.Prefix {
 	return slices.SortedFunc(maps.Keys(ix.neighbours), ComparePrefixes)
 }
 
-// serveAnew works out who is behind every Service of a plan.
-func (v *View) serveAnew(p *plan) {
-	v.plan = p
-	v.served.Clear(false)
-	v.vips.Clear(false)
-	v.fronts.Clear(false)
-	v.former.Clear(false)
-	v.empty.Clear(false)
-	p.front(&v.snapshot)
-	all := make([]Change, len(v.Workloads))
-	for i, w := range v.Workloads {
-		all[i].After = w
+// settle updates the tables of nodes and the blocks, and records their changes in d.
+func (v *View) settle(before *View, p pending, d *Delta) {
+	moved := !slices.Equal(v.NodeAddrs, before.NodeAddrs)
+	if moved {
+		mark(&p.nodes, v.Node)
 	}
-	p.serve(&v.snapshot, all)
-}
-
-// settle works out what depends on more than workloads, and says whether anything beside workloads and
-// those behind Services is not as it was.
-func (v *View) settle(before *View, p pending, changes []Change) (other bool) {
-	v.hosts, v.cluster, v.world, v.nets = before.hosts, before.cluster, before.world, before.nets
-	if p.told {
+	v.changedNodes(&p.nodes, d.Changes)
+	d.Hosts = normalAddrs(v.updateNodes(p.nodes, before.Nodes))
+	d.OwnNode = !slices.Equal(v.hosts[v.Node], before.hosts[v.Node])
+	if d.Whole || moved {
 		v.nets, v.cluster = longestFirst(v.Networks), clusterBlocks(v)
+		d.Whole = d.Whole || !slices.Equal(v.cluster, before.cluster)
 	}
-	if p.told || !slices.Equal(v.atHosts, before.atHosts) {
-		if hosts := hostAddrs(v); !reflect.DeepEqual(hosts, before.hosts) {
-			v.hosts, other = hosts, true
-		}
+	if d.Whole || moved || !slices.Equal(v.around, before.around) || !slices.Equal(v.serviceBlocks, before.serviceBlocks) {
+		v.world = worldBlocks(v)
+		d.World = !slices.Equal(v.world, before.world)
 	}
-	if v.nodes = before.nodes; p.told || other || slices.ContainsFunc(changes, v.nodes.affectedBy) {
-		v.nodes, other = newNodeTable(v), true
-	}
-	if p.told || p.services || !slices.Equal(v.around, before.around) {
-		if world := worldBlocks(v); !slices.Equal(world, before.world) {
-			v.world, other = world, true
-		}
-	}
-	if v.egressWorld = before.egressWorld; other || p.services {
+	if d.Whole || d.World {
 		v.egressWorld = withoutAPIServer(v)
 	}
-	return other || p.told || p.services
 }

@@ -13,6 +13,7 @@ import (
 type Affected struct {
 	all     bool
 	egress  bool                    // everybody whom rules of egress are about
+	nodes   bool                    // the addresses of another node changed
 	ids     map[string]bool         // workloads that changed, or are behind a Service where others changed
 	spaces  map[string][]selectedBy // policies of a namespace that are about the change
 	cluster []selectedBy
@@ -31,16 +32,16 @@ type selectedBy struct {
 }
 
 // Affected finds whose sides differ between an earlier view of the same index and this one, given how
-// they differ ([identity.View.Since]). What it costs depends on what changed and on the rules about
+// they differ ([identity.View.Since]), or any view between them. What it costs depends on what changed and on the rules about
 // that, not on the number of workloads or policies. The set must be the same for both views.
 func (s *Set) Affected(v *identity.View, d identity.Delta) *Affected {
-	a := &Affected{all: d.Whole, ids: map[string]bool{}, spaces: map[string][]selectedBy{}, open: map[selectedBy]bool{}}
-	if d.Whole {
+	a := &Affected{all: d.Whole || d.OwnNode, ids: map[string]bool{}, spaces: map[string][]selectedBy{}, open: map[selectedBy]bool{}}
+	if a.all {
 		return a
 	}
 	a.set, a.view, a.empty = s, v, slices.Clone(d.EmptyPorts)
 	f := &finder{Affected: a, links: s.linked()}
-	for _, c := range d.Changes {
+	for _, c := range slices.Concat(d.Changes, d.Interim) {
 		f.change(c)
 		if len(d.VIPs) > 0 { // it may be the one that has left
 			f.behind(c.Before)
@@ -50,7 +51,40 @@ func (s *Set) Affected(v *identity.View, d identity.Delta) *Affected {
 	for _, key := range d.VIPs {
 		f.port(key)
 	}
+	f.objects(d)
 	return a
+}
+
+// objects finds the rules and grants that depend on changed Services, nodes and blocks.
+func (f *finder) objects(d identity.Delta) {
+	for _, name := range d.Services {
+		for _, x := range f.served[name.Namespace] {
+			if x.peer.service.Name == name.Name {
+				f.hit(x)
+			}
+		}
+	}
+	for _, w := range d.Backends {
+		f.ids[w.ID] = true
+		f.behind(w)
+	}
+	if f.nodes = len(d.Hosts) > 0; f.nodes {
+		f.hitAll(f.hosts)
+	}
+	if d.World {
+		f.hitAll(f.world)
+	}
+	for _, c := range f.set.grants {
+		if c.grant.world && (d.World || len(d.Hosts) > 0) {
+			f.cluster = append(f.cluster, selectedBy{compiled: c})
+		}
+	}
+}
+
+func (f *finder) hitAll(list []link) {
+	for _, x := range list {
+		f.hit(x)
+	}
 }
 
 // Includes says whether the sides of a workload may have changed.
@@ -61,7 +95,7 @@ func (a *Affected) Includes(w *identity.Workload) bool {
 	if w.HostNetwork {
 		return false
 	}
-	if a.egress {
+	if a.egress || a.nodes && !a.view.IsHere(w) {
 		return true
 	}
 	about := func(p selectedBy) bool { return p.selected(w) }
@@ -72,8 +106,7 @@ func (a *Affected) Includes(w *identity.Workload) bool {
 type finder struct {
 	*Affected
 	*links
-	services  map[string]*identity.KubeService // by "namespace/name", once needed
-	endpoints map[netip.Addr][]link            // see endpointsAt
+	endpoints map[netip.Addr][]link // see endpointsAt
 }
 
 // hit notes that a rule is affected wherever its policy applies.
@@ -160,14 +193,7 @@ func (p *peer) means(w *identity.Workload) bool {
 
 // serves says whether a Service selects a workload, as it was or is.
 func (f *finder) serves(ref *ServiceRef, w *identity.Workload) bool {
-	if f.services == nil {
-		f.services = make(map[string]*identity.KubeService, len(f.view.Services))
-		for i := range f.view.Services {
-			s := &f.view.Services[i]
-			f.services[s.Namespace+"/"+s.Name] = s
-		}
-	}
-	s := f.services[ref.Namespace+"/"+ref.Name]
+	s := f.view.KubeService(identity.Service{Namespace: ref.Namespace, Name: ref.Name})
 	return s != nil && s.Selects(w)
 }
 
@@ -212,9 +238,7 @@ func (f *finder) addresses(w *identity.Workload) {
 // all workloads there, and on rules about the address itself where there are none.
 func (f *finder) port(key identity.VIPKey) {
 	f.addressBehind(key.Addr)
-	for _, x := range f.loose {
-		f.hit(x)
-	}
+	f.hitAll(f.loose)
 	var last *identity.Workload
 	for _, b := range f.view.Backends(key) {
 		w := b.Workload

@@ -1,8 +1,11 @@
 package policy
 
 import (
+	"net/netip"
 	"testing"
 	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
@@ -75,4 +78,24 @@ func (d dice) change(ix *identity.Index) {
 	}
 	w.Since = time.Unix(int64(d.IntN(1000)), 0)
 	ix.Upsert(w)
+}
+
+// TestAffectedIncludesViewsInBetween checks a peer that comes and goes between two views. A workload that was
+// compiled in between must lose it.
+func TestAffectedIncludesViewsInBetween(t *testing.T) {
+	s, err := NewSet(Policy{Kind: KindNetworkPolicy, Namespace: "a", Name: "p", Spec: Spec{Ingress: []Rule{{Peers: []Peer{{PodSelector: &metav1.LabelSelector{}}}}}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ix := identity.NewIndex("n1")
+	add := func(id, addr string) *identity.View {
+		ix.Upsert(identity.Workload{ID: id, Namespace: "a", Name: id, Addrs: []netip.Addr{netip.MustParseAddr(addr)}, Source: identity.SourceKube})
+		return ix.View()
+	}
+	before := add("server", "10.0.0.1")
+	add("client", "10.0.0.2")
+	ix.Withdraw("client", identity.SourceKube)
+	if v := ix.View(); !s.Affected(v, v.Since(before.Generation)).Includes(v.Workload("server")) {
+		t.Error("the server is not affected")
+	}
 }

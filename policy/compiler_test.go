@@ -67,7 +67,22 @@ func TestCompilerFollows(t *testing.T) {
 
 // disturb changes one thing in a cluster, mostly a workload.
 func (d dice) disturb(ix *identity.Index) {
-	switch d.IntN(25) {
+	switch d.IntN(35) {
+	case 3, 4, 5, 6, 7, 8:
+		s := d.service(d.IntN(4))
+		if old := ix.View().Services; len(old) > 0 && d.chance(50) {
+			s.Namespace, s.Name = old[0].Namespace, old[0].Name
+		}
+		if d.chance(20) {
+			s.Selector, s.Endpoints = nil, []identity.Endpoint{{Addr: d.addr(), Protocol: s.Ports[0].Protocol, Port: 8080}}
+		}
+		if s.ClusterIPs = s.Addrs; d.chance(10) {
+			ix.SetNode(append(d.addrs(1), s.Addrs...))
+		}
+		ix.SetService(identity.Service{Namespace: s.Namespace, Name: s.Name}, []*identity.KubeService{&s, &s, nil}[d.IntN(3)])
+	case 9, 10, 11, 12:
+		n := identity.NodeInfo{Labels: d.labels(), Addrs: d.addrs(2), Overlay: d.addrs(2)}
+		ix.SetNodeInfo(d.pick("n1", "n2", "n3", "n4"), []*identity.NodeInfo{&n, &n, nil}[d.IntN(3)])
 	case 0:
 		ix.SetNode(d.addrs(3))
 	case 1:

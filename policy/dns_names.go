@@ -97,7 +97,7 @@ func (f *resolution) reopen(p netip.Prefix, portRanges []portRange) {
 		if e == nil || !portRanges[i].allowed() && f.nameable(&portRanges[i]) {
 			continue
 		}
-		e.holes = append(e.holes, p)
+		f.hole(e, p)
 		for k := range portRanges {
 			if portRanges[k].blocked == e {
 				portRanges[k].blocked = nil
@@ -118,4 +118,10 @@ func nameEntries(names []nameMatch) []NameEntry {
 		a.Rule = b.Rule
 		return a == b
 	})
+}
+
+// passesAndDeniesBlocks reports whether [resolution.aliveNames] can depend on the peers of a Pass rule.
+func (l *orderedRules) passesAndDeniesBlocks(have *lookup) bool {
+	passes := slices.ContainsFunc(slices.Concat(l.admin, l.baseline), func(r *rule) bool { return r.action == ActionPass })
+	return passes && slices.ContainsFunc(have.blocks[identity.Everything[0]], func(m ruleMatch) bool { return m.action == ActionDeny })
 }

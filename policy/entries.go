@@ -129,8 +129,7 @@ func (b *builder) peer(p *peer, r *rule) {
 	case p.external:
 		b.externalPeer(p, r)
 	case p.selects && p.wholeCluster():
-		b.blocks(b.view.Cluster(), r)
-		b.pods(p, r)
+		b.cluster(r)
 	case p.selects:
 		b.pods(p, r)
 	case p.network != "":
@@ -156,8 +155,7 @@ func (b *builder) network(name string, r *rule) {
 	case NetworkDNS:
 		b.addresses(b.view.Resolvers, r)
 	case NetworkCluster:
-		b.blocks(b.view.Cluster(), r)
-		b.pods(&peer{selects: true, spaces: &selector{}}, r)
+		b.cluster(r)
 	case NetworkWorld:
 		b.blocks(b.view.World(), r)
 	default:
@@ -177,6 +175,24 @@ func (b *builder) name(pattern string, r *rule) {
 		if x.name == "" {
 			b.names = append(b.names, nameMatch{NameEntry{pattern, x.protocol, x.low, x.high, r.name}, b.at})
 		}
+	}
+}
+
+// cluster adds the cluster's blocks and the workloads outside them.
+func (b *builder) cluster(r *rule) {
+	blocks := b.view.Cluster()
+	b.blocks(blocks, r)
+	add := func(a netip.Addr) {
+		if w := b.view.OwnerFor(b.subject, a); w != nil && w.ID != b.subject.ID {
+			b.single(a, w, r, byName)
+		}
+	}
+	if !b.only.IsValid() {
+		for a := range b.view.OwnedOutside(blocks) {
+			add(a)
+		}
+	} else if !inSorted(blocks, b.only) {
+		add(b.only)
 	}
 }
 

@@ -84,7 +84,7 @@ func (b *builder) markCluster() {
 		}
 	}
 	if slices.ContainsFunc(b.external, func(p *peer) bool { return p.network != NetworkWorld }) { // the world contains no pods
-		for a := range v.Owned() {
+		for a := range v.OwnedOutside(v.PodBlocks) {
 			mark(a)
 		}
 	}

@@ -217,6 +217,13 @@ func (l List) Equal(o List) bool {
 	return same
 }
 
+// DiffersByMore reports whether more than n entries are in only one of two lists.
+func (l List) DiffersByMore(o List, n int) bool {
+	count := func(Entry) bool { n--; return n >= 0 }
+	differ(l, o, count, count)
+	return n < 0
+}
+
 // Diff tells what is only in this list and what is only in the other.
 func (l List) Diff(o List) (gone, come []Entry) {
 	differ(l, o, func(e Entry) bool { gone = append(gone, e); return true }, func(e Entry) bool { come = append(come, e); return true })

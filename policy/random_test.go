@@ -282,6 +282,24 @@ func (d dice) workload(i int) identity.Workload {
 	return w
 }
 
+func (d dice) service(i int) identity.KubeService {
+	s := identity.KubeService{Namespace: d.pick(names...), Name: "s" + strconv.Itoa(i), Addrs: d.addrs(2)}
+	if d.chance(85) {
+		s.Selector = identity.Labels{d.pick("app", "tier", "x"): d.pick(names...)}
+	}
+	for range 1 + d.IntN(3) {
+		p := identity.ServicePort{
+			Protocol: []identity.Protocol{identity.TCP, identity.UDP, identity.SCTP}[d.IntN(3)],
+			Port:     portNumbers[d.IntN(len(portNumbers))], Target: portNumbers[d.IntN(len(portNumbers))],
+		}
+		if d.chance(30) {
+			p.Target, p.TargetName = 0, d.pick("http", "dns", "admin")
+		}
+		s.Ports = append(s.Ports, p)
+	}
+	return s
+}
+
 func (d dice) cluster() *identity.View { return d.index().View() }
 
 func (d dice) index() *identity.Index {
@@ -302,21 +320,7 @@ func (d dice) index() *identity.Index {
 	}
 	var services []identity.KubeService
 	for i := range d.IntN(6) {
-		s := identity.KubeService{Namespace: d.pick(names...), Name: "s" + strconv.Itoa(i), Addrs: d.addrs(2)}
-		if d.chance(85) {
-			s.Selector = identity.Labels{d.pick("app", "tier", "x"): d.pick(names...)}
-		}
-		for range 1 + d.IntN(3) {
-			p := identity.ServicePort{
-				Protocol: []identity.Protocol{identity.TCP, identity.UDP, identity.SCTP}[d.IntN(3)],
-				Port:     portNumbers[d.IntN(len(portNumbers))], Target: portNumbers[d.IntN(len(portNumbers))],
-			}
-			if d.chance(30) {
-				p.Target, p.TargetName = 0, d.pick("http", "dns", "admin")
-			}
-			s.Ports = append(s.Ports, p)
-		}
-		services = append(services, s)
+		services = append(services, d.service(i))
 	}
 	api := identity.KubeService{Namespace: "default", Name: "kubernetes", Addrs: d.addrs(1), Ports: []identity.ServicePort{{Port: 443}}}
 	for _, a := range slices.Compact(d.addrs(2)) {

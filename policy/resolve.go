@@ -34,6 +34,28 @@ type resolution struct {
 	places  []standing // where names stand
 	scratch [2][]portRange
 	blocks  map[netip.Prefix]*block
+
+	holed     map[netip.Addr]bool // single addresses that are holes in an element, which only names cause
+	trial     bool                // elements belong to another resolution and are not modified
+	namesVary bool                // which names can decide depends on single addresses
+}
+
+// hole takes a block or an address out of an element.
+func (f *resolution) hole(e *element, p netip.Prefix) {
+	if p.IsSingleIP() {
+		if f.holed == nil {
+			f.holed = map[netip.Addr]bool{}
+		}
+		f.holed[p.Addr()] = true
+	}
+	if !f.trial {
+		e.holes = append(e.holes, p)
+	}
+}
+
+// fragments reports whether an address is a hole, or may be the remainder of a block beside one.
+func (f *resolution) fragments(a netip.Addr) bool {
+	return f.holed[a] || f.holed[a.Next()] || f.holed[a.Prev()]
 }
 
 // RuleOpen is the rule of an entry that allows what no policy has anything against, where the side is
@@ -131,7 +153,7 @@ func (f *resolution) block(x *block, own []ruleMatch, around []portRange) {
 	named := f.nameAgain(portRanges)
 	x.denies = !named && slices.ContainsFunc(portRanges, f.toDeny)
 	if named || x.witness.IsValid() {
-		punch(p, portRanges)
+		f.punch(p, portRanges)
 		f.blockedNames(p, portRanges)
 	} else {
 		f.deny(p, portRanges)
@@ -141,13 +163,13 @@ func (f *resolution) block(x *block, own []ruleMatch, around []portRange) {
 }
 
 // punch makes holes in what covers port ranges that are denied.
-func punch(p netip.Prefix, portRanges []portRange) {
+func (f *resolution) punch(p netip.Prefix, portRanges []portRange) {
 	for i := range portRanges {
 		e := portRanges[i].covered
 		if portRanges[i].allowed() || e == nil || portRanges[i].denied {
 			continue
 		}
-		e.holes = append(e.holes, p)
+		f.hole(e, p)
 		for k := range portRanges {
 			if portRanges[k].covered == e {
 				portRanges[k].covered = nil
@@ -171,7 +193,7 @@ func (f *resolution) single(p netip.Prefix, own []ruleMatch, around []portRange)
 	}
 	f.reopen(p, portRanges)
 	if f.nameAgain(portRanges) {
-		punch(p, portRanges)
+		f.punch(p, portRanges)
 	}
 	last := &portRanges[len(portRanges)-1]
 	if everything := own[0].protocol == identity.AnyProtocol; everything && !f.namesOpen(portRanges) {
@@ -247,7 +269,7 @@ func runs(p netip.Prefix, portRanges []portRange, meant func(portRange) bool, em
 // side puts it together. An open side with a hole in it is one that lists what it allows.
 func (f *resolution) side(isolated bool) Side {
 	out := Side{Isolated: isolated, Names: nameEntries(f.names)}
-	var entries []Entry
+	entries := make([]Entry, 0, len(f.allowed))
 	if f.open && (len(f.base[0].holes) > 0 || len(f.base[1].holes) > 0) {
 		out.Isolated = true
 		f.allowed = append(f.allowed, f.base[0], f.base[1])

@@ -27,6 +27,8 @@ type links struct {
 	loose       []link   // egress to nodes, the API server and resolvers
 	toServices  []link   // egress to a Service, whose endpoints may be any addresses
 	external    []link   // CIDRs that exclude pods
+	hosts       []link   // peers that match or exclude the addresses of nodes
+	world       []link
 }
 
 // link leads to a rule; peer is nil where the rule is about everybody.
@@ -108,6 +110,12 @@ func (r *rule) byPortName() bool {
 
 func (l *links) add(x link, uses map[spaceLink]int) {
 	p := x.peer
+	if p != nil && (p.nodes != nil || p.apiServer || p.external) {
+		l.hosts = append(l.hosts, x)
+	}
+	if p != nil && p.network == NetworkWorld {
+		l.world = append(l.world, x)
+	}
 	switch {
 	case p == nil:
 		l.block(x, identity.Everything)

@@ -30,7 +30,9 @@ func (l *orderedRules) allowedStandIn(v *identity.View, subject *identity.Worklo
 	if e == nil {
 		return backendResult{}, false
 	}
-	q := &ask{view: v, dir: Egress, subject: subject, other: v.Peer(e.Key.Addr), protocol: e.Key.Protocol, port: e.Key.Port, emptyService: e.Service}
+	replica := *subject // a former backend stands for other pods, even if it was the subject
+	replica.ID, replica.Addrs = "", nil
+	q := &ask{view: v, dir: Egress, subject: &replica, other: v.Peer(e.Key.Addr), protocol: e.Key.Protocol, port: e.Key.Port, emptyService: e.Service}
 	named := l.decide(q, byName)
 	for _, b := range l.standIns(e) {
 		peer := identity.Peer{Kind: identity.Pod, Workload: b.Workload, Addr: e.Key.Addr} // so that denied blocks apply

@@ -3,6 +3,7 @@ package policy
 import (
 	"net/netip"
 	"slices"
+	"sort"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
@@ -159,18 +160,15 @@ type decided struct {
 	place   int32 // in the order of the rules; the admin tier's are negative
 }
 
+// newLookup indexes the matches of blocks.
 func newLookup(raw []ruleMatch, open bool) *lookup {
-	singles := make(map[netip.Addr][]ruleMatch, len(raw))
 	l := &lookup{blocks: map[netip.Prefix][]ruleMatch{}, open: open}
-	l.singles = func(a netip.Addr) []ruleMatch { return singles[a] }
 	var seen [129]bool
 	for _, p := range raw {
-		if p.peer.IsSingleIP() {
-			singles[p.peer.Addr()] = append(singles[p.peer.Addr()], p)
-			continue
+		if !p.peer.IsSingleIP() {
+			seen[p.peer.Bits()] = true
+			l.blocks[p.peer] = append(l.blocks[p.peer], p)
 		}
-		seen[p.peer.Bits()] = true
-		l.blocks[p.peer] = append(l.blocks[p.peer], p)
 	}
 	for bits, yes := range seen {
 		if yes {
@@ -178,6 +176,21 @@ func newLookup(raw []ruleMatch, open bool) *lookup {
 		}
 	}
 	return l
+}
+
+// withSingles returns a lookup that also has the matches of single addresses. It sorts raw.
+func (l lookup) withSingles(raw []ruleMatch) *lookup {
+	slices.SortFunc(raw, compareMatches)
+	l.singles = func(a netip.Addr) []ruleMatch {
+		p := identity.Single(a)
+		from := sort.Search(len(raw), func(i int) bool { return identity.ComparePrefixes(raw[i].peer, p) >= 0 })
+		to := from
+		for to < len(raw) && raw[to].peer == p {
+			to++
+		}
+		return raw[from:to]
+	}
+	return &l
 }
 
 // inBlock says whether an address lies in any block.

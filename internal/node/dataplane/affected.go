@@ -1,13 +1,18 @@
 package dataplane
 
 import (
+	"math/rand/v2"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
+
+// verifyEvery is the shortest interval at which the sides of a workload are compared with a full compilation.
+const verifyEvery = 30 * time.Minute
 
 // basis is the input from which the sides of a workload were last compiled.
 type basis struct {
@@ -15,43 +20,40 @@ type basis struct {
 	generation uint64      // of the view
 	compiler   *policy.Compiler
 	sides      policy.Sides
-	doubted    bool // work them out again, whatever has changed
-
-	proven uint64 // generation of the view from which the sides were worked out without what came before
+	verifyAt   time.Time // zero: not scheduled
 }
 
-// sides returns the compiled policy of the workload. It recompiles only if the policies changed, an identity change
-// can affect the workload, or the sweep asks for verification.
+// sides returns the compiled policy of the workload. It updates it only if the policies changed or an identity change
+// can affect the workload.
 func (w *Workload) sides(g *nsHandle, set *policy.Set, view *identity.View, me *identity.Workload) policy.Sides {
 	b := &g.basis
+	if b.compiler == nil {
+		b.compiler = w.dp.compilers.Compiler()
+	}
 	if u := w.untouched.Load(); u != nil && u.set == b.set && u.from <= b.generation && b.generation < u.until.Generation && u.until.Generation <= view.Generation {
 		b.generation = u.until.Generation
 		b.compiler.Skip(u.until)
 	}
-	if b.set == set && b.proven == view.Generation {
-		b.doubted = false // the same would come of it
-	}
-	touched := b.set != set || w.dp.affected.since(set, view, b.generation).Includes(me)
-	if !touched && !b.doubted {
-		b.generation = view.Generation
+	if b.set != set || w.dp.affected.since(set, view, b.generation).Includes(me) {
+		b.sides, _ = b.compiler.Sides(set, view, me)
+	} else {
 		b.compiler.Skip(view)
-		return b.sides
 	}
-	compiler, proven := b.compiler, b.proven
-	if compiler == nil || b.doubted {
-		compiler, proven = &policy.Compiler{}, view.Generation
+	b.set, b.generation = set, view.Generation
+	return b.sides
+}
+
+// verifySides occasionally checks that no incremental update was missed. If one was, the next reconcile starts over.
+func (w *Workload) verifySides(g *nsHandle, now time.Time) {
+	b := &g.basis
+	if now.Before(b.verifyAt) || b.compiler == nil {
+		return
 	}
-	sides, _ := compiler.Sides(set, view, me)
-	if !touched && sides.Equal(b.sides) {
-		b.doubted, b.generation, b.proven = false, view.Generation, proven
-		b.compiler.Skip(view)
-		return b.sides // these share what they hold with what is active
-	}
-	if !touched {
+	if !b.verifyAt.IsZero() && !b.compiler.Verify() {
 		w.log.Error("rules were out of date", "reason", "an incremental update missed this workload; the periodic check repaired it")
+		b.set = nil
 	}
-	*b = basis{set: set, generation: view.Generation, compiler: compiler, sides: sides, proven: proven}
-	return sides
+	b.verifyAt = now.Add(verifyEvery + rand.N(verifyEvery)) // so that workloads are not due together
 }
 
 // untouched records that no identity change between two views affects a workload, so its goroutine need not wake.

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -62,7 +63,7 @@ func TestConcerned(t *testing.T) {
 }
 
 // TestSidesFollowChanges: a change that concerns a workload gives it other sides; one that does not
-// leaves them where they are; the sweep works them out all the same, and tells where they were wrong.
+// leaves them where they are; the periodic verification reports and repairs a missed change.
 func TestSidesFollowChanges(t *testing.T) {
 	var log strings.Builder
 	d := testManager(t, cartFromWeb)
@@ -94,12 +95,19 @@ func TestSidesFollowChanges(t *testing.T) {
 	if third := look(); third.Ingress.Entries.Len() != first.Ingress.Entries.Len() {
 		t.Errorf("a workload that a rule meant has gone: %+v", third)
 	}
-	g.basis.doubted = true
-	look()
+	now := time.Now()
+	w.verifySides(g, now)
+	w.verifySides(g, now.Add(2*verifyEvery))
 	if log.Len() > 0 {
-		t.Errorf("the sweep found nothing, and says: %s", &log)
+		t.Errorf("the verification found nothing, and says: %s", &log)
 	}
-	g.basis.sides, g.basis.doubted, g.basis.proven = first, true, 0 // as if a change had been missed
+	d.index.Upsert(shopWorkload(2, "web"))
+	g.basis.generation = d.index.Generation() // as if the change had been missed
+	g.basis.compiler.Skip(d.index.View())
+	if w.verifySides(g, now.Add(2*verifyEvery+sweepEvery)); log.Len() > 0 {
+		t.Errorf("a sweep compiled the sides before the verification was due: %s", &log)
+	}
+	w.verifySides(g, now.Add(4*verifyEvery))
 	look()
 	if !strings.Contains(log.String(), "out of date") {
 		t.Errorf("the sweep does not tell of sides that were wrong: %s", &log)

@@ -49,7 +49,6 @@ func (w *Workload) followHostEnds(g *nsHandle) {
 	}
 	w.replace(now)
 	w.dp.Announce(w)
-	g.basis.doubted = true
 	w.Kick("interfaces")
 	for _, what := range renamed {
 		w.alert(alert.Tampering{Time: w.dp.now(), What: what, Harmless: true, Severity: alert.High,
@@ -94,7 +93,6 @@ func (w *Workload) locate(g *nsHandle) {
 	w.places = places
 	w.mu.Unlock()
 	if changed || moved {
-		g.basis.doubted = true
 		w.Kick("interfaces")
 	}
 }

@@ -30,6 +30,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/netsetup"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // stopWait limits how long Stop waits for the goroutines of the workloads.
@@ -78,6 +79,7 @@ type Manager struct {
 	holder     holderClient
 	left       shutdownState
 	affected   affected
+	compilers  *policy.Pool
 	protector  sources.Protector
 	shared     sources.Identities
 	followed   followed
@@ -88,6 +90,8 @@ type Manager struct {
 	coverage   atomic.Int32  // a Coverage
 	unwatched  atomic.Bool   // the watcher failed
 	sweeps     chan struct{} // signals that a namespace is gone
+
+	largeUpdates chan struct{} // see awaitTurn
 
 	routines sync.WaitGroup  // goroutines that end with their workload
 	life     context.Context // parent of the contexts of all workloads
@@ -127,6 +131,7 @@ func New(o Options) *Manager {
 		workloads:  map[string]*Workload{},
 		byHost:     map[int]*Workload{},
 		masquerade: &firewall.Masquerade{},
+		compilers:  policy.NewPool(),
 		copies:     store.CopiesBeside(o.Config.Socket),
 		unstored:   unstored{due: map[string]*store.Workload{}, some: make(chan struct{}, 1)},
 		namesDirty: routine.NewFlusher(),
@@ -134,6 +139,7 @@ func New(o Options) *Manager {
 		updates: telemetry.Duration("bulkhead_workload_update_duration_seconds",
 			"Time from a change that affects a workload (policy, mode, peers, interfaces) until its rules are in the kernel."),
 	}
+	dp.largeUpdates = make(chan struct{}, parallelLargeUpdates)
 	dp.protector.MACs = dp.macsOf
 	dp.left.next.Rules = map[uint64][]byte{}
 	dp.life, dp.endLife = context.WithCancelCause(context.Background())

@@ -22,6 +22,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 const (
@@ -127,7 +128,7 @@ func (w *Workload) round(g *nsHandle, due round) {
 		w.poll(g)
 	}
 	if due&roundSweep != 0 {
-		g.basis.doubted = true
+		w.verifySides(g, time.Now())
 		w.Kick("sweep")
 		if g.ns != nil {
 			w.sweep(g)
@@ -199,6 +200,9 @@ func (w *Workload) reconcile(ctx context.Context, g *nsHandle, cause string) err
 	}
 	spec.IPv6Later = g.ns == nil && w.startsWithout6(spec)
 	held, opened := w.Active(), g.ns == nil
+	if spec.Mode != policy.Learn {
+		defer w.dp.awaitTurn(ctx, held.written(), spec.Sides)()
+	}
 	if !w.egressDeferred(ctx, g, spec, coverage) {
 		spec.Sides.Egress = g.backends.Prepare(state.SetOf(w.id), view, spec)
 	}

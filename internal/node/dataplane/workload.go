@@ -21,6 +21,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet/topology"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // ErrWithdrawn is returned to callers that wait for a workload that has ended.
@@ -82,6 +83,14 @@ type activeRules struct {
 	applied time.Time
 	Update  [2]time.Time // from when to when the latest one took
 	err     error        // of the latest reconcile
+}
+
+// written returns the sides whose entries are in the kernel.
+func (a activeRules) written() policy.Sides {
+	if a.Spec.Mode == policy.Learn {
+		return policy.Sides{}
+	}
+	return a.Spec.Sides
 }
 
 // cause of a workload's end.

@@ -102,8 +102,8 @@ func (p *Protector) affectedLocked(view *identity.View, modes Enforcement, since
 	delta := view.Since(since)
 	listsNeighbours := p.protected != nil && len(p.protected.Addrs) > 0
 	matters := func(w *identity.Workload) bool { return w != nil && (w.Local && listsNeighbours || modes.Enforces(w)) }
-	return delta.Whole || listsNeighbours && len(delta.VIPs) > 0 && len(delta.Changes) == 0 ||
-		slices.ContainsFunc(delta.Changes, func(c identity.Change) bool { return matters(c.Before) || matters(c.After) })
+	return delta.Whole || listsNeighbours && (len(delta.Hosts) > 0 || slices.ContainsFunc(delta.Backends, modes.Enforces)) ||
+		slices.ContainsFunc(slices.Concat(delta.Changes, delta.Interim), func(c identity.Change) bool { return matters(c.Before) || matters(c.After) })
 }
 
 // enforcing returns up to limit running workloads that enforce.

@@ -77,7 +77,7 @@ func (s *Identities) affectedLocked(view *identity.View) bool {
 		return w != nil && !IsSharedAddress(w) && (slices.ContainsFunc(w.Addrs, known) || Shares(s.set, view, w))
 	}
 	delta := view.Since(s.generation)
-	return delta.Whole || slices.ContainsFunc(delta.Changes, func(c identity.Change) bool { return matters(c.Before) || matters(c.After) })
+	return delta.Whole || delta.OwnNode || slices.ContainsFunc(delta.Changes, func(c identity.Change) bool { return matters(c.Before) || matters(c.After) })
 }
 
 // sharedOwners chooses for each shared address the first workload by name that may use it. The value is nil

@@ -1,0 +1,128 @@
+package identity
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+)
+
+// SetServices replaces all Services. Beyond 50,000 the rest is left out and counted. If this list and the previous
+// one are sorted by namespace and name, the next view is updated only for those that differ.
+func (ix *Index) SetServices(services []KubeService) {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	if len(services) > maxServices {
+		ix.refused += uint64(len(services) - maxServices)
+		services = services[:maxServices]
+	}
+	clean, sorted := make([]KubeService, len(services)), true
+	for i, s := range services {
+		clean[i] = s.normal()
+		sorted = sorted && (i == 0 || compareNames(services[i-1].name(), s.name()) < 0)
+	}
+	ix.setServicesLocked(clean, sorted)
+}
+
+func (ix *Index) setServicesLocked(list []KubeService, sorted bool) {
+	old := ix.services
+	if !set(ix, &ix.services, list) {
+		return
+	}
+	if sorted && !ix.servicesUnsorted {
+		for _, pair := range [][2][]KubeService{{old, list}, {list, old}} {
+			for _, s := range pair[0] {
+				if i, found := findService(pair[1], s.name()); !found || !reflect.DeepEqual(s, pair[1][i]) {
+					mark(&ix.pending.services, s.name())
+				}
+			}
+		}
+	} else {
+		ix.pending.allServices = true
+	}
+	ix.servicesUnsorted = !sorted
+}
+
+// SetService adds or replaces one Service, or removes it if s is nil. It sorts the Services by namespace and name.
+func (ix *Index) SetService(name Service, s *KubeService) {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	if ix.servicesUnsorted {
+		list := slices.Clone(ix.services)
+		slices.SortStableFunc(list, func(a, b KubeService) int { return compareNames(a.name(), b.name()) })
+		ix.setServicesLocked(slices.CompactFunc(list, func(a, b KubeService) bool { return a.name() == b.name() }), true)
+	}
+	var now []KubeService
+	if s != nil {
+		now = append(now, s.normal())
+	}
+	from, found := findService(ix.services, name)
+	to := from
+	if found {
+		to++
+	}
+	switch {
+	case slices.EqualFunc(ix.services[from:to], now, func(a, b KubeService) bool { return reflect.DeepEqual(a, b) }):
+	case !found && len(ix.services) >= maxServices:
+		ix.refused++
+	default:
+		ix.services = slices.Concat(ix.services[:from], now, ix.services[to:])
+		mark(&ix.pending.services, name)
+		ix.changedLocked()
+	}
+}
+
+// normal returns a copy in the form that is compared.
+func (s KubeService) normal() KubeService {
+	s.Selector, s.Ports = maps.Clone(s.Selector), slices.Clone(s.Ports)
+	s.Addrs, s.ClusterIPs = normalAddrs(s.Addrs), normalAddrs(s.ClusterIPs)
+	return s
+}
+
+// SetNodes replaces what node objects say: labels and addresses, by node name.
+func (ix *Index) SetNodes(nodes map[string]NodeInfo) {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	for name := range ix.nodes {
+		if _, stays := nodes[name]; !stays {
+			ix.setNodeLocked(name, nil)
+		}
+	}
+	for name, n := range nodes {
+		ix.setNodeLocked(name, &n)
+	}
+}
+
+// SetNodeInfo adds or replaces one node object, or removes it if n is nil.
+func (ix *Index) SetNodeInfo(name string, n *NodeInfo) {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	ix.setNodeLocked(name, n)
+}
+
+func (ix *Index) setNodeLocked(name string, n *NodeInfo) {
+	old, known := ix.nodes[name]
+	if n != nil {
+		n = &NodeInfo{Labels: maps.Clone(n.Labels), Addrs: normalAddrs(n.Addrs), Overlay: normalAddrs(n.Overlay)}
+	}
+	if n == nil && !known || n != nil && known && reflect.DeepEqual(old, *n) {
+		return
+	}
+	if len(ix.pending.nodes) == 0 { // the last view has this map
+		ix.nodes = maps.Clone(ix.nodes)
+	}
+	if n == nil {
+		delete(ix.nodes, name)
+	} else {
+		ix.nodes[name] = *n
+	}
+	mark(&ix.pending.nodes, name)
+	ix.changedLocked()
+}
+
+// mark adds a key to a set that may be nil.
+func mark[K comparable](set *map[K]bool, key K) {
+	if *set == nil {
+		*set = map[K]bool{}
+	}
+	(*set)[key] = true
+}

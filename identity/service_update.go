@@ -1,0 +1,161 @@
+package identity
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+)
+
+// serviceUpdate applies changes of Service objects to a view that is being built.
+type serviceUpdate struct {
+	table *serviceTable
+	view  *View
+
+	addrs    []netip.Addr // of the old and new versions
+	backends []*Workload  // old and new
+	world    bool         // a block of Service addresses may have appeared or disappeared
+}
+
+// replace replaces the Services of a name with those in now.
+func (u *serviceUpdate) replace(name Service, now []KubeService) {
+	v := u.view
+	for _, s := range u.table.byName[name] {
+		u.table.remove(s)
+		u.note(s, 0)
+	}
+	if old, found := v.served.Delete(workloadList{listKey: listKey{name.Namespace, name.Name}}); found {
+		u.backends = append(u.backends, old.list...)
+	}
+	delete(v.endpoints, name)
+	for i := range now {
+		u.add(&service{now[i]})
+	}
+}
+
+func (u *serviceUpdate) add(s *service) {
+	v := u.view
+	u.table.add(s, v.servicesSorted)
+	u.note(s, 1)
+	if _, known := v.endpoints[s.name()]; !known && len(s.Selector) == 0 {
+		v.endpoints[s.name()] = s.Endpoints
+	}
+	var selected []Change
+	for _, w := range v.candidates(s) {
+		if len(w.Addrs) > 0 && s.Selects(w) {
+			selected, u.backends = append(selected, Change{After: w}), append(u.backends, w)
+		}
+	}
+	listChanges{{s.Namespace, s.Name}: selected}.revise(v.served)
+}
+
+// note records the addresses and endpoints of a Service that was added or removed. alone is the count that one of
+// its blocks has afterwards if no other Service is in it.
+func (u *serviceUpdate) note(s *service, alone int) {
+	u.addrs = append(u.addrs, s.Addrs...)
+	for _, a := range s.Addrs {
+		u.world = u.world || a.IsPrivate() && u.table.blocks[serviceBlock(a)] <= alone*len(s.Addrs)
+	}
+	for _, e := range s.Endpoints {
+		u.backends = append(u.backends, s.standIn(e))
+	}
+}
+
+// candidates returns a short list that includes all workloads that a Service selects.
+func (v *View) candidates(s *service) []*Workload {
+	if len(s.Selector) == 0 {
+		return nil
+	}
+	best := v.In(s.Namespace)
+	for k, val := range s.Selector {
+		if list := v.Labelled(k, val); len(list) < len(best) {
+			best = list
+		}
+	}
+	return best
+}
+
+// finish rebuilds the ports of the changed addresses, and returns their old and new ports.
+func (u *serviceUpdate) finish() (keys []VIPKey) {
+	v := u.view
+	u.addrs = normalAddrs(u.addrs)
+	rest, next := v.keys, make([]VIPKey, 0, len(v.keys)+len(u.addrs))
+	for _, a := range u.addrs {
+		from, to := portRange(rest, a)
+		now := u.name(a)
+		keys = append(append(keys, rest[from:to]...), now...)
+		next, rest = append(append(next, rest[:from]...), now...), rest[to:]
+	}
+	v.keys = append(next, rest...)
+	keys = sortedVIPs(keys)
+	for _, key := range keys {
+		u.backends = appendBackends(u.backends, v.Backends(key))
+		if s, port := u.table.owner(key); s == nil {
+			v.back(key, nil)
+			v.fronts.Delete(front{key.Addr, key})
+		} else {
+			v.back(key, u.table.backends(&v.snapshot, s, servicePort{key, port}))
+			v.fronts.ReplaceOrInsert(front{key.Addr, key})
+		}
+		u.backends = appendBackends(u.backends, v.Backends(key))
+	}
+	return keys
+}
+
+// name updates the name of an address, and returns its ports.
+func (u *serviceUpdate) name(a netip.Addr) (keys []VIPKey) {
+	list := u.table.byAddr[a]
+	if len(list) == 0 {
+		delete(u.view.VIPNames, a)
+		return nil
+	}
+	u.view.VIPNames[a] = list[0].name().String()
+	for _, s := range list {
+		for _, port := range s.Ports {
+			keys = append(keys, VIPKey{Addr: a, Protocol: port.protocol(), Port: port.Port})
+		}
+	}
+	return sortedVIPs(keys)
+}
+
+func appendBackends(out []*Workload, backends []Backend) []*Workload {
+	for _, b := range backends {
+		out = append(out, b.Workload)
+	}
+	return out
+}
+
+func sortedVIPs(keys []VIPKey) []VIPKey {
+	slices.SortFunc(keys, compareVIPs)
+	return slices.Compact(keys)
+}
+
+// updateServicesLocked applies the pending changes of Service objects to v and records them in d. It reports
+// whether the world may have changed.
+func (ix *Index) updateServicesLocked(v *View, p pending, d *Delta) (world bool) {
+	if !p.allServices && len(p.services) == 0 {
+		return false
+	}
+	u := serviceUpdate{table: ix.serviceTable, view: v}
+	v.VIPNames, v.endpoints = maps.Clone(v.VIPNames), maps.Clone(v.endpoints)
+	if p.allServices {
+		for name := range ix.serviceTable.byName {
+			u.replace(name, nil)
+		}
+		for i := range v.Services {
+			u.add(&service{v.Services[i]})
+		}
+	} else {
+		for name := range p.services {
+			var now []KubeService
+			if i, found := findService(v.Services, name); found {
+				now = v.Services[i : i+1]
+			}
+			u.replace(name, now)
+			d.Services = append(d.Services, name)
+		}
+	}
+	d.VIPs = sortedVIPs(append(d.VIPs, u.finish()...))
+	d.Backends = u.backends
+	d.Whole = d.Whole || p.allServices || p.services[apiServerService]
+	return u.world
+}

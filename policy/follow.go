@@ -1,0 +1,172 @@
+package policy
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// follow turns the side in one view into that in another, which may be older. It returns s itself if nothing is
+// different; false: the side must be compiled from nothing.
+func (s *compiledSide) follow(from, to *identity.View, subject *identity.Workload) (*compiledSide, bool) {
+	if s.orderedRules.silent || from.Generation == to.Generation {
+		return s, true
+	}
+	older, newer := from, to
+	if older.Generation > newer.Generation {
+		older, newer = newer, older
+	}
+	d := newer.Since(older.Generation)
+	if d.Whole || d.World && s.orderedRules.usesWorld() {
+		return nil, false
+	}
+	addrs := changedAddrs(d, s.orderedRules.dir, older, newer)
+	if len(addrs) > 64 && len(addrs) > (s.Entries.Len()+s.Denied.Len())/4 {
+		return nil, false
+	}
+	return s.patched(to, subject, addrs)
+}
+
+func (l *orderedRules) usesWorld() (uses bool) {
+	l.each(func(r *rule, _ bool, _ int32) {
+		uses = uses || slices.ContainsFunc(r.peers, func(p peer) bool { return p.network == NetworkWorld })
+	})
+	return uses
+}
+
+// changedAddrs lists the addresses whose matches may differ between two views: those of the workloads, nodes and
+// Services that changed, and of the Services in front of them. Sorted.
+func changedAddrs(d identity.Delta, dir Direction, views ...*identity.View) []netip.Addr {
+	out := slices.Clone(d.Hosts)
+	for _, x := range d.Changes {
+		for _, w := range []*identity.Workload{x.Before, x.After} {
+			if w != nil && !w.HostNetwork {
+				out = append(out, w.Addrs...)
+			}
+		}
+	}
+	for _, w := range d.Backends {
+		out = append(out, w.Addrs...)
+	}
+	note := func(key identity.VIPKey) { out = append(out, key.Addr) }
+	if dir == Egress {
+		for _, a := range out {
+			for _, v := range views {
+				v.Fronts(identity.Single(a), note)
+				v.FormerFronts(a, note)
+			}
+		}
+	}
+	for _, key := range d.VIPs {
+		note(key)
+	}
+	return sortedAddrs(out)
+}
+
+func sortedAddrs(addrs []netip.Addr) []netip.Addr {
+	slices.SortFunc(addrs, netip.Addr.Compare)
+	return slices.Compact(addrs)
+}
+
+// patched returns the side with the entries of some sorted addresses compiled again, or s itself if they are the
+// same; false: the side must be compiled from nothing.
+func (s *compiledSide) patched(v *identity.View, subject *identity.Workload, addrs []netip.Addr) (*compiledSide, bool) {
+	if s.flat.namesVary && len(addrs) > 0 {
+		return nil, false
+	}
+	p := patcher{side: s, view: v, subject: subject, known: map[netip.Addr][]ruleMatch{}}
+	p.have = &lookup{singles: p.singles, blocks: s.blocks.blocks, bits: s.blocks.bits, open: s.blocks.open}
+	entries, denied := patch{}, patch{}
+	for _, a := range addrs {
+		allow, deny, ok := p.single(a)
+		if !ok {
+			return nil, false
+		}
+		entries.add(s.Entries, a, allow)
+		denied.add(s.Denied, a, deny)
+	}
+	backends := replaceDenied(s.DeniedBackends, addrs, p.deniedBackends)
+	if len(entries.at) == 0 && len(denied.at) == 0 && slices.Equal(backends, s.DeniedBackends) {
+		return s, true
+	}
+	out := *s
+	out.Entries, out.Denied = entries.apply(s.Entries), denied.apply(s.Denied)
+	out.DeniedBackends = backends
+	return &out, true
+}
+
+// patcher works out single addresses of a side.
+type patcher struct {
+	side    *compiledSide
+	view    *identity.View
+	subject *identity.Workload
+	have    *lookup
+	known   map[netip.Addr][]ruleMatch
+
+	deniedBackends []DeniedBackend // of the addresses processed so far
+}
+
+// singles gives the matches of one address, those of Service ports aside.
+func (p *patcher) singles(a netip.Addr) []ruleMatch {
+	if have, known := p.known[a]; known {
+		return have
+	}
+	b := builder{view: p.view, subject: p.subject, dir: p.side.orderedRules.dir, only: a}
+	b.gather(&p.side.orderedRules)
+	p.known[a] = b.raw
+	return b.raw
+}
+
+// single gives what the kernel must hold for one address now; false: blocks around it would have to be
+// written in another way, too.
+func (p *patcher) single(a netip.Addr) (allowed, denied []Entry, ok bool) {
+	raw := slices.Clone(p.singles(a))
+	if p.side.orderedRules.dir == Egress {
+		b := builder{view: p.view, subject: p.subject, dir: Egress, orderedRules: &p.side.orderedRules, raw: raw}
+		for _, key := range p.view.PortsOf(a) {
+			if e := b.view.EmptyPort(key); e != nil {
+				b.emptyPort(p.have, e)
+			} else if b.concerns(p.have, key) {
+				b.port(p.have, key)
+			}
+		}
+		raw, p.deniedBackends = b.raw, append(p.deniedBackends, b.deniedBackends...)
+	}
+	slices.SortFunc(raw, compareMatches)
+	f := p.side.flat
+	if f.fragments(a) {
+		return nil, nil, false
+	}
+	again := slices.ContainsFunc(raw, func(p ruleMatch) bool { return p.action != ActionDeny })
+	around := whole(f.open, f.base[familyOfAddr(a)])
+	for _, bits := range p.have.bits { // the widest first
+		prefix, err := a.Prefix(bits)
+		if err != nil {
+			break
+		}
+		x := f.blocks[prefix]
+		if x == nil {
+			continue
+		}
+		if x.denies && (again && !x.witness.IsValid() || !again && x.witness == identity.Single(a)) {
+			return nil, nil, false
+		}
+		around = x.portRanges
+	}
+	if len(raw) == 0 {
+		return nil, nil, true
+	}
+	one := resolution{open: f.open, base: f.base, names: f.names, places: f.places, trial: true}
+	if one.single(identity.Single(a), raw, around); len(one.holed) > 0 {
+		return nil, nil, false
+	}
+	if p.side.Isolated { // what is open needs no list
+		for _, e := range one.allowed {
+			allowed = append(allowed, e.Entry)
+		}
+		slices.SortFunc(allowed, compareEntries)
+	}
+	slices.SortFunc(one.denied, compareEntries)
+	return allowed, one.denied, true
+}

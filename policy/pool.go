@@ -1,0 +1,178 @@
+package policy
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"weak"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// parallelCompilations limits the full compilations of a Pool that run at once. Each needs about 1 KiB of
+// temporary memory for each peer.
+const parallelCompilations = 2
+
+// Pool lets the compilers of a node share their work. Workloads to which the same rules apply in a direction form
+// a class. Its side is compiled and updated once, for a replica without addresses. The side of each workload differs
+// from that only at its own addresses and those of its Services, and shares the memory of all other entries.
+//
+// A Pool is safe for concurrent use. All views must come from one index.
+type Pool struct {
+	slots chan struct{}
+
+	mu      sync.Mutex
+	classes map[string]weak.Pointer[class] // compilers keep their classes alive
+	sweepAt int
+}
+
+// NewPool creates a Pool.
+func NewPool() *Pool {
+	return &Pool{slots: make(chan struct{}, parallelCompilations), classes: map[string]weak.Pointer[class]{}}
+}
+
+// Compiler returns a compiler for one workload.
+func (p *Pool) Compiler() *Compiler { return &Compiler{pool: p} }
+
+// compile compiles a side from nothing. p may be nil.
+func (p *Pool) compile(v *identity.View, w *identity.Workload, l *orderedRules) *compiledSide {
+	if p != nil && !l.silent {
+		p.slots <- struct{}{}
+		defer func() { <-p.slots }()
+	}
+	return compileSide(v, w, l)
+}
+
+// classOf returns the class of one side of a workload, or nil if p is nil or the side has no rules.
+func (p *Pool) classOf(v *identity.View, w *identity.Workload, l *orderedRules) *class {
+	if p == nil || l.silent {
+		return nil
+	}
+	replica := l.replica(v, w)
+	key := l.classKey(replica)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if c := p.classes[key].Value(); c != nil {
+		return c
+	}
+	if len(p.classes) >= p.sweepAt {
+		maps.DeleteFunc(p.classes, func(_ string, c weak.Pointer[class]) bool { return c.Value() == nil })
+		p.sweepAt = 64 + 2*len(p.classes)
+	}
+	c := &class{pool: p, rules: *l, replica: replica}
+	p.classes[key] = weak.Make(c)
+	return c
+}
+
+// replica returns a workload with only those properties of w that the rules depend on, and without addresses.
+func (l *orderedRules) replica(v *identity.View, w *identity.Workload) *identity.Workload {
+	out := &identity.Workload{Networks: w.Networks}
+	if !v.IsHere(w) {
+		out.Node = w.Node
+	}
+	l.each(func(r *rule, _ bool, _ int32) {
+		if slices.ContainsFunc(r.peers, func(p peer) bool { return p.followsSubject() }) {
+			out.Namespace = w.Namespace
+		}
+		for _, port := range r.ports {
+			for _, declared := range w.Ports {
+				if l.dir == Ingress && port.name != "" && port.name == declared.Name && !slices.Contains(out.Ports, declared) {
+					out.Ports = append(out.Ports, declared)
+				}
+			}
+		}
+	})
+	return out
+}
+
+// classKey identifies the rules by their addresses, which cannot be reused while a class refers to them.
+func (l *orderedRules) classKey(replica *identity.Workload) string {
+	var b strings.Builder
+	networks := slices.Compact(slices.Sorted(maps.Values(replica.Networks)))
+	fmt.Fprintf(&b, "%d %q %q %q %#v", l.dir, replica.Namespace, replica.Node, networks, replica.Ports)
+	for _, c := range l.isolators {
+		fmt.Fprintf(&b, " %p", c)
+	}
+	l.each(func(r *rule, _ bool, _ int32) { fmt.Fprintf(&b, " %p", r) })
+	return b.String()
+}
+
+// class is the side that several workloads have in common.
+type class struct {
+	pool    *Pool
+	rules   orderedRules
+	replica *identity.Workload
+
+	mu     sync.Mutex
+	latest version
+	// earlier is for compilers whose view precedes a change that could not be followed.
+	earlier version
+}
+
+// version is the side of a class in one view.
+type version struct {
+	view *identity.View // nil: there is none
+	side *compiledSide
+}
+
+// at returns the side in a view, which may be older than that of the last call.
+func (c *class) at(v *identity.View) *compiledSide {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	side, ok := c.latest.follow(v, c.replica)
+	if c.latest.view != nil && v.Generation < c.latest.view.Generation {
+		if !ok {
+			side, ok = c.earlier.follow(v, c.replica)
+		}
+		if !ok {
+			side = c.pool.compile(v, c.replica, &c.rules)
+			c.earlier = version{v, side}
+		}
+		return side
+	}
+	if !ok {
+		side = c.pool.compile(v, c.replica, &c.rules)
+		if old := c.latest.side; old != nil && old.Side.Equal(side.Side) {
+			side = side.with(old.Side)
+		}
+	}
+	c.latest, c.earlier = version{v, side}, version{}
+	return side
+}
+
+func (x version) follow(v *identity.View, replica *identity.Workload) (*compiledSide, bool) {
+	if x.view == nil {
+		return nil, false
+	}
+	return x.side.follow(x.view, v, replica)
+}
+
+// skip records that the side is the same in two views and all between them.
+func (c *class) skip(from, to *identity.View) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if v := c.latest.view; v != nil && from.Generation <= v.Generation && v.Generation < to.Generation {
+		c.latest.view = to
+	}
+}
+
+func (c *class) reset() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.latest, c.earlier = version{}, version{}
+}
+
+// specialize turns the side of a class into that of one of its workloads; false: it must be compiled separately.
+func (s *compiledSide) specialize(v *identity.View, w *identity.Workload) (*compiledSide, bool) {
+	addrs := slices.Clone(w.Addrs)
+	if s.orderedRules.dir == Ingress {
+		addrs = append(addrs, v.ProxySources(w)...)
+	} else {
+		for _, a := range w.Addrs {
+			v.Fronts(identity.Single(a), func(key identity.VIPKey) { addrs = append(addrs, key.Addr) })
+		}
+	}
+	return s.patched(v, w, sortedAddrs(addrs))
+}

@@ -1,0 +1,138 @@
+package policy
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// pooled updates the sides of one workload as a node does: only if a change affects it.
+type pooled struct {
+	*Compiler
+	last Sides
+}
+
+func (p *pooled) update(s *Set, v *identity.View, w *identity.Workload) Sides {
+	if p.set != s || s.Affected(v, v.Since(p.view.Generation)).Includes(w) {
+		p.last, _ = p.Sides(s, v, w)
+	} else {
+		p.Skip(v)
+	}
+	return p.last
+}
+
+// TestIncrementalEqualsFullCompilation changes workloads, Services, endpoints, nodes and policies at random. The
+// compilers share a pool and lag behind by different amounts.
+func TestIncrementalEqualsFullCompilation(t *testing.T) {
+	d := newDice(t)
+	checked, shared := 0, 0
+	for range 120 {
+		ix, s, pool := d.index(), d.setWithNames(t), NewPool()
+		compilers := map[string]*pooled{}
+		views := []*identity.View{ix.View()}
+		for step := range 25 {
+			for range 1 + d.IntN(2) {
+				d.disturb(ix)
+			}
+			if d.chance(3) {
+				s = d.setWithNames(t)
+			}
+			views = append(views, ix.View())
+			for _, current := range ix.View().Workloads {
+				c, v := compilers[current.ID], views[max(0, len(views)-1-d.IntN(5)/2)]
+				if c == nil {
+					c = &pooled{Compiler: pool.Compiler()}
+					compilers[current.ID] = c
+				}
+				w := v.Workload(current.ID)
+				if w == nil || c.view != nil && c.view.Generation > v.Generation {
+					continue
+				}
+				if got, want := c.update(s, v, w), s.Entries(v, w); !got.Equal(want) {
+					t.Fatalf("step %d, %+v: incremental:\n%s\n%s\n%v\nfull:\n%s\n%s\n%v", step, w, dump(got.Egress), dump(got.Ingress), got.Egress.DeniedBackends,
+						dump(want.Egress), dump(want.Ingress), want.Egress.DeniedBackends)
+				}
+				checked++
+				if class := c.classes[0]; class != nil && class.latest.side.flat == c.sides[0].flat {
+					shared++
+				}
+			}
+		}
+	}
+	t.Logf("%d results, %d with an egress side derived from its class", checked, shared)
+	if shared < checked/10 {
+		t.Error("too few sides were shared")
+	}
+}
+
+// setWithNames is a random set in which some egress rules allow a DNS name.
+func (d dice) setWithNames(t testing.TB) *Set {
+	list := slices.Clone(d.set(t).policies)
+	if d.chance(40) {
+		p := d.policy(9)
+		p.Kind, p.Namespace, p.Spec.NamespaceSelector, p.Spec.PolicyTypes = KindPolicy, d.pick(names...), nil, nil
+		p.Spec.Egress = slices.Insert(p.Spec.Egress, d.IntN(len(p.Spec.Egress)+1), Rule{Peers: []Peer{{DNSName: "example.com"}}})
+		list = append(list, read(&p))
+	}
+	return newSet(list)
+}
+
+// TestPoolSharesEntries checks that the memory of many workloads under one policy does not grow with their peers,
+// also after concurrent updates, and that an unrelated Service or Node affects none of them.
+func TestPoolSharesEntries(t *testing.T) {
+	const peers, local = 4000, 20
+	list, err := Parse("wide.yaml", []byte(`{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: wide, namespace: a},
+ spec: {podSelector: {}, ingress: [{from: [{podSelector: {}}]}], egress: [{to: [{podSelector: {}}]}]}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err := NewSet(list...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ix, pool := identity.NewIndex("n1"), NewPool()
+	add := func(i int) {
+		ix.Upsert(identity.Workload{ID: fmt.Sprint(i), Namespace: "a", Name: fmt.Sprint(i), Source: identity.SourceKube,
+			Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)})}})
+	}
+	for i := range peers {
+		add(i)
+	}
+	compilers := make([]*pooled, local)
+	var group sync.WaitGroup
+	for i := range compilers {
+		compilers[i] = &pooled{Compiler: pool.Compiler()}
+		group.Go(func() {
+			for k := range 20 {
+				ix.Withdraw(fmt.Sprint(local+(20*i+k)*9), identity.SourceKube)
+				v := ix.View()
+				compilers[i].update(s, v, v.Workload(fmt.Sprint(i)))
+			}
+		})
+	}
+	group.Wait()
+	add(peers)
+	v, stored := ix.View(), map[*part]bool{}
+	for i, c := range compilers {
+		for _, p := range c.update(s, v, v.Workload(fmt.Sprint(i))).Ingress.Entries.parts {
+			stored[p] = true
+		}
+	}
+	if !compilers[0].Verify() {
+		t.Error("the result differs from a full compilation")
+	}
+	if most := peers/partLeast + 2*local; len(stored) > most {
+		t.Errorf("%d workloads store %d parts, want at most %d", local, len(stored), most)
+	}
+
+	ix.SetService(identity.Service{Namespace: "b", Name: "web"}, &identity.KubeService{Namespace: "b", Name: "web", Selector: identity.Labels{"app": "web"},
+		Addrs: []netip.Addr{netip.MustParseAddr("10.96.0.1")}, Ports: []identity.ServicePort{{Port: 80}}})
+	ix.SetNodeInfo("n2", &identity.NodeInfo{Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.2")}})
+	if now := ix.View(); s.Affected(now, now.Since(v.Generation)).Includes(now.Workload("0")) {
+		t.Error("an unrelated Service and Node affect a workload")
+	}
+}
