@@ -1,6 +1,7 @@
 package kubesync
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -220,10 +221,8 @@ func (in *Inventory) updateIndex() {
 	in.mu.Unlock()
 	in.kubernetes.describe(spaces, nodes, services)
 	in.index.SetNamespaceLabels(spaces)
-	list := make([]identity.KubeService, 0, len(services))
-	for _, key := range slices.Sorted(maps.Keys(services)) {
-		list = append(list, services[key])
-	}
-	in.index.SetServices(list)
+	in.index.SetServices(slices.SortedFunc(maps.Values(services), func(a, b identity.KubeService) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+	}))
 	in.index.SetNodes(nodes)
 }

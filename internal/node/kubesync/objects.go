@@ -19,8 +19,8 @@ func (k *API) Put(o *live.Object) {
 	}
 	if o.Kind.HoldsPolicies() {
 		k.queue(map[string]*live.Object{objectKey(o.Kind, o.Namespace, o.Name): o})
-	} else if k.take(o) {
-		k.use(o.Kind)
+	} else if old := k.object(o.Kind, o.Namespace, o.Name); k.take(o) {
+		k.use(o.Kind, old, o)
 	}
 }
 
@@ -32,8 +32,9 @@ func (k *API) Delete(kind live.Kind, namespace, name string) {
 	if kind.HoldsPolicies() {
 		k.queue(map[string]*live.Object{objectKey(kind, namespace, name): nil})
 	} else {
+		old := k.object(kind, namespace, name)
 		k.drop(kind, live.Key(namespace, name))
-		k.use(kind)
+		k.use(kind, old)
 	}
 }
 
@@ -128,11 +129,9 @@ func (k *API) namesOf(kind live.Kind) []string {
 	return out
 }
 
-// use applies changed objects to the index and the workloads.
-func (k *API) use(kind live.Kind) {
-	if kind != live.Pods {
-		k.inventory.updateIndex()
-	}
+// use applies changed objects to the index and the workloads. For versions, see [Inventory.publish].
+func (k *API) use(kind live.Kind, versions ...*live.Object) {
+	k.inventory.publish(kind, versions...)
 	k.mu.Lock()
 	k.notifyLocked()
 	k.lintWithinLocked(lintLater)
