@@ -37,9 +37,6 @@ type Masquerade struct {
 	last  map[string]map[string]uint64      // counts of the latest Read, by set and key
 }
 
-// masqueradedSets are a workload's elements of the static sets, by set.
-type masqueradedSets map[string][]Element
-
 // MasqueradeTable is the name of the table, in the node's namespace. No interface has so long a name.
 const MasqueradeTable = GuardPrefix + "masqueraded-clients"
 
@@ -219,8 +216,9 @@ func (m *Masquerade) put(id string, sets func() masqueradedSets) error {
 
 func (m *Masquerade) changes(before, now masqueradedSets) []Change {
 	var less, more []Change
+	memo := map[any]any{}
 	for _, s := range m.table.Sets {
-		del, add := nft.DiffElements(before[s.Name], now[s.Name])
+		del, add := before[s.Name].changes(now[s.Name], memo)
 		if len(del) > 0 {
 			less = append(less, Change{Op: DeleteElements, Table: m.table, Name: s.Name, Set: s, Elements: del})
 		}
@@ -236,71 +234,4 @@ func (m *Masquerade) Close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.sock.Close()
-}
-
-// Sets of workloads by how they are judged.
-const (
-	heldSet   = "workloads" // all
-	judgedSet = "judged"    // ingress is judged
-	openSet   = "open"      // what ingress does not deny is allowed
-	alertSet  = "alerted"   // nothing is stopped
-	itselfSet = "itself"    // each with its own address: a denied block that holds it does not mean it
-)
-
-// masqueraded are the elements of one workload: those of its ingress sets, with its address before each. Entries of
-// self are what it may not ask itself through a Service.
-func masqueraded(spec Spec, self []policy.Entry) masqueradedSets {
-	side := spec.written(policy.Ingress)
-	denied := policy.ListOf(slices.Concat(side.denied.list.Slice(), self)...)
-	out := masqueradedSets{}
-	for _, s := range families {
-		lists := []*Set{}
-		if spec.judges(policy.Ingress) || len(self) > 0 {
-			w := &written{list: side.allowed.list, but: denied}
-			n := policy.Ingress.String() + s.digit()
-			lists = append(s.denied(policy.Ingress, deniesPort|deniesPeer|deniesNets|deniesTypes, &written{list: denied}),
-				&Set{Name: n, Key: s.flowKey(), Source: s.from(w, holdsPorts)}, &Set{Name: n + "_any", Key: Key{s.addrPart()}, Source: s.from(w, holdsPeers)},
-				&Set{Name: n + "_nets", Key: s.flowKey(), Source: s.from(w, holdsBlocks)}, &Set{Name: n + "_icmp", Key: s.icmpKey(), Source: s.from(w, holdsTypes)})
-		}
-		for _, ifc := range spec.Interfaces {
-			for _, a := range ifc.Addrs {
-				if a = a.Unmap().WithZone(""); a.Is6() != s.v6 {
-					continue
-				}
-				own := string(a.AsSlice())
-				mark := func(set string, yes bool) {
-					if yes {
-						out[set+s.digit()] = append(out[set+s.digit()], Element{Key: own})
-					}
-				}
-				mark(heldSet, true)
-				mark(judgedSet, len(lists) > 0)
-				mark(openSet, !spec.isolates(policy.Ingress))
-				mark(alertSet, spec.Mode != policy.Enforce)
-				for _, set := range lists {
-					for _, e := range set.Elements() {
-						out[set.Name] = append(out[set.Name], rekey(set, own, e))
-					}
-				}
-				out[itselfSet+s.digit()] = append(out[itselfSet+s.digit()], Element{Key: own + own})
-			}
-		}
-	}
-	for name := range out {
-		nft.SortElements(out[name])
-		out[name] = slices.Compact(out[name])
-	}
-	return out
-}
-
-// rekey puts a workload's address before an element, and the client's, which is first there, last.
-func rekey(s *Set, own string, e Element) Element {
-	n := s.Key[0].Padded()
-	turn := func(k string) string {
-		if k == "" {
-			return ""
-		}
-		return own + k[n:] + k[:n]
-	}
-	return Element{Key: turn(e.Key), End: turn(e.End)}
 }

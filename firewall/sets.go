@@ -102,12 +102,7 @@ func (s ruleFamily) icmpKey() Key {
 func (s ruleFamily) judged(spec Spec, sides []judgedSide) []*Set {
 	var out []*Set
 	for _, side := range sides {
-		n := side.dir.String() + s.digit()
-		out = append(out,
-			&Set{Name: n, Key: s.flowKey(), Source: s.from(side.allowed, holdsPorts)},
-			&Set{Name: n + "_any", Key: Key{s.addrPart()}, Source: s.from(side.allowed, holdsPeers), Comment: "every protocol and port"},
-			&Set{Name: n + "_nets", Key: s.flowKey(), Interval: true, Source: s.from(side.allowed, holdsBlocks)},
-			&Set{Name: n + "_icmp", Key: s.icmpKey(), Interval: true, Source: s.from(side.allowed, holdsTypes)})
+		out = append(out, s.allowed(side.dir, side.allowed)...)
 		if has := spec.denies(side.dir, s.v6); has != 0 {
 			out = append(out, s.denied(side.dir, has, side.denied)...)
 		}
@@ -116,6 +111,17 @@ func (s ruleFamily) judged(spec Spec, sides []judgedSide) []*Set {
 		out = append(out, s.nameSets()...)
 	}
 	return out
+}
+
+// allowed gives the sets of what a direction allows.
+func (s ruleFamily) allowed(d policy.Direction, w *written) []*Set {
+	n := d.String() + s.digit()
+	return []*Set{
+		{Name: n, Key: s.flowKey(), Source: s.from(w, holdsPorts)},
+		{Name: n + "_any", Key: Key{s.addrPart()}, Source: s.from(w, holdsPeers), Comment: "every protocol and port"},
+		{Name: n + "_nets", Key: s.flowKey(), Interval: true, Source: s.from(w, holdsBlocks)},
+		{Name: n + "_icmp", Key: s.icmpKey(), Interval: true, Source: s.from(w, holdsTypes)},
+	}
 }
 
 // replyAllowed remembers (peer, protocol, own port) of what came in, for the answers to it.
