@@ -43,12 +43,14 @@ require (
 	github.com/standard-webhooks/standard-webhooks/libraries v1.3.0
 	github.com/valllabh/ocsf-schema-golang v1.0.3
 	go.opentelemetry.io/proto/slim/otlp v1.9.0
+	gopkg.in/evanphx/json-patch.v4 v4.12.0
 )
 
 require (
 	github.com/gorilla/websocket v1.5.4-0.20250319132907-e064f32e3674 // indirect
 	github.com/moby/spdystream v0.5.0 // indirect
 	github.com/mxk/go-flowrate v0.0.0-20140419014527-cca7078d478f // indirect
+	github.com/pkg/errors v0.9.1 // indirect
 )
 
 require (
@@ -71,7 +73,7 @@ require (
 	github.com/pmezard/go-difflib v1.0.0 // indirect
 	golang.org/x/oauth2 v0.36.0 // indirect
 	golang.org/x/term v0.45.0
-	golang.org/x/time v0.12.0 // indirect
+	golang.org/x/time v0.12.0
 	k8s.io/client-go v0.34.2
 )
 

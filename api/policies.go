@@ -39,7 +39,7 @@ const (
 type ApplyRequest struct {
 	Do    string       `json:"do,omitempty"` // one of the Do constants
 	Files []File       `json:"files,omitempty"`
-	Names []PolicyName `json:"names,omitempty"` // delete, promote
+	Names []PolicyName `json:"names,omitempty"` // delete, promote; apply with Kubernetes: objects to delete as well
 
 	Shadow bool   `json:"shadow,omitempty"` // apply: as shadows, whatever the files say; delete: only shadows
 	Prune  bool   `json:"prune,omitempty"`  // apply: remove policies of source "api" that are not in Files; without Files, all of them
@@ -97,6 +97,8 @@ type ApplyResult struct {
 	Warnings   []string `json:"warnings,omitempty"`
 	Pending    *Pending `json:"pending,omitempty"` // it waits for confirmation
 	Missing    []string `json:"missing,omitempty"` // promote with After: what the evidence lacks still
+
+	Kubernetes bool `json:"kubernetes,omitempty"` // `kubectl bulkhead` wrote API objects, so there is no generation
 
 	Nodes []NodeForce `json:"nodes,omitempty"` // with Wait: how the other nodes of the cluster stand
 }

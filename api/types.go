@@ -33,6 +33,7 @@ type Error struct {
 	Code    string `json:"code"`              // one of the constants in errors.go
 	Message string `json:"message"`           // a sentence with file:line:column where there is one
 	Details string `json:"details,omitempty"` // the cause
+	Patch   string `json:"patch,omitempty"`   // from `kubectl bulkhead`: the refused change as YAML, to commit to Git
 }
 
 func (e *Error) Error() string {
@@ -248,6 +249,7 @@ type ServiceMode struct {
 	Token     string   `json:"token,omitempty"` // asked for: as in ApplyRequest
 
 	Application string `json:"application,omitempty"` // "namespace/name" from the application label, if that name also selects the service
+	ByCommand   bool   `json:"byCommand,omitempty"`   // the nodes store the mode, so it overrides Kubernetes and the configuration
 }
 
 // ExplainRequest asks for a verdict. Ends are namespace/service, namespace/workload, "node",

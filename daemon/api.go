@@ -159,6 +159,11 @@ func (d *Daemon) ForgetEdges(ctx context.Context, r api.ForgetRequest) (api.Forg
 	return d.node.Observer.ForgetEdges(ctx, r)
 }
 
+// ObjectHistory returns the recent changes to policies and modes in the Kubernetes API.
+func (d *Daemon) ObjectHistory(context.Context) (api.ObjectHistory, error) {
+	return d.node.Kubernetes.History(), nil
+}
+
 // GraphAt returns the graph as it was at a time, evaluated against the policies and modes of that time. Its notes
 // name the history that is no longer available.
 func (d *Daemon) GraphAt(ctx context.Context, at time.Time) (api.Graph, error) {

@@ -53,6 +53,9 @@ func (s *Server) routes() *http.ServeMux {
 		m.HandleFunc("GET "+api.PathEdges, s.exportEdges)
 		m.HandleFunc("POST "+api.PathEdges, posted(s, s.cfg.MaxBody, b.ImportEdges))
 	}
+	if b, ok := b.(objectHistorian); ok {
+		m.HandleFunc("GET "+api.PathObjectHistory, plain(s, b.ObjectHistory))
+	}
 	if b, ok := b.(edgeForgetter); ok {
 		m.HandleFunc("POST "+api.PathEdgesForget, posted(s, s.cfg.MaxBody, b.ForgetEdges))
 	}
@@ -200,6 +203,11 @@ type openGenerator interface {
 // optionGenerator is a Backend that supports all options of generation.
 type optionGenerator interface {
 	GenerateWith(ctx context.Context, r api.GenerateRequest) (string, error)
+}
+
+// objectHistorian is a Backend that remembers changes in the Kubernetes API.
+type objectHistorian interface {
+	ObjectHistory(ctx context.Context) (api.ObjectHistory, error)
 }
 
 // edgeForgetter is a Backend that can remove learned edges.

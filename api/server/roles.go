@@ -50,6 +50,8 @@ var roles = map[string]Role{
 	"POST " + api.PathExplain:     Viewer,
 	"POST " + api.PathAlertChange: Viewer,
 
+	"GET " + api.PathObjectHistory: Viewer,
+
 	"POST " + api.PathPolicies:      Operator,
 	"DELETE " + api.PathPolicies:    Operator,
 	"POST " + api.PathConfirm:       Operator,

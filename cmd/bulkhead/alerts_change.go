@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +29,9 @@ func (a *app) alertChange(allow bool) *cobra.Command {
 		Long: short + `. Name servers to limit the change to those connections.
 
 The command shows the new rules and asks for confirmation. With -f, it also adds them to your policy files,
-preserving comments and layout. With --confirm-within, the change is rolled back unless it is confirmed in time.`,
+preserving comments and layout. With --confirm-within, the change is rolled back unless it is confirmed in time.
+
+If Argo CD or Flux manages a policy, only your files change. Without -f, the command prints a patch to commit.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return cli.Usage(cmd, "an alert ID is required")
@@ -132,32 +135,46 @@ func (a *app) carryOut(cmd *cobra.Command, c *change, plan api.AlertChange, of a
 	if err != nil {
 		return err
 	}
-	written, err := addRules(files, plan.Rules)
+	written, err := addRules(files, plan.Rules, a.Kube != nil)
 	if err != nil {
 		return err
 	}
-	if c.req.Files = plan.Files; len(c.req.Files) > 0 {
-		if c.req.Message == "" {
-			c.req.Message = "alert " + of.ID
-		}
-		if err := a.run(cmd, c); err != nil {
-			return err
-		}
+	live, err := a.applyRules(cmd, c, plan, of.ID, len(files) > 0)
+	if err != nil {
+		return err
 	}
 	for i, f := range written {
 		if f.Data != files[i].Data {
-			if err := os.WriteFile(f.Name, []byte(f.Data), 0o644); err != nil {
+			if err := os.WriteFile(f.Name, []byte(f.Data), 0o644); err != nil && live {
 				return fmt.Errorf("the rules are active, but your file was not updated: %w", err)
+			} else if err != nil {
+				return err
 			}
 			fmt.Fprintf(a.Err, "written  %s\n", f.Name)
 		}
+	}
+	if !live {
+		fmt.Fprintln(a.Err, "the cluster is unchanged until you commit or apply your files")
 	}
 	_, err = a.Client().MarkAlert(cmd.Context(), api.AlertMark{ID: of.ID, Ack: true, Learn: len(plan.Learn) > 0, Servers: of.Servers, Message: c.req.Message})
 	return err
 }
 
+// applyRules applies the changed policies. live is false if some are Kubernetes objects that only the user's files can
+// change.
+func (a *app) applyRules(cmd *cobra.Command, c *change, plan api.AlertChange, id string, hasFiles bool) (live bool, err error) {
+	if c.req.Files = plan.Files; len(plan.Files) > 0 {
+		c.req.Message = cmp.Or(c.req.Message, "alert "+id)
+		err = a.run(cmd, c)
+	}
+	if refusal := (*api.Error)(nil); hasFiles && errors.As(err, &refusal) && refusal.Patch != "" {
+		return false, nil
+	}
+	return len(plan.Objects) == 0, err
+}
+
 // addRules gives the user's files with the rules in them; a new policy goes to the end of the last one.
-func addRules(files []api.File, rules []api.AlertRules) ([]api.File, error) {
+func addRules(files []api.File, rules []api.AlertRules, writesObjects bool) ([]api.File, error) {
 	out := slices.Clone(files)
 	for _, r := range rules {
 		if r.Direction == "" {
@@ -167,24 +184,36 @@ func addRules(files []api.File, rules []api.AlertRules) ([]api.File, error) {
 			}
 			continue
 		}
-		found := false
-		for i := range out {
-			text, err := policyedit.Add(out[i].Data, r.Kind, r.Namespace, r.Name, r.Direction, r.YAML)
-			if errors.Is(err, policyedit.ErrNotFound) {
-				continue
-			} else if err != nil {
-				return nil, fmt.Errorf("%s: %w", out[i].Name, err)
-			}
-			out[i].Data, found = text, true
-			break
+		found, err := addToFiles(out, r, r.Namespace)
+		if err == nil && !found && r.HeldBy == "kubernetes" { // manifests often leave the namespace to Kustomize or kubectl
+			found, err = addToFiles(out, r, "")
 		}
 		switch {
-		case found || r.HeldBy == "":
+		case err != nil:
+			return nil, err
+		case found || r.HeldBy == "" || writesObjects && r.HeldBy == "kubernetes" && len(files) == 0:
+		case r.HeldBy == "kubernetes" && len(files) > 0:
+			return nil, fmt.Errorf("%s %s/%s is in none of the given files; nothing was changed", r.Kind, r.Namespace, r.Name)
 		case strings.HasPrefix(r.HeldBy, "/"):
 			return nil, fmt.Errorf("%s %s/%s is managed by a file; pass it with -f %s", r.Kind, r.Namespace, r.Name, r.HeldBy)
 		default:
-			return nil, fmt.Errorf("%s %s/%s is managed by %s; add the rules there", r.Kind, r.Namespace, r.Name, r.HeldBy)
+			return nil, fmt.Errorf("%s %s/%s is managed by %s; pass its manifest with -f, or use: kubectl bulkhead alerts allow", r.Kind, r.Namespace, r.Name, r.HeldBy)
 		}
 	}
 	return out, nil
+}
+
+// addToFiles adds rules to the first file that has their policy in a namespace. The empty one means none is written.
+func addToFiles(files []api.File, r api.AlertRules, namespace string) (found bool, err error) {
+	for i, f := range files {
+		text, err := policyedit.Add(f.Data, r.Kind, namespace, r.Name, r.Direction, r.YAML)
+		if errors.Is(err, policyedit.ErrNotFound) {
+			continue
+		} else if err != nil {
+			return false, fmt.Errorf("%s: %w", f.Name, err)
+		}
+		files[i].Data = text
+		return true, nil
+	}
+	return false, nil
 }

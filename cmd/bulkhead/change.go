@@ -83,7 +83,7 @@ func (a *app) run(cmd *cobra.Command, c *change) error {
 		return errors.Join(a.printApplied(r), a.printWaited(r))
 	})
 	if err == nil && r.Pending != nil {
-		err = a.keep(cmd, *r.Pending)
+		err = a.keep(cmd, r)
 	}
 	if err == nil {
 		err = a.waited(r)
@@ -142,9 +142,13 @@ func (a *app) agree(p api.Preview, removals bool) error {
 
 // keep asks whether a change that waits for confirmation is to stay. Where nobody can be asked it says
 // how to confirm it. An answer that never comes needs nothing done: the daemon undoes the change.
-func (a *app) keep(cmd *cobra.Command, p api.Pending) error {
+func (a *app) keep(cmd *cobra.Command, r api.ApplyResult) error {
+	p, how := *r.Pending, ": bulkhead policy confirm"
+	if r.Kubernetes { // this process rolls it back
+		how = " here"
+	}
 	left := time.Duration(p.Seconds * float64(time.Second)).Round(time.Second)
-	fmt.Fprintf(a.Err, "generation %d will be rolled back in %v unless it is confirmed: bulkhead policy confirm\n", p.Generation, left)
+	fmt.Fprintf(a.Err, "generation %d will be rolled back in %v unless it is confirmed%s\n", p.Generation, left, how)
 	if !a.Interactive || a.Output != "table" {
 		return nil
 	}
@@ -173,6 +177,9 @@ func (a *app) keep(cmd *cobra.Command, p api.Pending) error {
 		return cli.Refused("generation %d was not confirmed and has been rolled back", p.Generation)
 	case <-cmd.Context().Done():
 		fmt.Fprintln(a.Err)
+		if r.Kubernetes {
+			return cli.Refused("generation %d was not confirmed and has been rolled back", p.Generation)
+		}
 		return cli.Refused("generation %d will be rolled back at %s unless you run: bulkhead policy confirm", p.Generation, cli.Clock(p.Deadline))
 	}
 }
@@ -209,6 +216,9 @@ func (a *app) printApplied(r api.ApplyResult) error {
 	}
 	for _, w := range r.Warnings {
 		fmt.Fprintf(a.Out, "warning    %s\n", w)
+	}
+	if r.Kubernetes {
+		return nil
 	}
 	_, err := fmt.Fprintf(a.Out, "generation %d is active in %s\n", r.Generation, cli.Plural(r.Workloads, "workload", "workloads"))
 	return err

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 	"time"
 
@@ -27,12 +28,16 @@ func main() {
 // grace is how long a command has to end by itself, which takes those that ask the daemon some milliseconds.
 const grace = 500 * time.Millisecond
 
+// closing is locked while a command cleans up. The first signal does not cut that short.
+var closing sync.Mutex
+
 // obey ends the process by the signal that it gets. Who waits for input, or computes, does not hear of stop.
 func obey(signals <-chan os.Signal, stop func()) {
 	s := <-signals
 	signal.Reset() // the next one ends it at once
 	stop()
 	time.Sleep(grace)
+	closing.Lock()
 	number := s.(syscall.Signal)
 	if self, err := os.FindProcess(os.Getpid()); err == nil {
 		_ = self.Signal(number) // so that a calling shell script also ends

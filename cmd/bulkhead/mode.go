@@ -17,7 +17,7 @@ func (a *app) mode() *cobra.Command {
 	var all, yes bool
 	var within time.Duration
 	cmd := a.Listing(&cobra.Command{
-		Use:   "mode [SERVICE | --all] [learn|alert|enforce|default]",
+		Use:   "mode [SERVICE | --namespace NAMESPACE | --all] [learn|alert|enforce|default]",
 		Short: "Show or set the enforcement mode of a service: learn, alert, enforce",
 		Long: `Show or set the enforcement mode of a service.
 
@@ -26,15 +26,20 @@ func (a *app) mode() *cobra.Command {
   enforce  connections that policy denies are blocked and raise an alert
   default  remove the mode set by command, so that Namespace labels and the configuration apply
 
+As "kubectl bulkhead", the command sets the label of a Namespace or, for one service, an annotation on it.
+
 If enforce would block recorded connections, the command lists them and asks for confirmation. It exits
 with 3 if you decline. With --confirm-within, the change is rolled back unless it is confirmed in time.`,
 		Args:              cli.MaxArgs(2, "two: SERVICE and a mode"),
 		ValidArgsFunction: a.completeMode,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			service := "*"
+			if all && len(args) > 0 && a.NamespaceFlag() != "" {
+				return cli.Usage(cmd, "--all sets the mode in every namespace; omit it to set that of namespace %s", a.NamespaceFlag())
+			}
 			if !all && len(args) > 0 {
-				if _, err := policy.ParseMode(args[0]); err == nil {
-					return cli.Usage(cmd, "mode %s: a service name or --all is required", args[0])
+				if _, err := policy.ParseMode(args[0]); err == nil || args[0] == api.ModeDefault && len(args) == 1 && a.Kube != nil {
+					return a.setNamespaceMode(cmd, args, &change{yes: yes, within: within})
 				}
 				service, args = a.Qualified(args[0]), args[1:]
 			}
@@ -60,6 +65,22 @@ with 3 if you decline. With --confirm-within, the change is rolled back unless i
 	cmd.Flags().DurationVar(&within, "confirm-within", 0, "roll back after this time (1s to 24h) unless confirmed")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt before enforcing")
 	return cmd
+}
+
+// setNamespaceMode sets or removes the mode label of the namespace of --namespace.
+func (a *app) setNamespaceMode(cmd *cobra.Command, args []string, c *change) error {
+	switch {
+	case a.Kube == nil || len(args) > 1 || a.Watch:
+		return cli.Usage(cmd, "mode %s: a service name or --all is required", args[0])
+	case a.NamespaceFlag() == "":
+		return cli.Usage(cmd, "mode %s: a service name, --namespace or --all is required", args[0])
+	}
+	label := api.ModeLabel{Namespace: a.NamespaceFlag(), Mode: args[0]}
+	if label.Mode == api.ModeDefault {
+		label.Mode = ""
+	}
+	c.req.ModeLabels, c.yes = []api.ModeLabel{label}, c.yes || !mayEnforce(args[0])
+	return a.run(cmd, c)
 }
 
 func (a *app) completeMode(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {

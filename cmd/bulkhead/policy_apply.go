@@ -21,7 +21,11 @@ With --confirm-within, the change is applied immediately and rolled back unless 
 the prompt or with "bulkhead policy confirm". This protects you from a change that locks you out.
 
 With --shadow, the policies are evaluated alongside the active ones but block nothing. Use
-"bulkhead policy shadow" to see the results.`,
+"bulkhead policy shadow" to see the results.
+
+As "kubectl bulkhead", the command writes Kubernetes objects with your credentials. A shadow is named NAME.shadow,
+--prune only removes policies of the kinds and namespaces in the files, and an object that Argo CD or Flux manages
+is not changed: the command prints a patch to commit and exits with 3.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := cli.NeedFiles(cmd, paths); err != nil {

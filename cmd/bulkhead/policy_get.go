@@ -11,6 +11,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 func (a *app) policyGet() *cobra.Command {
@@ -98,10 +99,15 @@ func findPolicy(all []api.Policy, name string) (api.Policy, error) {
 	var found []api.Policy
 	for _, p := range all {
 		full := strings.Split(p.Kind+"/"+cli.PolicyName(p), "/")
-		if len(parts) > len(full) || !strings.EqualFold(name, strings.Join(full[len(full)-len(parts):], "/")) {
+		if len(parts) > len(full) {
 			continue
 		}
-		same := slices.IndexFunc(found, func(o api.Policy) bool { return o.Kind == p.Kind && o.Namespace == p.Namespace && o.Name == p.Name })
+		if tail := strings.Join(full[len(full)-len(parts):], "/"); !strings.EqualFold(name, tail) && !(p.Mode == "shadow" && strings.EqualFold(name+policy.ShadowSuffix, tail)) {
+			continue
+		}
+		same := slices.IndexFunc(found, func(o api.Policy) bool {
+			return o.Kind == p.Kind && o.Namespace == p.Namespace && strings.TrimSuffix(o.Name, policy.ShadowSuffix) == strings.TrimSuffix(p.Name, policy.ShadowSuffix)
+		})
 		switch {
 		case same < 0:
 			found = append(found, p)

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -17,7 +19,10 @@ is the initial state. Without a number, the command reverts the change that awai
 latest change.
 
 Policies in the watched directory (policyDir) can be changed only by editing their files, so a rollback that
-affects them is refused. Use --keep-files to roll back everything else.`,
+affects them is refused. Use --keep-files to roll back everything else.
+
+As "kubectl bulkhead", the command also reverts changes to policies and mode labels in the Kubernetes API, whoever
+made them. Use --namespace to consider only one namespace.`,
 		Args: cli.MaxArgs(1, "one: GENERATION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
@@ -26,6 +31,8 @@ affects them is refused. Use --keep-files to roll back everything else.`,
 					return err
 				}
 				c.req.Generation = &n
+			} else if err := a.checkLatestChange(cmd.Context()); err != nil {
+				return err
 			}
 			return a.run(cmd, &c)
 		},
@@ -33,6 +40,23 @@ affects them is refused. Use --keep-files to roll back everything else.`,
 	c.flags(cmd)
 	cmd.Flags().BoolVar(&c.req.KeepFiles, "keep-files", false, "leave policies from policyDir unchanged")
 	return cmd
+}
+
+// checkLatestChange refuses to revert a generation if the latest change was made in the Kubernetes API, which only the
+// plugin can revert.
+func (a *app) checkLatestChange(ctx context.Context) error {
+	if a.Kube != nil {
+		return nil
+	}
+	objects, _ := a.Client().ObjectHistory(ctx) // older daemons lack it, and the rollback reports other errors
+	if len(objects.Changes) == 0 {
+		return nil
+	}
+	own, err := a.Client().History(ctx, 1)
+	if err != nil || len(own) > 0 && (own[0].State == "pending" || own[0].Time.After(objects.Changes[0].Time)) {
+		return err
+	}
+	return cli.Refused("the latest change was made in the Kubernetes API; name a generation, or revert it with: kubectl bulkhead policy rollback")
 }
 
 func (a *app) policyConfirm() *cobra.Command {

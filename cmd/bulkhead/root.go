@@ -25,7 +25,13 @@ func run(ctx context.Context, args []string, in io.Reader, out, err io.Writer) i
 	root.SetIn(in)
 	root.SetOut(out)
 	root.SetErr(err)
-	return a.Exit(ctx, root.ExecuteContext(ctx))
+	result := root.ExecuteContext(ctx)
+	closing.Lock()
+	defer closing.Unlock()
+	if failed := a.Close(); failed != nil {
+		result = failed
+	}
+	return a.Exit(ctx, result)
 }
 
 func (a *app) root() *cobra.Command {
@@ -64,7 +70,7 @@ Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied.`,
 		return cli.Usage(cmd, "%v", err)
 	})
 	a.GlobalFlags(root)
-	cli.Group(root, "Roll out policy:", a.learn(), a.review(), a.policy(), a.mode())
+	cli.Group(root, "Roll out policy:", a.learn(), a.review(), a.policy(), a.mode(), a.export())
 	cli.Group(root, "Inspect traffic and verdicts:", a.status(), a.workloads(), a.graph(), a.flows(), a.top(), a.names(), a.alerts(), a.explain(), a.trace(), a.rules(), a.ui())
 	cli.Group(root, "Manage the installation:", a.doctor(), a.adopt(), a.cluster(), a.audit(), a.supportBundle())
 	root.AddCommand(a.version(), a.dialStdio())

@@ -16,6 +16,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubewrite"
 )
 
 // labFolder contains the API socket of each lab, at NAME/api.sock.
@@ -34,6 +35,7 @@ type Env struct {
 
 	Plugin        bool               // the program was started as kubectl-bulkhead
 	Kube          *kubeclient.Client // nil if the command uses a local socket
+	Writer        *kubewrite.Writer  // likewise
 	kubeOptions   kubeclient.Options
 	transport     http.RoundTripper
 	namespace     string

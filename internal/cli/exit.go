@@ -57,6 +57,10 @@ func (env *Env) Exit(ctx context.Context, err error) int {
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return exitOK // Ctrl-C is the normal way to stop --follow
 	}
+	var answer *api.Error
+	if errors.As(err, &answer) {
+		fmt.Fprint(env.Out, answer.Patch)
+	}
 	if text := err.Error(); text != "" {
 		if !strings.HasPrefix(strings.TrimPrefix(text, "kubectl "), "bulkhead ") { // some messages already start with the command path
 			text = "bulkhead: " + text
@@ -69,8 +73,7 @@ func (env *Env) Exit(ctx context.Context, err error) int {
 	if errors.As(err, &coded) {
 		return coded.code
 	}
-	var answer *api.Error
-	if errors.As(err, &answer) && (answer.Code == "denied" || answer.Code == "conflict") {
+	if answer != nil && (answer.Code == "denied" || answer.Code == "conflict") {
 		return ExitRefused
 	}
 	return ExitError

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubewrite"
 )
 
 // selectCluster decides whether the command uses a Kubernetes cluster or a local socket.
@@ -33,7 +34,20 @@ func (env *Env) selectCluster(cmd *cobra.Command) error {
 	version := ReadBuild().Version
 	env.Kube = kubeclient.New(env.kubeOptions, "kubectl-bulkhead/"+version)
 	env.transport = kubeclient.NewDaemon(env.Kube, node, version)
+	env.Writer = kubewrite.New(env.Kube, env.transport, kubewrite.Options{
+		DefaultNamespace: env.defaultNamespace, Scope: env.Namespace, OnlyNamespace: env.namespace,
+		Attended: cmd.Name() == "ui" || env.Interactive && env.Output == "table",
+	})
+	env.transport = env.Writer
 	return nil
+}
+
+// Close rolls back a change of Kubernetes objects that still awaits confirmation.
+func (env *Env) Close() error {
+	if env.Writer == nil {
+		return nil
+	}
+	return env.Writer.Close()
 }
 
 // Transport returns the transport to the daemons of the Kubernetes cluster, or nil if the command uses a local socket.

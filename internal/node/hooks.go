@@ -44,6 +44,7 @@ func (n *Node) connect() {
 		Replicator:     n.Cluster,
 		Edges:          n.Observer.Edges,
 		CheckPromotion: n.Shadows.CheckPromotion,
+		Overridden:     n.Kubernetes.Overridden,
 		Applied:        n.Tracing.Export,
 	})
 	n.Desired.Subscribe(n.Alerting.RememberChange)

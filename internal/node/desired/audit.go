@@ -34,7 +34,7 @@ func (st *State) auditPlan(ctx context.Context, p *Plan) *api.AuditEntry {
 		return h.Text
 	}
 	for _, x := range p.Diff {
-		if !x.of(store.SourceKubernetes) {
+		if x = x.local(); !x.of(store.SourceKubernetes) {
 			e.Changes = append(e.Changes, api.AuditChange{Name: x.String(), Before: text(x.before), After: text(x.After)})
 		}
 	}

@@ -56,8 +56,11 @@ func Overridden(s store.PolicyRef, by string) string {
 }
 
 // planObjects plans the files of a request as objects of the Kubernetes API.
-func (p *Plan) planObjects(prune bool) {
-	if prune {
+func (p *Plan) planObjects(r *api.ApplyRequest) {
+	for _, n := range r.Names {
+		p.DeleteObject(policy.Key{Kind: n.Kind, Namespace: n.Namespace, Name: n.Name})
+	}
+	if r.Prune {
 		for s := range p.Before.ByRef {
 			p.DeleteObject(s.Key)
 		}

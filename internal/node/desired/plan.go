@@ -62,6 +62,8 @@ type Plan struct {
 	Change          store.Change
 	Diff            []policyRefChange
 	Records         []gossip.Record // replicated keys that it is, for the cluster
+
+	overridden func() map[store.PolicyRef]policy.Policy // see Hooks
 }
 
 // policyRefChange is one policy before and after; nil is none.
@@ -80,6 +82,7 @@ func (st *State) newPlan(cause string) *Plan {
 	state := st.Snapshot()
 	p := &Plan{Cause: cause, Before: state.Policies, ModesBefore: state.Modes, Began: time.Now(), At: st.ExpiryNow()}
 	p.Wanted, p.Modes = maps.Clone(p.Before.ByRef), p.ModesBefore
+	p.overridden = st.hooks.Overridden
 	p.Result = api.ApplyResult{Created: []string{}, Changed: []string{}, Unchanged: []string{}, Removed: []string{}}
 	return p
 }
@@ -87,6 +90,7 @@ func (st *State) newPlan(cause string) *Plan {
 // finish computes the difference from the current state and the store transaction. It fails if the policies are
 // invalid together.
 func (p *Plan) finish() (err error) {
+	p.handOver()
 	p.Diff = diffPolicyRefs(p.Before.ByRef, p.Wanted)
 	p.After = p.Before
 	if len(p.Diff) > 0 {
@@ -107,7 +111,7 @@ func (p *Plan) finish() (err error) {
 		if x.Shadow {
 			c.Evidence[x.StoreKey()] = nil // what was seen of another text says nothing of this one
 		}
-		if x.of(store.SourceKubernetes) {
+		if x = x.local(); x.of(store.SourceKubernetes) {
 			continue // the API server has them, and its own history
 		}
 		stored := store.PolicyChange{Slot: x.StoreKey(), Before: stateOf(x.before), After: stateOf(x.After)}

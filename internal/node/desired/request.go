@@ -91,7 +91,7 @@ func checkRequest(r *api.ApplyRequest, preview bool) error {
 		return bad("generation, pending and keepFiles are valid only with rollback")
 	case r.Generation != nil && r.Pending != 0:
 		return bad("generation cannot be combined with pending")
-	case (r.Do == api.DoApply || r.Do == api.DoRollback) && len(r.Names) > 0:
+	case (r.Do == api.DoApply && !r.Kubernetes || r.Do == api.DoRollback) && len(r.Names) > 0:
 		return bad("names are valid only with delete and promote")
 	case (r.Do == api.DoPromote || r.Do == api.DoRollback) && len(r.Files) > 0:
 		return bad("files are valid only with apply and delete")
@@ -132,7 +132,7 @@ func (st *State) planApply(r api.ApplyRequest, preview bool) (*Plan, error) {
 		wanted[store.PolicyRefOf(&fresh[i])] = true
 	}
 	if r.Kubernetes {
-		p.planObjects(r.Prune)
+		p.planObjects(&r)
 	} else if err := p.planPolicies(&r, wanted, preview); err != nil {
 		return nil, err
 	}

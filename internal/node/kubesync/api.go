@@ -48,6 +48,7 @@ type API struct {
 
 	recorder  *live.Recorder // of Events at pods and this node
 	posted    postedEvents
+	history   history
 	installed atomic.Pointer[time.Time] // see InstalledAt
 
 	mu       sync.Mutex
@@ -112,6 +113,7 @@ func NewAPI(o APIOptions) *API {
 		invalidModes: map[string]string{}, news: make(chan struct{}), changed: make(chan struct{}, 1),
 	}
 	k.inventory.kubernetes = k
+	k.history.since = uint64(k.now().Unix()) - 1
 	if k.gatesNode() {
 		k.health.Block("kubernetes", "pods and policies have not been read from the Kubernetes API yet; see bulkhead status")
 	}

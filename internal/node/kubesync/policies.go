@@ -72,6 +72,9 @@ func (k *API) routinePolicies(ctx context.Context) {
 		k.policies, k.working = map[string]*live.Object{}, true
 		k.mu.Unlock()
 		p, err := k.desired.Mirror(func(p *desired.Plan) { k.plan(p, list) })
+		if p != nil {
+			k.history.record(p, list, k.now())
+		}
 		k.mu.Lock()
 		k.working = false
 		k.notifyLocked()
@@ -127,7 +130,7 @@ func (k *API) plan(p *desired.Plan, list map[string]*live.Object) {
 		var next []store.PolicyRef
 		var err error
 		if o != nil {
-			if len(old) == 1 && desired.SameText(p.Wanted[old[0]].Text, o.Policy) {
+			if len(old) == 1 && desired.SameText(p.Wanted[old[0]].Text, o.Policy) && !k.isRefused(key) {
 				k.mu.Lock()
 				k.queueVerdictLocked(key, o)
 				k.mu.Unlock()
@@ -181,6 +184,35 @@ func (k *API) planOne(p *desired.Plan, key string, o *live.Object, old []store.P
 		return []store.PolicyRef{s}, fmt.Errorf("%w; the invalid parts allow nothing", wrong)
 	}
 	return []store.PolicyRef{s}, nil
+}
+
+func (k *API) isRefused(key string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.refused[key] != nil
+}
+
+// Overridden returns the valid policies that are not active because another source has one with the same name.
+func (k *API) Overridden() map[store.PolicyRef]policy.Policy {
+	if k == nil {
+		return nil
+	}
+	k.mu.Lock()
+	objects := slices.Collect(maps.Values(k.refused))
+	k.mu.Unlock()
+	out := map[store.PolicyRef]policy.Policy{}
+	for _, o := range objects {
+		one, _, ok := readObject(o)
+		s := store.PolicyRefOf(&one)
+		if ok && k.desired.Signing.Verifies() {
+			_, err := k.desired.Signing.CheckPolicy(s, []byte(o.Policy))
+			ok = err == nil
+		}
+		if ok {
+			out[s] = one
+		}
+	}
+	return out
 }
 
 // readObject parses a policy. wrong describes the parts that are not understood.

@@ -90,9 +90,10 @@ func (q *Service) Modes(context.Context) ([]api.ServiceMode, error) {
 		}
 	}
 	lost := m.LostModes(view)
-	out := []api.ServiceMode{{Service: desired.AllServices, Mode: m.Default.String()}}
+	out := []api.ServiceMode{{Service: desired.AllServices, Mode: m.Default.String(), ByCommand: m.DefaultSet}}
 	for _, s := range resolve.SortedServices(count) {
 		row := api.ServiceMode{Service: s.String(), Mode: m.Of(s).String(), Workloads: count[s], Isolated: slices.Sorted(maps.Keys(isolated[s]))}
+		row.ByCommand = m.OwnOf(s) != nil || m.OwnOf(m.Follows(s)) != nil
 		row.Application = servicename.Alias(view, s)
 		if cutOff := q.quarantineRows(s); len(cutOff) > 0 {
 			row.Warnings = cutOff

@@ -14,7 +14,7 @@ import (
 var ErrNotFound = errors.New("policy not found")
 
 // Add puts rules, a YAML list, at the end of what a policy says of a direction ("ingress" or "egress"). text
-// may hold any number of documents.
+// may hold any number of documents. An empty namespace matches a policy that names none.
 //
 // Errors: ErrNotFound, text that is no YAML, or a policy that is written in braces where the rules belong.
 func Add(text, kind, namespace, name, direction, rules string) (string, error) {
@@ -64,7 +64,7 @@ func is(doc *yaml.Node, kind, namespace, name string) bool {
 		return false
 	}
 	in := value(meta, "namespace")
-	if in == "" {
+	if in == "" && namespace != "" {
 		in = "default"
 	}
 	return value(doc, "kind") == kind && value(meta, "name") == name && in == namespace

@@ -1,0 +1,220 @@
+package kubewrite
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	jsonpatch "gopkg.in/evanphx/json-patch.v4"
+	"sigs.k8s.io/yaml"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
+	"github.com/bulkhead-firewall/bulkhead/internal/node"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
+)
+
+// cluster is an API server that stores objects, and a real node that follows it.
+type cluster struct {
+	t       *testing.T
+	node    *node.Node
+	watched livetest.Server
+	writer  *Writer
+	client  *api.Client // through writer
+
+	mu      sync.Mutex
+	objects map[string]*object // by path
+	version int
+	fail    func(r *http.Request) int // an HTTP status, or 0
+}
+
+// newCluster starts a cluster in which api and web have connected to db, in the namespace shop.
+func newCluster(t *testing.T, manifests ...string) *cluster {
+	c := &cluster{t: t, objects: map[string]*object{}, fail: func(*http.Request) int { return 0 }}
+	for _, text := range append([]string{"{apiVersion: v1, kind: Namespace, metadata: {name: shop, labels: {team: a}}}"}, manifests...) {
+		c.put(text)
+	}
+	for i, app := range []string{"db", "api", "web"} {
+		c.watched.Apply(t, nodetest.Pod("shop", app, 2+i))
+	}
+	c.node, _ = nodetest.Follow(t, t.TempDir(), livetest.Kubeconfig(t, c.watched.Start(t, nil)))
+	nodetest.Connect(t, c.node, "shop/api", "shop/db", 5432)
+	nodetest.Connect(t, c.node, "shop/web", "shop/db", 5432)
+	fixture.Eventually(t, "the first list", func() error {
+		if !c.node.Kubernetes.Status().Synced {
+			return fmt.Errorf("not synced")
+		}
+		return nil
+	})
+	c.node.Kubernetes.CatchUp(t.Context())
+	server := httptest.NewServer(c)
+	t.Cleanup(server.Close)
+	none := func() string { return "" }
+	c.writer = New(kubeclient.New(kubeclient.Options{Kubeconfig: livetest.Kubeconfig(t, server.URL)}, "test"), c, Options{DefaultNamespace: none, Scope: none, Attended: true})
+	c.client = api.NewClientWithTransport("test", c.writer)
+	return c
+}
+
+// put stores an object as another client would.
+func (c *cluster) put(text string) {
+	var o object
+	if err := yaml.Unmarshal([]byte(text), &o); err != nil {
+		c.t.Fatal(err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.storeLocked(&o)
+}
+
+func (c *cluster) storeLocked(o *object) {
+	c.version++
+	o.ResourceVersion, c.objects[o.path()] = strconv.Itoa(c.version), o
+	c.watched.Apply(c.t, asYAML(o))
+}
+
+func asYAML(o *object) string {
+	data, _ := yaml.Marshal(o)
+	return string(data)
+}
+
+// dump returns the stored objects without bookkeeping.
+func (c *cluster) dump() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var lines []string
+	for _, key := range slices.Sorted(maps.Keys(c.objects)) {
+		data, _ := json.Marshal(c.objects[key].manifest())
+		lines = append(lines, string(data))
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (c *cluster) setFailure(fail func(*http.Request) int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.fail = fail
+}
+
+// ServeHTTP is the API server for the Writer.
+func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var answer any
+	code := c.fail(r)
+	if code == 0 {
+		answer, code = c.handleLocked(r)
+	}
+	if code != http.StatusOK {
+		answer = map[string]any{"apiVersion": "v1", "kind": "Status", "status": "Failure", "code": code, "message": http.StatusText(code)}
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(code)
+	_ = json.NewEncoder(w).Encode(answer)
+}
+
+func (c *cluster) handleLocked(r *http.Request) (any, int) {
+	body, _ := io.ReadAll(r.Body)
+	live, next := c.objects[r.URL.Path], &object{}
+	switch base := path.Base(r.URL.Path); {
+	case r.Method == http.MethodGet && (base == "namespaces" || strings.HasSuffix(base, "policies")):
+		items := slices.DeleteFunc(slices.Collect(maps.Values(c.objects)), func(o *object) bool { return o.collection() != r.URL.Path })
+		return map[string]any{"items": items}, http.StatusOK
+	case live == nil && (r.Method != http.MethodPost || base == "selfsubjectreviews"):
+		return nil, http.StatusNotFound
+	case r.Method == http.MethodGet, r.Method == http.MethodDelete && strings.Contains(string(body), "dryRun"):
+		return live, http.StatusOK
+	case r.Method == http.MethodDelete:
+		delete(c.objects, r.URL.Path)
+		c.watched.Delete(c.t, asYAML(live))
+		return live, http.StatusOK
+	case r.Method == http.MethodPatch:
+		original, _ := json.Marshal(live)
+		body, _ = jsonpatch.MergePatch(original, body)
+	}
+	if json.Unmarshal(body, next) != nil {
+		return nil, http.StatusBadRequest
+	}
+	if old := c.objects[next.path()]; old != nil && old.ResourceVersion != next.ResourceVersion {
+		return nil, http.StatusConflict
+	}
+	if !r.URL.Query().Has("dryRun") {
+		c.storeLocked(next)
+	}
+	return next, http.StatusOK
+}
+
+// RoundTrip is the daemon's API for the Writer.
+func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
+	switch q := c.node.Query; r.Method + " " + r.URL.Path {
+	case "POST " + api.PathPreview:
+		return serve(r, q.Preview)
+	case "POST " + api.PathPolicies:
+		return serve(r, q.Apply)
+	case "PUT " + api.PathModes:
+		return serve(r, q.SetMode)
+	case "GET " + api.PathPolicies:
+		return respond(q.Policies(r.Context()))
+	case "GET " + api.PathModes:
+		return respond(q.Modes(r.Context()))
+	case "GET " + api.PathHistory:
+		return respond(c.node.Desired.History(r.Context(), 0))
+	case "GET " + api.PathObjectHistory:
+		return respond(c.node.Kubernetes.History(), nil)
+	}
+	return nil, api.Errorf(api.NotFound, "%s: not in this test", r.URL.Path)
+}
+
+func (c *cluster) apply(r api.ApplyRequest) api.ApplyResult {
+	c.t.Helper()
+	preview, err := c.client.Preview(c.t.Context(), r)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	r.Token = preview.Token
+	result, err := c.client.Apply(c.t.Context(), r)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return result
+}
+
+// awaitPolicies waits until the node has exactly these policies, each as "NAME MODE SOURCE CLIENT".
+func (c *cluster) awaitPolicies(want ...string) {
+	c.t.Helper()
+	fixture.Eventually(c.t, "the policies", func() error {
+		if got := c.policies(); !slices.Equal(got, want) {
+			return fmt.Errorf("got %q, want %q", got, want)
+		}
+		return nil
+	})
+}
+
+func (c *cluster) policies() (out []string) {
+	list, _ := c.node.Query.Policies(c.t.Context())
+	for _, p := range list {
+		client := strings.Trim(strings.Fields(p.YAML[strings.Index(p.YAML, "role: "):])[1], "}],")
+		out = append(out, strings.Join([]string{p.Name, p.Mode, p.Source, client}, " "))
+	}
+	return out
+}
+
+// dbPolicy admits the pods with a role to shop/db. metadata has more fields, each after a comma.
+func dbPolicy(name, role, metadata string) string {
+	return fmt.Sprintf("apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: %s, namespace: shop%s}\n"+
+		"spec: {podSelector: {matchLabels: {app: db}}, ingress: [{from: [{podSelector: {matchLabels: {role: %s}}}]}]}\n", name, metadata, role)
+}
+
+func files(docs ...string) []api.File {
+	return []api.File{{Name: "policies.yaml", Data: strings.Join(docs, "---\n")}}
+}
