@@ -8,14 +8,11 @@ import (
 	"time"
 )
 
-// ownership is an address's owner and the span in which it was; until is zero for the present one.
-type ownership struct {
+// currentOwner is the owner of an address.
+type currentOwner struct {
 	record   *record
-	workload *Workload
-	source   Source
+	workload *Workload // as it was last published with the address
 	from     time.Time
-	until    time.Time
-	network  string
 }
 
 // claimLocked brings r's claims in line with r.told. Claims that it has made before in the same way
@@ -43,7 +40,7 @@ func (ix *Index) claimLocked(r *record, before *Workload) []netip.Addr {
 		if r.claim(a) != nil {
 			continue
 		}
-		r.claims = append(r.claims, held{addr: a, since: since, network: r.told.Networks[a]})
+		r.claims = append(r.claims, held{addr: a, since: since})
 		ix.contestLocked(r, a)
 		ix.claims[a] = append(ix.claims[a], r)
 		touched = append(touched, a)
@@ -58,7 +55,7 @@ func (ix *Index) contestLocked(r *record, a netip.Addr) {
 	for _, o := range ix.claims[a] {
 		theirs := o.claim(a)
 		switch {
-		case apart(mine.network, theirs.network):
+		case apart(r.network(a), o.network(a)):
 		case o.told.Source >= r.told.Source && theirs.since.After(mine.since):
 			mine.lost = true
 		case o.told.Source <= r.told.Source && !theirs.since.After(mine.since):
@@ -66,7 +63,7 @@ func (ix *Index) contestLocked(r *record, a netip.Addr) {
 		}
 	}
 	for _, t := range ix.past.of(a) {
-		if t.source >= r.told.Source && t.from.After(mine.since) && !apart(mine.network, t.network) {
+		if t.workload.Source >= r.told.Source && t.from.After(mine.since) && !apart(r.network(a), t.network) {
 			mine.lost = true
 		}
 	}
@@ -82,12 +79,11 @@ func (ix *Index) hasLocked(r *record, a netip.Addr) bool {
 		return owner == r
 	}
 	mine, owners := r.claim(a), owner.claim(a)
-	if mine == nil || mine.lost || r.spent || r.hidden || owners == nil || !apart(mine.network, owners.network) {
+	if mine == nil || mine.lost || r.spent || r.hidden || owners == nil || !apart(r.network(a), owner.network(a)) {
 		return false
 	}
 	return !slices.ContainsFunc(ix.claims[a], func(o *record) bool {
-		theirs := o.claim(a)
-		return o != r && !o.spent && !o.hidden && !theirs.lost && !apart(mine.network, theirs.network) && stronger(o, r, a)
+		return o != r && !o.spent && !o.hidden && !o.claim(a).lost && !apart(r.network(a), o.network(a)) && stronger(o, r, a)
 	})
 }
 
@@ -132,31 +128,31 @@ func (ix *Index) settleLocked(addrs []netip.Addr) {
 	stale := map[*record]bool{}
 	for _, a := range slices.Compact(addrs) {
 		old, had := ix.owners[a]
-		owner := ix.ownerLocked(a)
+		next := ix.ownerLocked(a)
 		if claims := ix.claims[a]; len(claims) > 1 { // others may have it in their networks
 			for _, r := range claims {
 				stale[r] = true
 				// What the address means to others may differ from now on, though the workload is the same.
-				r.anew = r.anew || slices.ContainsFunc(claims, func(o *record) bool { return apart(r.claim(a).network, o.claim(a).network) })
+				r.anew = r.anew || slices.ContainsFunc(claims, func(o *record) bool { return apart(r.network(a), o.network(a)) })
 			}
 		}
-		if had && owner == old.record {
+		if had && next == old.record {
 			continue
 		}
 		if had {
-			old.until = ix.now()
-			if owner != nil {
-				if since := owner.claim(a).since; since.Before(old.until) && since.After(old.from) {
-					old.until = since
+			until := ix.now()
+			if next != nil {
+				if since := next.claim(a).since; since.Before(until) && since.After(old.from) {
+					until = since
 				}
 			}
-			ix.past.add(a, old)
+			ix.past.add(a, ownership{workload: old.workload, from: old.from, until: until, network: old.workload.Networks[a]})
 			delete(ix.owners, a)
 			stale[old.record] = true
 		}
-		if owner != nil {
-			ix.owners[a] = ownership{record: owner, source: owner.told.Source, from: owner.claim(a).since, workload: owner.published, network: owner.claim(a).network}
-			stale[owner] = true
+		if next != nil {
+			ix.owners[a] = currentOwner{record: next, workload: next.published, from: next.claim(a).since}
+			stale[next] = true
 		}
 	}
 	for r := range stale {
@@ -211,6 +207,7 @@ func (ix *Index) nodeOf(r *record) string {
 // completeLocked is what was told of a workload, completed by the weaker sources that describe the same pod.
 func (ix *Index) completeLocked(r *record) Workload {
 	w := *r.told
+	w.NamespaceLabels = r.namespaceLabels
 	named := w.Service != (Service{})
 	for _, d := range ix.groups[spaceName{w.Namespace, w.Name}] {
 		if d == r || !describes(d) || d.told.Source >= r.told.Source || !ix.samePod(r, d) {
@@ -223,7 +220,7 @@ func (ix *Index) completeLocked(r *record) Workload {
 			}
 		}
 		if len(w.NamespaceLabels) == 0 {
-			w.NamespaceLabels = d.told.NamespaceLabels
+			w.NamespaceLabels = d.namespaceLabels
 		}
 		w.Operated = w.Operated || d.told.Operated
 		w.Ownership = max(w.Ownership, d.told.Ownership)
@@ -257,13 +254,12 @@ func (ix *Index) publishLocked(r *record) {
 		}
 	}
 	ix.pending.touch(w.ID)
-	switch {
-	case r.published != nil && !r.anew && w.same(r.published):
-	case !r.anew && w.same(r.told):
-		r.published = r.told
-	default:
+	if r.published == nil || r.anew || !w.same(r.published) {
 		published := w // w itself need not outlive this
 		r.published = &published
+	}
+	if w.NamespaceLabels = r.told.NamespaceLabels; w.same(r.told) {
+		r.told = r.published
 	}
 	r.anew = false
 	for _, a := range r.published.Addrs {

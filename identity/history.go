@@ -12,6 +12,14 @@ const (
 	maxPast   = 32_768
 )
 
+// ownership is a former owner of an address.
+type ownership struct {
+	workload    *Workload
+	from, until time.Time
+	network     string
+	serial      uint64 // history.added after it was added
+}
+
 // history remembers the last owners of addresses, so that a packet is named by who had the address
 // at the packet's time. The oldest addresses are forgotten first.
 type history struct {
@@ -33,11 +41,19 @@ type FormerOwner struct {
 // FormerOwners lists whose the addresses were that lost their owner since a time, and a number that grows with
 // each that does.
 func (ix *Index) FormerOwners(since time.Time) (list []FormerOwner, added uint64) {
+	return ix.FormerOwnersAfter(0, since)
+}
+
+// FormerOwnersAfter is FormerOwners without the entries that existed when an earlier call returned the number known.
+func (ix *Index) FormerOwnersAfter(known uint64, since time.Time) (list []FormerOwner, added uint64) {
 	ix.mu.RLock()
 	defer ix.mu.RUnlock()
+	if known == ix.past.added {
+		return nil, known
+	}
 	for _, a := range ix.past.order[ix.past.head:] {
 		for _, t := range ix.past.of(a) {
-			if t.until.After(since) {
+			if t.serial > known && t.until.After(since) {
 				list = append(list, FormerOwner{a, *t.workload, t.from, t.until})
 			}
 		}
@@ -52,7 +68,7 @@ func (ix *Index) RestoreFormerOwners(list []FormerOwner) {
 	ix.past.restored = ix.now()
 	for i := range list {
 		f := &list[i]
-		ix.past.add(f.Addr, ownership{workload: &f.Workload, source: f.Workload.Source, from: f.From, until: f.Until})
+		ix.past.add(f.Addr, ownership{workload: &f.Workload, from: f.From, until: f.Until})
 	}
 }
 
@@ -89,8 +105,8 @@ func newHistory() history { return history{former: map[netip.Addr][]ownership{}}
 func (h *history) of(a netip.Addr) []ownership { return h.former[a] }
 
 func (h *history) add(a netip.Addr, t ownership) {
-	t.record = nil // only its workload and span are of use now
 	h.added++
+	t.serial = h.added
 	list, known := h.former[a]
 	if !known {
 		h.order = append(h.order, a)
@@ -177,7 +193,7 @@ func (ix *Index) ownerAtLocked(addr netip.Addr, at time.Time) *Workload {
 			return t.workload
 		}
 	}
-	if owned && (len(former) == 0 || now.source < SourceCNI && at.Before(ix.past.restored) && !at.Before(former[len(former)-1].until)) {
+	if owned && (len(former) == 0 || now.workload.Source < SourceCNI && at.Before(ix.past.restored) && !at.Before(former[len(former)-1].until)) {
 		return now.workload
 	}
 	if len(former) > 0 && len(former) < maxFormer && at.Before(former[0].from) {

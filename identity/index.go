@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -38,23 +39,24 @@ type Index struct {
 	generation uint64
 	refused    uint64
 	sequence   uint64
-	records    map[string]*record        // by ID
-	groups     map[spaceName][]*record   // by namespace and name
-	claims     map[netip.Addr][]*record  // who says it has the address, lost claims included
-	owners     map[netip.Addr]ownership  // who has it
-	past       history                   // who had it
-	interned   interned                  // what workloads have in common
-	memory     *memory                   // services, also those that have ended
-	spaces     map[string]Labels         // namespace labels
-	services   []KubeService             //
-	nodeAddrs  []netip.Addr              //
-	proxyAddrs []netip.Addr              //
-	resolvers  []netip.Addr              //
-	networks   map[string][]netip.Prefix //
-	podBlocks  []netip.Prefix            //
-	nodes      map[string]NodeInfo       //
-	noBuiltIn  [2]bool                   // node, dns: not allowed by itself
-	view       atomic.Pointer[View]      // nil: something changed since
+	records    map[string]*record          // by ID
+	counts     map[Source]int              // of records
+	groups     map[spaceName][]*record     // by namespace and name
+	claims     map[netip.Addr][]*record    // who says it has the address, lost claims included
+	owners     map[netip.Addr]currentOwner // who has it
+	past       history                     // who had it
+	interned   interned                    // what workloads have in common
+	memory     *memory                     // services, also those that have ended
+	spaces     map[string]Labels           // namespace labels
+	services   []KubeService               //
+	nodeAddrs  []netip.Addr                //
+	proxyAddrs []netip.Addr                //
+	resolvers  []netip.Addr                //
+	networks   map[string][]netip.Prefix   //
+	podBlocks  []netip.Prefix              //
+	nodes      map[string]NodeInfo         //
+	noBuiltIn  [2]bool                     // node, dns: not allowed by itself
+	view       atomic.Pointer[View]        // nil: something changed since
 
 	last       *View                // the last view made
 	pending    pending              // what changed since
@@ -75,6 +77,17 @@ type record struct {
 	hidden    bool      // it does now
 	anew      bool      // views must take it for changed
 	published *Workload // told, completed by weaker sources; never written to
+
+	// namespaceLabels are those that the source reported. told may have the effective ones instead, so that it can
+	// be the same object as published.
+	namespaceLabels Labels
+}
+
+// reports reports whether w is what the source reported last.
+func (r *record) reports(w *Workload) bool {
+	last := *r.told
+	last.NamespaceLabels = r.namespaceLabels
+	return last.same(w)
 }
 
 // held is a record's claim to an address.
@@ -82,9 +95,10 @@ type held struct {
 	addr  netip.Addr
 	since time.Time
 	lost  bool
-
-	network string
 }
+
+// network returns the network of a claimed address, or "" if it is valid everywhere.
+func (r *record) network(a netip.Addr) string { return r.told.Networks[a] }
 
 // claim finds a claim; nil: there is none.
 func (r *record) claim(a netip.Addr) *held {
@@ -111,9 +125,10 @@ func NewIndex(node string) *Index {
 		node:     node,
 		now:      time.Now,
 		records:  map[string]*record{},
+		counts:   map[Source]int{},
 		groups:   map[spaceName][]*record{},
 		claims:   map[netip.Addr][]*record{},
-		owners:   map[netip.Addr]ownership{},
+		owners:   map[netip.Addr]currentOwner{},
 		past:     newHistory(),
 		interned: newInterned(),
 		memory:   newMemory(),
@@ -131,8 +146,11 @@ func NewIndex(node string) *Index {
 func (ix *Index) Upsert(w Workload) bool {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
-	w = ix.normalLocked(w)
 	r := ix.records[w.ID]
+	if r != nil {
+		w.ID = r.told.ID // shares its memory with the keys of the maps
+	}
+	w = ix.normalLocked(w)
 	switch {
 	case r == nil:
 		if len(ix.records) >= maxWorkloads && w.Source < SourceCNI {
@@ -141,15 +159,16 @@ func (ix *Index) Upsert(w Workload) bool {
 		}
 		r = &record{told: &Workload{}}
 		ix.records[w.ID] = r
-	case w.Source < r.told.Source, reflect.DeepEqual(w, *r.told):
+	case w.Source < r.told.Source, r.reports(&w):
 		return false
 	default:
 		ix.ungroupLocked(r)
 	}
+	ix.counts[w.Source]++
 	ix.sequence++
 	r.sequence = ix.sequence
 	before := r.told
-	r.told = &w
+	r.told, r.namespaceLabels = &w, w.NamespaceLabels
 	touched := ix.claimLocked(r, before)
 	group := spaceName{w.Namespace, w.Name}
 	ix.groups[group] = append(ix.groups[group], r)
@@ -198,6 +217,9 @@ func (ix *Index) normalLocked(w Workload) Workload {
 	}
 	slices.SortFunc(addrs, netip.Addr.Compare)
 	w.Addrs = addrs
+	if strings.HasSuffix(w.ID, w.Name) {
+		w.Name = w.ID[len(w.ID)-len(w.Name):]
+	}
 	w.Namespace, w.Node = textOf(w.Namespace), textOf(w.Node)
 	w.Service = Service{textOf(w.Service.Namespace), textOf(w.Service.Name)}
 	w.Labels = ix.interned.labelsOf(w.Labels)
@@ -207,6 +229,7 @@ func (ix *Index) normalLocked(w Workload) Workload {
 }
 
 func (ix *Index) ungroupLocked(r *record) {
+	ix.counts[r.told.Source]--
 	name := spaceName{r.told.Namespace, r.told.Name}
 	rest := slices.DeleteFunc(ix.groups[name], func(o *record) bool { return o == r })
 	if len(rest) == 0 {
@@ -318,6 +341,26 @@ func (ix *Index) Generation() uint64 {
 	ix.mu.RLock()
 	defer ix.mu.RUnlock()
 	return ix.generation
+}
+
+// IDs lists the workloads that a source reported, in no order.
+func (ix *Index) IDs(src Source) []string {
+	ix.mu.RLock()
+	defer ix.mu.RUnlock()
+	var out []string
+	for id, r := range ix.records {
+		if r.told.Source == src {
+			out = append(out, id)
+		}
+	}
+	return out
+}
+
+// Count returns the number of workloads that a source reported.
+func (ix *Index) Count(src Source) int {
+	ix.mu.RLock()
+	defer ix.mu.RUnlock()
+	return ix.counts[src]
 }
 
 // Fill returns the usage of the limit of workloads or of Services, whichever is higher, from 0 to 1.
