@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
-	"fmt"
 	"io"
 	"strconv"
 	"time"
@@ -68,72 +67,6 @@ func (f *follower) ask(ctx context.Context, o metav1.ListOptions, watching bool)
 		r = r.Param("watch", "true").Param("allowWatchBookmarks", "true").Param("timeoutSeconds", strconv.FormatInt(*o.TimeoutSeconds, 10))
 	}
 	return r.Stream(ctx)
-}
-
-// list is what a reflector takes for the answer to a list.
-type list struct {
-	metav1.TypeMeta
-	metav1.ListMeta
-	Items []runtime.Object
-}
-
-// DeepCopyObject is asked for by the interface; nothing writes to a list.
-func (l *list) DeepCopyObject() runtime.Object { return l }
-
-// list reads the answer object by object: a cluster's pods have tens of megabytes, of which little is kept.
-func (f *follower) list(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
-	body, err := f.ask(ctx, o, false)
-	if err != nil {
-		return nil, err
-	}
-	defer body.Close()
-	r := bufio.NewReader(body)
-	if isProtobuf(r) {
-		return f.protobufList(r)
-	}
-	out, dec := &list{}, json.NewDecoder(r)
-	if err := expect(dec, json.Delim('{')); err != nil {
-		return nil, err
-	}
-	for dec.More() {
-		field, err := dec.Token()
-		switch {
-		case err != nil:
-		case field == "metadata":
-			err = dec.Decode(&out.ListMeta)
-		case field == "items":
-			err = f.items(dec, out)
-		default:
-			var other json.RawMessage
-			err = dec.Decode(&other)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	return out, expect(dec, json.Delim('}'))
-}
-
-func (f *follower) items(dec *json.Decoder, out *list) error {
-	if t, err := dec.Token(); err != nil || t == nil { // null: none
-		return err
-	}
-	for dec.More() {
-		i, err := read(f.kind, f.order, dec.Decode)
-		if err != nil {
-			return err
-		}
-		out.Items = append(out.Items, i)
-	}
-	return expect(dec, json.Delim(']'))
-}
-
-func expect(dec *json.Decoder, want json.Delim) error {
-	t, err := dec.Token()
-	if err == nil && t != want {
-		err = fmt.Errorf("answer of the API server: %v where %v was expected", t, want)
-	}
-	return err
 }
 
 // events decodes a watch's answer.

@@ -45,42 +45,46 @@ func isProtobuf(r *bufio.Reader) bool {
 }
 
 // protobufList decodes a list. A truncated list is an error: its missing objects would count as deleted.
-func (f *follower) protobufList(r *bufio.Reader) (*list, error) {
+func (f *follower) protobufList(r *bufio.Reader, put func(*item)) (meta metav1.ListMeta, err error) {
 	if _, err := r.Discard(len(protobufMagic)); err != nil {
-		return nil, err
+		return meta, err
 	}
-	var out *list
-	err := eachField(r, func(number uint64, value *io.LimitedReader) error {
+	found := false
+	var buffer bytes.Buffer
+	err = eachField(r, func(number uint64, value *io.LimitedReader) error {
 		if number != fieldRaw {
 			return nil
 		}
-		out = &list{}
+		found = true
 		return eachField(bufio.NewReader(value), func(number uint64, value *io.LimitedReader) error {
-			return f.listField(out, number, value)
+			data, err := readObjectBytes(value, value.N, &buffer)
+			switch {
+			case err != nil:
+				return err
+			case number == fieldListMeta:
+				return meta.Unmarshal(data)
+			case number == fieldItems:
+				return f.protobufItem(data, put)
+			}
+			return nil
 		})
 	})
-	if err == nil && out == nil {
+	if err == nil && !found {
 		err = io.ErrUnexpectedEOF
 	}
-	return out, err
+	return meta, err
 }
 
-func (f *follower) listField(out *list, number uint64, value *io.LimitedReader) error {
-	data, err := readObjectBytes(value, value.N)
-	switch {
-	case err != nil:
-		return err
-	case number == fieldListMeta:
-		return out.ListMeta.Unmarshal(data)
-	case number == fieldItems:
-		if data, err = toJSON(f.kind, data); err != nil {
-			return err
-		}
-		i, err := read(f.kind, f.order, func(into any) error { return json.Unmarshal(data, into) })
-		out.Items = append(out.Items, i)
+func (f *follower) protobufItem(data []byte, put func(*item)) error {
+	data, err := toJSON(f.kind, data)
+	if err != nil {
 		return err
 	}
-	return nil
+	i, err := read(f.kind, f.order, func(into any) error { return json.Unmarshal(data, into) })
+	if err == nil {
+		put(i)
+	}
+	return err
 }
 
 // eachField calls visit for each field of a message, and skips whatever visit leaves unread.
@@ -107,11 +111,13 @@ func eachField(r *bufio.Reader, visit func(number uint64, value *io.LimitedReade
 	}
 }
 
-func readObjectBytes(r io.Reader, size int64) ([]byte, error) {
+// readObjectBytes reads into the spare capacity of buffer, so the result is valid until the next call.
+func readObjectBytes(r io.Reader, size int64, buffer *bytes.Buffer) ([]byte, error) {
 	if size > maxObject {
 		return nil, fmt.Errorf("response of the API server: object of %d bytes, limit %d", size, maxObject)
 	}
-	data := make([]byte, size)
+	buffer.Grow(int(size))
+	data := buffer.AvailableBuffer()[:size]
 	_, err := io.ReadFull(r, data)
 	return data, err
 }
@@ -122,7 +128,7 @@ func protobufEvent(kind Kind, r io.Reader) (watch.EventType, []byte, error) {
 	if err := binary.Read(r, binary.BigEndian, &size); err != nil {
 		return "", nil, err
 	}
-	data, err := readObjectBytes(r, int64(size))
+	data, err := readObjectBytes(r, int64(size), &bytes.Buffer{})
 	if err != nil {
 		return "", nil, err
 	}
@@ -135,7 +141,7 @@ func protobufEvent(kind Kind, r io.Reader) (watch.EventType, []byte, error) {
 		return "", nil, err
 	}
 	if event.Type == string(watch.Error) {
-		data, err = transcode(envelope.Raw, &metav1.Status{}, func(*metav1.Status) {})
+		data, err = transcode(envelope.Raw, &metav1.Status{}, nil)
 	} else {
 		data, err = toJSON(kind, envelope.Raw)
 	}
@@ -145,23 +151,18 @@ func protobufEvent(kind Kind, r io.Reader) (watch.EventType, []byte, error) {
 // toJSON converts a pod or node to the form in which objects are read and stored, without the bulky unused fields.
 func toJSON(kind Kind, data []byte) ([]byte, error) {
 	if kind == Nodes {
-		return transcode(data, &corev1.Node{}, func(n *corev1.Node) { n.ManagedFields, n.Status.Images = nil, nil })
+		return transcode(data, &corev1.Node{}, unusedOfNode)
 	}
-	return transcode(data, &corev1.Pod{}, func(p *corev1.Pod) {
-		p.ManagedFields, p.Spec.Volumes, p.Spec.Affinity, p.Spec.Tolerations = nil, nil, nil, nil
-		p.Status.ContainerStatuses, p.Status.InitContainerStatuses = nil, nil
-		for _, list := range [][]corev1.Container{p.Spec.Containers, p.Spec.InitContainers} {
-			for i := range list {
-				list[i].Env, list[i].VolumeMounts, list[i].Command, list[i].Args = nil, nil, nil, nil
-			}
-		}
-	})
+	return transcode(data, &corev1.Pod{}, unusedOfPod)
 }
 
-func transcode[T interface{ Unmarshal([]byte) error }](data []byte, object T, trim func(T)) ([]byte, error) {
-	if err := object.Unmarshal(data); err != nil {
+func transcode(data []byte, object interface{ Unmarshal([]byte) error }, unused fieldTree) ([]byte, error) {
+	data, err := unused.strip(data)
+	if err == nil {
+		err = object.Unmarshal(data)
+	}
+	if err != nil {
 		return nil, err
 	}
-	trim(object)
 	return json.Marshal(object)
 }

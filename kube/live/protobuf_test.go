@@ -42,14 +42,15 @@ func TestProtobufList(t *testing.T) {
 	pod, want := webPod(t)
 	data := encode(t, &corev1.PodList{ListMeta: metav1.ListMeta{Continue: "next"}, Items: []corev1.Pod{pod, pod}})
 	for n := range len(data) + 1 { // a truncated response gives an error or the whole list
-		got, err := (&follower{kind: Pods}).protobufList(bufio.NewReader(bytes.NewReader(data[:n])))
+		var items []*item
+		got, err := (&follower{kind: Pods}).protobufList(bufio.NewReader(bytes.NewReader(data[:n])), func(i *item) { items = append(items, i) })
 		if err != nil && n < len(data) {
 			continue
 		}
-		if err != nil || len(got.Items) != 2 || got.Continue != "next" {
+		if err != nil || len(items) != 2 || got.Continue != "next" {
 			t.Fatalf("%d of %d bytes: %+v, %v", n, len(data), got, err)
 		}
-		if diff := difference(want, got.Items[1].(*item).object); diff != "" {
+		if diff := difference(want, items[1].object); diff != "" {
 			t.Fatalf("(-JSON +protobuf):\n%s", diff)
 		}
 	}
@@ -88,8 +89,10 @@ func FuzzProtobufList(f *testing.F) {
 	pod, _ := webPod(f)
 	f.Add(encode(f, &corev1.PodList{Items: []corev1.Pod{pod}}))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if got, err := (&follower{kind: Pods}).protobufList(bufio.NewReader(bytes.NewReader(data))); got == nil && err == nil {
-			t.Error("neither a list nor an error")
-		}
+		_, _ = (&follower{kind: Pods}).protobufList(bufio.NewReader(bytes.NewReader(data)), func(i *item) {
+			if i == nil || i.object == nil {
+				t.Error("neither an object nor an error")
+			}
+		})
 	})
 }

@@ -178,7 +178,9 @@ func (f *follower) Replace(all []any, _ string) error {
 	for _, x := range all {
 		objects = append(objects, x.(*item).object)
 	}
-	f.store.Replace(f.kind, objects)
+	if f.streamer() == nil {
+		f.store.Replace(f.kind, objects)
+	}
 	f.mu.Lock()
 	f.synced = true
 	f.mu.Unlock()

@@ -27,6 +27,8 @@ const (
 	apiWait = 5 * time.Second
 	// apiStoreEvery is the interval at which objects are cached in the store.
 	apiStoreEvery = time.Second
+	// apiStoreBatch is the number of changed objects that are stored without waiting, which limits the memory of a list.
+	apiStoreBatch = 1000
 )
 
 // API mirrors the objects of an API server. A nil API has no objects.
@@ -51,17 +53,17 @@ type API struct {
 	history   history
 	installed atomic.Pointer[time.Time] // see InstalledAt
 
-	mu       sync.Mutex
-	pods     map[string]podObject    // by namespace/name
-	objects  map[string]*live.Object // all others that are no policies, by objectKey
-	policies map[string]*live.Object // and Namespaces that changed and are not active yet, by objectKey; nil: gone
-	hurry    func()                  // ends the wait for workloads; nil: nobody waits
-	working  bool                    // some are being applied
-	refused  map[string]*live.Object // policies that somebody else holds
-	wrong    map[string]string       // by objectKey: what is not as it should be
-	verdicts map[string]verdict      // on policies, that are not written yet
-	warned   map[string]string       // Events that were written of policies, by objectKey
-	uids     map[string]string       // of policies, by objectKey
+	mu        sync.Mutex
+	localPods map[string]string       // UIDs of the pods of this node, by namespace/name
+	objects   map[string]*live.Object // all but pods and policies, by objectKey
+	policies  map[string]*live.Object // and Namespaces that changed and are not active yet, by objectKey; nil: gone
+	hurry     func()                  // ends the wait for workloads; nil: nobody waits
+	working   bool                    // some are being applied
+	refused   map[string]*live.Object // policies that somebody else holds
+	wrong     map[string]string       // by objectKey: what is not as it should be
+	verdicts  map[string]verdict      // on policies, that are not written yet
+	warned    map[string]string       // Events that were written of policies, by objectKey
+	uids      map[string]string       // of policies, by objectKey
 
 	invalidModes map[string]string // errors in mode labels and annotations, by namespace
 
@@ -73,12 +75,8 @@ type API struct {
 	news     chan struct{}     // closed and made again with every change, for those who wait for one
 	lag      time.Duration     // of the latest policy: from the API server's word until it was active
 
-	changed chan struct{} // size 1: policies has something
-}
-
-type podObject struct {
-	uid  string
-	here bool // it runs on this node
+	changed   chan struct{} // size 1: policies has something
+	batchFull chan struct{} // size 1: unstored has apiStoreBatch objects
 }
 
 // objectKey is an object's place in the store: "pods/shop/web-0".
@@ -107,10 +105,10 @@ func NewAPI(o APIOptions) *API {
 	k := &API{
 		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, health: o.Health, desired: o.Desired,
 		dataplane: o.Dataplane, inventory: o.Inventory,
-		pods: map[string]podObject{}, objects: map[string]*live.Object{}, policies: map[string]*live.Object{},
+		localPods: map[string]string{}, objects: map[string]*live.Object{}, policies: map[string]*live.Object{},
 		refused: map[string]*live.Object{}, wrong: map[string]string{}, verdicts: map[string]verdict{},
 		warned: map[string]string{}, uids: map[string]string{}, unstored: map[string][]byte{},
-		invalidModes: map[string]string{}, news: make(chan struct{}), changed: make(chan struct{}, 1),
+		invalidModes: map[string]string{}, news: make(chan struct{}), changed: make(chan struct{}, 1), batchFull: make(chan struct{}, 1),
 	}
 	k.inventory.kubernetes = k
 	k.history.since = uint64(k.now().Unix()) - 1
@@ -191,9 +189,8 @@ func (k *API) AwaitPod(ctx context.Context, pod, uid string) bool {
 		return k.lists(pod)
 	}
 	is := func() bool {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		return k.pods[pod] == podObject{uid: uid, here: true}
+		known, _ := k.localPod(pod)
+		return known == uid
 	}
 	if begin := time.Now(); !k.await(ctx, func() bool { return is() || k.source.Refused(live.Pods) }) {
 		k.log.Warn(NoObject, "workload", pod, "took", time.Since(begin))
@@ -206,9 +203,8 @@ func (k *API) lists(pod string) bool {
 	if k == nil {
 		return false
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.pods[pod].here
+	_, here := k.localPod(pod)
+	return here
 }
 
 // notifyLocked wakes all waiters.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
@@ -16,7 +17,7 @@ const coveragePoll = 100 * time.Millisecond
 // restoreCoverage reports to the dataplane whether the cached objects were a complete view.
 func (k *API) restoreCoverage() error {
 	err := store.ReadValue(k.store, store.PartialCache, &k.partialCache)
-	if err != nil || k.partialCache || len(k.pods)+len(k.objects) == 0 {
+	if err != nil || k.partialCache || k.index.Count(identity.SourceKube)+len(k.objects) == 0 {
 		k.dataplane.SetCoverage(dataplane.Partial)
 	} else {
 		k.dataplane.SetCoverage(dataplane.Stale)

@@ -107,11 +107,9 @@ func (k *API) Send(a alert.Alert) error {
 		return nil
 	}
 	for _, pod := range []string{a.Client.Workload, a.Server.Workload} {
-		k.mu.Lock()
-		p := k.pods[pod]
-		k.mu.Unlock()
-		if namespace, name, ok := strings.Cut(pod, "/"); ok && p.here {
-			k.recorder.Warn(live.Reference{Kind: live.Pods, Namespace: namespace, Name: name, UID: p.uid}, "ConnectionDenied", a.Reason)
+		uid, here := k.localPod(pod)
+		if namespace, name, ok := strings.Cut(pod, "/"); ok && here {
+			k.recorder.Warn(live.Reference{Kind: live.Pods, Namespace: namespace, Name: name, UID: uid}, "ConnectionDenied", a.Reason)
 		}
 	}
 	return nil

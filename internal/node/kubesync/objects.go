@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 )
 
@@ -38,7 +37,7 @@ func (k *API) Delete(kind live.Kind, namespace, name string) {
 	}
 }
 
-// Replace replaces all objects of a kind.
+// Replace replaces all objects of a kind other than pods.
 func (k *API) Replace(kind live.Kind, all []*live.Object) {
 	if kind == live.Namespaces {
 		k.queueNamespaces(all)
@@ -86,7 +85,7 @@ func (k *API) take(o *live.Object) bool {
 		k.objects[key] = o
 		k.noteLocked(key, o.Wrong)
 	}
-	k.unstored[key] = o.Data
+	k.storeLaterLocked(key, o.Data)
 	return true
 }
 
@@ -98,7 +97,7 @@ func (k *API) drop(kind live.Kind, name string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	key := string(kind) + "/" + name
-	k.unstored[key] = nil
+	k.storeLaterLocked(key, nil)
 	delete(k.objects, key)
 	delete(k.wrong, key)
 }
@@ -111,16 +110,11 @@ func (k *API) noteLocked(key string, err error) {
 	}
 }
 
-// NamesOf lists the known objects of a kind.
+// namesOf lists the known objects of a kind other than pods.
 func (k *API) namesOf(kind live.Kind) []string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var out []string
-	if kind == live.Pods {
-		for name := range k.pods {
-			out = append(out, name)
-		}
-	}
 	for key := range k.objects {
 		if name, is := strings.CutPrefix(key, string(kind)+"/"); is {
 			out = append(out, name)
@@ -137,67 +131,6 @@ func (k *API) use(kind live.Kind, versions ...*live.Object) {
 	k.lintWithinLocked(lintLater)
 	k.mu.Unlock()
 	k.dataplane.ReconcilePeers(string(kind))
-}
-
-// takePod updates a pod in the index and reports whether it changed.
-func (k *API) takePod(o *live.Object) bool {
-	k.mu.Lock()
-	was := k.pods[o.Key()]
-	now := podObject{uid: o.UID, here: o.Pod.Node == k.cfg.Node}
-	k.mu.Unlock()
-	if was.here && !now.here {
-		k.leave(o.Key())
-	}
-	changed := k.index.Upsert(o.Pod)
-	k.mu.Lock()
-	k.pods[o.Key()] = now
-	k.mu.Unlock()
-	if now.here && !was.here {
-		k.announce(o.Key())
-	}
-	return changed || was != now
-}
-
-// dropPod takes a pod out of the index.
-func (k *API) dropPod(name string) {
-	k.mu.Lock()
-	was := k.pods[name]
-	k.mu.Unlock()
-	if was.here {
-		k.leave(name)
-	}
-	k.mu.Lock()
-	delete(k.pods, name)
-	k.mu.Unlock()
-	if was.here {
-		k.announce(name)
-	}
-	k.index.Withdraw(podID(name), identity.SourceKube)
-}
-
-// podID is how the index knows the pods of the API.
-func podID(name string) string { return "pod:" + name }
-
-// leave copies the labels of a deleted pod object to its workload, so that policies keep selecting it.
-func (k *API) leave(pod string) {
-	w := k.dataplane.Find(pod)
-	if w == nil {
-		return
-	}
-	k.dataplane.Update(w, "labels", func(r *store.Workload) bool {
-		me := k.index.View().Workload(w.ID())
-		if me != nil {
-			r.Labels, r.RuntimeLabels = nil, maps.Clone(me.Labels)
-		}
-		return me != nil
-	})
-}
-
-// announce updates the identity of a workload whose pod object was added or deleted.
-func (k *API) announce(pod string) {
-	if w := k.dataplane.Find(pod); w != nil {
-		k.dataplane.Announce(w)
-	}
 }
 
 // describe adds the namespaces, nodes and Services of the API server.

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
@@ -29,7 +30,7 @@ func (k *API) Status() *api.Kubernetes {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	out.Objects[string(live.Pods)], out.Lag = len(k.pods), k.lag.Seconds()
+	out.Objects[string(live.Pods)], out.Lag = k.index.Count(identity.SourceKube), k.lag.Seconds()
 	for _, o := range k.objects {
 		out.Objects[string(o.Kind)]++
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
@@ -19,10 +20,19 @@ func (k *API) routineStore(ctx context.Context) {
 		select {
 		case <-aligned.Tick(apiStoreEvery):
 			k.save()
+		case <-k.batchFull:
+			k.save()
 		case <-ctx.Done():
 			k.save()
 			return
 		}
+	}
+}
+
+// storeLaterLocked queues an object for the cache. Nil data deletes it.
+func (k *API) storeLaterLocked(key string, data []byte) {
+	if k.unstored[key] = data; len(k.unstored) == apiStoreBatch { // not >=: a failed write is retried by the timer
+		routine.Wake(k.batchFull)
 	}
 }
 
@@ -66,9 +76,9 @@ func (k *API) Restore(held map[store.PolicyRef]desired.Policy) error {
 			policies = append(policies, o)
 		default:
 			k.take(o)
+			clear(k.unstored)
 		}
 	})
-	clear(k.unstored)
 	k.restorePolicies(held, policies)
 	return errors.Join(err, k.restoreCoverage())
 }

@@ -1,6 +1,9 @@
 package store
 
 import (
+	"maps"
+	"slices"
+
 	"go.etcd.io/bbolt"
 )
 
@@ -9,13 +12,15 @@ var bucketKubernetes = []byte("kubernetes")
 
 // PutObjects writes objects of the API server; nil takes one away.
 func (s *Store) PutObjects(objects map[string][]byte) error {
-	return s.update("objects of the Kubernetes API", func(tx *bbolt.Tx) error {
+	defer s.releasePages()
+	return s.updateShared("objects of the Kubernetes API", func(tx *bbolt.Tx) error {
 		b, err := tx.CreateBucketIfNotExists(bucketKubernetes)
 		if err != nil {
 			return err
 		}
-		for key, data := range objects {
-			if data == nil {
+		b.FillPercent = 0.9 // lists arrive in the order of the keys, which would leave each page half empty
+		for _, key := range slices.Sorted(maps.Keys(objects)) {
+			if data := objects[key]; data == nil {
 				err = b.Delete([]byte(key))
 			} else {
 				err = b.Put([]byte(key), data)
@@ -35,6 +40,6 @@ func (s *Store) Objects(f func(key string, data []byte)) error {
 		if b == nil {
 			return nil
 		}
-		return b.ForEach(func(key, data []byte) error { f(string(key), data); return nil })
+		return scan(b, func(key, data []byte) error { f(string(key), data); return nil })
 	})
 }

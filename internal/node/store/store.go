@@ -95,7 +95,11 @@ func (s *Store) open(dir string) error {
 	} else if err != nil {
 		return fmt.Errorf("open %s: %w", file, err)
 	}
-	db, err := bbolt.Open(file, 0o600, &bbolt.Options{Timeout: lockWait})
+	db, err := bbolt.Open(file, 0o600, &bbolt.Options{
+		Timeout: lockWait,
+		// The list of free pages is rebuilt at each start. Stored, it would be written whole by every transaction.
+		NoFreelistSync: true,
+	})
 	if errors.Is(err, bolterrors.ErrTimeout) {
 		return fmt.Errorf("open %s: %w; stop it, or give this one another stateDir", file, ErrHeld)
 	}
@@ -103,6 +107,7 @@ func (s *Store) open(dir string) error {
 		return fmt.Errorf("open %s: %w", file, err)
 	}
 	s.db = db
+	s.releasePages()
 	if err := s.migrate(); err != nil {
 		return errors.Join(fmt.Errorf("open %s: %w", file, err), db.Close())
 	}
@@ -156,7 +161,17 @@ func (s *Store) Close() error { return s.db.Close() }
 
 // update runs one write transaction. bbolt holds one writer at a time; the others wait.
 func (s *Store) update(what string, f func(*bbolt.Tx) error) error {
-	err := s.db.Update(f)
+	return s.finish(what, s.db.Update(f))
+}
+
+// updateShared is update for background writers: calls within 10 ms share a transaction, because each one costs
+// several pages and two syncs however little it changes. f may be called more than once.
+func (s *Store) updateShared(what string, f func(*bbolt.Tx) error) error {
+	return s.finish(what, s.db.Batch(f))
+}
+
+// finish records the result of a write for Healthy.
+func (s *Store) finish(what string, err error) error {
 	if err != nil {
 		err = fmt.Errorf("store %s in %s: %w; nothing was changed", what, s.db.Path(), err)
 	}
@@ -192,7 +207,7 @@ func decodeAll[T any](db *bbolt.DB, bucket []byte, decode func([]byte) (T, error
 	var out []T
 	var bad []error
 	err := db.View(func(tx *bbolt.Tx) error {
-		return tx.Bucket(bucket).ForEach(func(k, raw []byte) error {
+		return scan(tx.Bucket(bucket), func(k, raw []byte) error {
 			v, err := decode(raw)
 			if err != nil {
 				bad = append(bad, fmt.Errorf("%s %q: %w", bucket, k, err))
@@ -212,7 +227,7 @@ func eachJSON[T any](db *bbolt.DB, bucket []byte, f func(key string, v T)) error
 		if b == nil { // buckets added within a schema are created by their first write
 			return nil
 		}
-		return b.ForEach(func(k, raw []byte) error {
+		return scan(b, func(k, raw []byte) error {
 			var v T
 			if err := json.Unmarshal(raw, &v); err != nil {
 				bad = append(bad, fmt.Errorf("%s %q: %w", bucket, k, err))

@@ -1,0 +1,114 @@
+package live
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+)
+
+// PodStreamer is a [Store] that receives pods while their list is read, so that the list is never in memory as a
+// whole. Replace is then not called for pods.
+type PodStreamer interface {
+	// ReplacePods calls read, which passes each pod to put, and returns its error. The pods that were not passed
+	// are gone only if read succeeds.
+	ReplacePods(read func(put func(*Object)) error) error
+}
+
+// streamer returns the store if it receives this kind as a stream, or nil.
+func (f *follower) streamer() PodStreamer {
+	if s, ok := f.store.(PodStreamer); ok && f.kind == Pods {
+		return s
+	}
+	return nil
+}
+
+// list is a page of a list, in the form that a reflector expects.
+type list struct {
+	metav1.TypeMeta
+	metav1.ListMeta
+	Items []runtime.Object
+}
+
+// DeepCopyObject implements runtime.Object. A list is never modified.
+func (l *list) DeepCopyObject() runtime.Object { return l }
+
+// list returns a page to the reflector. A streamed list is read to its last page, and returned without items.
+func (f *follower) list(ctx context.Context, o metav1.ListOptions) (_ runtime.Object, err error) {
+	out, streamer := &list{}, f.streamer()
+	if streamer == nil {
+		out.ListMeta, err = f.page(ctx, o, func(i *item) { out.Items = append(out.Items, i) })
+		return out, err
+	}
+	return out, streamer.ReplacePods(func(put func(*Object)) error {
+		for {
+			out.ListMeta, err = f.page(ctx, o, func(i *item) { put(i.object) })
+			if err != nil || out.Continue == "" {
+				return err
+			}
+			o.Continue, o.ResourceVersion, o.ResourceVersionMatch = out.Continue, "", "" // the token has the version
+		}
+	})
+}
+
+// page requests a page and decodes it one object at a time: the pods of a large cluster have hundreds of megabytes.
+func (f *follower) page(ctx context.Context, o metav1.ListOptions, put func(*item)) (metav1.ListMeta, error) {
+	body, err := f.ask(ctx, o, false)
+	if err != nil {
+		return metav1.ListMeta{}, err
+	}
+	defer body.Close()
+	r := bufio.NewReader(body)
+	if isProtobuf(r) {
+		return f.protobufList(r, put)
+	}
+	return f.jsonList(json.NewDecoder(r), put)
+}
+
+func (f *follower) jsonList(dec *json.Decoder, put func(*item)) (meta metav1.ListMeta, err error) {
+	if err := expect(dec, json.Delim('{')); err != nil {
+		return meta, err
+	}
+	for dec.More() {
+		field, err := dec.Token()
+		switch {
+		case err != nil:
+		case field == "metadata":
+			err = dec.Decode(&meta)
+		case field == "items":
+			err = f.jsonItems(dec, put)
+		default:
+			var other json.RawMessage
+			err = dec.Decode(&other)
+		}
+		if err != nil {
+			return meta, err
+		}
+	}
+	return meta, expect(dec, json.Delim('}'))
+}
+
+func (f *follower) jsonItems(dec *json.Decoder, put func(*item)) error {
+	if t, err := dec.Token(); err != nil || t == nil { // null: none
+		return err
+	}
+	for dec.More() {
+		i, err := read(f.kind, f.order, dec.Decode)
+		if err != nil {
+			return err
+		}
+		put(i)
+	}
+	return expect(dec, json.Delim(']'))
+}
+
+func expect(dec *json.Decoder, want json.Delim) error {
+	t, err := dec.Token()
+	if err == nil && t != want {
+		err = fmt.Errorf("response of the API server: %v where %v was expected", t, want)
+	}
+	return err
+}

@@ -1,0 +1,63 @@
+package live
+
+import (
+	"fmt"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
+
+// fieldTree names fields of a protobuf message by number. A nil subtree stands for the whole field.
+type fieldTree map[protowire.Number]fieldTree
+
+// The bulky fields that nothing reads. They are most of a real object, and decoding them would be most of the CPU time
+// of a list.
+//
+// Source: generated.proto of k8s.io/api/core/v1 and of k8s.io/apimachinery/pkg/apis/meta/v1.
+var (
+	unusedOfMetadata = fieldTree{17: nil} // managedFields
+
+	unusedOfContainer = fieldTree{
+		2: nil, 3: nil, 4: nil, // image, command, args
+		7: nil, 8: nil, 9: nil, // env, resources, volumeMounts
+		10: nil, 11: nil, 22: nil, // probes
+		12: nil, 13: nil, 15: nil, 19: nil, // lifecycle, terminationMessagePath, securityContext, envFrom
+	}
+	unusedOfPod = fieldTree{
+		1: unusedOfMetadata,
+		2: { // spec
+			2: unusedOfContainer, 20: unusedOfContainer, // containers, initContainers
+			1: nil, 14: nil, 18: nil, 22: nil, 33: nil, // volumes, securityContext, affinity, tolerations, topologySpreadConstraints
+		},
+		3: { // status
+			2: {3: nil, 4: nil, 6: nil}, // the times and messages of conditions
+			8: nil, 10: nil,             // containerStatuses, initContainerStatuses
+		},
+	}
+	unusedOfNode = fieldTree{1: unusedOfMetadata, 3: {8: nil}} // status.images
+)
+
+// strip removes the fields from an encoded message, in place.
+func (t fieldTree) strip(message []byte) ([]byte, error) {
+	out := message[:0]
+	for len(message) > 0 {
+		number, wireType, size := protowire.ConsumeField(message)
+		if size < 0 {
+			return nil, fmt.Errorf("response of the API server: %w", protowire.ParseError(size))
+		}
+		field := message[:size]
+		message = message[size:]
+		switch subtree, named := t[number]; {
+		case !named || wireType != protowire.BytesType:
+			out = append(out, field...)
+		case subtree != nil:
+			_, _, tagSize := protowire.ConsumeTag(field)
+			value, _ := protowire.ConsumeBytes(field[tagSize:])
+			value, err := subtree.strip(value)
+			if err != nil {
+				return nil, err
+			}
+			out = protowire.AppendBytes(protowire.AppendTag(out, number, wireType), value)
+		}
+	}
+	return out, nil
+}
