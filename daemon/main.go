@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/bulkhead-firewall/bulkhead/holder"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/heaplimit"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/version"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/delivery"
@@ -89,6 +90,7 @@ func run(c config.Config, stderr io.Writer) error {
 	if ctx.Err() != nil {
 		return nil
 	}
+	heaplimit.Start(ctx)
 	return New(c, log).Run(ctx)
 }
 
