@@ -37,7 +37,11 @@ func (s *State) merge(rec *Record) (bool, error) {
 		rec.rank = rank
 	}
 	s.clock.see(rec.Time)
-	return s.replicated.put(*rec)
+	changed, err := s.replicated.put(*rec)
+	if changed {
+		s.unsaved.addRecord(rec.ID())
+	}
+	return changed, err
 }
 
 func (r *Record) head() recordHead {

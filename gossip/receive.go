@@ -129,6 +129,7 @@ func (s *State) update(h *Head, incoming int, change func(*NodeState, ed25519.Pu
 		s.stateParts[part] ^= old
 	}
 	s.states[id] = b
+	s.unsaved.addState(id, changed)
 	s.stateBytes += b.bytes - size
 	s.stateParts[part] ^= stateHash(&b.head)
 	for _, e := range changed {
@@ -150,6 +151,7 @@ func (s *State) returned(h *Head) error {
 	s.toggleState(b)
 	b.head.Version = Version{Epoch: max(h.Version.Epoch+1, uint64(s.clock.now().UnixMilli()))}
 	b.recent = nil
+	s.unsaved.addState(stateID{s.self, h.Kind}, nil)
 	b.seal(s.key)
 	s.toggleState(b)
 	s.announceState(b)

@@ -150,13 +150,12 @@ func (r *ReplicatedKeys) List(class string) []Record {
 }
 
 // expire forgets tombstones that are older than their life.
-func (r *ReplicatedKeys) expire(now time.Time) int {
-	n := 0
+func (r *ReplicatedKeys) expire(now time.Time) (expired []ID) {
 	for id, rec := range r.records {
 		if rec.Value == nil && now.Sub(rec.Time.Time()) > tombstoneLife {
 			r.drop(id)
-			n++
+			expired = append(expired, id)
 		}
 	}
-	return n
+	return expired
 }

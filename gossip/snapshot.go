@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/fxamacker/cbor/v2"
 )
 
 // snapshot is all of a State that a restart must not lose.
@@ -19,10 +21,36 @@ type snapshot struct {
 
 const snapshotFormat = 1
 
-// Snapshot writes the state down.
+// storedDecoder decodes stored state, which has a key for each node and more records than a message may have.
+var storedDecoder = func() cbor.DecMode {
+	o := decoder.DecOptions()
+	o.MaxArrayElements, o.MaxMapPairs = 2*maxRecords, 2*maxRecords
+	m, err := o.DecMode()
+	if err != nil {
+		panic(err)
+	}
+	return m
+}()
+
+func decodeSnapshot(data []byte) (*snapshot, error) {
+	var in snapshot
+	if err := storedDecoder.Unmarshal(data, &in); err != nil {
+		return nil, fmt.Errorf("gossip: stored state: %w: %w", errMalformed, err)
+	}
+	if in.Format != snapshotFormat {
+		return nil, fmt.Errorf("gossip: stored state has format %d, want %d: %w", in.Format, snapshotFormat, errMalformed)
+	}
+	return &in, nil
+}
+
+// Snapshot encodes the whole state.
 func (s *State) Snapshot() ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.snapshotLocked()
+}
+
+func (s *State) snapshotLocked() ([]byte, error) {
 	out := snapshot{Format: snapshotFormat, Pins: map[string][]byte{}}
 	for node, key := range s.pins {
 		out.Pins[node] = key
@@ -38,15 +66,13 @@ func (s *State) Snapshot() ([]byte, error) {
 // had. Node states that are not what their nodes signed are left out and named in the error; they are fetched
 // again. Errors that wrap errMalformed mean that nothing was taken over.
 func (s *State) Restore(data []byte) error {
-	var in snapshot
-	if err := decoder.Unmarshal(data, &in); err != nil {
-		return fmt.Errorf("gossip: stored state: %w: %w", errMalformed, err)
-	}
-	if in.Format != snapshotFormat {
-		return fmt.Errorf("gossip: stored state has format %d, want %d: %w", in.Format, snapshotFormat, errMalformed)
+	in, err := decodeSnapshot(data)
+	if err != nil {
+		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.unsaved = nil
 	var errs []error
 	for node, key := range in.Pins {
 		if node != s.self && len(key) == ed25519.PublicKeySize {

@@ -25,6 +25,7 @@ type State struct {
 	replicated *ReplicatedKeys
 	pins       map[string]ed25519.PublicKey // by node: whose signature its node states carry
 	changes    changes
+	unsaved    *unsaved         // nil until Checkpoint is called
 	fetching   map[any]struct{} // stateID or ID: what news told of, to be passed on when it is here
 	orphaned   func([]Entry)    // see [Config].Orphaned
 	check      func(Record) (uint64, error)
@@ -88,6 +89,7 @@ func (s *State) Write(kind Kind, entries ...Entry) (bool, error) {
 	written := b.write(entries, s.key, s.clock.now())
 	s.toggleState(b)
 	if written {
+		s.unsaved.addState(stateID{s.self, kind}, entries)
 		s.announceState(b)
 	}
 	return written, nil
@@ -130,6 +132,7 @@ func (s *State) clear(kind Kind) {
 	written := b.write(gone, s.key, s.clock.now())
 	s.toggleState(b)
 	if written {
+		s.unsaved.addState(stateID{s.self, kind}, gone)
 		s.announceState(b)
 	}
 }
@@ -196,6 +199,7 @@ func (s *State) Pin(node string, key ed25519.PublicKey) error {
 		return nil
 	}
 	s.pins[node] = slices.Clone(key)
+	s.unsaved.addPin(node)
 	return nil
 }
 
@@ -208,6 +212,7 @@ func (s *State) Forget(node string) {
 		return
 	}
 	delete(s.pins, node)
+	s.unsaved.addPin(node)
 	for _, k := range []Kind{Endpoints, Edges} {
 		id := stateID{node, k}
 		b := s.states[id]
@@ -218,6 +223,7 @@ func (s *State) Forget(node string) {
 		s.stateBytes -= b.bytes
 		delete(s.states, id)
 		entries := b.Entries()
+		s.unsaved.addState(id, entries)
 		for _, e := range entries {
 			s.changes.entry(node, k, e.Key)
 		}
@@ -231,7 +237,11 @@ func (s *State) Forget(node string) {
 func (s *State) Expire() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.replicated.expire(s.clock.now())
+	expired := s.replicated.expire(s.clock.now())
+	for _, id := range expired {
+		s.unsaved.addRecord(id)
+	}
+	return len(expired)
 }
 
 // setState puts a node state in its place.

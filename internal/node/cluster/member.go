@@ -51,6 +51,7 @@ type Member struct {
 	settings   config.Cluster
 
 	changed chan struct{} // size 1: the state is not as it is stored
+	journal journal
 	queued  chan struct{} // size 1: queue is not empty
 
 	mu      sync.Mutex

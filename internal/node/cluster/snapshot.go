@@ -4,17 +4,28 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
 const (
-	// snapshotDelay is how long changes of the cluster's state gather before they are written.
-	snapshotDelay = 300 * time.Millisecond
-	// snapshotShare is the ratio of idle time to writing time. The state of a large cluster has tens of MiB.
-	snapshotShare = 20
+	// minJournal is the size in bytes up to which the journal grows even if the snapshot is smaller.
+	minJournal = 1 << 20
+	// retryShare is the ratio of idle time to writing time after a failure. Each attempt encodes the whole state.
+	retryShare = 20
 )
+
+// journal decides when a snapshot replaces the stored increments: once they are as large as the last snapshot, so
+// that the bytes written stay proportional to the changes.
+type journal struct {
+	mu   sync.Mutex // held during a write
+	room int        // bytes left; if there are none, the next write is a snapshot
+}
 
 // markDirty schedules a write of the cluster state.
 func (c *Member) markDirty() {
@@ -26,7 +37,6 @@ func (c *Member) markDirty() {
 
 // routineSnapshot stores the cluster's state after it changed, until ctx ends.
 func (c *Member) routineSnapshot(ctx context.Context) error {
-	rest := snapshotDelay
 	for {
 		select {
 		case <-ctx.Done():
@@ -36,13 +46,15 @@ func (c *Member) routineSnapshot(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil // Stop writes it
-		case <-time.After(rest):
+		case <-aligned.Tick(routine.FlushEvery):
 		}
-		begin := time.Now()
-		if !c.storeSnapshot() {
+		if begin := time.Now(); !c.storeState(false) {
 			c.markDirty()
+			select {
+			case <-ctx.Done():
+			case <-time.After(retryShare * time.Since(begin)):
+			}
 		}
-		rest = max(snapshotDelay, snapshotShare*time.Since(begin))
 	}
 }
 
@@ -55,18 +67,29 @@ func (c *Member) acknowledgedWrites() ([]gossip.Record, error) {
 	}), err
 }
 
-// storeSnapshot writes the cluster state and reports whether that succeeded.
-func (c *Member) storeSnapshot() bool {
+// storeState writes the changes of the cluster state, or all of it, and reports whether that succeeded.
+func (c *Member) storeState(whole bool) bool {
+	c.journal.mu.Lock()
+	defer c.journal.mu.Unlock()
 	covered, err := c.acknowledgedWrites()
 	if err != nil {
 		c.log.Error("writes to the cluster not read back", "err", err) // they stay
 	}
-	data, err := c.State.Snapshot()
-	if err == nil {
-		err = c.store.PutSnapshot(data, covered)
+	var data []byte
+	if whole || c.journal.room <= 0 {
+		if data, err = c.State.Checkpoint(); err == nil {
+			err = c.store.PutSnapshot(data, covered)
+		}
+		c.journal.room = max(len(data), minJournal)
+	} else {
+		if data, err = c.State.Increment(); err == nil {
+			err = store.AppendIncrement(c.store, data, covered)
+		}
+		c.journal.room -= len(data)
 	}
 	text := ""
 	if err != nil {
+		c.journal.room = 0
 		text = fmt.Sprintf("the state of other nodes is not stored: %v; it must be fetched again after a restart", err)
 	}
 	c.health.Warn("cluster state", text)

@@ -62,12 +62,13 @@ type Baseline struct {
 
 	mu       sync.Mutex
 	profiles map[string]*Profile // by service
+	unstored map[string]bool     // services whose profile was used or evicted since the last write
 	version  uint64              // counts changes of what Shared returns
 }
 
 // New returns an empty baseline.
 func New(o Options) *Baseline {
-	return &Baseline{now: o.Now, store: o.Store, health: o.Health, dirty: routine.NewFlusher(), profiles: map[string]*Profile{}}
+	return &Baseline{now: o.Now, store: o.Store, health: o.Health, dirty: routine.NewFlusher(), profiles: map[string]*Profile{}, unstored: map[string]bool{}}
 }
 
 // PodAdded records a new local workload; running is set if its start was not observed by this daemon.
@@ -159,13 +160,15 @@ func (b *Baseline) profileLocked(service string) *Profile {
 	p := b.profiles[service]
 	if p == nil {
 		if len(b.profiles) >= maxSetupServices {
-			delete(b.profiles, slices.MinFunc(slices.Collect(maps.Keys(b.profiles)), b.compareForEviction))
+			evicted := slices.MinFunc(slices.Collect(maps.Keys(b.profiles)), b.compareForEviction)
+			delete(b.profiles, evicted)
+			b.unstored[evicted] = true
 			b.version++
 		}
 		p = &Profile{}
 		b.profiles[service] = p
 	}
-	p.Used = b.now()
+	p.Used, b.unstored[service] = b.now(), true
 	return p
 }
 

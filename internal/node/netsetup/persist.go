@@ -2,8 +2,8 @@ package netsetup
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
@@ -13,7 +13,7 @@ func (b *Baseline) Restore() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.version++
-	if err := store.ReadValue(b.store, store.NetworkSetup, &b.profiles); err != nil {
+	if err := store.ReadNetworkSetup(b.store, b.profiles); err != nil {
 		b.health.Warn("network setup", fmt.Sprintf("the learned network setup of services is lost: %v", err))
 	}
 }
@@ -21,15 +21,33 @@ func (b *Baseline) Restore() {
 // Run stores changed profiles until ctx ends.
 func (b *Baseline) Run(ctx context.Context) { b.dirty.Run(ctx, b.flush) }
 
-func (b *Baseline) flush() bool {
+// takeUnstored returns copies of the profiles that were used since the last call, and nil for evicted ones.
+func (b *Baseline) takeUnstored() map[string]*Profile {
 	b.mu.Lock()
-	raw, err := json.Marshal(b.profiles)
-	b.mu.Unlock()
-	if err == nil {
-		err = store.PutValue(b.store, store.NetworkSetup, raw)
+	defer b.mu.Unlock()
+	out := make(map[string]*Profile, len(b.unstored))
+	for service := range b.unstored {
+		out[service] = nil
+		if p := b.profiles[service]; p != nil {
+			clone := *p
+			clone.Changes = slices.Clone(p.Changes)
+			out[service] = &clone
+		}
 	}
+	clear(b.unstored)
+	return out
+}
+
+func (b *Baseline) flush() bool {
+	changed := b.takeUnstored()
+	err := store.PutNetworkSetup(b.store, changed)
 	text := ""
 	if err != nil {
+		b.mu.Lock()
+		for service := range changed {
+			b.unstored[service] = true
+		}
+		b.mu.Unlock()
 		text = fmt.Sprintf("the learned network setup of services is not stored: %v", err)
 	}
 	b.health.Warn("network setup", text)

@@ -3,7 +3,6 @@ package observe
 import (
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
@@ -36,37 +35,30 @@ func (ob *Observer) Restore() {
 // markDirty schedules a write of the learned state.
 func (ob *Observer) markDirty() { ob.dirty.Mark() }
 
-// formerKept is how long former owners of addresses are stored: the kernel sets report peers for that long.
-const formerKept = 5 * time.Minute
-
-// storeFormer writes the recent owners of addresses if they changed.
-func (ob *Observer) storeFormer() error {
-	list, added := ob.index.FormerOwners(ob.now().Add(-formerKept))
-	if added == ob.formerStored {
-		return nil
-	}
-	err := store.PutFormerOwners(ob.store, list)
-	if err == nil {
-		ob.formerStored = added
-	}
-	return err
-}
-
 // storeLearned writes the changes of the graph and the baseline. On failure they stay pending.
 func (ob *Observer) storeLearned() bool {
 	ob.reviewIfDue()
 	ob.review.storing.Lock()
 	defer ob.review.storing.Unlock()
+	var o store.Observed
 	ob.sharing.Lock()
-	changed, removed := ob.Graph.Dirty()
-	ob.hooks.Cluster.ShareEdges(changed, removed)
+	o.Edges, o.Removed = ob.Graph.Dirty()
+	ob.hooks.Cluster.ShareEdges(o.Edges, o.Removed)
 	ob.sharing.Unlock()
-	known := ob.Baseline.Dirty()
-	err := errors.Join(ob.storeServices(), ob.storeFormer(), ob.store.PutLearned(changed, removed, known),
-		ob.Archive.Save(func(entries map[string][]byte) error { return store.PutArchive(ob.store, entries) }))
+	o.Known = ob.Baseline.Dirty()
+	o.Services, o.Forgotten = ob.index.Changed()
+	former, version := ob.index.FormerOwnersAfter(ob.formerStored, ob.now().Add(-store.FormerKept))
+	o.Former = store.FormerOwnersChange{Added: former, Now: ob.now(), Replace: ob.formerStored == 0}
+	err := store.PutObserved(ob.store, o)
+	if err == nil {
+		ob.formerStored = version
+	} else {
+		ob.Graph.Redo(o.Edges, o.Removed)
+		ob.Baseline.Redo(o.Known)
+		ob.index.Redo(o.Services, o.Forgotten)
+	}
+	err = errors.Join(err, ob.Archive.Save(func(entries map[string][]byte) error { return store.PutArchive(ob.store, entries) }))
 	if err != nil {
-		ob.Graph.Redo(changed, removed)
-		ob.Baseline.Redo(known)
 		ob.health.Warn("learned", fmt.Sprintf("learned edges are not stored: %v", err))
 		return false
 	}
@@ -83,13 +75,4 @@ func (ob *Observer) shareNow() {
 		ob.Graph.Redo(changed, removed)
 		ob.markDirty()
 	}
-}
-
-func (ob *Observer) storeServices() error {
-	changed, forgotten := ob.index.Changed()
-	err := ob.store.PutServices(changed, forgotten)
-	if err != nil {
-		ob.index.Redo(changed, forgotten)
-	}
-	return err
 }

@@ -1,58 +1,122 @@
 package store
 
 import (
+	"bytes"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.etcd.io/bbolt"
+	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 )
 
-// bucketCluster has the gossip state.
-var bucketCluster = []byte("cluster")
-
-// keySnapshot has the SHA-256 of the gossip snapshot, followed by the snapshot.
-var keySnapshot = []byte("snapshot")
+// The gossip state is stored as a snapshot and a journal of the increments since.
+var (
+	bucketCluster = []byte("cluster")
+	// keySnapshot has the SHA-256 of the gossip snapshot, followed by the snapshot.
+	keySnapshot = []byte("snapshot")
+	// bucketJournal maps the SHA-256 of the snapshot and a big-endian sequence number to the SHA-256 of an
+	// increment, followed by the increment. Earlier releases replace the snapshot and leave the journal; its keys
+	// then no longer match.
+	bucketJournal = []byte("cluster journal")
+)
 
 var errDamaged = errors.New("is damaged")
 
-// PutSnapshot writes the cluster's state. The writes in covered are in it.
-func (s *Store) PutSnapshot(data []byte, covered []gossip.Record) error {
+func withChecksum(data []byte) []byte {
 	sum := sha256.Sum256(data)
+	return slices.Concat(sum[:], data)
+}
+
+// verified returns a copy of the data that withChecksum was called with.
+func verified(raw []byte) ([]byte, error) {
+	if len(raw) < sha256.Size || [sha256.Size]byte(raw) != sha256.Sum256(raw[sha256.Size:]) {
+		return nil, fmt.Errorf("stored cluster state of %d bytes %w", len(raw), errDamaged)
+	}
+	return append([]byte{}, raw[sha256.Size:]...), nil
+}
+
+// storedSnapshot returns the snapshot with its checksum, or nil.
+func storedSnapshot(tx *bbolt.Tx) []byte {
+	if b := tx.Bucket(bucketCluster); b != nil {
+		return b.Get(keySnapshot)
+	}
+	return nil
+}
+
+// PutSnapshot replaces the gossip state, which includes the writes in covered.
+func (s *Store) PutSnapshot(data []byte, covered []gossip.Record) error {
+	raw := withChecksum(data)
 	return s.update("cluster state", func(tx *bbolt.Tx) error {
 		b, err := tx.CreateBucketIfNotExists(bucketCluster)
 		if err != nil {
 			return err
 		}
-		if err := acknowledge(tx, covered); err != nil {
+		if err := tx.DeleteBucket(bucketJournal); err != nil && !errors.Is(err, bolterrors.ErrBucketNotFound) {
 			return err
 		}
-		return b.Put(keySnapshot, append(sum[:], data...))
+		return errors.Join(acknowledge(tx, covered), b.Put(keySnapshot, raw))
 	})
 }
 
-// Snapshot returns the stored gossip state, or nil. It fails if the checksum is wrong.
-func (s *Store) Snapshot() ([]byte, error) {
-	var out []byte
-	err := s.db.View(func(tx *bbolt.Tx) error {
-		b := tx.Bucket(bucketCluster)
-		if b == nil {
-			return nil
+// AppendIncrement adds an increment to the gossip state, which then includes the writes in covered. A nil increment
+// only acknowledges these.
+func AppendIncrement(s *Store, increment []byte, covered []gossip.Record) error {
+	if increment == nil && len(covered) == 0 {
+		return nil
+	}
+	return s.updateShared("cluster state", func(tx *bbolt.Tx) error {
+		if err := acknowledge(tx, covered); err != nil || increment == nil {
+			return err
 		}
-		raw := b.Get(keySnapshot)
+		snapshot := storedSnapshot(tx)
+		if len(snapshot) < sha256.Size {
+			return errors.New("increment without a snapshot")
+		}
+		b, err := tx.CreateBucketIfNotExists(bucketJournal)
+		if err != nil {
+			return err
+		}
+		b.FillPercent = 1 // append only
+		n, err := b.NextSequence()
+		if err != nil {
+			return err
+		}
+		return b.Put(binary.BigEndian.AppendUint64(slices.Clone(snapshot[:sha256.Size]), n), withChecksum(increment))
+	})
+}
+
+// Snapshot returns the stored gossip state with all increments applied, or nil. It fails if a checksum is wrong.
+func (s *Store) Snapshot() ([]byte, error) {
+	var snapshot []byte
+	var increments [][]byte
+	err := s.db.View(func(tx *bbolt.Tx) (err error) {
+		defer release(tx)
+		raw, journal := storedSnapshot(tx), tx.Bucket(bucketJournal)
 		if raw == nil {
 			return nil
 		}
-		if len(raw) < sha256.Size || [sha256.Size]byte(raw) != sha256.Sum256(raw[sha256.Size:]) {
-			return fmt.Errorf("stored cluster state of %d bytes %w", len(raw), errDamaged)
+		if snapshot, err = verified(raw); err != nil || journal == nil {
+			return err
 		}
-		out = append([]byte{}, raw[sha256.Size:]...)
-		return nil
+		return scan(journal, func(key, value []byte) error {
+			if !bytes.HasPrefix(key, raw[:sha256.Size]) {
+				return nil
+			}
+			increment, err := verified(value)
+			increments = append(increments, increment)
+			return err
+		})
 	})
-	return out, err
+	if err != nil {
+		return nil, err
+	}
+	return gossip.Merge(snapshot, increments)
 }
 
 // bucketSaid holds writes to replicated keys that no stored snapshot is sure to have: "class\x00key" → record.

@@ -9,38 +9,54 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// PutLearned writes what changed in graph and baseline.
-func (s *Store) PutLearned(changed []flow.Edge, removed []flow.Key, known []flow.Known) error {
-	if len(changed)+len(removed)+len(known) == 0 {
+// Observed is the changes of everything that is learned from traffic.
+type Observed struct {
+	Edges   []flow.Edge
+	Removed []flow.Key // edges
+	Known   []flow.Known
+
+	Services  []identity.Remembered
+	Forgotten []identity.Service
+
+	Former FormerOwnersChange
+}
+
+// PutObserved writes the changes in one transaction.
+func PutObserved(s *Store, o Observed) error {
+	if len(o.Edges)+len(o.Removed)+len(o.Known)+len(o.Services)+len(o.Forgotten)+len(o.Former.Added) == 0 {
 		return nil
 	}
-	return s.update("edges", func(tx *bbolt.Tx) error {
-		edges, baseline := tx.Bucket(bucketEdges), tx.Bucket(bucketBaseline)
-		for _, k := range removed {
-			if err := edges.Delete([]byte(k.ID())); err != nil {
-				return err
-			}
-		}
-		for _, e := range changed {
-			raw, err := flow.EncodeEdge(e)
-			if err == nil {
-				err = edges.Put([]byte(e.Key.ID()), raw)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		for _, e := range known {
-			raw, err := flow.EncodeKnown(e)
-			if err == nil {
-				err = baseline.Put([]byte(e.Key.ID()), raw)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		return nil
+	return s.updateShared("edges", func(tx *bbolt.Tx) error {
+		return errors.Join(putEdges(tx, &o), putServices(tx, &o), putFormerOwners(tx, o.Former))
 	})
+}
+
+func putEdges(tx *bbolt.Tx, o *Observed) error {
+	edges, baseline := tx.Bucket(bucketEdges), tx.Bucket(bucketBaseline)
+	for _, k := range o.Removed {
+		if err := edges.Delete([]byte(k.ID())); err != nil {
+			return err
+		}
+	}
+	for _, e := range o.Edges {
+		raw, err := flow.EncodeEdge(e)
+		if err == nil {
+			err = edges.Put([]byte(e.Key.ID()), raw)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, e := range o.Known {
+		raw, err := flow.EncodeKnown(e)
+		if err == nil {
+			err = baseline.Put([]byte(e.Key.ID()), raw)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // DeleteKnown deletes edges from the baseline.
@@ -69,53 +85,27 @@ func (s *Store) Learned() ([]flow.Edge, []flow.Known, error) {
 // selected: "namespace/name" → identity.Remembered.
 var bucketServices = []byte("services")
 
-// PutServices writes what changed of the services that are remembered.
-func (s *Store) PutServices(changed []identity.Remembered, forgotten []identity.Service) error {
-	if len(changed)+len(forgotten) == 0 {
-		return nil
+func putServices(tx *bbolt.Tx, o *Observed) error {
+	b, err := tx.CreateBucketIfNotExists(bucketServices)
+	if err != nil {
+		return err
 	}
-	return s.update("services", func(tx *bbolt.Tx) error {
-		b, err := tx.CreateBucketIfNotExists(bucketServices)
-		if err != nil {
+	for i := range o.Services {
+		if err := putJSON(b, o.Services[i].Service().String(), &o.Services[i]); err != nil {
 			return err
 		}
-		for i := range changed {
-			if err := putJSON(b, changed[i].Service().String(), &changed[i]); err != nil {
-				return err
-			}
+	}
+	for _, f := range o.Forgotten {
+		if err := b.Delete([]byte(f.String())); err != nil {
+			return err
 		}
-		for _, f := range forgotten {
-			if err := b.Delete([]byte(f.String())); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	}
+	return nil
 }
 
-// Services returns what PutServices wrote.
+// Services returns the remembered services.
 func (s *Store) Services() ([]identity.Remembered, error) {
 	var out []identity.Remembered
 	err := eachJSON(s.db, bucketServices, func(_ string, r identity.Remembered) { out = append(out, r) })
-	return out, err
-}
-
-// bucketFormer holds one list, of former owners of addresses.
-var bucketFormer = []byte("former owners")
-
-// PutFormerOwners replaces the list of recent owners of addresses.
-func PutFormerOwners(s *Store, list []identity.FormerOwner) error {
-	return s.update("former owners", func(tx *bbolt.Tx) error {
-		b, err := tx.CreateBucketIfNotExists(bucketFormer)
-		if err != nil {
-			return err
-		}
-		return putJSON(b, "latest", list)
-	})
-}
-
-// FormerOwners returns the list that PutFormerOwners stored.
-func FormerOwners(s *Store) (out []identity.FormerOwner, err error) {
-	err = eachJSON(s.db, bucketFormer, func(_ string, list []identity.FormerOwner) { out = list })
 	return out, err
 }

@@ -20,7 +20,7 @@ func (s *Store) PutNames(by map[string]StoredNames) error {
 	if len(by) == 0 {
 		return nil
 	}
-	return s.update("names", func(tx *bbolt.Tx) error {
+	return s.updateShared("names", func(tx *bbolt.Tx) error {
 		b, err := tx.CreateBucketIfNotExists(bucketNames)
 		if err != nil {
 			return err

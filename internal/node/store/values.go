@@ -14,7 +14,6 @@ const (
 	Responses Value = "responses" // active automatic responses
 	Volumes   Value = "volumes"   // bytes sent, by service
 
-	NetworkSetup    Value = "networkSetup"    // changes that pods make to their own network, by service
 	PostedEvents    Value = "postedEvents"    // hashes of the Kubernetes Events about policies
 	MembersRecorded Value = "membersRecorded" // true once the modes of applications list their members
 	ModeLabels      Value = "modeLabels"      // the last valid modes that Namespaces declare

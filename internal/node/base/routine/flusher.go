@@ -3,11 +3,14 @@ package routine
 import (
 	"context"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
 )
 
 const (
-	// flushDelay is how long changes are batched before they are written, and so how much a crash can lose.
-	flushDelay = 300 * time.Millisecond
+	// FlushEvery is the interval at which changes are written, and so how much a crash can lose. Writers that use the
+	// same instants share a transaction of the store.
+	FlushEvery = 250 * time.Millisecond
 	// flushRetry is the delay after a failed write.
 	flushRetry = 10 * time.Second
 )
@@ -23,9 +26,9 @@ func (f Flusher) Mark() { Wake(f.dirty) }
 
 // Run calls flush shortly after Mark, repeats it while it reports failure, and calls it once more when ctx ends.
 func (f Flusher) Run(ctx context.Context, flush func() bool) {
-	sleep := func(span time.Duration) {
+	await := func(c <-chan time.Time) {
 		select {
-		case <-time.After(span):
+		case <-c:
 		case <-ctx.Done():
 		}
 	}
@@ -33,10 +36,10 @@ func (f Flusher) Run(ctx context.Context, flush func() bool) {
 		select {
 		case <-ctx.Done():
 		case <-f.dirty:
-			sleep(flushDelay)
+			await(aligned.Tick(FlushEvery))
 			if !flush() {
 				f.Mark()
-				sleep(flushRetry)
+				await(time.After(flushRetry))
 			}
 		}
 	}

@@ -1,0 +1,16 @@
+package store
+
+import (
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// PutLearned writes the changes of the graph and the baseline.
+func (s *Store) PutLearned(changed []flow.Edge, removed []flow.Key, known []flow.Known) error {
+	return PutObserved(s, Observed{Edges: changed, Removed: removed, Known: known})
+}
+
+// PutServices writes the changes of the remembered services.
+func (s *Store) PutServices(changed []identity.Remembered, forgotten []identity.Service) error {
+	return PutObserved(s, Observed{Services: changed, Forgotten: forgotten})
+}

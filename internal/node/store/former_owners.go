@@ -1,0 +1,56 @@
+package store
+
+import (
+	"slices"
+	"time"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// bucketFormer has lists of former owners of addresses, keyed by the time of their write. Earlier releases wrote a
+// single list with another key.
+var bucketFormer = []byte("former owners")
+
+// FormerKept is how long former owners of addresses are stored: the kernel sets report peers for that long.
+const FormerKept = 5 * time.Minute
+
+// FormerOwnersChange adds former owners of addresses, and removes those that were stored more than FormerKept ago.
+type FormerOwnersChange struct {
+	Added   []identity.FormerOwner
+	Now     time.Time
+	Replace bool // Added is complete, so remove all others
+}
+
+func putFormerOwners(tx *bbolt.Tx, c FormerOwnersChange) error {
+	if len(c.Added) == 0 {
+		return nil
+	}
+	b, err := tx.CreateBucketIfNotExists(bucketFormer)
+	if err != nil {
+		return err
+	}
+	keyOf := func(t time.Time) string { return t.UTC().Format("20060102T150405.000000000") }
+	cursor, expired := b.Cursor(), keyOf(c.Now.Add(-FormerKept))
+	var obsolete [][]byte
+	for key, _ := cursor.First(); key != nil && (c.Replace || string(key) < expired); key, _ = cursor.Next() {
+		obsolete = append(obsolete, key)
+	}
+	for _, key := range obsolete {
+		if err := b.Delete(key); err != nil {
+			return err
+		}
+	}
+	for b.Get([]byte(keyOf(c.Now))) != nil { // the clock stands still, or was set back
+		c.Now = c.Now.Add(time.Nanosecond)
+	}
+	return putJSON(b, keyOf(c.Now), c.Added)
+}
+
+// FormerOwners returns the stored former owners of addresses, oldest first.
+func FormerOwners(s *Store) (out []identity.FormerOwner, err error) {
+	err = eachJSON(s.db, bucketFormer, func(_ string, list []identity.FormerOwner) { out = append(out, list...) })
+	slices.SortStableFunc(out, func(a, b identity.FormerOwner) int { return a.Until.Compare(b.Until) })
+	return out, err
+}
