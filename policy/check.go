@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
@@ -249,6 +250,9 @@ func (c *checker) port(path string, p Port) {
 // (k8s.io/apimachinery/pkg/apis/meta/v1/validation).
 func (c *checker) selector(path string, s *metav1.LabelSelector) {
 	for _, key := range sortedKeys(s.MatchLabels) {
+		if (key == corev1.LabelMetadataName || isSimpleName(key)) && isSimpleName(s.MatchLabels[key]) {
+			continue
+		}
 		at := fmt.Sprintf("%s.matchLabels[%s]", path, key)
 		if m := validation.IsQualifiedName(key); len(m) > 0 {
 			c.add(at, "label %q: %s", key, brief(m))
@@ -277,6 +281,12 @@ func (c *checker) selector(path string, s *metav1.LabelSelector) {
 			}
 		}
 	}
+}
+
+// isSimpleName reports whether s is valid both as a label and as its value. It spares most selectors the regular
+// expressions of package validation.
+func isSimpleName(s string) bool {
+	return isPlain(s) && len(s) <= validation.LabelValueMaxLength && isAlphanumeric(s[len(s)-1]) && !strings.Contains(s, "/")
 }
 
 func sortedKeys[V any](m map[string]V) []string {

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -170,11 +169,19 @@ func MarshalAll(policies []Policy) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-func render(doc *yaml.Node, comment []string) ([]byte, error) {
-	var out bytes.Buffer
-	if c := commentOf(comment); c != "" {
-		out.WriteString(c + "\n")
+func render(doc *yaml.Node, comment []string) (text []byte, err error) {
+	text, plain := plainYAML(doc)
+	if !plain {
+		text, err = libraryYAML(doc)
 	}
+	if c := commentOf(comment); c != "" && err == nil {
+		text = append([]byte(c+"\n"), text...)
+	}
+	return text, err
+}
+
+func libraryYAML(doc *yaml.Node) ([]byte, error) {
+	var out bytes.Buffer
 	enc := yaml.NewEncoder(&out)
 	enc.SetIndent(2)
 	enc.CompactSeqIndent()
@@ -371,16 +378,14 @@ func selectorNode(s *metav1.LabelSelector) *yaml.Node {
 	return n.Node
 }
 
-// plainWord matches text that needs no quotes unless it is a keyword of YAML 1.1.
-var (
-	plainWord    = regexp.MustCompile(`^[A-Za-z][\w./-]*$`)
-	yamlKeywords = []string{"y", "n", "yes", "no", "on", "off", "true", "false", "null"}
-)
+// yamlKeywords are the words that YAML 1.1 does not read as strings.
+var yamlKeywords = []string{"y", "n", "yes", "no", "on", "off", "true", "false", "null"}
 
 // str makes a string node, in quotes where it would be read as something else, by YAML 1.1 readers
 // too.
 func str(s string) *yaml.Node {
-	if plainWord.MatchString(s) && !slices.Contains(yamlKeywords, strings.ToLower(s)) { // Encode runs an emitter and a parser
+	isKeyword := func(word string) bool { return len(word) == len(s) && strings.EqualFold(word, s) }
+	if isPlain(s) && s[0] > '9' && !slices.ContainsFunc(yamlKeywords, isKeyword) { // Encode runs an emitter and a parser
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s}
 	}
 	n := &yaml.Node{}

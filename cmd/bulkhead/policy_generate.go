@@ -141,7 +141,8 @@ var documentName = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$`)
 
 // keyOf is which policy a document is; nil: none, but comments.
 func keyOf(doc string) (*policy.Key, error) {
-	objects, err := decodeDocuments(doc)
+	header, _, _ := strings.Cut(doc, "\nspec:") // the daemon writes the rules last
+	objects, err := decodeDocuments(header)
 	if err != nil || len(objects) == 0 {
 		return nil, err
 	}

@@ -1,0 +1,125 @@
+package policy
+
+import (
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// maxPlainKey is the length above which the YAML library writes a key as "? key".
+const maxPlainKey = 128
+
+// plainWriter writes a document that needs no quoting, byte for byte as the YAML library does. The library allocates
+// about a kilobyte for each word, which was most of the time of generating thousands of policies.
+type plainWriter struct {
+	out         []byte
+	unsupported bool // the document needs the library
+}
+
+// plainYAML returns the text of a document, or false if it has anything but plain words and comments on list items.
+func plainYAML(doc *yaml.Node) ([]byte, bool) {
+	var w plainWriter
+	w.mapping(doc, 0)
+	return w.out, !w.unsupported && isBlock(doc) && doc.HeadComment == ""
+}
+
+func isBlock(n *yaml.Node) bool { return len(n.Content) > 0 && n.Style != yaml.FlowStyle }
+
+// isPlain reports whether s has only characters that mean nothing to YAML in any context.
+func isPlain(s string) bool {
+	for i, c := range []byte(s) {
+		if !isAlphanumeric(c) && (i == 0 || c != '-' && c != '_' && c != '.' && c != '/') {
+			return false
+		}
+	}
+	return s != ""
+}
+
+func isAlphanumeric(c byte) bool {
+	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
+}
+
+func (w *plainWriter) write(s string) { w.out = append(w.out, s...) }
+
+func (w *plainWriter) indent(width int) {
+	for range width {
+		w.out = append(w.out, ' ')
+	}
+}
+
+// mapping writes a block mapping. The first key continues the current line.
+func (w *plainWriter) mapping(n *yaml.Node, indent int) {
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		if i > 0 {
+			w.indent(indent)
+		}
+		w.key(n.Content[i])
+		value := n.Content[i+1]
+		w.unsupported = w.unsupported || value.HeadComment != ""
+		switch {
+		case !isBlock(value):
+			w.write(" ")
+			w.flow(value)
+			w.write("\n")
+		case value.Kind == yaml.SequenceNode:
+			w.write("\n")
+			w.sequence(value, indent)
+		default:
+			w.write("\n")
+			w.indent(indent + 2)
+			w.mapping(value, indent+2)
+		}
+	}
+}
+
+func (w *plainWriter) sequence(n *yaml.Node, indent int) {
+	for _, item := range n.Content {
+		for line := range strings.Lines(item.HeadComment) {
+			w.indent(indent)
+			w.write(strings.TrimSuffix(line, "\n") + "\n")
+		}
+		w.indent(indent)
+		w.write("- ")
+		if isBlock(item) {
+			w.unsupported = w.unsupported || item.Kind != yaml.MappingNode
+			w.mapping(item, indent+2)
+		} else {
+			w.flow(item)
+			w.write("\n")
+		}
+	}
+}
+
+func (w *plainWriter) key(n *yaml.Node) {
+	w.unsupported = w.unsupported || len(n.Value) > maxPlainKey
+	w.flow(n)
+	w.write(":")
+}
+
+// flow writes a node on the current line.
+func (w *plainWriter) flow(n *yaml.Node) {
+	if n.Kind == yaml.ScalarNode {
+		w.unsupported = w.unsupported || n.Style != 0 || !isPlain(n.Value)
+		w.write(n.Value)
+		return
+	}
+	isMapping, brackets := n.Kind == yaml.MappingNode, "[]"
+	if isMapping {
+		brackets = "{}"
+	}
+	w.write(brackets[:1])
+	for i, c := range n.Content {
+		w.unsupported = w.unsupported || c.HeadComment != ""
+		isKey := isMapping && i%2 == 0
+		if i > 0 && (isKey || !isMapping) {
+			w.write(", ")
+		}
+		if isKey {
+			w.key(c)
+			w.write(" ")
+		} else {
+			w.flow(c)
+		}
+	}
+	w.write(brackets[1:])
+}
