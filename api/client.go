@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"syscall"
 	"time"
 )
 
@@ -28,11 +29,23 @@ type Client struct {
 	socket string
 	http   *http.Client
 	each   *func(answer any)
+	during *func(method, path string) (done func())
 }
 
 // Each has f called with a pointer to each decoded answer and event before the caller gets it: to make text
 // of others fit to be shown, for example. Call it before all other methods.
 func (c *Client) Each(f func(answer any)) { c.each = &f }
+
+// During has f called before each request that is not a stream, and its result when the request has ended: to show
+// progress, for example. Call it before all other methods.
+func (c *Client) During(f func(method, path string) (done func())) { c.during = &f }
+
+func (c *Client) begin(method, path string) (done func()) {
+	if c.during == nil {
+		return func() {}
+	}
+	return (*c.during)(method, path)
+}
 
 func (c *Client) received(answer any) {
 	if c.each != nil {
@@ -214,6 +227,7 @@ func send[T any](ctx context.Context, c *Client, method, path string, body any) 
 
 // do sends body, if there is one, and decodes the answer, if one is wanted.
 func (c *Client) do(ctx context.Context, method, path string, q url.Values, body, answer any) error {
+	defer c.begin(method, path)()
 	resp, err := c.open(ctx, method, path, q, body)
 	if err != nil {
 		return err
@@ -230,6 +244,7 @@ func (c *Client) do(ctx context.Context, method, path string, q url.Values, body
 }
 
 func (c *Client) text(ctx context.Context, path string, q url.Values) (string, error) {
+	defer c.begin(http.MethodGet, path)()
 	resp, err := c.open(ctx, http.MethodGet, path, q, nil)
 	if err != nil {
 		return "", err
@@ -295,6 +310,9 @@ func readError(resp *http.Response) *Error {
 }
 
 func (c *Client) wrap(method, path string, err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
+		err = fmt.Errorf("the daemon closed the connection before its response was complete (%w); it may have restarted or run out of memory, so check its log and try again", err)
+	}
 	return fmt.Errorf("%s %s at %s: %w", method, path, c.socket, err)
 }
 

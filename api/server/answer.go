@@ -5,9 +5,19 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
+
+// respond starts a response. The time limit for writing it begins now, so that the result of a slow call is not lost.
+func respond(w http.ResponseWriter, status int, contentType string) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTimeout)) // not supported: there is no deadline
+	if contentType != "" {
+		w.Header().Set("Content-Type", contentType)
+	}
+	w.WriteHeader(status)
+}
 
 // answer writes v as JSON, or err. It is encoded whole before the first byte goes out, so that an
 // answer is never half of one.
@@ -20,7 +30,7 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, v any, err error
 		s.fail(w, r, err)
 		return
 	}
-	w.Header().Set("Content-Type", "application/json")
+	respond(w, http.StatusOK, "application/json")
 	w.Write(append(body, '\n'))
 }
 
@@ -29,7 +39,7 @@ func (s *Server) text(w http.ResponseWriter, r *http.Request, contentType, text 
 		s.fail(w, r, err)
 		return
 	}
-	w.Header().Set("Content-Type", contentType)
+	respond(w, http.StatusOK, contentType)
 	io.WriteString(w, text)
 }
 
@@ -39,15 +49,14 @@ func (s *Server) done(w http.ResponseWriter, r *http.Request, err error) {
 		s.fail(w, r, err)
 		return
 	}
-	w.WriteHeader(http.StatusNoContent)
+	respond(w, http.StatusNoContent, "")
 }
 
 // fail writes err as an api.Error. The caller is told everything: whoever may call may know.
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	e := asError(err)
 	body, _ := json.Marshal(e) // strings only
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(e.HTTPStatus())
+	respond(w, e.HTTPStatus(), "application/json")
 	w.Write(append(body, '\n'))
 	if e.HTTPStatus() == http.StatusInternalServerError {
 		s.log.Warn("API request failed", "method", r.Method, "path", r.URL.Path, "err", err)

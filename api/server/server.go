@@ -34,7 +34,7 @@ type Config struct {
 const (
 	headerTimeout   = 5 * time.Second
 	readTimeout     = 30 * time.Second
-	answerTimeout   = 2 * time.Minute // the longest call is Apply with thousands of workloads
+	answerTimeout   = 2 * time.Minute // for writing a response, not for computing it
 	idleTimeout     = time.Minute
 	shutdownTimeout = 5 * time.Second
 	roomTimeout     = 10 * time.Second // for a large body, while others are under way

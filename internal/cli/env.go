@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -44,6 +45,7 @@ type Env struct {
 	Watch         bool // --watch was given
 	WatchInterval time.Duration
 	lastWarning   string
+	progress      sync.Mutex // held while the progress of a request is shown
 
 	command   string // path of the running command, such as "bulkhead policy lint"
 	StdinArgs string // arguments that make the command read stdin, for hints; empty means "-f -"
@@ -82,6 +84,7 @@ func (env *Env) CheckGlobals(cmd *cobra.Command) error {
 func (env *Env) Client() *api.Client {
 	c := env.RawClient()
 	c.Each(env.Sanitize)
+	c.During(env.showProgress)
 	return c
 }
 
