@@ -24,6 +24,11 @@ func TestNamedServer(t *testing.T) {
 	if a.Server.Name != "api.example.com" || !strings.Contains(a.Reason, "203.0.113.7 (api.example.com) on TCP/443") {
 		t.Errorf("server %+v: %s", a.Server, a.Reason)
 	}
+	byName := c
+	byName.Sighting.Key = flow.Key{Server: flow.End{Name: "api.example.com"}, Protocol: identity.TCP, Port: 443}
+	if a := denied(&byName); !strings.Contains(a.Reason, "tried api.example.com on TCP/443") {
+		t.Errorf("an edge that has the name: %s", a.Reason)
+	}
 	c.Names = nil
 	if a := denied(&c); a.Server.Name != "" || strings.Contains(a.Reason, "(") {
 		t.Errorf("without a name: %s", a.Reason)

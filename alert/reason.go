@@ -76,7 +76,7 @@ func versionOf(w *identity.Workload) string {
 // target names what was tried: "shop/db on TCP/22", "203.0.113.7 (api.example.com) on TCP/443".
 func (a *Alert) target(k flow.Key) string {
 	name := ""
-	if a.Server.Name != "" {
+	if a.Server.Name != "" && a.Server.Name != k.Server.String() {
 		name = " (" + a.Server.Name + ")"
 	}
 	return k.Server.String() + name + " on " + flow.PortName(k.Protocol, k.Port)
