@@ -34,6 +34,9 @@ type Options struct {
 	ObservedOnly bool                                          // infer nothing: no rules between members, port ranges, or future release tracks
 	Listening    map[identity.Service][]identity.ContainerPort // ports on which the services' workloads listen
 	Notes        []string                                      // lines for the beginning of the summary
+
+	// Profiles must be set if the edges and the view cover only one namespace and its peers.
+	Profiles map[identity.Service]Profile
 }
 
 // Suggestion is the policy of one service, or of several with the same rules. One without a policy holds
@@ -65,6 +68,9 @@ func Suggest(edges []Edge, v *identity.View, o Options) []Suggestion {
 	if !o.ObservedOnly {
 		s.findTracks()
 		s.findDynamicPorts(allowed)
+	}
+	if o.Profiles != nil {
+		s.useProfiles()
 	}
 	var all []Suggestion
 	for _, svc := range s.services() {

@@ -2,6 +2,7 @@ package flow
 
 import (
 	"cmp"
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -66,6 +67,9 @@ func (s *suggester) nodePeer(end End, dir policy.Direction) ([]policy.Peer, stri
 	}
 	if s.Format == Native {
 		return []policy.Peer{peer}, ""
+	}
+	if s.Profiles != nil && (end != apiServer || dir == policy.Ingress) {
+		return nil, fmt.Sprintf("the addresses of %s are not published; use the native format", name)
 	}
 	return currentAddresses(name, s.nodeAddrs(end, dir))
 }

@@ -1235,6 +1235,51 @@ metadata:
   labels:
     app.kubernetes.io/name: bulkhead
     app.kubernetes.io/version: dev
+  name: servicegraphs.bulkhead.dev
+spec:
+  group: bulkhead.dev
+  names:
+    kind: ServiceGraph
+    listKind: ServiceGraphList
+    plural: servicegraphs
+    shortNames:
+    - bhsg
+    singular: servicegraph
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .graph.mode
+      name: Mode
+      type: string
+    - jsonPath: .graph.edgeCount
+      name: Edges
+      type: integer
+    - jsonPath: .graph.denied
+      name: Denied
+      type: integer
+    - jsonPath: .graph.updated
+      name: Updated
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: A ServiceGraph has the learned connections and denials of one
+          service. Read it with kubectl bulkhead.
+        properties:
+          graph:
+            description: The service's edges and alerts, and the labels of its peers.
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+    served: true
+    storage: true
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: dev
   name: policies.bulkhead.dev
 spec:
   group: bulkhead.dev
@@ -2300,23 +2345,14 @@ rules:
 - apiGroups: [bulkhead.dev]
   resources: [policies/status, globalpolicies/status, addressgroups/status]
   verbs: [patch]
+- apiGroups: [bulkhead.dev]
+  resources: [servicegraphs]
+  verbs: [list, create, patch, delete]
 - apiGroups: [""]
   resources: [events]
   verbs: [create, patch, update]
 ---
-# The built-in role gets the same access to Policy as it has to NetworkPolicy. admin includes edit, which includes view.
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: bulkhead-edit
-  labels:
-    app.kubernetes.io/name: bulkhead
-    app.kubernetes.io/version: "dev"
-    rbac.authorization.k8s.io/aggregate-to-edit: "true"
-rules:
-- {apiGroups: [bulkhead.dev], resources: [policies], verbs: [create, update, patch, delete, deletecollection]}
----
-# The built-in role gets the same access to Policy as it has to NetworkPolicy. admin includes edit, which includes view.
+# The built-in roles get the same access to Policy as to NetworkPolicy. admin includes edit, which includes view.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -2326,7 +2362,19 @@ metadata:
     app.kubernetes.io/version: "dev"
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
-- {apiGroups: [bulkhead.dev], resources: [policies], verbs: [get, list, watch]}
+- {apiGroups: [bulkhead.dev], resources: [policies, servicegraphs], verbs: [get, list, watch]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: bulkhead-edit
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+rules:
+# Never servicegraphs: the daemons restore learned connections from them.
+- {apiGroups: [bulkhead.dev], resources: [policies], verbs: [create, update, patch, delete, deletecollection]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -2351,6 +2399,7 @@ rules:
 # One elected daemon writes cluster-wide results. RBAC cannot limit create to a name.
 - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
 - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [bulkhead], verbs: [get, update]}
+- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [bulkhead-graphs], verbs: [patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -2369,6 +2418,18 @@ rules:
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get]
+---
+# This Lease shows whether the service graphs are current. It contains no names.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: bulkhead-heartbeat
+  namespace: bulkhead-system
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+rules:
+- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [bulkhead-graphs], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -2393,6 +2454,18 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: bulkhead-holder}
 subjects:
 - {kind: ServiceAccount, name: bulkhead-holder, namespace: bulkhead-system}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: bulkhead-heartbeat
+  namespace: bulkhead-system
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: bulkhead-heartbeat}
+subjects:
+- {apiGroup: rbac.authorization.k8s.io, kind: Group, name: "system:authenticated"}
 ---
 apiVersion: apps/v1
 kind: DaemonSet

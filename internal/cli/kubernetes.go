@@ -4,12 +4,14 @@ import (
 	"net/http"
 	"runtime"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubewrite"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/team"
 )
 
 // selectCluster decides whether the command uses a Kubernetes cluster or a local socket.
@@ -33,7 +35,8 @@ func (env *Env) selectCluster(cmd *cobra.Command) error {
 	}
 	version := ReadBuild().Version
 	env.Kube = kubeclient.New(env.kubeOptions, "kubectl-bulkhead/"+version)
-	env.transport = kubeclient.NewDaemon(env.Kube, node, version)
+	env.transport = &team.Fallback{Daemon: kubeclient.NewDaemon(env.Kube, node, version), Kube: env.Kube,
+		Namespace: env.Namespace, DaemonNamespace: env.kubeOptions.DaemonNamespace, Warn: env.Warn, Now: time.Now}
 	env.Writer = kubewrite.New(env.Kube, env.transport, kubewrite.Options{
 		DefaultNamespace: env.defaultNamespace, Scope: env.Namespace, OnlyNamespace: env.namespace,
 		Attended: cmd.Name() == "ui" || env.Interactive && env.Output == "table",

@@ -29,6 +29,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/kubesync"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/netsetup"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/publish"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/query"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/shadow"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
@@ -56,6 +57,7 @@ type Node struct {
 	Inventory  *kubesync.Inventory
 	Kubernetes *kubesync.API   // nil without an API server
 	Cluster    *cluster.Member // nil on a single node
+	Publisher  *publish.Publisher
 	Tracing    *tracing.Exporter
 	HTTP       *httpserve.Server
 	Query      *query.Service
@@ -113,6 +115,10 @@ func New(cfg *config.Config, log *slog.Logger, now func() time.Time) *Node {
 	n.Cluster = cluster.New(cluster.Options{
 		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health,
 		Audit: n.Audit, Desired: n.Desired, Setup: n.Setup, Dataplane: n.Dataplane, Observer: n.Observer, Kubernetes: n.Kubernetes, Hub: n.Hub,
+	})
+	n.Publisher = publish.New(publish.Options{
+		Config: cfg, Log: log, Now: now, Index: n.Index, Alerts: n.Alerts, Health: n.Health, Desired: n.Desired,
+		Observer: n.Observer, Kubernetes: n.Kubernetes, Cluster: n.Cluster,
 	})
 	n.Tracing = tracing.New(tracing.Options{
 		Config: cfg, Health: n.Health, Desired: n.Desired, Dataplane: n.Dataplane,

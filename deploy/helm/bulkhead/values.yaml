@@ -57,6 +57,10 @@ crds:
   install: true
   keep: true    # helm uninstall keeps the Policy kind and your policies
 
+# Groups that may read whether the published service graphs are current (docs/teams.md). Name your own if the cluster
+# forbids bindings to system:authenticated.
+teamGroups: [system:authenticated]
+
 # A ValidatingAdmissionPolicy for dangerous rules that `bulkhead policy lint` reports: Off, Warn or Deny. Needs Kubernetes 1.30.
 admission: "Off"
 

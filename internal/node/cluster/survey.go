@@ -36,12 +36,18 @@ func (c *Member) Survey(ctx context.Context) map[string]observe.Report {
 		return nil
 	}
 	reports := c.forEachNode(ctx, c.others(gossip.Alive), func(ctx context.Context, node string) (observe.Report, error) { return c.pullEdges(ctx, node, true) })
-	for _, node := range c.absentOwners() {
-		if !c.kubernetes.RemovedNode(c.cfg.Node, node) {
-			reports[node] = gap("it is down, so its recent connections are unknown; if it is gone for good, run: bulkhead cluster forget " + node)
-		}
+	for _, node := range c.AbsentNodes() {
+		reports[node] = gap("it is down, so its recent connections are unknown; if it is gone for good, run: bulkhead cluster forget " + node)
 	}
 	return reports
+}
+
+// AbsentNodes returns the nodes that are down but still belong to the cluster.
+func (c *Member) AbsentNodes() []string {
+	if c == nil {
+		return nil
+	}
+	return slices.DeleteFunc(c.absentOwners(), func(node string) bool { return c.kubernetes.RemovedNode(c.cfg.Node, node) })
 }
 
 func gap(text string) observe.Report { return observe.Report{Gaps: []string{text}} }

@@ -7,23 +7,29 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/leader"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 )
 
-// newElector returns this daemon's candidate. The Lease is named after the DaemonSet and is deleted with it. Daemons
-// that run outside a DaemonSet use kube-system/bulkhead.
+// LeaseName returns namespace/name of the election's Lease: that of the DaemonSet, if there is one.
+func (k *API) LeaseName() string { return cmp.Or(k.cfg.Kubernetes.DaemonSet, "kube-system/bulkhead") }
+
+// LeaseOwners returns the references that delete a Lease together with the DaemonSet.
+func (k *API) LeaseOwners(ctx context.Context) ([]metav1.OwnerReference, error) {
+	namespace, name, found := strings.Cut(k.cfg.Kubernetes.DaemonSet, "/")
+	if !found {
+		return nil, nil
+	}
+	return k.source.DaemonSetOwner(ctx, namespace, name)
+}
+
 func (k *API) newElector() *leader.Elector {
-	namespace, name, _ := strings.Cut(cmp.Or(k.cfg.Kubernetes.DaemonSet, "kube-system/bulkhead"), "/")
+	namespace, name, _ := strings.Cut(k.LeaseName(), "/")
 	return &leader.Elector{
 		Client: k.source.Client(), Namespace: namespace, Name: name, Identity: k.cfg.Node, Now: k.now, Candidates: k.NodeCount,
-		Owners: func(ctx context.Context) ([]metav1.OwnerReference, error) {
-			if k.cfg.Kubernetes.DaemonSet == "" {
-				return nil, nil
-			}
-			return k.source.DaemonSetOwner(ctx, namespace, name)
-		},
+		Owners: k.LeaseOwners,
 		Report: func(err error) {
 			switch {
 			case err == nil:
@@ -48,4 +54,25 @@ func (k *API) NodeCount() (n int) {
 		}
 	}
 	return n
+}
+
+// Client returns the connection to the API server.
+func (k *API) Client() rest.Interface { return k.source.Client() }
+
+// Synced reports whether the namespaces, pods and policies of the API server are known and applied.
+func (k *API) Synced() bool {
+	return k.hasPolicies() && k.source.Status().Reached && !k.source.Refused(live.Namespaces)
+}
+
+// Namespaces returns the UIDs of all namespaces, by name.
+func (k *API) Namespaces() map[string]string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	out := map[string]string{}
+	for _, o := range k.objects {
+		if o.Kind == live.Namespaces {
+			out[o.Name] = o.UID
+		}
+	}
+	return out
 }

@@ -109,7 +109,8 @@ func (k *API) Send(a alert.Alert) error {
 	for _, pod := range []string{a.Client.Workload, a.Server.Workload} {
 		uid, here := k.localPod(pod)
 		if namespace, name, ok := strings.Cut(pod, "/"); ok && here {
-			k.recorder.Warn(live.Reference{Kind: live.Pods, Namespace: namespace, Name: name, UID: uid}, "ConnectionDenied", a.Reason)
+			visible, _ := a.SeenFrom(namespace)
+			k.recorder.Warn(live.Reference{Kind: live.Pods, Namespace: namespace, Name: name, UID: uid}, "ConnectionDenied", visible.Reason)
 		}
 	}
 	return nil

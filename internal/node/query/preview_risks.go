@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/preview"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
@@ -51,46 +51,13 @@ func anyService(p *desired.Plan, view *identity.View, test func(identity.Service
 		slices.ContainsFunc(view.Workloads, func(w *identity.Workload) bool { return test(w.Service) })
 }
 
-// riskFinder finds traffic that was never observed and that a plan would begin to deny.
-type riskFinder struct {
-	plan *desired.Plan
-	view *identity.View
-}
-
 // risks describes the declared dependencies and outside addresses that a plan endangers.
 func risks(p *desired.Plan, ev *observe.Evidence) []string {
-	f, out := riskFinder{p, ev.View}, slices.Clone(ev.Unread)
+	now, next := desired.World(ev.View, p.Before.Set, p.ModesBefore), desired.World(ev.View, p.After.Set, p.Modes)
 	restricts := len(p.Result.Created) > 0 || startsEnforcing(p, ev.View)
-	for _, d := range ev.Unseen {
-		unknownServer := d.Server == flow.End{}
-		if unknownServer && restricts || !unknownServer && f.beginsToDeny(&flow.Edge{Key: d.Key}) {
-			out = append(out, d.String())
-		}
-	}
-	for _, e := range flow.Resolve(ev.Edges, ev.View) {
-		if !e.Fragile() || !e.Allowed() {
-			continue
-		}
-		moved := e
-		if moved.Server.Addr = e.Server.Addr.Next(); f.beginsToDeny(&moved) && !f.beginsToDeny(&e) {
-			out = append(out, e.Key.String()+": no DNS lookup was seen, so the rule breaks if the host moves")
-		}
-	}
+	out := slices.Concat(ev.Unread, preview.Risks(ev.View, ev.Edges, ev.Unseen, now, next, restricts))
 	if more := len(out) - desired.MaxWarnings; more > 0 {
 		out = append(out[:desired.MaxWarnings], fmt.Sprintf("and %d more; see: bulkhead review", more))
 	}
 	return out
-}
-
-// beginsToDeny reports whether the plan's policies or modes deny an edge that the current ones do not. An unknown
-// client is represented by an outside address.
-func (f riskFinder) beginsToDeny(e *flow.Edge) bool {
-	seen := resolve.SeenEdge(f.view, e)
-	if len(seen.Clients) == 0 {
-		seen.Clients = []identity.Peer{{Addr: resolve.SomeWorld}}
-	}
-	now, next := desired.World(f.view, f.plan.Before.Set, f.plan.ModesBefore), desired.World(f.view, f.plan.After.Set, f.plan.Modes)
-	was, wasOutcome, _ := now.Strictest(&seen)
-	will, willOutcome, ok := next.Strictest(&seen)
-	return ok && (will.Verdict == policy.Deny && was.Verdict != policy.Deny || willOutcome == policy.Deny && wasOutcome != policy.Deny)
 }

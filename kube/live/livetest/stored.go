@@ -14,7 +14,7 @@ import (
 // storedPath matches the kinds that the daemons own. The server stores these objects instead of recording the requests.
 var storedPath = regexp.MustCompile(`^(/apis/[^/]+/[^/]+)(?:/namespaces/([^/]+))?(/leases|/servicegraphs)(?:/([^/]+))?$`)
 
-// serveStored implements get, list, create, update and delete, with the conflicts of a real server.
+// serveStored implements get, list, create, update, apply and delete, with the conflicts of a real server.
 func (s *Server) serveStored(w http.ResponseWriter, r *http.Request) {
 	m := storedPath.FindStringSubmatch(r.URL.Path)
 	collection, namespace, name := m[1]+m[3], m[2], m[4]
@@ -46,13 +46,13 @@ func (s *Server) serveStored(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 		_ = json.NewEncoder(w).Encode(map[string]any{"items": items})
-	case r.Method != http.MethodPost && !exists:
+	case r.Method != http.MethodPost && r.Method != http.MethodPatch && !exists:
 		fail(w, http.StatusNotFound, key+" not found")
 	case r.Method == http.MethodGet:
 		_, _ = w.Write(objects[key])
 	case r.Method == http.MethodDelete:
 		delete(objects, key)
-	case exists && (r.Method == http.MethodPost || meta["resourceVersion"] != stored.Metadata.ResourceVersion):
+	case exists && (r.Method == http.MethodPost || r.Method == http.MethodPut && meta["resourceVersion"] != stored.Metadata.ResourceVersion):
 		fail(w, http.StatusConflict, key+" was changed")
 	default:
 		s.version++

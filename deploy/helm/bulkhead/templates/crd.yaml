@@ -2,7 +2,7 @@
 {{- range $path, $_ := .Files.Glob "files/crd*.yaml" }}
 {{- $crd := $.Files.Get $path | fromYaml }}
 {{- $_ := set $crd.metadata "labels" (include "bulkhead.labels" $ | fromYaml) }}
-{{- if $.Values.crds.keep }}
+{{- if and $.Values.crds.keep (ne $crd.spec.names.kind "ServiceGraph") }}{{/* learned data goes with the release, as on the nodes */}}
 {{- $_ := set $crd.metadata "annotations" (dict "helm.sh/resource-policy" "keep") }}
 {{- end }}
 ---

@@ -52,6 +52,9 @@ rules:
 - apiGroups: [bulkhead.dev]
   resources: [policies/status, globalpolicies/status, addressgroups/status]
   verbs: [patch]
+- apiGroups: [bulkhead.dev]
+  resources: [servicegraphs]
+  verbs: [list, create, patch, delete]
 - apiGroups: [""]
   resources: [events]
   verbs: [create, patch, update]
@@ -75,6 +78,7 @@ rules:
 # One elected daemon writes cluster-wide results. RBAC cannot limit create to a name.
 - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
 - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [bulkhead], verbs: [get, update]}
+- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [bulkhead-graphs], verbs: [patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

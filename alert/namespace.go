@@ -1,0 +1,58 @@
+package alert
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// SeenFrom returns the part of an alert that concerns a namespace, and false if there is none. It omits connections
+// between other namespaces, their processes and policies, and advice for administrators.
+func (a *Alert) SeenFrom(namespace string) (Alert, bool) {
+	own := func(service string) bool { return strings.HasPrefix(service, namespace+"/") }
+	foreign := func(service string) bool { return strings.Contains(service, "/") && !own(service) }
+	out := Alert{Time: a.Time, Kind: a.Kind, Severity: a.Severity, Client: a.Client, Server: a.Server, Protocol: a.Protocol, Port: a.Port,
+		Verdict: a.Verdict, Count: a.Count, First: a.First, Last: a.Last, Node: a.Node, ID: a.ID, Technique: a.Technique, Details: &Details{}}
+	details := cmp.Or(a.Details, &Details{})
+	out.Details.Acked, out.Details.Muted = details.Acked, details.Muted
+	for _, e := range details.Edges {
+		client := cmp.Or(e.Client, a.Client.Service)
+		if !own(client) && !own(e.Server) {
+			continue
+		}
+		if e.Until = ""; foreign(client) || foreign(e.Server) {
+			e.Reason = ""
+		}
+		if !own(client) {
+			e.Process = nil
+		}
+		out.Details.Edges = append(out.Details.Edges, e)
+	}
+	edges := out.Details.Edges
+	if own(a.Client.Service) {
+		out.Ports = a.Ports
+	} else if out.Client.Process = nil; !own(a.Server.Service) {
+		i := slices.IndexFunc(edges, func(e Edge) bool { return own(e.Server) })
+		if i < 0 {
+			return Alert{}, false
+		}
+		e := edges[i]
+		out.Server, out.Protocol, out.Port, out.Count = Party{Service: e.Server}, e.Protocol, e.Port, e.Count
+	}
+
+	// The reason may quote any policy of either end, and every edge of the alert.
+	_, policy, _ := strings.Cut(a.Breaks, " ")
+	single := a.connection() && len(details.Edges) <= 1 && own(policy)
+	internal := own(a.Client.Service) && !foreign(a.Server.Service) && a.Kind != PortScan && len(edges) == len(details.Edges) &&
+		!slices.ContainsFunc(edges, func(e Edge) bool { return foreign(e.Client) || foreign(e.Server) })
+	switch {
+	case details.ClientID == "" && (single || internal):
+		out.Reason, out.Breaks = a.Reason, a.Breaks
+	case a.connection() || a.Kind == PortScan:
+		out.Reason = TitleOf(&out)
+	default:
+		out.Reason = strings.TrimSuffix(string(a.Kind)+": "+out.Client.Service+" → "+out.Server.Service, " → ")
+	}
+	out.Title = TitleOf(&out)
+	return out, true
+}

@@ -1,0 +1,96 @@
+package flow
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// Profile is what Suggest concludes about a service from the whole cluster. With profiles, the edges and peers of one
+// namespace are enough to generate its policies.
+type Profile struct {
+	Selector metav1.LabelSelector `json:"selector"`
+	Inexact  bool                 `json:"inexact,omitempty"` // the selector also matches other services
+
+	Track  identity.Labels `json:"track,omitempty"`  // selects the services that are interchangeable with it
+	Fronts []FrontTracks   `json:"fronts,omitempty"` // sorted by Service
+
+	CalledByMost []string `json:"calledByMost,omitempty"` // ports that most services call: "TCP/4317"
+	CallsMost    bool     `json:"callsMost,omitempty"`
+}
+
+// FrontTracks selects the present and future backends of a Service.
+type FrontTracks struct {
+	Service  string          `json:"service"` // namespace/name
+	Selector identity.Labels `json:"selector"`
+}
+
+// Profiles returns the profiles of all services that run or have an allowed edge.
+func Profiles(edges []Edge, v *identity.View, labelOrder []string) map[identity.Service]Profile {
+	s := newSuggester(v, Options{LabelOrder: labelOrder})
+	s.index(Resolve(edges, v))
+	s.findShared()
+	s.findTracks()
+	out := map[identity.Service]Profile{}
+	for _, svc := range s.services() {
+		selector, exact := s.selectorOf(svc)
+		p := Profile{Selector: selector, Inexact: !exact, CallsMost: s.clients[svc]}
+		if g := s.tracks[svc]; g != nil {
+			p.Track = g.Selector
+		}
+		for _, e := range s.in[svc] {
+			if s.servers[servicePort{svc, ports{e.Protocol, e.Port}}] {
+				p.CalledByMost = append(p.CalledByMost, PortName(e.Protocol, e.Port))
+			}
+		}
+		slices.Sort(p.CalledByMost)
+		p.CalledByMost = slices.Compact(p.CalledByMost)
+		out[svc] = p
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.behind)) {
+		for _, svc := range s.behind[name].Services {
+			if p, known := out[svc]; known {
+				p.Fronts = append(p.Fronts, FrontTracks{name, s.behind[name].Selector})
+				out[svc] = p
+			}
+		}
+	}
+	return out
+}
+
+// useProfiles replaces the conclusions that were drawn from a partial view.
+func (s *suggester) useProfiles() {
+	s.sharedServices = sharedServices{servers: map[servicePort]bool{}, clients: map[identity.Service]bool{}}
+	clear(s.tracks)
+	clear(s.behind)
+	groups := map[[2]string]*trackGroup{}
+	join := func(svc identity.Service, selector identity.Labels) *trackGroup {
+		key := [2]string{svc.Namespace, fmt.Sprint(selector)}
+		if groups[key] == nil {
+			groups[key] = &trackGroup{Tracks: identity.Tracks{Selector: selector}, id: key[1]}
+		}
+		groups[key].Services = append(groups[key].Services, svc)
+		return groups[key]
+	}
+	for _, svc := range slices.SortedFunc(maps.Keys(s.Profiles), func(a, b identity.Service) int { return strings.Compare(a.Name, b.Name) }) {
+		p := s.Profiles[svc]
+		s.own[svc], s.clients[svc] = selector{p.Selector, !p.Inexact}, p.CallsMost
+		for _, e := range s.in[svc] {
+			s.servers[servicePort{svc, ports{e.Protocol, e.Port}}] = slices.Contains(p.CalledByMost, PortName(e.Protocol, e.Port))
+		}
+		if s.ObservedOnly {
+			continue
+		}
+		if len(p.Track) > 0 {
+			s.tracks[svc] = join(svc, p.Track)
+		}
+		for _, f := range p.Fronts {
+			s.behind[f.Service] = join(svc, f.Selector)
+		}
+	}
+}

@@ -1,0 +1,131 @@
+package team
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"slices"
+	"time"
+
+	coordinationv1 "k8s.io/api/coordination/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+	"sigs.k8s.io/yaml"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// load reads the graphs and policies of a namespace.
+func (f *Fallback) load(ctx context.Context, name string) (*namespace, error) {
+	if name == "" {
+		return nil, f.refuse("to work in a namespace of your own instead, use --namespace")
+	}
+	if len(validation.IsDNS1123Label(name)) > 0 {
+		return nil, api.Errorf(api.BadRequest, "%q is not the name of a namespace", name)
+	}
+	items, err := f.list(ctx, servicegraph.Collection(name))
+	switch {
+	case api.HasCode(err, api.Denied):
+		return nil, f.refuse(fmt.Sprintf("to see only namespace %s, ask for its role view, which includes list on servicegraphs.bulkhead.dev", name))
+	case api.HasCode(err, api.NotFound):
+		return nil, f.refuse("this installation publishes no service graphs to namespaces; it needs a newer chart")
+	case err != nil:
+		return nil, err
+	}
+	var graphs []*servicegraph.Graph
+	var gaps []string
+	heartbeat := cmp.Or(f.DaemonNamespace, "bulkhead-system") + "/bulkhead" + servicegraph.HeartbeatSuffix
+	for _, item := range items {
+		if o, err := servicegraph.Decode(item); err != nil {
+			gaps = append(gaps, fmt.Sprintf("%v; use the plugin of the daemons' release", err))
+		} else {
+			graphs = append(graphs, &o.Graph)
+		}
+	}
+	slices.SortStableFunc(graphs, func(a, b *servicegraph.Graph) int { return a.Updated.Compare(b.Updated) })
+	if len(graphs) > 0 {
+		heartbeat = graphs[len(graphs)-1].Heartbeat
+	}
+	n := newNamespace(name, graphs, f.Now())
+	n.gaps = slices.Concat(f.checkHeartbeat(ctx, heartbeat, name), gaps, n.gaps)
+	return n, f.loadPolicies(ctx, n)
+}
+
+// checkHeartbeat returns the reasons why the objects of a namespace may lack connections.
+func (f *Fallback) checkHeartbeat(ctx context.Context, name, namespace string) (gaps []string) {
+	const remedy = "; ask a cluster administrator to run: kubectl bulkhead status"
+	var lease coordinationv1.Lease
+	if err := f.Kube.Get(ctx, servicegraph.LeasePath(name), nil, &lease); err != nil {
+		return []string{fmt.Sprintf("the age of the published connections is unknown (%v)%s", err, remedy)}
+	}
+	beat := servicegraph.HeartbeatOf(&lease)
+	if age := f.Now().Sub(beat.At); age > beat.ValidFor {
+		return []string{fmt.Sprintf("the published connections are stale: no daemon has updated them for %v%s", age.Round(time.Second), remedy)}
+	}
+	if beat.Pending(namespace) {
+		gaps = append(gaps, "recent changes in namespace "+namespace+" are not published yet; try again in a minute")
+	}
+	if beat.Incomplete {
+		gaps = append(gaps, "some nodes did not report all of their connections"+remedy)
+	}
+	return gaps
+}
+
+func (f *Fallback) list(ctx context.Context, path string) (items []json.RawMessage, err error) {
+	for next := ""; ; {
+		var page servicegraph.List
+		if err := f.Kube.Get(ctx, path, url.Values{"limit": {"100"}, "continue": {next}}, &page); err != nil {
+			return nil, err
+		}
+		if items, next = append(items, page.Items...), page.Metadata.Continue; next == "" {
+			return items, nil
+		}
+	}
+}
+
+// manifest is a policy object without its status and the server's metadata.
+type manifest struct {
+	APIVersion string `json:"apiVersion"`
+	Kind       string `json:"kind"`
+	Metadata   struct {
+		Name        string            `json:"name"`
+		Namespace   string            `json:"namespace"`
+		Labels      map[string]string `json:"labels,omitempty"`
+		Annotations map[string]string `json:"annotations,omitempty"`
+	} `json:"metadata"`
+	Spec json.RawMessage `json:"spec"`
+}
+
+// loadPolicies reads the policies of a namespace as the daemons do: invalid parts allow nothing.
+func (f *Fallback) loadPolicies(ctx context.Context, n *namespace) (err error) {
+	for _, kind := range []struct{ apiVersion, name, resource string }{
+		{servicegraph.APIVersion, policy.KindPolicy, "policies"},
+		{"networking.k8s.io/v1", policy.KindNetworkPolicy, "networkpolicies"},
+	} {
+		items, err := f.list(ctx, "/apis/"+kind.apiVersion+"/namespaces/"+n.name+"/"+kind.resource)
+		if err != nil {
+			return err
+		}
+		for _, item := range items {
+			var head metav1.PartialObjectMetadata
+			m := manifest{APIVersion: kind.apiVersion, Kind: kind.name}
+			if err := cmp.Or(json.Unmarshal(item, &m), json.Unmarshal(item, &head)); err != nil {
+				return err
+			}
+			delete(m.Metadata.Annotations, "kubectl.kubernetes.io/last-applied-configuration")
+			text, err := yaml.Marshal(m)
+			if err != nil {
+				return err
+			}
+			if p, _, ok := policy.ParseClosed(kind.resource+"/"+n.name+"/"+m.Metadata.Name, text); ok {
+				n.policies, n.created[p.Key()] = append(n.policies, p), head.CreationTimestamp.Time
+			}
+		}
+	}
+	n.set, err = policy.NewSet(n.policies...)
+	return err
+}

@@ -1,0 +1,111 @@
+// Package team answers commands for a user who may not reach the daemons, from the ServiceGraph objects and the
+// policies of one namespace. It reads them with the user's credentials, so RBAC decides what the user sees.
+package team
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+// Reader reads objects of the Kubernetes API. Its errors are of type *api.Error.
+type Reader interface {
+	Get(ctx context.Context, path string, query url.Values, out any) error
+}
+
+// Fallback is an http.RoundTripper for the daemon's API. It uses Daemon until RBAC denies that, and published objects
+// from then on.
+type Fallback struct {
+	Daemon          http.RoundTripper
+	Kube            Reader
+	Namespace       func() string // that the command is limited to; empty: none
+	DaemonNamespace string        // empty: the chart's usual one
+	Warn            func(format string, args ...any)
+	Now             func() time.Time
+
+	denied atomic.Pointer[error] // why the daemons are out of reach
+}
+
+// RoundTrip implements http.RoundTripper.
+func (f *Fallback) RoundTrip(r *http.Request) (*http.Response, error) {
+	if f.denied.Load() == nil {
+		resp, err := f.Daemon.RoundTrip(r)
+		if !api.HasCode(err, api.Denied) {
+			return resp, err
+		}
+		f.denied.Store(&err)
+	}
+	answer, err := f.answer(r)
+	if err != nil {
+		return nil, err
+	}
+	text, isText := answer.(string)
+	body, contentType := []byte(text), "text/yaml"
+	if !isText {
+		contentType = "application/json"
+		body, err = json.Marshal(answer)
+	}
+	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {contentType}}, Body: io.NopCloser(bytes.NewReader(body))}, err
+}
+
+// CloseIdleConnections closes those of Daemon.
+func (f *Fallback) CloseIdleConnections() { (&http.Client{Transport: f.Daemon}).CloseIdleConnections() }
+
+// refuse returns the error of RBAC with an addition.
+func (f *Fallback) refuse(addition string) error {
+	return api.Errorf(api.Denied, "%v; %s", *f.denied.Load(), addition)
+}
+
+func (f *Fallback) answer(r *http.Request) (any, error) {
+	q := r.URL.Query()
+	limit, _ := strconv.Atoi(q.Get("limit"))
+	scope, _ := api.ScopeOf(r.Context())
+	var list func(*namespace) any
+	switch route := r.Method + " " + r.URL.Path; {
+	case q.Has("follow"):
+		return nil, f.refuse("without them, use --watch instead of --follow")
+	case q.Has("at") || scope.Node != "" && scope.Node != api.AllNodes:
+		return nil, f.refuse("without them, the answer cannot be limited to a node or a time")
+	case route == "POST "+api.PathPreview && r.GetBody != nil:
+		return f.preview(r)
+	case route == "GET "+api.PathGenerate:
+		return f.generate(r.Context(), q)
+	case route == "GET "+api.PathGraph:
+		list = func(n *namespace) any { return n.graph() }
+	case route == "GET "+api.PathFlows:
+		list = func(n *namespace) any { return newest(n.flows(q.Get("service"), q.Get("verdict")), limit) }
+	case route == "GET "+api.PathAlerts:
+		list = func(n *namespace) any { return newest(n.alertsOf(q.Get("kind")), limit) }
+	case route == "GET "+api.PathModes:
+		list = func(n *namespace) any { return n.serviceModes() }
+	case route == "GET "+api.PathPolicies:
+		list = func(n *namespace) any { return n.policyRows() }
+	default:
+		return nil, f.refuse("in a namespace of your own, these commands work without them: graph, flows, alerts, and policy generate, simulate, diff, apply, get and delete")
+	}
+	n, err := f.load(r.Context(), f.Namespace())
+	if err != nil {
+		return nil, err
+	}
+	if len(n.gaps) > 0 && r.URL.Path != api.PathPolicies && r.URL.Path != api.PathModes {
+		f.Warn("incomplete: %s", strings.Join(n.gaps, "; "))
+	}
+	return list(n), nil
+}
+
+// newest returns the last elements of a list. A limit of 0 means all.
+func newest[T any](list []T, limit int) []T {
+	if limit > 0 && limit < len(list) {
+		return list[len(list)-limit:]
+	}
+	return list
+}

@@ -1,0 +1,61 @@
+package publish
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"math/bits"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
+)
+
+const (
+	// refreshAfter is the shortest interval at which an object is written only for counters, times and pod addresses.
+	refreshAfter = 10 * time.Minute
+	// refreshDeniedAfter replaces it while connections are being denied.
+	refreshDeniedAfter = time.Minute
+)
+
+// version identifies the content of an object.
+type version struct {
+	shape   [sha256.Size]byte // of everything that policies, previews and reviews depend on
+	content [sha256.Size]byte
+	denials uint64
+	at      time.Time // of the write
+}
+
+// versionOf returns the version of a graph without a time, whose JSON is raw.
+func versionOf(g *servicegraph.Graph, raw []byte, at time.Time) version {
+	v := version{content: sha256.Sum256(raw), at: at}
+	shape := fmt.Appendln(nil, g.Mode, g.Omitted > 0, g.Heartbeat)
+	for i := range g.Edges {
+		e, o := &g.Edges[i], &g.Edges[i].Observed
+		v.denials += o.Denied() + o.WouldDeny()
+		shape = fmt.Appendln(shape, o.ID(), e.Declared, e.Verdict, e.Egress, e.Ingress, o.Allowed(), o.Held != "", o.Decision.At.Unix(),
+			magnitude(o.Passed()), magnitude(o.Denied()), o.WouldDeny() > 0, len(o.VIPs.Items), o.NameList(), len(o.Addrs.Items))
+	}
+	for _, a := range g.Alerts {
+		shape = fmt.Appendln(shape, a.ID, a.Kind, a.First.Unix(), a.Title)
+	}
+	for _, s := range g.Services {
+		var workloads []string
+		for _, w := range s.Workloads {
+			workloads = append(workloads, fmt.Sprint(w.Labels, w.Ports, w.HostNetwork, w.Unobserved))
+		}
+		slices.Sort(workloads)
+		s.Replicas, s.Workloads = 0, nil
+		shape = fmt.Appendln(append(shape, encode(s)...), slices.Compact(workloads))
+	}
+	v.shape = sha256.Sum256(append(shape, encode([]any{g.Fronts, g.Networks, g.Settings})...))
+	return v
+}
+
+// magnitude changes when a count becomes positive, and then whenever it has grown 16-fold.
+func magnitude(n uint64) int { return (bits.Len64(n) + 3) / 4 }
+
+// needsRefresh reports whether an object of the same shape is worth writing.
+func (v version) needsRefresh(next version) bool {
+	age := next.at.Sub(v.at)
+	return next.content != v.content && (age >= refreshAfter || age < 0 || next.denials != v.denials && age >= refreshDeniedAfter)
+}

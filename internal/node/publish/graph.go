@@ -1,0 +1,198 @@
+package publish
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
+)
+
+const (
+	// maxBytes limits the JSON of a graph to half of what etcd accepts. It is enough for about 400 peers.
+	maxBytes = 768 << 10
+	// maxFailedEdges limits the edges without a successful connection, such as those of a port scan.
+	maxFailedEdges = 64
+	// maxWorkloads limits the differently labeled workloads that represent a service.
+	maxWorkloads = 32
+	maxAlerts    = 16
+)
+
+// graphOf returns the graph of a service without a time, and its JSON. If it is too large, the least important edges
+// are omitted.
+func (s *snapshot) graphOf(svc identity.Service) (*servicegraph.Graph, []byte) {
+	edges := s.edges[svc]
+	slices.SortStableFunc(edges, func(a, b *edge) int {
+		if a.failed() && b.failed() {
+			return b.Last.Compare(a.Last)
+		}
+		return cmp.Compare(a.rank(), b.rank())
+	})
+	needed := len(edges)
+	if i := slices.IndexFunc(edges, (*edge).failed); i >= 0 {
+		needed = i
+	}
+	for n := min(len(edges), needed+maxFailedEdges); ; {
+		g := s.assemble(svc, edges[:n])
+		g.Omitted = max(needed-n, 0)
+		raw := encode(g)
+		if len(raw) <= maxBytes || n == 0 {
+			return g, raw
+		}
+		n = int(0.95 * float64(n) * maxBytes / float64(len(raw)))
+	}
+}
+
+// failed reports whether no policy change can break the edge.
+func (e *edge) failed() bool { return e.declared == "" && e.Passed() == 0 && e.Decision.At.IsZero() }
+
+// rank orders edges by importance.
+func (e *edge) rank() int {
+	switch {
+	case e.Allowed():
+		return 0
+	case !e.failed():
+		return 1
+	}
+	return 2
+}
+
+// parts collects the objects that the edges of a graph refer to.
+type parts struct {
+	*snapshot
+	services  map[identity.Service][]*identity.Workload // with the workloads that edges name
+	called    map[string]bool                           // Kubernetes Services
+	nodes     map[string]bool
+	addresses []netip.Addr
+}
+
+func (s *snapshot) assemble(svc identity.Service, edges []*edge) *servicegraph.Graph {
+	v := s.View
+	g := &servicegraph.Graph{Service: svc.Name, Mode: s.modes.Of(svc), Heartbeat: s.heartbeat,
+		Settings: servicegraph.Settings{Resolvers: v.Resolvers, PodBlocks: v.PodBlocks, NoNode: v.NoNode, NoDNS: v.NoDNS}}
+	p := parts{snapshot: s, services: map[identity.Service][]*identity.Workload{svc: nil}, called: map[string]bool{}, nodes: map[string]bool{}}
+	p.addTracks(svc)
+	for _, e := range edges {
+		published, peers := s.publishedEdge(e, svc.Namespace)
+		g.Edges, g.Denied = append(g.Edges, published), g.Denied+e.Denied()
+		p.addEnds(e, peers)
+		if e.declared == "" {
+			g.EdgeCount++
+		}
+	}
+	slices.SortStableFunc(g.Edges, func(a, b servicegraph.Edge) int { return a.Observed.Compare(b.Observed.Key) })
+	p.fill(g, svc.Namespace)
+	alerts := s.alerts[svc.String()]
+	for _, a := range alerts[max(0, len(alerts)-maxAlerts):] {
+		if visible, ok := a.SeenFrom(svc.Namespace); ok {
+			g.Alerts = append(g.Alerts, visible)
+		}
+	}
+	return g
+}
+
+// addTracks adds the other release tracks of a service. An idle one needs a policy but has no object of its own.
+func (p *parts) addTracks(svc identity.Service) {
+	track := p.profiles[svc].Track
+	if len(track) == 0 {
+		return
+	}
+	for _, w := range p.View.In(svc.Namespace) {
+		if maps.Equal(p.profiles[w.Service].Track, track) {
+			p.services[w.Service] = nil
+		}
+	}
+}
+
+func (p *parts) addEnds(e *edge, peers []identity.Peer) {
+	for _, svc := range e.services {
+		if _, added := p.services[svc]; !added {
+			p.services[svc] = nil
+		}
+	}
+	for _, it := range e.VIPs.Items {
+		p.called[it.What.Name] = true
+	}
+	for _, peer := range peers {
+		switch w := peer.Workload; {
+		case w != nil:
+			p.services[w.Service] = append(p.services[w.Service], w)
+			if e.Client.Kind == identity.Node || e.Server.Kind == identity.Node {
+				p.nodes[w.Node] = true
+			}
+		case peer.Kind == identity.VIP:
+			p.called[peer.Network] = true
+		case peer.Kind != identity.Node: // that is whichever node runs the other end
+			p.called["default/kubernetes"], p.nodes[p.View.NodeAt(peer.Addr)] = true, true
+			p.addresses = append(p.addresses, peer.Addr)
+		}
+	}
+}
+
+func (p *parts) fill(g *servicegraph.Graph, namespace string) {
+	for _, svc := range slices.SortedFunc(maps.Keys(p.services), func(a, b identity.Service) int { return strings.Compare(a.String(), b.String()) }) {
+		g.Services = append(g.Services, p.service(svc, namespace))
+		for _, ks := range p.fronts[svc] {
+			p.called[ks.Namespace+"/"+ks.Name] = true
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.called)) {
+		if ks := p.named[name]; ks != nil {
+			g.Fronts = append(g.Fronts, *ks)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.nodes)) {
+		if info, known := p.View.Nodes[name]; known {
+			g.Nodes = append(g.Nodes, servicegraph.Node{Name: name, NodeInfo: info})
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.View.Networks)) {
+		prefixes := p.View.Networks[name]
+		if slices.ContainsFunc(prefixes, func(x netip.Prefix) bool { return slices.ContainsFunc(p.addresses, x.Contains) }) {
+			g.Networks = append(g.Networks, servicegraph.Network{Name: name, Prefixes: prefixes})
+		}
+	}
+}
+
+// service describes a service to a namespace.
+func (p *parts) service(svc identity.Service, namespace string) servicegraph.Service {
+	out := servicegraph.Service{Namespace: svc.Namespace, Name: svc.Name, Mode: p.modes.Of(svc), Replicas: len(p.members[svc])}
+	if r := p.View.Remembered(svc); r != nil {
+		out.Labels = r.Labels
+	}
+	if list := p.View.In(svc.Namespace); len(list) > 0 {
+		out.NamespaceLabels = list[0].NamespaceLabels
+	}
+	if profile, known := p.profiles[svc]; known {
+		if out.Profile = &profile; svc.Namespace != namespace {
+			profile.CalledByMost, profile.CallsMost = nil, false
+			profile.Fronts = slices.DeleteFunc(slices.Clone(profile.Fronts), func(f flow.FrontTracks) bool { return !p.called[f.Service] })
+		}
+	}
+	if svc.Namespace == namespace {
+		out.Listening = p.Services[svc].Listening
+	}
+	for i, w := range slices.Concat(p.services[svc], p.members[svc]) {
+		next := servicegraph.Workload{Name: w.Name, Node: w.Node, Labels: w.Labels, Addrs: w.Addrs, Ports: w.Ports, Since: w.Since,
+			HostNetwork: w.HostNetwork, Operated: w.Operated, Unready: w.Unready, Unobserved: !p.View.IsHere(w) && !p.observers[w.Node]}
+		represents := func(o servicegraph.Workload) bool {
+			return o.Name == w.Name || i >= len(p.services[svc]) && o.Unobserved == next.Unobserved && o.Unready == w.Unready && maps.Equal(o.Labels, w.Labels)
+		}
+		isStandIn := p.View.Workload(w.ID) == nil
+		if len(out.Workloads) < maxWorkloads && !isStandIn && !slices.ContainsFunc(out.Workloads, represents) {
+			out.Workloads = append(out.Workloads, next)
+		}
+	}
+	return out
+}
+
+// encode returns nothing for a value that has no JSON form, which only a time after the year 9999 causes.
+func encode(v any) []byte {
+	raw, _ := json.Marshal(v)
+	return raw
+}

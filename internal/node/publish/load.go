@@ -1,0 +1,96 @@
+package publish
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+	"unicode"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
+)
+
+// pageSize limits the objects in one response, and so the memory of a list.
+const pageSize = "50"
+
+// load reads all objects and restores the edges that the cluster has lost. Nothing is written before it succeeds, so
+// nodes with empty disks cannot erase what was learned.
+func (p *Publisher) load(ctx context.Context) (err error) {
+	if p.owners, err = p.Kubernetes.LeaseOwners(ctx); err != nil {
+		return err
+	}
+	p.Cluster.Survey(ctx) // fetches the edges and deletions that this node has missed
+	known, namespaces := p.Observer.AllEdges(), p.Kubernetes.Namespaces()
+	objects, lost := map[objectKey]*object{}, flow.NewGraph(observe.ClusterLimits)
+	err = p.list(ctx, func(o *servicegraph.Object) {
+		g, m := o.Graph, &o.Metadata
+		g.Updated = time.Time{}
+		objects[objectKey{m.Namespace, m.Name}] = &object{version: versionOf(&g, encode(&g), o.Graph.Updated), namespaceUID: namespaces[m.Namespace]}
+		lost.Import(p.lostEdges(o, known))
+	})
+	switch {
+	case apierrors.IsNotFound(err):
+		return fmt.Errorf("the kind %s is not defined; install the CustomResourceDefinitions of this release", servicegraph.Kind)
+	case err != nil:
+		return err
+	}
+	if edges := lost.Edges(); len(edges) > 0 {
+		p.Log.Info("edges restored from the Kubernetes API", "count", len(edges))
+		p.Observer.Archive.Add(edges)
+		p.Observer.ArchiveChanged()
+		p.Cluster.OfferEdges(ctx)
+	}
+	p.objects, p.loaded = objects, p.Now()
+	return nil
+}
+
+// list visits all objects. One that cannot be decoded has an empty graph, and is therefore replaced or deleted.
+func (p *Publisher) list(ctx context.Context, visit func(*servicegraph.Object)) error {
+	for next := ""; ; {
+		result := p.Kubernetes.Client().Get().AbsPath(servicegraph.Collection("")).Param("limit", pageSize).Param("continue", next).Timeout(requestTimeout).Do(ctx)
+		if err := result.Error(); err != nil {
+			return err
+		}
+		var page servicegraph.List
+		raw, _ := result.Raw()
+		if err := json.Unmarshal(raw, &page); err != nil {
+			return err
+		}
+		for _, item := range page.Items {
+			o, err := servicegraph.Decode(item)
+			if err != nil {
+				p.Log.Warn("service graph ignored", "err", err)
+			}
+			visit(o)
+		}
+		if next = page.Metadata.Continue; next == "" {
+			return nil
+		}
+	}
+}
+
+// lostEdges returns the edges of an object that are unknown, or known only since a later time or without their review
+// decision. It also restores the labels of their services, which may not be running.
+func (p *Publisher) lostEdges(o *servicegraph.Object, known *flow.Graph) (out []flow.Edge) {
+	for _, published := range o.Graph.Edges {
+		e := published.Observed.Edge
+		if published.Declared != "" || p.Observer.Archive.Obsolete(&e) || strings.ContainsFunc(e.Key.String(), unicode.IsControl) {
+			continue
+		}
+		if have, found := known.Edge(e.Key); !found || e.First.Before(have.First) || e.Decision.At.After(have.Decision.At) {
+			out = append(out, e)
+		}
+	}
+	for _, s := range o.Graph.Services {
+		if len(out) > 0 && len(s.Labels) > 0 {
+			p.Index.Hear(identity.Remembered{Namespace: s.Namespace, Name: s.Name, Labels: s.Labels, Last: o.Graph.Updated})
+		}
+	}
+	return out
+}

@@ -1,0 +1,136 @@
+package publish_test
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// expectWrites runs a round and checks which objects of namespace shop it creates, changes or deletes.
+func (c *cluster) expectWrites(want ...string) {
+	c.t.Helper()
+	before := c.objects("shop")
+	c.publish()
+	after, all := c.objects("shop"), maps.Clone(before)
+	maps.Copy(all, after)
+	maps.DeleteFunc(all, func(name, _ string) bool { return before[name] == after[name] })
+	if got := slices.Sorted(maps.Keys(all)); !slices.Equal(got, want) {
+		c.t.Errorf("written objects: %q, want %q", got, want)
+	}
+}
+
+func TestWritesFollowChanges(t *testing.T) {
+	c := newCluster(t)
+	c.runShop()
+	c.expectWrites("api-blue", "db", "web")
+	c.advance(2 * time.Hour) // includes a reload
+	c.expectWrites()
+
+	c.connect("shop/web", "shop/db", 5432, policy.Allow)
+	c.expectWrites("db", "web")
+	c.connect("shop/web", "shop/db", 5432, policy.Allow)
+	c.advance(2 * time.Minute)
+	c.expectWrites() // only a counter has changed
+	c.connect("shop/db", "198.51.100.66", 443, policy.Deny)
+	c.expectWrites("db")
+	c.advance(10 * time.Minute)
+	c.expectWrites("web")
+
+	c.applyPolicies(shopPolicy("db", "{podSelector: {matchLabels: {app: db}}, ingress: [{from: [{podSelector: {}}]}]}"))
+	c.expectWrites("api-blue", "db", "web") // verdicts
+
+	c.advance(time.Second)
+	_, err := c.Observer.ForgetEdges(t.Context(), api.ForgetRequest{Service: "shop/db"})
+	c.check(err)
+	c.expectWrites("api-blue", "db", "web")
+	if objects := c.objects("shop"); objects["db"] != "" || strings.Contains(objects["web"], `"db"`) {
+		t.Error("forgotten edges are still published")
+	}
+
+	c.server.Apply(t, `{"kind": "Namespace", "metadata": {"name": "shop", "uid": "created again"}}`)
+	c.await(func() bool { return c.Kubernetes.Namespaces()["shop"] == "created again" })
+	c.expectWrites("api-blue", "web")
+}
+
+func TestRestoreAfterLosingAllNodes(t *testing.T) {
+	c := newCluster(t)
+	c.runShop()
+	c.pod("shop/nightly")
+	c.connect("shop/nightly", "shop/db", 5432, policy.Allow)
+	c.publish()
+	learned := func() (out []string) {
+		for _, e := range c.Observer.Edges() {
+			out = append(out, fmt.Sprint(e.Key, e.First.Unix(), e.Count(), e.Denied()))
+		}
+		return out
+	}
+	want, objects := learned(), c.objects("shop")
+
+	c.advance(time.Hour)
+	c.start()
+	c.server.Refuse("ServiceGraph", http.StatusInternalServerError)
+	if err := c.Publisher.Round(t.Context()); err == nil {
+		t.Error("a failed list is not reported")
+	}
+	c.server.Refuse("ServiceGraph", 0)
+	if !maps.Equal(objects, c.objects("shop")) {
+		t.Error("objects changed before they were read")
+	}
+	c.pod("shop/db")
+	c.pod("shop/api-blue", "app=api", "track=blue")
+	c.connect("shop/api-blue", "shop/db", 5432, policy.Allow) // seen again before the restore
+	c.server.Apply(t, `{"kind": "ServiceGraph", "metadata": {"namespace": "shop", "name": "damaged"}, "graph": {"edges": 1}}`)
+	c.publish()
+	if diff := cmp.Diff(want, learned()); diff != "" {
+		t.Errorf("edges (-before +after):\n%s", diff)
+	}
+	if got := slices.Sorted(maps.Keys(c.objects("shop"))); !slices.Equal(got, slices.Sorted(maps.Keys(objects))) {
+		t.Errorf("objects after the restore: %q", got)
+	}
+	text, err := c.team("shop").GenerateWith(t.Context(), api.GenerateRequest{Service: "shop/db"})
+	if err != nil || !strings.Contains(text, "app: nightly") {
+		t.Errorf("no rule for the job that has not run since (%v):\n%s", err, text)
+	}
+}
+
+func TestLimits(t *testing.T) {
+	c := newCluster(t)
+	c.pod("shop/popular")
+	c.pod("shop/scanned")
+	var labels []string
+	for i := range 30 {
+		labels = append(labels, fmt.Sprintf("example.com/%s%d=%[1]s", strings.Repeat("x", 60), i))
+	}
+	for i := range 120 {
+		client := fmt.Sprint("billing/client-", i)
+		c.pod(client, labels...)
+		c.connect(client, "shop/popular", 8080, policy.Allow)
+		c.connect("billing/client-0", "shop/scanned", uint16(1+i), policy.Deny)
+	}
+	c.publish()
+	if n := len(c.objects("")); n != 50 {
+		t.Errorf("one round wrote %d objects, want 50", n)
+	}
+	c.publish()
+	c.publish()
+	objects := c.objects("shop")
+	if size := len(objects["popular"]); size > 769<<10 || size < 600<<10 {
+		t.Errorf("the object of a popular service has %d bytes, want almost 768 KiB", size)
+	}
+	if !strings.Contains(objects["scanned"], `"edgeCount":64,`) {
+		t.Error("the edges of a scan are not limited to 64")
+	}
+	p, err := c.team("shop").Preview(t.Context(), previewRequest(shopPolicy("p", "{podSelector: {}}")))
+	if err != nil || len(p.Incomplete) != 1 || !strings.HasPrefix(p.Incomplete[0], "shop/popular has too many peers") {
+		t.Errorf("incomplete: %q, error %v", p.Incomplete, err)
+	}
+}
