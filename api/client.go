@@ -90,7 +90,7 @@ func (c *Client) Workloads(ctx context.Context) ([]Workload, error) {
 	return get[[]Workload](ctx, c, PathWorkloads, nil)
 }
 
-// Rules is the ruleset of a local workload (id, or namespace/name) in nft syntax with addresses
+// Rules is the ruleset of a workload of any node (id, or namespace/name) in nft syntax with addresses
 // named; guard adds the chain on the host's end.
 func (c *Client) Rules(ctx context.Context, workload string, guard bool) (string, error) {
 	q := url.Values{"workload": {workload}}

@@ -33,6 +33,7 @@ const (
 	DoDelete   = "delete"   // take the policies of Files and Names out
 	DoPromote  = "promote"  // apply the shadows of Names
 	DoRollback = "rollback" // go back to a generation
+	DoLift     = "lift"     // turn the emergency switch off and restore the modes before it
 )
 
 // ApplyRequest is one change of policies and modes: all of it is applied, or nothing.

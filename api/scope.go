@@ -19,8 +19,9 @@ const (
 	AllNodes = "*"
 )
 
-// Scope selects the nodes that a call covers. It applies to Status, Flows, FollowFlows, Graph, Policies, Rules, Trace,
-// Audit, VerifyAudit and SetMode.
+// Scope selects the nodes that a call covers. It applies to Status, Flows, FollowFlows, Policies, Audit and
+// VerifyAudit. Graph returns only the current counters of the nodes, Rules and Trace run on a named node, and the
+// emergency switch of SetMode waits for all nodes.
 type Scope struct {
 	Node   string         // a node name or AllNodes
 	Report func(Coverage) // receives the coverage of the response; may be nil

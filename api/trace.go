@@ -8,7 +8,7 @@ import (
 // PathTrace takes a TraceRequest by POST and answers with a Trace.
 const PathTrace = "/v1/trace"
 
-// TraceRequest asks for one packet to be sent. The client is a workload of the daemon's node.
+// TraceRequest asks for one packet to be sent. The client is a workload of any node.
 type TraceRequest = ExplainRequest
 
 // Fates of a packet in a place.
@@ -16,7 +16,7 @@ const (
 	FatePass       = "pass"
 	FateDrop       = "drop"
 	FateNotReached = "not reached"
-	FateNotHere    = "not here" // the place is on another node, or nobody's
+	FateNotHere    = "not here" // the server is not a workload, or its node did not answer
 )
 
 // Trace is what became of one packet.
@@ -29,16 +29,19 @@ type Trace struct {
 	Protocol   string `json:"protocol"`
 	Port       uint16 `json:"port"`
 
-	// Outcome is FatePass, FateDrop or FateNotReached: of the last place that is here.
+	// Outcome is FatePass, FateDrop or FateNotReached: of the last place that was traced.
 	Outcome string      `json:"outcome"`
 	Agrees  bool        `json:"agrees"` // every place did what explain predicts
 	Steps   []TraceStep `json:"steps"`  // client's namespace, client's guard, server's guard, server's namespace
 	Notes   []string    `json:"notes,omitempty"`
+
+	Missing []MissingNode `json:"missing,omitempty"` // the server's node, if it did not report its steps
 }
 
 // TraceStep is what happened in one place, beside what explain predicts.
 type TraceStep struct {
 	Place    string `json:"place"`
+	Node     string `json:"node,omitempty"`
 	Fate     string `json:"fate"`
 	Alert    bool   `json:"alert,omitempty"`    // passed, and enforce would have dropped it
 	Rejected bool   `json:"rejected,omitempty"` // dropped, and who asked was told so

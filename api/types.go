@@ -74,7 +74,7 @@ type CNIAttachment struct {
 	IfName      string `json:"ifname"`
 }
 
-// Status is the daemon at a glance.
+// Status is the daemon at a glance. In the scope of several nodes, workloads, edges, counters and problems are those of all.
 type Status struct {
 	Version      string         `json:"version"`
 	Node         string         `json:"node"`
@@ -99,6 +99,12 @@ type Status struct {
 	CNIConfDir   string         `json:"cniConfDir,omitempty"`   // where the plugin must be chained, if configured
 	Unprotected  []Unprotected  `json:"unprotected,omitempty"`  // containers that run without rules, as last looked for
 	Role         string         `json:"role,omitempty"`         // what the caller may do: viewer, operator or root
+
+	Emergency           *Emergency    `json:"emergency,omitempty"`           // nil: the emergency switch is off
+	Degraded            []Workload    `json:"degraded,omitempty"`            // workloads with an error or without a guard; limited for each node
+	ClockUnsynchronized bool          `json:"clockUnsynchronized,omitempty"` // of a cluster member
+	Nodes               []NodeStatus  `json:"nodes,omitempty"`               // in the scope of several nodes: each that answered, by name
+	Missing             []MissingNode `json:"missing,omitempty"`             // and each that did not
 }
 
 // Counters are since the daemon's start.
@@ -156,8 +162,9 @@ type Front struct {
 type Flow struct {
 	Time        time.Time `json:"time"`
 	Direction   string    `json:"direction"`
-	Workload    string    `json:"workload"` // namespace/name of the workload that reported
-	Client      string    `json:"client"`   // service, "node", "dns", network or address
+	Workload    string    `json:"workload"`       // namespace/name of the workload that reported
+	Node        string    `json:"node,omitempty"` // of that workload
+	Client      string    `json:"client"`         // service, "node", "dns", network or address
 	ClientIP    string    `json:"clientIP"`
 	Server      string    `json:"server"`
 	ServerIP    string    `json:"serverIP"`
@@ -195,6 +202,9 @@ type GraphNode struct {
 	Kind      string `json:"kind"` // service, node, dns, world, network
 	Workloads int    `json:"workloads"`
 	Mode      string `json:"mode,omitempty"`
+
+	HostNetwork bool     `json:"hostNetwork,omitempty"` // a service whose connections appear as those of its nodes
+	Nodes       []string `json:"nodes,omitempty"`       // that such a service runs on, or that an address of the world now belongs to
 }
 
 // Edge is flows folded to service, service, protocol and port.
@@ -250,6 +260,8 @@ type ServiceMode struct {
 
 	Application string `json:"application,omitempty"` // "namespace/name" from the application label, if that name also selects the service
 	ByCommand   bool   `json:"byCommand,omitempty"`   // the nodes store the mode, so it overrides Kubernetes and the configuration
+
+	Nodes []NodeForce `json:"nodes,omitempty"` // of the emergency switch in the scope of all nodes: whether it is active on the others
 }
 
 // ExplainRequest asks for a verdict. Ends are namespace/service, namespace/workload, "node",

@@ -10,12 +10,12 @@ import (
 
 // Audit returns the newest lines of the audit log, oldest first.
 func (d *Daemon) Audit(ctx context.Context, limit int) ([]api.AuditEntry, error) {
-	return d.node.Audit.Audit(ctx, limit)
+	return d.node.Query.Audit(ctx, limit)
 }
 
 // VerifyAudit checks the chain of the audit log.
 func (d *Daemon) VerifyAudit(ctx context.Context) (api.AuditReport, error) {
-	return d.node.Audit.VerifyAudit(ctx)
+	return d.node.Query.VerifyAudit(ctx)
 }
 
 // History lists the generations that are kept, newest first.
@@ -81,12 +81,12 @@ func (d *Daemon) ImportEdges(ctx context.Context, r api.ImportRequest) (api.Impo
 
 // Flows returns recent flows, newest last.
 func (d *Daemon) Flows(ctx context.Context, q api.FlowQuery) ([]api.Flow, error) {
-	return d.node.Observer.Flows(ctx, q)
+	return d.node.Query.Flows(ctx, q)
 }
 
 // FollowFlows streams matching flows until ctx ends.
 func (d *Daemon) FollowFlows(ctx context.Context, q api.FlowQuery, send func(api.Flow) error) error {
-	return d.node.Observer.FollowFlows(ctx, q, send)
+	return d.node.Query.FollowFlows(ctx, q, send)
 }
 
 // Alerts returns the retained alerts as JSON, newest last.
@@ -175,8 +175,7 @@ func (d *Daemon) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview, 
 	return d.node.Query.Preview(ctx, r)
 }
 
-// Trace sends one packet from a workload of this node, and says at which of the four places it passed
-// or died, beside what Explain predicts.
+// Trace sends one packet from a workload and reports the rules that it met, next to the prediction of Explain.
 func (d *Daemon) Trace(ctx context.Context, r api.TraceRequest) (api.Trace, error) {
 	return d.node.Query.Trace(ctx, r)
 }

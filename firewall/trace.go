@@ -88,7 +88,7 @@ type Trace struct {
 	ClientPort uint16
 
 	probe    Probe
-	from, to *Namespace // to is nil where the server is not here
+	from, to *Namespace // nil for an end that is not on this node
 	sender   *traceSender
 	parts    []tracePart
 }

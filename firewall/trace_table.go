@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -48,18 +49,22 @@ func (t *Trace) listen() error {
 		}
 		return p
 	}
-	parts := []*tracePart{inside(t.from, "output", nft.HookOutput, AtClient, AtClientGuard)}
-	node := &tracePart{place: t.from, at: AtNode, stages: map[string]Stage{}}
-	ends := []*Namespace{t.from}
+	var parts []*tracePart
+	if t.from != nil {
+		parts = append(parts, inside(t.from, "output", nft.HookOutput, AtClient, AtClientGuard))
+	}
+	node := &tracePart{place: cmp.Or(t.from, t.to), at: AtNode, stages: map[string]Stage{}}
 	if t.to != nil {
 		chain, hook := "input", uint32(nft.HookInput)
 		if t.to.redirected() {
 			chain, hook = arrivalChain, nft.HookPrerouting
 		}
 		parts = append(parts, inside(t.to, chain, hook, AtServer, AtServerGuard))
-		ends = append(ends, t.to)
 	}
-	for i, ns := range ends {
+	for i, ns := range []*Namespace{t.from, t.to} {
+		if ns == nil {
+			continue
+		}
 		node.judging = append(node.judging, ns.tables(AtNode)...)
 		for _, ifc := range ns.interfaces() {
 			if ifc.Host != "" {

@@ -124,7 +124,9 @@ func (a *app) printUnprotected(list []api.Unprotected) {
 			host = append(host, name)
 			continue
 		}
-		if named++; named <= maxNamed {
+		if named++; named <= maxNamed && u.Node != "" {
+			fmt.Fprintf(a.Out, "no rules   %s on %s: %s; there, run bulkhead adopt %s, or restart it: %s\n", name, u.Node, u.Reason, name, u.Restart)
+		} else if named <= maxNamed {
 			fmt.Fprintf(a.Out, "no rules   %s: %s; bulkhead adopt %s, or restart it: %s\n", name, u.Reason, name, u.Restart)
 		}
 	}

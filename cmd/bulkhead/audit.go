@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -16,20 +17,26 @@ import (
 func (a *app) audit() *cobra.Command {
 	var limit int
 	cmd := a.Listing(&cobra.Command{
-		Use:   "audit [LINE]",
+		Use:   "audit [[NODE/]LINE]",
 		Short: "List the entries of the audit log",
-		Long: `List the entries of the audit log: each change, its author and its source. With a LINE number, show the state
-before and after that change.`,
-		Args: cli.MaxArgs(1, "one: LINE"),
+		Long: `List the entries of the audit logs of all nodes: each change, its author and its source. Each node numbers
+its own lines. With a line, show the state before and after that change.`,
+		Args: cli.MaxArgs(1, "one: [NODE/]LINE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
 				return a.auditLine(cmd, args[0])
 			}
-			list, err := a.Client().Audit(cmd.Context(), limit)
+			list, coverage, err := cli.Gather(cmd.Context(), a.Env, func(ctx context.Context) ([]api.AuditEntry, error) { return a.Client().Audit(ctx, limit) })
 			if err != nil {
 				return err
 			}
-			name := func(e api.AuditEntry) string { return strconv.FormatUint(e.Line, 10) }
+			a.WarnMissing(coverage)
+			name := func(e api.AuditEntry) string {
+				if coverage.Answered > 1 {
+					return fmt.Sprintf("%s/%d", e.Node, e.Line)
+				}
+				return strconv.FormatUint(e.Line, 10)
+			}
 			return cli.PrintList(a.Env, list, list, name, func() error {
 				var rows [][]string
 				for _, e := range list {
@@ -41,7 +48,7 @@ before and after that change.`,
 	})
 	cmd.Flags().IntVar(&limit, "limit", 100, "maximum number of recent entries (0 for all)")
 	cmd.AddCommand(a.auditVerify())
-	return cmd
+	return a.NodeFlag(cmd)
 }
 
 // changesText names what an entry changed: "Policy shop/web and 2 more".
@@ -56,11 +63,18 @@ func changesText(e api.AuditEntry) string {
 }
 
 func (a *app) auditLine(cmd *cobra.Command, text string) error {
+	ctx := cmd.Context()
+	if node, line, found := strings.Cut(text, "/"); found {
+		a.Node, text = node, line
+	}
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
 		return cli.Usage(cmd, "line %q: want a line number from bulkhead audit", text)
 	}
-	list, err := a.Client().Audit(cmd.Context(), 0)
+	if a.Node != "" {
+		ctx = a.Scope(ctx, nil)
+	}
+	list, err := a.Client().Audit(ctx, 0)
 	if err != nil {
 		return err
 	}
@@ -106,7 +120,7 @@ func orNone(text string) string {
 }
 
 func (a *app) auditVerify() *cobra.Command {
-	return &cobra.Command{
+	return a.NodeFlag(&cobra.Command{
 		Use:   "verify",
 		Short: "Check that no line of the audit log was changed or removed",
 		Long: `Check that no line of the audit log was changed or removed.
@@ -115,16 +129,21 @@ Each line contains the hash of the previous line, and the daemon stores the late
 line was changed or is missing, the command reports the first such line and exits with 1.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			r, err := a.Client().VerifyAudit(cmd.Context())
+			r, coverage, err := cli.Gather(cmd.Context(), a.Env, a.Client().VerifyAudit)
 			if err != nil {
 				return err
 			}
+			a.WarnMissing(coverage)
 			err = a.Print(r, func() error {
 				text := "unchanged"
 				if r.Fault != "" {
 					text = r.Fault
 				}
-				_, err := fmt.Fprintf(a.Out, "audit log, lines %d to %d: %s\n", r.First, r.Last, text)
+				what := fmt.Sprintf("audit log, lines %d to %d", r.First, r.Last)
+				if coverage.Answered > 1 {
+					what = fmt.Sprintf("audit logs of %d nodes", coverage.Answered)
+				}
+				_, err := fmt.Fprintf(a.Out, "%s: %s\n", what, text)
 				return err
 			})
 			if err == nil && r.Fault != "" {
@@ -132,5 +151,5 @@ line was changed or is missing, the command reports the first such line and exit
 			}
 			return err
 		},
-	}
+	})
 }

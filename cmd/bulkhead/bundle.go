@@ -69,7 +69,7 @@ func (a *app) bundleParts(ctx context.Context, confDir string) []bundlePart {
 	c := a.RawClient()
 	defer c.Close()
 	d := &doctor{}
-	d.daemon(ctx, c)
+	d.daemon(ctx, c, c.Status)
 	if a.Kube == nil {
 		d.host(ctx, confDir, defaultHooksDir)
 	}

@@ -23,6 +23,7 @@ type change struct {
 	req      api.ApplyRequest
 	dryRun   bool
 	yes      bool
+	urgent   bool          // no preview
 	within   time.Duration // 0: nobody has to confirm it
 	wait     time.Duration // 0: not for other nodes of the cluster
 	removals bool          // that policies go is asked about, too
@@ -53,7 +54,11 @@ func (a *app) run(cmd *cobra.Command, c *change) error {
 	if c.within > 0 {
 		c.req.ConfirmWithin = c.within.String()
 	}
-	p, err := a.Client().Preview(cmd.Context(), c.req)
+	var p api.Preview
+	var err error
+	if !c.urgent {
+		p, err = a.Client().Preview(cmd.Context(), c.req)
+	}
 	if err != nil && (c.dryRun || !c.yes) { // who has to act at once needs no preview
 		return err
 	}

@@ -65,16 +65,16 @@ func (a *app) printLaggards(nodes []api.NodeForce) error {
 // waited tells how the nodes of the cluster stand to a change that was waited for. An error where it is not
 // active on all.
 func (a *app) waited(r api.ApplyResult) error {
-	lag := 0
+	var lag []string
 	for _, n := range r.Nodes {
 		if !n.InForce {
-			lag++
+			lag = append(lag, n.Node)
 		}
 	}
-	if lag == 0 {
+	if len(lag) == 0 {
 		return nil
 	}
-	return cli.Refused("generation %d is not active on %d of %s", r.Generation, lag, cli.Plural(len(r.Nodes), "other node", "other nodes"))
+	return cli.Refused("generation %d is not active on %d of %s: %s", r.Generation, len(lag), cli.Plural(len(r.Nodes), "other node", "other nodes"), cli.NodeNames(lag))
 }
 
 // printWaited is the same for people.

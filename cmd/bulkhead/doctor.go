@@ -26,38 +26,42 @@ const defaultConfDir = "/etc/cni/net.d"
 
 // finding is what one check found, and what to do about it.
 type finding struct {
-	State string `json:"state"`
-	Check string `json:"check"`
-	Text  string `json:"text"`
-	Do    string `json:"do,omitempty"`
+	State string   `json:"state"`
+	Check string   `json:"check"`
+	Text  string   `json:"text"`
+	Do    string   `json:"do,omitempty"`
+	Nodes []string `json:"nodes,omitempty"` // that it applies to, if several were checked
 }
 
 // doctor gathers findings.
 type doctor struct {
-	findings []finding
-	confDir  string // the CNI directory in the daemon's configuration, if any
-
-	clustered bool // the daemon is a member of a cluster
+	findings  []finding
+	confDir   string // the CNI directory in the daemon's configuration, if any
+	elsewhere bool   // --node names another node
 }
 
 func (d *doctor) say(state, check, do, format string, args ...any) {
-	d.findings = append(d.findings, finding{state, check, fmt.Sprintf(format, args...), do})
+	d.findings = append(d.findings, finding{State: state, Check: check, Text: fmt.Sprintf(format, args...), Do: do})
 }
 
 func (a *app) doctor() *cobra.Command {
 	var confDir, hooksDir string
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Check this node's installation and suggest a fix for each problem",
-		Long: `Check this node's installation and suggest a fix for each problem. It covers the daemon, kernel, CNI configuration,
-workloads, policies, cluster and clock. Nothing is changed.
+		Short: "Check the installation on all nodes and suggest a fix for each problem",
+		Long: `Check the installation on all nodes and suggest a fix for each problem. It covers the daemon, kernel, CNI
+configuration, workloads, policies, cluster and clock. Nodes that do not answer are named. Nothing is changed.
 
 Exit codes: 0 no check failed (there may be warnings), 1 a check failed.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			d := &doctor{}
-			d.daemon(cmd.Context(), a.Client())
-			if a.Lab == "" && a.Kube == nil { // this machine's runtimes start neither a lab's pods nor a cluster's
+			if a.Node != "" {
+				own, err := a.Client().Status(cmd.Context())
+				d.elsewhere = err == nil && own.Node != a.Node
+			}
+			d.daemon(cmd.Context(), a.Client(), a.nodesStatus)
+			if a.Lab == "" && a.Kube == nil && !d.elsewhere { // this machine's runtimes start neither a lab's pods nor a cluster's
 				d.host(cmd.Context(), confDir, hooksDir)
 			}
 			if err := a.Print(d.findings, func() error { return a.printChecks(d.findings) }); err != nil {
@@ -71,7 +75,7 @@ Exit codes: 0 no check failed (there may be warnings), 1 a check failed.`,
 	}
 	cmd.Flags().StringVar(&confDir, "cni-conf-dir", defaultConfDir, "`folder` of the runtime's CNI configuration")
 	cmd.Flags().StringVar(&hooksDir, "hooks-dir", defaultHooksDir, "`folder` of Podman's hooks, hooks_dir of containers.conf")
-	return cmd
+	return a.NodeFlag(cmd)
 }
 
 func (a *app) printChecks(list []finding) error {
@@ -85,13 +89,13 @@ func (a *app) printChecks(list []finding) error {
 }
 
 // daemon asks it for all that it knows. Without it there is nothing else to ask.
-func (d *doctor) daemon(ctx context.Context, c *api.Client) {
-	s, err := c.Status(ctx)
+func (d *doctor) daemon(ctx context.Context, c *api.Client, status func(context.Context) (api.Status, error)) {
+	s, err := status(ctx)
 	if dial := (*api.DialError)(nil); errors.As(err, &dial) && dial.Unsupported() != "" {
 		d.say(checkFail, "kernel", "if the plugin is already installed, let containers start without it: bulkhead-cni uninstall", "%s", dial.Unsupported())
 		return
 	}
-	if api.HasCode(err, api.NotReady) || api.HasCode(err, api.Denied) { // the message includes the remedy
+	if api.HasCode(err, api.NotReady) || api.HasCode(err, api.Denied) || err != nil && d.elsewhere { // the message includes the remedy
 		d.say(checkFail, "daemon", "", "%v", err)
 		return
 	}
@@ -100,14 +104,44 @@ func (d *doctor) daemon(ctx context.Context, c *api.Client) {
 		return
 	}
 	d.say(checkOK, "daemon", "", "bulkheadd %s answers on %s", s.Version, s.Node)
+	d.confDir = s.CNIConfDir
+	switch {
+	case len(s.Nodes) > 0:
+		d.nodes(s.Nodes)
+	case d.elsewhere:
+		d.nodes([]api.NodeStatus{s.OfNode()})
+	default:
+		d.localNode(ctx, c, s)
+	}
+	d.cluster(s.Cluster, s.Missing)
+}
+
+// localNode takes the workloads from their own list, which daemons of every version provide.
+func (d *doctor) localNode(ctx context.Context, c *api.Client, s api.Status) {
+	list, err := c.Workloads(ctx)
+	list = slices.DeleteFunc(list, func(w api.Workload) bool { return !w.Local })
+	total := len(list)
+	s.Degraded = slices.DeleteFunc(list, func(w api.Workload) bool { return w.Error == "" && w.Guarded })
+	d.node(s.OfNode())
+	if err != nil {
+		d.say(checkFail, "workloads", "", "%v", err)
+	} else if len(s.Degraded) == 0 {
+		d.healthyWorkloads(total)
+	}
+}
+
+// node checks the status of one node.
+func (d *doctor) node(s api.NodeStatus) {
+	if s.Emergency != nil { // without the author, which differs between nodes
+		d.say(checkWarn, "emergency", "when the cause is fixed: "+liftCommand, "%s", emergencyText(&api.Emergency{Exceptions: s.Emergency.Exceptions}))
+	}
 	warnings := d.kernel(s)
-	d.workloads(ctx, c)
+	d.workloads(s.Degraded)
 	for _, u := range s.Unprotected {
 		if !u.HostNetwork { // there no rules can be
 			d.say(checkFail, "containers", "bulkhead adopt", "%s/%s runs without rules: %s", u.Namespace, u.Name, u.Reason)
 		}
 	}
-	d.confDir = s.CNIConfDir
 	for _, w := range warnings {
 		if w == s.Unchained {
 			d.say(checkFail, "cni", "see bulkhead-cni status, or the log of the container install", "%s", w)
@@ -121,14 +155,13 @@ func (d *doctor) daemon(ctx context.Context, c *api.Client) {
 	if k := s.Kubernetes; k != nil && !k.Reached {
 		d.say(checkFail, "kubernetes", "the active policies are unchanged; check that this node can reach the API server", "%s does not answer: %s", k.Server, k.Error)
 	}
-	if m := s.Cluster; m != nil {
-		d.cluster(m)
-		d.clustered = true
+	if s.ClockUnsynchronized {
+		d.say(checkWarn, "clock", "start an NTP client, such as systemd-timesyncd or chrony", "not synchronized: concurrent changes are ordered by their timestamps")
 	}
 }
 
 // kernel reports the result of the daemon's feature probes, and returns the warnings that have another cause.
-func (d *doctor) kernel(s api.Status) (others []string) {
+func (d *doctor) kernel(s api.NodeStatus) (others []string) {
 	for _, w := range s.Warnings {
 		if strings.HasPrefix(w, "this kernel") {
 			d.say(checkWarn, "kernel", "", "%s", w)
@@ -142,40 +175,21 @@ func (d *doctor) kernel(s api.Status) (others []string) {
 	return others
 }
 
-func (d *doctor) workloads(ctx context.Context, c *api.Client) {
-	list, err := c.Workloads(ctx)
-	if err != nil {
-		d.say(checkFail, "workloads", "", "%v", err)
-		return
-	}
-	here, good := 0, 0
-	for _, w := range list {
-		if !w.Local {
-			continue
-		}
-		here++
-		switch name := w.Namespace + "/" + w.Name; {
-		case w.Error != "":
+func (d *doctor) workloads(degraded []api.Workload) {
+	for _, w := range degraded {
+		if name := w.Namespace + "/" + w.Name; w.Error != "" {
 			d.say(checkFail, "workloads", "its previous rules stay active, and the daemon retries automatically", "%s has rules that do not match policy: %s", name, w.Error)
-		case !w.Guarded:
+		} else {
 			d.say(checkWarn, "workloads", "use a network whose interfaces are veth pairs, or drop CAP_NET_RAW and CAP_NET_ADMIN there",
 				"%s", strings.TrimSpace(name+" has an interface without a guard outside of it "+w.Unguarded))
-		default:
-			good++
 		}
-	}
-	switch {
-	case here == 0:
-		d.say(checkOK, "workloads", "", "none on this node yet")
-	case good == here:
-		d.say(checkOK, "workloads", "", "all have their rules and guards: %d", here)
 	}
 }
 
-func (d *doctor) cluster(m *api.Members) {
-	if len(m.Dead) > 0 {
-		d.say(checkWarn, "cluster", "bulkhead cluster status; if they will not return: bulkhead cluster forget NODE", "%s: no answer from %s", m.Name, strings.Join(m.Dead, ", "))
+func (d *doctor) healthyWorkloads(n int) {
+	if n == 0 {
+		d.say(checkOK, "workloads", "", "none yet")
 	} else {
-		d.say(checkOK, "cluster", "", "%s: %s alive", m.Name, cli.Plural(m.Alive, "node", "nodes"))
+		d.say(checkOK, "workloads", "", "all have their rules and guards: %d", n)
 	}
 }

@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/bulkhead-firewall/bulkhead/cni"
 	"github.com/bulkhead-firewall/bulkhead/cni/install"
 )
@@ -21,17 +19,7 @@ var podRuntimes = append([]string{"/run/crio/crio.sock"}, cni.ContainerdSockets.
 
 // host checks the machine that the command runs on.
 func (d *doctor) host(ctx context.Context, confDir, hooksDir string) {
-	if d.clustered {
-		d.clock()
-	}
 	d.conflist(ctx, confDir, d.hook(ctx, hooksDir))
-}
-
-func (d *doctor) clock() {
-	var t unix.Timex
-	if state, err := unix.Adjtimex(&t); err == nil && state == unix.TIME_ERROR { // it only reads
-		d.say(checkWarn, "clock", "start an NTP client, such as systemd-timesyncd or chrony", "not synchronized: concurrent changes are ordered by their timestamps")
-	}
 }
 
 // hook looks whether Podman calls the plugin as a hook, which it needs where it has no CNI. It says whether it is to.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strconv"
@@ -20,7 +21,7 @@ func (a *app) flows() *cobra.Command {
 	var follow bool
 	cmd := a.Listing(&cobra.Command{
 		Use:   "flows",
-		Short: "List connections recorded on this node, newest last",
+		Short: "List the recent connections of all nodes, newest last",
 		Args:  cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if q.Verdict != "" && !slices.Contains(verdicts, q.Verdict) {
@@ -37,9 +38,9 @@ func (a *app) flows() *cobra.Command {
 				if a.Output == "table" || a.Output == "wide" {
 					show = oncePerConnection(show)
 				}
-				return a.Client().FollowFlows(cmd.Context(), q, show)
+				return a.Client().FollowFlows(a.Scope(cmd.Context(), a.WarnMissing), q, show)
 			}
-			flows, err := a.Client().Flows(cmd.Context(), q)
+			flows, err := cli.FromNodes(cmd.Context(), a.Env, func(ctx context.Context) ([]api.Flow, error) { return a.Client().Flows(ctx, q) })
 			if err == nil && len(flows) == 0 {
 				err = a.checkScope(cmd.Context(), "", q.Service)
 			}
@@ -53,6 +54,10 @@ func (a *app) flows() *cobra.Command {
 				if a.Output == "wide" {
 					header += " APP-PROTOCOL PROCESS"
 				}
+				nodes := a.Output == "wide" && slices.ContainsFunc(flows, func(f api.Flow) bool { return f.Node != flows[0].Node })
+				if nodes {
+					header += " NODE"
+				}
 				var rows [][]string
 				for _, f := range connections {
 					row := []string{cli.Clock(f.Time), eventText(f.Event), f.Verdict + cli.OnDenyText(f.Verdict, f.OnDeny), f.Client, serverOf(f), cli.PortOf(f.Protocol, f.Port),
@@ -60,10 +65,13 @@ func (a *app) flows() *cobra.Command {
 					if a.Output == "wide" {
 						row = append(row, f.AppProtocol, processText(f.Process))
 					}
+					if nodes {
+						row = append(row, f.Node)
+					}
 					rows = append(rows, row)
 				}
 				if len(rows) == 0 && !a.Watch {
-					fmt.Fprintln(a.Err, "no flows were recorded on this node; for the whole cluster, run: bulkhead graph")
+					fmt.Fprintln(a.Err, "no recent flows; for all learned connections, run: bulkhead graph")
 				}
 				return a.Table(header, rows)
 			})
@@ -77,7 +85,7 @@ func (a *app) flows() *cobra.Command {
 	cli.Complete(cmd, "verdict", verdicts...)
 	a.completeServices(cmd, "service")
 	cmd.AddCommand(a.flowsExport(), a.flowsImport(), a.flowsForget())
-	return cmd
+	return a.NodeFlag(cmd)
 }
 
 // edgeArgs is an edge as bulkhead explain takes it.

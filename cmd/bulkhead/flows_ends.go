@@ -49,6 +49,9 @@ func joinEnds(a, b api.Flow) api.Flow {
 		out.Verdict, out.OnDeny, out.Rule, out.Event = client.Verdict, client.OnDeny, client.Rule, client.Event
 	}
 	out.Direction, out.Time, out.Workload = "both", a.Time, client.Workload+","+server.Workload
+	if client.Node != server.Node {
+		out.Node = client.Node + "," + server.Node
+	}
 	if client.Process != nil {
 		out.Process = client.Process
 	}

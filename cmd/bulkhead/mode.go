@@ -14,7 +14,7 @@ import (
 )
 
 func (a *app) mode() *cobra.Command {
-	var all, yes bool
+	var all, yes, lift bool
 	var within time.Duration
 	cmd := a.Listing(&cobra.Command{
 		Use:   "mode [SERVICE | --namespace NAMESPACE | --all] [learn|alert|enforce|default]",
@@ -29,10 +29,19 @@ func (a *app) mode() *cobra.Command {
 As "kubectl bulkhead", the command sets the label of a Namespace or, for one service, an annotation on it.
 
 If enforce would block recorded connections, the command lists them and asks for confirmation. It exits
-with 3 if you decline. With --confirm-within, the change is rolled back unless it is confirmed in time.`,
+with 3 if you decline. With --confirm-within, the change is rolled back unless it is confirmed in time.
+
+"--all learn" is the emergency switch. It overrides the modes of Namespace labels and the configuration, works
+without the Kubernetes API, and exits with 3 if a node did not apply it. --lift restores the modes from before.`,
 		Args:              cli.MaxArgs(2, "two: SERVICE and a mode"),
 		ValidArgsFunction: a.completeMode,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if lift {
+				if len(args) > 0 || a.Watch {
+					return cli.Usage(cmd, "--lift takes no service, mode or --watch")
+				}
+				return a.run(cmd, &change{req: api.ApplyRequest{Do: api.DoLift}, yes: yes, within: within, wait: switchWait})
+			}
 			service := "*"
 			if all && len(args) > 0 && a.NamespaceFlag() != "" {
 				return cli.Usage(cmd, "--all sets the mode in every namespace; omit it to set that of namespace %s", a.NamespaceFlag())
@@ -55,6 +64,12 @@ with 3 if you decline. With --confirm-within, the change is rolled back unless i
 			if err := cli.CheckMode(cmd, args[0]); err != nil && args[0] != api.ModeDefault {
 				return err
 			}
+			if service == "*" && args[0] == policy.Learn.String() {
+				if within == 0 {
+					return a.emergencySwitch(cmd)
+				}
+				return a.run(cmd, &change{req: api.ApplyRequest{Mode: args[0], Services: []string{service}}, urgent: true, yes: true, within: within, wait: switchWait})
+			}
 			if within != 0 {
 				return a.run(cmd, &change{req: api.ApplyRequest{Mode: args[0], Services: []string{service}}, yes: yes || !mayEnforce(args[0]), within: within})
 			}
@@ -62,6 +77,7 @@ with 3 if you decline. With --confirm-within, the change is rolled back unless i
 		},
 	})
 	cmd.Flags().BoolVar(&all, "all", false, "all current and future services")
+	cmd.Flags().BoolVar(&lift, "lift", false, "turn the emergency switch off and restore the modes from before")
 	cmd.Flags().DurationVar(&within, "confirm-within", 0, "roll back after this time (1s to 24h) unless confirmed")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt before enforcing")
 	return cmd
@@ -146,19 +162,20 @@ func (a *app) setMode(cmd *cobra.Command, want api.ServiceMode, yes bool) error 
 	if err != nil {
 		return err
 	}
-	err = a.Print(is, func() error {
-		name := is.Service
-		if name == "*" {
-			name = "all services"
-		}
-		for _, w := range is.Warnings {
-			fmt.Fprintf(a.Out, "warning  %s\n", w)
-		}
-		_, err := fmt.Fprintf(a.Out, "%s: %s, active in %s\n", name, a.Colorize(is.Mode), cli.Plural(is.Workloads, "workload", "workloads"))
-		return err
-	})
-	if err != nil {
+	if err := a.Print(is, func() error { return a.printMode(is) }); err != nil {
 		return err
 	}
 	return a.reportFailedWorkloads(cmd.Context())
+}
+
+func (a *app) printMode(is api.ServiceMode) error {
+	name := is.Service
+	if name == "*" {
+		name = "all services"
+	}
+	for _, w := range is.Warnings {
+		fmt.Fprintf(a.Out, "warning  %s\n", w)
+	}
+	_, err := fmt.Fprintf(a.Out, "%s: %s, active in %s\n", name, a.Colorize(is.Mode), cli.Plural(is.Workloads, "workload", "workloads"))
+	return err
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -22,7 +23,7 @@ func (a *app) policyGet() *cobra.Command {
 		Args:              cli.MaxArgs(1, "one: [KIND/][NAMESPACE/]NAME"),
 		ValidArgsFunction: a.oneOf(a.policyNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			all, err := a.Client().Policies(cmd.Context())
+			all, err := a.policies(cmd.Context(), stats || len(args) == 0 || a.Output == "json" || a.Output == "yaml")
 			if err != nil {
 				return err
 			}
@@ -71,8 +72,16 @@ func (a *app) policyGet() *cobra.Command {
 		},
 	})
 	cmd.Flags().BoolVar(&shadow, "shadow", false, "only shadow policies")
-	cmd.Flags().BoolVar(&stats, "stats", false, "show each rule's hit counts and last use on this node")
-	return cmd
+	cmd.Flags().BoolVar(&stats, "stats", false, "show each rule's hit counts and last use")
+	return a.NodeFlag(cmd)
+}
+
+// policies lists the policies, with the counts of all nodes if they are shown.
+func (a *app) policies(ctx context.Context, counts bool) ([]api.Policy, error) {
+	if !counts {
+		return a.Client().Policies(ctx)
+	}
+	return cli.FromNodes(ctx, a.Env, a.Client().Policies)
 }
 
 // until is how long a time is away, in the unit that fits; empty for none.

@@ -13,13 +13,13 @@ import (
 )
 
 func (a *app) policyShadow() *cobra.Command {
-	return a.Listing(&cobra.Command{
+	return a.NodeFlag(a.Listing(&cobra.Command{
 		Use:               "shadow [NAME]",
 		Short:             "Show which connections shadow policies would allow or deny",
 		Args:              cli.MaxArgs(1, "one: [KIND/][NAMESPACE/]NAME"),
 		ValidArgsFunction: a.oneOf(a.shadowNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			all, err := a.Client().Policies(cmd.Context())
+			all, err := cli.FromNodes(cmd.Context(), a.Env, a.Client().Policies)
 			if err != nil {
 				return err
 			}
@@ -33,7 +33,7 @@ func (a *app) policyShadow() *cobra.Command {
 			}
 			return cli.PrintList(a.Env, all, all, refOf, func() error { return a.listShadows(all) })
 		},
-	})
+	}))
 }
 
 func (a *app) listShadows(all []api.Policy) error {

@@ -8,14 +8,15 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
-// printStats is a row for each rule of active policies: what it was used for on the daemon's node,
-// and when last.
+// printStats is a row for each rule of active policies: what it was used for, and when last.
 func (a *app) printStats(all []api.Policy) error {
 	var rows [][]string
 	row := func(p api.Policy, rule, action string, h api.Hits) {
 		last := "never in " + cli.Age(p.Stats.Since)
 		if h.Last != nil {
 			last = cli.Age(*h.Last) + " ago"
+		} else if len(p.Stats.Uncounted) > 0 {
+			last = "unknown on " + cli.NodeNames(p.Stats.Uncounted)
 		}
 		rows = append(rows, []string{cli.PolicyName(p), rule, action, strconv.FormatUint(h.Allowed, 10), strconv.FormatUint(h.Denied, 10),
 			strconv.FormatUint(h.WouldDeny, 10), last})

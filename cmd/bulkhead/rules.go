@@ -16,7 +16,7 @@ func (a *app) rules() *cobra.Command {
 		Args:              cli.ExactArgs(1, "WORKLOAD"),
 		ValidArgsFunction: a.oneOf(a.workloadNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			text, err := a.Client().Rules(cmd.Context(), args[0], guard)
+			text, err := a.Client().Rules(a.Scope(cmd.Context(), nil), args[0], guard)
 			if err != nil {
 				return err
 			}
@@ -27,5 +27,5 @@ func (a *app) rules() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&guard, "guard", false, "include the guard rules on the host side of the veth pair")
-	return cmd
+	return a.NodeFlag(cmd)
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -33,10 +34,11 @@ func (a *app) top() *cobra.Command {
 	var interval time.Duration
 	var before api.Graph
 	var at time.Time
+	var covered api.Coverage
 	cmd := a.Listing(&cobra.Command{
 		Use:   "top",
 		Short: "List the edges with the most traffic",
-		Long: `List the edges with the most traffic, in bytes, new connections and denied connections per second.
+		Long: `List the edges with the most traffic on all nodes, in bytes, new connections and denied connections per second.
 
 On a terminal, the list refreshes until you press Ctrl-C; use --watch=false to print it once. The daemon reads
 the kernel's counters every 10 seconds, so a shorter --interval shows spurious bursts.`,
@@ -47,7 +49,7 @@ the kernel's counters every 10 seconds, so a shorter --interval shows spurious b
 				if selected, err = a.selectServices(cmd.Context(), service); err != nil {
 					return err
 				}
-				if before, err = a.Client().Graph(cmd.Context()); err != nil {
+				if before, covered, err = cli.Gather(cmd.Context(), a.Env, a.Client().Graph); err != nil {
 					return err
 				}
 				at = time.Now()
@@ -56,10 +58,21 @@ the kernel's counters every 10 seconds, so a shorter --interval shows spurious b
 					return nil
 				}
 			}
-			now, err := a.Client().Graph(cmd.Context())
+			now, coverage, err := cli.Gather(cmd.Context(), a.Env, a.Client().Graph)
+			for retry := 0; err == nil && !coverage.Equal(covered); retry++ { // the counters of a node would appear or vanish at once
+				if a.WarnMissing(coverage); retry == 2 {
+					return errors.New("the nodes that answer keep changing, so rates cannot be computed; select one with --node")
+				}
+				before, covered, at = now, coverage, time.Now()
+				if !cli.Sleep(cmd.Context(), a.WatchInterval) {
+					return nil
+				}
+				now, coverage, err = cli.Gather(cmd.Context(), a.Env, a.Client().Graph)
+			}
 			if err != nil {
 				return err
 			}
+			a.WarnMissing(coverage)
 			rows := busiest(before, now, time.Since(at), selected)
 			before, at = now, time.Now()
 			if limit > 0 && len(rows) > limit {
@@ -78,7 +91,7 @@ the kernel's counters every 10 seconds, so a shorter --interval shows spurious b
 	cmd.Flags().StringVar(&service, "service", "", "only edges involving this service")
 	cmd.Flags().IntVar(&limit, "limit", 20, "maximum number of edges (0 for all)")
 	a.completeServices(cmd, "service")
-	return cmd
+	return a.NodeFlag(cmd)
 }
 
 // busiest compares two readings of the graph.

@@ -11,19 +11,20 @@ import (
 )
 
 func (a *app) trace() *cobra.Command {
-	return &cobra.Command{
+	return a.NodeFlag(&cobra.Command{
 		Use:   "trace CLIENT SERVER PROTOCOL/PORT",
 		Short: "Send one packet from CLIENT to SERVER and show the rules it matches",
 		Long: `Send one packet from CLIENT to SERVER and show the rules it matches.
 
 The packet is sent from the client's network namespace. The output shows which kernel rule accepted or
-dropped it at each step, next to the prediction of "bulkhead explain". CLIENT must run on this node. If SERVER
-runs on another node, only the client's steps are shown.
+dropped it at each step, next to the prediction of "bulkhead explain". CLIENT and SERVER may run on any nodes. If
+CLIENT is a service, --node selects the replica.
 
 PROTOCOL is TCP, UDP or ICMP (an echo request: ICMP/8, ICMPv6/128). An established TCP connection is reset
 immediately. The packet is not learned and raises no alert.
 
-Exits with 3 if the packet was dropped, and with 1 if the result differs from the prediction.`,
+Exits with 3 if the packet was dropped, and with 1 if the result differs from the prediction or the
+server's node does not answer.`,
 		Example:           "  bulkhead trace shop/web-1 shop/db-0 TCP/5432\n  bulkhead trace shop/web-1 8.8.8.8 UDP/53",
 		Args:              cli.ExactArgs(3, "CLIENT SERVER PROTOCOL/PORT"),
 		ValidArgsFunction: a.twoEnds,
@@ -33,7 +34,7 @@ Exits with 3 if the packet was dropped, and with 1 if the result differs from th
 				return cli.Usage(cmd, "%v", err)
 			}
 			req.Client, req.Server = a.Endpoint(args[0]), a.Endpoint(args[1])
-			t, err := a.Client().Trace(cmd.Context(), req)
+			t, err := a.Client().Trace(a.Scope(cmd.Context(), nil), req)
 			if err != nil {
 				return err
 			}
@@ -45,10 +46,12 @@ Exits with 3 if the packet was dropped, and with 1 if the result differs from th
 				return fmt.Errorf("the kernel's verdict differs from the prediction: %s", strings.Join(surprises(t), "; "))
 			case t.Outcome == api.FateDrop:
 				return cli.ExitWith(cli.ExitRefused)
+			case len(t.Missing) > 0:
+				return fmt.Errorf("the server's rules were not traced: no answer from %s", strings.Join(cli.MissingLines(t.Missing), "; "))
 			}
 			return nil
 		},
-	}
+	})
 }
 
 // surprises are the places that did not do what was predicted.
@@ -73,7 +76,7 @@ func fateOf(s api.TraceStep) string {
 func (a *app) printTrace(t api.Trace) error {
 	outcome := t.Outcome
 	if n := len(t.Steps); outcome == api.FatePass && n > 0 && t.Steps[n-1].Fate == api.FateNotHere { // somebody else may drop it
-		outcome = "pass on this node"
+		outcome = "pass on the client's node"
 	}
 	fmt.Fprintf(a.Out, "%s (%s) → %s (%s) %s: %s\n", t.Client, t.ClientIP, t.Server, t.ServerIP, cli.PortOf(t.Protocol, t.Port), outcome)
 	var rows [][]string
@@ -84,6 +87,9 @@ func (a *app) printTrace(t api.Trace) error {
 		}
 		if s.Rejected {
 			fate += ", rejected"
+		}
+		if s.Node != "" && t.Steps[0].Node != t.Steps[len(t.Steps)-1].Node && t.Steps[len(t.Steps)-1].Node != "" {
+			s.Place += " on " + s.Node
 		}
 		rows = append(rows, []string{s.Place, fate, s.Expected, ruleOf(s)})
 	}

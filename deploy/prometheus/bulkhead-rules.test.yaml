@@ -152,3 +152,18 @@ tests:
         summary: New containers on a start without rules
         description: The container runtime does not call the CNI plugin. Run "bulkhead status" there.
         runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadnotchained
+- name: the emergency switch raises one alert for the cluster
+  interval: 1m
+  input_series:
+  - {series: 'bulkhead_emergency_switch{instance="a"}', values: 0x5 1x30}
+  - {series: 'bulkhead_emergency_switch{instance="b"}', values: 0x5 1x30}
+  alert_rule_test:
+  - {eval_time: 15m, alertname: BulkheadEmergencySwitchOn, exp_alerts: []}
+  - eval_time: 30m
+    alertname: BulkheadEmergencySwitchOn
+    exp_alerts:
+    - exp_labels: {severity: warning}
+      exp_annotations:
+        summary: The emergency switch of Bulkhead is on
+        description: Declared modes are ignored. When the cause is fixed, run "bulkhead mode --lift".
+        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheademergencyswitchon

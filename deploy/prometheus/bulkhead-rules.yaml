@@ -58,6 +58,14 @@ groups:
       summary: Protection on {{ $labels.instance }} is reduced
       description: Run "bulkhead status" there to list the {{ $value }} reasons.
       runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadprotectionreduced
+  - alert: BulkheadEmergencySwitchOn
+    expr: max without (instance, pod, node) (bulkhead_emergency_switch) == 1
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The emergency switch of Bulkhead is on
+      description: Declared modes are ignored. When the cause is fixed, run "bulkhead mode --lift".
+      runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheademergencyswitchon
   - alert: BulkheadPolicyRefused
     expr: bulkhead_policy_errors > 0
     for: 10m

@@ -32,6 +32,7 @@ type Env struct {
 
 	socket string
 	Lab    string
+	Node   string // of --node; empty: all nodes
 	Output string // table, wide, name, json or yaml
 
 	Plugin        bool               // the program was started as kubectl-bulkhead
@@ -46,6 +47,7 @@ type Env struct {
 	WatchInterval time.Duration
 	lastWarning   string
 	progress      sync.Mutex // held while the progress of a request is shown
+	lastMissing   string
 
 	command   string // path of the running command, such as "bulkhead policy lint"
 	StdinArgs string // arguments that make the command read stdin, for hints; empty means "-f -"

@@ -8,6 +8,7 @@ import (
 type Use struct {
 	Counted time.Time // since when somebody counts; zero: nobody does
 	Last    time.Time // zero: never since then
+	Node    string    // if only this node of a cluster was asked
 }
 
 // defaultIdle is how long a rule may be without use: a month's business has been seen then.
@@ -24,6 +25,11 @@ func (l *linter) unused(r *rule) {
 		last, what = u.Counted, "was never used since"
 	}
 	if u.Counted.IsZero() || l.options.Now.Sub(last) < l.options.Idle {
+		return
+	}
+	if u.Node != "" {
+		l.add(r.of, r.path(), checkIdle, "on node %s, the rule %s %s, %s ago", u.Node, what, day(last), inDays(l.options.Now.Sub(last))).
+			fix("other nodes may use it; check again without --node")
 		return
 	}
 	l.add(r.of, r.path(), checkIdle, "the rule %s %s, %s ago", what, day(last), inDays(l.options.Now.Sub(last))).

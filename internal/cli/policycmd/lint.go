@@ -33,14 +33,17 @@ overly broad peers and missing DNS rules.
 
 Pass the policies and their inventory with -f. An inventory consists of Namespace, Pod, Service and Node
 manifests, or the output of "bulkhead workloads -o json". Checks that need an inventory are skipped without
-one. --used queries the daemon for rules that have been unused for --idle; without -f, it lints the active
-policies. To suppress checks, use --disable or --config, or annotate a policy with
+one. --used queries all nodes for rules that have been unused for --idle, and fails if one does not answer;
+without -f, it lints the active policies. To suppress checks, use --disable or --config, or annotate a policy with
 ` + lint.IgnoreAnnotation + `: CHECK,CHECK.
 
 Exit codes: 0 no findings at or above --fail-on, 1 findings, 2 invalid usage or an unreadable file.`,
 		Example: "  bulkhead policy lint -f policies/ -f cluster.yaml\n  bulkhead policy lint -f policies/ -o sarif > lint.sarif",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !f.used && a.Node != "" {
+				return cli.Usage(cmd, "--node requires --used")
+			}
 			if !f.used {
 				if err := cli.NeedFiles(cmd, f.paths); err != nil {
 					return err
@@ -78,7 +81,7 @@ Exit codes: 0 no findings at or above --fail-on, 1 findings, 2 invalid usage or 
 	cli.Complete(cmd, "disable", optionalChecks()...)
 	cli.Complete(cmd, "fail-on", "note", "warning", "error", "never")
 	cli.AddOutputFormat(cmd, "sarif")
-	return cmd
+	return a.NodeFlag(cmd)
 }
 
 // never is above every severity.

@@ -24,10 +24,15 @@ func (a *app) lint(ctx context.Context, f *lintFlags) (found []lint.Finding, pol
 	o := lint.Options{Now: time.Now(), Idle: f.idle}
 	var active []api.Policy
 	if f.used {
-		if active, err = a.Client().Policies(ctx); err != nil {
+		var coverage api.Coverage
+		if active, coverage, err = cli.Gather(ctx, a.Env, a.Client().Policies); err != nil {
 			return nil, 0, err
 		}
-		o.Used = usedRules(active)
+		a.WarnMissing(coverage)
+		if len(coverage.Gaps()) == 0 {
+			o.Used = usedRules(active, a.Node)
+		}
+		defer func() { err = errors.Join(err, uncounted(active, coverage)) }()
 	}
 	if len(f.paths) > 0 || f.flows != "" {
 		return a.lintFiles(f, o)

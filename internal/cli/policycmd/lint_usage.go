@@ -1,6 +1,7 @@
 package policycmd
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -10,10 +11,10 @@ import (
 )
 
 // usedRules tells when rules were last used, for the check of idle rules.
-func usedRules(all []api.Policy) func(*policy.Policy, policy.Direction, int) lint.Use {
+func usedRules(all []api.Policy, node string) func(*policy.Policy, policy.Direction, int) lint.Use {
 	of := map[policy.Key]api.Policy{}
 	for _, p := range all {
-		if p.Stats != nil {
+		if p.Stats != nil && len(p.Stats.Uncounted) == 0 {
 			of[policy.Key{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name}] = p
 		}
 	}
@@ -26,7 +27,7 @@ func usedRules(all []api.Policy) func(*policy.Policy, policy.Direction, int) lin
 			if r.Direction != d.String() || r.Index != i {
 				continue
 			}
-			use := lint.Use{Counted: held.Stats.Since}
+			use := lint.Use{Counted: held.Stats.Since, Node: node}
 			if r.Last != nil {
 				use.Last = *r.Last
 			}
@@ -34,6 +35,19 @@ func usedRules(all []api.Policy) func(*policy.Policy, policy.Direction, int) lin
 		}
 		return lint.Use{}
 	}
+}
+
+// uncounted returns an error if the counts of a node are missing, because a rule may be in use there.
+func uncounted(all []api.Policy, coverage api.Coverage) error {
+	if nodes := coverage.Gaps(); len(nodes) > 0 {
+		return fmt.Errorf("policy lint: unused rules were not checked, because %s did not answer", cli.NodeNames(nodes))
+	}
+	for _, p := range all {
+		if p.Stats != nil && len(p.Stats.Uncounted) > 0 {
+			return fmt.Errorf("policy lint: %s %s was not checked for unused rules, because this version is not active on %s", p.Kind, cli.PolicyName(p), cli.NodeNames(p.Stats.Uncounted))
+		}
+	}
+	return nil
 }
 
 // activePolicies reads the active policies from what the daemon tells of them.

@@ -100,7 +100,7 @@ func (c *Member) others(s gossip.Status) []string {
 	return out
 }
 
-// Await waits until the writes are active on all nodes, for at most span. It returns nil on a single node.
+// Await waits until the writes are active on all live members, for at most span. It returns nil on a single node.
 func (c *Member) Await(ctx context.Context, span string, writes []gossip.Record, begin time.Time) []api.NodeForce {
 	wait, err := time.ParseDuration(span)
 	if c == nil || err != nil { // was checked
@@ -108,7 +108,7 @@ func (c *Member) Await(ctx context.Context, span string, writes []gossip.Record,
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	return c.awaitActive(ctx, writes, begin)
+	return c.askAll(ctx, c.others(gossip.Alive), writes, begin)
 }
 
 // Overwritten describes the writes that another node has superseded.
@@ -130,17 +130,15 @@ func (c *Member) Overwritten(writes []gossip.Record) (out []string) {
 	return out
 }
 
-// awaitActive waits until the writes are active on all live nodes or ctx ends, and returns the results by name.
-func (c *Member) awaitActive(ctx context.Context, writes []gossip.Record, begin time.Time) []api.NodeForce {
-	dead := c.others(gossip.Dead)
-	out := c.askAll(ctx, c.others(gossip.Alive), writes, begin)
-	for _, node := range dead {
-		if !slices.ContainsFunc(out, func(n api.NodeForce) bool { return n.Node == node }) { // it came back meanwhile
-			out = append(out, api.NodeForce{Node: node, Error: "dead; it will receive the change when it returns"})
-		}
+// DefaultMode returns the replicated record of the default mode, if there is one.
+func (c *Member) DefaultMode() []gossip.Record {
+	if c == nil {
+		return nil
 	}
-	slices.SortFunc(out, func(a, b api.NodeForce) int { return strings.Compare(a.Node, b.Node) })
-	return out
+	if rec, known := c.State.Look(desired.ClassMode, desired.AllServices); known {
+		return []gossip.Record{rec}
+	}
+	return nil
 }
 
 // askAll asks nodes, some at a time, and waits for all.

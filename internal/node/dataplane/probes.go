@@ -24,8 +24,9 @@ const (
 type traces struct {
 	one sync.Mutex // held through a trace: there is one at a time on a node
 
-	mu   sync.Mutex
-	sent []sentProbe
+	mu      sync.Mutex
+	sent    []sentProbe
+	arrival *arrival // nil unless a probe of another node is traced
 }
 
 func (t *traces) add(p firewall.Probe, clientPort uint16, now time.Time, backends ...identity.Backend) {
@@ -70,8 +71,8 @@ func (p sentProbe) atBackend(r *flow.Record) bool {
 		slices.ContainsFunc(p.backends, func(b identity.Backend) bool { return b.Port == r.Port && slices.Contains(b.Workload.Addrs, r.Server) })
 }
 
-// SendProbe runs one trace. The probe is registered before it is sent.
-func (dp *Manager) SendProbe(ctx context.Context, from, to *firewall.Namespace, p firewall.Probe) (port uint16, traced firewall.Traced, err error) {
+// SendProbe runs one trace. Before the probe is sent, it is registered and announce is called with its port.
+func (dp *Manager) SendProbe(ctx context.Context, from, to *firewall.Namespace, p firewall.Probe, announce func(context.Context, uint16)) (port uint16, traced firewall.Traced, err error) {
 	dp.traces.one.Lock()
 	defer dp.traces.one.Unlock()
 	t, err := firewall.OpenTrace(from, to, p)
@@ -79,6 +80,7 @@ func (dp *Manager) SendProbe(ctx context.Context, from, to *firewall.Namespace, 
 		return 0, traced, api.Errorf(api.BadRequest, "%v", err)
 	}
 	dp.traces.add(p, t.ClientPort, dp.now(), dp.index.View().Backends(identity.VIPKey{Addr: p.Server, Protocol: p.Protocol, Port: p.Port})...)
+	announce(ctx, t.ClientPort)
 	traced, err = dp.backends.Trace(ctx, t, p)
 	if e := t.Close(); err == nil {
 		err = e
@@ -88,9 +90,13 @@ func (dp *Manager) SendProbe(ctx context.Context, from, to *firewall.Namespace, 
 
 // NamespaceOf returns the open namespace of a local workload.
 func (dp *Manager) NamespaceOf(ctx context.Context, p identity.Peer) (*firewall.Namespace, error) {
-	w := dp.Find(resolve.EndName(p))
+	return dp.namespaceNamed(ctx, resolve.EndName(p))
+}
+
+func (dp *Manager) namespaceNamed(ctx context.Context, name string) (*firewall.Namespace, error) {
+	w := dp.Find(name)
 	if w == nil {
-		return nil, api.Errorf(api.NotFound, "workload %q: none of that name runs on this node", resolve.EndName(p))
+		return nil, api.Errorf(api.NotFound, "workload %q: none of that name has rules on node %s", name, dp.cfg.Node)
 	}
 	got := make(chan *firewall.Namespace, 1)
 	select {

@@ -1,6 +1,13 @@
 package desired
 
-import "github.com/bulkhead-firewall/bulkhead/policy"
+import (
+	"errors"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
 
 // Emergency reports whether the emergency switch (bulkhead mode --all learn) is on. The switch overrides every mode
 // that is declared in the configuration or in Kubernetes. It removes the modes in Own, so any that are there now
@@ -11,3 +18,58 @@ func (m *Modes) Emergency() bool { return m.DefaultSet && m.Default == policy.Le
 
 // Emergency reports whether the emergency switch is on. See [Modes.Emergency].
 func (s *Snapshot) Emergency() bool { return s.Modes.Emergency() }
+
+// EmergencyRow describes the emergency switch, or returns nil if it is off.
+func (st *State) EmergencyRow() *api.Emergency {
+	m := st.Snapshot().Modes
+	if !m.Emergency() {
+		return nil
+	}
+	out := &api.Emergency{}
+	for s, mode := range m.Own {
+		if mode != policy.Learn && !IsMembership(s) {
+			out.Exceptions++
+		}
+	}
+	if _, on, err := st.beforeEmergency(); err == nil && on != nil {
+		out.Since, out.Who = on.Time, on.Who
+	}
+	return out
+}
+
+// beforeEmergency returns the generation that turned the emergency switch on and the modes before it. The generation is
+// nil if the history no longer has it.
+func (st *State) beforeEmergency() (was *past, on *store.Generation, err error) {
+	was = &past{own: map[identity.Service]*policy.Mode{}}
+	var bad error
+	err = st.store.Generations(func(g store.Generation) bool {
+		bad = was.takeBack(&store.Generation{Number: g.Number, Modes: g.Modes})
+		if was.standard != nil {
+			on = &g
+		}
+		return on == nil && bad == nil
+	})
+	return was, on, errors.Join(err, bad)
+}
+
+// planLift turns the emergency switch off and restores the modes that it removed. Modes that were set since are kept.
+func (st *State) planLift() (*Plan, error) {
+	p := st.newPlan(causeLift)
+	if !p.Modes.Emergency() {
+		p.Result.Warnings = append(p.Result.Warnings, "the emergency switch is not on; nothing was changed")
+		return p, nil
+	}
+	was, on, err := st.beforeEmergency()
+	if err != nil {
+		return nil, err
+	}
+	if on == nil {
+		was = &past{standard: new(*policy.Mode)}
+		p.Result.Warnings = append(p.Result.Warnings, "the history no longer has the modes that commands set before the emergency switch; only declared modes apply")
+	}
+	for s := range p.Modes.Own {
+		delete(was.own, s)
+	}
+	p.Modes = p.Modes.as(was, st.cfg.DefaultMode)
+	return p, nil
+}

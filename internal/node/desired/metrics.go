@@ -17,6 +17,8 @@ func (st *State) Collectors() []prometheus.Collector {
 		}),
 		telemetry.Gauge("bulkhead_policies", "Policies that are active (enforce) or only evaluated (shadow).",
 			st.readPolicies, "mode"),
+		telemetry.Gauge("bulkhead_emergency_switch", "1 while the emergency switch (bulkhead mode --all learn) overrides the declared modes; otherwise 0.",
+			telemetry.Single(func() float64 { return telemetry.Bool(st.Snapshot().Emergency()) })),
 		telemetry.Gauge("bulkhead_policy_generation", "Number of this node's latest change of policies and modes.",
 			telemetry.Single(func() uint64 { return st.Snapshot().Generation })),
 	}

@@ -24,6 +24,7 @@ const (
 	causeRefused  = "not wanted"
 	causeDeadline = "not confirmed"
 	CauseMode     = "mode"
+	causeLift     = "emergency switch lifted"
 	CauseFiles    = "policyDir"
 )
 

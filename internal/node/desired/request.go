@@ -37,8 +37,10 @@ func (st *State) planRequest(r api.ApplyRequest, preview bool) (p *Plan, err err
 		p, err = st.planPromote(r)
 	case api.DoRollback:
 		p, err = st.planRollback(r)
+	case api.DoLift:
+		p, err = st.planLift()
 	default:
-		err = api.Errorf(api.BadRequest, "do %q: want nothing, %s, %s or %s", r.Do, api.DoDelete, api.DoPromote, api.DoRollback)
+		err = api.Errorf(api.BadRequest, "do %q: want nothing, %s, %s, %s or %s", r.Do, api.DoDelete, api.DoPromote, api.DoRollback, api.DoLift)
 	}
 	if err != nil {
 		return nil, err
@@ -91,9 +93,9 @@ func checkRequest(r *api.ApplyRequest, preview bool) error {
 		return bad("generation, pending and keepFiles are valid only with rollback")
 	case r.Generation != nil && r.Pending != 0:
 		return bad("generation cannot be combined with pending")
-	case (r.Do == api.DoApply && !r.Kubernetes || r.Do == api.DoRollback) && len(r.Names) > 0:
+	case (r.Do == api.DoApply && !r.Kubernetes || r.Do == api.DoRollback || r.Do == api.DoLift) && len(r.Names) > 0:
 		return bad("names are valid only with delete and promote")
-	case (r.Do == api.DoPromote || r.Do == api.DoRollback) && len(r.Files) > 0:
+	case r.Do != api.DoApply && r.Do != api.DoDelete && len(r.Files) > 0:
 		return bad("files are valid only with apply and delete")
 	case (r.Do == api.DoDelete || r.Do == api.DoPromote) && len(r.Files)+len(r.Names) == 0:
 		return bad("%s requires at least one policy", r.Do)

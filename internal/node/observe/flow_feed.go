@@ -9,13 +9,15 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/feed"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Flows returns recent flows, newest last.
-func (ob *Observer) Flows(_ context.Context, q api.FlowQuery) ([]api.Flow, error) {
-	return ob.withAppProtocols(ob.flows.Last(q.Limit, ob.matches(q))), nil
+// Flows returns the recent flows of this node, newest last. See [feed.Feed.Last] for the cursors.
+func (ob *Observer) Flows(q api.FlowQuery, after *feed.Cursor) ([]api.Flow, feed.Cursor) {
+	flows, end := ob.flows.Last(q.Limit, after, ob.matches(q))
+	return ob.withAppProtocols(flows), end
 }
 
 // FollowFlows streams matching flows until ctx ends.

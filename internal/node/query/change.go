@@ -4,10 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -25,10 +28,23 @@ func (q *Service) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 		return checkToken(p, r.Token, &shown)
 	})
 	if err == nil && r.Wait != "" {
-		out.Nodes = q.cluster.Await(ctx, r.Wait, writes, begin)
+		out.Nodes = q.await(ctx, r.Wait, writes, begin)
 		out.Warnings = append(out.Warnings, q.cluster.Overwritten(writes)...)
 	}
 	return out, err
+}
+
+// await waits until writes are active on all other nodes, and includes those that cannot receive them in the result.
+func (q *Service) await(ctx context.Context, span string, writes []gossip.Record, begin time.Time) []api.NodeForce {
+	_, missing := q.hub.Nodes()
+	out := q.cluster.Await(ctx, span, writes, begin)
+	for _, m := range missing {
+		if !slices.ContainsFunc(out, func(n api.NodeForce) bool { return n.Node == m.Node }) { // it may have returned
+			out = append(out, api.NodeForce{Node: m.Node, Error: m.Reason})
+		}
+	}
+	slices.SortFunc(out, func(a, b api.NodeForce) int { return strings.Compare(a.Node, b.Node) })
+	return out
 }
 
 // preparePromotion collects the evidence that a request depends on.
@@ -56,7 +72,8 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 	if want.Mode == policy.Enforce.String() || want.Mode == api.ModeDefault {
 		ev = q.observer.Evidence(ctx)
 	}
-	result, _, err := q.desired.Apply(ctx, r, func(p *desired.Plan) error {
+	begin := time.Now()
+	result, writes, err := q.desired.Apply(ctx, r, func(p *desired.Plan) error {
 		if ev == nil && want.Token == "" {
 			return nil // leaving mode enforce breaks nothing, and may be urgent
 		}
@@ -70,6 +87,10 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 		return api.ServiceMode{}, err
 	}
 	is := api.ServiceMode{Service: want.Service, Mode: want.Mode, Workloads: result.Workloads}
+	if want.Service == desired.AllServices && want.Mode == policy.Learn.String() && q.hub.Scope(ctx).Node == api.AllNodes {
+		// If the switch was already on, there are no writes, and other nodes may still lack it.
+		is.Nodes = q.await(ctx, fanout.Deadline.String(), append(writes, q.cluster.DefaultMode()...), begin)
+	}
 	if want.Service != desired.AllServices {
 		rows, err := q.Modes(ctx)
 		if err != nil {

@@ -15,14 +15,19 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Graph returns the learned edges and the running services.
-func (q *Service) Graph(context.Context) (api.Graph, error) {
+// Graph returns the learned edges and the running services. With a scope, it returns only the edges that the nodes in
+// it have counted themselves.
+func (q *Service) Graph(ctx context.Context) (api.Graph, error) {
 	state := q.desired.Snapshot()
-	return q.graphOf(state.Policies.Set, state.Modes), nil
+	if _, scoped := api.ScopeOf(ctx); !scoped {
+		return q.graphOf(q.observer.Edges(), state.Policies.Set, state.Modes), nil
+	}
+	edges, err := q.currentEdges(ctx)
+	return q.graphOf(edges, state.Policies.Set, state.Modes), err
 }
 
 // graphOf returns the service graph evaluated against policies and modes.
-func (q *Service) graphOf(set *policy.Set, m *desired.Modes) api.Graph {
+func (q *Service) graphOf(edges []flow.Edge, set *policy.Set, m *desired.Modes) api.Graph {
 	view := q.observer.ClusterView()
 	running := map[identity.Service]int{}
 	for _, w := range view.Workloads {
@@ -31,7 +36,7 @@ func (q *Service) graphOf(set *policy.Set, m *desired.Modes) api.Graph {
 		}
 	}
 	judge := desired.World(view, set, m)
-	return preview.Graph(q.observer.Edges(), running, m.Of, func(e *flow.Edge) string { return preview.Verdict(&judge, view, e) })
+	return preview.Graph(edges, running, m.Of, func(e *flow.Edge) string { return preview.Verdict(&judge, view, e) })
 }
 
 // Generate returns policies that allow the learned edges.
@@ -64,7 +69,7 @@ func (q *Service) GraphAt(_ context.Context, at time.Time) (api.Graph, error) {
 	if err != nil {
 		return api.Graph{}, err
 	}
-	out := q.graphOf(then.Rules.Set, then.Modes)
+	out := q.graphOf(q.observer.Edges(), then.Rules.Set, then.Modes)
 	out.Edges = slices.DeleteFunc(out.Edges, func(e api.Edge) bool { return e.First.After(at) })
 	out.Generation, out.Notes = &then.Generation, then.Notes
 	return out, nil

@@ -9,13 +9,38 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
 )
 
-// Rules returns the rules of a workload in nft syntax, with the owners of addresses in comments.
-func (q *Service) Rules(_ context.Context, name string, guard bool) (string, error) {
-	w := q.dataplane.Find(name)
+type rulesRequest struct {
+	Workload string
+	Guard    bool
+}
+
+// Rules returns the rules of a workload of any node in nft syntax, with the owners of addresses in comments.
+func (q *Service) Rules(ctx context.Context, name string, guard bool) (string, error) {
+	node := q.cfg.Node
+	if q.dataplane.Find(name) == nil {
+		workloads := q.index.View().Workloads
+		if i := slices.IndexFunc(workloads, func(w *identity.Workload) bool { return w.ID == name || w.Namespace+"/"+w.Name == name }); i >= 0 {
+			node = q.nodeOf(workloads[i])
+		}
+	}
+	return q.calls.rules.On(ctx, selectedNode(ctx, node), rulesRequest{name, guard})
+}
+
+// selectedNode returns the node that the scope of a call names, or else the given one.
+func selectedNode(ctx context.Context, otherwise string) string {
+	if scope, ok := api.ScopeOf(ctx); ok && scope.Node != api.AllNodes {
+		return scope.Node
+	}
+	return otherwise
+}
+
+func (q *Service) localRules(_ context.Context, r rulesRequest) (string, error) {
+	w := q.dataplane.Find(r.Workload)
 	if w == nil {
-		return "", api.Errorf(api.NotFound, "workload %q: no workload with that ID or namespace/name runs on this node%s", name, q.runsAs(name))
+		return "", api.Errorf(api.NotFound, "workload %q: no workload with that ID or namespace/name has rules on node %s%s", r.Workload, q.cfg.Node, q.runsAs(r.Workload))
 	}
 	held := w.Active()
 	if !held.Valid {
@@ -25,7 +50,7 @@ func (q *Service) Rules(_ context.Context, name string, guard bool) (string, err
 	view := q.index.View()
 	var b strings.Builder
 	for _, t := range rs.Tables {
-		if t.Place == firewall.AtNode && !guard {
+		if t.Place == firewall.AtNode && !r.Guard {
 			continue
 		}
 		if t.Place == firewall.AtNode {
@@ -38,20 +63,19 @@ func (q *Service) Rules(_ context.Context, name string, guard bool) (string, err
 	return b.String(), nil
 }
 
-// runsAs lists the local workloads of a service, for an error message.
+// runsAs lists the workloads of a service, for an error message.
 func (q *Service) runsAs(service string) string {
-	view := q.index.View()
 	var names []string
-	for _, w := range q.dataplane.Workloads() {
-		if me := view.Workload(w.ID()); me != nil && me.Service.String() == service {
-			names = append(names, w.String())
+	for _, w := range q.index.View().Workloads {
+		if w.Service.String() == service {
+			names = append(names, w.Namespace+"/"+w.Name)
 		}
 	}
 	if len(names) == 0 {
 		return ""
 	}
 	slices.Sort(names)
-	return "; of that service: " + strings.Join(names, ", ")
+	return "; of that service: " + apirow.FirstNames(names)
 }
 
 // nameLine adds a comment to a line of a set's elements: whose address it is.

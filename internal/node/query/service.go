@@ -43,6 +43,7 @@ type Service struct {
 	http       *httpserve.Server
 	audit      *auditing.Log
 	hub        *fanout.Hub
+	calls      calls
 }
 
 // Options are the dependencies of the [Service].
@@ -69,10 +70,12 @@ type Options struct {
 
 // New creates the Service.
 func New(o Options) *Service {
-	return &Service{
+	q := &Service{
 		cfg: o.Config, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts, health: o.Health,
 		delivery: o.Delivery, desired: o.Desired, dataplane: o.Dataplane, attach: o.Attach, observer: o.Observer,
 		shadows: o.Shadows, alerting: o.Alerting, kubernetes: o.Kubernetes, cluster: o.Cluster, http: o.HTTP,
 		audit: o.Audit, hub: o.Hub,
 	}
+	q.registerCalls()
+	return q
 }

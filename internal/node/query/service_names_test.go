@@ -19,7 +19,7 @@ import (
 func TestUnknownService(t *testing.T) {
 	now, ctx := time.Now(), t.Context()
 	d := nodetest.New(t, t.TempDir(), &now)
-	if flows, err := d.Observer.Flows(ctx, api.FlowQuery{Service: "shop/crat"}); err != nil || len(flows) > 0 {
+	if flows, err := d.Query.Flows(ctx, api.FlowQuery{Service: "shop/crat"}); err != nil || len(flows) > 0 {
 		t.Errorf("flows: %v, %v", flows, err)
 	}
 	for _, r := range []api.GenerateRequest{{Service: "shop/crat"}, {Namespace: "later"}} {
@@ -54,7 +54,7 @@ func TestApplicationName(t *testing.T) {
 		d.Observer.HandleRecord(name, flow.Record{Time: now, Workload: name, Event: flow.NewConnection, Direction: policy.Egress, Verdict: policy.Allow,
 			Client: addr, Server: netip.MustParseAddr("10.88.0.3"), Protocol: identity.TCP, Port: 8080, Count: 1})
 	}
-	if flows, err := d.Observer.Flows(ctx, api.FlowQuery{Service: "shop/reviews"}); err != nil || len(flows) != 2 {
+	if flows, err := d.Query.Flows(ctx, api.FlowQuery{Service: "shop/reviews"}); err != nil || len(flows) != 2 {
 		t.Errorf("flows: %v, %v; want those of both services", flows, err)
 	}
 	if text, err := d.Query.Generate(ctx, api.GenerateRequest{Service: "shop/reviews"}); err != nil || strings.Count(text, "name: reviews-v") != 2 {

@@ -6,8 +6,9 @@ import (
 	"os"
 	"slices"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/api/server"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/version"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
@@ -15,8 +16,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
-// Status returns a summary of the daemon.
-func (q *Service) Status(ctx context.Context) (api.Status, error) {
+// maxDegraded limits the degraded workloads in the status of a node.
+const maxDegraded = 250
+
+// localStatus returns a summary of this node.
+func (q *Service) localStatus(context.Context, struct{}) (api.Status, error) {
 	state := q.desired.Snapshot()
 	snap, view, m := state.Policies, q.index.View(), state.Modes
 	services := map[identity.Service]bool{}
@@ -31,9 +35,7 @@ func (q *Service) Status(ctx context.Context) (api.Status, error) {
 		Expiring: append(q.desired.Expiring(snap), q.quarantineRows(identity.Service{})...),
 		Cluster:  q.cluster.Summary(), Kubernetes: q.kubernetes.Status(),
 	}
-	if c, called := server.CallerOf(ctx); called {
-		s.Role = c.Role.String()
-	}
+	s.Emergency, s.Degraded, s.ClockUnsynchronized = q.desired.EmergencyRow(), q.degraded(view), q.cluster != nil && clockUnsynchronized()
 	for service := range services {
 		s.Modes[m.Of(service).String()]++
 	}
@@ -57,6 +59,26 @@ func (q *Service) Status(ctx context.Context) (api.Status, error) {
 	s.Unprotected = q.attach.LastUnprotected()
 	s.CNIConfDir, s.Unchained = q.attach.Chain()
 	return s, nil
+}
+
+// degraded lists the local workloads that have an error or lack a guard.
+func (q *Service) degraded(view *identity.View) (out []api.Workload) {
+	for _, w := range q.dataplane.Workloads() {
+		me := view.Workload(w.ID())
+		if me == nil || len(out) == maxDegraded {
+			continue
+		}
+		row := api.Workload{ID: me.ID, Namespace: me.Namespace, Name: me.Name, Service: me.Service.String(), Node: q.cfg.Node, Local: true}
+		if w.Describe(&row); row.Error != "" || !row.Guarded {
+			out = append(out, row)
+		}
+	}
+	return out
+}
+
+func clockUnsynchronized() bool {
+	state, err := unix.Adjtimex(&unix.Timex{}) // without modes it only reads
+	return err == nil && state == unix.TIME_ERROR
 }
 
 // losses returns warnings about dropped observations.

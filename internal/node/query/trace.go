@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -15,32 +16,65 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy/explain"
 )
 
-// Trace sends one packet from a workload of this node, and says at which of the four places it passed
-// or died, beside what Explain predicts.
+// Trace sends one packet from a workload of any node and reports the rules that it met at both ends, next to the
+// prediction of Explain.
 func (q *Service) Trace(ctx context.Context, r api.TraceRequest) (api.Trace, error) {
-	state := q.desired.Snapshot()
-	view, set := q.index.View(), state.Policies.Set
-	var out api.Trace
-	c, err := q.probed(view, r, &out.Notes)
-	if err != nil {
-		return out, err
+	node, note := selectedNode(ctx, q.cfg.Node), ""
+	if clients, err := resolve.All(q.index.View(), r.Client); err == nil && clients[0].Workload != nil {
+		client := clients[max(0, slices.IndexFunc(clients, func(p identity.Peer) bool { return q.nodeOf(p.Workload) == node }))]
+		if node = selectedNode(ctx, q.nodeOf(client.Workload)); len(clients) > 1 {
+			note = fmt.Sprintf("%s has %d workloads; showing %s", r.Client, len(clients), explain.NameOf(client))
+			r.Client = resolve.EndName(client)
+		}
 	}
+	out, err := q.calls.trace.On(ctx, node, r)
+	if note != "" {
+		out.Notes = slices.Insert(out.Notes, 0, note)
+	}
+	return out, err
+}
+
+// nodeOf returns the node of a workload, or this node if that is not known.
+func (q *Service) nodeOf(w *identity.Workload) string {
+	if w == nil || w.Local || w.Node == "" {
+		return q.cfg.Node
+	}
+	return w.Node
+}
+
+// localTrace traces a packet from a workload of this node.
+func (q *Service) localTrace(ctx context.Context, r api.TraceRequest) (out api.Trace, err error) {
+	view := q.index.View()
+	c, err := q.probed(view, r, &out.Notes)
+	if err == nil {
+		err = q.sendTrace(ctx, &out, view, c)
+	}
+	return out, err
+}
+
+// sendTrace sends the first packet of a connection and fills in out.
+func (q *Service) sendTrace(ctx context.Context, out *api.Trace, view *identity.View, c policy.Connection) error {
+	state := q.desired.Snapshot()
 	from, err := q.dataplane.NamespaceOf(ctx, c.Client)
 	if err != nil {
-		return out, err
+		return err
 	}
 	var to *firewall.Namespace
 	if c.Server.Workload != nil && c.Server.Workload.Local {
 		if to, err = q.dataplane.NamespaceOf(ctx, c.Server); err != nil {
-			return out, err
+			return err
 		}
-	} else {
-		out.Notes = append(out.Notes, elsewhere(c.Server))
 	}
 	p := firewall.Probe{Client: c.Client.Addr, Server: c.Server.Addr, Protocol: c.Protocol, Port: c.Port}
-	port, traced, err := q.dataplane.SendProbe(ctx, from, to, p)
+	remote := q.newRemoteTrace(view, c, p)
+	port, traced, err := q.dataplane.SendProbe(ctx, from, to, p, remote.announce)
 	if err != nil {
-		return out, err
+		return err
+	}
+	out.Steps = traceSteps(q.cfg.Node, traced)
+	remote.finish(ctx, out)
+	if to == nil && remote.node == "" && !traced.Backend.IsValid() {
+		out.Notes = append(out.Notes, untraced(c.Server))
 	}
 	out.Client, out.ClientIP, out.ClientPort = resolve.EndName(c.Client), c.Client.Addr.String(), port
 	out.Server, out.ServerIP = resolve.EndName(c.Server), c.Server.Addr.String()
@@ -51,13 +85,14 @@ func (q *Service) Trace(ctx context.Context, r api.TraceRequest) (api.Trace, err
 	if n := traced.Node; n.Fate == firewall.Dropped && !traced.BackendDenied {
 		out.Notes = append(out.Notes, fmt.Sprintf("dropped on the node, between the guards, by table %s, chain %s, which is not Bulkhead's", n.Table, n.Chain))
 	}
-	decision := state.Decide(view, set, c)
+	decision := state.Decide(view, state.Policies.Set, c)
 	if traced.BackendDenied && decision.Egress.Verdict == policy.Deny { // a draining port
 		decision.Egress = policy.SideDecision{Verdict: policy.Allow, Reason: "the Service is denied, but has open connections to allowed pods; the node drops new ones"}
 	}
-	compareTrace(&out, traced, decision.Egress.Under(state.ModeOf(c.Client)), decision.Ingress.Under(state.ModeOf(c.Server)), decision)
-	traceBackend(&out, state, view, c, traced)
-	return out, nil
+	compareTrace(out, traced.Node.Fate == firewall.Dropped, decision.Egress.Under(state.ModeOf(c.Client)), decision.Ingress.Under(state.ModeOf(c.Server)), decision)
+	traceBackend(out, state, view, c, traced)
+	q.followBackend(ctx, out, view, c, traced.Backend)
+	return nil
 }
 
 // probed resolves the ends of a probe, and picks addresses of one family.
@@ -85,7 +120,7 @@ func (q *Service) probed(view *identity.View, r api.TraceRequest, notes *[]strin
 	case w == nil:
 		return c, api.Errorf(api.BadRequest, "%s: not a workload; a probe is sent from a workload's namespace", r.Client)
 	case !w.Local:
-		return c, api.Errorf(api.NotFound, "%s runs on node %s; trace it there", r.Client, cmp.Or(w.Node, "unknown to this one"))
+		return c, api.Errorf(api.NotFound, "%s has no rules on node %s; see bulkhead workloads", r.Client, q.cfg.Node)
 	}
 	if c.Protocol.IsICMP() && c.Port != 8 && c.Port != 128 {
 		return c, api.Errorf(api.BadRequest, "%s/%d: a probe is an echo request: ICMP/8 or ICMPv6/128", c.Protocol, c.Port)
@@ -119,14 +154,15 @@ func addrOf(p identity.Peer, v6 bool) netip.Addr {
 	return netip.Addr{}
 }
 
-func elsewhere(p identity.Peer) string {
+// untraced explains why a trace has no steps at the server.
+func untraced(p identity.Peer) string {
 	switch {
 	case p.Workload != nil:
-		return fmt.Sprintf("%s runs on node %s: its rules are not traced", resolve.EndName(p), cmp.Or(p.Workload.Node, "unknown to this one"))
+		return fmt.Sprintf("%s has no rules on a known node: the trace ends at the client's node", resolve.EndName(p))
 	case p.Kind == identity.VIP:
 		return fmt.Sprintf("%s is a virtual address: the selected backend is not traced", p.Network)
 	}
-	return fmt.Sprintf("%s is not a workload: the trace ends at this node", resolve.EndName(p))
+	return fmt.Sprintf("%s is not a workload: the trace ends at the client's node", resolve.EndName(p))
 }
 
 // why is the rule that policy decides by, or the sentence where there is none.

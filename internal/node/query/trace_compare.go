@@ -1,41 +1,53 @@
 package query
 
 import (
+	"fmt"
+
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// compareTrace fills in what happened in each place, beside what the verdicts of both sides predict.
-func compareTrace(out *api.Trace, traced firewall.Traced, egress, ingress policy.Verdict, d policy.Decision) {
-	out.Agrees, out.Outcome = true, api.FateNotReached
+// traceSteps converts the steps that a node observed.
+func traceSteps(node string, traced firewall.Traced) []api.TraceStep {
+	out := make([]api.TraceStep, len(traced.Steps))
 	for i, s := range traced.Steps {
-		stage := firewall.Stage(i)
-		row := api.TraceStep{Place: stage.String(), Fate: s.Fate.String(), Alert: s.Alerted, Rejected: s.Rejected, Table: s.Table, Chain: s.Chain,
-			Rule: s.Rule, Comment: s.Comment}
+		out[i] = api.TraceStep{Place: firewall.Stage(i).String(), Fate: s.Fate.String(), Alert: s.Alerted, Rejected: s.Rejected,
+			Table: s.Table, Chain: s.Chain, Rule: s.Rule, Comment: s.Comment}
 		if s.Fate != firewall.NotHere {
-			row.Expected, row.Policy = expected(stage, egress, ingress, d)
-			out.Agrees = out.Agrees && row.Expected == did(s)
-			out.Outcome = row.Fate
-		}
-		out.Steps = append(out.Steps, row)
-	}
-	for _, s := range traced.Steps {
-		if s.Fate == firewall.Dropped {
-			out.Outcome = api.FateDrop
+			out[i].Node = node
 		}
 	}
-	if traced.Node.Fate == firewall.Dropped {
+	return out
+}
+
+// compareTrace adds to each step what the verdicts of both sides predict, and sets the outcome.
+func compareTrace(out *api.Trace, droppedOnNode bool, egress, ingress policy.Verdict, d policy.Decision) {
+	out.Agrees, out.Outcome = true, api.FateNotReached
+	dropped := droppedOnNode
+	for i := range out.Steps {
+		s := &out.Steps[i]
+		if s.Fate == api.FateNotHere {
+			continue
+		}
+		s.Expected, s.Policy = expected(firewall.Stage(i), egress, ingress, d)
+		out.Agrees = out.Agrees && s.Expected == did(s)
+		out.Outcome, dropped = s.Fate, dropped || s.Fate == api.FateDrop
+	}
+	if dropped {
 		out.Outcome = api.FateDrop
+	}
+	if sent, got := out.Steps[firewall.AtClientGuard], out.Steps[firewall.AtServerGuard]; !dropped && sent.Fate == api.FatePass && got.Fate == api.FateNotReached && sent.Node != got.Node {
+		out.Notes = append(out.Notes, fmt.Sprintf("the packet did not arrive at the server on node %s; the network between the nodes dropped it or changed its source", got.Node))
 	}
 }
 
 // did is a step's fate in the words of expected.
-func did(s firewall.Step) string {
-	if s.Alerted {
+func did(s *api.TraceStep) string {
+	if s.Alert {
 		return policy.Alert.String()
 	}
-	return s.Fate.String()
+	return s.Fate
 }
 
 // expected is what should happen in a place, and which rule says so. The guards let through what the

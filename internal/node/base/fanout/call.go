@@ -124,7 +124,7 @@ func reason(err error) string {
 	case errors.Is(err, gossip.ErrUnknownQuestion):
 		return "it runs an older version; upgrade it, or run the command there"
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Sprintf("no response within %v", Deadline)
+		return "it did not respond in time"
 	case errors.Is(err, gossip.ErrUnreachable):
 		return "it cannot be reached"
 	}

@@ -3,6 +3,7 @@ package feed
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync"
 )
 
@@ -63,12 +64,22 @@ type Feed[T any] struct {
 	Followers[T]
 	ring []T
 	next int // where the next item goes once the ring is full
+	end  Cursor
+}
+
+// Cursor is a position in a Feed.
+type Cursor struct {
+	Feed  uint64 // distinguishes the feeds of successive processes
+	Count uint64 // of the items before it
 }
 
 // Add remembers the item and passes it on.
 func (f *Feed[T]) Add(item T) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.end.Count++; f.end.Feed == 0 {
+		f.end.Feed = rand.Uint64() | 1
+	}
 	if len(f.ring) < feedKeep {
 		f.ring = append(f.ring, item)
 	} else {
@@ -78,20 +89,24 @@ func (f *Feed[T]) Add(item T) {
 	f.notifyLocked(item)
 }
 
-// Last returns the newest limit items that pass the filter, oldest first; 0 gives all.
-func (f *Feed[T]) Last(limit int, keep func(T) bool) []T {
+// Last returns the newest limit items that pass the filter, oldest first; 0 gives all. If after is not nil, it returns
+// only the items that were added since the call that returned that cursor.
+func (f *Feed[T]) Last(limit int, after *Cursor, keep func(T) bool) ([]T, Cursor) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.lastLocked(limit, keep)
+	skip := 0
+	if after != nil && after.Feed == f.end.Feed && f.end.Count-after.Count < uint64(len(f.ring)) {
+		skip = len(f.ring) - int(f.end.Count-after.Count)
+	}
+	return f.lastLocked(limit, skip, keep), f.end
 }
 
-func (f *Feed[T]) lastLocked(limit int, keep func(T) bool) []T {
+// lastLocked ignores the skip oldest items.
+func (f *Feed[T]) lastLocked(limit, skip int, keep func(T) bool) []T {
 	out := []T{}
-	for _, part := range [][]T{f.ring[f.next:], f.ring[:f.next]} {
-		for _, item := range part {
-			if keep(item) {
-				out = append(out, item)
-			}
+	for i := skip; i < len(f.ring); i++ {
+		if item := f.ring[(f.next+i)%len(f.ring)]; keep(item) {
+			out = append(out, item)
 		}
 	}
 	if limit > 0 && len(out) > limit {
@@ -106,6 +121,6 @@ func (f *Feed[T]) Each(ctx context.Context, limit int, keep func(T) bool, send f
 		if limit <= 0 {
 			return nil
 		}
-		return f.lastLocked(limit, keep)
+		return f.lastLocked(limit, 0, keep)
 	}, keep, send)
 }

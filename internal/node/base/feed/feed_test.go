@@ -15,11 +15,11 @@ func TestFeed(t *testing.T) {
 	for i := range feedKeep + 10 {
 		f.Add(i)
 	}
-	if got := f.Last(0, all); len(got) != feedKeep || got[0] != 10 || got[feedKeep-1] != feedKeep+9 {
+	if got, _ := f.Last(0, nil, all); len(got) != feedKeep || got[0] != 10 || got[feedKeep-1] != feedKeep+9 {
 		t.Errorf("remembers %d items, %d … %d", len(got), got[0], got[len(got)-1])
 	}
 	even := func(i int) bool { return i%2 == 0 }
-	if got := f.Last(3, even); !slices.Equal(got, []int{feedKeep + 4, feedKeep + 6, feedKeep + 8}) {
+	if got, _ := f.Last(3, nil, even); !slices.Equal(got, []int{feedKeep + 4, feedKeep + 6, feedKeep + 8}) {
 		t.Errorf("last even ones: %v", got)
 	}
 
@@ -45,5 +45,27 @@ func TestFeed(t *testing.T) {
 	slow := errors.New("too slow")
 	if err := f.Each(context.Background(), 1, all, func(int) error { return slow }); !errors.Is(err, slow) {
 		t.Errorf("a broken reader: %v", err)
+	}
+}
+
+func TestCursor(t *testing.T) {
+	var f, restarted Feed[int]
+	all := func(int) bool { return true }
+	_, cursor := f.Last(0, nil, all)
+	next := 0
+	for _, added := range []int{2, 0, feedKeep - 1, 3, feedKeep + 5} {
+		var want, got []int
+		for range added {
+			next++
+			f.Add(next)
+			want = append(want, next)
+		}
+		if got, cursor = f.Last(0, &cursor, all); !slices.Equal(got, want[max(0, added-feedKeep):]) {
+			t.Errorf("got %d items after adding %d", len(got), added)
+		}
+	}
+	restarted.Add(1)
+	if got, _ := restarted.Last(0, &cursor, all); len(got) != 1 {
+		t.Errorf("the cursor of another feed returned %v, want all items", got)
 	}
 }

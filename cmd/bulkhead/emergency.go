@@ -1,0 +1,69 @@
+package main
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+)
+
+const (
+	liftCommand = "bulkhead mode --lift"
+	// switchWait is how long a change of the emergency switch waits for other nodes.
+	switchWait = 8 * time.Second
+)
+
+// emergencySwitch sets mode learn for all services without a preview, and fails unless every node has applied it.
+func (a *app) emergencySwitch(cmd *cobra.Command) error {
+	want := api.ServiceMode{Service: "*", Mode: "learn"}
+	var reported bool
+	is, err := a.Client().SetMode(a.Scope(cmd.Context(), func(api.Coverage) { reported = true }), want)
+	if err != nil {
+		return err
+	}
+	if !reported { // a daemon of an older version waits for other nodes only in an apply
+		r, err := a.Client().Apply(cmd.Context(), api.ApplyRequest{Mode: want.Mode, Services: []string{want.Service}, Wait: switchWait.String()})
+		if err != nil {
+			return err
+		}
+		is.Nodes = r.Nodes
+	}
+	var missed []string
+	for _, n := range is.Nodes {
+		if n.InForce {
+			is.Workloads += n.Workloads
+		} else {
+			missed = append(missed, n.Node)
+		}
+	}
+	err = a.Print(is, func() error {
+		if err := a.printMode(is); err != nil {
+			return err
+		}
+		fmt.Fprintf(a.Out, "the emergency switch overrides all declared modes until you run: %s\n", liftCommand)
+		return a.printWaited(api.ApplyResult{Nodes: is.Nodes})
+	})
+	if err != nil {
+		return err
+	}
+	if len(missed) > 0 {
+		return cli.Refused("the emergency switch did not reach %s, where traffic may still be blocked; run this command there", cli.NodeNames(missed))
+	}
+	return a.reportFailedWorkloads(cmd.Context())
+}
+
+// emergencyText describes an emergency switch that is on.
+func emergencyText(e *api.Emergency) string {
+	text := "the emergency switch is on"
+	if !e.Since.IsZero() {
+		text += fmt.Sprintf(" (for %s, by %s)", cli.Age(e.Since), e.Who)
+	}
+	text += ": declared modes are ignored and nothing is enforced"
+	if e.Exceptions > 0 {
+		text += ", except for " + cli.Plural(e.Exceptions, "service whose mode was", "services whose modes were") + " set by command since"
+	}
+	return text
+}

@@ -1,0 +1,103 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+// namedNodes limits the node names in one line.
+const namedNodes = 10
+
+// NodeFlag adds --node to a command that covers all nodes by default.
+func (env *Env) NodeFlag(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().StringVar(&env.Node, "node", "", "only this node (default: all nodes)")
+	_ = cmd.RegisterFlagCompletionFunc("node", func(cmd *cobra.Command, _ []string, _ string) (names []string, _ cobra.ShellCompDirective) {
+		status, _ := env.Client().ClusterStatus(cmd.Context()) // without a cluster there is nothing to complete
+		for _, m := range status.Members {
+			names = append(names, m.Node)
+		}
+		return names, cobra.ShellCompDirectiveNoFileComp
+	})
+	return cmd
+}
+
+// Scope returns a context whose API calls cover the node of --node, or all nodes. report may be nil.
+func (env *Env) Scope(ctx context.Context, report func(api.Coverage)) context.Context {
+	return api.WithScope(ctx, api.Scope{Node: cmp.Or(env.Node, api.AllNodes), Report: report})
+}
+
+// Gather makes an API call in the [Env.Scope] and returns which nodes the response covers.
+func Gather[T any](ctx context.Context, env *Env, call func(context.Context) (T, error)) (T, api.Coverage, error) {
+	var coverage *api.Coverage
+	v, err := call(env.Scope(ctx, func(c api.Coverage) { coverage = &c }))
+	if err != nil {
+		return v, api.Coverage{}, err
+	}
+	if coverage != nil {
+		return v, *coverage, nil
+	}
+	// A daemon of an older version ignores the scope.
+	s, err := env.Client().Status(ctx)
+	out := api.Coverage{Answered: 1}
+	switch reason := fmt.Sprintf("bulkheadd %s on %s answers only for its own node; upgrade it", s.Version, s.Node); {
+	case err != nil:
+	case env.Node != "" && env.Node != s.Node:
+		err = fmt.Errorf("node %s: %s", env.Node, reason)
+	case env.Node == "" && s.Cluster != nil && s.Cluster.Alive+len(s.Cluster.Dead) > 1:
+		out.Missing = []api.MissingNode{{Node: "the other nodes", Reason: reason}}
+	}
+	return v, out, err
+}
+
+// FromNodes is like Gather, and warns of the nodes that did not answer.
+func FromNodes[T any](ctx context.Context, env *Env, call func(context.Context) (T, error)) (T, error) {
+	v, coverage, err := Gather(ctx, env, call)
+	if err == nil {
+		env.WarnMissing(coverage)
+	}
+	return v, err
+}
+
+// WarnMissing names the nodes that did not answer, unless the previous call named the same.
+func (env *Env) WarnMissing(c api.Coverage) {
+	text := ""
+	for _, line := range MissingLines(c.Missing) {
+		text += "warning  no answer from " + line + "\n"
+	}
+	if text == "" && env.lastMissing != "" {
+		fmt.Fprintln(env.Err, "all nodes answer again")
+	} else if text != env.lastMissing {
+		fmt.Fprint(env.Err, text)
+	}
+	env.lastMissing = text
+}
+
+// MissingLines returns a line "NODE, NODE: REASON" for each reason.
+func MissingLines(missing []api.MissingNode) []string {
+	var lines []string
+	nodes := map[string][]string{}
+	for _, m := range missing {
+		if nodes[m.Reason] == nil {
+			lines = append(lines, m.Reason)
+		}
+		nodes[m.Reason] = append(nodes[m.Reason], m.Node)
+	}
+	for i, reason := range lines {
+		lines[i] = NodeNames(nodes[reason]) + ": " + reason
+	}
+	return lines
+}
+
+// NodeNames lists the first few names.
+func NodeNames(names []string) string {
+	if len(names) > namedNodes {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:namedNodes], ", "), len(names)-namedNodes)
+	}
+	return strings.Join(names, ", ")
+}

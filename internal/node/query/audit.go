@@ -1,0 +1,111 @@
+package query
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+const (
+	// maxAuditEntries limits the entries that one node sends, and the merged entries of several.
+	maxAuditEntries = 10_000
+	// maxAuditTexts limits the bytes of policy text that one node sends. Those of older entries are omitted.
+	maxAuditTexts = 4 << 20
+	// fromGossip is the source of an entry for a change that another node made.
+	fromGossip = "gossip"
+)
+
+type auditRequest struct {
+	Limit int
+	Asker string
+	Own   bool // omit the copies of changes that other nodes made, unless this is the asker
+}
+
+func (q *Service) localAudit(ctx context.Context, r auditRequest) ([]api.AuditEntry, error) {
+	if r.Asker == q.cfg.Node {
+		return q.audit.Audit(ctx, r.Limit)
+	}
+	list, err := q.audit.Audit(ctx, maxAuditEntries)
+	list = newest(slices.DeleteFunc(list, func(e api.AuditEntry) bool { return r.Own && e.From == fromGossip }), r.Limit)
+	room := maxAuditTexts
+	for _, e := range slices.Backward(list) {
+		for i, c := range e.Changes {
+			if room -= len(c.Before) + len(c.After); room < 0 && strings.Contains(c.Before+c.After, "\n") {
+				e.Changes[i].Before, e.Changes[i].After = "(omitted)", "(omitted; run the command on node "+q.cfg.Node+")"
+			}
+		}
+	}
+	return list, err
+}
+
+// newest returns the last limit entries, or all if limit is 0.
+func newest(list []api.AuditEntry, limit int) []api.AuditEntry {
+	if limit > 0 && len(list) > limit {
+		return list[len(list)-limit:]
+	}
+	return list
+}
+
+// Audit returns the newest audit entries of the nodes in scope, oldest first. A change appears once: as recorded by the
+// node where it was made or, if that entry is not available, as this node received it.
+func (q *Service) Audit(ctx context.Context, limit int) ([]api.AuditEntry, error) {
+	own, others := []api.AuditEntry{}, []api.AuditEntry{}
+	all := q.hub.Scope(ctx).Node == api.AllNodes
+	err := q.calls.audit.Scoped(ctx, auditRequest{Limit: limit, Asker: q.cfg.Node, Own: all}, func(node string, list []api.AuditEntry) {
+		if node == q.cfg.Node || !all {
+			own = append(own, list...)
+			return
+		}
+		others = append(others, list...)
+		sortByTime(others)
+		others = newest(newest(others, limit), maxAuditEntries)
+	})
+	if len(others) == 0 {
+		return own, err
+	}
+	list := append(withoutCopies(own, others), others...)
+	sortByTime(list)
+	return newest(list, limit), err
+}
+
+func sortByTime(list []api.AuditEntry) {
+	slices.SortStableFunc(list, func(a, b api.AuditEntry) int { return a.Time.Compare(b.Time) })
+}
+
+// withoutCopies removes the entries whose changes all appear in an entry of the node that made them.
+func withoutCopies(list, originals []api.AuditEntry) []api.AuditEntry {
+	type made struct{ node, name, after string }
+	known := map[made]bool{}
+	for _, e := range originals {
+		for _, c := range e.Changes {
+			known[made{e.Node, c.Name, strings.TrimSpace(c.After)}] = true
+		}
+	}
+	return slices.DeleteFunc(list, func(e api.AuditEntry) bool {
+		lacksOriginal := func(c api.AuditChange) bool {
+			return !slices.ContainsFunc(strings.Split(e.Who, ", "), func(node string) bool { return known[made{node, c.Name, strings.TrimSpace(c.After)}] })
+		}
+		return e.From == fromGossip && !slices.ContainsFunc(e.Changes, lacksOriginal)
+	})
+}
+
+// VerifyAudit checks the audit logs of the nodes in scope. With several nodes, the line numbers are this node's.
+func (q *Service) VerifyAudit(ctx context.Context) (api.AuditReport, error) {
+	reports := map[string]api.AuditReport{}
+	err := q.calls.verify.Scoped(ctx, struct{}{}, func(node string, r api.AuditReport) { reports[node] = r })
+	out := reports[q.cfg.Node]
+	var faults []string
+	for node, r := range reports {
+		if len(reports) == 1 {
+			return r, nil
+		}
+		if r.Fault != "" {
+			faults = append(faults, "node "+node+": "+r.Fault)
+		}
+	}
+	slices.Sort(faults)
+	out.Fault = strings.Join(faults, "; ")
+	return out, err
+}
