@@ -51,6 +51,7 @@ require (
 	github.com/moby/spdystream v0.5.0 // indirect
 	github.com/mxk/go-flowrate v0.0.0-20140419014527-cca7078d478f // indirect
 	github.com/pkg/errors v0.9.1 // indirect
+	golang.org/x/mod v0.38.0 // indirect
 )
 
 require (

@@ -31,6 +31,7 @@ type alertFilter struct {
 	all                            bool // those that somebody took notice of, too
 	from                           time.Time
 	selected                       serviceFilter
+	in                             func(names ...string) bool // see cli.Env.InNamespace
 }
 
 func (f *alertFilter) flags(a *app, cmd *cobra.Command) {
@@ -47,6 +48,7 @@ func (f *alertFilter) flags(a *app, cmd *cobra.Command) {
 }
 
 func (f *alertFilter) check(a *app, cmd *cobra.Command) (err error) {
+	f.in = a.InNamespace
 	if f.kind != "" && !slices.Contains(alertKinds, f.kind) {
 		return cli.Usage(cmd, "kind %q: want %s", f.kind, strings.Join(alertKinds, ", "))
 	}
@@ -89,7 +91,12 @@ func (f *alertFilter) wants(al *alert.Alert) bool {
 	}
 	about := f.selected.matches(al.Client.Service) || f.selected.matches(al.Server.Service) ||
 		al.Details != nil && slices.ContainsFunc(al.Details.Edges, func(e alert.Edge) bool { return f.selected.matches(e.Server) })
-	return about && !al.Last.Before(f.from) && slices.Index(severities, string(al.Severity)) >= slices.Index(severities, f.severity)
+	return about && f.inNamespace(al) && !al.Last.Before(f.from) && slices.Index(severities, string(al.Severity)) >= slices.Index(severities, f.severity)
+}
+
+func (f *alertFilter) inNamespace(al *alert.Alert) bool {
+	return f.in(al.Client.Service, al.Client.Workload, al.Server.Service, al.Server.Workload) ||
+		al.Details != nil && slices.ContainsFunc(al.Details.Edges, func(e alert.Edge) bool { return f.in(e.Server) })
 }
 
 func (a *app) alerts() *cobra.Command {
@@ -124,7 +131,7 @@ Use -o wide for the full message, and "bulkhead alerts show ID" for the details 
 
 func (a *app) listAlerts(cmd *cobra.Command, f *alertFilter) ([]alert.Alert, error) {
 	limit := f.limit
-	if f.severity != "" || f.service != "" || f.since != "" {
+	if f.severity != "" || f.service != "" || f.since != "" || a.Namespace() != "" {
 		limit = 0 // counted after the choice
 	}
 	raw, err := a.Client().Alerts(cmd.Context(), f.kind, limit)

@@ -34,7 +34,7 @@ func (a *app) alertShow() *cobra.Command {
 
 // alertsWith gives the alerts that have an ID.
 func (a *app) alertsWith(cmd *cobra.Command, id string) ([]alert.Alert, error) {
-	all, err := a.listAlerts(cmd, &alertFilter{all: true})
+	all, err := a.listAlerts(cmd, &alertFilter{all: true, in: a.InNamespace})
 	if err != nil {
 		return nil, err
 	}

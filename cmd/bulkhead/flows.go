@@ -34,7 +34,12 @@ func (a *app) flows() *cobra.Command {
 				if err := a.checkScope(cmd.Context(), "", q.Service); err != nil {
 					return err
 				}
-				show := func(f api.Flow) error { return a.PrintNext(f, func() string { return a.flowLine(f) }) }
+				show := func(f api.Flow) error {
+					if !a.InNamespace(f.Client, f.Server, f.Workload) {
+						return nil
+					}
+					return a.PrintNext(f, func() string { return a.flowLine(f) })
+				}
 				if a.Output == "table" || a.Output == "wide" {
 					show = oncePerConnection(show)
 				}

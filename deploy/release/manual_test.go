@@ -21,12 +21,6 @@ func TestManual(t *testing.T) {
 	t.Run("cluster admin", func(t *testing.T) { asClusterAdmin(admin.in(t)) })
 }
 
-func asClusterAdmin(w *workstation) {
-	w.deployApplication("store")
-	w.awaitTraffic("store", "web", "api", true)
-	w.await("kubectl bulkhead graph", "→ store/api TCP/8080", "→ store/db TCP/8080")
-}
-
 func uninstall(w *workstation) {
 	w.run("helm uninstall bulkhead -n bulkhead-system")
 	if out := w.run("kubectl get validatingwebhookconfigurations,mutatingwebhookconfigurations -o name"); out != "" {

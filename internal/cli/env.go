@@ -42,6 +42,7 @@ type Env struct {
 	transport     http.RoundTripper
 	namespace     string
 	allNamespaces bool
+	only          string // the namespace that responses are filtered by; empty: all
 
 	Watch         bool // --watch was given
 	WatchInterval time.Duration
@@ -79,13 +80,18 @@ func (env *Env) CheckGlobals(cmd *cobra.Command) error {
 	if _, err := os.Stat(filepath.Join(labFolder, env.Lab)); env.Lab != "" && os.IsNotExist(err) {
 		return fmt.Errorf("lab %s: not up; start it with: bulkhead-lab up --name %s -f FILES", env.Lab, env.Lab)
 	}
-	return env.selectCluster(cmd)
+	err := env.selectCluster(cmd)
+	env.limitNamespace(cmd)
+	return err
 }
 
 // Client returns a client for the selected daemon. It does not connect yet.
 func (env *Env) Client() *api.Client {
 	c := env.RawClient()
-	c.Each(env.Sanitize)
+	c.Each(func(answer any) {
+		env.filter(answer)
+		env.Sanitize(answer)
+	})
 	c.During(env.showProgress)
 	return c
 }

@@ -111,6 +111,9 @@ func (w *Writer) checkRequest(ctx context.Context, r api.ApplyRequest, p *plan) 
 	if waiting := w.pending.get(); waiting != nil {
 		return 0, api.Errorf(api.Conflict, "change %d awaits confirmation; confirm it or roll it back first", waiting.Generation)
 	}
+	if r.Wait != "" {
+		return 0, api.Errorf(api.BadRequest, "--wait does not apply to Kubernetes objects; to see on how many nodes a policy is active, run: kubectl get bhp")
+	}
 	if r.ConfirmWithin != "" {
 		if within, err = time.ParseDuration(r.ConfirmWithin); err != nil || within < time.Second {
 			return 0, api.Errorf(api.BadRequest, "confirmWithin %q: want a duration such as 60s", r.ConfirmWithin)
