@@ -7,6 +7,7 @@ package kubewrite
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -94,7 +95,9 @@ func (w *Writer) apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResult
 	}
 	result := resultOf(edits, changes)
 	result.Warnings = p.warnings
-	w.settle(ctx, p)
+	if err := w.settle(ctx, p); err != nil {
+		result.Warnings = append(result.Warnings, "the change is stored, but may not be active: "+err.Error())
+	}
 	cleared, err := w.clearOverrides(ctx, r, p.overrides)
 	if err != nil {
 		return api.ApplyResult{}, errors.Join(err, w.revert(context.WithoutCancel(ctx), done))
@@ -191,19 +194,22 @@ func (w *Writer) clearOverrides(ctx context.Context, r api.ApplyRequest, service
 	return w.daemon.Apply(ctx, api.ApplyRequest{Mode: api.ModeDefault, Services: services, Message: r.Message, ConfirmWithin: r.ConfirmWithin})
 }
 
-// settle waits until the daemon has the change, so that the next command sees it. It gives up
-// silently, because the objects are stored.
-func (w *Writer) settle(ctx context.Context, p *plan) {
+// settle waits until the daemon has the change, so that the next command sees it.
+func (w *Writer) settle(ctx context.Context, p *plan) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTime)
 	defer cancel()
 	for delay := 25 * time.Millisecond; ; delay *= 2 {
-		if seen, err := w.hasSeen(ctx, p); seen || err != nil {
-			return
+		seen, err := w.hasSeen(ctx, p)
+		if api.HasCode(err, api.NotReady) {
+			return err
+		}
+		if seen && ctx.Err() == nil { // includes the error for a deleted policy
+			return nil
 		}
 		select {
 		case <-time.After(delay):
 		case <-ctx.Done():
-			return
+			return fmt.Errorf("the daemon has not received it within %v; see: kubectl bulkhead status", settleTime)
 		}
 	}
 }
@@ -232,6 +238,9 @@ func (w *Writer) setMode(ctx context.Context, want api.ServiceMode) (api.Service
 	rows, _ := w.daemon.Modes(ctx) // the change itself succeeded
 	if i := slices.IndexFunc(rows, func(m api.ServiceMode) bool { return m.Service == want.Service }); i >= 0 && want.Service != allServices {
 		is = rows[i]
+	}
+	if is.Mode != want.Mode && want.Mode != api.ModeDefault {
+		is.Warnings = append(is.Warnings, fmt.Sprintf("the annotation is %s, but another setting overrides it; see: kubectl bulkhead status", want.Mode))
 	}
 	is.Warnings = append(is.Warnings, result.Warnings...)
 	return is, nil
