@@ -78,7 +78,9 @@ func NewWithTransport(name string, transport http.RoundTripper) *Page {
 		Transport: transport,
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
 			answer := api.Errorf(api.NotReady, "%s is not responding: %v", name, err)
-			errors.As(err, &answer)
+			if errors.As(err, &answer) && answer.Patch != "" {
+				answer = &api.Error{Code: answer.Code, Message: answer.Message, Details: "\n\n" + answer.Patch}
+			}
 			refuse(w, answer)
 		},
 	})
