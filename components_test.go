@@ -24,7 +24,7 @@ var components = []string{
 	"alerting",
 	"kubesync",
 	"cluster",
-	"publish", "tracing", "httpserve", "query", "uninstall", "nodetest",
+	"publish", "tracing", "httpserve", "query", "policystatus", "webhook", "uninstall", "nodetest",
 }
 
 // component returns the component that a package belongs to, or "".

@@ -102,7 +102,8 @@ func (d *Daemon) work(ctx context.Context, socket *server.Server) error {
 		d.notify(systemd.SdNotifyReady)
 		background.Go(debug.FreeOSMemory) // the start needs several times the memory of normal operation
 		err = routine.Group(ctx, socket.Run, n.Host.Run, n.Desired.Run, n.Dataplane.Run, n.Attach.Run,
-			n.Shadows.Run, n.Alerting.RunResponses, n.Inventory.Run, n.Cluster.Run, n.Publisher.Run)
+			n.Shadows.Run, n.Alerting.RunResponses, n.Inventory.Run, n.Cluster.Run, n.Publisher.Run,
+			n.PolicyStatus.Run, n.Webhook.Run)
 	}
 
 	n.Health.SetUnready("the daemon is stopping; rules stay active")

@@ -24,3 +24,11 @@ func ModeLabels(labels, annotations map[string]string) map[string]string {
 	}
 	return out
 }
+
+// ModeLabelName names a key of [ModeLabels] for messages.
+func ModeLabelName(service string) string {
+	if service == "" {
+		return "label " + ModeLabel
+	}
+	return "annotation " + ModeAnnotationPrefix + service
+}

@@ -25,6 +25,16 @@ metadata:
     app.kubernetes.io/name: bulkhead
     app.kubernetes.io/version: "dev"
 ---
+# The elected daemon writes a certificate and a token into this Secret.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: bulkhead-webhook
+  namespace: bulkhead-system
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+---
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -42,6 +52,7 @@ data:
       cniConfDir: /etc/cni/net.d
       daemonSet: bulkhead-system/bulkhead
       inCluster: true
+      webhook: :10272
     metrics: 127.0.0.1:10270
     namespaceModes:
       kube-system: learn
@@ -73,6 +84,14 @@ spec:
       jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
       type: string
+    - description: nodes on which this version is active
+      jsonPath: .status.activeNodes
+      name: Active
+      type: integer
+    - description: nodes of the cluster
+      jsonPath: .status.nodes
+      name: Nodes
+      type: integer
     - description: ""
       jsonPath: .metadata.creationTimestamp
       name: Age
@@ -105,6 +124,10 @@ spec:
           status:
             description: What the daemons make of the policy.
             properties:
+              activeNodes:
+                description: The number of nodes on which this version is active.
+                format: int64
+                type: integer
               conditions:
                 items:
                   properties:
@@ -140,10 +163,30 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              nodes:
+                description: The number of nodes, including those that did not answer.
+                format: int64
+                type: integer
               observedGeneration:
                 description: The generation of the policy that this is about.
                 format: int64
                 type: integer
+              shadow:
+                description: The connections that a shadow has evaluated, on all nodes.
+                properties:
+                  passed:
+                    description: Allowed now and with the shadow.
+                    format: int64
+                    type: integer
+                  wouldAllow:
+                    description: Denied now and allowed with the shadow.
+                    format: int64
+                    type: integer
+                  wouldDeny:
+                    description: Allowed now and denied with the shadow.
+                    format: int64
+                    type: integer
+                type: object
             type: object
         required:
         - spec
@@ -186,6 +229,26 @@ spec:
       jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
       type: string
+    - description: nodes on which this version is active
+      jsonPath: .status.activeNodes
+      name: Active
+      type: integer
+    - description: nodes of the cluster
+      jsonPath: .status.nodes
+      name: Nodes
+      type: integer
+    - description: whether all selected services are in mode enforce
+      jsonPath: .status.conditions[?(@.type=="Enforced")].status
+      name: Enforced
+      type: string
+    - description: why it is enforced or not
+      jsonPath: .status.conditions[?(@.type=="Enforced")].reason
+      name: Reason
+      type: string
+    - description: connections that a shadow would deny
+      jsonPath: .status.shadow.wouldDeny
+      name: Would-Deny
+      type: integer
     - description: ""
       jsonPath: .metadata.creationTimestamp
       name: Age
@@ -1178,9 +1241,20 @@ spec:
             required:
             - namespaceSelector
             type: object
+            x-kubernetes-validations:
+            - message: this policy is enforced, and making it a shadow would end that;
+                to try a new version beside it, name the shadow NAME.shadow (kubectl
+                bulkhead policy apply --shadow does); to stop enforcing it, delete
+                it first
+              rule: '!has(self.mode) || self.mode != ''shadow'' || has(oldSelf.mode)
+                && oldSelf.mode == ''shadow'''
           status:
             description: What the daemons make of the policy.
             properties:
+              activeNodes:
+                description: The number of nodes on which this version is active.
+                format: int64
+                type: integer
               conditions:
                 items:
                   properties:
@@ -1216,10 +1290,30 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              nodes:
+                description: The number of nodes, including those that did not answer.
+                format: int64
+                type: integer
               observedGeneration:
                 description: The generation of the policy that this is about.
                 format: int64
                 type: integer
+              shadow:
+                description: The connections that a shadow has evaluated, on all nodes.
+                properties:
+                  passed:
+                    description: Allowed now and with the shadow.
+                    format: int64
+                    type: integer
+                  wouldAllow:
+                    description: Denied now and allowed with the shadow.
+                    format: int64
+                    type: integer
+                  wouldDeny:
+                    description: Allowed now and denied with the shadow.
+                    format: int64
+                    type: integer
+                type: object
             type: object
         required:
         - spec
@@ -1307,6 +1401,26 @@ spec:
       jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
       type: string
+    - description: nodes on which this version is active
+      jsonPath: .status.activeNodes
+      name: Active
+      type: integer
+    - description: nodes of the cluster
+      jsonPath: .status.nodes
+      name: Nodes
+      type: integer
+    - description: whether all selected services are in mode enforce
+      jsonPath: .status.conditions[?(@.type=="Enforced")].status
+      name: Enforced
+      type: string
+    - description: why it is enforced or not
+      jsonPath: .status.conditions[?(@.type=="Enforced")].reason
+      name: Reason
+      type: string
+    - description: connections that a shadow would deny
+      jsonPath: .status.shadow.wouldDeny
+      name: Would-Deny
+      type: integer
     - description: ""
       jsonPath: .metadata.creationTimestamp
       name: Age
@@ -2245,9 +2359,20 @@ spec:
                 - critical
                 type: string
             type: object
+            x-kubernetes-validations:
+            - message: this policy is enforced, and making it a shadow would end that;
+                to try a new version beside it, name the shadow NAME.shadow (kubectl
+                bulkhead policy apply --shadow does); to stop enforcing it, delete
+                it first
+              rule: '!has(self.mode) || self.mode != ''shadow'' || has(oldSelf.mode)
+                && oldSelf.mode == ''shadow'''
           status:
             description: What the daemons make of the policy.
             properties:
+              activeNodes:
+                description: The number of nodes on which this version is active.
+                format: int64
+                type: integer
               conditions:
                 items:
                   properties:
@@ -2283,10 +2408,30 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              nodes:
+                description: The number of nodes, including those that did not answer.
+                format: int64
+                type: integer
               observedGeneration:
                 description: The generation of the policy that this is about.
                 format: int64
                 type: integer
+              shadow:
+                description: The connections that a shadow has evaluated, on all nodes.
+                properties:
+                  passed:
+                    description: Allowed now and with the shadow.
+                    format: int64
+                    type: integer
+                  wouldAllow:
+                    description: Denied now and allowed with the shadow.
+                    format: int64
+                    type: integer
+                  wouldDeny:
+                    description: Allowed now and denied with the shadow.
+                    format: int64
+                    type: integer
+                type: object
             type: object
         required:
         - spec
@@ -2377,6 +2522,16 @@ rules:
 - {apiGroups: [bulkhead.dev], resources: [policies], verbs: [create, update, patch, delete, deletecollection]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: bulkhead-webhook
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+rules:
+- {apiGroups: [admissionregistration.k8s.io], resources: [validatingwebhookconfigurations], resourceNames: [bulkhead-webhook], verbs: [get, patch]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: bulkhead
@@ -2384,6 +2539,17 @@ metadata:
     app.kubernetes.io/name: bulkhead
     app.kubernetes.io/version: "dev"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: bulkhead}
+subjects:
+- {kind: ServiceAccount, name: bulkhead, namespace: bulkhead-system}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: bulkhead-webhook
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: bulkhead-webhook}
 subjects:
 - {kind: ServiceAccount, name: bulkhead, namespace: bulkhead-system}
 ---
@@ -2432,6 +2598,17 @@ rules:
 - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [bulkhead-graphs], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: bulkhead-webhook
+  namespace: bulkhead-system
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+rules:
+- {apiGroups: [""], resources: [secrets], resourceNames: [bulkhead-webhook], verbs: [get, watch, patch]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: bulkhead-election
@@ -2467,6 +2644,31 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: bulkhead-heartb
 subjects:
 - {apiGroup: rbac.authorization.k8s.io, kind: Group, name: "system:authenticated"}
 ---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: bulkhead-webhook
+  namespace: bulkhead-system
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: bulkhead-webhook}
+subjects:
+- {kind: ServiceAccount, name: bulkhead, namespace: bulkhead-system}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: bulkhead-webhook
+  namespace: bulkhead-system
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+spec:
+  selector: {app.kubernetes.io/name: bulkhead, app.kubernetes.io/component: daemon}
+  ports:
+  - {name: webhook, port: 443, targetPort: 10272, appProtocol: https}
+---
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -2487,7 +2689,7 @@ spec:
         app.kubernetes.io/component: daemon
         app.kubernetes.io/name: bulkhead
       annotations:
-        checksum/config: 0a627cc7260cccdd21e4cc8c226268bc2fe2bd5c5bec737172112222ecf40b95
+        checksum/config: 73229d73930e742eddc402b37ed9a22643f14a058c05c0418c33992df1e88069
     spec:
       # Neither waits for the network that they are part of.
       hostNetwork: true
@@ -2692,3 +2894,107 @@ spec:
       - {name: cni-cache, hostPath: {path: /var/lib/cni, type: DirectoryOrCreate}}
       - {name: cni-conf, hostPath: {path: /etc/cni/net.d, type: DirectoryOrCreate}}
       - {name: cni-bin, hostPath: {path: /opt/cni/bin, type: DirectoryOrCreate}}
+---
+# RBAC cannot limit a patch to certain fields. Without this policy, a daemon could make the webhook match any object.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: bulkhead-webhook
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - {apiGroups: [admissionregistration.k8s.io], apiVersions: [v1], resources: [validatingwebhookconfigurations], operations: [UPDATE]}
+  matchConditions:
+  - name: bulkhead
+    expression: request.userInfo.username == 'system:serviceaccount:bulkhead-system:bulkhead'
+  validations:
+  - expression: >-
+      size(object.webhooks) == size(oldObject.webhooks) && object.webhooks.all(w, oldObject.webhooks.exists(o, w.name == o.name
+      && w.?rules == o.?rules
+      && w.?failurePolicy == o.?failurePolicy
+      && w.?matchPolicy == o.?matchPolicy
+      && w.?namespaceSelector == o.?namespaceSelector
+      && w.?objectSelector == o.?objectSelector
+      && w.?matchConditions == o.?matchConditions
+      && w.?sideEffects == o.?sideEffects
+      && w.?timeoutSeconds == o.?timeoutSeconds
+      && w.?admissionReviewVersions == o.?admissionReviewVersions
+      && w.?clientConfig.?url == o.?clientConfig.?url
+      && w.?clientConfig.?service.?namespace == o.?clientConfig.?service.?namespace
+      && w.?clientConfig.?service.?name == o.?clientConfig.?service.?name
+      && w.?clientConfig.?service.?port == o.?clientConfig.?service.?port))
+      && object.metadata.?labels == oldObject.metadata.?labels
+      && object.metadata.?annotations == oldObject.metadata.?annotations
+      && object.metadata.?finalizers == oldObject.metadata.?finalizers
+      && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
+    message: Bulkhead may change only the certificate and the path of its webhook
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: bulkhead-webhook
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+spec:
+  policyName: bulkhead-webhook
+  validationActions: [Deny]
+---
+# The webhook only warns. The elected daemon adds caBundle and service.path.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata:
+  name: bulkhead-webhook
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+webhooks:
+- name: policies.preview.bulkhead.dev
+  admissionReviewVersions: [v1]
+  failurePolicy: Ignore
+  sideEffects: None
+  timeoutSeconds: 2
+  clientConfig:
+    service: {name: bulkhead-webhook, namespace: bulkhead-system, port: 443}
+  rules:
+  - apiGroups: [networking.k8s.io]
+    apiVersions: [v1]
+    resources: [networkpolicies]
+    operations: [CREATE, UPDATE, DELETE]
+  - apiGroups: [policy.networking.k8s.io]
+    apiVersions: [v1alpha1, v1alpha2, v1beta1]
+    resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]
+    operations: [CREATE, UPDATE, DELETE]
+  - apiGroups: [bulkhead.dev]
+    apiVersions: [v1alpha1]
+    resources: [policies, globalpolicies, addressgroups]
+    operations: [CREATE, UPDATE, DELETE]
+  matchConditions:
+  # An unreachable webhook must not delay the deletion of a namespace.
+  - name: not-a-collector
+    expression: >-
+      !(request.userInfo.username in ['system:kube-controller-manager',
+      'system:serviceaccount:kube-system:namespace-controller', 'system:serviceaccount:kube-system:generic-garbage-collector'])
+- name: modes.preview.bulkhead.dev
+  admissionReviewVersions: [v1]
+  failurePolicy: Ignore
+  sideEffects: None
+  timeoutSeconds: 2
+  clientConfig:
+    service: {name: bulkhead-webhook, namespace: bulkhead-system, port: 443}
+  rules:
+  - apiGroups: [""]
+    apiVersions: [v1]
+    resources: [namespaces]
+    operations: [CREATE, UPDATE]
+  matchConditions:
+  - name: mode-changes
+    expression: >-
+      [[object, oldObject], [oldObject, object]].exists(o, o[0] != null && ['labels', 'annotations'].exists(f,
+      f in o[0].metadata && o[0].metadata[f].exists(k,
+      (f == 'labels' ? k == 'bulkhead.dev/mode' : k.startsWith('mode.bulkhead.dev/')) &&
+      !(o[1] != null && f in o[1].metadata && k in o[1].metadata[f] && o[1].metadata[f][k] == o[0].metadata[f][k]))))

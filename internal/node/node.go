@@ -29,38 +29,42 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/kubesync"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/netsetup"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/policystatus"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/publish"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/query"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/shadow"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/tracing"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/webhook"
 )
 
 // Node has the components of one daemon, in dependency order. No component has access to this struct.
 type Node struct {
-	Store      *store.Store
-	Index      *identity.Index
-	Hub        *fanout.Hub
-	Metrics    *prometheus.Registry
-	Alerts     *alerting.Pipeline
-	Health     *health.Status
-	Audit      *auditing.Log
-	Host       *hostnet.Monitor
-	Delivery   *delivery.Sinks
-	Desired    *desired.State
-	Setup      *netsetup.Baseline
-	Dataplane  *dataplane.Manager
-	Attach     *attach.Handler
-	Observer   *observe.Observer
-	Shadows    *shadow.Tracker
-	Alerting   *alerting.Manager
-	Inventory  *kubesync.Inventory
-	Kubernetes *kubesync.API   // nil without an API server
-	Cluster    *cluster.Member // nil on a single node
-	Publisher  *publish.Publisher
-	Tracing    *tracing.Exporter
-	HTTP       *httpserve.Server
-	Query      *query.Service
+	Store        *store.Store
+	Index        *identity.Index
+	Hub          *fanout.Hub
+	Metrics      *prometheus.Registry
+	Alerts       *alerting.Pipeline
+	Health       *health.Status
+	Audit        *auditing.Log
+	Host         *hostnet.Monitor
+	Delivery     *delivery.Sinks
+	Desired      *desired.State
+	Setup        *netsetup.Baseline
+	Dataplane    *dataplane.Manager
+	Attach       *attach.Handler
+	Observer     *observe.Observer
+	Shadows      *shadow.Tracker
+	Alerting     *alerting.Manager
+	Inventory    *kubesync.Inventory
+	Kubernetes   *kubesync.API   // nil without an API server
+	Cluster      *cluster.Member // nil on a single node
+	Publisher    *publish.Publisher
+	Tracing      *tracing.Exporter
+	HTTP         *httpserve.Server
+	Query        *query.Service
+	PolicyStatus *policystatus.Writer
+	Webhook      *webhook.Webhook
 }
 
 // New creates and connects the components. It opens nothing, starts nothing and needs no privileges.
@@ -130,6 +134,13 @@ func New(cfg *config.Config, log *slog.Logger, now func() time.Time) *Node {
 		Config: cfg, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health, Delivery: n.Delivery,
 		Desired: n.Desired, Dataplane: n.Dataplane, Attach: n.Attach, Observer: n.Observer, Shadows: n.Shadows,
 		Alerting: n.Alerting, Kubernetes: n.Kubernetes, Cluster: n.Cluster, HTTP: n.HTTP, Hub: n.Hub, Audit: n.Audit,
+	})
+	n.PolicyStatus = policystatus.New(policystatus.Options{
+		Log: log, Now: now, Index: n.Index, Desired: n.Desired, Shadows: n.Shadows, Kubernetes: n.Kubernetes,
+	})
+	n.Webhook = webhook.New(webhook.Options{
+		Config: cfg, Log: log, Now: now, Health: n.Health, Desired: n.Desired, Observer: n.Observer, Kubernetes: n.Kubernetes,
+		HTTP: n.HTTP, Query: n.Query,
 	})
 	n.connect()
 	n.registerMetrics(netlinkErrors)

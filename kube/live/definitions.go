@@ -53,6 +53,6 @@ var errDefined = errors.New("the kind is defined")
 // awaitDefinition blocks until the CustomResourceDefinition of an absent kind exists. It returns early if the watch
 // times out or is forbidden, and the reflector then polls. The error is never nil, so that the reflector lists again.
 func (f *follower) awaitDefinition(ctx context.Context) error {
-	return watchObject(ctx, f.client, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", f.kind.String(),
+	return WatchObject(ctx, f.client, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", f.kind.String(),
 		func(*struct{}) error { return errDefined })
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/fnv"
-	"path"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -122,22 +121,4 @@ func (s *Source) WarnOnce(about Reference, reason, message string) error {
 		return nil
 	}
 	return err
-}
-
-// accepted is the condition that says whether a Policy of ours could be read.
-const accepted = "Accepted"
-
-// Accept writes into the status of a Policy whether it could be read as it is; empty: it could.
-func (s *Source) Accept(o *Object, wrong string) error {
-	c := metav1.Condition{Type: accepted, Status: metav1.ConditionTrue, Reason: "Valid", Message: "active", ObservedGeneration: o.Generation, LastTransitionTime: metav1.Now()}
-	if wrong != "" {
-		c.Status, c.Reason, c.Message = metav1.ConditionFalse, "Invalid", wrong
-	}
-	p, scope := places[o.Kind], ""
-	if o.Namespace != "" {
-		scope = "namespaces/" + o.Namespace
-	}
-	err := patch(context.Background(), s.client, path.Join(p.path(p.versions[0]), scope, string(o.Kind), o.Name, "status"),
-		map[string]any{"status": map[string]any{"conditions": []metav1.Condition{c}}})
-	return s.wrote(o.Kind.String()+"/status", "patch", err)
 }

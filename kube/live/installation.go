@@ -34,7 +34,7 @@ func (s *Source) RemoveTaint(ctx context.Context, node, key string, ready func()
 		Metadata metav1.ObjectMeta
 		Spec     corev1.NodeSpec
 	}
-	err := watchObject(ctx, s.client, "/api/v1/nodes", node, func(n *taintedNode) error {
+	err := WatchObject(ctx, s.client, "/api/v1/nodes", node, func(n *taintedNode) error {
 		rest := slices.DeleteFunc(slices.Clone(n.Spec.Taints), func(t corev1.Taint) bool { return t.Key == key })
 		if len(rest) == len(n.Spec.Taints) {
 			return nil
@@ -60,7 +60,7 @@ func (r *Removal) FillSecret(ctx context.Context, name, key string, value []byte
 	}
 	secrets := "/api/v1/namespaces/" + r.namespace + "/secrets"
 	for logged := ""; ctx.Err() == nil; {
-		err := watchObject(ctx, r.client, secrets, name, func(s *secret) error {
+		err := WatchObject(ctx, r.client, secrets, name, func(s *secret) error {
 			if len(s.Data[key]) > 0 {
 				value = s.Data[key] // restored if a deployment tool empties the Secret
 				return nil

@@ -35,9 +35,10 @@ type Object struct {
 
 	Made time.Time // of a Node
 
-	Generation int64 // of a Policy of ours: grows with each change of what it says
-	Accepted   bool  // somebody has written that this generation could be read
-	Refused    bool  // or that it could not
+	// These are set for policies.
+	Generation      int64
+	ResourceVersion string
+	Status          *PolicyStatus
 
 	Seen time.Time // when a watch told of it; zero: it was in a list
 
@@ -281,11 +282,9 @@ const lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
 func readPolicy(kind Kind, decode func(into any) error) (*item, error) {
 	var raw json.RawMessage
 	var t struct {
-		APIVersion string `json:"apiVersion"`
-		Metadata   meta   `json:"metadata"`
-		Status     struct {
-			Conditions []metav1.Condition `json:"conditions"`
-		} `json:"status"`
+		APIVersion string       `json:"apiVersion"`
+		Metadata   meta         `json:"metadata"`
+		Status     PolicyStatus `json:"status"`
 	}
 	if err := errors.Join(decode(&raw), json.Unmarshal(raw, &t)); err != nil {
 		return nil, err
@@ -312,12 +311,7 @@ func readPolicy(kind Kind, decode func(into any) error) (*item, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", kind.One(), Key(t.Metadata.Namespace, t.Metadata.Name), err)
 	}
-	o := &Object{Kind: kind, Policy: string(text), Generation: t.Metadata.Generation}
-	for _, c := range t.Status.Conditions {
-		if c.Type == accepted && c.ObservedGeneration == o.Generation {
-			o.Accepted, o.Refused = c.Status == metav1.ConditionTrue, c.Status == metav1.ConditionFalse
-		}
-	}
+	o := &Object{Kind: kind, Policy: string(text), Generation: t.Metadata.Generation, ResourceVersion: t.Metadata.ResourceVersion, Status: &t.Status}
 	out := itemOf(o, &t.Metadata)
 	all["metadata"] = marshal(withUID(metadata, t.Metadata.UID))
 	o.Data = marshal(all)

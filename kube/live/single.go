@@ -32,9 +32,9 @@ func patch(ctx context.Context, client *rest.RESTClient, path string, body any) 
 	return client.Patch(types.MergePatchType).AbsPath(path).SetHeader("Accept", runtime.ContentTypeJSON).Body([]byte(marshal(body))).Do(ctx).Error()
 }
 
-// watchObject calls handle with an object as soon as it exists, and after each change. It returns the first error of
+// WatchObject calls handle with an object as soon as it exists, and after each change. It returns the first error of
 // handle or of the watch, or io.EOF when the server ends the watch. A role limited to that object's name is sufficient.
-func watchObject[T any](ctx context.Context, client *rest.RESTClient, collection, name string, handle func(*T) error) error {
+func WatchObject[T any](ctx context.Context, client rest.Interface, collection, name string, handle func(*T) error) error {
 	body, err := client.Get().AbsPath(collection).SetHeader("Accept", runtime.ContentTypeJSON).
 		Param("watch", "true").Param("resourceVersion", "0").Param("fieldSelector", "metadata.name="+name).
 		Param("timeoutSeconds", strconv.Itoa(minWatchSeconds+rand.N(minWatchSeconds))).Stream(ctx)

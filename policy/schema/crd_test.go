@@ -39,6 +39,13 @@ var celRules = map[string][]celRule{
 	},
 }
 
+// staysEnforced keeps a new shadow from overwriting the enforced policy that it is to replace.
+var staysEnforced = celRule{
+	`!has(self.mode) || self.mode != 'shadow' || has(oldSelf.mode) && oldSelf.mode == 'shadow'`,
+	"this policy is enforced, and making it a shadow would end that; to try a new version beside it, name the shadow NAME" +
+		policy.ShadowSuffix + " (kubectl bulkhead policy apply --shadow does); to stop enforcing it, delete it first",
+}
+
 // bounds of lists: the API computes from them what CEL rules could cost, and refuses what is unbounded.
 var listBounds = map[string]int{"ingress": 1000, "egress": 1000, "ports": 500}
 
@@ -86,11 +93,21 @@ func (g *generator) definition(kind nativeKind, root *jsonschema.Schema) node {
 		column("Mode", text, ".spec.mode", "enforce or shadow"),
 		column("Priority", integer, ".spec.priority", "lower numbers are evaluated first"),
 		column("Accepted", text, `.status.conditions[?(@.type=="Accepted")].status`, "whether the object is valid"),
-		column("Age", "date", ".metadata.creationTimestamp", ""),
+		column("Active", integer, ".status.activeNodes", "nodes on which this version is active"),
+		column("Nodes", integer, ".status.nodes", "nodes of the cluster"),
 	}
+	spec := g.structural(root.Properties["spec"])
 	if kind.name == policy.KindAddressGroup {
 		columns = columns[2:]
+	} else {
+		columns = append(columns,
+			column("Enforced", text, `.status.conditions[?(@.type=="Enforced")].status`, "whether all selected services are in mode enforce"),
+			column("Reason", text, `.status.conditions[?(@.type=="Enforced")].reason`, "why it is enforced or not"),
+			column("Would-Deny", integer, ".status.shadow.wouldDeny", "connections that a shadow would deny"))
+		rules, _ := spec["x-kubernetes-validations"].([]node)
+		spec["x-kubernetes-validations"] = append(rules, node{"rule": staysEnforced.rule, "message": staysEnforced.message})
 	}
+	columns = append(columns, column("Age", "date", ".metadata.creationTimestamp", ""))
 	return node{
 		"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
 		"metadata": node{"name": kind.plural + "." + group},
@@ -105,7 +122,7 @@ func (g *generator) definition(kind nativeKind, root *jsonschema.Schema) node {
 				"schema": node{"openAPIV3Schema": node{
 					"type": "object", "description": root.Description, "required": []string{"spec"},
 					"properties": node{"apiVersion": node{"type": text}, "kind": node{"type": text}, "metadata": node{"type": "object"},
-						"spec": g.structural(root.Properties["spec"]), "status": statusSchema()},
+						"spec": spec, "status": statusSchema()},
 				}},
 			}},
 		},
@@ -170,10 +187,18 @@ func set(n node, key string, value any, there bool) {
 	}
 }
 
-// statusSchema is a list of conditions, as in Kubernetes' own kinds.
+// statusSchema describes live.PolicyStatus.
 func statusSchema() node {
 	word := func(about string) node { return node{"type": text, "description": about} }
+	number := func(about string) node { return node{"type": integer, "format": "int64", "description": about} }
 	return node{"type": "object", "description": "What the daemons make of the policy.", "properties": node{
+		"activeNodes": number("The number of nodes on which this version is active."),
+		"nodes":       number("The number of nodes, including those that did not answer."),
+		"shadow": node{"type": "object", "description": "The connections that a shadow has evaluated, on all nodes.", "properties": node{
+			"passed":     number("Allowed now and with the shadow."),
+			"wouldDeny":  number("Allowed now and denied with the shadow."),
+			"wouldAllow": number("Denied now and allowed with the shadow."),
+		}},
 		"observedGeneration": node{"type": integer, "format": "int64", "description": "The generation of the policy that this is about."},
 		"conditions": node{
 			"type": "array", "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": []string{"type"},

@@ -53,6 +53,11 @@ gossip:
   port: 10271            # on the node
   secret: ""             # a Secret with cluster.keys from `bulkhead cluster keys generate`; default: generated once
 
+# An admission webhook that shows what a change of policies or modes would deny, as kubectl warnings. It never rejects.
+webhook:
+  enabled: true
+  port: 10272            # on the node; the API server must be able to reach it
+
 crds:
   install: true
   keep: true    # helm uninstall keeps the Policy kind and your policies

@@ -17,6 +17,8 @@ type Kubernetes struct {
 	CNIBinDir  string // cniBinDir: for the clean-up, the folder of the runtime's plugins; default: from the runtime's configuration
 
 	StartupTaint string // startupTaint: key of a taint that the daemon removes from its node when it is ready
+
+	Webhook ListenAddress // webhook: address:port of the admission webhook that previews changes; the chart creates its objects; default: off
 }
 
 func decodeKubernetes(name, key string, value *yaml.Node, into **Kubernetes) []error {
@@ -25,7 +27,8 @@ func decodeKubernetes(name, key string, value *yaml.Node, into **Kubernetes) []e
 	}
 	*into = &Kubernetes{}
 	return decodeFields(name, key+".", value, map[string]any{"kubeconfig": &(*into).Kubeconfig, "inCluster": &(*into).InCluster,
-		"daemonSet": &(*into).DaemonSet, "cniConfDir": &(*into).CNIConfDir, "cniBinDir": &(*into).CNIBinDir, "startupTaint": &(*into).StartupTaint})
+		"daemonSet": &(*into).DaemonSet, "cniConfDir": &(*into).CNIConfDir, "cniBinDir": &(*into).CNIBinDir, "startupTaint": &(*into).StartupTaint,
+		"webhook": &(*into).Webhook})
 }
 
 func (c *Kubernetes) check(bad func(key, format string, args ...any)) {
@@ -37,6 +40,8 @@ func (c *Kubernetes) check(bad func(key, format string, args ...any)) {
 		bad("kubernetes.kubeconfig", "%q: want an absolute path", c.Kubeconfig)
 	case c.DaemonSet != "" && strings.Count(c.DaemonSet, "/") != 1:
 		bad("kubernetes.daemonSet", "%q: want NAMESPACE/NAME", c.DaemonSet)
+	case c.Webhook != "" && c.DaemonSet == "":
+		bad("kubernetes.webhook", "needs kubernetes.daemonSet, after which its Secret and Service are named")
 	case c.StartupTaint != "" && len(validation.IsQualifiedName(c.StartupTaint)) > 0:
 		bad("kubernetes.startupTaint", "%q: want only the key of a taint, such as bulkhead.dev/not-ready", c.StartupTaint)
 	case c.StartupTaint != "" && c.CNIConfDir == "":

@@ -67,9 +67,9 @@ func (st *State) SetModeLabels(p *Plan, namespace string, values map[string]stri
 			next[service] = mode
 		case had:
 			next[service] = previous
-			problems = append(problems, fmt.Sprintf("%s: %v; mode %s stays active", modeLabelName(service), err, previous))
+			problems = append(problems, fmt.Sprintf("%s: %v; mode %s stays active", kube.ModeLabelName(service), err, previous))
 		default:
-			problems = append(problems, fmt.Sprintf("%s: %v; it is ignored", modeLabelName(service), err))
+			problems = append(problems, fmt.Sprintf("%s: %v; it is ignored", kube.ModeLabelName(service), err))
 		}
 	}
 	if !maps.Equal(before, next) {
@@ -79,13 +79,6 @@ func (st *State) SetModeLabels(p *Plan, namespace string, values map[string]stri
 		return nil
 	}
 	return errors.New("Namespace " + namespace + ": " + strings.Join(problems[:min(len(problems), MaxReported)], "; "))
-}
-
-func modeLabelName(service string) string {
-	if service == "" {
-		return "label " + kube.ModeLabel
-	}
-	return "annotation " + kube.ModeAnnotationPrefix + service
 }
 
 func (p *Plan) putModeLabels(namespace string, modes map[string]policy.Mode) {

@@ -50,6 +50,13 @@ func (p *Plan) DeleteObject(key policy.Key) {
 	}
 }
 
+// Promoting returns a copy of a finished plan in which a shadow is also promoted. It is valid only for previews.
+func (p *Plan) Promoting(key policy.Key) *Plan {
+	next, after := *p, *p.After
+	after.Set, next.After = p.After.Promoted(store.PolicyRef{Key: key, Shadow: true}), &after
+	return &next
+}
+
 // Overridden explains why an object of the Kubernetes API is not active.
 func Overridden(s store.PolicyRef, by string) string {
 	return fmt.Sprintf("%s is not active: %s defines another policy with that name; remove it there", s, SourceName(by))

@@ -67,14 +67,14 @@ func (sv *Server) routineMetrics(ctx context.Context) {
 	if sv.cfg.Metrics == "" {
 		return
 	}
-	sv.keepListening(ctx, "metrics", "metrics and probes are not served", string(sv.cfg.Metrics), func() (*http.Server, error) {
+	sv.KeepListening(ctx, "metrics", "metrics and probes are not served", string(sv.cfg.Metrics), func() (*http.Server, error) {
 		return &http.Server{Handler: sv.metricsHandler(), ReadTimeout: metricsTimeout, WriteTimeout: metricsTimeout, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10}, nil
 	})
 }
 
-// keepListening serves on an address until ctx ends. A failure, such as a port in use, only sets a warning and is
+// KeepListening serves on an address until ctx ends. A failure, such as a port in use, only sets a warning and is
 // retried.
-func (sv *Server) keepListening(ctx context.Context, key, fails, at string, server func() (*http.Server, error)) {
+func (sv *Server) KeepListening(ctx context.Context, key, fails, at string, server func() (*http.Server, error)) {
 	for ctx.Err() == nil {
 		s, err := server()
 		if err == nil {

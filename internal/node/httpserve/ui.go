@@ -38,7 +38,7 @@ func (sv *Server) routineUI(ctx context.Context, backend http.Handler) {
 		}
 		return now, err
 	}
-	sv.keepListening(ctx, "ui", "the map is not served", string(c.Listen), func() (*http.Server, error) {
+	sv.KeepListening(ctx, "ui", "the map is not served", string(c.Listen), func() (*http.Server, error) {
 		if _, err := config(); err != nil {
 			return nil, err
 		}

@@ -65,7 +65,8 @@ type API struct {
 	warned    map[string]string       // Events that were written of policies, by objectKey
 	uids      map[string]string       // of policies, by objectKey
 
-	invalidModes map[string]string // errors in mode labels and annotations, by namespace
+	native       map[string]NativeObject // by objectKey
+	invalidModes map[string]string       // errors in mode labels and annotations, by namespace
 
 	findings         map[string]string // what lint found in policies, by objectKey
 	findingsReported map[string]string // and what of that was written as an Event
@@ -108,7 +109,8 @@ func NewAPI(o APIOptions) *API {
 		localPods: map[string]string{}, objects: map[string]*live.Object{}, policies: map[string]*live.Object{},
 		refused: map[string]*live.Object{}, wrong: map[string]string{}, verdicts: map[string]verdict{},
 		warned: map[string]string{}, uids: map[string]string{}, unstored: map[string][]byte{},
-		invalidModes: map[string]string{}, news: make(chan struct{}), changed: make(chan struct{}, 1), batchFull: make(chan struct{}, 1),
+		native: map[string]NativeObject{}, invalidModes: map[string]string{},
+		news: make(chan struct{}), changed: make(chan struct{}, 1), batchFull: make(chan struct{}, 1),
 	}
 	k.inventory.kubernetes = k
 	k.history.since = uint64(k.now().Unix()) - 1

@@ -2,7 +2,6 @@ package kubesync
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"strings"
 	"time"
@@ -15,8 +14,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// The result of a policy is written as an Event and, for the native kind, as status. All nodes compute the same
-// result, so each waits a random time and skips the write if another node was first.
+// A policy that is not active as written gets an Event. All nodes find the same problem, so each waits a random time,
+// and the API server keeps the Event of the first.
 
 // reportJitter is the period over which nodes spread their writes.
 const reportJitter = 5 * time.Second
@@ -24,7 +23,7 @@ const reportJitter = 5 * time.Second
 // verdict is the result to report for a policy.
 type verdict struct {
 	object *live.Object
-	wrong  string // empty: it could be read
+	wrong  string
 	due    time.Time
 }
 
@@ -33,11 +32,12 @@ func (k *API) queueVerdictLocked(key string, o *live.Object) {
 	k.uids[key] = o.UID
 	k.lintWithinLocked(lintSoon)
 	wrong := k.wrong[key]
-	said := !o.Kind.Native() || o.Accepted || o.Refused && wrong != ""
-	if delete(k.verdicts, key); said && (wrong == "" || k.warned[key] == wrong) {
-		return
+	delete(k.verdicts, key)
+	if wrong == "" {
+		delete(k.warned, key)
+	} else if k.warned[key] != wrong {
+		k.verdicts[key] = verdict{o, wrong, time.Now().Add(rand.N(reportJitter))}
 	}
-	k.verdicts[key] = verdict{o, wrong, time.Now().Add(rand.N(reportJitter))}
 }
 
 // routineReport writes verdicts until ctx ends.
@@ -78,13 +78,7 @@ func (k *API) writeVerdict(key string) {
 		return
 	}
 	o := v.object
-	var err error
-	if v.wrong != "" {
-		err = k.warnOnce(live.Reference{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name, UID: o.UID}, "PolicyNotAsWritten", v.wrong)
-	}
-	if o.Kind.Native() {
-		err = errors.Join(err, k.source.Accept(o, v.wrong))
-	}
+	err := k.warnOnce(live.Reference{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name, UID: o.UID}, "PolicyNotAsWritten", v.wrong)
 	if err != nil && !apierrors.IsNotFound(err) { // else there is nobody to tell of
 		k.mu.Lock()
 		if _, newer := k.verdicts[key]; !newer {
@@ -95,9 +89,7 @@ func (k *API) writeVerdict(key string) {
 		return
 	}
 	k.mu.Lock()
-	if k.warned[key] = v.wrong; v.wrong == "" {
-		delete(k.warned, key)
-	}
+	k.warned[key] = v.wrong
 	k.mu.Unlock()
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 )
 
@@ -34,14 +35,14 @@ func (k *API) routineNode(ctx context.Context) {
 		return
 	}
 	for !k.hasPolicies() {
-		if !sleep(ctx, readyPoll) {
+		if !routine.Sleep(ctx, readyPoll) {
 			return
 		}
 	}
 	k.health.Block("kubernetes", "")
 	taint := k.cfg.Kubernetes.StartupTaint
 	ready := func() bool { return k.health.WhyUnready() == "" }
-	for taint != "" && sleep(ctx, readyPoll) {
+	for taint != "" && routine.Sleep(ctx, readyPoll) {
 		if !ready() {
 			continue
 		}
@@ -49,18 +50,8 @@ func (k *API) routineNode(ctx context.Context) {
 			k.health.Warn("startup taint", err.Error())
 			k.warnNode("StartupTaintNotRemoved", err.Error())
 		}
-		sleep(ctx, taintRetry)
+		routine.Sleep(ctx, taintRetry)
 		k.health.Warn("startup taint", "")
-	}
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }
 

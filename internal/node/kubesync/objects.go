@@ -17,7 +17,7 @@ func (k *API) Put(o *live.Object) {
 		k.enqueue(map[string]*live.Object{objectKey(o.Kind, "", o.Name): o})
 	}
 	if o.Kind.HoldsPolicies() {
-		k.queue(map[string]*live.Object{objectKey(o.Kind, o.Namespace, o.Name): o})
+		k.putPolicy(o)
 	} else if old := k.object(o.Kind, o.Namespace, o.Name); k.take(o) {
 		k.use(o.Kind, old, o)
 	}
@@ -53,6 +53,9 @@ func (k *API) Replace(kind live.Kind, all []*live.Object) {
 			}
 		}
 		k.queue(there)
+		for _, o := range all {
+			k.recordNative(o)
+		}
 		return
 	}
 	changed := false

@@ -29,6 +29,8 @@ func (k *API) queue(changed map[string]*live.Object) {
 	for key, o := range changed {
 		if k.unstored[key] = nil; o != nil {
 			k.unstored[key] = o.Data
+		} else {
+			delete(k.native, key)
 		}
 	}
 	k.mu.Unlock()
@@ -160,9 +162,9 @@ func (k *API) plan(p *desired.Plan, list map[string]*live.Object) {
 
 // planOne adds one object to the plan and returns its references.
 func (k *API) planOne(p *desired.Plan, key string, o *live.Object, old []store.PolicyRef) ([]store.PolicyRef, error) {
-	one, wrong, ok := readObject(o)
-	if !ok {
-		return old, fmt.Errorf("%w; it is not active", wrong)
+	one, usable, problem := ReadPolicy(o)
+	if !usable {
+		return old, problem
 	}
 	s := store.PolicyRefOf(&one)
 	if held, taken := p.Wanted[s]; taken && held.From != store.SourceKubernetes {
@@ -180,10 +182,7 @@ func (k *API) planOne(p *desired.Plan, key string, o *live.Object, old []store.P
 		}
 	}
 	p.Wanted[s] = desired.Policy{Policy: one, From: store.SourceKubernetes, Applied: p.At}
-	if wrong != nil {
-		return []store.PolicyRef{s}, fmt.Errorf("%w; the invalid parts allow nothing", wrong)
-	}
-	return []store.PolicyRef{s}, nil
+	return []store.PolicyRef{s}, problem
 }
 
 func (k *API) isRefused(key string) bool {
@@ -202,7 +201,7 @@ func (k *API) Overridden() map[store.PolicyRef]policy.Policy {
 	k.mu.Unlock()
 	out := map[store.PolicyRef]policy.Policy{}
 	for _, o := range objects {
-		one, _, ok := readObject(o)
+		one, ok, _ := ReadPolicy(o)
 		s := store.PolicyRefOf(&one)
 		if ok && k.desired.Signing.Verifies() {
 			_, err := k.desired.Signing.CheckPolicy(s, []byte(o.Policy))
@@ -215,10 +214,16 @@ func (k *API) Overridden() map[store.PolicyRef]policy.Policy {
 	return out
 }
 
-// readObject parses a policy. wrong describes the parts that are not understood.
-func readObject(o *live.Object) (p policy.Policy, wrong error, ok bool) {
-	p, wrong, ok = policy.ParseClosed(strings.ToLower(o.Kind.One())+"/"+o.Key(), []byte(o.Policy))
-	return p, wrong, ok
+// ReadPolicy parses a policy. problem describes the parts that are not understood, and the consequence.
+func ReadPolicy(o *live.Object) (p policy.Policy, usable bool, problem error) {
+	p, problem, usable = policy.ParseClosed(strings.ToLower(o.Kind.One())+"/"+o.Key(), []byte(o.Policy))
+	switch {
+	case !usable:
+		problem = fmt.Errorf("%w; it is not active", problem)
+	case problem != nil:
+		problem = fmt.Errorf("%w; the invalid parts allow nothing", problem)
+	}
+	return p, usable, problem
 }
 
 // ofKubernetes maps object keys to the references of policies from the API server.
@@ -263,13 +268,18 @@ func (k *API) heldOf(kind live.Kind) []string {
 			}
 		}
 	}
+	for key, o := range k.native { // includes objects that are too invalid to be active
+		if o.Kind == kind {
+			out = append(out, key)
+		}
+	}
 	return out
 }
 
 // restorePolicies adds the cached policies to held.
 func (k *API) restorePolicies(held map[store.PolicyRef]desired.Policy, list []*live.Object) {
 	for _, o := range list {
-		one, wrong, ok := readObject(o)
+		one, ok, wrong := ReadPolicy(o)
 		if s := store.PolicyRefOf(&one); ok && held[s].From == "" {
 			held[s] = desired.Policy{Policy: one, From: store.SourceKubernetes, Applied: k.now()}
 		}

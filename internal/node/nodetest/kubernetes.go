@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -36,6 +37,7 @@ func Follow(t *testing.T, dir, kubeconfig string, edits ...func(*config.Config))
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { n.Kubernetes.Run(ctx) })
+	running.Go(func() { _ = routine.Group(ctx, n.PolicyStatus.Run, n.Webhook.Run) }) // neither fails
 	stop = func() {
 		cancel()
 		running.Wait()

@@ -84,6 +84,14 @@ func (c *Counts) Active(ref store.PolicyRef) api.PolicyForce {
 	return out
 }
 
+// Totals returns how many connections a shadow would let pass as before, would deny, and would newly allow.
+func (c *Counts) Totals(ref store.PolicyRef) (passed, denied, opened uint64) {
+	if e := c.evidence(ref); e != nil {
+		return e.Passed, e.Denied, e.Opened
+	}
+	return 0, 0, 0
+}
+
 // uncounted names the nodes that may have traffic for a policy and did not count it. A file of policyDir applies
 // only to the nodes that have it.
 func (c *Counts) uncounted(ref store.PolicyRef) []string {

@@ -22,6 +22,14 @@ spec:
       jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
       type: string
+    - description: nodes on which this version is active
+      jsonPath: .status.activeNodes
+      name: Active
+      type: integer
+    - description: nodes of the cluster
+      jsonPath: .status.nodes
+      name: Nodes
+      type: integer
     - description: ""
       jsonPath: .metadata.creationTimestamp
       name: Age
@@ -54,6 +62,10 @@ spec:
           status:
             description: What the daemons make of the policy.
             properties:
+              activeNodes:
+                description: The number of nodes on which this version is active.
+                format: int64
+                type: integer
               conditions:
                 items:
                   properties:
@@ -89,10 +101,30 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              nodes:
+                description: The number of nodes, including those that did not answer.
+                format: int64
+                type: integer
               observedGeneration:
                 description: The generation of the policy that this is about.
                 format: int64
                 type: integer
+              shadow:
+                description: The connections that a shadow has evaluated, on all nodes.
+                properties:
+                  passed:
+                    description: Allowed now and with the shadow.
+                    format: int64
+                    type: integer
+                  wouldAllow:
+                    description: Denied now and allowed with the shadow.
+                    format: int64
+                    type: integer
+                  wouldDeny:
+                    description: Allowed now and denied with the shadow.
+                    format: int64
+                    type: integer
+                type: object
             type: object
         required:
         - spec

@@ -30,6 +30,26 @@ spec:
       jsonPath: .status.conditions[?(@.type=="Accepted")].status
       name: Accepted
       type: string
+    - description: nodes on which this version is active
+      jsonPath: .status.activeNodes
+      name: Active
+      type: integer
+    - description: nodes of the cluster
+      jsonPath: .status.nodes
+      name: Nodes
+      type: integer
+    - description: whether all selected services are in mode enforce
+      jsonPath: .status.conditions[?(@.type=="Enforced")].status
+      name: Enforced
+      type: string
+    - description: why it is enforced or not
+      jsonPath: .status.conditions[?(@.type=="Enforced")].reason
+      name: Reason
+      type: string
+    - description: connections that a shadow would deny
+      jsonPath: .status.shadow.wouldDeny
+      name: Would-Deny
+      type: integer
     - description: ""
       jsonPath: .metadata.creationTimestamp
       name: Age
@@ -1022,9 +1042,20 @@ spec:
             required:
             - namespaceSelector
             type: object
+            x-kubernetes-validations:
+            - message: this policy is enforced, and making it a shadow would end that;
+                to try a new version beside it, name the shadow NAME.shadow (kubectl
+                bulkhead policy apply --shadow does); to stop enforcing it, delete
+                it first
+              rule: '!has(self.mode) || self.mode != ''shadow'' || has(oldSelf.mode)
+                && oldSelf.mode == ''shadow'''
           status:
             description: What the daemons make of the policy.
             properties:
+              activeNodes:
+                description: The number of nodes on which this version is active.
+                format: int64
+                type: integer
               conditions:
                 items:
                   properties:
@@ -1060,10 +1091,30 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              nodes:
+                description: The number of nodes, including those that did not answer.
+                format: int64
+                type: integer
               observedGeneration:
                 description: The generation of the policy that this is about.
                 format: int64
                 type: integer
+              shadow:
+                description: The connections that a shadow has evaluated, on all nodes.
+                properties:
+                  passed:
+                    description: Allowed now and with the shadow.
+                    format: int64
+                    type: integer
+                  wouldAllow:
+                    description: Denied now and allowed with the shadow.
+                    format: int64
+                    type: integer
+                  wouldDeny:
+                    description: Allowed now and denied with the shadow.
+                    format: int64
+                    type: integer
+                type: object
             type: object
         required:
         - spec

@@ -88,6 +88,12 @@ imagePullSecrets:
 {{- dig "resources" (dict "requests" (dict "cpu" "1m" "memory" "16Mi")) (. | default dict) | toYaml }}
 {{- end }}
 
+{{/* The port of the webhook, or empty. The defaults apply after --reuse-values from a chart without that value. */}}
+{{- define "bulkhead.webhookPort" -}}
+{{- $webhook := .Values.webhook | default dict }}
+{{- if dig "enabled" true $webhook }}{{ dig "port" 10272 $webhook }}{{ end }}
+{{- end }}
+
 {{/* Directories on the nodes. */}}
 {{- define "bulkhead.host" -}}
 {{- $nodes := include "bulkhead.nodes" . | fromYaml }}
@@ -115,6 +121,7 @@ imagePullSecrets:
 {{- $cluster := dict "kubernetes" (dict "inCluster" true "daemonSet" (printf "%s/bulkhead" .Release.Namespace) "cniConfDir" $host.cniConf "cniBinDir" $host.cniBin)
   "defaultMode" "enforce" "namespaceModes" (dict "kube-system" "learn") "policyDir" "" "inventoryDir" "" "podman" "" "metrics" $metrics }}
 {{- with .Values.startupTaint }}{{ $_ := set $cluster.kubernetes "startupTaint" . }}{{ end }}
+{{- with include "bulkhead.webhookPort" . }}{{ $_ := set $cluster.kubernetes "webhook" (printf ":%v" .) }}{{ end }}
 {{- if (.Values.ui).secret }}{{ $_ := set $cluster "ui" (dict "listen" (printf ":%v" .Values.ui.port) "tls" "/etc/bulkhead-ui") }}{{ end }}
 {{- if (.Values.gossip).enabled }}{{ $_ := set $cluster "cluster" (dict "name" .Release.Name "keyFile" "/etc/bulkhead-gossip/cluster.keys" "bind" (printf "0.0.0.0:%v" .Values.gossip.port)) }}{{ end }}
 {{- mergeOverwrite $cluster (deepCopy .Values.config) | toYaml }}

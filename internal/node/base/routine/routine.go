@@ -51,3 +51,13 @@ func Wake(c chan struct{}) {
 	default:
 	}
 }
+
+// Sleep waits for a duration. It returns false if ctx ends first.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}

@@ -1,0 +1,71 @@
+package webhook
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	admissionv1 "k8s.io/api/admission/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/kube/live"
+)
+
+// collectors delete objects in bulk. They do not show warnings, and previews would delay the deletion of a namespace.
+var collectors = []string{
+	"system:kube-controller-manager",
+	"system:serviceaccount:kube-system:namespace-controller",
+	"system:serviceaccount:kube-system:generic-garbage-collector",
+}
+
+// change is an admission request that can affect traffic.
+type change struct {
+	operation admissionv1.Operation
+	object    *live.Object // the new version, or the deleted one
+}
+
+// readChange returns nil for a request that needs no preview.
+func readChange(r *admissionv1.AdmissionRequest) (*change, error) {
+	kind := live.Kind(r.Resource.Resource)
+	if kind != live.Namespaces && !kind.HoldsPolicies() || r.SubResource != "" || slices.Contains(collectors, r.UserInfo.Username) {
+		return nil, nil
+	}
+	before, err := readObject(kind, r.OldObject.Raw)
+	if err != nil {
+		return nil, err
+	}
+	after, err := readObject(kind, r.Object.Raw)
+	switch {
+	case err != nil:
+		return nil, err
+	case after == nil && (before == nil || kind == live.Namespaces):
+		return nil, nil
+	case after == nil:
+		return &change{admissionv1.Delete, before}, nil
+	case before == nil:
+		return &change{admissionv1.Create, after}, nil
+	case before.Policy == after.Policy && maps.Equal(before.Modes, after.Modes):
+		return nil, nil
+	}
+	return &change{admissionv1.Update, after}, nil
+}
+
+func readObject(kind live.Kind, raw json.RawMessage) (*live.Object, error) {
+	if len(raw) == 0 {
+		return nil, nil
+	}
+	o, err := live.Restore(kind, raw, nil)
+	if err != nil {
+		return nil, fmt.Errorf("read the %s: %w", kind.One(), err)
+	}
+	return o, nil
+}
+
+// namespace returns the namespace whose edges the author of a change may see. It is empty for a cluster-wide policy,
+// whose author may see all.
+func (c *change) namespace() string {
+	if c.object.Kind == live.Namespaces {
+		return c.object.Name
+	}
+	return c.object.Namespace
+}

@@ -1,0 +1,4 @@
+package webhook
+
+// GenerateCredentials lets tests fill the Secret.
+var GenerateCredentials = generateCredentials

@@ -1,0 +1,70 @@
+package webhook
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	admissionv1 "k8s.io/api/admission/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
+)
+
+func TestBusyWorkersDoNotDelayTheResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), answerWithin)
+		defer cancel()
+		r := &admissionv1.AdmissionRequest{}
+		r.Resource.Resource, r.Object.Raw = "policies", []byte(`{"metadata": {"name": "db"}}`)
+		w := &Webhook{previews: make(chan preview)}
+		if got := w.review(ctx, r); len(got) != 1 || !strings.Contains(got[0], "could not preview this change in time") {
+			t.Errorf("warnings %q", got)
+		}
+	})
+}
+
+func TestPreviewsShareASlowSurvey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		answer := make(chan *observe.Evidence)
+		s := surveys{collect: func(context.Context) *observe.Evidence { return <-answer }, requests: make(chan *survey, 1)}
+		go s.run(t.Context())
+		begin := time.Now()
+		for range 3 {
+			if s.recent(t.Context()) != nil || time.Since(begin) != surveyWait { // the clock is simulated
+				t.Fatalf("waited %v for a node that does not respond", time.Since(begin))
+			}
+		}
+		late := &observe.Evidence{}
+		answer <- late
+		synctest.Wait()
+		if s.recent(t.Context()) != late {
+			t.Error("a recent survey was not reused")
+		}
+		time.Sleep(2 * surveyReuse)
+		go func() { answer <- &observe.Evidence{} }()
+		if got := s.recent(t.Context()); got == nil || got == late {
+			t.Error("an old survey was not repeated")
+		}
+	})
+}
+
+func TestRenewal(t *testing.T) {
+	now := time.Now()
+	data, err := generateCredentials("a.svc", now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := readCredentials(data)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !c.usable("a.svc", now) || c.usable("b.svc", now) || c.usable("a.svc", now.Add(validity-renewBefore/2)) {
+		t.Error("want a certificate that is used only for its host, and renewed before it expires")
+	}
+	delete(data, tokenKey)
+	if _, err := readCredentials(data); err == nil {
+		t.Error("credentials without a token were accepted")
+	}
+}

@@ -1,0 +1,35 @@
+package live
+
+import (
+	"context"
+	"path"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// PolicyStatus is the status of a native kind. No field is omitted, so that a merge patch replaces all of them.
+type PolicyStatus struct {
+	ObservedGeneration int64              `json:"observedGeneration"`
+	Conditions         []metav1.Condition `json:"conditions"`
+	ActiveNodes        int                `json:"activeNodes"`
+	Nodes              int                `json:"nodes"`
+	Shadow             *ShadowCounts      `json:"shadow"`
+}
+
+// ShadowCounts are the connections that a shadow has evaluated.
+type ShadowCounts struct {
+	Passed     uint64 `json:"passed"`
+	WouldDeny  uint64 `json:"wouldDeny"`
+	WouldAllow uint64 `json:"wouldAllow"`
+}
+
+// WriteStatus replaces the status of an object. It fails with a conflict if the object no longer has that version.
+func (s *Source) WriteStatus(ctx context.Context, o Reference, resourceVersion string, status PolicyStatus) error {
+	p, scope := places[o.Kind], ""
+	if o.Namespace != "" {
+		scope = "namespaces/" + o.Namespace
+	}
+	err := patch(ctx, s.client, path.Join(p.path(p.versions[0]), scope, string(o.Kind), o.Name, "status"),
+		map[string]any{"metadata": map[string]string{"resourceVersion": resourceVersion}, "status": status})
+	return s.wrote(o.Kind.String()+"/status", "patch", err)
+}
