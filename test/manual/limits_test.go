@@ -27,6 +27,8 @@ var limits = []struct{ dir, name, unit, what, then string }{
 	{"internal/node", "maxPolicies", "", "policies and shadows of a node", "refused"},
 	{"internal/node", "maxGenerations", "", "generations of the history", "the oldest is removed"},
 	{"internal/node", "maxHistory", "bytes", "size of the history", "the oldest generation is removed"},
+	{"internal/node", "maxObjectChanges", "", "changes in the Kubernetes API that can be undone", "the oldest is forgotten"},
+	{"internal/node", "maxObjectHistoryBytes", "bytes", "size of those changes", "the oldest is forgotten"},
 	{"internal/node", "maxWorkloads", "", "workloads of a node", "a container does not start"},
 	{"internal/node", "maxSharedEdges", "", "edges that a node publishes by gossip", "the rest goes to the archive"},
 	{"internal/node/base/archive", "maxEdges", "", "edges in the [archive](learning.md#retention)", "the least recently used are removed; previews are incomplete"},

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	maxHistory      = 100     // changes
-	maxHistoryBytes = 4 << 20 // of their earlier policy texts
-	editOverhead    = 128     // bytes counted for each edit
+	maxObjectChanges      = 100     // changes
+	maxObjectHistoryBytes = 4 << 20 // of their earlier policy texts
+	editOverhead          = 128     // bytes counted for each edit
 
 	// sameChange is the longest pause between the edits of one change. kubectl writes objects one by one.
 	sameChange = 500 * time.Millisecond
@@ -93,7 +93,7 @@ func (h *history) trim() {
 	for _, size := range h.sizes {
 		total += size
 	}
-	for len(h.changes) > maxHistory || total > maxHistoryBytes {
+	for len(h.changes) > maxObjectChanges || total > maxObjectHistoryBytes {
 		total, h.since = total-h.sizes[0], h.changes[0].Number
 		h.changes, h.sizes = slices.Delete(h.changes, 0, 1), slices.Delete(h.sizes, 0, 1)
 	}
