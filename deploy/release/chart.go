@@ -88,10 +88,10 @@ metadata:
     pod-security.kubernetes.io/enforce: privileged # the daemon works in the node's namespaces
 `
 
-// plain gives the chart's objects with its default values, without what only Helm reads, and without gossip, whose key
-// nobody else may have.
+// plain gives the chart's objects with its default values, without what only Helm reads. The nodes generate the gossip
+// key.
 func plain(c *chart.Chart) (string, error) {
-	text, err := render(c, map[string]any{"crds": map[string]any{"keep": false}, "gossip": map[string]any{"enabled": false}}, kubeVersion)
+	text, err := render(c, map[string]any{"crds": map[string]any{"keep": false}}, kubeVersion)
 	if err != nil {
 		return "", err
 	}

@@ -57,6 +57,8 @@ func TestProductionValues(t *testing.T) {
 		{"podLabels: {app.kubernetes.io/name: other}", "name: other", 0}, // the selector needs ours
 		{"metrics: {serviceMonitor: true, labels: {release: stack}}", "release: stack", 1},
 		{"install: &r {resources: {limits: {memory: 77Mi}}}\nholder: *r\ncleanup: *r", "memory: 77Mi", 3},
+		{"teamGroups: [developers]", "system:authenticated", 0},
+		{"", "helm.sh/resource-policy: keep", 3}, // policies, but not service graphs
 		{"noCNICopy: true", "--no-copy=true", 1},
 	} {
 		if got := strings.Count(renderYAML(t, tt.values), tt.want); got != tt.count {
@@ -65,9 +67,21 @@ func TestProductionValues(t *testing.T) {
 	}
 }
 
+func TestCommonLabels(t *testing.T) {
+	text := renderYAML(t, "commonLabels: {owner: platform, app.kubernetes.io/name: other}\nadmission: Warn\nstartupTaint: wait\nui: {secret: s}\nmetrics: {serviceMonitor: true}")
+	for _, object := range strings.Split(text, "---\n")[1:] {
+		if !strings.Contains(object, "\n    owner: platform\n") || strings.Contains(object, "name: other") {
+			t.Errorf("wrong labels in:\n%.400s", object)
+		}
+	}
+}
+
 func TestRenderingIsDeterministic(t *testing.T) {
 	if first, second := renderYAML(t, ""), renderYAML(t, ""); first != second {
 		t.Error("two renderings without a cluster differ")
+	}
+	if text, err := plain(loadChart(t)); err != nil || strings.Contains(text, "cluster.keys: ") || !strings.Contains(text, "--gossip-secret") {
+		t.Errorf("the published manifests must have gossip, but no key (error %v)", err)
 	}
 }
 

@@ -74,6 +74,9 @@ updateStrategy:
   type: RollingUpdate
   rollingUpdate: {maxUnavailable: 1}
 
+# Labels of all objects of the chart. Pods get podLabels instead.
+commonLabels: {}
+
 # For the pods of both DaemonSets.
 priorityClassName: system-node-critical
 tolerations: [{operator: Exists}]  # every node that runs pods needs a firewall
