@@ -41,7 +41,8 @@ func (a *app) listShadows(all []api.Policy) error {
 	for _, p := range all {
 		s := p.Shadow
 		if s == nil {
-			s = &api.Shadow{}
+			rows = append(rows, []string{p.Kind, cli.PolicyName(p), "", "", "", "", ""}) // unknown, which is not zero
+			continue
 		}
 		after := ""
 		if s.After > 0 {

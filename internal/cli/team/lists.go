@@ -108,10 +108,14 @@ func (n *namespace) policyRows() []api.Policy {
 	out := []api.Policy{}
 	for _, p := range n.policies {
 		row := api.Policy{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name, Mode: policy.ModeEnforce, Source: "kubernetes", YAML: p.Text,
-			Applied: n.created[p.Key()], Selects: []string{}, Types: []string{}}
+			Applied: n.states[p.Key()].Metadata.CreationTimestamp, Selects: []string{}, Types: []string{}}
 		set := n.set
 		if p.Shadow {
 			row.Mode, set = policy.ModeShadow, set.Promoted(p.Key())
+		}
+		if s := n.states[p.Key()].Status.Shadow; s != nil && p.Shadow {
+			row.Shadow = &api.Shadow{Since: row.Applied, Passed: s.Passed, Denied: s.WouldDeny, Opened: s.WouldAllow,
+				Missing: []string{"only the daemons can check the evidence; review these counts instead"}}
 		}
 		for _, t := range p.Spec.PolicyTypes {
 			row.Types = append(row.Types, string(t))

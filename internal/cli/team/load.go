@@ -10,7 +10,6 @@ import (
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"sigs.k8s.io/yaml"
 
@@ -100,6 +99,14 @@ type manifest struct {
 	Spec json.RawMessage `json:"spec"`
 }
 
+// policyState is the part of a policy object that the API server and the daemons write.
+type policyState struct {
+	Metadata struct{ CreationTimestamp time.Time }
+	Status   struct {
+		Shadow *struct{ Passed, WouldDeny, WouldAllow uint64 }
+	}
+}
+
 // loadPolicies reads the policies of a namespace as the daemons do: invalid parts allow nothing.
 func (f *Fallback) loadPolicies(ctx context.Context, n *namespace) (err error) {
 	for _, kind := range []struct{ apiVersion, name, resource string }{
@@ -111,9 +118,9 @@ func (f *Fallback) loadPolicies(ctx context.Context, n *namespace) (err error) {
 			return err
 		}
 		for _, item := range items {
-			var head metav1.PartialObjectMetadata
+			var state policyState
 			m := manifest{APIVersion: kind.apiVersion, Kind: kind.name}
-			if err := cmp.Or(json.Unmarshal(item, &m), json.Unmarshal(item, &head)); err != nil {
+			if err := cmp.Or(json.Unmarshal(item, &m), json.Unmarshal(item, &state)); err != nil {
 				return err
 			}
 			delete(m.Metadata.Annotations, "kubectl.kubernetes.io/last-applied-configuration")
@@ -122,7 +129,7 @@ func (f *Fallback) loadPolicies(ctx context.Context, n *namespace) (err error) {
 				return err
 			}
 			if p, _, ok := policy.ParseClosed(kind.resource+"/"+n.name+"/"+m.Metadata.Name, text); ok {
-				n.policies, n.created[p.Key()] = append(n.policies, p), head.CreationTimestamp.Time
+				n.policies, n.states[p.Key()] = append(n.policies, p), state
 			}
 		}
 	}

@@ -32,14 +32,14 @@ type namespace struct {
 	alerts    []alert.Alert
 
 	policies []policy.Policy
-	created  map[policy.Key]time.Time
+	states   map[policy.Key]policyState
 	set      *policy.Set
 }
 
 // newNamespace merges graphs, which are ordered by age. Where they overlap, the newest one counts.
 func newNamespace(name string, graphs []*servicegraph.Graph, now time.Time) *namespace {
 	n := &namespace{name: name, now: now, services: map[identity.Service]*servicegraph.Service{}, observers: map[string]bool{},
-		published: map[flow.Key]*servicegraph.Edge{}, created: map[policy.Key]time.Time{}}
+		published: map[flow.Key]*servicegraph.Edge{}, states: map[policy.Key]policyState{}}
 	for _, g := range graphs {
 		for i := range g.Edges {
 			n.published[g.Edges[i].Observed.Key] = &g.Edges[i]
