@@ -18,8 +18,8 @@ const (
 	maxBytes = 768 << 10
 	// maxFailedEdges limits the edges without a successful connection, such as those of a port scan.
 	maxFailedEdges = 64
-	// maxWorkloads limits the differently labeled workloads that represent a service.
-	maxWorkloads = 32
+	// maxLabelSets limits the differently labeled workloads that represent a service.
+	maxLabelSets = 32
 	maxAlerts    = 16
 )
 
@@ -184,7 +184,7 @@ func (p *parts) service(svc identity.Service, namespace string) servicegraph.Ser
 			return o.Name == w.Name || i >= len(p.services[svc]) && o.Unobserved == next.Unobserved && o.Unready == w.Unready && maps.Equal(o.Labels, w.Labels)
 		}
 		isStandIn := p.View.Workload(w.ID) == nil
-		if len(out.Workloads) < maxWorkloads && !isStandIn && !slices.ContainsFunc(out.Workloads, represents) {
+		if len(out.Workloads) < maxLabelSets && !isStandIn && !slices.ContainsFunc(out.Workloads, represents) {
 			out.Workloads = append(out.Workloads, next)
 		}
 	}

@@ -27,6 +27,7 @@ import (
 const (
 	// minInterval is the time between rounds. It grows if computing a round takes more than 1/idleFactor of it.
 	minInterval = 5 * time.Second
+	maxInterval = 10 * time.Minute
 	idleFactor  = 20
 	// reloadEvery is the interval at which all objects are read, to repair those that were changed or deleted.
 	reloadEvery = time.Hour
@@ -110,7 +111,7 @@ func (p *Publisher) round(ctx context.Context) (time.Duration, error) {
 	beat := servicegraph.Heartbeat{At: p.Now(), Incomplete: absent+len(p.survey.Gaps) > 0}
 	s := p.newSnapshot(p.evidence())
 	changes := p.changes(s)
-	interval := max(minInterval, idleFactor*p.Now().Sub(beat.At))
+	interval := min(max(minInterval, idleFactor*p.Now().Sub(beat.At)), maxInterval)
 	p.write(ctx, s, changes, interval)
 
 	var failure error
