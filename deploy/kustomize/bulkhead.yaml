@@ -25,6 +25,15 @@ metadata:
     app.kubernetes.io/name: bulkhead
     app.kubernetes.io/version: "dev"
 ---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: bulkhead-gossip
+  namespace: bulkhead-system
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+---
 # The elected daemon writes a certificate and a token into this Secret.
 apiVersion: v1
 kind: Secret
@@ -45,6 +54,10 @@ metadata:
     app.kubernetes.io/version: "dev"
 data:
   bulkheadd.yaml: |
+    cluster:
+      bind: 0.0.0.0:10271
+      keyFile: /etc/bulkhead-gossip/cluster.keys
+      name: bulkhead
     defaultMode: enforce
     inventoryDir: ""
     kubernetes:
@@ -2584,6 +2597,10 @@ rules:
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get]
+- apiGroups: [""]
+  resources: [secrets]
+  resourceNames: [bulkhead-gossip]
+  verbs: [watch, patch]
 ---
 # This Lease shows whether the service graphs are current. It contains no names.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -2689,7 +2706,7 @@ spec:
         app.kubernetes.io/component: daemon
         app.kubernetes.io/name: bulkhead
       annotations:
-        checksum/config: 73229d73930e742eddc402b37ed9a22643f14a058c05c0418c33992df1e88069
+        checksum/config: 20aa4dbd3bb73df589c4fcf5b5a6a2126cfb279659af0c0dd2a03453a8f47045
     spec:
       # Neither waits for the network that they are part of.
       hostNetwork: true
@@ -2747,6 +2764,7 @@ spec:
             memory: 96Mi
         volumeMounts:
         - {name: config, mountPath: /etc/bulkhead, readOnly: true}
+        - {name: gossip, mountPath: /etc/bulkhead-gossip, readOnly: true}
         - {name: run, mountPath: /run/bulkhead}
         - {name: holder, mountPath: /run/bulkhead-holder}
         - {name: state, mountPath: /var/lib/bulkhead}
@@ -2795,6 +2813,8 @@ spec:
       - {name: cni-cache, hostPath: {path: /var/lib/cni, type: DirectoryOrCreate}}
       - {name: cni-conf, hostPath: {path: /etc/cni/net.d, type: DirectoryOrCreate}}
       - {name: cni-bin, hostPath: {path: /opt/cni/bin, type: DirectoryOrCreate}}
+      # With items, the pod waits until the Secret has the key.
+      - {name: gossip, secret: {secretName: bulkhead-gossip, defaultMode: 0400, items: [{key: cluster.keys, path: cluster.keys}]}}
       - {name: sandboxes, hostPath: {path: /var/lib/containerd/io.containerd.grpc.v1.cri/sandboxes, type: DirectoryOrCreate}}
 ---
 # The holder keeps the sockets that own the rules, so that no pod can change them while bulkheadd is replaced.
@@ -2854,7 +2874,7 @@ spec:
       - name: cleanup
         image: ghcr.io/bulkhead-firewall/bulkhead:dev
         imagePullPolicy: IfNotPresent
-        command: [bulkheadd, cleanup, --config, /etc/bulkhead/bulkheadd.yaml]
+        command: [bulkheadd, cleanup, --config, /etc/bulkhead/bulkheadd.yaml, --gossip-secret, bulkhead-gossip]
         securityContext:
           runAsUser: 0
           capabilities:

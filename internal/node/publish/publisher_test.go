@@ -120,9 +120,7 @@ func TestLimits(t *testing.T) {
 	if n := len(c.objects("")); n != 50 {
 		t.Errorf("one round wrote %d objects, want 50", n)
 	}
-	c.publish()
-	c.publish()
-	objects := c.objects("shop")
+	objects := c.objects("shop") // the many changes in billing have not delayed these
 	if size := len(objects["popular"]); size > 769<<10 || size < 600<<10 {
 		t.Errorf("the object of a popular service has %d bytes, want almost 768 KiB", size)
 	}

@@ -43,10 +43,11 @@ type change struct {
 	service      identity.Service // zero: delete the object
 	namespaceUID string
 	since        time.Time // of the last write
+	turn         int       // among the changes of its namespace
 	urgent, done bool
 }
 
-// changes compares the objects with a snapshot. Urgent changes come first, and among them the oldest objects.
+// changes compares the objects with a snapshot, and returns the changes in the order in which to make them.
 func (p *Publisher) changes(s *snapshot) (out []*change) {
 	namespaces, wanted := p.Kubernetes.Namespaces(), map[objectKey]bool{}
 	for svc, edges := range s.edges {
@@ -68,16 +69,23 @@ func (p *Publisher) changes(s *snapshot) (out []*change) {
 			out = append(out, &change{key: key, since: o.at, urgent: true})
 		}
 	}
-	slices.SortFunc(out, func(a, b *change) int {
-		switch {
-		case a.urgent == b.urgent:
-			return cmp.Or(a.since.Compare(b.since), strings.Compare(a.key.namespace, b.key.namespace), strings.Compare(a.key.name, b.key.name))
-		case a.urgent:
-			return -1
-		}
-		return 1
-	})
+	sortChanges(out)
 	return out
+}
+
+// sortChanges puts urgent changes first, and among them the oldest objects. Namespaces take turns, so that a busy one
+// cannot delay the others.
+func sortChanges(list []*change) {
+	refresh := map[bool]int{false: 1}
+	slices.SortFunc(list, func(a, b *change) int {
+		return cmp.Or(refresh[a.urgent]-refresh[b.urgent], a.since.Compare(b.since), strings.Compare(a.key.name, b.key.name))
+	})
+	queued := map[string]int{}
+	for _, c := range list {
+		c.turn = queued[c.key.namespace]
+		queued[c.key.namespace]++
+	}
+	slices.SortStableFunc(list, func(a, b *change) int { return cmp.Or(refresh[a.urgent]-refresh[b.urgent], a.turn-b.turn) })
 }
 
 // write makes as many changes as the rate limits allow in one interval.
