@@ -155,6 +155,11 @@ func (d *doctor) node(s api.NodeStatus) {
 	if k := s.Kubernetes; k != nil && !k.Reached {
 		d.say(checkFail, "kubernetes", "the active policies are unchanged; check that this node can reach the API server", "%s does not answer: %s", k.Server, k.Error)
 	}
+	if k := s.Kubernetes; k != nil {
+		for _, w := range k.Wrong {
+			d.say(checkWarn, "kubernetes", "", "%s", w)
+		}
+	}
 	if s.ClockUnsynchronized {
 		d.say(checkWarn, "clock", "start an NTP client, such as systemd-timesyncd or chrony", "not synchronized: concurrent changes are ordered by their timestamps")
 	}

@@ -102,7 +102,7 @@ func TestValues(t *testing.T) {
 		t.Errorf("K3s: %v in %s", err, text)
 	}
 	// helm upgrade --reuse-values from a chart that did not know a value, as Helm renders it.
-	old, err := chartutil.ToRenderValues(c, map[string]any{"ui": nil, "updateStrategy": nil, "holder": nil, "podLabels": nil, "startupTaint": nil, "noCNICopy": nil}, chartutil.ReleaseOptions{Name: "bulkhead", Namespace: Namespace}, nil)
+	old, err := chartutil.ToRenderValues(c, map[string]any{"webhook": nil, "ui": nil, "updateStrategy": nil, "holder": nil, "podLabels": nil, "startupTaint": nil, "noCNICopy": nil}, chartutil.ReleaseOptions{Name: "bulkhead", Namespace: Namespace}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,6 +115,28 @@ func TestValues(t *testing.T) {
 	} {
 		if _, err := render(c, values, kubeVersion); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%v: got %v", values, err)
+		}
+	}
+}
+
+// TestWebhookValues verifies that the webhook uses only what a version of Kubernetes has, and can be disabled.
+func TestWebhookValues(t *testing.T) {
+	for _, row := range []struct {
+		version     string
+		webhook     any
+		has, hasNot string
+	}{
+		{"v1.27.0", nil, "objectSelector:", "matchConditions:"},
+		{"v1.28.0", nil, "matchConditions:", "kind: ValidatingAdmissionPolicy"},
+		{"v1.30.0", map[string]any{"port": 9443}, "webhook: :9443", "10272"},
+		{"v1.30.0", map[string]any{"enabled": false}, "kind: DaemonSet", "webhook"},
+	} {
+		values := map[string]any{}
+		if row.webhook != nil {
+			values["webhook"] = row.webhook
+		}
+		if text, err := render(loadChart(t), values, row.version); err != nil || !strings.Contains(text, row.has) || strings.Contains(text, row.hasNot) {
+			t.Errorf("%s with %v: %v; want %q and no %q", row.version, row.webhook, err, row.has, row.hasNot)
 		}
 	}
 }

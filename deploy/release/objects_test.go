@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -69,6 +70,49 @@ func TestDefinitionServed(t *testing.T) {
 		if got := kubectl(native(spec), "apply", "--dry-run=server", "-f", "-"); !strings.Contains(got, want) {
 			t.Errorf("%s: want %q, got %s", spec, want, got)
 		}
+	}
+}
+
+// TestEnforcedPolicyStaysEnforced verifies that applying generated policies again as shadows cannot overwrite them.
+func TestEnforcedPolicyStaysEnforced(t *testing.T) {
+	define(t)
+	for _, step := range []struct{ spec, want string }{
+		{`{podSelector: {matchLabels: {app: none}}, mode: shadow}`, "created"},
+		{`{podSelector: {matchLabels: {app: other}}, mode: shadow}`, "configured"},
+		{`{podSelector: {matchLabels: {app: other}}}`, "configured"},
+		{`{podSelector: {matchLabels: {app: other}}, mode: shadow}`, "name the shadow NAME.shadow"},
+	} {
+		if got := kubectl(native(step.spec), "apply", "-f", "-"); !strings.Contains(got, step.want) {
+			t.Errorf("%s: want %q, got %s", step.spec, step.want, got)
+		}
+	}
+}
+
+// TestWebhookPermissions verifies that the daemons can register the webhook but not change what it matches.
+func TestWebhookPermissions(t *testing.T) {
+	text, err := render(loadChart(t), nil, kubeVersion)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if strings.Contains(kubectl("", "get", "--raw", "/version"), `"minor": "2`) {
+		t.Skip("needs ValidatingAdmissionPolicy")
+	}
+	objects := slices.DeleteFunc(strings.Split(text, "\n---\n"), func(o string) bool {
+		return !strings.Contains(o, "metadata:\n  name: bulkhead-webhook\n  labels:") // those without a namespace
+	})
+	manifests := strings.Join(objects, "\n---\n")
+	kubectl(manifests, "apply", "-f", "-")
+	t.Cleanup(func() { kubectl(manifests, "delete", "-f", "-") })
+	for _, row := range []struct{ field, value, want string }{
+		{"rules/0/resources/0", `"ingresses"`, "may change only the certificate"},
+		{"failurePolicy", `"Fail"`, "may change only the certificate"},
+		{"clientConfig/service/name", `"other"`, "may change only the certificate"},
+		{"clientConfig/service/path", `"/preview/a"`, "patched"},
+	} {
+		eventually(t, row.field+": "+row.want, func() bool {
+			return strings.Contains(kubectl("", "patch", "validatingwebhookconfiguration", "bulkhead-webhook", "--dry-run=server", "--type=json",
+				"--as=system:serviceaccount:"+Namespace+":bulkhead", `--patch=[{"op": "add", "path": "/webhooks/0/`+row.field+`", "value": `+row.value+`}]`), row.want)
+		})
 	}
 }
 

@@ -59,11 +59,18 @@ func (m *Modes) OverridesIn(namespace string) []string {
 }
 
 func (m *Modes) defaultOverride() string {
-	subject := "a mode set by command"
 	if m.Emergency() {
-		subject = "the emergency switch"
+		return "the emergency switch overrides all mode labels and chart values; to lift it: bulkhead mode --lift"
 	}
-	return fmt.Sprintf("%s (bulkhead mode --all %s) overrides all mode labels and chart values; remove it: bulkhead mode --all default", subject, m.Default)
+	return fmt.Sprintf("a mode set by command (bulkhead mode --all %s) overrides all mode labels and chart values; remove it: bulkhead mode --all default", m.Default)
+}
+
+// Override explains why a service does not have the mode that Kubernetes declares, or returns "".
+func (m *Modes) Override(s identity.Service) string {
+	if declared := m.Declared(s); m.cfg.Kubernetes != nil && declared != m.Of(s) {
+		return fmt.Sprintf("a command overrides mode %s from Kubernetes", declared)
+	}
+	return ""
 }
 
 func (m *Modes) ownOverrides(include func(identity.Service) bool) []string {

@@ -91,3 +91,21 @@ func TestInvalidModeLabelChangesNothing(t *testing.T) {
 	n, _ = nodetest.Follow(t, dir, livetest.Kubeconfig(t, server.Start(t, nil)))
 	awaitModes(t, n, "alert alert", "")
 }
+
+func TestUnsignedLabelsOnlyTighten(t *testing.T) {
+	var server livetest.Server
+	server.Apply(t, shop("learn", "enforce"))
+	n, _ := nodetest.Follow(t, t.TempDir(), livetest.Kubeconfig(t, server.Start(t, nil)), func(c *config.Config) {
+		c.Cluster = &config.Cluster{Unsigned: config.UnsignedRefuse}
+	})
+	fixture.Eventually(t, "the warning", func() error {
+		if got := n.Kubernetes.ModeWarnings(); len(got) != 1 || !strings.Contains(got[0], "cannot be signed") || !n.Kubernetes.Synced() {
+			return fmt.Errorf("warnings %q", got)
+		}
+		return nil
+	})
+	m := n.Desired.Snapshot().Modes
+	if db, web := m.Of(identity.Service{Namespace: "shop", Name: "db"}), m.Of(identity.Service{Namespace: "shop", Name: "web"}); db != policy.AlertMode || web != policy.Enforce {
+		t.Errorf("modes %s and %s, want alert and enforce", db, web)
+	}
+}

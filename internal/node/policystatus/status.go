@@ -121,7 +121,7 @@ func (f *facts) enforcement(ref store.PolicyRef, loaded bool) (status metav1.Con
 	case ref.Shadow:
 		return metav1.ConditionFalse, "Shadow", "a shadow denies nothing"
 	case f.modes.Emergency() && status == metav1.ConditionFalse:
-		return status, "EmergencySwitch", "the emergency switch (bulkhead mode --all learn) allows all traffic; to lift it: bulkhead mode --all default"
+		return status, "EmergencySwitch", "the emergency switch (bulkhead mode --all learn) allows all traffic; to lift it: kubectl bulkhead mode --lift"
 	case len(overridden) > 0:
 		return status, "ModeOverridden", "modes set by command override the Namespace and the chart values: " + apirow.FirstNames(overridden) + "; see bulkhead status"
 	case len(open) > 0:

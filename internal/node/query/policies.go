@@ -100,7 +100,7 @@ func (q *Service) Modes(context.Context) ([]api.ServiceMode, error) {
 		} else if m.Of(s) != policy.Learn && !about[s] {
 			row.Warnings = append(row.Warnings, "no policy selects it: everything passes")
 		}
-		if text := cmp.Or(lost[s], m.IgnoredApplication(s)); text != "" {
+		if text := cmp.Or(lost[s], m.IgnoredApplication(s), m.Override(s)); text != "" {
 			row.Warnings = append(row.Warnings, text)
 		}
 		out = append(out, row)
