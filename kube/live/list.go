@@ -43,9 +43,13 @@ func (f *follower) list(ctx context.Context, o metav1.ListOptions) (_ runtime.Ob
 		out.ListMeta, err = f.page(ctx, o, func(i *item) { out.Items = append(out.Items, i) })
 		return out, err
 	}
+	if err := spreadList(ctx, f.size); err != nil {
+		return nil, err
+	}
+	f.size = 0
 	return out, streamer.ReplacePods(func(put func(*Object)) error {
 		for {
-			out.ListMeta, err = f.page(ctx, o, func(i *item) { put(i.object) })
+			out.ListMeta, err = f.page(ctx, o, func(i *item) { f.size++; put(i.object) })
 			if err != nil || out.Continue == "" {
 				return err
 			}

@@ -7,6 +7,8 @@ import (
 	"net/http/httptest"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -49,5 +51,23 @@ func TestStreamedPages(t *testing.T) {
 		if l := got.(*list); complete && (l.ResourceVersion != "7" || l.Continue != "" || len(l.Items) > 0) {
 			t.Errorf("the reflector gets %+v", l)
 		}
+	}
+}
+
+func TestRepeatedListsAreSpread(t *testing.T) {
+	for size, period := range map[int]time.Duration{0: 0, 5000: time.Second, 200_000: backSoon} {
+		synctest.Test(t, func(t *testing.T) {
+			var waits []time.Duration
+			for range 1000 {
+				begin := time.Now()
+				if err := spreadList(t.Context(), size); err != nil {
+					t.Fatal(err)
+				}
+				waits = append(waits, time.Since(begin))
+			}
+			if first, last := slices.Min(waits), slices.Max(waits); first > period/10 || last < period*9/10 || last > period {
+				t.Errorf("%d pods: waits from %v to %v, want 0 to %v", size, first, last, period)
+			}
+		})
 	}
 }

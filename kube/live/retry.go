@@ -1,6 +1,7 @@
 package live
 
 import (
+	"context"
 	"math/rand/v2"
 	"time"
 
@@ -10,6 +11,20 @@ import (
 // backSoon is how long after an API server has come back all that it refused is tried again within: it answers before
 // it knows its own roles. It is also the time over which the nodes of a cluster spread.
 const backSoon = 10 * time.Second
+
+// spreadPerObject is how much each object of a list widens the period over which nodes repeat that list.
+const spreadPerObject = 200 * time.Microsecond
+
+// spreadList waits a random time, less than backSoon, before a list of the given size is repeated. A restarted API
+// server expires the watches of all nodes at once, and the reflector alone would have them all list within a second.
+func spreadList(ctx context.Context, size int) error {
+	select {
+	case <-time.After(rand.N(1 + min(time.Duration(size)*spreadPerObject, backSoon-1))):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
 
 // sooner is a clock by which a reflector waits a third as long before it tries again. Of itself it ends at 30 to 60
 // seconds; so long no new policy should wait for a right that was given. When the server is back nobody waits that long.

@@ -108,6 +108,7 @@ type follower struct {
 	client *rest.RESTClient
 	store  Store
 	order  []string
+	size   int // of the latest streamed list; used only by the reflector
 
 	mu     sync.Mutex
 	synced bool      // a list was read since the start

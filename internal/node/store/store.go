@@ -34,6 +34,9 @@ const FileName = "state.db"
 // stop of the former daemon takes, short enough for a person.
 const lockWait = 2 * time.Second
 
+// shareWait is how long a background write waits for others that can join its transaction.
+const shareWait = 40 * time.Millisecond
+
 // ErrHeld indicates that another daemon works on the same state.
 var ErrHeld = errors.New("held by another daemon")
 
@@ -106,6 +109,7 @@ func (s *Store) open(dir string) error {
 	if err != nil {
 		return fmt.Errorf("open %s: %w", file, err)
 	}
+	db.MaxBatchDelay = shareWait
 	s.db = db
 	s.releasePages()
 	if err := s.migrate(); err != nil {
@@ -164,7 +168,7 @@ func (s *Store) update(what string, f func(*bbolt.Tx) error) error {
 	return s.finish(what, s.db.Update(f))
 }
 
-// updateShared is update for background writers: calls within 10 ms share a transaction, because each one costs
+// updateShared is update for background writers: calls within shareWait share a transaction, because each one costs
 // several pages and two syncs however little it changes. f may be called more than once.
 func (s *Store) updateShared(what string, f func(*bbolt.Tx) error) error {
 	return s.finish(what, s.db.Batch(f))
