@@ -18,7 +18,7 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help build tools web docs screenshots test slow bench bench-policy bench-cluster bench-kube e2e engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak release clean
+.PHONY: help build tools web docs screenshots test slow bench bench-policy bench-cluster bench-scale bench-kube e2e engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak release clean
 
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 15
@@ -85,6 +85,12 @@ bench-cluster: ## how long a change takes to reach all nodes: real ones with los
 	@go run ./test/bench/swarm -nodes 10,30,100,300,1000 -loss 0,5,20 -plot docs/cluster-spread.svg
 	@go run ./test/bench/swarm -nodes 10000 -loss 0 -changes 30
 	@go test -run '^$$' -bench 'ColdStart|EndpointMemory' -benchtime 1x ./gossip ./internal/node/cluster | grep -E '/op|/endpoint'
+
+bench-scale: ## memory, CPU time and disk writes of a node in clusters of up to 50,000 pods; CASES="prod large" (root)
+	@scripts/need.sh demo
+	@$(MAKE) --no-print-directory -s tools
+	@BULKHEAD_BIN=$(BIN) go run ./test/scale $(CASES)
+	@$(if $(CASES),,BULKHEAD_BIN=$(BIN) go run ./test/bench -only adds -adds 40)
 
 eval: ## learning, policies and alerts on six shops whose true graph is known: a table, 4 minutes a shop; SHOPS=DIR, FLAGS=-quick (root)
 	@scripts/need.sh test

@@ -1,0 +1,86 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
+)
+
+// The environment of a case.
+const (
+	envDir    = "BULKHEAD_SCALE_DIR"    // for the daemon's state and log
+	envCgroup = "BULKHEAD_SCALE_CGROUP" // for the daemon; empty if there is none
+	envBin    = "BULKHEAD_BIN"
+)
+
+// memoryLimit protects the machine from a daemon that grows without bound, in bytes.
+const memoryLimit = 2 << 30
+
+// A thread that enters a pod's namespace must not be the main thread: the plugin takes the namespace of process 1 for
+// the host's.
+func init() { runtime.LockOSThread() }
+
+func isIsolated() bool { return os.Getenv(envDir) != "" && os.Getpid() == 1 }
+
+// runIsolated runs a case as the first process of new namespaces.
+func runIsolated(ctx context.Context, name string) error {
+	bin, err := lab.FindBin("")
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("/var/tmp", "bulkhead-scale-") // /tmp is often a tmpfs, whose writes are not counted
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	cgroup := makeCgroup(filepath.Base(dir))
+	defer os.Remove(cgroup)
+	cmd := exec.CommandContext(ctx, "/proc/self/exe", name)
+	cmd.Env = append(os.Environ(), envDir+"="+dir, envCgroup+"="+cgroup, envBin+"="+bin)
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWPID, Unshareflags: unix.CLONE_NEWNS, Pdeathsig: unix.SIGKILL}
+	return cmd.Run()
+}
+
+// makeCgroup creates a memory cgroup below that of this process. It returns "" without cgroup v1, because in v2 a
+// cgroup with processes cannot account for children separately.
+func makeCgroup(name string) string {
+	own, _ := os.ReadFile("/proc/self/cgroup")
+	for line := range strings.Lines(string(own)) {
+		if _, parent, found := strings.Cut(strings.TrimSpace(line), ":memory:"); found {
+			dir := filepath.Join("/sys/fs/cgroup/memory", parent, name)
+			if os.Mkdir(dir, 0o755) == nil {
+				check(os.WriteFile(filepath.Join(dir, "memory.limit_in_bytes"), fmt.Append(nil, memoryLimit), 0))
+				return dir
+			}
+		}
+	}
+	return ""
+}
+
+// setUpIsolation makes the new network namespace the node. It can send from the addresses of remote pods.
+func setUpIsolation() {
+	check(unix.Mount("proc", "/proc", "proc", 0, ""))
+	check(unix.Mount("tmpfs", "/run", "tmpfs", 0, ""))
+	lo := must(netlink.LinkByName("lo"))
+	check(netlink.LinkSetUp(lo))
+	check(netlink.AddrAdd(lo, must(netlink.ParseAddr(gateway+"/32"))))
+	for _, block := range []string{remoteBlock, stranger + "/32"} {
+		check(netlink.RouteAdd(&netlink.Route{LinkIndex: lo.Attrs().Index, Dst: must(netlink.ParseIPNet(block)),
+			Type: unix.RTN_LOCAL, Table: unix.RT_TABLE_LOCAL, Scope: netlink.SCOPE_HOST}))
+	}
+}
+
+func program(name string) string { return filepath.Join(os.Getenv(envBin), name) }
+
+func workFile(name string) string { return filepath.Join(os.Getenv(envDir), name) }

@@ -1,0 +1,100 @@
+// Command scale measures the daemon of one node in a large cluster, and prints the table of docs/performance.md.
+//
+// The daemon, its holder, the CNI plugin, the local pods and their packets are real. The rest of the cluster is
+// objects in a simulated API server. Each case runs in network, mount and PID namespaces of its own, so nothing
+// leaves the machine and nothing outlives the case.
+//
+// Usage: scale [CASE]...
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"slices"
+	"syscall"
+)
+
+type testCase struct {
+	name string
+	run  func()
+}
+
+var cases = []testCase{
+	{"small", func() { measureSize(500, 30) }},
+	{"namespace", func() { measurePeers(sameNamespace, 50, "≤ 120 MiB") }},
+	{"prod", func() { measurePeers(prodNamespaces, 50, "≤ 120 MiB") }},
+	{"all", func() { measurePeers(allNamespaces, 110, "≤ 180 MiB") }},
+	{"large", measureLarge},
+	{"generate", measureGenerate},
+	{"starts", measureStarts},
+}
+
+func main() {
+	log.SetFlags(0)
+	log.SetPrefix("scale: ")
+	selected := selectCases(os.Args[1:])
+	if isIsolated() {
+		setUpIsolation()
+		selected[0].run()
+		return
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	fmt.Println("| measurement | result | goal |\n|---|---|---|")
+	failed := false
+	for _, c := range selected {
+		log.Printf("running %s", c.name)
+		if err := runIsolated(ctx, c.name); err != nil {
+			row("case "+c.name, "", "failed: %v", err)
+			failed = true
+		}
+	}
+	if failed {
+		os.Exit(1)
+	}
+}
+
+func selectCases(names []string) (out []testCase) {
+	for _, name := range names {
+		i := slices.IndexFunc(cases, func(c testCase) bool { return c.name == name })
+		if i < 0 {
+			var known []string
+			for _, c := range cases {
+				known = append(known, c.name)
+			}
+			log.Fatalf("case %q: want one of %v", name, known)
+		}
+		out = append(out, cases[i])
+	}
+	if out == nil {
+		return cases
+	}
+	return out
+}
+
+func row(measurement, goal, format string, args ...any) {
+	fmt.Printf("| %s | %s | %s |\n", measurement, fmt.Sprintf(format, args...), goal)
+}
+
+// thousands formats a number below one million with a separator.
+func thousands(n int) string {
+	if n < 1000 {
+		return fmt.Sprint(n)
+	}
+	return fmt.Sprintf("%d,%03d", n/1000, n%1000)
+}
+
+// check ends the case on an error. The kernel then removes its processes and namespaces.
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func must[T any](v T, err error) T {
+	check(err)
+	return v
+}

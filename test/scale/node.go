@@ -1,0 +1,116 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+const (
+	nodeName     = "node"
+	apiSocket    = "/run/bulkhead/api.sock"
+	holderSocket = "/run/bulkhead/holder.sock"
+
+	// patience limits every wait. It is far above the expected times, because the machine may be busy.
+	patience = 10 * time.Minute
+)
+
+// node is the daemon under test with its holder and pods.
+type node struct {
+	cluster *cluster
+	client  *api.Client
+	config  map[string]any
+	daemon  *exec.Cmd
+	ended   chan struct{} // closed when the daemon has exited
+	pods    []*pod
+
+	kernelBefore float64 // see kernelMiB
+}
+
+func startNode(c *cluster, mode string) *node {
+	kubeconfig := fmt.Appendf(nil, "{current-context: c, contexts: [{name: c, context: {cluster: c}}], clusters: [{name: c, cluster: {server: %q}}]}", c.url)
+	check(os.WriteFile(workFile("kubeconfig"), kubeconfig, 0o600))
+	check(os.MkdirAll(filepath.Dir(apiSocket), 0o755))
+	n := &node{cluster: c, client: api.NewClient(apiSocket), config: map[string]any{
+		"node": nodeName, "socket": apiSocket, "holder": holderSocket, "stateDir": workFile("state"), "alertLog": workFile("alerts.jsonl"),
+		"defaultMode": mode, "kubernetes": map[string]any{"kubeconfig": workFile("kubeconfig")},
+		"policyDir": "", "inventoryDir": "", "containerd": "", "podman": "", "docker": "", "crio": "",
+	}}
+	n.kernelBefore = n.kernelMiB()
+	spawn("holder", "--socket", holderSocket)
+	n.await("the holder", func() bool { _, err := os.Stat(holderSocket); return err == nil })
+	n.start()
+	return n
+}
+
+// spawn starts bulkheadd with an empty environment, so that GOGC and the like do not change the figures.
+func spawn(args ...string) *exec.Cmd {
+	output := must(os.OpenFile(workFile("log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600))
+	defer output.Close()
+	cmd := exec.Command(program("bulkheadd"), args...)
+	cmd.Env, cmd.Stdout, cmd.Stderr = []string{}, output, output
+	check(cmd.Start())
+	return cmd
+}
+
+// start returns when the daemon has read all objects and is idle.
+func (n *node) start() {
+	check(os.WriteFile(workFile("config"), must(json.Marshal(n.config)), 0o600))
+	daemon, ended := spawn("--config", workFile("config")), make(chan struct{})
+	n.daemon, n.ended = daemon, ended
+	if cgroup := os.Getenv(envCgroup); cgroup != "" {
+		check(os.WriteFile(filepath.Join(cgroup, "cgroup.procs"), []byte(strconv.Itoa(daemon.Process.Pid)), 0))
+	}
+	go func() { _ = daemon.Wait(); close(ended) }()
+	n.await("the first lists", func() bool {
+		time.Sleep(time.Second) // a status request costs the daemon CPU time
+		s, err := n.client.Status(context.Background())
+		return err == nil && s.Kubernetes.Synced
+	})
+	n.settle()
+}
+
+func (n *node) restart() {
+	check(n.daemon.Process.Signal(syscall.SIGTERM))
+	<-n.ended
+	n.start()
+}
+
+// await polls a condition. It ends the case if the daemon exits or the wait is too long.
+func (n *node) await(what string, done func() bool) {
+	for deadline := time.Now().Add(patience); !done(); time.Sleep(10 * time.Millisecond) {
+		select {
+		case <-n.ended:
+			output, _ := os.ReadFile(workFile("log"))
+			log.Fatalf("waiting for %s: the daemon ended (%v):\n%s", what, n.daemon.ProcessState, output[max(0, len(output)-2000):])
+		default:
+		}
+		if time.Now().After(deadline) {
+			log.Fatalf("waiting for %s: not within %v", what, patience)
+		}
+	}
+}
+
+// apply activates a policy and verifies it with packets.
+func (n *node) apply(s shape) {
+	n.cluster.put(s.object())
+	n.settle()
+	n.verify()
+}
+
+// verify waits until the first and last local pod accept a remote peer and no stranger.
+func (n *node) verify() {
+	for _, p := range []*pod{n.pods[0], n.pods[len(n.pods)-1]} {
+		n.await("correct verdicts", func() bool { return !p.accepts(stranger) && p.accepts(n.cluster.pods[0].addr.String()) })
+	}
+	n.settle()
+}

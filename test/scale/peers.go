@@ -1,0 +1,91 @@
+package main
+
+import (
+	"fmt"
+	"time"
+)
+
+// measureSize measures a node with a narrow policy.
+func measureSize(pods, local int) {
+	n := startNode(newCluster(pods), "enforce")
+	n.addPods(local)
+	n.apply(tenPeers)
+	row(fmt.Sprintf("memory: `narrow`, %d local pods of %s", local, thousands(pods)), "", "%s", n.memory())
+}
+
+// measurePeers measures a wide policy in a cluster of 5,000 pods.
+func measurePeers(s shape, local int, goal string) {
+	n := startNode(newCluster(5000), "enforce")
+	n.addPods(local)
+	n.apply(s)
+	title := fmt.Sprintf("`%s`, %d local pods of 5,000", s.name, local)
+	churn, unrelated := n.churnCost(), n.unrelatedCost()
+	row("memory: "+title, goal, "%s", n.memory())
+	row("CPU per replaced peer: "+title, "≤ 3× the kernel", "%s", churn)
+	row("CPU for an unrelated object: "+title, "≤ 5 ms", "%s", unrelated)
+}
+
+// measureLarge measures a cluster of 50,000 pods.
+func measureLarge() {
+	const title = "50 local pods of 50,000"
+	n := startNode(newCluster(50000), "enforce")
+	first := n.cpu()
+	n.addPods(50)
+	peak := n.peakMiB()
+	n.restart()
+	restart, restartPeak := n.cpu(), n.peakMiB()
+	lists := n.cluster.listed("pods")
+	n.cluster.expire("pods")
+	n.await("the second list", func() bool { return n.cluster.listed("pods") > lists })
+	n.settle()
+	row("peak RSS: no policy, "+title, "≤ 150 MiB", "first start %.0f, restart %.0f, second list %.0f MiB", peak, restartPeak, n.peakMiB())
+	row("CPU for a start: no policy, "+title, "", "first start %.1f s, restart %.1f s", first.Seconds(), restart.Seconds())
+
+	n.apply(tenPeers)
+	narrow := n.addCost()
+	n.apply(prodNamespaces)
+	churn, unrelated := n.churnCost(), n.unrelatedCost()
+	row("memory: `prod`, "+title, "≤ 350 MiB", "%s", n.memory())
+	row("CPU per replaced peer: `prod`, "+title, "≤ 3× the kernel", "%s", churn)
+	row("CPU for an unrelated object: `prod`, "+title, "≤ 5 ms", "%s", unrelated)
+
+	n.config["podBlocks"] = []string{podBlock}
+	n.restart()
+	n.apply(allNamespaces)
+	blocks := n.addCost()
+	row("CPU for an ADD: `all` with `podBlocks`, "+title, "≤ 2× `narrow`", "%s, %.1f× the %s of `narrow`", ms(blocks), blocks.Seconds()/narrow.Seconds(), ms(narrow))
+}
+
+// churnCost replaces peers of all local pods, and compares the daemon's CPU time with the floor for the same number
+// of transactions. The floor is measured between the replacements, under the same load.
+func (n *node) churnCost() string {
+	const replaced = 15
+	floor, before := newFloor(len(n.pods)+1, homePods), n.transactions()
+	var daemon, transaction []time.Duration
+	for i := range replaced {
+		daemon = append(daemon, n.cost(func() { n.cluster.replacePod(i * homePods / replaced) }))
+		transaction = append(transaction, (floor.round()+floor.round())/2)
+	}
+	count := (n.transactions() - before + replaced/2) / replaced
+	kernel := median(transaction) * time.Duration(count)
+	n.verify()
+	return fmt.Sprintf("%s, %.1f× the kernel's %s for %d transactions", ms(median(daemon)), median(daemon).Seconds()/kernel.Seconds(), ms(kernel), count)
+}
+
+func (n *node) unrelatedCost() string {
+	c := n.cluster
+	service := n.medianCost(func() { i := c.next(); c.put(serviceObject("team21", fmt.Sprint("new", i), i)) })
+	node := n.medianCost(func() { i := c.next(); c.put(nodeObject(fmt.Sprint("new", i), i)) })
+	return fmt.Sprintf("Service %s, Node %s", ms(service), ms(node))
+}
+
+// addCost measures the start of a pod, and removes the new pods afterwards.
+func (n *node) addCost() time.Duration {
+	before := len(n.pods)
+	cost := n.medianCost(func() { n.addPods(1) })
+	for _, p := range n.pods[before:] {
+		n.stopPod(p)
+	}
+	n.pods = n.pods[:before]
+	return cost
+}

@@ -1,0 +1,28 @@
+package main
+
+import (
+	networkingv1 "k8s.io/api/networking/v1"
+	"sigs.k8s.io/yaml"
+)
+
+// shape is a NetworkPolicy for all pods of the home namespace. Each allows the first remote pod and no stranger.
+type shape struct{ name, spec string }
+
+var (
+	tenPeers = shape{"narrow", `{
+  ingress: [{from: [{podSelector: {matchLabels: {app.kubernetes.io/name: app0}}}]}],
+  egress: [{to: [{podSelector: {matchLabels: {app.kubernetes.io/name: app0}}}]}]}`}
+	sameNamespace  = shape{"namespace", `{ingress: [{from: [{podSelector: {}}]}], egress: [{to: [{podSelector: {}}]}]}`}
+	prodNamespaces = shape{"prod", `{ingress: [{from: [{namespaceSelector: {matchLabels: {env: prod}}}], ports: [{port: 8080}, {port: 9090}]}]}`}
+	allNamespaces  = shape{"all", `{ingress: [{from: [{namespaceSelector: {}}]}], egress: [{to: [{namespaceSelector: {}}]}]}`}
+)
+
+// object returns the policy. All shapes have the same name, so one replaces another.
+func (s shape) object() object {
+	return object{"networkpolicies", func() message {
+		p := &networkingv1.NetworkPolicy{}
+		p.Namespace, p.Name = homeNamespace, "peers"
+		check(yaml.UnmarshalStrict([]byte(s.spec), &p.Spec))
+		return p
+	}}
+}

@@ -1,0 +1,110 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"log"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	mib = 1 << 20
+
+	// The daemon is idle if it uses less than idleCPU within idleWindow.
+	idleWindow = 200 * time.Millisecond
+	idleCPU    = 4 * time.Millisecond
+)
+
+// figure returns the number after a label in a file of /proc or /sys.
+func figure(file, label string) float64 {
+	for line := range strings.Lines(string(must(os.ReadFile(file)))) {
+		if rest, found := strings.CutPrefix(line, label); found {
+			return must(strconv.ParseFloat(strings.Fields(rest)[0], 64))
+		}
+	}
+	log.Fatalf("%s: no line with %q", file, label)
+	return 0
+}
+
+func (n *node) proc(file string) string {
+	return fmt.Sprintf("/proc/%d/%s", n.daemon.Process.Pid, file)
+}
+
+// peakMiB returns the highest resident memory since the daemon started.
+func (n *node) peakMiB() float64 { return figure(n.proc("status"), "VmHWM:") / 1024 }
+
+func (n *node) writtenMiB() float64 { return figure(n.proc("io"), "write_bytes:") / mib }
+
+// kernelMiB returns the kernel memory of the daemon's cgroup. Without one it is the growth of the machine's
+// unreclaimable slab, which includes the namespaces of the pods and needs a quiet machine.
+func (n *node) kernelMiB() float64 {
+	if cgroup := os.Getenv(envCgroup); cgroup != "" {
+		return figure(filepath.Join(cgroup, "memory.kmem.usage_in_bytes"), "") / mib
+	}
+	return figure("/proc/meminfo", "SUnreclaim:")/1024 - n.kernelBefore
+}
+
+func (n *node) memory() string {
+	peak, kernel := n.peakMiB(), n.kernelMiB()
+	return fmt.Sprintf("%.0f + %.0f = %.0f MiB", peak, kernel, peak+kernel)
+}
+
+func readClock(id int32) time.Duration {
+	var t unix.Timespec
+	check(unix.ClockGettime(id, &t))
+	return time.Duration(t.Nano())
+}
+
+// cpu returns the daemon's user and system time. The clock ID is that of clock_getcpuclockid(3).
+func (n *node) cpu() time.Duration {
+	const scheduled = 2 // CPUCLOCK_SCHED
+	return readClock(int32(^n.daemon.Process.Pid<<3 | scheduled))
+}
+
+// isRunnable reports whether a thread of the daemon waits for a CPU or the disk. On a busy machine that looks like rest.
+func (n *node) isRunnable() bool {
+	return slices.ContainsFunc(must(filepath.Glob(n.proc("task/*/status"))), func(file string) bool {
+		status, _ := os.ReadFile(file) // the thread may have ended
+		return bytes.Contains(status, []byte("State:\tR")) || bytes.Contains(status, []byte("State:\tD"))
+	})
+}
+
+// settle waits until the daemon is idle.
+func (n *node) settle() {
+	n.await("the daemon to be idle", func() bool {
+		before := n.cpu()
+		time.Sleep(idleWindow)
+		return n.cpu()-before < idleCPU && !n.isRunnable()
+	})
+}
+
+// cost returns the daemon's CPU time from an action until it is idle again.
+func (n *node) cost(action func()) time.Duration {
+	before := n.cpu()
+	action()
+	n.settle()
+	return n.cpu() - before
+}
+
+// medianCost repeats cost, because a periodic task or a garbage collection may fall into a sample.
+func (n *node) medianCost(action func()) time.Duration {
+	samples := make([]time.Duration, 7)
+	for i := range samples {
+		samples[i] = n.cost(action)
+	}
+	return median(samples)
+}
+
+func median(samples []time.Duration) time.Duration {
+	slices.Sort(samples)
+	return samples[len(samples)/2]
+}
+
+func ms(d time.Duration) string { return fmt.Sprintf("%.1f ms", d.Seconds()*1000) }
