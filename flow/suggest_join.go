@@ -70,7 +70,7 @@ func joinPeers(peers []policy.Peer) []policy.Peer {
 		at[id] = len(groups)
 		groups = append(groups, []policy.Peer{p})
 	}
-	var out []policy.Peer
+	out := slices.Grow([]policy.Peer(nil), len(peers))
 	for _, group := range groups {
 		if len(group) < manyPeers {
 			out = append(out, group...)

@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
@@ -250,7 +249,7 @@ func (c *checker) port(path string, p Port) {
 // (k8s.io/apimachinery/pkg/apis/meta/v1/validation).
 func (c *checker) selector(path string, s *metav1.LabelSelector) {
 	for _, key := range sortedKeys(s.MatchLabels) {
-		if (key == corev1.LabelMetadataName || isSimpleName(key)) && isSimpleName(s.MatchLabels[key]) {
+		if isSimpleKey(key) && isSimpleName(s.MatchLabels[key]) {
 			continue
 		}
 		at := fmt.Sprintf("%s.matchLabels[%s]", path, key)
@@ -287,6 +286,16 @@ func (c *checker) selector(path string, s *metav1.LabelSelector) {
 // expressions of package validation.
 func isSimpleName(s string) bool {
 	return isPlain(s) && len(s) <= validation.LabelValueMaxLength && isAlphanumeric(s[len(s)-1]) && !strings.Contains(s, "/")
+}
+
+// isSimpleKey reports whether s is a simple name, optionally after a domain of lowercase letters and a slash.
+func isSimpleKey(s string) bool {
+	domain, name, qualified := strings.Cut(s, "/")
+	if !qualified {
+		return isSimpleName(s)
+	}
+	return isSimpleName(name) && isSimpleName(domain) && !strings.Contains(domain, "..") &&
+		!strings.ContainsFunc(domain, func(r rune) bool { return r != '.' && (r < 'a' || r > 'z') })
 }
 
 func sortedKeys[V any](m map[string]V) []string {

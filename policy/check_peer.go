@@ -83,8 +83,10 @@ func (c *checker) peerParts(path string, _ Direction, r Rule, p Peer) {
 	if p.NodeSelector != nil {
 		c.selector(path+"."+p.nodesField(), p.NodeSelector)
 	}
-	if m := validation.IsDNS1123Subdomain(p.AddressGroup); p.AddressGroup != "" && len(m) > 0 {
-		c.add(path+".addressGroup", "addressGroup %q: %s", shorten(p.AddressGroup), brief(m))
+	if p.AddressGroup != "" {
+		if m := validation.IsDNS1123Subdomain(p.AddressGroup); len(m) > 0 {
+			c.add(path+".addressGroup", "addressGroup %q: %s", shorten(p.AddressGroup), brief(m))
+		}
 	}
 	if p.External && (!c.native() || p.IPBlock == nil && p.AddressGroup == "") {
 		c.add(path+".external", "external applies only to an ipBlock or addressGroup in a native policy")

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 )
@@ -62,5 +63,18 @@ func TestPlainYAMLEqualsLibrary(t *testing.T) {
 	}
 	if plain < 500 {
 		t.Errorf("only %d documents were plain", plain)
+	}
+}
+
+func TestSimpleLabelsAreValid(t *testing.T) {
+	r, parts := rand.New(rand.NewPCG(testseed.Get(t), 0)), []string{"a", "io", "Z", "0", ".", "-", "_", "/", " ", strings.Repeat("x", 61)}
+	for range 20_000 {
+		s := ""
+		for range r.IntN(6) {
+			s += parts[r.IntN(len(parts))]
+		}
+		if isSimpleKey(s) && validation.IsQualifiedName(s) != nil || isSimpleName(s) && validation.IsValidLabelValue(s) != nil {
+			t.Fatalf("%q is not checked, and not valid", s)
+		}
 	}
 }
