@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/bulkhead-firewall/bulkhead/holder"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/heaplimit"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/version"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
@@ -90,8 +91,9 @@ func run(c config.Config, stderr io.Writer) error {
 	if ctx.Err() != nil {
 		return nil
 	}
-	heaplimit.Start(ctx)
-	return New(c, log).Run(ctx)
+	d := New(c, log)
+	heaplimit.Start(ctx, func() int { return d.node.Index.Count(identity.SourceKube) + d.node.Index.Count(identity.SourceGossip) })
+	return d.Run(ctx)
 }
 
 // mainHolder is "bulkheadd holder".

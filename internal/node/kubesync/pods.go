@@ -13,24 +13,32 @@ import (
 // in the index only.
 const podPrefix = "pod:"
 
+// viewBatch is the number of changed pods after which a view is built. Building one takes temporary memory for each
+// label of each changed pod.
+const viewBatch = 4096
+
 // ReplacePods implements [live.PodStreamer].
 func (k *API) ReplacePods(read func(put func(*live.Object)) error) error {
 	unlisted := make(map[string]struct{}, k.index.Count(identity.SourceKube))
 	for _, id := range k.index.IDs(identity.SourceKube) {
 		unlisted[id] = struct{}{}
 	}
-	changed := false
+	changed := 0
 	err := read(func(o *live.Object) {
 		delete(unlisted, o.Pod.ID)
-		changed = k.take(o) || changed
+		if k.take(o) {
+			if changed++; changed%viewBatch == 0 {
+				k.index.View()
+			}
+		}
 	})
 	if err == nil {
 		for id := range unlisted {
 			k.drop(live.Pods, strings.TrimPrefix(id, podPrefix))
-			changed = true
+			changed++
 		}
 	}
-	if changed {
+	if changed > 0 {
 		k.use(live.Pods)
 	}
 	return err

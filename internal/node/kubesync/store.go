@@ -66,6 +66,7 @@ func (k *API) Restore(held map[store.PolicyRef]desired.Policy) error {
 		return nil
 	}
 	var policies []*live.Object
+	restored := 0
 	err := k.store.Objects(func(key string, data []byte) {
 		kind, _, _ := strings.Cut(key, "/")
 		o, err := live.Restore(live.Kind(kind), append([]byte{}, data...), k.cfg.LabelOrder)
@@ -77,6 +78,9 @@ func (k *API) Restore(held map[store.PolicyRef]desired.Policy) error {
 		default:
 			k.take(o)
 			clear(k.unstored)
+			if restored++; restored%viewBatch == 0 {
+				k.index.View()
+			}
 		}
 	})
 	k.restorePolicies(held, policies)

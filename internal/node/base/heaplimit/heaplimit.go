@@ -1,7 +1,7 @@
-// Package heaplimit limits how far a large heap grows between garbage collections.
+// Package heaplimit keeps the garbage collector from reserving memory for objects that do not change.
 //
-// By default Go lets the heap double. The heap of a daemon in a large cluster is mostly long-lived objects, so
-// that would reserve as much memory again on every node to save little CPU time.
+// By default Go lets the heap double between collections. In a large cluster most of the heap is the workloads of other
+// nodes, so every node would need that memory twice. The rest of the heap may still double.
 package heaplimit
 
 import (
@@ -13,30 +13,25 @@ import (
 )
 
 const (
-	// headroom is the growth in bytes that is allowed if it is between the two percentages of the live heap.
-	headroom   = 20 << 20
-	minPercent = 40
-	maxPercent = 100 // Go's default
+	// bytesPerWorkload is the heap that a known workload takes, with its share of Services and nodes.
+	bytesPerWorkload = 1200
+	// minPercent is the least growth, which limits the CPU time of the collector to five times its default.
+	minPercent = 20
 )
 
 // Start adjusts the garbage collector after each collection until ctx ends. It does nothing if the environment sets GOGC.
-func Start(ctx context.Context) {
-	if os.Getenv("GOGC") == "" {
-		adjust(ctx)
-	}
-}
-
-func adjust(ctx context.Context) {
-	if ctx.Err() != nil {
+func Start(ctx context.Context, workloads func() int) {
+	if ctx.Err() != nil || os.Getenv("GOGC") != "" {
 		return
 	}
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
-	debug.SetGCPercent(percent(live[0].Value.Uint64()))
-	runtime.AddCleanup(new(*byte), adjust, ctx) // unreachable, so the next collection runs the cleanup
+	debug.SetGCPercent(percent(int64(live[0].Value.Uint64()), int64(workloads())*bytesPerWorkload))
+	// The object is unreachable, so the next collection runs its cleanup.
+	runtime.AddCleanup(new(*byte), func(ctx context.Context) { Start(ctx, workloads) }, ctx)
 }
 
-// percent returns the value of GOGC for a live heap of so many bytes.
-func percent(live uint64) int {
-	return int(min(max(100*headroom/max(live, 1), minPercent), maxPercent))
+// percent returns the value of GOGC for a live heap, of which stable bytes do not change.
+func percent(live, stable int64) int {
+	return int(max(100-100*stable/max(live, 1), minPercent))
 }

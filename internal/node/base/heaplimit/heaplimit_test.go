@@ -3,20 +3,27 @@ package heaplimit
 import (
 	"runtime"
 	"runtime/metrics"
+	"sync/atomic"
 	"testing"
 )
 
-func TestFollowsTheLiveHeap(t *testing.T) {
+func TestPercent(t *testing.T) {
+	for _, c := range []struct{ live, stable, want int64 }{{0, 0, 100}, {100, 0, 100}, {100, 40, 60}, {100, 95, minPercent}, {100, 200, minPercent}} {
+		if got := percent(c.live, c.stable); int64(got) != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+}
+
+func TestAdjustsAfterEachCollection(t *testing.T) {
 	t.Setenv("GOGC", "")
-	Start(t.Context())
-	await := func(want uint64) { // the test times out if the value is never reached
+	var workloads atomic.Int64
+	Start(t.Context(), func() int { return int(workloads.Load()) })
+	for _, c := range []struct{ workloads, want uint64 }{{1e6, minPercent}, {0, 100}, {1e6, minPercent}} {
+		workloads.Store(int64(c.workloads))
 		gogc := []metrics.Sample{{Name: "/gc/gogc:percent"}}
-		for metrics.Read(gogc); gogc[0].Value.Uint64() != want; metrics.Read(gogc) {
+		for metrics.Read(gogc); gogc[0].Value.Uint64() != c.want; metrics.Read(gogc) { // the test times out otherwise
 			runtime.GC()
 		}
 	}
-	large := make([]byte, 4*headroom)
-	await(minPercent)
-	runtime.KeepAlive(large)
-	await(maxPercent)
 }
