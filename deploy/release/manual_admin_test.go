@@ -133,6 +133,7 @@ func fixDeniedConnection(w *workstation) {
 		w.t.Errorf("want the file with one more rule, got:\n%s", file)
 	}
 
+	w.run("kubectl bulkhead policy apply -f db.yaml", "unchanged  Policy shop/db")
 	w.run(w.documented("kubectl bulkhead -n shop policy history"), "Policy shop/db")
 	w.run(w.documented("kubectl bulkhead -n shop policy rollback")+" --yes", "changed    Policy shop/db")
 	w.awaitTraffic("shop", "api", "db", false)

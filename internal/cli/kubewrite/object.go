@@ -124,10 +124,23 @@ func applied(live, want *object) *object {
 		out.Annotations = mergeKeys(live.Annotations, previous.Annotations, record.Annotations)
 	}
 	delete(out.Annotations, lastApplied)
-	if data, err := json.Marshal(record); err == nil && len(data) <= maxLastApplied {
+	if data, err := record.asKubectlRecords(); err == nil && len(data) <= maxLastApplied {
 		metav1.SetMetaDataAnnotation(&out.ObjectMeta, lastApplied, string(data))
 	}
 	return out
+}
+
+// asKubectlRecords returns the same bytes as kubectl, so that kubectl reports the same manifest as unchanged.
+func (o *object) asKubectlRecords() ([]byte, error) {
+	meta := map[string]any{"name": o.Name, "annotations": orEmpty(o.Annotations)}
+	if o.Namespace != "" {
+		meta["namespace"] = o.Namespace
+	}
+	if len(o.Labels) > 0 {
+		meta["labels"] = o.Labels
+	}
+	data, err := json.Marshal(map[string]any{"apiVersion": o.APIVersion, "kind": o.Kind, "metadata": meta, "spec": o.Spec})
+	return append(data, '\n'), err
 }
 
 // mergeKeys merges labels or annotations. A live key is dropped if want omits it and either it was applied before or it
