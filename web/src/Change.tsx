@@ -1,8 +1,9 @@
 // A change that was not made yet: what it would break and open, then the change itself, with a way back.
 
 import { useEffect, useState } from 'preact/hooks';
-import { send, type ApplyRequest, type ApplyResult, type Preview, type PreviewRow } from './api';
+import { send, type ApplyRequest, type ApplyResult, type Preview, type PreviewRow, type Refused } from './api';
 import type { Code } from './code';
+import { download } from './download';
 import { edgeID } from './model';
 import { Act, Told } from './Panel';
 import type { Actions } from './navigation';
@@ -12,6 +13,7 @@ interface Props {
   request: ApplyRequest;
   does: string; // the button's words
   confirms?: boolean; // it undoes itself unless somebody confirms it
+  urgent?: boolean; // it can be applied without its preview
   actions: Actions;
   onDone?: () => void;
   code?: { current?: Code }; // the editor of its text, which is told where an error is
@@ -19,12 +21,13 @@ interface Props {
 
 const spans = ['30s', '60s', '5m', '1h'];
 
-export function Change({ request, does, confirms = true, actions, onDone, code }: Props) {
+export function Change({ request, does, confirms = true, urgent = false, actions, onDone, code }: Props) {
   const [preview, setPreview] = useState<Preview>();
   const [error, setError] = useState<string>();
   const [within, setWithin] = useState(confirms ? '60s' : '');
   const [busy, setBusy] = useState(false);
   const [refused, setRefused] = useState<string>(); // the change itself; it is previewed again then
+  const [patch, setPatch] = useState<string>();
   const asked = JSON.stringify(request);
 
   useEffect(() => {
@@ -48,7 +51,10 @@ export function Change({ request, does, confirms = true, actions, onDone, code }
       clearTimeout(timer);
     };
   }, [asked, refused]);
-  useEffect(() => setRefused(undefined), [asked]);
+  useEffect(() => {
+    setRefused(undefined);
+    setPatch(undefined);
+  }, [asked]);
   useEffect(() => () => actions.overlay(undefined), []);
   useEffect(() => code?.current?.tell(error), [error]);
 
@@ -56,12 +62,15 @@ export function Change({ request, does, confirms = true, actions, onDone, code }
     setBusy(true);
     setRefused(undefined);
     try {
-      await send<ApplyResult>('policies', { ...request, token: preview!.token, confirmWithin: within || undefined });
+      const result = await send<ApplyResult>('policies', { ...request, token: urgent ? undefined : preview!.token, confirmWithin: within || undefined });
       actions.overlay(undefined);
       actions.refresh();
-      onDone?.();
+      const missed = (result.nodes ?? []).filter((n) => !n.inForce).map((n) => show(`${n.node}: ${n.error}`));
+      if (missed.length) setRefused(`The change did not reach ${count(missed.length, 'node')}:\n${missed.join('\n')}`);
+      else onDone?.();
     } catch (e) {
-      setRefused((e as Error).message);
+      setRefused((e as Refused).message);
+      setPatch((e as Refused).patch);
     }
     setBusy(false);
   };
@@ -69,11 +78,14 @@ export function Change({ request, does, confirms = true, actions, onDone, code }
   const line = error?.match(/:(\d+)(:\d+)?: /)?.[1];
   return (
     <div class="change">
-      <Told error={refused ?? error} />
+      <Told error={error} />
       {code && line && <button onClick={() => code.current?.goTo(Number(line))}>Go to line {line}</button>}
       {preview && <Summary p={preview} actions={actions} />}
-      <div class="buttons">
-        <Act class={preview?.breaks.length || preview?.incomplete ? 'primary bad' : 'primary'} disabled={!preview || busy} onClick={apply}>
+      {patch && <pre tabIndex={0}>{patch}</pre>}
+      <div class="buttons commit">
+        {refused !== error && <Told error={refused} />}
+        {patch && <button onClick={() => download({ name: 'patch.yaml', data: patch })}>Download the patch</button>}
+        <Act class={preview?.breaks.length || preview?.incomplete ? 'primary bad' : 'primary'} disabled={(!preview && !urgent) || busy} onClick={apply}>
           {does}
           {preview && preview.breaks.length > 0 && `, and break ${count(preview.breaks.length, 'edge')}`}
           {preview?.incomplete && ', despite the incomplete preview'}

@@ -4,7 +4,7 @@ import { send, type Edge, type Explanation } from './api';
 import type { Live, Sample } from './live';
 import { useAnswer } from './live';
 import { marks } from './Map';
-import { edgeID } from './model';
+import { edgeID, stateOf } from './model';
 import { Panel, Told } from './Panel';
 import { Sparkline } from './Sparkline';
 import type { Actions } from './navigation';
@@ -42,7 +42,7 @@ function Port({ edge: e, samples, generation, now, actions }: { edge: Edge; samp
   return (
     <section>
       <h2>
-        {port(e)} <span class={'state ' + (e.verdict ?? '')}>{marks[e.verdict ?? ''].word}</span>
+        {port(e)} <span class={'state ' + stateOf(e)}>{marks[stateOf(e)].word}</span>
       </h2>
       <dl>
         <dt>Seen</dt>

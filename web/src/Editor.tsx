@@ -4,6 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { get, text, type File, type Mode, type Policy } from './api';
 import { Change } from './Change';
 import type { Code } from './code';
+import { download } from './download';
 import { useAnswer } from './live';
 import { Panel, Told } from './Panel';
 import type { Actions } from './navigation';
@@ -30,6 +31,7 @@ export function EditorPanel({ file, generation, onEdit, actions }: Props) {
       <div class="buttons">
         <button onClick={generate}>Generate from observed traffic</button>
         <button onClick={() => chosen.current!.click()}>Open a file…</button>
+        <button disabled={!file.data.trim()} onClick={() => download(file)}>Download YAML</button>
         <input
           ref={chosen}
           type="file"

@@ -2,12 +2,12 @@
 
 import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { between, type Point } from './layout';
-import { clusterNodes, outside, type Card, type Group, type Line, type Picture } from './model';
+import { clusterNodes, outside, type Card, type Group, type Line, type Picture, type State } from './model';
 import { Places, type Place, type Scene } from './places';
-import { count, port, show } from './text';
+import { count, port, short, show } from './text';
+import { wirePath, type Path } from './wire';
 
-export type Mark = 'open' | 'allow' | 'held' | 'alert' | 'deny' | 'now' | 'breaks' | 'opens' | '';
+export type Mark = State | 'now' | 'breaks' | 'opens';
 
 /** marks tell states apart without colour: a sign on the line and a word in the legend. */
 export const marks: Record<Mark, { sign: string; word: string }> = {
@@ -16,6 +16,7 @@ export const marks: Record<Mark, { sign: string; word: string }> = {
   open: { sign: '', word: 'seen, no policy' },
   held: { sign: '?', word: 'held for review' },
   alert: { sign: '!', word: 'would be denied' },
+  closed: { sign: '', word: 'not allowed; nothing was blocked' },
   deny: { sign: '×', word: 'denied' },
   now: { sign: '×', word: 'denied just now' },
   breaks: { sign: '×', word: 'would break' },
@@ -23,6 +24,7 @@ export const marks: Record<Mark, { sign: string; word: string }> = {
 };
 
 const crowded = 150; // lines from which on they are faint until a card is selected
+const crowdedRoutes = 20;
 
 export interface Selection {
   card?: string;
@@ -35,10 +37,12 @@ interface Props {
   selection: Selection;
   markOf: (l: Line) => Mark;
   alertsOf: (card: Card) => number;
+  breaksIn: (card: Card) => number;
   faded: (l: Line) => boolean;
   onCard: (c: Card) => void;
   onLine: (l: Line) => void;
   onFold: (g: string, open: boolean) => void;
+  onNamespace: (name: string) => void;
   onClear: () => void;
   children?: ComponentChildren;
 }
@@ -52,6 +56,12 @@ export function ServiceMap(p: Props) {
   const frame = useRef<HTMLDivElement>(null);
   const zoom = useZoom(frame, scene);
   const near = useMemo(() => neighbours(p.picture.lines, p.selection), [p.picture, p.selection.card, p.selection.line]);
+  const paths = useMemo(() => {
+    // In a crowded map, only some of the lines that stand out are routed around cards.
+    const { lines } = p.picture;
+    const avoiding = new Set(lines.length <= crowded ? lines : lines.filter((l) => marks[p.markOf(l)].sign).slice(0, crowdedRoutes));
+    return lines.map((l) => wirePath(scene, l.from, l.to, avoiding.has(l)));
+  }, [scene]);
   const drag = useDrag(frame, p.onClear);
   useEffect(() => {
     frame.current!.querySelector('.card.selected, .wire.selected .line')?.scrollIntoView({ block: 'nearest', inline: 'nearest' });
@@ -62,15 +72,15 @@ export function ServiceMap(p: Props) {
     <div class="map" ref={frame} {...drag} tabIndex={0} role="region" aria-label="Service map">
       <div class={p.picture.lines.length > crowded ? 'canvas crowded' : 'canvas'} style={{ width: scene.w + 'px', height: scene.h + 'px', zoom: zoom.value }}>
         {p.picture.groups.filter((g) => !g.folded).map((g) => (
-          <GroupBox key={g.id} group={g} place={scene.groups.get(g.id)!} onFold={p.onFold} />
+          <GroupBox key={g.id} group={g} place={scene.groups.get(g.id)!} onFold={p.onFold} onNamespace={p.onNamespace} />
         ))}
         <svg width={scene.w} height={scene.h} aria-hidden="true">
-          {p.picture.lines.map((l) => (
+          {p.picture.lines.map((l, i) => (
             <Wire
               key={l.id}
               line={l}
               mark={p.markOf(l)}
-              path={wirePath(scene, l)}
+              path={paths[i]}
               title={`${name(l.from)} → ${name(l.to)}`}
               class={(p.selection.line === l.id ? ' selected' : '') + ((near && !near.has(l.id)) || p.faded(l) ? ' faded' : '')}
               onPick={p.onLine}
@@ -83,6 +93,7 @@ export function ServiceMap(p: Props) {
             card={c}
             place={scene.cards.get(c.id)!}
             alerts={p.alertsOf(c)}
+            breaks={p.breaksIn(c)}
             selected={p.selection.card === c.id}
             faded={near !== undefined && !near.has(c.id)}
             onPick={p.onCard}
@@ -100,7 +111,7 @@ export function ServiceMap(p: Props) {
   );
 }
 
-function GroupBox({ group: g, place, onFold }: { group: Group; place: Place; onFold: Props['onFold'] }) {
+function GroupBox({ group: g, place, onFold, onNamespace }: { group: Group; place: Place } & Pick<Props, 'onFold' | 'onNamespace'>) {
   return (
     <section class={'group' + (g.id.startsWith(' ') ? ' apart' : '')} style={box(place)} aria-label={g.title}>
       {g.folds ? (
@@ -110,6 +121,7 @@ function GroupBox({ group: g, place, onFold }: { group: Group; place: Place; onF
       ) : (
         <h2>{g.title}</h2>
       )}
+      {!g.id.startsWith(' ') && <button class="settings" onClick={() => onNamespace(g.id)} aria-label={`Mode of namespace ${g.title}`}>Mode…</button>}
     </section>
   );
 }
@@ -120,20 +132,21 @@ interface CardProps {
   card: Card;
   place: Place;
   alerts: number;
+  breaks: number; // edges inside the card that a preview would break
   selected: boolean;
   faded: boolean;
   onPick: (c: Card) => void;
 }
 
-function CardButton({ card: c, place, alerts, selected, faded, onPick }: CardProps) {
+function CardButton({ card: c, place, alerts, breaks, selected, faded, onPick }: CardProps) {
   const mode = c.mode && (
     <span class={'mode ' + c.mode}>
-      <span aria-hidden="true">{modeSigns[c.mode]}</span> {c.mode}
+      <span aria-hidden="true">{modeSigns[c.mode]}</span> {c.mode === 'mixed' ? 'mixed modes' : `${c.mode} mode`}
     </span>
   );
   return (
     <button
-      class={`card ${c.kind}${selected ? ' selected' : ''}${faded ? ' faded' : ''}${alerts ? ' alerting' : ''}`}
+      class={`card ${c.kind}${selected ? ' selected' : ''}${faded ? ' faded' : ''}${alerts || breaks ? ' alerting' : ''}`}
       style={box(place)}
       aria-pressed={selected}
       data-card={c.id}
@@ -141,12 +154,19 @@ function CardButton({ card: c, place, alerts, selected, faded, onPick }: CardPro
       onClick={() => onPick(c)}
     >
       {c.kind === 'namespace' && <span class="unfold" aria-hidden="true">▸</span>}
-      <span class={c.label.length > 18 ? 'name long' : 'name'}>{c.label}</span>
+      <span class="title">
+        <span class={c.label.length > 18 ? 'name long' : 'name'}>{c.label}</span>
+        {c.kind === 'service' && c.workloads !== 1 && <span class="replicas">{c.workloads ? count(c.workloads, 'replica') : 'not running'}</span>}
+      </span>
+      {breaks > 0 && <span class="badge bad inner">× {breaks} would break</span>}
       {alerts > 0 && <span class="badge bad" title={count(alerts, 'alert')} aria-label={count(alerts, 'alert')}>▲ {alerts}</span>}
       <span class="facts">
         {mode}
         {c.kind === 'namespace' && <span>{count(c.services, c.id === outside || c.id === clusterNodes ? 'host' : 'service')}</span>}
-        {c.kind === 'service' && c.workloads !== 1 && <span title={count(c.workloads, 'workload')}>×{c.workloads}</span>}
+        {c.kind === 'host' && !c.id.startsWith('node:') && <span>host network</span>}
+        {c.kind === 'host' && c.hosts.length > 0 && (
+          <span class="hosted" title={`On the host network: ${c.hosts.map(show).join(', ')}`}>{c.hosts.map(short).join(', ')}</span>
+        )}
         {(c.kind === 'namespace' ? [] : c.shared.toSorted((a, b) => a.length - b.length)).map((s) => (
           <span class="badge" key={s} title={`connected to the shared service ${show(s)}`}>{badge(s)}</span>
         ))}
@@ -158,12 +178,6 @@ function CardButton({ card: c, place, alerts, selected, faded, onPick }: CardPro
 const badge = (s: string) => show(s.slice(s.indexOf('/') + 1)).replace(/^(kube-|core)?dns$/, 'dns');
 
 const box = (p: Place) => ({ left: p.x + 'px', top: p.y + 'px', width: p.w + 'px', height: p.h + 'px' });
-
-interface Path {
-  d: string;
-  tip: string; // the arrow's head
-  middle: Point;
-}
 
 interface WireProps {
   line: Line;
@@ -191,33 +205,6 @@ function Wire({ line: l, mark, path, title, class: more, onPick }: WireProps) {
       )}
     </g>
   );
-}
-
-/** wirePath leads from a card's side to another's, level at both ends and through the gaps left for it. */
-function wirePath(scene: Scene, l: Line): Path {
-  const [a, b] = [scene.cards.get(l.from)!, scene.cards.get(l.to)!];
-  const forward = a.x + a.w <= b.x;
-  const backward = b.x + b.w <= a.x;
-  const start = { x: backward ? a.x : a.x + a.w, y: a.y + a.h / 2 };
-  const into = { x: forward ? b.x : b.x + b.w, y: b.y + b.h / 2 };
-  const end = { x: into.x + (forward ? -8 : 8), y: into.y }; // where the arrow's head begins
-  const through = (a: string, b: string) => scene.bends.get(between(a, b)) ?? [];
-  const [home, away] = [scene.groupOf.get(l.from)!, scene.groupOf.get(l.to)!];
-  const bends = home === away ? through(l.from, l.to) : forward ? [...through(l.from, ''), ...through(home, away), ...through('', l.to)] : [];
-  const tip = `M${into.x} ${into.y}l${forward ? -9 : 9} -4.5v9z`;
-  let d = `M${start.x} ${start.y}`;
-  if (!forward && !backward) {
-    const out = Math.max(start.x, end.x) + 46;
-    return { d: `${d}C${out} ${start.y} ${out} ${end.y} ${end.x} ${end.y}`, tip, middle: { x: out - 11, y: (start.y + end.y) / 2 } };
-  }
-  const points = [start, ...bends, end];
-  for (let i = 1; i < points.length; i++) {
-    const [p, q] = [points[i - 1], points[i]];
-    const m = (p.x + q.x) / 2;
-    d += p.y === q.y ? `L${q.x} ${q.y}` : `C${m} ${p.y} ${m} ${q.y} ${q.x} ${q.y}`;
-  }
-  const i = Math.floor((points.length - 1) / 2);
-  return { d, tip, middle: { x: (points[i].x + points[i + 1].x) / 2, y: (points[i].y + points[i + 1].y) / 2 } };
 }
 
 /** neighbours are the lines and cards that stay bright beside what is selected. */

@@ -1,26 +1,72 @@
 // All services at a glance: in which mode each is, and whether it is ready for the next; and a mode for all.
 
 import { useState } from 'preact/hooks';
-import { get, type Learning, type Mode } from './api';
+import { get, type GraphNode, type Learning, type Mode } from './api';
 import { Change } from './Change';
 import type { Live } from './live';
 import { useAnswer } from './live';
+import { namespaceOf } from './model';
 import { Panel, Told } from './Panel';
 import type { Actions } from './navigation';
 import { show } from './text';
 
+/** allNodes is how long the emergency switch waits for other nodes. */
+const allNodes = '8s';
+
 export function ModesPanel({ live, actions }: { live: Live; actions: Actions }) {
   const [next, setNext] = useState<Mode>();
-  const { value, error } = useAnswer(() => get<Learning>('learning'), [Math.floor(live.at / 5000), live.status.generation]);
-  const ready = new Map(value?.services.map((s) => [s.service, s]));
-  const services = live.graph.nodes.filter((n) => n.kind === 'service');
+  const services = live.graph.nodes.filter((n) => n.kind === 'service' && !n.hostNetwork);
+  const namespaces = [...new Set(services.map((n) => namespaceOf(n.name)))];
+  const emergency = next === 'learn';
   return (
     <Panel title="Modes" kind="all services" onClose={actions.close}>
       <ModeButtons mode={next} onPick={setNext} />
-      <p class="hint">for all current and future services. Learn mode allows all traffic immediately.</p>
+      <p class="hint">for all services. Learn is the emergency switch: it allows all traffic immediately and overrides declared modes until it is lifted.</p>
       {next && (
-        <Change key={next} request={{ mode: next, services: ['*'] }} does={`Set all to ${next}`} confirms={next === 'enforce'} actions={actions} onDone={() => setNext(undefined)} />
+        <Change
+          key={next}
+          request={{ mode: next, services: ['*'], wait: emergency ? allNodes : undefined }}
+          does={`Set all to ${next}`}
+          confirms={next === 'enforce'}
+          urgent={emergency}
+          actions={actions}
+          onDone={() => setNext(undefined)}
+        />
       )}
+      <section>
+        <h2>Namespaces</h2>
+        <div class="buttons">
+          {namespaces.map((name) => {
+            const mode = commonMode(services.filter((n) => namespaceOf(n.name) === name));
+            return (
+              <button key={name} onClick={() => actions.go({ at: 'namespace', name })}>
+                {show(name)} <span class={'mode ' + mode}>{mode ?? 'mixed'}</span>
+              </button>
+            );
+          })}
+        </div>
+      </section>
+      <ServiceRows services={services} live={live} actions={actions} />
+    </Panel>
+  );
+}
+
+export const LiftPanel = ({ actions }: { actions: Actions }) => (
+  <Panel title="Lift the emergency switch" kind="all services" onClose={actions.close}>
+    <p class="hint">Restores the declared modes, and those that commands had set before the switch.</p>
+    <Change request={{ do: 'lift', wait: allNodes }} does="Lift the switch" actions={actions} onDone={actions.close} />
+  </Panel>
+);
+
+/** commonMode is the mode of all the services, or undefined if they differ. */
+export const commonMode = (services: GraphNode[]) => (services.every((n) => n.mode === services[0].mode) ? services[0]?.mode : undefined);
+
+export function ServiceRows({ services, live, actions }: { services: GraphNode[]; live: Live; actions: Actions }) {
+  const { value, error } = useAnswer(() => get<Learning>('learning'), [Math.floor(live.at / 5000), live.status.generation]);
+  const ready = new Map(value?.services.map((s) => [s.service, s]));
+  return (
+    <section>
+      <h2>Services</h2>
       <Told error={error} />
       <ul class="rows">
         {services.map((n) => {
@@ -35,7 +81,7 @@ export function ModesPanel({ live, actions }: { live: Live; actions: Actions }) 
           );
         })}
       </ul>
-    </Panel>
+    </section>
   );
 }
 

@@ -3,9 +3,11 @@
 import { useState } from 'preact/hooks';
 import { get, text, type Edge, type GraphNode, type Learning, type Mode, type Policy, type Workload } from './api';
 import { Change } from './Change';
+import { download } from './download';
 import type { Live } from './live';
 import { useAnswer } from './live';
 import { marks } from './Map';
+import { hostOf, stateOf } from './model';
 import { ModeButtons, modes } from './Modes';
 import { Panel, Told } from './Panel';
 import { AlertLines, waits } from './Alerts';
@@ -24,11 +26,21 @@ export function ServicePanel({ node, live, actions, focus, onFocus }: Props) {
   const name = node.name;
   const [next, setNext] = useState<Mode>();
   const edges = live.graph.edges;
+  const filtered = node.kind === 'service' && !node.hostNetwork;
+  const host = hostOf(node);
+  const hosted = live.graph.nodes.filter((n) => n.hostNetwork && host !== undefined && n.nodes?.includes(host));
+  const hosts = node.hostNetwork ? live.graph.nodes.filter((n) => node.nodes?.includes(hostOf(n) ?? '')) : [];
+  const ends = new Set([name, ...hosts.map((n) => n.name)]);
   const alerts = live.alerts.toReversed().filter((a) => waits(a) && (a.client.service === name || a.details?.edges?.some((e) => e.server === name)));
   return (
-    <Panel title={named(name)} kind={node.kind === 'service' ? 'service' : node.kind} onClose={actions.close}>
+    <Panel title={named(name)} kind={host === undefined ? node.kind : 'node'} onClose={actions.close}>
       <button aria-pressed={focus === name} onClick={() => onFocus(focus === name ? undefined : name)}>Show only its neighbours</button>
-      {node.kind === 'service' && (
+      {node.hostNetwork && (
+        <p class="hint">It uses the network of its nodes, so no policy or mode applies to it. The connections below are those of its nodes, and may belong to other programs there.</p>
+      )}
+      {hosted.length > 0 && <p class="hint">These connections include those of its host-network pods: {hosted.map((n) => show(n.name)).join(', ')}.</p>}
+      {node.kind === 'node' && <p class="hint">The node of the workload at the other end: probes of the kubelet, and pods on that node's network.</p>}
+      {filtered && (
         <>
           <ModeButtons mode={next ?? node.mode} onPick={(m) => setNext(m === node.mode ? undefined : m)} />
           <p class="hint">{modes.find((m) => m.mode === (next ?? node.mode))?.does}</p>
@@ -51,9 +63,9 @@ export function ServicePanel({ node, live, actions, focus, onFocus }: Props) {
           <AlertLines newestFirst={alerts} actions={actions} />
         </section>
       )}
-      <Neighbours title="Called by" edges={edges.filter((e) => e.server === name)} end="client" actions={actions} />
-      <Neighbours title="Calls" edges={edges.filter((e) => e.client === name)} end="server" actions={actions} />
-      {node.kind === 'service' && <Policies name={name} generation={live.status.generation} actions={actions} />}
+      <Neighbours of={name} title="Called by" edges={edges.filter((e) => ends.has(e.server))} end="client" actions={actions} />
+      <Neighbours of={name} title="Calls" edges={edges.filter((e) => ends.has(e.client))} end="server" actions={actions} />
+      {filtered && <Policies name={name} generation={live.status.generation} actions={actions} />}
       {node.kind === 'service' && <Workloads name={name} count={node.workloads} />}
     </Panel>
   );
@@ -79,8 +91,9 @@ function Readiness({ name, at }: { name: string; at: number }) {
   );
 }
 
-function Neighbours({ title, edges, end, actions }: { title: string; edges: Edge[]; end: 'client' | 'server'; actions: Actions }) {
+function Neighbours({ of, title, edges, end, actions }: { of: string; title: string; edges: Edge[]; end: 'client' | 'server'; actions: Actions }) {
   if (!edges.length) return null;
+  const other = end === 'client' ? 'server' : 'client';
   return (
     <section>
       <h2>{title}</h2>
@@ -88,9 +101,9 @@ function Neighbours({ title, edges, end, actions }: { title: string; edges: Edge
         {edges.map((e) => (
           <li key={e.client + e.server + port(e)}>
             <button onClick={() => actions.go({ at: 'edge', client: e.client, server: e.server })}>
-              <span>{named(e.names?.[0] ?? e[end])}</span>
-              <span class={'state ' + (e.verdict ?? '')}>
-                {port(e)} · {marks[e.verdict ?? ''].word}
+              <span>{named(e.names?.[0] ?? e[end])}{e[other] !== of && <span class="hint"> at {show(e[other])}</span>}</span>
+              <span class={'state ' + stateOf(e)}>
+                {port(e)} · {marks[stateOf(e)].word}
               </span>
             </button>
           </li>
@@ -119,7 +132,8 @@ function Policies({ name, generation, actions }: { name: string; generation: num
             {p.kind} {show(p.name)} {p.mode === 'shadow' ? '(shadow)' : ''}
           </summary>
           <pre tabIndex={0}>{p.yaml}</pre>
-          <button onClick={() => actions.go({ at: 'change' }, { name: `${p.name}.yaml`, data: p.yaml, of: p })}>Edit</button>
+          <button onClick={() => actions.go({ at: 'change' }, { name: `${p.name}.yaml`, data: p.yaml, of: p })}>Edit</button>{' '}
+          <button onClick={() => download({ name: `${p.name}.yaml`, data: p.yaml })}>Download YAML</button>
         </details>
       ))}
       <button onClick={generate}>Generate from observed traffic</button>

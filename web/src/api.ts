@@ -39,13 +39,15 @@ export interface File extends wire.File {
 }
 
 /** Refused is an error response, with the daemon's message. */
-export class Refused extends Error {}
+export class Refused extends Error {
+  patch?: string; // the change as YAML, if it must be committed to Git instead
+}
 
-async function call(method: string, path: string, body?: unknown): Promise<Response> {
+async function call(method: string, path: string, body?: unknown, headers?: Record<string, string>): Promise<Response> {
   const answer = await fetch('v1/' + path, {
     method,
     body: body === undefined ? undefined : JSON.stringify(body),
-    headers: body === undefined ? undefined : { 'Content-Type': 'application/json' },
+    headers: body === undefined ? headers : { 'Content-Type': 'application/json' },
     signal: AbortSignal.timeout(120_000),
   }).catch(() => {
     throw new Refused('`bulkhead ui` is not responding; if it has exited, run it again and open its new link');
@@ -53,15 +55,17 @@ async function call(method: string, path: string, body?: unknown): Promise<Respo
   if (answer.ok) return answer;
   const text = await answer.text();
   let said = text;
+  let patch: string | undefined;
   try {
-    const e = JSON.parse(text) as { message: string; details?: string };
+    const e = JSON.parse(text) as { message: string; details?: string; patch?: string };
+    patch = e.patch;
     said = e.details ? `${e.message}: ${e.details}` : e.message;
   } catch {
     // not the daemon's, but what stands before it: plain text
   }
-  throw new Refused(said || answer.statusText);
+  throw Object.assign(new Refused(said || answer.statusText), { patch });
 }
 
-export const get = async <T>(path: string): Promise<T> => (await call('GET', path)).json();
+export const get = async <T>(path: string, headers?: Record<string, string>): Promise<T> => (await call('GET', path, undefined, headers)).json();
 export const text = async (path: string): Promise<string> => (await call('GET', path)).text();
 export const send = async <T>(path: string, body: unknown): Promise<T> => (await call('POST', path, body)).json();

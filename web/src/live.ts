@@ -69,6 +69,12 @@ export function useLive() {
           const id = edgeID(e);
           return [id, [...(samples.current.get(id) ?? []).slice(1 - samplesMost), { at: asked, count: e.count }]];
         }));
+        for (const a of alerts) { // the stream has only the flows of one node, but alerts are shared
+          for (const e of a.details?.edges ?? []) {
+            const id = edgeID({ ...e, client: e.client ?? a.client.service } as never);
+            if (e.verdict === 'deny' && !e.passed) denied.current.set(id, Math.max(denied.current.get(id) ?? 0, Date.parse(e.last)));
+          }
+        }
         for (const [id, at] of denied.current) if (asked - at > deniedFor) denied.current.delete(id);
         setLive({ graph, status, alerts, at: asked });
         setError(undefined);

@@ -2,6 +2,7 @@ import { render } from 'preact';
 import { useCallback, useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { Edge, File, Preview } from './api';
 import { AlertsPanel, incidents, waits } from './Alerts';
+import { ClusterBars } from './Cluster';
 import { EdgePanel } from './Edge';
 import { EditorPanel, read } from './Editor';
 import { Footer } from './Footer';
@@ -10,7 +11,8 @@ import { useLive, usePast } from './live';
 import { ServiceMap, type Mark, type Selection } from './Map';
 import { clientCard, edgeID, nameOfCard, picture, type Card, type Line } from './model';
 import { between } from './layout';
-import { ModesPanel } from './Modes';
+import { LiftPanel, ModesPanel } from './Modes';
+import { NamespacePanel } from './Namespace';
 import { readPlace, writePlace, type Actions, type Place } from './navigation';
 import { PendingBar } from './Pending';
 import { HistoryPanel } from './History';
@@ -61,8 +63,8 @@ function App() {
 
   const selected = place.at === 'service' ? place.name : undefined;
   const drawn = useMemo(
-    () => live && picture(live.graph, { focus, open, selected }),
-    [live?.graph, focus, open, selected],
+    () => live && picture(live.graph, { focus, open, selected, changed: preview && [...preview.breaks, ...preview.opens, ...(preview.denies ?? [])] }),
+    [live?.graph, focus, open, selected, preview],
   );
   const onCard = useCallback((c: Card) => {
     if (c.kind === 'namespace') setOpen((o) => new Map(o).set(c.id, true));
@@ -90,7 +92,7 @@ function App() {
   };
   const alerting = incidents(live.alerts.filter(waits));
   const alertsOf = (c: Card) => (c.kind === 'service' || c.kind === 'namespace' ? alerting.filter((a) => drawn.cardOf.get(a.worst.client.service) === c.id).length : 0);
-  const node = live.graph.nodes.find((n) => n.name === selected);
+  const node = live.graph.nodes.find((n) => n.name === selected) ?? live.graph.nodes.find((n) => selected !== undefined && drawn.cardOf.get(n.name) === selected);
 
   return (
     <Looking.Provider value={live.status.role === 'viewer'}>
@@ -108,6 +110,7 @@ function App() {
           <p class="bar lost" role="alert">bulkheadd now runs version {show(live.status.version)}: <button onClick={() => location.reload()}>Reload the page</button></p>
         )}
         {until !== undefined && <PastBar at={until} past={past} error={pastError} onNow={() => setUntil(undefined)} />}
+        <ClusterBars live={present!} actions={actions} />
         <PendingBar pending={present!.status.pending} at={present!.at} actions={actions} />
         <main>
           <ServiceMap
@@ -116,15 +119,19 @@ function App() {
             selection={selection}
             markOf={markOf}
             alertsOf={alertsOf}
+            breaksIn={(c) => (changes ? c.inner.filter((e) => changes.get(edgeID(e)) === 'breaks').length : 0)}
             faded={(l) => changed > 0 && !l.edges.some((e) => changes!.has(edgeID(e)))}
             onCard={onCard}
             onLine={onLine}
             onFold={onFold}
+            onNamespace={(name) => actions.go({ at: 'namespace', name })}
             onClear={actions.close}
           />
           {place.at === 'service' && node && <ServicePanel key={node.name} node={node} live={live} actions={actions} focus={focus} onFocus={setFocus} />}
           {place.at === 'edge' && <EdgePanel key={place.client + ' ' + place.server} {...place} live={live} samplesOf={samplesOf} now={live === present} actions={actions} />}
           {place.at === 'modes' && <ModesPanel live={live} actions={actions} />}
+          {place.at === 'namespace' && <NamespacePanel key={place.name} name={place.name} live={live} actions={actions} />}
+          {place.at === 'lift' && <LiftPanel actions={actions} />}
           {place.at === 'review' && <ReviewPanel live={live} actions={actions} />}
           {place.at === 'alerts' && <AlertsPanel id={place.id} live={live} actions={actions} />}
           {place.at === 'change' && <EditorPanel file={file} generation={present!.status.generation} onEdit={setFile} actions={actions} />}

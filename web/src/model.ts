@@ -12,6 +12,8 @@ export interface Card {
   services: number;
   workloads: number;
   shared: string[]; // services of everybody's that it has to do with
+  hosts: string[]; // of a node: services in its network, whose connections are the node's
+  inner: Edge[]; // with both ends in this card
 }
 
 export interface Group {
@@ -22,12 +24,15 @@ export interface Group {
   cards: Card[];
 }
 
+/** State is a verdict, or closed: policy denies the edge, and no connection was blocked. */
+export type State = Verdict | 'closed' | '';
+
 export interface Line {
   id: string;
   from: string;
   to: string;
   edges: Edge[];
-  verdict: Verdict | '';
+  verdict: State;
   rate: number; // connections a minute since it was first seen
 }
 
@@ -45,8 +50,11 @@ const visitors = '→ ';
 const many = 5; // from how many others on a service can be everybody's
 const unfolded = 40; // services that are drawn one by one unless somebody asks for more
 
-export const severity: (Verdict | '')[] = ['', 'open', 'allow', 'held', 'alert', 'deny'];
+const fewNodes = 8; // that are drawn one by one
+
+export const severity: State[] = ['', 'open', 'closed', 'allow', 'held', 'alert', 'deny'];
 export const troubled = (v?: string) => v === 'held' || v === 'alert' || v === 'deny';
+export const stateOf = (e: Edge): State => (e.verdict === 'deny' && !e.denied ? 'closed' : (e.verdict ?? ''));
 export const namespaceOf = (service: string) => service.slice(0, service.indexOf('/'));
 export const edgeID = (e: Edge) => [e.client, e.server, e.protocol, e.port].join('\0');
 
@@ -80,14 +88,31 @@ export interface View {
   focus?: string; // a service, drawn with its neighbours alone
   open: ReadonlyMap<string, boolean>; // what somebody folded or unfolded, by group
   selected?: string; // a card whose lines are drawn even where it is everybody's
+  changed?: Edge[]; // edges of a preview, which are always drawn
 }
 
-export function picture(graph: Graph, view: View): Picture {
+/** hostOf is the cluster node that a graph node stands for, if any. */
+export const hostOf = (n: GraphNode) => (n.name.startsWith('node:') ? n.name.slice('node:'.length) : n.kind === 'world' ? n.nodes?.[0] : undefined);
+
+/** withEdges adds the edges that a graph does not have yet. */
+function withEdges(graph: Graph, edges: Edge[]): Graph {
+  if (!edges.length) return graph;
+  const [known, named] = [new Set(graph.edges.map(edgeID)), new Set(graph.nodes.map((n) => n.name))];
+  const added = edges.filter((e) => !known.has(edgeID(e)));
+  const names = [...new Set(added.flatMap((e) => [e.client, e.server]))].filter((name) => !named.has(name));
+  const nodes = names.map((name) => ({ name, kind: name.includes('/') ? 'service' : 'network', workloads: 1 }));
+  return { ...graph, edges: [...graph.edges, ...added], nodes: [...graph.nodes, ...nodes] };
+}
+
+export function picture(observed: Graph, view: View): Picture {
+  const graph = withEdges(observed, view.changed ?? []);
   const shared = sharedServices(graph);
   const edges = graph.edges;
   const shown = view.focus === undefined ? undefined : neighbours(edges, view.focus);
+  for (const e of view.changed ?? []) shown?.add(e.client).add(e.server);
   const nodes = graph.nodes.filter((n) => shown?.has(n.name) ?? true);
-  const services = nodes.filter((n) => n.kind === 'service' && !shared.has(n.name)).length;
+  const services = nodes.filter((n) => n.kind === 'service' && !n.hostNetwork && !shared.has(n.name)).length;
+  const hosts = new Set(nodes.map(hostOf).filter((name) => name !== undefined)).size;
   const groups = new Map<string, Group>();
   const cards = new Map<string, Card>();
   const cardOf = new Map<string, string>();
@@ -95,7 +120,7 @@ export function picture(graph: Graph, view: View): Picture {
   const group = (id: string, title: string): Group => {
     if (!groups.has(id)) {
       const folds = !id.startsWith(' ') || id === outside || id === clusterNodes;
-      const folded = folds && view.focus === undefined && !(view.open.get(id) ?? services <= unfolded);
+      const folded = folds && view.focus === undefined && !(view.open.get(id) ?? (id === clusterNodes ? hosts <= fewNodes : services <= unfolded));
       groups.set(id, { id, title, folds, folded, cards: [] });
     }
     return groups.get(id)!;
@@ -104,7 +129,7 @@ export function picture(graph: Graph, view: View): Picture {
     const at = g.folded ? g.id : id;
     let card = cards.get(at);
     if (!card) {
-      card = { id: at, label: g.folded ? g.title : label, kind: g.folded ? 'namespace' : n.kind, mode: n.mode, services: 0, workloads: 0, shared: [] };
+      card = { id: at, label: g.folded ? g.title : label, kind: g.folded ? 'namespace' : n.kind, mode: n.mode, services: 0, workloads: 0, shared: [], hosts: [], inner: [] };
       cards.set(at, card);
       g.cards.push(card);
     }
@@ -112,14 +137,24 @@ export function picture(graph: Graph, view: View): Picture {
     card.workloads += n.workloads;
     if (card.mode !== n.mode) card.mode = 'mixed';
     cardOf.set(id, at);
+    return card;
   };
 
+  const onHosts = graph.nodes.filter((n) => n.hostNetwork);
   const callsIn = new Set(edges.map((e) => e.client));
   const called = new Map(edges.map((e) => [e.server, e]));
   for (const n of nodes) {
-    if (shared.has(n.name) && n.name !== view.focus) add(group(everybody, 'shared services'), n.name, short(n.name), n);
+    const host = hostOf(n);
+    if (n.hostNetwork) {
+      // No rules apply to it, and most of its connections are those of its nodes.
+      if (callsIn.has(n.name) || called.has(n.name)) add(group(clusterNodes, 'nodes'), n.name, short(n.name), { ...n, kind: 'host', mode: undefined });
+    } else if (host !== undefined) {
+      const card = add(group(clusterNodes, 'nodes'), `node:${host}`, show(host), { ...n, kind: 'host' });
+      card.hosts = onHosts.filter((s) => s.nodes?.includes(host)).map((s) => s.name);
+      cardOf.set(n.name, card.id);
+    } else if (shared.has(n.name) && n.name !== view.focus) add(group(everybody, 'shared services'), n.name, n.kind === 'node' ? 'own node' : short(n.name), n);
     else if (n.kind === 'service') add(group(namespaceOf(n.name), show(namespaceOf(n.name))), n.name, short(n.name), n);
-    else if (n.name.startsWith('node:') || n.name === 'kube-apiserver') add(group(clusterNodes, 'nodes'), n.name, show(n.name), n);
+    else if (n.name === 'kube-apiserver') add(group(clusterNodes, 'nodes'), n.name, 'API server', n);
     else {
       if (callsIn.has(n.name)) add(group(inside, 'internet'), visitors + n.name, n.kind === 'world' ? 'visitors' : show(n.name), n);
       if (called.has(n.name)) add(group(outside, 'outside'), n.name, show(called.get(n.name)!.names?.[0] ?? n.name), n);
@@ -143,12 +178,17 @@ function neighbours(edges: Edge[], focus: string): Set<string> {
 function lines(edges: Edge[], cardOf: Map<string, string>, cards: Map<string, Card>, shared: Set<string>, view: View): Line[] {
   const out = new Map<string, Line>();
   const now = Date.now();
+  const changed = new Set(view.changed?.map(edgeID));
   for (const e of edges) {
     const from = cardOf.get(visitors + e.client) ?? cardOf.get(e.client);
     const to = cardOf.get(e.server);
-    if (from === undefined || to === undefined || from === to) continue;
+    if (from === undefined || to === undefined) continue;
+    if (from === to) {
+      cards.get(from)!.inner.push(e);
+      continue;
+    }
     const common = shared.has(e.client) ? e.client : shared.has(e.server) ? e.server : undefined;
-    if (common !== undefined && !troubled(e.verdict) && common !== view.focus && view.selected !== cardOf.get(common)) {
+    if (common !== undefined && !troubled(e.verdict) && !(changed.size && changed.has(edgeID(e))) && common !== view.focus && view.selected !== cardOf.get(common)) {
       const other = cards.get(common === e.client ? to : from)!;
       if (!other.shared.includes(common)) other.shared.push(common);
       continue;
@@ -158,7 +198,7 @@ function lines(edges: Edge[], cardOf: Map<string, string>, cards: Map<string, Ca
     if (!line) out.set(id, (line = { id, from, to, edges: [], verdict: '', rate: 0 }));
     line.edges.push(e);
     line.rate += e.count / Math.max(1, (now - Date.parse(e.first)) / 60_000);
-    if (severity.indexOf(e.verdict ?? '') > severity.indexOf(line.verdict)) line.verdict = e.verdict!;
+    if (severity.indexOf(stateOf(e)) > severity.indexOf(line.verdict)) line.verdict = stateOf(e);
   }
   return [...out.values()];
 }

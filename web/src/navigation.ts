@@ -2,9 +2,9 @@ import type { File, Preview } from './api';
 
 /** Place is what stands beside the map. It is the address behind #, so that back and reload work. */
 export type Place =
-  | { at: 'map' | 'modes' | 'review' | 'change' | 'history' }
+  | { at: 'map' | 'modes' | 'review' | 'change' | 'history' | 'lift' }
   | { at: 'alerts'; id?: string }
-  | { at: 'service'; name: string }
+  | { at: 'service' | 'namespace'; name: string }
   | { at: 'edge'; client: string; server: string };
 
 export interface Actions {

@@ -2,9 +2,10 @@
 
 import { between, layered, type Drawing, type Point } from './layout';
 import { everybody, type Card, type Group, type Picture } from './model';
+import { Router } from './route';
 
 const cardH = 50;
-const cardW = (c: Card) => (c.kind === 'service' || c.kind === 'namespace' ? 170 : c.label.length > 10 ? 160 : 112);
+const cardW = (c: Card) => (c.kind === 'service' || c.kind === 'namespace' || c.kind === 'host' ? 184 : c.label.length > 10 ? 160 : 112);
 const pad = 14;
 const title = 30;
 const tall = 9; // cards without lines in a column
@@ -19,6 +20,7 @@ export interface Scene {
   groups: Map<string, Place>;
   groupOf: Map<string, string>; // by card
   bends: Map<string, Point[]>;
+  router: () => Router;
   w: number;
   h: number;
 }
@@ -30,6 +32,14 @@ interface Kept {
 
 export class Places {
   private kept = new Map<string, Kept>();
+  private routed?: { layout: string; router: Router };
+
+  /** routerFor keeps the routes while the cards stay where they are. */
+  private routerFor(cards: Place[]): Router {
+    const layout = JSON.stringify(cards);
+    if (this.routed?.layout !== layout) this.routed = { layout, router: new Router(cards) };
+    return this.routed.router;
+  }
 
   /** tidy forgets where everything stood. */
   tidy() {
@@ -49,7 +59,9 @@ export class Places {
         inner.get(b)!.push(['', l.to]);
       }
     }
-    const scene: Scene = { cards: new Map(), groups: new Map(), groupOf, bends: new Map(), w: 0, h: 0 };
+    let found: Router | undefined;
+    const router = () => (found ??= this.routerFor([...scene.cards.values()]));
+    const scene: Scene = { cards: new Map(), groups: new Map(), groupOf, bends: new Map(), router, w: 0, h: 0 };
     const drawings = new Map(p.groups.map((g) => [g.id, this.drawing(g, inner.get(g.id)!)]));
     const size = (g: Group) => {
       const d = drawings.get(g.id)!;
@@ -97,7 +109,7 @@ function draw(g: Group, lines: [string, string][]): Drawing {
   const drawing = layered(g.cards.filter((c) => lined.has(c.id)).map((c) => ({ id: c.id, w: cardW(c), h: cardH })), lines);
   const alone = g.cards.filter((c) => !lined.has(c.id));
   if (!alone.length) return drawing;
-  const wide = g.id === everybody ? 6 : Math.max(1, Math.round(drawing.w / 200), Math.ceil(alone.length / tall));
+  const wide = g.id === everybody ? 6 : Math.max(1, Math.round(drawing.w / 214), Math.ceil(alone.length / tall));
   const size = rows(alone, wide, drawing.h ? drawing.h + 18 : 0, drawing.at);
   return { ...drawing, w: Math.max(drawing.w, size.w), h: size.h };
 }

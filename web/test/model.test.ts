@@ -16,7 +16,7 @@ const draw = (g: Graph, view: Partial<View> = {}) => picture(g, { open: new Map(
 const fanIn = (n: number) => Array.from({ length: n }, (_, i) => edge(`shop/s${i}`, 'ops/log'));
 
 test('edges between two services share a line with the most severe verdict', () => {
-  const g = graph(edge('shop/web', 'shop/db'), edge('shop/web', 'shop/db', { port: 22, verdict: 'deny' }), edge('shop/web', 'shop/db', { port: 81, verdict: 'alert' }));
+  const g = graph(edge('shop/web', 'shop/db'), edge('shop/web', 'shop/db', { port: 22, verdict: 'deny', denied: 1 }), edge('shop/web', 'shop/db', { port: 81, verdict: 'alert' }));
   expect(draw(g).lines).toMatchObject([{ from: 'shop/web', to: 'shop/db', verdict: 'deny', edges: g.edges }]);
 });
 
@@ -56,4 +56,30 @@ test('the internet has separate cards as client and server', () => {
   const p = draw(graph(edge('world', 'shop/web'), edge('shop/web', 'world')));
   expect(clientCard(p, 'world')).not.toBe(p.cardOf.get('world'));
   expect(nameOfCard(clientCard(p, 'world')!)).toBe('world');
+});
+
+test('an edge that policy denies is not drawn as denied unless a connection was', () => {
+  const g = graph(edge('shop/web', 'shop/db', { verdict: 'deny' }), edge('shop/job', 'shop/db', { verdict: 'deny', denied: 2 }));
+  expect(draw(g).lines.map((l) => l.verdict)).toEqual(['closed', 'deny']);
+});
+
+test('a preview draws its edges even if they are shared, out of focus or not in the graph yet', () => {
+  const g = graph(...fanIn(5), edge('shop/web', 'shop/db'));
+  const changed = [g.edges[0], edge('shop/new', 'shop/db')];
+  expect(draw(g, { changed, focus: 'shop/web' }).lines.map((l) => l.from).sort()).toEqual(['shop/new', 'shop/s0', 'shop/web']);
+});
+
+test('a card has the edges between its own services', () => {
+  const p = draw(graph(edge('shop/web', 'shop/db')), { open: new Map([['shop', false]]) });
+  expect(p.groups[0].cards[0].inner).toHaveLength(1);
+});
+
+test('nodes, the API server and host-network pods are not visitors or isolated services', () => {
+  const g = graph(edge('node:a', 'shop/db'), edge('192.0.2.2', 'shop/db'), edge('kube-apiserver', 'shop/hook'));
+  Object.assign(g.nodes.find((n) => n.name === '192.0.2.2')!, { kind: 'world', nodes: ['b'] });
+  g.nodes.push({ name: 'ops/proxy', kind: 'service', workloads: 2, hostNetwork: true, nodes: ['a', 'b'] });
+  const p = draw(g);
+  expect(p.groups.map((x) => x.title).sort()).toEqual(['nodes', 'shop']);
+  expect(p.groups.find((x) => x.title === 'nodes')!.cards.map((c) => [c.label, c.hosts])).toEqual([['a', ['ops/proxy']], ['b', ['ops/proxy']], ['API server', []]]);
+  expect(p.lines).toHaveLength(3);
 });

@@ -3,6 +3,7 @@ package query
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -36,7 +37,29 @@ func (q *Service) graphOf(edges []flow.Edge, set *policy.Set, m *desired.Modes) 
 		}
 	}
 	judge := desired.World(view, set, m)
-	return preview.Graph(edges, running, m.Of, func(e *flow.Edge) string { return preview.Verdict(&judge, view, e) })
+	out := preview.Graph(edges, running, m.Of, func(e *flow.Edge) string { return preview.Verdict(&judge, view, e) })
+	markHosts(out.Nodes, view)
+	return out
+}
+
+// markHosts names the cluster nodes behind host-network services, and behind addresses that were recorded before their
+// node was known.
+func markHosts(nodes []api.GraphNode, view *identity.View) {
+	hosts := map[string][]string{}
+	for _, w := range view.Workloads {
+		if w.HostNetwork && len(w.Addrs) > 0 {
+			hosts[w.Service.String()] = append(hosts[w.Service.String()], w.Node)
+		}
+	}
+	for i := range nodes {
+		n := &nodes[i]
+		if on := hosts[n.Name]; len(on) > 0 && len(on) >= n.Workloads {
+			slices.Sort(on)
+			n.HostNetwork, n.Nodes = true, slices.Compact(on)
+		} else if addr, err := netip.ParseAddr(n.Name); err == nil && addr.IsGlobalUnicast() && view.NodeAt(addr) != "" {
+			n.Nodes = []string{view.NodeAt(addr)}
+		}
+	}
 }
 
 // Generate returns policies that allow the learned edges.

@@ -1,0 +1,38 @@
+// Bars for conditions that affect the whole map: the emergency switch, and nodes that do not answer.
+
+import { get, type Status } from './api';
+import { useAnswer, type Live } from './live';
+import type { Actions } from './navigation';
+import { ago, count, show } from './text';
+
+const checkEvery = 30_000; // each check queries all nodes
+const listed = 5;
+
+export function ClusterBars({ live, actions }: { live: Live; actions: Actions }) {
+  const { cluster, kubernetes, emergency } = live.status;
+  const { value } = useAnswer(
+    async () => (cluster || kubernetes ? get<Status>('status', { 'Bulkhead-Nodes': '*' }) : undefined),
+    [Math.floor(live.at / checkEvery), cluster?.alive],
+  );
+  const missing = (value?.missing ?? []).map((m) => show(m.node));
+  return (
+    <>
+      {emergency && (
+        <p class="bar emergency" role="alert">
+          <span>
+            <strong>The emergency switch is on</strong>
+            {emergency.since && ` (set ${ago(emergency.since)} by ${show(emergency.who ?? '')})`}: declared modes are ignored and nothing is enforced
+            {emergency.exceptions ? `, except for ${count(emergency.exceptions, 'service')} set since` : ''}.
+          </span>
+          <button onClick={() => actions.go({ at: 'lift' })}>Lift it…</button>
+        </p>
+      )}
+      {missing.length > 0 && (
+        <p class="bar incomplete" role="status">
+          No answer from {missing.slice(0, listed).join(', ')}{missing.length > listed && ` and ${missing.length - listed} more`}. The map may lack
+          connections of {missing.length === 1 ? 'that node' : 'these nodes'}; see bulkhead status.
+        </p>
+      )}
+    </>
+  );
+}
