@@ -150,7 +150,7 @@ var kinds = []Kind{
 	{checkExpires, Note, false, "A rule expires soon", "The rule stops applying on that date.",
 		"Extend the expiry if the rule is still needed. This is reported two weeks in advance."},
 	{checkIdle, Note, false, "An unused rule", "Unused permissions only benefit an attacker. This check needs the rule counters of a running daemon.",
-		"Remove it, or give it an expiry if it is for something rare. `bulkhead policy lint --used` reports rules that no connection of the node has used for 30 days (--idle)."},
+		"Remove it, or give it an expiry if it is for something rare. `bulkhead policy lint --used` reports rules that no connection has used for 30 days (--idle)."},
 	{checkConverted, Note, false, "Read as another kind", "An older kind was converted to the current one.",
 		"Run `bulkhead policy convert --to clusternetworkpolicy`."},
 	{checkWorld, Warning, true, "Recorded traffic to a node relies on network: world", "Allowing egress to the world does not open nodes or the API server, so this traffic is denied. The check needs --flows.",

@@ -147,6 +147,10 @@ func TestMap(t *testing.T) {
 		if got := b.text(".totals"); !strings.HasPrefix(got, "× 1 seen edge would break") {
 			t.Errorf("totals: %q", got)
 		}
+		b.until("Apply without scrolling", `document.querySelector(".commit .primary").getBoundingClientRect().bottom <= document.querySelector(".panel").getBoundingClientRect().bottom`)
+		b.until("a download that is not saved", `(URL.createObjectURL = blob => (blob.text().then(text => window.saved = text), ""), HTMLAnchorElement.prototype.click = () => {}, true)`)
+		b.click("Download YAML")
+		b.until("the downloaded policy", `window.saved?.includes("name: db, namespace: shop")`)
 		if !s.calls("web", "db", 80) {
 			t.Error("a preview broke the connection")
 		}
@@ -224,7 +228,7 @@ func TestMap(t *testing.T) {
 	})
 
 	act("everybody can use it", func(t *testing.T) {
-		for _, place := range []string{"", "at=service&name=shop/db", "at=edge&client=shop/web&server=shop/db", "at=review", "at=alerts", "at=change", "at=history", "at=modes"} {
+		for _, place := range []string{"", "at=service&name=shop/db", "at=edge&client=shop/web&server=shop/db", "at=review", "at=alerts", "at=change", "at=history", "at=modes", "at=namespace&name=shop"} {
 			b.until(place, fmt.Sprintf(`(location.hash = %q, true)`, place))
 			b.until(place, `document.querySelector(".panel") !== null || location.hash === ""`)
 			b.accessible(t, "/"+place)
@@ -262,6 +266,24 @@ func TestMap(t *testing.T) {
 		b.until("the new text", inEditor(`editor.querySelector(".cm-content")?.innerText.includes("for the auditors")`))
 		b.until("no warning", `!document.querySelector(".panel").innerText.includes("since you opened it")`)
 		b.click("×")
+	})
+
+	act("namespace mode and the emergency switch", func(t *testing.T) {
+		all := func(mode string) string {
+			return `[...document.querySelectorAll(".card.service .mode")].every(m => m.innerText.endsWith("` + mode + ` mode"))`
+		}
+		b.click("Mode…")
+		b.click("alert")
+		b.click("Set namespace to alert")
+		b.until("the namespace in mode alert", all("alert"))
+		b.click("Modes")
+		b.click("learn")
+		b.click("Set all to learn")
+		b.until("the switch", all("learn")+` && document.querySelector(".emergency") !== null`)
+		b.click("Lift it…")
+		b.click("Lift the switch")
+		b.click("Keep it")
+		b.until("the modes from before", all("alert")+` && document.querySelector(".emergency, .pending") === null`)
 	})
 
 	act("nobody confirms, so it is undone", func(t *testing.T) {

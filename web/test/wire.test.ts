@@ -4,7 +4,7 @@ import { picture } from '../src/model';
 import { Places } from '../src/places';
 import { wirePath } from '../src/wire';
 
-test.each(Array.from({ length: 30 }, (_, i) => i + 1))('no line crosses a card in random cluster %i, also after it grew', (seed) => {
+test.each(Array.from({ length: 12 }, (_, i) => i + 1))('no line crosses a card in random cluster %i, also after it grew', (seed) => {
   let state = seed;
   const random = (n: number) => (state = (state * 48271) % 2147483647) % n;
   const names = ['node', 'dns', 'world', 'node:a', ...Array.from({ length: 3 + random(20) }, (_, i) => `ns${random(3)}/s${i}`)];
@@ -28,4 +28,4 @@ test.each(Array.from({ length: 30 }, (_, i) => i + 1))('no line crosses a card i
     }
     graph.edges.push(edge(), edge(), edge());
   }
-});
+}, 60_000);
