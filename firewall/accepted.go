@@ -54,9 +54,7 @@ func (w chainBuilder) acceptedChain() *Chain {
 	c := &Chain{Name: w.name("_accepted")}
 	allowed := nft.Clause{Text: "return", Exprs: []expr.Any{&expr.Verdict{Kind: expr.VerdictReturn}}}
 	at := w.pairAt(!w.out(), w.out(), "th")
-	if w.spec.isolates(policy.Ingress) {
-		c.Add("", w.pair(at).in(policy.Ingress.String()+w.digit()), allowed)
-	}
+	addEach(w.exact(w.spec, policy.Ingress, at), allowed, c.Add)
 	addEach(w.wide(w.spec, policy.Ingress, at), allowed, c.Add)
 	c.Add("", tcpReset(), allowed)
 	if w.out() {

@@ -77,7 +77,11 @@ func (ns *Namespace) applySteps(want *Ruleset) (int, error) {
 		}
 	}
 	ns.readSpec(want)
-	for _, step := range append(ns.transition(want), want) {
+	steps := []*Ruleset{want}
+	if first := ns.regrouping(want); first != nil {
+		steps = []*Ruleset{first, want}
+	}
+	for _, step := range append(ns.transition(steps[0]), steps...) {
 		n, err := ns.applyOnce(step)
 		total += n
 		if err != nil {

@@ -88,9 +88,7 @@ func (spec Spec) connectChains(bases ...*Chain) (out []*Chain) {
 		c := &Chain{Name: w.name("_connect")}
 		c.Add("", spec.internal(true), accept())
 		c.Add("", s.loopback(), accept())
-		if w.isolates() {
-			c.Add("", w.asks("th").in(w.set("")), accept())
-		}
+		addEach(w.exactRequests(), accept(), c.Add)
 		addEach(w.wide(spec, w.dir, w.pairAt(false, false, "th")), accept(), c.Add)
 		w.denyBy(c.Add, w.asks("th"))
 		for _, base := range bases {

@@ -16,10 +16,19 @@ var families = []ruleFamily{{v6: false}, {v6: true}}
 // Compile makes a workload's ruleset: the table in its namespace, and a guard for each interface.
 // It is pure, and equal specs give equal rulesets.
 func Compile(spec Spec) *Ruleset {
+	peers := takeCensus(spec.judgedSides())
+	spec.groups = peers.groups()
+	rs := compileGrouped(spec)
+	rs.census = peers
+	return rs
+}
+
+// compileGrouped is Compile with the groups of spec, whatever their sizes are.
+func compileGrouped(spec Spec) *Ruleset {
 	spec.Interfaces = slices.Clone(spec.Interfaces)
 	// Both places hold the same sets, which nobody writes to.
-	sides := []judgedSide{spec.written(policy.Egress), spec.written(policy.Ingress)}
-	var sets []*Set
+	sides := spec.judgedSides()
+	sets := groupSides(sides, spec.groups).sets()
 	for _, s := range families {
 		sets = append(sets, s.judged(spec, sides)...)
 	}
@@ -72,10 +81,14 @@ type judgedSide struct {
 	allowed, denied *written
 }
 
+func (spec Spec) judgedSides() []judgedSide {
+	return []judgedSide{spec.written(policy.Egress), spec.written(policy.Ingress)}
+}
+
 // written is what the kernel must hold of a direction: nothing where it is not judged, no entries where
 // it is open.
 func (spec Spec) written(d policy.Direction) judgedSide {
-	out, side := judgedSide{d, &written{}, &written{}}, spec.side(d)
+	out, side := judgedSide{d, &written{dir: d}, &written{dir: d}}, spec.side(d)
 	if spec.judges(d) {
 		out.denied.list = side.Denied
 	}
@@ -116,6 +129,7 @@ type shape struct {
 	reads, closed    bool // DNS answers
 	watchdog         bool
 	ipv6Later        bool
+	groups           string // their names
 }
 
 // sideShape is what of a side chains depend on.
@@ -134,7 +148,11 @@ func (spec Spec) shape() shape {
 		}
 		return out
 	}
-	return shape{mode: spec.Mode, egress: side(policy.Egress), ingress: side(policy.Ingress), guarded: spec.guarded(),
+	groups := ""
+	for _, g := range spec.groups {
+		groups += g.name
+	}
+	return shape{groups: groups, mode: spec.Mode, egress: side(policy.Egress), ingress: side(policy.Ingress), guarded: spec.guarded(),
 		atBoundary: spec.atBoundary(), machine: spec.machine, tracksAccepted: spec.tracksAccepted(),
 		names: spec.names(), reads: spec.reads(), closed: spec.AnswersClosed, watchdog: spec.AnswersWatchdog, ipv6Later: spec.IPv6Later}
 }

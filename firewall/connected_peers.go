@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -22,6 +23,7 @@ type connectedPeers struct {
 	known bool
 	with  map[netip.Addr]time.Time // when the latest reading or list had them
 	read  time.Time                // the latest reading
+	seen  int                      // elements of the seen sets at that reading
 }
 
 const (
@@ -29,6 +31,8 @@ const (
 	connectedPeersGap = nftnames.SeenTime / 2
 	// connectedPeersSize bounds how many peers are remembered. Who has more is looked at each time.
 	connectedPeersSize = 4096
+	// connectedPeersScan is the size up to which reading the seen sets costs less than listing sockets.
+	connectedPeersScan = 1024
 )
 
 // met is called by a Meter with who is in the seen sets; whole: and nobody found no room there.
@@ -52,7 +56,7 @@ func (c *connectedPeers) met(seen map[flowlog.UsageKey]flowlog.UsageCount, whole
 			c.with[k.Addr] = now
 		}
 	}
-	c.read = now
+	c.read, c.seen = now, len(seen)
 	c.known = c.known && len(c.with) <= connectedPeersSize
 }
 
@@ -80,19 +84,30 @@ func (ns *Namespace) noneConnected(spec Spec, gone revoked) bool {
 	}
 	t := ns.have.table(&Table{Place: InWorkload, Family: FamilyINet, Name: cmp.Or(ns.fallback[TableName], TableName)})
 	var since []rightIn
+	peers := map[*Set][]netip.Addr{} // that lost every port
 	for i, rights := range [][]right{gone.egress, gone.ingress} {
 		for _, k := range rights {
-			if k.proto != identity.TCP {
+			if !k.includes(identity.TCP) {
 				continue
 			}
 			if _, met := c.with[k.peer]; met || t == nil {
 				return false
 			}
 			s := t.Set(flowlog.LogKey{Peer: k.peer, Dir: []policy.Direction{policy.Egress, policy.Ingress}[i]}.Set())
-			if s == nil {
+			if s == nil || k.wholePeer() && c.seen > connectedPeersScan {
 				return false
 			}
-			since = append(since, rightIn{t, s, k})
+			if k.wholePeer() {
+				peers[s] = append(peers[s], k.peer)
+			} else {
+				since = append(since, rightIn{t, s, k})
+			}
+		}
+	}
+	for s, list := range peers {
+		seen, err := ns.remembered(t, s)
+		if err != nil || slices.ContainsFunc(seen, func(e Element) bool { return slices.Contains(list, readRight(s, e).peer) }) {
+			return false
 		}
 	}
 	found, err := hasElements(ns.in, since)

@@ -14,6 +14,11 @@ import (
 // one is ended all the same, whether it is older than what the seen sets remember or younger than the last reading.
 func TestNoneConnected(t *testing.T) {
 	t.Parallel()
+	t.Run("one port", func(t *testing.T) { testNoneConnected(t, identity.TCP, 80) })
+	t.Run("every port", func(t *testing.T) { testNoneConnected(t, identity.AnyProtocol, 0) })
+}
+
+func testNoneConnected(t *testing.T, protocol identity.Protocol, port uint16) {
 	node := newTestNode(t)
 	client := node.workload(t)
 	servers := []*testWorkload{node.workload(t), node.workload(t), node.workload(t), node.workload(t)}
@@ -21,7 +26,7 @@ func TestNoneConnected(t *testing.T) {
 		t.Helper()
 		var e []policy.Entry
 		for _, s := range some {
-			e = append(e, testEntry(s.v4.String(), identity.TCP, 80, 80))
+			e = append(e, testEntry(s.v4.String(), protocol, port, port))
 		}
 		client.apply(t, policy.Enforce, egress(e...))
 	}

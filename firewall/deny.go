@@ -122,10 +122,7 @@ func (s ruleFamily) wide(spec Spec, d policy.Direction, at pairAt) [][]nft.Claus
 		return [][]nft.Clause{undenied}
 	}
 	n := d.String() + s.digit()
-	out := [][]nft.Clause{
-		append([]nft.Clause{s.key(at.peer).in(n + "_any")}, undenied...),
-		append([]nft.Clause{s.pair(at).in(n + "_nets")}, undenied...),
-	}
+	out := append(s.anyPort(spec, d, at.peer, undenied), append([]nft.Clause{s.pair(at).in(n + "_nets")}, undenied...))
 	if d == policy.Egress && spec.names() {
 		out = append(s.wideNames(at, undenied), out...)
 	}
@@ -139,10 +136,8 @@ func (s ruleFamily) wideICMP(spec Spec, d policy.Direction, fromPeer bool) [][]n
 		return [][]nft.Clause{undenied}
 	}
 	n := d.String() + s.digit()
-	out := [][]nft.Clause{
-		append([]nft.Clause{s.key(s.addr(fromPeer)).in(n + "_any")}, undenied...),
-		append([]nft.Clause{s.key(s.addr(fromPeer), protocolField(), port(false, "th")).in(n + "_nets")}, undenied...),
-	}
+	out := append(s.anyPort(spec, d, s.addr(fromPeer), undenied),
+		append([]nft.Clause{s.key(s.addr(fromPeer), protocolField(), port(false, "th")).in(n + "_nets")}, undenied...))
 	if d == policy.Egress && spec.names() {
 		out = append(s.wideNamesICMP(spec, fromPeer), out...)
 	}
@@ -166,4 +161,9 @@ func addEach(rules [][]nft.Clause, end nft.Clause, add func(string, ...nft.Claus
 	for _, r := range rules {
 		add("", append(slices.Clip(r), end)...)
 	}
+}
+
+// commented returns add with a fixed comment.
+func commented(comment string, add func(string, ...nft.Clause)) func(string, ...nft.Clause) {
+	return func(_ string, cl ...nft.Clause) { add(comment, cl...) }
 }

@@ -61,12 +61,10 @@ func answersChain(spec Spec) *Chain {
 		add("", udp(), request.in(clients), from, wait)
 		add("", udp(), request.in(spillPrefix+clients), from, wait)
 		add("", udp(), portKey(port(false, "udp")).in(nftnames.PortsPrefix+clients), from, wait)
-		switch {
-		case spec.newConnectionsOnly(policy.Ingress):
+		if spec.newConnectionsOnly(policy.Ingress) {
 			add("", tcpLater(), from, wait)
-		case spec.isolates(policy.Egress):
-			allowed := s.key(s.addr(true), protocolField(), port(true, "tcp")).in(policy.Egress.String() + s.digit())
-			add("", tcpLater(), from, allowed, wait)
+		} else {
+			addEach(s.exact(spec, policy.Egress, s.pairAt(true, true, "tcp"), tcpLater(), from), wait, add)
 		}
 	}
 	return c

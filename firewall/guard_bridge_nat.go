@@ -63,11 +63,7 @@ func (g guard) allowBackendResponses(t *Table) {
 		var requests, responses Chain
 		requests.Add("", udp(), out.answers("udp").notIn("served"+s.digit()), ports(false).refresh(pending, 0))
 		sender := s.pairAt(true, true, "udp")
-		allowed := s.wide(g.spec, policy.Egress, sender)
-		if out.isolates() {
-			allowed = append(allowed, []nft.Clause{s.pair(sender).in(out.set(""))})
-		}
-		for _, match := range allowed {
+		for _, match := range append(s.wide(g.spec, policy.Egress, sender), s.exact(g.spec, policy.Egress, sender)...) {
 			responses.Add("from a backend", slices.Concat([]nft.Clause{udp(), ports(true).in(pending)}, match, []nft.Clause{accept()})...)
 		}
 		prepend(t, out.name("_udp"), requests.Rules)

@@ -26,19 +26,19 @@ func (g guard) pairChain(s ruleFamily) *Chain {
 
 // pairRules end a packet that is allowed. ICMP has a chain of its own beside c.
 func (g guard) pairRules(s ruleFamily, c *Chain, end nft.Clause) {
-	asks := s.key(s.addr(false), protocolField(), port(false, "th"))
-	answers := func(proto string) key { return s.key(s.addr(false), protocolField(), port(true, proto)) }
-	set := func(d policy.Direction) string { return d.String() + s.digit() }
-	if g.spec.isolates(policy.Egress) {
-		c.Add("", asks.in(set(policy.Egress)), end)
-	}
+	answers := func(proto string) key { return s.pair(s.pairAt(false, true, proto)) }
+	responses := []struct {
+		proto string
+		match nft.Clause
+	}{{"tcp", tcpLater()}, {"udp", udp()}, {"sctp", sctpLater("@th,96,8 != 0x1")}}
 	answer := func(k func(proto string) key, name string, end nft.Clause) {
-		c.Add("", tcpLater(), k("tcp").in(name), end)
-		c.Add("", l4(identity.UDP, ""), k("udp").in(name), end)
-		c.Add("", sctpLater("@th,96,8 != 0x1"), k("sctp").in(name), end)
+		for _, r := range responses {
+			c.Add("", r.match, k(r.proto).in(name), end)
+		}
 	}
-	if g.spec.isolates(policy.Ingress) {
-		answer(answers, set(policy.Ingress), end)
+	addEach(s.exact(g.spec, policy.Egress, s.pairAt(false, false, "th")), end, c.Add)
+	for _, r := range responses {
+		addEach(s.exact(g.spec, policy.Ingress, s.pairAt(false, true, r.proto), r.match), end, c.Add)
 	}
 	answer(answers, "served"+s.digit(), end)
 	c.Add("", isL4(s.icmp()), goTo(c.Name+"_icmp"))
@@ -93,10 +93,9 @@ func (g guard) replyAllowedChain() *Chain {
 func (g guard) callersChain(s ruleFamily) *Chain {
 	c := g.callerRules(s, accept())
 	if g.onlyHostsAnyPort(s) {
-		c = &Chain{Name: c.Name, Records: true, Rules: []*Rule{
-			nft.NewRule("", s.key(s.addr(true)).in(policy.Ingress.String()+s.digit()+"_any"), goTo("asked"+s.digit())),
-			g.rememberPing(s),
-		}}
+		c = &Chain{Name: c.Name, Records: true}
+		addEach(s.anyPort(g.spec, policy.Ingress, s.addr(true), nil), goTo("asked"+s.digit()), c.Add)
+		c.Rules = append(c.Rules, g.rememberPing(s))
 	}
 	c.Remembering = g.callerRules(s, goTo("remember"+s.digit()))
 	return c
@@ -169,13 +168,8 @@ func (g guard) pingedChain(s ruleFamily) *Chain {
 func (g guard) callerRules(s ruleFamily, exact nft.Clause) *Chain {
 	c := &Chain{Name: "served" + s.digit(), Records: true}
 	add := c.Add
-	asks := s.key(s.addr(true), protocolField(), port(false, "th"))
-	if g.spec.isolates(policy.Ingress) {
-		add("", asks.in(policy.Ingress.String()+s.digit()), exact)
-	}
-	if g.spec.isolates(policy.Egress) {
-		add("answers of servers", s.key(s.addr(true), protocolField(), port(true, "th")).in(policy.Egress.String()+s.digit()), accept())
-	}
+	addEach(s.exact(g.spec, policy.Ingress, s.pairAt(true, false, "th")), exact, add)
+	addEach(s.exact(g.spec, policy.Egress, s.pairAt(true, true, "th")), accept(), commented("answers of servers", add))
 	c.Rules = append(c.Rules, g.rememberPing(s))
 	if !g.spec.isolates(policy.Egress) {
 		// Who may be asked on that port anyway need not have asked.

@@ -53,9 +53,7 @@ func (g guard) quotedChain(s ruleFamily) *Chain {
 		if d == policy.Egress {
 			at.port = sport
 		}
-		if g.spec.isolates(d) {
-			c.Add("", s.pair(at).in(d.String()+s.digit()), accept())
-		}
+		addEach(s.exact(g.spec, d, at), accept(), c.Add)
 		addEach(s.wide(g.spec, d, at), accept(), c.Add)
 	}
 	return c

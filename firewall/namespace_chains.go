@@ -43,8 +43,15 @@ func (w chainBuilder) isolates() bool { return w.spec.isolates(w.dir) }
 
 func (w chainBuilder) enforces() bool { return w.spec.Mode == policy.Enforce }
 
-// set names a static set of this direction's side.
-func (w chainBuilder) set(suffix string) string { return w.dir.String() + w.digit() + suffix }
+// exactRequests matches packets from a client that an exact permission of this direction names.
+func (w chainBuilder) exactRequests() [][]nft.Clause {
+	return w.exact(w.spec, w.dir, w.pairAt(!w.out(), false, "th"))
+}
+
+// exactResponses matches packets from a server that an exact permission of the opposite direction names.
+func (w chainBuilder) exactResponses(proto string, given ...nft.Clause) [][]nft.Clause {
+	return w.exact(w.spec, w.opposite().dir, w.pairAt(!w.out(), true, proto), given...)
+}
 
 func (w chainBuilder) version() int {
 	if w.v6 {
@@ -125,9 +132,7 @@ func (w chainBuilder) judgeChain() *Chain {
 	if !w.spec.newConnectionsOnly(w.dir) {
 		add("", tcpLater(), goTo(w.name("_pair")))
 	}
-	if w.isolates() {
-		add("", w.asks("th").in(w.set("")), goTo(w.name("_seen")))
-	}
+	addEach(w.exactRequests(), goTo(w.name("_seen")), add)
 	w.answerRules(add)
 	add("", isL4(w.icmp()), goTo(w.name("_icmp")))
 	wide := w.name("_seen")
@@ -235,12 +240,8 @@ func (s ruleFamily) echoTypes() (request, reply byte) {
 func (w chainBuilder) pairChain() *Chain {
 	c := &Chain{Name: w.name("_pair")}
 	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
-	if w.isolates() {
-		add("", w.asks("th").in(w.set("")), accept())
-	}
-	if w.opposite().isolates() {
-		add("", w.answers("th").in(w.opposite().set("")), accept())
-	}
+	addEach(w.exactRequests(), accept(), add)
+	addEach(w.exactResponses("th"), accept(), add)
 	if w.out() {
 		add("", w.answers("th").in("served"+w.digit()), accept())
 		addEach(w.wide(w.spec, w.dir, w.pairAt(false, false, "th")), accept(), add)

@@ -2,6 +2,8 @@ package firewall
 
 import (
 	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
 // Compile is the function of that name for what is to be applied next, which mostly differs little from what was.
@@ -17,14 +19,22 @@ func (ns *Namespace) Compile(spec Spec) *Ruleset {
 // next compiles spec incrementally from rs, which may be nil. If only peers changed, the cost is
 // proportional to their number, and the result shares everything else with rs.
 func (rs *Ruleset) next(spec Spec) *Ruleset {
-	if rs == nil || !rs.spec.sameChains(spec) {
+	if rs == nil {
 		return Compile(spec)
 	}
-	out := &Ruleset{spec: spec, Tables: make([]*Table, len(rs.Tables)), sides: slices.Clone(rs.sides)}
+	sides := spec.judgedSides()
+	out := &Ruleset{Tables: make([]*Table, len(rs.Tables)), sides: sides, census: rs.census.next(rs.sides, sides)}
+	if spec.groups = out.census.groups(); !rs.spec.sameChains(spec) {
+		whole := compileGrouped(spec)
+		whole.census = out.census
+		return whole
+	}
+	out.spec = spec
 	out.spec.Interfaces = rs.spec.Interfaces
+	grouped := groupSides(sides, spec.groups)
 	for i, was := range rs.sides {
-		if is := spec.written(was.dir); !is.same(was) {
-			out.sides[i] = is
+		if grouped == nil && sides[i].same(was) { // membership in a group depends on both sides
+			sides[i] = was
 		}
 	}
 	made := make([]madeSet, 0, 8) // the tables hold the same sets
@@ -32,18 +42,13 @@ func (rs *Ruleset) next(spec Spec) *Ruleset {
 		n := *t
 		n.Sets = slices.Clone(t.Sets)
 		for k, s := range n.Sets {
-			from, generated := s.Source.(*source)
-			if !generated {
-				continue
-			}
-			is := out.insteadOf(rs, from.written)
-			if is == from.written {
-				continue
-			}
 			at := slices.IndexFunc(made, func(m madeSet) bool { return m.was == s })
 			if at < 0 {
-				at = len(made)
-				made = append(made, madeSet{was: s, is: regenerated(s, is)})
+				is := out.regenerated(rs, s, grouped)
+				if is == s {
+					continue
+				}
+				at, made = len(made), append(made, madeSet{s, is})
 			}
 			n.Sets[k] = made[at].is
 		}
@@ -67,12 +72,23 @@ func (out *Ruleset) insteadOf(rs *Ruleset, was *written) *written {
 
 type madeSet struct{ was, is *Set }
 
-// regenerated is the same set, from another list.
-func regenerated(s *Set, from *written) *Set {
-	next := *s
-	old := s.Source.(*source)
-	next.Source = old.site.from(from, old.forms)
-	return &next
+// regenerated returns the set that replaces a set of rs, which is the same one if its entries are.
+func (out *Ruleset) regenerated(rs *Ruleset, s *Set, grouped *grouping) *Set {
+	var next nft.ElementSource
+	switch from := s.Source.(type) {
+	case *members:
+		next = &members{from.peerGroup, grouped}
+	case *source:
+		if is := out.insteadOf(rs, from.written); is != from.written {
+			next = from.site.from(is, from.forms)
+		}
+	}
+	if next == nil {
+		return s
+	}
+	copied := *s
+	copied.Source = next
+	return &copied
 }
 
 // same says that both make the same sets.

@@ -25,6 +25,7 @@ func (ns *Namespace) readSpec(want *Ruleset) {
 		return
 	}
 	spec := want.spec
+	spec.groups = groupsIn(inside)
 	spec.Sides.Egress = readSide(inside, policy.Egress, want.spec.Sides.Egress)
 	spec.Sides.Ingress = readSide(inside, policy.Ingress, want.spec.Sides.Ingress)
 	if nft.SameChains(inside, namespaceTable(spec, nil)) {
@@ -68,6 +69,13 @@ func readSide(t *Table, d policy.Direction, like policy.Side) policy.Side {
 		}
 		for _, suffix := range []string{denySuffix, denyPeerSuffix, denyNetsSuffix, denyTypeSuffix} {
 			denied = append(denied, s.entries(t.Set(n+suffix))...)
+		}
+	}
+	for _, g := range groupsIn(t) {
+		for _, member := range (ruleFamily{v6: g.v6()}).entries(t.Set(g.name)) {
+			for _, r := range g.rights(d, member.Peer.Addr()) {
+				entries = append(entries, policy.Entry{Peer: member.Peer, Protocol: r.proto, Port: r.port, EndPort: r.port})
+			}
 		}
 	}
 	return policy.Side{

@@ -56,11 +56,7 @@ func (s ruleFamily) requestAllowed(spec Spec, d policy.Direction) [][]nft.Clause
 		return nil
 	}
 	at := s.pairAt(d == policy.Egress, true, "th")
-	rules := s.wide(spec, d, at)
-	if spec.isolates(d) {
-		rules = append(rules, []nft.Clause{s.pair(at).in(d.String() + s.digit())})
-	}
-	return rules
+	return append(s.wide(spec, d, at), s.exact(spec, d, at)...)
 }
 
 // fallbackCheck applies policy to a response that matched a fallback record.

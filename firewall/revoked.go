@@ -3,6 +3,7 @@ package firewall
 import (
 	"encoding/binary"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -14,14 +15,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// revoked is which rights changes take away: mostly exact keys, of one peer. What may stand on them is
+// revoked is which rights changes take away: mostly exact keys or all ports, of one peer. What may stand on them is
 // then looked for, and not everything that there is: the kernel walks all of its tables for that.
 type revoked struct {
 	all             bool // something else goes, or nobody knows what
 	egress, ingress []right
 }
 
-// fewRights is how many exact keys are looked for one by one.
+// fewRights is how many elements of a set are looked for one by one.
 const fewRights = 32
 
 // revokedBy tells what changes take away: anything but new elements, unless of what is denied.
@@ -29,39 +30,81 @@ func revokedBy(changes []Change) (r revoked) {
 	for _, c := range changes {
 		switch {
 		case c.Op == AddSet, c.Op == AddCounter:
-		case c.Op == AddElements:
-			r.all = r.all || denySet(c.Name)
-		case c.Op != DeleteElements:
+		case c.Op != AddElements && c.Op != DeleteElements:
 			r.all = true
-		case denySet(c.Name):
-		case c.Name == "egress4", c.Name == "egress6":
-			r.take(&r.egress, c)
-		case c.Name == "ingress4", c.Name == "ingress6":
-			r.take(&r.ingress, c)
-		case strings.HasPrefix(c.Name, policy.Egress.String()), strings.HasPrefix(c.Name, policy.Ingress.String()):
-			r.all = true
+		case denySet(c.Name) != (c.Op == AddElements):
+		case strings.HasPrefix(c.Name, policy.Egress.String()), strings.HasPrefix(c.Name, policy.Ingress.String()), strings.HasPrefix(c.Name, groupPrefix):
+			r.take(c)
 		}
 	}
 	return r
 }
 
-func (r *revoked) take(into *[]right, c Change) {
+func (r *revoked) take(c Change) {
 	if len(c.Elements) > fewRights || slices.Contains(c.Elements, nft.Catchall) {
 		r.all = true
 		return
 	}
-	for _, e := range c.Elements {
-		if k := readRight(c.Set, e); !slices.Contains(*into, k) { // the guards hold the same
-			*into = append(*into, k)
+	known := false
+	for i, into := range []*[]right{&r.egress, &r.ingress} {
+		for k := range changedRights(c, directions[i]) {
+			if known = true; !slices.Contains(*into, k) { // the guards hold the same
+				*into = append(*into, k)
+			}
+		}
+	}
+	r.all = r.all || !known || len(r.egress)+len(r.ingress) > 4*fewRights
+}
+
+// changedRights iterates over the rights of a direction that the elements of a change stand for, if its set has
+// single peers. A right without a protocol stands for all of its peer.
+func changedRights(c Change, d policy.Direction) iter.Seq[right] {
+	return func(yield func(right) bool) {
+		if len(c.Elements) == 0 || c.Set.Interval || nft.FilledAtRuntime(c.Set) {
+			return
+		}
+		group, grouped := c.Set.Source.(*members)
+		if !grouped && !strings.HasPrefix(c.Name, d.String()) {
+			return
+		}
+		for _, e := range c.Elements {
+			rights := []right{readRight(c.Set, e)}
+			if grouped {
+				rights = group.rights(d, rights[0].peer)
+			}
+			for _, k := range rights {
+				if !yield(k) {
+					return
+				}
+			}
 		}
 	}
 }
+
+// removedKeys iterates over the exact keys of a direction that a change removes from what is allowed.
+func removedKeys(c Change, d policy.Direction) iter.Seq[right] {
+	return func(yield func(right) bool) {
+		if c.Op != DeleteElements || denySet(c.Name) {
+			return
+		}
+		for k := range changedRights(c, d) {
+			if !k.wholePeer() && !yield(k) {
+				return
+			}
+		}
+	}
+}
+
+func (k right) wholePeer() bool { return k.proto == identity.AnyProtocol }
+
+// includes reports whether the right is about a protocol.
+func (k right) includes(proto identity.Protocol) bool { return k.proto == proto || k.wholePeer() }
 
 func (r revoked) any() bool { return r.all || len(r.egress)+len(r.ingress) > 0 }
 
 // of says whether a right of some protocol goes, in either direction.
 func (r revoked) of(proto identity.Protocol) bool {
-	is := func(k right) bool { return k.proto == proto }
+	is := func(k right) bool { return k.includes(proto) }
 	return r.all || slices.ContainsFunc(r.egress, is) || slices.ContainsFunc(r.ingress, is)
 }
 

@@ -13,8 +13,9 @@ import (
 type Ruleset struct {
 	Tables []*Table
 
-	spec  Spec         // what it was compiled from; zero for what was read from the kernel
-	sides []judgedSide // likewise
+	spec   Spec         // what it was compiled from; zero for what was read from the kernel
+	sides  []judgedSide // likewise
+	census census       // likewise
 }
 
 // table finds the table of the same place, family and name.

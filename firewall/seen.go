@@ -86,9 +86,7 @@ func (w chainBuilder) pingChain() *Chain {
 func (w chainBuilder) wideChain() *Chain {
 	c := &Chain{Name: w.name("_wide")}
 	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
-	if w.opposite().isolates() {
-		add("answers of servers", tcpLater(), w.answers("tcp").in(w.opposite().set("")), accept())
-	}
+	addEach(w.exactResponses("tcp", tcpLater()), accept(), commented("answers of servers", add))
 	w.rememberTCP(add, w.asks("tcp"))
 	w.rememberSCTP(add, w.asks("sctp"))
 	add("", sctpLater("meta l4proto sctp @th,96,8 != 0x1"), accept())

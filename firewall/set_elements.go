@@ -14,6 +14,9 @@ import (
 type written struct {
 	list policy.List
 	but  policy.List // denied: what is exact in list and lies in here is left out
+
+	dir      policy.Direction
+	grouping *grouping // what its groups stand for is left out too
 }
 
 // source says which part of it a set holds.
@@ -52,21 +55,23 @@ func (f *source) Elements() []Element {
 // keys makes all elements of a set of exact keys.
 func (f *source) keys() []Element {
 	var p packing
-	but := f.omitted()
+	omitted := f.omitted()
 	for e := range f.list.Of(f.site.v6, f.forms...) {
-		if !but.names(right{e.Peer.Addr(), e.Protocol, e.Port}) {
+		if !omitted(e) {
 			p.entry(e)
 		}
 	}
 	return p.keys(false)
 }
 
-// omitted names what is left out: addresses with everything never are.
-func (f *source) omitted() named {
-	if f.forms[0] == policy.FormPort {
-		return newNamed(f.but)
+// omitted returns a function that reports whether an entry is left out: it is in a group, or it is a denied port.
+func (f *source) omitted() func(policy.Entry) bool {
+	grouped := f.grouping.holder(f.dir)
+	if f.forms[0] != policy.FormPort {
+		return grouped
 	}
-	return named{}
+	denied := newNamed(f.but)
+	return func(e policy.Entry) bool { return grouped(e) || denied.names(right{e.Peer.Addr(), e.Protocol, e.Port}) }
 }
 
 // entry packs the key of an exact one.
@@ -129,35 +134,31 @@ func newDifference(have, want *written) *difference {
 	return &difference{differ(have.list, want.list), differ(have.but, want.but)}
 }
 
-// diff tells what to take out of a set and what to put in, given in what differs what both are made from.
-func (f *source) diff(want *source, d *difference) (del, add []Element) {
-	about := func(e policy.Entry) bool {
-		return e.Peer.Addr().Is6() == f.site.v6 && slices.Contains(f.forms, e.Form())
-	}
-	if !f.exact() {
-		if !slices.ContainsFunc(d.list, about) {
-			return nil, nil
-		}
-		return nft.DiffElements(f.Elements(), want.Elements())
-	}
-	var some []policy.Entry // that may be in one of them and not in the other
-	for _, e := range d.list {
-		if about(e) {
-			some = append(some, e)
-		}
-	}
+// overlapped returns the entries of both lists that lie within a denial that differs.
+func (d *difference) overlapped(have, want *written) (out []policy.Entry) {
 	for _, e := range d.but {
-		for _, w := range []*written{f.written, want.written} {
-			some = slices.AppendSeq(some, w.list.Within(e.Peer))
-		}
+		out = slices.AppendSeq(slices.AppendSeq(out, have.list.Within(e.Peer)), want.list.Within(e.Peer))
+	}
+	return out
+}
+
+// about reports whether an entry belongs in this set.
+func (f *source) about(e policy.Entry) bool {
+	return e.Peer.Addr().Is6() == f.site.v6 && slices.Contains(f.forms, e.Form())
+}
+
+// diff tells what to take out of a set of exact keys and what to put in, given the entries that may be in only one.
+func (f *source) diff(want *source, some []policy.Entry) (del, add []Element) {
+	if !slices.ContainsFunc(some, f.about) {
+		return nil, nil
 	}
 	var gone, come packing
 	butHave, butWant := f.omitted(), want.omitted()
 	for _, e := range some {
-		if !about(e) {
+		if !f.about(e) {
 			continue
 		}
-		switch was, is := f.has(e, &butHave), want.has(e, &butWant); {
+		switch was, is := f.has(e, butHave), want.has(e, butWant); {
 		case was && !is:
 			gone.entry(e)
 		case is && !was:
@@ -168,21 +169,37 @@ func (f *source) diff(want *source, d *difference) (del, add []Element) {
 }
 
 // has says whether the key of an exact entry is an element, whatever its rule is called.
-func (f *source) has(e policy.Entry, but *named) bool {
+func (f *source) has(e policy.Entry, omitted func(policy.Entry) bool) bool {
 	return slices.ContainsFunc(f.list.At(e.Peer.Addr()), func(o policy.Entry) bool {
 		o.Rule = e.Rule
 		return o == e
-	}) && !but.names(right{e.Peer.Addr(), e.Protocol, e.Port})
+	}) && !omitted(e)
 }
 
 // Changes implements nft.ElementSource. The sets of one direction share the difference of their entries.
 func (f *source) Changes(to nft.ElementSource, memo map[any]any) (del, add []Element) {
 	want := to.(*source)
+	if f.exact() && !f.grouping.sameGroups(want.grouping) {
+		return nft.DiffElements(f.Elements(), want.Elements())
+	}
+	if f.exact() && f.grouping != nil {
+		var some []policy.Entry
+		for _, a := range f.grouping.changedPeers(want.grouping, memo) {
+			some = append(append(some, f.list.At(a)...), want.list.At(a)...)
+		}
+		return f.diff(want, some)
+	}
 	key := [2]*written{f.written, want.written}
 	d, known := memo[key].(*difference)
 	if !known {
 		d = newDifference(f.written, want.written)
 		memo[key] = d
 	}
-	return f.diff(want, d)
+	switch {
+	case f.exact():
+		return f.diff(want, slices.Concat(d.list, d.overlapped(f.written, want.written)))
+	case slices.ContainsFunc(d.list, f.about):
+		return nft.DiffElements(f.Elements(), want.Elements())
+	}
+	return nil, nil
 }

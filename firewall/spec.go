@@ -54,7 +54,8 @@ type Spec struct {
 	// IPv6Later leaves out the rules for IPv6, which is dropped if anything enforces: for the moment in which a new workload cannot have an address of
 	// that family yet. Half of the rules wait then until nobody waits for them.
 	IPv6Later bool
-	machine   bool // see machineSpec
+	machine   bool        // see machineSpec
+	groups    []peerGroup // chosen by Compile
 
 	// AnswersClosed drops answers that nobody reads: the daemon is away. Otherwise they pass unread, and
 	// names that are known stay open until their elements end.

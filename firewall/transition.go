@@ -32,5 +32,5 @@ func (ns *Namespace) transition(want *Ruleset) []*Ruleset {
 	if !needed {
 		return nil
 	}
-	return []*Ruleset{Compile(have), Compile(spec)}
+	return []*Ruleset{compileGrouped(have), compileGrouped(spec)}
 }

@@ -10,9 +10,7 @@ import (
 func (w chainBuilder) answerRules(add func(string, ...nft.Clause)) {
 	later := sctpLater("")
 	if w.out() {
-		if w.opposite().isolates() {
-			add("", udp(), w.answers("udp").in(w.opposite().set("")), accept())
-		}
+		addEach(w.exactResponses("udp", udp()), accept(), add)
 		add("", udp(), w.answers("udp").in("served"+w.digit()), accept())
 	} else {
 		add("", udp(), w.flow("udp").in("clients"+w.digit()), accept())
@@ -22,14 +20,10 @@ func (w chainBuilder) answerRules(add func(string, ...nft.Clause)) {
 		return
 	}
 	later.Text = "@th,96,8 != 0x1"
-	if w.out() || w.opposite().isolates() {
-		if w.opposite().isolates() {
-			add("", later, w.answers("sctp").in(w.opposite().set("")), accept())
-		}
-		if w.out() {
-			add("", later, w.answers("sctp").in("served"+w.digit()), accept())
-			add("", later, portKey(port(true, "sctp")).in(w.servedPorts()), w.fallback().verdict())
-		}
+	addEach(w.exactResponses("sctp", later), accept(), add)
+	if w.out() {
+		add("", later, w.answers("sctp").in("served"+w.digit()), accept())
+		add("", later, portKey(port(true, "sctp")).in(w.servedPorts()), w.fallback().verdict())
 	}
 }
 

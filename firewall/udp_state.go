@@ -62,7 +62,7 @@ func clearUDPCache(tables []*Table, gone revoked) (out []Change) {
 // stale finds what the tables remember and the rights do not cover.
 //
 // An element of served stands on the ingress key of the same parts; an echo request, on no key with a port. Where exact
-// keys go, it is looked for. One of clients stands on a key of egress whatever port of ours it has, so that all are read.
+// keys go, it is looked for; where a whole peer goes, all are read. One of clients stands on a key of egress whatever port of ours it has, so that all are read.
 func (ns *Namespace) stale(tables []*Table, r func() *rights, gone revoked) ([]Change, error) {
 	var out []Change
 	var some [2][]rightIn // by place: of served
@@ -72,9 +72,9 @@ func (ns *Namespace) stale(tables []*Table, r func() *rights, gone revoked) ([]C
 			switch {
 			case !client && !strings.HasPrefix(s.Name, "served"):
 				continue
-			case client && !gone.all && !slices.ContainsFunc(gone.egress, func(k right) bool { return k.proto == identity.UDP && k.peer.Is6() == v6 }):
+			case client && !gone.all && !slices.ContainsFunc(gone.egress, func(k right) bool { return k.includes(identity.UDP) && k.peer.Is6() == v6 }):
 				continue
-			case !client && !gone.all:
+			case !client && !gone.all && !slices.ContainsFunc(slices.Concat(gone.egress, gone.ingress), func(k right) bool { return k.wholePeer() && k.peer.Is6() == v6 }):
 				for _, k := range gone.ingress {
 					if k.peer.Is6() == v6 {
 						some[t.Place] = append(some[t.Place], rightIn{t, s, k})
@@ -126,6 +126,9 @@ func readRight(s *Set, e Element) right {
 	}
 	n := s.Key[0].Padded()
 	addr, _ := netip.AddrFromSlice([]byte(e.Key[:n]))
+	if len(s.Key) == 1 {
+		return right{peer: addr}
+	}
 	rest := []byte(e.Key[n:])
 	if s.Key[1] == InetService {
 		return right{addr, identity.UDP, binary.BigEndian.Uint16(rest)}
@@ -136,11 +139,8 @@ func readRight(s *Set, e Element) right {
 // widens says whether a change takes exact keys from ingress whose peers stay allowed by a right that
 // names no port. What those asked was not remembered, and must be from now on to be answered.
 func widens(c Change, ingress func() *sideRights) bool {
-	if c.Op != DeleteElements || c.Name != "ingress4" && c.Name != "ingress6" {
-		return false
-	}
-	for _, e := range c.Elements {
-		if ingress().unnamed(readRight(c.Set, e)) {
+	for k := range removedKeys(c, policy.Ingress) {
+		if ingress().unnamed(k) {
 			return true
 		}
 	}
@@ -157,8 +157,12 @@ func deniesAsking(c Change) bool {
 // passed as answers of a server, so that what came in from there was not remembered; it must be, where
 // the peer may come in by a right that names no port.
 func removesEgress(c Change, ingress func() *sideRights) bool {
-	return c.Op == DeleteElements && (c.Name == "egress4" || c.Name == "egress6") &&
-		slices.ContainsFunc(c.Elements, func(e Element) bool { return ingress().admits(readRight(c.Set, e).peer) })
+	for k := range removedKeys(c, policy.Egress) {
+		if ingress().admits(k.peer) {
+			return true
+		}
+	}
+	return false
 }
 
 // rememberAsked lets guards remember what is asked by exact keys, before those are taken away, and no
@@ -168,7 +172,7 @@ func rememberAsked(ingress func() *sideRights, changes []Change) (before, after 
 		if !widens(c, ingress) {
 			continue
 		}
-		chain := c.Table.Chain("served" + c.Name[len("ingress"):])
+		chain := c.Table.Chain("served" + ruleFamily{v6: c.Set.Key[0] == IPv6Addr}.digit())
 		if chain == nil || chain.Remembering == nil {
 			continue
 		}
@@ -229,8 +233,8 @@ func seeded(ingress func() *sideRights, changes []Change) (tables []*Table, answ
 		all = all || needed
 		if (guard || c.Table.Chain("in4_wide") != nil) && removesEgress(c, ingress) {
 			needed = true
-			for _, e := range c.Elements {
-				unasked[readRight(c.Set, e)] = true
+			for k := range removedKeys(c, policy.Egress) {
+				unasked[k] = true
 			}
 		}
 		if needed && c.Table.Set("served4") != nil && !slices.Contains(tables, c.Table) {
