@@ -43,37 +43,45 @@ func TestRandom(t *testing.T) {
 			t.Fatalf("%v\n%s", err, w.inventory)
 		}
 		total.worlds++
-		r := &trial{t: t, d: d, world: w, kernel: k, tally: &total}
+		r := &trial{t: t, d: d, world: w, kernel: k, tally: &total, crowded: worlds%2 == 0}
 		r.rounds(end)
 		if err := k.close(); err != nil {
 			t.Error(err)
 		}
 	}
-	t.Logf("%d worlds, %d sets (%d of them by new labels), %d verdicts (%d allow, %d deny), %d probes of empty Services left out",
-		total.worlds, total.sets, total.relabelled, total.allow+total.deny, total.allow, total.deny, total.empty)
+	t.Logf("%d worlds, %d sets (%d of them by new labels, %d with peer groups), %d verdicts (%d allow, %d deny), %d probes of empty Services left out",
+		total.worlds, total.sets, total.relabelled, total.grouped, total.allow+total.deny, total.allow, total.deny, total.empty)
+	if total.grouped == 0 && !t.Failed() {
+		t.Error("no set was tested with peer groups")
+	}
 }
 
-type tally struct{ worlds, sets, relabelled, allow, deny, empty int }
+type tally struct{ worlds, sets, relabelled, grouped, allow, deny, empty int }
 
 // trial is one world with its lab.
 type trial struct {
-	t      *testing.T
-	d      dice
-	world  *world
-	kernel *kernel
-	eval   *evaluator
-	tally  *tally
-	before string // the policies before the present ones
+	t       *testing.T
+	d       dice
+	world   *world
+	kernel  *kernel
+	eval    *evaluator
+	tally   *tally
+	crowded bool   // see world.crowd
+	before  string // the policies before the present ones
 }
 
 // rounds tries sets of policies until the world has had its share, time is up, or something differs.
 func (r *trial) rounds(end time.Time) {
 	r.evaluate()
-	for range setsPerWorld {
-		if time.Now().After(end) || r.t.Failed() {
+	r.describe()
+	for i := range setsPerWorld {
+		if time.Now().After(end) && r.tally.grouped > 0 || r.t.Failed() {
 			return
 		}
 		list := r.d.policies()
+		if r.crowded && i == 0 {
+			list = append(list, widePolicies(r.t)...)
+		}
 		text, err := policy.MarshalAll(list)
 		if err != nil {
 			r.t.Fatal(err)
@@ -87,15 +95,23 @@ func (r *trial) rounds(end time.Time) {
 			r.d.relabel(r.world)
 			r.evaluate()
 			r.tally.relabelled++
-			ctx, cancel := context.WithTimeout(r.t.Context(), 2*time.Minute)
-			err := r.kernel.describe(ctx, r.world.inventory)
-			cancel()
-			if err != nil {
-				r.t.Fatal(err)
-			}
+			r.describe()
 			r.round(list, string(text))
 		}
 		r.before = string(text)
+	}
+}
+
+// describe gives the daemons the world as it is now.
+func (r *trial) describe() {
+	ctx, cancel := context.WithTimeout(r.t.Context(), 2*time.Minute)
+	defer cancel()
+	files := map[string]string{"lab.json": r.world.inventory}
+	if r.crowded {
+		files[crowdFileName] = r.world.crowd()
+	}
+	if err := r.kernel.describe(ctx, files); err != nil {
+		r.t.Fatal(err)
 	}
 }
 
@@ -119,6 +135,13 @@ func (r *trial) round(list []policy.Policy, text string) {
 		r.t.Fatal(err)
 	}
 	r.tally.sets++
+	if r.crowded {
+		if grouped, err := r.kernel.grouped(ctx); err != nil {
+			r.t.Fatal(err)
+		} else if grouped {
+			r.tally.grouped++
+		}
+	}
 	for i := range got {
 		switch {
 		case !got[i].agree(want[i]):

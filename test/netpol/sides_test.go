@@ -3,6 +3,7 @@ package netpol
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -188,20 +189,23 @@ func (k *kernel) set(ctx context.Context, policies string) error {
 	return group.Wait()
 }
 
-// describe tells every daemon of another inventory, whose pods, nodes and addresses are the lab's, and
-// waits until each knows it: as an API server or a folder would, while policies are active.
-func (k *kernel) describe(ctx context.Context, inventory string) error {
-	inv, err := kube.ParseManifests("inventory.json", []byte(inventory))
-	if err != nil {
-		return err
-	}
-	for i, n := range k.lab.Nodes {
-		file := filepath.Join(n.Dir, "inventory", "lab.json")
-		if err := os.WriteFile(file+".new", []byte(inventory), 0o644); err != nil {
+// describe replaces inventory files of every daemon, and waits until each knows them: as an API server or a folder
+// would, while policies are active.
+func (k *kernel) describe(ctx context.Context, files map[string]string) error {
+	inv := &kube.Inventory{}
+	for name, text := range files {
+		part, err := kube.ParseManifests(name, []byte(text))
+		if err != nil {
 			return err
 		}
-		if err := os.Rename(file+".new", file); err != nil {
-			return err
+		inv.Workloads = append(inv.Workloads, part.Workloads...)
+	}
+	for i, n := range k.lab.Nodes {
+		for name, text := range files {
+			file := filepath.Join(n.Dir, "inventory", name)
+			if err := errors.Join(os.WriteFile(file+".new", []byte(text), 0o644), os.Rename(file+".new", file)); err != nil {
+				return err
+			}
 		}
 		for {
 			why, err := k.knows(ctx, k.clients[i], inv)
