@@ -95,6 +95,7 @@ func sortGroups(groups []peerGroup) []peerGroup {
 // signer computes the signatures of the peers of a workload. It is not safe for concurrent use.
 type signer struct {
 	allowed [2]policy.List // by direction
+	cursors [2]policy.Cursor
 	denied  [2]named
 	buf     packing
 }
@@ -102,7 +103,7 @@ type signer struct {
 func newSigner(sides []judgedSide) *signer {
 	s := &signer{}
 	for i, side := range sides {
-		s.allowed[i], s.denied[i] = side.allowed.list, newNamed(side.allowed.but)
+		s.allowed[i], s.cursors[i], s.denied[i] = side.allowed.list, side.allowed.list.Cursor(), newNamed(side.allowed.but)
 	}
 	return s
 }
@@ -117,7 +118,7 @@ func (s *signer) of(a netip.Addr) []byte {
 }
 
 func (s *signer) appendPart(i int, a netip.Addr) {
-	entries := s.allowed[i].At(a)
+	entries := s.cursors[i].At(a)
 	if slices.ContainsFunc(entries, func(e policy.Entry) bool { return e.Form() == policy.FormPeer }) {
 		s.buf.buf = append(s.buf.buf, everyPort...)
 		return
@@ -134,11 +135,10 @@ func (s *signer) appendPart(i int, a netip.Addr) {
 
 // eachPeer calls do once with every address of a family that has a signature.
 func (s *signer) eachPeer(v6 bool, do func(netip.Addr)) {
-	own := func(e policy.Entry) bool { return e.Exact() }
 	for i, list := range s.allowed {
 		var last netip.Addr
 		for e := range list.Of(v6, policy.FormPort, policy.FormPeer) {
-			if a := e.Peer.Addr(); a != last && (i == 0 || !slices.ContainsFunc(s.allowed[0].At(a), own)) {
+			if a := e.Peer.Addr(); a != last && (i == 0 || !slices.ContainsFunc(s.cursors[0].At(a), policy.Entry.Exact)) {
 				do(a)
 			}
 			last = e.Peer.Addr()

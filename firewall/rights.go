@@ -23,9 +23,8 @@ type sideRights struct {
 
 // named is what a list of entries names.
 type named struct {
-	list   policy.List
-	blocks []policy.Entry
-	more   map[netip.Addr]*heldName // by DNS name
+	list policy.List
+	more map[netip.Addr]*heldName // by DNS name
 }
 
 // right is a peer with a protocol and a server port, or an ICMP type.
@@ -49,17 +48,7 @@ func newSideRights(side policy.Side) *sideRights {
 	return &sideRights{!side.Isolated, newNamed(side.Entries), newNamed(side.Denied)}
 }
 
-func newNamed(list policy.List) named {
-	n := named{list: list}
-	for _, s := range families {
-		for e := range list.Of(s.v6, policy.FormBlock, policy.FormRange, policy.FormTypes) {
-			if !e.Peer.IsSingleIP() {
-				n.blocks = append(n.blocks, e)
-			}
-		}
-	}
-	return n
-}
+func newNamed(list policy.List) named { return named{list: list} }
 
 // allow says whether the side lets the connection be: it is open or an entry names it, and nothing
 // denies it.
@@ -93,7 +82,12 @@ func (n *named) any(peer netip.Addr, so func(policy.Entry) bool) bool {
 	if h := n.more[peer]; h != nil && slices.ContainsFunc(h.entries, so) {
 		return true
 	}
-	return slices.ContainsFunc(n.blocks, func(e policy.Entry) bool { return e.Peer.Contains(peer) && so(e) })
+	for e := range n.list.Around(peer) {
+		if so(e) {
+			return true
+		}
+	}
+	return false
 }
 
 // allowSocket judges a TCP connection. listening says that something still listens on its own port.

@@ -29,15 +29,16 @@ type Delta struct {
 	Backends []*Workload
 	// Hosts are the old and new addresses of the nodes whose addresses or labels changed. They may repeat.
 	Hosts []netip.Addr
-	// OwnNode is set if the addresses of this node changed, and World if [View.World] did.
-	OwnNode, World bool
+	// OwnNode is set if the addresses of this node changed, World if [View.World] did, and Cluster if
+	// [View.Cluster] or [View.PodRanges] did.
+	OwnNode, World, Cluster bool
 	// Whole says that something else changed, or too much: resolvers, networks, pod blocks, the API server.
 	// Nothing of the former view can be relied on; the rest of the Delta is empty.
 	Whole bool
 }
 
 // Empty says that the views are the same to whoever looks.
-func (d Delta) Empty() bool { return !d.Whole && !d.World && d.size()+len(d.VIPs) == 0 }
+func (d Delta) Empty() bool { return !d.Whole && !d.World && !d.Cluster && d.size()+len(d.VIPs) == 0 }
 
 func (d Delta) size() int {
 	return len(d.Changes) + len(d.Interim) + len(d.Services) + len(d.Backends) + len(d.Hosts)
@@ -123,7 +124,7 @@ func join(steps []step, from uint64) Delta {
 		}
 		d.EmptyPorts = append(d.EmptyPorts, s.EmptyPorts...)
 		d.Services, d.Backends, d.Hosts = append(d.Services, s.Services...), append(d.Backends, s.Backends...), append(d.Hosts, s.Hosts...)
-		d.OwnNode, d.World = d.OwnNode || s.OwnNode, d.World || s.World
+		d.OwnNode, d.World, d.Cluster = d.OwnNode || s.OwnNode, d.World || s.World, d.Cluster || s.Cluster
 		for _, key := range s.VIPs {
 			vips[key] = true
 		}

@@ -31,13 +31,13 @@ func TestViewsFollowOneAnother(t *testing.T) {
 			v := ix.View()
 			coherent(t, v)
 			ix.mu.Lock()
-			neighbours, table := ix.neighbours, ix.serviceTable
+			neighbours, table, ranges := ix.neighbours, ix.serviceTable, ix.podRanges
 			all := pending{}
 			for id := range ix.records {
 				all.touch(id)
 			}
 			fresh := ix.snapshotLocked(nil, all)
-			ix.serviceTable = table
+			ix.serviceTable, ix.podRanges = table, ranges
 			if ix.neighbours, neighbours = neighbours, ix.neighbours; !maps.Equal(neighbours, ix.neighbours) {
 				t.Fatalf("neighbours %v, want %v", ix.neighbours, neighbours)
 			}
@@ -177,7 +177,7 @@ func honest(t *testing.T, old, v *View, d Delta) {
 	if !maps.Equal(now, want) {
 		t.Fatalf("the old view with the changes has %v, the new one %v", now, want)
 	}
-	if !slices.Equal(old.cluster, v.cluster) || !d.World && !slices.Equal(old.world, v.world) {
+	if !d.Cluster && !slices.Equal(old.cluster, v.cluster) || !d.World && !slices.Equal(old.world, v.world) {
 		t.Fatal("blocks changed, which was not reported")
 	}
 	for _, s := range slices.Concat(old.Services, v.Services) {

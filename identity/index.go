@@ -63,6 +63,7 @@ type Index struct {
 	neighbours map[netip.Prefix]int // of the last view: how many owned addresses are in each
 
 	serviceTable     *serviceTable // of the last view
+	podRanges        *podRanges    // of the last view
 	servicesUnsorted bool          // by name, or a name occurs twice
 }
 

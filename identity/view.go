@@ -55,6 +55,7 @@ type View struct {
 	egressWorld []netip.Prefix // see WorldWithoutAPIServer
 
 	endpoints      map[Service][]Endpoint // of Services without a selector
+	podRanges      []netip.Prefix         // see PodRanges
 	serviceBlocks  []netip.Prefix         // around private Service addresses
 	servicesSorted bool                   // by name
 }

@@ -55,7 +55,7 @@ func (ix *Index) snapshotLocked(last *View, p pending) *View {
 		for name := range ix.nodes {
 			p.nodes[name] = true
 		}
-		ix.neighbours, ix.serviceTable = map[netip.Prefix]int{}, newServiceTable()
+		ix.neighbours, ix.serviceTable, ix.podRanges = map[netip.Prefix]int{}, newServiceTable(), newPodRanges()
 	}
 	v := new(View)
 	*v = *before
@@ -77,7 +77,7 @@ func (ix *Index) snapshotLocked(last *View, p pending) *View {
 		v.NodeAddrs, v.proxied = ix.splitNodeAddrsLocked()
 		v.proxiedChanges(before, &d)
 	}
-	v.settle(before, p, &d)
+	v.settle(before, p, ix.podRanges, &d)
 	if last != nil {
 		v.news = last.news.follow(step{last.Generation, d})
 	}
@@ -124,7 +124,7 @@ func (ix *Index) ownLocked(v, before *View, changes []Change) []netip.Prefix {
 }
 
 // settle updates the tables of nodes and the blocks, and records their changes in d.
-func (v *View) settle(before *View, p pending, d *Delta) {
+func (v *View) settle(before *View, p pending, ranges *podRanges, d *Delta) {
 	moved := !slices.Equal(v.NodeAddrs, before.NodeAddrs)
 	if moved {
 		mark(&p.nodes, v.Node)
@@ -132,10 +132,13 @@ func (v *View) settle(before *View, p pending, d *Delta) {
 	v.changedNodes(&p.nodes, d.Changes)
 	d.Hosts = normalAddrs(v.updateNodes(p.nodes, before.Nodes))
 	d.OwnNode = !slices.Equal(v.hosts[v.Node], before.hosts[v.Node])
+	if ranges.update(v, d.Changes, p.nodes) {
+		v.podRanges = ranges.blocks()
+	}
 	if d.Whole || moved {
 		v.nets, v.cluster = longestFirst(v.Networks), clusterBlocks(v)
-		d.Whole = d.Whole || !slices.Equal(v.cluster, before.cluster)
 	}
+	d.Cluster = !slices.Equal(v.cluster, before.cluster) || !slices.Equal(v.podRanges, before.podRanges)
 	if d.Whole || moved || !slices.Equal(v.around, before.around) || !slices.Equal(v.serviceBlocks, before.serviceBlocks) {
 		v.world = worldBlocks(v)
 		d.World = !slices.Equal(v.world, before.world)

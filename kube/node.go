@@ -40,7 +40,7 @@ func nodeOf(n *corev1.Node) (out identity.NodeInfo, wrong []misplaced) {
 		}
 	}
 	slices.SortFunc(out.Addrs, netip.Addr.Compare)
-	out.Overlay = overlayAddrs(n)
+	out.Overlay, out.PodRanges = overlayAddrs(n), podRanges(n)
 	return out, wrong
 }
 
@@ -67,14 +67,21 @@ func overlayAddrs(n *corev1.Node) []netip.Addr {
 			published = append(published, a)
 		}
 	}
-	for _, cidr := range append([]string{n.Spec.PodCIDR}, n.Spec.PodCIDRs...) {
-		p, err := netip.ParsePrefix(cidr)
-		if first := p.Masked().Addr(); err == nil && !p.IsSingleIP() && !slices.Contains(reserved, first) {
-			reserved = append(reserved, first, first.Next())
-		}
+	for _, p := range podRanges(n) {
+		reserved = append(reserved, p.Addr(), p.Addr().Next())
 	}
 	if slices.ContainsFunc(published, func(a netip.Addr) bool { return !slices.Contains(reserved, a) }) {
 		return published
 	}
 	return reserved
+}
+
+// podRanges returns the valid pod CIDRs of a node, each once.
+func podRanges(n *corev1.Node) (out []netip.Prefix) {
+	for _, cidr := range append([]string{n.Spec.PodCIDR}, n.Spec.PodCIDRs...) {
+		if p, err := netip.ParsePrefix(cidr); err == nil && !p.IsSingleIP() && !slices.Contains(out, p.Masked()) {
+			out = append(out, p.Masked())
+		}
+	}
+	return out
 }

@@ -19,6 +19,9 @@ func TestNodeOverlayAddresses(t *testing.T) {
 		if got := fmt.Sprint(overlay); got != want {
 			t.Fatalf("%s: got %s, want %s", annotations, got, want)
 		}
+		if got := fmt.Sprint(inv.Nodes["n2"].PodRanges); got != "[10.88.2.0/24]" {
+			t.Errorf("%s: pod ranges %s", annotations, got)
+		}
 		v, err := inv.View()
 		if err != nil {
 			t.Fatal(err)

@@ -74,6 +74,9 @@ func (f *finder) objects(d identity.Delta) {
 	if d.World {
 		f.hitAll(f.world)
 	}
+	if d.Cluster || slices.ContainsFunc(d.Hosts, func(a netip.Addr) bool { return inSorted(f.view.PodRanges(), a) }) {
+		f.hitAll(f.wholeCluster)
+	}
 	for _, c := range f.set.grants {
 		if c.grant.world && (d.World || len(d.Hosts) > 0) {
 			f.cluster = append(f.cluster, selectedBy{compiled: c})
@@ -162,7 +165,11 @@ func (f *finder) change(c identity.Change) {
 		if w == nil {
 			continue
 		}
+		covered := !slices.ContainsFunc(w.Addrs, func(a netip.Addr) bool { return !inPodRange(f.view, a) })
 		f.selectable(w, func(x link) {
+			if covered && x.peer.isCluster() && !x.byPortName() {
+				return // a block stands for it
+			}
 			if !same && x.peer.means(w) || same && x.peer.means(c.Before) != x.peer.means(c.After) {
 				f.hitBy(x, w)
 			}
@@ -219,7 +226,7 @@ func (f *finder) addresses(w *identity.Workload) {
 			}
 		}
 		for _, x := range f.nets {
-			if x.byPortName() && inBlocks(x.peer.networkBlocks(f.view), a) {
+			if x.byPortName() && x.peer.inNetwork(f.view, a) {
 				f.hit(x)
 			}
 		}

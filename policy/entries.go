@@ -43,6 +43,7 @@ type standing struct {
 	admin  bool  // in the admin tier, which is asked before all others
 	action Action
 	scope  scope
+	role   rangeRole
 	rule   string
 }
 
@@ -178,24 +179,6 @@ func (b *builder) name(pattern string, r *rule) {
 	}
 }
 
-// cluster adds the cluster's blocks and the workloads outside them.
-func (b *builder) cluster(r *rule) {
-	blocks := b.view.Cluster()
-	b.blocks(blocks, r)
-	add := func(a netip.Addr) {
-		if w := b.view.OwnerFor(b.subject, a); w != nil && w.ID != b.subject.ID {
-			b.single(a, w, r, byName)
-		}
-	}
-	if !b.only.IsValid() {
-		for a := range b.view.OwnedOutside(blocks) {
-			add(a)
-		}
-	} else if !inSorted(blocks, b.only) {
-		add(b.only)
-	}
-}
-
 // pods adds every known workload that the peer selects.
 func (b *builder) pods(p *peer, r *rule) {
 	for _, w := range b.candidates(p) {
@@ -302,14 +285,18 @@ func (b *builder) namedPort(p netip.Prefix, server *identity.Workload, x ports, 
 	}
 }
 
-// blocks adds blocks with the rule's ports. At egress a port's name has a number only where a known
+// blocks adds sorted, disjoint blocks with the rule's ports. At egress a port's name has a number only where a known
 // workload declares it, so it is resolved for every known workload inside of them.
 func (b *builder) blocks(blocks []netip.Prefix, r *rule) {
 	namesAtPeer := false
 	for _, x := range r.ports {
 		namesAtPeer = namesAtPeer || x.name != "" && b.dir == Egress
 	}
-	for _, p := range blocks {
+	listed := blocks
+	if b.only.IsValid() {
+		listed = containing(blocks, b.only)
+	}
+	for _, p := range listed {
 		if len(r.ports) == 0 {
 			b.add(p, everyPort, byAddress)
 		}
@@ -322,7 +309,7 @@ func (b *builder) blocks(blocks []netip.Prefix, r *rule) {
 			}
 		}
 	}
-	if !namesAtPeer {
+	if !namesAtPeer || len(blocks) == 0 {
 		return
 	}
 	all := b.view.Workloads
@@ -331,7 +318,7 @@ func (b *builder) blocks(blocks []netip.Prefix, r *rule) {
 	}
 	for _, w := range all {
 		for _, a := range w.Addrs {
-			if w.HostNetwork || w.ID == b.subject.ID || !inBlocks(blocks, a) {
+			if w.HostNetwork || w.ID == b.subject.ID || !inSorted(blocks, a) {
 				continue
 			}
 			for _, x := range r.ports {

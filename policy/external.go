@@ -27,9 +27,18 @@ func inCluster(v *identity.View, a netip.Addr) bool {
 }
 
 // inSorted reports whether one of the sorted, disjoint prefixes contains an address.
-func inSorted(prefixes []netip.Prefix, a netip.Addr) bool {
+func inSorted(prefixes []netip.Prefix, a netip.Addr) bool { return len(containing(prefixes, a)) > 0 }
+
+// containing returns the one of the sorted, disjoint prefixes that contains an address, or none.
+func containing(prefixes []netip.Prefix, a netip.Addr) []netip.Prefix {
 	i, found := slices.BinarySearchFunc(prefixes, a, func(p netip.Prefix, a netip.Addr) int { return p.Addr().Compare(a) })
-	return found || i > 0 && prefixes[i-1].Contains(a)
+	if !found {
+		i--
+	}
+	if i < 0 || !prefixes[i].Contains(a) {
+		return nil
+	}
+	return prefixes[i : i+1]
 }
 
 // externalBlocks returns the sorted prefixes of an external peer, before pods and nodes are excluded.

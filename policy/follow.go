@@ -18,22 +18,29 @@ func (s *compiledSide) follow(from, to *identity.View, subject *identity.Workloa
 		older, newer = newer, older
 	}
 	d := newer.Since(older.Generation)
-	if d.Whole || d.World && s.orderedRules.usesWorld() {
+	if d.Whole || d.World && s.orderedRules.hasPeer((*peer).isWorld) || d.Cluster && s.orderedRules.hasPeer((*peer).isCluster) {
 		return nil, false
 	}
 	addrs := changedAddrs(d, s.orderedRules.dir, older, newer)
 	if len(addrs) > 64 && len(addrs) > (s.Entries.Len()+s.Denied.Len())/4 {
 		return nil, false
 	}
-	return s.patched(to, subject, addrs)
+	return s.patched(to, subject, addrs, &[2]splices{})
 }
 
-func (l *orderedRules) usesWorld() (uses bool) {
+func (l *orderedRules) hasPeer(is func(*peer) bool) (found bool) {
 	l.each(func(r *rule, _ bool, _ int32) {
-		uses = uses || slices.ContainsFunc(r.peers, func(p peer) bool { return p.network == NetworkWorld })
+		for i := range r.peers {
+			found = found || is(&r.peers[i])
+		}
 	})
-	return uses
+	return found
 }
+
+func (p *peer) isWorld() bool { return p.network == NetworkWorld }
+
+// isCluster reports whether the peer includes [identity.View.Cluster] and [identity.View.PodRanges].
+func (p *peer) isCluster() bool { return p.network == NetworkCluster || p.wholeCluster() }
 
 // changedAddrs lists the addresses whose matches may differ between two views: those of the workloads, nodes and
 // Services that changed, and of the Services in front of them. Sorted.
@@ -70,8 +77,8 @@ func sortedAddrs(addrs []netip.Addr) []netip.Addr {
 }
 
 // patched returns the side with the entries of some sorted addresses compiled again, or s itself if they are the
-// same; false: the side must be compiled from nothing.
-func (s *compiledSide) patched(v *identity.View, subject *identity.Workload, addrs []netip.Addr) (*compiledSide, bool) {
+// same; false: the side must be compiled from nothing. last has the splices of entries and denials.
+func (s *compiledSide) patched(v *identity.View, subject *identity.Workload, addrs []netip.Addr, last *[2]splices) (*compiledSide, bool) {
 	if s.flat.namesVary && len(addrs) > 0 {
 		return nil, false
 	}
@@ -91,7 +98,7 @@ func (s *compiledSide) patched(v *identity.View, subject *identity.Workload, add
 		return s, true
 	}
 	out := *s
-	out.Entries, out.Denied = entries.apply(s.Entries), denied.apply(s.Denied)
+	out.Entries, out.Denied = entries.apply(s.Entries, &last[0]), denied.apply(s.Denied, &last[1])
 	out.DeniedBackends = backends
 	return &out, true
 }
@@ -157,7 +164,7 @@ func (p *patcher) single(a netip.Addr) (allowed, denied []Entry, ok bool) {
 	if len(raw) == 0 {
 		return nil, nil, true
 	}
-	one := resolution{open: f.open, base: f.base, names: f.names, places: f.places, trial: true}
+	one := resolution{open: f.open, base: f.base, names: f.names, places: f.places, blocks: f.blocks, trial: true}
 	if one.single(identity.Single(a), raw, around); len(one.holed) > 0 {
 		return nil, nil, false
 	}

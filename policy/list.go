@@ -14,15 +14,17 @@ import (
 // makes of it shares but for those that the change is about: making it, and telling what differs, costs
 // what differs and not what is listed. The zero value is empty.
 type List struct {
-	parts []*part
-	n     int
-	forms forms
+	parts   []*part
+	n       int
+	forms   forms
+	lengths lengths // of its blocks
 }
 
 // part is a run of entries of a list. All entries of one peer are in the same.
 type part struct {
 	entries []Entry // at least one
 	forms   forms
+	lengths lengths
 }
 
 // forms counts entries by family of the peer (IPv4, IPv6) and form.
@@ -91,6 +93,7 @@ func listOf(parts []*part) List {
 	for _, p := range parts {
 		l.n += len(p.entries)
 		l.forms.add(&p.forms)
+		l.lengths = lengths{l.lengths[0] | p.lengths[0], l.lengths[1] | p.lengths[1]}
 	}
 	return l
 }
@@ -107,6 +110,7 @@ func appendParts(out []*part, entries []Entry) []*part {
 		for i := range p.entries {
 			e := &p.entries[i]
 			p.forms[familyOfAddr(e.Peer.Addr())][e.Form()]++
+			p.lengths.add(e.Peer)
 		}
 		out, entries = append(out, p), entries[n:]
 	}
@@ -163,8 +167,9 @@ func (l List) Slice() []Entry { return slices.AppendSeq(make([]Entry, 0, l.n), l
 func (l List) String() string { return fmt.Sprint(l.Slice()) }
 
 // At is the part of the list that is about exactly one address. It must not be written to.
-func (l List) At(a netip.Addr) []Entry {
-	p := identity.Single(a)
+func (l List) At(a netip.Addr) []Entry { return l.of(identity.Single(a)) }
+
+func (l List) of(p netip.Prefix) []Entry {
 	if i := l.where(p); i < len(l.parts) {
 		from, to := rangeOf(l.parts[i].entries, p)
 		return l.parts[i].entries[from:to]

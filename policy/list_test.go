@@ -90,7 +90,7 @@ func (d dice) patched(l List, plain []Entry) (List, []Entry) {
 		plain = append(plain, now...)
 	}
 	slices.SortFunc(plain, compareEntries)
-	return p.apply(l), plain
+	return p.apply(l, &splices{}), plain
 }
 
 // slowDiff is plainly right.
@@ -157,7 +157,7 @@ func TestListSharesParts(t *testing.T) {
 	l := ListOf(entries...)
 	var p patch
 	p.add(l, entries[50_000].Peer.Addr(), nil)
-	next := p.apply(l)
+	next := p.apply(l, &splices{})
 	own := 0
 	for i := range min(len(l.parts), len(next.parts)) {
 		if l.parts[i] != next.parts[i] {
@@ -166,5 +166,32 @@ func TestListSharesParts(t *testing.T) {
 	}
 	if own != 1 {
 		t.Errorf("%d pieces of %d are not shared, want 1", own, len(l.parts))
+	}
+}
+
+// TestListLookups compares Around and a Cursor with a scan of the list.
+func TestListLookups(t *testing.T) {
+	d := newDice(t)
+	for range 20 {
+		var entries []Entry
+		for range d.IntN(1000) {
+			e := Entry{Peer: identity.Single(d.addr()), Protocol: identity.TCP, Port: uint16(d.IntN(9)), EndPort: 9}
+			if d.chance(10) {
+				e.Peer = netip.MustParsePrefix(d.block().CIDR)
+			}
+			entries = append(entries, e)
+		}
+		list, addrs := ListOf(entries...), make([]netip.Addr, 200)
+		for i := range addrs {
+			addrs[i] = d.addr()
+		}
+		slices.SortFunc(addrs[:150], netip.Addr.Compare)
+		cursor := list.Cursor()
+		for _, a := range addrs {
+			want := slices.DeleteFunc(list.Slice(), func(e Entry) bool { return !e.Peer.Contains(a) })
+			if got := append(slices.Collect(list.Around(a)), cursor.At(a)...); !slices.Equal(got, want) {
+				t.Fatalf("%s: got %v, want %v", a, got, want)
+			}
+		}
 	}
 }

@@ -172,7 +172,7 @@ func (p *peer) matchPod(q *ask) manner {
 	if p.selected(q.subject, q.other.Workload) {
 		return byName
 	}
-	if p.wholeCluster() && inBlocks(q.view.Cluster(), q.other.Addr) {
+	if p.wholeCluster() && inPodRange(q.view, q.other.Addr) {
 		return byAddress
 	}
 	return no
@@ -226,7 +226,7 @@ func matchNetwork(q *ask, name string) manner {
 		if w := q.other.Workload; w != nil && !w.HostNetwork {
 			return byName
 		}
-		if inBlocks(q.view.Cluster(), a) {
+		if inPodRange(q.view, a) {
 			return byAddress
 		}
 	case NetworkWorld:

@@ -13,7 +13,7 @@ func (l List) With(a netip.Addr, entries ...Entry) List {
 	slices.SortFunc(entries, compareEntries)
 	var p patch
 	p.add(l, a, entries)
-	return p.apply(l)
+	return p.apply(l, &splices{})
 }
 
 // patch is what takes the place of a list's entries of some addresses.
@@ -29,26 +29,56 @@ func (p *patch) add(l List, a netip.Addr, now []Entry) {
 	}
 }
 
-// apply makes another list.
-func (p *patch) apply(l List) List {
-	if len(p.at) == 0 {
+// splice is the replacement of some addresses in one part.
+type splice struct {
+	of *part
+	patch
+	result []*part
+}
+
+// splices are those of one application of a patch.
+type splices []splice
+
+// find returns the result of an equal splice, or nil.
+func (s splices) find(of *part, p patch) []*part {
+	for _, x := range s {
+		if x.of == of && slices.Equal(x.at, p.at) && slices.EqualFunc(x.put, p.put, slices.Equal) {
+			return x.result
+		}
+	}
+	return nil
+}
+
+// apply makes another list. It reuses the parts of the last application where it can, and records its own there.
+func (p *patch) apply(l List, last *splices) List {
+	before := *last
+	if *last = nil; len(p.at) == 0 {
 		return l
 	}
 	out := make([]*part, 0, len(l.parts)+1)
 	done := 0 // parts of the old list
 	for k := 0; k < len(p.at); {
 		i := min(l.where(identity.Single(p.at[k])), len(l.parts)-1)
-		var entries []Entry
+		of := &part{}
 		if i >= 0 {
 			out = append(out, l.parts[done:i]...)
-			entries, done = l.parts[i].entries, i+1
+			of, done = l.parts[i], i+1
 		}
 		to := k + 1
 		for to < len(p.at) && (i == len(l.parts)-1 || identity.ComparePrefixes(identity.Single(p.at[to]), l.parts[i].last()) <= 0) {
 			to++
 		}
-		out = joinParts(out, replaced(entries, p.at[k:to], p.put[k:to]))
+		x := splice{of: of, patch: patch{p.at[k:to], p.put[k:to]}}
 		k = to
+		if x.result = before.find(of, x.patch); x.result == nil {
+			entries := replaced(of.entries, x.at, x.put)
+			if len(entries) < partLeast {
+				out = joinParts(out, entries)
+				continue
+			}
+			x.result = appendParts(nil, entries)
+		}
+		out, *last = append(out, x.result...), append(*last, x)
 	}
 	return listOf(append(out, l.parts[done:]...))
 }

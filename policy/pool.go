@@ -72,10 +72,10 @@ func (l *orderedRules) replica(v *identity.View, w *identity.Workload) *identity
 	if !v.IsHere(w) {
 		out.Node = w.Node
 	}
+	if l.hasPeer((*peer).followsSubject) {
+		out.Namespace = w.Namespace
+	}
 	l.each(func(r *rule, _ bool, _ int32) {
-		if slices.ContainsFunc(r.peers, func(p peer) bool { return p.followsSubject() }) {
-			out.Namespace = w.Namespace
-		}
 		for _, port := range r.ports {
 			for _, declared := range w.Ports {
 				if l.dir == Ingress && port.name != "" && port.name == declared.Name && !slices.Contains(out.Ports, declared) {
@@ -165,7 +165,7 @@ func (c *class) reset() {
 }
 
 // specialize turns the side of a class into that of one of its workloads; false: it must be compiled separately.
-func (s *compiledSide) specialize(v *identity.View, w *identity.Workload) (*compiledSide, bool) {
+func (s *compiledSide) specialize(v *identity.View, w *identity.Workload, last *[2]splices) (*compiledSide, bool) {
 	addrs := slices.Clone(w.Addrs)
 	if s.orderedRules.dir == Ingress {
 		addrs = append(addrs, v.ProxySources(w)...)
@@ -174,5 +174,5 @@ func (s *compiledSide) specialize(v *identity.View, w *identity.Workload) (*comp
 			v.Fronts(identity.Single(a), func(key identity.VIPKey) { addrs = append(addrs, key.Addr) })
 		}
 	}
-	return s.patched(v, w, sortedAddrs(addrs))
+	return s.patched(v, w, sortedAddrs(addrs), last)
 }

@@ -66,6 +66,7 @@ const RuleOpen = "not isolated"
 type block struct {
 	prefix     netip.Prefix
 	portRanges []portRange
+	matches    []ruleMatch // of exactly this block
 
 	denies  bool         // it is written down in one way or another, depending on whether anything inside is allowed
 	witness netip.Prefix // one that is, if any is
@@ -96,7 +97,7 @@ func resolve(raw []ruleMatch, names []nameMatch, isolated bool) (*resolution, Si
 		if p.IsSingleIP() {
 			f.single(p, raw[i:j], around)
 		} else {
-			x := &block{prefix: p, witness: inner[p]}
+			x := &block{prefix: p, witness: inner[p], matches: slices.Clone(raw[i:j])}
 			f.block(x, raw[i:j], around)
 			stack = append(stack, x)
 			f.blocks[p] = x
@@ -188,6 +189,9 @@ func (f *resolution) single(p netip.Prefix, own []ruleMatch, around []portRange)
 	}
 	portRanges := refine(some, cutsOf(own), f.scratch[1][:0])
 	f.scratch = [2][]portRange{some, portRanges}
+	if slices.ContainsFunc(own, isNodeMarker) {
+		f.withoutRanges(p.Addr(), portRanges)
+	}
 	for i := range own {
 		apply(portRanges, &own[i])
 	}

@@ -15,20 +15,21 @@ const maxLinkValues = 16
 // links finds the rules whose peers a workload or an address could be, without asking all of them. It
 // is made when it is first asked for.
 type links struct {
-	once        sync.Once
-	labels      map[labelLink][]link // peers that want a label; without key, all pods of a namespace
-	byNamespace map[spaceLink][]link // peers that want a label of the namespace
-	rest        []link               // selecting peers without either
-	served      map[string][]link    // by namespace: peers that are a Service
-	blocks      map[netip.Prefix][]link
-	bits        [2][]int // prefix lengths in blocks, by family
-	nets        []link   // egress to named networks
-	named       []link   // egress by address and a port's name, which is looked up at the workload that owns it
-	loose       []link   // egress to nodes, the API server and resolvers
-	toServices  []link   // egress to a Service, whose endpoints may be any addresses
-	external    []link   // CIDRs that exclude pods
-	hosts       []link   // peers that match or exclude the addresses of nodes
-	world       []link
+	once         sync.Once
+	labels       map[labelLink][]link // peers that want a label; without key, all pods of a namespace
+	byNamespace  map[spaceLink][]link // peers that want a label of the namespace
+	rest         []link               // selecting peers without either
+	served       map[string][]link    // by namespace: peers that are a Service
+	blocks       map[netip.Prefix][]link
+	bits         [2][]int // prefix lengths in blocks, by family
+	nets         []link   // egress to named networks
+	named        []link   // egress by address and a port's name, which is looked up at the workload that owns it
+	loose        []link   // egress to nodes, the API server and resolvers
+	toServices   []link   // egress to a Service, whose endpoints may be any addresses
+	external     []link   // CIDRs that exclude pods
+	hosts        []link   // peers that match or exclude the addresses of nodes
+	world        []link
+	wholeCluster []link
 }
 
 // link leads to a rule; peer is nil where the rule is about everybody.
@@ -113,8 +114,11 @@ func (l *links) add(x link, uses map[spaceLink]int) {
 	if p != nil && (p.nodes != nil || p.apiServer || p.external) {
 		l.hosts = append(l.hosts, x)
 	}
-	if p != nil && p.network == NetworkWorld {
+	if p != nil && p.isWorld() {
 		l.world = append(l.world, x)
+	}
+	if p != nil && p.isCluster() {
+		l.wholeCluster = append(l.wholeCluster, x)
 	}
 	switch {
 	case p == nil:
@@ -240,19 +244,19 @@ func (l *links) around(v *identity.View, a netip.Addr, do func(link)) {
 		}
 	}
 	for _, x := range l.nets {
-		if inBlocks(x.peer.networkBlocks(v), a) {
+		if x.peer.inNetwork(v, a) {
 			do(x)
 		}
 	}
 }
 
-// networkBlocks are the blocks of a peer that is a named network, or the whole cluster.
-func (p *peer) networkBlocks(v *identity.View) []netip.Prefix {
+// inNetwork reports whether an address is in the blocks of a peer that is a named network, or the whole cluster.
+func (p *peer) inNetwork(v *identity.View, a netip.Addr) bool {
 	switch p.network {
 	case "", NetworkCluster:
-		return v.Cluster()
+		return inSorted(v.Cluster(), a) || inSorted(v.PodRanges(), a)
 	case NetworkWorld:
-		return v.World()
+		return inSorted(v.World(), a)
 	}
-	return v.Networks[p.network]
+	return inSorted(v.Networks[p.network], a)
 }

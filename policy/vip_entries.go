@@ -205,14 +205,16 @@ func (l *lookup) inBlock(a netip.Addr) bool {
 
 func (l *lookup) decide(a netip.Addr, protocol identity.Protocol, port uint16, least manner) decided {
 	c := portRange{rest: decider{rank: rankLast}, admin: decider{rank: rankLast}}
+	singles := l.singles(a)
+	node := slices.ContainsFunc(singles, isNodeMarker)
 	ask := func(list []ruleMatch) {
 		for i := range list {
-			if p := &list[i]; p.how >= least && p.covers(protocol, port) {
+			if p := &list[i]; p.how >= least && p.covers(protocol, port) && !(node && p.role == ofRange && !p.peer.IsSingleIP()) {
 				c.meet(p)
 			}
 		}
 	}
-	ask(l.singles(a))
+	ask(singles)
 	for _, bits := range l.bits {
 		if p, err := a.Prefix(bits); err == nil {
 			ask(l.blocks[p])

@@ -68,6 +68,7 @@ func (v *vocabulary) rule(p *policy.Policy, r policy.Rule) {
 		v.selector(peer.NamespaceSelector, v.spaceKeys)
 		if peer.NamespaceSelector != nil || peer.External {
 			v.add(v.view.Cluster()) // a selector of everything means the pod blocks
+			v.add(v.view.PodRanges())
 		}
 		if b := peer.IPBlock; b != nil {
 			v.cidrs(append([]string{b.CIDR}, b.Except...))
@@ -94,6 +95,7 @@ func (v *vocabulary) network(name string) {
 		v.add(v.view.World())
 	case policy.NetworkCluster:
 		v.add(v.view.Cluster())
+		v.add(v.view.PodRanges())
 	default:
 		v.add(v.view.Networks[name])
 	}

@@ -79,7 +79,7 @@ func (r *trial) rounds(end time.Time) {
 			return
 		}
 		list := r.d.policies()
-		if r.crowded && i == 0 {
+		if r.crowded && i%4 == 0 {
 			list = append(list, widePolicies(r.t)...)
 		}
 		text, err := policy.MarshalAll(list)

@@ -1,0 +1,124 @@
+package identity
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+
+	"go4.org/netipx"
+)
+
+// The pod ranges of Node objects count as the cluster's, but only with evidence that they are used: many
+// network plugins ignore them, and then other hosts may have those addresses.
+
+const (
+	// rangesFromPods is the number of pods in used ranges from which the ranges count. With fewer, single addresses
+	// cost little and are faster to look up. They stop counting at half that number, so that rules do not alternate.
+	rangesFromPods = 1024
+
+	// The shortest prefixes that are accepted as the range of one node.
+	shortestRange4, shortestRange6 = 20, 64
+)
+
+// podRanges tracks which nodes use their ranges in the latest view. Only the index uses it, to build the next view.
+type podRanges struct {
+	pods    map[string]int       // with an address of their own, by node
+	used    map[string]usedRange // by node
+	covered int                  // pods of the nodes in used
+	active  bool
+}
+
+type usedRange struct {
+	blocks []netip.Prefix
+	pods   int
+}
+
+func newPodRanges() *podRanges {
+	return &podRanges{pods: map[string]int{}, used: map[string]usedRange{}}
+}
+
+// update applies changed workloads and nodes, and reports whether the result of blocks may differ.
+func (r *podRanges) update(v *View, changes []Change, nodes map[string]bool) (changed bool) {
+	nodes = maps.Clone(nodes)
+	count := func(w *Workload, by int) {
+		if len(w.own()) == 0 {
+			return
+		}
+		name := v.hostOf(w)
+		if r.pods[name] += by; r.pods[name] == 0 {
+			delete(r.pods, name)
+		}
+		mark(&nodes, name)
+	}
+	for _, c := range changes {
+		count(c.Before, -1)
+		count(c.After, 1)
+	}
+	for name := range nodes {
+		old, now := r.used[name], usedRange{v.usedBlocks(name, r.pods[name]), r.pods[name]}
+		if len(now.blocks) == 0 {
+			delete(r.used, name)
+			now.pods = 0
+		} else {
+			r.used[name] = now
+		}
+		r.covered += now.pods - old.pods
+		changed = changed || !slices.Equal(old.blocks, now.blocks)
+	}
+	was := r.active
+	r.active = (r.covered >= rangesFromPods || was && r.covered >= rangesFromPods/2) && v.overlayIsKnown()
+	return r.active != was || r.active && changed
+}
+
+// blocks returns the used ranges, merged and sorted.
+func (r *podRanges) blocks() []netip.Prefix {
+	if !r.active {
+		return nil
+	}
+	var b netipx.IPSetBuilder
+	for _, u := range r.used {
+		for _, p := range u.blocks {
+			b.AddPrefix(p)
+		}
+	}
+	set, _ := b.IPSet() // only invalid prefixes cause errors
+	return set.Prefixes()
+}
+
+// PodRanges returns the ranges of Node objects that are in use, if the cluster is large. Unlike [View.Cluster], they
+// do not stand for the addresses of nodes in them. Sorted, disjoint.
+func (v *View) PodRanges() []netip.Prefix { return v.podRanges }
+
+// usedBlocks returns the ranges of a node in which each of its pods has an address.
+func (v *View) usedBlocks(node string, pods int) (out []netip.Prefix) {
+	for _, p := range v.Nodes[node].PodRanges {
+		narrow := p.Bits() >= shortestRange6 || p.Addr().Is4() && p.Bits() >= shortestRange4
+		if pods > 0 && narrow && !p.IsSingleIP() && v.podsIn(p, node) == pods {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+// podsIn counts the pods of a node that have an address in a block.
+func (v *View) podsIn(block netip.Prefix, node string) (n int) {
+	v.owners.AscendGreaterOrEqual(owning{addr: block.Addr()}, func(x owning) bool {
+		if !block.Contains(x.addr) {
+			return false
+		}
+		if w := x.workload; v.hostOf(w) == node && w.Addrs[slices.IndexFunc(w.Addrs, block.Contains)] == x.addr {
+			n++
+		}
+		return true
+	})
+	return n
+}
+
+// overlayIsKnown reports whether this node's object accounts for all addresses that the node has in its own ranges.
+// If it does not, other nodes probably have unknown addresses in theirs, from which they forward outside clients.
+func (v *View) overlayIsKnown() bool {
+	own := v.Nodes[v.Node]
+	return !slices.ContainsFunc(v.NodeAddrs, func(a netip.Addr) bool {
+		return !slices.Contains(own.Overlay, a) && slices.ContainsFunc(own.PodRanges, func(p netip.Prefix) bool { return p.Contains(a) })
+	})
+}

@@ -1,0 +1,79 @@
+package policy
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// A peer for all pods matches the pod ranges of Node objects, except for the addresses of nodes in them: a node
+// forwards outside clients from those. Subtracting them would split each range into many blocks, which cost the kernel
+// as much as the pods would. The compiler instead marks each such address, which cancels the matches of the ranges there.
+
+// rangeRole relates a ruleMatch to [identity.View.PodRanges].
+type rangeRole uint8
+
+const (
+	ofRange    rangeRole = iota + 1 // does not apply where a nodeMarker does
+	nodeMarker                      // not a rule: the address belongs to a node
+)
+
+func isNodeMarker(m ruleMatch) bool { return m.role == nodeMarker }
+
+// inPodRange reports whether a peer for all pods matches an address, whoever has it.
+func inPodRange(v *identity.View, a netip.Addr) bool {
+	return inSorted(v.Cluster(), a) || inSorted(v.PodRanges(), a) && len(v.NodesAt(a)) == 0
+}
+
+// cluster adds the cluster's blocks and ranges, and the workloads outside them. It does not visit the others.
+func (b *builder) cluster(r *rule) {
+	v := b.view
+	b.blocks(v.Cluster(), r)
+	b.at.role = ofRange
+	b.blocks(v.PodRanges(), r)
+	b.at.role = 0
+	add := func(a netip.Addr) {
+		if w := v.OwnerFor(b.subject, a); w != nil && w.ID != b.subject.ID && !inPodRange(v, a) {
+			b.single(a, w, r, byName)
+		}
+		if inSorted(v.PodRanges(), a) && len(v.NodesAt(a)) > 0 {
+			b.raw = append(b.raw, ruleMatch{peer: identity.Single(a), high: 65535, how: byName, standing: standing{rank: rankLast, role: nodeMarker}})
+		}
+	}
+	if b.only.IsValid() {
+		add(b.only)
+		return
+	}
+	for a := range v.OwnedOutside(identity.Union(slices.Concat(v.Cluster(), v.PodRanges()))) {
+		add(a)
+	}
+	for _, addrs := range v.AddrsByNode() {
+		for _, a := range addrs {
+			if inSorted(v.PodRanges(), a) {
+				add(a)
+			}
+		}
+	}
+}
+
+// withoutRanges decides the port ranges of a marked address again, by the blocks around it that are not pod ranges.
+func (f *resolution) withoutRanges(a netip.Addr, portRanges []portRange) {
+	fresh := whole(f.open, nil)[0]
+	for i := range portRanges {
+		c := &portRanges[i]
+		c.admin, c.rest, c.scope = fresh.admin, fresh.rest, anywhere
+	}
+	for bits := range a.BitLen() {
+		prefix, _ := a.Prefix(bits)
+		x := f.blocks[prefix]
+		if x == nil {
+			continue
+		}
+		for i := range x.matches {
+			if x.matches[i].role != ofRange {
+				apply(portRanges, &x.matches[i])
+			}
+		}
+	}
+}
