@@ -37,7 +37,7 @@ type Config struct {
 	NodeSources        []NodeSource              // nodeSources: further source addresses that count as the node, for probes that it translates; istio-ambient stands for those of Istio
 	AllowDNS           bool                      // allowDNS: workloads may query their own resolvers, unless a rule denies it
 	OnDeny             OnDeny                    // onDeny: action for denied packets unless a policy sets one: Drop, Reject, or {egress: Reject, ingress: Drop}
-	MaxEntries         int                       // maxEntries: allowed and denied entries (peer, protocol, port) of one workload, about 220 bytes of kernel memory each; more raise an alert, and additions beyond twice as many are refused
+	MaxEntries         int                       // maxEntries: allowed and denied entries (peer, protocol, port) of one workload, up to about 220 bytes of kernel memory each; more raise an alert, and additions beyond twice as many are refused
 	DropUnreadAnswers  bool                      // dropUnreadAnswers: while the daemon is down, drop DNS responses to workloads whose policies allow DNS names; otherwise they pass unread
 	Namespace          string                    // namespace: namespace for workloads whose runtime has none, such as Podman
 	Containerd         string                    // containerd: socket of containerd, queried for running pods and labels; "" disables it
