@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"sync"
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -82,7 +81,7 @@ func (d dice) setWithNames(t testing.TB) *Set {
 }
 
 // TestPoolSharesEntries checks that the memory of many workloads under one policy does not grow with their peers,
-// also after concurrent updates, and that an unrelated Service or Node affects none of them.
+// also after many updates, and that an unrelated Service or Node affects none of them.
 func TestPoolSharesEntries(t *testing.T) {
 	const peers, local = 4000, 20
 	list, err := Parse("wide.yaml", []byte(`{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: wide, namespace: a},
@@ -103,18 +102,14 @@ func TestPoolSharesEntries(t *testing.T) {
 		add(i)
 	}
 	compilers := make([]*pooled, local)
-	var group sync.WaitGroup
 	for i := range compilers {
 		compilers[i] = &pooled{Compiler: pool.Compiler()}
-		group.Go(func() {
-			for k := range 20 {
-				ix.Withdraw(fmt.Sprint(local+(20*i+k)*9), identity.SourceKube)
-				v := ix.View()
-				compilers[i].update(s, v, v.Workload(fmt.Sprint(i)))
-			}
-		})
 	}
-	group.Wait()
+	for k := range 400 {
+		ix.Withdraw(fmt.Sprint(local+9*k), identity.SourceKube)
+		v := ix.View()
+		compilers[k%local].update(s, v, v.Workload(fmt.Sprint(k%local)))
+	}
 	add(peers)
 	v, stored := ix.View(), map[*part]bool{}
 	for i, c := range compilers {

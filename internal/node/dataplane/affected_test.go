@@ -5,7 +5,9 @@ import (
 	"log/slog"
 	"math"
 	"net/netip"
+	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -112,4 +114,29 @@ func TestSidesFollowChanges(t *testing.T) {
 	if !strings.Contains(log.String(), "out of date") {
 		t.Errorf("the sweep does not tell of sides that were wrong: %s", &log)
 	}
+}
+
+// TestSidesOfConcurrentWorkloads updates workloads that share their rules, each at its own pace.
+func TestSidesOfConcurrentWorkloads(t *testing.T) {
+	d := testManager(t, cartFromWeb)
+	set := d.desired.Snapshot().Policies.Set
+	var workloads sync.WaitGroup
+	for i := range 8 {
+		d.index.Upsert(shopWorkload(i, "cart"))
+		workloads.Go(func() {
+			w, g := &Workload{dp: d, id: fmt.Sprint("cart-", i)}, &nsHandle{}
+			for k := range 100 {
+				if peer := shopWorkload((i+k)%20, "web"); !d.index.Upsert(peer) {
+					d.index.Withdraw(peer.ID, peer.Source)
+				}
+				v := d.index.View()
+				runtime.Gosched()
+				if got, want := w.sides(g, set, v, v.Workload(w.id)), set.Entries(v, v.Workload(w.id)); !got.Equal(want) {
+					t.Errorf("%s: sides are %+v, want %+v", w.id, got, want)
+					return
+				}
+			}
+		})
+	}
+	workloads.Wait()
 }
