@@ -223,6 +223,9 @@ func (a *app) printApplied(r api.ApplyResult) error {
 		fmt.Fprintf(a.Out, "warning    %s\n", w)
 	}
 	if r.Kubernetes {
+		if len(r.Created)+len(r.Changed)+len(r.Unchanged)+len(r.Removed)+len(r.Modes) == 0 {
+			fmt.Fprintln(a.Out, "nothing to change")
+		}
 		return nil
 	}
 	_, err := fmt.Fprintf(a.Out, "generation %d is active in %s\n", r.Generation, cli.Plural(r.Workloads, "workload", "workloads"))

@@ -67,7 +67,7 @@ func rollOut(w *workstation) {
 	w.run(w.documented("kubectl bulkhead mode shop/web alert"), "shop/web: alert")
 	w.run("kubectl get namespace shop -o yaml", "mode.bulkhead.dev/web: alert")
 	w.run("kubectl bulkhead -n shop policy rollback --yes", "shop/web: alert → default")
-	w.run(w.documented("kubectl bulkhead mode -n shop enforce") + " --yes")
+	w.run(w.documented("kubectl bulkhead mode -n shop enforce")+" --yes", "nothing to change")
 }
 
 // useTheMap applies a policy as the map's editor does, and leaves it unconfirmed.
@@ -112,10 +112,12 @@ func changePolicy(w *workstation) {
 	w.await(w.documented("kubectl -n shop get bhp")+" db -o jsonpath='{.status.activeNodes} of {.status.nodes}'", "2 of 2")
 
 	w.run(w.documented("kubectl bulkhead policy apply --shadow -f db.yaml"), "created    Policy shop/db.shadow")
-	w.await(w.documented("kubectl bulkhead -n shop policy shadow"), "shop/api")
+	w.await(w.documented("kubectl bulkhead -n shop policy shadow db"), brokenEdge)
 	w.awaitTraffic("shop", "web", "db", false)
 	w.awaitTraffic("shop", "api", "db", true)
-	w.exits(3, w.documented("kubectl bulkhead -n shop policy promote db"), "is not ready")
+	if out := w.exits(3, w.documented("kubectl bulkhead -n shop policy promote db"), "is not ready"); strings.Contains(out, "all nodes") {
+		w.t.Errorf("the evidence of a node is missing")
+	}
 	w.run("kubectl bulkhead -n shop policy delete --shadow db", "removed    Policy shop/db.shadow")
 }
 
@@ -123,7 +125,7 @@ func fixDeniedConnection(w *workstation) {
 	w.run("kubectl apply -f db.yaml", "Warning: would deny "+brokenEdge)
 	w.awaitTraffic("shop", "api", "db", false)
 	w.await(w.documented("kubectl bulkhead -n shop flows --verdict deny")+" | grep shop/api", "shop/db")
-	w.exits(3, w.documented("kubectl bulkhead -n shop trace api db TCP/8080"), "node2")
+	w.exits(3, w.documented("kubectl bulkhead -n shop trace api db TCP/8080"), "is isolated by shop/db")
 	w.run(w.documented("kubectl bulkhead -n shop policy rollback")+" --dry-run", "would change  Policy shop/db", "opens  "+brokenEdge)
 
 	id := strings.Fields(w.await(w.documented("kubectl bulkhead -n shop alerts")+" | grep 'shop/api.*shop/db'", "shop/db"))[0]

@@ -33,6 +33,8 @@ type cluster struct {
 	writer  *Writer
 	client  *api.Client // through writer
 
+	otherNode api.Kubernetes // in the status
+
 	mu      sync.Mutex
 	objects map[string]*object // by path
 	version int
@@ -165,6 +167,8 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 		return serve(r, q.SetMode)
 	case "GET " + api.PathPolicies:
 		return respond(q.Policies(r.Context()))
+	case "GET " + api.PathStatus:
+		return respond(api.Status{Nodes: []api.NodeStatus{{Node: "node1", Kubernetes: c.node.Kubernetes.Status()}, {Node: "node2", Kubernetes: &c.otherNode}}}, nil)
 	case "GET " + api.PathModes:
 		return respond(q.Modes(r.Context()))
 	case "GET " + api.PathHistory:

@@ -133,6 +133,9 @@ func (w *Writer) Release(ctx context.Context, e *Export) (released []string, err
 	if err := w.checkExported(ctx, e); err != nil {
 		return nil, err
 	}
+	if err := w.checkNodes(ctx); err != nil {
+		return nil, err
+	}
 	remove := api.ApplyRequest{Do: api.DoDelete, Message: "moved to the Kubernetes API"}
 	for _, p := range e.stored {
 		if !slices.Contains(remove.Names, nameOf(p)) {
@@ -153,6 +156,21 @@ func (w *Writer) Release(ctx context.Context, e *Export) (released []string, err
 		released = append(released, "mode of "+service)
 	}
 	return released, nil
+}
+
+// checkNodes fails if a node may lack the objects, because it would then have neither copy.
+func (w *Writer) checkNodes(ctx context.Context) error {
+	var behind []string
+	status, err := w.daemon.Status(api.WithScope(ctx, api.Scope{Node: api.AllNodes, Report: func(c api.Coverage) { behind = c.Gaps() }}))
+	for _, n := range status.Nodes {
+		if k := n.Kubernetes; k == nil || !k.Reached || !k.Synced {
+			behind = append(behind, n.Node)
+		}
+	}
+	if err == nil && len(behind) > 0 {
+		err = api.Errorf(api.Conflict, "node %s may not have the objects yet; nothing was changed; see: kubectl bulkhead status", behind[0])
+	}
+	return err
 }
 
 func (w *Writer) checkExported(ctx context.Context, e *Export) error {

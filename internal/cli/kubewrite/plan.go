@@ -45,11 +45,12 @@ func (w *Writer) plan(ctx context.Context, r api.ApplyRequest) (*plan, error) {
 		names = append(names, d.name())
 	}
 	var known []api.Policy
-	if len(names) > 0 {
-		known, err = w.daemon.Policies(ctx)
-		if err != nil && r.Do == api.DoPromote { // other changes must also work while no daemon does
+	if r.Do == api.DoPromote { // it needs the evidence of all nodes
+		if known, err = w.daemon.Policies(api.WithScope(ctx, api.Scope{Node: api.AllNodes})); err != nil {
 			return nil, err
 		}
+	} else if len(names) > 0 {
+		known, _ = w.daemon.Policies(ctx) // objects must also be writable while no daemon answers
 	}
 	if stored, err := storedByNodes(names, known); stored || err != nil {
 		return nil, err

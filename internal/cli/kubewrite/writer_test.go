@@ -225,6 +225,10 @@ func TestExportAndRelease(t *testing.T) {
 		c.put(doc)
 	}
 	c.awaitPolicies("db enforce api a", "db shadow api b", "db.shadow shadow kubernetes b")
+	if _, err := c.writer.Release(t.Context(), export()); err == nil || !strings.Contains(err.Error(), "node node2 may not have") {
+		t.Fatalf("released while a node is cut off from the API server: %v", err)
+	}
+	c.otherNode = api.Kubernetes{Reached: true, Synced: true}
 	if _, err := c.writer.Release(t.Context(), export()); err != nil {
 		t.Fatal(err)
 	}
