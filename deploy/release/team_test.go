@@ -50,7 +50,7 @@ func checkOutOfReach(dev *workstation) {
 	if strings.Contains(all, "neighbor") {
 		dev.t.Error("the team can read the name of an unrelated namespace")
 	}
-	for _, command := range []string{"-n neighbor graph", "-n neighbor policy generate", "-A graph", "status", "mode --all learn --yes", "mode team/db learn --yes"} {
+	for _, command := range []string{"-n neighbor graph", "-n neighbor policy generate", "-A graph", "status", "-A mode --all learn --yes", "mode team/db learn --yes"} {
 		if out := dev.exits(3, "kubectl bulkhead "+command, "forbidden"); strings.Count(out, "\n") != 1 {
 			dev.t.Errorf("%s: want one line, got: %s", command, out)
 		}

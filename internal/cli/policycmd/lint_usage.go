@@ -1,6 +1,7 @@
 package policycmd
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -41,6 +42,9 @@ func usedRules(all []api.Policy, node string) func(*policy.Policy, policy.Direct
 func uncounted(all []api.Policy, coverage api.Coverage) error {
 	if nodes := coverage.Gaps(); len(nodes) > 0 {
 		return fmt.Errorf("policy lint: unused rules were not checked, because %s did not answer", cli.NodeNames(nodes))
+	}
+	if coverage.Answered == 0 {
+		return errors.New("policy lint: unused rules were not checked, because that needs access to the daemons")
 	}
 	for _, p := range all {
 		if p.Stats != nil && len(p.Stats.Uncounted) > 0 {

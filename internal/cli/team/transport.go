@@ -54,7 +54,8 @@ func (f *Fallback) RoundTrip(r *http.Request) (*http.Response, error) {
 		contentType = "application/json"
 		body, err = json.Marshal(answer)
 	}
-	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {contentType}}, Body: io.NopCloser(bytes.NewReader(body))}, err
+	header := http.Header{"Content-Type": {contentType}, api.HeaderCoverage: {"{}"}} // Warn reports gaps, without node names
+	return &http.Response{StatusCode: http.StatusOK, Header: header, Body: io.NopCloser(bytes.NewReader(body))}, err
 }
 
 // CloseIdleConnections closes those of Daemon.
@@ -68,7 +69,7 @@ func (f *Fallback) refuse(addition string) error {
 func (f *Fallback) answer(r *http.Request) (any, error) {
 	q := r.URL.Query()
 	limit, _ := strconv.Atoi(q.Get("limit"))
-	scope, _ := api.ScopeOf(r.Context())
+	scope, scoped := api.ScopeOf(r.Context())
 	var list func(*namespace) any
 	switch route := r.Method + " " + r.URL.Path; {
 	case q.Has("follow"):
@@ -79,7 +80,7 @@ func (f *Fallback) answer(r *http.Request) (any, error) {
 		return f.preview(r)
 	case route == "GET "+api.PathGenerate:
 		return f.generate(r.Context(), q)
-	case route == "GET "+api.PathGraph:
+	case route == "GET "+api.PathGraph && !scoped: // with a scope, the caller needs current counters
 		list = func(n *namespace) any { return n.graph() }
 	case route == "GET "+api.PathFlows:
 		list = func(n *namespace) any { return newest(n.flows(q.Get("service"), q.Get("verdict")), limit) }
@@ -90,7 +91,7 @@ func (f *Fallback) answer(r *http.Request) (any, error) {
 	case route == "GET "+api.PathPolicies:
 		list = func(n *namespace) any { return n.policyRows() }
 	default:
-		return nil, f.refuse("in a namespace of your own, these commands work without them: graph, flows, alerts, and policy generate, simulate, diff, apply, get and delete")
+		return nil, f.refuse("in a namespace of your own, these commands work without them: graph, flows, alerts, and policy generate, simulate, diff, apply, get, shadow and delete")
 	}
 	n, err := f.load(r.Context(), f.Namespace())
 	if err != nil {

@@ -47,8 +47,12 @@ func TestTeamSeesItsPartOfTheGraph(t *testing.T) {
 		}
 	}
 
-	flows, err := c.team("shop").Flows(t.Context(), api.FlowQuery{Verdict: "deny"})
-	c.check(err)
+	covered := false
+	scope := api.Scope{Node: api.AllNodes, Report: func(api.Coverage) { covered = true }}
+	flows, err := c.team("shop").Flows(api.WithScope(t.Context(), scope), api.FlowQuery{Verdict: "deny"})
+	if err != nil || !covered {
+		t.Errorf("flows of all nodes: coverage reported: %v, error %v", covered, err)
+	}
 	var denials []string
 	for _, f := range flows {
 		denials = append(denials, f.Client+" "+f.Server+": "+f.Rule)
