@@ -21,6 +21,7 @@ func asNamespaceAdmin(admin *workstation) {
 		t.Errorf("the team generates:\n%s\nthe cluster administrator:\n%s", got, want)
 	}
 	dev.run("kubectl bulkhead policy apply -f policies.yaml", "created", "team/db")
+	dev.run("kubectl bulkhead policy get", "team/api", "team/db", "team/web")
 	admin.run("kubectl label namespace team bulkhead.dev/mode=enforce")
 	dev.await("kubectl bulkhead mode team/db", "enforce")
 	dev.awaitTraffic("team", "api", "db", true)
@@ -46,7 +47,7 @@ func asNamespaceAdmin(admin *workstation) {
 
 // checkOutOfReach verifies that a team cannot see other namespaces, falsify its graph or end enforcement.
 func checkOutOfReach(dev *workstation) {
-	all := dev.run("kubectl get servicegraphs -o json | tr -d ' \n'; kubectl bulkhead graph -o json | tr -d ' \n'; kubectl -n bulkhead-system get lease bulkhead-graphs -o yaml")
+	all := dev.run("kubectl get servicegraphs -o jsonpath={.items}; kubectl bulkhead graph; kubectl -n bulkhead-system get lease bulkhead-graphs -o yaml")
 	if strings.Contains(all, "neighbor") {
 		dev.t.Error("the team can read the name of an unrelated namespace")
 	}

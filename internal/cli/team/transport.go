@@ -90,6 +90,8 @@ func (f *Fallback) answer(r *http.Request) (any, error) {
 		list = func(n *namespace) any { return n.serviceModes() }
 	case route == "GET "+api.PathPolicies:
 		list = func(n *namespace) any { return n.policyRows() }
+	case route == "GET "+api.PathClusterForce: // policy get omits its column of nodes
+		return nil, api.Errorf(api.NotFound, "%v", f.refuse("to see on how many nodes a policy is active, run: kubectl get bhp"))
 	default:
 		return nil, f.refuse("in a namespace of your own, these commands work without them: graph, flows, alerts, and policy generate, simulate, diff, apply, get, shadow and delete")
 	}
