@@ -3,12 +3,16 @@ package policystatus_test
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/kubesync"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/policystatus"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 )
@@ -77,5 +81,42 @@ func TestStatus(t *testing.T) {
 				return nil
 			})
 		})
+	}
+}
+
+func TestOnlyChangesAreWritten(t *testing.T) {
+	var server livetest.Server
+	server.Apply(t, dbPolicy("db", "mode: enforce")+"\n---\n"+dbPolicy("db.shadow", "mode: shadow"))
+	n, _ := nodetest.Follow(t, t.TempDir(), livetest.Kubeconfig(t, server.Start(t, nil)))
+	var objects []kubesync.NativeObject
+	fixture.Eventually(t, "the objects", func() error {
+		if objects, _ = n.Kubernetes.NativeObjects(); len(objects) != 2 {
+			return fmt.Errorf("%d objects", len(objects))
+		}
+		return nil
+	})
+	slices.SortFunc(objects, func(a, b kubesync.NativeObject) int { return strings.Compare(a.Name, b.Name) })
+	db, shadow := &objects[0], &objects[1]
+	counts, err := n.Shadows.Collect(t.Context(), api.AllNodes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w, begin := policystatus.New(policystatus.Options{Index: n.Index, Desired: n.Desired}), time.Now()
+	for _, step := range []struct {
+		name string
+		at   time.Duration
+		edit func()
+		want string
+	}{
+		{"new objects", 0, func() {}, "[db db.shadow]"},
+		{"no change", time.Second, func() {}, "[]"},
+		{"counts right after a write", 2 * time.Second, func() { shadow.Status.Shadow.Passed++ }, "[]"},
+		{"counts later", time.Minute, func() {}, "[db.shadow]"},
+		{"a new generation comes first", time.Minute, func() { db.Status.Nodes++; shadow.Generation++ }, "[db.shadow db]"},
+	} {
+		step.edit()
+		if got := fmt.Sprint(w.Round(objects, counts, begin.Add(step.at))); got != step.want {
+			t.Errorf("%s: wrote %s, want %s", step.name, got, step.want)
+		}
 	}
 }
