@@ -35,7 +35,7 @@ type Object struct {
 
 	Made time.Time // of a Node
 
-	// These are set for policies.
+	// These are set for the native kinds, and are not in Data.
 	Generation      int64
 	ResourceVersion string
 	Status          *PolicyStatus
@@ -311,7 +311,11 @@ func readPolicy(kind Kind, decode func(into any) error) (*item, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", kind.One(), Key(t.Metadata.Namespace, t.Metadata.Name), err)
 	}
-	o := &Object{Kind: kind, Policy: string(text), Generation: t.Metadata.Generation, ResourceVersion: t.Metadata.ResourceVersion, Status: &t.Status}
+	o := &Object{Kind: kind, Policy: string(text)}
+	if kind.Native() {
+		status := t.Status
+		o.Generation, o.ResourceVersion, o.Status = t.Metadata.Generation, t.Metadata.ResourceVersion, &status
+	}
 	out := itemOf(o, &t.Metadata)
 	all["metadata"] = marshal(withUID(metadata, t.Metadata.UID))
 	o.Data = marshal(all)
