@@ -202,8 +202,7 @@ func (a *app) confirmGeneration(cmd *cobra.Command, n uint64) error {
 
 // warnRows lists what is denied on the error stream, so that -o json stays JSON.
 func (a *app) warnRows(verb string, rows []api.PreviewRow) {
-	on := *a.Env
-	on.Out, on.Color = a.Err, a.Color && cli.IsTerminal(a.Err)
+	on := cli.Env{Out: a.Err, Color: a.Color && cli.IsTerminal(a.Err)}
 	on.PrintRows(verb, rows)
 }
 

@@ -25,11 +25,8 @@ const (
 	requestTimeout = time.Minute
 )
 
-// Content types of a PATCH request.
-const (
-	MergePatch = "application/merge-patch+json"
-	ApplyPatch = "application/apply-patch+yaml"
-)
+// MergePatch is the content type of a JSON merge patch.
+const MergePatch = "application/merge-patch+json"
 
 // Options are the flags that select a cluster and a user, as in kubectl.
 type Options struct {
@@ -124,8 +121,6 @@ type Request struct {
 	Query       url.Values
 	Body        any    // sent as JSON
 	ContentType string // default: application/json
-
-	Warn func(text string) // if set, it receives the server's warnings
 }
 
 // Get reads an object or a list into out.
@@ -146,11 +141,6 @@ func (c *Client) Do(ctx context.Context, r Request, out any) error {
 	limited, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	result := req.Do(limited)
-	if r.Warn != nil {
-		for _, w := range result.Warnings() {
-			r.Warn(w.Text)
-		}
-	}
 	if err := result.Error(); err != nil {
 		return conn.explain(ctx, err)
 	}
