@@ -69,10 +69,19 @@ func (f *follower) page(ctx context.Context, o metav1.ListOptions, put func(*ite
 	if isProtobuf(r) {
 		return f.protobufList(r, put)
 	}
-	return f.jsonList(json.NewDecoder(r), put)
+	return jsonList(json.NewDecoder(r), func(decode func(any) error) error {
+		i, err := read(f.kind, f.order, decode)
+		if err == nil {
+			put(i)
+		}
+		return err
+	})
 }
 
-func (f *follower) jsonList(dec *json.Decoder, put func(*item)) (meta metav1.ListMeta, err error) {
+// itemReader is called for each item of a list, and calls decode once.
+type itemReader func(decode func(into any) error) error
+
+func jsonList(dec *json.Decoder, each itemReader) (meta metav1.ListMeta, err error) {
 	if err := expect(dec, json.Delim('{')); err != nil {
 		return meta, err
 	}
@@ -83,7 +92,7 @@ func (f *follower) jsonList(dec *json.Decoder, put func(*item)) (meta metav1.Lis
 		case field == "metadata":
 			err = dec.Decode(&meta)
 		case field == "items":
-			err = f.jsonItems(dec, put)
+			err = jsonItems(dec, each)
 		default:
 			var other json.RawMessage
 			err = dec.Decode(&other)
@@ -95,16 +104,14 @@ func (f *follower) jsonList(dec *json.Decoder, put func(*item)) (meta metav1.Lis
 	return meta, expect(dec, json.Delim('}'))
 }
 
-func (f *follower) jsonItems(dec *json.Decoder, put func(*item)) error {
+func jsonItems(dec *json.Decoder, each itemReader) error {
 	if t, err := dec.Token(); err != nil || t == nil { // null: none
 		return err
 	}
 	for dec.More() {
-		i, err := read(f.kind, f.order, dec.Decode)
-		if err != nil {
+		if err := each(dec.Decode); err != nil {
 			return err
 		}
-		put(i)
 	}
 	return expect(dec, json.Delim(']'))
 }

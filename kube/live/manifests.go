@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -13,16 +12,22 @@ import (
 )
 
 // NodePods fetches the complete pods of one node. The watch keeps no environment values or arguments.
-func (s *Source) NodePods(ctx context.Context, node string) ([]corev1.Pod, error) {
-	var list corev1.PodList
-	err := s.listOnce(ctx, "/api/v1/pods", "spec.nodeName="+node, &list)
-	return slices.DeleteFunc(list.Items, func(p corev1.Pod) bool { return p.Spec.NodeName != node }), err
+func (s *Source) NodePods(ctx context.Context, node string) (out []corev1.Pod, err error) {
+	err = s.listOnce(ctx, "/api/v1/pods", "spec.nodeName="+node, func(decode func(any) error) error {
+		var p corev1.Pod
+		err := decode(&p)
+		if err == nil && p.Spec.NodeName == node {
+			out = append(out, p)
+		}
+		return err
+	})
+	return out, err
 }
 
 // CronJobPods returns, for each CronJob, a pod like those that it will create.
 func (s *Source) CronJobPods(ctx context.Context) (out []corev1.Pod, err error) {
-	var list struct {
-		Items []struct {
+	err = s.listOnce(ctx, "/apis/batch/v1/cronjobs", "", func(decode func(any) error) error {
+		var job struct {
 			Metadata meta
 			Spec     struct {
 				JobTemplate struct {
@@ -30,20 +35,21 @@ func (s *Source) CronJobPods(ctx context.Context) (out []corev1.Pod, err error) 
 				}
 			}
 		}
-	}
-	err = s.listOnce(ctx, "/apis/batch/v1/cronjobs", "", &list)
-	for _, job := range list.Items {
+		if err := decode(&job); err != nil {
+			return err
+		}
 		template := job.Spec.JobTemplate.Spec.Template
 		out = append(out, corev1.Pod{Spec: template.Spec, ObjectMeta: metav1.ObjectMeta{
 			Namespace: job.Metadata.Namespace, Name: job.Metadata.Name, Labels: template.Labels,
 			OwnerReferences: []metav1.OwnerReference{{Kind: "CronJob", Name: job.Metadata.Name}},
 		}})
-	}
+		return nil
+	})
 	return out, err
 }
 
 // listOnce lists objects from the API server's cache. A kind that the server does not have is an empty list.
-func (s *Source) listOnce(ctx context.Context, path, fieldSelector string, into any) error {
+func (s *Source) listOnce(ctx context.Context, path, fieldSelector string, each itemReader) error {
 	body, err := s.client.Get().AbsPath(path).SetHeader("Accept", runtime.ContentTypeJSON).
 		Param("resourceVersion", "0").Param("fieldSelector", fieldSelector).Stream(ctx)
 	if apierrors.IsNotFound(err) {
@@ -53,5 +59,6 @@ func (s *Source) listOnce(ctx context.Context, path, fieldSelector string, into 
 		return fmt.Errorf("list %s: %w", path, err)
 	}
 	defer body.Close()
-	return json.NewDecoder(body).Decode(into)
+	_, err = jsonList(json.NewDecoder(body), each)
+	return err
 }

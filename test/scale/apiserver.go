@@ -34,6 +34,7 @@ type message interface {
 type object struct {
 	resource string // "pods"
 	build    func() message
+	node     string // of a pod
 }
 
 type event struct {
@@ -103,17 +104,19 @@ func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Query().Has("watch"):
 		s.watch(w, r, resource, protobuf)
 	default:
-		s.list(w, resource, protobuf)
+		s.list(w, resource, r.URL.Query().Get("fieldSelector"), protobuf)
 	}
 }
 
-func (s *apiServer) list(w io.Writer, resource string, protobuf bool) {
+func (s *apiServer) list(w io.Writer, resource, selector string, protobuf bool) {
 	s.mu.Lock()
 	objects, meta := maps.Clone(s.objects[resource]), metav1.ListMeta{ResourceVersion: strconv.Itoa(len(s.events))}
 	s.mu.Unlock()
 	var items []object
 	for _, key := range slices.Sorted(maps.Keys(objects)) {
-		items = append(items, objects[key])
+		if o := objects[key]; selector == "" || selector == "spec.nodeName="+o.node {
+			items = append(items, o)
+		}
 	}
 	out := bufio.NewWriterSize(w, 1<<16)
 	if protobuf {
@@ -121,7 +124,7 @@ func (s *apiServer) list(w io.Writer, resource string, protobuf bool) {
 	} else {
 		writeJSONList(out, meta, items)
 	}
-	if out.Flush() == nil {
+	if out.Flush() == nil && selector == "" {
 		s.mu.Lock()
 		s.lists[resource]++
 		s.mu.Unlock()

@@ -19,7 +19,7 @@ var (
 
 // object returns the policy. All shapes have the same name, so one replaces another.
 func (s shape) object() object {
-	return object{"networkpolicies", func() message {
+	return object{resource: "networkpolicies", build: func() message {
 		p := &networkingv1.NetworkPolicy{}
 		p.Namespace, p.Name = homeNamespace, "peers"
 		check(yaml.UnmarshalStrict([]byte(s.spec), &p.Spec))

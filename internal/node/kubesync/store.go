@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
@@ -66,7 +67,7 @@ func (k *API) Restore(held map[store.PolicyRef]desired.Policy) error {
 		return nil
 	}
 	var policies []*live.Object
-	restored := 0
+	pods := 0
 	err := k.store.Objects(func(key string, data []byte) {
 		kind, _, _ := strings.Cut(key, "/")
 		o, err := live.Restore(live.Kind(kind), append([]byte{}, data...), k.cfg.LabelOrder)
@@ -76,13 +77,26 @@ func (k *API) Restore(held map[store.PolicyRef]desired.Policy) error {
 		case o.Kind.HoldsPolicies():
 			policies = append(policies, o)
 		default:
+			if o.Kind == live.Pods {
+				k.beforeRestoredPod(pods)
+				pods++
+			}
 			k.take(o)
 			clear(k.unstored)
-			if restored++; restored%viewBatch == 0 {
-				k.index.View()
-			}
 		}
 	})
 	k.restorePolicies(held, policies)
 	return errors.Join(err, k.restoreCoverage())
+}
+
+// beforeRestoredPod limits the temporary memory of a restore. Namespaces precede pods in the store; if they were
+// published later, every pod would be copied.
+func (k *API) beforeRestoredPod(number int) {
+	if number == 0 {
+		spaces := map[string]identity.Labels{}
+		k.describe(spaces, map[string]identity.NodeInfo{}, map[string]identity.KubeService{})
+		k.index.SetNamespaceLabels(spaces)
+	} else if number%viewBatch == 0 {
+		k.index.View()
+	}
 }
