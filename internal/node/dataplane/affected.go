@@ -16,6 +16,7 @@ const verifyEvery = 30 * time.Minute
 
 // basis is the input from which the sides of a workload were last compiled.
 type basis struct {
+	mu         sync.Mutex
 	set        *policy.Set // nil: never
 	generation uint64      // of the view
 	compiler   *policy.Compiler
@@ -27,12 +28,14 @@ type basis struct {
 // can affect the workload.
 func (w *Workload) sides(g *nsHandle, set *policy.Set, view *identity.View, me *identity.Workload) policy.Sides {
 	b := &g.basis
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	if b.compiler == nil {
 		b.compiler = w.dp.compilers.Compiler()
+		w.basis.Store(b)
 	}
-	if u := w.untouched.Load(); u != nil && u.set == b.set && u.from <= b.generation && b.generation < u.until.Generation && u.until.Generation <= view.Generation {
-		b.generation = u.until.Generation
-		b.compiler.Skip(u.until)
+	if b.skip(w.untouched.Load()); b.set == set && view.Generation < b.generation {
+		return b.sides // they are the same in all views that were skipped
 	}
 	if b.set != set || w.dp.affected.since(set, view, b.generation).Includes(me) {
 		b.sides, _ = b.compiler.Sides(set, view, me)
@@ -43,9 +46,19 @@ func (w *Workload) sides(g *nsHandle, set *policy.Set, view *identity.View, me *
 	return b.sides
 }
 
+// skip advances to a later view with the same sides, which releases the memory of the earlier one. u may be nil.
+func (b *basis) skip(u *untouched) {
+	if u != nil && u.set == b.set && u.from <= b.generation && b.generation < u.until.Generation {
+		b.generation = u.until.Generation
+		b.compiler.Skip(u.until)
+	}
+}
+
 // verifySides occasionally checks that no incremental update was missed. If one was, the next reconcile starts over.
 func (w *Workload) verifySides(g *nsHandle, now time.Time) {
 	b := &g.basis
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	if now.Before(b.verifyAt) || b.compiler == nil {
 		return
 	}
@@ -95,6 +108,10 @@ func (dp *Manager) concerned(since uint64) []*Workload {
 			next.from = min(u.from, since)
 		}
 		w.untouched.Store(next)
+		if b := w.basis.Load(); b != nil && b.mu.TryLock() { // otherwise the next change does it
+			b.skip(next)
+			b.mu.Unlock()
+		}
 		return true
 	})
 }

@@ -47,6 +47,7 @@ type Workload struct {
 
 	legacy    legacyWatch
 	untouched atomic.Pointer[untouched]
+	basis     atomic.Pointer[basis] // nil until the first compilation
 
 	rounds   chan round    // size 1: what the routine is to look at
 	restless atomic.Bool   // the routine has something to look at every second
