@@ -96,11 +96,11 @@ func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	resource, protobuf := path.Base(r.URL.Path), strings.Contains(r.Header.Get("Accept"), runtime.ContentTypeProtobuf)
 	w.Header().Set("Content-Type", runtime.ContentTypeJSON)
 	switch {
+	case path.Dir(r.URL.Path) == "/apis" || strings.HasPrefix(r.URL.Path, "/apis/bulkhead.dev/"): // discovery, custom kinds
+		http.NotFound(w, r)
 	case r.Method != http.MethodGet:
 		body, _ := io.ReadAll(r.Body)
 		_, _ = w.Write(body)
-	case path.Dir(r.URL.Path) == "/apis": // discovery of a group
-		http.NotFound(w, r)
 	case r.URL.Query().Has("watch"):
 		s.watch(w, r, resource, protobuf)
 	default:

@@ -59,7 +59,9 @@ func (n *node) generateCost(services int) string {
 	cmd := exec.Command(program("bulkhead"), "--socket", apiSocket, "policy", "generate", "--out", dir)
 	var output bytes.Buffer
 	cmd.Env, cmd.Stdout, cmd.Stderr = []string{}, &output, os.Stderr
-	daemon := n.cost(func() { check(cmd.Run()) })
+	before := n.cpu()
+	check(cmd.Run())
+	daemon := n.cpu() - before
 	if files := must(filepath.Glob(filepath.Join(dir, "*.yaml"))); len(files) != services {
 		log.Fatalf("%d policies for %d services:\n%s", len(files), services, output.Bytes()[max(0, output.Len()-2000):])
 	}

@@ -51,6 +51,7 @@ func measureLarge() {
 
 	n.config["podBlocks"] = []string{podBlock}
 	n.restart()
+	row("memory: restart under `prod`, "+title, "≤ 350 MiB", "%s", n.memory())
 	n.apply(allNamespaces)
 	blocks := n.addCost()
 	row("CPU for an ADD: `all` with `podBlocks`, "+title, "≤ 2× `narrow`", "%s, %.1f× the %s of `narrow`", ms(blocks), blocks.Seconds()/narrow.Seconds(), ms(narrow))
