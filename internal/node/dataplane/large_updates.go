@@ -15,7 +15,7 @@ const (
 	// parallelLargeUpdates is how many of them run at once.
 	parallelLargeUpdates = 2
 	// largeUpdateTurn ends a turn early, so that a namespace that does not respond cannot delay the others for long.
-	largeUpdateTurn = 2 * time.Second
+	largeUpdateTurn = 10 * time.Second
 )
 
 // awaitTurn waits if the change between two sides is large and other large updates are running. The caller must call

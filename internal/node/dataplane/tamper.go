@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/netsetup"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 const (
@@ -177,7 +178,9 @@ const inspectEvery = 10 * time.Minute
 
 // sweep checks the rules without an event.
 func (w *Workload) sweep(g *nsHandle) {
+	done := w.dp.awaitTurn(w.ctx, policy.Sides{}, w.Active().written()) // it may read all elements
 	drift, err := retryRead(g.ns.Sweep)
+	done()
 	if drift != nil {
 		w.alertDrift(w.dp.now(), drift)
 	}
