@@ -20,8 +20,7 @@ const (
 )
 
 // Scope selects the nodes that a call covers. It applies to Status, Flows, FollowFlows, Policies, Audit and
-// VerifyAudit. Graph returns only the current counters of the nodes, Rules and Trace run on a named node, and the
-// emergency switch of SetMode waits for all nodes.
+// VerifyAudit. Graph returns only the current counters of the nodes, and Rules and Trace run on a named node.
 type Scope struct {
 	Node   string         // a node name or AllNodes
 	Report func(Coverage) // receives the coverage of the response; may be nil

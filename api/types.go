@@ -261,7 +261,7 @@ type ServiceMode struct {
 	Application string `json:"application,omitempty"` // "namespace/name" from the application label, if that name also selects the service
 	ByCommand   bool   `json:"byCommand,omitempty"`   // the nodes store the mode, so it overrides Kubernetes and the configuration
 
-	Nodes []NodeForce `json:"nodes,omitempty"` // of the emergency switch in the scope of all nodes: whether it is active on the others
+	Nodes []NodeForce `json:"nodes,omitempty"` // in the output of bulkhead mode --all learn: whether it is active on the other nodes
 }
 
 // ExplainRequest asks for a verdict. Ends are namespace/service, namespace/workload, "node",

@@ -163,7 +163,7 @@ func (x *answers) audit(t *testing.T) {
 
 // switchOn returns the nodes that the emergency switch did not reach.
 func (x *answers) switchOn() (missed []string) {
-	is, err := x.a.client.SetMode(x.on(api.AllNodes), api.ServiceMode{Service: "*", Mode: "learn"})
+	is, err := x.a.client.Apply(ctx, api.ApplyRequest{Mode: "learn", Services: []string{"*"}, Wait: "1m"})
 	x.a.n.must(err)
 	for _, n := range is.Nodes {
 		if !n.InForce {

@@ -18,19 +18,11 @@ const (
 
 // emergencySwitch sets mode learn for all services without a preview, and fails unless every node has applied it.
 func (a *app) emergencySwitch(cmd *cobra.Command) error {
-	want := api.ServiceMode{Service: "*", Mode: "learn"}
-	var reported bool
-	is, err := a.Client().SetMode(a.Scope(cmd.Context(), func(api.Coverage) { reported = true }), want)
+	r, err := a.Client().Apply(cmd.Context(), api.ApplyRequest{Mode: "learn", Services: []string{"*"}, Wait: switchWait.String()})
 	if err != nil {
 		return err
 	}
-	if !reported { // a daemon of an older version waits for other nodes only in an apply
-		r, err := a.Client().Apply(cmd.Context(), api.ApplyRequest{Mode: want.Mode, Services: []string{want.Service}, Wait: switchWait.String()})
-		if err != nil {
-			return err
-		}
-		is.Nodes = r.Nodes
-	}
+	is := api.ServiceMode{Service: "*", Mode: "learn", Workloads: r.Workloads, Warnings: r.Warnings, Nodes: r.Nodes}
 	var missed []string
 	for _, n := range is.Nodes {
 		if n.InForce {
@@ -44,7 +36,7 @@ func (a *app) emergencySwitch(cmd *cobra.Command) error {
 			return err
 		}
 		fmt.Fprintf(a.Out, "the emergency switch overrides all declared modes until you run: %s\n", liftCommand)
-		return a.printWaited(api.ApplyResult{Nodes: is.Nodes})
+		return a.printWaited(r)
 	})
 	if err != nil {
 		return err
@@ -61,7 +53,7 @@ func emergencyText(e *api.Emergency) string {
 	if !e.Since.IsZero() {
 		text += fmt.Sprintf(" (for %s, by %s)", cli.Age(e.Since), e.Who)
 	}
-	text += ": declared modes are ignored and nothing is enforced"
+	text += ": mode learn overrides the declared modes"
 	if e.Exceptions > 0 {
 		text += ", except for " + cli.Plural(e.Exceptions, "service whose mode was", "services whose modes were") + " set by command since"
 	}

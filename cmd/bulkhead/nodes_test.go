@@ -47,9 +47,8 @@ func (partial) Trace(context.Context, api.TraceRequest) (api.Trace, error) {
 	return api.Trace{Outcome: api.FatePass, Agrees: true, Missing: lostNode}, nil
 }
 
-func (partial) SetMode(_ context.Context, m api.ServiceMode) (api.ServiceMode, error) {
-	m.Nodes = []api.NodeForce{{Node: "n2", InForce: true}, {Node: "n3", Error: "it is down"}}
-	return m, nil
+func (partial) Apply(context.Context, api.ApplyRequest) (api.ApplyResult, error) {
+	return api.ApplyResult{Nodes: []api.NodeForce{{Node: "n2", InForce: true}, {Node: "n3", Error: "it is down"}}}, nil
 }
 
 func TestMissingNodes(t *testing.T) {

@@ -91,7 +91,7 @@ export function Change({ request, does, confirms = true, urgent = false, actions
           {preview?.incomplete && ', despite the incomplete preview'}
         </Act>
         <label>
-          undo it unless confirmed within{' '}
+          undo unless confirmed in{' '}
           <select value={within} onChange={(e) => setWithin(e.currentTarget.value)}>
             {spans.map((s) => <option key={s}>{s}</option>)}
             <option value="">(never)</option>

@@ -21,7 +21,7 @@ export function ClusterBars({ live, actions }: { live: Live; actions: Actions })
         <p class="bar emergency" role="alert">
           <span>
             <strong>The emergency switch is on</strong>
-            {emergency.since && ` (set ${ago(emergency.since)} by ${show(emergency.who ?? '')})`}: declared modes are ignored and nothing is enforced
+            {emergency.since && ` (set ${ago(emergency.since)} by ${show(emergency.who ?? '')})`}: mode learn overrides the declared modes
             {emergency.exceptions ? `, except for ${count(emergency.exceptions, 'service')} set since` : ''}.
           </span>
           <button onClick={() => actions.go({ at: 'lift' })}>Lift it…</button>

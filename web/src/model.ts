@@ -46,6 +46,7 @@ export const outside = ' outside';
 export const inside = ' internet';
 export const everybody = ' everybody';
 export const clusterNodes = ' nodes';
+const controlPlane = ' control plane';
 const visitors = '→ ';
 const many = 5; // from how many others on a service can be everybody's
 const unfolded = 40; // services that are drawn one by one unless somebody asks for more
@@ -90,6 +91,8 @@ export interface View {
   selected?: string; // a card whose lines are drawn even where it is everybody's
   changed?: Edge[]; // edges of a preview, which are always drawn
 }
+
+const isSystem = (n: GraphNode) => Number(namespaceOf(n.name).endsWith('-system'));
 
 /** hostOf is the cluster node that a graph node stands for, if any. */
 export const hostOf = (n: GraphNode) => (n.name.startsWith('node:') ? n.name.slice('node:'.length) : n.kind === 'world' ? n.nodes?.[0] : undefined);
@@ -140,7 +143,7 @@ export function picture(observed: Graph, view: View): Picture {
     return card;
   };
 
-  const onHosts = graph.nodes.filter((n) => n.hostNetwork);
+  const onHosts = graph.nodes.filter((n) => n.hostNetwork).sort((a, b) => isSystem(a) - isSystem(b)); // applications first
   const callsIn = new Set(edges.map((e) => e.client));
   const called = new Map(edges.map((e) => [e.server, e]));
   for (const n of nodes) {
@@ -152,9 +155,10 @@ export function picture(observed: Graph, view: View): Picture {
       const card = add(group(clusterNodes, 'nodes'), `node:${host}`, show(host), { ...n, kind: 'host' });
       card.hosts = onHosts.filter((s) => s.nodes?.includes(host)).map((s) => s.name);
       cardOf.set(n.name, card.id);
+    } else if (n.name === 'kube-apiserver' || (n.name === 'default/kubernetes' && n.kind !== 'service')) {
+      cardOf.set(n.name, add(group(controlPlane, 'Kubernetes'), 'kube-apiserver', 'API server', n).id);
     } else if (shared.has(n.name) && n.name !== view.focus) add(group(everybody, 'shared services'), n.name, n.kind === 'node' ? 'own node' : short(n.name), n);
     else if (n.kind === 'service') add(group(namespaceOf(n.name), show(namespaceOf(n.name))), n.name, short(n.name), n);
-    else if (n.name === 'kube-apiserver') add(group(clusterNodes, 'nodes'), n.name, 'API server', n);
     else {
       if (callsIn.has(n.name)) add(group(inside, 'internet'), visitors + n.name, n.kind === 'world' ? 'visitors' : show(n.name), n);
       if (called.has(n.name)) add(group(outside, 'outside'), n.name, show(called.get(n.name)!.names?.[0] ?? n.name), n);

@@ -75,11 +75,13 @@ test('a card has the edges between its own services', () => {
 });
 
 test('nodes, the API server and host-network pods are not visitors or isolated services', () => {
-  const g = graph(edge('node:a', 'shop/db'), edge('192.0.2.2', 'shop/db'), edge('kube-apiserver', 'shop/hook'));
+  const g = graph(edge('node:a', 'shop/db'), edge('192.0.2.2', 'shop/db'), edge('kube-apiserver', 'shop/hook'), edge('shop/db', 'default/kubernetes'));
+  g.nodes.find((n) => n.name === 'default/kubernetes')!.kind = 'vip';
   Object.assign(g.nodes.find((n) => n.name === '192.0.2.2')!, { kind: 'world', nodes: ['b'] });
   g.nodes.push({ name: 'ops/proxy', kind: 'service', workloads: 2, hostNetwork: true, nodes: ['a', 'b'] });
   const p = draw(g);
-  expect(p.groups.map((x) => x.title).sort()).toEqual(['nodes', 'shop']);
-  expect(p.groups.find((x) => x.title === 'nodes')!.cards.map((c) => [c.label, c.hosts])).toEqual([['a', ['ops/proxy']], ['b', ['ops/proxy']], ['API server', []]]);
-  expect(p.lines).toHaveLength(3);
+  expect(p.groups.map((x) => x.title).sort()).toEqual(['Kubernetes', 'nodes', 'shop']);
+  expect(p.groups.find((x) => x.title === 'nodes')!.cards.map((c) => [c.label, c.hosts])).toEqual([['a', ['ops/proxy']], ['b', ['ops/proxy']]]);
+  expect(p.cardOf.get('default/kubernetes')).toBe(p.cardOf.get('kube-apiserver'));
+  expect(p.lines).toHaveLength(4);
 });

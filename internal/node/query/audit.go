@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -27,8 +28,8 @@ func (q *Service) localAudit(ctx context.Context, r auditRequest) ([]api.AuditEn
 	if r.Asker == q.cfg.Node {
 		return q.audit.Audit(ctx, r.Limit)
 	}
-	list, err := q.audit.Audit(ctx, maxAuditEntries)
-	list = newest(slices.DeleteFunc(list, func(e api.AuditEntry) bool { return r.Own && e.From == fromGossip }), r.Limit)
+	list, err := q.audit.Audit(ctx, min(cmp.Or(r.Limit, maxAuditEntries), maxAuditEntries))
+	list = slices.DeleteFunc(list, func(e api.AuditEntry) bool { return r.Own && e.From == fromGossip })
 	room := maxAuditTexts
 	for _, e := range slices.Backward(list) {
 		for i, c := range e.Changes {

@@ -10,7 +10,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -28,7 +27,12 @@ func (q *Service) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 		return checkToken(p, r.Token, &shown)
 	})
 	if err == nil && r.Wait != "" {
-		out.Nodes = q.await(ctx, r.Wait, writes, begin)
+		awaited := writes
+		if r.Do == api.DoLift || slices.Contains(r.Services, desired.AllServices) {
+			// A repeated request writes nothing, although other nodes may still lack its mode.
+			awaited = slices.Concat(writes, q.cluster.DefaultMode())
+		}
+		out.Nodes = q.await(ctx, r.Wait, awaited, begin)
 		out.Warnings = append(out.Warnings, q.cluster.Overwritten(writes)...)
 	}
 	return out, err
@@ -72,8 +76,7 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 	if want.Mode == policy.Enforce.String() || want.Mode == api.ModeDefault {
 		ev = q.observer.Evidence(ctx)
 	}
-	begin := time.Now()
-	result, writes, err := q.desired.Apply(ctx, r, func(p *desired.Plan) error {
+	result, _, err := q.desired.Apply(ctx, r, func(p *desired.Plan) error {
 		if ev == nil && want.Token == "" {
 			return nil // leaving mode enforce breaks nothing, and may be urgent
 		}
@@ -87,10 +90,6 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 		return api.ServiceMode{}, err
 	}
 	is := api.ServiceMode{Service: want.Service, Mode: want.Mode, Workloads: result.Workloads}
-	if want.Service == desired.AllServices && want.Mode == policy.Learn.String() && q.hub.Scope(ctx).Node == api.AllNodes {
-		// If the switch was already on, there are no writes, and other nodes may still lack it.
-		is.Nodes = q.await(ctx, fanout.Deadline.String(), append(writes, q.cluster.DefaultMode()...), begin)
-	}
 	if want.Service != desired.AllServices {
 		rows, err := q.Modes(ctx)
 		if err != nil {

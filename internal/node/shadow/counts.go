@@ -45,14 +45,20 @@ type Counts struct {
 	at       time.Time
 	only     string // the node, if the cluster has others that were not asked
 	same     api.PolicyForce
-	differ   map[string]*nodeCounts // nodes whose policies differ from these
+	differ   map[string]difference // nodes whose policies differ from these
 	used     map[string]*use
+}
+
+// difference describes a node whose policies are not the ones that were counted.
+type difference struct {
+	workloads int
+	lacks     map[string]bool // policies that are absent there or have another text
 }
 
 // Collect queries one node or [api.AllNodes] for the current policies. It can take seconds if a node does not
 // respond, so the caller must hold no lock. Only the failure of a named node is an error.
 func (tr *Tracker) Collect(ctx context.Context, nodes string) (*Counts, error) {
-	c := &Counts{tr: tr, policies: tr.desired.Snapshot().Policies, at: time.Now(), differ: map[string]*nodeCounts{}, used: map[string]*use{}}
+	c := &Counts{tr: tr, policies: tr.desired.Snapshot().Policies, at: time.Now(), differ: map[string]difference{}, used: map[string]*use{}}
 	if nodes != api.AllNodes && !tr.hub.Alone() {
 		c.only = nodes
 	}
@@ -70,15 +76,14 @@ func (c *Counts) Policies() *desired.Policies { return c.policies }
 // that did not answer.
 func (c *Counts) Active(ref store.PolicyRef) api.PolicyForce {
 	out := api.PolicyForce{OfNodes: c.Answered + len(c.Missing)}
-	text, known := c.texts[ref.StoreKey()]
-	if !known {
+	if _, known := c.texts[ref.StoreKey()]; !known {
 		return out
 	}
 	out.Nodes, out.Workloads = c.same.Nodes, c.same.Workloads
 	for _, n := range c.differ {
-		if n.Texts[ref.StoreKey()] == text {
+		if !n.lacks[ref.StoreKey()] {
 			out.Nodes++
-			out.Workloads += n.Workloads
+			out.Workloads += n.workloads
 		}
 	}
 	return out
@@ -98,7 +103,7 @@ func (c *Counts) uncounted(ref store.PolicyRef) []string {
 	out := c.Gaps()
 	if from := c.policies.ByRef[ref].From; from == store.SourceAPI || from == store.SourceKubernetes {
 		for node, n := range c.differ {
-			if n.Texts[ref.StoreKey()] != c.texts[ref.StoreKey()] && n.Workloads > 0 {
+			if n.lacks[ref.StoreKey()] && n.workloads > 0 {
 				out = append(out, node)
 			}
 		}
@@ -117,12 +122,18 @@ func (c *Counts) add(node string, n nodeCounts) {
 		}
 		c.used[key].add(u)
 	}
-	if n.Used = nil; n.Same {
+	if n.Same {
 		c.same.Nodes++
 		c.same.Workloads += n.Workloads
-	} else {
-		c.differ[node] = &n
+		return
 	}
+	d := difference{workloads: n.Workloads, lacks: map[string]bool{}}
+	for key, text := range c.texts {
+		if n.Texts[key] != text {
+			d.lacks[key] = true
+		}
+	}
+	c.differ[node] = d
 }
 
 // textsOf returns the hash of each policy and of all.
