@@ -38,6 +38,7 @@ type doctor struct {
 	findings  []finding
 	confDir   string // the CNI directory in the daemon's configuration, if any
 	elsewhere bool   // --node names another node
+	clustered bool   // the daemon is a member of a cluster
 }
 
 func (d *doctor) say(state, check, do, format string, args ...any) {
@@ -104,7 +105,7 @@ func (d *doctor) daemon(ctx context.Context, c *api.Client, status func(context.
 		return
 	}
 	d.say(checkOK, "daemon", "", "bulkheadd %s answers on %s", s.Version, s.Node)
-	d.confDir = s.CNIConfDir
+	d.confDir, d.clustered = s.CNIConfDir, s.Cluster != nil
 	switch {
 	case len(s.Nodes) > 0:
 		d.nodes(s.Nodes)
@@ -161,8 +162,12 @@ func (d *doctor) node(s api.NodeStatus) {
 		}
 	}
 	if s.ClockUnsynchronized {
-		d.say(checkWarn, "clock", "start an NTP client, such as systemd-timesyncd or chrony", "not synchronized: concurrent changes are ordered by their timestamps")
+		d.unsynchronizedClock()
 	}
+}
+
+func (d *doctor) unsynchronizedClock() {
+	d.say(checkWarn, "clock", "start an NTP client, such as systemd-timesyncd or chrony", "not synchronized: concurrent changes are ordered by their timestamps")
 }
 
 // kernel reports the result of the daemon's feature probes, and returns the warnings that have another cause.

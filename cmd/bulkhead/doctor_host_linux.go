@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/bulkhead-firewall/bulkhead/cni"
 	"github.com/bulkhead-firewall/bulkhead/cni/install"
 )
@@ -19,6 +21,12 @@ var podRuntimes = append([]string{"/run/crio/crio.sock"}, cni.ContainerdSockets.
 
 // host checks the machine that the command runs on.
 func (d *doctor) host(ctx context.Context, confDir, hooksDir string) {
+	// The systemd unit does not let the daemon read the state of the clock.
+	if d.clustered && !slices.ContainsFunc(d.findings, func(f finding) bool { return f.Check == "clock" }) {
+		if state, err := unix.Adjtimex(&unix.Timex{}); err == nil && state == unix.TIME_ERROR { // without modes it only reads
+			d.unsynchronizedClock()
+		}
+	}
 	d.conflist(ctx, confDir, d.hook(ctx, hooksDir))
 }
 
