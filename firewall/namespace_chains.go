@@ -39,8 +39,6 @@ func (w chainBuilder) opposite() chainBuilder {
 
 func (w chainBuilder) judges() bool { return w.spec.judges(w.dir) }
 
-func (w chainBuilder) isolates() bool { return w.spec.isolates(w.dir) }
-
 func (w chainBuilder) enforces() bool { return w.spec.Mode == policy.Enforce }
 
 // exactRequests matches packets from a client that an exact permission of this direction names.
