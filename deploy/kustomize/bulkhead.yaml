@@ -2761,7 +2761,7 @@ spec:
         resources:
           requests:
             cpu: 50m
-            memory: 96Mi
+            memory: 144Mi
         volumeMounts:
         - {name: config, mountPath: /etc/bulkhead, readOnly: true}
         - {name: gossip, mountPath: /etc/bulkhead-gossip, readOnly: true}
