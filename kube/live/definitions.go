@@ -31,10 +31,14 @@ func (f *follower) version(ctx context.Context) (string, error) {
 	var served []string
 	for _, v := range group.Versions {
 		var list metav1.APIResourceList
-		if err := get(ctx, f.client, f.place.path(v.Version), &list); err != nil && !apierrors.IsNotFound(err) {
+		if err := get(ctx, f.client, f.place.path(v.Version), &list); apierrors.IsNotFound(err) {
+			continue
+		} else if err != nil {
 			return "", err
 		}
-		if slices.ContainsFunc(list.APIResources, func(r metav1.APIResource) bool { return r.Name == string(f.kind) }) {
+		// A version without any resource does not prove that the kind is absent, so the list request decides.
+		inconclusive := len(list.APIResources) == 0 && slices.Contains(known, v.Version)
+		if inconclusive || slices.ContainsFunc(list.APIResources, func(r metav1.APIResource) bool { return r.Name == string(f.kind) }) {
 			served = append(served, v.Version)
 		}
 	}

@@ -3,10 +3,13 @@ package live
 import (
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 )
@@ -40,5 +43,28 @@ func TestUnsupportedVersion(t *testing.T) {
 	}
 	if st := s.Status(); !st.Reached || len(st.Missing) != 1 || !strings.Contains(st.Missing[0], `not enforced: the server has versions ["v9"]`) {
 		t.Errorf("status: %+v", st)
+	}
+}
+
+// A kind must not count as absent, and so go unenforced, because discovery lists no resources at all.
+func TestEmptyDiscovery(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"versions":[{"version":"v1alpha2"}]}`)
+	}))
+	defer server.Close()
+	s, err := New(Config{Kubeconfig: livetest.Kubeconfig(t, server.URL)}, nil, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := map[Kind]string{}
+	for _, f := range s.followers {
+		if f.place.group == policyGroup {
+			if version, err := f.version(t.Context()); !apierrors.IsNotFound(err) {
+				got[f.kind] = version
+			}
+		}
+	}
+	if want := map[Kind]string{ClusterNetworkPolicies: "v1alpha2"}; !maps.Equal(got, want) {
+		t.Errorf("versions %v, want %v", got, want)
 	}
 }
