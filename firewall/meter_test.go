@@ -66,4 +66,14 @@ func TestUsageOfTheRealRuleset(t *testing.T) {
 	if count != 5 {
 		t.Errorf("five connections were counted as %d", count)
 	}
+
+	// The daemon opens its meter after ADD has returned, when the workload may already have connected.
+	late, err := NewMeter(MeterConfig{Namespace: path, Workload: "cart", Of: ns})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer late.Close()
+	if u, err := late.Read(); err != nil || len(u.Seen) != 1 || u.Seen[0].Count != 4 {
+		t.Errorf("first reading of a fresh table: %+v, %v; want the four connections that were not logged", u.Seen, err)
+	}
 }

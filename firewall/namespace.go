@@ -48,6 +48,7 @@ type Namespace struct {
 	node *os.File
 
 	missing []string // see Missing; constant after Open
+	fresh   bool     // the namespace had none of our tables; constant after Open
 
 	mu             sync.Mutex
 	in             *nft.Socket // in the workload's namespace
@@ -158,6 +159,7 @@ func (ns *Namespace) takeTables(cfg Config) error {
 		}
 		if err == nil {
 			ns.missing = ns.findMissing(like)
+			ns.fresh = !slices.ContainsFunc(ns.have.Tables, func(t *Table) bool { return t.Place == InWorkload })
 		}
 		if !nft.Retry(err) || try == nft.ApplyTries {
 			return err

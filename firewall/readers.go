@@ -33,7 +33,7 @@ type WatchConfig struct {
 func NewMeter(cfg MeterConfig) (*Meter, error) {
 	o := flowlog.MeterOptions{Namespace: cfg.Namespace, Workload: cfg.Workload, Addrs: cfg.Addrs}
 	if ns := cfg.Of; ns != nil {
-		o.Of = &flowlog.TableOwner{Table: ns.Table, Log: ns.log, Met: ns.met, Kept: ns.kept}
+		o.Of = &flowlog.TableOwner{Table: ns.Table, Log: ns.log, Met: ns.met, Kept: ns.kept, Fresh: ns.fresh}
 	}
 	return flowlog.OpenMeter(o)
 }

@@ -34,6 +34,7 @@ type TableOwner struct {
 	Log   func() *Reader                                 // returns the reader of the flow log, or nil
 	Met   func(seen map[UsageKey]UsageCount, whole bool) // receives the peers in the sets
 	Kept  bool                                           // the table has always had an owner
+	Fresh bool                                           // this owner created the table, so its counters started at zero
 }
 
 const (
@@ -55,7 +56,7 @@ type Meter struct {
 	// table is where they are. While somebody holds the one of our name, another.
 	table string
 	last  map[UsageKey]UsageCount
-	read  bool // last holds the figures of a former Read
+	read  bool // last is the baseline: the figures of a former Read, or none for a fresh table
 
 	overflow uint64 // packets of which the sets had no room to take note
 	quiet    quiet
@@ -152,7 +153,7 @@ func OpenMeter(cfg MeterOptions) (*Meter, error) {
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	m := &Meter{cfg: cfg, file: file, sock: sock}
+	m := &Meter{cfg: cfg, file: file, sock: sock, read: cfg.Of != nil && cfg.Of.Fresh}
 	for _, denied := range []bool{false, true} {
 		for _, dir := range []policy.Direction{policy.Egress, policy.Ingress} {
 			for _, family := range []int{4, 6} {
@@ -170,8 +171,8 @@ func OpenMeter(cfg MeterOptions) (*Meter, error) {
 // Close lets go of the namespace.
 func (m *Meter) Close() error { return errors.Join(m.sock.Close(), m.file.Close()) }
 
-// Read gives what changed since the last Read. The first one takes the figures, so that a restarted
-// daemon counts nothing twice, and tells what was met. Read it at least twice per SeenTimeout: what an element
+// Read gives what changed since the last Read. Unless the table is fresh, the first call only takes the figures and
+// reports the peers, so that a restarted daemon counts nothing twice. Read it at least twice per SeenTimeout: what an element
 // counted after the last Read goes with it when it expires. A set that does not exist is left out.
 //
 // Errors: after one, the next Read counts from the last that succeeded.
