@@ -13,6 +13,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -121,5 +122,53 @@ func TestKernelFollowsIncrements(t *testing.T) {
 			}
 		}
 		step(rnd, &spec.Sides)
+	}
+}
+
+// TestGroupsFollowChanges moves peers between permissions at random, around the size at which groups form. The
+// incremental ruleset must equal a compiled one, and its sets must allow exactly what the sides do.
+func TestGroupsFollowChanges(t *testing.T) {
+	t.Parallel()
+	rnd, peers := rand.New(rand.NewPCG(testseed.Get(t), 29)), crowd(minGroupSize+3)
+	spec := Spec{Mode: policy.Enforce, Interfaces: []Interface{shopInterface("host0")}}
+	var have, held *Ruleset
+	var out, in []policy.Entry
+	layouts := map[string]bool{}
+	for round := range 150 {
+		choices := [][]policy.Entry{webAndDNS, withHTTPS, allPorts, nil}
+		if round%25 == 0 {
+			out, in = choices[rnd.IntN(4)], choices[rnd.IntN(3)]
+			spec.Sides = both(egress(permit(out, peers...)...), ingress(permit(in, peers...)...))
+		}
+		a, side, usual := peers[rnd.IntN(16)], &spec.Sides.Egress, out
+		if rnd.IntN(2) == 0 {
+			side, usual = &spec.Sides.Ingress, in
+		}
+		if rnd.IntN(5) == 0 {
+			side.Denied = side.Denied.With(a, permit(webAndDNS[:rnd.IntN(2)], a)...)
+		} else {
+			side.Entries = side.Entries.With(a, permit(append(choices, usual, usual)[rnd.IntN(6)], a)...)
+		}
+		next := have.next(spec)
+		held, have = carry(held, Diff(have, next)), next
+		for _, want := range Compile(spec).Tables {
+			if got := held.table(want).String(); got != want.String() {
+				t.Fatalf("round %d: table %s (- compiled, + incremental):\n%s", round, want.Name, cmp.Diff(want.String(), got))
+			}
+		}
+		for _, d := range directions {
+			got, want := newSideRights(readSide(held.Tables[0], d, policy.Side{})), newSideRights(spec.side(d))
+			for _, a := range peers[:20] {
+				for _, r := range []right{{a, identity.TCP, 80}, {a, identity.TCP, 443}, {a, identity.UDP, 53}, {a, identity.UDP, 80}} {
+					if got.allow(r) != want.allow(r) {
+						t.Fatalf("round %d: %s %v: allowed by the sets: %v", round, d, r, got.allow(r))
+					}
+				}
+			}
+		}
+		layouts[next.spec.shape().groups] = true
+	}
+	if len(layouts) < 3 {
+		t.Errorf("only %d layouts were tested", len(layouts))
 	}
 }
