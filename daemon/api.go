@@ -160,8 +160,8 @@ func (d *Daemon) ForgetEdges(ctx context.Context, r api.ForgetRequest) (api.Forg
 }
 
 // ObjectHistory returns the recent changes to policies and modes in the Kubernetes API.
-func (d *Daemon) ObjectHistory(context.Context) (api.ObjectHistory, error) {
-	return d.node.Kubernetes.History(), nil
+func (d *Daemon) ObjectHistory(ctx context.Context) (api.ObjectHistory, error) {
+	return d.node.Kubernetes.History(ctx), nil
 }
 
 // GraphAt returns the graph as it was at a time, evaluated against the policies and modes of that time. Its notes

@@ -174,7 +174,7 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	case "GET " + api.PathHistory:
 		return respond(c.node.Desired.History(r.Context(), 0))
 	case "GET " + api.PathObjectHistory:
-		return respond(c.node.Kubernetes.History(), nil)
+		return respond(c.node.Kubernetes.History(r.Context()), nil)
 	}
 	return nil, api.Errorf(api.NotFound, "%s: not in this test", r.URL.Path)
 }

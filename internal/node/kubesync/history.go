@@ -1,6 +1,7 @@
 package kubesync
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"time"
@@ -32,12 +33,14 @@ type history struct {
 	edited  map[string]bool // the objects of the latest change, by objectKey
 }
 
-// History returns the recent changes to policies and mode labels.
-func (k *API) History() api.ObjectHistory {
+// History returns the recent changes to policies and mode labels. A change is recorded after it becomes active, so
+// History first waits for the one in progress.
+func (k *API) History(ctx context.Context) api.ObjectHistory {
 	out := api.ObjectHistory{Changes: []api.ObjectChange{}}
 	if k == nil {
 		return out
 	}
+	k.await(ctx, func() bool { return true })
 	k.history.mu.Lock()
 	defer k.history.mu.Unlock()
 	out.Since, out.Changes = k.history.since, append(out.Changes, k.history.changes...)
