@@ -203,8 +203,11 @@ type GraphNode struct {
 	Workloads int    `json:"workloads"`
 	Mode      string `json:"mode,omitempty"`
 
-	HostNetwork bool     `json:"hostNetwork,omitempty"` // a service whose connections appear as those of its nodes
-	Nodes       []string `json:"nodes,omitempty"`       // that such a service runs on, or that an address of the world now belongs to
+	HostNetwork bool `json:"hostNetwork,omitempty"` // a service whose connections appear as those of its nodes
+
+	// A pointer keeps GraphNode comparable.
+
+	Nodes *[]string `json:"nodes,omitempty"` // that such a service runs on, or that an external address now belongs to
 }
 
 // Edge is flows folded to service, service, protocol and port.

@@ -17,7 +17,7 @@ type Compiler struct {
 	subject *identity.Workload
 	sides   [2]*compiledSide // egress, ingress
 	classes [2]*class        // nil without a pool, or if the side has no rules
-	splices [2][2]splices    // how the sides were last derived from their classes
+	splices *[2][2]splices   // how the sides were last derived from their classes; a pointer keeps Compiler comparable
 }
 
 // compiledSide is a side with what is needed to change it in place of making it anew.
@@ -111,6 +111,9 @@ func (c *Compiler) side(i int, dir Direction, s *Set, v *identity.View, w *ident
 		c.classes[i] = c.pool.classOf(v, w, &l)
 	}
 	if class := c.classes[i]; class != nil {
+		if c.splices == nil {
+			c.splices = new([2][2]splices)
+		}
 		if own, ok := class.at(v).specialize(v, w, &c.splices[i]); ok {
 			return own
 		}

@@ -39,6 +39,8 @@ type Object struct {
 	Generation      int64
 	ResourceVersion string
 	Status          *PolicyStatus
+	// Accepted and Refused report the condition [ConditionAccepted] of this generation, if Status has it.
+	Accepted, Refused bool
 
 	Seen time.Time // when a watch told of it; zero: it was in a list
 
@@ -315,6 +317,11 @@ func readPolicy(kind Kind, decode func(into any) error) (*item, error) {
 	if kind.Native() {
 		status := t.Status
 		o.Generation, o.ResourceVersion, o.Status = t.Metadata.Generation, t.Metadata.ResourceVersion, &status
+		for _, c := range status.Conditions {
+			if c.Type == ConditionAccepted && c.ObservedGeneration == o.Generation {
+				o.Accepted, o.Refused = c.Status == metav1.ConditionTrue, c.Status == metav1.ConditionFalse
+			}
+		}
 	}
 	out := itemOf(o, &t.Metadata)
 	all["metadata"] = marshal(withUID(metadata, t.Metadata.UID))

@@ -7,6 +7,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
+// ConditionAccepted is the condition that reports whether an object is used as written.
+const ConditionAccepted = "Accepted"
+
 // PolicyStatus is the status of a native kind. No field is omitted, so that a merge patch replaces all of them.
 type PolicyStatus struct {
 	ObservedGeneration int64              `json:"observedGeneration"`
@@ -25,11 +28,14 @@ type ShadowCounts struct {
 
 // WriteStatus replaces the status of an object. It fails with a conflict if the object no longer has that version.
 func (s *Source) WriteStatus(ctx context.Context, o Reference, resourceVersion string, status PolicyStatus) error {
+	return s.patchStatus(ctx, o, map[string]any{"metadata": map[string]string{"resourceVersion": resourceVersion}, "status": status})
+}
+
+func (s *Source) patchStatus(ctx context.Context, o Reference, body map[string]any) error {
 	p, scope := places[o.Kind], ""
 	if o.Namespace != "" {
 		scope = "namespaces/" + o.Namespace
 	}
-	err := patch(ctx, s.client, path.Join(p.path(p.versions[0]), scope, string(o.Kind), o.Name, "status"),
-		map[string]any{"metadata": map[string]string{"resourceVersion": resourceVersion}, "status": status})
+	err := patch(ctx, s.client, path.Join(p.path(p.versions[0]), scope, string(o.Kind), o.Name, "status"), body)
 	return s.wrote(o.Kind.String()+"/status", "patch", err)
 }

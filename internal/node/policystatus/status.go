@@ -20,9 +20,9 @@ import (
 
 // The types of conditions.
 const (
-	accepted = "Accepted" // the object is used as written
-	active   = "Active"   // all nodes have this version
-	enforced = "Enforced" // all services that it selects are in mode enforce
+	accepted = live.ConditionAccepted // the object is used as written
+	active   = "Active"               // all nodes have this version
+	enforced = "Enforced"             // all services that it selects are in mode enforce
 )
 
 // facts is the state of the cluster from which statuses are computed.

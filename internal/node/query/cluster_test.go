@@ -45,7 +45,7 @@ func TestKubernetesNodeWithoutDaemon(t *testing.T) {
 	fixture.Eventually(t, "the label, the node and its host-network pod", func() error {
 		s, _ := n.Query.Status(all)
 		g, _ := n.Query.Graph(t.Context())
-		if mode() != policy.Enforce || len(s.Missing) != 1 || len(g.Nodes) != 1 || !g.Nodes[0].HostNetwork || !slices.Equal(g.Nodes[0].Nodes, []string{"node2"}) {
+		if mode() != policy.Enforce || len(s.Missing) != 1 || len(g.Nodes) != 1 || !g.Nodes[0].HostNetwork || !slices.Equal(*g.Nodes[0].Nodes, []string{"node2"}) {
 			return fmt.Errorf("mode %s, missing %+v, graph %+v", mode(), s.Missing, g.Nodes)
 		}
 		return nil

@@ -55,9 +55,10 @@ func markHosts(nodes []api.GraphNode, view *identity.View) {
 		n := &nodes[i]
 		if on := hosts[n.Name]; len(on) > 0 && len(on) >= n.Workloads {
 			slices.Sort(on)
-			n.HostNetwork, n.Nodes = true, slices.Compact(on)
+			on = slices.Compact(on)
+			n.HostNetwork, n.Nodes = true, &on
 		} else if addr, err := netip.ParseAddr(n.Name); err == nil && addr.IsGlobalUnicast() && view.NodeAt(addr) != "" {
-			n.Nodes = []string{view.NodeAt(addr)}
+			n.Nodes = &[]string{view.NodeAt(addr)}
 		}
 	}
 }

@@ -1,0 +1,20 @@
+package live
+
+import (
+	"context"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// Accept replaces the conditions of a policy with [ConditionAccepted], which is true if wrong is empty.
+//
+// Deprecated: use WriteStatus.
+func (s *Source) Accept(o *Object, wrong string) error {
+	c := metav1.Condition{Type: ConditionAccepted, Status: metav1.ConditionTrue, Reason: "Valid", Message: "active",
+		ObservedGeneration: o.Generation, LastTransitionTime: metav1.Now()}
+	if wrong != "" {
+		c.Status, c.Reason, c.Message = metav1.ConditionFalse, "Invalid", wrong
+	}
+	return s.patchStatus(context.Background(), Reference{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name},
+		map[string]any{"status": map[string]any{"conditions": []metav1.Condition{c}}})
+}
