@@ -82,7 +82,7 @@ func (p podman) userNamespace(t *testing.T) {
 	if heard := p.world.heard("mapped"); heard > 0 {
 		t.Errorf("%d connections of a container with a user namespace got out", heard)
 	}
-	p.pod("rm", "-f", "-t", "0", "mapped")
+	p.pod("stop", "-t", "0", "mapped") // with a user namespace, "rm -f" races with Podman's own cleanup and can fail with EBUSY
 	p.wantGone("default/mapped")
 }
 

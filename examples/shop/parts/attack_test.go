@@ -30,6 +30,11 @@ func TestAttacksArriveWithoutRules(t *testing.T) {
 		inside(t, ns, "ip", "link", "set", "eth0", "up")
 	}
 	background(t, "nsenter", "--net=/proc/"+victim+"/ns/net", shop, "play", "redis-cart")
+	for deadline := time.Now().Add(time.Minute); inside(t, victim, "ss", "-Hltn", "sport", "6379") == ""; time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the victim is not listening after a minute")
+		}
+	}
 	capture := filepath.Join(t.TempDir(), "capture")
 	background(t, "nsenter", "--net=/proc/"+victim+"/ns/net", shop, "hear", "-from", "10.77.0.1", "-report", capture)
 	if h := waitFor(t, capture, func(heard) bool { return true }); h.From+h.Marked != 0 {
