@@ -350,6 +350,7 @@ func TestNameInQuarantine(t *testing.T) {
 	n.must(web.reaches(cart.v4, 8080))
 	d.responded("shop/web", "shop/web-1 is in quarantine")
 	eventually(t, "the outside host is denied", func() error { return web.isDenied(api, 443) })
+	n.must(web.isDenied(api, 443)) // the quarantine may have ended the previous connection, which raises no alert
 	d.wantAlert(alert.DeniedBy, "that says why", func(a alert.Alert) bool {
 		for _, e := range a.Details.Edges {
 			if e.Name == "api.example.com" {
