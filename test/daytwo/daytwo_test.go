@@ -2,6 +2,7 @@ package daytwo
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 )
@@ -67,6 +69,7 @@ func TestDayTwo(t *testing.T) {
 			if err != nil || probes[0].Verdict != "deny" {
 				t.Errorf("a stranger calls a new member: %+v, %v", probes, err)
 			}
+			s.wantOnlyAlertOf("shop/stranger")
 		})
 	}
 }
@@ -171,6 +174,26 @@ func (s *set) await(step, member string, try func(context.Context) (string, erro
 func (s *set) bulkhead(args ...string) (string, error) {
 	out, err := exec.Command(filepath.Join(s.lab.Bin, "bulkhead"), append([]string{"--socket", s.lab.Socket()}, args...)...).CombinedOutput()
 	return string(out), err
+}
+
+// wantOnlyAlertOf waits for an alert about a client, and requires that nothing before it raised one.
+func (s *set) wantOnlyAlertOf(client string) {
+	s.t.Helper()
+	var alerts []alert.Alert
+	s.await("alert for the wrong call", "db-2", func(context.Context) (string, error) {
+		out, err := s.bulkhead("alerts", "-o", "json")
+		if err == nil {
+			err = json.Unmarshal([]byte(out), &alerts)
+		}
+		if err == nil && !slices.ContainsFunc(alerts, func(a alert.Alert) bool { return a.Client.Service == client }) {
+			err = errors.New("no alert")
+		}
+		return out, err
+	})
+	if len(alerts) != 1 {
+		out, _ := s.bulkhead("alerts", "-o", "wide")
+		s.t.Errorf("%d alerts, want one:\n%s", len(alerts), out)
+	}
 }
 
 // enforce accepts nothing in review, and requires a clean preview.
