@@ -56,29 +56,31 @@ func Listen(path string, log *slog.Logger) (*Holder, error) {
 	return &Holder{log: log, listen: l, held: map[string]*os.File{}}, nil
 }
 
-// Run serves until ctx ends; then all sockets are closed.
+// Run serves until ctx ends or the listener fails. It closes all connections and sockets before it returns.
 func (h *Holder) Run(ctx context.Context) error {
-	stop := context.AfterFunc(ctx, func() { _ = h.listen.Close() })
-	defer stop()
 	defer h.clear()
-	var calls sync.WaitGroup
-	defer calls.Wait()
+	var routines sync.WaitGroup
+	defer routines.Wait()
+	serving, stop := context.WithCancel(ctx)
+	defer stop()
+	routines.Go(func() {
+		<-serving.Done()
+		_ = h.listen.Close()
+	})
 	for {
 		conn, err := h.listen.AcceptUnix()
-		if ctx.Err() != nil {
+		if err != nil && ctx.Err() != nil {
 			return nil
 		}
 		if err != nil {
 			return fmt.Errorf("holder: %w", err)
 		}
-		calls.Add(1)
-		go func() {
-			defer calls.Done()
-			end := context.AfterFunc(ctx, func() { _ = conn.Close() })
-			defer end()
+		// A connection that arrives during shutdown must be closed too: that is how its client learns of the exit.
+		routines.Go(func() {
+			defer context.AfterFunc(serving, func() { _ = conn.Close() })()
 			defer conn.Close()
 			h.serve(conn)
-		}()
+		})
 	}
 }
 
