@@ -128,6 +128,12 @@ func (k key) notIn(set string) nft.Clause {
 		&expr.Lookup{SourceRegister: 1, SetName: set, Invert: true})}
 }
 
+// dispatch goes to the chain that a verdict map has for the key. Without one, the next rule follows.
+func (k key) dispatch(set string) nft.Clause {
+	return nft.Clause{Text: k.text + " vmap @" + set, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)],
+		&expr.Lookup{SourceRegister: 1, DestRegister: unix.NFT_REG_VERDICT, IsDestRegSet: true, SetName: set})}
+}
+
 // addTo puts the key in a dynamic set, or leaves it there as it is; refresh starts its time anew.
 // Both count the packet, and both end the rule where the set is full.
 func (k key) addTo(set string, timeout time.Duration) nft.Clause {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -27,14 +28,16 @@ import (
 //
 // Its methods may be called from several goroutines.
 type Masquerade struct {
-	mu    sync.Mutex
-	sock  *nft.Socket
-	flags uint32
-	table *Table
-	of    map[string]func() masqueradedSets // by workload; made when the table is, or is to be, active
-	on    bool                              // it is
-	seen  uint32                            // generation of the node's ruleset in which nobody translates addresses; zero: none yet
-	last  map[string]map[string]uint64      // counts of the latest Read, by set and key
+	mu      sync.Mutex
+	sock    *nft.Socket
+	flags   uint32
+	table   *Table
+	of      map[string]func() *masqueradedClients // by workload; evaluated only when the table is needed
+	on      bool                                  // the table is active
+	layout  *masqueradeLayout                     // of the active table, including pending
+	pending *pendingPlans                         // nil: none
+	seen    uint32                                // generation of the node's ruleset in which nobody translates addresses; zero: none yet
+	last    map[string]map[string]uint64          // counts of the latest Read, by set and key
 }
 
 // MasqueradeTable is the name of the table, in the node's namespace. No interface has so long a name.
@@ -49,8 +52,12 @@ func NewMasquerade() (*Masquerade, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Masquerade{sock: s, flags: flags, table: masqueradeTable(), of: map[string]func() masqueradedSets{},
-		last: map[string]map[string]uint64{}}, nil
+	return newMasquerade(s, flags), nil
+}
+
+func newMasquerade(s *nft.Socket, flags uint32) *Masquerade {
+	return &Masquerade{sock: s, flags: flags, table: masqueradeTable(), of: map[string]func() *masqueradedClients{},
+		last: map[string]map[string]uint64{}}
 }
 
 // openNodeSocket opens a socket in the caller's namespace, and returns the flags for tables there.
@@ -157,10 +164,12 @@ func (m *Masquerade) Begin() error {
 	for _, c := range Diff(nil, &Ruleset{Tables: []*Table{m.table}}) {
 		nft.EncodeChange(c, b, m.flags)
 	}
-	for _, sets := range m.of {
-		for _, c := range m.changes(nil, sets()) {
-			nft.EncodeChange(c, b, m.flags)
-		}
+	m.layout, m.pending = newMasqueradeLayout(m.table), nil
+	for id, clients := range m.of {
+		m.layout.put(id, clients())
+	}
+	for _, c := range m.layout.contents() {
+		nft.EncodeChange(c, b, m.flags)
 	}
 	if err := m.sock.Commit(b); err != nil {
 		return fmt.Errorf("filter masqueraded clients: %w", err)
@@ -171,62 +180,73 @@ func (m *Masquerade) Begin() error {
 
 // Put says what a workload's ruleset is made from; forget takes it out.
 func (m *Masquerade) Put(id string, spec Spec, self []policy.Entry) error {
-	return m.put(id, sync.OnceValue(func() masqueradedSets { return masqueraded(spec, self) }))
+	return m.put(id, sync.OnceValue(func() *masqueradedClients { return masqueraded(spec, self) }))
 }
 
 // Forget takes a workload out.
 func (m *Masquerade) Forget(id string) error { return m.put(id, nil) }
 
-func (m *Masquerade) put(id string, sets func() masqueradedSets) error {
+// pendingPlans are the updates that the next commit applies, in order.
+type pendingPlans struct {
+	plans []*masqueradePlan
+	err   error
+}
+
+// put returns when the kernel has the update. Updates of workloads that arrive together share a transaction, because
+// the kernel visits the chains of all guards for each one.
+func (m *Masquerade) put(id string, clients func() *masqueradedClients) error {
 	if m == nil { // before the daemon runs
 		return nil
 	}
+	mine := m.enqueue(id, clients)
+	if mine == nil {
+		return nil
+	}
+	runtime.Gosched()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	before := m.of[id]
-	if sets == nil {
-		delete(m.of, id)
+	if m.pending == mine {
+		m.pending, mine.err = nil, m.commit(mine.plans)
+	}
+	return mine.err
+}
+
+// enqueue records an update. It returns nil if the kernel needs no change.
+func (m *Masquerade) enqueue(id string, clients func() *masqueradedClients) *pendingPlans {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if clients != nil {
+		m.of[id] = clients
 	} else {
-		m.of[id] = sets
+		delete(m.of, id)
+		clients = noMasqueradedClients
 	}
 	if !m.on {
 		return nil
 	}
-	none := func() masqueradedSets { return nil }
-	if before == nil {
-		before = none
-	}
-	if sets == nil {
-		sets = none
-	}
-	changes := m.changes(before(), sets())
-	if len(changes) == 0 {
+	plan := m.layout.put(id, clients())
+	if plan.isEmpty() {
 		return nil
 	}
-	b := nft.NewBatch()
-	for _, c := range changes {
-		nft.EncodeChange(c, b, m.flags)
+	if m.pending == nil {
+		m.pending = &pendingPlans{}
 	}
-	if err := m.sock.Commit(b); err != nil {
-		m.on = false // Begin writes all of it
-		return fmt.Errorf("filter masqueraded clients: %w", err)
-	}
-	return nil
+	m.pending.plans = append(m.pending.plans, plan)
+	return m.pending
 }
 
-func (m *Masquerade) changes(before, now masqueradedSets) []Change {
-	var less, more []Change
-	memo := map[any]any{}
-	for _, s := range m.table.Sets {
-		del, add := before[s.Name].changes(now[s.Name], memo)
-		if len(del) > 0 {
-			less = append(less, Change{Op: DeleteElements, Table: m.table, Name: s.Name, Set: s, Elements: del})
+func (m *Masquerade) commit(plans []*masqueradePlan) error {
+	for _, changes := range transactionsOf(plans) {
+		b := nft.NewBatch()
+		for _, c := range changes {
+			nft.EncodeChange(c, b, m.flags)
 		}
-		if len(add) > 0 {
-			more = append(more, Change{Op: AddElements, Table: m.table, Name: s.Name, Set: s, Elements: add})
+		if err := m.sock.Commit(b); err != nil {
+			m.on = false // Begin writes the whole table
+			return fmt.Errorf("filter masqueraded clients: %w", err)
 		}
 	}
-	return append(less, more...)
+	return nil
 }
 
 // Close lets go of the table. It stays active.

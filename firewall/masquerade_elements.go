@@ -2,57 +2,51 @@ package firewall
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Sets of workloads by how they are judged.
-const (
-	heldSet   = "workloads" // all
-	judgedSet = "judged"    // ingress is judged
-	openSet   = "open"      // what ingress does not deny is allowed
-	alertSet  = "alerted"   // nothing is stopped
-	itselfSet = "itself"    // each with its own address: a denied block that holds it does not mean it
-)
-
-// masqueradedSets are a workload's parts of the static sets, by set.
-type masqueradedSets map[string]masqueradedSet
-
-// masqueradedSet has one element for each address of a workload and each element of clients.
-type masqueradedSet struct {
-	own     []string // sorted
-	clients *Set     // nil: the addresses are the elements
+// masqueradedClients is what the masquerade table must have for one workload. It is never modified.
+type masqueradedClients struct {
+	addrs           [2][]string // of the workload, by family, as sorted keys
+	allowed, denied policy.List
+	// properties are the sets that list workloads, such as judgedSet. sets are the ingress sets as a namespace has
+	// them, those of IPv4 first. Both have the same names and order for every workload.
+	properties, sets []*Set
 }
 
-// masqueraded are the elements of one workload: those of its ingress sets, with its address before each. Entries of
-// self are what it may not ask itself through a Service.
-func masqueraded(spec Spec, self []policy.Entry) masqueradedSets {
+// noMasqueradedClients stands for a workload that is not in the table.
+var noMasqueradedClients = sync.OnceValue(func() *masqueradedClients { return masqueraded(Spec{}, nil) })
+
+// masqueraded returns the clients of a workload. The entries of self are what it may not ask itself through a Service.
+func masqueraded(spec Spec, self []policy.Entry) *masqueradedClients {
 	side := spec.written(policy.Ingress)
-	denied := side.denied.list
+	out := &masqueradedClients{allowed: side.allowed.list, denied: side.denied.list}
 	for _, e := range self {
-		denied = denied.With(e.Peer.Addr(), append(slices.Clone(denied.At(e.Peer.Addr())), e)...)
+		out.denied = out.denied.With(e.Peer.Addr(), append(slices.Clone(out.denied.At(e.Peer.Addr())), e)...)
 	}
-	allowed, refused := &written{list: side.allowed.list, but: denied}, &written{list: denied}
-	judged, out := spec.judges(policy.Ingress) || len(self) > 0, masqueradedSets{}
-	for _, s := range families {
-		own := s.ownKeys(spec)
-		for name, member := range map[string]bool{heldSet: true, judgedSet: judged, openSet: !spec.isolates(policy.Ingress), alertSet: spec.Mode != policy.Enforce} {
-			if member {
-				out[name+s.digit()] = masqueradedSet{own: own}
+	allowed, denied := &written{list: out.allowed, but: out.denied}, &written{list: out.denied}
+	for i, s := range families {
+		out.addrs[i] = s.ownKeys(spec)
+		var own, pairs []Element
+		for _, a := range out.addrs[i] {
+			own, pairs = append(own, Element{Key: a}), append(pairs, Element{Key: a + a})
+		}
+		property := func(name string, applies bool, members []Element) {
+			if !applies {
+				members = nil
 			}
+			out.properties = append(out.properties, &Set{Name: name + s.digit(), Members: members})
 		}
-		var pairs []string
-		for _, a := range own {
-			pairs = append(pairs, a+a)
-		}
-		out[itselfSet+s.digit()] = masqueradedSet{own: pairs}
-		if !judged {
-			continue
-		}
-		for _, set := range append(s.allowed(policy.Ingress, allowed), s.denied(policy.Ingress, deniesPort|deniesPeer|deniesNets|deniesTypes, refused)...) {
-			out[set.Name] = masqueradedSet{own, set}
-		}
+		property(heldSet, true, own)
+		property(judgedSet, spec.judges(policy.Ingress) || len(self) > 0, own)
+		property(openSet, !spec.isolates(policy.Ingress), own)
+		property(alertSet, spec.Mode != policy.Enforce, own)
+		property(itselfSet, true, pairs)
+		out.sets = append(out.sets, s.allowed(policy.Ingress, allowed)...)
+		out.sets = append(out.sets, s.denied(policy.Ingress, deniesPort|deniesPeer|deniesNets|deniesTypes, denied)...)
 	}
 	return out
 }
@@ -70,29 +64,24 @@ func (s ruleFamily) ownKeys(spec Spec) (keys []string) {
 	return slices.Compact(keys)
 }
 
-// changes returns the elements to delete and to add. If only clients differ, its cost follows their number.
-func (m masqueradedSet) changes(to masqueradedSet, memo map[any]any) (del, add []Element) {
-	if m.clients == nil || to.clients == nil || !slices.Equal(m.own, to.own) {
-		return nft.DiffElements(m.elements(), to.elements())
-	}
-	del, add = m.clients.Source.Changes(to.clients.Source, memo)
-	return m.rekeyed(del), m.rekeyed(add)
+func (c *masqueradedClients) size() int { return c.allowed.Len() + c.denied.Len() }
+
+func (c *masqueradedClients) sameAddrs(o *masqueradedClients) bool {
+	return slices.Equal(c.addrs[0], o.addrs[0]) && slices.Equal(c.addrs[1], o.addrs[1])
 }
 
-func (m masqueradedSet) elements() (out []Element) {
-	if m.clients != nil && len(m.own) > 0 {
-		return m.rekeyed(m.clients.Elements())
-	}
-	for _, a := range m.own {
-		out = append(out, Element{Key: a})
-	}
-	return out
+// resembles reports whether two workloads have nearly the same clients.
+func (c *masqueradedClients) resembles(o *masqueradedClients) bool {
+	limit := min(c.size()/4, maxClassDifference)
+	return max(c.size()-o.size(), o.size()-c.size()) <= limit &&
+		!c.allowed.DiffersByMore(o.allowed, limit) && !c.denied.DiffersByMore(o.denied, limit)
 }
 
-// rekeyed puts each of the workload's addresses before elements of clients, and the client's address last.
-func (m masqueradedSet) rekeyed(list []Element) (out []Element) {
-	n := m.clients.Key[0].Padded()
-	for _, own := range m.own {
+// rekeyed turns elements of a set into those of the table's set for all workloads: each of the workload's addresses
+// comes first, and the client's address last.
+func (c *masqueradedClients) rekeyed(set int, list ...Element) (out []Element) {
+	n := c.sets[set].Key[0].Padded()
+	for _, own := range c.addrs[set*len(families)/len(c.sets)] {
 		turn := func(k string) string {
 			if k == "" {
 				return ""
@@ -106,3 +95,15 @@ func (m masqueradedSet) rekeyed(list []Element) (out []Element) {
 	nft.SortElements(out)
 	return out
 }
+
+// changes returns the rekeyed elements to delete from a set and to add to it. If the addresses stay the same, its
+// cost follows the number of clients that differ.
+func (c *masqueradedClients) changes(to *masqueradedClients, set int, memo map[any]any) (del, add []Element) {
+	if !c.sameAddrs(to) {
+		return nft.DiffElements(c.all(set), to.all(set))
+	}
+	del, add = c.sets[set].Source.Changes(to.sets[set].Source, memo)
+	return c.rekeyed(set, del...), c.rekeyed(set, add...)
+}
+
+func (c *masqueradedClients) all(set int) []Element { return c.rekeyed(set, c.sets[set].Elements()...) }

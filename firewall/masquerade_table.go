@@ -8,6 +8,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
+// Sets of the addresses of workloads.
+const (
+	heldSet   = "workloads" // all
+	judgedSet = "judged"    // ingress is filtered
+	openSet   = "open"      // what ingress does not deny is allowed
+	alertSet  = "alerted"   // nothing is dropped
+	itselfSet = "itself"    // each with its own address, to which a denied block does not apply
+	classMap  = "classes"   // members of a class, with its chain
+)
+
 // masqueradeTable is the table without elements.
 func masqueradeTable() *Table {
 	t := &Table{Place: AtNode, Family: FamilyINet, Name: MasqueradeTable}
@@ -22,6 +32,7 @@ func masqueradeTable() *Table {
 	for _, s := range families {
 		t.Sets = append(t.Sets, s.masqueradeSets()...)
 		t.Chains = append(t.Chains, s.masqueradeChains()...)
+		sent.Add("", s.key(s.addr(false)).dispatch(classMap+s.digit()))
 		sent.Add("", s.key(s.addr(false)).in(heldSet+s.digit()), goTo("client"+s.digit()))
 	}
 	t.Chains = append(t.Chains, post, sent)
@@ -49,7 +60,7 @@ func (s ruleFamily) masqueradeSets() []*Set {
 	for _, name := range []string{heldSet, judgedSet, openSet, alertSet} {
 		out = append(out, &Set{Name: name + s.digit(), Key: Key{a}})
 	}
-	out = append(out, &Set{Name: itselfSet + s.digit(), Key: Key{a, a}})
+	out = append(out, &Set{Name: itselfSet + s.digit(), Key: Key{a, a}}, &Set{Name: classMap + s.digit(), Key: Key{a}, Verdicts: true})
 	for _, deny := range []string{"", denySuffix} {
 		out = append(out, &Set{Name: n + deny, Key: flow}, &Set{Name: n + deny + "_any", Key: Key{a, a}},
 			&Set{Name: n + deny + "_nets", Key: flow, Interval: true}, &Set{Name: n + deny + "_icmp", Key: Key{a, icmp, a}, Interval: true})
@@ -74,30 +85,45 @@ func (s ruleFamily) client() field {
 	return field{"ct original " + s.ip() + " saddr", size, func(r uint32) expr.Any { return &expr.Ct{Key: key, Register: r} }}
 }
 
-func (s ruleFamily) masqueradeChains() []*Chain {
+// flow is the key of a connection: workload . protocol . port . client.
+func (s ruleFamily) flow() key {
+	return s.key(s.addr(false), protocolField(), port(false, "th"), s.client())
+}
+
+// clientChain decides about a client. class is the prefix of the names of a class, whose sets are then looked up in
+// addition to the workload's own; it is empty for workloads without a class.
+func (s ruleFamily) clientChain(class string) *Chain {
 	own, n := s.addr(false), policy.Ingress.String()+s.digit()
-	flow := s.key(own, protocolField(), port(false, "th"), s.client())
-	pair, typed := s.key(own, s.client()), s.key(own, s.typeField(), s.client())
+	// Each has the key for the workload's own sets, and that for the sets of the class.
+	flow := [2]key{s.flow(), s.key(s.client(), protocolField(), port(false, "th"))}
+	peer := [2]key{s.key(own, s.client()), s.key(s.client())}
+	typed := [2]key{s.key(own, s.typeField(), s.client()), s.key(s.client(), s.typeField())}
 	passed, refused := goTo("passed"+s.digit()), goTo("refused"+s.digit())
-	c := &Chain{Name: "client" + s.digit()}
-	c.Add("", s.key(own).notIn(judgedSet+s.digit()), passed)
-	c.Add("", flow.in(n), passed)
-	icmp := isL4(s.icmp())
-	for _, deny := range []struct {
-		suffix string
-		then   nft.Clause
-	}{{denySuffix, refused}, {"", passed}} {
-		if deny.suffix != "" {
-			c.Add("", flow.in(n+denySuffix), deny.then)
-			c.Add("", pair.in(itselfSet+s.digit()), passed)
+	c := &Chain{Name: class + "client" + s.digit()}
+	lookUp := func(keys [2]key, set string, then nft.Clause, given ...nft.Clause) {
+		if class != "" {
+			c.Add("", append(given, keys[1].in(class+set), then)...)
 		}
-		c.Add("", pair.in(n+deny.suffix+"_any"), deny.then)
-		c.Add("", flow.in(n+deny.suffix+"_nets"), deny.then)
-		c.Add("", icmp, typed.in(n+deny.suffix+"_icmp"), deny.then)
+		c.Add("", append(given, keys[0].in(set), then)...)
 	}
+	wide := func(set string, then nft.Clause) {
+		lookUp(peer, set+"_any", then)
+		lookUp(flow, set+"_nets", then)
+		lookUp(typed, set+"_icmp", then, isL4(s.icmp()))
+	}
+	c.Add("", s.key(own).notIn(judgedSet+s.digit()), passed)
+	lookUp(flow, n, passed)
+	lookUp(flow, n+denySuffix, refused)
+	c.Add("", peer[0].in(itselfSet+s.digit()), passed)
+	wide(n+denySuffix, refused)
+	wide(n, passed)
 	c.Add("", s.key(own).in(openSet+s.digit()), passed)
 	c.Add("", refused)
+	return c
+}
 
+func (s ruleFamily) masqueradeChains() []*Chain {
+	own, flow := s.addr(false), s.flow()
 	begins := ctStateNew()
 	seen := s.key(own, protocolField(), port(false, "th"), port(true, "th")).refresh(portsSet+s.digit(), 0)
 	yes, no := &Chain{Name: "passed" + s.digit()}, &Chain{Name: "refused" + s.digit()}
@@ -108,5 +134,5 @@ func (s ruleFamily) masqueradeChains() []*Chain {
 	no.Add("", s.key(own).notIn(alertSet+s.digit()), drop())
 	no.Add("", seen)
 	no.Add("", accept())
-	return []*Chain{c, yes, no}
+	return []*Chain{s.clientChain(""), yes, no}
 }

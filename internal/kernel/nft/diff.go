@@ -32,7 +32,7 @@ type Change struct {
 	Table    *Table
 	Name     string // of the counter, set or chain
 	Set      *Set
-	Chain    *Chain
+	Chain    *Chain // also the target of elements that are added to a verdict map
 	Elements []Element
 
 	Timeout time.Duration // of the elements, for a dynamic set

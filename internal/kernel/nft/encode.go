@@ -72,6 +72,10 @@ func EncodeChange(c Change, b *Batch, flags uint32) {
 			a.Name(unix.NFTA_SET_ELEM_LIST_SET, c.Name)
 		})
 	case AddElements:
+		if c.Set.Verdicts {
+			b.verdicts(c)
+			break
+		}
 		b.elements(t, c.Set, unix.NFT_MSG_NEWSETELEM, unix.NLM_F_CREATE, c.Elements, c.Timeout, label)
 	case DeleteElements:
 		kind := unix.NFT_MSG_DELSETELEM
@@ -159,6 +163,9 @@ func (s *Set) flags() uint32 {
 	if s.Timeout > 0 {
 		f |= unix.NFT_SET_TIMEOUT
 	}
+	if s.Verdicts {
+		f |= unix.NFT_SET_MAP
+	}
 	return f
 }
 
@@ -170,6 +177,9 @@ func (b *Batch) NewSet(t *Table, s *Set, flags uint16, id uint32, label any) {
 		a.U32(unix.NFTA_SET_FLAGS, s.flags())
 		a.U32(unix.NFTA_SET_KEY_TYPE, s.Key.number())
 		a.U32(unix.NFTA_SET_KEY_LEN, uint32(s.Key.Size()))
+		if s.Verdicts {
+			a.U32(unix.NFTA_SET_DATA_TYPE, unix.NFT_DATA_VERDICT)
+		}
 		if s.Timeout > 0 {
 			a.u64(unix.NFTA_SET_TIMEOUT, uint64(s.Timeout/time.Millisecond))
 		}
@@ -225,6 +235,27 @@ func (b *Batch) elements(t *Table, s *Set, kind int, flags uint16, list []Elemen
 			})
 		})
 		list = list[n:]
+	}
+}
+
+// verdicts adds elements to a verdict map, one message for each.
+func (b *Batch) verdicts(c Change) {
+	code := int32(unix.NFT_GOTO)
+	for _, e := range c.Elements {
+		b.Add(unix.NFT_MSG_NEWSETELEM, unix.NLM_F_CREATE, c.Table.Family, c, func(a *Attrs) {
+			verdict := func() {
+				a.U32(unix.NFTA_VERDICT_CODE, uint32(code))
+				a.Name(unix.NFTA_VERDICT_CHAIN, c.Chain.Name)
+			}
+			a.Name(unix.NFTA_SET_ELEM_LIST_TABLE, c.Table.Name)
+			a.Name(unix.NFTA_SET_ELEM_LIST_SET, c.Set.Name)
+			a.Nest(unix.NFTA_SET_ELEM_LIST_ELEMENTS, func() {
+				a.Nest(unix.NFTA_LIST_ELEM, func() {
+					a.Nest(unix.NFTA_SET_ELEM_KEY, func() { a.text(unix.NFTA_DATA_VALUE, e.Key) })
+					a.Nest(unix.NFTA_SET_ELEM_DATA, func() { a.Nest(unix.NFTA_DATA_VERDICT, verdict) })
+				})
+			})
+		})
 	}
 }
 

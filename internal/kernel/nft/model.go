@@ -65,6 +65,7 @@ type Set struct {
 	Size     uint32        // elements at most; 0: no bound of its own
 	Timeout  time.Duration // of an element; 0: none
 	Counted  bool          // each element counts packets and bytes
+	Verdicts bool          // it is a map whose elements go to a chain; such a set is only written, never read back
 	Comment  string
 
 	// One of the two, see [Set.Elements].
