@@ -4,7 +4,8 @@ SHELL       := /bin/bash
 export PATH := $(PATH):/usr/local/go/bin:/usr/sbin:/sbin
 # What is compiled, is compiled one way and so once, whoever asks: these targets, or a test that calls go.
 export CGO_ENABLED := 0
-export GOFLAGS += -trimpath
+# gRPC's debug pages use text/template, which makes the linker keep every exported method: 7 MiB of the daemon.
+export GOFLAGS += -trimpath -tags=grpcnotrace
 
 BIN        := $(CURDIR)/bin
 PROGRAMS   := bulkhead bulkheadd bulkhead-cni bulkhead-lab

@@ -29,7 +29,7 @@ func buildFor(root string, p platform, dir string, names ...string) error {
 func goTool(root string, p platform, args ...string) error {
 	cmd := exec.Command("go", args...)
 	cmd.Dir = root
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+p.os, "GOARCH="+p.arch, "GOFLAGS=-trimpath")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+p.os, "GOARCH="+p.arch, "GOFLAGS=-trimpath -tags=grpcnotrace") // as in the Makefile
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("go %s for %s: %w: %s", args[0], p, err, out)
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/google/nftables"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -79,6 +80,11 @@ func setUpIsolation() {
 		check(netlink.RouteAdd(&netlink.Route{LinkIndex: lo.Attrs().Index, Dst: must(netlink.ParseIPNet(block)),
 			Type: unix.RTN_LOCAL, Table: unix.RT_TABLE_LOCAL, Scope: netlink.SCOPE_HOST}))
 	}
+	// A real node translates addresses, which makes the daemon filter masqueraded clients too.
+	c := must(nftables.New())
+	c.AddChain(&nftables.Chain{Table: c.AddTable(&nftables.Table{Family: nftables.TableFamilyIPv4, Name: "proxy"}), Name: "postrouting",
+		Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityNATSource})
+	check(c.Flush())
 }
 
 func program(name string) string { return filepath.Join(os.Getenv(envBin), name) }
