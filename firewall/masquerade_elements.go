@@ -25,7 +25,7 @@ func masqueraded(spec Spec, self []policy.Entry) *masqueradedClients {
 	side := spec.written(policy.Ingress)
 	out := &masqueradedClients{allowed: side.allowed.list, denied: side.denied.list}
 	for _, e := range self {
-		out.denied = out.denied.With(e.Peer.Addr(), append(slices.Clone(out.denied.At(e.Peer.Addr())), e)...)
+		out.denied = withEntry(out.denied, e)
 	}
 	allowed, denied := &written{list: out.allowed, but: out.denied}, &written{list: out.denied}
 	for i, s := range families {
