@@ -121,8 +121,7 @@ func (s ruleFamily) wide(spec Spec, d policy.Direction, at pairAt) [][]nft.Claus
 	if !spec.isolates(d) {
 		return [][]nft.Clause{undenied}
 	}
-	n := d.String() + s.digit()
-	out := append(s.anyPort(spec, d, at.peer, undenied), append([]nft.Clause{s.pair(at).in(n + "_nets")}, undenied...))
+	out := append(s.anyPort(spec, d, at.peer, undenied), s.ranges(spec, d, at, undenied)...)
 	if d == policy.Egress && spec.names() {
 		out = append(s.wideNames(at, undenied), out...)
 	}
@@ -135,9 +134,7 @@ func (s ruleFamily) wideICMP(spec Spec, d policy.Direction, fromPeer bool) [][]n
 	if !spec.isolates(d) {
 		return [][]nft.Clause{undenied}
 	}
-	n := d.String() + s.digit()
-	out := append(s.anyPort(spec, d, s.addr(fromPeer), undenied),
-		append([]nft.Clause{s.key(s.addr(fromPeer), protocolField(), port(false, "th")).in(n + "_nets")}, undenied...))
+	out := append(s.anyPort(spec, d, s.addr(fromPeer), undenied), s.ranges(spec, d, s.pairAt(fromPeer, false, "th"), undenied)...)
 	if d == policy.Egress && spec.names() {
 		out = append(s.wideNamesICMP(spec, fromPeer), out...)
 	}
@@ -149,9 +146,11 @@ func (s ruleFamily) typesICMP(spec Spec, d policy.Direction, fromPeer bool) [][]
 		return nil
 	}
 	n, typ := d.String()+s.digit(), s.key(s.addr(fromPeer), s.typeField())
-	out := [][]nft.Clause{append(s.undeniedICMP(spec, d, fromPeer), l4(s.icmp(), ""), typ.in(n+"_icmp"))}
+	given := slices.Clip(append(s.undeniedICMP(spec, d, fromPeer), l4(s.icmp(), "")))
+	out := s.groupRules(spec, d, policy.FormTypes, pairAt{s.addr(fromPeer), protocolField(), s.typeField()}, given, nil)
+	out = append(out, append(given, typ.in(n+"_icmp")))
 	if d == policy.Egress && spec.names() {
-		out = append(out, append(s.undeniedICMP(spec, d, fromPeer), l4(s.icmp(), ""), typ.in(n+namesSuffix+"_icmp")))
+		out = append(out, append(given, typ.in(n+namesSuffix+"_icmp")))
 	}
 	return out
 }

@@ -135,9 +135,9 @@ func TestGroupsFollowChanges(t *testing.T) {
 	var out, in []policy.Entry
 	layouts := map[string]bool{}
 	for round := range 150 {
-		choices := [][]policy.Entry{webAndDNS, withHTTPS, allPorts, nil}
+		choices := [][]policy.Entry{webAndDNS, withHTTPS, allPorts, portRanges, withPing, nil}
 		if round%25 == 0 {
-			out, in = choices[rnd.IntN(4)], choices[rnd.IntN(3)]
+			out, in = choices[rnd.IntN(len(choices))], choices[round/25%(len(choices)-1)]
 			spec.Sides = both(egress(permit(out, peers...)...), ingress(permit(in, peers...)...))
 		}
 		a, side, usual := peers[rnd.IntN(16)], &spec.Sides.Egress, out
@@ -147,7 +147,7 @@ func TestGroupsFollowChanges(t *testing.T) {
 		if rnd.IntN(5) == 0 {
 			side.Denied = side.Denied.With(a, permit(webAndDNS[:rnd.IntN(2)], a)...)
 		} else {
-			side.Entries = side.Entries.With(a, permit(append(choices, usual, usual)[rnd.IntN(6)], a)...)
+			side.Entries = side.Entries.With(a, permit(append(choices, usual, usual, usual)[rnd.IntN(len(choices)+3)], a)...)
 		}
 		next := have.next(spec)
 		held, have = carry(held, Diff(have, next)), next
@@ -159,7 +159,8 @@ func TestGroupsFollowChanges(t *testing.T) {
 		for _, d := range directions {
 			got, want := newSideRights(readSide(held.Tables[0], d, policy.Side{})), newSideRights(spec.side(d))
 			for _, a := range peers[:20] {
-				for _, r := range []right{{a, identity.TCP, 80}, {a, identity.TCP, 443}, {a, identity.UDP, 53}, {a, identity.UDP, 80}} {
+				for _, r := range []right{{a, identity.TCP, 80}, {a, identity.TCP, 443}, {a, identity.UDP, 53}, {a, identity.UDP, 80},
+					{a, identity.TCP, 90}, {a, identity.TCP, 91}, {a, ruleFamily{v6: a.Is6()}.icmp(), 8}, {a, ruleFamily{v6: a.Is6()}.icmp(), 128}} {
 					if got.allow(r) != want.allow(r) {
 						t.Fatalf("round %d: %s %v: allowed by the sets: %v", round, d, r, got.allow(r))
 					}

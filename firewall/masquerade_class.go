@@ -10,12 +10,17 @@ import (
 // maxClassDifference limits the entries by which a workload may differ from a member of the class that it joins.
 const maxClassDifference = 512
 
-// clientClass is workloads with nearly the same clients. Its sets have the elements that all members have, once. Each
-// member has its other elements in the sets for all workloads, so members can be updated one at a time.
+// sharedPrefix follows the prefix of a class in the names of its shared sets.
+const sharedPrefix = "shared_"
+
+// clientClass is workloads with nearly the same clients. Its shared sets have the elements that all members have, once.
+// Its own sets have the other elements of each member, so members can be updated one at a time.
 type clientClass struct {
-	sets    []*Set   // in the order of masqueradedClients.sets
-	chains  []*Chain // by family
-	members []*masqueradedWorkload
+	groups      []peerGroup // those of the first member
+	shared, own []*Set      // in the order of masqueradedClients.sets
+	permissions []*Set      // of the groups
+	chains      []*Chain    // by family
+	members     []*masqueradedWorkload
 	// partial has the elements that only some members have, with those members.
 	partial map[clientElement][]*masqueradedWorkload
 }
@@ -26,27 +31,44 @@ type clientElement struct {
 	Element
 }
 
-// newClientClass returns a class without members.
-func newClientClass(serial int) *clientClass {
+// newClientClass returns a class without members that suits a workload.
+func newClientClass(serial int, like *masqueradedClients) *clientClass {
 	prefix := fmt.Sprintf("class%d_", serial)
-	c := &clientClass{partial: map[clientElement][]*masqueradedWorkload{}}
-	for _, s := range noMasqueradedClients().sets {
-		c.sets = append(c.sets, &Set{Name: prefix + s.Name, Key: s.Key, Interval: s.Interval})
+	c := &clientClass{groups: takeCensus(like.sides()).groups(), partial: map[clientElement][]*masqueradedWorkload{}}
+	like = like.withSets(c.groups)
+	c.own = like.ownSets(prefix)
+	for _, s := range like.sets {
+		c.shared = append(c.shared, &Set{Name: prefix + sharedPrefix + s.Name, Key: s.Key, Interval: s.Interval})
+	}
+	for _, g := range prefixed(prefix, c.groups) {
+		c.permissions = append(c.permissions, g.permissionSets()...)
 	}
 	for _, s := range families {
-		c.chains = append(c.chains, s.clientChain(prefix))
+		c.chains = append(c.chains, s.clientChain(prefix, c.groups))
 	}
 	return c
 }
 
-// create plans the sets, elements and chains of a class that has members.
+// prefixed returns groups whose sets have a prefix.
+func prefixed(prefix string, groups []peerGroup) (out []peerGroup) {
+	for _, g := range groups {
+		out = append(out, peerGroup{g.signature, prefix + g.name})
+	}
+	return out
+}
+
+func (c *clientClass) sets() []*Set { return slices.Concat(c.shared, c.own, c.permissions) }
+
+// create plans the sets, shared elements and chains of a class that has members.
 func (c *clientClass) create(p *masqueradePlan) {
-	w := c.members[0]
-	own := c.ownElements(w)
-	for i, s := range c.sets {
+	for _, s := range c.sets() {
 		p.add(stepCopy, Change{Op: AddSet, Name: s.Name, Set: s})
-		shared, _ := nft.DiffElements(w.clients.sets[i].Elements(), own[i])
-		p.elements(stepCopy, AddElements, s, shared...)
+		p.elements(stepCopy, AddElements, s, s.Members...)
+	}
+	w := c.members[0]
+	for i, own := range c.ownElements(w) {
+		shared, _ := nft.DiffElements(w.clients.sets[i].Elements(), own)
+		p.elements(stepCopy, AddElements, c.shared[i], shared...)
 	}
 	for _, chain := range c.chains {
 		p.add(stepCopy, Change{Op: AddChain, Name: chain.Name, Chain: chain})
@@ -59,14 +81,14 @@ func (c *clientClass) remove(p *masqueradePlan) {
 		p.add(stepCleanUp, Change{Op: FlushChain, Name: chain.Name, Chain: chain})
 		p.add(stepCleanUp, Change{Op: DeleteChain, Name: chain.Name, Chain: chain})
 	}
-	for _, s := range c.sets {
+	for _, s := range c.sets() {
 		p.add(stepCleanUp, Change{Op: DeleteSet, Name: s.Name, Set: s})
 	}
 }
 
-// ownElements returns the sorted elements of a member that are not in the sets of the class, by set.
+// ownElements returns the sorted elements of a member that are not shared, by set.
 func (c *clientClass) ownElements(w *masqueradedWorkload) [][]Element {
-	out := make([][]Element, len(c.sets))
+	out := make([][]Element, len(c.shared))
 	for e, have := range c.partial {
 		if slices.Contains(have, w) {
 			out[e.set] = append(out[e.set], e.Element)
@@ -123,7 +145,7 @@ func (c *clientClass) update(p *masqueradePlan, w *masqueradedWorkload, next *ma
 	c.members = append(withoutWorkload(c.members, w), w)
 	eachDifference(w.clients, next, func(e clientElement) {
 		if c.partial[e] != nil {
-			w.planElement(p, stepApply, DeleteElements, e)
+			c.planOwn(p, w, stepApply, DeleteElements, e)
 		}
 		c.withdraw(p, stepApply, w, e)
 	}, func(e clientElement) {
@@ -132,31 +154,36 @@ func (c *clientClass) update(p *masqueradePlan, w *masqueradedWorkload, next *ma
 			return
 		}
 		c.partial[e] = append(c.partial[e], w)
-		w.planElement(p, stepApply, AddElements, e)
+		c.planOwn(p, w, stepApply, AddElements, e)
 	})
 }
 
-// withdraw records that a member lacks an element. If the class has the element, the other members get copies.
+// withdraw records that a member lacks an element. If the element was shared, the other members get copies.
 func (c *clientClass) withdraw(p *masqueradePlan, step planStep, w *masqueradedWorkload, e clientElement) {
 	if c.partial[e] == nil {
-		p.elements(step, DeleteElements, c.sets[e.set], e.Element)
+		p.elements(step, DeleteElements, c.shared[e.set], e.Element)
 		c.partial[e] = slices.Clone(c.members)
 		for _, o := range c.members {
 			if o != w {
-				o.planElement(p, stepCopy, AddElements, e)
+				c.planOwn(p, o, stepCopy, AddElements, e)
 			}
 		}
 	}
 	c.removePartial(w, e)
 }
 
-// share replaces the members' copies of an element by one element of the class.
+// share replaces the members' copies of an element by a shared one.
 func (c *clientClass) share(p *masqueradePlan, step planStep, e clientElement) {
-	p.elements(step, AddElements, c.sets[e.set], e.Element)
+	p.elements(step, AddElements, c.shared[e.set], e.Element)
 	for _, o := range c.partial[e] {
-		o.planElement(p, stepCleanUp, DeleteElements, e)
+		c.planOwn(p, o, stepCleanUp, DeleteElements, e)
 	}
 	delete(c.partial, e)
+}
+
+// planOwn adds an element to a member's own elements, or deletes it.
+func (c *clientClass) planOwn(p *masqueradePlan, w *masqueradedWorkload, step planStep, op Op, e clientElement) {
+	p.elements(step, op, c.own[e.set], w.clients.rekeyed(e.set, e.Element)...)
 }
 
 func (c *clientClass) removePartial(w *masqueradedWorkload, e clientElement) {

@@ -12,22 +12,23 @@ import (
 type masqueradedClients struct {
 	addrs           [2][]string // of the workload, by family, as sorted keys
 	allowed, denied policy.List
-	// properties are the sets that list workloads, such as judgedSet. sets are the ingress sets as a namespace has
-	// them, those of IPv4 first. Both have the same names and order for every workload.
-	properties, sets []*Set
+	// properties are the sets that list workloads, such as judgedSet, in the same order for every workload.
+	properties []*Set
+	// sets are the ingress sets as a namespace has them. Workloads with the same groups have them in the same order.
+	sets []*Set
 }
 
 // noMasqueradedClients stands for a workload that is not in the table.
-var noMasqueradedClients = sync.OnceValue(func() *masqueradedClients { return masqueraded(Spec{}, nil) })
+var noMasqueradedClients = sync.OnceValue(func() *masqueradedClients { return masqueraded(Spec{}, nil).withSets(nil) })
 
-// masqueraded returns the clients of a workload. The entries of self are what it may not ask itself through a Service.
+// masqueraded returns the clients of a workload, without sets. The entries of self are what it may not ask itself
+// through a Service.
 func masqueraded(spec Spec, self []policy.Entry) *masqueradedClients {
 	side := spec.written(policy.Ingress)
 	out := &masqueradedClients{allowed: side.allowed.list, denied: side.denied.list}
 	for _, e := range self {
 		out.denied = withEntry(out.denied, e)
 	}
-	allowed, denied := &written{list: out.allowed, but: out.denied}, &written{list: out.denied}
 	for i, s := range families {
 		out.addrs[i] = s.ownKeys(spec)
 		var own, pairs []Element
@@ -45,8 +46,35 @@ func masqueraded(spec Spec, self []policy.Entry) *masqueradedClients {
 		property(openSet, !spec.isolates(policy.Ingress), own)
 		property(alertSet, spec.Mode != policy.Enforce, own)
 		property(itselfSet, true, pairs)
-		out.sets = append(out.sets, s.allowed(policy.Ingress, allowed)...)
-		out.sets = append(out.sets, s.denied(policy.Ingress, deniesPort|deniesPeer|deniesNets|deniesTypes, denied)...)
+	}
+	return out
+}
+
+// sides returns the clients as the sides of a workload without egress entries.
+func (c *masqueradedClients) sides() []judgedSide {
+	const in = policy.Ingress
+	return []judgedSide{Spec{}.written(policy.Egress), {in, &written{dir: in, list: c.allowed, but: c.denied}, &written{dir: in, list: c.denied}}}
+}
+
+// withSets returns a copy that has the sets for some groups.
+func (c masqueradedClients) withSets(groups []peerGroup) *masqueradedClients {
+	sides := c.sides()
+	grouping := groupSides(sides, groups)
+	c.sets = nil
+	for _, s := range families {
+		c.sets = append(c.sets, s.allowed(policy.Ingress, sides[1].allowed)...)
+		c.sets = append(c.sets, s.denied(policy.Ingress, deniesPort|deniesPeer|deniesNets|deniesTypes, sides[1].denied)...)
+	}
+	for _, g := range groups {
+		c.sets = append(c.sets, grouping.membersSet(g))
+	}
+	return &c
+}
+
+// ownSets returns empty sets for the rekeyed elements of several workloads.
+func (c *masqueradedClients) ownSets(prefix string) (out []*Set) {
+	for _, s := range c.sets {
+		out = append(out, &Set{Name: prefix + s.Name, Key: append(slices.Clone(s.Key), s.Key[0]), Interval: s.Interval})
 	}
 	return out
 }
@@ -77,11 +105,11 @@ func (c *masqueradedClients) resembles(o *masqueradedClients) bool {
 		!c.allowed.DiffersByMore(o.allowed, limit) && !c.denied.DiffersByMore(o.denied, limit)
 }
 
-// rekeyed turns elements of a set into those of the table's set for all workloads: each of the workload's addresses
-// comes first, and the client's address last.
+// rekeyed turns elements of a set into those of a set for several workloads: each of the workload's addresses comes
+// first, and the client's address last.
 func (c *masqueradedClients) rekeyed(set int, list ...Element) (out []Element) {
 	n := c.sets[set].Key[0].Padded()
-	for _, own := range c.addrs[set*len(families)/len(c.sets)] {
+	for _, own := range c.addrsFor(set) {
 		turn := func(k string) string {
 			if k == "" {
 				return ""
@@ -94,6 +122,14 @@ func (c *masqueradedClients) rekeyed(set int, list ...Element) (out []Element) {
 	}
 	nft.SortElements(out)
 	return out
+}
+
+// addrsFor returns the workload's addresses of the family of a set.
+func (c *masqueradedClients) addrsFor(set int) []string {
+	if c.sets[set].Key[0] == IPv6Addr {
+		return c.addrs[1]
+	}
+	return c.addrs[0]
 }
 
 // changes returns the rekeyed elements to delete from a set and to add to it. If the addresses stay the same, its

@@ -9,7 +9,10 @@ import (
 // masqueradeLayout decides which sets of the masquerade table have the clients of each workload. Workloads with many
 // clients are in classes, so the size of the table follows the number of policies and not that of workloads.
 type masqueradeLayout struct {
-	table     *Table
+	table *Table
+	// The sets of the table in the order of masqueradedClients. own is for workloads without a class.
+	properties, own []*Set
+
 	workloads map[string]*masqueradedWorkload
 	classes   []*clientClass                  // oldest first
 	inClass   map[string]*masqueradedWorkload // by address; the keys of classMap
@@ -22,7 +25,14 @@ type masqueradedWorkload struct {
 }
 
 func newMasqueradeLayout(table *Table) *masqueradeLayout {
-	return &masqueradeLayout{table: table, workloads: map[string]*masqueradedWorkload{}, inClass: map[string]*masqueradedWorkload{}}
+	l := &masqueradeLayout{table: table, workloads: map[string]*masqueradedWorkload{}, inClass: map[string]*masqueradedWorkload{}}
+	for _, s := range noMasqueradedClients().properties {
+		l.properties = append(l.properties, table.Set(s.Name))
+	}
+	for _, s := range noMasqueradedClients().sets {
+		l.own = append(l.own, table.Set(s.Name))
+	}
+	return l
 }
 
 // put records the clients of a workload, and returns the changes to the table.
@@ -34,23 +44,26 @@ func (l *masqueradeLayout) put(id string, next *masqueradedClients) *masqueradeP
 	if l.workloads[id] = w; next == noMasqueradedClients() {
 		delete(l.workloads, id)
 	}
-	for i, s := range next.properties {
-		del, add := nft.DiffElements(w.clients.properties[i].Members, s.Members)
-		p.own(stepApply, DeleteElements, s, del)
-		p.own(stepApply, AddElements, s, add)
+	for i, s := range l.properties {
+		del, add := nft.DiffElements(w.clients.properties[i].Members, next.properties[i].Members)
+		p.replace(s, del, add)
 	}
-	switch class := l.classFor(w, next); {
-	case class == nil && w.class == nil:
-		memo := map[any]any{}
-		for i, s := range next.sets {
-			del, add := w.clients.changes(next, i, memo)
-			p.own(stepApply, DeleteElements, s, del)
-			p.own(stepApply, AddElements, s, add)
-		}
-	case class == w.class:
+	class := l.classFor(w, next)
+	var groups []peerGroup
+	if class != nil {
+		groups = class.groups
+	}
+	switch next = next.withSets(groups); {
+	case class != w.class:
+		l.move(p, w, next, class)
+	case class != nil:
 		class.update(p, w, next)
 	default:
-		l.move(p, w, next, class)
+		memo := map[any]any{}
+		for i, s := range l.own {
+			del, add := w.clients.changes(next, i, memo)
+			p.replace(s, del, add)
+		}
 	}
 	w.clients = next
 	return p
@@ -77,13 +90,14 @@ func (l *masqueradeLayout) classFor(w *masqueradedWorkload, next *masqueradedCli
 		}
 	}
 	l.serial++
-	l.classes = append(l.classes, newClientClass(l.serial))
+	l.classes = append(l.classes, newClientClass(l.serial, next))
 	return l.classes[len(l.classes)-1]
 }
 
-// move takes a workload from its class to another. Either may be nil.
+// move takes a workload from its class to another. Either may be nil. Its packets see the new sets from the moment
+// in which classMap changes.
 func (l *masqueradeLayout) move(p *masqueradePlan, w *masqueradedWorkload, next *masqueradedClients, class *clientClass) {
-	previous, before := w.clients, w.ownElements()
+	l.planOwn(p, w, stepCleanUp, DeleteElements)
 	if w.class != nil {
 		l.dispatch(p, DeleteElements, w)
 		w.class.leave(p, w)
@@ -92,26 +106,8 @@ func (l *masqueradeLayout) move(p *masqueradePlan, w *masqueradedWorkload, next 
 		class.join(p, w)
 		l.dispatch(p, AddElements, w)
 	}
+	l.planOwn(p, w, stepCopy, AddElements)
 	l.classes = slices.DeleteFunc(l.classes, func(c *clientClass) bool { return len(c.members) == 0 })
-	memo := map[any]any{}
-	for i, after := range w.ownElements() {
-		del, add := nft.DiffElements(before[i], after)
-		lost, gained := del, add // of a workload that starts or ends
-		if len(del)+len(add) > 0 && previous != noMasqueradedClients() && next != noMasqueradedClients() {
-			lost, gained = previous.changes(next, i, memo)
-		}
-		planMove(p, DeleteElements, stepCleanUp, next.sets[i], del, lost)
-		planMove(p, AddElements, stepCopy, next.sets[i], add, gained)
-	}
-}
-
-// planMove plans an operation on a workload's own elements. Those in changed alter its verdicts. The others only move
-// to a class or from one, in the given step.
-func planMove(p *masqueradePlan, op Op, step planStep, set *Set, list, changed []Element) {
-	moved, _ := nft.DiffElements(list, changed)
-	altered, _ := nft.DiffElements(list, moved)
-	p.own(step, op, set, moved)
-	p.own(stepApply, op, set, altered)
 }
 
 // dispatch adds the addresses of a member to classMap, or deletes them.
@@ -134,12 +130,10 @@ func (l *masqueradeLayout) contents() []Change {
 		c.create(p)
 	}
 	for _, w := range l.workloads {
-		for _, s := range w.clients.properties {
-			p.own(stepApply, AddElements, s, s.Members)
+		for i, s := range w.clients.properties {
+			p.elements(stepApply, AddElements, l.properties[i], s.Members...)
 		}
-		for i, list := range w.ownElements() {
-			p.own(stepApply, AddElements, w.clients.sets[i], list)
-		}
+		l.planOwn(p, w, stepApply, AddElements)
 		if w.class != nil {
 			l.dispatch(p, AddElements, w)
 		}
@@ -147,23 +141,15 @@ func (l *masqueradeLayout) contents() []Change {
 	return slices.Concat(transactionsOf([]*masqueradePlan{p})...)
 }
 
-// ownElements returns the workload's elements in the sets for all workloads, by set.
-func (w *masqueradedWorkload) ownElements() [][]Element {
+// planOwn adds all elements of a workload that are not shared, or deletes them.
+func (l *masqueradeLayout) planOwn(p *masqueradePlan, w *masqueradedWorkload, step planStep, op Op) {
 	if w.class == nil {
-		out := make([][]Element, len(w.clients.sets))
-		for i := range out {
-			out[i] = w.clients.all(i)
+		for i, s := range l.own {
+			p.elements(step, op, s, w.clients.all(i)...)
 		}
-		return out
+		return
 	}
-	out := w.class.ownElements(w)
-	for i, list := range out {
-		out[i] = w.clients.rekeyed(i, list...)
+	for i, list := range w.class.ownElements(w) {
+		p.elements(step, op, w.class.own[i], w.clients.rekeyed(i, list...)...)
 	}
-	return out
-}
-
-// planElement adds an element to the workload's own elements, or deletes it.
-func (w *masqueradedWorkload) planElement(p *masqueradePlan, step planStep, op Op, e clientElement) {
-	p.own(step, op, w.clients.sets[e.set], w.clients.rekeyed(e.set, e.Element))
 }

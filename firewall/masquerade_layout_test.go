@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -54,17 +53,16 @@ func (m tableModel) commit(t *testing.T, changes []Change) tableModel {
 	return out
 }
 
-// lookedUp returns what a packet to a workload finds in one set, if it reads the verdict map, the class and the
+// lookedUp returns what a packet to a workload finds in one set, if it reads the verdict map, the shared set and the
 // workload's own elements from three states of the table.
 func lookedUp(dispatch, class, own tableModel, c *masqueradedClients, set int) map[Element]bool {
-	out, name, family := map[Element]bool{}, c.sets[set].Name, set*len(families)/len(c.sets)
-	addr := c.addrs[family][0]
-	if chain := dispatch[classMap+families[family].digit()][Element{Key: addr}]; chain != "" {
-		for _, e := range c.rekeyed(set, slices.Collect(maps.Keys(class[strings.Split(chain, "client")[0]+name]))...) {
-			out[e] = true
-		}
+	out, name, addr := map[Element]bool{}, c.sets[set].Name, c.addrsFor(set)[0]
+	chain := dispatch[classMap+ruleFamily{v6: len(addr) > 4}.digit()][Element{Key: addr}]
+	prefix, _, _ := strings.Cut(chain, "client")
+	for _, e := range c.rekeyed(set, slices.Collect(maps.Keys(class[prefix+sharedPrefix+name]))...) {
+		out[e] = true
 	}
-	for e := range own[name] {
+	for e := range own[prefix+name] {
 		if strings.HasPrefix(e.Key, addr) {
 			out[e] = true
 		}
@@ -90,15 +88,14 @@ func ingressSpec(n int, allowed, denied policy.List) Spec {
 // randomIngress returns a generator of updates: workloads follow one of a few changing policies, late and with
 // differences of their own. It returns false for a workload that ends.
 func randomIngress(r *rand.Rand, workloads int) func() (int, Spec, bool) {
-	peers := crowd(minGroupSize)
-	ranged := []policy.Entry{{Protocol: identity.TCP, Port: 8000, EndPort: 8100}}
-	kinds := [][]policy.Entry{nil, webAndDNS[:1], allPorts, ranged}
+	peers := crowd(minGroupSize + 8)
+	kinds := [][]policy.Entry{nil, webAndDNS[:1], allPorts, portRanges}
 	mutate := func(l policy.List) policy.List {
 		a := peers[r.IntN(16)]
 		return l.With(a, permit(kinds[r.IntN(len(kinds))], a)...)
 	}
 	large := policy.ListOf(permit(webAndDNS[:1], peers[:minGroupSize+16]...)...)
-	policies := [][2]policy.List{{large}, {policy.ListOf(permit(allPorts, peers[:minGroupSize+16]...)...)}, {1: large}, {}}
+	policies := [][2]policy.List{{large}, {policy.ListOf(permit(portRanges, peers...)...)}, {1: large}, {}}
 	follows := make([]int, workloads)
 	return func() (int, Spec, bool) {
 		n := r.IntN(workloads)
@@ -130,6 +127,9 @@ func TestMasqueradeLayout(t *testing.T) {
 			after = masqueraded(spec, nil)
 		}
 		plan := l.put(fmt.Sprint(n), after)
+		if runs {
+			after = l.workloads[fmt.Sprint(n)].clients
+		}
 		delete(active, n)
 		for step := range planSteps {
 			if len(plan.steps[step]) == 0 {
@@ -184,11 +184,11 @@ func TestMasqueradeSharesClients(t *testing.T) {
 		allowed func(n int) policy.List
 		want    int
 	}{
-		{"one policy", func(int) policy.List { return shared }, shared.Len()},
-		{"a peer is removed", func(int) policy.List { return shared.With(peers[0]) }, shared.Len() - 2},
-		{"each lacks one peer", func(n int) policy.List { return shared.With(peers[n]) }, shared.Len() + 2*workloads*(workloads-2)},
-		{"two policies", func(n int) policy.List { return []policy.List{shared, other}[n%2] }, shared.Len() + other.Len()},
-		{"one policy again", func(int) policy.List { return other }, other.Len()},
+		{"one policy", func(int) policy.List { return shared }, len(peers)},
+		{"a peer is removed", func(int) policy.List { return shared.With(peers[0]) }, len(peers) - 1},
+		{"each lacks one peer", func(n int) policy.List { return shared.With(peers[n]) }, len(peers) + workloads*(workloads-2)},
+		{"two policies", func(n int) policy.List { return []policy.List{shared, other}[n%2] }, 2 * len(peers)},
+		{"one policy again", func(int) policy.List { return other }, len(peers)},
 		{"no peers", func(int) policy.List { return policy.List{} }, 0},
 	} {
 		for n := range workloads {
@@ -196,12 +196,12 @@ func TestMasqueradeSharesClients(t *testing.T) {
 		}
 		got := 0
 		for _, c := range l.contents() {
-			if strings.Contains(c.Name, policy.Ingress.String()) {
+			if c.Set != nil && !c.Set.Verdicts && c.Set.Key[0] != InetProto && !slices.Contains(l.properties, c.Set) {
 				got += len(c.Elements)
 			}
 		}
 		if got != step.want {
-			t.Errorf("%s: %d elements, want %d", step.name, got, step.want)
+			t.Errorf("%s: %d elements for clients, want %d", step.name, got, step.want)
 		}
 	}
 }

@@ -3,7 +3,7 @@ package firewall
 import "slices"
 
 // planStep is one transaction of a masqueradePlan. Only stepApply changes verdicts. The others move elements between
-// the sets of a class and those of its members. An element is added to its new set one transaction before it leaves
+// the shared sets of a class and its members' own. An element is added to its new set one transaction before it leaves
 // the old one, because a packet may look up the two sets on different sides of a commit.
 type planStep int
 
@@ -39,11 +39,10 @@ func (p *masqueradePlan) elements(step planStep, op Op, set *Set, list ...Elemen
 	p.add(step, Change{Op: op, Name: set.Name, Set: set, Elements: slices.Clip(list)})
 }
 
-// own is elements for the table's set that corresponds to a set of a workload.
-func (p *masqueradePlan) own(step planStep, op Op, like *Set, list []Element) {
-	if len(list) > 0 {
-		p.elements(step, op, p.table.Set(like.Name), list...)
-	}
+// replace plans a change of verdicts in one set.
+func (p *masqueradePlan) replace(set *Set, del, add []Element) {
+	p.elements(stepApply, DeleteElements, set, del...)
+	p.elements(stepApply, AddElements, set, add...)
 }
 
 func (p *masqueradePlan) isEmpty() bool {

@@ -1,6 +1,9 @@
 package firewall
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/google/nftables/expr"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
@@ -35,6 +38,7 @@ func masqueradeTable() *Table {
 		sent.Add("", s.key(s.addr(false)).dispatch(classMap+s.digit()))
 		sent.Add("", s.key(s.addr(false)).in(heldSet+s.digit()), goTo("client"+s.digit()))
 	}
+	t.Sets = append(t.Sets, noMasqueradedClients().ownSets("")...)
 	t.Chains = append(t.Chains, post, sent)
 	t.Sort()
 	return t
@@ -50,21 +54,13 @@ func ctStateNew() nft.Clause {
 func native32(n uint32) []byte { return []byte{byte(n), byte(n >> 8), byte(n >> 16), byte(n >> 24)} }
 
 func (s ruleFamily) masqueradeSets() []*Set {
-	a, n := s.addrPart(), policy.Ingress.String()+s.digit()
-	icmp := ICMPType
-	if s.v6 {
-		icmp = ICMPv6Type
-	}
+	a := s.addrPart()
 	flow := Key{a, InetProto, InetService, a}
 	var out []*Set
 	for _, name := range []string{heldSet, judgedSet, openSet, alertSet} {
 		out = append(out, &Set{Name: name + s.digit(), Key: Key{a}})
 	}
 	out = append(out, &Set{Name: itselfSet + s.digit(), Key: Key{a, a}}, &Set{Name: classMap + s.digit(), Key: Key{a}, Verdicts: true})
-	for _, deny := range []string{"", denySuffix} {
-		out = append(out, &Set{Name: n + deny, Key: flow}, &Set{Name: n + deny + "_any", Key: Key{a, a}},
-			&Set{Name: n + deny + "_nets", Key: flow, Interval: true}, &Set{Name: n + deny + "_icmp", Key: Key{a, icmp, a}, Interval: true})
-	}
 	for _, name := range []string{"passed", "refused"} {
 		out = append(out, &Set{Name: name + s.digit(), Key: flow, Dynamic: true, Size: DeniedSize, Timeout: nftnames.SeenTime, Counted: true,
 			Comment: "workload . protocol . port . client"})
@@ -90,32 +86,41 @@ func (s ruleFamily) flow() key {
 	return s.key(s.addr(false), protocolField(), port(false, "th"), s.client())
 }
 
-// clientChain decides about a client. class is the prefix of the names of a class, whose sets are then looked up in
-// addition to the workload's own; it is empty for workloads without a class.
-func (s ruleFamily) clientChain(class string) *Chain {
+// clientChain decides about a client. class is the prefix of the names of a class; it is empty for the workloads
+// without one, which have no shared sets and no groups.
+func (s ruleFamily) clientChain(class string, groups []peerGroup) *Chain {
 	own, n := s.addr(false), policy.Ingress.String()+s.digit()
-	// Each has the key for the workload's own sets, and that for the sets of the class.
+	// Each has the key for the workloads' own sets, and that for the shared sets.
 	flow := [2]key{s.flow(), s.key(s.client(), protocolField(), port(false, "th"))}
 	peer := [2]key{s.key(own, s.client()), s.key(s.client())}
 	typed := [2]key{s.key(own, s.typeField(), s.client()), s.key(s.client(), s.typeField())}
-	passed, refused := goTo("passed"+s.digit()), goTo("refused"+s.digit())
+	passed, refused, icmp := goTo("passed"+s.digit()), goTo("refused"+s.digit()), isL4(s.icmp())
 	c := &Chain{Name: class + "client" + s.digit()}
 	lookUp := func(keys [2]key, set string, then nft.Clause, given ...nft.Clause) {
 		if class != "" {
-			c.Add("", append(given, keys[1].in(class+set), then)...)
+			c.Add("", slices.Concat(given, []nft.Clause{keys[1].in(class + sharedPrefix + set), then})...)
 		}
-		c.Add("", append(given, keys[0].in(set), then)...)
+		c.Add("", slices.Concat(given, []nft.Clause{keys[0].in(class + set), then})...)
 	}
 	wide := func(set string, then nft.Clause) {
 		lookUp(peer, set+"_any", then)
 		lookUp(flow, set+"_nets", then)
-		lookUp(typed, set+"_icmp", then, isL4(s.icmp()))
+		lookUp(typed, set+"_icmp", then, icmp)
+	}
+	grouped := func(form policy.Form, port field, given ...nft.Clause) {
+		s.groupConditions(prefixed(class, groups), policy.Ingress, form, pairAt{protocol: protocolField(), port: port}, func(g peerGroup, conditions []nft.Clause) {
+			lookUp(peer, strings.TrimPrefix(g.name, class), passed, append(given, conditions...)...)
+		})
 	}
 	c.Add("", s.key(own).notIn(judgedSet+s.digit()), passed)
+	grouped(policy.FormPort, port(false, "th"))
 	lookUp(flow, n, passed)
 	lookUp(flow, n+denySuffix, refused)
 	c.Add("", peer[0].in(itselfSet+s.digit()), passed)
 	wide(n+denySuffix, refused)
+	grouped(policy.FormPeer, field{})
+	grouped(policy.FormRange, port(false, "th"))
+	grouped(policy.FormTypes, s.typeField(), icmp)
 	wide(n, passed)
 	c.Add("", s.key(own).in(openSet+s.digit()), passed)
 	c.Add("", refused)
@@ -134,5 +139,5 @@ func (s ruleFamily) masqueradeChains() []*Chain {
 	no.Add("", s.key(own).notIn(alertSet+s.digit()), drop())
 	no.Add("", seen)
 	no.Add("", accept())
-	return []*Chain{s.clientChain(""), yes, no}
+	return []*Chain{s.clientChain("", nil), yes, no}
 }

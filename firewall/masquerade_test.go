@@ -44,25 +44,30 @@ func TestMasqueradedClientOfClass(t *testing.T) {
 	kerneltest.In(t, client.path, "ip", "-6", "route", "add", "default", "via", "fd77::1")
 	server.serve(t, 80, 53)
 	vip, m := node.serviceFor(t, server, "ct status dnat masquerade"), node.masquerade(t)
-	clients := func(allowed, denied []policy.Entry) policy.Sides {
-		sides := ingress(append(permit(webAndDNS, crowd(minGroupSize)...), allowed...)...)
+	clients := func(usual, allowed, denied []policy.Entry) policy.Sides {
+		sides := ingress(append(permit(usual, crowd(minGroupSize)...), allowed...)...)
 		sides.Ingress.Denied = policy.ListOf(denied...)
 		return sides
 	}
-	ports, peer := permit(webAndDNS, client.v4, client.v6), permit(allPorts, client.v4, client.v6)
+	addrs := []netip.Addr{client.v4, client.v6}
+	ports, peer, ranges := permit(webAndDNS, addrs...), permit(allPorts, addrs...), permit(portRanges, addrs...)
 	blocks := []policy.Entry{testEntry("10.77.0.0/24", 0, 0, 0), testEntry("fd77::/64", 0, 0, 0)}
 	for _, step := range []struct {
 		name          string
 		server, other policy.Sides
 		want          bool
 	}{
-		{"ports of both", clients(ports, nil), clients(ports, nil), true},
-		{"ports of the other", clients(nil, nil), clients(ports, nil), false},
-		{"own ports", clients(ports, nil), clients(nil, nil), true},
-		{"all ports of both", clients(peer, nil), clients(peer, nil), true},
-		{"blocks of both", clients(blocks, nil), clients(blocks, nil), true},
-		{"denied by both", clients(blocks, ports), clients(blocks, ports), false},
-		{"denied by the other", clients(blocks, nil), clients(blocks, peer), true},
+		{"ports of both", clients(webAndDNS, ports, nil), clients(webAndDNS, ports, nil), true},
+		{"ports of the other", clients(webAndDNS, nil, nil), clients(webAndDNS, ports, nil), false},
+		{"own ports", clients(webAndDNS, ports, nil), clients(webAndDNS, nil, nil), true},
+		{"all ports of both", clients(webAndDNS, peer, nil), clients(webAndDNS, peer, nil), true},
+		{"blocks of both", clients(webAndDNS, blocks, nil), clients(webAndDNS, blocks, nil), true},
+		{"denied by both", clients(webAndDNS, blocks, ports), clients(webAndDNS, blocks, ports), false},
+		{"ranges of both", clients(portRanges, ranges, nil), clients(portRanges, ranges, nil), true},
+		{"ranges of the other", clients(portRanges, nil, nil), clients(portRanges, ranges, nil), false},
+		{"own ranges", clients(portRanges, ranges, nil), clients(portRanges, nil, nil), true},
+		{"denied ranges", clients(portRanges, ranges, ports), clients(portRanges, ranges, nil), false},
+		{"denied by the other", clients(webAndDNS, blocks, nil), clients(webAndDNS, blocks, peer), true},
 	} {
 		other := ingressSpec(1, step.other.Ingress.Entries, step.other.Ingress.Denied)
 		for id, spec := range map[string]Spec{"server": server.spec(policy.Enforce, step.server), "other": other} {
@@ -105,7 +110,7 @@ func TestMasqueradeUpdates(t *testing.T) {
 	want := newTableModel(m.table).commit(t, m.layout.contents())
 	sets := slices.Clone(m.table.Sets)
 	for _, c := range m.layout.classes {
-		sets = append(sets, c.sets...)
+		sets = append(sets, c.sets()...)
 	}
 	for _, s := range sets {
 		got := 0

@@ -3,7 +3,6 @@ package firewall
 import (
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
@@ -28,21 +27,20 @@ func groupSides(sides []judgedSide, groups []peerGroup) *grouping {
 	return g
 }
 
-// holder returns a function that reports whether a group stands for an exact entry of a direction.
+// holder returns a function that reports whether a group stands for an entry of a direction.
 func (g *grouping) holder(d policy.Direction) func(policy.Entry) bool {
 	if g == nil {
 		return func(policy.Entry) bool { return false }
 	}
-	s, last, part := newSigner(g.sides), netip.Addr{}, ""
+	s, last, group := newSigner(g.sides), netip.Prefix{}, -1
 	return func(e policy.Entry) bool {
-		if a := e.Peer.Addr(); a != last {
-			last, part = a, ""
-			sig := s.of(a)
-			if i := slices.IndexFunc(g.groups, func(x peerGroup) bool { return string(x.signature) == string(sig) }); i >= 0 {
-				part = g.groups[i].part(d)
+		if e.Peer != last {
+			if last, group = e.Peer, -1; e.Peer.IsSingleIP() {
+				sig := s.of(e.Peer.Addr())
+				group = slices.IndexFunc(g.groups, func(x peerGroup) bool { return string(x.signature) == string(sig) })
 			}
 		}
-		return part != "" && (part == everyPort) == (e.Form() == policy.FormPeer)
+		return group >= 0 && g.groups[group].has(d, e.Form())
 	}
 }
 
@@ -55,7 +53,7 @@ func (g *grouping) changedPeers(to *grouping, memo map[any]any) []netip.Addr {
 	key := [2]*grouping{g, to}
 	peers, known := memo[key].([]netip.Addr)
 	if !known {
-		peers = changedPeers(g.sides, to.sides)
+		peers = changedPeers(g.sides, to.sides, memo)
 		memo[key] = peers
 	}
 	return peers
@@ -67,14 +65,13 @@ func (g *grouping) sets() (out []*Set) {
 		return nil
 	}
 	for _, x := range g.groups {
-		out = append(out, &Set{Name: x.name, Key: Key{ruleFamily{v6: x.v6()}.addrPart()}, Source: &members{x, g}, Comment: "peers with the same permissions"})
-		for _, d := range directions {
-			if ports := x.ports(d); len(ports) > 0 {
-				out = append(out, &Set{Name: x.portsSet(d), Key: Key{InetProto, InetService}, Members: ports})
-			}
-		}
+		out = append(append(out, g.membersSet(x)), x.permissionSets()...)
 	}
 	return out
+}
+
+func (g *grouping) membersSet(x peerGroup) *Set {
+	return &Set{Name: x.name, Key: Key{ruleFamily{v6: x.v6()}.addrPart()}, Source: &members{x, g}, Comment: "peers with the same permissions"}
 }
 
 // members is the [nft.ElementSource] of a group's addresses.
@@ -114,82 +111,16 @@ func (m *members) Changes(to nft.ElementSource, memo map[any]any) (del, add []El
 	return gone.keys(false), come.keys(false)
 }
 
-// rights returns what the group allows one of its members in a direction.
+// rights returns what a member loses in a direction if it leaves the group. Ranges count as all of the peer.
 func (g peerGroup) rights(d policy.Direction, peer netip.Addr) (out []right) {
-	if g.part(d) == everyPort {
-		return []right{{peer: peer}}
-	}
-	for _, e := range g.ports(d) {
-		out = append(out, right{peer, identity.Protocol(e.Key[0]), uint16(e.Key[4])<<8 | uint16(e.Key[5])})
-	}
-	return out
-}
-
-// exact returns the clauses of the rules that match an exact permission of a direction. Each begins with given.
-func (s ruleFamily) exact(spec Spec, d policy.Direction, at pairAt, given ...nft.Clause) [][]nft.Clause {
-	if !spec.isolates(d) {
-		return nil
-	}
-	given = slices.Clip(given)
-	out := [][]nft.Clause{append(given, s.pair(at).in(d.String()+s.digit()))}
-	for _, g := range spec.groups {
-		if g.v6() == s.v6 && len(g.part(d)) >= portKeySize {
-			out = append(out, append(given, s.key(at.peer).in(g.name), s.known().key(at.protocol, at.port).in(g.portsSet(d))))
+	for p := range g.permissions(d) {
+		if p.form == policy.FormPort {
+			out = append(out, right{peer, identity.Protocol(p.protoLo), p.portLo})
+		} else {
+			out = append(out, right{peer: peer})
 		}
 	}
-	return out
-}
-
-// anyPort returns the clauses of the rules that match peers allowed on every port. Each ends with undenied.
-func (s ruleFamily) anyPort(spec Spec, d policy.Direction, peer field, undenied []nft.Clause) (out [][]nft.Clause) {
-	for _, g := range spec.groups {
-		if g.v6() == s.v6 && g.part(d) == everyPort {
-			out = append(out, append([]nft.Clause{s.key(peer).in(g.name)}, undenied...))
-		}
-	}
-	return append(out, append([]nft.Clause{s.key(peer).in(d.String() + s.digit() + "_any")}, undenied...))
-}
-
-// groupsIn returns the groups whose sets are in some tables, which may have been read from the kernel.
-func groupsIn(tables ...*Table) (out []peerGroup) {
-	for _, t := range tables {
-		for _, s := range t.Sets {
-			if m, compiled := s.Source.(*members); compiled {
-				out = append(out, m.peerGroup)
-			} else if strings.HasPrefix(s.Name, groupPrefix) && len(s.Key) == 1 {
-				out = append(out, readGroup(t, s)...)
-			}
-		}
-	}
-	return sortGroups(out)
-}
-
-// readGroup finds the signature that gives a set its name. It returns nothing if the group's ports were altered.
-func readGroup(t *Table, s *Set) []peerGroup {
-	var parts [2][]string
-	for i, d := range directions {
-		parts[i] = []string{"", everyPort}
-		if ports := t.Set(peerGroup{name: s.Name}.portsSet(d)); ports != nil {
-			var b strings.Builder
-			for _, e := range ports.Elements() {
-				b.WriteString(e.Key)
-			}
-			parts[i] = []string{b.String()}
-		}
-	}
-	for _, egress := range parts[0] {
-		for _, ingress := range parts[1] {
-			if g := newPeerGroup(newSignature(s.Key[0] == IPv6Addr, egress, ingress)); g.name == s.Name && g.wellFormed() {
-				return []peerGroup{g}
-			}
-		}
-	}
-	return nil
-}
-
-func (s signature) wellFormed() bool {
-	valid := func(part string) bool { return part == everyPort || len(part)%portKeySize == 0 }
-	return valid(s.part(policy.Egress)) && valid(s.part(policy.Ingress))
+	return slices.Compact(out)
 }
 
 // regrouping returns want with the groups that are active, or nil if that step is not needed.

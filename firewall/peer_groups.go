@@ -3,19 +3,17 @@ package firewall
 import (
 	"cmp"
 	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
 	"strings"
-
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// A peer with several ports, or with permissions in both directions, takes several set elements. If many peers have
-// the same permissions, they form a group instead: one set has their addresses, and the rules add the ports.
-// The layout changes no verdict. A group's ports count as exact keys, and its "every port" as the _any set.
+// A peer with several ports, or with permissions in both directions, takes several set elements. One with a range of
+// ports takes an element of an interval set, whose updates cost time in proportion to its size. If many peers have the
+// same permissions, they form a group instead: one set has their addresses, and the rules add the ports. The layout
+// changes no verdict: each kind of permission of a group is looked up next to the set that it would otherwise be in.
 
 const (
 	// minGroupSize is the number of peers from which a group is worth its additional lookups.
@@ -24,54 +22,7 @@ const (
 	maxGroups = 4
 
 	groupPrefix = "group"
-	// everyPort stands for all protocols and ports in a signature.
-	everyPort = "*"
 )
-
-var directions = [2]policy.Direction{policy.Egress, policy.Ingress}
-
-// signature is what a peer may do by entries of its own address: the family, the length of the egress part, and
-// the egress and ingress parts. A part is empty, everyPort, or sorted keys of protocol . port.
-type signature string
-
-const signatureHeader = 5
-
-func newSignature(v6 bool, egress, ingress string) signature {
-	return signature(sealSignature(slices.Concat(make([]byte, signatureHeader), []byte(egress), []byte(ingress)), v6, len(egress)))
-}
-
-// sealSignature fills in the header.
-func sealSignature(b []byte, v6 bool, egressLen int) []byte {
-	b[0] = ruleFamily{v6: v6}.digit()[0]
-	binary.BigEndian.PutUint32(b[1:], uint32(egressLen))
-	return b
-}
-
-func (s signature) v6() bool { return s[0] == '6' }
-
-func (s signature) part(d policy.Direction) string {
-	end := signatureHeader + int(binary.BigEndian.Uint32([]byte(s[1:signatureHeader])))
-	if d == policy.Egress {
-		return string(s[signatureHeader:end])
-	}
-	return string(s[end:])
-}
-
-// ports returns the keys of protocol . port of a direction.
-func (s signature) ports(d policy.Direction) (out []Element) {
-	for rest := s.part(d); len(rest) >= portKeySize; rest = rest[portKeySize:] {
-		out = append(out, Element{Key: rest[:portKeySize]})
-	}
-	return out
-}
-
-// elements is how many elements a peer takes outside a group.
-func (s signature) elements() (n int) {
-	for _, d := range directions {
-		n += (len(s.part(d)) + portKeySize - 1) / portKeySize
-	}
-	return n
-}
 
 // peerGroup is the peers that have one signature.
 type peerGroup struct {
@@ -85,65 +36,9 @@ func newPeerGroup(s signature) peerGroup {
 	return peerGroup{s, fmt.Sprintf("%s%c_%x", groupPrefix, s[0], sum[:8])}
 }
 
-func (g peerGroup) portsSet(d policy.Direction) string { return g.name + "_" + d.String() }
-
 func sortGroups(groups []peerGroup) []peerGroup {
 	slices.SortFunc(groups, func(a, b peerGroup) int { return strings.Compare(a.name, b.name) })
 	return slices.Compact(groups)
-}
-
-// signer computes the signatures of the peers of a workload. It is not safe for concurrent use.
-type signer struct {
-	allowed [2]policy.List // by direction
-	cursors [2]policy.Cursor
-	denied  [2]named
-	buf     packing
-}
-
-func newSigner(sides []judgedSide) *signer {
-	s := &signer{}
-	for i, side := range sides {
-		s.allowed[i], s.cursors[i], s.denied[i] = side.allowed.list, side.allowed.list.Cursor(), newNamed(side.allowed.but)
-	}
-	return s
-}
-
-// of returns the signature of a peer, which is valid until the next call.
-func (s *signer) of(a netip.Addr) []byte {
-	s.buf.buf = append(s.buf.buf[:0], make([]byte, signatureHeader)...)
-	s.appendPart(0, a)
-	egressLen := len(s.buf.buf) - signatureHeader
-	s.appendPart(1, a)
-	return sealSignature(s.buf.buf, a.Is6(), egressLen)
-}
-
-func (s *signer) appendPart(i int, a netip.Addr) {
-	entries := s.cursors[i].At(a)
-	if slices.ContainsFunc(entries, func(e policy.Entry) bool { return e.Form() == policy.FormPeer }) {
-		s.buf.buf = append(s.buf.buf, everyPort...)
-		return
-	}
-	var last right
-	for _, e := range entries {
-		if r := (right{a, e.Protocol, e.Port}); e.Form() == policy.FormPort && r != last && !s.denied[i].names(r) {
-			s.buf.proto(uint8(e.Protocol))
-			s.buf.port(e.Port)
-			last = r
-		}
-	}
-}
-
-// eachPeer calls do once with every address of a family that has a signature.
-func (s *signer) eachPeer(v6 bool, do func(netip.Addr)) {
-	for i, list := range s.allowed {
-		var last netip.Addr
-		for e := range list.Of(v6, policy.FormPort, policy.FormPeer) {
-			if a := e.Peer.Addr(); a != last && (i == 0 || !slices.ContainsFunc(s.cursors[0].At(a), policy.Entry.Exact)) {
-				do(a)
-			}
-			last = e.Peer.Addr()
-		}
-	}
 }
 
 // census counts the peers of each signature that a group would shorten. It is nil if there are too few entries for
@@ -151,7 +46,7 @@ func (s *signer) eachPeer(v6 bool, do func(netip.Addr)) {
 type census map[signature]int
 
 func takeCensus(sides []judgedSide) census {
-	if sides[0].allowed.list.Len()+sides[1].allowed.list.Len() < 2*minGroupSize {
+	if sides[0].allowed.list.Len()+sides[1].allowed.list.Len() < minGroupSize {
 		return nil
 	}
 	c, s := census{}, newSigner(sides)
@@ -162,7 +57,7 @@ func takeCensus(sides []judgedSide) census {
 }
 
 func (c census) count(s signature, by int) {
-	if s.elements() < 2 {
+	if s.cost() < 2 {
 		return
 	}
 	if c[s] += by; c[s] == 0 {
@@ -176,7 +71,7 @@ func (c census) next(was, is []judgedSide) census {
 		return takeCensus(is)
 	}
 	out, before, now := maps.Clone(c), newSigner(was), newSigner(is)
-	for _, a := range changedPeers(was, is) {
+	for _, a := range changedPeers(was, is, map[any]any{}) {
 		out.count(signature(before.of(a)), -1)
 		out.count(signature(now.of(a)), 1)
 	}
@@ -184,11 +79,11 @@ func (c census) next(was, is []judgedSide) census {
 }
 
 // changedPeers lists the addresses whose signature may differ, sorted.
-func changedPeers(was, is []judgedSide) (out []netip.Addr) {
+func changedPeers(was, is []judgedSide, memo map[any]any) (out []netip.Addr) {
 	for i := range was {
-		d := newDifference(was[i].allowed, is[i].allowed)
+		d := differenceOf(was[i].allowed, is[i].allowed, memo)
 		for _, e := range slices.Concat(d.list, d.overlapped(was[i].allowed, is[i].allowed)) {
-			if e.Exact() {
+			if e.Peer.IsSingleIP() {
 				out = append(out, e.Peer.Addr())
 			}
 		}
@@ -207,7 +102,7 @@ func (c census) groups() (out []peerGroup) {
 			large[0] = append(large[0], s)
 		}
 	}
-	saves := func(s signature) int { return c[s] * (s.elements() - 1) }
+	saves := func(s signature) int { return c[s] * (s.cost() - 1) }
 	for _, list := range large {
 		slices.SortFunc(list, func(a, b signature) int { return cmp.Or(saves(b)-saves(a), cmp.Compare(a, b)) })
 		for _, s := range list[:min(len(list), maxGroups)] {

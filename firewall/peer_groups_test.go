@@ -29,6 +29,9 @@ var (
 	webAndDNS = []policy.Entry{{Protocol: identity.TCP, Port: 80, EndPort: 80}, {Protocol: identity.UDP, Port: 53, EndPort: 53}}
 	withHTTPS = append([]policy.Entry{{Protocol: identity.TCP, Port: 443, EndPort: 443}}, webAndDNS...)
 	allPorts  = []policy.Entry{{}}
+	// portRanges overlap, and include webAndDNS.
+	portRanges = []policy.Entry{{Protocol: identity.TCP, Port: 70, EndPort: 85}, {Protocol: identity.TCP, Port: 81, EndPort: 90}, {Protocol: identity.UDP, EndPort: 65535}}
+	withPing   = append([]policy.Entry{{Protocol: identity.ICMP, Port: 8, EndPort: 8}, {Protocol: identity.ICMPv6, Port: 128, EndPort: 128}}, portRanges...)
 )
 
 func permit(permissions []policy.Entry, peers ...netip.Addr) (out []policy.Entry) {
@@ -50,6 +53,8 @@ func TestGroupsReplaceElements(t *testing.T) {
 		"two ports":       {ingress(permit(webAndDNS, large...)...), 2, len(large) + 2*2},
 		"both directions": {both(egress(permit(allPorts, large...)...), ingress(permit(allPorts, large...)...)), 2, len(large)},
 		"mixed":           {both(egress(permit(allPorts, large...)...), ingress(permit(withHTTPS, large...)...)), 2, len(large) + 2*3},
+		"ranges":          {ingress(permit(portRanges, large...)...), 2, len(large) + 2*2},
+		"ICMP":            {ingress(permit(withPing[:2], large...)...), 2, len(large) + 2},
 		"one port":        {ingress(permit(webAndDNS[:1], large...)...), 0, len(large)},
 		"few peers":       {ingress(permit(webAndDNS, small...)...), 0, 2 * len(small)},
 	} {
@@ -174,7 +179,8 @@ func TestRegroupingLosesNothing(t *testing.T) {
 		groups      int
 	}{
 		{"ports", minGroupSize, webAndDNS, 2}, {"other ports", minGroupSize, withHTTPS, 2}, {"too few", minGroupSize - 2, withHTTPS, 0},
-		{"enough", minGroupSize, withHTTPS, 2}, {"every port", minGroupSize, allPorts, 2}, {"ports again", minGroupSize, webAndDNS, 2},
+		{"enough", minGroupSize, withHTTPS, 2}, {"every port", minGroupSize, allPorts, 2}, {"ranges", minGroupSize, portRanges, 2},
+		{"too few ranges", minGroupSize - 2, portRanges, 0}, {"ranges and ICMP", minGroupSize, withPing, 2}, {"ports again", minGroupSize, webAndDNS, 2},
 		{"blocks", 0, nil, 0}, {"ports after blocks", minGroupSize, webAndDNS, 2},
 	}
 	for _, guarded := range []bool{true, false} {
@@ -201,7 +207,7 @@ func TestRegroupingLosesNothing(t *testing.T) {
 // rules as we do.
 func TestGroupMemberIsRevoked(t *testing.T) {
 	t.Parallel()
-	for name, permissions := range map[string][]policy.Entry{"ports": webAndDNS, "every port": allPorts} {
+	for name, permissions := range map[string][]policy.Entry{"ports": webAndDNS, "every port": allPorts, "ranges": withPing} {
 		t.Run(name, func(t *testing.T) {
 			node := newTestNode(t)
 			client, server := node.workload(t), node.workload(t)
@@ -211,13 +217,18 @@ func TestGroupMemberIsRevoked(t *testing.T) {
 			server.apply(t, policy.Enforce, sides)
 			for i, table := range server.ns.have.Tables {
 				listed := kerneltest.In(t, []string{server.path, node.path}[i], "nft", "-s", "list", "table", table.Family.String(), table.Name)
-				if diff := cmp.Diff(groupRules(table.String()), groupRules(listed)); diff != "" {
+				if diff := cmp.Diff(groupLines(table.String()), groupLines(listed)); diff != "" {
 					t.Errorf("table %s (- ours, + nft):\n%s", table.Name, diff)
 				}
 			}
 			want := name == "every port"
 			if got := client.talks("tcp", netip.AddrPortFrom(server.v4, 8080), kerneltest.Patience(want)); got != want {
 				t.Errorf("another port is open: %v", got)
+			}
+			for _, v6 := range []bool{false, true} {
+				if want := name != "ports"; client.pings(server.addr(v6), kerneltest.Patience(want)) != want {
+					t.Errorf("%s: ping is answered: %v", familyName(v6), !want)
+				}
 			}
 			connection, dns := client.listen(t, netip.AddrPortFrom(server.v4, 80)), netip.AddrPortFrom(server.v4, 53)
 			if connection.more(t); !client.talks("udp", dns, kerneltest.Patience(true)) {
@@ -239,8 +250,8 @@ func TestGroupMemberIsRevoked(t *testing.T) {
 	}
 }
 
-// groupRules returns the sorted lines of a ruleset that look up a group.
-func groupRules(text string) []string {
+// groupLines returns the sorted lines of a ruleset that look up a group.
+func groupLines(text string) []string {
 	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return !strings.Contains(line, "@"+groupPrefix) })
 	slices.Sort(lines)
 	return lines

@@ -73,8 +73,10 @@ func readSide(t *Table, d policy.Direction, like policy.Side) policy.Side {
 	}
 	for _, g := range groupsIn(t) {
 		for _, member := range (ruleFamily{v6: g.v6()}).entries(t.Set(g.name)) {
-			for _, r := range g.rights(d, member.Peer.Addr()) {
-				entries = append(entries, policy.Entry{Peer: member.Peer, Protocol: r.proto, Port: r.port, EndPort: r.port})
+			for p := range g.permissions(d) {
+				e := p.entry()
+				e.Peer = member.Peer
+				entries = append(entries, e)
 			}
 		}
 	}
@@ -112,16 +114,22 @@ func (s ruleFamily) entries(set *Set) (out []policy.Entry) {
 			add(from, to, policy.Entry{})
 		case strings.HasSuffix(set.Name, "_icmp"):
 			add(from, to, policy.Entry{Protocol: s.icmp(), Port: uint16(lo[0]), EndPort: uint16(hi[0])})
-		case lo[0] == 0 && hi[0] == 255:
-			add(from, to, policy.Entry{})
-		case lo[0] != hi[0]:
-			add(from, to, policy.Entry{Protocol: identity.Protocol(lo[0]), EndProtocol: identity.Protocol(hi[0])})
 		default:
-			add(from, to, policy.Entry{Protocol: identity.Protocol(lo[0]),
-				Port: binary.BigEndian.Uint16([]byte(lo[4:])), EndPort: binary.BigEndian.Uint16([]byte(hi[4:]))})
+			add(from, to, interval{span{}, lo[0], hi[0], binary.BigEndian.Uint16([]byte(lo[4:])), binary.BigEndian.Uint16([]byte(hi[4:]))}.entry())
 		}
 	}
 	return out
+}
+
+// entry returns the protocols and ports of an interval, without a peer.
+func (b interval) entry() policy.Entry {
+	switch {
+	case b.protoLo == 0 && b.protoHi == 255:
+		return policy.Entry{}
+	case b.protoLo != b.protoHi:
+		return policy.Entry{Protocol: identity.Protocol(b.protoLo), EndProtocol: identity.Protocol(b.protoHi)}
+	}
+	return policy.Entry{Protocol: identity.Protocol(b.protoLo), Port: b.portLo, EndPort: b.portHi}
 }
 
 // prefixes returns the fewest CIDR blocks that cover the span.

@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"net/netip"
 	"slices"
 	"sync"
 
@@ -87,18 +88,10 @@ func (p *packing) entry(e policy.Entry) {
 // intervals makes all elements of an interval set.
 func (f *source) intervals() []Element {
 	var intervals []interval
-	types := f.forms[0] == policy.FormTypes
+	types, grouped := f.forms[0] == policy.FormTypes, f.omitted()
 	for e := range f.list.Of(f.site.v6, f.forms...) {
-		switch {
-		case types && e.Port <= 255:
-			intervals = append(intervals, icmpInterval(e))
-		case types:
-		case e.EndProtocol != 0:
-			b := intervalOf(e.Peer, identity.AnyProtocol, 0, 65535)
-			b.protoLo, b.protoHi = uint8(e.Protocol), uint8(e.EndProtocol)
-			intervals = append(intervals, b)
-		default:
-			intervals = append(intervals, intervalOf(e.Peer, e.Protocol, e.Port, e.EndPort))
+		if !grouped(e) {
+			intervals = appendInterval(intervals, e)
 		}
 	}
 	var p packing
@@ -121,6 +114,21 @@ func (f *source) intervals() []Element {
 	return p.keys(true)
 }
 
+// appendInterval appends what an entry that is not exact covers.
+func appendInterval(list []interval, e policy.Entry) []interval {
+	switch types := e.Form() == policy.FormTypes; {
+	case types && e.Port <= 255:
+		return append(list, icmpInterval(e))
+	case types:
+		return list
+	case e.EndProtocol != 0:
+		b := intervalOf(e.Peer, identity.AnyProtocol, 0, 65535)
+		b.protoLo, b.protoHi = uint8(e.Protocol), uint8(e.EndProtocol)
+		return append(list, b)
+	}
+	return append(list, intervalOf(e.Peer, e.Protocol, e.Port, e.EndPort))
+}
+
 // difference is in what two of them differ.
 type difference struct {
 	list, but []policy.Entry
@@ -132,6 +140,17 @@ func newDifference(have, want *written) *difference {
 		return append(gone, come...)
 	}
 	return &difference{differ(have.list, want.list), differ(have.but, want.but)}
+}
+
+// differenceOf is newDifference, computed once for each diff.
+func differenceOf(have, want *written, memo map[any]any) *difference {
+	key := [2]*written{have, want}
+	d, known := memo[key].(*difference)
+	if !known {
+		d = newDifference(have, want)
+		memo[key] = d
+	}
+	return d
 }
 
 // overlapped returns the entries of both lists that lie within a denial that differs.
@@ -179,27 +198,39 @@ func (f *source) has(e policy.Entry, omitted func(policy.Entry) bool) bool {
 // Changes implements nft.ElementSource. The sets of one direction share the difference of their entries.
 func (f *source) Changes(to nft.ElementSource, memo map[any]any) (del, add []Element) {
 	want := to.(*source)
-	if f.exact() && !f.grouping.sameGroups(want.grouping) {
+	switch {
+	case f.list.Len()+want.list.Len() == 0:
+		return nil, nil
+	case !f.grouping.sameGroups(want.grouping):
 		return nft.DiffElements(f.Elements(), want.Elements())
 	}
-	if f.exact() && f.grouping != nil {
+	d := differenceOf(f.written, want.written, memo)
+	switch {
+	case f.exact() && f.grouping == nil:
+		return f.diff(want, slices.Concat(d.list, d.overlapped(f.written, want.written)))
+	case f.exact():
 		var some []policy.Entry
 		for _, a := range f.grouping.changedPeers(want.grouping, memo) {
 			some = append(append(some, f.list.At(a)...), want.list.At(a)...)
 		}
 		return f.diff(want, some)
-	}
-	key := [2]*written{f.written, want.written}
-	d, known := memo[key].(*difference)
-	if !known {
-		d = newDifference(f.written, want.written)
-		memo[key] = d
-	}
-	switch {
-	case f.exact():
-		return f.diff(want, slices.Concat(d.list, d.overlapped(f.written, want.written)))
-	case slices.ContainsFunc(d.list, f.about):
+	case f.intervalsDiffer(want, d, memo):
 		return nft.DiffElements(f.Elements(), want.Elements())
 	}
 	return nil, nil
+}
+
+// intervalsDiffer reports whether an interval set may change. Peers that only enter or leave groups do not change it.
+func (f *source) intervalsDiffer(want *source, d *difference, memo map[any]any) bool {
+	if slices.ContainsFunc(d.list, func(e policy.Entry) bool { return f.about(e) && (f.grouping == nil || !e.Peer.IsSingleIP()) }) {
+		return true
+	}
+	return f.grouping != nil && slices.ContainsFunc(f.grouping.changedPeers(want.grouping, memo), func(a netip.Addr) bool {
+		return f.hasPeer(a) || want.hasPeer(a)
+	})
+}
+
+// hasPeer reports whether the set stands for an entry of a single address.
+func (f *source) hasPeer(a netip.Addr) bool {
+	return slices.ContainsFunc(f.list.At(a), func(e policy.Entry) bool { return f.about(e) && !f.omitted()(e) })
 }

@@ -47,10 +47,10 @@ func (w *world) crowd() string {
 	return string(text)
 }
 
-// widePolicies allow all pods several ports in both directions, so that crowds form groups.
+// widePolicies allow all pods several ports or ranges in both directions, so that crowds form groups.
 func widePolicies(t *testing.T) (out []policy.Policy) {
-	for _, namespace := range spaces {
-		const ports = "ports: [{port: 80}, {port: 8080}, {port: 53, protocol: UDP}]"
+	for i, namespace := range spaces {
+		ports := []string{"ports: [{port: 80}, {port: 8080}, {port: 53, protocol: UDP}]", "ports: [{port: 70, endPort: 80}, {port: 8080}, {protocol: UDP}]"}[i%2]
 		list, err := policy.Parse("wide.yaml", fmt.Appendf(nil, `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: wide, namespace: %s},
  spec: {podSelector: {}, ingress: [{from: [{namespaceSelector: {}}], %s}], egress: [{to: [{namespaceSelector: {}}], %[2]s}]}}`, namespace, ports))
 		if err != nil {
