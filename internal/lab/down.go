@@ -85,7 +85,7 @@ func stopAll(s *State, names []string) error {
 		}
 	}
 	for range 5 {
-		pids := inside(inodes)
+		pids := processesOf(s.Dir, inodes)
 		for pid := range recorded(s.Dir) {
 			if !slices.Contains(pids, pid) {
 				pids = append(pids, pid)

@@ -100,16 +100,13 @@ func TestDownLeavesNothing(t *testing.T) {
 			}
 		},
 		"pids gone": func(t *testing.T, l *Lab) {
-			// What is in the lab's namespaces is found without notes; the agent is not in one.
 			p, err := l.Start("shop/a", User, nil, "sleep", "1003")
 			if err != nil {
 				t.Fatal(err)
 			}
 			sleeps(t, p)
-			for pid, what := range recorded(l.Dir) {
-				if what != "agent" {
-					l.forget(pid)
-				}
+			for pid := range recorded(l.Dir) {
+				l.forget(pid)
 			}
 		},
 	} {

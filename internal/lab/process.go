@@ -83,9 +83,9 @@ func recorded(dir string) map[int]string {
 	return out
 }
 
-// inside lists processes whose network namespace is one of the lab's: nothing else can have got
-// there. The lab's own namespaces are given by inode.
-func inside(inodes map[uint64]bool) []int {
+// processesOf lists the processes of a lab without its records, which lack a process whose parent was killed right
+// after starting it. They are those in the lab's network namespaces, given by inode, and its agent.
+func processesOf(dir string, inodes map[uint64]bool) []int {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return nil
@@ -96,11 +96,17 @@ func inside(inodes map[uint64]bool) []int {
 		if err != nil || pid == os.Getpid() {
 			continue
 		}
-		if ino, err := inode(fmt.Sprintf("/proc/%d/ns/net", pid)); err == nil && inodes[ino] {
+		if ino, err := inode(fmt.Sprintf("/proc/%d/ns/net", pid)); err == nil && inodes[ino] || isAgent(pid, dir) {
 			out = append(out, pid)
 		}
 	}
 	return out
+}
+
+// isAgent reports whether a process has the command line of a lab's agent.
+func isAgent(pid int, dir string) bool {
+	cmdline, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	return err == nil && strings.HasSuffix(string(cmdline), "/bulkhead-lab\x00agent\x00--dir\x00"+dir+"\x00")
 }
 
 // end asks processes to end, gives them two seconds, and kills what is left; it returns when all are
