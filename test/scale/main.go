@@ -26,6 +26,7 @@ var cases = []testCase{
 	{"small", func() { measureSize(500, 30) }},
 	{"namespace", func() { measurePeers(sameNamespace, 50, "≤ 120 MiB") }},
 	{"prod", func() { measurePeers(prodNamespaces, 50, "≤ 120 MiB") }},
+	{"range", func() { measurePeers(prodRange, 50, "≤ 120 MiB") }},
 	{"all", func() { measurePeers(allNamespaces, 110, "≤ 180 MiB") }},
 	{"large", measureLarge},
 	{"generate", measureGenerate},

@@ -14,6 +14,7 @@ var (
   egress: [{to: [{podSelector: {matchLabels: {app.kubernetes.io/name: app0}}}]}]}`}
 	sameNamespace  = shape{"namespace", `{ingress: [{from: [{podSelector: {}}]}], egress: [{to: [{podSelector: {}}]}]}`}
 	prodNamespaces = shape{"prod", `{ingress: [{from: [{namespaceSelector: {matchLabels: {env: prod}}}], ports: [{port: 8080}, {port: 9090}]}]}`}
+	prodRange      = shape{"range", `{ingress: [{from: [{namespaceSelector: {matchLabels: {env: prod}}}], ports: [{port: 8000, endPort: 8100}]}]}`}
 	allNamespaces  = shape{"all", `{ingress: [{from: [{namespaceSelector: {}}]}], egress: [{to: [{namespaceSelector: {}}]}]}`}
 )
 
