@@ -143,7 +143,7 @@ func draw(v *View) string {
 		out += fmt.Sprintln(a, w.ID)
 	}
 	for _, rolls := range []*btree.BTreeG[workloadList]{v.spaces, v.labels, v.served} {
-		rolls.Ascend(func(x workloadList) bool { out += fmt.Sprintln(x.listKey, ids(x.list)); return true })
+		rolls.Ascend(func(x workloadList) bool { out += fmt.Sprintln(x.listKey, ids(x.workloads())); return true })
 	}
 	out += fmt.Sprintln(ids(v.atHosts))
 	for _, k := range v.VIPKeys() {

@@ -24,7 +24,7 @@ func (u *serviceUpdate) replace(name Service, now []KubeService) {
 		u.note(s, 0)
 	}
 	if old, found := v.served.Delete(workloadList{listKey: listKey{name.Namespace, name.Name}}); found {
-		u.backends = append(u.backends, old.list...)
+		u.backends = append(u.backends, old.workloads()...)
 	}
 	delete(v.endpoints, name)
 	for i := range now {

@@ -61,7 +61,7 @@ func (t *serviceTable) backends(in *snapshot, s *service, port servicePort) []Ba
 		return s.endpoints(port)
 	}
 	x, _ := in.served.Get(workloadList{listKey: listKey{s.Namespace, s.Name}})
-	selected := x.list
+	selected := x.workloads()
 	if len(t.byName[s.name()]) > 1 { // two Services of one name share the list
 		selected = slices.DeleteFunc(slices.Clone(selected), func(w *Workload) bool { return !s.Selects(w) })
 	}

@@ -3,7 +3,6 @@ package identity
 import (
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/google/btree"
 )
@@ -33,14 +32,6 @@ type owning struct {
 	addr     netip.Addr
 	workload *Workload
 }
-
-// workloadList is the workloads that have a name in common, sorted by ID.
-type workloadList struct {
-	listKey
-	list []*Workload
-}
-
-type listKey struct{ name, value string }
 
 type backing struct {
 	key      VIPKey
@@ -190,49 +181,3 @@ func (p *snapshot) updateLists(changes []Change) {
 	labels.revise(p.labels)
 	p.atHosts = merge(p.atHosts, hosts[listKey{}])
 }
-
-// listChanges is what changes in each list, sorted by ID.
-type listChanges map[listKey][]Change
-
-// note adds half a change: a workload that leaves a list, or comes to it. One that stays comes with both
-// halves, one right after the other.
-func (r listChanges) note(key listKey, half Change) {
-	list := r[key]
-	if n := len(list); n > 0 && list[n-1].id() == half.id() {
-		list[n-1].After = half.After
-		return
-	}
-	r[key] = append(list, half)
-}
-
-func (r listChanges) revise(rolls *btree.BTreeG[workloadList]) {
-	for key, changes := range r {
-		old, _ := rolls.Get(workloadList{listKey: key})
-		if list := merge(old.list, changes); len(list) == 0 {
-			rolls.Delete(old)
-		} else {
-			rolls.ReplaceOrInsert(workloadList{key, list})
-		}
-	}
-}
-
-// merge makes a list with the changes made, which are sorted by ID as the list is.
-func merge(list []*Workload, changes []Change) []*Workload {
-	if len(changes) == 0 {
-		return list
-	}
-	out := make([]*Workload, 0, len(list)+len(changes))
-	for _, c := range changes {
-		at, found := slices.BinarySearchFunc(list, c.id(), compareID)
-		out = append(out, list[:at]...)
-		if list = list[at:]; found {
-			list = list[1:]
-		}
-		if c.After != nil {
-			out = append(out, c.After)
-		}
-	}
-	return append(out, list...)
-}
-
-func compareChanges(a, b Change) int { return strings.Compare(a.id(), b.id()) }

@@ -219,13 +219,13 @@ func (v *View) OwnedOutside(blocks []netip.Prefix) iter.Seq[netip.Addr] {
 // In lists the workloads of a Kubernetes namespace, sorted by ID.
 func (v *View) In(namespace string) []*Workload {
 	x, _ := v.spaces.Get(workloadList{listKey: listKey{name: namespace}})
-	return x.list
+	return x.workloads()
 }
 
 // Labelled lists the workloads of all namespaces that carry a label with that value, sorted by ID.
 func (v *View) Labelled(key, value string) []*Workload {
 	x, _ := v.labels.Get(workloadList{listKey: listKey{key, value}})
-	return x.list
+	return x.workloads()
 }
 
 // Workload finds a workload by its ID; nil: not known.
@@ -324,7 +324,7 @@ func (v *View) Fronts(p netip.Prefix, do func(VIPKey)) { eachFront(v.fronts, p, 
 // no such Service, or one without selector, or nobody.
 func (v *View) Behind(namespace, service string) []*Workload {
 	x, _ := v.served.Get(workloadList{listKey: listKey{namespace, service}})
-	return x.list
+	return x.workloads()
 }
 
 // IsBehind says whether a workload is one of those behind a Service.

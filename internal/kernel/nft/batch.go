@@ -2,6 +2,7 @@ package nft
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -62,6 +63,9 @@ func (b *Batch) Add(kind int, flags uint16, family Family, label any, fill func(
 
 func (b *Batch) message(kind, flags uint16, family Family, label any, fill func(*Attrs)) {
 	at := len(b.Buf)
+	if at > cap(b.Buf)*3/4 { // append grows a large buffer by a quarter, which copies it five times in all
+		b.Buf = slices.Grow(b.Buf, at)
+	}
 	b.Buf = AppendHeader(b.Buf, kind, flags|unix.NLM_F_REQUEST, uint8(family))
 	if fill != nil {
 		fill(&b.Buf)

@@ -191,10 +191,13 @@ func (d *differences) diffSets(have, want *Table) []Change {
 	return out
 }
 
-// DiffElements walks two sorted lists.
+// DiffElements walks two sorted lists. The results may share their memory.
 func DiffElements(have, want []Element) (del, add []Element) {
 	if len(have) > 0 && len(have) == len(want) && &have[0] == &want[0] {
 		return nil, nil
+	}
+	if len(have) == 0 || len(want) == 0 {
+		return slices.Clip(have), slices.Clip(want)
 	}
 	for len(have) > 0 && len(want) > 0 {
 		c := 0

@@ -2,6 +2,7 @@ package nft
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -34,6 +35,9 @@ const (
 	chunkElements = 1000
 	chunkBytes    = 48 << 10
 )
+
+// elementOverhead is the headers of the three attributes around a key, and a byte for those of its message.
+const elementOverhead = 3*unix.SizeofNlAttr + 1
 
 // EncodeChange appends the change to a batch. create tells table flags for a table that is made.
 func EncodeChange(c Change, b *Batch, flags uint32) {
@@ -221,6 +225,7 @@ func Comment(kind byte, text string) []byte {
 
 // elements writes elements in messages that the kernel takes whole.
 func (b *Batch) elements(t *Table, s *Set, kind int, flags uint16, list []Element, timeout time.Duration, label any) {
+	b.Buf = slices.Grow(b.Buf, len(list)*(elementOverhead+s.Key.Size()))
 	for len(list) > 0 {
 		n := 0
 		b.Add(kind, flags, t.Family, label, func(a *Attrs) {

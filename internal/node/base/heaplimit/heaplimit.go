@@ -14,7 +14,7 @@ import (
 
 const (
 	// bytesPerWorkload is the heap that a known workload takes, with its share of Services and nodes.
-	bytesPerWorkload = 1200
+	bytesPerWorkload = 1400
 	// minPercent is the least growth, which limits the CPU time of the collector to five times its default.
 	minPercent = 20
 )

@@ -1,0 +1,106 @@
+package identity
+
+import (
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/google/btree"
+)
+
+// workloadList is the workloads that have a name in common, sorted by ID.
+type workloadList struct {
+	listKey
+	base    []*Workload
+	pending *pendingChanges // to base; may be nil
+}
+
+type listKey struct{ name, value string }
+
+// pendingChanges are applied to a long list only when it is read. Most pods of a cluster share a few labels that no
+// selector names, and every change of a pod would copy those lists.
+type pendingChanges struct {
+	changes []Change // sorted by ID
+	merged  atomic.Pointer[[]*Workload]
+}
+
+// A list of at least longList workloads has up to maxPending changes, so it cannot be empty.
+const (
+	longList   = 512
+	maxPending = 64
+)
+
+func (l workloadList) workloads() []*Workload {
+	if l.pending == nil {
+		return l.base
+	}
+	if l.pending.merged.Load() == nil {
+		list := merge(l.base, l.pending.changes)
+		l.pending.merged.CompareAndSwap(nil, &list)
+	}
+	return *l.pending.merged.Load()
+}
+
+// with returns the list after changes that are sorted by ID.
+func (l workloadList) with(changes []Change) workloadList {
+	switch {
+	case l.pending == nil:
+	case l.pending.merged.Load() != nil:
+		l.base = l.workloads()
+	default:
+		changes = slices.Concat(changes, l.pending.changes)
+		slices.SortStableFunc(changes, compareChanges)
+		changes = slices.CompactFunc(changes, func(a, b Change) bool { return a.id() == b.id() }) // keeps the later change
+	}
+	if len(l.base) < longList || len(changes) > maxPending {
+		return workloadList{listKey: l.listKey, base: merge(l.base, changes)}
+	}
+	return workloadList{l.listKey, l.base, &pendingChanges{changes: changes}}
+}
+
+// listChanges is what changes in each list, sorted by ID.
+type listChanges map[listKey][]Change
+
+// note adds half a change: a workload that leaves a list, or comes to it. One that stays comes with both
+// halves, one right after the other.
+func (r listChanges) note(key listKey, half Change) {
+	list := r[key]
+	if n := len(list); n > 0 && list[n-1].id() == half.id() {
+		list[n-1].After = half.After
+		return
+	}
+	r[key] = append(list, half)
+}
+
+func (r listChanges) revise(lists *btree.BTreeG[workloadList]) {
+	for key, changes := range r {
+		list, _ := lists.Get(workloadList{listKey: key})
+		list.listKey = key
+		if list = list.with(changes); len(list.base) == 0 {
+			lists.Delete(list)
+		} else {
+			lists.ReplaceOrInsert(list)
+		}
+	}
+}
+
+// merge makes a list with the changes made, which are sorted by ID as the list is.
+func merge(list []*Workload, changes []Change) []*Workload {
+	if len(changes) == 0 {
+		return list
+	}
+	out := make([]*Workload, 0, len(list)+len(changes))
+	for _, c := range changes {
+		at, found := slices.BinarySearchFunc(list, c.id(), compareID)
+		out = append(out, list[:at]...)
+		if list = list[at:]; found {
+			list = list[1:]
+		}
+		if c.After != nil {
+			out = append(out, c.After)
+		}
+	}
+	return append(out, list...)
+}
+
+func compareChanges(a, b Change) int { return strings.Compare(a.id(), b.id()) }
