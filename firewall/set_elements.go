@@ -56,6 +56,9 @@ func (f *source) Elements() []Element {
 // keys makes all elements of a set of exact keys.
 func (f *source) keys() []Element {
 	var p packing
+	if n := f.list.Has(f.site.v6, f.forms[0]); f.grouping == nil { // otherwise most entries are omitted
+		p = packing{make([]byte, 0, n*f.site.flowKey().Size()), make([]int, 0, n)}
+	}
 	omitted := f.omitted()
 	for e := range f.list.Of(f.site.v6, f.forms...) {
 		if !omitted(e) {

@@ -78,11 +78,12 @@ func namespaceObject(name, env string) object {
 	}}
 }
 
-func nodeObject(name string, number int) object {
+func nodeObject(name string, number int, podRanges ...string) object {
 	return object{resource: "nodes", build: func() message {
 		return &corev1.Node{
 			ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{corev1.LabelHostname: name, corev1.LabelOSStable: "linux",
 				corev1.LabelArchStable: "amd64", corev1.LabelTopologyZone: fmt.Sprint("zone-", number%3), corev1.LabelInstanceTypeStable: "large"}},
+			Spec:   corev1.NodeSpec{PodCIDRs: podRanges},
 			Status: corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: offset("172.16.0.1", number).String()}}},
 		}
 	}}
@@ -124,6 +125,15 @@ func newCluster(pods int) *cluster {
 			c.put(serviceObject(namespace, app, i/servicePods))
 		}
 		c.pods = append(c.pods, c.startPod(namespace, app))
+	}
+	return c
+}
+
+// withPodRanges adds the range of each node's pods to its object, as most network plugins do.
+func (c *cluster) withPodRanges() *cluster {
+	c.put(nodeObject(nodeName, c.next(), offset(gateway, -1).String()+"/24"))
+	for i := range (len(c.pods) + len(c.slots)) / nodePods {
+		c.put(nodeObject(fmt.Sprint("worker-", i), c.next(), offset("10.128.0.0", i<<8).String()+"/24"))
 	}
 	return c
 }

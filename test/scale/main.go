@@ -28,6 +28,7 @@ var cases = []testCase{
 	{"prod", func() { measurePeers(prodNamespaces, 50, "≤ 120 MiB") }},
 	{"range", func() { measurePeers(prodRange, 50, "≤ 120 MiB") }},
 	{"all", func() { measurePeers(allNamespaces, 110, "≤ 180 MiB") }},
+	{"pod-ranges", measurePodRanges},
 	{"large", measureLarge},
 	{"generate", measureGenerate},
 	{"starts", measureStarts},

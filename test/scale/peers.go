@@ -25,6 +25,17 @@ func measurePeers(s shape, local int, goal string) {
 	row("CPU for an unrelated object: "+title, "≤ 5 ms", "%s", unrelated)
 }
 
+// measurePodRanges measures the widest policy in a cluster whose Node objects have the ranges of their pods.
+func measurePodRanges() {
+	n := startNode(newCluster(5000).withPodRanges(), "enforce")
+	n.addPods(110)
+	n.apply(allNamespaces)
+	const title = "`all` with pod ranges, 110 local pods of 5,000"
+	churn := n.medianCost(func() { n.cluster.replacePod(n.cluster.next() % homePods) })
+	row("memory: "+title, "≤ 180 MiB", "%s", n.memory())
+	row("CPU per replaced peer: "+title, "", "%s", ms(churn))
+}
+
 // measureLarge measures a cluster of 50,000 pods.
 func measureLarge() {
 	const title = "50 local pods of 50,000"

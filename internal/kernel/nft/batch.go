@@ -3,6 +3,7 @@ package nft
 import (
 	"encoding/binary"
 	"slices"
+	"sync"
 
 	"golang.org/x/sys/unix"
 )
@@ -30,8 +31,30 @@ func (b *Batch) begin() {
 	b.message(unix.NFNL_MSG_BATCH_BEGIN, 0, 0, "begin", func(a *Attrs) { a.U32(batchGeneration, 0) })
 }
 
-// keptRoom bounds what a batch keeps for the next one.
-const keptRoom = 2048
+// Sizes of buffers, in bytes.
+const (
+	messageRoom = 256     // enough for a message with a few elements
+	keptRoom    = 2048    // a batch keeps this much for its next transaction
+	pooledRoom  = 1 << 20 // larger buffers are left to the garbage collector
+)
+
+// buffers has those of large transactions, which every start of a workload needs.
+var buffers sync.Pool
+
+// reserve makes room for n more bytes. It doubles the buffer, because append would copy a large one five times in all.
+func (b *Batch) reserve(n int) {
+	need := len(b.Buf) + n
+	if need <= cap(b.Buf) {
+		return
+	}
+	if need > keptRoom {
+		if pooled, ok := buffers.Get().(*Attrs); ok && cap(*pooled) >= need {
+			b.Buf = append((*pooled)[:0], b.Buf...)
+			return
+		}
+	}
+	b.Buf = slices.Grow(b.Buf, max(n, len(b.Buf)))
+}
 
 // Empty makes a new batch of one that was carried out, and keeps nothing but its room.
 func (b *Batch) Empty() {
@@ -39,6 +62,10 @@ func (b *Batch) Empty() {
 	b.Tables = nil
 	b.Buf, b.Labels, b.ended, b.Writes = b.Buf[:0], b.Labels[:0], false, false
 	if cap(b.Buf) > keptRoom {
+		if cap(b.Buf) <= pooledRoom {
+			large := b.Buf
+			buffers.Put(&large)
+		}
 		b.Buf, b.Labels = nil, nil
 	}
 	b.begin()
@@ -63,9 +90,7 @@ func (b *Batch) Add(kind int, flags uint16, family Family, label any, fill func(
 
 func (b *Batch) message(kind, flags uint16, family Family, label any, fill func(*Attrs)) {
 	at := len(b.Buf)
-	if at > cap(b.Buf)*3/4 { // append grows a large buffer by a quarter, which copies it five times in all
-		b.Buf = slices.Grow(b.Buf, at)
-	}
+	b.reserve(messageRoom)
 	b.Buf = AppendHeader(b.Buf, kind, flags|unix.NLM_F_REQUEST, uint8(family))
 	if fill != nil {
 		fill(&b.Buf)

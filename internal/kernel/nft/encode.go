@@ -2,7 +2,6 @@ package nft
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -225,7 +224,7 @@ func Comment(kind byte, text string) []byte {
 
 // elements writes elements in messages that the kernel takes whole.
 func (b *Batch) elements(t *Table, s *Set, kind int, flags uint16, list []Element, timeout time.Duration, label any) {
-	b.Buf = slices.Grow(b.Buf, len(list)*(elementOverhead+s.Key.Size()))
+	b.reserve(len(list) * (elementOverhead + s.Key.Size()))
 	for len(list) > 0 {
 		n := 0
 		b.Add(kind, flags, t.Family, label, func(a *Attrs) {

@@ -11,7 +11,7 @@ import (
 const (
 	// largeUpdate is the number of changed entries above which an update waits for its turn. Encoding a transaction
 	// and reading rules back need temporary memory for each entry, in every workload that does so at the time.
-	largeUpdate = 1024
+	largeUpdate = 256
 	// parallelLargeUpdates is how many of them run at once.
 	parallelLargeUpdates = 2
 	// largeUpdateTurn ends a turn early, so that a namespace that does not respond cannot delay the others for long.
