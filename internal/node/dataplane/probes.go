@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -99,12 +100,10 @@ func (dp *Manager) namespaceNamed(ctx context.Context, name string) (*firewall.N
 		return nil, api.Errorf(api.NotFound, "workload %q: none of that name has rules on node %s", name, dp.cfg.Node)
 	}
 	got := make(chan *firewall.Namespace, 1)
-	select {
-	case w.asks <- func(g *nsHandle) { got <- g.ns }:
-	case <-w.done:
-		return nil, api.Errorf(api.NotFound, "workload %s: %v", w, ErrWithdrawn)
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	if err := w.onRoutine(ctx, func(g *nsHandle) error { got <- g.ns; return nil }); errors.Is(err, ErrWithdrawn) {
+		return nil, api.Errorf(api.NotFound, "workload %s: %v", w, err)
+	} else if err != nil {
+		return nil, err
 	}
 	if ns := <-got; ns != nil && w.Active().Valid {
 		return ns, nil
