@@ -3,7 +3,7 @@ package firewall
 import (
 	"encoding/binary"
 	"net/netip"
-	"strings"
+	"slices"
 
 	"go4.org/netipx"
 
@@ -42,6 +42,9 @@ func (ns *Namespace) ActiveSides(mode policy.Mode) policy.Sides {
 		return ns.have.spec.Sides
 	}
 	t := ns.have.table(ns.ownTable())
+	if t == nil { // older kernels delete it when the daemon and the holder have both stopped
+		t = ns.standby.copyOf(ns.ownTable())
+	}
 	if t == nil || t.Foreign != "" || (t.Chain("in4_alert") != nil || t.Chain("out4_alert") != nil) != (mode == policy.AlertMode) {
 		return policy.Sides{}
 	}
@@ -86,9 +89,10 @@ func readSide(t *Table, d policy.Direction, like policy.Side) policy.Side {
 	}
 }
 
-// entries are a set's elements as what they were made from.
+// entries are a set's elements as what they were made from. The container may have replaced the set while it had no
+// owner, so one of another type counts as empty.
 func (s ruleFamily) entries(set *Set) (out []policy.Entry) {
-	if set == nil || set.Dynamic {
+	if set == nil || set.Dynamic || !slices.ContainsFunc([]Key{{s.addrPart()}, s.flowKey(), s.icmpKey()}, func(k Key) bool { return slices.Equal(k, set.Key) }) {
 		return nil
 	}
 	size := set.Key[0].Padded()
@@ -112,7 +116,7 @@ func (s ruleFamily) entries(set *Set) (out []policy.Entry) {
 		switch {
 		case len(set.Key) == 1:
 			add(from, to, policy.Entry{})
-		case strings.HasSuffix(set.Name, "_icmp"):
+		case len(set.Key) == len(s.icmpKey()):
 			add(from, to, policy.Entry{Protocol: s.icmp(), Port: uint16(lo[0]), EndPort: uint16(hi[0])})
 		default:
 			add(from, to, interval{span{}, lo[0], hi[0], binary.BigEndian.Uint16([]byte(lo[4:])), binary.BigEndian.Uint16([]byte(hi[4:]))}.entry())

@@ -3,6 +3,7 @@ package firewall
 import (
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -27,6 +28,19 @@ func TestSpanPrefixes(t *testing.T) {
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s-%s: got %v, want %v", c.lo, c.hi, got, c.want)
+		}
+	}
+}
+
+// A container can replace the sets of a table that has no owner.
+func TestReadSideIgnoresOtherTypes(t *testing.T) {
+	for _, key := range []Key{nil, {IPv6Addr}, {IPv4Addr, InetProto}, {InetService, InetProto}, {IPv4Addr, ICMPv6Type}} {
+		table := &Table{}
+		for _, name := range []string{"ingress4", "ingress4_nets", "ingress4_icmp", "ingress4_deny", "group4_0", "group4_0_ingress"} {
+			table.Sets = append(table.Sets, &Set{Name: name, Key: key, Members: []Element{{Key: strings.Repeat("\x01", key.Size())}}})
+		}
+		if side := readSide(table, policy.Ingress, policy.Side{}); side.Entries.Len()+side.Denied.Len() > 0 {
+			t.Errorf("sets of type %v: %+v", key, side)
 		}
 	}
 }

@@ -184,13 +184,19 @@ func (s *standby) inherit(changes []Change) (state []Change) {
 }
 
 // covers reports whether a table has a copy that filters packets.
-func (s *standby) covers(t *Table) bool {
+func (s *standby) covers(t *Table) bool { return s.copyOf(t) != nil }
+
+// copyOf reads the copy of a table. It returns nil if there is none that filters packets.
+func (s *standby) copyOf(t *Table) *Table {
 	if s == nil || t.Place != InWorkload {
-		return false
+		return nil
 	}
 	st, err := s.sock.ReadTable(standbyName(t))
-	return err == nil && st != nil && st.Flags == 0 &&
-		slices.ContainsFunc(st.Table.Chains, func(c *Chain) bool { return c.Hook != nil && len(c.Rules) > 0 })
+	if err != nil || st == nil || st.Flags != 0 ||
+		!slices.ContainsFunc(st.Table.Chains, func(c *Chain) bool { return c.Hook != nil && len(c.Rules) > 0 }) {
+		return nil
+	}
+	return st.Table
 }
 
 func (s *standby) commit(changes []Change) error {

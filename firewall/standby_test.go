@@ -60,6 +60,10 @@ func TestStandbyEnforces(t *testing.T) {
 		if missing := w.open(t).Missing(); len(missing) > 0 {
 			t.Errorf("%s: missing tables: %q", kind, missing)
 		}
+		active := w.ns.ActiveSides(policy.Enforce)
+		if changes := Diff(Compile(w.spec(policy.Enforce, active)), Compile(w.spec(policy.Enforce, only(current)))); len(changes) > 0 {
+			t.Errorf("%s: the active policy is not read from the standby copy: %v", kind, changes)
+		}
 
 		w.apply(t, policy.Enforce, only(former))
 		wantTraffic(t, kind+", policy changed during the restart", former, w, true)
