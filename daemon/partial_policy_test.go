@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 )
 
@@ -89,4 +90,22 @@ status: {phase: Running, podIPs: [{ip: "%s"}, {ip: "%s"}]}`, friend.v4, friend.v
 	server.Refuse("Pod", 0)
 	eventually(t, "the pod is isolated", func() error { return bad.isDeniedBoth(cart) })
 	n.must(friend.reachesBoth(cart))
+}
+
+// Before Linux 6.9, only the standby copy of a pod's rules outlives a daemon without a holder. The pod stays isolated
+// while the next daemon waits for the list of pods.
+func TestIsolationOutlivesOwnedTable(t *testing.T) {
+	t.Setenv(nft.SimulationVariable, "persist")
+	n := newNode(t)
+	cart, bad := n.pod("cart-1"), n.pod("bad-1")
+	cart.serve(8080)
+	n.must(bad.reachesBoth(cart))
+	server, key := n.serveAPI()
+	server.Apply(t, onlyFriends)
+	server.Refuse("Pod", http.StatusForbidden)
+	d := n.start(key, "defaultMode: enforce")
+	d.add(cart)
+	d.stop()
+	n.start(key, "defaultMode: enforce")
+	n.must(bad.isDeniedBoth(cart))
 }
