@@ -77,11 +77,7 @@ func (ns *Namespace) applySteps(want *Ruleset) (int, error) {
 		}
 	}
 	ns.readSpec(want)
-	steps := []*Ruleset{want}
-	if first := ns.regrouping(want); first != nil {
-		steps = []*Ruleset{first, want}
-	}
-	for _, step := range append(ns.transition(steps[0]), steps...) {
+	for _, step := range stepsTo(ns.have, want) {
 		n, err := ns.applyOnce(step)
 		total += n
 		if err != nil {

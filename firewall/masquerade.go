@@ -24,7 +24,7 @@ import (
 // node, which may always talk to it. The node's connection tracking, without which nobody masquerades, still knows
 // who they are. One table serves all workloads, behind the translation:
 //
-//	postrouting → masqueraded → client4, client6 → passed4, refused4 …
+//	postrouting → masqueraded → client4, client6, or the chain of a [clientClass] → passed4, refused4 …
 //
 // Its methods may be called from several goroutines.
 type Masquerade struct {

@@ -16,10 +16,13 @@ const sharedPrefix = "shared_"
 // clientClass is workloads with nearly the same clients. Its shared sets have the elements that all members have, once.
 // Its own sets have the other elements of each member, so members can be updated one at a time.
 type clientClass struct {
-	groups      []peerGroup // those of the first member
-	shared, own []*Set      // in the order of masqueradedClients.sets
-	permissions []*Set      // of the groups
-	chains      []*Chain    // by family
+	groups []peerGroup // those of the first member
+	// capacity is the size from which members move to a new class, whose groups suit their clients again.
+	capacity int
+
+	shared, own []*Set   // in the order of masqueradedClients.sets
+	permissions []*Set   // of the groups
+	chains      []*Chain // by family
 	members     []*masqueradedWorkload
 	// partial has the elements that only some members have, with those members.
 	partial map[clientElement][]*masqueradedWorkload
@@ -34,7 +37,7 @@ type clientElement struct {
 // newClientClass returns a class without members that suits a workload.
 func newClientClass(serial int, like *masqueradedClients) *clientClass {
 	prefix := fmt.Sprintf("class%d_", serial)
-	c := &clientClass{groups: takeCensus(like.sides()).groups(), partial: map[clientElement][]*masqueradedWorkload{}}
+	c := &clientClass{groups: takeCensus(like.sides()).groups(), capacity: 2 * like.size(), partial: map[clientElement][]*masqueradedWorkload{}}
 	like = like.withSets(c.groups)
 	c.own = like.ownSets(prefix)
 	for _, s := range like.sets {

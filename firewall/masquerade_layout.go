@@ -81,11 +81,11 @@ func (l *masqueradeLayout) classFor(w *masqueradedWorkload, next *masqueradedCli
 		}
 	}
 	for _, c := range l.classes {
-		if c == w.class {
-			if next.sameAddrs(w.clients) && next.resembles(w.clients) {
-				return c
-			}
-		} else if next.resembles(c.latestOther(w).clients) {
+		switch {
+		case next.size() >= c.capacity:
+		case c == w.class && next.sameAddrs(w.clients) && next.resembles(w.clients):
+			return c
+		case c != w.class && next.resembles(c.latestOther(w).clients):
 			return c
 		}
 	}

@@ -206,6 +206,16 @@ func TestMasqueradeSharesClients(t *testing.T) {
 	}
 }
 
+func TestMasqueradeClassGainsGroups(t *testing.T) {
+	l := newMasqueradeLayout(masqueradeTable())
+	for n := minGroupSize / 8; n <= 2*minGroupSize; n += 4 {
+		l.put("growing", masqueraded(ingressSpec(1, policy.ListOf(permit(portRanges, crowd(n)...)...), policy.List{}), nil))
+	}
+	if len(l.classes) != 1 || len(l.classes[0].groups) != len(families) {
+		t.Errorf("%d classes, of which the first has the groups %q", len(l.classes), l.classes[0].groups)
+	}
+}
+
 // Two workloads may claim one address for a moment, but a verdict map cannot have it twice.
 func TestMasqueradeAddressHasOneClass(t *testing.T) {
 	l := newMasqueradeLayout(masqueradeTable())

@@ -122,20 +122,3 @@ func (g peerGroup) rights(d policy.Direction, peer netip.Addr) (out []right) {
 	}
 	return slices.Compact(out)
 }
-
-// regrouping returns want with the groups that are active, or nil if that step is not needed.
-//
-// The namespace and the guards change their rules at different moments, so policy must not change together with the
-// groups. It changes first, by elements alone. The groups follow, which changes no verdict.
-func (ns *Namespace) regrouping(want *Ruleset) *Ruleset {
-	isolates := func(t *Table) bool { return t.Set("egress4") != nil || t.Set("ingress4") != nil }
-	if want.spec.Mode != policy.Enforce || !slices.ContainsFunc(ns.have.Tables, isolates) {
-		return nil
-	}
-	spec := want.spec
-	spec.groups = groupsIn(ns.have.Tables...)
-	if slices.Equal(spec.groups, groupsIn(want.Tables...)) {
-		return nil
-	}
-	return compileGrouped(spec)
-}

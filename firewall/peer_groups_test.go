@@ -69,6 +69,20 @@ func TestGroupsReplaceElements(t *testing.T) {
 	}
 }
 
+// A change of policy must not write the members of a new group as single elements, not even for a moment.
+func TestNewGroupTakesNoElements(t *testing.T) {
+	compile := func(permissions []policy.Entry, peers int) *Ruleset {
+		return Compile(Spec{Mode: policy.Enforce, Sides: ingress(permit(permissions, crowd(peers)...)...)})
+	}
+	for name, active := range map[string]*Ruleset{"no group": compile(webAndDNS, 1), "another group": compile(webAndDNS, minGroupSize)} {
+		for i, step := range stepsTo(active, compile(portRanges, minGroupSize)) {
+			if n := len(step.Tables[0].Set("ingress4_nets").Elements()); n > 0 {
+				t.Errorf("%s: step %d has %d intervals", name, i, n)
+			}
+		}
+	}
+}
+
 // groupLab has a client and a server with continuous traffic, and a stranger whose datagrams must never arrive.
 type groupLab struct {
 	client, server *testWorkload

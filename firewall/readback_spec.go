@@ -12,7 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// readSpec works out what the rules that were read from the kernel were made from, as far as [Namespace.transition]
+// readSpec works out what the rules that were read from the kernel were made from, as far as [stepsTo]
 // must know: after a restart nobody else knows. It needs to only where something is denied, before or
 // after; then it is the spec whose chains are the very ones that are there, or none.
 func (ns *Namespace) readSpec(want *Ruleset) {
