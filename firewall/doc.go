@@ -4,6 +4,7 @@
 //
 //	compile.go, namespace_chains.go, guard*.go   build the tables; testdata has them in nft syntax
 //	match.go, lookup.go, sets.go                 the expressions and sets that rules are made of
+//	peer_*.go                                    replace the elements of many similar peers by groups
 //	apply.go, transition.go                      order the transactions of a change
 //	end_connections.go, udp_state.go             end connections that are no longer allowed
 //	check.go, takeover.go, standby.go            verify the rules and keep them across restarts
