@@ -1,4 +1,4 @@
-package house
+package structure
 
 import (
 	"go/ast"
