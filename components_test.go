@@ -14,7 +14,8 @@ import (
 
 // components lists the packages under internal/node. Each may import only those before it.
 var components = []string{
-	"health", "base", "config", "store", "auditing", "procinfo", "hostnet", "delivery",
+	"health", "routine", "telemetry", "version", "heaplimit", "feed", "lastgood", "archive", "fanout",
+	"config", "store", "auditing", "procinfo", "hostnet", "delivery",
 	"desired",
 	"netsetup",
 	"dataplane",

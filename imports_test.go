@@ -31,6 +31,7 @@ var layers = map[string][]string{
 	"holder":   {},
 	"gossip":   {},
 
+	"internal/model":    {"api", "flow", "identity", "kube", "policy", "internal/servicename", "internal/servicegraph"},
 	"internal/aligned":  {},
 	"internal/text":     {},
 	"internal/files":    {"api"},

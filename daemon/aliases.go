@@ -4,10 +4,10 @@ import (
 	"io"
 	"log/slog"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/version"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/uninstall"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/version"
 )
 
 // This file is the public interface to types and functions of internal/node.

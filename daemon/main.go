@@ -14,11 +14,11 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/holder"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/heaplimit"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/version"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/delivery"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/heaplimit"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/uninstall"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/version"
 )
 
 // DefaultConfigFile is read where no --config is given. It need not be there.

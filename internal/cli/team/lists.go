@@ -12,9 +12,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/preview"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -29,7 +29,7 @@ func (n *namespace) graph() api.Graph {
 	for id, s := range n.services {
 		running[id] = s.Replicas
 	}
-	return preview.Graph(n.used(), running, n.modeOf, func(e *flow.Edge) string { return n.published[e.Key].Verdict })
+	return impact.Graph(n.used(), running, n.modeOf, func(e *flow.Edge) string { return n.published[e.Key].Verdict })
 }
 
 // flows returns one row for each edge, with the total of the connections that had its current verdict. Single

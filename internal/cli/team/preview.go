@@ -12,8 +12,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/preview"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
@@ -124,10 +124,10 @@ func (n *namespace) preview(c change) (api.Preview, error) {
 		return api.Preview{}, api.Errorf(api.BadRequest, "%v", err)
 	}
 	now, next := n.world(n.set), n.world(set)
-	out := preview.Compare(n.view, n.used(), now, next, touched)
+	out := impact.Compare(n.view, n.used(), now, next, touched)
 	out.Created, out.Changed, out.Removed = names.Created, names.Changed, names.Removed
 	out.Incomplete = slices.Concat(n.gaps, addressGroups(slices.Concat(n.policies, c.puts)))
-	out.Risks = append(preview.Risks(n.view, n.edges, n.unseen, now, next, len(out.Created) > 0), n.disagreements(&now)...)
+	out.Risks = append(impact.Risks(n.view, n.edges, n.unseen, now, next, len(out.Created) > 0), n.disagreements(&now)...)
 	if own := n.own(); len(touched)+len(out.Removed) > 0 { // without graphs, the mode is unknown
 		out.Enforced = len(own) == 0 || slices.ContainsFunc(own, func(s identity.Service) bool { return n.modeOf(s) == policy.Enforce })
 	}
@@ -178,7 +178,7 @@ func (n *namespace) disagreements(now *simulate.World) []string {
 	denies := func(verdict string) bool { return verdict == api.VerdictDeny || verdict == api.VerdictAlert }
 	var edges []string
 	for _, e := range n.used() {
-		if published := n.published[e.Key].Verdict; published != "" && denies(published) != denies(preview.Verdict(now, n.view, &e)) {
+		if published := n.published[e.Key].Verdict; published != "" && denies(published) != denies(impact.Verdict(now, n.view, &e)) {
 			edges = append(edges, e.Key.String())
 		}
 	}

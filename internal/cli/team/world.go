@@ -6,8 +6,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/preview"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
@@ -27,7 +27,7 @@ func (n *namespace) world(set *policy.Set) simulate.World {
 			}
 		}
 	}
-	w := preview.World(n.view, set.At(n.now), func(p identity.Peer) policy.Mode { return n.modeOf(flow.EndOf(p).Service) })
+	w := impact.World(n.view, set.At(n.now), func(p identity.Peer) policy.Mode { return n.modeOf(flow.EndOf(p).Service) })
 	own := w.Judge
 	w.Judge = func(c policy.Connection) policy.Decision {
 		d := own(c)

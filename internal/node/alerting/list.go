@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/feed"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/feed"
 )
 
 func ofKind(kind string) func(*alert.Alert) bool {

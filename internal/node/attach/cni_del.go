@@ -8,7 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 )
 
 // stillRuns reports whether the process is there in whose namespace a container was added. nerdctl sends a DEL before it stops

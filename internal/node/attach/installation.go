@@ -6,7 +6,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/cni/install"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/attach/chain"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 )
 
 // newChainMonitor returns a monitor that keeps the node unready while the runtime does not call the plugin.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 )
 
 // setupKey is the key prefix of the learned network setup of a service. Older versions ignore it.

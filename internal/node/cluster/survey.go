@@ -10,8 +10,8 @@ import (
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/archive"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/fanout"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/archive"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 )
 

@@ -6,8 +6,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/partial"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

@@ -3,7 +3,7 @@ package delivery
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/telemetry"
 )
 
 // Collectors returns the metrics of the component.

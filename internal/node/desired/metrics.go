@@ -3,7 +3,7 @@ package desired
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

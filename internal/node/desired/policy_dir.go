@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/lastgood"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/lastgood"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/lastgood"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/lastgood"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )

@@ -17,12 +17,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/files/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/auditing"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/lastgood"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/lastgood"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

@@ -3,7 +3,7 @@ package desired
 import (
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/preview"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
@@ -11,12 +11,12 @@ import (
 
 // Outcome combines a decision with the modes of both ends. The stricter end wins.
 func Outcome(d policy.Decision, client, server policy.Mode) policy.Verdict {
-	return preview.Outcome(d, client, server)
+	return impact.Outcome(d, client, server)
 }
 
 // World wraps policies and modes for package simulate.
 func World(view *identity.View, set *policy.Set, m *Modes) simulate.World {
-	return preview.World(view, set, m.ModeOf)
+	return impact.World(view, set, m.ModeOf)
 }
 
 func onDenyFor(o config.OnDeny, d policy.Direction) policy.OnDeny {

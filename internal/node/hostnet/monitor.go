@@ -10,8 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/telemetry"
 )
 
 // Monitor watches the network namespace of the node.

@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/leader"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/kubesync/leader"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 )
 

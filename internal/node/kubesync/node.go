@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 )
 
 // Report is the current state of one node's workloads, which edges do not show.

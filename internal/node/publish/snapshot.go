@@ -8,8 +8,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/preview"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
@@ -128,7 +128,7 @@ func (s *snapshot) indexAlerts(all []alert.Alert) {
 func (s *snapshot) publishedEdge(e *edge, namespace string) (servicegraph.Edge, []identity.Peer) {
 	seen := resolve.SeenEdge(s.View, e.Edge)
 	out := servicegraph.Edge{
-		Observed: servicegraph.Observed{Edge: *e.Edge}, Declared: e.declared, Verdict: preview.Verdict(&s.active, s.View, e.Edge),
+		Observed: servicegraph.Observed{Edge: *e.Edge}, Declared: e.declared, Verdict: impact.Verdict(&s.active, s.View, e.Edge),
 		Egress: s.side(&seen, policy.Egress, seen.Clients, namespace), Ingress: s.side(&seen, policy.Ingress, seen.Servers, namespace),
 	}
 	o := &out.Observed

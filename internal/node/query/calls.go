@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/fanout"
 )
 
 // calls are the queries that nodes serve for each other. Their names are part of the protocol.

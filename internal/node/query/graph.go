@@ -10,7 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/preview"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -37,7 +37,7 @@ func (q *Service) graphOf(edges []flow.Edge, set *policy.Set, m *desired.Modes) 
 		}
 	}
 	judge := desired.World(view, set, m)
-	out := preview.Graph(edges, running, m.Of, func(e *flow.Edge) string { return preview.Verdict(&judge, view, e) })
+	out := impact.Graph(edges, running, m.Of, func(e *flow.Edge) string { return impact.Verdict(&judge, view, e) })
 	markHosts(out.Nodes, view)
 	return out
 }

@@ -3,8 +3,8 @@ package query
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/telemetry"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/version"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/telemetry"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/version"
 )
 
 // Collectors returns the metrics of the component.

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/apirow"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/preview"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
@@ -102,7 +102,7 @@ func (q *Service) ComparePlan(p *desired.Plan) api.Preview {
 	for _, x := range p.Diff {
 		touched[x.Key] = touched[x.Key] || !x.Shadow && x.After != nil
 	}
-	out := preview.Compare(view, q.observer.Edges(), now, next, touched)
+	out := impact.Compare(view, q.observer.Edges(), now, next, touched)
 	out.Breaks = append(out.Breaks, q.droppedFrames(view, p)...)
 	return out
 }

@@ -6,8 +6,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/declared"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/preview"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 )
@@ -23,7 +23,7 @@ func (q *Service) PreviewNamespace(p *desired.Plan, namespace string, ev *observ
 	}
 	view := q.observer.ClusterView()
 	now, next := desired.World(view, p.Before.Set, p.ModesBefore), desired.World(view, p.After.Set, p.Modes)
-	out := preview.Compare(view, slices.DeleteFunc(q.observer.Edges(), unrelatedEdge), now, next, nil)
+	out := impact.Compare(view, slices.DeleteFunc(q.observer.Edges(), unrelatedEdge), now, next, nil)
 	out.Breaks = append(out.Breaks, slices.DeleteFunc(q.droppedFrames(view, p), func(r api.PreviewRow) bool { return unrelated(r.Client, r.Server) })...)
 	out.Warnings, out.Opened = q.desired.Unisolated(p)
 	if ev != nil {

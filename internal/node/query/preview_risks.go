@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/preview"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -55,7 +55,7 @@ func anyService(p *desired.Plan, view *identity.View, test func(identity.Service
 func risks(p *desired.Plan, ev *observe.Evidence) []string {
 	now, next := desired.World(ev.View, p.Before.Set, p.ModesBefore), desired.World(ev.View, p.After.Set, p.Modes)
 	restricts := len(p.Result.Created) > 0 || startsEnforcing(p, ev.View)
-	out := slices.Concat(ev.Unread, preview.Risks(ev.View, ev.Edges, ev.Unseen, now, next, restricts))
+	out := slices.Concat(ev.Unread, impact.Risks(ev.View, ev.Edges, ev.Unseen, now, next, restricts))
 	if more := len(out) - desired.MaxWarnings; more > 0 {
 		out = append(out[:desired.MaxWarnings], fmt.Sprintf("and %d more; see: bulkhead review", more))
 	}

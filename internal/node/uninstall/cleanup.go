@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api/server"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/base/version"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/version"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 )
 

@@ -1,6 +1,6 @@
-// Package preview evaluates learned edges against policies and modes, and returns the graph and the previews of the API.
+// Package impact evaluates learned edges against policies and modes, and returns the graph and the previews of the API.
 // It has no state and builds on every platform, because the command line also uses it for published edges.
-package preview
+package impact
 
 import (
 	"net/netip"
