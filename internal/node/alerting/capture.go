@@ -19,7 +19,7 @@ const (
 )
 
 // capture writes the traffic of a workload to a file in stateDir/captures.
-func (am *Manager) capture(r *activeResponse, w *dataplane.Workload, preview bool) (string, bool, error) {
+func (am *Manager) capture(r *activeResponse, w dataplane.Workload, preview bool) (string, bool, error) {
 	host := 0
 	for _, i := range w.Record().Interfaces {
 		if host == 0 {

@@ -123,7 +123,7 @@ func (am *Manager) respond(ctx context.Context, rule *config.Response, a *alert.
 	}
 	r := activeResponse{Alert: a.ID, Kind: a.Kind, Do: rule.Do, Service: service.String(), Began: now, Until: now.Add(rule.For)}
 	if rule.Do == config.DoEnforce {
-		if slices.ContainsFunc(am.dataplane.Workloads(), func(w *dataplane.Workload) bool { return am.dataplane.ServiceOf(w) == service }) {
+		if slices.ContainsFunc(am.dataplane.Workloads(), func(w dataplane.Workload) bool { return am.dataplane.ServiceOf(w) == service }) {
 			am.beginResponse(ctx, rule, r, a, nil)
 		}
 		return
@@ -137,7 +137,7 @@ func (am *Manager) respond(ctx context.Context, rule *config.Response, a *alert.
 }
 
 // beginResponse starts a response that is not active yet, or says what it would do.
-func (am *Manager) beginResponse(ctx context.Context, rule *config.Response, r activeResponse, a *alert.Alert, w *dataplane.Workload) {
+func (am *Manager) beginResponse(ctx context.Context, rule *config.Response, r activeResponse, a *alert.Alert, w dataplane.Workload) {
 	key := r.key()
 	if slices.ContainsFunc(am.responses.active, func(x activeResponse) bool { return x.Do == r.Do && x.Service == r.Service && x.Workload == r.Workload }) {
 		return
@@ -182,7 +182,7 @@ func (am *Manager) recordResponse(id string, kind alert.Kind, text string) {
 }
 
 // quarantineWorkload puts a workload in quarantine.
-func (am *Manager) quarantineWorkload(r *activeResponse, w *dataplane.Workload, preview bool) (string, bool, error) {
+func (am *Manager) quarantineWorkload(r *activeResponse, w dataplane.Workload, preview bool) (string, bool, error) {
 	if preview {
 		return fmt.Sprintf("%s would reach its node and resolvers only", w), false, nil
 	}
@@ -202,7 +202,5 @@ func quarantineReason(alert string, until time.Time) string {
 // setQuarantine replaces the policies of a workload with set, or restores them if set is nil.
 func (am *Manager) setQuarantine(id string, set *policy.Set) {
 	am.desired.Quarantine(id, set)
-	for _, w := range am.dataplane.Workloads() { // the guards of the others protect it
-		w.Kick("quarantine")
-	}
+	am.dataplane.ReconcileAll("quarantine") // the guards of the others protect it
 }

@@ -38,7 +38,7 @@ func (h *Handler) cniCheck(ctx context.Context, req api.CNIRequest) error {
 	if req.IfName != "" && !w.HasInterface(req.IfName) {
 		return apirow.Errorf(api.NotFound, "workload %s: interface %s was never added", w, req.IfName)
 	}
-	if err := w.Verify(ctx); err != nil {
+	if err := h.dataplane.Verify(ctx, w); err != nil {
 		return apirow.Errorf(api.Conflict, "workload %s: %w", w, err)
 	}
 	return nil

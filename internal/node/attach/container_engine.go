@@ -47,7 +47,7 @@ func notCalled(source string) string {
 
 // SyncNetworks updates the interfaces of a workload from Podman or Docker. If the engine does not respond within
 // UnannouncedWait, deleted interfaces are still removed, because their addresses may be reused.
-func (h *Handler) SyncNetworks(ctx context.Context, w *dataplane.Workload) {
+func (h *Handler) SyncNetworks(ctx context.Context, w dataplane.Workload) {
 	for began, n := time.Now(), 0; ; n++ {
 		select {
 		case <-ctx.Done():
@@ -68,7 +68,7 @@ func (h *Handler) SyncNetworks(ctx context.Context, w *dataplane.Workload) {
 
 // rewire attaches the interfaces that hold an address which the engine gave the workload, and detaches those that
 // are gone: neither in its namespace nor, with their other end, on the node.
-func (h *Handler) rewire(ctx context.Context, w *dataplane.Workload, addrs []netip.Addr) error {
+func (h *Handler) rewire(ctx context.Context, w dataplane.Workload, addrs []netip.Addr) error {
 	path := w.Record().NetNS
 	there, err := hostnet.EngineInterfaces(path, overlayAddrs(w.Record(), addrs))
 	if err != nil {

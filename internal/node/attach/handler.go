@@ -53,7 +53,7 @@ type Hooks struct {
 	// InInventory reports whether inventoryDir describes a pod.
 	InInventory func(pod string) bool
 	// NotifyNodes announces a new workload to the nodes of its peers. wait waits for their replies.
-	NotifyNodes func(w *dataplane.Workload, before uint64) (wait func(context.Context))
+	NotifyNodes func(w dataplane.Workload, before uint64) (wait func(context.Context))
 	// InstalledAt returns when Bulkhead was installed in the cluster, or zero.
 	InstalledAt func(context.Context) time.Time
 	// Unchained reports that new containers start without rules.

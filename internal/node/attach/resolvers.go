@@ -32,17 +32,17 @@ func (h *Handler) findResolvers(record *store.Workload) (late bool) {
 // unresolved are workloads whose runtime has not written their resolvers yet, each with when to stop asking.
 type unresolved struct {
 	mu sync.Mutex
-	of map[*dataplane.Workload]time.Time
+	of map[dataplane.Workload]time.Time
 }
 
 // awaitResolvers polls for the resolvers until they exist, the workload ends or resolversWait passes. One goroutine
 // serves all.
-func (h *Handler) awaitResolvers(w *dataplane.Workload) {
+func (h *Handler) awaitResolvers(w dataplane.Workload) {
 	h.unresolved.mu.Lock()
 	defer h.unresolved.mu.Unlock()
 	first := len(h.unresolved.of) == 0
 	if first {
-		h.unresolved.of = map[*dataplane.Workload]time.Time{}
+		h.unresolved.of = map[dataplane.Workload]time.Time{}
 	}
 	h.unresolved.of[w] = time.Now().Add(resolversWait)
 	if first {
@@ -79,7 +79,7 @@ func (h *Handler) routineResolvers() {
 }
 
 // takeResolvers gives a workload its resolvers if its runtime has written them.
-func (h *Handler) takeResolvers(w *dataplane.Workload) bool {
+func (h *Handler) takeResolvers(w dataplane.Workload) bool {
 	found, known := runtimes.Resolvers(w.ID())
 	if !known {
 		return false

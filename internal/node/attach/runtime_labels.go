@@ -45,7 +45,7 @@ func (h *Handler) nameByRuntime(record *store.Workload, req api.CNIRequest, foun
 }
 
 // awaitLabels polls the runtimes in the background for the labels of a workload.
-func (h *Handler) awaitLabels(w *dataplane.Workload, req api.CNIRequest) {
+func (h *Handler) awaitLabels(w dataplane.Workload, req api.CNIRequest) {
 	h.dataplane.Go(func() {
 		found, ok := h.runtimes.Await(w.Context(), w.ID())
 		if !ok {

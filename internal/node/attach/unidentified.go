@@ -42,7 +42,7 @@ func (h *Handler) expectedSource(req api.CNIRequest, queryErr error) string {
 }
 
 // add adds a workload to the dataplane. An unidentified one is isolated before its first rules are computed.
-func (h *Handler) add(r store.Workload) (w *dataplane.Workload, known bool, before uint64, err error) {
+func (h *Handler) add(r store.Workload) (w dataplane.Workload, known bool, before uint64, err error) {
 	h.adding.Store(r.ID, true)
 	defer func() {
 		h.adding.Delete(r.ID)
@@ -79,7 +79,7 @@ func (h *Handler) RestoreUnidentified() error {
 }
 
 // releaseWhenIdentified ends the isolation of a workload, in the background, once its labels are applied or it ends.
-func (h *Handler) releaseWhenIdentified(w *dataplane.Workload, req api.CNIRequest) {
+func (h *Handler) releaseWhenIdentified(w dataplane.Workload, req api.CNIRequest) {
 	source := w.Record().AwaitsLabels
 	if source == "" {
 		return
@@ -99,7 +99,7 @@ func (h *Handler) releaseWhenIdentified(w *dataplane.Workload, req api.CNIReques
 			return true
 		})
 		h.desired.SetUnidentified(w.ID(), nil)
-		w.Kick("labels")
+		h.dataplane.Reconcile(w, "labels")
 		h.log.Info("labels known", "workload", w.String(), "source", found.Source)
 	})
 }
@@ -112,7 +112,7 @@ func (h *Handler) WorkloadChanged(id string) {
 }
 
 // pollLabels returns false if the workload ends first.
-func (h *Handler) pollLabels(w *dataplane.Workload, source string) (runtimes.Found, bool) {
+func (h *Handler) pollLabels(w dataplane.Workload, source string) (runtimes.Found, bool) {
 	lastFailure := time.Now()
 	for pause := minLabelPause; ; pause = min(2*pause, maxLabelPause) {
 		select {
@@ -133,7 +133,7 @@ func (h *Handler) pollLabels(w *dataplane.Workload, source string) (runtimes.Fou
 	}
 }
 
-func (h *Handler) warnUnidentified(w *dataplane.Workload, cause error) {
+func (h *Handler) warnUnidentified(w dataplane.Workload, cause error) {
 	if cause != nil {
 		h.health.Warn("labels "+w.ID(), fmt.Sprintf("the labels of %s are not known, so it is isolated if any service of its namespace enforces: %v", w, cause))
 	}

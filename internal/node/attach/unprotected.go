@@ -145,7 +145,7 @@ func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.
 // workedBefore reports whether a container that was made before this one came to us by an ADD, as it should have itself.
 // Docker sends none: there it is enough that we knew one.
 func (h *Handler) workedBefore(c runtimes.Container) bool {
-	return slices.ContainsFunc(h.dataplane.Workloads(), func(w *dataplane.Workload) bool {
+	return slices.ContainsFunc(h.dataplane.Workloads(), func(w dataplane.Workload) bool {
 		r := w.Record()
 		return (r.StartSeen || c.Source == fromDocker) && r.Since.Before(c.Since)
 	})

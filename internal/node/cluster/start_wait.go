@@ -49,7 +49,7 @@ type start struct {
 
 // syncPeers sends a new workload to the nodes of its peers. before is the generation of the index before it was
 // added. It returns nil if starts do not wait.
-func (c *Member) syncPeers(w *dataplane.Workload, before uint64) *start {
+func (c *Member) syncPeers(w dataplane.Workload, before uint64) *start {
 	if c == nil || c.settings.StartWait == 0 {
 		return nil
 	}
@@ -95,7 +95,7 @@ func (s *start) note(node string) {
 }
 
 // awaitStart waits until all contacted nodes know a workload, or startWait has passed.
-func (c *Member) awaitStart(ctx context.Context, w *dataplane.Workload, s *start) {
+func (c *Member) awaitStart(ctx context.Context, w dataplane.Workload, s *start) {
 	if s == nil {
 		return
 	}
@@ -129,7 +129,7 @@ func someNodes(names []string) string {
 }
 
 // peerNodes lists the live nodes with workloads outside learn mode whose rules depend on this workload.
-func (c *Member) peerNodes(w *dataplane.Workload, before uint64) []string {
+func (c *Member) peerNodes(w dataplane.Workload, before uint64) []string {
 	state := c.desired.Snapshot()
 	view, m := c.index.View(), state.Modes
 	affected := state.Policies.Set.Affected(view, deltaOf(view, before, w.ID()))
@@ -179,7 +179,7 @@ func (s *start) row() *api.Start {
 }
 
 // NotifyNodes announces a new workload to the nodes of its peers. wait waits for their replies, at most startWait.
-func (c *Member) NotifyNodes(w *dataplane.Workload, before uint64) (wait func(context.Context)) {
+func (c *Member) NotifyNodes(w dataplane.Workload, before uint64) (wait func(context.Context)) {
 	s := c.syncPeers(w, before)
 	return func(ctx context.Context) { c.awaitStart(ctx, w, s) }
 }

@@ -21,17 +21,18 @@ const (
 
 // Add adds a workload, or more interfaces of a known one. before is the generation of the identity index
 // before the addition, for Activate.
-func (dp *Manager) Add(record store.Workload) (w *Workload, known bool, before uint64, err error) {
+func (dp *Manager) Add(record store.Workload) (_ Workload, known bool, before uint64, err error) {
 	dp.attaching.Lock()
 	defer dp.attaching.Unlock()
 	before = dp.index.Generation()
-	w, known, err = dp.admit(record)
-	return w, known, before, err
+	w, known, err := dp.admit(record)
+	return w.view(), known, before, err
 }
 
 // Activate waits until the rules of an added workload are active. Its local peers are updated concurrently;
 // awaitPeers waits for them.
-func (dp *Manager) Activate(ctx context.Context, w *Workload, before uint64) (awaitPeers func(context.Context), err error) {
+func (dp *Manager) Activate(ctx context.Context, added Workload, before uint64) (awaitPeers func(context.Context), err error) {
+	w := added.internal()
 	applied := w.requestSync("attach")
 	awaitPeers = dp.syncPeers("peer "+w.String(), before)
 	dp.startMasqueradeFilter()
@@ -43,19 +44,20 @@ func (dp *Manager) Activate(ctx context.Context, w *Workload, before uint64) (aw
 
 // Update edits the record of a workload, stores it and schedules the resulting rule changes. It does nothing
 // if the workload is gone or edit returns false. edit must replace slices and maps rather than modify them.
-func (dp *Manager) Update(w *Workload, cause string, edit func(*store.Workload) bool) {
+func (dp *Manager) Update(of Workload, cause string, edit func(*store.Workload) bool) {
+	w := of.internal()
 	dp.attaching.Lock()
 	defer dp.attaching.Unlock()
 	record := w.Record()
-	if dp.Lookup(w.id) != w || !edit(&record) {
+	if dp.lookup(w.id) != w || !edit(&record) {
 		return
 	}
 	if err := dp.keep(record); err != nil {
 		w.log.Error("workload not stored", "err", err)
 	}
 	w.replace(record)
-	dp.Announce(w)
-	w.Kick(cause)
+	dp.announce(w)
+	w.kick(cause)
 	dp.ReconcilePeers(cause + " of " + w.String())
 }
 
@@ -70,7 +72,7 @@ func (dp *Manager) Ready() error {
 }
 
 // admit finds or creates the workload of a record, which is persisted first. known reports whether it existed.
-func (dp *Manager) admit(record store.Workload) (w *Workload, known bool, err error) {
+func (dp *Manager) admit(record store.Workload) (w *workload, known bool, err error) {
 	dp.mu.Lock()
 	w = dp.workloads[record.ID]
 	former := dp.byCookieLocked(record.Cookie)
@@ -89,7 +91,7 @@ func (dp *Manager) admit(record store.Workload) (w *Workload, known bool, err er
 	if former == w {
 		former = nil
 	}
-	for _, old := range []*Workload{w, former} {
+	for _, old := range []*workload{w, former} {
 		if old != nil {
 			dp.dropWorkload(old, "replaced by "+record.ID, old.cookie == record.Cookie)
 		}
@@ -101,7 +103,7 @@ func (dp *Manager) admit(record store.Workload) (w *Workload, known bool, err er
 }
 
 // extend adds the interfaces of record that w does not have yet.
-func (dp *Manager) extend(w *Workload, record store.Workload) error {
+func (dp *Manager) extend(w *workload, record store.Workload) error {
 	now, changed := w.merged(record)
 	if !changed {
 		return nil
@@ -116,14 +118,14 @@ func (dp *Manager) extend(w *Workload, record store.Workload) error {
 	w.attached = time.Now()
 	w.mu.Unlock()
 	w.replace(now)
-	dp.Announce(w)
+	dp.announce(w)
 	return nil
 }
 
 // Remove forgets a workload, or one interface of several. A container that is not known is no error:
 // DEL comes twice, late, or after our state was lost.
 func (dp *Manager) Remove(ctx context.Context, id, ifname, cause string) {
-	w := dp.Lookup(id)
+	w := dp.lookup(id)
 	if w == nil {
 		return
 	}
@@ -131,7 +133,7 @@ func (dp *Manager) Remove(ctx context.Context, id, ifname, cause string) {
 	defer w.leaving.Add(-1)
 	dp.attaching.Lock()
 	defer dp.attaching.Unlock()
-	w = dp.Lookup(id)
+	w = dp.lookup(id)
 	if w == nil {
 		return
 	}
@@ -140,7 +142,7 @@ func (dp *Manager) Remove(ctx context.Context, id, ifname, cause string) {
 			dp.log.Error("workload not stored", "workload", w.String(), "err", err)
 		}
 		w.replace(rest)
-		dp.Announce(w)
+		dp.announce(w)
 		if err := w.sync(ctx, cause); err != nil {
 			dp.log.Warn("interface not detached", "workload", w.String(), "err", err)
 		}
@@ -150,7 +152,7 @@ func (dp *Manager) Remove(ctx context.Context, id, ifname, cause string) {
 }
 
 // merged returns the record with the interfaces of another ADD, and whether it changed.
-func (w *Workload) merged(more store.Workload) (store.Workload, bool) {
+func (w *workload) merged(more store.Workload) (store.Workload, bool) {
 	r, changed := w.Record(), false
 	r.Interfaces = slices.Clone(r.Interfaces)
 	for _, ifc := range more.Interfaces {
@@ -174,7 +176,7 @@ func (w *Workload) merged(more store.Workload) (store.Workload, bool) {
 }
 
 // without returns the record without one interface, and whether an announced interface remains.
-func (w *Workload) without(ifname string) (store.Workload, bool) {
+func (w *workload) without(ifname string) (store.Workload, bool) {
 	r := w.Record()
 	if ifname == "" {
 		return r, false

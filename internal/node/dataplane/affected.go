@@ -26,7 +26,7 @@ type basis struct {
 
 // sides returns the compiled policy of the workload. It updates it only if the policies changed or an identity change
 // can affect the workload.
-func (w *Workload) sides(g *nsHandle, set *policy.Set, view *identity.View, me *identity.Workload) policy.Sides {
+func (w *workload) sides(g *nsHandle, set *policy.Set, view *identity.View, me *identity.Workload) policy.Sides {
 	b := &g.basis
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -55,7 +55,7 @@ func (b *basis) skip(u *untouched) {
 }
 
 // verifySides occasionally checks that no incremental update was missed. If one was, the next reconcile starts over.
-func (w *Workload) verifySides(g *nsHandle, now time.Time) {
+func (w *workload) verifySides(g *nsHandle, now time.Time) {
 	b := &g.basis
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -84,9 +84,9 @@ type followed struct {
 
 // concerned returns the workloads affected by identity changes since a generation, or since the last call if that is
 // earlier. The others are marked as untouched.
-func (dp *Manager) concerned(since uint64) []*Workload {
+func (dp *Manager) concerned(since uint64) []*workload {
 	dp.syncSharedAddresses()
-	all := dp.Workloads()
+	all := dp.all()
 	if len(all) == 0 {
 		return nil
 	}
@@ -98,7 +98,7 @@ func (dp *Manager) concerned(since uint64) []*Workload {
 	touched := dp.affected.since(set, view, since)
 	guards := dp.protector.Affected(view, state, since)
 	dp.followed.generation = view.Generation
-	return slices.DeleteFunc(all, func(w *Workload) bool {
+	return slices.DeleteFunc(all, func(w *workload) bool {
 		me := view.Workload(w.id)
 		if me == nil || state.SetOf(w.id) != set || touched.Includes(me) || guards && !state.Enforces(me) || sources.Shares(set, view, me) {
 			return false

@@ -35,7 +35,7 @@ func shopWorkload(i int, app string) identity.Workload {
 func TestConcerned(t *testing.T) {
 	d := testManager(t, cartFromWeb)
 	set := d.desired.Snapshot().Policies.Set
-	w := &Workload{dp: d, id: "cart-0", log: slog.New(slog.DiscardHandler)}
+	w := &workload{dp: d, id: "cart-0", log: slog.New(slog.DiscardHandler)}
 	d.workloads[w.id] = w
 	d.index.Upsert(shopWorkload(0, "cart"))
 	g := &nsHandle{}
@@ -70,7 +70,7 @@ func TestSidesFollowChanges(t *testing.T) {
 	var log strings.Builder
 	d := testManager(t, cartFromWeb)
 	set := d.desired.Snapshot().Policies.Set
-	w := &Workload{dp: d, id: "cart-0", log: slog.New(slog.NewTextHandler(&log, nil))}
+	w := &workload{dp: d, id: "cart-0", log: slog.New(slog.NewTextHandler(&log, nil))}
 	d.index.Upsert(shopWorkload(0, "cart"))
 	d.index.Upsert(shopWorkload(0, "web"))
 	g := &nsHandle{}
@@ -124,7 +124,7 @@ func TestSidesOfConcurrentWorkloads(t *testing.T) {
 	for i := range 8 {
 		d.index.Upsert(shopWorkload(i, "cart"))
 		workloads.Go(func() {
-			w, g := &Workload{dp: d, id: fmt.Sprint("cart-", i)}, &nsHandle{}
+			w, g := &workload{dp: d, id: fmt.Sprint("cart-", i)}, &nsHandle{}
 			for k := range 100 {
 				if peer := shopWorkload((i+k)%20, "web"); !d.index.Upsert(peer) {
 					d.index.Withdraw(peer.ID, peer.Source)

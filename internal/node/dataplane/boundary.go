@@ -48,22 +48,22 @@ func (l *layoutWatch) due() <-chan struct{} {
 }
 
 // onLayoutChange reads the layout, and then pauses to limit the cost of a container that changes it in a loop.
-func (w *Workload) onLayoutChange(g *nsHandle) {
+func (w *workload) onLayoutChange(g *nsHandle) {
 	began := time.Now()
 	w.followLayout()
 	g.layout.rest = time.After(min(checkShare*time.Since(began), checkPause))
 }
 
 // followForwarding prepares for a workload that is about to route, so that its first connection is learned.
-func (w *Workload) followForwarding(g *nsHandle, e firewall.Event) {
+func (w *workload) followForwarding(g *nsHandle, e firewall.Event) {
 	if e.Kind == firewall.EventSysctl && strings.Contains(e.What, ".forwarding ") && !g.layout.forwarding {
 		g.layout.forwarding = true
-		w.Kick("forwarding")
+		w.kick("forwarding")
 	}
 }
 
 // followLayout finds out how the workload uses its interfaces, and updates the rules if that changed.
-func (w *Workload) followLayout() {
+func (w *workload) followLayout() {
 	r, runtime := w.Record(), map[int][]netip.Addr{}
 	w.mu.Lock()
 	for _, i := range r.Interfaces {
@@ -88,18 +88,18 @@ func (w *Workload) followLayout() {
 	w.mu.Unlock()
 	if now.Internal != was.Internal || !slices.Equal(now.Bypassed, was.Bypassed) || !slices.Equal(now.External, was.External) ||
 		slices.ContainsFunc(now.Addrs, func(a netip.Addr) bool { return a.IsGlobalUnicast() && !slices.Contains(was.Addrs, a) }) {
-		w.Kick("interface layout")
+		w.kick("interface layout")
 	}
 }
 
-func (w *Workload) currentLayout() topology.Layout {
+func (w *workload) currentLayout() topology.Layout {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.layout
 }
 
 // refreshBoundary reads what the next reconcile must not miss.
-func (w *Workload) refreshBoundary(g *nsHandle) {
+func (w *workload) refreshBoundary(g *nsHandle) {
 	if w.layoutIsStale(g) {
 		w.inspect(g)
 	}
@@ -110,7 +110,7 @@ func (w *Workload) refreshBoundary(g *nsHandle) {
 
 // layoutIsStale reports whether rules that are based on the known layout could leave an interface unfiltered or
 // cut a tunnel: the workload was running before the daemon saw it, or it has just joined a network.
-func (w *Workload) layoutIsStale(g *nsHandle) bool {
+func (w *workload) layoutIsStale(g *nsHandle) bool {
 	r := w.Record()
 	if g.ns == nil {
 		return w.adopted || !r.StartSeen
@@ -120,7 +120,7 @@ func (w *Workload) layoutIsStale(g *nsHandle) bool {
 }
 
 // setBoundary adds to a spec where the workload is filtered and which source addresses it may use.
-func (w *Workload) setBoundary(spec *firewall.Spec, g *nsHandle, state *desired.Snapshot, view *identity.View, me *identity.Workload) {
+func (w *workload) setBoundary(spec *firewall.Spec, g *nsHandle, state *desired.Snapshot, view *identity.View, me *identity.Workload) {
 	grant := sources.Granted(state.SetOf(w.id), view, me)
 	layout := w.currentLayout()
 	spec.Sources, spec.Shared = grant.Sources, grant.Shared
@@ -144,7 +144,7 @@ func expectsForeign(layout topology.Layout, spec *firewall.Spec) bool {
 }
 
 // followRewriting detects NAT in the namespace, usually a mesh's.
-func (w *Workload) followRewriting(g *nsHandle) {
+func (w *workload) followRewriting(g *nsHandle) {
 	if g.ns == nil {
 		return
 	}
@@ -159,7 +159,7 @@ func (w *Workload) followRewriting(g *nsHandle) {
 	if now != g.redirected || g.hookFull {
 		g.redirected, g.hookFull = now, false
 		w.log.Info("NAT changed", "redirected", now)
-		w.Kick("redirect")
+		w.kick("redirect")
 	}
 }
 
@@ -181,7 +181,7 @@ func (l *legacyWatch) applied(g *nsHandle) {
 
 // checkLegacyNAT reports whether there is a nat table that the active rules do not account for, and has them
 // updated. It may be called from any goroutine and does not block.
-func (w *Workload) checkLegacyNAT() bool {
+func (w *workload) checkLegacyNAT() bool {
 	l := &w.legacy
 	ns := l.ns.Load()
 	if ns == nil {
@@ -192,7 +192,7 @@ func (w *Workload) checkLegacyNAT() bool {
 		l.checked.Store(&now)
 		if found, _ := ns.LegacyNAT(); found { // the sweep reports errors
 			l.found.Store(true)
-			w.Kick("iptables-legacy")
+			w.kick("iptables-legacy")
 		}
 	}
 	return l.found.Load()
@@ -200,7 +200,7 @@ func (w *Workload) checkLegacyNAT() bool {
 
 // applyAtSockets applies rules at the input and output hooks after a move to the boundary failed. A hook has 1,024
 // slots, which a container can fill. The next sweep retries.
-func (w *Workload) applyAtSockets(g *nsHandle, spec *firewall.Spec) (changes int, err error) {
+func (w *workload) applyAtSockets(g *nsHandle, spec *firewall.Spec) (changes int, err error) {
 	spec.Redirected, spec.Boundary = false, nil
 	if changes, err = g.ns.Apply(firewall.Compile(*spec)); err != nil {
 		return changes, err

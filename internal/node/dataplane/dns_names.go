@@ -43,12 +43,12 @@ type dnsReader struct {
 }
 
 // Resolvers are the DNS servers that the workload was configured with.
-func (w *Workload) Resolvers() []netip.Addr {
+func (w *workload) Resolvers() []netip.Addr {
 	return Union(w.Record().Resolvers, w.dp.cfg.Resolvers)
 }
 
 // followNames updates the addresses allowed by name for the current policy. Call it before the rules are applied.
-func (w *Workload) followNames(ctx context.Context, g *nsHandle, spec firewall.Spec) error {
+func (w *workload) followNames(ctx context.Context, g *nsHandle, spec firewall.Spec) error {
 	n := &w.names
 	n.mu.Lock()
 	touched := n.Keep(w.opens())
@@ -72,7 +72,7 @@ func (w *Workload) followNames(ctx context.Context, g *nsHandle, spec firewall.S
 }
 
 // listen starts or stops reading DNS responses. A failure is only a warning and is retried at the next sweep.
-func (w *Workload) listen(ctx context.Context, g *nsHandle, spec firewall.Spec) {
+func (w *workload) listen(ctx context.Context, g *nsHandle, spec firewall.Spec) {
 	cfg := firewall.AnswersConfig{Namespace: w.Record().NetNS, Interfaces: spec.Interfaces, Closed: spec.AnswersClosed, Hear: spec.HearsOnly(), Of: g.ns}
 	if g.answers != nil && (!spec.Hears() || !reflect.DeepEqual(g.answers.cfg, cfg)) {
 		g.answers.close(w)
@@ -106,7 +106,7 @@ func (w *Workload) listen(ctx context.Context, g *nsHandle, spec firewall.Spec) 
 }
 
 // onDNSQuery checks a queried name for DNS tunneling. Only the DNS reader calls it.
-func (w *Workload) onDNSQuery(name string) {
+func (w *workload) onDNSQuery(name string) {
 	if a := w.questions.Ask(name, w.dp.index.View().Workload(w.id), w.dp.now()); a != nil {
 		a.Node = w.dp.cfg.Node
 		w.dp.alerts.Send(*a)
@@ -114,7 +114,7 @@ func (w *Workload) onDNSQuery(name string) {
 }
 
 // close stops the reader. Clients retry the queries whose responses were still queued.
-func (l *dnsReader) close(w *Workload) {
+func (l *dnsReader) close(w *workload) {
 	if l == nil {
 		return
 	}
@@ -126,7 +126,7 @@ func (l *dnsReader) close(w *Workload) {
 }
 
 // onAnswer allows the addresses of a DNS response, which is delivered after it returns.
-func (w *Workload) onAnswer(ns *firewall.Namespace, a flow.Answer) error {
+func (w *workload) onAnswer(ns *firewall.Namespace, a flow.Answer) error {
 	n := &w.names
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -145,7 +145,7 @@ func (dp *Manager) useName(id string, r *flow.Record) {
 	if r.Direction != policy.Egress {
 		return
 	}
-	if w := dp.Lookup(id); w != nil {
+	if w := dp.lookup(id); w != nil {
 		w.names.Use(r.Server, dp.now())
 	}
 }
@@ -166,7 +166,7 @@ func (dp *Manager) routineNames(ctx context.Context) {
 
 // openingsLocked returns the entries allowed for each address. They do not expire in the kernel, so they outlast
 // any downtime of the daemon.
-func (w *Workload) openingsLocked(addrs []netip.Addr) []firewall.Learned {
+func (w *workload) openingsLocked(addrs []netip.Addr) []firewall.Learned {
 	out := make([]firewall.Learned, 0, len(addrs))
 	for _, a := range addrs {
 		entries, _ := w.names.Openings(a, w.names.entries)
@@ -177,7 +177,7 @@ func (w *Workload) openingsLocked(addrs []netip.Addr) []firewall.Learned {
 
 // opens returns a filter for addresses that a name may allow. Only external ones qualify: a DNS server must not be
 // able to open pods, Services, nodes or metadata servers.
-func (w *Workload) opens() func(netip.Addr) bool {
+func (w *workload) opens() func(netip.Addr) bool {
 	view := w.dp.index.View()
 	return func(a netip.Addr) bool {
 		switch p := view.Peer(a); p.Kind {
@@ -189,7 +189,7 @@ func (w *Workload) opens() func(netip.Addr) bool {
 }
 
 // sweepNames removes addresses that are replaced, expired and unused.
-func (w *Workload) sweepNames(g *nsHandle) {
+func (w *workload) sweepNames(g *nsHandle) {
 	n := &w.names
 	w.reportNameErrors(g.answers)
 	if g.ns == nil || n.Idle(w.dp.now()) {
@@ -213,7 +213,7 @@ func (w *Workload) sweepNames(g *nsHandle) {
 
 // NamesOf returns the names under which a workload of this node knows an address.
 func (dp *Manager) NamesOf(id string, server netip.Addr) []string {
-	w := dp.Lookup(id)
+	w := dp.lookup(id)
 	if w == nil {
 		return nil
 	}
@@ -222,14 +222,15 @@ func (dp *Manager) NamesOf(id string, server netip.Addr) []string {
 
 // NamesKnown returns the names under which a client, if it is a workload of this node, knows a server.
 func (dp *Manager) NamesKnown(client, server identity.Peer) []string {
-	if w := dp.OfPeer(client); w != nil {
+	if w := dp.ofPeer(client); w != nil {
 		return w.names.Of(server.Addr)
 	}
 	return nil
 }
 
 // OpenName allows an address in the background, as if a DNS response had returned it for the name.
-func (w *Workload) OpenName(name string, addr netip.Addr) {
+func (dp *Manager) OpenName(of Workload, name string, addr netip.Addr) {
+	w := of.internal()
 	answer := flow.Answer{Names: []string{name}, Addrs: []flow.AnswerAddr{{Addr: addr}}}
 	w.dp.Go(func() {
 		if err := w.withNamespace(w.ctx, func(ns *firewall.Namespace) error { return w.onAnswer(ns, answer) }); err != nil {
@@ -238,5 +239,5 @@ func (w *Workload) OpenName(name string, addr netip.Addr) {
 	})
 }
 
-// DNSNames returns the names that the workload has resolved. Callers must not modify them.
-func (w *Workload) DNSNames() *flow.Names { return w.names.Names }
+// DNSNames returns the names that the workload has resolved.
+func (w *workload) DNSNames() DNSNames { return w.names.Names }

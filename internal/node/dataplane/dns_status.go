@@ -12,7 +12,7 @@ import (
 // Names lists the names that local workloads learned from DNS responses.
 func (dp *Manager) Names(context.Context) ([]api.Name, error) {
 	out := []api.Name{}
-	for _, w := range dp.Workloads() {
+	for _, w := range dp.all() {
 		w.names.mu.Lock()
 		entries := w.names.entries
 		w.names.mu.Unlock()
@@ -44,7 +44,7 @@ func opensText(e policy.NameEntry) string {
 }
 
 // reportNameErrors reports DNS errors in the status.
-func (w *Workload) reportNameErrors(l *dnsReader) {
+func (w *workload) reportNameErrors(l *dnsReader) {
 	text := ""
 	if l != nil {
 		w.names.load.Store(l.Load())

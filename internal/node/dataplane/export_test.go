@@ -9,16 +9,19 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
+// Simulated is a workload without a namespace.
+type Simulated = *workload
+
 // AddSimulated adds a workload without a namespace or a goroutine. Its socket list is valid until the given time.
-func (dp *Manager) AddSimulated(r store.Workload, listening map[procinfo.Port]bool, until time.Time) *Workload {
+func (dp *Manager) AddSimulated(r store.Workload, listening map[procinfo.Port]bool, until time.Time) Simulated {
 	w := dp.prepare(r)
 	w.sockets.ports, w.sockets.taken = listening, until
-	dp.Announce(w)
+	dp.announce(w)
 	return w
 }
 
 // RemoveSimulated undoes AddSimulated.
-func (dp *Manager) RemoveSimulated(w *Workload) {
+func (dp *Manager) RemoveSimulated(w *workload) {
 	dp.mu.Lock()
 	delete(dp.workloads, w.id)
 	dp.mu.Unlock()
@@ -27,7 +30,7 @@ func (dp *Manager) RemoveSimulated(w *Workload) {
 }
 
 // SimulateQuery processes a DNS query of the workload.
-func (w *Workload) SimulateQuery(name string) { w.onDNSQuery(name) }
+func (w *workload) SimulateQuery(name string) { w.onDNSQuery(name) }
 
 // SimulateResponse processes a DNS response without changing rules.
-func (w *Workload) SimulateResponse(a flow.Answer, at time.Time) { w.names.Learn(a, w.opens(), at) }
+func (w *workload) SimulateResponse(a flow.Answer, at time.Time) { w.names.Learn(a, w.opens(), at) }

@@ -32,23 +32,23 @@ func (dp *Manager) routineLogs(ctx context.Context) {
 }
 
 // onLog receives a record from the flow log.
-func (w *Workload) onLog(r flow.Record) {
+func (w *workload) onLog(r flow.Record) {
 	if w.checkLegacyNAT() && r.Direction == policy.Ingress && r.Verdict != policy.Allow {
 		return // it has the proxy's port; the next packet is filtered by its own
 	}
 	w.dp.Report(w.id, r)
 }
 
-func (w *Workload) onLogEnd(err error) { w.log.Error("flow log ended", "err", err) }
+func (w *workload) onLogEnd(err error) { w.log.Error("flow log ended", "err", err) }
 
 // takeLog opens the flow log of the namespace. It fails with EPERM if another process reads it.
-func (w *Workload) takeLog() (*firewall.Reader, error) {
+func (w *workload) takeLog() (*firewall.Reader, error) {
 	return firewall.NewReader(firewall.ReaderConfig{Namespace: w.Record().NetNS, Workload: w.id, Confirm: true, Probe: w.dp.traces.mine})
 }
 
 // freeLog reclaims the flow log from a process in the container that took it while no daemon was running. If it
 // returns nil, flows are read from the sets, some seconds late.
-func (w *Workload) freeLog(g *nsHandle) *firewall.Reader {
+func (w *workload) freeLog(g *nsHandle) *firewall.Reader {
 	if g.logGap { // the first time it may be a former daemon's that is just ending
 		g.searched = time.Now()
 	}
@@ -75,7 +75,7 @@ func (w *Workload) freeLog(g *nsHandle) *firewall.Reader {
 }
 
 // followLog reads the flow log from now on, where there is a reader.
-func (w *Workload) followLog(g *nsHandle, r *firewall.Reader) error {
+func (w *workload) followLog(g *nsHandle, r *firewall.Reader) error {
 	if r == nil {
 		return nil
 	}
@@ -93,7 +93,7 @@ func (w *Workload) followLog(g *nsHandle, r *firewall.Reader) error {
 
 // reopenFlowLog retries opening the flow log. It searches for the current reader only occasionally, because that
 // scans all processes.
-func (w *Workload) reopenFlowLog(g *nsHandle) {
+func (w *workload) reopenFlowLog(g *nsHandle) {
 	if g.ns == nil || g.reader != nil {
 		return
 	}
@@ -107,7 +107,7 @@ func (w *Workload) reopenFlowLog(g *nsHandle) {
 }
 
 // leaveLog drains and closes the flow log.
-func (w *Workload) leaveLog(g *nsHandle) {
+func (w *workload) leaveLog(g *nsHandle) {
 	if g.reader == nil {
 		return
 	}
@@ -123,7 +123,7 @@ func (w *Workload) leaveLog(g *nsHandle) {
 }
 
 // checkLog raises an alert for forged log messages, and notes lost ones so that they are recovered from the sets.
-func (w *Workload) checkLog(g *nsHandle) {
+func (w *workload) checkLog(g *nsHandle) {
 	if g.reader == nil {
 		return
 	}
@@ -143,7 +143,7 @@ func (dp *Manager) TopLogLosses() string {
 		lost uint64
 	}
 	var losers []loser
-	for _, w := range dp.Workloads() {
+	for _, w := range dp.all() {
 		w.mu.Lock()
 		reader := w.reader
 		w.mu.Unlock()
@@ -240,7 +240,7 @@ func (dp *Manager) Counters() api.Counters {
 		out.Malformed += s.Malformed
 		out.Forged += s.Forged
 	}
-	for _, w := range dp.Workloads() {
+	for _, w := range dp.all() {
 		w.mu.Lock()
 		add(w.reader)
 		w.mu.Unlock()

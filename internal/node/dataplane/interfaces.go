@@ -21,7 +21,7 @@ import (
 
 // followHostEnds detects renamed host interfaces and has their guards recreated. Since Linux 6.16 a rename detaches
 // the chain, without an event in the container.
-func (w *Workload) followHostEnds(g *nsHandle) {
+func (w *workload) followHostEnds(g *nsHandle) {
 	before := w.Record()
 	now := before
 	now.Interfaces = slices.Clone(before.Interfaces)
@@ -48,8 +48,8 @@ func (w *Workload) followHostEnds(g *nsHandle) {
 		w.log.Warn("interface not stored", "err", err)
 	}
 	w.replace(now)
-	w.dp.Announce(w)
-	w.Kick("interfaces")
+	w.dp.announce(w)
+	w.kick("interfaces")
 	for _, what := range renamed {
 		w.alert(alert.Tampering{Time: w.dp.now(), What: what, Harmless: true, Severity: alert.High,
 			Why:    "only a process on the node can do this; on kernels that bind chains to interface names, the guard was inactive for up to a second, while the namespace rules stayed active",
@@ -66,7 +66,7 @@ type place struct {
 
 // locate looks where the workload's interfaces are: the container can rename them, move them away or
 // delete them, and the host can bring new ones without an ADD. Those get a guard like the others.
-func (w *Workload) locate(g *nsHandle) {
+func (w *workload) locate(g *nsHandle) {
 	g.events.again = false
 	before := w.Record()
 	w.mu.Lock()
@@ -93,14 +93,14 @@ func (w *Workload) locate(g *nsHandle) {
 	w.places = places
 	w.mu.Unlock()
 	if changed || moved {
-		w.Kick("interfaces")
+		w.kick("interfaces")
 	}
 }
 
 // inspectLinks lists those of the namespace's links that may be the workload's own, and those that only the host
 // can have made. It does so on a goroutine of its own: netlink's buffer of 64 KiB lies on its stack, which would
 // stay as large in every workload's routine.
-func (w *Workload) inspectLinks(r store.Workload, were map[string]place) (links []netlink.Link, found, own []store.Interface, err error) {
+func (w *workload) inspectLinks(r store.Workload, were map[string]place) (links []netlink.Link, found, own []store.Interface, err error) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -195,7 +195,7 @@ func placeOf(i store.Interface, was place, links []netlink.Link) place {
 
 // HasMAC reports whether a workload of this node has an interface with that address.
 func (dp *Manager) HasMAC(id string, mac [6]byte) bool {
-	w := dp.Lookup(id)
+	w := dp.lookup(id)
 	if w == nil {
 		return false
 	}
@@ -217,6 +217,6 @@ func (dp *Manager) UsesHostEnd(ifindex int) bool { return dp.workloadByIfindex(i
 // RedirectChanged reconciles the workload of a host interface whose traffic control changed.
 func (dp *Manager) RedirectChanged(ifindex int) {
 	if w := dp.workloadByIfindex(ifindex); w != nil {
-		w.Kick("traffic control")
+		w.kick("traffic control")
 	}
 }

@@ -47,7 +47,7 @@ func (dp *Manager) readHeartbeat() time.Time {
 func possiblySince(t time.Time) string { return "possibly since " + t.UTC().Format(time.RFC3339) }
 
 // alertMissingRules reports the tables that disappeared while no daemon was running.
-func (w *Workload) alertMissingRules(ns *firewall.Namespace, spec firewall.Spec) {
+func (w *workload) alertMissingRules(ns *firewall.Namespace, spec firewall.Spec) {
 	missing := ns.Missing()
 	if !w.adopted || len(missing) == 0 {
 		return
@@ -66,7 +66,7 @@ func (w *Workload) alertMissingRules(ns *firewall.Namespace, spec firewall.Spec)
 }
 
 // alertDrift reports rules that changed or disappeared while the daemon was running.
-func (w *Workload) alertDrift(at time.Time, drift *firewall.Drift) {
+func (w *workload) alertDrift(at time.Time, drift *firewall.Drift) {
 	w.alert(alert.Tampering{Time: at, What: drift.Error(), Why: "they differed " + possiblySince(drift.Since),
 		Table: "inet " + firewall.TableName, Advice: adviceDrift})
 }
@@ -77,7 +77,7 @@ func (dp *Manager) checkGuards() {
 	if err != nil || len(hosts) == 0 { // after an error, the next call tries again
 		return
 	}
-	for _, w := range dp.Workloads() {
+	for _, w := range dp.all() {
 		if slices.ContainsFunc(w.Record().Interfaces, func(i store.Interface) bool { return slices.Contains(hosts, i.Host) }) {
 			select {
 			case w.rounds <- roundSweep:

@@ -50,7 +50,7 @@ func endsInMAC(a netip.Addr, mac net.HardwareAddr) bool {
 
 // renewed returns the announced interfaces with their kernel-generated addresses, and with a new MAC if a later
 // plugin set one.
-func (w *Workload) renewed(now []store.Interface) []store.Interface {
+func (w *workload) renewed(now []store.Interface) []store.Interface {
 	out := w.announced()
 	for n, i := range out {
 		at := slices.IndexFunc(now, func(k store.Interface) bool { return k.Name == i.Name })
@@ -69,13 +69,13 @@ func (w *Workload) renewed(now []store.Interface) []store.Interface {
 }
 
 // justAttached reports whether later plugins in the chain may still be running.
-func (w *Workload) justAttached() bool {
+func (w *workload) justAttached() bool {
 	return time.Since(w.Attached()) < UnannouncedWait
 }
 
 // usesMAC reports whether another workload or the node has a MAC.
-func (dp *Manager) usesMAC(me *Workload, mac string) bool {
-	for _, w := range dp.Workloads() {
+func (dp *Manager) usesMAC(me *workload, mac string) bool {
+	for _, w := range dp.all() {
 		if w != me && slices.ContainsFunc(w.Record().Interfaces, func(i store.Interface) bool { return i.MAC == mac }) {
 			return true
 		}
@@ -85,7 +85,7 @@ func (dp *Manager) usesMAC(me *Workload, mac string) bool {
 }
 
 // isElsewhere reports whether an address belongs to another workload or to a pod range.
-func (w *Workload) isElsewhere(a netip.Addr) bool {
+func (w *workload) isElsewhere(a netip.Addr) bool {
 	if a.IsLinkLocalUnicast() {
 		return false
 	}
@@ -106,7 +106,7 @@ func (w *Workload) isElsewhere(a netip.Addr) bool {
 const formedWait = time.Second
 
 // awaitAddress reports a forged frame unless its source turns out to be a new kernel-generated address.
-func (dp *Manager) awaitAddress(ctx context.Context, w *Workload, r flow.Record) {
+func (dp *Manager) awaitAddress(ctx context.Context, w *workload, r flow.Record) {
 	dp.Go(func() {
 		for began := time.Now(); ; {
 			select {
@@ -125,7 +125,7 @@ func (dp *Manager) awaitAddress(ctx context.Context, w *Workload, r flow.Record)
 }
 
 // justFormed reports whether the kernel formed the sender's address around the time when it sent.
-func (w *Workload) justFormed(r flow.Record) bool {
+func (w *workload) justFormed(r flow.Record) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.formed.Sub(r.Time).Abs() < UnannouncedWait+formedWait && slices.ContainsFunc(w.record.Interfaces, func(i store.Interface) bool {
@@ -156,7 +156,7 @@ func ownInterfaces(inside *netlink.Handle, r store.Workload, links []netlink.Lin
 }
 
 // followed reports whether the record of the workload already reflects an event.
-func (w *Workload) followed(e firewall.Event) bool {
+func (w *workload) followed(e firewall.Event) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.ContainsFunc(w.record.Interfaces, func(i store.Interface) bool {
@@ -170,7 +170,7 @@ func (w *Workload) followed(e firewall.Event) bool {
 
 // macsOf returns the hardware addresses of a local workload.
 func (dp *Manager) macsOf(id string) (out []net.HardwareAddr) {
-	if w := dp.Lookup(id); w != nil {
+	if w := dp.lookup(id); w != nil {
 		for _, i := range w.Record().Interfaces {
 			if mac, err := net.ParseMAC(i.MAC); err == nil {
 				out = append(out, mac)
@@ -182,7 +182,7 @@ func (dp *Manager) macsOf(id string) (out []net.HardwareAddr) {
 
 // HasConfigured reports whether a local workload has added an address to one of its runtime interfaces.
 func (dp *Manager) HasConfigured(id string, a netip.Addr) bool {
-	w := dp.Lookup(id)
+	w := dp.lookup(id)
 	return w != nil && slices.Contains(w.currentLayout().Addrs, a)
 }
 
@@ -191,9 +191,9 @@ func (dp *Manager) AddForeignSender(s identity.Service) {
 	if !dp.protector.AddSender(s) {
 		return
 	}
-	for _, w := range dp.Workloads() {
+	for _, w := range dp.all() {
 		if dp.ServiceOf(w) == s {
-			w.Kick("foreign source")
+			w.kick("foreign source")
 		}
 	}
 }

@@ -19,8 +19,8 @@ import (
 )
 
 // prepare adds a workload to the table without starting its goroutine.
-func (dp *Manager) prepare(record store.Workload) *Workload {
-	w := &Workload{
+func (dp *Manager) prepare(record store.Workload) *workload {
+	w := &workload{
 		questions: alert.Questions{Test: dp.cfg.Alerts.DNSTunnel},
 		dp:        dp, id: record.ID, cookie: record.Cookie, record: record,
 		log:     dp.log.With("workload", record.Namespace+"/"+record.Name),
@@ -39,7 +39,7 @@ func (dp *Manager) prepare(record store.Workload) *Workload {
 }
 
 // runWorkload starts the goroutine of a workload.
-func (dp *Manager) runWorkload(w *Workload) {
+func (dp *Manager) runWorkload(w *workload) {
 	dp.setup.PodAdded(w.id, dp.ServiceOf(w), w.adopted || !w.Record().StartSeen)
 	dp.Go(func() {
 		w.routine(w.ctx)
@@ -47,7 +47,9 @@ func (dp *Manager) runWorkload(w *Workload) {
 }
 
 // Announce publishes the current record of a workload to the index and the hooks.
-func (dp *Manager) Announce(w *Workload) {
+func (dp *Manager) Announce(w Workload) { dp.announce(w.internal()) }
+
+func (dp *Manager) announce(w *workload) {
 	r := w.Record()
 	dp.mu.Lock()
 	for ifindex, other := range dp.byHost {
@@ -67,7 +69,7 @@ func (dp *Manager) Announce(w *Workload) {
 }
 
 // byCookieLocked finds the workload of a namespace.
-func (dp *Manager) byCookieLocked(cookie uint64) *Workload {
+func (dp *Manager) byCookieLocked(cookie uint64) *workload {
 	for _, w := range dp.workloads {
 		if w.cookie == cookie {
 			return w
@@ -79,7 +81,7 @@ func (dp *Manager) byCookieLocked(cookie uint64) *Workload {
 // refreshResolvers publishes the resolvers of the configuration and of all workloads to the index.
 func (dp *Manager) refreshResolvers() {
 	all := slices.Clone(dp.cfg.Resolvers)
-	for _, w := range dp.Workloads() {
+	for _, w := range dp.all() {
 		all = append(all, w.Record().Resolvers...)
 	}
 	dp.index.SetResolvers(all)
@@ -87,7 +89,7 @@ func (dp *Manager) refreshResolvers() {
 
 // dropWorkload stops and removes a workload. With handOver its rules stay for the next owner of the namespace. The
 // caller holds attaching.
-func (dp *Manager) dropWorkload(w *Workload, cause string, handOver bool) {
+func (dp *Manager) dropWorkload(w *workload, cause string, handOver bool) {
 	why := errRemoved
 	if handOver {
 		why = errHandedOver
@@ -98,7 +100,7 @@ func (dp *Manager) dropWorkload(w *Workload, cause string, handOver bool) {
 }
 
 // forget removes all state of a workload whose goroutine has ended.
-func (dp *Manager) forget(w *Workload, cause string) {
+func (dp *Manager) forget(w *workload, cause string) {
 	dp.mu.Lock()
 	if dp.workloads[w.id] == w {
 		delete(dp.workloads, w.id)
@@ -125,12 +127,12 @@ func (dp *Manager) forget(w *Workload, cause string) {
 }
 
 // withdraw removes a workload whose namespace is gone. Its own goroutine calls it, so the removal runs on another.
-func (dp *Manager) withdraw(w *Workload, cause string) {
+func (dp *Manager) withdraw(w *workload, cause string) {
 	dp.Go(func() {
 		<-w.done
 		dp.attaching.Lock()
 		defer dp.attaching.Unlock()
-		present := dp.Lookup(w.id) == w
+		present := dp.lookup(w.id) == w
 		if !present {
 			return // a DEL, or an ADD of the same id, was faster
 		}
@@ -143,12 +145,12 @@ func (dp *Manager) withdraw(w *Workload, cause string) {
 }
 
 // startWorkload creates a workload and starts its goroutine. The caller holds attaching.
-func (dp *Manager) startWorkload(record store.Workload) *Workload {
+func (dp *Manager) startWorkload(record store.Workload) *workload {
 	w := dp.prepare(record)
 	w.mu.Lock()
 	w.attached = time.Now()
 	w.mu.Unlock()
-	dp.Announce(w)
+	dp.announce(w)
 	dp.UpdateNodeAddrs()
 	dp.runWorkload(w)
 	return w
@@ -194,7 +196,7 @@ func (dp *Manager) sweepGuards() {
 	for _, l := range links {
 		keep[l.Name] = true
 	}
-	for _, w := range dp.Workloads() {
+	for _, w := range dp.all() {
 		for _, ifc := range w.Record().Interfaces {
 			if ifc.Host != "" {
 				keep[ifc.Host] = true
@@ -219,7 +221,7 @@ func (dp *Manager) UpdateNodeAddrs() {
 	for _, s := range dp.cfg.NodeSources {
 		addrs = append(addrs, s.Addrs()...)
 	}
-	for _, w := range dp.Workloads() {
+	for _, w := range dp.all() {
 		addrs = append(addrs, w.gateways()...)
 	}
 	slices.SortFunc(addrs, netip.Addr.Compare)

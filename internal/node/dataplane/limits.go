@@ -37,9 +37,7 @@ const (
 // SetCoverage sets the coverage. Running workloads are not newly isolated until it is Complete.
 func (dp *Manager) SetCoverage(c Coverage) {
 	if Coverage(dp.coverage.Swap(int32(c))) != c {
-		for _, w := range dp.Workloads() {
-			w.Kick("cluster view")
-		}
+		dp.ReconcileAll("cluster view")
 	}
 }
 
@@ -48,7 +46,7 @@ func (dp *Manager) Coverage() Coverage { return Coverage(dp.coverage.Load()) }
 
 // constrain reduces spec to the part that can be applied without cutting allowed traffic. reduced is the reason if
 // it did. It may open the namespace.
-func (w *Workload) constrain(ctx context.Context, g *nsHandle, spec *firewall.Spec, coverage Coverage) (reduced, err error) {
+func (w *workload) constrain(ctx context.Context, g *nsHandle, spec *firewall.Spec, coverage Coverage) (reduced, err error) {
 	entries, limit := partial.Entries(spec.Sides), entriesHeadroom*w.dp.cfg.MaxEntries
 	if spec.Mode == policy.Learn {
 		w.reportEntries(g, 0)
@@ -79,10 +77,10 @@ func (w *Workload) constrain(ctx context.Context, g *nsHandle, spec *firewall.Sp
 }
 
 // wasRunning reports whether the container started before this daemon could apply its rules.
-func (w *Workload) wasRunning() bool { return w.adopted || !w.Record().StartSeen }
+func (w *workload) wasRunning() bool { return w.adopted || !w.Record().StartSeen }
 
 // egressDeferred reports whether constrain will keep the active egress permissions instead of enforcing those of spec.
-func (w *Workload) egressDeferred(ctx context.Context, g *nsHandle, spec firewall.Spec, coverage Coverage) bool {
+func (w *workload) egressDeferred(ctx context.Context, g *nsHandle, spec firewall.Spec, coverage Coverage) bool {
 	if coverage == Complete || spec.Mode != policy.Enforce || !w.wasRunning() {
 		return false
 	}
@@ -91,14 +89,14 @@ func (w *Workload) egressDeferred(ctx context.Context, g *nsHandle, spec firewal
 }
 
 // activeSides returns the policy that the kernel applies in a mode. After a restart, only the kernel knows it.
-func (w *Workload) activeSides(ctx context.Context, g *nsHandle, mode policy.Mode) (policy.Sides, error) {
+func (w *workload) activeSides(ctx context.Context, g *nsHandle, mode policy.Mode) (policy.Sides, error) {
 	if err := w.open(ctx, g, nil); err != nil {
 		return policy.Sides{}, err
 	}
 	return g.ns.ActiveSides(mode), nil
 }
 
-func (w *Workload) limitError(entries int) error {
+func (w *workload) limitError(entries int) error {
 	most := w.dp.cfg.MaxEntries
 	effect := fmt.Sprintf("all are applied, but new peers will be refused beyond %d", entriesHeadroom*most)
 	if entries > entriesHeadroom*most {
@@ -108,7 +106,7 @@ func (w *Workload) limitError(entries int) error {
 }
 
 // reportEntries warns while a workload exceeds maxEntries. It alerts when that begins and when the headroom runs out.
-func (w *Workload) reportEntries(g *nsHandle, entries int) {
+func (w *workload) reportEntries(g *nsHandle, entries int) {
 	level, text := min(max(0, entries-1)/w.dp.cfg.MaxEntries, entriesHeadroom), ""
 	if level > 0 {
 		text = w.limitError(entries).Error()
@@ -124,7 +122,7 @@ func (w *Workload) reportEntries(g *nsHandle, entries int) {
 	g.limits.entriesLevel = level
 }
 
-func (w *Workload) alertLimit(severity alert.Severity, verdict policy.Verdict, reason, advice string) {
+func (w *workload) alertLimit(severity alert.Severity, verdict policy.Verdict, reason, advice string) {
 	now := w.dp.now()
 	w.dp.alerts.Send(alert.Alert{Kind: alert.Bound, Severity: severity, Time: now, First: now, Last: now, Count: 1, Node: w.dp.cfg.Node,
 		Client: alert.Party{Service: "node"}, Server: alert.Party{Workload: w.String()}, Reason: reason, Verdict: verdict, Advice: advice})
@@ -141,7 +139,7 @@ type limitState struct {
 const byPortAlertRounds = 12
 
 // checkReplySets measures the sets that packets fill, and reclaims and reports reply sets that overflowed.
-func (w *Workload) checkReplySets(g *nsHandle) {
+func (w *workload) checkReplySets(g *nsHandle) {
 	l, passed := &g.limits, w.passed()
 	if g.ns == nil || passed != 0 && passed == l.passed {
 		return
@@ -166,7 +164,7 @@ func (w *Workload) checkReplySets(g *nsHandle) {
 	w.reportByPort(l, byPort && spec.Mode == policy.Enforce && (spec.Sides.Egress.Judged() || spec.Sides.Ingress.Judged()))
 }
 
-func (w *Workload) reportByPort(l *limitState, byPort bool) {
+func (w *workload) reportByPort(l *limitState, byPort bool) {
 	if !byPort {
 		l.byPortRounds = 0
 		w.dp.health.Warn("replies "+w.id, "")
@@ -186,9 +184,9 @@ var limitedSets = map[string]string{
 }
 
 func (dp *Manager) fillCollectors() []prometheus.Collector {
-	fullest := func(limit string, of func(*Workload) float64) prometheus.Collector {
+	fullest := func(limit string, of func(*workload) float64) prometheus.Collector {
 		return telemetry.Fill(limit, func() (fill float64) {
-			for _, w := range dp.Workloads() {
+			for _, w := range dp.all() {
 				fill = max(fill, of(w))
 			}
 			return fill
@@ -198,11 +196,11 @@ func (dp *Manager) fillCollectors() []prometheus.Collector {
 		telemetry.Fill("workloads", func() float64 { return float64(dp.Count()) / maxWorkloads }),
 		telemetry.Fill("identities", dp.index.Fill),
 		telemetry.Fill("entries", func() float64 { return dp.mostEntries() / float64(dp.cfg.MaxEntries) }),
-		fullest("dns-names", func(w *Workload) float64 { return w.names.Fill() }),
-		fullest("dns-answers", func(w *Workload) float64 { load, _ := w.names.load.Load().(float64); return load }),
+		fullest("dns-names", func(w *workload) float64 { return w.names.Fill() }),
+		fullest("dns-answers", func(w *workload) float64 { load, _ := w.names.load.Load().(float64); return load }),
 	}
 	for limit, prefix := range limitedSets {
-		out = append(out, fullest(limit, func(w *Workload) float64 {
+		out = append(out, fullest(limit, func(w *workload) float64 {
 			return max(fillOf(w.seenFill.Load(), prefix), fillOf(w.replyFill.Load(), prefix))
 		}))
 	}

@@ -1,6 +1,6 @@
 // Package dataplane applies the desired state to the network namespace of each local workload and reports what the
-// kernel sees there. The [Manager] owns the table of workloads. Each [Workload] has one goroutine, the only writer
-// of its rules (reconcile.go).
+// kernel sees there. The [Manager] owns the table of workloads. Each workload has one goroutine, the only writer
+// of its rules (reconcile.go). Other components see it as a read-only [Workload].
 package dataplane
 
 import (
@@ -69,8 +69,8 @@ type Manager struct {
 	nodeAddrs   []netip.Addr // including the gateways of workloads
 
 	mu        sync.Mutex
-	workloads map[string]*Workload // by container ID
-	byHost    map[int]*Workload    // by ifindex of the host end of a veth
+	workloads map[string]*workload // by container ID
+	byHost    map[int]*workload    // by ifindex of the host end of a veth
 	guards    *firewall.Reader     // reads the log of the guards
 
 	copies     store.WorkloadCopies
@@ -102,10 +102,10 @@ type Manager struct {
 type Hooks struct {
 	Flow            func(id string, r flow.Record)             // a workload reported a flow
 	Ended           func(id string, r flow.Record)             // connections of a workload were ended
-	Sent            func(w *Workload, v Volume)                // a workload sent data in an interval
+	Sent            func(w Workload, v Volume)                 // a workload sent data in an interval
 	Changed         func(id string)                            // a workload was added to the index, updated or removed
 	Listed          func(pod string) (inInventory, inAPI bool) // reports which sources know a pod
-	NetworksChanged func(ctx context.Context, w *Workload)     // the container engine may have changed its networks
+	NetworksChanged func(ctx context.Context, w Workload)      // the container engine may have changed its networks
 }
 
 // Options are the dependencies of the [Manager].
@@ -128,8 +128,8 @@ func New(o Options) *Manager {
 	dp := &Manager{
 		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts,
 		netlinkErrors: o.NetlinkErrors, health: o.Health, host: o.Host, desired: o.Desired, setup: o.Setup,
-		workloads:  map[string]*Workload{},
-		byHost:     map[int]*Workload{},
+		workloads:  map[string]*workload{},
+		byHost:     map[int]*workload{},
 		masquerade: &firewall.Masquerade{},
 		compilers:  policy.NewPool(),
 		copies:     store.CopiesBeside(o.Config.Socket),
@@ -203,8 +203,7 @@ func (dp *Manager) Run(ctx context.Context) error {
 // Go runs f on a goroutine that Stop waits for. f must return when the context of its workload ends.
 func (dp *Manager) Go(f func()) { dp.routines.Go(f) }
 
-// Lookup returns the workload with a container ID, or nil.
-func (dp *Manager) Lookup(id string) *Workload {
+func (dp *Manager) lookup(id string) *workload {
 	dp.mu.Lock()
 	defer dp.mu.Unlock()
 	return dp.workloads[id]
@@ -231,21 +230,20 @@ func (dp *Manager) Stop() {
 	dp.writeShutdownState()
 }
 
-// Workloads lists the workloads of this node, by id.
-func (dp *Manager) Workloads() []*Workload {
+// all returns the workloads sorted by ID.
+func (dp *Manager) all() []*workload {
 	dp.mu.Lock()
 	defer dp.mu.Unlock()
-	out := make([]*Workload, 0, len(dp.workloads))
+	out := make([]*workload, 0, len(dp.workloads))
 	for _, w := range dp.workloads {
 		out = append(out, w)
 	}
-	slices.SortFunc(out, func(a, b *Workload) int { return cmp.Compare(a.id, b.id) })
+	slices.SortFunc(out, func(a, b *workload) int { return cmp.Compare(a.id, b.id) })
 	return out
 }
 
-// Find returns a workload of this node by id or namespace/name.
-func (dp *Manager) Find(name string) *Workload {
-	for _, w := range dp.Workloads() {
+func (dp *Manager) find(name string) *workload {
+	for _, w := range dp.all() {
 		if w.id == name || w.String() == name {
 			return w
 		}
@@ -253,23 +251,23 @@ func (dp *Manager) Find(name string) *Workload {
 	return nil
 }
 
-// OfPeer returns the local workload of a peer, or nil.
-func (dp *Manager) OfPeer(p identity.Peer) *Workload {
+func (dp *Manager) ofPeer(p identity.Peer) *workload {
 	if p.Kind != identity.Pod || p.Workload == nil {
 		return nil
 	}
-	return dp.Lookup(p.Workload.ID)
+	return dp.lookup(p.Workload.ID)
 }
 
 // workloadByIfindex returns the workload whose veth has its host's end at ifindex.
-func (dp *Manager) workloadByIfindex(ifindex int) *Workload {
+func (dp *Manager) workloadByIfindex(ifindex int) *workload {
 	dp.mu.Lock()
 	defer dp.mu.Unlock()
 	return dp.byHost[ifindex]
 }
 
-func (dp *Manager) ServiceOf(w *Workload) identity.Service {
-	if me := dp.index.View().Workload(w.id); me != nil {
+// ServiceOf returns the service of a workload, or the zero value if it has ended.
+func (dp *Manager) ServiceOf(w Workload) identity.Service {
+	if me := dp.index.View().Workload(w.ID()); me != nil {
 		return me.Service
 	}
 	return identity.Service{}

@@ -49,7 +49,7 @@ func testManager(t *testing.T, policies ...string) *Manager {
 func TestSlowDEL(t *testing.T) {
 	now := time.Now()
 	d := testManager(t)
-	w := &Workload{dp: d, id: "web-1"}
+	w := &workload{dp: d, id: "web-1"}
 	d.workloads[w.id] = w
 	gone := firewall.Event{Kind: firewall.EventLink, Index: 2, Time: now}
 	if w.byRuntime(gone) {
@@ -76,7 +76,7 @@ func TestScrapeHoldsNoAnswer(t *testing.T) {
 	d := testManager(t)
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(d.Collectors()...)
-	w := &Workload{dp: d, id: "a", names: names{Names: flow.NewNames(flow.NameLimits{})}}
+	w := &workload{dp: d, id: "a", names: names{Names: flow.NewNames(flow.NameLimits{})}}
 	d.workloads["a"] = w
 	w.names.mu.Lock()
 	defer w.names.mu.Unlock()

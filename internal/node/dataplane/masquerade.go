@@ -82,7 +82,7 @@ type masqueraded struct {
 }
 
 // syncMasqueradeFilter applies the ingress policy of the workload to its masqueraded clients on the node.
-func (w *Workload) syncMasqueradeFilter(g *nsHandle, state *desired.Snapshot, spec firewall.Spec) {
+func (w *workload) syncMasqueradeFilter(g *nsHandle, state *desired.Snapshot, spec firewall.Spec) {
 	var self []policy.Entry
 	view := w.dp.index.View()
 	if spec.Mode != policy.Learn {

@@ -38,14 +38,14 @@ const dueTogether = 64
 
 // routineRounds screens all workloads every second until ctx ends.
 func (dp *Manager) routineRounds(ctx context.Context) error {
-	known, came, present, links := map[*Workload]*rounds{}, 0, folders{}, uint64(0)
+	known, came, present, links := map[*workload]*rounds{}, 0, folders{}, uint64(0)
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-aligned.Tick(PresenceEvery):
 		}
-		all := dp.Workloads()
+		all := dp.all()
 		present.last, present.now = present.now, map[string]time.Time{}
 		before := links
 		links = dp.host.LinkVersion()
@@ -72,7 +72,7 @@ func (dp *Manager) routineRounds(ctx context.Context) error {
 }
 
 // step advances one workload by a second and wakes it if a check is due.
-func (r *rounds) step(w *Workload, present *folders, names bool) {
+func (r *rounds) step(w *workload, present *folders, names bool) {
 	r.seconds++
 	if w.dp.now().Sub(w.Record().Since) < startPhase {
 		w.checkLegacyNAT()
@@ -95,7 +95,7 @@ func (r *rounds) step(w *Workload, present *folders, names bool) {
 }
 
 // quiet cheaply checks that a workload is unchanged. names is set if interfaces may have been renamed.
-func (r *rounds) quiet(w *Workload, present *folders, names bool) bool {
+func (r *rounds) quiet(w *workload, present *folders, names bool) bool {
 	if w.restless.Load() {
 		return false
 	}

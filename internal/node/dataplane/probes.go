@@ -95,7 +95,7 @@ func (dp *Manager) NamespaceOf(ctx context.Context, p identity.Peer) (*firewall.
 }
 
 func (dp *Manager) namespaceNamed(ctx context.Context, name string) (*firewall.Namespace, error) {
-	w := dp.Find(name)
+	w := dp.find(name)
 	if w == nil {
 		return nil, api.Errorf(api.NotFound, "workload %q: none of that name has rules on node %s", name, dp.cfg.Node)
 	}

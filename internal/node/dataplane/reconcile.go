@@ -65,7 +65,7 @@ type nsHandle struct {
 }
 
 // routine owns the workload's namespace until ctx ends: the cause says whether the rules go.
-func (w *Workload) routine(ctx context.Context) {
+func (w *workload) routine(ctx context.Context) {
 	defer close(w.done)
 	g := &nsHandle{events: watchEvents{events: make(chan *firewall.Event, tamperQueue)}}
 	g.layout.changed = make(chan struct{}, 1)
@@ -78,7 +78,7 @@ func (w *Workload) routine(ctx context.Context) {
 		g.sent.at = time.Now() // and nothing yet
 	}
 	var retry <-chan time.Time
-	w.Kick("start")
+	w.kick("start")
 	for {
 		select {
 		case <-ctx.Done():
@@ -112,7 +112,7 @@ func (w *Workload) routine(ctx context.Context) {
 }
 
 // round runs the periodic checks.
-func (w *Workload) round(g *nsHandle, due round) {
+func (w *workload) round(g *nsHandle, due round) {
 	w.reopenFlowLog(g)
 	w.alertUnannounced(g)
 	w.followHostEnds(g)
@@ -129,7 +129,7 @@ func (w *Workload) round(g *nsHandle, due round) {
 	}
 	if due&roundSweep != 0 {
 		w.verifySides(g, time.Now())
-		w.Kick("sweep")
+		w.kick("sweep")
 		if g.ns != nil {
 			w.sweep(g)
 		}
@@ -137,7 +137,7 @@ func (w *Workload) round(g *nsHandle, due round) {
 }
 
 // serve reconciles once for all waiting requests and returns a retry timer if that failed.
-func (w *Workload) serve(ctx context.Context, g *nsHandle) <-chan time.Time {
+func (w *workload) serve(ctx context.Context, g *nsHandle) <-chan time.Time {
 	w.mu.Lock()
 	waiters, cause, since, applied := w.waiters, w.cause, w.behind, w.state.applied
 	w.waiters, w.behind = nil, time.Time{}
@@ -168,7 +168,7 @@ func (w *Workload) serve(ctx context.Context, g *nsHandle) <-chan time.Time {
 		w.catchUp(g)
 	}
 	if err == nil && w.Active().Spec.IPv6Later {
-		w.Kick("IPv6")
+		w.kick("IPv6")
 	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, errLimit) && !errors.Is(err, errDeferred) { // these last until something changes
 		return time.After(routine.RetryEvery)
@@ -177,7 +177,7 @@ func (w *Workload) serve(ctx context.Context, g *nsHandle) <-chan time.Time {
 }
 
 // report sets or clears the warning for a failed reconcile.
-func (w *Workload) report(err error) {
+func (w *workload) report(err error) {
 	text := ""
 	if err != nil {
 		text = fmt.Sprintf("the rules of %s do not match policy: %v", w, err)
@@ -186,7 +186,7 @@ func (w *Workload) report(err error) {
 }
 
 // reconcile applies the current policies, identities and mode to the namespace if they differ from the active rules.
-func (w *Workload) reconcile(ctx context.Context, g *nsHandle, cause string) error {
+func (w *workload) reconcile(ctx context.Context, g *nsHandle, cause string) error {
 	w.refreshBoundary(g)
 	coverage := w.dp.Coverage() // before the state that it describes
 	state := w.dp.desired.Snapshot()
@@ -257,7 +257,7 @@ func (w *Workload) reconcile(ctx context.Context, g *nsHandle, cause string) err
 
 // startsWithout6 reports whether no IPv6 packet of the workload can have come to be yet: its container has not started, and
 // it was given no address. The link-local one, which the kernel makes, is still being looked for elsewhere (RFC 4862, 5.4).
-func (w *Workload) startsWithout6(spec firewall.Spec) bool {
+func (w *workload) startsWithout6(spec firewall.Spec) bool {
 	return !w.adopted && w.Record().StartSeen && len(spec.Sides.Egress.Names) == 0 &&
 		!slices.ContainsFunc(spec.Interfaces, func(i firewall.Interface) bool {
 			return i.Machine || slices.ContainsFunc(i.Addrs, netip.Addr.Is6)
@@ -265,7 +265,7 @@ func (w *Workload) startsWithout6(spec firewall.Spec) bool {
 }
 
 // CatchUp does the work that an ADD need not wait for.
-func (w *Workload) catchUp(g *nsHandle) {
+func (w *workload) catchUp(g *nsHandle) {
 	if err := w.openMeter(g); err != nil {
 		w.log.Warn("counters not read", "err", err)
 	}
@@ -275,7 +275,7 @@ func (w *Workload) catchUp(g *nsHandle) {
 }
 
 // reportWarnings reports the limitations of this workload.
-func (w *Workload) reportWarnings(g *nsHandle) {
+func (w *workload) reportWarnings(g *nsHandle) {
 	kernel, _ := firewall.CheckKernel() // reported once for all workloads
 	own := slices.DeleteFunc(g.ns.Warnings(), func(text string) bool { return slices.Contains(kernel, text) })
 	text := ""
@@ -287,7 +287,7 @@ func (w *Workload) reportWarnings(g *nsHandle) {
 }
 
 // desiredSpec returns the specification of the desired rules.
-func (w *Workload) desiredSpec(g *nsHandle, state *desired.Snapshot, view *identity.View) (firewall.Spec, error) {
+func (w *workload) desiredSpec(g *nsHandle, state *desired.Snapshot, view *identity.View) (firewall.Spec, error) {
 	me := view.Workload(w.id)
 	if me == nil {
 		return firewall.Spec{}, ErrWithdrawn
@@ -315,7 +315,7 @@ func (w *Workload) desiredSpec(g *nsHandle, state *desired.Snapshot, view *ident
 
 // open takes the namespace: the flow log first, so that the rules' first message finds a reader.
 // want is what will be applied, nil where that is not known.
-func (w *Workload) open(ctx context.Context, g *nsHandle, want *firewall.Ruleset) error {
+func (w *workload) open(ctx context.Context, g *nsHandle, want *firewall.Ruleset) error {
 	if g.ns != nil {
 		return nil
 	}
@@ -356,7 +356,7 @@ func (w *Workload) open(ctx context.Context, g *nsHandle, want *firewall.Ruleset
 
 // openBeside returns the socket to the holder and starts the watch, concurrently with the first rules. Both must
 // finish before the container starts.
-func (w *Workload) openBeside(g *nsHandle) *sync.WaitGroup {
+func (w *workload) openBeside(g *nsHandle) *sync.WaitGroup {
 	var beside sync.WaitGroup
 	beside.Go(w.dp.giveToHolder(w.cookie, g.ns))
 	beside.Go(func() {
@@ -369,7 +369,7 @@ func (w *Workload) openBeside(g *nsHandle) *sync.WaitGroup {
 }
 
 // release releases the namespace, or takes the rules out of it.
-func (w *Workload) release(ctx context.Context, g *nsHandle) {
+func (w *workload) release(ctx context.Context, g *nsHandle) {
 	if !errors.Is(context.Cause(ctx), errStopping) {
 		defer g.backends.Remove()
 	}

@@ -68,7 +68,7 @@ func (dp *Manager) keep(r store.Workload) error {
 }
 
 // forgetRecord deletes the copy and the stored record.
-func (dp *Manager) forgetRecord(w *Workload) {
+func (dp *Manager) forgetRecord(w *workload) {
 	dp.copies.Remove(w.cookie)
 	dp.unstored.put(w.id, nil)
 }
@@ -115,7 +115,7 @@ func (dp *Manager) storeDue() error {
 }
 
 // restoreNames loads the names learned under a previous daemon.
-func (w *Workload) restoreNames(n store.StoredNames) {
+func (w *workload) restoreNames(n store.StoredNames) {
 	if n.Cookie == w.cookie {
 		w.names.Restore(n.Names, w.dp.now())
 	}
@@ -125,8 +125,8 @@ func (w *Workload) restoreNames(n store.StoredNames) {
 // storeNames writes changed names and reports whether that succeeded.
 func (dp *Manager) storeNames() (written int, ok bool) {
 	by := map[string]store.StoredNames{}
-	versions := map[*Workload]uint64{}
-	for _, w := range dp.Workloads() {
+	versions := map[*workload]uint64{}
+	for _, w := range dp.all() {
 		version := w.names.Version()
 		w.names.mu.Lock()
 		changed := version != w.names.stored

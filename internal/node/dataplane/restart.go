@@ -49,7 +49,7 @@ func (dp *Manager) readShutdownState() (err error) {
 }
 
 // leaves records the digest of a namespace whose rules stay.
-func (dp *Manager) leaves(w *Workload, ns *firewall.Namespace) {
+func (dp *Manager) leaves(w *workload, ns *firewall.Namespace) {
 	left := ns.Left()
 	if left == "" {
 		w.log.Debug("stopped with revoked connections still open")
@@ -88,7 +88,7 @@ func (dp *Manager) Restore() error {
 		dp.log.Error("names learned from DNS answers lost", "err", err)
 	}
 	var gone []string
-	var found []*Workload
+	var found []*workload
 	for _, r := range dp.keptWorkloads() {
 		if dp.lost {
 			continue
@@ -115,14 +115,14 @@ func (dp *Manager) Restore() error {
 		dp.log.Error("workloads not forgotten", "err", err)
 	}
 	for _, w := range found {
-		dp.Announce(w)
+		dp.announce(w)
 	}
 	return dp.host.RefreshAddrs()
 }
 
 // Start starts the restored workloads and waits until their rules are up to date.
 func (dp *Manager) Start(ctx context.Context) {
-	found := dp.Workloads()
+	found := dp.all()
 	dp.host.ReadLinks()
 	dp.syncSharedAddresses()
 	for _, w := range found {
@@ -177,7 +177,7 @@ func sameRecord(a, b store.Workload) bool {
 // ended records that a workload that ended while no daemon was running owned its addresses until now.
 func (dp *Manager) ended(r store.Workload) {
 	listed, _ := dp.hooks.Listed(resolve.PodKey(r.Namespace, r.Name))
-	w := (&Workload{dp: dp, record: r}).identity(listed, false)
+	w := (&workload{dp: dp, record: r}).identity(listed, false)
 	dp.index.Upsert(w)
 	dp.index.Withdraw(w.ID, identity.SourceCNI)
 }

@@ -138,7 +138,7 @@ func (dp *Manager) sweepHolder(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	for _, w := range dp.Workloads() {
+	for _, w := range dp.all() {
 		name := HolderKey(w.cookie)
 		if f := held[name]; f != nil {
 			_ = f.Close()

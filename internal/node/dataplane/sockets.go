@@ -42,7 +42,7 @@ type sockets struct {
 
 // Unanswered reports whether a new connection arrived at a port without a listener. It returns false if that is
 // unknown, for example behind a sidecar redirect.
-func (w *Workload) Unanswered(r *flow.Record) bool {
+func (w *workload) Unanswered(r *flow.Record) bool {
 	p := procinfo.Port{Protocol: r.Protocol, Number: r.Port}
 	if r.Direction != policy.Ingress || r.Sensor != flow.InNamespace || r.Event == flow.Denied || r.Protocol != identity.TCP && r.Protocol != identity.UDP ||
 		w.servesElsewhere() {
@@ -61,7 +61,7 @@ func (w *Workload) Unanswered(r *flow.Record) bool {
 
 // Accepted reports whether a connection that passed the rules was certainly not refused. Unlike a list of sockets, this
 // also covers a listener that has closed since.
-func (w *Workload) Accepted(r *flow.Record) bool {
+func (w *workload) Accepted(r *flow.Record) bool {
 	var kind procinfo.Refusal
 	switch {
 	case r.Sensor != flow.InNamespace, w.Active().Spec.Redirected:
@@ -83,7 +83,7 @@ func (w *Workload) Accepted(r *flow.Record) bool {
 }
 
 // Listening returns the sorted ports on which the workload accepts external clients.
-func (w *Workload) Listening() ([]procinfo.Port, error) {
+func (w *workload) Listening() ([]procinfo.Port, error) {
 	path := w.Record().NetNS
 	ns, err := os.Open(path)
 	if err != nil {
@@ -123,11 +123,15 @@ type asking struct {
 	busyUntil time.Time // when what reading took so far is its share
 }
 
-// ClientPorts returns the first ephemeral port of the workload, or the Linux default if w is nil.
-func (w *Workload) ClientPorts() uint16 {
-	if w == nil {
-		return procinfo.ClientPorts
+// ClientPorts returns the first ephemeral port of a peer, or the Linux default if it is not a local workload.
+func (dp *Manager) ClientPorts(p identity.Peer) uint16 {
+	if w := dp.ofPeer(p); w != nil {
+		return w.clientPorts()
 	}
+	return procinfo.ClientPorts
+}
+
+func (w *workload) clientPorts() uint16 {
 	a := &w.asking
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -143,7 +147,7 @@ func (w *Workload) ClientPorts() uint16 {
 
 // SentFromPort reports whether the workload sent a request from the destination port of a datagram, and whether that is
 // known.
-func (w *Workload) SentFromPort(r *flow.Record) (sent, known bool) {
+func (w *workload) SentFromPort(r *flow.Record) (sent, known bool) {
 	w.mu.Lock()
 	reader := w.reader
 	w.mu.Unlock()
@@ -169,7 +173,13 @@ func (w *Workload) SentFromPort(r *flow.Record) (sent, known bool) {
 }
 
 // ForgetSockets invalidates the socket caches after the clock is set back.
-func (w *Workload) ForgetSockets() {
+func (dp *Manager) ForgetSockets() {
+	for _, w := range dp.all() {
+		w.forgetSockets()
+	}
+}
+
+func (w *workload) forgetSockets() {
 	w.sockets.mu.Lock()
 	w.sockets.taken = time.Time{}
 	w.sockets.mu.Unlock()
@@ -179,7 +189,7 @@ func (w *Workload) ForgetSockets() {
 }
 
 // servesElsewhere reports whether connections may end at a proxy's port, in a nested namespace or in a guest.
-func (w *Workload) servesElsewhere() bool {
+func (w *workload) servesElsewhere() bool {
 	spec := w.Active().Spec
 	return spec.Redirected || len(spec.Boundary) > 0 || slices.ContainsFunc(spec.Interfaces, func(i firewall.Interface) bool { return i.Machine })
 }

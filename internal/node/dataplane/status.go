@@ -12,7 +12,7 @@ import (
 )
 
 // Describe adds the state of the rules to an API row.
-func (w *Workload) Describe(row *api.Workload) {
+func (w *workload) Describe(row *api.Workload) {
 	r, held := w.Record(), w.Active()
 	row.NetNS, row.StartSeen, row.Applied = r.NetNS, r.StartSeen, held.applied
 	row.Guarded = len(r.Interfaces) > 0
@@ -43,7 +43,7 @@ const (
 )
 
 // protection returns the protection state of the workload.
-func (w *Workload) protection() string {
+func (w *workload) protection() string {
 	held := w.Active()
 	switch {
 	case held.err != nil:
@@ -70,7 +70,7 @@ func (dp *Manager) readWorkloads(out telemetry.Emit) {
 		}
 	}
 	view, m := dp.index.View(), dp.desired.Snapshot().Modes
-	for _, w := range dp.Workloads() {
+	for _, w := range dp.all() {
 		if me := view.Workload(w.id); me != nil {
 			n[state{m.Of(me.Service).String(), w.protection()}]++
 		}
@@ -82,7 +82,7 @@ func (dp *Manager) readWorkloads(out telemetry.Emit) {
 
 func (dp *Manager) mostEntries() float64 {
 	most := 0
-	for _, w := range dp.Workloads() {
+	for _, w := range dp.all() {
 		most = max(most, partial.Entries(w.Active().Spec.Sides))
 	}
 	return float64(most)
@@ -91,7 +91,7 @@ func (dp *Manager) mostEntries() float64 {
 // policyLag returns the age of the oldest change that a workload has not applied.
 func (dp *Manager) policyLag() float64 {
 	oldest := time.Duration(0)
-	for _, w := range dp.Workloads() {
+	for _, w := range dp.all() {
 		w.mu.Lock()
 		since := w.behind
 		w.mu.Unlock()

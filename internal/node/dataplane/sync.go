@@ -8,7 +8,17 @@ import (
 // Sync reconciles all workloads, waits until they finish or ctx ends, and returns how many are up to date.
 func (dp *Manager) Sync(ctx context.Context, cause string) int {
 	dp.syncSharedAddresses()
-	return syncAll(ctx, cause, dp.Workloads())
+	return syncAll(ctx, cause, dp.all())
+}
+
+// Reconcile schedules a reconcile of one workload.
+func (dp *Manager) Reconcile(w Workload, cause string) { w.internal().kick(cause) }
+
+// ReconcileAll schedules a reconcile of every workload.
+func (dp *Manager) ReconcileAll(cause string) {
+	for _, w := range dp.all() {
+		w.kick(cause)
+	}
 }
 
 func (dp *Manager) syncSharedAddresses() {
@@ -25,15 +35,15 @@ func (dp *Manager) syncPeers(cause string, since uint64) (wait func(context.Cont
 // ReconcilePeers schedules a reconcile of the workloads affected by identity changes.
 func (dp *Manager) ReconcilePeers(cause string) {
 	for _, w := range dp.concerned(math.MaxUint64) {
-		w.Kick(cause)
+		w.kick(cause)
 	}
 }
 
-func syncAll(ctx context.Context, cause string, all []*Workload) int {
+func syncAll(ctx context.Context, cause string, all []*workload) int {
 	return awaitAll(ctx, all, wantAll(cause, all))
 }
 
-func wantAll(cause string, all []*Workload) []<-chan error {
+func wantAll(cause string, all []*workload) []<-chan error {
 	answers := make([]<-chan error, len(all))
 	for i, w := range all {
 		answers[i] = w.requestSync(cause)
@@ -41,7 +51,7 @@ func wantAll(cause string, all []*Workload) []<-chan error {
 	return answers
 }
 
-func awaitAll(ctx context.Context, all []*Workload, answers []<-chan error) int {
+func awaitAll(ctx context.Context, all []*workload, answers []<-chan error) int {
 	held := 0
 	for i, w := range all {
 		select {

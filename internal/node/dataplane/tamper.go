@@ -49,7 +49,7 @@ func (dp *Manager) routineWatcher(ctx context.Context) {
 }
 
 // openWatch starts watching the namespace for foreign changes.
-func (w *Workload) openWatch(g *nsHandle) error {
+func (w *workload) openWatch(g *nsHandle) error {
 	watch, err := w.dp.watcher.Watch(firewall.WatchConfig{Namespace: w.Record().NetNS, Own: g.ns, Adopted: w.adopted,
 		Tell: g.events.note, LayoutChanged: g.layout.signal})
 	text := ""
@@ -75,7 +75,7 @@ func (s *watchEvents) note(e firewall.Event) {
 }
 
 // onEvent queues a foreign change. The first is processed immediately; those that follow soon are batched.
-func (w *Workload) onEvent(g *nsHandle, e firewall.Event) {
+func (w *workload) onEvent(g *nsHandle, e firewall.Event) {
 	s := &g.events
 	if len(s.pending) >= tamperQueue {
 		s.lost.Store(true)
@@ -98,7 +98,7 @@ func (s *watchEvents) plan(e firewall.Event) {
 }
 
 // processEvents checks and repairs the rules and reports the queued events. Events that may precede an ADD wait.
-func (w *Workload) processEvents(g *nsHandle) {
+func (w *workload) processEvents(g *nsHandle) {
 	s := &g.events
 	events, began := s.pending, time.Now()
 	s.pending, s.due = nil, nil
@@ -142,7 +142,7 @@ func (w *Workload) processEvents(g *nsHandle) {
 }
 
 // tampered raises an alert for a foreign change, unless it is part of the usual setup of the service.
-func (w *Workload) tampered(e firewall.Event, harmless bool) {
+func (w *workload) tampered(e firewall.Event, harmless bool) {
 	t := alert.Tampering{Time: e.Time, What: e.What, Table: e.Table, Process: e.Process, PID: e.PID, Harmless: harmless}
 	t.Why, t.Advice, t.Severity = w.classifyTampering(e)
 	if harmless {
@@ -177,7 +177,7 @@ func retryRead(read func() error) (drift *firewall.Drift, err error) {
 const inspectEvery = 10 * time.Minute
 
 // sweep checks the rules without an event.
-func (w *Workload) sweep(g *nsHandle) {
+func (w *workload) sweep(g *nsHandle) {
 	done := w.dp.awaitTurn(w.ctx, policy.Sides{}, w.Active().written()) // it may read all elements
 	drift, err := retryRead(g.ns.Sweep)
 	done()
@@ -193,7 +193,7 @@ func (w *Workload) sweep(g *nsHandle) {
 }
 
 // inspect locates the interfaces and detects redirects.
-func (w *Workload) inspect(g *nsHandle) {
+func (w *workload) inspect(g *nsHandle) {
 	g.inspected = time.Now()
 	w.locate(g)
 	w.followLayout()
@@ -201,7 +201,7 @@ func (w *Workload) inspect(g *nsHandle) {
 }
 
 // poll detects changes that raise no event, mainly sysctls.
-func (w *Workload) poll(g *nsHandle) {
+func (w *workload) poll(g *nsHandle) {
 	if g.ns == nil {
 		return
 	}
@@ -214,7 +214,7 @@ func (w *Workload) poll(g *nsHandle) {
 }
 
 // alertSeizures raises alerts for tables that another process took while they had no owner.
-func (w *Workload) alertSeizures(g *nsHandle) {
+func (w *workload) alertSeizures(g *nsHandle) {
 	for _, s := range g.ns.Seizures() {
 		w.alert(alert.Tampering{Time: w.dp.now(), What: s.String(), Table: s.Table, Process: s.Process, PID: s.PID,
 			Why:    "that process controlled the namespace's rules until now; the guard on the host stayed active",
@@ -222,13 +222,13 @@ func (w *Workload) alertSeizures(g *nsHandle) {
 	}
 }
 
-func (w *Workload) alert(t alert.Tampering) {
+func (w *workload) alert(t alert.Tampering) {
 	t.Workload = w.dp.index.View().Workload(w.id)
 	w.dp.alerts.Send(t.Alert(w.dp.cfg.Node))
 }
 
 // repair forces the next reconcile to write the rules.
-func (w *Workload) repair(err error) {
+func (w *workload) repair(err error) {
 	if err == nil || errors.Is(err, firewall.ErrGone) {
 		return // the routine looks for the namespace itself
 	}
@@ -236,5 +236,5 @@ func (w *Workload) repair(err error) {
 	w.mu.Lock()
 	w.state.Valid = false
 	w.mu.Unlock()
-	w.Kick("drift")
+	w.kick("drift")
 }

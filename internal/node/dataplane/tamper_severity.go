@@ -14,7 +14,7 @@ import (
 const adviceDrift = "find the root process that changes nftables on this node; a container cannot change these tables"
 
 // classifyTampering returns the explanation, advice and severity for a foreign change. It is more severe without a guard.
-func (w *Workload) classifyTampering(e firewall.Event) (why, advice string, severity alert.Severity) {
+func (w *workload) classifyTampering(e firewall.Event) (why, advice string, severity alert.Severity) {
 	severity = alert.Critical
 	switch {
 	case e.Flushed:
@@ -44,12 +44,12 @@ func (w *Workload) classifyTampering(e firewall.Event) (why, advice string, seve
 }
 
 // guarded reports whether a guard stands on the host's end of each interface.
-func (w *Workload) guarded() bool {
+func (w *workload) guarded() bool {
 	return !slices.ContainsFunc(w.Record().Interfaces, func(i store.Interface) bool { return i.HostIndex == 0 })
 }
 
 // alertUnguarded raises one alert for each interface that cannot have a guard.
-func (w *Workload) alertUnguarded(warnings []string) {
+func (w *workload) alertUnguarded(warnings []string) {
 	w.mu.Lock()
 	told := w.gaps
 	w.gaps = slices.Clone(warnings)
@@ -63,7 +63,7 @@ func (w *Workload) alertUnguarded(warnings []string) {
 }
 
 // checkSetup compares a change with the learned setup of the service. A change by the host is always a deviation.
-func (w *Workload) checkSetup(e firewall.Event) (netsetup.Result, []string) {
+func (w *workload) checkSetup(e firewall.Event) (netsetup.Result, []string) {
 	w.mu.Lock()
 	r := w.record
 	byHost := e.Index != 0 && slices.ContainsFunc(r.Interfaces, func(i store.Interface) bool { return i.Found && w.places[i.Name].index == e.Index })

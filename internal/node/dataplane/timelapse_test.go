@@ -57,7 +57,7 @@ type lapsed struct {
 
 type lapsedPod struct {
 	*lapsed
-	w    *dataplane.Workload
+	w    dataplane.Simulated
 	addr netip.Addr
 }
 

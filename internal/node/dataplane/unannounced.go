@@ -25,7 +25,7 @@ type unannounced struct {
 }
 
 // explained reports whether an ADD announced the interface or address of an event.
-func (w *Workload) explained(e firewall.Event) bool {
+func (w *workload) explained(e firewall.Event) bool {
 	if w.byRuntime(e) || w.followed(e) {
 		return true
 	}
@@ -44,7 +44,7 @@ func (w *Workload) explained(e firewall.Event) bool {
 
 // byRuntime reports whether an event is part of a network change by the runtime. New interfaces and addresses are
 // still inspected.
-func (w *Workload) byRuntime(e firewall.Event) bool {
+func (w *workload) byRuntime(e firewall.Event) bool {
 	settings := e.Kind == firewall.EventSysctl && e.Index != 0 && byEngine(w.Record()) // no ADD waits for them
 	if e.Kind != firewall.EventRoute && e.Kind != firewall.EventLink && e.Kind != firewall.EventAddress && !settings || e.Came && e.Kind != firewall.EventRoute {
 		return false
@@ -58,7 +58,7 @@ func (w *Workload) byRuntime(e firewall.Event) bool {
 }
 
 // isUnannounced defers an event that may precede an ADD or DEL, and reports whether it did.
-func (w *Workload) isUnannounced(g *nsHandle, e firewall.Event, byEngine bool) bool {
+func (w *workload) isUnannounced(g *nsHandle, e firewall.Event, byEngine bool) bool {
 	if !byEngine &&
 		(e.Kind != firewall.EventLink && e.Kind != firewall.EventAddress && e.Kind != firewall.EventRoute || !w.fromHost(e.Index)) {
 		return false
@@ -75,7 +75,7 @@ func (s *watchEvents) gone(e firewall.Event) bool {
 }
 
 // fromHost reports whether the host recently created an interface whose ADD may still arrive.
-func (w *Workload) fromHost(index int) bool {
+func (w *workload) fromHost(index int) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, i := range w.record.Interfaces {
@@ -87,7 +87,7 @@ func (w *Workload) fromHost(index int) bool {
 }
 
 // announced returns the interfaces that an ADD announced.
-func (w *Workload) announced() []store.Interface { return announcedInterfaces(w.Record()) }
+func (w *workload) announced() []store.Interface { return announcedInterfaces(w.Record()) }
 
 // announcedInterfaces returns the interfaces that an ADD announced.
 func announcedInterfaces(r store.Workload) []store.Interface {
@@ -95,7 +95,7 @@ func announcedInterfaces(r store.Workload) []store.Interface {
 }
 
 // alertUnannounced raises alerts for deferred events that no ADD or DEL explained in time.
-func (w *Workload) alertUnannounced(g *nsHandle) {
+func (w *workload) alertUnannounced(g *nsHandle) {
 	for len(g.unannounced) > 0 && time.Since(g.unannounced[0].Time) >= UnannouncedWait {
 		n := g.unannounced[0]
 		g.unannounced = g.unannounced[1:]
@@ -110,7 +110,7 @@ func (w *Workload) alertUnannounced(g *nsHandle) {
 
 // adoptDiscovered adds interfaces created by the host to the record, so that they are guarded, and removes deleted ones.
 // A later ADD overrides them. Unowned addresses are accepted within addressWait.
-func (w *Workload) adoptDiscovered(g *nsHandle, before store.Workload, found, own []store.Interface) (changed bool) {
+func (w *workload) adoptDiscovered(g *nsHandle, before store.Workload, found, own []store.Interface) (changed bool) {
 	first := len(announcedInterfaces(before)) == 0 // Podman creates the network of a container with a user namespace after the ADD
 	r := before
 	r.Interfaces = w.mergeDiscoveredInterfaces(before, found, w.renewed(own), first)
@@ -136,7 +136,7 @@ func (w *Workload) adoptDiscovered(g *nsHandle, before store.Workload, found, ow
 	w.formed = time.Now()
 	w.mu.Unlock()
 	w.replace(r)
-	w.dp.Announce(w)
+	w.dp.announce(w)
 	if first {
 		w.dp.ReconcilePeers("network of " + w.String())
 	}
@@ -144,7 +144,7 @@ func (w *Workload) adoptDiscovered(g *nsHandle, before store.Workload, found, ow
 }
 
 // mergeDiscoveredInterfaces adds found interfaces to the announced ones. first: the container has no other network.
-func (w *Workload) mergeDiscoveredInterfaces(before store.Workload, found, announced []store.Interface, first bool) []store.Interface {
+func (w *workload) mergeDiscoveredInterfaces(before store.Workload, found, announced []store.Interface, first bool) []store.Interface {
 	view := w.dp.index.View()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -190,7 +190,7 @@ func byEngine(r store.Workload) bool {
 
 // changesNetworks reports whether an event may come from an engine connecting or disconnecting a network, and if so
 // has the engine queried.
-func (w *Workload) changesNetworks(g *nsHandle, e firewall.Event) bool {
+func (w *workload) changesNetworks(g *nsHandle, e firewall.Event) bool {
 	may := false
 	switch e.Kind {
 	case firewall.EventLink, firewall.EventAddress, firewall.EventRoute:

@@ -30,7 +30,7 @@ type meter struct {
 }
 
 // openMeter is called once the workload's rules are active.
-func (w *Workload) openMeter(g *nsHandle) error {
+func (w *workload) openMeter(g *nsHandle) error {
 	if g.meter != nil {
 		return nil
 	}
@@ -48,7 +48,7 @@ func (w *Workload) openMeter(g *nsHandle) error {
 // ReadUsage reports the traffic of all workloads since their last periodic reading. The flow log has only the first
 // connection to a peer and port, so only the counters show that a retry succeeded after a refusal.
 func (dp *Manager) ReadUsage(ctx context.Context) error {
-	for _, w := range dp.Workloads() {
+	for _, w := range dp.all() {
 		err := w.onRoutine(ctx, func(g *nsHandle) error {
 			w.readUsage(g)
 			return nil
@@ -62,7 +62,7 @@ func (dp *Manager) ReadUsage(ctx context.Context) error {
 
 // readUsage reports the traffic since the last reading: volumes, repeated denials, full sets, and flows that the log
 // missed.
-func (w *Workload) readUsage(g *nsHandle) {
+func (w *workload) readUsage(g *nsHandle) {
 	if g.meter == nil {
 		return
 	}
@@ -97,7 +97,7 @@ func (w *Workload) readUsage(g *nsHandle) {
 
 // passed is how many bytes the host's ends of the workload's interfaces had seen when they were looked at; zero: not
 // known, or too long ago.
-func (w *Workload) passed() (bytes uint64) {
+func (w *workload) passed() (bytes uint64) {
 	links := w.dp.host.Links()
 	if links == nil || time.Since(links.At) > 2*hostnet.PollInterval {
 		return 0
@@ -113,7 +113,7 @@ func (w *Workload) passed() (bytes uint64) {
 }
 
 // reportFullSets warns about full sets and raises one alert that names the main cause.
-func (w *Workload) reportFullSets(g *nsHandle, sets []firewall.SetFill) {
+func (w *workload) reportFullSets(g *nsHandle, sets []firewall.SetFill) {
 	sets = slices.DeleteFunc(slices.Clone(sets), func(s firewall.SetFill) bool { return !s.Full() })
 	text := ""
 	if len(sets) > 0 {
@@ -167,7 +167,7 @@ type sent struct {
 }
 
 // readVolume reports the traffic since the last reading.
-func (w *Workload) readVolume(g *nsHandle) {
+func (w *workload) readVolume(g *nsHandle) {
 	links := w.dp.host.Links()
 	if links == nil || !links.At.After(g.sent.at) {
 		return
@@ -185,7 +185,7 @@ func (w *Workload) readVolume(g *nsHandle) {
 }
 
 // openTransfers starts measuring connections. Without it, edges count only the bytes of first packets.
-func (w *Workload) openTransfers(g *nsHandle) {
+func (w *workload) openTransfers(g *nsHandle) {
 	var err error
 	if g.transfers, err = procinfo.OpenTransfers(w.Record().NetNS); err != nil {
 		w.log.Debug("transfers not measured", "err", err)
@@ -193,7 +193,7 @@ func (w *Workload) openTransfers(g *nsHandle) {
 	w.readTransfers(g, w.adopted) // the previous daemon has counted these
 }
 
-func (w *Workload) readTransfers(g *nsHandle, listOpen bool) []sockdiag.Transfer {
+func (w *workload) readTransfers(g *nsHandle, listOpen bool) []sockdiag.Transfer {
 	if g.transfers == nil {
 		return nil
 	}
@@ -205,7 +205,7 @@ func (w *Workload) readTransfers(g *nsHandle, listOpen bool) []sockdiag.Transfer
 }
 
 // closeTransfers reports the last connections, since a job may end before the next reading.
-func (w *Workload) closeTransfers(g *nsHandle) {
+func (w *workload) closeTransfers(g *nsHandle) {
 	if g.transfers != nil {
 		w.dp.hooks.Sent(w, Volume{To: w.dp.now(), Transfers: w.readTransfers(g, false)})
 		_ = g.transfers.Close()

@@ -27,9 +27,9 @@ import (
 // ErrWithdrawn is returned to callers that wait for a workload that has ended.
 var ErrWithdrawn = errors.New("workload ended")
 
-// Workload is the network namespace of one local container. Its goroutine is the only writer of the rules; others
+// workload is the network namespace of one local container. Its goroutine is the only writer of the rules; others
 // send it requests.
-type Workload struct {
+type workload struct {
 	dp     *Manager
 	log    *slog.Logger
 	id     string
@@ -101,20 +101,20 @@ var (
 	errRemoved    = errors.New("removed")          // rules go
 )
 
-func (w *Workload) String() string {
+func (w *workload) String() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.record.Namespace + "/" + w.record.Name
 }
 
 // Record returns the current record. Callers must not modify its slices or maps.
-func (w *Workload) Record() store.Workload {
+func (w *workload) Record() store.Workload {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.record
 }
 
-func (w *Workload) replace(r store.Workload) {
+func (w *workload) replace(r store.Workload) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !slices.EqualFunc(announcedInterfaces(w.record), announcedInterfaces(r), func(a, b store.Interface) bool { return a.Name == b.Name && sameInterface(a, b) }) {
@@ -124,21 +124,21 @@ func (w *Workload) replace(r store.Workload) {
 }
 
 // Active returns the state of the applied rules.
-func (w *Workload) Active() activeRules {
+func (w *workload) Active() activeRules {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.state
 }
 
-func (w *Workload) gateways() []netip.Addr { return w.Record().Gateways }
+func (w *workload) gateways() []netip.Addr { return w.Record().Gateways }
 
 // HasInterface reports whether the workload has an interface of that name.
-func (w *Workload) HasInterface(ifname string) bool {
+func (w *workload) HasInterface(ifname string) bool {
 	return slices.ContainsFunc(w.Record().Interfaces, func(i store.Interface) bool { return i.Name == ifname })
 }
 
-// Kick asks for a reconcile and does not wait.
-func (w *Workload) Kick(cause string) {
+// kick asks for a reconcile and does not wait.
+func (w *workload) kick(cause string) {
 	w.mu.Lock()
 	w.cause = cause
 	if w.behind.IsZero() {
@@ -152,22 +152,22 @@ func (w *Workload) Kick(cause string) {
 }
 
 // requestSync schedules a reconcile. The channel receives its result unless the workload ends.
-func (w *Workload) requestSync(cause string) <-chan error {
+func (w *workload) requestSync(cause string) <-chan error {
 	answer := make(chan error, 1)
 	w.mu.Lock()
 	w.waiters = append(w.waiters, answer)
 	w.mu.Unlock()
-	w.Kick(cause)
+	w.kick(cause)
 	return answer
 }
 
 // sync asks for a reconcile and waits until it is active.
-func (w *Workload) sync(ctx context.Context, cause string) error {
+func (w *workload) sync(ctx context.Context, cause string) error {
 	return w.await(ctx, w.requestSync(cause))
 }
 
 // await waits for the result of a requested reconcile.
-func (w *Workload) await(ctx context.Context, answer <-chan error) error {
+func (w *workload) await(ctx context.Context, answer <-chan error) error {
 	select {
 	case err := <-answer:
 		return err
@@ -179,12 +179,12 @@ func (w *Workload) await(ctx context.Context, answer <-chan error) error {
 }
 
 // withNamespace runs f on the routine and waits for it. The namespace is nil if it could not be opened.
-func (w *Workload) withNamespace(ctx context.Context, f func(*firewall.Namespace) error) error {
+func (w *workload) withNamespace(ctx context.Context, f func(*firewall.Namespace) error) error {
 	return w.onRoutine(ctx, func(g *nsHandle) error { return f(g.ns) })
 }
 
 // onRoutine runs f on the routine, which owns the handle, and waits for it.
-func (w *Workload) onRoutine(ctx context.Context, f func(*nsHandle) error) error {
+func (w *workload) onRoutine(ctx context.Context, f func(*nsHandle) error) error {
 	answer := make(chan error, 1)
 	run := func(g *nsHandle) { answer <- f(g) }
 	select {
@@ -206,7 +206,7 @@ func (w *Workload) onRoutine(ctx context.Context, f func(*nsHandle) error) error
 
 // identity returns the workload for the index, which fills in missing labels, service and ports from the inventory.
 // If the Kubernetes API has the pod, only its labels count.
-func (w *Workload) identity(listed, inAPI bool) identity.Workload {
+func (w *workload) identity(listed, inAPI bool) identity.Workload {
 	r := w.Record()
 	switch {
 	case inAPI:
@@ -235,7 +235,7 @@ func (w *Workload) identity(listed, inAPI bool) identity.Workload {
 }
 
 // interfaces is the record's interfaces as package firewall wants them.
-func (w *Workload) interfaces() ([]firewall.Interface, error) {
+func (w *workload) interfaces() ([]firewall.Interface, error) {
 	var out []firewall.Interface
 	w.mu.Lock()
 	stored, places, bypassed := w.record.Interfaces, w.places, w.layout.Bypassed
@@ -263,8 +263,9 @@ func (w *Workload) interfaces() ([]firewall.Interface, error) {
 	return out, nil
 }
 
-// Verify compares the rules in the kernel with the desired ones.
-func (w *Workload) Verify(ctx context.Context) error {
+// Verify compares the rules of a workload in the kernel with the desired ones.
+func (dp *Manager) Verify(ctx context.Context, of Workload) error {
+	w := of.internal()
 	if err := w.sync(ctx, "check"); err != nil {
 		return err
 	}
@@ -279,7 +280,7 @@ func (w *Workload) Verify(ctx context.Context) error {
 
 // present reports whether the workload's namespace is still at its path. While we hold it open its
 // inode is its own, so looking is enough; only where that differs is the cookie asked.
-func (w *Workload) present(g *nsHandle) bool {
+func (w *workload) present(g *nsHandle) bool {
 	r := w.Record()
 	var st unix.Stat_t
 	if g.ns != nil && unix.Stat(r.NetNS, &st) == nil && st.Ino == g.inode {
@@ -290,16 +291,16 @@ func (w *Workload) present(g *nsHandle) bool {
 }
 
 // ID returns the container ID.
-func (w *Workload) ID() string { return w.id }
+func (w *workload) ID() string { return w.id }
 
 // Context returns a context that ends with the workload.
-func (w *Workload) Context() context.Context { return w.ctx }
+func (w *workload) Context() context.Context { return w.ctx }
 
 // Log returns a logger that names the workload.
-func (w *Workload) Log() *slog.Logger { return w.log }
+func (w *workload) Log() *slog.Logger { return w.log }
 
 // Attached returns the time of the last ADD, or zero if that was before this daemon started.
-func (w *Workload) Attached() time.Time {
+func (w *workload) Attached() time.Time {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.attached

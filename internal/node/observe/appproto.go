@@ -87,7 +87,7 @@ func (ob *Observer) detectProtocol(c *alert.Case) {
 
 // hostEndOf returns the host interface that a connection crosses: the client's if it is local, otherwise the
 // server's. It returns zero if there is none.
-func (ob *Observer) hostEndOf(c *alert.Case) (*dataplane.Workload, int) {
+func (ob *Observer) hostEndOf(c *alert.Case) (dataplane.Workload, int) {
 	w, own := ob.dataplane.OfPeer(c.Client), c.Record.Client
 	if w == nil {
 		w, own = ob.dataplane.OfPeer(c.Server), c.Record.Server

@@ -19,6 +19,6 @@ func (ob *Observer) openMissed(c *alert.Case) bool {
 	if c.Expired == "" {
 		return c.Record.Verdict != policy.Allow && len(c.Names) > 0 && c.Decision.Verdict == policy.Allow
 	}
-	w.OpenName(c.Expired, c.Record.Server)
+	ob.dataplane.OpenName(w, c.Expired, c.Record.Server)
 	return true
 }

@@ -210,9 +210,7 @@ func (ob *Observer) FollowClock() {
 		ob.index.SetBack(now)
 		ob.Graph.SetBack(now)
 		ob.udpRequests.forget()
-		for _, w := range ob.dataplane.Workloads() {
-			w.ForgetSockets()
-		}
+		ob.dataplane.ForgetSockets()
 		ob.markDirty()
 	}
 	ob.clock = now.UnixNano()

@@ -42,7 +42,7 @@ func (ob *Observer) answers(r *flow.Record, client, server identity.Peer) answer
 		return noAnswer
 	}
 	asked := ob.dataplane.OfPeer(server)
-	if r.Port < asked.ClientPorts() {
+	if r.Port < ob.dataplane.ClientPorts(server) {
 		ob.udpRequests.note(r)
 		return noAnswer
 	}

@@ -28,7 +28,7 @@ type volumes struct {
 }
 
 // recentPeers lists the recent peers of a workload, or only the open connection that sent at least half of the bytes.
-func (ob *Observer) recentPeers(w *dataplane.Workload, me *identity.Workload, bytes uint64, since time.Time) (out []alert.Edge) {
+func (ob *Observer) recentPeers(w dataplane.Workload, me *identity.Workload, bytes uint64, since time.Time) (out []alert.Edge) {
 	if s, found, err := firewall.SentMost(w.Record().NetNS); err == nil && found && s.Bytes >= bytes/2 {
 		peer := ob.index.Name(s.Remote.Addr(), time.Time{})
 		port := s.Remote.Port()
@@ -98,7 +98,7 @@ func (ob *Observer) restoreVolumes() {
 }
 
 // Sent records how much a workload sent in an interval and raises an alert if that is unusual for its service.
-func (ob *Observer) Sent(w *dataplane.Workload, v dataplane.Volume) {
+func (ob *Observer) Sent(w dataplane.Workload, v dataplane.Volume) {
 	me := ob.index.View().Workload(w.ID())
 	if me == nil {
 		return

@@ -19,7 +19,7 @@ import (
 func (q *Service) Workloads(context.Context) ([]api.Workload, error) {
 	state := q.desired.Snapshot()
 	snap, view := state.Policies, q.index.View()
-	local := map[string]*dataplane.Workload{}
+	local := map[string]dataplane.Workload{}
 	for _, w := range q.dataplane.Workloads() {
 		local[w.ID()] = w
 	}
