@@ -13,6 +13,7 @@ const PathReview = "/v1/review"
 // Review is what a person should look at before it becomes policy.
 type Review struct {
 	Held       []HeldEdge   `json:"held"`
+	Alerted    []HeldEdge   `json:"alerted,omitempty"` // policy denies them and mode alert let them pass; each is decided on its own
 	Probes     []Probe      `json:"probes,omitempty"`
 	Unseen     []Dependency `json:"unseen,omitempty"`
 	Incomplete []string     `json:"incomplete,omitempty"` // why entries may be missing
@@ -22,7 +23,7 @@ type Review struct {
 // HeldEdge is an edge that `policy generate` leaves out until somebody accepts it.
 type HeldEdge struct {
 	Edge
-	State   string     `json:"state"`  // held, accepted or refused
+	State   string     `json:"state"`  // held, alerted, accepted or refused
 	Reason  string     `json:"reason"` // why it is held, in one sentence
 	By      string     `json:"by,omitempty"`
 	Decided *time.Time `json:"decided,omitempty"`

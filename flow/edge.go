@@ -166,15 +166,25 @@ type Edge struct {
 	Labelled bool // an earlier version wrote it, which named services by one label; see Rename
 }
 
-// Allowed says whether this edge is known behaviour: connections were let through by what policy says,
-// and not only because mode alert lets everything through, no end has only ever refused it, somebody
-// answered, and it does not wait for a decision. Only such edges teach.
+// Allowed reports whether generated policies include the edge. That is the case if it was seen and accepted in review,
+// or if policy allowed it, the server answered, and it is neither held nor refused.
 func (e *Edge) Allowed() bool {
-	return e.Count() > 0 && (e.Held == "" && e.Decision.At.IsZero() || e.Decision.Accepted)
+	if e.Decision.Accepted {
+		return !e.acceptedUnseen()
+	}
+	return e.Count() > 0 && e.Held == "" && e.Decision.At.IsZero()
 }
 
-// acceptedUnseen reports whether the edge is a declared dependency that a person accepted before it was used.
-func (e *Edge) acceptedUnseen() bool { return e.Decision.Accepted && e.Count() == 0 }
+// Alerted reports whether the edge works only because mode alert lets it pass, and has no review decision yet.
+func (e *Edge) Alerted() bool {
+	answered := e.AtServer.Unanswered == 0 || e.AtServer.Allowed+e.AtServer.WouldDeny > e.AtServer.Unanswered
+	return e.Count() == 0 && e.Passed() > 0 && e.WouldDeny() > 0 && answered && e.Decision.At.IsZero()
+}
+
+// acceptedUnseen reports whether the edge is a declared dependency that was accepted before it was used.
+func (e *Edge) acceptedUnseen() bool {
+	return e.Decision.Accepted && e.Count()+e.WouldDeny()+e.Denied() == 0
+}
 
 // habitual reports whether the edge is more than a late act of a single workload.
 func (e *Edge) habitual() bool {

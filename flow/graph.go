@@ -256,7 +256,10 @@ func (e *Edge) count(r *Record) {
 	}
 	switch {
 	case r.Event == Usage && t.Allowed == 0 && t.WouldDeny > 0:
-		t.WouldDeny += n // counters of an element know no verdict; it is still the one of its new connection
+		if t.Unanswered >= t.WouldDeny { // more attempts at a closed port
+			t.Unanswered += n
+		}
+		t.WouldDeny += n // counters have no verdict, so that of the first connection applies
 	case r.Unanswered && r.Verdict == policy.Allow:
 		t.Unanswered += n
 	case r.Event == Usage:
@@ -267,6 +270,9 @@ func (e *Edge) count(r *Record) {
 		t.Denied += n
 	case r.Verdict == policy.Alert:
 		t.WouldDeny += n
+		if r.Unanswered {
+			t.Unanswered += n
+		}
 	default:
 		t.Allowed += n
 	}

@@ -104,7 +104,8 @@ type suggester struct {
 	closed  map[policy.Direction][]identity.Service // since nothing was seen
 	without []string                                // services without a policy, and why
 	lost    []string                                // what was seen and cannot be written
-	fragile []string                                // edges to addresses without a name
+	fragile []string                                // edges with addresses that may move
+	alerted []string                                // edges that only mode alert lets pass
 	held    int                                     // edges that wait for a person's decision
 }
 
@@ -137,6 +138,9 @@ func (s *suggester) index(edges []Edge) (allowed []*Edge) {
 		}
 		if e.Waits() {
 			s.held++
+		}
+		if e.Alerted() && (s.wants(e.Client) || s.wants(e.Server)) {
+			s.alerted = append(s.alerted, e.Key.String())
 		}
 		if !e.First.IsZero() && e.First.Before(s.begun) || s.begun.IsZero() {
 			s.begun = e.First
@@ -172,7 +176,7 @@ func (s *suggester) services() []identity.Service {
 	}
 	var list []identity.Service
 	for svc := range set {
-		if (s.Namespace == "" || svc.Namespace == s.Namespace) && servicename.Matches(s.view, s.Service, svc.String()) {
+		if s.wants(End{Kind: identity.Pod, Service: svc}) {
 			list = append(list, svc)
 		}
 	}
@@ -180,6 +184,11 @@ func (s *suggester) services() []identity.Service {
 		return End{Kind: identity.Pod, Service: a}.Compare(End{Kind: identity.Pod, Service: b})
 	})
 	return list
+}
+
+// wants reports whether the options select the service at an end.
+func (s *suggester) wants(end End) bool {
+	return end.Kind == identity.Pod && (s.Namespace == "" || end.Service.Namespace == s.Namespace) && servicename.Matches(s.view, s.Service, end.String())
 }
 
 // suggest writes the policy of one service, or says why there is none.

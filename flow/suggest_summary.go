@@ -39,6 +39,9 @@ func (s *suggester) summary(list []Suggestion) []string {
 	if s.held > 0 {
 		out = append(out, fmt.Sprintf("Held for review and not allowed: %d, see bulkhead review.", s.held))
 	}
+	if len(s.alerted) > 0 {
+		out = append(out, fmt.Sprintf("Seen in mode alert and not allowed: %s. To allow one: bulkhead review accept CLIENT SERVER PROTOCOL/PORT.", firstOf(s.alerted)))
+	}
 	for _, w := range s.without {
 		out = append(out, "No policy for "+w+".")
 	}
@@ -52,6 +55,16 @@ func (s *suggester) summary(list []Suggestion) []string {
 		out[i] = clean(out[i])
 	}
 	return out
+}
+
+// firstOf sorts names and lists the first ones.
+func firstOf(names []string) string {
+	const most = 10
+	slices.Sort(names)
+	if names = slices.Compact(names); len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
 }
 
 func inferredRules(list []Suggestion) (n int) {

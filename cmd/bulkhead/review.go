@@ -23,8 +23,9 @@ func (a *app) review() *cobra.Command {
 An attack during learning must not become policy. Suspicious connections are therefore held for review,
 and "bulkhead policy generate" omits them until you accept them.
 
-Lines that begin with "unseen" are dependencies that a manifest declares and that were never observed. To allow
-one, accept it with its client, server and port.`,
+Lines that begin with "alerted" are connections that policy denies and that mode alert let pass. Lines that begin with
+"unseen" are dependencies that a manifest declares and that were never observed. To allow one of either, accept it with
+its client, server and port.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := a.Client().Review(cmd.Context())
@@ -36,6 +37,7 @@ one, accept it with its client, server and port.`,
 				return err
 			}
 			r.Held = slices.DeleteFunc(r.Held, func(e api.HeldEdge) bool { return !all && e.State != "held" || !selected.matches(e.Client) })
+			r.Alerted = slices.DeleteFunc(r.Alerted, func(e api.HeldEdge) bool { return !selected.matches(e.Client) && !selected.matches(e.Server) })
 			r.Probes = slices.DeleteFunc(r.Probes, func(p api.Probe) bool { return !selected.matches(p.Service) })
 			r.Grants = slices.DeleteFunc(r.Grants, func(g api.Grant) bool { return !selected.matches(g.Service) })
 			r.Unseen = slices.DeleteFunc(r.Unseen, func(d api.Dependency) bool { return !selected.matches(cmp.Or(d.Client, d.Server)) })
@@ -71,7 +73,7 @@ func (a *app) printReview(r api.Review) error {
 		fmt.Fprintf(a.Out, "%s tried %d closed ports, starting with %s, %s ago\n", quote.Text(p.Workload), p.Ports, quote.Text(p.Server), cli.Age(p.First))
 	}
 	cli.PrintCaveats(a.Out, nil, r.Incomplete)
-	if a.printUnseen(r.Unseen)+a.printGrants(r.Grants) > 0 && waits == 0 {
+	if a.printAlerted(r.Alerted)+a.printUnseen(r.Unseen)+a.printGrants(r.Grants) > 0 && waits == 0 {
 		return nil
 	}
 	if waits == 0 {
@@ -80,6 +82,18 @@ func (a *app) printReview(r api.Review) error {
 	}
 	_, err := fmt.Fprintf(a.Out, "%s held for review and excluded from generated policies\nnext: bulkhead review accept|refuse CLIENT [SERVER PROTOCOL/PORT]\n", cli.Plural(waits, "connection is", "connections are"))
 	return err
+}
+
+// printAlerted prints the connections that only mode alert lets pass, and returns their number.
+func (a *app) printAlerted(list []api.HeldEdge) int {
+	for _, e := range list {
+		fmt.Fprintf(a.Out, "alerted  %s → %s  x%d, first %s ago\n  %s\n", quote.Text(e.Client),
+			quote.Text(heldServer(e)+" "+spokenAt(e.Protocol, e.Port, e.AppProtocol)), e.Count, cli.Age(e.First), quote.Text(e.Reason))
+	}
+	if len(list) > 0 {
+		fmt.Fprintln(a.Out, "to decide an alerted connection: bulkhead review accept|refuse CLIENT SERVER PROTOCOL/PORT")
+	}
+	return len(list)
 }
 
 // printUnseen prints declared dependencies, and returns how many of them can be accepted.

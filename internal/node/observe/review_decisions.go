@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -22,8 +23,11 @@ func (ob *Observer) Review(ctx context.Context) (api.Review, error) {
 		out.Unseen = append(out.Unseen, dependencyRow(d))
 	}
 	for _, e := range ev.Edges {
-		if e.Waits() || !e.Decision.At.IsZero() {
+		switch {
+		case e.Waits() || !e.Decision.At.IsZero():
 			out.Held = append(out.Held, heldRow(&e))
+		case e.Alerted():
+			out.Alerted = append(out.Alerted, heldRow(&e))
 		}
 	}
 	ob.review.mu.Lock()
@@ -46,19 +50,20 @@ func dependencyRow(d declared.Dependency) api.Dependency {
 	return row
 }
 
-// decidable returns the edges that a request decides. A declared dependency must be named in full.
+// decidable returns the edges that a request decides. An alerted edge or a declared dependency must be named in full.
 func (ev *Evidence) decidable(r api.ReviewRequest) (out []flow.Edge) {
-	named := func(k flow.Key) bool {
-		return k.Client.String() == r.Client && k.Server.String() == r.Server && k.Protocol.String() == r.Protocol && k.Port == r.Port
+	named := func(e *flow.Edge) bool {
+		return e.Client.String() == r.Client && e.Protocol.String() == r.Protocol && e.Port == r.Port &&
+			(e.Server.String() == r.Server || apirow.EndText(e, e.Server) == r.Server)
 	}
 	for _, e := range ev.Edges {
-		if e.Waits() && r.Server == "" && e.Client.String() == r.Client || (e.Waits() || !e.Decision.At.IsZero()) && named(e.Key) {
+		if e.Waits() && r.Server == "" && e.Client.String() == r.Client || (e.Waits() || e.Alerted() || !e.Decision.At.IsZero()) && named(&e) {
 			out = append(out, e)
 		}
 	}
 	for _, d := range ev.Unseen {
-		if d.Complete() && named(d.Key) {
-			out = append(out, flow.Edge{Key: d.Key, Held: d.Reason})
+		if e := (flow.Edge{Key: d.Key, Held: d.Reason}); d.Complete() && named(&e) {
+			out = append(out, e)
 		}
 	}
 	return out
@@ -66,6 +71,9 @@ func (ev *Evidence) decidable(r api.ReviewRequest) (out []flow.Edge) {
 
 func heldRow(e *flow.Edge) api.HeldEdge {
 	out := api.HeldEdge{Edge: apirow.Edge(e), State: "held", Reason: e.Held}
+	if e.Count() == 0 && e.WouldDeny() > 0 {
+		out.State, out.Reason = "alerted", cmp.Or(e.Held, "policy denies it, and mode alert let it pass")
+	}
 	if at := e.Decision.At; !at.IsZero() {
 		out.State, out.By, out.Decided = "refused", e.Decision.By, &at
 		if e.Decision.Accepted {
