@@ -8,8 +8,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
@@ -75,7 +75,7 @@ func (am *Manager) restoreResponses() {
 	}
 	for _, r := range am.responses.active {
 		service, _ := identity.ParseService(r.Service)
-		if set, err := desired.QuarantineSet(service.Namespace, quarantineReason(r.Alert, r.Until)); r.Do == config.DoQuarantine && err == nil {
+		if set, err := state.QuarantineSet(service.Namespace, quarantineReason(r.Alert, r.Until)); r.Do == config.DoQuarantine && err == nil {
 			am.desired.Quarantine(r.Workload, set)
 		}
 	}

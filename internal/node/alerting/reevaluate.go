@@ -45,5 +45,5 @@ func (am *Manager) Reevaluate() {
 }
 
 func (j evaluated) outcome(view *identity.View, c policy.Connection) policy.Verdict {
-	return desired.Outcome(j.rules.Set.Evaluate(view, c), j.modes.ModeOf(c.Client), j.modes.ModeOf(c.Server))
+	return (&desired.Snapshot{Policies: j.rules, Modes: j.modes, View: view}).Outcome(c)
 }

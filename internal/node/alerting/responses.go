@@ -9,9 +9,9 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -186,7 +186,7 @@ func (am *Manager) quarantineWorkload(r *activeResponse, w dataplane.Workload, p
 	if preview {
 		return fmt.Sprintf("%s would reach its node and resolvers only", w), false, nil
 	}
-	set, err := desired.QuarantineSet(w.Record().Namespace, quarantineReason(r.Alert, r.Until))
+	set, err := state.QuarantineSet(w.Record().Namespace, quarantineReason(r.Alert, r.Until))
 	if err != nil {
 		return "", false, err
 	}

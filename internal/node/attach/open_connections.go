@@ -72,8 +72,8 @@ func (h *Handler) denies(me *identity.Workload, c procinfo.OpenConnection) bool 
 	own := identity.Peer{Kind: identity.Pod, Addr: c.Client, Workload: me}
 	if c.Direction == policy.Egress {
 		conn.Client, conn.Names = own, h.dataplane.NamesOf(me.ID, c.Server)
-		return h.desired.Snapshot().Policies.Set.Evaluate(view, conn).Egress.Verdict == policy.Deny
+		return h.desired.Snapshot().At(view).DecideSide(conn, policy.Egress).Verdict == policy.Deny
 	}
 	own.Addr, conn.Server = c.Server, own
-	return h.desired.Snapshot().Policies.Set.Evaluate(view, conn).Ingress.Verdict == policy.Deny
+	return h.desired.Snapshot().At(view).DecideSide(conn, policy.Ingress).Verdict == policy.Deny
 }

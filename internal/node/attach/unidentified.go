@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
@@ -62,7 +62,7 @@ func (h *Handler) isolate(r store.Workload) error {
 		h.desired.SetUnidentified(r.ID, nil)
 		return nil
 	}
-	set, err := desired.QuarantineSet(r.Namespace, "it is isolated until "+r.AwaitsLabels+" reports its labels")
+	set, err := state.QuarantineSet(r.Namespace, "it is isolated until "+r.AwaitsLabels+" reports its labels")
 	h.desired.SetUnidentified(r.ID, set)
 	return err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
@@ -19,13 +20,13 @@ func (c *Member) followAll(ctx context.Context) {
 			ids[rec.ID()] = struct{}{}
 		}
 	}
-	state := c.desired.Snapshot()
-	for s, h := range state.Policies.ByRef {
+	now := c.desired.Snapshot()
+	for s, h := range now.Policies.ByRef {
 		if h.From == store.SourceAPI {
 			ids[gossip.ID{Class: desired.ClassPolicy, Key: s.StoreKey()}] = struct{}{}
 		}
 	}
-	m := state.Modes
+	m := now.Modes
 	for s := range m.Own {
 		ids[gossip.ID{Class: desired.ClassMode, Key: s.String()}] = struct{}{}
 	}
@@ -67,13 +68,13 @@ func (c *Member) seed(ids []gossip.ID) error {
 				rec.Time, rec.Node = gossip.Timestamp(p.Time), p.Node
 			}
 		case id.Class == desired.ClassMode:
-			mode := m.ExplicitDefault()
+			mode := m.Setting(state.All)
 			if id.Key != desired.AllServices {
 				s, err := identity.ParseService(id.Key)
 				if err != nil {
 					return err
 				}
-				if desired.IsMembership(s) && c.desired.Signing.Verifies() {
+				if state.IsMembership(s) && c.desired.Signing.Verifies() {
 					continue // it has no signature
 				}
 				mode = m.OwnOf(s)

@@ -34,8 +34,8 @@ func (st *State) auditPlan(ctx context.Context, p *Plan) *api.AuditEntry {
 		return h.Text
 	}
 	for _, x := range p.Diff {
-		if x = x.local(); !x.of(store.SourceKubernetes) {
-			e.Changes = append(e.Changes, api.AuditChange{Name: x.String(), Before: text(x.before), After: text(x.After)})
+		if x = localChange(x); !x.IsOf(store.SourceKubernetes) {
+			e.Changes = append(e.Changes, api.AuditChange{Name: x.String(), Before: text(x.Before), After: text(x.After)})
 		}
 	}
 	for _, m := range g.Modes {

@@ -74,7 +74,7 @@ func (st *State) Mirror(edit func(*Plan)) (*Plan, error) {
 		return nil, err
 	}
 	if len(p.Relabeled) > 0 {
-		st.storeModeLabels(p.Modes.labels)
+		st.storeModeLabels(p.Modes.Labels)
 	}
 	st.makeCurrent(p)
 	if err := st.store.Commit(store.Change{Evidence: p.Change.Evidence}); err != nil {

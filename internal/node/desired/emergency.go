@@ -5,19 +5,10 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
-
-// Emergency reports whether the emergency switch (bulkhead mode --all learn) is on. The switch overrides every mode
-// that is declared in the configuration or in Kubernetes. It removes the modes in Own, so any that are there now
-// were set by command afterwards and take precedence over it.
-//
-// It is stored and replicated as the default mode, which nodes of every version apply.
-func (m *Modes) Emergency() bool { return m.DefaultSet && m.Default == policy.Learn }
-
-// Emergency reports whether the emergency switch is on. See [Modes.Emergency].
-func (s *Snapshot) Emergency() bool { return s.Modes.Emergency() }
 
 // EmergencyRow describes the emergency switch, or returns nil if it is off.
 func (st *State) EmergencyRow() *api.Emergency {
@@ -27,7 +18,7 @@ func (st *State) EmergencyRow() *api.Emergency {
 	}
 	out := &api.Emergency{}
 	for s, mode := range m.Own {
-		if mode != policy.Learn && !IsMembership(s) {
+		if mode != policy.Learn && !state.IsMembership(s) {
 			out.Exceptions++
 		}
 	}
@@ -70,6 +61,6 @@ func (st *State) planLift() (*Plan, error) {
 	for s := range p.Modes.Own {
 		delete(was.own, s)
 	}
-	p.Modes = p.Modes.as(was, st.cfg.DefaultMode)
+	p.Modes = was.applyTo(p.Modes)
 	return p, nil
 }

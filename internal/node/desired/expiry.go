@@ -3,13 +3,10 @@ package desired
 import (
 	"context"
 	"fmt"
-	"slices"
-	"sort"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -21,48 +18,6 @@ const (
 	// clockSlack is how far the clock may be behind the newest generation without a warning.
 	clockSlack = time.Minute
 )
-
-// expiry is a rule with an expiry time.
-type expiry struct {
-	store.PolicyRef
-	rule string // "shop/cart egress[0] (migration)"
-	at   time.Time
-	then string // what holds from then on
-}
-
-// expiries lists the rules that end, or have ended, by time.
-func expiries(held map[store.PolicyRef]Policy) []expiry {
-	var out []expiry
-	for s, h := range held {
-		for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
-			for i, r := range h.Rules(dir) {
-				if r.Expires.IsZero() {
-					continue
-				}
-				e := expiry{s, fmt.Sprintf("%s %s[%d]", &h.Policy, dir, i), r.Expires, "traffic that only this rule allowed is denied now"}
-				if r.Action != policy.ActionAllow {
-					e.then = "traffic that only this rule denied is allowed now"
-				}
-				if r.Name != "" {
-					e.rule += " (" + r.Name + ")"
-				}
-				out = append(out, e)
-			}
-		}
-	}
-	slices.SortFunc(out, func(a, b expiry) int {
-		if c := a.at.Compare(b.at); c != 0 {
-			return c
-		}
-		return store.ComparePolicyRefs(a.PolicyRef, b.PolicyRef)
-	})
-	return out
-}
-
-// ended is how many of the endings have passed at a time.
-func (snap *Policies) ended(t time.Time) int {
-	return sort.Search(len(snap.ends), func(i int) bool { return snap.ends[i].at.After(t) })
-}
 
 // ExpiryNow is the time by which rules expire: the clock's, but never before the newest generation. A
 // machine that starts with a clock in the past does not bring expired rules back.
@@ -87,15 +42,15 @@ func (st *State) expireRules(ctx context.Context) {
 		text = fmt.Sprintf("the clock is %v behind the newest change of policies: rules expire by the time of that change", behind.Round(time.Second))
 	}
 	st.health.Warn("clock", text)
-	if snap := st.Snapshot().Policies; snap.ended(now) == snap.ended(snap.at) && snap.ended(now) == snap.ended(time.Unix(0, st.expiryChecked.Load())) {
+	if snap := st.Snapshot().Policies; snap.Ended(now) == snap.Ended(snap.Time) && snap.Ended(now) == snap.Ended(time.Unix(0, st.expiryChecked.Load())) {
 		return
 	}
 	st.change.Lock()
 	defer st.change.Unlock()
 	snap := st.Snapshot().Policies
-	was, is := snap.ended(snap.at), snap.ended(now)
+	was, is := snap.Ended(snap.Time), snap.Ended(now)
 	if was != is {
-		next, err := snap.as(now)
+		next, err := snap.At(now)
 		if err != nil {
 			st.health.Warn("expiry", fmt.Sprintf("expired rules are still active: %v", err))
 			return
@@ -117,16 +72,16 @@ func (st *State) expireRules(ctx context.Context) {
 // alertExpired raises alerts for rules that expired since the last check, including while no daemon was running. The
 // caller holds the change lock.
 func (st *State) alertExpired(snap *Policies, now time.Time) {
-	from, to := snap.ended(time.Unix(0, st.expiryChecked.Load())), snap.ended(now)
+	from, to := snap.Ended(time.Unix(0, st.expiryChecked.Load())), snap.Ended(now)
 	for i := from; i < to; i++ {
-		e := snap.ends[i]
+		e := snap.Expiries[i]
 		if e.Shadow {
 			continue
 		}
 		st.alerts.Send(alert.Alert{
-			Kind: alert.Expired, Severity: alert.Low, Verdict: policy.Deny, Count: 1, First: e.at, Last: e.at, Node: st.cfg.Node,
+			Kind: alert.Expired, Severity: alert.Low, Verdict: policy.Deny, Count: 1, First: e.At, Last: e.At, Node: st.cfg.Node,
 			Client: alert.Party{Service: "node"},
-			Reason: fmt.Sprintf("rule %s of %s expired at %s: %s", e.rule, e.PolicyRef, e.at.UTC().Format(time.RFC3339), e.then),
+			Reason: fmt.Sprintf("rule %s of %s expired at %s: %s", e.Rule, e.PolicyRef, e.At.UTC().Format(time.RFC3339), e.Effect),
 			Breaks: "policy " + e.PolicyRef.String(),
 			Advice: "if it is still needed, extend its expiry and apply it; otherwise remove it",
 		})
@@ -144,9 +99,9 @@ func (st *State) alertExpired(snap *Policies, now time.Time) {
 func (st *State) Expiring(snap *Policies) []string {
 	now := st.ExpiryNow()
 	var out []string
-	for _, e := range snap.ends[snap.ended(now):] {
-		if left := e.at.Sub(now); !e.Shadow && left <= expiresSoon {
-			out = append(out, fmt.Sprintf("rule %s of %s expires in %s, at %s", e.rule, e.PolicyRef, days(left), e.at.UTC().Format(time.RFC3339)))
+	for _, e := range snap.Expiries[snap.Ended(now):] {
+		if left := e.At.Sub(now); !e.Shadow && left <= expiresSoon {
+			out = append(out, fmt.Sprintf("rule %s of %s expires in %s, at %s", e.Rule, e.PolicyRef, days(left), e.At.UTC().Format(time.RFC3339)))
 		}
 	}
 	return out
@@ -158,24 +113,4 @@ func days(d time.Duration) string {
 		return d.Round(time.Second).String()
 	}
 	return fmt.Sprintf("%d days", int(d/(24*time.Hour)))
-}
-
-// ExpiriesByPolicy sorts the endings by policy.
-func (snap *Policies) ExpiriesByPolicy() map[store.PolicyRef][]expiry {
-	out := map[store.PolicyRef][]expiry{}
-	for _, e := range snap.ends {
-		out[e.PolicyRef] = append(out[e.PolicyRef], e)
-	}
-	return out
-}
-
-// ExpiryOf is when the next of a policy's rules ends, and which have ended.
-func ExpiryOf(ends []expiry, now time.Time) (next *time.Time, ended []string) {
-	for _, e := range ends {
-		if e.at.After(now) {
-			return &e.at, ended
-		}
-		ended = append(ended, e.rule)
-	}
-	return nil, ended
 }

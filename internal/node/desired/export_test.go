@@ -1,6 +1,8 @@
 package desired
 
-const MaxPolicies = maxPolicies
+import "github.com/bulkhead-firewall/bulkhead/internal/model/state"
+
+const MaxPolicies = state.MaxPolicies
 
 var (
 	ExpireRules    = (*State).expireRules

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
@@ -41,15 +42,15 @@ func (st *State) HistoryWanted() (HistoryRequest, bool) {
 		st.joined.Store(nil)
 		return HistoryRequest{}, false
 	}
-	return HistoryRequest{st.Snapshot().replicatedHash(), *joined}, true
+	return HistoryRequest{replicatedHash(st.Snapshot()), *joined}, true
 }
 
 func isReplicated(c store.PolicyChange) bool {
 	return c.Before != nil && c.Before.From == store.SourceAPI || c.After != nil && c.After.From == store.SourceAPI
 }
 
-func (s *Snapshot) replicatedHash() store.Hash {
-	lines := []string{modeText(s.Modes.ExplicitDefault())}
+func replicatedHash(s *Snapshot) store.Hash {
+	lines := []string{modeText(s.Modes.Setting(state.All))}
 	for ref, p := range s.Policies.ByRef {
 		if p.From == store.SourceAPI {
 			lines = append(lines, fmt.Sprintf("%s %x", ref, store.HashOf(p.Text)))
@@ -67,7 +68,7 @@ func (s *Snapshot) replicatedHash() store.Hash {
 func (st *State) ExportHistory(r HistoryRequest) (store.History, error) {
 	st.change.Lock()
 	defer st.change.Unlock()
-	if st.Snapshot().replicatedHash() != r.State {
+	if replicatedHash(st.Snapshot()) != r.State {
 		return store.History{}, nil
 	}
 	return store.ExportHistory(st.store, func(g *store.Generation) bool {

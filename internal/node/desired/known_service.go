@@ -10,6 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/nearest"
 )
@@ -48,7 +49,7 @@ func (st *State) Services() map[identity.Service]bool {
 		out[r.Service()] = true
 	}
 	for _, s := range st.Snapshot().Modes.Named() {
-		if !IsMembership(s) && s.Name != "" {
+		if !state.IsMembership(s) && s.Name != "" {
 			out[s] = true
 		}
 	}

@@ -3,6 +3,7 @@ package desired
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -13,7 +14,7 @@ func (st *State) Collectors() []prometheus.Collector {
 		st.changes,
 		telemetry.Fill("policies", func() float64 {
 			p := st.Snapshot().Policies
-			return float64(p.Set.Len()+len(p.Full.Shadows())) / maxPolicies
+			return float64(p.Set.Len()+len(p.Full.Shadows())) / state.MaxPolicies
 		}),
 		telemetry.Gauge("bulkhead_policies", "Policies that are active (enforce) or only evaluated (shadow).",
 			st.readPolicies, "mode"),

@@ -5,24 +5,24 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 func TestModesThatStayAreNotTold(t *testing.T) {
 	cart, web := identity.Service{Namespace: "shop", Name: "cart"}, identity.Service{Namespace: "shop", Name: "web"}
-	before := &Modes{Default: policy.Enforce, cfg: &config.Config{DefaultMode: policy.Enforce}, index: identity.NewIndex(""), Own: map[identity.Service]policy.Mode{web: policy.Learn}}
+	before := state.NewModes(state.Config{Default: policy.Enforce}, nil).With([]identity.Service{web}, policy.Learn)
 	for _, row := range []struct {
 		name   string
 		after  *Modes
 		told   string
 		stored int
 	}{
-		{"the mode that it has, as its own", before.with([]identity.Service{cart}, policy.Enforce), "", 1},
-		{"another mode", before.with([]identity.Service{cart}, policy.AlertMode), "shop/cart: enforce → alert", 1},
-		{"all, as the standard is", before.with(nil, policy.Enforce), "shop/web: learn → enforce", 2},
-		{"all, another", before.with(nil, policy.Learn), "all other services: enforce → learn", 2},
+		{"the mode that it has, as its own", before.With([]identity.Service{cart}, policy.Enforce), "", 1},
+		{"another mode", before.With([]identity.Service{cart}, policy.AlertMode), "shop/cart: enforce → alert", 1},
+		{"all, as the standard is", before.With(nil, policy.Enforce), "shop/web: learn → enforce", 2},
+		{"all, another", before.With(nil, policy.Learn), "all other services: enforce → learn", 2},
 	} {
 		p := &Plan{ModesBefore: before, Modes: row.after}
 		stored := p.diffModes()

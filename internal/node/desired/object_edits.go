@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -19,13 +20,13 @@ func (p *Plan) ObjectEdits() (policies []api.PolicyEdit, modes []api.ModeEdit) {
 			i, index[x.Key] = len(policies), len(policies)
 			policies = append(policies, api.PolicyEdit{PolicyName: api.PolicyName{Kind: x.Kind, Namespace: x.Namespace, Name: x.Name}, Removed: true})
 		}
-		if x.before != nil {
-			policies[i].Before = x.before.Text
+		if x.Before != nil {
+			policies[i].Before = x.Before.Text
 		}
 		policies[i].Removed = policies[i].Removed && x.After == nil
 	}
 	for _, namespace := range p.Relabeled {
-		before, after := p.ModesBefore.labels[namespace], p.Modes.labels[namespace]
+		before, after := p.ModesBefore.Labels[namespace], p.Modes.Labels[namespace]
 		services := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
 		slices.Sort(services)
 		for _, service := range slices.Compact(services) {
@@ -59,14 +60,14 @@ func (p *Plan) handOver() {
 			continue
 		}
 		if f, ok := overridden()[s]; ok {
-			p.Wanted[s] = Policy{f, store.SourceKubernetes, p.At}
+			p.Wanted[s] = Policy{Policy: f, From: store.SourceKubernetes, Applied: p.At}
 		}
 	}
 }
 
-// local returns the change as the node's history has it, where a handover to an API object is a removal.
-func (x policyRefChange) local() policyRefChange {
-	if x.before != nil && x.before.From != store.SourceKubernetes && x.After != nil && x.After.From == store.SourceKubernetes {
+// localChange returns the change as the node's history has it, where a handover to an API object is a removal.
+func localChange(x state.PolicyChange) state.PolicyChange {
+	if x.Before != nil && x.Before.From != store.SourceKubernetes && x.After != nil && x.After.From == store.SourceKubernetes {
 		x.After = nil
 	}
 	return x

@@ -32,7 +32,7 @@ func (p *Plan) PutObject(f policy.Policy) {
 		p.Wanted[s] = old
 		p.Result.Unchanged = append(p.Result.Unchanged, s.String())
 	default:
-		p.Wanted[s] = Policy{f, store.SourceKubernetes, p.At}
+		p.Wanted[s] = Policy{Policy: f, From: store.SourceKubernetes, Applied: p.At}
 		p.warn(&f)
 	}
 	if active := (store.PolicyRef{Key: s.Key}); s.Shadow && p.Before.ByRef[active].From == store.SourceKubernetes {
@@ -87,7 +87,7 @@ func (st *State) planModeLabels(p *Plan, labels []api.ModeLabel) error {
 		values := proposed[l.Namespace]
 		if values == nil {
 			values = map[string]string{}
-			for service, mode := range p.Modes.labels[l.Namespace] {
+			for service, mode := range p.Modes.Labels[l.Namespace] {
 				values[service] = mode.String()
 			}
 			proposed[l.Namespace] = values

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -49,8 +50,8 @@ func parseFiles(files []api.File, shadow bool) ([]policy.Policy, error) {
 			}
 			first[store.PolicyRefOf(p)] = p.Source
 		}
-		if out = append(out, list...); len(out) > maxPolicies {
-			return nil, fmt.Errorf("%s: more than %d policies with the files before it; nothing was changed", f.Name, maxPolicies)
+		if out = append(out, list...); len(out) > state.MaxPolicies {
+			return nil, fmt.Errorf("%s: more than %d policies with the files before it; nothing was changed", f.Name, state.MaxPolicies)
 		}
 	}
 	return out, errors.Join(errs...)

@@ -2,10 +2,12 @@ package desired
 
 import (
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -119,6 +121,16 @@ func (st *State) StateAt(at time.Time) (*formerState, error) {
 		return nil, err
 	}
 	out.Modes = p.Modes
-	out.Rules, err = p.After.as(at)
+	out.Rules, err = p.After.At(at)
 	return out, err
+}
+
+// applyTo returns a copy of m with the modes of the earlier state.
+func (o *past) applyTo(m *Modes) *Modes {
+	edits := map[identity.Service]*policy.Mode{}
+	maps.Copy(edits, o.own)
+	if o.standard != nil {
+		edits[state.All] = *o.standard
+	}
+	return m.Edit(edits)
 }

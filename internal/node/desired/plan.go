@@ -8,8 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
-	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -61,27 +60,16 @@ type Plan struct {
 	committed       uint64    // its generation, once it is stored
 	Result          api.ApplyResult
 	Change          store.Change
-	Diff            []policyRefChange
+	Diff            []state.PolicyChange
 	Records         []gossip.Record // replicated keys that it is, for the cluster
 
 	overridden func() map[store.PolicyRef]policy.Policy // see Hooks
 }
 
-// policyRefChange is one policy before and after; nil is none.
-type policyRefChange struct {
-	store.PolicyRef
-	before, After *Policy
-}
-
-// of reports whether the changed policy belongs to a source.
-func (x policyRefChange) of(source string) bool {
-	return x.After != nil && x.After.From == source || x.After == nil && x.before.From == source
-}
-
 // newPlan returns a plan that changes nothing. The caller holds the change lock until it is applied.
 func (st *State) newPlan(cause string) *Plan {
-	state := st.Snapshot()
-	p := &Plan{Cause: cause, Before: state.Policies, ModesBefore: state.Modes, Began: time.Now(), At: st.ExpiryNow()}
+	now := st.current.Load()
+	p := &Plan{Cause: cause, Before: now.Policies, ModesBefore: now.Modes, Began: time.Now(), At: st.ExpiryNow()}
 	p.Wanted, p.Modes = maps.Clone(p.Before.ByRef), p.ModesBefore
 	p.overridden = st.hooks.Overridden
 	p.Result = api.ApplyResult{Created: []string{}, Changed: []string{}, Unchanged: []string{}, Removed: []string{}}
@@ -92,13 +80,11 @@ func (st *State) newPlan(cause string) *Plan {
 // invalid together.
 func (p *Plan) finish() (err error) {
 	p.handOver()
-	p.Diff = diffPolicyRefs(p.Before.ByRef, p.Wanted)
-	p.After = p.Before
+	if p.After, p.Diff, err = p.Before.With(p.Wanted, p.At); err != nil {
+		return err
+	}
 	if len(p.Diff) > 0 {
-		if p.After, err = p.Before.with(p.Wanted, p.Diff, p.At); err != nil {
-			return err
-		}
-		p.Result.Warnings = append(p.Result.Warnings, p.groupWarnings()...)
+		p.Result.Warnings = append(p.Result.Warnings, p.After.NewGroupWarnings(p.Before)...)
 	}
 	c := &p.Change
 	c.Put = map[string]store.Policy{}
@@ -112,23 +98,22 @@ func (p *Plan) finish() (err error) {
 		if x.Shadow {
 			c.Evidence[x.StoreKey()] = nil // what was seen of another text says nothing of this one
 		}
-		if x = x.local(); x.of(store.SourceKubernetes) {
+		if x = localChange(x); x.IsOf(store.SourceKubernetes) {
 			continue // the API server has them, and its own history
 		}
-		stored := store.PolicyChange{Slot: x.StoreKey(), Before: stateOf(x.before), After: stateOf(x.After)}
+		stored := store.PolicyChange{Slot: x.StoreKey(), Before: stateOf(x.Before), After: stateOf(x.After)}
 		changes = append(changes, stored)
-		if x.before != nil && x.before.From == store.SourceAPI {
-			c.Texts[stored.Before.Text] = x.before.Text
+		if x.Before != nil && x.Before.From == store.SourceAPI {
+			c.Texts[stored.Before.Text] = x.Before.Text
 		}
 		switch {
 		case x.After != nil && x.After.From == store.SourceAPI:
 			c.Put[x.StoreKey()] = store.Policy{File: x.After.Source, Text: x.After.Text, Applied: x.After.Applied}
-		case x.before != nil && x.before.From == store.SourceAPI:
+		case x.Before != nil && x.Before.From == store.SourceAPI:
 			c.Delete = append(c.Delete, x.StoreKey())
 		}
 	}
 	modes := p.diffModes()
-	p.diffModeLabels()
 	if len(changes)+len(modes) > 0 {
 		c.Generation = &store.Generation{Time: p.At, Cause: p.Cause, Message: p.Message, Files: p.files, Changes: changes, Modes: modes}
 	}
@@ -136,9 +121,9 @@ func (p *Plan) finish() (err error) {
 }
 
 // note adds one change to the result.
-func (p *Plan) note(x policyRefChange) {
+func (p *Plan) note(x state.PolicyChange) {
 	switch {
-	case x.before == nil:
+	case x.Before == nil:
 		p.Result.Created = append(p.Result.Created, x.String())
 	case x.After == nil:
 		p.Result.Removed = append(p.Result.Removed, x.String())
@@ -154,61 +139,10 @@ func stateOf(h *Policy) *store.PolicyState {
 	return &store.PolicyState{Text: store.HashOf(h.Text), From: h.From, File: h.Source}
 }
 
-func diffPolicyRefs(before, after map[store.PolicyRef]Policy) []policyRefChange {
-	var out []policyRefChange
-	for s, b := range before {
-		if a, still := after[s]; !still {
-			out = append(out, policyRefChange{s, &b, nil})
-		} else if !b.same(a) {
-			out = append(out, policyRefChange{s, &b, &a})
-		}
-	}
-	for s, a := range after {
-		if _, was := before[s]; !was {
-			out = append(out, policyRefChange{s, nil, &a})
-		}
-	}
-	slices.SortFunc(out, func(a, b policyRefChange) int { return store.ComparePolicyRefs(a.PolicyRef, b.PolicyRef) })
-	return out
-}
-
-// diffModes adds changed modes to the transaction. The result lists only services whose effective mode changes.
-func (p *Plan) diffModes() []store.ModeChange {
-	var out []store.ModeChange
-	p.Change.Modes = map[string]*policy.Mode{}
-	seen := map[identity.Service]bool{}
-	for _, m := range []map[identity.Service]policy.Mode{p.ModesBefore.Own, p.Modes.Own} {
-		for s := range m {
-			seen[s] = true
-		}
-	}
-	for _, s := range resolve.SortedServices(seen) {
-		before, after := p.ModesBefore.OwnOf(s), p.Modes.OwnOf(s)
-		if equalModes(before, after) {
-			continue
-		}
-		p.Change.Modes[s.String()] = after
-		out = append(out, store.ModeChange{Service: s.String(), Before: before, After: after})
-		if was, is := p.ModesBefore.Of(s), p.Modes.Of(s); was != is && !IsMembership(s) {
-			p.Result.Modes = append(p.Result.Modes, fmt.Sprintf("%s: %s → %s", s, was, is))
-		}
-	}
-	if before, after := p.ModesBefore.ExplicitDefault(), p.Modes.ExplicitDefault(); !equalModes(before, after) {
-		p.Change.DefaultMode = &after
-		out = append(out, store.ModeChange{Service: AllServices, Before: before, After: after})
-		if p.ModesBefore.Default != p.Modes.Default {
-			p.Result.Modes = append(p.Result.Modes, fmt.Sprintf("all other services: %s → %s", p.ModesBefore.Default, p.Modes.Default))
-		}
-	}
-	return out
-}
-
-func equalModes(a, b *policy.Mode) bool { return a == b || a != nil && b != nil && *a == *b }
-
 // Unisolated lists the services that lose their last isolating policy in a direction, which no learned edge would
 // show. enforced are those in enforce mode.
 func (st *State) Unisolated(p *Plan) (warnings, enforced []string) {
-	if !slices.ContainsFunc(p.Diff, func(x policyRefChange) bool { return x.before != nil && !x.Shadow }) {
+	if !slices.ContainsFunc(p.Diff, func(x state.PolicyChange) bool { return x.Before != nil && !x.Shadow }) {
 		return nil, nil
 	}
 	for _, w := range st.index.View().Workloads {
@@ -228,4 +162,20 @@ func (st *State) Unisolated(p *Plan) (warnings, enforced []string) {
 		}
 	}
 	return warnings, enforced
+}
+
+// diffModes adds changed modes to the transaction. The result lists only services whose effective mode changes.
+func (p *Plan) diffModes() []store.ModeChange {
+	var out []store.ModeChange
+	p.Change.Modes = map[string]*policy.Mode{}
+	for _, c := range state.DiffModes(p.ModesBefore, p.Modes) {
+		if c.Service == state.All {
+			p.Change.DefaultMode = &c.After
+		} else {
+			p.Change.Modes[c.Key()] = c.After
+		}
+		out = append(out, store.ModeChange{Service: c.Key(), Before: c.Before, After: c.After})
+	}
+	p.Result.Modes = state.DescribeModes(p.ModesBefore, p.Modes)
+	return out
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/lastgood"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -84,8 +85,8 @@ func withFiles(held map[store.PolicyRef]Policy, files, before lastgood.Files[[]p
 		}
 		switch {
 		case again:
-		case len(next) > maxPolicies:
-			return nil, fmt.Errorf("%d policies, limit %d", len(next), maxPolicies)
+		case len(next) > state.MaxPolicies:
+			return nil, fmt.Errorf("%d policies, limit %d", len(next), state.MaxPolicies)
 		default:
 			return next, nil
 		}

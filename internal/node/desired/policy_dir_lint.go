@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/lint"
@@ -49,4 +50,4 @@ var TypoChecks = []string{"never-matches", "label-typo", "unknown-port-name", "s
 const MaxLinted = 2000
 
 // MaxReported limits the findings listed in the status.
-const MaxReported = 100
+const MaxReported = state.MaxReported

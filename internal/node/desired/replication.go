@@ -11,6 +11,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -57,7 +58,7 @@ func (p *Plan) Writes() []write {
 		switch {
 		case x.After != nil && x.After.From == store.SourceAPI:
 			w.Value = []byte(x.After.Text)
-		case x.before != nil && x.before.From == store.SourceAPI:
+		case x.Before != nil && x.Before.From == store.SourceAPI:
 		default:
 			continue // a file of this node
 		}
@@ -86,14 +87,14 @@ func (st *State) applyRecords(ctx context.Context, records []gossip.Record, repo
 	p := st.newPlan(CauseCluster)
 	p.Remote = true
 	for _, rec := range records {
-		err := p.applyRecord(rec, st.cfg.DefaultMode)
+		err := p.applyRecord(rec)
 		report(rec, err)
 		if err == nil {
 			p.Records = append(p.Records, rec)
 		}
 	}
-	if len(p.Modes.Own) > maxModes {
-		return true, fmt.Errorf("%d services with a mode of their own, limit %d", len(p.Modes.Own), maxModes)
+	if len(p.Modes.Own) > state.MaxModes {
+		return true, fmt.Errorf("%d services with a mode of their own, limit %d", len(p.Modes.Own), state.MaxModes)
 	}
 	if err := p.finish(); err != nil {
 		return true, err
@@ -108,12 +109,12 @@ func (st *State) applyRecords(ctx context.Context, records []gossip.Record, repo
 }
 
 // applyRecord adds a replicated record to the plan. On error the plan is unchanged.
-func (p *Plan) applyRecord(rec gossip.Record, standard policy.Mode) error {
+func (p *Plan) applyRecord(rec gossip.Record) error {
 	switch rec.Class {
 	case ClassPolicy:
 		return p.applyPolicyRecord(rec)
 	case ClassMode:
-		return p.applyModeRecord(rec, standard)
+		return p.applyModeRecord(rec)
 	}
 	return nil // of a later version
 }
@@ -133,18 +134,18 @@ func (p *Plan) applyPolicyRecord(rec gossip.Record) error {
 	case !there:
 		delete(p.Wanted, s)
 		return nil
-	case held && SameText(old.Text, text):
+	case held && state.SameText(old.Text, text):
 		return nil
 	}
 	parsed, err := parseStored(s, fmt.Sprintf("%s from %s", s.StoreKey(), rec.Node), text)
 	if err != nil {
 		return fmt.Errorf("%w; the previous version stays active", err)
 	}
-	p.Wanted[s] = Policy{parsed, store.SourceAPI, p.At}
+	p.Wanted[s] = Policy{Policy: parsed, From: store.SourceAPI, Applied: p.At}
 	return nil
 }
 
-func (p *Plan) applyModeRecord(rec gossip.Record, standard policy.Mode) error {
+func (p *Plan) applyModeRecord(rec gossip.Record) error {
 	mode, err := keyOfMode(rec)
 	if err != nil {
 		return err
@@ -159,7 +160,7 @@ func (p *Plan) applyModeRecord(rec gossip.Record, standard policy.Mode) error {
 		}
 		was.own[s] = mode
 	}
-	p.Modes = p.Modes.as(was, standard)
+	p.Modes = was.applyTo(p.Modes)
 	return nil
 }
 

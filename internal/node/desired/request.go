@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/sign"
@@ -165,11 +166,11 @@ func (p *Plan) planPolicies(r *api.ApplyRequest, wanted map[store.PolicyRef]bool
 			continue
 		case exists && old.From != store.SourceAPI:
 			return api.Errorf(api.Conflict, "%s: %s is managed by %s; change %s", f.Source, s, SourceName(old.From), changeThere(old.From))
-		case exists && SameText(old.Text, f.Text):
+		case exists && state.SameText(old.Text, f.Text):
 			p.Result.Unchanged = append(p.Result.Unchanged, s.String())
 			continue
 		}
-		p.Wanted[s] = Policy{f, store.SourceAPI, p.At}
+		p.Wanted[s] = Policy{Policy: f, From: store.SourceAPI, Applied: p.At}
 		p.warn(&f)
 	}
 	for s, h := range p.Before.ByRef {
@@ -198,7 +199,7 @@ func (p *Plan) pruned(s store.PolicyRef, r *api.ApplyRequest, wanted map[store.P
 func (p *Plan) superseded(s store.PolicyRef, wanted map[store.PolicyRef]bool) bool {
 	now := store.PolicyRef{Key: s.Key}
 	before, held := p.Before.ByRef[now]
-	return s.Shadow && wanted[now] && !(held && before.same(p.Wanted[now]))
+	return s.Shadow && wanted[now] && !(held && before.Same(p.Wanted[now]))
 }
 
 // warn adds warnings about likely mistakes in a policy.
@@ -255,9 +256,9 @@ func (st *State) planModes(p *Plan, r api.ApplyRequest) error {
 			services = nil
 		}
 	}
-	p.Modes = p.Modes.with(services, mode).withMembers(p.Modes.onlyApplications(services))
-	if len(p.Modes.Own) > maxModes {
-		return api.Errorf(api.BadRequest, "%d services with a mode of their own, limit %d", len(p.Modes.Own), maxModes)
+	p.Modes = p.Modes.With(services, mode)
+	if len(p.Modes.Own) > state.MaxModes {
+		return api.Errorf(api.BadRequest, "%d services with a mode of their own, limit %d", len(p.Modes.Own), state.MaxModes)
 	}
 	return nil
 }
@@ -271,7 +272,7 @@ func (st *State) planDelete(r api.ApplyRequest, preview bool) (*Plan, error) {
 	if r.Shadow {
 		none = "no shadow of it"
 	}
-	keys, err := p.Before.pick(r.Names, of, none)
+	keys, err := p.Before.Pick(r.Names, of, none)
 	if err != nil {
 		return nil, err
 	}
@@ -291,7 +292,7 @@ func (st *State) planDelete(r api.ApplyRequest, preview bool) (*Plan, error) {
 			switch {
 			case !held || !of(s), r.Kubernetes && h.From != store.SourceKubernetes:
 			case h.From != store.SourceAPI && !(preview && h.From == store.SourceKubernetes):
-				return nil, api.Errorf(api.Conflict, "%s", h.where(s))
+				return nil, api.Errorf(api.Conflict, "%s", where(h, s))
 			default:
 				delete(p.Wanted, s)
 			}

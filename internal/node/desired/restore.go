@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/lastgood"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // Restore loads the stored modes and policies; addExternal adds the cached policies of the Kubernetes API. A stored
@@ -34,9 +34,9 @@ func (st *State) restoreModes() error {
 	if err != nil {
 		return err
 	}
-	m := &Modes{Own: map[identity.Service]policy.Mode{}, Default: st.cfg.DefaultMode, cfg: st.cfg, index: st.index}
+	m := st.newModes()
 	if st.cfg.Kubernetes != nil {
-		if err := store.ReadValue(st.store, store.ModeLabels, &m.labels); err != nil {
+		if err := store.ReadValue(st.store, store.ModeLabels, &m.Labels); err != nil {
 			return err
 		}
 	}
@@ -70,7 +70,7 @@ func (st *State) storedPolicies() (map[store.PolicyRef]Policy, error) {
 		if err != nil {
 			return nil, err
 		}
-		held[s] = Policy{restored, store.SourceAPI, p.Applied}
+		held[s] = Policy{Policy: restored, From: store.SourceAPI, Applied: p.Applied}
 	}
 	return held, nil
 }
@@ -126,7 +126,7 @@ func (st *State) restorePolicyFolder(held map[store.PolicyRef]Policy) error {
 	if err != nil {
 		return err
 	}
-	rules, err := newPolicies(was, st.ExpiryNow())
+	rules, err := state.NewPolicies(was, st.ExpiryNow())
 	if err != nil {
 		return err
 	}

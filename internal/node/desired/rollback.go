@@ -8,6 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -98,10 +99,10 @@ func (p *Plan) policyUnchanged(c store.PolicyChange) bool {
 // modeUnchanged reports whether a mode is still as a generation made it.
 func (p *Plan) modeUnchanged(m store.ModeChange) bool {
 	if m.Service == AllServices {
-		return equalModes(p.Modes.ExplicitDefault(), m.After)
+		return state.EqualModes(p.Modes.Setting(state.All), m.After)
 	}
 	s, err := identity.ParseService(m.Service)
-	return err == nil && equalModes(p.Modes.OwnOf(s), m.After)
+	return err == nil && state.EqualModes(p.Modes.OwnOf(s), m.After)
 }
 
 // restorePast fills a plan with an earlier state. It returns the policies that only a file in policyDir can restore.
@@ -136,28 +137,8 @@ func (st *State) restorePast(p *Plan, was *past) (left []string, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("history: %w", err)
 		}
-		p.Wanted[s] = Policy{restored, store.SourceAPI, p.At}
+		p.Wanted[s] = Policy{Policy: restored, From: store.SourceAPI, Applied: p.At}
 	}
-	p.Modes = p.Modes.as(was, st.cfg.DefaultMode)
+	p.Modes = was.applyTo(p.Modes)
 	return left, nil
-}
-
-// as returns a copy with the modes of an earlier state.
-func (m *Modes) as(was *past, configured policy.Mode) *Modes {
-	next := m.clone()
-	for s, mode := range was.own {
-		if mode == nil {
-			delete(next.Own, s)
-		} else {
-			next.Own[s] = *mode
-		}
-	}
-	if was.standard != nil {
-		if next.DefaultSet = *was.standard != nil; next.DefaultSet {
-			next.Default = **was.standard
-		} else {
-			next.Default = configured
-		}
-	}
-	return next
 }

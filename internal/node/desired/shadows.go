@@ -7,59 +7,15 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
-
-// shadowSets has the policy sets needed to evaluate shadows.
-type shadowSets struct {
-	Set  *policy.Set // with every shadow active
-	only *policy.Set // the shadows, as if nothing else were active
-}
-
-// Selecting lists the shadows that select a workload in a direction.
-func (t *shadowSets) Selecting(w *identity.Workload, dir policy.Direction) []store.PolicyRef {
-	var out []store.PolicyRef
-	for _, p := range t.only.About(w, dir) {
-		out = append(out, store.PolicyRef{Key: p.Key(), Shadow: true})
-	}
-	return out
-}
-
-// Has reports whether a shadow selects a workload.
-func (t *shadowSets) Has(at store.PolicyRef, w *identity.Workload) bool {
-	for _, dir := range []policy.Direction{policy.Egress, policy.Ingress} {
-		for _, s := range t.Selecting(w, dir) {
-			if s == at {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// newShadowSets returns nil where nothing is a shadow.
-func newShadowSets(snap *Policies) (*shadowSets, error) {
-	var list []policy.Policy
-	for s, h := range snap.ByRef {
-		if s.Shadow {
-			h.Policy.Shadow = false
-			list = append(list, h.Policy)
-		}
-	}
-	if len(list) == 0 {
-		return nil, nil
-	}
-	only, err := policy.NewSet(list...)
-	return &shadowSets{Set: snap.Promoted(), only: only}, err
-}
 
 // planPromote replaces active policies with their shadows. Unless r.Now is set the evidence must support it; with
 // r.After the promotion waits for it.
 func (st *State) planPromote(r api.ApplyRequest) (*Plan, error) {
 	p := st.newPlan(causePromote)
-	keys, err := p.Before.pick(r.Names, func(s store.PolicyRef) bool { return s.Shadow }, "no shadow of it; list shadows with: bulkhead policy shadow")
+	keys, err := p.Before.Pick(r.Names, func(s store.PolicyRef) bool { return s.Shadow }, "no shadow of it; list shadows with: bulkhead policy shadow")
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +60,7 @@ func (p *Plan) Promote(key policy.Key) error {
 		return api.Errorf(api.Internal, "%v", err)
 	}
 	delete(p.Wanted, store.PolicyRef{Key: key, Shadow: true})
-	p.Wanted[store.PolicyRef{Key: key}] = Policy{enforced, store.SourceAPI, p.At}
+	p.Wanted[store.PolicyRef{Key: key}] = Policy{Policy: enforced, From: store.SourceAPI, Applied: p.At}
 	return nil
 }
 

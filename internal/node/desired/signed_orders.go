@@ -6,6 +6,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/sign"
@@ -74,21 +75,21 @@ func (p *Plan) applyMode(o order) error {
 	if err != nil && o.Mode != sign.DefaultMode {
 		return api.Errorf(api.BadRequest, "%s: %v", o.at, err)
 	}
-	next := p.Modes.clone()
+	var next *Modes
 	switch service, bad := identity.ParseService(name); {
 	case name == AllServices && err == nil:
-		next.Default, next.DefaultSet = mode, true
+		next = p.Modes.Edit(map[identity.Service]*policy.Mode{state.All: &mode})
 	case name == AllServices:
 		return api.Errorf(api.BadRequest, "%s: the mode of all services has no default", o.at)
 	case bad != nil:
 		return api.Errorf(api.BadRequest, "%s: %v", o.at, bad)
 	case err != nil:
-		delete(next.Own, service)
+		next = p.Modes.Edit(map[identity.Service]*policy.Mode{service: nil})
 	default:
-		next.Own[service] = mode
+		next = p.Modes.Edit(map[identity.Service]*policy.Mode{service: &mode})
 	}
-	if len(next.Own) > maxModes {
-		return api.Errorf(api.BadRequest, "%d services with a mode of their own, limit %d", len(next.Own), maxModes)
+	if len(next.Own) > state.MaxModes {
+		return api.Errorf(api.BadRequest, "%d services with a mode of their own, limit %d", len(next.Own), state.MaxModes)
 	}
 	p.Modes = next
 	p.order(ClassMode, name, o.text)
@@ -131,8 +132,8 @@ func (s signing) allow(p *Plan) error {
 	return nil
 }
 
-func (s signing) allowPolicyRef(p *Plan, x policyRefChange) error {
-	if x.After != nil && x.After.From != store.SourceAPI || x.After == nil && x.before.From != store.SourceAPI {
+func (s signing) allowPolicyRef(p *Plan, x state.PolicyChange) error {
+	if x.After != nil && x.After.From != store.SourceAPI || x.After == nil && x.Before.From != store.SourceAPI {
 		return nil // the watched folder's: judged when it was read
 	}
 	text := p.Orders[gossip.ID{Class: ClassPolicy, Key: x.StoreKey()}]
@@ -140,10 +141,10 @@ func (s signing) allowPolicyRef(p *Plan, x policyRefChange) error {
 		text = []byte(x.After.Text)
 	}
 	rank, err := s.CheckPolicy(x.PolicyRef, text)
-	if err != nil || x.before == nil {
+	if err != nil || x.Before == nil {
 		return err
 	}
-	if before, err := s.CheckPolicy(x.PolicyRef, []byte(x.before.Text)); err == nil && rank < before {
+	if before, err := s.CheckPolicy(x.PolicyRef, []byte(x.Before.Text)); err == nil && rank < before {
 		return gossip.ErrOutranked
 	}
 	return nil

@@ -1,18 +1,25 @@
 package desired
 
-// Snapshot is the desired state at one moment. It is never modified. Take one snapshot for each decision, so that
-// policies and modes belong to the same change.
-type Snapshot struct {
-	Policies    *Policies
-	Modes       *Modes
-	Quarantines quarantines
-	Generation  uint64 // of the last committed change
+import "github.com/bulkhead-firewall/bulkhead/internal/model/state"
 
-	unidentified quarantines // workloads whose labels are not known yet
+// The types of a snapshot.
+type (
+	Snapshot = state.State
+	Policies = state.Policies
+	Policy   = state.Policy
+	Modes    = state.Modes
+)
+
+// Snapshot returns the current state with the current identities. It never waits for a change. Take one snapshot for
+// each decision, so that policies and modes belong to the same change.
+func (st *State) Snapshot() *Snapshot {
+	view, current := st.index.View(), st.current.Load()
+	next := current.At(view)
+	if next != current {
+		st.current.CompareAndSwap(current, next) // saves later readers the copy
+	}
+	return next
 }
-
-// Snapshot returns the current state without blocking.
-func (st *State) Snapshot() *Snapshot { return st.current.Load() }
 
 // swapSnapshot replaces the current snapshot with an edited copy.
 func (st *State) swapSnapshot(edit func(next *Snapshot)) {

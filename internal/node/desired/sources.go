@@ -28,7 +28,7 @@ func changeThere(from string) string {
 }
 
 // where says how a policy is changed that this daemon does not own.
-func (h Policy) where(s store.PolicyRef) string {
+func where(h Policy, s store.PolicyRef) string {
 	if h.From != store.SourceKubernetes {
 		return fmt.Sprintf("%s is managed by %s; remove it there", s, h.From)
 	}

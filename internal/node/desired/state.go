@@ -16,6 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/files/folder"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/auditing"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
@@ -118,8 +119,8 @@ func New(o Options) *State {
 			"Time from a change of policies or modes until it is in the kernel for all workloads of this node."),
 	}
 	st.Signing = newSigning(st.cfg.Cluster, st.alertUnsigned)
-	none, _ := newPolicies(map[store.PolicyRef]Policy{}, st.now()) // an empty set is always valid
-	st.current.Store(&Snapshot{Policies: none, Modes: &Modes{Default: st.cfg.DefaultMode, cfg: st.cfg, index: st.index}})
+	none, _ := state.NewPolicies(map[store.PolicyRef]Policy{}, st.now()) // an empty set is always valid
+	st.current.Store(&Snapshot{Policies: none, Modes: st.newModes()})
 	return st
 }
 

@@ -3,20 +3,15 @@ package desired
 import (
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
-// Outcome combines a decision with the modes of both ends. The stricter end wins.
-func Outcome(d policy.Decision, client, server policy.Mode) policy.Verdict {
-	return impact.Outcome(d, client, server)
-}
-
 // World wraps policies and modes for package simulate.
 func World(view *identity.View, set *policy.Set, m *Modes) simulate.World {
-	return impact.World(view, set, m.ModeOf)
+	return (&Snapshot{Policies: &Policies{Set: set}, Modes: m, View: view}).World()
 }
 
 func onDenyFor(o config.OnDeny, d policy.Direction) policy.OnDeny {
@@ -45,4 +40,9 @@ func DenyAction(o config.OnDeny, s policy.SideDecision, d policy.Direction, m po
 		return policy.Drop.Verb()
 	}
 	return s.OnDeny.Or(onDenyFor(o, d)).Verb()
+}
+
+// Outcome is [state.Outcome].
+func Outcome(d policy.Decision, client, server policy.Mode) policy.Verdict {
+	return state.Outcome(d, client, server)
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
@@ -132,7 +133,7 @@ func (k *API) plan(p *desired.Plan, list map[string]*live.Object) {
 		var next []store.PolicyRef
 		var err error
 		if o != nil {
-			if len(old) == 1 && desired.SameText(p.Wanted[old[0]].Text, o.Policy) && !k.isRefused(key) {
+			if len(old) == 1 && state.SameText(p.Wanted[old[0]].Text, o.Policy) && !k.isRefused(key) {
 				k.mu.Lock()
 				k.queueVerdictLocked(key, o)
 				k.mu.Unlock()

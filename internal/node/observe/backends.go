@@ -15,7 +15,7 @@ func (ob *Observer) HandleEnded(id string, r flow.Record) {
 	view, state := ob.index.View(), ob.desired.Snapshot()
 	c := alert.Case{Record: r, Workload: view.Workload(id)}
 	c.Client, c.Server = reportingEnd(c.Workload, &r, view.PeerFor(c.Workload, view.Peer(r.Client)), view.PeerFor(c.Workload, view.Peer(r.Server)))
-	c.Decision = state.Decide(view, state.Policies.Set, policy.Connection{Client: c.Client, Server: c.Server, Protocol: r.Protocol, Port: r.Port})
+	c.Decision = state.At(view).Decide(policy.Connection{Client: c.Client, Server: c.Server, Protocol: r.Protocol, Port: r.Port})
 	c.Client, c.Server = ob.lastOwner(c.Client, &r), ob.lastOwner(c.Server, &r)
 	row := flowRow(&c)
 	row.Event = "ended"
@@ -33,7 +33,7 @@ func (ob *Observer) likelyBackends(view *identity.View, c *alert.Case) []identit
 		return c.Backends // they all share one edge
 	}
 	state, denied := ob.desired.Snapshot(), map[*identity.Workload]bool{}
-	for _, b := range state.DecideBackends(view, policy.Connection{Client: c.Client, Server: c.Server, Protocol: c.Record.Protocol, Port: c.Record.Port}) {
+	for _, b := range state.At(view).DecideBackends(policy.Connection{Client: c.Client, Server: c.Server, Protocol: c.Record.Protocol, Port: c.Record.Port}) {
 		denied[b.Server.Workload] = desired.Outcome(b.Decision, state.ModeOf(c.Client), state.ModeOf(b.Server)) != policy.Allow
 	}
 	ready := exceptUnlessAll(c.Backends, func(b identity.Backend) bool { return b.Workload.Unready })

@@ -81,5 +81,5 @@ func (ob *Observer) timeCall(id string, c *alert.Case, conn policy.Connection) {
 // allowsAnyHost reports whether the client may call any external host.
 func (ob *Observer) allowsAnyHost(c *alert.Case, conn policy.Connection) bool {
 	conn.Server, conn.Names = identity.Peer{Kind: identity.World, Addr: resolve.SomeWorld}, nil
-	return !c.Decision.Egress.Isolated || ob.desired.Snapshot().Policies.Set.EvaluateSide(ob.index.View(), conn, policy.Egress).Verdict == policy.Allow
+	return !c.Decision.Egress.Isolated || ob.desired.Snapshot().DecideSide(conn, policy.Egress).Verdict == policy.Allow
 }

@@ -76,10 +76,9 @@ func (ob *Observer) expiredName(id string, c *alert.Case, conn policy.Connection
 		}
 	}
 	state := ob.desired.Snapshot()
-	view, set := ob.index.View(), state.Policies.Set
 	for _, name := range names {
 		conn.Names = []string{name}
-		if name != "" && state.Decide(view, set, conn).Verdict == policy.Allow {
+		if name != "" && state.Decide(conn).Verdict == policy.Allow {
 			return name
 		}
 	}

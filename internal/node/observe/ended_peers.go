@@ -22,7 +22,7 @@ func (ob *Observer) endedEnds(view *identity.View, r *flow.Record, client, serve
 		return client, server
 	}
 	c, s := ob.lastOwner(client, r), ob.lastOwner(server, r)
-	if c == client && s == server || ob.desired.Snapshot().Policies.Set.Evaluate(view, policy.Connection{Client: c, Server: s, Protocol: r.Protocol, Port: r.Port}).Verdict != policy.Allow {
+	if c == client && s == server || ob.desired.Snapshot().At(view).Decide(policy.Connection{Client: c, Server: s, Protocol: r.Protocol, Port: r.Port}).Verdict != policy.Allow {
 		return client, server
 	}
 	return c, s

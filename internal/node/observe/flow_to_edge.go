@@ -28,15 +28,19 @@ func (ob *Observer) HandleRecord(id string, r flow.Record) {
 		return // it was told before
 	}
 	conn := policy.Connection{Client: c.Client, Server: c.Server, Protocol: r.Protocol, Port: r.Port, Names: c.Names}
-	state := ob.desired.Snapshot()
+	state := ob.desired.Snapshot().At(view)
 	var decision policy.Decision
 	if counted || r.Event != flow.Usage {
-		decision = evaluate(state.Policies.Set, view, &r, conn)
+		decision = evaluate(state, &r, conn)
 	}
 	if counted {
 		ob.markDirty()
+		side := decision.Side(r.Direction)
+		if state.SetOf(id) != state.Policies.Set { // rule counters and shadows are about policies
+			side = evaluate(state.WithoutQuarantines(), &r, conn).Side(r.Direction)
+		}
 		ob.hooks.Counted(Observation{Policies: state.Policies, View: view, Workload: c.Workload, Record: r, Connection: conn,
-			Edge: c.Sighting.Key, Decision: decision.Side(r.Direction)})
+			Edge: c.Sighting.Key, Decision: side})
 	}
 	if r.Event == flow.Usage {
 		ob.timeCall(id, &c, conn)
@@ -44,7 +48,7 @@ func (ob *Observer) HandleRecord(id string, r flow.Record) {
 	}
 	ob.count(&r)
 	if r.Event == flow.NewConnection || r.Event == flow.Denied {
-		c.Decision = state.QuarantinedDecision(view, conn, decision)
+		c.Decision = decision
 		ob.updateBaselines(state, &c, counted)
 	}
 	ob.completeCase(id, &c, conn)
@@ -130,14 +134,14 @@ func byAddress(end flow.End, a netip.Addr) flow.End {
 
 // evaluate evaluates policy once for all consumers: at both ends for a new or denied connection, otherwise at the
 // reporting end.
-func evaluate(set *policy.Set, view *identity.View, r *flow.Record, c policy.Connection) (out policy.Decision) {
+func evaluate(state *desired.Snapshot, r *flow.Record, c policy.Connection) (out policy.Decision) {
 	switch {
 	case r.Event == flow.NewConnection || r.Event == flow.Denied:
-		return set.Evaluate(view, c)
+		return state.Decide(c)
 	case r.Direction == policy.Egress:
-		out.Egress = set.EvaluateSide(view, c, r.Direction)
+		out.Egress = state.DecideSide(c, r.Direction)
 	case r.Direction == policy.Ingress:
-		out.Ingress = set.EvaluateSide(view, c, r.Direction)
+		out.Ingress = state.DecideSide(c, r.Direction)
 	}
 	return out
 }

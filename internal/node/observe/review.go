@@ -110,7 +110,7 @@ func (ob *Observer) allowedSince(view *identity.View, e *flow.Edge) bool {
 	if e.Denied()+e.WouldDeny() == 0 || len(clients) == 0 || len(servers) == 0 {
 		return false
 	}
-	is := ob.desired.Snapshot().Policies.Set.Evaluate(view, policy.Connection{Client: clients[0], Server: servers[0], Protocol: e.Protocol, Port: e.Port, Names: e.NameList()})
+	is := ob.desired.Snapshot().At(view).Decide(policy.Connection{Client: clients[0], Server: servers[0], Protocol: e.Protocol, Port: e.Port, Names: e.NameList()})
 	return is.Verdict == policy.Allow && (is.Egress.Isolated || is.Ingress.Isolated)
 }
 

@@ -32,8 +32,9 @@ func (q *Service) AlertChange(_ context.Context, r api.AlertChangeRequest) (api.
 	if err := alerting.ServersOfAlert(r.ID, r.Servers, list); err != nil {
 		return api.AlertChange{}, err
 	}
-	rules := q.desired.Snapshot().Policies
-	c := alertChange{index: q.index, view: q.index.View(), set: rules.Set, id: r.ID}
+	now := q.desired.Snapshot().WithoutQuarantines()
+	rules := now.Policies
+	c := alertChange{index: q.index, state: now, view: now.View, set: rules.Set, id: r.ID}
 	c.past = c.view.Past(q.now())
 	for _, a := range list {
 		if r.Allow && len(r.Servers) == 0 {
@@ -95,6 +96,7 @@ func addRules(snap *desired.Policies, change *api.AlertChange) error {
 
 // alertChange collects rules, grouped by the policy that receives them.
 type alertChange struct {
+	state *desired.Snapshot
 	index *identity.Index
 	view  *identity.View
 	set   *policy.Set
@@ -140,12 +142,12 @@ func (c *alertChange) edge(a *alert.Alert, e alert.Edge, allow bool) {
 	conn, _, _ := explain.StandIn(len(clients), len(servers), func(i, j int) (policy.Connection, error) { // which makes no error
 		return alerting.ConnectionOf(clients[i], servers[j], e), nil
 	}, func(conn policy.Connection) policy.Verdict { // one that is not yet as it is to be stands for all
-		if (c.set.Evaluate(c.view, conn).Verdict == policy.Allow) == allow {
+		if (c.state.Decide(conn).Verdict == policy.Allow) == allow {
 			return policy.Allow
 		}
 		return policy.Deny
 	})
-	client, server, decision := conn.Client, conn.Server, c.set.Evaluate(c.view, conn)
+	client, server, decision := conn.Client, conn.Server, c.state.Decide(conn)
 	switch {
 	case allow && decision.Verdict == policy.Allow && e.Verdict == policy.Allow:
 		c.out.Learn = append(c.out.Learn, name)

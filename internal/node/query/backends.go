@@ -12,21 +12,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy/explain"
 )
 
-// explainBackends lists the backends of a Service address, and sets the verdict to that of the most permissive one.
+// explainBackends lists the backends of a Service address.
 func explainBackends(x *api.Explanation, state *desired.Snapshot, view *identity.View, c policy.Connection) {
 	if !isService(view, c.Server) {
 		return
 	}
-	backends := state.DecideBackends(view, c)
+	backends := state.At(view).DecideBackends(c)
 	x.Notes = append(x.Notes, explain.BackendsNote(view, c, backends))
-	if len(backends) == 0 || view.EmptyPort(identity.VIPKey{Addr: c.Server.Addr, Protocol: c.Protocol, Port: c.Port}) != nil {
-		return
-	}
-	best := policy.Deny
-	for _, b := range backends {
-		best = max(best, desired.Outcome(b.Decision, state.ModeOf(c.Client), state.ModeOf(b.Server)))
-	}
-	x.Verdict = best.String()
 }
 
 // traceBackend reports which backend of a Service a probe was sent to, and checks the node filter against policy.
@@ -34,7 +26,7 @@ func traceBackend(out *api.Trace, state *desired.Snapshot, view *identity.View, 
 	if !isService(view, c.Server) {
 		return
 	}
-	backends := state.DecideBackends(view, c)
+	backends := state.At(view).DecideBackends(c)
 	out.Notes = append(out.Notes, explain.BackendsNote(view, c, backends))
 	if !traced.Backend.IsValid() {
 		return

@@ -20,7 +20,7 @@ import (
 // Explain returns the verdict for a connection and the reasons.
 func (q *Service) Explain(_ context.Context, r api.ExplainRequest) (api.Explanation, error) {
 	state := q.desired.Snapshot()
-	view, set := q.index.View(), state.Policies.Set
+	view, set := state.View, state.Policies.Set
 	protocol, err := identity.ParseProtocol(r.Protocol)
 	if err != nil {
 		return api.Explanation{}, api.Errorf(api.BadRequest, "%v", err)
@@ -34,7 +34,7 @@ func (q *Service) Explain(_ context.Context, r api.ExplainRequest) (api.Explanat
 	if err != nil {
 		return x, err
 	}
-	judge := func(s *policy.Set, c policy.Connection) policy.Decision { return state.Decide(view, s, c) }
+	judge := func(s *policy.Set, c policy.Connection) policy.Decision { return state.WithSet(s).Decide(c) }
 	c, note, err := explain.StandIn(len(clients), len(servers), func(i, j int) (policy.Connection, error) {
 		port, err := portOf(r, protocol, servers[j])
 		return policy.Connection{Client: clients[i], Server: servers[j], Protocol: protocol, Port: port, Names: q.dataplane.NamesKnown(clients[i], servers[j])}, err
@@ -55,7 +55,7 @@ func (q *Service) Explain(_ context.Context, r api.ExplainRequest) (api.Explanat
 	why := explain.Explain(view, set, judge, c)
 	decision := why.Decision
 	cm, sm := state.ModeOf(client), state.ModeOf(server)
-	x.Verdict, x.Policy = desired.Outcome(decision, cm, sm).String(), decision.Verdict.String()
+	x.Verdict, x.Policy = state.Outcome(c).String(), decision.Verdict.String()
 	x.Client, x.Server = client.String(), server.String()
 	x.Egress, x.Ingress = explainSide(decision.Egress, why.Egress, client, cm), explainSide(decision.Ingress, why.Ingress, server, sm)
 	x.Egress.OnDeny, x.Ingress.OnDeny = desired.DenyAction(q.cfg.OnDeny, decision.Egress, policy.Egress, cm), desired.DenyAction(q.cfg.OnDeny, decision.Ingress, policy.Ingress, sm)

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
@@ -42,7 +43,7 @@ func (q *Service) Policies(ctx context.Context) ([]api.Policy, error) {
 		for _, service := range resolve.SortedServices(selects[s]) {
 			row.Selects = append(row.Selects, service.String())
 		}
-		row.Expires, row.Expired = desired.ExpiryOf(ends[s], now)
+		row.Expires, row.Expired = state.ExpiryOf(ends[s], now)
 		for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
 			if h.Isolates(dir) {
 				row.Types = append(row.Types, strings.ToUpper(dir.String()[:1])+dir.String()[1:])

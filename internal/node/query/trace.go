@@ -85,7 +85,7 @@ func (q *Service) sendTrace(ctx context.Context, out *api.Trace, view *identity.
 	if n := traced.Node; n.Fate == firewall.Dropped && !traced.BackendDenied {
 		out.Notes = append(out.Notes, fmt.Sprintf("dropped on the node, between the guards, by table %s, chain %s, which is not Bulkhead's", n.Table, n.Chain))
 	}
-	decision := state.Decide(view, state.Policies.Set, c)
+	decision := state.At(view).Decide(c)
 	if traced.BackendDenied && decision.Egress.Verdict == policy.Deny { // a draining port
 		decision.Egress = policy.SideDecision{Verdict: policy.Allow, Reason: "the Service is denied, but has open connections to allowed pods; the node drops new ones"}
 	}

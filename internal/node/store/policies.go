@@ -6,13 +6,14 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // Sources of policies. Any other source is the path of a file in policyDir.
 const (
-	SourceAPI        = "api"        // the API of the daemon
-	SourceKubernetes = "kubernetes" // the Kubernetes API
+	SourceAPI        = state.SourceAPI        // the API of the daemon
+	SourceKubernetes = state.SourceKubernetes // the Kubernetes API
 )
 
 // Policy is a policy applied through the API. Its key, not its text, says whether it is a shadow.

@@ -1,62 +1,13 @@
 package store
 
-import (
-	"cmp"
-	"fmt"
-	"strings"
+import "github.com/bulkhead-firewall/bulkhead/internal/model/state"
 
-	"github.com/bulkhead-firewall/bulkhead/policy"
+// PolicyRef identifies a policy.
+type PolicyRef = state.PolicyRef
+
+// The functions of a PolicyRef.
+var (
+	PolicyRefOf       = state.PolicyRefOf
+	ParsePolicyRef    = state.ParsePolicyRef
+	ComparePolicyRefs = state.ComparePolicyRefs
 )
-
-// PolicyRef identifies a policy. An active policy and its shadow share a key.
-type PolicyRef struct {
-	policy.Key
-	Shadow bool
-}
-
-func PolicyRefOf(p *policy.Policy) PolicyRef { return PolicyRef{p.Key(), p.Shadow} }
-
-// String returns "Policy shop/cart", "ClusterNetworkPolicy admins", "Policy shop/cart (shadow)".
-func (s PolicyRef) String() string {
-	if s.Shadow {
-		return s.Key.String() + shadowMark
-	}
-	return s.Key.String()
-}
-
-const (
-	shadowMark   = " (shadow)"
-	shadowSuffix = "/shadow"
-)
-
-// StoreKey is the policy ref's key in the store: "kind/namespace/name", and "/shadow" behind a shadow's. No
-// name of Kubernetes has a slash. Cluster-wide policies have no namespace: "kind//name".
-func (s PolicyRef) StoreKey() string {
-	key := s.Kind + "/" + s.Namespace + "/" + s.Name
-	if s.Shadow {
-		key += shadowSuffix
-	}
-	return key
-}
-
-// ParsePolicyRef parses the result of StoreKey.
-func ParsePolicyRef(key string) (PolicyRef, error) {
-	parts := strings.Split(key, "/")
-	shadow := len(parts) == 4 && "/"+parts[3] == shadowSuffix
-	if len(parts) != 3 && !shadow || parts[0] == "" || parts[2] == "" {
-		return PolicyRef{}, fmt.Errorf("key %q: want kind/namespace/name", key)
-	}
-	return PolicyRef{policy.Key{Kind: parts[0], Namespace: parts[1], Name: parts[2]}, shadow}, nil
-}
-
-// ComparePolicyRefs orders by namespace, name and kind; what is active goes before its shadow.
-func ComparePolicyRefs(a, b PolicyRef) int {
-	return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Kind, b.Kind), cmp.Compare(rank(a), rank(b)))
-}
-
-func rank(s PolicyRef) int {
-	if s.Shadow {
-		return 1
-	}
-	return 0
-}

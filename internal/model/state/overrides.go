@@ -1,4 +1,4 @@
-package desired
+package state
 
 import (
 	"fmt"
@@ -7,7 +7,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
@@ -16,9 +15,9 @@ import (
 
 // CommandWarnings describes the settings made by command in a Kubernetes cluster. The emergency switch has its own
 // warning.
-func (s *Snapshot) CommandWarnings() []string {
+func (s *State) CommandWarnings() []string {
 	m := s.Modes
-	if m.cfg.Kubernetes == nil {
+	if !m.cfg.Kubernetes {
 		return nil
 	}
 	var out, local []string
@@ -30,7 +29,7 @@ func (s *Snapshot) CommandWarnings() []string {
 		own = append(own[:MaxReported], fmt.Sprintf("%s set by command also override Kubernetes; see: bulkhead mode", count.Of(more, "more mode", "more modes")))
 	}
 	for ref, p := range s.Policies.ByRef {
-		if p.From == store.SourceAPI {
+		if p.From == SourceAPI {
 			local = append(local, ref.String())
 		}
 	}
@@ -52,7 +51,7 @@ func (m *Modes) OverridesIn(namespace string) []string {
 	differs := func(name string) bool {
 		return m.Declared(identity.Service{Namespace: namespace, Name: name}) != m.Default
 	}
-	if m.DefaultSet && (differs("") || slices.ContainsFunc(slices.Collect(maps.Keys(m.labels[namespace])), differs)) {
+	if m.DefaultSet && (differs("") || slices.ContainsFunc(slices.Collect(maps.Keys(m.Labels[namespace])), differs)) {
 		out = append(out, m.defaultOverride())
 	}
 	return append(out, m.ownOverrides(func(s identity.Service) bool { return s.Namespace == namespace })...)
@@ -67,7 +66,7 @@ func (m *Modes) defaultOverride() string {
 
 // Override explains why a service does not have the mode that Kubernetes declares, or returns "".
 func (m *Modes) Override(s identity.Service) string {
-	if declared := m.Declared(s); m.cfg.Kubernetes != nil && declared != m.Of(s) {
+	if declared := m.Declared(s); m.cfg.Kubernetes && declared != m.Of(s) {
 		return fmt.Sprintf("a command overrides mode %s from Kubernetes", declared)
 	}
 	return ""

@@ -1,4 +1,4 @@
-package desired
+package state
 
 import (
 	"cmp"
@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -28,7 +27,7 @@ func IsMembership(key identity.Service) bool { return strings.Contains(key.Name,
 // Follows returns the application whose mode a service inherits, or zero. An application without a mode is returned too.
 func (m *Modes) Follows(s identity.Service) identity.Service {
 	application := m.applicationOf(s)
-	if mode, set := m.Own[application]; set && mode < m.inherited(s) {
+	if mode, set := m.Own[application]; set && mode < m.inherited(s).Mode {
 		if _, member := m.Own[membership(s, application)]; !member {
 			return identity.Service{}
 		}
@@ -41,14 +40,14 @@ func (m *Modes) applicationOf(s identity.Service) identity.Service {
 	if _, own := m.Own[s]; own || len(m.Own) == 0 {
 		return identity.Service{}
 	}
-	if r := m.index.Remembered(s); r != nil {
+	if r := m.catalog.Remembered(s); r != nil {
 		return r.Application()
 	}
 	return identity.Service{}
 }
 
-// withMembers returns a copy in which the current services of the applications are their members.
-func (m *Modes) withMembers(applications []identity.Service) *Modes {
+// WithMembers returns a copy in which the current services of the applications are their members.
+func (m *Modes) WithMembers(applications []identity.Service) *Modes {
 	relaxed := map[identity.Service]policy.Mode{}
 	for _, application := range applications {
 		if mode, set := m.Own[application]; set && mode != policy.Enforce {
@@ -59,7 +58,7 @@ func (m *Modes) withMembers(applications []identity.Service) *Modes {
 		return m
 	}
 	next := m.clone()
-	for _, r := range m.index.Services() {
+	for _, r := range m.catalog.Services() {
 		application := m.applicationOf(r.Service())
 		if mode, ok := relaxed[application]; ok && m.OwnOf(membership(r.Service(), application)) == nil {
 			next.Own[membership(r.Service(), application)] = mode
@@ -70,32 +69,7 @@ func (m *Modes) withMembers(applications []identity.Service) *Modes {
 
 // onlyApplications drops the names of services: an exception for one service covers no other.
 func (m *Modes) onlyApplications(names []identity.Service) []identity.Service {
-	return slices.DeleteFunc(slices.Clone(names), func(s identity.Service) bool { return m.index.Remembered(s) != nil })
-}
-
-// MigrateModes records, once, the services that the modes stored by an older version cover. Call it when the workloads
-// are known and before their rules are applied.
-func (st *State) MigrateModes() {
-	st.change.Lock()
-	defer st.change.Unlock()
-	var done bool
-	if err := store.ReadValue(st.store, store.MembersRecorded, &done); err == nil && done {
-		return
-	}
-	p := st.newPlan(CauseMode)
-	p.Modes = p.Modes.withMembers(st.restoredModes)
-	p.Remote = st.Signing.Verifies() // other nodes would reject it without a signature; each migrates its own store
-	var err error
-	if len(p.diffModes()) > 0 {
-		err = st.commit(p)
-		st.swapSnapshot(func(next *Snapshot) { next.Modes = p.Modes }) // even on a full disk
-	}
-	if err == nil {
-		err = store.PutValue(st.store, store.MembersRecorded, []byte("true"))
-	}
-	if err != nil {
-		st.log.Warn("members of applications not stored; retrying at the next start", "err", err)
-	}
+	return slices.DeleteFunc(slices.Clone(names), func(s identity.Service) bool { return m.catalog.Remembered(s) != nil })
 }
 
 // IgnoredApplication explains why a service does not have the mode of the application in its labels, or returns "".
@@ -112,7 +86,7 @@ func (m *Modes) IgnoredApplication(s identity.Service) string {
 func (m *Modes) LostModes(view *identity.View) map[identity.Service]string {
 	strictest := map[identity.Program]identity.Service{}
 	for _, s := range m.Named() {
-		r := m.index.Remembered(s)
+		r := m.catalog.Remembered(s)
 		if r == nil || r.Application().Name == "" {
 			continue
 		}
@@ -127,8 +101,8 @@ func (m *Modes) LostModes(view *identity.View) map[identity.Service]string {
 			continue
 		}
 		checked[s] = true
-		_, annotated := m.labels[s.Namespace][s.Name]
-		if r := m.index.Remembered(s); r != nil && m.OwnOf(s) == nil && !annotated {
+		_, annotated := m.Labels[s.Namespace][s.Name]
+		if r := m.catalog.Remembered(s); r != nil && m.OwnOf(s) == nil && !annotated {
 			if other, ok := strictest[r.Program()]; ok && m.Of(other) > m.Of(s) {
 				out[s] = fmt.Sprintf("%s is in mode %s, but looks like another release of %s, which is in mode %s; set its mode: bulkhead mode %[1]s %[4]s", s, m.Of(s), other, m.Of(other))
 			}

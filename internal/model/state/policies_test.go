@@ -1,4 +1,4 @@
-package desired
+package state
 
 import (
 	"fmt"
@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -34,7 +33,7 @@ spec:
 func TestPolicySnapshotFollows(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(8, 18))
 	at := time.Date(2029, 12, 31, 0, 0, 0, 0, time.UTC)
-	snap, err := newPolicies(map[store.PolicyRef]Policy{}, at)
+	snap, err := NewPolicies(map[PolicyRef]Policy{}, at)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,21 +42,23 @@ func TestPolicySnapshotFollows(t *testing.T) {
 		for range 1 + rnd.IntN(3) {
 			p := snapshotPolicy(t, rnd.IntN(6), rnd.IntN(4))
 			p.Shadow = rnd.IntN(3) == 0
-			if s := store.PolicyRefOf(&p); rnd.IntN(3) == 0 {
+			if s := PolicyRefOf(&p); rnd.IntN(3) == 0 {
 				delete(held, s)
 			} else {
-				held[s] = Policy{Policy: p, From: store.SourceAPI}
+				held[s] = Policy{Policy: p, From: SourceAPI}
 			}
 		}
 		if rnd.IntN(10) == 0 {
 			at = at.Add(24 * time.Hour)
 		}
-		changes := diffPolicyRefs(snap.ByRef, held)
-		got, err := snap.with(held, changes, at)
+		got, changes, err := snap.With(held, at)
+		if err == nil && len(changes) == 0 {
+			got, err = got.At(at)
+		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		want, err := newPolicies(held, at)
+		want, err := NewPolicies(held, at)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -68,7 +69,7 @@ func TestPolicySnapshotFollows(t *testing.T) {
 				}
 			}
 		}
-		if (got.Shadows == nil) != (want.Shadows == nil) || len(got.ends) != len(want.ends) {
+		if (got.Shadows == nil) != (want.Shadows == nil) || len(got.Expiries) != len(want.Expiries) {
 			t.Fatalf("round %d: audited policies or ends of rules differ", round)
 		}
 		touched := map[policy.Key]bool{}

@@ -1,4 +1,4 @@
-package desired
+package state
 
 import (
 	"fmt"
@@ -6,14 +6,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // MissingGroups returns a message for each policy that refers to AddressGroups that are not active. Such a
 // policy is still accepted, because objects arrive in any order and its other rules must apply.
-func (snap *Policies) MissingGroups() map[store.PolicyRef]string {
-	out := map[store.PolicyRef]string{}
+func (snap *Policies) MissingGroups() map[PolicyRef]string {
+	out := map[PolicyRef]string{}
 	for ref, h := range snap.ByRef {
 		if text := snap.missingGroupsOf(&h.Policy); text != "" {
 			out[ref] = text
@@ -48,20 +47,20 @@ func (snap *Policies) missingGroupsOf(p *policy.Policy) string {
 // GroupWarnings lists the missing AddressGroups for the status.
 func (snap *Policies) GroupWarnings() []string { return listByPolicy(snap.MissingGroups()) }
 
-// groupWarnings lists the missing AddressGroups of the policies that a plan changes or whose group it removes.
-func (p *Plan) groupWarnings() []string {
-	missing := p.After.MissingGroups()
-	maps.DeleteFunc(missing, func(ref store.PolicyRef, text string) bool {
-		before := p.Before.ByRef[ref]
-		return before.same(p.Wanted[ref]) && p.Before.missingGroupsOf(&before.Policy) == text
-	})
-	return listByPolicy(missing)
-}
-
-func listByPolicy(messages map[store.PolicyRef]string) (out []string) {
-	refs := slices.SortedFunc(maps.Keys(messages), store.ComparePolicyRefs)
+func listByPolicy(messages map[PolicyRef]string) (out []string) {
+	refs := slices.SortedFunc(maps.Keys(messages), ComparePolicyRefs)
 	for _, ref := range refs[:min(len(refs), MaxReported)] {
 		out = append(out, ref.String()+": "+messages[ref])
 	}
 	return out
+}
+
+// NewGroupWarnings lists the missing AddressGroups of the policies that have changed or lost their group since before.
+func (snap *Policies) NewGroupWarnings(before *Policies) []string {
+	missing := snap.MissingGroups()
+	maps.DeleteFunc(missing, func(ref PolicyRef, text string) bool {
+		old := before.ByRef[ref]
+		return old.Same(snap.ByRef[ref]) && before.missingGroupsOf(&old.Policy) == text
+	})
+	return listByPolicy(missing)
 }

@@ -1,0 +1,110 @@
+package state
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
+)
+
+// Decide evaluates a connection at both ends, regardless of modes. A quarantine replaces the policies of its end. A
+// peer of kind Node without an address is the node of the workload at the other end.
+func (s *State) Decide(c policy.Connection) policy.Decision {
+	view, c := s.resolveNode(c)
+	return s.quarantined(view, c, s.Policies.Set.Evaluate(view, c))
+}
+
+// DecideSide is the part of [State.Decide] for one end.
+func (s *State) DecideSide(c policy.Connection, d policy.Direction) policy.SideDecision {
+	view, c := s.resolveNode(c)
+	end := c.Client
+	if d == policy.Ingress {
+		end = c.Server
+	}
+	return cmp.Or(s.QuarantinedPeer(end), s.Policies.Set).EvaluateSide(view, c, d)
+}
+
+// DecideBackends decides a connection to a Service address for each backend.
+func (s *State) DecideBackends(c policy.Connection) []policy.BackendDecision {
+	backends := s.Policies.Set.EvaluateBackends(s.View, c, nil)
+	for i, b := range backends {
+		c.Server, c.Port = b.Server, b.Port
+		backends[i].Decision = s.quarantined(s.View, c, b.Decision)
+	}
+	return backends
+}
+
+// Outcome returns what happens to a connection under the modes of both ends. A connection to a Service address has
+// the outcome of its most permissive backend.
+func (s *State) Outcome(c policy.Connection) policy.Verdict {
+	client, key := s.ModeOf(c.Client), identity.VIPKey{Addr: c.Server.Addr, Protocol: c.Protocol, Port: c.Port}
+	if c.Server.Workload != nil || len(s.View.Backends(key)) == 0 || s.View.EmptyPort(key) != nil {
+		return Outcome(s.Decide(c), client, s.ModeOf(c.Server))
+	}
+	best := policy.Deny
+	for _, b := range s.DecideBackends(c) {
+		best = max(best, Outcome(b.Decision, client, s.ModeOf(b.Server)))
+	}
+	return best
+}
+
+// Outcome combines a decision with the modes of both ends. The stricter end wins.
+func Outcome(d policy.Decision, client, server policy.Mode) policy.Verdict {
+	return min(d.Egress.Under(client), d.Ingress.Under(server))
+}
+
+// World wraps the state for package simulate, which evaluates learned edges. The end "node" of an edge is the node of
+// the workload at the other end, whichever node evaluates the edge.
+func (s *State) World() simulate.World {
+	return simulate.World{
+		Set: s.Policies.Set,
+		Judge: func(c policy.Connection) policy.Decision {
+			if c.Client.Kind == identity.Node && c.Server.Workload != nil {
+				c.Client.Addr = netip.Addr{}
+			}
+			resolver := c.Port == 53 && slices.Contains(s.View.Resolvers, c.Server.Addr)
+			if c.Server.Kind == identity.Node && c.Client.Workload != nil && !resolver {
+				c.Server.Addr = netip.Addr{}
+			}
+			return s.Decide(c)
+		},
+		Outcome: func(d policy.Decision, c policy.Connection) policy.Verdict {
+			return Outcome(d, s.ModeOf(c.Client), s.ModeOf(c.Server))
+		},
+	}
+}
+
+// resolveNode gives a Node peer without an address that of the other end's node. If that is not known, it returns the
+// view from that node instead.
+func (s *State) resolveNode(c policy.Connection) (*identity.View, policy.Connection) {
+	view, node, w := s.View, &c.Client, c.Server.Workload
+	if c.Server.Kind == identity.Node {
+		node, w = &c.Server, c.Client.Workload
+	}
+	switch {
+	case node.Kind != identity.Node || node.Addr.IsValid() || w == nil:
+	case len(view.Nodes[w.Node].Addrs) > 0:
+		node.Addr = view.Nodes[w.Node].Addrs[0]
+	case !view.IsHere(w):
+		there := *view
+		there.Node, view = w.Node, &there
+	case len(view.NodeAddrs) > 0:
+		node.Addr = view.NodeAddrs[0]
+	}
+	return view, c
+}
+
+// quarantined replaces the decision at each quarantined end.
+func (s *State) quarantined(view *identity.View, c policy.Connection, d policy.Decision) policy.Decision {
+	if q := s.QuarantinedPeer(c.Client); q != nil {
+		d.Egress = q.EvaluateSide(view, c, policy.Egress)
+	}
+	if q := s.QuarantinedPeer(c.Server); q != nil {
+		d.Ingress = q.EvaluateSide(view, c, policy.Ingress)
+	}
+	d.Verdict = min(d.Egress.Verdict, d.Ingress.Verdict)
+	return d
+}

@@ -1,0 +1,72 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Expiry is a rule with an expiry time.
+type Expiry struct {
+	PolicyRef
+	Rule   string // "shop/cart egress[0] (migration)"
+	At     time.Time
+	Effect string // what its end means for traffic
+}
+
+// expiries lists the rules that end, or have ended, by time.
+func expiries(held map[PolicyRef]Policy) []Expiry {
+	var out []Expiry
+	for s, h := range held {
+		for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
+			for i, r := range h.Rules(dir) {
+				if r.Expires.IsZero() {
+					continue
+				}
+				e := Expiry{s, fmt.Sprintf("%s %s[%d]", &h.Policy, dir, i), r.Expires, "traffic that only this rule allowed is denied now"}
+				if r.Action != policy.ActionAllow {
+					e.Effect = "traffic that only this rule denied is allowed now"
+				}
+				if r.Name != "" {
+					e.Rule += " (" + r.Name + ")"
+				}
+				out = append(out, e)
+			}
+		}
+	}
+	slices.SortFunc(out, func(a, b Expiry) int {
+		if c := a.At.Compare(b.At); c != 0 {
+			return c
+		}
+		return ComparePolicyRefs(a.PolicyRef, b.PolicyRef)
+	})
+	return out
+}
+
+// Ended returns how many of the Expiries have passed at a time.
+func (snap *Policies) Ended(t time.Time) int {
+	return sort.Search(len(snap.Expiries), func(i int) bool { return snap.Expiries[i].At.After(t) })
+}
+
+// ExpiriesByPolicy sorts the endings by policy.
+func (snap *Policies) ExpiriesByPolicy() map[PolicyRef][]Expiry {
+	out := map[PolicyRef][]Expiry{}
+	for _, e := range snap.Expiries {
+		out[e.PolicyRef] = append(out[e.PolicyRef], e)
+	}
+	return out
+}
+
+// ExpiryOf is when the next of a policy's rules ends, and which have ended.
+func ExpiryOf(ends []Expiry, now time.Time) (next *time.Time, ended []string) {
+	for _, e := range ends {
+		if e.At.After(now) {
+			return &e.At, ended
+		}
+		ended = append(ended, e.Rule)
+	}
+	return nil, ended
+}

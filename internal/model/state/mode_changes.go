@@ -1,0 +1,164 @@
+package state
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// AllServices is the name of [All] in requests, the history and replicated keys.
+const AllServices = "*"
+
+// All is the key of the mode of all services. Its value learn is the emergency switch.
+var All identity.Service
+
+// MaxModes limits the services that have a mode of their own.
+const MaxModes = 100_000
+
+// Setting returns the mode that a command has set for a service or for [All], or nil.
+func (m *Modes) Setting(s identity.Service) *policy.Mode {
+	if s != All {
+		return m.OwnOf(s)
+	}
+	if mode := m.Default; m.DefaultSet {
+		return &mode
+	}
+	return nil
+}
+
+// clone returns a copy whose Own can be edited.
+func (m *Modes) clone() *Modes {
+	next := *m
+	next.Own = map[identity.Service]policy.Mode{}
+	maps.Copy(next.Own, m.Own)
+	return &next
+}
+
+// Edit returns a copy in which each key has the given [Modes.Setting]. It changes no other key.
+func (m *Modes) Edit(settings map[identity.Service]*policy.Mode) *Modes {
+	next := m.clone()
+	for s, mode := range settings {
+		switch {
+		case s == All && mode == nil:
+			next.Default, next.DefaultSet = m.cfg.Default, false
+		case s == All:
+			next.Default, next.DefaultSet = *mode, true
+		case mode == nil:
+			delete(next.Own, s)
+		default:
+			next.Own[s] = *mode
+		}
+	}
+	return next
+}
+
+// With returns a copy after the command that gives services a mode. nil means all services, without exceptions.
+func (m *Modes) With(services []identity.Service, mode policy.Mode) *Modes {
+	next := m.clone()
+	if services == nil {
+		next.Own, next.Default, next.DefaultSet = nil, mode, true
+	}
+	for _, s := range services {
+		next.Own[s] = mode
+	}
+	return next.WithMembers(m.onlyApplications(services))
+}
+
+// Unset returns a copy in which services have their declared modes. nil means all services.
+func (m *Modes) Unset(services []identity.Service) *Modes {
+	next := m.clone()
+	if services == nil {
+		next.Own, next.Default, next.DefaultSet = nil, m.cfg.Default, false
+	}
+	for _, s := range services {
+		maps.DeleteFunc(next.Own, func(key identity.Service, _ policy.Mode) bool {
+			return key == s || key.Namespace == s.Namespace && strings.HasSuffix(key.Name, memberOf+s.Name)
+		})
+	}
+	return next
+}
+
+// WithLabels returns a copy in which a Namespace declares the given modes.
+func (m *Modes) WithLabels(namespace string, modes map[string]policy.Mode) *Modes {
+	next := *m
+	next.Labels = Labels{}
+	maps.Copy(next.Labels, m.Labels)
+	if next.Labels[namespace] = modes; len(modes) == 0 {
+		delete(next.Labels, namespace)
+	}
+	return &next
+}
+
+// ModeChange is a [Modes.Setting] before and after a change.
+type ModeChange struct {
+	Service       identity.Service
+	Before, After *policy.Mode
+}
+
+// Key returns the name of the service, or [AllServices].
+func (c ModeChange) Key() string {
+	if c.Service == All {
+		return AllServices
+	}
+	return c.Service.String()
+}
+
+// EqualModes reports whether two settings are equal.
+func EqualModes(a, b *policy.Mode) bool { return a == b || a != nil && b != nil && *a == *b }
+
+// DiffModes lists the settings that differ, sorted by service and with [All] last.
+func DiffModes(before, after *Modes) (out []ModeChange) {
+	if before == after {
+		return nil
+	}
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(before.Own)), maps.Keys(after.Own))
+	slices.SortFunc(keys, func(a, b identity.Service) int { return strings.Compare(a.String(), b.String()) })
+	for _, s := range append(slices.Compact(keys), All) {
+		if was, is := before.Setting(s), after.Setting(s); !EqualModes(was, is) {
+			out = append(out, ModeChange{s, was, is})
+		}
+	}
+	return out
+}
+
+// DescribeModes returns a line such as "shop/cart: learn → enforce" for each changed setting, label or annotation
+// that changes an effective mode.
+func DescribeModes(before, after *Modes) (out []string) {
+	describe := func(subject string, was, is policy.Mode) {
+		if was != is {
+			out = append(out, fmt.Sprintf("%s: %s → %s", subject, was, is))
+		}
+	}
+	for _, c := range DiffModes(before, after) {
+		if c.Service == All {
+			describe("all other services", before.Default, after.Default)
+		} else if !IsMembership(c.Service) {
+			describe(c.Key(), before.Of(c.Service), after.Of(c.Service))
+		}
+	}
+	for _, namespace := range sortedKeys(before.Labels, after.Labels) {
+		was, is := before.Labels[namespace], after.Labels[namespace]
+		if maps.Equal(was, is) {
+			continue
+		}
+		for _, name := range sortedKeys(was, is) {
+			s, subject := identity.Service{Namespace: namespace, Name: name}, namespace+"/"+name
+			if name == "" {
+				subject = "namespace " + namespace
+			}
+			describe(subject, before.Of(s), after.Of(s))
+		}
+	}
+	return out
+}
+
+// sortedKeys returns the keys of two maps.
+func sortedKeys[V any](a, b map[string]V) []string {
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}

@@ -1,0 +1,186 @@
+package state
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Config has the modes that the configuration declares.
+type Config struct {
+	Default    policy.Mode
+	Namespaces map[string]policy.Mode
+	Kubernetes bool // modes are meant to be declared in Kubernetes, so warnings name those set by command
+}
+
+// Catalog has the facts about services that modes depend on. [identity.Index] implements it.
+type Catalog interface {
+	Remembered(identity.Service) *identity.Remembered
+	Services() []*identity.Remembered
+	IsStray(*identity.Workload) bool
+}
+
+// Labels has the modes that Namespace objects declare, by namespace and service name. The label of a namespace has the
+// empty service name. Every node reads them from the API server, so they are not replicated.
+type Labels map[string]map[string]policy.Mode
+
+// Modes has the mode of each service. [Modes.Resolve] defines their precedence.
+type Modes struct {
+	Own        map[identity.Service]policy.Mode // set by command for a service or an application
+	Default    policy.Mode                      // set by command for all services, or else configured
+	DefaultSet bool                             // Default was set by command
+	Labels     Labels
+
+	cfg     Config
+	catalog Catalog
+}
+
+// NewModes returns the modes of a configuration. Without a catalog, no service belongs to an application.
+func NewModes(cfg Config, catalog Catalog) *Modes {
+	if catalog == nil {
+		catalog = identity.NewIndex("")
+	}
+	return &Modes{Own: map[identity.Service]policy.Mode{}, Default: cfg.Default, cfg: cfg, catalog: catalog}
+}
+
+// Source is the setting that gives a service its mode.
+type Source uint8
+
+// The sources of a mode, from the lowest precedence to the highest.
+const (
+	FromConfig      Source = iota
+	FromLabel              // of the namespace
+	FromAnnotation         // of the namespace, for the service or its application
+	FromAll                // a command for all services
+	FromApplication        // a command for the service's application
+	FromService            // a command for the service
+)
+
+// Resolved is the mode of a service with its source.
+type Resolved struct {
+	Mode   policy.Mode
+	Source Source
+}
+
+// Resolve returns the mode of a service from the source with the highest precedence.
+func (m *Modes) Resolve(s identity.Service) Resolved {
+	if mode, set := m.Own[s]; set {
+		return Resolved{mode, FromService}
+	}
+	if mode, set := m.Own[m.Follows(s)]; set {
+		return Resolved{mode, FromApplication}
+	}
+	return m.inherited(s)
+}
+
+// inherited returns the mode of a service if no command names it or its application.
+func (m *Modes) inherited(s identity.Service) Resolved {
+	if m.DefaultSet {
+		return Resolved{m.Default, FromAll}
+	}
+	return m.declared(s)
+}
+
+// declared returns the mode of a service without the modes set by command. The annotation of an application applies
+// only where it is stricter.
+func (m *Modes) declared(s identity.Service) Resolved {
+	labels := m.Labels[s.Namespace]
+	if mode, set := labels[s.Name]; set && s.Name != "" {
+		return Resolved{mode, FromAnnotation}
+	}
+	out := Resolved{m.Configured(s.Namespace), FromConfig}
+	mode, labeled := labels[""]
+	if labeled {
+		out = Resolved{mode, FromLabel}
+	}
+	if len(labels) == 0 || labeled && len(labels) == 1 {
+		return out
+	}
+	if r := m.catalog.Remembered(s); r != nil {
+		if mode, set := labels[r.Application().Name]; set && mode > out.Mode {
+			return Resolved{mode, FromAnnotation}
+		}
+	}
+	return out
+}
+
+// Of returns the mode of a service.
+func (m *Modes) Of(s identity.Service) policy.Mode { return m.Resolve(s).Mode }
+
+// Declared returns the mode that Kubernetes or the configuration declares for a service.
+func (m *Modes) Declared(s identity.Service) policy.Mode { return m.declared(s).Mode }
+
+// Configured returns the mode that the configuration gives to a namespace.
+func (m *Modes) Configured(namespace string) policy.Mode {
+	if mode, set := m.cfg.Namespaces[namespace]; set {
+		return mode
+	}
+	return m.cfg.Default
+}
+
+// Emergency reports whether the emergency switch (bulkhead mode --all learn) is on.
+func (m *Modes) Emergency() bool { return m.DefaultSet && m.Default == policy.Learn }
+
+// LabeledNamespaces lists the namespaces that declare a mode.
+func (m *Modes) LabeledNamespaces() []string { return slices.Sorted(maps.Keys(m.Labels)) }
+
+// defaultOf returns the mode of the services of a namespace that have no exception.
+func (m *Modes) defaultOf(namespace string) policy.Mode {
+	return m.inherited(identity.Service{Namespace: namespace}).Mode
+}
+
+// OwnOf is the mode that a service was given, or nil.
+func (m *Modes) OwnOf(s identity.Service) *policy.Mode {
+	if mode, set := m.Own[s]; set {
+		return &mode
+	}
+	return nil
+}
+
+// enforcesIn reports whether any service of a namespace can be in mode enforce.
+func (m *Modes) enforcesIn(namespace string) bool {
+	for s, mode := range m.Own {
+		if mode == policy.Enforce && s.Namespace == namespace {
+			return true
+		}
+	}
+	for _, mode := range m.Labels[namespace] {
+		if mode == policy.Enforce && !m.DefaultSet {
+			return true
+		}
+	}
+	return m.defaultOf(namespace) == policy.Enforce
+}
+
+// Named lists the services that a command or an annotation names, whether or not they run. A labeled namespace is
+// listed as a service without a name.
+func (m *Modes) Named() []identity.Service {
+	out := slices.Collect(maps.Keys(m.Own))
+	for namespace, modes := range m.Labels {
+		for name := range modes {
+			out = append(out, identity.Service{Namespace: namespace, Name: name})
+		}
+	}
+	return out
+}
+
+// ModeOf returns the mode of a peer's service. A bare pod does not get the exception of a controller's service by
+// copying its labels.
+func (m *Modes) ModeOf(p identity.Peer) policy.Mode {
+	mode := m.ModeOfEnd(flow.EndOf(p))
+	if p.Kind == identity.Pod && p.Workload != nil && m.catalog.IsStray(p.Workload) {
+		return max(mode, m.defaultOf(p.Workload.Namespace))
+	}
+	return mode
+}
+
+// ModeOfEnd returns the mode of an end of an edge. Ends that are not workloads enforce nothing.
+func (m *Modes) ModeOfEnd(e flow.End) policy.Mode {
+	if e.Kind != identity.Pod {
+		return policy.Learn
+	}
+	return m.Of(e.Service)
+}

@@ -1,0 +1,80 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// PolicyChange is one policy before and after a change. nil means that it does not exist.
+type PolicyChange struct {
+	PolicyRef
+	Before, After *Policy
+}
+
+// IsOf reports whether the changed policy belongs to a source.
+func (x PolicyChange) IsOf(source string) bool {
+	return x.After != nil && x.After.From == source || x.After == nil && x.Before.From == source
+}
+
+// DiffPolicies lists the policies whose text or source differs, sorted.
+func DiffPolicies(before, after map[PolicyRef]Policy) []PolicyChange {
+	var out []PolicyChange
+	for s, b := range before {
+		if a, still := after[s]; !still {
+			out = append(out, PolicyChange{s, &b, nil})
+		} else if !b.Same(a) {
+			out = append(out, PolicyChange{s, &b, &a})
+		}
+	}
+	for s, a := range after {
+		if _, was := before[s]; !was {
+			out = append(out, PolicyChange{s, nil, &a})
+		}
+	}
+	slices.SortFunc(out, func(a, b PolicyChange) int { return ComparePolicyRefs(a.PolicyRef, b.PolicyRef) })
+	return out
+}
+
+// With returns the policies in wanted as of a time, and how they differ from the receiver. If they do not differ, it
+// returns the receiver. Unchanged policies are shared, so that compilers can skip them. The result owns wanted.
+func (snap *Policies) With(wanted map[PolicyRef]Policy, at time.Time) (*Policies, []PolicyChange, error) {
+	changes := DiffPolicies(snap.ByRef, wanted)
+	if len(changes) == 0 {
+		return snap, nil, nil
+	}
+	if len(wanted) > MaxPolicies {
+		return nil, nil, fmt.Errorf("%d policies, limit %d; nothing was changed", len(wanted), MaxPolicies)
+	}
+	var gone []policy.Key
+	var fresh []policy.Policy
+	for _, x := range changes {
+		if x.After == nil {
+			gone = append(gone, x.Key)
+		} else {
+			fresh = append(fresh, x.After.of(x.PolicyRef))
+		}
+	}
+	for _, key := range gone { // Without removes a policy together with its shadow, so add the one that stays
+		for _, s := range []PolicyRef{{Key: key, Shadow: false}, {Key: key, Shadow: true}} {
+			h, stays := wanted[s]
+			if stays && !slices.ContainsFunc(changes, func(x PolicyChange) bool { return x.PolicyRef == s }) {
+				fresh = append(fresh, h.of(s))
+			}
+		}
+	}
+	full, err := snap.Full.Without(gone...).With(fresh...)
+	if err != nil {
+		return nil, nil, err
+	}
+	next, err := (&Policies{Full: full, ByRef: wanted, Expiries: expiries(wanted)}).At(at)
+	return next, changes, err
+}
+
+// of returns the policy as an active policy or a shadow, according to its reference.
+func (h Policy) of(s PolicyRef) policy.Policy {
+	h.Policy.Shadow = s.Shadow
+	return h.Policy
+}

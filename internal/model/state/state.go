@@ -1,0 +1,73 @@
+// Package state decides verdicts and modes. A [State] combines policies, modes, quarantines and identities; the daemon,
+// previews and the command line all evaluate connections through it, so that they agree.
+//
+// The package does no I/O. Its values are immutable: methods that change one return a copy.
+package state
+
+import (
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// MaxReported limits the entries of one kind in a list of warnings.
+const MaxReported = 100
+
+// State is everything that decides about a connection at one moment.
+type State struct {
+	Policies     *Policies
+	Modes        *Modes
+	Quarantines  Quarantines
+	Unidentified Quarantines // workloads whose labels are not known yet
+	View         *identity.View
+	Generation   uint64 // of the last committed change
+}
+
+// At returns the state with another view of the identities.
+func (s *State) At(view *identity.View) *State {
+	if view == s.View {
+		return s
+	}
+	next := *s
+	next.View = view
+	return &next
+}
+
+// With returns the state with other policies and modes.
+func (s *State) With(policies *Policies, modes *Modes) *State {
+	next := *s
+	next.Policies, next.Modes = policies, modes
+	return &next
+}
+
+// WithSet returns the state in which set has the active policies. It is valid only for evaluating connections.
+func (s *State) WithSet(set *policy.Set) *State {
+	if set == s.Policies.Set {
+		return s
+	}
+	policies := *s.Policies
+	policies.Set = set
+	return s.With(&policies, s.Modes)
+}
+
+// WithoutQuarantines returns the state in which every workload has its policies and the mode of its service.
+func (s *State) WithoutQuarantines() *State {
+	next := *s
+	next.Quarantines, next.Unidentified = nil, nil
+	return &next
+}
+
+// Emergency reports whether the emergency switch is on.
+func (s *State) Emergency() bool { return s.Modes.Emergency() }
+
+// ModeOf returns the mode of a peer's rules. A quarantine is always enforced.
+func (s *State) ModeOf(p identity.Peer) policy.Mode {
+	if s.QuarantinedPeer(p) != nil {
+		return policy.Enforce
+	}
+	return s.Modes.ModeOf(p)
+}
+
+// Enforces reports whether the rules of a workload are in enforce mode.
+func (s *State) Enforces(w *identity.Workload) bool {
+	return s.ModeOf(identity.Peer{Kind: identity.Pod, Workload: w}) == policy.Enforce
+}
