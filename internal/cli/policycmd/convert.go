@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/migrate"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/kube"
@@ -39,10 +38,10 @@ BaselineAdminNetworkPolicy). The YAML is written to stdout. Each field that cann
 on stderr with its position and the reason.
 
 Cilium and Calico policies convert to the native kinds. Pass all of a cluster's policies together, with its
-CIDR groups, network sets, Services and Namespaces. Each is reported as exact, stricter, looser, not
+CIDR groups, network sets and inventory. Each is reported as exact, version-dependent, stricter, looser, not
 convertible or invalid. Unsupported conditions make a policy stricter, unless --allow-looser is set.
 
-Exit codes: 0 exact conversion, 1 lossy conversion, 2 invalid usage or input.`,
+Exit codes: 0 exact conversion, 1 lossy conversion, 2 invalid usage or input, or no policies.`,
 		Example: "  bulkhead policy convert -R -f cilium/ > policies.yaml\n  bulkhead policy convert -f policies/ --to networkpolicy > networkpolicies.yaml",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -70,7 +69,7 @@ Exit codes: 0 exact conversion, 1 lossy conversion, 2 invalid usage or input.`,
 
 func (a *app) convert(paths []string, kind string, options migrate.Options) error {
 	files, readErr := a.ReadFiles(paths)
-	off, err := offline.ParseValid(files)
+	off, err := a.parseRepository(paths, files)
 	invalid := errors.Join(readErr, err)
 	if off == nil {
 		return cli.BadInput(invalid)
@@ -98,7 +97,7 @@ func (a *app) convert(paths []string, kind string, options migrate.Options) erro
 		return cli.BadInput(invalid)
 	default:
 		if err := needPolicies(off, paths); err != nil {
-			a.Warn("%v", err)
+			return err
 		}
 	}
 	if err := a.printConverted(&c, out); err != nil {

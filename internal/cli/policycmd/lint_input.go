@@ -46,7 +46,7 @@ func (a *app) lint(ctx context.Context, f *lintFlags) (found []lint.Finding, pol
 
 func (a *app) lintFiles(f *lintFlags, o lint.Options) (found []lint.Finding, policies int, err error) {
 	files, readErr := a.ReadFiles(f.paths)
-	off, parseErr := offline.ParseValid(files)
+	off, parseErr := a.parseRepository(f.paths, files)
 	found, err = syntaxFindings(readErr)
 	more, otherErr := syntaxFindings(parseErr)
 	found = append(found, more...)

@@ -23,6 +23,7 @@ func (c *Converter) convertCalico(o *object) {
 		tier.report(NotConvertible, "only the default tier is supported; use the Admin tier of ClusterNetworkPolicy")
 	}
 	subjects := c.calicoSubjects(spec)
+	o.subjects = subjects
 	for _, dir := range calicoTypes(spec) {
 		isolated := false
 		for _, v := range spec.get(dir.String()).items() {
@@ -133,7 +134,8 @@ func (c *Converter) calicoRule(v value, dir policy.Direction, subjects []term) b
 	if len(rule.Peers) == 0 || len(narrowed) == 0 {
 		return false
 	}
-	priority, all := c.order.next(v.object, dir, action), reflect.DeepEqual(narrowed, subjects)
+	v.object.effects = append(v.object.effects, effect{dir, action, rule.Ports})
+	priority, all := r.nextPriority(v.object), reflect.DeepEqual(narrowed, subjects)
 	for _, t := range narrowed {
 		v.object.emit(target{t, priority, all}, dir, rule)
 	}
@@ -162,7 +164,13 @@ func calicoAction(v value) (action policy.Action, decides bool) {
 func (r ruleContext) calicoLocal(v value, subjects []term) []term {
 	partial := slices.ContainsFunc(prefixes(v.get("nets").items()...), func(p netip.Prefix) bool { return p.Bits() > 0 })
 	if (partial || v.get("notNets").filled() || v.get("services").filled() || v.get("domains").filled()) &&
-		!r.ignore(v, "conditions on the selected pod's own address are not supported") {
+		!r.ignore(v, ownAddress) {
+		return nil
+	}
+	if sets := r.localSets(v); len(sets) > 0 && overlap(sets, r.podRanges()) {
+		if r.ignore(v, "a matching network set contains addresses of pods, and "+ownAddress) {
+			return subjects
+		}
 		return nil
 	}
 	var out []term
@@ -172,4 +180,17 @@ func (r ruleContext) calicoLocal(v value, subjects []term) []term {
 		}
 	}
 	return out
+}
+
+const ownAddress = "conditions on the selected pod's own address are not supported"
+
+// localSets returns the members of the network sets that affect the selectors of a rule's local end.
+func (c *Converter) localSets(v value) []netip.Prefix {
+	switch {
+	case !hasSelectors(v) || v.get("selector").text() == "all()" && !v.get("notSelector").filled():
+		return nil
+	case negatesAddresses(v):
+		return c.addressesOf(v, negatedBy(v.get("notSelector")))
+	}
+	return c.addressesOf(v, selectedBy(v))
 }

@@ -3,7 +3,6 @@ package migrate
 import (
 	"cmp"
 	"math"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -29,10 +28,9 @@ func orderOf(o *object) float64 {
 	return as[float64](v, "a number")
 }
 
-// compareCalico orders policies as Calico does. Stored names have the tier as a prefix.
+// compareCalico orders policies as current versions of Calico do.
 func compareCalico(a, b *object) int {
-	name := func(o *object) string { return strings.TrimPrefix(o.Name, "default.") }
-	return cmp.Or(cmp.Compare(orderOf(a), orderOf(b)), cmp.Compare(name(a), name(b)))
+	return cmp.Or(cmp.Compare(orderOf(a), orderOf(b)), cmp.Compare(tieKey(a), tieKey(b)))
 }
 
 // firstSlot returns the earliest slot for a policy's rules. The Deny rules of priority p are in
@@ -54,15 +52,22 @@ type orderKey struct {
 
 const anyNamespace = "*"
 
-// next returns the lowest priority that places a rule after all earlier rules for the same pods.
-func (used order) next(o *object, dir policy.Direction, action policy.Action) int32 {
-	slot := max(firstSlot(o), used[orderKey{dir, ""}], used[orderKey{dir, cmp.Or(o.Namespace, anyNamespace)}])
-	if (slot%2 == 0) != (action == policy.ActionDeny) {
+// nextPriority returns the lowest priority that places a rule after all earlier rules for the same pods.
+func (r ruleContext) nextPriority(o *object) int32 {
+	used := r.order
+	slot := max(firstSlot(o), used[orderKey{r.dir, ""}], used[orderKey{r.dir, cmp.Or(o.Namespace, anyNamespace)}])
+	early := orderOf(o) < kubernetesOrder // the rule must precede NetworkPolicies
+	if orderOf(o) == kubernetesOrder && r.action == policy.ActionDeny {
+		if early = r.precedesKubernetes(o); !early {
+			slot = max(slot, 2*defaultPriority+1)
+		}
+	}
+	if (slot%2 == 0) != (r.action == policy.ActionDeny) {
 		slot++
 	}
-	used[orderKey{dir, o.Namespace}] = slot
-	used[orderKey{dir, anyNamespace}] = max(slot, used[orderKey{dir, anyNamespace}])
-	if slot/2 > defaultPriority && orderOf(o) <= kubernetesOrder {
+	used[orderKey{r.dir, o.Namespace}] = slot
+	used[orderKey{r.dir, anyNamespace}] = max(slot, used[orderKey{r.dir, anyNamespace}])
+	if slot/2 > defaultPriority && early {
 		o.root.get("spec").get("order").report(NotConvertible, "Allow and Deny alternate too often to fit before NetworkPolicies; use lower orders")
 	}
 	return slot / 2

@@ -56,8 +56,7 @@ func (r ruleContext) calicoPeers(v value, within []netip.Prefix) []policy.Peer {
 		within = intersect(prefixes(nets.items()...), within)
 	}
 	except := prefixes(v.get("notNets").items()...)
-	positive := v.get("selector").filled() || v.get("namespaceSelector").filled() || v.get("serviceAccounts").filled()
-	selects := positive || v.get("notSelector").filled()
+	selects := hasSelectors(v)
 	var named, addresses []policy.Peer
 	switch service := v.get("services"); {
 	case v.get("domains").filled():
@@ -66,8 +65,11 @@ func (r ruleContext) calicoPeers(v value, within []netip.Prefix) []policy.Peer {
 		service.invalid("cannot be combined with selectors")
 	case service.filled():
 		named = []policy.Peer{{Service: calicoService(service)}}
+		addresses = blockPeers(intersect(r.hostBackends(service), within), except, false)
+	case negatesAddresses(v):
+		named, addresses = r.calicoNegated(v, within, except)
 	case selects:
-		named, addresses = r.calicoSelected(v, within, except, positive)
+		named, addresses = r.calicoSelected(v, within, except)
 	default:
 		return blockPeers(within, except, false)
 	}
@@ -83,24 +85,75 @@ func calicoService(v value) *policy.ServiceRef {
 	return &policy.ServiceRef{Name: v.get("name").text(), Namespace: cmp.Or(v.get("namespace").text(), v.object.Namespace)}
 }
 
-// calicoSelected returns the pods that the selectors match, and the addresses of matching network sets and
-// host endpoints. Only the latter are limited by within and except.
-func (r ruleContext) calicoSelected(v value, within, except []netip.Prefix, positive bool) (pods, addresses []policy.Peer) {
-	terms := constant(true)
-	if !v.get("namespaceSelector").filled() {
-		terms = []term{inNamespace(v.object.Namespace)}
+// hostBackends returns the addresses of a Service's pods on the host network. Calico matches them like any other
+// endpoint, whereas a native service peer matches only workloads.
+func (r ruleContext) hostBackends(v value) (out []netip.Prefix) {
+	ref := calicoService(v)
+	service := r.find("Service", ref.Namespace, ref.Name)
+	if service == nil || len(r.context["Pod"]) == 0 {
+		if !isAPIService(ref.Namespace, ref.Name) {
+			v.report(Exact, "assuming that no pod of this Service is on the host network; add the Service and its pods with -f")
+		}
+		return nil
 	}
-	terms = entityTerms(terms, v)
+	pods, _ := r.backends(service)
+	for _, pod := range pods {
+		v.report(Exact, "the current addresses of the Service's pods on the host network were copied; consider a nodes peer")
+		out = append(out, podAddresses(pod)...)
+	}
+	return out
+}
+
+func hasPositiveSelector(v value) bool {
+	return v.get("selector").filled() || v.get("namespaceSelector").filled() || v.get("serviceAccounts").filled()
+}
+
+func hasSelectors(v value) bool { return hasPositiveSelector(v) || v.get("notSelector").filled() }
+
+// negatesAddresses reports whether a notSelector excludes addresses instead of endpoints, so that unknown addresses
+// match. Beside any other selector, including a policy's own namespace, it only narrows that selector.
+func negatesAddresses(v value) bool {
+	return v.get("notSelector").filled() && !hasPositiveSelector(v) && v.object.Namespace == ""
+}
+
+// selectedBy returns the alternatives for the endpoints that a source or destination selects.
+func selectedBy(v value) []term {
+	if v.get("namespaceSelector").filled() {
+		return entityTerms(constant(true), v)
+	}
+	return entityTerms([]term{inNamespace(v.object.Namespace)}, v)
+}
+
+func (r ruleContext) selectedPods(v value, terms []term) (pods []policy.Peer) {
 	for _, t := range terms {
 		if !selectsNodes(t) {
 			pods = append(pods, r.podPeers(v, t)...)
 		}
 	}
-	excluded := r.excludedSets(v.get("notSelector"))
-	if !positive && v.object.Namespace == "" { // negates the match on the packet, so unknown addresses match
-		return append(pods, notPods(excluded)...), nil
+	return pods
+}
+
+// calicoNegated returns peers for all addresses that no endpoint or network set of a notSelector has.
+func (r ruleContext) calicoNegated(v value, within, except []netip.Prefix) (named, addresses []policy.Peer) {
+	not := v.get("notSelector")
+	terms := negatedBy(not)
+	excluded := r.addressesOf(not, terms)
+	switch {
+	case !r.mayBeInCluster(excluded):
+	case r.selectsNoPod(terms):
+		not.report(Exact, "converted to addresses, assuming that it matches no pod, as in the input; the members of network sets were copied")
+		return nil, blockPeers(within, slices.Concat(except, excluded), false)
+	case !r.ignore(not, "excludes addresses that may be in the cluster, and pods cannot be selected by both label and address; if it matches no pod, add the pods with -f"):
+		return nil, blockPeers(within, slices.Concat(except, excluded), true)
 	}
-	except = slices.Concat(except, excluded)
+	return append(r.selectedPods(v, selectedBy(v)), notPods(excluded)...), nil
+}
+
+// calicoSelected returns the pods that the selectors match, and the addresses of matching network sets and
+// host endpoints. Only the latter are limited by within and except.
+func (r ruleContext) calicoSelected(v value, within, except []netip.Prefix) (pods, addresses []policy.Peer) {
+	terms := selectedBy(v)
+	pods = r.selectedPods(v, terms)
 	sets, hosts := r.networkSets(v, terms), r.hostEndpoints(terms)
 	if r.action == policy.ActionDeny && len(r.groups) == 0 && v.get("selector").filled() {
 		v.get("selector").report(Exact, "matches only pods, because the input has no network sets; if the cluster has any, add them with -f")
@@ -118,18 +171,22 @@ func (r ruleContext) calicoSelected(v value, within, except []netip.Prefix, posi
 	return pods, addresses
 }
 
-// excludedSets returns the members of the network sets that a notSelector matches.
-func (c *Converter) excludedSets(v value) []netip.Prefix {
-	if !v.filled() {
-		return nil
-	}
+// negatedBy returns the alternatives of a notSelector without its negation.
+func negatedBy(v value) []term {
 	terms, err := parseSelector(v.text(), false, false)
 	if err != nil {
 		v.invalid("%s", err)
 	}
-	var out []netip.Prefix
+	return terms
+}
+
+// addressesOf returns the addresses of the network sets and host endpoints that match.
+func (c *Converter) addressesOf(v value, terms []term) (out []netip.Prefix) {
 	for _, g := range c.networkSets(v, terms) {
 		out = append(out, g.members...)
+	}
+	for _, h := range c.hostEndpoints(terms) {
+		out = append(out, prefixes(h.root.get("spec").get("expectedIPs").items()...)...)
 	}
 	return out
 }
@@ -142,16 +199,9 @@ func matchesAny(terms []term, labels map[string]string) bool {
 func (c *Converter) networkSets(v value, terms []term) []*group {
 	var out []*group
 	for _, g := range c.groups {
-		labels := g.labels()
-		if g.Namespace != "" {
-			if ns := c.find("Namespace", "", g.Namespace); ns != nil {
-				for key, text := range ns.labels() {
-					labels[namespacePrefix+key] = text
-				}
-			} else if slices.ContainsFunc(terms, func(t term) bool { return t.dependsOnNamespaceLabels(labels) }) {
-				v.report(NotConvertible, "may match %s, depending on the labels of its Namespace; add that with -f", g.Key())
-			}
-			labels[namespaceName] = g.Namespace
+		labels, known := c.endpointLabels(g.object)
+		if !known && slices.ContainsFunc(terms, func(t term) bool { return t.dependsOnNamespaceLabels(labels) }) {
+			v.report(NotConvertible, "may match %s, depending on the labels of its Namespace; add that with -f", g.Key())
 		}
 		if isCalico(g.group) && matchesAny(terms, labels) {
 			out = append(out, g)

@@ -154,8 +154,35 @@ func (r ruleContext) calicoServicePorts(v value, protocol identity.Protocol) ([]
 		}
 		if protocol == identity.AnyProtocol || protocol == own {
 			target := intstr.Parse(cmp.Or(port.get("targetPort").scalar(), port.get("port").scalar()))
-			out = append(out, policy.Port{Protocol: own, Port: &target})
+			out = append(out, r.targetPorts(v, s, policy.Port{Protocol: own, Port: &target})...)
 		}
 	}
 	return out, len(out) > 0
+}
+
+// targetPorts resolves a named target port for a Service's pods on the host network, which are matched by address.
+func (r ruleContext) targetPorts(v value, service *object, target policy.Port) []policy.Port {
+	out := []policy.Port{target}
+	if target.Port.Type != intstr.String {
+		return out
+	}
+	onHost, others := r.backends(service)
+	if len(onHost) == 0 || len(others) > 0 && !r.ignore(v, "a named target port cannot be resolved for pods of both the host network and the pod network") {
+		return out
+	}
+	var numbers []int
+	for _, pod := range onHost {
+		for _, container := range pod.root.get("spec").get("containers").items() {
+			for _, port := range container.get("ports").items() {
+				if number := port.get("containerPort"); port.get("name").text() == target.Port.StrVal {
+					numbers = append(numbers, number.number(number.scalar(), math.MaxUint16))
+				}
+			}
+		}
+	}
+	slices.Sort(numbers)
+	for _, n := range slices.Compact(numbers) {
+		out = append(out, portRange(target.Protocol, n, n))
+	}
+	return out
 }

@@ -15,6 +15,7 @@ const (
 	maxSelectorLength = 16 << 10
 	maxSelectorDepth  = 32
 	maxAlternatives   = 256
+	maxRequirements   = maxAlternatives * 32 // in all alternatives together
 )
 
 var errAlternatives = fmt.Errorf("expands to more than %d alternatives; simplify it", maxAlternatives)
@@ -61,6 +62,9 @@ func both(a, b []term) ([]term, error) {
 	if len(a)*len(b) > maxAlternatives {
 		return nil, errAlternatives
 	}
+	if requirements(a)*len(b)+requirements(b)*len(a) > maxRequirements {
+		return nil, fmt.Errorf("expands to more than %d conditions; simplify it", maxRequirements)
+	}
 	var out []term
 	for _, x := range a {
 		for _, y := range b {
@@ -68,6 +72,13 @@ func both(a, b []term) ([]term, error) {
 		}
 	}
 	return out, nil
+}
+
+func requirements(terms []term) (n int) {
+	for _, t := range terms {
+		n += len(t)
+	}
+	return n
 }
 
 // either returns the alternatives of a disjunction. It merges values of one label.

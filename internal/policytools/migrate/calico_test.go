@@ -133,6 +133,75 @@ var calicoCases = []testCase{
 	},
 }
 
+const calicoCRD = "crd.projectcalico.org/v1"
+
+var (
+	denyWeb  = `ingress: [{action: Deny, source: {selector: app == 'web'}}]`
+	allowTCP = `ingress: [{action: Allow, protocol: TCP}]`
+	podSet   = doc(calicoV3, "GlobalNetworkSet", "name: a, labels: {zone: two, app: db}", "nets: [10.8.1.0/24, 192.0.2.3/32]")
+	agent    = doc("v1", "Service", "name: agent, namespace: ops", "clusterIP: 10.96.0.8, selector: {app: agent}, ports: [{port: 80, targetPort: http}]") +
+		doc("v1", "Pod", "name: agent, namespace: ops, labels: {app: agent}", "hostNetwork: true, containers: [{ports: [{name: http, containerPort: 9100}]}]") + "status: {podIP: 192.0.2.3}\n"
+)
+
+func kubernetes(name string, port int) string {
+	return doc(policy.KubernetesVersion, "NetworkPolicy", "namespace: shop, name: "+name, fmt.Sprintf("ingress: [{ports: [{port: %d}]}]", port))
+}
+
+// TestCalicoTies follows PolKVLess in policy_sorter.go of Calico 3.32 and 3.30.
+func TestCalicoTies(t *testing.T) {
+	run(t, []testCase{
+		{"all versions sort these names alike", shop("b", allowTCP) + shop("a", denyWeb), Exact, "-shop/web shop/db TCP/1, +world shop/db TCP/1"},
+		{"a name is a prefix of another", shop("db", allowTCP) + shop("db-deny", denyWeb), VersionDependent, "-shop/web shop/db TCP/1"},
+		{"the global policy of a name is first", shop("a", allowTCP) + global("a", denyWeb), Exact, "-shop/web shop/db TCP/1"},
+		{"the name precedes the namespace", shop("a", allowTCP) + global("b", denyWeb), VersionDependent, "+shop/web shop/db TCP/1"},
+		{"a stored name keeps its prefix", doc(calicoCRD, "GlobalNetworkPolicy", "name: default.z", denyWeb) + doc(calicoCRD, "GlobalNetworkPolicy", "name: e", allowTCP), Exact, "-shop/web shop/db TCP/1"},
+		{"other pods", shop("a", "selector: app == 'web', "+allowTCP) + global("b", "selector: app == 'db', "+denyWeb), Exact, "-shop/web shop/db TCP/1"},
+		{"other ports", shop("a", allowTCP) + global("b", `ingress: [{action: Deny, protocol: UDP}]`), Exact, "+shop/web shop/db TCP/1"},
+		{"unknown NetworkPolicies", shop("m", "order: 1000, "+denyWeb), Stricter, "-shop/web shop/db TCP/1"},
+		{"before a NetworkPolicy", shop("m", "order: 1000, "+denyWeb) + kubernetes("z", 1), Exact, "-shop/web shop/db TCP/1"},
+		{"after a NetworkPolicy", shop("m", "order: 1000, "+denyWeb) + kubernetes("a", 1), VersionDependent, "+shop/web shop/db TCP/1, -shop/web shop/db TCP/2"},
+		{"between NetworkPolicies", shop("m", "order: 1000, "+denyWeb) + kubernetes("a", 1) + kubernetes("z", 2), Stricter, "-shop/web shop/db TCP/1, -shop/web shop/db TCP/2"},
+	})
+}
+
+// TestCalicoAddresses follows combineMatchesIfPossible in Felix's rule_scanner.go, and its index of Services.
+func TestCalicoAddresses(t *testing.T) {
+	from := func(action, source string) string {
+		return podSet + global("a", fmt.Sprintf("ingress: [{action: %s, source: {%s}}, {action: Allow, protocol: UDP}]", action, source))
+	}
+	run(t, []testCase{
+		{"a notSelector alone excludes the pods and nodes of a set", from("Allow", "notSelector: zone == 'two'"), Exact, "-ops/proxy shop/web TCP/1, -n3 shop/web TCP/1, +n2 shop/web TCP/1, +shop/db shop/web TCP/1, +world shop/web TCP/1"},
+		{"also from a Deny", from("Deny", "notSelector: zone == 'two'"), Exact, "+ops/proxy shop/web UDP/1, -shop/db shop/web UDP/1"},
+		{"pods by label and by address", from("Allow", "notSelector: app == 'db'"), Stricter, "-ops/proxy shop/web TCP/1, -shop/db shop/web TCP/1, +world shop/web TCP/1"},
+		{
+			"beside a selector it excludes endpoints, not their addresses",
+			from("Allow", "selector: has(app), notSelector: zone == 'two'") + doc(calicoV3, "GlobalNetworkSet", "name: b, labels: {app: x}", "nets: [192.0.2.0/24]"),
+			Exact, "+ops/proxy shop/web TCP/1, +n3 shop/web TCP/1",
+		},
+		{"a set selects the pod itself", podSet + global("a", `ingress: [{action: Deny, destination: {selector: zone == 'two'}}, {action: Allow}]`), Stricter, "-world ops/proxy TCP/1"},
+		{"to a Service on the host network", agent + shop("a", `egress: [{action: Allow, destination: {services: {name: agent, namespace: ops}}}]`), Exact, "+shop/web n3 TCP/9100, -shop/web n3 TCP/22, -shop/web n2 TCP/9100"},
+		{"from such a Service", agent + shop("a", `ingress: [{action: Allow, source: {services: {name: agent, namespace: ops}}}]`), Exact, "+n3 shop/web TCP/1, -n2 shop/web TCP/1"},
+	})
+}
+
+func TestCalicoExpansionIsLimited(t *testing.T) {
+	alternatives := func(key string) string {
+		var parts []string
+		for i := range 8 {
+			parts = append(parts, fmt.Sprintf("(has(%s%d) || has(%[1]sx%[2]d))", key, i))
+		}
+		return strings.Join(parts, " && ")
+	}
+	for want, spec := range map[string]string{
+		"expands to more than 20000 conditions": fmt.Sprintf("selector: %s, ingress: [{action: Allow, source: {selector: %s}}]", alternatives("a"), alternatives("b")),
+		"expands to more than 8192 conditions":  "selector: " + alternatives("a") + strings.Repeat(" && has(c)", 1000),
+	} {
+		if results, set := convert(t, shop("a", spec), false); set.Len() > 0 || !strings.Contains(fmt.Sprint(results[0].Reasons), want) {
+			t.Errorf("got %d policies and %s, want %s", set.Len(), results[0].Reasons, want)
+		}
+	}
+}
+
 func TestCalico(t *testing.T) { run(t, calicoCases) }
 
 // TestCalicoOrder compares converted policies with first-match evaluation of the original rules, with

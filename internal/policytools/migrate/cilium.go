@@ -130,5 +130,5 @@ func (r ruleContext) ciliumRule(v value) []policy.Rule {
 		auth.filled() && auth.get("mode").text() != "disabled" && !r.ignore(auth, "mutual authentication is not supported") {
 		return nil
 	}
-	return []policy.Rule{{Action: r.action, Peers: peers, Ports: ports}}
+	return []policy.Rule{{Action: r.action, Peers: append(peers, r.forwardingNodes(v, peers)...), Ports: ports}}
 }

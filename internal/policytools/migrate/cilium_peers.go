@@ -3,6 +3,7 @@ package migrate
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -72,6 +73,23 @@ func (r ruleContext) ciliumEntity(v value, name string) []policy.Peer {
 		v.invalid("unknown entity %q", name)
 	}
 	return nil
+}
+
+// forwardingNodes returns the peer to add to an ingress rule for the whole world. Cilium counts an outside client as
+// world even if another node forwards it under its own address. Here such a client cannot be told from that node.
+func (r ruleContext) forwardingNodes(v value, peers []policy.Peer) []policy.Peer {
+	isWorld := func(p policy.Peer) bool {
+		return p.External && p.IPBlock != nil && strings.HasSuffix(p.IPBlock.CIDR, "/0")
+	}
+	isAllNodes := func(p policy.Peer) bool { return p.NodeSelector != nil && p.NodeSelector.Size() == 0 }
+	if r.dir != policy.Ingress || !slices.ContainsFunc(peers, isWorld) || slices.ContainsFunc(peers, isAllNodes) || simplify(peers) == nil {
+		return nil
+	}
+	const why = "an outside client that another node forwards (a NodePort or load balancer with externalTrafficPolicy: Cluster) is world in Cilium, but remoteNodes here"
+	if !r.ignore(v, why) {
+		return nil
+	}
+	return []policy.Peer{{NodeSelector: &metav1.LabelSelector{}, Remote: true}}
 }
 
 func (r ruleContext) ciliumCIDRSet(v value) []policy.Peer {

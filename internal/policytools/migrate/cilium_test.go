@@ -208,3 +208,16 @@ var ciliumCases = []testCase{
 }
 
 func TestCilium(t *testing.T) { run(t, ciliumCases) }
+
+// TestCiliumForwardedClients covers outside clients that arrive with the address of the node that forwarded them.
+func TestCiliumForwardedClients(t *testing.T) {
+	const allow, deny = `ingress: [{fromEntities: [world]}]`, `ingressDeny: [{fromEntities: [world]}], ingress: [{fromEntities: [all]}]`
+	run(t, []testCase{
+		{"allow", web(allow), Stricter, "+world shop/web TCP/1, -n2 shop/web TCP/1"},
+		{"allow, looser", web(allow), Looser, "+world shop/web TCP/1, +n2 shop/web TCP/1"},
+		{"deny", web(deny), Stricter, "-world shop/web TCP/1, -n2 shop/web TCP/1, +shop/db shop/web TCP/1"},
+		{"deny, looser", web(deny), Looser, "-world shop/web TCP/1, +n2 shop/web TCP/1"},
+		{"all addresses", web(`ingress: [{fromCIDR: [0.0.0.0/0]}]`), Stricter, "-n2 shop/web TCP/1"},
+		{"with the nodes", web(`ingress: [{fromEntities: [world, remote-node]}]`), Exact, "+n2 shop/web TCP/1"},
+	})
+}

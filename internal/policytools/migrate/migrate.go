@@ -27,7 +27,7 @@ type Options struct {
 type Converter struct {
 	options Options
 	objects []*object            // to convert
-	context map[string][]*object // Services, Namespaces and HostEndpoints, by kind
+	context map[string][]*object // objects that policies refer to, by kind
 	groups  []*group
 	names   map[policy.Key]bool
 	order   order
@@ -77,6 +77,9 @@ func (c *Converter) Convert() []Result {
 	slices.SortStableFunc(calico, compareCalico)
 	for _, o := range calico {
 		c.convertCalico(o)
+	}
+	reportTies(calico)
+	for _, o := range calico {
 		c.finish(o)
 	}
 	results := make([]Result, len(c.objects))

@@ -3,11 +3,11 @@ package migrate
 import (
 	"encoding/json"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -16,8 +16,11 @@ import (
 // defaultPriority is the priority of NetworkPolicies and the highest that a namespaced Policy can have.
 const defaultPriority = 1000
 
-// maxDocuments limits the output for one object.
-const maxDocuments = 1000
+// Limits of the output for one object. Every alternative of its subject repeats every alternative of its peers.
+const (
+	maxDocuments  = 1000
+	maxConditions = 20_000
+)
 
 // target identifies the output document that a rule belongs to. One object needs several documents if
 // its rules differ in any of these.
@@ -38,12 +41,35 @@ func (o *object) emit(t target, dir policy.Direction, rules ...policy.Rule) {
 		list, policyType = &spec.Egress, networkingv1.PolicyTypeEgress
 	}
 	for _, r := range rules {
+		if o.size += conditions(r); o.size > maxConditions {
+			o.root.report(NotConvertible, "expands to more than %d conditions; use fewer alternatives in its selectors, or split it", maxConditions)
+			return
+		}
 		r.Peers = simplify(r.Peers)
 		*list = append(*list, r)
 	}
 	if t.isolate && !slices.Contains(spec.PolicyTypes, policyType) {
 		spec.PolicyTypes = append(spec.PolicyTypes, policyType)
 	}
+}
+
+// conditions returns the number of peers, ports and label requirements of a rule.
+func conditions(r policy.Rule) int {
+	n := len(r.Peers) + len(r.Ports)
+	for _, p := range r.Peers {
+		for _, s := range []*metav1.LabelSelector{p.PodSelector, p.NamespaceSelector} {
+			if s != nil {
+				n += len(s.MatchLabels)
+				for _, e := range s.MatchExpressions {
+					n += max(len(e.Values), 1)
+				}
+			}
+		}
+		if p.IPBlock != nil {
+			n += len(p.IPBlock.Except)
+		}
+	}
+	return n
 }
 
 // document finds or creates the target's document.
@@ -56,13 +82,11 @@ func (o *object) document(t target) *policy.Policy {
 	if o.isOwnNamespace(namespaces) && t.priority <= defaultPriority {
 		p.Kind, p.Namespace, p.Spec.NamespaceSelector = policy.KindPolicy, o.Namespace, nil
 	}
-	for i := range o.Policies {
-		spec := o.Policies[i].Spec
-		spec.Ingress, spec.Egress, spec.PolicyTypes = nil, nil, nil
-		if reflect.DeepEqual(spec, p.Spec) {
-			return &o.Policies[i]
-		}
+	key, _ := json.Marshal([]any{pods, namespaces, t.priority, t.isolate}) // plain data
+	if i, ok := o.documents[string(key)]; ok {
+		return &o.Policies[i]
 	}
+	o.documents[string(key)] = len(o.Policies)
 	if o.Policies = append(o.Policies, p); len(o.Policies) > maxDocuments {
 		o.root.report(NotConvertible, "needs more than %d policies; split it", maxDocuments)
 	}

@@ -20,7 +20,14 @@ type object struct {
 	file   string
 	offset int // lines in the file before its document
 	root   value
+
+	subjects  []term         // of a Calico policy
+	effects   []effect       // of its rules
+	documents map[string]int // indexes of Policies, by their subject, priority and isolation
+	size      int            // conditions in Policies
 }
+
+const kubernetesGroup = "networking.k8s.io"
 
 // Add reads the objects of a UTF-8 file, including the items of lists. It returns YAML syntax errors.
 func (c *Converter) Add(file string, text []byte) error {
@@ -48,11 +55,12 @@ func (c *Converter) add(file string, doc manifest.Document, n *yaml.Node, apiVer
 		return
 	}
 	group, _, _ := strings.Cut(apiVersion, "/")
-	o := &object{Result: Result{Kind: kind}, group: group, file: file, offset: doc.Line - 1}
+	o := &object{Result: Result{Kind: kind}, group: group, file: file, offset: doc.Line - 1, documents: map[string]int{}}
 	switch {
 	case IsForeign(group, kind):
 		c.objects = append(c.objects, o)
-	case apiVersion == "v1" && (kind == "Service" || kind == "Namespace"), isCalico(group) && kind == "HostEndpoint":
+	case apiVersion == "v1" && slices.Contains([]string{"Service", "Namespace", "Pod", "Node"}, kind),
+		isCalico(group) && (kind == "HostEndpoint" || kind == "IPPool"), group == kubernetesGroup && kind == "NetworkPolicy":
 		c.context[kind] = append(c.context[kind], o)
 	default:
 		return
@@ -72,7 +80,7 @@ func (o *object) decode(doc manifest.Document, n *yaml.Node) {
 	if o.Name = meta.get("name").text(); o.Name == "" {
 		meta.invalid("name is missing")
 	}
-	if !slices.Contains([]string{"CiliumNetworkPolicy", "NetworkPolicy", "NetworkSet", "Service"}, o.Kind) {
+	if !slices.Contains([]string{"CiliumNetworkPolicy", "NetworkPolicy", "NetworkSet", "Service", "Pod"}, o.Kind) {
 		return
 	}
 	if o.Namespace = meta.get("namespace").text(); o.Namespace == "" {

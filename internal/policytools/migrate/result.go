@@ -12,15 +12,16 @@ import (
 type Status uint8
 
 const (
-	Exact          Status = iota
-	Stricter              // some connections that were allowed are denied
-	Looser                // some connections that were denied are allowed
-	NotConvertible        // there is no output
-	Invalid               // the input is malformed; there is no output
+	Exact            Status = iota
+	VersionDependent        // exact for some versions of the engine
+	Stricter                // some connections that were allowed are denied
+	Looser                  // some connections that were denied are allowed
+	NotConvertible          // there is no output
+	Invalid                 // the input is malformed; there is no output
 )
 
 func (s Status) String() string {
-	return [...]string{"exact", "stricter", "looser", "not convertible", "invalid"}[s]
+	return [...]string{"exact", "version-dependent", "stricter", "looser", "not convertible", "invalid"}[s]
 }
 
 func (s Status) MarshalText() ([]byte, error) { return []byte(s.String()), nil }

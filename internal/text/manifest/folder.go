@@ -150,12 +150,13 @@ func meansObject(n *yaml.Node, depth int) bool {
 	case yaml.SequenceNode:
 		return depth < 2 && slices.ContainsFunc(n.Content, func(c *yaml.Node) bool { return meansObject(c, depth+1) })
 	case yaml.MappingNode:
+		fields := 0
 		for i := 0; i+1 < len(n.Content); i += 2 {
 			switch strings.ToLower(n.Content[i].Value) {
 			case "apiversion":
 				return true
-			case "kind", "metadata": // other lists have them, too
-				if depth == 0 {
+			case "kind", "metadata", "spec": // other formats have one of them too
+				if fields++; depth == 0 && fields > 1 {
 					return true
 				}
 			case "items":

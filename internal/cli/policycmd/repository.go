@@ -1,0 +1,58 @@
+package policycmd
+
+import (
+	"bytes"
+	"regexp"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
+	"github.com/bulkhead-firewall/bulkhead/kube"
+)
+
+// mentionsPolicy matches text that is meant to be a network policy of any engine, even if it cannot be parsed.
+var mentionsPolicy = regexp.MustCompile(`(?i)kind["']?\s*:\s*["']?\w*(NetworkPolicy|NetworkSet|CIDRGroup)|bulkhead\.dev/v|podSelector|endpointSelector|policyTypes`)
+
+// parseRepository is [offline.ParseValid] for commands that are about the policies themselves. In files that were found
+// in a directory, an invalid document that is not a policy, such as a Deployment with a template variable, is
+// skipped with a warning.
+func (a *app) parseRepository(paths []string, files []api.File) (*offline.Input, error) {
+	in, err := offline.ParseValid(files)
+	if err == nil {
+		return in, nil
+	}
+	var skipped []string
+	files = slices.Clone(files)
+	for i, f := range files {
+		if slices.Contains(paths, f.Name) || offline.IsExport(f.Name, []byte(f.Data)) {
+			continue
+		}
+		if rest := a.withoutInvalidObjects(f); rest != f.Data {
+			files[i].Data, skipped = rest, append(skipped, f.Name)
+		}
+	}
+	if len(skipped) == 0 {
+		return in, err
+	}
+	if in, err = offline.ParseValid(files); in != nil {
+		in.Skipped = append(in.Skipped, skipped...)
+	}
+	return in, err
+}
+
+// withoutInvalidObjects replaces the invalid documents of other tools by empty lines, so that positions stay the same.
+func (a *app) withoutInvalidObjects(f api.File) string {
+	var out []byte
+	for _, doc := range manifest.Split([]byte(f.Data)) {
+		r := kube.NewReader()
+		holds := r.Add(f.Name, doc.Text)
+		if _, err := r.Inventory(); err == nil || holds.Policies || holds.Tests || mentionsPolicy.Match(doc.Text) {
+			out = append(out, doc.Text...)
+			continue
+		}
+		a.Warn("%s:%d: skipped a document that is not a policy and cannot be read; name the file with -f to see why", f.Name, doc.Line)
+		out = append(out, bytes.Repeat([]byte{'\n'}, bytes.Count(doc.Text, []byte{'\n'}))...)
+	}
+	return string(out)
+}
