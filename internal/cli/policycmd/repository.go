@@ -11,8 +11,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/kube"
 )
 
-// mentionsPolicy matches text that is meant to be a network policy of any engine, even if it cannot be parsed.
-var mentionsPolicy = regexp.MustCompile(`(?i)kind["']?\s*:\s*["']?\w*(NetworkPolicy|NetworkSet|CIDRGroup)|bulkhead\.dev/v|podSelector|endpointSelector|policyTypes`)
+// mentionsPolicy matches text that is meant to be a network policy of any engine, even if it cannot be parsed,
+// and text whose kind is unreadable.
+var mentionsPolicy = regexp.MustCompile(`(?im)^kind *: *([^\w"' ]|$)|kind["']?\s*:\s*["']?\w*(NetworkPolicy|NetworkSet|CIDRGroup)|bulkhead\.dev/v|podSelector|endpointSelector|policyTypes`)
 
 // parseRepository is [offline.ParseValid] for commands that are about the policies themselves. In files that were found
 // in a directory, an invalid document that is not a policy, such as a Deployment with a template variable, is

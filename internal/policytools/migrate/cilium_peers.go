@@ -86,10 +86,20 @@ func (r ruleContext) forwardingNodes(v value, peers []policy.Peer) []policy.Peer
 		return nil
 	}
 	const why = "an outside client that another node forwards (a NodePort or load balancer with externalTrafficPolicy: Cluster) is world in Cilium, but remoteNodes here"
-	if !r.ignore(v, why) {
+	nodes := []policy.Peer{{NodeSelector: &metav1.LabelSelector{}, Remote: true}}
+	switch deny := r.action == policy.ActionDeny; {
+	case deny && r.options.AllowLooser:
+		v.report(Looser, "%s; such clients are not denied", why)
 		return nil
+	case deny:
+		v.report(Stricter, "%s; all other nodes are denied too (--allow-looser omits them)", why)
+		return nodes
+	case r.options.AllowLooser:
+		v.report(Looser, "%s; all other nodes are allowed too", why)
+		return nodes
 	}
-	return []policy.Peer{{NodeSelector: &metav1.LabelSelector{}, Remote: true}}
+	v.report(Stricter, "%s; such clients are not allowed (--allow-looser allows all other nodes)", why)
+	return nil
 }
 
 func (r ruleContext) ciliumCIDRSet(v value) []policy.Peer {

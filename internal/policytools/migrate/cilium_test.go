@@ -38,7 +38,7 @@ var ciliumCases = []testCase{
 	{
 		"rule_validation.go: Deny rules isolate",
 		web(`ingressDeny: [{fromEntities: [world]}]`),
-		Exact, "-shop/db shop/web TCP/1, +shop/web shop/db TCP/1",
+		Stricter, "-shop/db shop/web TCP/1, +shop/web shop/db TCP/1",
 	},
 	{
 		"rule_validation.go: an empty list of rules does not isolate",
@@ -48,7 +48,7 @@ var ciliumCases = []testCase{
 	{
 		"parserules.go: enableDefaultDeny is per direction",
 		web(`enableDefaultDeny: {ingress: false}, ingressDeny: [{fromEntities: [world]}], egress: [{}]`),
-		Exact, "+shop/db shop/web TCP/1, +n2 shop/web TCP/1, -world shop/web TCP/1, -shop/web shop/db TCP/1",
+		Looser, "+shop/db shop/web TCP/1, +n2 shop/web TCP/1, -world shop/web TCP/1, -shop/web shop/db TCP/1",
 	},
 	{
 		"parserules.go: enableDefaultDeny has no effect without rules",
@@ -118,7 +118,7 @@ var ciliumCases = []testCase{
 	{
 		"Layer 3, Entities: world is outside the cluster",
 		web(`ingress: [{fromEntities: [world]}]`),
-		Exact, "+world shop/web TCP/1, -n2 shop/web TCP/1, -shop/db shop/web TCP/1",
+		Stricter, "+world shop/web TCP/1, -n2 shop/web TCP/1, -shop/db shop/web TCP/1",
 	},
 	{
 		"Layer 3, Entities: ingress is the proxy",
