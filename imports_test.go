@@ -23,7 +23,7 @@ var layers = map[string][]string{
 	"flow":     {"policy", "identity", "internal/servicename"},
 	"alert":    {"flow", "policy", "identity", "internal/aligned"},
 	"firewall": {"internal/kernel", "flow", "policy", "identity", "internal/protocol"},
-	"kube":     {"policy", "identity", "internal/protocol"},
+	"kube":     {"policy", "identity", "internal/protocol", "internal/kuberest"},
 	"api":      {},
 	"cni":      {"api"},
 	"web":      {"api", "policy"}, // the schema of policies, for the editor
@@ -33,6 +33,7 @@ var layers = map[string][]string{
 
 	"internal/model":    {"api", "flow", "identity", "kube", "policy", "internal/servicename", "internal/servicegraph"},
 	"internal/aligned":  {},
+	"internal/kuberest": {},
 	"internal/text":     {},
 	"internal/files":    {"api"},
 	"internal/protocol": {"identity"},
@@ -46,7 +47,7 @@ var shared = []string{"internal/files", "internal/text"}
 var only = map[string][]string{
 	"github.com/google/nftables":      {"internal/kernel", "firewall", "test"},
 	"github.com/hashicorp/memberlist": {"gossip"},
-	"k8s.io/client-go":                {"kube", "internal/cli", "internal/node"},
+	"k8s.io/client-go":                {"kube", "internal/kuberest", "internal/cli", "internal/node"},
 	"github.com/google/gopacket":      {"internal/kernel", "test", "examples"},
 	"golang.org/x/net/dns":            {"flow", "internal/protocol", "examples", "test"},
 	"github.com/containerd":           {"runtimes", "test"},
@@ -125,6 +126,19 @@ func TestImportDirection(t *testing.T) {
 					t.Errorf("%s imports %s, which belongs to %v", p.ImportPath, imp, owners)
 				}
 			}
+		}
+	}
+}
+
+// TestCommandLineImportsNoComponent verifies that the command line shares only internal/model with the daemon.
+func TestCommandLineImportsNoComponent(t *testing.T) {
+	out, err := exec.Command("go", "list", "-deps", "./cmd/bulkhead").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for dep := range strings.FieldsSeq(string(out)) {
+		if strings.HasPrefix(dep, module+"/internal/node") {
+			t.Errorf("cmd/bulkhead depends on %s", dep)
 		}
 	}
 }

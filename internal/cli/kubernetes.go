@@ -35,7 +35,7 @@ func (env *Env) selectCluster(cmd *cobra.Command) error {
 	}
 	version := ReadBuild().Version
 	env.Kube = kubeclient.New(env.kubeOptions, "kubectl-bulkhead/"+version)
-	env.transport = &team.Fallback{Daemon: kubeclient.NewDaemon(env.Kube, node, version), Kube: env.Kube,
+	env.transport = &team.Fallback{Daemon: kubeclient.NewDaemon(env.Kube, node, version), Kube: env.Kube.Client,
 		Namespace: env.Namespace, DaemonNamespace: env.kubeOptions.DaemonNamespace, Warn: env.Warn, Now: time.Now}
 	env.Writer = kubewrite.New(env.Kube, env.transport, kubewrite.Options{
 		DefaultNamespace: env.defaultNamespace, Scope: env.Namespace, OnlyNamespace: env.namespace,

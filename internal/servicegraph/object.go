@@ -43,12 +43,6 @@ func ObjectName(service string) string {
 	return fmt.Sprintf("service-%x", sum[:10])
 }
 
-// List is one page of objects. Items are decoded one by one, so that an invalid one does not hide the others.
-type List struct {
-	Metadata metav1.ListMeta   `json:"metadata"`
-	Items    []json.RawMessage `json:"items"`
-}
-
 // Object is a ServiceGraph.
 type Object struct {
 	metav1.TypeMeta

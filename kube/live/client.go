@@ -5,16 +5,18 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"net/url"
 	"strconv"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/klog/v2"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
 
 // Config says how an API server is reached: by a kubeconfig file, or as a pod of its cluster.
@@ -25,8 +27,11 @@ type Config struct {
 	Agent      string   // of the requests: "bulkheadd/1.2.3"
 }
 
-// connect makes a client. It asks the server nothing.
-func (c *Config) connect() (*rest.RESTClient, error) {
+// requestTimeout limits a request that is not a list or a watch.
+const requestTimeout = 10 * time.Second
+
+// connect returns a connection. It sends no request.
+func (c *Config) connect() (rest.Interface, error) {
 	var to *rest.Config
 	var err error
 	if c.InCluster {
@@ -38,11 +43,7 @@ func (c *Config) connect() (*rest.RESTClient, error) {
 		return nil, err
 	}
 	to.UserAgent, to.APIPath, to.QPS, to.Burst = c.Agent, "/", 50, 100
-	scheme := runtime.NewScheme() // of errors alone; objects are read by package live itself
-	metav1.AddToGroupVersion(scheme, metav1.SchemeGroupVersion)
-	to.NegotiatedSerializer = serializer.NewCodecFactory(scheme).WithoutConversion()
-	to.ContentConfig.ContentType = runtime.ContentTypeJSON
-	return rest.UnversionedRESTClientFor(to)
+	return kuberest.Dial(to)
 }
 
 // ask sends what a reflector wants to know, and gives the answer as it comes.
@@ -51,22 +52,17 @@ func (f *follower) ask(ctx context.Context, o metav1.ListOptions, watching bool)
 	if err != nil {
 		return nil, err
 	}
-	r := f.client.Get().AbsPath(f.place.path(version), string(f.kind)).SetHeader("Accept", f.kind.accept())
-	for key, value := range map[string]string{
-		"resourceVersion": o.ResourceVersion, "resourceVersionMatch": string(o.ResourceVersionMatch),
-		"continue": o.Continue, "labelSelector": f.place.selector,
-	} {
-		if value != "" {
-			r = r.Param(key, value)
-		}
+	q := url.Values{
+		"resourceVersion": {o.ResourceVersion}, "resourceVersionMatch": {string(o.ResourceVersionMatch)},
+		"continue": {o.Continue}, "labelSelector": {f.place.selector},
 	}
 	if o.Limit > 0 {
-		r = r.Param("limit", strconv.FormatInt(o.Limit, 10))
+		q.Set("limit", strconv.FormatInt(o.Limit, 10))
 	}
 	if watching {
-		r = r.Param("watch", "true").Param("allowWatchBookmarks", "true").Param("timeoutSeconds", strconv.FormatInt(*o.TimeoutSeconds, 10))
+		q["watch"], q["allowWatchBookmarks"], q["timeoutSeconds"] = []string{"true"}, []string{"true"}, []string{strconv.FormatInt(*o.TimeoutSeconds, 10)}
 	}
-	return r.Stream(ctx)
+	return f.client.Stream(ctx, kuberest.Request{Path: f.place.path(version) + "/" + string(f.kind), Query: q, Accept: f.kind.accept()})
 }
 
 // events decodes a watch's answer.

@@ -10,6 +10,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
 
 // policyGroup has several kinds, each in its own versions, and a cluster may define any subset of them.
@@ -25,13 +27,13 @@ func (f *follower) version(ctx context.Context) (string, error) {
 		return known[0], nil
 	}
 	var group metav1.APIGroup
-	if err := get(ctx, f.client, "/apis/"+f.place.group, &group); err != nil {
+	if err := f.client.Get(ctx, "/apis/"+f.place.group, &group); err != nil {
 		return "", err
 	}
 	var served []string
 	for _, v := range group.Versions {
 		var list metav1.APIResourceList
-		if err := get(ctx, f.client, f.place.path(v.Version), &list); apierrors.IsNotFound(err) {
+		if err := f.client.Get(ctx, f.place.path(v.Version), &list); apierrors.IsNotFound(err) {
 			continue
 		} else if err != nil {
 			return "", err
@@ -57,6 +59,6 @@ var errDefined = errors.New("the kind is defined")
 // awaitDefinition blocks until the CustomResourceDefinition of an absent kind exists. It returns early if the watch
 // times out or is forbidden, and the reflector then polls. The error is never nil, so that the reflector lists again.
 func (f *follower) awaitDefinition(ctx context.Context) error {
-	return WatchObject(ctx, f.client, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", f.kind.String(),
+	return kuberest.WatchObject(ctx, f.client, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", f.kind.String(),
 		func(*struct{}) error { return errDefined })
 }

@@ -4,6 +4,9 @@ import (
 	"context"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
 
 // Accept replaces the conditions of a policy with [ConditionAccepted], which is true if wrong is empty.
@@ -17,4 +20,10 @@ func (s *Source) Accept(o *Object, wrong string) error {
 	}
 	return s.patchStatus(context.Background(), Reference{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name},
 		map[string]any{"status": map[string]any{"conditions": []metav1.Condition{c}}})
+}
+
+// WatchObject calls handle with an object as soon as it exists, and after each change. It returns the first error of
+// handle or of the watch, or io.EOF when the server ends the watch. A role limited to that object's name is sufficient.
+func WatchObject[T any](ctx context.Context, client rest.Interface, collection, name string, handle func(*T) error) error {
+	return kuberest.WatchObject(ctx, kuberest.New(client, requestTimeout), collection, name, handle)
 }

@@ -5,23 +5,21 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/fnv"
-	"time"
+	"net/http"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/record"
 	"k8s.io/klog/v2"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
 
 // component names us in Events.
 const component = "bulkhead"
-
-// writeWait bounds one request that writes.
-const writeWait = 10 * time.Second
 
 // Reference names an object that an Event is about.
 type Reference struct {
@@ -71,30 +69,27 @@ func shorten(message string) string {
 // eventSink is client-go's way to the API server.
 type eventSink struct{ *Source }
 
-func (s *eventSink) send(r *rest.Request, body []byte) (*corev1.Event, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), writeWait)
-	defer cancel()
-	answer, err := r.Body(body).SetHeader("Accept", runtime.ContentTypeJSON).Do(ctx).Raw()
-	if s.wrote("events", "create and patch", err) != nil {
+func (s *eventSink) send(r kuberest.Request) (*corev1.Event, error) {
+	out := &corev1.Event{}
+	if err := s.wrote("events", "create and patch", s.client.Do(context.Background(), r, out)); err != nil {
 		return nil, err
 	}
-	out := &corev1.Event{}
-	return out, json.Unmarshal(answer, out)
+	return out, nil
 }
 
 // Create is called by client-go.
 func (s *eventSink) Create(e *corev1.Event) (*corev1.Event, error) {
-	return s.send(s.client.Post().AbsPath(eventsOf(e)), marshal(e))
+	return s.send(kuberest.Request{Method: http.MethodPost, Path: eventsOf(e), Body: e})
 }
 
 // Update is called by client-go.
 func (s *eventSink) Update(e *corev1.Event) (*corev1.Event, error) {
-	return s.send(s.client.Put().AbsPath(eventsOf(e), e.Name), marshal(e))
+	return s.send(kuberest.Request{Method: http.MethodPut, Path: eventsOf(e) + "/" + e.Name, Body: e})
 }
 
 // Patch is called by client-go.
 func (s *eventSink) Patch(e *corev1.Event, patch []byte) (*corev1.Event, error) {
-	return s.send(s.client.Patch(types.StrategicMergePatchType).AbsPath(eventsOf(e), e.Name), patch)
+	return s.send(kuberest.Request{Patch: types.StrategicMergePatchType, Path: eventsOf(e) + "/" + e.Name, Body: json.RawMessage(patch)})
 }
 
 func eventsOf(e *corev1.Event) string { return "/api/v1/namespaces/" + e.Namespace + "/events" }

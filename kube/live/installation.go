@@ -11,19 +11,22 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
 
 // DaemonSetCreated returns the creation time of a DaemonSet.
 func (s *Source) DaemonSetCreated(ctx context.Context, namespace, name string) (time.Time, error) {
 	var o metav1.PartialObjectMetadata
-	err := get(ctx, s.client, "/apis/apps/v1/namespaces/"+namespace+"/daemonsets/"+name, &o)
+	err := s.client.Get(ctx, "/apis/apps/v1/namespaces/"+namespace+"/daemonsets/"+name, &o)
 	return o.CreationTimestamp.Time, err
 }
 
 // DaemonSetOwner returns the owner references that make an object in the same namespace depend on a DaemonSet.
 func (s *Source) DaemonSetOwner(ctx context.Context, namespace, name string) ([]metav1.OwnerReference, error) {
 	var o metav1.PartialObjectMetadata
-	err := get(ctx, s.client, "/apis/apps/v1/namespaces/"+namespace+"/daemonsets/"+name, &o)
+	err := s.client.Get(ctx, "/apis/apps/v1/namespaces/"+namespace+"/daemonsets/"+name, &o)
 	return []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "DaemonSet", Name: name, UID: o.UID}}, err
 }
 
@@ -34,7 +37,7 @@ func (s *Source) RemoveTaint(ctx context.Context, node, key string, ready func()
 		Metadata metav1.ObjectMeta
 		Spec     corev1.NodeSpec
 	}
-	err := WatchObject(ctx, s.client, "/api/v1/nodes", node, func(n *taintedNode) error {
+	err := kuberest.WatchObject(ctx, s.client, "/api/v1/nodes", node, func(n *taintedNode) error {
 		rest := slices.DeleteFunc(slices.Clone(n.Spec.Taints), func(t corev1.Taint) bool { return t.Key == key })
 		if len(rest) == len(n.Spec.Taints) {
 			return nil
@@ -43,7 +46,7 @@ func (s *Source) RemoveTaint(ctx context.Context, node, key string, ready func()
 			return io.EOF
 		}
 		s.log.Info("removing startup taint", "node", node, "taint", key)
-		return ignoreConflict(patch(ctx, s.client, "/api/v1/nodes/"+node, unlessChanged(n.Metadata, "spec", map[string]any{"taints": rest})))
+		return ignoreConflict(s.client.PatchField(ctx, "/api/v1/nodes/"+node, types.MergePatchType, n.Metadata.ResourceVersion, "spec", map[string]any{"taints": rest}))
 	})
 	if errors.Is(err, io.EOF) {
 		return nil
@@ -60,12 +63,12 @@ func (r *Removal) FillSecret(ctx context.Context, name, key string, value []byte
 	}
 	secrets := "/api/v1/namespaces/" + r.namespace + "/secrets"
 	for logged := ""; ctx.Err() == nil; {
-		err := WatchObject(ctx, r.client, secrets, name, func(s *secret) error {
+		err := kuberest.WatchObject(ctx, r.client, secrets, name, func(s *secret) error {
 			if len(s.Data[key]) > 0 {
 				value = s.Data[key] // restored if a deployment tool empties the Secret
 				return nil
 			}
-			return ignoreConflict(patch(ctx, r.client, secrets+"/"+name, unlessChanged(s.Metadata, "data", map[string]any{key: value})))
+			return ignoreConflict(r.client.PatchField(ctx, secrets+"/"+name, types.MergePatchType, s.Metadata.ResourceVersion, "data", map[string]any{key: value}))
 		})
 		if !errors.Is(err, io.EOF) && ctx.Err() == nil && plain(err) != logged {
 			logged = plain(err)
@@ -76,11 +79,6 @@ func (r *Removal) FillSecret(ctx context.Context, name, key string, value []byte
 		case <-time.After(removalPause):
 		}
 	}
-}
-
-// unlessChanged returns a merge patch of one field that fails with a conflict if the object has changed.
-func unlessChanged(m metav1.ObjectMeta, field string, value any) map[string]any {
-	return map[string]any{"metadata": map[string]string{"resourceVersion": m.ResourceVersion}, field: value}
 }
 
 // ignoreConflict drops a conflict, because the watch then delivers the newer object.

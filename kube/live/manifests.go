@@ -4,11 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/url"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
 
 // NodePods fetches the complete pods of one node. The watch keeps no environment values or arguments.
@@ -50,8 +52,7 @@ func (s *Source) CronJobPods(ctx context.Context) (out []corev1.Pod, err error) 
 
 // listOnce lists objects from the API server's cache. A kind that the server does not have is an empty list.
 func (s *Source) listOnce(ctx context.Context, path, fieldSelector string, each itemReader) error {
-	body, err := s.client.Get().AbsPath(path).SetHeader("Accept", runtime.ContentTypeJSON).
-		Param("resourceVersion", "0").Param("fieldSelector", fieldSelector).Stream(ctx)
+	body, err := s.client.Stream(ctx, kuberest.Request{Path: path, Query: url.Values{"resourceVersion": {"0"}, "fieldSelector": {fieldSelector}}})
 	if apierrors.IsNotFound(err) {
 		return nil
 	}

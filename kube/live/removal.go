@@ -2,17 +2,16 @@ package live
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"io"
 	"log/slog"
+	"net/url"
 	"sync"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/client-go/rest"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
 
 // removalPause lies between the two times that the API is asked, and before it is followed again after a failure.
@@ -26,7 +25,7 @@ const removalTries = 6
 // Whoever deletes everything at once takes our rights as well, often before a pod is told to end. So the DaemonSet is
 // followed all the time: its deletion is heard on a connection that is open already.
 type Removal struct {
-	client          *rest.RESTClient
+	client          *kuberest.Client
 	namespace, name string
 	log             *slog.Logger
 	followed        chan struct{} // closed when it is for the first time
@@ -38,8 +37,8 @@ type Removal struct {
 
 // NewRemoval asks the server nothing before Run.
 func NewRemoval(c Config, namespace, name string, log *slog.Logger) (*Removal, error) {
-	client, err := c.connect()
-	return &Removal{client: client, namespace: namespace, name: name, log: log, followed: make(chan struct{})}, err
+	connection, err := c.connect()
+	return &Removal{client: kuberest.New(connection, requestTimeout), namespace: namespace, name: name, log: log, followed: make(chan struct{})}, err
 }
 
 // Followed is closed when a deletion would be heard.
@@ -65,8 +64,8 @@ func (r *Removal) Run(ctx context.Context) {
 	}
 }
 
-func (r *Removal) request() *rest.Request {
-	return r.client.Get().AbsPath("/apis/apps/v1/namespaces", r.namespace, "daemonsets").SetHeader("Accept", runtime.ContentTypeJSON)
+func (r *Removal) daemonSets() string {
+	return "/apis/apps/v1/namespaces/" + r.namespace + "/daemonsets"
 }
 
 // follow asks how things are and reads events from then on, until the server or ctx ends the connection. Version 0 is
@@ -77,32 +76,21 @@ func (r *Removal) follow(ctx context.Context) error {
 		Metadata metav1.ListMeta                `json:"metadata"`
 		Items    []metav1.PartialObjectMetadata `json:"items"`
 	}
-	this := "metadata.name=" + r.name
-	raw, err := r.request().Param("resourceVersion", "0").Param("fieldSelector", this).Do(ctx).Raw()
-	if err == nil {
-		err = json.Unmarshal(raw, &now)
-	}
-	if err != nil {
+	query := url.Values{"resourceVersion": {"0"}, "fieldSelector": {"metadata.name=" + r.name}}
+	if err := r.client.Do(ctx, kuberest.Request{Path: r.daemonSets(), Query: query}, &now); err != nil {
 		return err
 	}
 	r.heard(len(now.Items) == 0 || now.Items[0].DeletionTimestamp != nil)
-	body, err := r.request().Param("watch", "true").Param("resourceVersion", now.Metadata.ResourceVersion).Param("fieldSelector", this).Param("timeoutSeconds", "300").Stream(ctx)
+	stream, err := r.client.Watch(ctx, r.daemonSets(), r.name, now.Metadata.ResourceVersion)
 	if err != nil {
 		return err
 	}
-	defer body.Close()
 	r.once.Do(func() { close(r.followed) })
-	for dec := json.NewDecoder(body); ; {
-		var event struct {
-			Type   string                       `json:"type"`
-			Object metav1.PartialObjectMetadata `json:"object"`
-		}
-		if dec.Decode(&event) != nil || event.Type == "ERROR" {
-			_, _ = io.Copy(io.Discard, body)
-			return nil
-		}
-		r.heard(event.Type == "DELETED" || event.Object.DeletionTimestamp != nil)
-	}
+	_ = kuberest.Events(stream, func(o *metav1.PartialObjectMetadata, deleted bool) error { // every watch ends eventually
+		r.heard(deleted || o.DeletionTimestamp != nil)
+		return nil
+	})
+	return nil
 }
 
 func (r *Removal) heard(deleted bool) {
@@ -124,14 +112,14 @@ const (
 func (r *Removal) ask(ctx context.Context) answer {
 	ctx, cancel := context.WithTimeout(ctx, removalPause)
 	defer cancel()
-	raw, err := r.request().Name(r.name).MaxRetries(0).DoRaw(ctx)
 	var o metav1.PartialObjectMetadata
+	err := r.client.Do(ctx, kuberest.Request{Path: r.daemonSets() + "/" + r.name, NoRetry: true}, &o)
 	switch {
 	case apierrors.IsNotFound(err):
 		return gone
 	case apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err):
 		return refused
-	case err != nil || json.Unmarshal(raw, &o) != nil:
+	case err != nil:
 		return away
 	case o.DeletionTimestamp != nil || r.withNamespace(ctx):
 		return gone
@@ -141,9 +129,9 @@ func (r *Removal) ask(ctx context.Context) answer {
 
 // withNamespace says whether the whole namespace is being deleted: its pods may go before their DaemonSet.
 func (r *Removal) withNamespace(ctx context.Context) bool {
-	raw, err := r.client.Get().AbsPath("/api/v1/namespaces", r.namespace).SetHeader("Accept", runtime.ContentTypeJSON).MaxRetries(0).DoRaw(ctx)
 	var o metav1.PartialObjectMetadata
-	return err == nil && json.Unmarshal(raw, &o) == nil && o.DeletionTimestamp != nil
+	err := r.client.Do(ctx, kuberest.Request{Path: "/api/v1/namespaces/" + r.namespace, NoRetry: true}, &o)
+	return err == nil && o.DeletionTimestamp != nil
 }
 
 // Removed says whether the DaemonSet was deleted, when a pod is told to end; an error says why that is not known. It

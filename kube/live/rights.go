@@ -2,9 +2,9 @@ package live
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -12,7 +12,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
 
 // rights are those that the API server refused when something was written, by resource.
@@ -42,21 +43,15 @@ func (s *Source) CheckRights(ctx context.Context) {
 	}
 }
 
-// mayWrite asks what everybody may ask. of is "events" or "policies.bulkhead.dev/status".
+// mayWrite reports whether the daemon may patch a resource, such as "events" or "policies.bulkhead.dev/status".
 func (s *Source) mayWrite(ctx context.Context, of string) bool {
-	ctx, cancel := context.WithTimeout(ctx, writeWait)
-	defer cancel()
 	of, part, _ := strings.Cut(of, "/")
 	resource, group, _ := strings.Cut(of, ".")
-	raw, err := s.client.Post().AbsPath("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews").SetHeader("Accept", runtime.ContentTypeJSON).
-		Body([]byte(marshal(map[string]any{"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": map[string]any{
-			"resourceAttributes": map[string]string{"group": group, "resource": resource, "subresource": part, "verb": "patch"}}}))).Do(ctx).Raw()
-	var answer struct {
-		Status struct {
-			Allowed bool `json:"allowed"`
-		} `json:"status"`
-	}
-	return err == nil && json.Unmarshal(raw, &answer) == nil && answer.Status.Allowed
+	review := map[string]any{"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": map[string]any{
+		"resourceAttributes": map[string]string{"group": group, "resource": resource, "subresource": part, "verb": "patch"}}}
+	var response struct{ Status struct{ Allowed bool } }
+	r := kuberest.Request{Method: http.MethodPost, Path: "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", Body: review}
+	return s.client.Do(ctx, r, &response) == nil && response.Status.Allowed
 }
 
 // told takes note of how a request to write ended, and says whether a right is missing since then.

@@ -18,6 +18,8 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
 
 // Store is told of every change. Calls for one kind come one after the other, those for several at once.
@@ -32,12 +34,13 @@ type Store interface {
 
 // Source follows an API server.
 type Source struct {
-	client    *rest.RESTClient
-	log       *slog.Logger
-	followers []*follower
-	server    string
-	renew     string // what to do when the server does not know who asks
-	writes    rights
+	connection rest.Interface
+	client     *kuberest.Client
+	log        *slog.Logger
+	followers  []*follower
+	server     string
+	renew      string // what to do when the server does not know who asks
+	writes     rights
 
 	mu           sync.Mutex
 	reached      bool
@@ -50,11 +53,12 @@ type Source struct {
 
 // New makes a source. It asks the server nothing before Run.
 func New(c Config, store Store, log *slog.Logger) (*Source, error) {
-	client, err := c.connect()
+	connection, err := c.connect()
 	if err != nil {
 		return nil, err
 	}
-	s := &Source{client: client, log: log, since: time.Now(), why: "not asked yet", server: client.Get().URL().Host, renew: "renew " + c.Kubeconfig + " and restart the daemon"}
+	client := kuberest.New(connection, requestTimeout)
+	s := &Source{connection: connection, client: client, log: log, since: time.Now(), why: "not asked yet", server: connection.Get().URL().Host, renew: "renew " + c.Kubeconfig + " and restart the daemon"}
 	if c.InCluster {
 		s.renew = "if that lasts for minutes, delete the daemon's pod: the next one gets a new token"
 	}
@@ -65,7 +69,7 @@ func New(c Config, store Store, log *slog.Logger) (*Source, error) {
 }
 
 // Client returns the connection to the API server, for requests about objects that the source does not follow.
-func (s *Source) Client() rest.Interface { return s.client }
+func (s *Source) Client() rest.Interface { return s.connection }
 
 // Run follows all kinds until ctx ends.
 func (s *Source) Run(ctx context.Context) {
@@ -105,7 +109,7 @@ type follower struct {
 	source *Source
 	kind   Kind
 	place  place
-	client *rest.RESTClient
+	client *kuberest.Client
 	store  Store
 	order  []string
 	size   int // of the latest streamed list; used only by the reflector

@@ -5,6 +5,9 @@ import (
 	"path"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
 
 // ConditionAccepted is the condition that reports whether an object is used as written.
@@ -36,6 +39,6 @@ func (s *Source) patchStatus(ctx context.Context, o Reference, body map[string]a
 	if o.Namespace != "" {
 		scope = "namespaces/" + o.Namespace
 	}
-	err := patch(ctx, s.client, path.Join(p.path(p.versions[0]), scope, string(o.Kind), o.Name, "status"), body)
+	err := s.client.Do(ctx, kuberest.Request{Path: path.Join(p.path(p.versions[0]), scope, string(o.Kind), o.Name, "status"), Patch: types.MergePatchType, Body: body}, nil)
 	return s.wrote(o.Kind.String()+"/status", "patch", err)
 }

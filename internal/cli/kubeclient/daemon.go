@@ -92,15 +92,11 @@ func (d *Daemon) checkSkew(resp *http.Response) (*http.Response, error) {
 }
 
 func (d *Daemon) dial(ctx context.Context, _, _ string) (net.Conn, error) {
-	conn, err := d.client.connect()
-	if err != nil {
-		return nil, err
-	}
 	d.mu.Lock()
 	last := d.pod
 	d.mu.Unlock()
 	if last != nil {
-		if t, err := conn.openTunnel(ctx, last, d.version); err == nil {
+		if t, err := d.client.openTunnel(ctx, last, d.version); err == nil {
 			return t, nil
 		}
 	}
@@ -110,7 +106,7 @@ func (d *Daemon) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	}
 	var first error
 	for i := range pods[:min(len(pods), maxAttempts)] {
-		t, err := conn.openTunnel(ctx, &pods[i], d.version)
+		t, err := d.client.openTunnel(ctx, &pods[i], d.version)
 		if err == nil {
 			d.mu.Lock()
 			defer d.mu.Unlock()

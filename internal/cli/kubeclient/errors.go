@@ -20,7 +20,8 @@ func configError(err error) error {
 
 // explain converts an error of client-go into one line with a cause and a remedy. The code api.Denied means that RBAC
 // or admission refused the request.
-func (c *connection) explain(ctx context.Context, err error) error {
+func (c *Client) explain(ctx context.Context, err error) error {
+	conn, _ := c.connect() // a request was sent on it
 	var status *apierrors.StatusError
 	switch {
 	case ctx.Err() != nil:
@@ -29,9 +30,9 @@ func (c *connection) explain(ctx context.Context, err error) error {
 		if u := (*url.Error)(nil); errors.As(err, &u) {
 			err = u.Err // its own text repeats the URL
 		}
-		return api.Errorf(api.NotReady, "cannot reach the Kubernetes API server at %s: %v; check your network and the context: kubectl config current-context", c.config.Host, err)
+		return api.Errorf(api.NotReady, "cannot reach the Kubernetes API server at %s: %v; check your network and the context: kubectl config current-context", conn.config.Host, err)
 	case apierrors.IsUnauthorized(err):
-		return api.Errorf(api.NotReady, "the Kubernetes API server at %s rejected your credentials; log in again", c.config.Host)
+		return api.Errorf(api.NotReady, "the Kubernetes API server at %s rejected your credentials; log in again", conn.config.Host)
 	case apierrors.IsForbidden(err):
 		return api.Errorf(api.Denied, "%v", status)
 	case apierrors.IsNotFound(err):
@@ -41,5 +42,5 @@ func (c *connection) explain(ctx context.Context, err error) error {
 	case apierrors.IsInvalid(err), apierrors.IsBadRequest(err):
 		return api.Errorf(api.BadRequest, "%v", status)
 	}
-	return api.Errorf(api.Internal, "the Kubernetes API server at %s: %v", c.config.Host, status)
+	return api.Errorf(api.Internal, "the Kubernetes API server at %s: %v", conn.config.Host, status)
 }

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
 
 // Names in the chart.
@@ -57,14 +58,14 @@ func (c *Client) daemonPods(ctx context.Context, node string) ([]corev1.Pod, err
 func (c *Client) listDaemons(ctx context.Context, namespace, fields string) ([]corev1.Pod, error) {
 	var list corev1.PodList
 	query := url.Values{"labelSelector": {daemonSelector}, "fieldSelector": {fields}, "limit": {maxListed}}
-	err := c.Get(ctx, "/api/v1/namespaces/"+namespace+"/pods", query, &list)
+	err := c.Do(ctx, kuberest.Request{Path: "/api/v1/namespaces/" + namespace + "/pods", Query: query}, &list)
 	return list.Items, err
 }
 
 // boundNamespace returns the namespace of the daemons' service account, or "" if it cannot be read.
 func (c *Client) boundNamespace(ctx context.Context) string {
 	var binding struct{ Subjects []struct{ Namespace string } }
-	if c.Get(ctx, daemonBinding, nil, &binding) != nil || len(binding.Subjects) == 0 {
+	if c.Get(ctx, daemonBinding, &binding) != nil || len(binding.Subjects) == 0 {
 		return ""
 	}
 	return binding.Subjects[0].Namespace

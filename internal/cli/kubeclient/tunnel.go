@@ -19,6 +19,7 @@ import (
 	"k8s.io/client-go/tools/remotecommand"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
 
 // A tunnel is a connection to a daemon's socket. The plugin runs TunnelCommand in the daemon's container, which
@@ -71,7 +72,7 @@ func (t *tunnel) Close() error {
 }
 
 // openTunnel connects to the daemon in a pod. ctx only limits the setup.
-func (c *connection) openTunnel(ctx context.Context, pod *corev1.Pod, pluginVersion string) (*tunnel, error) {
+func (c *Client) openTunnel(ctx context.Context, pod *corev1.Pod, pluginVersion string) (*tunnel, error) {
 	executor, err := c.executor(pod)
 	if err != nil {
 		return nil, configError(err)
@@ -111,18 +112,22 @@ func (c *connection) openTunnel(ctx context.Context, pod *corev1.Pod, pluginVers
 }
 
 // executor uses WebSocket, or SPDY where the server or a proxy lacks it, as kubectl does.
-func (c *connection) executor(pod *corev1.Pod) (remotecommand.Executor, error) {
-	req, err := c.request(Request{Method: "POST", Path: "/api/v1/namespaces/" + pod.Namespace + "/pods/" + pod.Name + "/exec", Query: url.Values{
+func (c *Client) executor(pod *corev1.Pod) (remotecommand.Executor, error) {
+	conn, err := c.connect()
+	if err != nil {
+		return nil, err
+	}
+	req, err := c.Build(kuberest.Request{Method: "POST", Path: "/api/v1/namespaces/" + pod.Namespace + "/pods/" + pod.Name + "/exec", Query: url.Values{
 		"container": {daemonContainer}, "command": {"bulkhead", TunnelCommand}, "stdin": {"true"}, "stdout": {"true"}, "stderr": {"true"},
 	}})
 	if err != nil {
 		return nil, err
 	}
-	spdy, err := remotecommand.NewSPDYExecutor(c.config, "POST", req.URL())
+	spdy, err := remotecommand.NewSPDYExecutor(conn.config, "POST", req.URL())
 	if err != nil {
 		return nil, err
 	}
-	websocket, err := remotecommand.NewWebSocketExecutor(c.config, "GET", req.URL().String())
+	websocket, err := remotecommand.NewWebSocketExecutor(conn.config, "GET", req.URL().String())
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +137,7 @@ func (c *connection) executor(pod *corev1.Pod) (remotecommand.Executor, error) {
 }
 
 // tunnelError explains why the command ended.
-func (c *connection) tunnelError(ctx context.Context, pod *corev1.Pod, err error, stderr, pluginVersion string) error {
+func (c *Client) tunnelError(ctx context.Context, pod *corev1.Pod, err error, stderr, pluginVersion string) error {
 	switch {
 	case apierrors.IsForbidden(err), apierrors.IsUnauthorized(err):
 		return withRBACHint(c.explain(ctx, err), pod.Namespace)

@@ -3,22 +3,16 @@ package kubewrite
 import (
 	"encoding/json"
 	"fmt"
-	"io"
-	"maps"
 	"net/http"
 	"net/http/httptest"
-	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 
-	jsonpatch "gopkg.in/evanphx/json-patch.v4"
-	"sigs.k8s.io/yaml"
-
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
@@ -27,30 +21,28 @@ import (
 
 // cluster is an API server that stores objects, and a real node that follows it.
 type cluster struct {
-	t       *testing.T
-	node    *node.Node
-	watched livetest.Server
-	writer  *Writer
-	client  *api.Client // through writer
+	t      *testing.T
+	node   *node.Node
+	server livetest.Server
+	writer *Writer
+	client *api.Client // through writer
 
 	otherNode api.Kubernetes // in the status
 
-	mu      sync.Mutex
-	objects map[string]*object // by path
-	version int
-	fail    func(r *http.Request) int // an HTTP status, or 0
+	mu   sync.Mutex
+	fail func(r *http.Request) int // an HTTP status, or 0
 }
 
 // newCluster starts a cluster in which api and web have connected to db, in the namespace shop.
 func newCluster(t *testing.T, manifests ...string) *cluster {
-	c := &cluster{t: t, objects: map[string]*object{}, fail: func(*http.Request) int { return 0 }}
+	c := &cluster{t: t, fail: func(*http.Request) int { return 0 }}
 	for _, text := range append([]string{"{apiVersion: v1, kind: Namespace, metadata: {name: shop, labels: {team: a}}}"}, manifests...) {
-		c.put(text)
+		c.server.Apply(t, text)
 	}
 	for i, app := range []string{"db", "api", "web"} {
-		c.watched.Apply(t, nodetest.Pod("shop", app, 2+i))
+		c.server.Apply(t, nodetest.Pod("shop", app, 2+i))
 	}
-	c.node, _ = nodetest.Follow(t, t.TempDir(), livetest.Kubeconfig(t, c.watched.Start(t, nil)))
+	c.node, _ = nodetest.Follow(t, t.TempDir(), livetest.Kubeconfig(t, c.server.Start(t, nil)))
 	nodetest.Connect(t, c.node, "shop/api", "shop/db", 5432)
 	nodetest.Connect(t, c.node, "shop/web", "shop/db", 5432)
 	fixture.Eventually(t, "the first list", func() error {
@@ -69,35 +61,19 @@ func newCluster(t *testing.T, manifests ...string) *cluster {
 }
 
 // put stores an object as another client would.
-func (c *cluster) put(text string) {
-	var o object
-	if err := yaml.Unmarshal([]byte(text), &o); err != nil {
-		c.t.Fatal(err)
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.storeLocked(&o)
-}
-
-func (c *cluster) storeLocked(o *object) {
-	c.version++
-	o.ResourceVersion, c.objects[o.path()] = strconv.Itoa(c.version), o
-	c.watched.Apply(c.t, asYAML(o))
-}
-
-func asYAML(o *object) string {
-	data, _ := yaml.Marshal(o)
-	return string(data)
-}
+func (c *cluster) put(text string) { c.server.Apply(c.t, text) }
 
 // dump returns the stored objects without bookkeeping.
 func (c *cluster) dump() string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	var lines []string
-	for _, key := range slices.Sorted(maps.Keys(c.objects)) {
-		data, _ := json.Marshal(c.objects[key].manifest())
-		lines = append(lines, string(data))
+	for _, collection := range []string{"/api/v1/namespaces", "/apis/bulkhead.dev/v1alpha1/policies"} {
+		err := kuberest.List(c.t.Context(), c.writer.kube.Client, collection, func(o *object) {
+			data, _ := json.Marshal(o.manifest())
+			lines = append(lines, string(data))
+		})
+		if err != nil {
+			c.t.Fatal(err)
+		}
 	}
 	return strings.Join(lines, "\n")
 }
@@ -111,49 +87,15 @@ func (c *cluster) setFailure(fail func(*http.Request) int) {
 // ServeHTTP is the API server for the Writer.
 func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	var answer any
 	code := c.fail(r)
+	c.mu.Unlock()
 	if code == 0 {
-		answer, code = c.handleLocked(r)
-	}
-	if code != http.StatusOK {
-		answer = map[string]any{"apiVersion": "v1", "kind": "Status", "status": "Failure", "code": code, "message": http.StatusText(code)}
+		c.server.ServeHTTP(w, r)
+		return
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_ = json.NewEncoder(w).Encode(answer)
-}
-
-func (c *cluster) handleLocked(r *http.Request) (any, int) {
-	body, _ := io.ReadAll(r.Body)
-	live, next := c.objects[r.URL.Path], &object{}
-	switch base := path.Base(r.URL.Path); {
-	case r.Method == http.MethodGet && (base == "namespaces" || strings.HasSuffix(base, "policies")):
-		items := slices.DeleteFunc(slices.Collect(maps.Values(c.objects)), func(o *object) bool { return o.collection() != r.URL.Path })
-		return map[string]any{"items": items}, http.StatusOK
-	case live == nil && (r.Method != http.MethodPost || base == "selfsubjectreviews"):
-		return nil, http.StatusNotFound
-	case r.Method == http.MethodGet, r.Method == http.MethodDelete && strings.Contains(string(body), "dryRun"):
-		return live, http.StatusOK
-	case r.Method == http.MethodDelete:
-		delete(c.objects, r.URL.Path)
-		c.watched.Delete(c.t, asYAML(live))
-		return live, http.StatusOK
-	case r.Method == http.MethodPatch:
-		original, _ := json.Marshal(live)
-		body, _ = jsonpatch.MergePatch(original, body)
-	}
-	if json.Unmarshal(body, next) != nil {
-		return nil, http.StatusBadRequest
-	}
-	if old := c.objects[next.path()]; old != nil && old.ResourceVersion != next.ResourceVersion {
-		return nil, http.StatusConflict
-	}
-	if !r.URL.Query().Has("dryRun") {
-		c.storeLocked(next)
-	}
-	return next, http.StatusOK
+	_ = json.NewEncoder(w).Encode(map[string]any{"apiVersion": "v1", "kind": "Status", "status": "Failure", "code": code, "message": http.StatusText(code)})
 }
 
 // RoundTrip is the daemon's API for the Writer.

@@ -114,7 +114,7 @@ func (w *Writer) namespaceEdits(ctx context.Context, labels []api.ModeLabel) ([]
 		}
 		if wanted[l.Namespace] == nil {
 			var live object
-			if err := w.kube.Get(ctx, namespaceObject(l.Namespace).path(), nil, &live); err != nil {
+			if err := w.kube.Get(ctx, namespaceObject(l.Namespace).path(), &live); err != nil {
 				return nil, err
 			}
 			wanted[l.Namespace] = live.clone()

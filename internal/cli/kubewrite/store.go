@@ -10,9 +10,10 @@ import (
 	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -21,7 +22,7 @@ const fieldManager = "kubectl-bulkhead"
 // get returns the live version of an object, or nil if it does not exist.
 func (w *Writer) get(ctx context.Context, o *object) (*object, error) {
 	var live object
-	err := w.kube.Get(ctx, o.path(), nil, &live)
+	err := w.kube.Get(ctx, o.path(), &live)
 	if api.HasCode(err, api.NotFound) {
 		return nil, nil
 	}
@@ -54,13 +55,12 @@ func (w *Writer) find(ctx context.Context, name api.PolicyName) (*object, error)
 }
 
 // list returns the objects with the kind and namespace of o.
-func (w *Writer) list(ctx context.Context, o *object) ([]*object, error) {
-	var list struct{ Items []*object }
-	err := w.kube.Get(ctx, o.collection(), nil, &list)
-	for _, item := range list.Items {
+func (w *Writer) list(ctx context.Context, o *object) (out []*object, err error) {
+	err = kuberest.List(ctx, w.kube.Client, o.collection(), func(item *object) {
 		item.TypeMeta = o.TypeMeta // lists of built-in kinds omit it
-	}
-	return list.Items, err
+		out = append(out, item)
+	})
+	return out, err
 }
 
 func namespaceObject(name string) *object {
@@ -69,7 +69,7 @@ func namespaceObject(name string) *object {
 
 // send performs one edit and returns it with the stored object. It fails if the object has changed since it was read.
 func (w *Writer) send(ctx context.Context, e edit, dryRun bool) (edit, error) {
-	r := kubeclient.Request{Method: http.MethodPut, Path: e.object().path(), Query: url.Values{"fieldManager": {fieldManager}}, Body: e.after}
+	r := kuberest.Request{Method: http.MethodPut, Path: e.object().path(), Query: url.Values{"fieldManager": {fieldManager}}, Body: e.after}
 	if dryRun {
 		r.Query.Set("dryRun", metav1.DryRunAll)
 	}
@@ -78,13 +78,13 @@ func (w *Writer) send(ctx context.Context, e edit, dryRun bool) (edit, error) {
 		r.Method, r.Path = http.MethodPost, e.after.collection()
 	case e.after == nil:
 		options := metav1.DeleteOptions{DryRun: r.Query["dryRun"], Preconditions: &metav1.Preconditions{UID: &e.before.UID}}
-		return e, w.kube.Do(ctx, kubeclient.Request{Method: http.MethodDelete, Path: r.Path, Body: options}, nil)
+		return e, w.kube.Do(ctx, kuberest.Request{Method: http.MethodDelete, Path: r.Path, Body: options}, nil)
 	case e.after.Kind == "Namespace":
 		patch, err := mergePatch(e.before, e.after)
 		if err != nil {
 			return e, err
 		}
-		r.Method, r.ContentType, r.Body = http.MethodPatch, kubeclient.MergePatch, patch
+		r.Patch, r.Body = types.MergePatchType, patch
 	}
 	var stored object
 	err := w.kube.Do(ctx, r, &stored)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/url"
 	"slices"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -58,7 +58,7 @@ func (f *Fallback) load(ctx context.Context, name string) (*namespace, error) {
 func (f *Fallback) checkHeartbeat(ctx context.Context, name, namespace string) (gaps []string) {
 	const remedy = "; ask a cluster administrator to run: kubectl bulkhead status"
 	var lease coordinationv1.Lease
-	if err := f.Kube.Get(ctx, servicegraph.LeasePath(name), nil, &lease); err != nil {
+	if err := f.Kube.Get(ctx, servicegraph.LeasePath(name), &lease); err != nil {
 		return []string{fmt.Sprintf("the age of the published connections is unknown (%v)%s", err, remedy)}
 	}
 	beat := servicegraph.HeartbeatOf(&lease)
@@ -75,15 +75,8 @@ func (f *Fallback) checkHeartbeat(ctx context.Context, name, namespace string) (
 }
 
 func (f *Fallback) list(ctx context.Context, path string) (items []json.RawMessage, err error) {
-	for next := ""; ; {
-		var page servicegraph.List
-		if err := f.Kube.Get(ctx, path, url.Values{"limit": {"100"}, "continue": {next}}, &page); err != nil {
-			return nil, err
-		}
-		if items, next = append(items, page.Items...), page.Metadata.Continue; next == "" {
-			return items, nil
-		}
-	}
+	err = kuberest.List(ctx, f.Kube, path, func(item json.RawMessage) { items = append(items, item) })
+	return items, err
 }
 
 // manifest is a policy object without its status and the server's metadata.

@@ -4,31 +4,25 @@ package team
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"io"
 	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
-
-// Reader reads objects of the Kubernetes API. Its errors are of type *api.Error.
-type Reader interface {
-	Get(ctx context.Context, path string, query url.Values, out any) error
-}
 
 // Fallback is an http.RoundTripper for the daemon's API. It uses Daemon until RBAC denies that, and published objects
 // from then on.
 type Fallback struct {
 	Daemon          http.RoundTripper
-	Kube            Reader
-	Namespace       func() string // that the command is limited to; empty: none
-	DaemonNamespace string        // empty: the chart's usual one
+	Kube            *kuberest.Client // its errors are of type *api.Error
+	Namespace       func() string    // that the command is limited to; empty: none
+	DaemonNamespace string           // empty: the chart's usual one
 	Warn            func(format string, args ...any)
 	Now             func() time.Time
 

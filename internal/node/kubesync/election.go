@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"context"
 	"strings"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/rest"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/kubesync/leader"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 )
@@ -28,7 +29,7 @@ func (k *API) LeaseOwners(ctx context.Context) ([]metav1.OwnerReference, error) 
 func (k *API) newElector() *leader.Elector {
 	namespace, name, _ := strings.Cut(k.LeaseName(), "/")
 	return &leader.Elector{
-		Client: k.source.Client(), Namespace: namespace, Name: name, Identity: k.cfg.Node, Now: k.now, Candidates: k.NodeCount,
+		Client: k.Client(), Namespace: namespace, Name: name, Identity: k.cfg.Node, Now: k.now, Candidates: k.NodeCount,
 		Owners: k.LeaseOwners,
 		Report: func(err error) {
 			switch {
@@ -56,8 +57,8 @@ func (k *API) NodeCount() (n int) {
 	return n
 }
 
-// Client returns the connection to the API server.
-func (k *API) Client() rest.Interface { return k.source.Client() }
+// Client returns a client for the API server.
+func (k *API) Client() *kuberest.Client { return kuberest.New(k.source.Client(), 30*time.Second) }
 
 // Synced reports whether the namespaces, pods and policies of the API server are known and applied.
 func (k *API) Synced() bool {

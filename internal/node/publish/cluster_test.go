@@ -6,12 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"net/netip"
-	"net/url"
 	"os"
-	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -20,6 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/team"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
@@ -188,21 +185,9 @@ func (c *cluster) publish() {
 	c.check(c.Publisher.Round(c.t.Context()))
 }
 
-var namespaced = regexp.MustCompile(`/namespaces/([^/]+)(/policies|/networkpolicies)$`)
-
-// Get implements team.Reader.
-func (c *cluster) Get(_ context.Context, path string, _ url.Values, out any) error {
-	response := httptest.NewRecorder()
-	c.server.ServeHTTP(response, httptest.NewRequest("GET", namespaced.ReplaceAllString(path, "$2"), nil))
-	if code := map[int]string{403: api.Denied, 404: api.NotFound}[response.Code]; code != "" {
-		return api.Errorf(code, "status %d", response.Code)
-	}
-	err := json.Unmarshal(response.Body.Bytes(), out)
-	if m := namespaced.FindStringSubmatch(path); m != nil {
-		list := out.(*servicegraph.List)
-		list.Items = slices.DeleteFunc(list.Items, func(o json.RawMessage) bool { return !strings.Contains(string(o), `"namespace":"`+m[1]+`"`) })
-	}
-	return err
+// kube returns the plugin's client for the API server.
+func (c *cluster) kube() *kubeclient.Client {
+	return kubeclient.New(kubeclient.Options{Kubeconfig: c.kubeconfig}, "test")
 }
 
 // RoundTrip is the daemons' API for a user without access to it.
@@ -212,14 +197,14 @@ func (c *cluster) RoundTrip(*http.Request) (*http.Response, error) {
 
 // team returns the client of a user who can read only one namespace.
 func (c *cluster) team(namespace string) *api.Client {
-	return api.NewClientWithTransport("the cluster", &team.Fallback{Daemon: c, Kube: c, Namespace: func() string { return namespace },
+	return api.NewClientWithTransport("the cluster", &team.Fallback{Daemon: c, Kube: c.kube().Client, Namespace: func() string { return namespace },
 		DaemonNamespace: "kube-system", Warn: c.t.Logf, Now: c.clock})
 }
 
 // objects returns the published objects of a namespace as JSON, by name.
 func (c *cluster) objects(namespace string) map[string]string {
-	var list servicegraph.List
-	c.check(c.Get(c.t.Context(), servicegraph.Collection(namespace), nil, &list))
+	var list struct{ Items []json.RawMessage }
+	c.check(c.kube().Get(c.t.Context(), servicegraph.Collection(namespace), &list))
 	out := map[string]string{}
 	for _, item := range list.Items {
 		o, err := servicegraph.Decode(item)

@@ -12,12 +12,10 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
 )
-
-// pageSize limits the objects in one response, and so the memory of a list.
-const pageSize = "50"
 
 // load reads all objects and restores the edges that the cluster has lost. Nothing is written before it succeeds, so
 // nodes with empty disks cannot erase what was learned.
@@ -52,27 +50,13 @@ func (p *Publisher) load(ctx context.Context) (err error) {
 
 // list visits all objects. One that cannot be decoded has an empty graph, and is therefore replaced or deleted.
 func (p *Publisher) list(ctx context.Context, visit func(*servicegraph.Object)) error {
-	for next := ""; ; {
-		result := p.Kubernetes.Client().Get().AbsPath(servicegraph.Collection("")).Param("limit", pageSize).Param("continue", next).Timeout(requestTimeout).Do(ctx)
-		if err := result.Error(); err != nil {
-			return err
+	return kuberest.List(ctx, p.Kubernetes.Client(), servicegraph.Collection(""), func(item json.RawMessage) {
+		o, err := servicegraph.Decode(item)
+		if err != nil {
+			p.Log.Warn("service graph ignored", "err", err)
 		}
-		var page servicegraph.List
-		raw, _ := result.Raw()
-		if err := json.Unmarshal(raw, &page); err != nil {
-			return err
-		}
-		for _, item := range page.Items {
-			o, err := servicegraph.Decode(item)
-			if err != nil {
-				p.Log.Warn("service graph ignored", "err", err)
-			}
-			visit(o)
-		}
-		if next = page.Metadata.Continue; next == "" {
-			return nil
-		}
-	}
+		visit(o)
+	})
 }
 
 // lostEdges returns the edges of an object that are unknown, or known only since a later time or without their review

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
 )
 
@@ -21,8 +24,6 @@ const (
 	// writeEvery limits the rate of writes, and refreshEvery that of the writes that only refresh an object.
 	writeEvery   = 100 * time.Millisecond
 	refreshEvery = time.Second
-
-	requestTimeout = 30 * time.Second
 )
 
 type objectKey struct{ namespace, name string }
@@ -114,7 +115,7 @@ func (p *Publisher) write(ctx context.Context, s *snapshot, changes []*change, i
 
 func (p *Publisher) writeOne(ctx context.Context, s *snapshot, c *change) error {
 	if c.service == (identity.Service{}) {
-		err := p.Kubernetes.Client().Delete().AbsPath(c.key.path()).Timeout(requestTimeout).Do(ctx).Error()
+		err := p.Kubernetes.Client().Do(ctx, kuberest.Request{Method: http.MethodDelete, Path: c.key.path()}, nil)
 		if err != nil && !apierrors.IsNotFound(err) {
 			return err
 		}
@@ -134,8 +135,8 @@ func (p *Publisher) writeOne(ctx context.Context, s *snapshot, c *change) error 
 
 // apply creates or replaces an object with server-side apply.
 func (p *Publisher) apply(ctx context.Context, path string, object any) error {
-	return p.Kubernetes.Client().Patch(types.ApplyPatchType).AbsPath(path).Param("fieldManager", "bulkheadd").Param("force", "true").
-		Body(encode(object)).Timeout(requestTimeout).Do(ctx).Error()
+	query := url.Values{"fieldManager": {"bulkheadd"}, "force": {"true"}}
+	return p.Kubernetes.Client().Do(ctx, kuberest.Request{Patch: types.ApplyPatchType, Path: path, Query: query, Body: object}, nil)
 }
 
 func (p *Publisher) heartbeatName() string {

@@ -3,7 +3,6 @@ package webhook
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,8 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
-	"github.com/bulkhead-firewall/bulkhead/kube/live"
 )
 
 // The chart creates an empty Secret and a ValidatingWebhookConfiguration without a certificate, so that it renders the
@@ -39,7 +38,7 @@ func secrets(namespace string) string { return path.Join("/api/v1/namespaces", n
 func (w *Webhook) watchSecret(ctx context.Context) {
 	namespace, name := w.objectName()
 	for {
-		err := live.WatchObject(ctx, w.kubernetes.Client(), secrets(namespace), name, func(s *corev1.Secret) error {
+		err := kuberest.WatchObject(ctx, w.kubernetes.Client(), secrets(namespace), name, func(s *corev1.Secret) error {
 			if c, err := readCredentials(s.Data); err == nil {
 				w.credentials.Store(c)
 			}
@@ -95,7 +94,7 @@ func (w *Webhook) registerOnce(ctx context.Context) error {
 func (w *Webhook) ensureCredentials(ctx context.Context, namespace, name string) (*credentials, error) {
 	at, host := path.Join(secrets(namespace), name), name+"."+namespace+".svc"
 	var secret corev1.Secret
-	if err := w.get(ctx, at, &secret); err != nil {
+	if err := w.kubernetes.Client().Get(ctx, at, &secret); err != nil {
 		return nil, err
 	}
 	if c, err := readCredentials(secret.Data); err == nil && c.usable(host, w.now()) {
@@ -105,7 +104,7 @@ func (w *Webhook) ensureCredentials(ctx context.Context, namespace, name string)
 	if err != nil {
 		return nil, err
 	}
-	if err := w.patch(ctx, at, types.MergePatchType, secret.ResourceVersion, "data", data); err != nil {
+	if err := w.kubernetes.Client().PatchField(ctx, at, types.MergePatchType, secret.ResourceVersion, "data", data); err != nil {
 		return nil, err
 	}
 	w.log.Info("webhook certificate generated", "secret", namespace+"/"+name)
@@ -116,7 +115,7 @@ func (w *Webhook) ensureCredentials(ctx context.Context, namespace, name string)
 func (w *Webhook) ensureConfiguration(ctx context.Context, name string, c *credentials) error {
 	at := path.Join(configurations, name)
 	var configuration admissionregistrationv1.ValidatingWebhookConfiguration
-	if err := w.get(ctx, at, &configuration); err != nil {
+	if err := w.kubernetes.Client().Get(ctx, at, &configuration); err != nil {
 		return err
 	}
 	var outdated []any
@@ -129,23 +128,5 @@ func (w *Webhook) ensureConfiguration(ctx context.Context, name string, c *crede
 	if len(outdated) == 0 {
 		return nil
 	}
-	return w.patch(ctx, at, types.StrategicMergePatchType, configuration.ResourceVersion, "webhooks", outdated)
-}
-
-func (w *Webhook) get(ctx context.Context, at string, into any) error {
-	result := w.kubernetes.Client().Get().AbsPath(at).Do(ctx)
-	if err := result.Error(); err != nil {
-		return err
-	}
-	raw, _ := result.Raw()
-	return json.Unmarshal(raw, into)
-}
-
-// patch changes a field of an object unless that has changed since it was read.
-func (w *Webhook) patch(ctx context.Context, at string, how types.PatchType, version, field string, value any) error {
-	body, err := json.Marshal(map[string]any{"metadata": map[string]string{"resourceVersion": version}, field: value})
-	if err != nil {
-		return err
-	}
-	return w.kubernetes.Client().Patch(how).AbsPath(at).Body(body).Do(ctx).Error()
+	return w.kubernetes.Client().PatchField(ctx, at, types.StrategicMergePatchType, configuration.ResourceVersion, "webhooks", outdated)
 }

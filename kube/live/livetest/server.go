@@ -76,26 +76,13 @@ var collections = map[string]string{
 // Apply puts objects in, as YAML documents.
 func (s *Server) Apply(t *testing.T, manifests string) {
 	t.Helper()
-	s.each(t, manifests, func(collection, key string, o json.RawMessage) {
-		kind := "ADDED"
-		if s.objects[collection][key] != nil {
-			kind = "MODIFIED"
-		}
-		if s.objects[collection] == nil {
-			s.objects[collection] = map[string]json.RawMessage{}
-		}
-		s.objects[collection][key] = o
-		s.tell(kind, collection, o)
-	})
+	s.each(t, manifests, s.storeLocked)
 }
 
 // Delete takes objects out.
 func (s *Server) Delete(t *testing.T, manifests string) {
 	t.Helper()
-	s.each(t, manifests, func(collection, key string, o json.RawMessage) {
-		delete(s.objects[collection], key)
-		s.tell("DELETED", collection, o)
-	})
+	s.each(t, manifests, s.removeLocked)
 }
 
 func (s *Server) each(t *testing.T, manifests string, do func(collection, key string, o json.RawMessage)) {
@@ -125,7 +112,8 @@ func (s *Server) each(t *testing.T, manifests string, do func(collection, key st
 		if err != nil {
 			t.Fatal(err)
 		}
-		do(collection, fmt.Sprint(meta["namespace"], "/", meta["name"]), raw)
+		namespace, _ := meta["namespace"].(string)
+		do(collection, fmt.Sprint(namespace, "/", meta["name"]), raw)
 	}
 }
 
@@ -162,7 +150,7 @@ func (s *Server) Forget() {
 	s.events, s.oldest = nil, s.version+1
 }
 
-// ServeHTTP answers lists and watches, and writes down everything else.
+// ServeHTTP serves lists and watches, stores the objects that Bulkhead writes, and records all other requests.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	if s.objects == nil {
@@ -173,14 +161,14 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case refused != 0:
 		fail(w, refused, "refused by the test")
-	case storedPath.MatchString(r.URL.Path):
+	case r.URL.Query().Get("watch") == "true":
+		s.watch(w, r)
+	case objectPath.MatchString(r.URL.Path):
 		s.serveStored(w, r)
 	case isDiscovery(r.URL.Path):
 		s.discover(w, r)
 	case r.Method != http.MethodGet:
 		s.write(w, r)
-	case r.URL.Query().Get("watch") == "true":
-		s.watch(w, r)
 	default:
 		s.list(w, r)
 	}
@@ -196,14 +184,7 @@ func fail(w http.ResponseWriter, code int, message string) {
 func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	w.Header().Set("Content-Type", "application/json")
-	fmt.Fprintf(w, `{"kind":"List","metadata":{"resourceVersion":"%d"},"items":[`, s.version)
-	comma := ""
-	for _, o := range s.objects[r.URL.Path] {
-		fmt.Fprintf(w, "%s%s", comma, o)
-		comma = ","
-	}
-	fmt.Fprint(w, "]}")
+	s.listLocked(w, r.URL.Path, "")
 }
 
 func (s *Server) watch(w http.ResponseWriter, r *http.Request) {

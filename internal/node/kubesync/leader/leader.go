@@ -7,9 +7,9 @@ package leader
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"path"
 	"sync/atomic"
 	"time"
@@ -17,8 +17,9 @@ import (
 	coordinationv1 "k8s.io/api/coordination/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/rest"
 	"k8s.io/utils/ptr"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
 
 const (
@@ -33,7 +34,7 @@ const (
 
 // Elector is one candidate. Set its exported fields before Run.
 type Elector struct {
-	Client          rest.Interface
+	Client          *kuberest.Client
 	Namespace, Name string // of the Lease
 	// Identity is unique among the candidates. A leader that restarts with the same identity resumes immediately.
 	Identity   string
@@ -83,21 +84,19 @@ func (e *Elector) attempt(ctx context.Context) error {
 	begin := e.Now()
 	leases := path.Join("/apis/coordination.k8s.io/v1/namespaces", e.Namespace, "leases")
 	lease := coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: e.Namespace, Name: e.Name}}
-	write := e.Client.Put().AbsPath(leases, e.Name)
-	raw, err := e.Client.Get().AbsPath(leases, e.Name).Do(ctx).Raw()
-	switch {
-	case apierrors.IsNotFound(err):
-		write = e.Client.Post().AbsPath(leases)
+	write := kuberest.Request{Method: http.MethodPut, Path: leases + "/" + e.Name, Body: &lease}
+	err := e.Client.Get(ctx, write.Path, &lease)
+	if apierrors.IsNotFound(err) {
+		write.Method, write.Path = http.MethodPost, leases
 		lease.OwnerReferences, err = e.Owners(ctx)
-	case err == nil:
-		err = json.Unmarshal(raw, &lease)
 	}
 	if err == nil && !e.available(&lease) {
 		e.renewed.Store(nil)
 		return nil
 	}
 	if err == nil {
-		err = write.Body(e.claim(&lease, begin)).Do(ctx).Error()
+		e.claim(&lease, begin)
+		err = e.Client.Do(ctx, write, nil)
 	}
 	switch {
 	case err == nil:
@@ -121,17 +120,12 @@ func (e *Elector) available(lease *coordinationv1.Lease) bool {
 	return e.Now().Sub(e.since) >= term
 }
 
-// claim returns the Lease as JSON, with this candidate as its holder.
-func (e *Elector) claim(lease *coordinationv1.Lease, at time.Time) []byte {
+// claim makes this candidate the holder of a Lease.
+func (e *Elector) claim(lease *coordinationv1.Lease, at time.Time) {
 	now, spec := metav1.NewMicroTime(at), &lease.Spec
 	if ptr.Deref(spec.HolderIdentity, "") != e.Identity {
 		spec.HolderIdentity, spec.AcquireTime = &e.Identity, &now
 	}
 	spec.RenewTime, spec.LeaseDurationSeconds = &now, ptr.To(int32(term/time.Second))
 	lease.APIVersion, lease.Kind = "coordination.k8s.io/v1", "Lease"
-	raw, err := json.Marshal(lease)
-	if err != nil {
-		panic(err) // strings, numbers and times
-	}
-	return raw
 }

@@ -12,6 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 )
@@ -35,7 +36,7 @@ func newElection(t *testing.T) *election {
 
 // candidate returns an Elector whose clock differs from the others' by skew.
 func (x *election) candidate(name string, skew time.Duration) *Elector {
-	return &Elector{Client: x.source.Client(), Namespace: "system", Name: "bulkhead", Identity: name,
+	return &Elector{Client: kuberest.New(x.source.Client(), time.Minute), Namespace: "system", Name: "bulkhead", Identity: name,
 		Now:    func() time.Time { return x.now.Add(skew) },
 		Owners: func(context.Context) ([]metav1.OwnerReference, error) { return nil, nil }}
 }
