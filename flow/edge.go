@@ -158,7 +158,7 @@ type Edge struct {
 	Activity uint64               // the highest [Record.Activity] of its long-lived connections
 	Held     string               // why it waits for a person's decision, see Review; empty: it does not
 	Decision Decision             // what a person said of it
-	Addrs    Earliest[netip.Addr] // behind an end of the world that has none of its own, the first ones
+	Addrs    Earliest[netip.Addr] // the first addresses of another node, or of an outside end that has none of its own
 	Process  Process              // that opened it, the first one known
 
 	Application Application // that is spoken

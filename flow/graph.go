@@ -302,10 +302,12 @@ func (e *Edge) meet(r *Record, client, server identity.Peer, via Dialled, lim Li
 	if e.Server.Kind == identity.World && e.Server.Name != "" {
 		e.Names.note(DNSName(e.Server.Name), r.Time, lim.Names)
 	}
+	_, toNode := e.Server.NodeName()
+	_, fromNode := e.Client.NodeName()
 	switch {
-	case e.Server.Kind == identity.World && !e.Server.Addr.IsValid():
+	case toNode && !via.Key.Addr.IsValid(), e.Server.Kind == identity.World && !e.Server.Addr.IsValid():
 		e.Addrs.note(r.Server, r.Time, lim.Workloads)
-	case e.Client.Kind == identity.World && !e.Client.Addr.IsValid():
+	case fromNode, e.Client.Kind == identity.World && !e.Client.Addr.IsValid():
 		e.Addrs.note(r.Client, r.Time, lim.Workloads)
 	}
 }

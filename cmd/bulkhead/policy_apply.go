@@ -24,8 +24,8 @@ With --shadow, the policies are evaluated alongside the active ones but block no
 "bulkhead policy shadow" to see the results.
 
 As "kubectl bulkhead", the command writes Kubernetes objects with your credentials. A shadow is named NAME.shadow,
---prune only removes policies of the kinds and namespaces in the files, and an object that Argo CD or Flux manages
-is not changed: the command prints a patch to commit and exits with 3.`,
+--prune only removes policies of the kinds and namespaces in the files, and an object that Argo CD, Flux or Helm
+manages is not changed: the command prints a patch to commit and exits with 3.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := cli.NeedFiles(cmd, paths); err != nil {

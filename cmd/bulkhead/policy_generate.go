@@ -132,7 +132,7 @@ func (a *app) writePolicies(dir, text string) error {
 	for l := range strings.Lines(summary) { // comments: what the policies close, and who has none
 		fmt.Fprint(a.Out, strings.TrimPrefix(l, "# "))
 	}
-	_, err = fmt.Fprintf(a.Out, "next: bulkhead policy simulate -f %s\n", dir)
+	_, err = fmt.Fprintln(a.Out, a.Suggest("next: bulkhead policy simulate -f"), dir)
 	return err
 }
 

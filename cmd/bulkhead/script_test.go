@@ -15,7 +15,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	testscript.Main(m, map[string]func(){"bulkhead": main})
+	testscript.Main(m, map[string]func(){"bulkhead": main, "kubectl-bulkhead": main})
 }
 
 // Each file of testdata is one command and case: what the daemon knows, what the user types, what
@@ -31,7 +31,7 @@ func TestScripts(t *testing.T) {
 			e.Setenv("TZ", "UTC")
 			return nil
 		},
-		Cmds: map[string]func(*testscript.TestScript, bool, []string){"daemon": startDaemon, "code": wantCode},
+		Cmds: map[string]func(*testscript.TestScript, bool, []string){"daemon": startDaemon, "code": wantCode, "suggested": runSuggested},
 	})
 }
 

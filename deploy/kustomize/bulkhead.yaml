@@ -1254,13 +1254,6 @@ spec:
             required:
             - namespaceSelector
             type: object
-            x-kubernetes-validations:
-            - message: this policy is enforced, and making it a shadow would end that;
-                to try a new version beside it, name the shadow NAME.shadow (kubectl
-                bulkhead policy apply --shadow does); to stop enforcing it, delete
-                it first
-              rule: '!has(self.mode) || self.mode != ''shadow'' || has(oldSelf.mode)
-                && oldSelf.mode == ''shadow'''
           status:
             description: What the daemons make of the policy.
             properties:
@@ -2372,13 +2365,6 @@ spec:
                 - critical
                 type: string
             type: object
-            x-kubernetes-validations:
-            - message: this policy is enforced, and making it a shadow would end that;
-                to try a new version beside it, name the shadow NAME.shadow (kubectl
-                bulkhead policy apply --shadow does); to stop enforcing it, delete
-                it first
-              rule: '!has(self.mode) || self.mode != ''shadow'' || has(oldSelf.mode)
-                && oldSelf.mode == ''shadow'''
           status:
             description: What the daemons make of the policy.
             properties:

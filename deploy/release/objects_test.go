@@ -73,14 +73,14 @@ func TestDefinitionServed(t *testing.T) {
 	}
 }
 
-// TestEnforcedPolicyStaysEnforced verifies that applying generated policies again as shadows cannot overwrite them.
-func TestEnforcedPolicyStaysEnforced(t *testing.T) {
+// TestPolicyCanBecomeShadow verifies that the API server accepts both changes of spec.mode. The webhook warns about one.
+func TestPolicyCanBecomeShadow(t *testing.T) {
 	define(t)
 	for _, step := range []struct{ spec, want string }{
 		{`{podSelector: {matchLabels: {app: none}}, mode: shadow}`, "created"},
 		{`{podSelector: {matchLabels: {app: other}}, mode: shadow}`, "configured"},
 		{`{podSelector: {matchLabels: {app: other}}}`, "configured"},
-		{`{podSelector: {matchLabels: {app: other}}, mode: shadow}`, "name the shadow NAME.shadow"},
+		{`{podSelector: {matchLabels: {app: other}}, mode: shadow}`, "configured"},
 	} {
 		if got := kubectl(native(step.spec), "apply", "-f", "-"); !strings.Contains(got, step.want) {
 			t.Errorf("%s: want %q, got %s", step.spec, step.want, got)

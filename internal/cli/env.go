@@ -50,6 +50,9 @@ type Env struct {
 	progress      sync.Mutex // held while the progress of a request is shown
 	lastMissing   string
 
+	program  string          // how suggested commands begin
+	commands map[string]bool // whose suggestions are rewritten; nil: none
+
 	command   string // path of the running command, such as "bulkhead policy lint"
 	StdinArgs string // arguments that make the command read stdin, for hints; empty means "-f -"
 	recursive bool   // read subdirectories
@@ -82,6 +85,7 @@ func (env *Env) CheckGlobals(cmd *cobra.Command) error {
 	}
 	err := env.selectCluster(cmd)
 	env.limitNamespace(cmd)
+	env.adaptSuggestions(cmd)
 	return err
 }
 

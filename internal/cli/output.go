@@ -27,6 +27,10 @@ func (env *Env) Print(v any, table func() error) error {
 	case "yaml":
 		return env.writeYAML(v)
 	}
+	if env.commands != nil {
+		defer func(out io.Writer) { env.Out = out }(env.Out)
+		env.Out = suggestionWriter{env.Out, env}
+	}
 	return table()
 }
 
@@ -41,7 +45,7 @@ func (env *Env) PrintNext(v any, line func() string) error {
 			err = env.writeYAML(v)
 		}
 	default:
-		_, err = fmt.Fprintln(env.Out, line())
+		_, err = fmt.Fprintln(env.Out, env.Suggest(line()))
 	}
 	return err
 }
@@ -143,13 +147,21 @@ func colorful(w io.Writer) bool { return os.Getenv("NO_COLOR") == "" && IsTermin
 
 // IsTerminal reports whether stream is a terminal.
 func IsTerminal(stream any) bool {
-	f, ok := stream.(*os.File)
-	return ok && isatty.IsTerminal(f.Fd())
+	f := fileOf(stream)
+	return f != nil && isatty.IsTerminal(f.Fd())
+}
+
+func fileOf(stream any) *os.File {
+	if w, ok := stream.(suggestionWriter); ok {
+		return fileOf(w.Writer)
+	}
+	f, _ := stream.(*os.File)
+	return f
 }
 
 // TerminalWidth returns the number of columns of a terminal, or 0 if it is unknown.
 func TerminalWidth(stream any) int {
-	if f, ok := stream.(*os.File); ok && IsTerminal(f) {
+	if f := fileOf(stream); IsTerminal(stream) {
 		if width, _, err := term.GetSize(int(f.Fd())); err == nil {
 			return width
 		}

@@ -39,13 +39,6 @@ var celRules = map[string][]celRule{
 	},
 }
 
-// staysEnforced keeps a new shadow from overwriting the enforced policy that it is to replace.
-var staysEnforced = celRule{
-	`!has(self.mode) || self.mode != 'shadow' || has(oldSelf.mode) && oldSelf.mode == 'shadow'`,
-	"this policy is enforced, and making it a shadow would end that; to try a new version beside it, name the shadow NAME" +
-		policy.ShadowSuffix + " (kubectl bulkhead policy apply --shadow does); to stop enforcing it, delete it first",
-}
-
 // bounds of lists: the API computes from them what CEL rules could cost, and refuses what is unbounded.
 var listBounds = map[string]int{"ingress": 1000, "egress": 1000, "ports": 500}
 
@@ -104,8 +97,6 @@ func (g *generator) definition(kind nativeKind, root *jsonschema.Schema) node {
 			column("Enforced", text, `.status.conditions[?(@.type=="Enforced")].status`, "whether all selected services are in mode enforce"),
 			column("Reason", text, `.status.conditions[?(@.type=="Enforced")].reason`, "why it is enforced or not"),
 			column("Would-Deny", integer, ".status.shadow.wouldDeny", "connections that a shadow would deny"))
-		rules, _ := spec["x-kubernetes-validations"].([]node)
-		spec["x-kubernetes-validations"] = append(rules, node{"rule": staysEnforced.rule, "message": staysEnforced.message})
 	}
 	columns = append(columns, column("Age", "date", ".metadata.creationTimestamp", ""))
 	return node{

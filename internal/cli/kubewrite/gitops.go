@@ -1,6 +1,7 @@
 package kubewrite
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -13,34 +14,59 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// controllers are the GitOps tools that would revert a live edit, with the marks that they leave on an object.
+// controllers are the tools that would revert a live edit, with the marks that they leave on an object.
 var controllers = []struct {
 	name     string
-	keys     []string // of labels or annotations; the value names the application
-	managers []string
+	keys     []string // of labels or annotations that track the whole object; the value names the application
+	managers []string // field managers
 }{
 	{"Argo CD", []string{"argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance"}, []string{"argocd-controller", "argocd-application-controller"}},
 	{"Flux", []string{"kustomize.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/name"}, []string{"kustomize-controller"}},
+	{"Helm", []string{"meta.helm.sh/release-name"}, []string{"helm"}},
 }
 
-// managedBy returns the GitOps tool that manages an object, or "".
-func managedBy(o *object) string {
+// managedBy returns the tool that would revert an edit or conflict with it, or "".
+//
+// Tools create Namespaces that are in no manifest, and Helm leaves the labels of others alone. In those cases only a
+// mode that the tool has set itself counts.
+func managedBy(e edit) string {
+	o := e.before
+	if o == nil {
+		return ""
+	}
 	for _, c := range controllers {
+		ownsEdit := slices.ContainsFunc(o.ManagedFields, func(f metav1.ManagedFieldsEntry) bool {
+			return slices.Contains(c.managers, f.Manager) && (o.Kind != "Namespace" || ownsChangedMode(f, e))
+		})
 		for _, key := range c.keys {
-			if application, _, _ := strings.Cut(o.Labels[key]+o.Annotations[key], ":"); application != "" {
+			application, _, _ := strings.Cut(o.Labels[key]+o.Annotations[key], ":")
+			if application != "" && (ownsEdit || c.name != "Helm" || o.Kind != "Namespace") {
 				return fmt.Sprintf("%s (%q)", c.name, application)
 			}
 		}
-		if slices.ContainsFunc(o.ManagedFields, func(f metav1.ManagedFieldsEntry) bool { return slices.Contains(c.managers, f.Manager) }) {
+		if ownsEdit {
 			return c.name
 		}
 	}
 	return ""
 }
 
-// checkManaged returns an error with the edits as patches if a GitOps tool manages any of their objects.
+// ownsChangedMode reports whether a field manager has set a label or annotation that an edit changes.
+func ownsChangedMode(f metav1.ManagedFieldsEntry, e edit) bool {
+	changes := func(before, after map[string]string) bool {
+		for key, value := range before {
+			if after[key] != value && f.FieldsV1 != nil && bytes.Contains(f.FieldsV1.Raw, []byte(`"f:`+key+`"`)) {
+				return true
+			}
+		}
+		return false
+	}
+	return changes(e.before.Labels, e.after.Labels) || changes(e.before.Annotations, e.after.Annotations)
+}
+
+// checkManaged returns an error with the edits as patches if another tool manages any of their objects.
 func checkManaged(edits []edit) error {
-	i := slices.IndexFunc(edits, func(e edit) bool { return e.before != nil && managedBy(e.before) != "" })
+	i := slices.IndexFunc(edits, func(e edit) bool { return managedBy(e) != "" })
 	if i < 0 {
 		return nil
 	}
@@ -53,7 +79,7 @@ func checkManaged(edits []edit) error {
 		patches = append(patches, text)
 	}
 	refusal := api.Errorf(api.Conflict, "%s is managed by %s, which would revert a live edit; nothing was changed; commit the patch to your repository",
-		edits[i].before, managedBy(edits[i].before))
+		edits[i].before, managedBy(edits[i]))
 	refusal.Patch = strings.Join(patches, "---\n")
 	return refusal
 }

@@ -120,7 +120,7 @@ func (w *Writer) check(ctx context.Context, edits []edit) ([]edit, error) {
 		if e.before != nil && e.after != nil && sameContent(e.before, e.after) {
 			continue
 		}
-		if e.before != nil && managedBy(e.before) != "" { // the user may have no write access
+		if managedBy(e) != "" { // the user may have no write access
 			changes = append(changes, e)
 			continue
 		}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"sigs.k8s.io/yaml"
+
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
@@ -129,7 +131,6 @@ func TestManagedObjectsGetAPatch(t *testing.T) {
 	const head = "apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata:\n  name: db\n  namespace: shop\n"
 	for metadata, tool := range map[string]string{
 		", annotations: {argocd.argoproj.io/tracking-id: 'store:bulkhead.dev/Policy:shop/db'}": `Argo CD ("store")`,
-		", managedFields: [{manager: argocd-controller}]":                                      "Argo CD",
 		", labels: {kustomize.toolkit.fluxcd.io/name: store}":                                  `Flux ("store")`,
 	} {
 		c := newCluster(t, dbPolicy("db", "a", metadata), "{apiVersion: v1, kind: Namespace, metadata: {name: git"+metadata+"}}")
@@ -255,5 +256,31 @@ func TestApplyKeepsKeysOfOtherWriters(t *testing.T) {
 	live = applied(live, decoded(", labels: {kept: x, foreign: x}")) // as read back from the cluster
 	if got := applied(live, decoded(", labels: {new: x}")).Labels; fmt.Sprint(got) != "map[foreign:x new:x]" {
 		t.Errorf("labels: %v", got)
+	}
+}
+
+func TestOwnership(t *testing.T) {
+	const (
+		release  = "annotations: {meta.helm.sh/release-name: store}"
+		setsMode = `labels: {bulkhead.dev/mode: learn}, managedFields: [{manager: %s, fieldsV1: {"f:metadata": {"f:labels": {"f:bulkhead.dev/mode": {}}}}}]`
+	)
+	for _, tt := range []struct{ kind, metadata, want string }{
+		{"Policy", "managedFields: [{manager: argocd-controller}]", "Argo CD"},
+		{"NetworkPolicy", release, `Helm ("store")`},
+		{"NetworkPolicy", "labels: {app.kubernetes.io/managed-by: Helm}", ""}, // helm template | kubectl apply
+		{"Namespace", "managedFields: [{manager: argocd-controller}]", ""},    // CreateNamespace=true
+		{"Namespace", fmt.Sprintf(setsMode, "argocd-controller"), "Argo CD"},  // managedNamespaceMetadata
+		{"Namespace", release + ", managedFields: [{manager: helm}]", ""},
+		{"Namespace", release + ", " + fmt.Sprintf(setsMode, "helm"), `Helm ("store")`},
+	} {
+		var before object
+		if err := yaml.Unmarshal(fmt.Appendf(nil, "{kind: %s, metadata: {name: a, %s}}", tt.kind, tt.metadata), &before); err != nil {
+			t.Fatal(err)
+		}
+		after := before.clone()
+		after.setMode("", "alert")
+		if got := managedBy(edit{&before, after}); got != tt.want {
+			t.Errorf("%s with %s: managed by %q, want %q", tt.kind, tt.metadata, got, tt.want)
+		}
 	}
 }

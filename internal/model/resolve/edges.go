@@ -39,10 +39,7 @@ func PeersOf(view *identity.View, end flow.End, seen flow.Earliest[flow.Member],
 	case identity.Resolver:
 		return addrPeers(identity.Peer{Kind: identity.Resolver}, view.Resolvers)
 	case identity.Network:
-		if p := view.Network(end.Name); len(p) > 0 {
-			return []identity.Peer{{Kind: identity.Network, Network: end.Name, Addr: p[0].Addr()}}
-		}
-		return nil
+		return networkPeers(view, end, hosts)
 	case identity.VIP:
 		return addrPeers(identity.Peer{Kind: identity.VIP, Network: end.Name}, SortedVIPs(view, end.Name))
 	}
@@ -99,7 +96,37 @@ func ServersOf(view *identity.View, e *flow.Edge) []identity.Peer {
 	if p, runs := NodeResolver(view); runs && e.Server.Kind == identity.Node && e.Port == 53 {
 		return []identity.Peer{p}
 	}
+	if node, ok := e.Server.NodeName(); ok && len(e.Addrs.Items) == 0 { // recorded by an older version
+		if a := APIServerAt(view, node, e.Protocol, e.Port); a.IsValid() {
+			return []identity.Peer{{Kind: identity.Network, Network: e.Server.Name, Addr: a}}
+		}
+	}
 	return PeersOf(view, e.Server, e.Servers, e.Addrs)
+}
+
+// networkPeers returns the recorded addresses that still belong to a named network or another node, or else its first.
+// Rules can distinguish the addresses of a node.
+func networkPeers(view *identity.View, end flow.End, seen flow.Earliest[netip.Addr]) (out []identity.Peer) {
+	prefixes := view.Network(end.Name)
+	for _, a := range seen.Items {
+		if slices.ContainsFunc(prefixes, func(p netip.Prefix) bool { return p.Contains(a.What) }) {
+			out = append(out, identity.Peer{Kind: identity.Network, Network: end.Name, Addr: a.What})
+		}
+	}
+	if len(out) == 0 && len(prefixes) > 0 {
+		out = append(out, identity.Peer{Kind: identity.Network, Network: end.Name, Addr: prefixes[0].Addr()})
+	}
+	return out
+}
+
+// APIServerAt returns the address at which the Kubernetes API server listens on a port of a node, or the zero value.
+func APIServerAt(view *identity.View, node string, protocol identity.Protocol, port uint16) netip.Addr {
+	for _, e := range view.APIServer() {
+		if e.Protocol == protocol && e.Port == port && slices.Contains(view.NodesAt(e.Addr), node) {
+			return e.Addr
+		}
+	}
+	return netip.Addr{}
 }
 
 // NodeResolver is the node by that of its addresses at which a resolver answers, if one runs there: Podman has its own.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
@@ -55,16 +56,19 @@ func (k *API) lint() {
 		k.log.Error("policies of the Kubernetes API not checked", "err", err)
 		return
 	}
-	found := map[string]string{}
-	for _, f := range lint.Check(set, k.index.View(), lint.Options{Strict: true, Bound: 1}) { // rules are not compared
+	view, findings, found := k.index.View(), map[string]string{}, map[string]string{}
+	for _, f := range lint.Check(set, view, lint.Options{Strict: true, Bound: 1}) { // rules are not compared
 		key := policyKey(names[f.Policy])
 		if slices.Contains(desired.TypoChecks, f.Check) && found[key] == "" {
-			found[key] = fmt.Sprintf("%s: %s; %s", f.Path, f.Message, f.Fix)
+			findings[key] = fmt.Sprintf("%s: %s; %s", f.Path, f.Message, f.Fix)
+			if found[key] = findings[key]; !visibleIn(names[f.Policy].Namespace, &f, view) {
+				found[key] = f.Path + ": it matches nothing in the cluster; check the spelling, or ask an administrator for the finding in: kubectl bulkhead status"
+			}
 		}
 	}
 	k.mu.Lock()
 	told, uids := k.findingsReported, maps.Clone(k.uids)
-	k.findings, k.findingsReported = maps.Clone(found), map[string]string{}
+	k.findings, k.findingsReported = findings, map[string]string{}
 	k.mu.Unlock()
 	missing := policies.MissingGroups() // only for Events: the status lists them for all sources
 	for _, s := range names {
@@ -85,6 +89,29 @@ func (k *API) lint() {
 		}
 		k.mu.Unlock()
 	}
+}
+
+// visibleIn reports whether the users of a namespace may read a finding about one of its policies. A suggestion comes
+// from the whole cluster, so it could reveal the labels, ports or names of other namespaces.
+func visibleIn(namespace string, f *lint.Finding, view *identity.View) bool {
+	switch {
+	case namespace == "" || f.Check == "never-matches":
+		return true
+	case f.Check == "service-port":
+		return strings.Contains(f.Message, " Service "+namespace+"/") || strings.Contains(f.Message, " Service default/kubernetes;")
+	case f.Check == "unknown-port-name" && strings.HasPrefix(f.Path, "spec.ingress"):
+		return true
+	}
+	return f.New != "" && slices.ContainsFunc(view.In(namespace), func(w *identity.Workload) bool {
+		for _, labels := range []identity.Labels{w.Labels, w.NamespaceLabels} {
+			for key, value := range labels {
+				if key == f.New || value == f.New {
+					return true
+				}
+			}
+		}
+		return namespace == f.New || slices.ContainsFunc(w.Ports, func(p identity.ContainerPort) bool { return p.Name == f.New })
+	})
 }
 
 // LintWarnings lists what lint found, for status.

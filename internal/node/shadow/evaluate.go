@@ -3,6 +3,7 @@ package shadow
 import (
 	"fmt"
 	"net/netip"
+	"path"
 	"sync"
 	"time"
 
@@ -132,7 +133,7 @@ func shadowAlert(at store.PolicyRef, x *trackedEdge, r *comparison) alert.Alert 
 		Kind: alert.Shadow, Severity: alert.Low, Protocol: x.Protocol, Port: x.Port, Verdict: policy.Allow, Count: max(x.sinceAlert, 1),
 		First: x.First, Last: r.time, Breaks: "shadow " + store.PolicyRef{Key: at.Key}.String(),
 		Reason: fmt.Sprintf("%s on %s is allowed at the %s, and the shadow %s would deny it: %s", r.example, flow.PortName(x.Protocol, x.Port), end, store.PolicyRef{Key: at.Key}, x.Reason),
-		Advice: fmt.Sprintf("if this is expected, allow it in the shadow and apply it again; to list its denials: bulkhead policy shadow %s", at.Namespace+"/"+at.Name),
+		Advice: fmt.Sprintf("if this is expected, allow it in the shadow and apply it again; to list its denials: bulkhead policy shadow %s", path.Join(at.Kind, at.Namespace, at.Name)),
 	}
 }
 

@@ -95,7 +95,7 @@ func (s *Server) each(t *testing.T, manifests string, do func(collection, key st
 	for _, text := range strings.Split(manifests, "\n---\n") {
 		var o map[string]any
 		read := json.Unmarshal // much faster, where that does
-		if !strings.HasPrefix(text, "{") {
+		if !strings.HasPrefix(text, `{"`) {
 			read = func(data []byte, into any) error { return yaml.Unmarshal(data, into) }
 		}
 		if err := read([]byte(text), &o); err != nil {

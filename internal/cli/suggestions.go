@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"io"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// Messages suggest commands in the form "bulkhead status", and the daemon does not know how it was called. This file
+// rewrites them for a user of the kubectl plugin, so that they run as printed and against the same cluster.
+
+var (
+	// suggestion matches the program name and the word after it. A line that starts with # is matched as a whole,
+	// because it is a comment in a document.
+	suggestion = regexp.MustCompile(`(?m)^[-+ ]*#.*$|(^|[ ("\x60])(?:kubectl )?bulkhead ([a-z][a-z-]*)`)
+	plainWord  = regexp.MustCompile(`^[\w./:@=-]+$`)
+)
+
+// adaptSuggestions determines how suggested commands must begin.
+func (env *Env) adaptSuggestions(cmd *cobra.Command) {
+	if !env.Plugin && env.Kube == nil {
+		return
+	}
+	env.program, env.commands = cmd.Root().DisplayName(), map[string]bool{}
+	for _, name := range []string{"socket", "kubeconfig", "context", "bulkhead-namespace"} {
+		if f := cmd.Flags().Lookup(name); f != nil && f.Changed {
+			env.program += " --" + name + "=" + shellWord(f.Value.String())
+		}
+	}
+	for _, c := range cmd.Root().Commands() {
+		env.commands[c.Name()] = true
+	}
+	env.Err = suggestionWriter{env.Err, env}
+}
+
+func shellWord(s string) string {
+	if plainWord.MatchString(s) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
+// Suggest returns a text in which the suggested commands begin as this invocation did.
+func (env *Env) Suggest(text string) string {
+	return suggestion.ReplaceAllStringFunc(text, func(match string) string {
+		if m := suggestion.FindStringSubmatch(match); env.commands[m[2]] {
+			return m[1] + env.program + " " + m[2]
+		}
+		return match
+	})
+}
+
+// suggestionWriter applies [Env.Suggest] to each write.
+type suggestionWriter struct {
+	io.Writer
+	env *Env
+}
+
+func (w suggestionWriter) Write(p []byte) (int, error) {
+	_, err := io.WriteString(w.Writer, w.env.Suggest(string(p)))
+	return len(p), err
+}
