@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/tamper"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
@@ -160,7 +161,7 @@ func (w *workload) merged(more store.Workload) (store.Workload, bool) {
 		switch {
 		case at < 0:
 			r.Interfaces = append(r.Interfaces, ifc)
-		case !sameInterface(r.Interfaces[at], ifc), r.Interfaces[at].Found: // re-made by the runtime under the same name; or found before
+		case !tamper.SameInterface(r.Interfaces[at], ifc), r.Interfaces[at].Found: // re-made by the runtime under the same name; or found before
 			r.Interfaces[at] = ifc
 		default:
 			continue
@@ -183,10 +184,6 @@ func (w *workload) without(ifname string) (store.Workload, bool) {
 	}
 	r.Interfaces = slices.DeleteFunc(slices.Clone(r.Interfaces), func(i store.Interface) bool { return i.Name == ifname })
 	return r, slices.ContainsFunc(r.Interfaces, func(i store.Interface) bool { return !i.Found })
-}
-
-func sameInterface(a, b store.Interface) bool {
-	return a.Host == b.Host && a.HostIndex == b.HostIndex && a.MAC == b.MAC && slices.Equal(a.Addrs, b.Addrs)
 }
 
 func Union(a, b []netip.Addr) []netip.Addr {

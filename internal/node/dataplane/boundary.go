@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/tamper"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet/topology"
@@ -25,19 +26,12 @@ const (
 	legacyCheckEvery = 2 * time.Millisecond
 )
 
-// layoutWatch schedules the reading of a workload's layout. Only signal is for other goroutines.
+// layoutWatch schedules the reading of a workload's layout. Only rest is restricted to its goroutine.
 type layoutWatch struct {
 	changed chan struct{}    // size 1
 	rest    <-chan time.Time // changes wait until it fires; nil: they do not wait
 
-	forwarding bool // the workload changed a forwarding sysctl
-}
-
-func (l *layoutWatch) signal() {
-	select {
-	case l.changed <- struct{}{}:
-	default:
-	}
+	forwarding atomic.Bool // the workload changed a forwarding sysctl
 }
 
 func (l *layoutWatch) due() <-chan struct{} {
@@ -51,13 +45,12 @@ func (l *layoutWatch) due() <-chan struct{} {
 func (w *workload) onLayoutChange(g *nsHandle) {
 	began := time.Now()
 	w.followLayout()
-	g.layout.rest = time.After(min(checkShare*time.Since(began), checkPause))
+	g.layout.rest = time.After(tamper.Pause(began))
 }
 
 // followForwarding prepares for a workload that is about to route, so that its first connection is learned.
-func (w *workload) followForwarding(g *nsHandle, e firewall.Event) {
-	if e.Kind == firewall.EventSysctl && strings.Contains(e.What, ".forwarding ") && !g.layout.forwarding {
-		g.layout.forwarding = true
+func (w *workload) followForwarding(e firewall.Event) {
+	if e.Kind == firewall.EventSysctl && strings.Contains(e.What, ".forwarding ") && !w.handle.layout.forwarding.Swap(true) {
 		w.kick("forwarding")
 	}
 }
@@ -67,7 +60,7 @@ func (w *workload) followLayout() {
 	r, runtime := w.Record(), map[int][]netip.Addr{}
 	w.mu.Lock()
 	for _, i := range r.Interfaces {
-		if index := w.places[i.Name].index; index != 0 {
+		if index := w.places[i.Name].Index; index != 0 {
 			runtime[index] = i.Addrs
 		}
 	}
@@ -124,10 +117,10 @@ func (w *workload) setBoundary(spec *firewall.Spec, g *nsHandle, state *desired.
 	grant := sources.Granted(state.SetOf(w.id), view, me)
 	layout := w.currentLayout()
 	spec.Sources, spec.Shared = grant.Sources, grant.Shared
-	spec.Protected = w.dp.protector.For(view, state, me, g.layout.forwarding || expectsForeign(layout, spec))
+	spec.Protected = w.dp.protector.For(view, state, me, g.layout.forwarding.Load() || expectsForeign(layout, spec))
 
 	// The value of ip_forward does not identify a router with one interface: pods inherit it from the node.
-	forwards := len(grant.Sources) > 0 || spec.Mode != policy.Enforce && (g.layout.forwarding || w.dp.protector.IsSender(me.Service))
+	forwards := len(grant.Sources) > 0 || spec.Mode != policy.Enforce && (g.layout.forwarding.Load() || w.dp.protector.IsSender(me.Service))
 	// Without rules on the node, the bridge or device that takes the frames must stay filtered.
 	exposed := slices.ContainsFunc(spec.Interfaces, func(i firewall.Interface) bool { return i.Machine && i.Host == "" })
 	if (layout.Internal || forwards) && !exposed && !g.hookFull {
@@ -206,7 +199,7 @@ func (w *workload) applyAtSockets(g *nsHandle, spec *firewall.Spec) (changes int
 		return changes, err
 	}
 	g.redirected, g.hookFull = false, true
-	w.alert(alert.Tampering{Time: w.dp.now(), Harmless: true,
+	w.scope.AlertTampering(alert.Tampering{Time: w.dp.now(), Harmless: true,
 		What:   "an nftables hook has so many chains that Bulkhead's finds no place there",
 		Why:    "packets are filtered at the workload's sockets, by their translated ports; forwarded packets are filtered only by the guard",
 		Advice: "find out what creates them (nft list hooks, in the container's namespace), and stop that container"})

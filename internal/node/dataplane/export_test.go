@@ -15,7 +15,7 @@ type Simulated = *workload
 // AddSimulated adds a workload without a namespace or a goroutine. Its socket list is valid until the given time.
 func (dp *Manager) AddSimulated(r store.Workload, listening map[procinfo.Port]bool, until time.Time) Simulated {
 	w := dp.prepare(r)
-	w.sockets.ports, w.sockets.taken = listening, until
+	w.Assume(listening, until)
 	dp.announce(w)
 	return w
 }
@@ -30,7 +30,7 @@ func (dp *Manager) RemoveSimulated(w *workload) {
 }
 
 // SimulateQuery processes a DNS query of the workload.
-func (w *workload) SimulateQuery(name string) { w.onDNSQuery(name) }
+func (w *workload) SimulateQuery(name string) { w.names.Query(name) }
 
 // SimulateResponse processes a DNS response without changing rules.
-func (w *workload) SimulateResponse(a flow.Answer, at time.Time) { w.names.Learn(a, w.opens(), at) }
+func (w *workload) SimulateResponse(a flow.Answer) { _ = w.names.Allow(nil, a) }

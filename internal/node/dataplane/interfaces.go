@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	vnetns "github.com/vishvananda/netns"
@@ -15,13 +16,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/tamper"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
 // followHostEnds detects renamed host interfaces and has their guards recreated. Since Linux 6.16 a rename detaches
 // the chain, without an event in the container.
-func (w *workload) followHostEnds(g *nsHandle) {
+func (w *workload) followHostEnds() {
 	before := w.Record()
 	now := before
 	now.Interfaces = slices.Clone(before.Interfaces)
@@ -41,7 +43,7 @@ func (w *workload) followHostEnds(g *nsHandle) {
 		return
 	}
 	defer w.dp.attaching.Unlock()
-	if !slices.EqualFunc(w.Record().Interfaces, before.Interfaces, sameInterface) {
+	if !slices.EqualFunc(w.Record().Interfaces, before.Interfaces, tamper.SameInterface) {
 		return
 	}
 	if err := w.dp.keep(now); err != nil {
@@ -51,23 +53,24 @@ func (w *workload) followHostEnds(g *nsHandle) {
 	w.dp.announce(w)
 	w.kick("interfaces")
 	for _, what := range renamed {
-		w.alert(alert.Tampering{Time: w.dp.now(), What: what, Harmless: true, Severity: alert.High,
+		w.scope.AlertTampering(alert.Tampering{Time: w.dp.now(), What: what, Harmless: true, Severity: alert.High,
 			Why:    "only a process on the node can do this; on kernels that bind chains to interface names, the guard was inactive for up to a second, while the namespace rules stayed active",
 			Advice: "find out what renames interfaces on this node (a udev rule or a .link file) and exclude container interfaces"})
 	}
 }
 
-// place is where an interface of a workload is now.
-type place struct {
-	index  int    // in the namespace
-	name   string // in the namespace; the container can rename it
-	absent bool   // neither it nor an end of it on the host is there
+// inspect locates the interfaces and detects redirects.
+func (w *workload) inspect(g *nsHandle) {
+	g.inspected = time.Now()
+	w.locate(g)
+	w.followLayout()
+	w.followRewriting(g)
 }
 
 // locate looks where the workload's interfaces are: the container can rename them, move them away or
 // delete them, and the host can bring new ones without an ADD. Those get a guard like the others.
 func (w *workload) locate(g *nsHandle) {
-	g.events.again = false
+	g.relocate = false
 	before := w.Record()
 	w.mu.Lock()
 	were := w.places
@@ -79,12 +82,12 @@ func (w *workload) locate(g *nsHandle) {
 		}
 		return
 	}
-	g.events.links = make([]int, len(links))
+	g.links = make([]int, len(links))
 	for i, l := range links {
-		g.events.links[i] = l.Attrs().Index
+		g.links[i] = l.Attrs().Index
 	}
 	changed := w.adoptDiscovered(g, before, found, own)
-	places := map[string]place{}
+	places := map[string]tamper.Place{}
 	w.mu.Lock()
 	for _, i := range w.record.Interfaces {
 		places[i.Name] = placeOf(i, w.places[i.Name], links)
@@ -100,7 +103,7 @@ func (w *workload) locate(g *nsHandle) {
 // inspectLinks lists those of the namespace's links that may be the workload's own, and those that only the host
 // can have made. It does so on a goroutine of its own: netlink's buffer of 64 KiB lies on its stack, which would
 // stay as large in every workload's routine.
-func (w *workload) inspectLinks(r store.Workload, were map[string]place) (links []netlink.Link, found, own []store.Interface, err error) {
+func (w *workload) inspectLinks(r store.Workload, were map[string]tamper.Place) (links []netlink.Link, found, own []store.Interface, err error) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -110,7 +113,7 @@ func (w *workload) inspectLinks(r store.Workload, were map[string]place) (links 
 	return links, found, own, err
 }
 
-func listInside(r store.Workload, were map[string]place) (links []netlink.Link, found, own []store.Interface, err error) {
+func listInside(r store.Workload, were map[string]tamper.Place) (links []netlink.Link, found, own []store.Interface, err error) {
 	ns, err := hostnet.OpenNamespace(r.NetNS)
 	if err != nil {
 		return nil, nil, nil, err
@@ -134,7 +137,7 @@ func listInside(r store.Workload, were map[string]place) (links []netlink.Link, 
 		return hostnet.LinksOf(ns, func(l netlink.Link) bool {
 			a := l.Attrs()
 			return id >= 0 && a.NetNsID == id || slices.ContainsFunc(r.Interfaces, func(i store.Interface) bool {
-				return matchesLink(i, l) || a.Name == i.Name || a.Index == were[i.Name].index
+				return matchesLink(i, l) || a.Name == i.Name || a.Index == were[i.Name].Index
 			})
 		})
 	})
@@ -171,23 +174,23 @@ func matchesLink(i store.Interface, l netlink.Link) bool {
 }
 
 // placeOf finds an interface among the links of its namespace, and its end on the host.
-func placeOf(i store.Interface, was place, links []netlink.Link) place {
+func placeOf(i store.Interface, was tamper.Place, links []netlink.Link) tamper.Place {
 	for _, fits := range []func(netlink.Link) bool{
-		func(l netlink.Link) bool { return was.index != 0 && l.Attrs().Index == was.index },
+		func(l netlink.Link) bool { return was.Index != 0 && l.Attrs().Index == was.Index },
 		func(l netlink.Link) bool {
 			return i.HostIndex != 0 && l.Type() == "veth" && l.Attrs().ParentIndex == i.HostIndex
 		},
 		func(l netlink.Link) bool { return l.Attrs().Name == i.Name },
 	} {
 		if at := slices.IndexFunc(links, fits); at >= 0 {
-			return place{index: links[at].Attrs().Index, name: links[at].Attrs().Name}
+			return tamper.Place{Index: links[at].Attrs().Index, Name: links[at].Attrs().Name}
 		}
 	}
-	p := place{name: i.Name, absent: true}
+	p := tamper.Place{Name: i.Name, Absent: true}
 	if i.HostIndex != 0 {
 		// Moved to another namespace: the guard holds for what comes from there.
 		if host, err := netlink.LinkByIndex(i.HostIndex); err == nil && host.Attrs().Name == i.Host {
-			p.absent = false
+			p.Absent = false
 		}
 	}
 	return p
@@ -209,7 +212,7 @@ func (dp *Manager) HasMAC(id string, mac [6]byte) bool {
 }
 
 // HostEndGone reports whether the node has no end of the interface.
-func HostEndGone(i store.Interface) bool { return placeOf(i, place{}, nil).absent }
+func HostEndGone(i store.Interface) bool { return placeOf(i, tamper.Place{}, nil).Absent }
 
 // UsesHostEnd reports whether a workload has the host interface.
 func (dp *Manager) UsesHostEnd(ifindex int) bool { return dp.workloadByIfindex(ifindex) != nil }

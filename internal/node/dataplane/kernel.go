@@ -2,15 +2,13 @@ package dataplane
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/monitor"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
@@ -44,33 +42,6 @@ func (dp *Manager) readHeartbeat() time.Time {
 	return at
 }
 
-func possiblySince(t time.Time) string { return "possibly since " + t.UTC().Format(time.RFC3339) }
-
-// alertMissingRules reports the tables that disappeared while no daemon was running.
-func (w *workload) alertMissingRules(ns *firewall.Namespace, spec firewall.Spec) {
-	missing := ns.Missing()
-	if !w.adopted || len(missing) == 0 {
-		return
-	}
-	since := slices.MaxFunc([]time.Time{w.dp.lastHeartbeat, w.Record().Since}, time.Time.Compare)
-	t := alert.Tampering{
-		Time: w.dp.now(), Table: missing[0],
-		What:   fmt.Sprintf("rules were missing (table %s) when the daemon started", strings.Join(missing, ", ")),
-		Why:    "policy was not fully enforced, " + possiblySince(since),
-		Advice: "keep the holder running while bulkheadd is down, and check whether a program flushed the ruleset",
-	}
-	if !spec.Enforces() {
-		t.Severity, t.Why = alert.Low, "connections were not recorded, "+possiblySince(since)
-	}
-	w.alert(t)
-}
-
-// alertDrift reports rules that changed or disappeared while the daemon was running.
-func (w *workload) alertDrift(at time.Time, drift *firewall.Drift) {
-	w.alert(alert.Tampering{Time: at, What: drift.Error(), Why: "they differed " + possiblySince(drift.Since),
-		Table: "inet " + firewall.TableName, Advice: adviceDrift})
-}
-
 // checkGuards starts an early sweep of the workloads whose guard another program deleted.
 func (dp *Manager) checkGuards() {
 	hosts, err := dp.hostGuards.Deleted()
@@ -80,7 +51,7 @@ func (dp *Manager) checkGuards() {
 	for _, w := range dp.all() {
 		if slices.ContainsFunc(w.Record().Interfaces, func(i store.Interface) bool { return slices.Contains(hosts, i.Host) }) {
 			select {
-			case w.rounds <- roundSweep:
+			case w.rounds <- monitor.Sweep:
 			default:
 			}
 		}

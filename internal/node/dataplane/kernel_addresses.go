@@ -11,7 +11,6 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
@@ -153,19 +152,6 @@ func ownInterfaces(inside *netlink.Handle, r store.Workload, links []netlink.Lin
 		out = append(out, store.Interface{Name: i.Name, MAC: mac, Formed: formed})
 	}
 	return out
-}
-
-// followed reports whether the record of the workload already reflects an event.
-func (w *workload) followed(e firewall.Event) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.ContainsFunc(w.record.Interfaces, func(i store.Interface) bool {
-		if i.Found || w.places[i.Name].index != e.Index || e.Index == 0 {
-			return false
-		}
-		return e.Kind == firewall.EventAddress && slices.Contains(i.Formed, e.Addr) ||
-			e.Kind == firewall.EventLink && e.MAC != "" && e.MAC == i.MAC && time.Since(w.attached) < 2*UnannouncedWait
-	})
 }
 
 // macsOf returns the hardware addresses of a local workload.

@@ -7,30 +7,27 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/time/rate"
-
-	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
-	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/monitor"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
 // prepare adds a workload to the table without starting its goroutine.
 func (dp *Manager) prepare(record store.Workload) *workload {
 	w := &workload{
-		questions: alert.Questions{Test: dp.cfg.Alerts.DNSTunnel},
-		dp:        dp, id: record.ID, cookie: record.Cookie, record: record,
-		log:     dp.log.With("workload", record.Namespace+"/"+record.Name),
-		kicks:   make(chan struct{}, 1),
-		asks:    make(chan func(*nsHandle)),
-		sockets: sockets{listings: rate.NewLimiter(rate.Every(listingInterval), listingBurst)},
-		done:    make(chan struct{}),
-		rounds:  make(chan round, 1),
-		names:   names{Names: flow.NewNames(flow.NameLimits{})},
+		dp: dp, id: record.ID, cookie: record.Cookie, record: record,
+		log:    dp.log.With("workload", record.Namespace+"/"+record.Name),
+		kicks:  make(chan struct{}, 1),
+		wakes:  make(chan struct{}, 1),
+		asks:   make(chan func()),
+		done:   make(chan struct{}),
+		rounds: make(chan monitor.Due, 1),
 	}
+	w.handle.layout.changed = make(chan struct{}, 1)
+	w.createMonitors()
 	w.ctx, w.end = context.WithCancelCause(dp.life)
 	dp.mu.Lock()
 	dp.workloads[w.id] = w
@@ -40,7 +37,7 @@ func (dp *Manager) prepare(record store.Workload) *workload {
 
 // runWorkload starts the goroutine of a workload.
 func (dp *Manager) runWorkload(w *workload) {
-	dp.setup.PodAdded(w.id, dp.ServiceOf(w), w.adopted || !w.Record().StartSeen)
+	dp.tampering.Setup.PodAdded(w.id, dp.ServiceOf(w), w.adopted || !w.Record().StartSeen)
 	dp.Go(func() {
 		w.routine(w.ctx)
 	})
@@ -119,7 +116,7 @@ func (dp *Manager) forget(w *workload, cause string) {
 	dp.refreshResolvers()
 	dp.forgetRecord(w)
 	for _, topic := range []string{"workload", "interfaces", "bound", "replies", "sets", "log", "watch", "answers", "names"} {
-		dp.health.Warn(topic+" "+w.id, "")
+		w.scope.Warn(topic, "")
 	}
 	dp.UpdateNodeAddrs()
 	dp.log.Info("workload ended", "workload", w.String(), "reason", cause)
@@ -137,10 +134,7 @@ func (dp *Manager) withdraw(w *workload, cause string) {
 			return // a DEL, or an ADD of the same id, was faster
 		}
 		dp.forget(w, cause)
-		select {
-		case dp.sweeps <- struct{}{}:
-		default:
-		}
+		signal(dp.sweeps)
 	})
 }
 
@@ -156,6 +150,9 @@ func (dp *Manager) startWorkload(record store.Workload) *workload {
 	return w
 }
 
+// freeMemoryEvery is the interval at which unused memory is returned to the system.
+const freeMemoryEvery = 10 * time.Minute
+
 // routineSweep removes leftovers until ctx ends.
 func (dp *Manager) routineSweep(ctx context.Context) error {
 	defer dp.writeHeartbeat()
@@ -168,7 +165,7 @@ func (dp *Manager) routineSweep(ctx context.Context) error {
 			return nil
 		case <-tick:
 			tick = aligned.Tick(sweepEvery)
-			if time.Since(freed) >= inspectEvery { // a start needs several times what is held afterwards
+			if time.Since(freed) >= freeMemoryEvery { // a start needs several times what is held afterwards
 				freed = time.Now()
 				debug.FreeOSMemory()
 			}

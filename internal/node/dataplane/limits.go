@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -111,70 +110,15 @@ func (w *workload) reportEntries(g *nsHandle, entries int) {
 	if level > 0 {
 		text = w.limitError(entries).Error()
 	}
-	w.dp.health.Warn("bound "+w.id, text)
-	if level > g.limits.entriesLevel {
+	w.scope.Warn("bound", text)
+	if level > g.entriesLevel {
 		verdict := policy.Allow
 		if level == entriesHeadroom {
 			verdict = policy.Deny
 		}
-		w.alertLimit(alert.High, verdict, text, "use CIDR blocks instead of single peers, split the service, or raise maxEntries in the configuration of bulkheadd")
+		w.scope.AlertLimit(alert.Party{Service: "node"}, alert.High, verdict, text, "use CIDR blocks instead of single peers, split the service, or raise maxEntries in the configuration of bulkheadd")
 	}
-	g.limits.entriesLevel = level
-}
-
-func (w *workload) alertLimit(severity alert.Severity, verdict policy.Verdict, reason, advice string) {
-	now := w.dp.now()
-	w.dp.alerts.Send(alert.Alert{Kind: alert.Bound, Severity: severity, Time: now, First: now, Last: now, Count: 1, Node: w.dp.cfg.Node,
-		Client: alert.Party{Service: "node"}, Server: alert.Party{Workload: w.String()}, Reason: reason, Verdict: verdict, Advice: advice})
-}
-
-// limitState is the state of the periodic checks of a workload's limits.
-type limitState struct {
-	entriesLevel int    // how many times maxEntries was exceeded at the last report
-	byPortRounds int    // consecutive rounds in which responses were recognized by port
-	passed       uint64 // Workload.passed when the sets were last found nearly empty
-}
-
-// byPortAlertRounds is when a fallback to ports raises an alert: later than it lasts after a successful reclaim.
-const byPortAlertRounds = 12
-
-// checkReplySets measures the sets that packets fill, and reclaims and reports reply sets that overflowed.
-func (w *workload) checkReplySets(g *nsHandle) {
-	l, passed := &g.limits, w.passed()
-	if g.ns == nil || passed != 0 && passed == l.passed {
-		return
-	}
-	sets, err := g.ns.Fill()
-	byPort := false
-	l.passed = passed
-	for _, s := range sets {
-		if byPort = byPort || s.ByPort(); byPort || s.Elements*100 > s.Size {
-			l.passed = 0
-		}
-	}
-	if byPort {
-		err = g.ns.ReclaimReplies()
-	}
-	if err != nil && !errors.Is(err, firewall.ErrGone) {
-		w.dp.netlinkErrors.Count(telemetry.NetlinkCounters, err)
-		w.log.Warn("reply sets not checked", "err", err)
-	}
-	w.replyFill.Store(&sets)
-	spec := w.Active().Spec
-	w.reportByPort(l, byPort && spec.Mode == policy.Enforce && (spec.Sides.Egress.Judged() || spec.Sides.Ingress.Judged()))
-}
-
-func (w *workload) reportByPort(l *limitState, byPort bool) {
-	if !byPort {
-		l.byPortRounds = 0
-		w.dp.health.Warn("replies "+w.id, "")
-		return
-	}
-	text := w.String() + ": a reply set is full, so some responses are recognized by port instead of by peer; allowed traffic passes"
-	w.dp.health.Warn("replies "+w.id, text)
-	if l.byPortRounds++; l.byPortRounds == byPortAlertRounds {
-		w.alertLimit(alert.Low, policy.Allow, text, "if this load is expected, add replicas or drop CAP_NET_RAW from the container; otherwise look for a scan")
-	}
+	g.entriesLevel = level
 }
 
 // limitedSets maps values of the limit label to the prefix of the sets' names.
@@ -196,25 +140,11 @@ func (dp *Manager) fillCollectors() []prometheus.Collector {
 		telemetry.Fill("workloads", func() float64 { return float64(dp.Count()) / maxWorkloads }),
 		telemetry.Fill("identities", dp.index.Fill),
 		telemetry.Fill("entries", func() float64 { return dp.mostEntries() / float64(dp.cfg.MaxEntries) }),
-		fullest("dns-names", func(w *workload) float64 { return w.names.Fill() }),
-		fullest("dns-answers", func(w *workload) float64 { load, _ := w.names.load.Load().(float64); return load }),
+		fullest("dns-names", func(w *workload) float64 { table, _ := w.names.Fill(); return table }),
+		fullest("dns-answers", func(w *workload) float64 { _, queue := w.names.Fill(); return queue }),
 	}
 	for limit, prefix := range limitedSets {
-		out = append(out, fullest(limit, func(w *workload) float64 {
-			return max(fillOf(w.seenFill.Load(), prefix), fillOf(w.replyFill.Load(), prefix))
-		}))
+		out = append(out, fullest(limit, func(w *workload) float64 { return w.usage.Fill(prefix) }))
 	}
 	return out
-}
-
-func fillOf(sets *[]firewall.SetFill, prefix string) (fill float64) {
-	if sets == nil {
-		return 0
-	}
-	for _, s := range *sets {
-		if strings.HasPrefix(s.Set, prefix) && s.Size > 0 {
-			fill = max(fill, float64(s.Elements)/float64(s.Size))
-		}
-	}
-	return fill
 }

@@ -1,6 +1,9 @@
 // Package dataplane applies the desired state to the network namespace of each local workload and reports what the
 // kernel sees there. The [Manager] owns the table of workloads. Each workload has one goroutine, the only writer
 // of its rules (reconcile.go). Other components see it as a read-only [Workload].
+//
+// The subpackages flowlog, usage, names and tamper observe a workload. Each owns its state and implements
+// [monitor.Monitor]; monitors.go connects them.
 package dataplane
 
 import (
@@ -21,12 +24,15 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/backends"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/flowlog"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/monitor"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/probes"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/tamper"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/netsetup"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/telemetry"
@@ -45,18 +51,15 @@ type Manager struct {
 	now           func() time.Time
 	store         *store.Store
 	index         *identity.Index
-	alerts        health.Alerter
 	netlinkErrors telemetry.NetlinkErrors
 	health        *health.Status
 	host          *hostnet.Monitor
 	desired       *desired.State
-	setup         *netsetup.Baseline
+	env           monitor.Env
 	hooks         Hooks
 
 	// Set by Open.
 	lost       bool // the store lost its policies; existing rules stay as the kernel has them
-	logs       *firewall.Readers
-	watcher    *firewall.Watcher
 	masquerade *firewall.Masquerade
 	backends   *backends.Node
 	hostGuards *firewall.Guards
@@ -71,7 +74,6 @@ type Manager struct {
 	mu        sync.Mutex
 	workloads map[string]*workload // by container ID
 	byHost    map[int]*workload    // by ifindex of the host end of a veth
-	guards    *firewall.Reader     // reads the log of the guards
 
 	copies     store.WorkloadCopies
 	unstored   unstored
@@ -83,15 +85,16 @@ type Manager struct {
 	protector  sources.Protector
 	shared     sources.Identities
 	followed   followed
-	traces     traces
-	senders    procinfo.SenderFinder
-	counters   counters
+	logs       flowlog.Node
+	tampering  tamper.Node
+	probes     probes.Tracer
 	updates    prometheus.Histogram
 	coverage   atomic.Int32  // a Coverage
-	unwatched  atomic.Bool   // the watcher failed
 	sweeps     chan struct{} // signals that a namespace is gone
 
 	largeUpdates chan struct{} // see awaitTurn
+
+	overflow, transactions atomic.Uint64 // see Counters
 
 	routines sync.WaitGroup  // goroutines that end with their workload
 	life     context.Context // parent of the contexts of all workloads
@@ -126,8 +129,9 @@ type Options struct {
 // New creates the Manager. Call Connect before using it.
 func New(o Options) *Manager {
 	dp := &Manager{
-		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts,
-		netlinkErrors: o.NetlinkErrors, health: o.Health, host: o.Host, desired: o.Desired, setup: o.Setup,
+		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index,
+		netlinkErrors: o.NetlinkErrors, health: o.Health, host: o.Host, desired: o.Desired,
+		env:        monitor.Env{Config: o.Config, Now: o.Now, Index: o.Index, Alerts: o.Alerts, NetlinkErrors: o.NetlinkErrors, Health: o.Health, Host: o.Host},
 		workloads:  map[string]*workload{},
 		byHost:     map[int]*workload{},
 		masquerade: &firewall.Masquerade{},
@@ -140,6 +144,7 @@ func New(o Options) *Manager {
 			"Time from a change that affects a workload (policy, mode, peers, interfaces) until its rules are in the kernel."),
 	}
 	dp.largeUpdates = make(chan struct{}, parallelLargeUpdates)
+	dp.tampering.Setup, dp.logs.IsProbe = o.Setup, dp.probes.IsProbe
 	dp.protector.MACs = dp.macsOf
 	dp.left.next.Rules = map[uint64][]byte{}
 	dp.life, dp.endLife = context.WithCancelCause(context.Background())
@@ -164,14 +169,14 @@ func (dp *Manager) Open(policiesLost bool) (_ func(), err error) {
 		}
 	}()
 	dp.lost, dp.lastHeartbeat = policiesLost, dp.readHeartbeat()
-	if dp.logs, err = firewall.NewReaders(); err != nil {
+	if dp.logs.Readers, err = firewall.NewReaders(); err != nil {
 		return nil, err
 	}
-	opened = append(opened, dp.logs)
-	if dp.watcher, err = firewall.NewWatcher(); err != nil {
+	opened = append(opened, dp.logs.Readers)
+	if dp.tampering.Watcher, err = firewall.NewWatcher(); err != nil {
 		return nil, err
 	}
-	opened = append(opened, dp.watcher)
+	opened = append(opened, dp.tampering.Watcher)
 	if dp.masquerade, err = firewall.NewMasquerade(); err != nil {
 		return nil, err
 	}

@@ -11,25 +11,18 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/monitor"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
-// round is the set of periodic checks that are due for a workload. Waking a goroutine costs more than most checks,
-// so one goroutine screens all workloads first.
-type round uint8
-
-const (
-	roundUsage round = 1 << iota // counters, sysctls and names are due
-	roundSweep                   // so are the rules
-)
-
-// rounds is what routineRounds remembers of a workload.
+// rounds is the schedule of one workload. Waking a goroutine costs more than most checks, so one goroutine screens all
+// workloads first.
 type rounds struct {
-	seconds int   // since it came, with a start of its group's so that not all are due at once
-	due     round // not taken by its routine yet
-	busy    bool  // its routine was, when it should have looked
-	renamed bool  // a host's end of it has another name than is known
+	seconds int         // since it came, with a start of its group's so that not all are due at once
+	due     monitor.Due // not taken by its routine yet
+	busy    bool        // its routine was, when it should have looked
+	renamed bool        // a host's end of it has another name than is known
 	log     firewall.ReaderStats
 }
 
@@ -78,10 +71,10 @@ func (r *rounds) step(w *workload, present *folders, names bool) {
 		w.checkLegacyNAT()
 	}
 	if r.seconds%int(UsageEvery/PresenceEvery) == 0 {
-		r.due |= roundUsage
+		r.due |= monitor.Counters
 	}
 	if r.seconds%int(sweepEvery/PresenceEvery) == 0 {
-		r.due |= roundSweep
+		r.due |= monitor.Sweep
 	}
 	if r.due == 0 && !r.busy && r.quiet(w, present, names) {
 		return
@@ -118,9 +111,7 @@ func (r *rounds) quiet(w *workload, present *folders, names bool) bool {
 			return false
 		}
 	}
-	w.mu.Lock()
-	reader := w.reader
-	w.mu.Unlock()
+	reader := w.flowLog.Reader()
 	if reader == nil {
 		return true
 	}

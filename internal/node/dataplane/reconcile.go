@@ -17,9 +17,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/backends"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/monitor"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/tamper"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -31,34 +31,22 @@ const (
 	PresenceEvery = time.Second
 	// sweepEvery is the interval at which rules are verified without an event, and failed operations are retried.
 	sweepEvery = 30 * time.Second
-	// UsageEvery is the interval at which the counters of seen peers are read: several times in the lifetime of a
-	// set element (firewall.SeenTimeout), whose count is lost when it expires.
-	UsageEvery = hostnet.PollInterval
 )
 
 // nsHandle has the resources of a namespace. Only the goroutine of the workload uses it.
 type nsHandle struct {
-	ns          *firewall.Namespace
-	inode       uint64               // of the namespace
-	reader      *firewall.Reader     // nil: somebody else has the flow log
-	logReported firewall.ReaderStats // what was told of reader
-	logGap      bool                 // nobody read the flow log at some time since the counters were read
-	logTaken    bool                 // somebody else has it, and that was told
-	searched    time.Time            // when who has it was looked for
-	meter       *meter
-	transfers   *procinfo.Transfers // nil if they cannot be measured
-	sent        sent                // by the workload
-	watch       *firewall.Watch
-	events      watchEvents // of watch
-	inspected   time.Time
-	answers     *dnsReader // nil: DNS answers are not read
+	ns    *firewall.Namespace // nil until it is open
+	inode uint64              // of the namespace
 
-	limits      limitState
-	redirected  bool // somebody rewrites what comes in
-	hookFull    bool // the rules could not move to the boundary
-	layout      layoutWatch
-	unannounced []unannounced // by time
-	basis       basis
+	inspected time.Time // when the interfaces were last read
+	links     []int     // their indexes at that time
+	relocate  bool      // they must be read again, because the record could not be updated
+
+	entriesLevel int  // how many times maxEntries was exceeded at the last report
+	redirected   bool // NAT rules rewrite incoming packets
+	hookFull     bool // the rules could not move to the boundary
+	layout       layoutWatch
+	basis        basis
 
 	masqueraded masqueraded
 	backends    *backends.Client
@@ -67,16 +55,10 @@ type nsHandle struct {
 // routine owns the workload's namespace until ctx ends: the cause says whether the rules go.
 func (w *workload) routine(ctx context.Context) {
 	defer close(w.done)
-	g := &nsHandle{events: watchEvents{events: make(chan *firewall.Event, tamperQueue)}}
-	g.layout.changed = make(chan struct{}, 1)
-	g.backends = w.dp.backends.Client(w.id, w.wasRunning(), w.names.Of)
+	g := &w.handle
+	g.backends = w.dp.backends.Client(w.id, w.wasRunning(), w.DNSNames().Of)
 	defer w.release(ctx, g)
-	switch {
-	case w.adopted:
-		w.readVolume(g) // what is sent from now on counts
-	case w.Record().StartSeen:
-		g.sent.at = time.Now() // and nothing yet
-	}
+	w.usage.Begin()
 	var retry <-chan time.Time
 	w.kick("start")
 	for {
@@ -88,16 +70,13 @@ func (w *workload) routine(ctx context.Context) {
 		case <-retry:
 			retry = w.serve(ctx, g)
 		case f := <-w.asks:
-			f(g)
-		case e := <-g.events.events:
-			w.followForwarding(g, *e)
-			w.onEvent(g, *e)
+			f()
 		case <-g.layout.due():
 			w.onLayoutChange(g)
 		case <-g.layout.rest:
 			g.layout.rest = nil
-		case <-g.events.due:
-			w.processEvents(g)
+		case <-w.wakes:
+			w.pollMonitors(monitor.Woken)
 		case due := <-w.rounds:
 			if !w.present(g) {
 				w.end(errHandedOver)
@@ -107,33 +86,21 @@ func (w *workload) routine(ctx context.Context) {
 			w.round(g, due)
 		}
 		w.inode.Store(g.inode)
-		w.restless.Store(g.ns == nil || g.reader == nil || g.events.again || len(g.unannounced) > 0)
+		w.restless.Store(g.ns == nil || w.flowLog.Reader() == nil || g.relocate || w.tamper.Waiting())
 	}
 }
 
 // round runs the periodic checks.
-func (w *workload) round(g *nsHandle, due round) {
-	w.reopenFlowLog(g)
-	w.alertUnannounced(g)
-	w.followHostEnds(g)
-	if g.events.again {
+func (w *workload) round(g *nsHandle, due monitor.Due) {
+	w.followHostEnds()
+	if g.relocate {
 		w.locate(g)
 	}
-	w.checkLog(g)
-	if due&roundUsage != 0 {
-		w.readUsage(g)
-		w.readVolume(g)
-		w.sweepNames(g)
-		w.checkReplySets(g)
-		w.poll(g)
-	}
-	if due&roundSweep != 0 {
+	if due&monitor.Sweep != 0 {
 		w.verifySides(g, time.Now())
 		w.kick("sweep")
-		if g.ns != nil {
-			w.sweep(g)
-		}
 	}
+	w.pollMonitors(due | monitor.Second)
 }
 
 // serve reconciles once for all waiting requests and returns a retry timer if that failed.
@@ -182,7 +149,7 @@ func (w *workload) report(err error) {
 	if err != nil {
 		text = fmt.Sprintf("the rules of %s do not match policy: %v", w, err)
 	}
-	w.dp.health.Warn("workload "+w.id, text)
+	w.scope.Warn("workload", text)
 }
 
 // reconcile applies the current policies, identities and mode to the namespace if they differ from the active rules.
@@ -220,7 +187,7 @@ func (w *workload) reconcile(ctx context.Context, g *nsHandle, cause string) err
 		return err
 	}
 	if opened {
-		w.alertMissingRules(g.ns, spec)
+		w.tamper.AlertMissingRules(g.ns, spec, w.dp.lastHeartbeat)
 		defer w.openBeside(g).Wait() // before anybody hears that the rules are active
 		// What opening has found.
 		spec.Redirected, spec.NoQueue, spec.Sides = g.redirected, firewall.NoAnswerQueue(), desired.WithDenyActions(w.dp.cfg.OnDeny, spec.Sides)
@@ -228,12 +195,13 @@ func (w *workload) reconcile(ctx context.Context, g *nsHandle, cause string) err
 			rules = firewall.Compile(spec)
 		}
 	}
-	if err := w.followNames(ctx, g, spec); err != nil {
+	if err := w.names.Follow(ctx, g.ns, spec); err != nil {
 		return err
 	}
 	begin := time.Now()
-	g.reader.Emptied() // now, or at any moment until it has been applied
-	defer g.reader.Emptied()
+	reader := w.flowLog.Reader()
+	reader.Emptied() // now, or at any moment until it has been applied
+	defer reader.Emptied()
 	changes, err := g.ns.Apply(rules) // ends the connections that lose their right, too
 	if errors.Is(err, unix.E2BIG) {
 		changes, err = w.applyAtSockets(g, &spec)
@@ -247,11 +215,10 @@ func (w *workload) reconcile(ctx context.Context, g *nsHandle, cause string) err
 	w.mu.Unlock()
 	w.legacy.applied(g)
 	if changes > 0 {
-		w.dp.counters.transactions.Add(1)
+		w.dp.transactions.Add(1)
 	}
 	w.log.Debug("rules applied", "reason", cause, "mode", spec.Mode.String(), "count", changes, "took", time.Since(begin))
 	w.reportWarnings(g)
-	w.alertSeizures(g)
 	return reduced
 }
 
@@ -264,10 +231,10 @@ func (w *workload) startsWithout6(spec firewall.Spec) bool {
 		})
 }
 
-// CatchUp does the work that an ADD need not wait for.
+// catchUp does the work that an ADD need not wait for.
 func (w *workload) catchUp(g *nsHandle) {
-	if err := w.openMeter(g); err != nil {
-		w.log.Warn("counters not read", "err", err)
+	for _, m := range w.monitors {
+		m.Applied(g.ns)
 	}
 	if g.inspected.IsZero() {
 		w.inspect(g)
@@ -276,14 +243,11 @@ func (w *workload) catchUp(g *nsHandle) {
 
 // reportWarnings reports the limitations of this workload.
 func (w *workload) reportWarnings(g *nsHandle) {
-	kernel, _ := firewall.CheckKernel() // reported once for all workloads
-	own := slices.DeleteFunc(g.ns.Warnings(), func(text string) bool { return slices.Contains(kernel, text) })
 	text := ""
-	if len(own) > 0 {
+	if own := tamper.Warnings(g.ns); len(own) > 0 {
 		text = w.String() + ": " + strings.Join(own, "; ")
 	}
-	w.dp.health.Warn("interfaces "+w.id, text)
-	w.alertUnguarded(own)
+	w.scope.Warn("interfaces", text)
 }
 
 // desiredSpec returns the specification of the desired rules.
@@ -320,7 +284,7 @@ func (w *workload) open(ctx context.Context, g *nsHandle, want *firewall.Ruleset
 		return nil
 	}
 	r := w.Record()
-	reader, err := w.takeLog()
+	reader, err := w.flowLog.Bind()
 	if err != nil && !errors.Is(err, unix.EPERM) { // rules do not wait for who reads the log
 		return err
 	}
@@ -339,12 +303,9 @@ func (w *workload) open(ctx context.Context, g *nsHandle, want *firewall.Ruleset
 	w.dp.holder.used(w.cookie)
 	ns.OnEnded(func(r flow.Record) { w.dp.hooks.Ended(w.id, r) })
 	g.ns, g.inode = ns, 0
-	if reader == nil {
-		reader = w.freeLog(g)
-	}
-	if err := w.followLog(g, reader); err != nil {
+	if err := w.flowLog.Follow(ns, reader); err != nil {
 		g.ns = nil
-		return errors.Join(err, ns.Close(), reader.Close())
+		return errors.Join(err, ns.Close())
 	}
 	var st unix.Stat_t
 	if unix.Stat(r.NetNS, &st) == nil {
@@ -361,7 +322,7 @@ func (w *workload) openBeside(g *nsHandle) *sync.WaitGroup {
 	beside.Go(w.dp.giveToHolder(w.cookie, g.ns))
 	beside.Go(func() {
 		// Without a watch the rules hold all the same; the sweep finds what it would have told.
-		if err := w.openWatch(g); err != nil {
+		if err := w.tamper.Watch(g.ns); err != nil {
 			w.log.Error("namespace not watched", "err", err)
 		}
 	})
@@ -377,39 +338,29 @@ func (w *workload) release(ctx context.Context, g *nsHandle) {
 		if errors.Is(context.Cause(ctx), errRemoved) {
 			// It was never opened, or the adoption failed: rules of a former daemon may be there.
 			if w.open(context.WithoutCancel(ctx), g, nil) == nil {
-				_ = w.openWatch(g) // its table goes, too
+				_ = w.tamper.Watch(g.ns) // its table goes, too
 			}
 		}
 		if g.ns == nil {
 			return
 		}
 	}
-	g.answers.close(w)
-	w.leaveLog(g)
-	w.readUsage(g) // what passed since the last time is not lost
-	w.closeTransfers(g)
+	remove := errors.Is(context.Cause(ctx), errRemoved)
+	for _, m := range w.monitors {
+		m.Stop(remove)
+	}
 	var err error
-	if errors.Is(context.Cause(ctx), errRemoved) {
-		if g.watch != nil {
-			err = g.watch.Remove()
-		}
-		err = errors.Join(err, g.ns.Remove())
+	if remove {
+		err = g.ns.Remove()
 		w.dp.dropFromHolder(w.cookie)
 	} else {
 		w.dp.leaves(w, g.ns)
 		err = g.ns.Close()
 	}
+	for _, m := range w.monitors {
+		err = errors.Join(err, m.Close())
+	}
 	if err != nil {
 		w.log.Warn("namespace not released", "err", err)
-	}
-	if g.watch != nil {
-		if err := g.watch.Close(); err != nil {
-			w.log.Warn("watch not closed", "err", err)
-		}
-	}
-	if g.meter != nil {
-		if err := g.meter.Close(); err != nil {
-			w.log.Warn("counters not closed", "err", err)
-		}
 	}
 }

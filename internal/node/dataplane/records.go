@@ -26,10 +26,7 @@ func (u *unstored) put(id string, r *store.Workload) {
 	u.mu.Lock()
 	u.due[id] = r
 	u.mu.Unlock()
-	select {
-	case u.some <- struct{}{}:
-	default:
-	}
+	signal(u.some)
 }
 
 func (u *unstored) take() map[string]*store.Workload {
@@ -112,39 +109,4 @@ func (dp *Manager) storeDue() error {
 	}
 	dp.health.Warn("store", text)
 	return err
-}
-
-// restoreNames loads the names learned under a previous daemon.
-func (w *workload) restoreNames(n store.StoredNames) {
-	if n.Cookie == w.cookie {
-		w.names.Restore(n.Names, w.dp.now())
-	}
-	w.names.stored = w.names.Version()
-}
-
-// storeNames writes changed names and reports whether that succeeded.
-func (dp *Manager) storeNames() (written int, ok bool) {
-	by := map[string]store.StoredNames{}
-	versions := map[*workload]uint64{}
-	for _, w := range dp.all() {
-		version := w.names.Version()
-		w.names.mu.Lock()
-		changed := version != w.names.stored
-		w.names.mu.Unlock()
-		if changed {
-			by[w.id], versions[w] = store.StoredNames{Cookie: w.cookie, Names: w.names.Known(false)}, version
-			written += len(by[w.id].Names)
-		}
-	}
-	if err := dp.store.PutNames(by); err != nil {
-		dp.health.Warn("names", fmt.Sprintf("learned DNS names are not stored: %v", err))
-		return 0, false
-	}
-	dp.health.Warn("names", "")
-	for w, version := range versions {
-		w.names.mu.Lock()
-		w.names.stored = version
-		w.names.mu.Unlock()
-	}
-	return written, true
 }

@@ -108,7 +108,7 @@ func (dp *Manager) Restore() error {
 		}
 		w := dp.prepare(dp.recheck(r))
 		w.adopted = true
-		w.restoreNames(learned[w.id])
+		w.names.Restore(learned[w.id])
 		found = append(found, w)
 	}
 	if err := dp.store.DeleteWorkloads(gone...); err != nil {

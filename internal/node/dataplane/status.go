@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/partial"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/tamper"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -50,7 +51,7 @@ func (w *workload) protection() string {
 		return protectionFailed
 	case !held.Valid:
 		return protectionPending
-	case !w.guarded():
+	case !tamper.Guarded(w.Record().Interfaces):
 		return protectionUnguarded
 	}
 	for _, ifc := range held.Spec.Interfaces {
@@ -116,7 +117,7 @@ func (dp *Manager) Collectors() []prometheus.Collector {
 		telemetry.Gauge("bulkhead_policy_lag_seconds", "Age of the oldest change that a workload has not applied yet; 0 if there is none.",
 			telemetry.Single(dp.policyLag)),
 		telemetry.Counter("bulkhead_nftables_transactions_total", "Committed rule changes.",
-			telemetry.Single(dp.counters.transactions.Load)),
+			telemetry.Single(dp.transactions.Load)),
 		telemetry.Counter("bulkhead_flow_log_records_total", "Messages read from the flow log of the kernel.",
 			telemetry.Single(func() uint64 { return dp.Counters().Records })),
 		telemetry.Counter("bulkhead_flow_log_rejected_total", "Flow log messages that were forged or malformed.",

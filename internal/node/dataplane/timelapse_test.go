@@ -287,7 +287,7 @@ func (l *timelapse) callsName(p *lapsedPod, host string) {
 		addr = netip.AddrFrom4([4]byte{203, 0, 113, byte(hash % 251)})
 	}
 	p.w.SimulateQuery(host)
-	p.w.SimulateResponse(flow.Answer{Names: []string{host}, Addrs: []flow.AnswerAddr{{Addr: addr, TTL: 5 * time.Minute}}}, l.now)
+	p.w.SimulateResponse(flow.Answer{Names: []string{host}, Addrs: []flow.AnswerAddr{{Addr: addr, TTL: 5 * time.Minute}}})
 	l.calls(p, addr, 443, 0)
 }
 

@@ -15,10 +15,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/flowlog"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/monitor"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/names"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sockets"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/tamper"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/usage"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet/topology"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -37,28 +42,31 @@ type workload struct {
 
 	adopted bool // a former daemon had it
 
-	kicks chan struct{}        // size 1: bursts fold
-	asks  chan func(*nsHandle) // run by the routine
-	ctx   context.Context      // the routine's, ended by end or with the daemon's life
-	end   context.CancelCauseFunc
-	done  chan struct{} // closed when the routine has ended
+	kicks  chan struct{}    // size 1: a reconcile is due
+	wakes  chan struct{}    // size 1: a monitor has work
+	rounds chan monitor.Due // size 1: periodic checks are due
+	asks   chan func()      // run by the goroutine
+	ctx    context.Context  // ended by end, or when the daemon stops
+	end    context.CancelCauseFunc
+	done   chan struct{} // closed when the goroutine has ended
 
-	seenFill, replyFill atomic.Pointer[[]firewall.SetFill] // at the last reading
+	handle nsHandle
+
+	scope    monitor.Scope
+	monitors []monitor.Monitor // the next four
+	flowLog  *flowlog.Log
+	usage    *usage.Meter
+	names    *names.Tracker
+	tamper   *tamper.Detector
+	*sockets.Inspector
 
 	legacy    legacyWatch
 	untouched atomic.Pointer[untouched]
 	basis     atomic.Pointer[basis] // nil until the first compilation
-
-	rounds   chan round    // size 1: what the routine is to look at
-	restless atomic.Bool   // the routine has something to look at every second
-	inode    atomic.Uint64 // of the namespace, 0: not open yet
-
-	names     names           // learned from DNS answers
-	questions alert.Questions // the listener's: one runs at a time
-	sockets   sockets         // asked for where a new connection comes in
-	asking    asking          // asked for where a datagram comes to a port of clients
-	rewirings atomic.Int32    // changes of its networks about which its engine is being asked
-	leaving   atomic.Int32    // DELs that wait for their turn; the runtime may go on meanwhile
+	restless  atomic.Bool           // the goroutine has something to check every second
+	inode     atomic.Uint64         // of the namespace; 0 until it is open
+	rewirings atomic.Int32          // network changes about which the engine is being queried
+	leaving   atomic.Int32          // DELs that wait for their turn; the runtime may continue meanwhile
 
 	mu       sync.Mutex
 	record   store.Workload
@@ -66,13 +74,11 @@ type workload struct {
 	behind   time.Time // since when something changed that the rules do not follow yet; zero: they do
 	waiters  []chan error
 	state    activeRules
-	reader   *firewall.Reader     // nil while the namespace is not open
-	places   map[string]place     // of the interfaces, by the name that CNI gave; replaced, never written to
-	found    map[string]time.Time // since when interfaces are known that no ADD told of
-	gaps     []string             // of its interfaces, that were told
-	attached time.Time            // when an ADD came last; zero: before this daemon started
-	formed   time.Time            // when the kernel changed its own addresses last
-	rewired  time.Time            // when an ADD or DEL changed its interfaces last
+	places   map[string]tamper.Place // of the interfaces, by the name that CNI gave; replaced, never written to
+	found    map[string]time.Time    // since when interfaces are known that no ADD told of
+	attached time.Time               // when an ADD came last; zero: before this daemon started
+	formed   time.Time               // when the kernel changed its own addresses last
+	rewired  time.Time               // when an ADD or DEL changed its interfaces last
 
 	layout topology.Layout
 }
@@ -117,7 +123,7 @@ func (w *workload) Record() store.Workload {
 func (w *workload) replace(r store.Workload) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !slices.EqualFunc(announcedInterfaces(w.record), announcedInterfaces(r), func(a, b store.Interface) bool { return a.Name == b.Name && sameInterface(a, b) }) {
+	if !slices.EqualFunc(announcedInterfaces(w.record), announcedInterfaces(r), tamper.SameInterface) {
 		w.rewired = time.Now()
 	}
 	w.record = r
@@ -129,6 +135,12 @@ func (w *workload) Active() activeRules {
 	defer w.mu.Unlock()
 	return w.state
 }
+
+// Spec returns the specification of the active rules.
+func (w *workload) Spec() firewall.Spec { return w.Active().Spec }
+
+// Adopted reports whether a previous daemon had the workload.
+func (w *workload) Adopted() bool { return w.adopted }
 
 func (w *workload) gateways() []netip.Addr { return w.Record().Gateways }
 
@@ -145,10 +157,7 @@ func (w *workload) kick(cause string) {
 		w.behind = time.Now()
 	}
 	w.mu.Unlock()
-	select {
-	case w.kicks <- struct{}{}:
-	default: // one is due already and will see what is new
-	}
+	signal(w.kicks)
 }
 
 // requestSync schedules a reconcile. The channel receives its result unless the workload ends.
@@ -180,13 +189,8 @@ func (w *workload) await(ctx context.Context, answer <-chan error) error {
 
 // withNamespace runs f on the routine and waits for it. The namespace is nil if it could not be opened.
 func (w *workload) withNamespace(ctx context.Context, f func(*firewall.Namespace) error) error {
-	return w.onRoutine(ctx, func(g *nsHandle) error { return f(g.ns) })
-}
-
-// onRoutine runs f on the routine, which owns the handle, and waits for it.
-func (w *workload) onRoutine(ctx context.Context, f func(*nsHandle) error) error {
 	answer := make(chan error, 1)
-	run := func(g *nsHandle) { answer <- f(g) }
+	run := func() { answer <- f(w.handle.ns) }
 	select {
 	case w.asks <- run:
 	case <-w.done:
@@ -242,15 +246,15 @@ func (w *workload) interfaces() ([]firewall.Interface, error) {
 	w.mu.Unlock()
 	for _, i := range stored {
 		p, looked := places[i.Name]
-		if looked && p.absent {
+		if looked && p.Absent {
 			continue
 		}
 		mac, err := net.ParseMAC(i.MAC)
 		if err != nil && i.MAC != "" {
 			return nil, fmt.Errorf("interface %s: %w", i.Name, err)
 		}
-		ifc := firewall.Interface{Name: cmp.Or(p.name, i.Name), Host: i.Host, HostIndex: i.HostIndex, MAC: mac, Addrs: slices.Concat(i.Addrs, i.Formed),
-			Machine: slices.Contains(bypassed, p.index) || looked && p.index == 0} // index 0: moved to a nested namespace
+		ifc := firewall.Interface{Name: cmp.Or(p.Name, i.Name), Host: i.Host, HostIndex: i.HostIndex, MAC: mac, Addrs: slices.Concat(i.Addrs, i.Formed),
+			Machine: slices.Contains(bypassed, p.Index) || looked && p.Index == 0} // index 0: moved to a nested namespace
 		if i.HostIndex != 0 {
 			at := w.dp.host.RedirectOf(i.HostIndex)
 			ifc.Detour, ifc.Unseen, ifc.Gateways = at.Detour, at.Unseen, at.Gateways
@@ -273,7 +277,7 @@ func (dp *Manager) Verify(ctx context.Context, of Workload) error {
 		if ns == nil {
 			return errors.New("not opened yet")
 		}
-		_, err := checkRules(ns)
+		_, err := retryRead(ns.Check)
 		return err
 	})
 }

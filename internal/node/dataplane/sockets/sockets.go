@@ -1,4 +1,5 @@
-package dataplane
+// Package sockets answers queries about the sockets of a workload, from caches that limit the cost of a scan.
+package sockets
 
 import (
 	"cmp"
@@ -15,6 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/monitor"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -29,8 +31,21 @@ const (
 	listingBurst    = 10
 )
 
-// sockets caches the open ports of a workload.
-type sockets struct {
+// Inspector reads the sockets of one workload. It is safe for concurrent use.
+type Inspector struct {
+	workload monitor.Workload
+	reader   func() *firewall.Reader
+	open     openPorts
+	asking   asking
+}
+
+// New returns the Inspector of a workload. reader returns its flow log, or nil.
+func New(w monitor.Workload, reader func() *firewall.Reader) *Inspector {
+	return &Inspector{workload: w, reader: reader, open: openPorts{listings: rate.NewLimiter(rate.Every(listingInterval), listingBurst)}}
+}
+
+// openPorts caches the open ports of a workload.
+type openPorts struct {
 	refusals procinfo.Refusals
 	listings *rate.Limiter
 
@@ -42,29 +57,29 @@ type sockets struct {
 
 // Unanswered reports whether a new connection arrived at a port without a listener. It returns false if that is
 // unknown, for example behind a sidecar redirect.
-func (w *workload) Unanswered(r *flow.Record) bool {
+func (in *Inspector) Unanswered(r *flow.Record) bool {
 	p := procinfo.Port{Protocol: r.Protocol, Number: r.Port}
 	if r.Direction != policy.Ingress || r.Sensor != flow.InNamespace || r.Event == flow.Denied || r.Protocol != identity.TCP && r.Protocol != identity.UDP ||
-		w.servesElsewhere() {
+		in.servesElsewhere() {
 		return false
 	}
-	s := &w.sockets
+	s := &in.open
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, used := s.ports[p]; !used && s.taken.Before(r.Time) && s.listings.Allow() {
-		s.ports, s.err = procinfo.OpenPorts(w.Record().NetNS)
+		s.ports, s.err = procinfo.OpenPorts(in.workload.Record().NetNS)
 		s.taken = time.Now()
 	}
 	_, used := s.ports[p]
-	return s.err == nil && !used && !w.Accepted(r)
+	return s.err == nil && !used && !in.Accepted(r)
 }
 
 // Accepted reports whether a connection that passed the rules was certainly not refused. Unlike a list of sockets, this
 // also covers a listener that has closed since.
-func (w *workload) Accepted(r *flow.Record) bool {
+func (in *Inspector) Accepted(r *flow.Record) bool {
 	var kind procinfo.Refusal
 	switch {
-	case r.Sensor != flow.InNamespace, w.Active().Spec.Redirected:
+	case r.Sensor != flow.InNamespace, in.workload.Spec().Redirected:
 		return false
 	case r.Protocol == identity.TCP && r.Direction == policy.Ingress:
 		kind = procinfo.SentReset
@@ -79,12 +94,12 @@ func (w *workload) Accepted(r *flow.Record) bool {
 	if r.Late || r.Repeat || r.Event == flow.Usage {
 		from = r.Time.Add(-2 * time.Minute)
 	}
-	return w.sockets.refusals.NoneSince(w.Record().NetNS, kind, from, r.Time)
+	return in.open.refusals.NoneSince(in.workload.Record().NetNS, kind, from, r.Time)
 }
 
 // Listening returns the sorted ports on which the workload accepts external clients.
-func (w *workload) Listening() ([]procinfo.Port, error) {
-	path := w.Record().NetNS
+func (in *Inspector) Listening() ([]procinfo.Port, error) {
+	path := in.workload.Record().NetNS
 	ns, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -123,20 +138,13 @@ type asking struct {
 	busyUntil time.Time // when what reading took so far is its share
 }
 
-// ClientPorts returns the first ephemeral port of a peer, or the Linux default if it is not a local workload.
-func (dp *Manager) ClientPorts(p identity.Peer) uint16 {
-	if w := dp.ofPeer(p); w != nil {
-		return w.clientPorts()
-	}
-	return procinfo.ClientPorts
-}
-
-func (w *workload) clientPorts() uint16 {
-	a := &w.asking
+// ClientPorts returns the first ephemeral port of the workload.
+func (in *Inspector) ClientPorts() uint16 {
+	a := &in.asking
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.from == 0 {
-		from, err := firewall.ClientPorts(w.Record().NetNS)
+		from, err := firewall.ClientPorts(in.workload.Record().NetNS)
 		if err != nil {
 			return procinfo.ClientPorts // it is just ending
 		}
@@ -147,11 +155,9 @@ func (w *workload) clientPorts() uint16 {
 
 // SentFromPort reports whether the workload sent a request from the destination port of a datagram, and whether that is
 // known.
-func (w *workload) SentFromPort(r *flow.Record) (sent, known bool) {
-	w.mu.Lock()
-	reader := w.reader
-	w.mu.Unlock()
-	a := &w.asking
+func (in *Inspector) SentFromPort(r *flow.Record) (sent, known bool) {
+	reader := in.reader()
+	a := &in.asking
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.taken.Before(r.Time) && (!a.ports[r.Port] || r.Time.Sub(a.taken) > UDPReplyWindow) {
@@ -172,24 +178,23 @@ func (w *workload) SentFromPort(r *flow.Record) (sent, known bool) {
 	return a.ports[r.Port], true
 }
 
-// ForgetSockets invalidates the socket caches after the clock is set back.
-func (dp *Manager) ForgetSockets() {
-	for _, w := range dp.all() {
-		w.forgetSockets()
-	}
-}
-
-func (w *workload) forgetSockets() {
-	w.sockets.mu.Lock()
-	w.sockets.taken = time.Time{}
-	w.sockets.mu.Unlock()
-	w.asking.mu.Lock()
-	w.asking.taken = time.Time{}
-	w.asking.mu.Unlock()
-}
-
 // servesElsewhere reports whether connections may end at a proxy's port, in a nested namespace or in a guest.
-func (w *workload) servesElsewhere() bool {
-	spec := w.Active().Spec
+func (in *Inspector) servesElsewhere() bool {
+	spec := in.workload.Spec()
 	return spec.Redirected || len(spec.Boundary) > 0 || slices.ContainsFunc(spec.Interfaces, func(i firewall.Interface) bool { return i.Machine })
+}
+
+// Forget invalidates the caches after the clock is set back.
+func (in *Inspector) Forget() {
+	in.Assume(nil, time.Time{})
+	in.asking.mu.Lock()
+	defer in.asking.mu.Unlock()
+	in.asking.taken = time.Time{}
+}
+
+// Assume replaces the cached open ports, as if they had been read at the given time.
+func (in *Inspector) Assume(ports map[procinfo.Port]bool, at time.Time) {
+	in.open.mu.Lock()
+	defer in.open.mu.Unlock()
+	in.open.ports, in.open.taken = ports, at
 }

@@ -1,0 +1,68 @@
+package names
+
+import (
+	"fmt"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Rows lists the names for the API.
+func (t *Tracker) Rows() (out []api.Name) {
+	t.mu.Lock()
+	entries := t.entries
+	t.mu.Unlock()
+	for _, k := range t.known.Known(false) {
+		row := api.Name{Workload: t.scope.String(), Name: k.Name, IP: k.Addr.String(), Until: k.Until, InUse: k.Used, LastAnswer: !k.Replaced, Opens: []string{}}
+		for _, e := range entries {
+			if policy.MatchesName(e.Name, k.Name) {
+				row.Opens = append(row.Opens, opensText(e))
+			}
+		}
+		out = append(out, row)
+	}
+	return out
+}
+
+// opensText describes the ports of an entry: "TCP/443", "UDP/9000-9009", "TCP", "everything".
+func opensText(e policy.NameEntry) string {
+	text := flow.PortName(e.Protocol, e.Port)
+	switch {
+	case e.Protocol == 0:
+		return "everything"
+	case e.Port == 0 && e.EndPort == 65535:
+		return e.Protocol.String()
+	case e.EndPort > e.Port:
+		return fmt.Sprintf("%s-%d", text, e.EndPort)
+	}
+	return text
+}
+
+// Fill returns the fractions in use of the name table and of the response queue. It never waits for the kernel.
+func (t *Tracker) Fill() (table, queue float64) {
+	queue, _ = t.load.Load().(float64)
+	return t.known.Fill(), queue
+}
+
+// reportErrors sets or clears the status warning about names.
+func (t *Tracker) reportErrors() {
+	text := ""
+	if r := t.reader; r != nil {
+		t.load.Store(r.Load())
+		s := r.Stats()
+		if s.Unseen > r.unseen {
+			text = fmt.Sprintf("%s: %d DNS answers came from inside its own namespace, and were ignored", t.scope, s.Unseen)
+		}
+		if n := s.Failed - r.failed; n > 0 && text == "" {
+			text = fmt.Sprintf("%s: names of %d DNS answers could not be applied", t.scope, n)
+		}
+		r.unseen, r.failed = s.Unseen, s.Failed
+	}
+	refused := t.known.Stats().Refused
+	if text == "" && refused > t.refused {
+		text = fmt.Sprintf("%s: %d addresses stay denied although policy allows their names: the limit is reached and all other addresses are in use", t.scope, refused-t.refused)
+	}
+	t.refused = refused
+	t.scope.Warn("names", text)
+}

@@ -1,0 +1,72 @@
+package usage
+
+import (
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
+)
+
+// bulkBytes is the traffic in one interval from which the open connections of a workload are listed.
+const bulkBytes = 1 << 20
+
+// Volume is the traffic of a workload in one interval.
+type Volume struct {
+	From, To  time.Time           // From is zero if Sent is not known
+	Sent      uint64              // bytes, as counted by the host interfaces
+	Transfers []sockdiag.Transfer // the large TCP connections
+}
+
+// sent has the byte counters of a workload at the last reading.
+type sent struct {
+	bytes, received uint64
+	at              time.Time
+}
+
+// Begin starts the first interval. It needs no open namespace.
+func (m *Meter) Begin() {
+	switch {
+	case m.scope.Adopted():
+		m.readVolume()
+	case m.scope.Record().StartSeen:
+		m.sent.at = time.Now() // nothing has been sent yet
+	}
+}
+
+// readVolume reports the traffic since the last reading.
+func (m *Meter) readVolume() {
+	links := m.scope.Host.Links()
+	if links == nil || !links.At.After(m.sent.at) {
+		return
+	}
+	before, now := m.sent, sent{at: links.At}
+	for _, i := range m.scope.Record().Interfaces {
+		now.bytes += links.Of[i.HostIndex].Received
+		now.received += links.Of[i.HostIndex].Sent
+	}
+	m.sent = now
+	if !before.at.IsZero() && now.bytes >= before.bytes {
+		bulk := now.bytes+now.received >= before.bytes+before.received+bulkBytes
+		m.sink.Sent(Volume{From: before.at, To: now.at, Sent: now.bytes - before.bytes, Transfers: m.readTransfers(bulk)})
+	}
+}
+
+// openTransfers starts measuring connections. Without it, edges count only the bytes of first packets.
+func (m *Meter) openTransfers() {
+	var err error
+	if m.transfers, err = procinfo.OpenTransfers(m.scope.Record().NetNS); err != nil {
+		m.scope.Log().Debug("transfers not measured", "err", err)
+	}
+	m.readTransfers(m.scope.Adopted()) // the previous daemon has counted these
+}
+
+func (m *Meter) readTransfers(listOpen bool) []sockdiag.Transfer {
+	if m.transfers == nil {
+		return nil
+	}
+	list, err := m.transfers.Read(listOpen)
+	if err != nil {
+		m.scope.Log().Debug("transfers not read", "err", err)
+	}
+	return list
+}
