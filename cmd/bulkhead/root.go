@@ -44,7 +44,7 @@ a Kubernetes cluster.
 
 The learn and alert modes block nothing. To allow all traffic immediately, run: bulkhead mode --all learn
 
-Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied.`,
+Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied, 4 protect has steps left.`,
 		Version:       cli.ReadBuild().String(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
@@ -70,11 +70,11 @@ Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied.`,
 		return cli.Usage(cmd, "%v", err)
 	})
 	a.GlobalFlags(root)
-	cli.Group(root, "Roll out policy:", a.learn(), a.review(), a.policy(), a.mode(), a.export())
+	cli.Group(root, "Roll out policy:", a.protect(), a.learn(), a.review(), a.policy(), a.mode(), a.export())
 	cli.Group(root, "Inspect traffic and verdicts:", a.status(), a.workloads(), a.graph(), a.flows(), a.top(), a.names(), a.alerts(), a.explain(), a.trace(), a.rules(), a.ui())
 	cli.Group(root, "Manage the installation:", a.doctor(), a.adopt(), a.cluster(), a.audit(), a.supportBundle())
 	root.AddCommand(a.version(), a.dialStdio())
-	cli.Namespaced(root, "workloads", "graph", "flows", "top", "names", "alerts", "learn", "review", "mode",
+	cli.Namespaced(root, "workloads", "graph", "flows", "top", "names", "alerts", "learn", "review", "mode", "protect",
 		"policy get", "policy shadow", "policy delete", "policy promote")
 	return root
 }

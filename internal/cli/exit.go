@@ -18,6 +18,7 @@ const (
 	ExitError   = 1
 	exitUsage   = 2
 	ExitRefused = 3 // the daemon or the user declined, or the verdict is deny
+	ExitNotYet  = 4 // protect has steps left
 )
 
 // codeError is an error with an exit code. If cause is nil, no message is printed.

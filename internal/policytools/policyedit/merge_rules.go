@@ -69,15 +69,8 @@ func addLearned(base, mine, fresh []byte, key policy.Key) []byte {
 		if len(without(before, after)) > 0 {
 			return nil
 		}
-		add := without(after, before, permissions(is, d))
-		if len(add) == 0 {
-			continue
-		}
-		rules, err := rulesOf(*now, d, add)
-		if err == nil {
-			text, err = Add(text, key.Kind, key.Namespace, key.Name, d.String(), rules)
-		}
-		if err != nil {
+		var err error
+		if text, err = addPermissions(text, *now, d, without(after, before, permissions(is, d))); err != nil {
 			return nil
 		}
 	}

@@ -1,0 +1,176 @@
+package protect
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+var enforceMode, alertMode = policy.Enforce.String(), policy.Alert.String()
+
+// maxUnseen is the share of new connections up to which a service counts as learned.
+const maxUnseen = 0.01
+
+// assess returns the stage, the blockers and the next action of each selected service. It does no I/O.
+func assess(f *facts, o *Options) *Report {
+	r := &Report{Services: []*Service{}, Steps: []*Step{}}
+	for _, m := range f.services(o) {
+		if f.hostNetwork(m.Service) {
+			r.Notes = append(r.Notes, m.Service+" uses the host's network, where no policy applies")
+			continue
+		}
+		s := &Service{Name: m.Service, Mode: m.Mode}
+		s.Stage, s.Next = f.stage(m, o)
+		if s.Stage != Enforced {
+			for _, b := range f.blockers(m, s.Next, o) {
+				s.block(o.Accept, b)
+			}
+		} else if note := f.enforcedNote(m); note != "" {
+			r.Notes = append(r.Notes, note)
+		}
+		r.Services = append(r.Services, s)
+	}
+	return r
+}
+
+// services returns the selected services that run, have run, or are CronJobs.
+func (f *facts) services(o *Options) (out []api.ServiceMode) {
+	known := slices.Clone(f.modes)
+	for _, d := range f.review.Unseen {
+		if d.Server == "" && !slices.ContainsFunc(known, func(m api.ServiceMode) bool { return m.Service == d.Client }) {
+			known = append(known, api.ServiceMode{Service: d.Client})
+		}
+	}
+	for _, m := range known {
+		_, learned := f.learning[m.Service]
+		if m.Service != "*" && o.Selects(m.Service) && (m.Workloads > 0 || learned || f.team || f.neverRan(m.Service)) {
+			out = append(out, m)
+		}
+	}
+	slices.SortFunc(out, func(a, b api.ServiceMode) int { return strings.Compare(a.Service, b.Service) })
+	return out
+}
+
+func (f *facts) neverRan(service string) bool {
+	return slices.ContainsFunc(f.review.Unseen, func(d api.Dependency) bool { return d.Client == service && d.Server == "" })
+}
+
+// stage returns where a service stands, and the action that follows if nothing blocks it.
+func (f *facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
+	own, enforces := len(f.own(m.Service)) > 0, m.Mode == enforceMode
+	shadows := f.selecting(m.Service, func(p activePolicy) bool { return p.shadow() && !p.wide })
+	active := f.selecting(m.Service, func(p activePolicy) bool { return !p.shadow() })
+	stage, next := Learning, Try
+	switch {
+	case enforces && (own || len(m.Isolated) == 2 && len(shadows) == 0):
+		stage, next = Enforced, ""
+	case enforces && len(shadows) > 0:
+		stage, next = Shadow, Promote
+	case enforces && (len(active) > 0 || f.team):
+		// Mode alert would suspend the policies that are enforced now, or the user cannot set it.
+		if next = TryShadow; o.Out != "" {
+			next = Promote // the review of the commit takes the place of the trial
+		}
+	case own && m.Mode == alertMode:
+		stage, next = Alert, Enforce
+	}
+	if own && f.lacksAccepted(m.Service) {
+		next = Update
+	}
+	return stage, next
+}
+
+func (f *facts) blockers(m api.ServiceMode, next Action, o *Options) (out []Blocker) {
+	for _, e := range f.undecided() {
+		if touches(e.Edge, m.Service) {
+			args := edgeArgs(e.Edge)
+			out = append(out, Blocker{Reason: describe(e), Commands: []string{"bulkhead review accept " + args, "bulkhead review refuse " + args}})
+		}
+	}
+	switch {
+	case f.team && (next == Enforce || next == Try && len(f.own(m.Service)) > 0):
+		return append(out, Blocker{Reason: "only a cluster administrator can change its mode, with this command", Commands: []string{"bulkhead protect " + quote.Shell(m.Service)}})
+	case f.team || next == Update: // a team sees the readiness in the preview
+		return out
+	}
+	return append(out, f.unready(m, o)...)
+}
+
+// unready returns the reasons to believe that some connections of a service were not seen yet.
+func (f *facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
+	namespace, name := split(m.Service)
+	if f.neverRan(m.Service) {
+		run := fmt.Sprintf("kubectl -n %s create job --from=cronjob/%s %s", quote.Shell(namespace), quote.Shell(name), quote.Shell(name[:min(len(name), 50)]+"-manual"))
+		return []Blocker{{Risk: riskJob, Reason: "no connection of this CronJob was seen; run it once", Commands: []string{run}}}
+	}
+	l := f.learning[m.Service]
+	if !l.StartSeen && m.Workloads > 0 {
+		out = append(out, Blocker{Risk: riskStart, Reason: "its start was not seen, so connections that it only makes then are missing", Commands: f.restart(m.Service, o.Kubernetes)})
+	}
+	reviews := slices.ContainsFunc(f.undecided(), func(e api.HeldEdge) bool { return touches(e.Edge, m.Service) })
+	if !l.Ready && (l.Unseen > maxUnseen || len(out) == 0 && !reviews) {
+		b := Blocker{Risk: riskTraffic, Reason: "too few connections were seen to expect that none is missing; wait for more traffic, and see: bulkhead learn"}
+		if m.Workloads == 0 {
+			b.Reason, b.Commands = "too few runs were seen; wait for the next ones, or forget the service if it is gone", []string{"bulkhead flows forget " + quote.Shell(m.Service)}
+		}
+		out = append(out, b)
+	}
+	return out
+}
+
+// restart returns the command that restarts a workload of a service. The labels that controllers and engines add
+// identify its kind.
+func (f *facts) restart(service string, kubernetes bool) []string {
+	i := slices.IndexFunc(f.workloads, func(w api.Workload) bool { return w.Service == service })
+	if i < 0 {
+		return nil
+	}
+	w := f.workloads[i]
+	namespace, name := split(service)
+	kubectl := "kubectl -n " + quote.Shell(namespace)
+	for _, c := range []struct{ label, command string }{
+		{"pod-template-hash", kubectl + " rollout restart deployment/" + quote.Shell(name)},
+		{"statefulset.kubernetes.io/pod-name", kubectl + " rollout restart statefulset/" + quote.Shell(name)},
+		{"pod-template-generation", kubectl + " rollout restart daemonset/" + quote.Shell(name)},
+		{"PODMAN_SYSTEMD_UNIT", "systemctl restart " + quote.Shell(w.Labels["PODMAN_SYSTEMD_UNIT"])},
+		{"com.docker.swarm.service.name", "docker service update --force " + quote.Shell(w.Labels["com.docker.swarm.service.name"])},
+	} {
+		if w.Labels[c.label] != "" {
+			return []string{c.command}
+		}
+	}
+	switch {
+	case kubernetes: // unlike a deletion, this also brings back a pod that has no owner
+		return []string{fmt.Sprintf("%s get pod %s -o yaml | kubectl replace --force -f -", kubectl, quote.Shell(w.Name))}
+	case strings.Contains(w.NetNS, "/netns-"):
+		return []string{"podman restart " + quote.Shell(w.Name)}
+	}
+	return []string{"docker restart " + quote.Shell(w.Name)}
+}
+
+// enforcedNote describes a limit of the protection of an enforced service.
+func (f *facts) enforcedNote(m api.ServiceMode) string {
+	name := quote.Shell(m.Service)
+	switch {
+	case len(f.own(m.Service)) == 0:
+		return fmt.Sprintf("%s has no policy of its own; to learn one: bulkhead mode %s learn", m.Service, name)
+	case len(m.Isolated) == 1:
+		return fmt.Sprintf("%s is restricted in its %s only; to see a policy for both directions: bulkhead policy generate --service %s", m.Service, m.Isolated[0], name)
+	}
+	return ""
+}
+
+func edgeText(e api.Edge) string {
+	return e.Client + " → " + e.Server + " " + cli.PortOf(e.Protocol, e.Port)
+}
+
+func edgeArgs(e api.Edge) string {
+	return quote.Shell(e.Client) + " " + quote.Shell(e.Server) + " " + cli.PortOf(e.Protocol, e.Port)
+}
+
+func describe(e api.HeldEdge) string { return edgeText(e.Edge) + " needs a decision: " + e.Reason }

@@ -1,0 +1,137 @@
+package protect
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// facts is what the API reports at one time.
+type facts struct {
+	modes     []api.ServiceMode
+	policies  []activePolicy
+	graph     api.Graph
+	team      bool // the user cannot reach the daemons, so the following fields are empty and modes cannot be set
+	learning  map[string]api.ServiceLearning
+	review    api.Review
+	workloads []api.Workload
+	emergency bool
+}
+
+// activePolicy is a policy or a shadow.
+type activePolicy struct {
+	api.Policy
+	wide bool // it selects a whole namespace or is cluster-wide, so it was not written for one service
+}
+
+func load(ctx context.Context, c *api.Client) (*facts, error) {
+	f := &facts{learning: map[string]api.ServiceLearning{}}
+	var err error
+	if f.modes, err = c.Modes(ctx); err != nil {
+		return nil, err
+	}
+	if f.graph, err = c.Graph(ctx); err != nil {
+		return nil, err
+	}
+	policies, err := c.Policies(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range policies {
+		f.policies = append(f.policies, activePolicy{p, p.Namespace == "" || selectsAll(p.YAML)})
+	}
+	learning, err := c.Learning(ctx)
+	if f.team = api.HasCode(err, api.Denied); f.team {
+		return f, nil
+	} else if err != nil {
+		return nil, err
+	}
+	for _, s := range learning.Services {
+		f.learning[s.Service] = s
+	}
+	if f.review, err = c.Review(ctx); err != nil {
+		return nil, err
+	}
+	if f.workloads, err = c.Workloads(ctx); err != nil {
+		return nil, err
+	}
+	status, err := c.Status(ctx)
+	f.emergency = status.Emergency != nil
+	return f, err
+}
+
+func selectsAll(text string) bool {
+	list, err := policy.Parse("policy", []byte(text))
+	return err == nil && len(list) == 1 && len(list[0].Spec.PodSelector.MatchLabels)+len(list[0].Spec.PodSelector.MatchExpressions) == 0
+}
+
+func (p activePolicy) shadow() bool { return p.Mode == "shadow" }
+
+func (p activePolicy) key() policy.Key {
+	return policy.Key{Kind: p.Kind, Namespace: p.Namespace, Name: strings.TrimSuffix(p.Name, ".shadow")}
+}
+
+// selecting returns the policies that select a service and satisfy a condition.
+func (f *facts) selecting(service string, wanted func(activePolicy) bool) (out []activePolicy) {
+	for _, p := range f.policies {
+		if wanted(p) && slices.Contains(p.Selects, service) {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+// own returns the active policies that were written for a service.
+func (f *facts) own(service string) []activePolicy {
+	return f.selecting(service, func(p activePolicy) bool { return !p.wide && !p.shadow() })
+}
+
+// closed reports whether a namespace-wide policy isolates both directions of every pod of a namespace.
+func (f *facts) closed(namespace string) bool {
+	return slices.ContainsFunc(f.policies, func(p activePolicy) bool {
+		return p.Namespace == namespace && p.wide && !p.shadow() && len(p.Types) == 2
+	})
+}
+
+func (f *facts) hostNetwork(service string) bool {
+	return slices.ContainsFunc(f.graph.Nodes, func(n api.GraphNode) bool { return n.Name == service && n.HostNetwork }) ||
+		slices.ContainsFunc(f.workloads, func(w api.Workload) bool { return w.Service == service && w.HostNetwork })
+}
+
+// undecided returns the edges that await a review decision.
+func (f *facts) undecided() (out []api.HeldEdge) {
+	for _, e := range slices.Concat(f.review.Held, f.review.Alerted) {
+		if e.Decided == nil {
+			out = append(out, e)
+		}
+	}
+	for _, d := range f.review.Unseen {
+		if d.Client != "" && d.Server != "" {
+			out = append(out, api.HeldEdge{Edge: api.Edge{Client: d.Client, Server: d.Server, Protocol: d.Protocol, Port: d.Port}, State: "unseen", Reason: d.Reason})
+		}
+	}
+	return out
+}
+
+// lacksAccepted reports whether policy denies an accepted edge from or to a service.
+func (f *facts) lacksAccepted(service string) bool {
+	return slices.ContainsFunc(f.review.Held, func(h api.HeldEdge) bool {
+		return h.State == "accepted" && touches(h.Edge, service) && slices.ContainsFunc(f.graph.Edges, func(e api.Edge) bool {
+			return sameEdge(e, h.Edge) && (e.Verdict == api.VerdictAlert || e.Verdict == api.VerdictDeny)
+		})
+	})
+}
+
+func touches(e api.Edge, service string) bool { return e.Client == service || e.Server == service }
+
+func sameEdge(a, b api.Edge) bool {
+	return a.Client == b.Client && a.Server == b.Server && a.Protocol == b.Protocol && a.Port == b.Port
+}
+
+func split(service string) (namespace, name string) {
+	namespace, name, _ = strings.Cut(service, "/")
+	return namespace, name
+}

@@ -1,0 +1,97 @@
+package protect
+
+import (
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/kube"
+)
+
+// write puts a step into the files of the output directory, and changes nothing else.
+func (r *run) write(step *Step) error {
+	out := io.Discard
+	if r.printsText() {
+		out = r.env.Out
+	}
+	dir, c := r.opts.Out, step.change
+	names, err := policyedit.NewFileNames(dir)
+	if err != nil {
+		return err
+	}
+	if err := r.writeModes(out, c); err != nil {
+		return err
+	}
+	for _, d := range c.docs {
+		if err := policyedit.WriteGenerated(out, names.Path(d.key), d.key.Namespace+"_"+d.key.Name+".yaml", &d.key, []byte(d.generated)); err != nil {
+			return err
+		}
+	}
+	step.State = Written
+	r.report.Notes = append(r.report.Notes, r.activation(c))
+	return nil
+}
+
+// activation describes how a written step takes effect. On a host, modes are not stored in files.
+func (r *run) activation(c change) string {
+	dir := quote.Shell(r.opts.Out)
+	if r.opts.Kubernetes {
+		return "the cluster is unchanged until you commit the files, or run: kubectl apply -f " + dir
+	}
+	var commands []string
+	for _, service := range c.services { // first, because the present mode may be enforce
+		commands = append(commands, fmt.Sprintf("bulkhead mode %s %s", quote.Shell(service), c.mode))
+	}
+	if len(c.docs) > 0 {
+		commands = append(commands, "bulkhead policy apply -f "+dir)
+	}
+	return "nothing is changed until you run: " + strings.Join(commands, " && ")
+}
+
+// writeModes records modes in a manifest of each Namespace.
+func (r *run) writeModes(out io.Writer, c change) error {
+	if !r.opts.Kubernetes {
+		return nil
+	}
+	edits := map[string][]func(*metav1.ObjectMeta){}
+	for _, service := range c.services {
+		namespace, name := split(service)
+		edits[namespace] = append(edits[namespace], func(m *metav1.ObjectMeta) { metav1.SetMetaDataAnnotation(m, kube.ModeAnnotationPrefix+name, c.mode) })
+	}
+	if c.namespace != "" {
+		edits[c.namespace] = append(edits[c.namespace], func(m *metav1.ObjectMeta) { metav1.SetMetaDataLabel(m, kube.ModeLabel, c.mode) })
+	}
+	for namespace, list := range edits {
+		// kubectl applies files in the order of their names, and the modes must come before the policies.
+		path := filepath.Join(r.opts.Out, "00-namespace-"+filepath.Base(namespace)+".yaml")
+		if err := editNamespace(path, namespace, list); err != nil {
+			return err
+		}
+		fmt.Fprintf(out, "wrote  %s\n", quote.Text(path))
+	}
+	return nil
+}
+
+func editNamespace(path, namespace string, edits []func(*metav1.ObjectMeta)) error {
+	text, err := policyedit.ReadIfExists(path)
+	if err != nil {
+		return err
+	}
+	object := metav1.PartialObjectMetadata{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Namespace"}, ObjectMeta: metav1.ObjectMeta{Name: namespace}}
+	if err := yaml.UnmarshalStrict(text, &object); err != nil {
+		return fmt.Errorf("%s: %w; keep only the metadata of the Namespace in this file", path, err)
+	}
+	for _, edit := range edits {
+		edit(&object.ObjectMeta)
+	}
+	if text, err = yaml.Marshal(object); err != nil {
+		return err
+	}
+	return policyedit.WriteFile(path, text)
+}

@@ -1,0 +1,165 @@
+package protect
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+// maxListed is the number of names in a sentence. The table has all of them.
+const maxListed = 8
+
+func list(names []string) string {
+	if len(names) > maxListed {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListed], ", "), len(names)-maxListed)
+	}
+	return strings.Join(names, ", ")
+}
+
+func (r *run) printsText() bool { return r.env.Output != "json" && r.env.Output != "yaml" }
+
+func (r *run) printf(format string, args ...any) {
+	if r.printsText() {
+		fmt.Fprint(r.env.Out, r.env.Suggest(fmt.Sprintf(format, args...)))
+	}
+}
+
+var nextWords = map[Action]string{
+	Update:    "add the accepted connections",
+	Try:       "try its policy in mode alert",
+	TryShadow: "try its policy as a shadow",
+	Enforce:   "enforce",
+	Promote:   "enforce its policy",
+}
+
+func (r *run) printServices() {
+	if !r.printsText() {
+		return
+	}
+	var rows [][]string
+	for _, s := range r.report.Services {
+		next := nextWords[s.Next]
+		if len(s.Blockers) > 0 {
+			next = "blocked"
+		} else if next == "" {
+			next = "-"
+		}
+		rows = append(rows, []string{s.Name, string(s.Stage), next})
+	}
+	_ = r.env.Table("SERVICE STAGE NEXT", rows) // printConclusion reports a broken output
+	r.printBlockers()
+}
+
+// printBlockers prints each blocker once, with the services that it blocks.
+func (r *run) printBlockers() {
+	type group struct {
+		Blocker
+		services []string
+	}
+	var groups []*group
+	for _, s := range r.report.Services {
+		for _, b := range s.Blockers {
+			i := slices.IndexFunc(groups, func(g *group) bool { return g.Reason == b.Reason && slices.Equal(g.Commands, b.Commands) })
+			if i < 0 {
+				i, groups = len(groups), append(groups, &group{Blocker: b})
+			}
+			groups[i].services = append(groups[i].services, s.Name)
+		}
+	}
+	for _, g := range groups {
+		r.printf("\nblocked  %s: %s\n", list(g.services), g.Reason)
+		for i, command := range g.Commands {
+			r.printf("  %-4s %s\n", map[bool]string{true: "run:", false: "or:"}[i == 0], command)
+		}
+		if g.Risk != "" {
+			var names []string
+			for _, service := range g.services {
+				names = append(names, g.Risk+":"+service)
+			}
+			r.printf("  to accept the risk: %s\n", r.command("--accept "+quote.Shell(strings.Join(names, ","))))
+		}
+	}
+}
+
+func (r *run) printEdge(e api.HeldEdge) {
+	r.printf("%s\n", edgeText(e.Edge))
+	if len(e.Names) > 0 {
+		r.printf("  looked up as %s\n", list(e.Names))
+	}
+	r.printf("  %s\n", e.Reason)
+	if e.Process != nil && e.Process.Command != "" {
+		r.printf("  process: %s\n", e.Process.Command)
+	}
+}
+
+func (r *run) printStep(step *Step) {
+	services, policies := list(step.Services), cli.Plural(len(step.change.docs), "generated policy", "generated policies")
+	var text string
+	switch step.Action {
+	case Update:
+		text = "add the accepted connections to the policies of " + services
+	case Try:
+		if text = "set mode alert, which blocks nothing, for " + services; len(step.change.docs) > 0 {
+			text = fmt.Sprintf("apply %s in mode alert, which blocks nothing: %s", policies, services)
+		}
+	case TryShadow:
+		text = fmt.Sprintf("apply %s as shadows, which block nothing: %s", policies, services)
+	case Enforce, Promote:
+		text = "enforce the policies of " + services
+	case Close:
+		text = fmt.Sprintf("close %s for future services, with the policy %s", r.opts.Namespace, closingName)
+	}
+	r.printf("\nstep  %s\n", text)
+	for _, risk := range step.Risks {
+		r.printf("  risk: %s\n", risk)
+	}
+	accepted := map[string][]string{}
+	for _, s := range r.report.Services {
+		for _, b := range s.Accepted {
+			if !slices.Contains(step.Services, s.Name) {
+				continue
+			} else if b.Risk == riskBreaks {
+				r.printf("  accepted: %s\n", b.Reason)
+			} else {
+				accepted[b.Risk] = append(accepted[b.Risk], s.Name)
+			}
+		}
+	}
+	for _, risk := range Risks {
+		if len(accepted[risk]) == len(step.Services) && len(step.Services) > 0 {
+			r.printf("  accepted risk: %s\n", risk)
+		} else if len(accepted[risk]) > 0 {
+			r.printf("  accepted risk: %s, for %s\n", risk, list(accepted[risk]))
+		}
+	}
+}
+
+func (r *run) printConclusion() error {
+	r.printf("\n")
+	for _, note := range slices.Compact(r.report.Notes) {
+		r.printf("note: %s\n", note)
+	}
+	enforced, onTrial := 0, false
+	for _, s := range r.report.Services {
+		if s.Stage == Enforced {
+			enforced++
+		}
+	}
+	for _, step := range r.report.Steps {
+		onTrial = onTrial || step.State == Applied && (step.Action == Try || step.Action == TryShadow)
+	}
+	if _, err := fmt.Fprintf(r.env.Out, "%d of %s enforced\n", enforced, cli.Plural(len(r.report.Services), "service is", "services are")); err != nil {
+		return err
+	}
+	if onTrial {
+		r.printf("let the application run through its rare jobs, so that the trial finds what is missing\n")
+	}
+	if r.report.Next != "" {
+		r.printf("next: %s\n", r.report.Next)
+	}
+	return nil
+}

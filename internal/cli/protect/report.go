@@ -1,0 +1,101 @@
+// Package protect implements "bulkhead protect", which takes services from learning to enforcement.
+//
+// It keeps no state and adds no operation to the daemon. Each run reads the facts through the API (facts.go), derives
+// the stage of every service and what blocks it (assess.go), and takes the next step for the services that nothing
+// blocks (steps.go), by applying it (run.go) or by writing it to files (files.go).
+package protect
+
+import "slices"
+
+// Stage is how far a service is on its way to enforcement.
+type Stage string
+
+// The stages, in order. A service passes through either Alert or Shadow.
+const (
+	Learning Stage = "learning" // it has no policy on trial yet
+	Alert    Stage = "alert"    // its policy is active and only raises alerts
+	Shadow   Stage = "shadow"   // its policy is a shadow, because its mode must remain enforce
+	Enforced Stage = "enforced"
+)
+
+// Report is the result of a run, and the JSON output of the command.
+type Report struct {
+	Done     bool       `json:"done"` // every service is enforced
+	Services []*Service `json:"services"`
+	Steps    []*Step    `json:"steps"`
+	Notes    []string   `json:"notes,omitempty"`
+	Next     string     `json:"next,omitempty"` // the command that continues
+}
+
+// Service is the standing of one service.
+type Service struct {
+	Name     string    `json:"name"`
+	Stage    Stage     `json:"stage"`
+	Mode     string    `json:"mode"`
+	Next     Action    `json:"next,omitempty"` // empty if it is blocked or done
+	Blockers []Blocker `json:"blockers,omitempty"`
+	Accepted []Blocker `json:"accepted,omitempty"` // risks that the user has accepted
+}
+
+// Blocker is a reason why a service does not take its next step.
+type Blocker struct {
+	Risk     string   `json:"risk,omitempty"` // one of Risks; empty if it cannot be accepted
+	Reason   string   `json:"reason"`
+	Commands []string `json:"commands,omitempty"` // any one of them clears it
+}
+
+// The risks that a user can accept.
+const (
+	riskTraffic    = "traffic"
+	riskStart      = "start"
+	riskJob        = "job"
+	riskBreaks     = "breaks"
+	riskIncomplete = "incomplete"
+)
+
+// Risks lists the names that --accept takes.
+var Risks = []string{riskTraffic, riskStart, riskJob, riskBreaks, riskIncomplete}
+
+// Action is the kind of a step.
+type Action string
+
+// The actions, in the order in which a run takes them.
+const (
+	Update    Action = "update"  // add accepted connections to active policies
+	Try       Action = "alert"   // apply generated policies in mode alert
+	TryShadow Action = "shadow"  // apply generated policies as shadows
+	Enforce   Action = "enforce" // set mode enforce
+	Promote   Action = "promote" // replace shadows by active policies
+	Close     Action = "close"   // deny everything that no policy of the namespace allows
+)
+
+// State is what became of a step.
+type State string
+
+// The states of a step.
+const (
+	Planned State = "planned"
+	Written State = "written" // to files
+	Applied State = "applied"
+)
+
+// Step is one change, for all services that are ready for it.
+type Step struct {
+	Action   Action   `json:"action"`
+	State    State    `json:"state"`
+	Services []string `json:"services,omitempty"`
+	Policies string   `json:"policies,omitempty"` // YAML
+	Risks    []string `json:"risks,omitempty"`
+	Undo     string   `json:"undo,omitempty"` // a command
+
+	change change
+}
+
+// block records a blocker, unless it is a risk that is accepted for this or all services.
+func (s *Service) block(accept []string, b Blocker) {
+	if b.Risk != "" && (slices.Contains(accept, b.Risk) || slices.Contains(accept, b.Risk+":"+s.Name)) {
+		s.Accepted = append(s.Accepted, b)
+		return
+	}
+	s.Blockers, s.Next = append(s.Blockers, b), ""
+}

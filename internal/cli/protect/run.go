@@ -1,0 +1,254 @@
+package protect
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+// Options are the arguments of a run.
+type Options struct {
+	Selects    func(service string) bool
+	Namespace  string // if the run covers all of it
+	Scope      string // the arguments that select these services, for the commands that are printed
+	Kubernetes bool   // policies and modes are objects of the Kubernetes API
+
+	Accept []string // RISK or RISK:SERVICE
+	Yes    bool     // take the steps without confirmation
+	Close  bool     // close the namespace without an offer
+	Out    string   // write files to this directory instead of applying
+}
+
+type run struct {
+	env     *cli.Env
+	client  *api.Client
+	opts    *Options
+	answers *bufio.Reader // nil if the user cannot be asked
+	facts   *facts
+	report  *Report
+}
+
+// Run shows where the selected services stand and takes their next steps. It prints the report and returns it.
+func Run(ctx context.Context, env *cli.Env, o Options) (*Report, error) {
+	r := &run{env: env, client: env.Client(), opts: &o}
+	if env.Interactive && !o.Yes && r.printsText() {
+		r.answers = bufio.NewReader(env.In)
+	}
+	if err := r.refresh(ctx); err != nil {
+		return nil, err
+	}
+	if decided, err := r.askReviews(ctx); err != nil {
+		return nil, err
+	} else if decided {
+		if err := r.refresh(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if err := r.plan(ctx); err != nil {
+		return nil, err
+	}
+	r.printServices()
+	for _, step := range r.report.Steps {
+		if err := r.take(ctx, step); err != nil {
+			return nil, err
+		}
+	}
+	if err := r.offerClosing(ctx); err != nil {
+		return nil, err
+	}
+	r.conclude()
+	return r.report, env.Print(r.report, r.printConclusion)
+}
+
+func (r *run) refresh(ctx context.Context) (err error) {
+	if r.facts, err = load(ctx, r.client); err != nil {
+		return err
+	}
+	if r.facts.emergency {
+		return cli.Refused("the emergency switch is on, so nothing is enforced; lift it first: bulkhead mode --lift")
+	}
+	if r.report = assess(r.facts, r.opts); len(r.report.Services) == 0 {
+		return fmt.Errorf("protect%s: no service is known; list services with: bulkhead mode", r.opts.Scope)
+	}
+	return nil
+}
+
+// askReviews lets the user decide the edges that block services. --yes never decides one, because it may be an attack.
+func (r *run) askReviews(ctx context.Context) (decided bool, err error) {
+	if r.answers == nil {
+		return false, nil
+	}
+	for _, e := range r.facts.undecided() {
+		if !slices.ContainsFunc(r.report.Services, func(s *Service) bool { return touches(e.Edge, s.Name) }) {
+			continue
+		}
+		r.printEdge(e)
+		decision := map[string]string{"a": "accept", "accept": "accept", "r": "refuse", "refuse": "refuse"}[r.ask("Allow it in policy? [a]ccept, [r]efuse, decide [L]ater:")]
+		if decision == "" {
+			continue
+		}
+		if _, err := r.client.Decide(ctx, api.ReviewRequest{Decision: decision, Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port}); err != nil {
+			return false, err
+		}
+		decided = true
+		r.printf("  undo: bulkhead review %s %s\n\n", map[string]string{"accept": "refuse", "refuse": "accept"}[decision], edgeArgs(e.Edge))
+	}
+	return decided, nil
+}
+
+func (r *run) ask(question string) string {
+	fmt.Fprint(r.env.Err, question+" ")
+	line, _ := r.answers.ReadString('\n') // the end of the input is no answer, which changes nothing
+	return strings.ToLower(strings.TrimSpace(line))
+}
+
+// confirmed reports whether the user wants a step to be taken.
+func (r *run) confirmed(step *Step) bool {
+	for r.answers != nil {
+		question := "Continue? [y/N]"
+		if step.Policies != "" {
+			question = "Continue? [y/N, or s to show the policies]"
+		}
+		answer := r.ask(question)
+		if answer != "s" {
+			return answer == "y" || answer == "yes"
+		}
+		for line := range strings.Lines(step.Policies) {
+			fmt.Fprintln(r.env.Out, "  "+quote.Text(strings.TrimSuffix(line, "\n")))
+		}
+	}
+	return r.opts.Yes
+}
+
+// take shows a step, and applies or writes it if it is confirmed.
+func (r *run) take(ctx context.Context, step *Step) error {
+	r.printStep(step)
+	if !r.confirmed(step) {
+		return nil
+	}
+	if r.opts.Out != "" {
+		return r.write(step)
+	}
+	// The traffic and the policies may have changed while the user was reading.
+	request := step.change.request()
+	p, err := r.client.Preview(ctx, request)
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(p.Breaks, func(row api.PreviewRow) bool { return !r.acceptedBreak(row.Edge) }); i >= 0 {
+		return cli.Refused("the step would now break %s; nothing was changed; run the command again", edgeText(p.Breaks[i].Edge))
+	}
+	request.Token = p.Token
+	result, err := r.client.Apply(ctx, request)
+	if err != nil {
+		return err
+	}
+	step.State, step.Undo = Applied, r.undo(step, result)
+	r.printf("  applied; undo: %s\n", step.Undo)
+	if err := r.deleteShadows(ctx, step); err != nil {
+		return err
+	}
+	r.advance(step)
+	return nil
+}
+
+func (r *run) acceptedBreak(e api.Edge) bool {
+	return slices.ContainsFunc(r.report.Services, func(s *Service) bool {
+		return slices.ContainsFunc(s.Accepted, func(b Blocker) bool { return b.Risk == riskBreaks && strings.Contains(b.Reason, edgeText(e)+":") })
+	})
+}
+
+// deleteShadows removes the shadows whose policies a step has made active.
+func (r *run) deleteShadows(ctx context.Context, step *Step) error {
+	if step.Action != Promote {
+		return nil
+	}
+	policies, err := r.client.Policies(ctx)
+	if err != nil {
+		return err
+	}
+	request := api.ApplyRequest{Do: api.DoDelete, Shadow: true, Message: "bulkhead protect"}
+	for _, row := range policies {
+		if p := (activePolicy{Policy: row}); p.shadow() && slices.ContainsFunc(step.change.docs, func(d document) bool { return d.key == p.key() }) {
+			request.Names = append(request.Names, api.PolicyName{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name})
+		}
+	}
+	if len(request.Names) > 0 {
+		_, err = r.client.Apply(ctx, request)
+	}
+	return err
+}
+
+// advance records in the report that a step was applied.
+func (r *run) advance(step *Step) {
+	for _, s := range r.report.Services {
+		if step.Action == Close {
+			s.Stage, s.Mode, s.Blockers = Enforced, enforceMode, nil
+		} else if slices.Contains(step.Services, s.Name) {
+			switch step.Action {
+			case Try:
+				s.Stage, s.Next = Alert, Enforce
+			case TryShadow:
+				s.Stage, s.Next = Shadow, Promote
+			case Enforce, Promote:
+				s.Stage, s.Next = Enforced, ""
+			case Update:
+				s.Next = map[Stage]Action{Learning: Try, Alert: Enforce}[s.Stage]
+			}
+			if slices.Contains(step.change.services, s.Name) {
+				s.Mode = step.change.mode
+			}
+		}
+	}
+}
+
+// offerClosing adds the step that closes the namespace, if the user asked for it or can be asked.
+func (r *run) offerClosing(ctx context.Context) error {
+	switch {
+	case !r.closable():
+		return nil
+	case !r.opts.Close && r.answers == nil:
+		r.report.Notes = append(r.report.Notes, fmt.Sprintf("future services of %s are open; to close it: %s", r.opts.Namespace, r.command("--close")))
+		return nil
+	}
+	step, err := r.closingStep(ctx)
+	if err != nil {
+		return err
+	}
+	r.report.Steps = append(r.report.Steps, step)
+	return r.take(ctx, step)
+}
+
+// conclude sets whether the run is done, and the command that continues.
+func (r *run) conclude() {
+	planned := slices.ContainsFunc(r.report.Steps, func(s *Step) bool { return s.State == Planned && (s.Action != Close || r.opts.Close) })
+	written := slices.ContainsFunc(r.report.Steps, func(s *Step) bool { return s.State == Written })
+	r.report.Done = !planned && !written && !slices.ContainsFunc(r.report.Services, func(s *Service) bool { return s.Stage != Enforced })
+	switch {
+	case planned && r.answers == nil:
+		r.report.Next = r.command("--yes")
+	case !r.report.Done:
+		r.report.Next = r.command()
+	}
+}
+
+// command returns this command with its scope and options, and with more arguments.
+func (r *run) command(more ...string) string {
+	words := []string{"bulkhead protect" + r.opts.Scope}
+	if r.opts.Out != "" {
+		words = append(words, "--out "+quote.Shell(r.opts.Out))
+	}
+	if len(r.opts.Accept) > 0 {
+		words = append(words, "--accept "+quote.Shell(strings.Join(r.opts.Accept, ",")))
+	}
+	if r.opts.Close && !slices.Contains(more, "--close") {
+		words = append(words, "--close")
+	}
+	return strings.Join(append(words, more...), " ")
+}

@@ -1,0 +1,221 @@
+package protect
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// document is the YAML of one policy.
+type document struct {
+	key       policy.Key
+	text      string // to apply
+	generated string // to merge into a file, which may have manual edits
+}
+
+// change is the content of a step.
+type change struct {
+	docs      []document
+	mode      string   // for services, or for namespace
+	services  []string // whose mode changes
+	namespace string   // whose own mode changes
+	shadow    bool
+}
+
+func (c change) request() api.ApplyRequest {
+	r := api.ApplyRequest{Shadow: c.shadow, Message: "bulkhead protect"}
+	for _, d := range c.docs {
+		r.Files = append(r.Files, api.File{Name: d.key.Namespace + "-" + d.key.Name + ".yaml", Data: d.text})
+	}
+	if c.namespace != "" {
+		r.ModeLabels = []api.ModeLabel{{Namespace: c.namespace, Mode: c.mode}}
+	} else if len(c.services) > 0 {
+		r.Mode, r.Services = c.mode, c.services
+	}
+	return r
+}
+
+// plan determines the steps of the report. A service whose step would cause harm gets a blocker instead.
+func (r *run) plan(ctx context.Context) error {
+	docs := map[string][]document{}
+	for _, s := range r.report.Services {
+		var err error
+		if docs[s.Name], err = r.documents(ctx, s); err != nil {
+			return err
+		}
+	}
+	for _, action := range []Action{Update, Try, TryShadow, Enforce, Promote} {
+		if err := r.planStep(ctx, action, docs); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// documents returns the policies that the next action of a service applies.
+func (r *run) documents(ctx context.Context, s *Service) ([]document, error) {
+	own := r.facts.own(s.Name)
+	if s.Next == "" || s.Next == Enforce || s.Next == Try && len(own) > 0 {
+		return nil, nil
+	}
+	docs, err := r.generate(ctx, s.Name)
+	switch {
+	case err != nil:
+		return nil, err
+	case s.Next == Update:
+		return r.additions(s, own, docs), nil
+	case len(docs) == 0:
+		s.block(nil, Blocker{Reason: silent, Commands: []string{r.command("--close")}})
+	}
+	for _, d := range docs {
+		if slices.ContainsFunc(r.facts.policies, func(p activePolicy) bool { return p.key() == d.key && !p.shadow() }) {
+			s.block(nil, Blocker{Reason: fmt.Sprintf("its policy would replace %s, which does not select it; apply it under another name", d.key),
+				Commands: []string{"bulkhead policy generate --service " + quote.Shell(s.Name)}})
+		}
+	}
+	return docs, nil
+}
+
+const silent = "it has no connections to generate a policy from; closing the namespace isolates it"
+
+func (r *run) generate(ctx context.Context, service string) (docs []document, err error) {
+	text, err := r.env.RawClient().GenerateWith(ctx, api.GenerateRequest{Service: service, Format: "native"})
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range manifest.Split([]byte(text)) {
+		list, err := policy.ParseAmong("generated", d.Text)
+		if err != nil {
+			return nil, err
+		}
+		if len(list) == 1 {
+			body := strings.TrimPrefix(string(d.Text), "---\n")
+			docs = append(docs, document{list[0].Key(), body, body})
+		}
+	}
+	return docs, nil
+}
+
+// additions returns an active policy of a service with the generated rules that it lacks. If there are none, the
+// policy at the other end lacks them, and the service waits for that update.
+func (r *run) additions(s *Service, own []activePolicy, generated []document) []document {
+	for _, d := range generated {
+		live := own[max(0, slices.IndexFunc(own, func(p activePolicy) bool { return p.key() == d.key }))]
+		text, err := policyedit.Extend(live.YAML, live.key(), d.text)
+		if err != nil {
+			s.block(nil, Blocker{Reason: fmt.Sprintf("%s lacks accepted connections and cannot be edited (%v); compare it with the generated policy", live.key(), err),
+				Commands: []string{"bulkhead policy generate --service " + quote.Shell(s.Name)}})
+			return nil
+		}
+		if text != live.YAML {
+			if live.key() != d.key {
+				d.generated = text
+			}
+			return []document{{live.key(), text, d.generated}}
+		}
+	}
+	if s.Next = ""; s.Stage == Alert { // the preview of this step decides whether its own end denies the edge
+		s.Next = Enforce
+		for _, b := range r.facts.blockers(api.ServiceMode{Service: s.Name, Workloads: 1}, Enforce, r.opts) {
+			s.block(r.opts.Accept, b)
+		}
+	}
+	return nil
+}
+
+// planStep previews an action for the services that are ready for it, and drops services until the rest is safe.
+func (r *run) planStep(ctx context.Context, action Action, docs map[string][]document) error {
+	for {
+		step, services := r.newStep(action, docs)
+		if len(services) == 0 {
+			return nil
+		}
+		p, err := r.client.Preview(ctx, step.change.request())
+		if err != nil {
+			return err
+		}
+		if !r.blockHarmed(services, p, action == Enforce || action == Promote) {
+			step.Risks = r.risks(p, action)
+			r.report.Steps = append(r.report.Steps, step)
+			return nil
+		}
+	}
+}
+
+func (r *run) newStep(action Action, docs map[string][]document) (*Step, []*Service) {
+	step := &Step{Action: action, State: Planned}
+	c := change{shadow: action == TryShadow, mode: map[Action]string{Try: alertMode, Enforce: enforceMode}[action]}
+	var services []*Service
+	for _, s := range r.report.Services {
+		if s.Next != action {
+			continue
+		}
+		services, step.Services = append(services, s), append(step.Services, s.Name)
+		if c.mode != "" && c.mode != s.Mode && !r.facts.team {
+			c.services = append(c.services, s.Name)
+		}
+		for _, d := range docs[s.Name] { // services may share a policy; the next run adds the rules of the second one
+			if !slices.ContainsFunc(c.docs, func(other document) bool { return other.key == d.key }) {
+				c.docs = append(c.docs, d)
+			}
+		}
+	}
+	step.setChange(c)
+	return step, services
+}
+
+func (s *Step) setChange(c change) {
+	var texts []string
+	for _, d := range c.docs {
+		texts = append(texts, strings.TrimRight(d.text, "\n")+"\n")
+	}
+	s.change, s.Policies = c, strings.Join(texts, "---\n")
+}
+
+// blockHarmed blocks the services at the ends of the edges that a preview breaks, and all of them if a step that
+// enforces has an incomplete preview. It reports whether it blocked any.
+func (r *run) blockHarmed(services []*Service, p api.Preview, enforces bool) (blocked bool) {
+	for _, s := range services {
+		s.Accepted = slices.DeleteFunc(s.Accepted, func(b Blocker) bool { return b.Risk == riskBreaks || b.Risk == riskIncomplete })
+		for _, row := range p.Breaks {
+			// A policy can select more services than the one that it was generated for.
+			if touches(row.Edge, s.Name) || !slices.ContainsFunc(services, func(o *Service) bool { return touches(row.Edge, o.Name) }) {
+				s.block(r.opts.Accept, Blocker{Risk: riskBreaks, Reason: fmt.Sprintf("the step would break %s: %s", edgeText(row.Edge), row.Reason),
+					Commands: []string{"bulkhead explain " + edgeArgs(row.Edge)}})
+			}
+		}
+		if enforces && len(p.Incomplete) > 0 {
+			s.block(r.opts.Accept, Blocker{Risk: riskIncomplete, Reason: "the preview is incomplete: " + strings.Join(p.Incomplete, "; ")})
+		}
+		blocked = blocked || s.Next == ""
+	}
+	return blocked
+}
+
+// risks returns what the user must know before a step, beyond the risks that were accepted.
+func (r *run) risks(p api.Preview, action Action) []string {
+	if action != Enforce && action != Promote && action != Close {
+		return nil
+	}
+	out := slices.Clone(p.Risks)
+	if r.facts.team {
+		out = append(out, p.Warnings...)
+	}
+	var learning []string
+	for _, s := range r.report.Services {
+		if s.Stage == Learning && len(s.Blockers) > 0 {
+			learning = append(learning, s.Name)
+		}
+	}
+	if len(learning) > 0 && action != Close {
+		out = append(out, "these services are still learning, and a first call from them to an enforced one will be denied: "+list(learning))
+	}
+	return out
+}

@@ -1,0 +1,38 @@
+package policyedit
+
+import (
+	"errors"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Extend returns text with rules added to the policy key, for the permissions of the first policy of generated that
+// it lacks. It removes nothing, and leaves a direction alone that the policy does not isolate.
+func Extend(text string, key policy.Key, generated string) (string, error) {
+	is := find([]byte(text), key)
+	fresh, err := policy.ParseAmong("generated", []byte(generated))
+	if is == nil || len(fresh) == 0 {
+		return "", errors.Join(err, ErrNotFound)
+	}
+	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
+		if !is.Isolates(d) {
+			continue
+		}
+		if text, err = addPermissions(text, *is, d, without(permissions(&fresh[0], d), permissions(is, d))); err != nil {
+			return "", err
+		}
+	}
+	return text, nil
+}
+
+// addPermissions appends rules for permissions to the policy p in text.
+func addPermissions(text string, p policy.Policy, d policy.Direction, add []permission) (string, error) {
+	if len(add) == 0 {
+		return text, nil
+	}
+	rules, err := rulesOf(p, d, add)
+	if err != nil {
+		return "", err
+	}
+	return Add(text, p.Kind, p.Namespace, p.Name, d.String(), rules)
+}

@@ -1,0 +1,2 @@
+// Package protect tests "bulkhead protect" on a host, with a real daemon and real packets.
+package protect
