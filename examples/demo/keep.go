@@ -52,8 +52,3 @@ func read(file string) string {
 	}
 	return string(b)
 }
-
-func lastLines(text string, n int) string {
-	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
-	return strings.Join(lines[max(0, len(lines)-n):], "\n")
-}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -20,7 +19,7 @@ const (
 	settled      = 31 * time.Second // after their start, what one workload alone does is looked at more closely
 	alertsTime   = 8 * time.Second  // until every kind of alert must have come
 
-	acts     = 9 // in all
+	acts     = 8 // in all
 	learning = 3 // of these, from the first
 )
 
@@ -79,9 +78,8 @@ func perform(ctx context.Context, s *stage, t *teller, learn bool) error {
 		{"Learn: everything may pass, and is written down", actLearn},
 		{"An attacker is there while Bulkhead learns", actIntrude},
 		{"Review: suspicious connections are kept out of policy", actReview},
-		{"Generate: a policy that allows the observed traffic", actGenerate},
-		{"Alert: the policy is tried, nothing is dropped", actAlert},
-		{"Enforce: all other traffic is dropped", actEnforce},
+		{"Protect: generated policies are tried, and nothing is dropped", actAlert},
+		{"Protect again: all other traffic is dropped", actEnforce},
 		{"Attack: " + attackerService + " was taken over", actAttack},
 		{"Alerts: who, what, why", actAlerts},
 	} {
@@ -200,18 +198,6 @@ func actReview(ctx context.Context, s *stage, t *teller) error {
 			return err
 		}
 	}
-	return s.progress(ctx, t, 5)
-}
-
-// progress shows how far learning has come: of the first services, of all together, and what to do next.
-func (s *stage) progress(ctx context.Context, t *teller, services int) error {
-	t.command("bulkhead learn")
-	text, err := s.cli(ctx, "learn")
-	if err != nil {
-		return err
-	}
-	t.quote(text, 1+services)
-	t.quote(lastLines(text, 3), 3)
 	return nil
 }
 
@@ -226,66 +212,6 @@ func (s *stage) held(ctx context.Context, service string) (list string, err erro
 		}
 	}
 	return list, nil
-}
-
-// actGenerate writes the policies.
-func actGenerate(ctx context.Context, s *stage, t *teller) error {
-	dir := filepath.Join(s.dir, "policies")
-	t.command("bulkhead policy generate --out policies")
-	written, err := s.cli(ctx, "policy", "generate", "--out", dir)
-	if err != nil {
-		return err
-	}
-	files := strings.Count(written, "wrote  ")
-	t.say("%d files; here is one of them, policies/default-%s.yaml:", files, friendService)
-	t.quote(read(filepath.Join(dir, "default-"+friendService+".yaml")), 28)
-	t.say("and its summary:")
-	t.quote(written[strings.LastIndex(written, ".yaml\n")+len(".yaml\n"):], 6)
-	t.command("bulkhead policy lint -f policies")
-	found, err := s.cli(ctx, "policy", "lint", "-f", dir)
-	t.promise(err == nil, "generated policies", "%d files, nothing wrong with them", files)
-	if err != nil {
-		return fmt.Errorf("%w\n%s", err, found)
-	}
-	return nil
-}
-
-func actAlert(ctx context.Context, s *stage, t *teller) error {
-	t.command("bulkhead policy apply -f policies --mode alert")
-	out, err := s.cli(ctx, "policy", "apply", "-f", filepath.Join(s.dir, "policies"), "--mode", "alert", "--yes")
-	if err != nil {
-		return err
-	}
-	t.quote(lastLines(out, 2), 2)
-	if err := traffic(ctx, s, t, "calls in mode alert"); err != nil {
-		return err
-	}
-	status, err := s.client.Status(ctx)
-	if err != nil {
-		return err
-	}
-	t.promise(status.Counters.WouldDeny == 0, "false alarms in mode alert", "%d connections that policy would deny", status.Counters.WouldDeny)
-	return nil
-}
-
-// actEnforce applies the policy, and then makes every call of the graph afresh, as if each
-// service had just been restarted: edges of the start must pass too.
-func actEnforce(ctx context.Context, s *stage, t *teller) error {
-	t.command("bulkhead mode --all enforce")
-	_, breaks := s.cli(ctx, "mode", "--all", "enforce") // exit code 3, and nothing changed, where it would break something
-	t.promise(breaks == nil, "the preview finds nothing that would break", "it cuts only the attacker's call, which was refused")
-	if breaks != nil {
-		return breaks
-	}
-	if err := traffic(ctx, s, t, "calls in mode enforce"); err != nil {
-		return err
-	}
-	once, err := s.once(ctx)
-	if err != nil {
-		return err
-	}
-	t.promise(once.failures == 0 && once.edges > 0, "every call once more, as after a restart", "%s", once)
-	return nil
 }
 
 // traffic lets the shop run for a while and notes whether any call failed.
@@ -325,5 +251,5 @@ func actAttack(ctx context.Context, s *stage, t *teller) error {
 	}
 	d := after.since(before)
 	t.promise(d.calls > 0 && d.failures == 0, "calls of the shop meanwhile", "%s", d)
-	return s.progress(ctx, t, 0)
+	return nil
 }

@@ -163,7 +163,7 @@ func (s *stage) cli(ctx context.Context, args ...string) (string, error) {
 	out, err := cmd.Output()
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
-		return string(out), fmt.Errorf("bulkhead %s: exit code %d: %s", strings.Join(args, " "), exit.ExitCode(), strings.TrimSpace(string(exit.Stderr)))
+		return string(out), fmt.Errorf("bulkhead %s: %w: %s", strings.Join(args, " "), exit, strings.TrimSpace(string(exit.Stderr)))
 	}
 	return string(out), err
 }

@@ -1,0 +1,93 @@
+package demo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+)
+
+// exitNotYet is the exit code of "bulkhead protect" while steps remain.
+const exitNotYet = 4
+
+// protect runs "bulkhead protect" for each namespace of the shop, and reports whether all services are enforced. The
+// demo learns for seconds instead of days, so it accepts the risk of too little traffic.
+func (s *stage) protect(ctx context.Context, t *teller) (done bool, err error) {
+	var namespaces []string
+	for _, p := range s.graph.Pods() {
+		namespaces = append(namespaces, p.Service.Namespace)
+	}
+	slices.Sort(namespaces)
+	done = true
+	for i, namespace := range slices.Compact(namespaces) {
+		args := []string{"protect", "-n", namespace, "--accept", "traffic", "--yes"}
+		t.command("bulkhead " + strings.Join(args, " "))
+		out, err := s.cli(ctx, args...)
+		if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && exit.ExitCode() == exitNotYet {
+			done = false
+		} else if err != nil {
+			return false, err
+		}
+		if i > 0 {
+			out = out[strings.LastIndex(out, "\n\n")+2:] // only the conclusion
+		}
+		t.quote(out, 40)
+	}
+	return done, nil
+}
+
+func actAlert(ctx context.Context, s *stage, t *teller) error {
+	if _, err := s.protect(ctx, t); err != nil {
+		return err
+	}
+	t.command("bulkhead policy get " + friendService)
+	policies, err := s.client.Policies(ctx)
+	if err != nil {
+		return err
+	}
+	for _, p := range policies {
+		if p.Name == friendService {
+			t.quote(p.YAML, 28)
+		}
+	}
+	found, err := s.cli(ctx, "policy", "generate", "--out", s.dir+"/policies")
+	if err == nil {
+		found, err = s.cli(ctx, "policy", "lint", "-f", s.dir+"/policies")
+	}
+	t.promise(err == nil && len(policies) > 0, "generated policies", "%d, and lint finds no error", len(policies))
+	if err != nil {
+		return fmt.Errorf("%w\n%s", err, found)
+	}
+	if err := traffic(ctx, s, t, "calls in mode alert"); err != nil {
+		return err
+	}
+	status, err := s.client.Status(ctx)
+	if err != nil {
+		return err
+	}
+	t.promise(status.Counters.WouldDeny == 0, "false alarms in mode alert", "%d connections that policy would deny", status.Counters.WouldDeny)
+	return nil
+}
+
+// actEnforce enforces, and then makes every call again over a new connection, as a restart of each service would.
+func actEnforce(ctx context.Context, s *stage, t *teller) error {
+	done, err := s.protect(ctx, t)
+	if err != nil {
+		return err
+	}
+	t.promise(done, "every service is enforced", "the preview blocks only the attacker's call, which was refused")
+	if !done {
+		return errors.New("protect left services unenforced")
+	}
+	if err := traffic(ctx, s, t, "calls in mode enforce"); err != nil {
+		return err
+	}
+	once, err := s.once(ctx)
+	if err != nil {
+		return err
+	}
+	t.promise(once.failures == 0 && once.edges > 0, "every call once more, as after a restart", "%s", once)
+	return nil
+}
