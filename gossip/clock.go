@@ -8,8 +8,8 @@ import (
 
 // Timestamp orders writes to replicated keys: a hybrid logical clock (Kulkarni et al., "Logical Physical
 // Clocks", 2014). The upper 48 bits are milliseconds since 1970, the lower 16 count writes within one.
-// A write that was made with knowledge of another has the later timestamp, however wrong the clocks of
-// their nodes are.
+// A write that was made with knowledge of another to the same key has the later timestamp, however wrong the
+// clocks of their nodes are.
 type Timestamp uint64
 
 // Time is when it was, by the clock of the node that was ahead of the others.
@@ -25,19 +25,40 @@ func timestampAt(t time.Time) Timestamp { return Timestamp(max(t.UnixMilli(), 0)
 // field; a year is an attempt to win for ever.
 const maxAhead = 30 * 24 * time.Hour
 
-// clock gives timestamps that only grow.
+// maxSkew is how far ahead of this node's clock a timestamp may be and still delay writes to other keys.
+const maxSkew = 2 * time.Second
+
+// clock issues timestamps. They follow the wall clock, so that a node with a wrong clock affects only the keys that
+// it wrote.
 type clock struct {
 	now  func() time.Time
 	mu   sync.Mutex
 	last Timestamp
 }
 
-// next is later than everything seen before.
-func (c *clock) next() Timestamp {
+// next returns a timestamp that is later than after, and than those seen from nodes with a correct clock.
+func (c *clock) next(after Timestamp) Timestamp {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.last = max(c.last+1, timestampAt(c.now()))
-	return c.last
+	now := c.now()
+	if c.last.Time().Sub(now) > maxSkew { // this node's clock was set back
+		c.last = 0
+	}
+	c.last = max(c.last+1, timestampAt(now))
+	switch {
+	case after < c.last:
+		return c.last
+	case after.Time().Sub(now) < time.Minute:
+		return after + 1
+	}
+	// after is from a wrong clock. Counting up from it would let the node with more writes win instead of the one with
+	// the later write, so the low 32 bits, about a minute, carry the real time.
+	const low = 1<<32 - 1
+	t := after&^low | Timestamp(now.UnixMilli())&low
+	if t+1<<16 <= after {
+		t += low + 1
+	}
+	return max(t, after+1)
 }
 
 // believe says whether a timestamp can be true. Errors: it lies further in the future than skew explains.
@@ -48,9 +69,11 @@ func (c *clock) believe(t Timestamp) error {
 	return nil
 }
 
-// see takes note of another node's timestamp: what is written here from now on is later.
+// see makes the next local write later than another node's, unless that node's clock is wrong.
 func (c *clock) see(t Timestamp) {
 	c.mu.Lock()
-	c.last = max(c.last, t)
-	c.mu.Unlock()
+	defer c.mu.Unlock()
+	if t.Time().Sub(c.now()) <= maxSkew {
+		c.last = max(c.last, t)
+	}
 }

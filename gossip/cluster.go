@@ -62,6 +62,7 @@ type Cluster struct {
 	list   atomic.Pointer[memberlist.Memberlist] // nil: there is no network yet
 	queue  *Queue
 	ticks  ticks
+	probes probes
 
 	ring *memberlist.Keyring // nil: in the clear
 	keys sync.Mutex          // one order at a time
@@ -181,7 +182,7 @@ func (g *Cluster) memberlistConfig() (*memberlist.Config, error) {
 	c.DelegateProtocolMin, c.DelegateProtocolMax, c.DelegateProtocolVersion = protocolMin, g.config.protocol, protocolMin
 	c.DeadNodeReclaimTime = 30 * time.Second // a node may come back at another address; its key must be the same
 	c.Delegate, c.Events, c.Alive, c.Conflict = g, g, g, g
-	c.Transport = g.config.Transport
+	c.Transport, c.Ping = g.config.Transport, &g.probes
 	if g.config.deadTold > 0 {
 		c.GossipToTheDeadTime = g.config.deadTold
 	}
@@ -294,9 +295,7 @@ func (g *Cluster) exchange(ctx context.Context) {
 		}
 		g.reap()
 		if node := g.anyone(); node != nil {
-			if err := g.list.Load().SendBestEffort(node, g.frame(g.State.Summary())); err != nil {
-				g.log.Debug("a summary was not sent", "node", node.Name, "err", err)
-			}
+			g.sendSummary(node)
 		}
 	}
 }

@@ -9,7 +9,13 @@ import (
 // Draft makes a write to a replicated key without writing it: what must survive a crash is stored first, and
 // then Put. A nil value deletes. Errors: those that Set would give.
 func (s *State) Draft(class, key string, value []byte) (Record, error) {
-	rec := Record{Class: class, Key: key, Time: s.clock.next(), Node: s.self, Value: value}
+	return s.DraftAfter(0, class, key, value)
+}
+
+// DraftAfter is like [State.Draft] for a write that must also be later than a write to another key.
+func (s *State) DraftAfter(after Timestamp, class, key string, value []byte) (Record, error) {
+	old, _ := s.Look(class, key)
+	rec := Record{Class: class, Key: key, Time: s.clock.next(max(after, old.Time)), Node: s.self, Value: value}
 	if err := (&records{List: []Record{rec}}).check(); err != nil {
 		return Record{}, fmt.Errorf("gossip: set: %w", err)
 	}

@@ -97,6 +97,9 @@ func (g *Cluster) note(n *memberlist.Node, s Status) {
 		k.meta = copied.Meta
 	}
 	if k.status != s {
+		if s == Alive && g.alive.Load() <= 1 { // until now there was no member to probe
+			g.probes.reset()
+		}
 		if s == Dead {
 			select {
 			case g.kick <- struct{}{}:

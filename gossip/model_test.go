@@ -36,7 +36,7 @@ type member struct {
 	state *State
 	queue map[string]*spread
 	owned map[string]string // what its own endpoints must be
-	lost  Timestamp         // writes up to here were forgotten by it
+	lost  int               // it has forgotten its own among that many writes
 }
 
 // spread is told in full, then in brief, where there is that.
@@ -173,7 +173,7 @@ func (w *world) act() {
 		}
 		w.pinAll()
 	case x < 93: // back with nothing: its endpoints are found anew
-		m.lost = max(m.lost, m.state.clock.next())
+		m.lost = len(w.wrote)
 		w.start(m)
 		w.pinAll()
 		for _, k := range slices.Sorted(maps.Keys(m.owned)) {
@@ -260,7 +260,7 @@ func (w *world) checkReplicated(round uint64) {
 			if ok && got.Time == want.Time && bytes.Equal(got.Value, want.Value) {
 				continue
 			}
-			if author := w.named(want.Node); author.lost < want.Time {
+			if author := w.named(want.Node); author.lost <= slices.IndexFunc(w.wrote, func(r Record) bool { return r.hash() == want.hash() }) {
 				w.t.Fatalf("round %d: %s holds %s of %s for %s, want %s of %s", round, m.name, got.Time, got.Node, id.Key, want.Time, want.Node)
 			}
 		}

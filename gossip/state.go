@@ -106,7 +106,7 @@ func sizeOf(entries []Entry) (n int) {
 func (s *State) Set(class, key string, value []byte) (Record, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	rec := Record{Class: class, Key: key, Time: s.clock.next(), Node: s.self, Value: value}
+	rec := Record{Class: class, Key: key, Time: s.clock.next(s.replicated.records[ID{Class: class, Key: key}].Time), Node: s.self, Value: value}
 	if err := (&records{List: []Record{rec}}).check(); err != nil {
 		return Record{}, fmt.Errorf("gossip: set: %w", err)
 	}

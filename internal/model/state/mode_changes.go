@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -30,37 +31,76 @@ func (m *Modes) Setting(s identity.Service) *policy.Mode {
 	return nil
 }
 
-// clone returns a copy whose Own can be edited.
+// KeyName returns the name of a service, or [AllServices] for [All].
+func KeyName(s identity.Service) string {
+	if s == All {
+		return AllServices
+	}
+	return s.String()
+}
+
+// ParseKey parses the result of [KeyName].
+func ParseKey(name string) (identity.Service, error) {
+	if name == AllServices {
+		return All, nil
+	}
+	return identity.ParseService(name)
+}
+
+// clone returns a copy whose settings can be edited.
 func (m *Modes) clone() *Modes {
 	next := *m
 	next.Own = map[identity.Service]policy.Mode{}
 	maps.Copy(next.Own, m.Own)
+	if m.Switch != nil {
+		next.Switch = &Switch{m.Switch.Since, m.Switch.Who, maps.Clone(m.Switch.Covered)}
+	}
 	return &next
 }
 
-// Edit returns a copy in which each key has the given [Modes.Setting]. It changes no other key.
+// set changes one setting of a clone.
+func (m *Modes) set(s identity.Service, mode *policy.Mode) {
+	switch {
+	case s == All && mode == nil:
+		m.Default, m.DefaultSet = m.cfg.Default, false
+	case s == All:
+		m.Default, m.DefaultSet = *mode, true
+	case mode == nil:
+		delete(m.Own, s)
+	default:
+		m.Own[s] = *mode
+	}
+}
+
+// Edit returns a copy in which each key has the given [Modes.Setting]. The value of [All] turns the switch on or off.
+// When it turns it on, the removed settings become covered.
 func (m *Modes) Edit(settings map[identity.Service]*policy.Mode) *Modes {
+	switch all, given := settings[All]; {
+	case !given:
+	case all == nil || *all != policy.Learn:
+		m = m.Lifted()
+	case !m.Emergency():
+		m = m.SwitchedOn(time.Time{}, "", func(s identity.Service, _ policy.Mode) bool {
+			mode, given := settings[s]
+			return !given || mode != nil
+		})
+	}
 	next := m.clone()
 	for s, mode := range settings {
-		switch {
-		case s == All && mode == nil:
-			next.Default, next.DefaultSet = m.cfg.Default, false
-		case s == All:
-			next.Default, next.DefaultSet = *mode, true
-		case mode == nil:
-			delete(next.Own, s)
-		default:
-			next.Own[s] = *mode
-		}
+		next.set(s, mode)
 	}
 	return next
 }
 
-// With returns a copy after the command that gives services a mode. nil means all services, without exceptions.
+// With returns a copy after the command that gives services a mode. nil means all services, without exceptions; with
+// mode learn, that is the emergency switch.
 func (m *Modes) With(services []identity.Service, mode policy.Mode) *Modes {
+	if services == nil && mode == policy.Learn {
+		return m.SwitchedOn(time.Time{}, "", nil).clone()
+	}
 	next := m.clone()
 	if services == nil {
-		next.Own, next.Default, next.DefaultSet = nil, mode, true
+		next.Own, next.Default, next.DefaultSet, next.Switch = nil, mode, true, nil
 	}
 	for _, s := range services {
 		next.Own[s] = mode
@@ -72,12 +112,16 @@ func (m *Modes) With(services []identity.Service, mode policy.Mode) *Modes {
 func (m *Modes) Unset(services []identity.Service) *Modes {
 	next := m.clone()
 	if services == nil {
-		next.Own, next.Default, next.DefaultSet = nil, m.cfg.Default, false
+		next.Own, next.Default, next.DefaultSet, next.Switch = nil, m.cfg.Default, false, nil
 	}
 	for _, s := range services {
-		maps.DeleteFunc(next.Own, func(key identity.Service, _ policy.Mode) bool {
+		named := func(key identity.Service, _ policy.Mode) bool {
 			return key == s || key.Namespace == s.Namespace && strings.HasSuffix(key.Name, memberOf+s.Name)
-		})
+		}
+		maps.DeleteFunc(next.Own, named)
+		if next.Switch != nil {
+			maps.DeleteFunc(next.Switch.Covered, named)
+		}
 	}
 	return next
 }
@@ -99,13 +143,8 @@ type ModeChange struct {
 	Before, After *policy.Mode
 }
 
-// Key returns the name of the service, or [AllServices].
-func (c ModeChange) Key() string {
-	if c.Service == All {
-		return AllServices
-	}
-	return c.Service.String()
-}
+// Key returns the [KeyName] of the service.
+func (c ModeChange) Key() string { return KeyName(c.Service) }
 
 // EqualModes reports whether two settings are equal.
 func EqualModes(a, b *policy.Mode) bool { return a == b || a != nil && b != nil && *a == *b }
@@ -115,9 +154,7 @@ func DiffModes(before, after *Modes) (out []ModeChange) {
 	if before == after {
 		return nil
 	}
-	keys := slices.AppendSeq(slices.Collect(maps.Keys(before.Own)), maps.Keys(after.Own))
-	slices.SortFunc(keys, func(a, b identity.Service) int { return strings.Compare(a.String(), b.String()) })
-	for _, s := range append(slices.Compact(keys), All) {
+	for _, s := range Keys(before, after) {
 		if was, is := before.Setting(s), after.Setting(s); !EqualModes(was, is) {
 			out = append(out, ModeChange{s, was, is})
 		}
@@ -140,9 +177,16 @@ func DescribeModes(before, after *Modes) (out []string) {
 			describe(c.Key(), before.Of(c.Service), after.Of(c.Service))
 		}
 	}
+	// A mode for all services hides the declared ones, so setting or removing it changes those that differ.
+	hidden := before.DefaultSet != after.DefaultSet
+	for _, namespace := range sortedKeys(after.cfg.Namespaces, nil) {
+		if _, labeled := after.Labels[namespace][""]; hidden && !labeled {
+			describe("namespace "+namespace, before.defaultOf(namespace), after.defaultOf(namespace))
+		}
+	}
 	for _, namespace := range sortedKeys(before.Labels, after.Labels) {
 		was, is := before.Labels[namespace], after.Labels[namespace]
-		if maps.Equal(was, is) {
+		if !hidden && maps.Equal(was, is) {
 			continue
 		}
 		for _, name := range sortedKeys(was, is) {
@@ -150,7 +194,9 @@ func DescribeModes(before, after *Modes) (out []string) {
 			if name == "" {
 				subject = "namespace " + namespace
 			}
-			describe(subject, before.Of(s), after.Of(s))
+			if name == "" || EqualModes(before.OwnOf(s), after.OwnOf(s)) { // otherwise it is described above
+				describe(subject, before.Of(s), after.Of(s))
+			}
 		}
 	}
 	return out

@@ -33,6 +33,7 @@ type Modes struct {
 	Default    policy.Mode                      // set by command for all services, or else configured
 	DefaultSet bool                             // Default was set by command
 	Labels     Labels
+	Switch     *Switch // nil: off
 
 	cfg     Config
 	catalog Catalog
@@ -120,9 +121,6 @@ func (m *Modes) Configured(namespace string) policy.Mode {
 	}
 	return m.cfg.Default
 }
-
-// Emergency reports whether the emergency switch (bulkhead mode --all learn) is on.
-func (m *Modes) Emergency() bool { return m.DefaultSet && m.Default == policy.Learn }
 
 // LabeledNamespaces lists the namespaces that declare a mode.
 func (m *Modes) LabeledNamespaces() []string { return slices.Sorted(maps.Keys(m.Labels)) }

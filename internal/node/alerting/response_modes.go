@@ -26,6 +26,10 @@ func (am *Manager) raiseMode(ctx context.Context, r *activeResponse, a *alert.Al
 	}
 	request := api.ApplyRequest{Mode: policy.Enforce.String(), Services: []string{r.Service}, Message: "response to alert " + r.Alert}
 	_, _, err = am.desired.Apply(ctx, request, func(p *desired.Plan) error {
+		if p.ModesBefore.Emergency() {
+			text = r.Service + " keeps its mode while the emergency switch is on"
+			return desired.ErrSkip
+		}
 		r.Was = p.ModesBefore.OwnOf(service)
 		switch breaks := unrelatedBreaks(a, am.hooks.Preview(p)); {
 		case len(breaks) > 0:
@@ -63,7 +67,7 @@ func (am *Manager) lowerMode(ctx context.Context, r *activeResponse) (string, er
 		return "", err
 	}
 	err = am.desired.Update(ctx, desired.CauseMode, func(p *desired.Plan) error {
-		if own := p.Modes.OwnOf(service); own == nil || *own != policy.Enforce {
+		if own := p.Modes.Underlying(service); own == nil || *own != policy.Enforce {
 			return desired.ErrSkip
 		}
 		p.Message = "end of the response to alert " + r.Alert

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
-	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
@@ -15,7 +14,7 @@ import (
 // followAll applies all replicated keys, after publishing the policies and modes from before the node joined.
 func (c *Member) followAll(ctx context.Context) {
 	ids := map[gossip.ID]struct{}{}
-	for _, class := range []string{desired.ClassPolicy, desired.ClassMode, gossip.ClassForget} {
+	for _, class := range []string{desired.ClassPolicy, desired.ClassMode, desired.ClassSwitch, gossip.ClassForget} {
 		for _, rec := range c.State.List(class) {
 			ids[rec.ID()] = struct{}{}
 		}
@@ -26,12 +25,8 @@ func (c *Member) followAll(ctx context.Context) {
 			ids[gossip.ID{Class: desired.ClassPolicy, Key: s.StoreKey()}] = struct{}{}
 		}
 	}
-	m := now.Modes
-	for s := range m.Own {
-		ids[gossip.ID{Class: desired.ClassMode, Key: s.String()}] = struct{}{}
-	}
-	if m.DefaultSet {
-		ids[gossip.ID{Class: desired.ClassMode, Key: desired.AllServices}] = struct{}{}
+	for _, s := range state.Keys(now.Modes) {
+		ids[gossip.ID{Class: desired.ClassMode, Key: state.KeyName(s)}] = struct{}{}
 	}
 	list := slices.SortedFunc(maps.Keys(ids), desired.CompareIDs)
 	if err := c.seed(list); err != nil {
@@ -52,39 +47,15 @@ func (c *Member) seed(ids []gossip.ID) error {
 	if err != nil {
 		return err
 	}
-	m := c.desired.Snapshot().Modes
-	var list []gossip.Record
+	list := c.desired.SeedModes(c.State, firstWrite)
 	for _, id := range ids {
-		p, isPolicy := stored[id.Key]
-		isPolicy = isPolicy && id.Class == desired.ClassPolicy
-		if _, known := c.State.Look(id.Class, id.Key); known && (!isPolicy || p.Time != 0) {
+		p, isStored := stored[id.Key]
+		if _, known := c.State.Look(id.Class, id.Key); !isStored || id.Class != desired.ClassPolicy || known && p.Time != 0 {
 			continue
 		}
-		rec := gossip.Record{Class: id.Class, Key: id.Key, Node: c.cfg.Node, Time: firstWrite}
-		switch {
-		case isPolicy:
-			rec.Value, rec.Time = []byte(p.Text), gossip.Timestamp(max(p.Applied.UnixMilli(), 1))<<16
-			if p.Time != 0 {
-				rec.Time, rec.Node = gossip.Timestamp(p.Time), p.Node
-			}
-		case id.Class == desired.ClassMode:
-			mode := m.Setting(state.All)
-			if id.Key != desired.AllServices {
-				s, err := identity.ParseService(id.Key)
-				if err != nil {
-					return err
-				}
-				if state.IsMembership(s) && c.desired.Signing.Verifies() {
-					continue // it has no signature
-				}
-				mode = m.OwnOf(s)
-			}
-			if mode == nil {
-				continue
-			}
-			rec.Value = []byte(mode.String())
-		default:
-			continue
+		rec := gossip.Record{Class: id.Class, Key: id.Key, Node: c.cfg.Node, Value: []byte(p.Text), Time: gossip.Timestamp(max(p.Applied.UnixMilli(), 1)) << 16}
+		if p.Time != 0 {
+			rec.Time, rec.Node = gossip.Timestamp(p.Time), p.Node
 		}
 		list = append(list, rec)
 	}

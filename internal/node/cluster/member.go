@@ -54,6 +54,8 @@ type Member struct {
 	journal journal
 	queued  chan struct{} // size 1: queue is not empty
 
+	modesChanged chan struct{} // size 1: a mode or the emergency switch was received
+
 	mu      sync.Mutex
 	open    bool                   // this node's own endpoints are told
 	expired map[string]bool        // nodes whose endpoints are not believed any more: dead for longer than grace
@@ -105,7 +107,7 @@ func New(o Options) *Member {
 	return &Member{
 		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts, health: o.Health,
 		audit: o.Audit, desired: o.Desired, setup: o.Setup, dataplane: o.Dataplane, observer: o.Observer, kubernetes: o.Kubernetes, hub: o.Hub,
-		changed: make(chan struct{}, 1), queued: make(chan struct{}, 1),
+		changed: make(chan struct{}, 1), queued: make(chan struct{}, 1), modesChanged: make(chan struct{}, 1),
 		expired: map[string]bool{}, absent: map[string]time.Time{}, queue: map[gossip.ID]struct{}{},
 		refused: map[gossip.ID]refusedRecord{}, alerted: map[gossip.ID]gossip.Timestamp{},
 		rollout: newRollout(), claims: newClaims(o.Config.Node, o.Config.Cluster.NodePodBlocks), ready: make(chan struct{}), replaced: make(chan string, 16),
@@ -229,6 +231,7 @@ func (c *Member) routineCluster(ctx context.Context) error {
 			tick = aligned.Tick(followEvery)
 			c.checkMembers()
 			c.warnIfNotJoined()
+			c.warnIfUDPBlocked()
 		}
 	}
 }
@@ -252,6 +255,7 @@ func (c *Member) applyChanges() {
 			endpoints = append(endpoints, x)
 		}
 	}
+	c.noteModes(keys)
 	c.receiveEndpoints(endpoints)
 	c.enqueue(keys...)
 }
@@ -261,5 +265,5 @@ func (c *Member) Run(ctx context.Context) error {
 	if c == nil {
 		return nil
 	}
-	return routine.Group(ctx, c.routineCluster, c.routineReplicatedKeys, c.routineEdges, c.routineHandover, c.routineEnded, c.routineSetup, c.routineSharedAlerts, c.routineSnapshot)
+	return routine.Group(ctx, c.routineCluster, c.routineReplicatedKeys, c.routineSwitch, c.routineEdges, c.routineHandover, c.routineEnded, c.routineSetup, c.routineSharedAlerts, c.routineSnapshot)
 }

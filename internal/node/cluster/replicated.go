@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
@@ -14,29 +13,22 @@ import (
 // published and applied; other nodes apply it as a plan of their own (follow.go). Records stay in the store with
 // their timestamps until a stored snapshot contains them, so a crash loses no acknowledged write.
 
+// ReplicatedKeys returns the replicated keys, or nil on a single node.
+func (c *Member) ReplicatedKeys() *gossip.State {
+	if c == nil || c.Cluster == nil {
+		return nil
+	}
+	return c.State
+}
+
 // Prepare returns the records that replicate a plan, or nil if there are none.
 func (c *Member) Prepare(p *desired.Plan) ([]gossip.Record, error) {
 	if c == nil || p.Remote {
 		return nil, nil
 	}
-	var out []gossip.Record
-	for _, w := range p.Writes() {
-		value := w.Value
-		if order, signed := p.Orders[w.ID]; signed {
-			value = order // the document that says the same
-		}
-		rec, err := c.State.Draft(w.ID.Class, w.ID.Key, value)
-		if errors.Is(err, gossip.ErrNotAllowed) || errors.Is(err, gossip.ErrOutranked) {
-			return nil, desired.Refusal(err)
-		}
-		if err != nil {
-			return nil, api.Errorf(api.BadRequest, "%v; nothing was changed", err)
-		}
-		if s, ok := p.Change.Put[w.ID.Key]; ok && w.ID.Class == desired.ClassPolicy {
-			s.Time, s.Node = uint64(rec.Time), rec.Node
-			p.Change.Put[w.ID.Key] = s
-		}
-		out = append(out, rec)
+	out, err := p.Draft(c.State)
+	if err != nil {
+		return nil, err
 	}
 	bound, ok, err := c.groupWrites(out)
 	if err != nil {
@@ -63,6 +55,7 @@ func (c *Member) Publish(list []gossip.Record) {
 		c.refuse(rec, nil) // what this node writes it can take
 	}
 	c.reportRefused()
+	c.push(list)
 	c.measure(list, time.Now())
 }
 

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -105,13 +106,15 @@ func (c *Member) onActive(ctx context.Context, _ string, body []byte) ([]byte, e
 // missingWrites lists the writes that are not active here. A superseded write counts as active if its successor is.
 func (c *Member) missingWrites(list []writeTime) activeResponse {
 	a := activeResponse{Generation: c.desired.Snapshot().Generation}
+	// The masks of a switch change nothing here, and applying them may have to wait for another change.
+	switched := slices.ContainsFunc(list, func(w writeTime) bool { return w.Class == desired.ClassSwitch })
 	for i, w := range list {
 		id := gossip.ID{Class: w.Class, Key: w.Key}
 		rec, known := c.State.Look(w.Class, w.Key)
 		c.rollout.mu.Lock()
 		at, took := c.rollout.at[id]
 		c.rollout.mu.Unlock()
-		if known && rec.Time >= gossip.Timestamp(w.Time) && took && at == rec.Time {
+		if known && rec.Time >= gossip.Timestamp(w.Time) && (took && at == rec.Time || switched && c.desired.Reflects(rec)) {
 			continue
 		}
 		a.Lack = append(a.Lack, uint32(i))

@@ -118,27 +118,19 @@ func (c *Member) Overwritten(writes []gossip.Record) (out []string) {
 	}
 	for _, rec := range writes {
 		now, known := c.State.Look(rec.Class, rec.Key)
-		if !known || now.Time <= rec.Time || now.Node == c.cfg.Node {
+		if !known || now.Time <= rec.Time || now.Node == rec.Node {
 			continue
 		}
 		what := "the mode of " + rec.Key
+		if isSwitch(rec) {
+			what = "the emergency switch"
+		}
 		if s, err := store.ParsePolicyRef(rec.Key); rec.Class == desired.ClassPolicy && err == nil {
 			what = s.String()
 		}
 		out = append(out, fmt.Sprintf("%s was changed on %s at the same time, and that change wins: bulkhead policy history", what, now.Node))
 	}
 	return out
-}
-
-// DefaultMode returns the replicated record of the default mode, if there is one.
-func (c *Member) DefaultMode() []gossip.Record {
-	if c == nil {
-		return nil
-	}
-	if rec, known := c.State.Look(desired.ClassMode, desired.AllServices); known {
-		return []gossip.Record{rec}
-	}
-	return nil
 }
 
 // askAll asks nodes, some at a time, and waits for all.

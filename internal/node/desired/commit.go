@@ -35,6 +35,9 @@ func (st *State) Update(ctx context.Context, cause string, edit func(*Plan) erro
 // Apply commits and applies an API request, unless check rejects its plan. It also returns the records that
 // were sent to the cluster.
 func (st *State) Apply(ctx context.Context, r api.ApplyRequest, check func(*Plan) error) (api.ApplyResult, []gossip.Record, error) {
+	if isSwitch(r) {
+		return st.switchOn(ctx, r)
+	}
 	st.change.Lock()
 	defer st.change.Unlock()
 	if err := st.notPending(&r); err != nil {
@@ -47,10 +50,10 @@ func (st *State) Apply(ctx context.Context, r api.ApplyRequest, check func(*Plan
 	if err != nil {
 		return api.ApplyResult{}, nil, err
 	}
-	out := p.Result
-	if out.Workloads, err = st.commitAndApply(ctx, p); err != nil {
+	if p.Result.Workloads, err = st.commitAndApply(ctx, p); err != nil {
 		return api.ApplyResult{}, nil, err
 	}
+	out := p.Result
 	out.Generation, out.Pending = st.Snapshot().Generation, st.PendingRow()
 	return out, p.Records, nil
 }
@@ -99,12 +102,19 @@ func (st *State) CommitEvidence(collect func() map[string]*store.Evidence) error
 	return st.store.Commit(store.Change{Evidence: collect()})
 }
 
-// commitAndApply commits a plan and then applies it, so that a full disk changes nothing. It returns how many workloads have
-// applied it. The caller holds the change lock.
+// commitAndApply commits a plan and then applies it, so that a full disk changes nothing except the emergency switch. It
+// returns how many workloads have applied it. The caller holds the change lock.
 func (st *State) commitAndApply(ctx context.Context, p *Plan) (int, error) {
 	p.Planned = time.Now()
+	_ = st.storeModes(p.ModesBefore) // an earlier switch comes first in the history; the status reports a failure
 	st.numberGeneration(ctx, p)
-	if err := st.commit(p); err != nil {
+	switch err := st.commit(p); {
+	case err == nil:
+	case p.Cause == causeLift && p.confirm == 0 && errors.As(err, new(storeError)):
+		st.hooks.Replicator.Publish(p.Records)
+		st.unstored.Store(&unstoredSwitch{context.WithoutCancel(ctx), p})
+		p.Change.Generation, p.Result.Warnings = nil, append(p.Result.Warnings, notStored(err))
+	default:
 		return 0, err
 	}
 	p.Stored = time.Now()
@@ -116,6 +126,7 @@ func (st *State) commitAndApply(ctx context.Context, p *Plan) (int, error) {
 
 // numberGeneration assigns the next generation to a plan that changes something.
 func (st *State) numberGeneration(ctx context.Context, p *Plan) {
+	st.stampSwitch(ctx, p)
 	if g := p.Change.Generation; g != nil {
 		g.Number, g.Who = st.Snapshot().Generation+1, p.who
 		auditing.SetAuthor(ctx, g)
@@ -146,6 +157,11 @@ func (st *State) clearPending(p *Plan) {
 // activate makes a plan current and returns how many workloads have applied it.
 func (st *State) activate(ctx context.Context, p *Plan) int {
 	st.makeCurrent(p)
+	return st.syncWorkloads(ctx, p)
+}
+
+// syncWorkloads waits for the workloads to apply a plan that is current, and returns how many have.
+func (st *State) syncWorkloads(ctx context.Context, p *Plan) int {
 	begin := time.Now()
 	// Stored is active: a caller who hangs up does not keep it from the workloads.
 	limit := SyncTimeout
@@ -164,24 +180,46 @@ func (st *State) activate(ctx context.Context, p *Plan) int {
 
 // commit stores a plan in one transaction and publishes it to the cluster. On error nothing is changed anywhere.
 func (st *State) commit(p *Plan) error {
-	drafts, err := st.hooks.Replicator.Prepare(p)
+	st.publishing.Lock()
+	drafts, err := st.draft(p)
+	st.publishing.Unlock()
 	if err != nil {
 		return err
 	}
 	if !p.Remote {
 		p.Records, p.Change.Said = drafts, drafts
 	}
-	if err := st.store.Commit(p.Change); err != nil {
-		return api.Errorf(api.Internal, "%v", err)
+	if err := st.storePlan(p); err != nil {
+		return storeError{api.Errorf(api.Internal, "%v", err)}
 	}
 	st.hooks.Replicator.Publish(drafts)
 	return nil
+}
+
+// storeError is the error of a valid change that could not be written.
+type storeError struct{ error }
+
+func (e storeError) Unwrap() error { return e.error }
+
+// draft returns the records that replicate a plan. The caller holds the publishing lock, which orders them with the
+// emergency switch.
+func (st *State) draft(p *Plan) ([]gossip.Record, error) {
+	before, after := p.ModesBefore, p.Modes
+	if !st.current.Load().Modes.Switch.Same(before.Switch) {
+		before, after = st.underSwitch(p, before), st.underSwitch(p, after)
+	}
+	p.modeWrites = st.replicated().modeWrites(before, after)
+	return st.hooks.Replicator.Prepare(p)
 }
 
 // makeCurrent publishes a plan as the current snapshot and notifies the subscribers.
 func (st *State) makeCurrent(p *Plan) {
 	st.alertExpired(p.Before, p.At)
 	st.installPlan(p)
+	st.notify(p)
+}
+
+func (st *State) notify(p *Plan) {
 	for _, notify := range st.subscribers {
 		notify(p)
 	}

@@ -2,6 +2,7 @@ package desired
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -22,7 +23,9 @@ func (st *State) EmergencyRow() *api.Emergency {
 			out.Exceptions++
 		}
 	}
-	if _, on, err := st.beforeEmergency(); err == nil && on != nil {
+	if m.Switch != nil {
+		out.Since, out.Who = m.Switch.Since, m.Switch.Who
+	} else if _, on, err := st.beforeEmergency(); err == nil && on != nil {
 		out.Since, out.Who = on.Time, on.Who
 	}
 	return out
@@ -43,11 +46,15 @@ func (st *State) beforeEmergency() (was *past, on *store.Generation, err error) 
 	return was, on, errors.Join(err, bad)
 }
 
-// planLift turns the emergency switch off and restores the modes that it removed. Modes that were set since are kept.
+// planLift turns the emergency switch off. Earlier releases removed the modes instead of covering them; their switch is
+// lifted with the history.
 func (st *State) planLift() (*Plan, error) {
 	p := st.newPlan(causeLift)
 	if !p.Modes.Emergency() {
 		p.Result.Warnings = append(p.Result.Warnings, "the emergency switch is not on; nothing was changed")
+		return p, nil
+	}
+	if p.Modes = p.Modes.Lifted(); !p.Modes.Emergency() {
 		return p, nil
 	}
 	was, on, err := st.beforeEmergency()
@@ -57,6 +64,9 @@ func (st *State) planLift() (*Plan, error) {
 	if on == nil {
 		was = &past{standard: new(*policy.Mode)}
 		p.Result.Warnings = append(p.Result.Warnings, "the history no longer has the modes that commands set before the emergency switch; only declared modes apply")
+	} else if on.Cause == CauseCluster {
+		p.Result.Warnings = append(p.Result.Warnings, fmt.Sprintf(
+			"an earlier release turned the switch on, on %s; modes that were set while this node was down are not restored, so check them: bulkhead mode", on.Who))
 	}
 	for s := range p.Modes.Own {
 		delete(was.own, s)

@@ -29,9 +29,12 @@ func (st *State) ExpiryNow() time.Time {
 	return now
 }
 
-// routineExpiry ends rules when their time has come, until ctx ends.
+// routineExpiry ends rules when their time has come, and retries storing the emergency switch, until ctx ends.
 func (st *State) routineExpiry(ctx context.Context) error {
-	return routine.Every(ctx, expiryBeat, func() { st.expireRules(ctx) })
+	return routine.Every(ctx, expiryBeat, func() {
+		_ = st.storeSwitch(0) // the status reports a failure
+		st.expireRules(ctx)
+	})
 }
 
 // expireRules applies the rules that are valid at the current time. Setting the clock back restores expired rules.

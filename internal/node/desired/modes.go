@@ -26,9 +26,9 @@ func ParseServices(names []string) ([]identity.Service, error) {
 	return out, nil
 }
 
-// SetOwnMode sets the mode of one service, or removes it if mode is nil.
+// SetOwnMode sets the mode of one service, or removes it if mode is nil. It does not override the emergency switch.
 func (p *Plan) SetOwnMode(s identity.Service, mode *policy.Mode) {
-	p.Modes = p.Modes.Edit(map[identity.Service]*policy.Mode{s: mode})
+	p.Modes = p.Modes.Rewrite(map[identity.Service]*policy.Mode{s: mode})
 }
 
 // unsetModes removes the modes that commands have set for the named services, so that their declared modes apply.

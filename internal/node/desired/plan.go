@@ -63,6 +63,8 @@ type Plan struct {
 	Diff            []state.PolicyChange
 	Records         []gossip.Record // replicated keys that it is, for the cluster
 
+	modeWrites []write // see draft
+
 	overridden func() map[store.PolicyRef]policy.Policy // see Hooks
 }
 

@@ -3,12 +3,14 @@ package desired
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -50,8 +52,8 @@ type write struct {
 	Value []byte // nil: deleted
 }
 
-// Writes lists the replicated keys that a plan changes: API policies and modes.
-func (p *Plan) Writes() []write {
+// writes lists the replicated keys that a plan changes: API policies and modes.
+func (p *Plan) writes() []write {
 	var out []write
 	for _, x := range p.Diff {
 		w := write{ID: gossip.ID{Class: ClassPolicy, Key: x.StoreKey()}}
@@ -64,21 +66,40 @@ func (p *Plan) Writes() []write {
 		}
 		out = append(out, w)
 	}
-	mode := func(service string, m *policy.Mode) {
-		w := write{ID: gossip.ID{Class: ClassMode, Key: service}}
-		if m != nil {
-			w.Value = []byte(m.String())
-		}
-		out = append(out, w)
-	}
-	for service, m := range p.Change.Modes {
-		mode(service, m)
-	}
-	if p.Change.DefaultMode != nil {
-		mode(AllServices, *p.Change.DefaultMode)
-	}
+	out = append(out, p.modeWrites...)
 	slices.SortFunc(out, func(a, b write) int { return CompareIDs(a.ID, b.ID) })
 	return out
+}
+
+// Draft returns the records that replicate a local plan, without publishing them.
+func (p *Plan) Draft(keys *gossip.State) ([]gossip.Record, error) {
+	var out []gossip.Record
+	var switched gossip.Timestamp // the switch is the first write
+	for _, w := range p.writes() {
+		value := w.Value
+		if order, signed := p.Orders[w.ID]; signed {
+			value = order // the document that says the same
+		}
+		rec, err := keys.DraftAfter(max(switched, notBefore(keys, w.ID)), w.ID.Class, w.ID.Key, value)
+		if errors.Is(err, gossip.ErrNotAllowed) || errors.Is(err, gossip.ErrOutranked) {
+			return nil, Refusal(err)
+		}
+		if err != nil {
+			return nil, api.Errorf(api.BadRequest, "%v; nothing was changed", err)
+		}
+		if s, ok := p.Change.Put[w.ID.Key]; ok && w.ID.Class == ClassPolicy {
+			s.Time, s.Node = uint64(rec.Time), rec.Node
+			p.Change.Put[w.ID.Key] = s
+		}
+		if w.ID == SwitchID {
+			switched = rec.Time
+		}
+		out = append(out, rec)
+	}
+	if switched != 0 {
+		out = append(out, Masks(keys, out)...)
+	}
+	return out, nil
 }
 
 // applyRecords applies records as one change. An error means that they are invalid and nothing was changed. The
@@ -86,19 +107,31 @@ func (p *Plan) Writes() []write {
 func (st *State) applyRecords(ctx context.Context, records []gossip.Record, report func(gossip.Record, error)) (stored bool, err error) {
 	p := st.newPlan(CauseCluster)
 	p.Remote = true
+	modes := map[identity.Service]*policy.Mode{}
 	for _, rec := range records {
-		err := p.applyRecord(rec)
+		var err error
+		switch rec.Class { // other classes are the switch, or those of a later version
+		case ClassPolicy:
+			err = p.applyPolicyRecord(rec)
+		case ClassMode:
+			err = addModeRecord(modes, rec)
+		}
 		report(rec, err)
 		if err == nil {
 			p.Records = append(p.Records, rec)
 		}
 	}
+	if len(modes) > 0 {
+		p.Modes = p.Modes.Rewrite(modes)
+	}
+	p.Modes, _ = st.replicated().overlay(p.Modes)
 	if len(p.Modes.Own) > state.MaxModes {
 		return true, fmt.Errorf("%d services with a mode of their own, limit %d", len(p.Modes.Own), state.MaxModes)
 	}
 	if err := p.finish(); err != nil {
 		return true, err
 	}
+	p.modeWrites = st.replicated().modeWrites(p.ModesBefore, p.Modes)
 	p.stamp()
 	if _, err := st.commitAndApply(ctx, p); err != nil {
 		st.health.Warn("cluster follow", fmt.Sprintf("a change from another node is not active: %v", err))
@@ -106,17 +139,6 @@ func (st *State) applyRecords(ctx context.Context, records []gossip.Record, repo
 	}
 	st.health.Warn("cluster follow", "")
 	return true, nil
-}
-
-// applyRecord adds a replicated record to the plan. On error the plan is unchanged.
-func (p *Plan) applyRecord(rec gossip.Record) error {
-	switch rec.Class {
-	case ClassPolicy:
-		return p.applyPolicyRecord(rec)
-	case ClassMode:
-		return p.applyModeRecord(rec)
-	}
-	return nil // of a later version
 }
 
 func (p *Plan) applyPolicyRecord(rec gossip.Record) error {
@@ -145,30 +167,24 @@ func (p *Plan) applyPolicyRecord(rec gossip.Record) error {
 	return nil
 }
 
-func (p *Plan) applyModeRecord(rec gossip.Record) error {
-	mode, err := keyOfMode(rec)
+// addModeRecord adds the mode of a record to modes, unless it is invalid.
+func addModeRecord(modes map[identity.Service]*policy.Mode, rec gossip.Record) error {
+	s, err := state.ParseKey(rec.Key)
 	if err != nil {
 		return err
 	}
-	was := &past{own: map[identity.Service]*policy.Mode{}}
-	if rec.Key == AllServices {
-		was.standard = &mode
-	} else {
-		s, err := identity.ParseService(rec.Key)
-		if err != nil {
-			return err
-		}
-		was.own[s] = mode
+	mode, err := keyOfMode(rec)
+	if err == nil {
+		modes[s] = mode
 	}
-	p.Modes = was.applyTo(p.Modes)
-	return nil
+	return err
 }
 
 // stamp records which nodes wrote the change, and when.
 func (p *Plan) stamp() {
 	writers := map[string]bool{}
 	changed := map[gossip.ID]bool{}
-	for _, w := range p.Writes() {
+	for _, w := range p.writes() {
 		changed[w.ID] = true
 	}
 	for _, rec := range p.Records {
@@ -190,7 +206,7 @@ func (p *Plan) stamp() {
 // Written returns the node and time of a replicated change. The node is empty for a local change.
 func (p *Plan) Written() (node string, at time.Time) {
 	for _, rec := range p.Records {
-		if (rec.Class == ClassPolicy || rec.Class == ClassMode) && (node == "" || rec.Time.Time().Before(at)) {
+		if (rec.Class == ClassPolicy || rec.Class == ClassMode || rec.Class == ClassSwitch) && (node == "" || rec.Time.Time().Before(at)) {
 			node, at = rec.Node, rec.Time.Time()
 		}
 	}

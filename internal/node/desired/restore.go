@@ -51,6 +51,10 @@ func (st *State) restoreModes() error {
 		m.Own[s] = mode
 		st.restoredModes = append(st.restoredModes, s)
 	}
+	if err := st.restoreSwitch(m); err != nil {
+		return err
+	}
+	st.storedModes.Store(m)
 	st.swapSnapshot(func(next *Snapshot) { next.Modes = m })
 	return nil
 }

@@ -78,7 +78,7 @@ func (p *Plan) applyMode(o order) error {
 	var next *Modes
 	switch service, bad := identity.ParseService(name); {
 	case name == AllServices && err == nil:
-		next = p.Modes.Edit(map[identity.Service]*policy.Mode{state.All: &mode})
+		next = p.Modes.Lifted().Rewrite(map[identity.Service]*policy.Mode{state.All: &mode}) // learn too: a switch has no signature
 	case name == AllServices:
 		return api.Errorf(api.BadRequest, "%s: the mode of all services has no default", o.at)
 	case bad != nil:

@@ -101,6 +101,10 @@ func (s signing) CheckRecord(rec gossip.Record) (uint64, error) {
 		return s.CheckPolicy(at, rec.Value)
 	case ClassMode:
 		return s.checkMode(rec.Key, rec.Value)
+	case ClassSwitch:
+		if _, on := decodeSwitch(rec); on {
+			return 0, s.checkUnsigned("mode learn of *: not signed")
+		}
 	}
 	return 0, nil
 }
@@ -207,6 +211,9 @@ func keyOfPolicy(rec gossip.Record) (string, bool) {
 
 // keyOfMode returns the mode that a replicated key of class mode holds; nil: the service has none of its own.
 func keyOfMode(rec gossip.Record) (*policy.Mode, error) {
+	if r, ok := decodeMode(rec.Value); ok {
+		return r.mode, nil
+	}
 	word, _, err := readMode(rec.Key, rec.Value)
 	if err != nil || word == sign.DefaultMode {
 		return nil, err

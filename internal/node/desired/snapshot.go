@@ -33,6 +33,6 @@ func (st *State) swapSnapshot(edit func(next *Snapshot)) {
 // installPlan makes the policies, modes and generation of a plan current in one step.
 func (st *State) installPlan(p *Plan) {
 	st.swapSnapshot(func(next *Snapshot) {
-		next.Policies, next.Modes, next.Generation = p.After, p.Modes, max(next.Generation, p.committed)
+		next.Policies, next.Modes, next.Generation = p.After, st.underSwitch(p, p.Modes), max(next.Generation, p.committed)
 	})
 }

@@ -51,9 +51,13 @@ type State struct {
 
 	restoredModes []identity.Service // that had a mode in the store at the start; see MigrateModes
 
-	// publishing serializes writers of current. A quarantine takes only this lock, so it never waits for a change.
+	// publishing serializes writers of current. Quarantines and the emergency switch take only this lock, so they
+	// never wait for a change.
 	publishing sync.Mutex
 	current    atomic.Pointer[Snapshot]
+
+	storedModes atomic.Pointer[Modes] // as the store has them
+	unstored    atomic.Pointer[unstoredSwitch]
 
 	pending       atomic.Pointer[store.Pending] // the generation that awaits confirmation, or nil
 	confirms      chan struct{}                 // signals that pending changed
@@ -88,6 +92,8 @@ type Dataplane interface {
 
 // Replicator shares changes with other nodes. It does nothing on a single node.
 type Replicator interface {
+	// ReplicatedKeys returns the replicated keys, or nil.
+	ReplicatedKeys() *gossip.State
 	// Prepare returns the records for a plan before it is committed. An error cancels the change.
 	Prepare(*Plan) ([]gossip.Record, error)
 	// Publish sends the records after the commit.
@@ -121,6 +127,7 @@ func New(o Options) *State {
 	st.Signing = newSigning(st.cfg.Cluster, st.alertUnsigned)
 	none, _ := state.NewPolicies(map[store.PolicyRef]Policy{}, st.now()) // an empty set is always valid
 	st.current.Store(&Snapshot{Policies: none, Modes: st.newModes()})
+	st.storedModes.Store(st.current.Load().Modes)
 	return st
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -48,7 +49,7 @@ func TestAllowNode(t *testing.T) {
 		{alert.Party{Service: "world", Addr: here}, "cidr: 192.0.2.1/32"},
 		{alert.Party{Service: "node", Addr: netip.MustParseAddr("192.0.2.2")}, "network: node"},
 	} {
-		c := alertChange{index: ix, view: ix.View(), set: set, id: "abc"}
+		c := alertChange{index: ix, view: ix.View(), set: set, state: &desired.Snapshot{View: ix.View(), Policies: &desired.Policies{Set: set}}, id: "abc"}
 		c.edge(&alert.Alert{Client: tt.client}, alert.Edge{Server: "shop/db", Protocol: identity.TCP, Port: 5432, Verdict: policy.Deny}, true)
 		if out, err := c.finish(); err != nil || len(out.Rules) != 1 || !strings.Contains(out.Rules[0].YAML, tt.want) {
 			t.Errorf("%s: %+v %v, want %s", tt.client.Service, out, err, tt.want)
@@ -78,7 +79,7 @@ func TestAllowOpensNoMore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := alertChange{index: ix, view: view, set: set, id: "abc"}
+		c := alertChange{index: ix, view: view, set: set, state: &desired.Snapshot{View: view, Policies: &desired.Policies{Set: set}}, id: "abc"}
 		c.edge(&alert.Alert{Client: alert.Party{Service: "shop/web"}}, alert.Edge{Server: "shop/db", Protocol: identity.TCP, Port: 5432, Verdict: policy.Deny}, true)
 		if len(c.parts) != 1 || c.parts[0].to.Name != tt.want {
 			t.Errorf("%s: rules for %+v, want them in %s", tt.selector, c.parts, tt.want)

@@ -14,6 +14,7 @@ type Change struct {
 	Delete      []string
 	Modes       map[string]*policy.Mode // service → its own mode, nil: none any more
 	DefaultMode **policy.Mode           // nil: as it is; else the mode of services without their own, or none set by the API
+	Switch      *Switch                 // the emergency switch after a change of modes; nil: as it is
 	Files       map[string][]byte       // nil: as they are; else the policies' folder, see PutFiles
 
 	Generation *Generation       // nil: nothing that the history should know
@@ -27,7 +28,7 @@ type Change struct {
 }
 
 func (c *Change) empty() bool {
-	return len(c.Put)+len(c.Delete)+len(c.Modes)+len(c.Settled)+len(c.Evidence)+len(c.Said) == 0 && c.DefaultMode == nil && c.Files == nil &&
+	return len(c.Put)+len(c.Delete)+len(c.Modes)+len(c.Settled)+len(c.Evidence)+len(c.Said) == 0 && c.DefaultMode == nil && c.Switch == nil && c.Files == nil &&
 		c.Generation == nil && c.Pending == nil && c.Audit == nil
 }
 
@@ -50,7 +51,7 @@ func (s *Store) commit(c *Change) error {
 	if c.empty() {
 		return nil
 	}
-	rules := len(c.Put)+len(c.Delete)+len(c.Modes) > 0 || c.DefaultMode != nil
+	rules := len(c.Put)+len(c.Delete)+len(c.Modes) > 0 || c.DefaultMode != nil || c.Switch != nil
 	err := s.update("policies", func(tx *bbolt.Tx) error {
 		if rules {
 			if err := tx.Bucket(bucketMeta).Delete(keyLost); err != nil {
@@ -93,6 +94,11 @@ func putModes(tx *bbolt.Tx, c *Change) error {
 	b := tx.Bucket(bucketModes)
 	for service, mode := range c.Modes {
 		if err := putMode(b, []byte(service), mode); err != nil {
+			return err
+		}
+	}
+	if c.Switch != nil {
+		if err := putJSON(tx.Bucket(bucketMeta), string(EmergencySwitch), c.Switch); err != nil {
 			return err
 		}
 	}

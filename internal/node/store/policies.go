@@ -58,6 +58,14 @@ func (s *Store) Modes() (map[string]policy.Mode, *policy.Mode, error) {
 	return out, standard, err
 }
 
+// Switch is the emergency switch; the zero value is off. The stored modes are those in effect, so that earlier releases
+// obey it too.
+type Switch struct {
+	Since   time.Time              `json:"since,omitzero"`
+	Who     string                 `json:"who,omitempty"`
+	Covered map[string]policy.Mode `json:"covered,omitempty"` // by service, or "*"
+}
+
 // Pending is a change that is undone at its deadline unless it is confirmed.
 type Pending struct {
 	Generation uint64    `json:"generation"`

@@ -25,6 +25,7 @@ type rulesCopy struct {
 	Policies    map[string]Policy      `json:"policies"`
 	Modes       map[string]policy.Mode `json:"modes"`
 	DefaultMode *policy.Mode           `json:"defaultMode"`
+	Switch      *Switch                `json:"switch,omitempty"`
 }
 
 const CopyFile = "policies.copy"
@@ -37,6 +38,9 @@ func (s *Store) rules() (c rulesCopy, err error) {
 	c.Policies, err = s.Policies()
 	if err == nil {
 		c.Modes, c.DefaultMode, err = s.Modes()
+	}
+	if err == nil {
+		err = ReadValue(s, EmergencySwitch, &c.Switch)
 	}
 	if err == nil {
 		c.Generation, _, err = s.LastGeneration()
@@ -114,7 +118,7 @@ func (s *Store) restoreRules(c *rulesCopy, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	return s.Commit(Change{Put: c.Policies, Modes: modes, DefaultMode: &defaultMode, Generation: &Generation{
+	return s.Commit(Change{Put: c.Policies, Modes: modes, DefaultMode: &defaultMode, Switch: c.Switch, Generation: &Generation{
 		Number: max(before, c.Generation) + 1, Time: now, Who: DaemonAuthor, Cause: causeDamage,
 		Message: "the store was damaged; policies and modes come from their copy"}})
 }
@@ -128,6 +132,9 @@ func (c *rulesCopy) differs(s *Store) (bool, error) {
 	}
 	if have.Generation != c.Generation {
 		return have.Generation < c.Generation, nil
+	}
+	if c.Switch == nil { // earlier releases keep it in the store, but do not copy it
+		have.Switch = nil
 	}
 	a, err := have.encode()
 	b, err2 := c.encode()

@@ -17,6 +17,7 @@ const (
 	PostedEvents    Value = "postedEvents"    // hashes of the Kubernetes Events about policies
 	MembersRecorded Value = "membersRecorded" // true once the modes of applications list their members
 	ModeLabels      Value = "modeLabels"      // the last valid modes that Namespaces declare
+	EmergencySwitch Value = "emergencySwitch" // a [Switch]
 	PartialCache    Value = "partialCache"    // the cached Kubernetes objects are not a complete view
 )
 

@@ -1,0 +1,72 @@
+package gossip
+
+import (
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+)
+
+// Broadcasts and probes use UDP. Where a firewall blocks it, memberlist keeps the members alive over TCP, and changes
+// would arrive only with its rare state exchange.
+
+// udpSilence is how long no probe may be answered over UDP before it counts as blocked. A node probes once a second.
+const udpSilence = 8 * time.Second
+
+// probes records when UDP last worked. It implements [memberlist.PingDelegate].
+type probes struct{ answered atomic.Pointer[time.Time] }
+
+func (p *probes) AckPayload() []byte { return nil }
+
+func (p *probes) NotifyPingComplete(*memberlist.Node, time.Duration, []byte) { p.reset() }
+
+func (p *probes) reset() {
+	now := time.Now()
+	p.answered.Store(&now)
+}
+
+// UDPBlocked reports whether other members have responded only over TCP for some time.
+func (g *Cluster) UDPBlocked() bool {
+	last := g.probes.answered.Load()
+	if last == nil || time.Since(*last) < udpSilence {
+		return false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for name, k := range g.nodes { // a member that is merely down has not been heard either
+		if name != g.config.Node && k.status == Alive && g.config.Now().Sub(k.heard) < time.Since(*last)-udpSilence/2 {
+			return true
+		}
+	}
+	return false
+}
+
+// Push sends records to a member over TCP, ahead of their broadcast.
+func (g *Cluster) Push(node string, list []Record) error {
+	to, members := g.member(node), g.list.Load()
+	if to == nil || members == nil {
+		return fmt.Errorf("gossip: push to node %q: %w", node, ErrUnreachable)
+	}
+	for batch := range slices.Chunk(list, pushBatch) {
+		if err := members.SendReliable(to, g.frame(encode(msgRecords, &records{List: batch}))); err != nil {
+			return fmt.Errorf("gossip: push to node %q: %w: %w", node, ErrUnreachable, err)
+		}
+	}
+	return nil
+}
+
+// pushBatch limits the records of one message.
+const pushBatch = 4096
+
+// sendSummary starts a comparison with a member. It uses TCP while no probe is answered.
+func (g *Cluster) sendSummary(node *memberlist.Node) {
+	if last := g.probes.answered.Load(); last != nil && time.Since(*last) > udpSilence/2 {
+		g.reply(node.Name, g.State.Summary())
+		return
+	}
+	if err := g.list.Load().SendBestEffort(node, g.frame(g.State.Summary())); err != nil {
+		g.log.Debug("a summary was not sent", "node", node.Name, "err", err)
+	}
+}

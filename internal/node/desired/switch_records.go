@@ -1,0 +1,263 @@
+package desired
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/sign"
+)
+
+// In a cluster, the emergency switch is one replicated key. It covers the mode records that are older than it, and
+// ends when it is lifted or a later record sets the mode of all services.
+//
+// Earlier releases ignore that key, so each covered record is also replaced by a mask: a Mode document that they read
+// as "no exception" or, for all services, as learn, with the covered value in a comment. A mask is one tick later than
+// the record that it replaces, so it cannot overwrite a write that this node has not received.
+
+// ClassSwitch is the class of the replicated key of the emergency switch.
+const ClassSwitch = "emergency"
+
+// SwitchID is the replicated key of the emergency switch.
+var SwitchID = gossip.ID{Class: ClassSwitch, Key: "switch"}
+
+// switchValue is the value of [SwitchID]. The zero value is off; a deletion would be forgotten after some time.
+type switchValue struct {
+	Since time.Time `json:"since,omitzero"`
+	Who   string    `json:"who,omitempty"`
+}
+
+func encodeSwitch(s *state.Switch) []byte {
+	var v switchValue
+	if s != nil {
+		v = switchValue{s.Since, s.Who}
+	}
+	raw, _ := json.Marshal(v) // a time and a string
+	return raw
+}
+
+func decodeSwitch(rec gossip.Record) (v switchValue, on bool) {
+	err := json.Unmarshal(rec.Value, &v)
+	return v, err == nil && !v.Since.IsZero()
+}
+
+const (
+	maskPrefix   = "# covered by the emergency switch "
+	liftedPrefix = "# restored after the emergency switch\n"
+)
+
+// modeRecord is a replicated mode that needs no signature.
+type modeRecord struct {
+	mode   *policy.Mode     // nil: none is set
+	masked gossip.Timestamp // of the switch that covers it; 0: it is not a mask
+}
+
+// decodeMode returns false for a signed document or an invalid value.
+func decodeMode(value []byte) (r modeRecord, ok bool) {
+	word := string(value)
+	if rest, mask := strings.CutPrefix(word, maskPrefix); mask {
+		if _, err := fmt.Sscanf(rest, "%d: %s", &r.masked, &word); err != nil {
+			return r, false
+		}
+	}
+	if value == nil || word == sign.DefaultMode || strings.HasPrefix(word, liftedPrefix) {
+		return r, true
+	}
+	mode, err := policy.ParseMode(word)
+	r.mode = &mode
+	return r, err == nil
+}
+
+// encode returns the value of the record for a key.
+func (r modeRecord) encode(key string) []byte {
+	word := sign.DefaultMode
+	if r.mode != nil {
+		word = r.mode.String()
+	}
+	order := sign.Order{Kind: sign.KindMode, Mode: sign.DefaultMode}
+	order.Namespace, order.Name, _ = strings.Cut(key, "/")
+	if key == AllServices {
+		order.Namespace, order.Name = "", key
+	}
+	switch {
+	case r.masked == 0 && r.mode != nil:
+		return []byte(word)
+	case r.masked == 0: // not a deletion, which would expire immediately because of its old timestamp
+		return append([]byte(liftedPrefix), order.Text()...)
+	case key == AllServices:
+		order.Mode = policy.Learn.String()
+	}
+	return append(fmt.Appendf(nil, "%s%d: %s\n", maskPrefix, uint64(r.masked), word), order.Text()...)
+}
+
+// replicated reads the replicated keys as they will be after drafts are published.
+type replicated struct {
+	keys   *gossip.State
+	drafts []gossip.Record
+}
+
+func (r replicated) look(id gossip.ID) (gossip.Record, bool) {
+	if i := slices.IndexFunc(r.drafts, func(d gossip.Record) bool { return d.ID() == id }); i >= 0 {
+		return r.drafts[i], true
+	}
+	if r.keys == nil {
+		return gossip.Record{}, false
+	}
+	return r.keys.Look(id.Class, id.Key)
+}
+
+func modeID(s identity.Service) gossip.ID { return gossip.ID{Class: ClassMode, Key: state.KeyName(s)} }
+
+// replacement returns the mode for all services that was set after the switch and thereby ends it.
+func (r replicated) replacement(sw gossip.Record) (gossip.Record, bool) {
+	all, _ := r.look(modeID(state.All))
+	if m, _ := decodeMode(all.Value); all.Time <= sw.Time || m.masked != 0 {
+		return all, false
+	}
+	mode, err := keyOfMode(all)
+	return all, err == nil && (mode == nil || *mode != policy.Learn)
+}
+
+// overlay returns m with the switch as the records have it. It returns false if there is no record of a switch.
+func (r replicated) overlay(m *Modes) (*Modes, bool) {
+	sw, known := r.look(SwitchID)
+	if !known {
+		return m, false
+	}
+	v, on := decodeSwitch(sw)
+	if _, replaced := r.replacement(sw); replaced || !on {
+		return m.Lifted(), true
+	}
+	return m.SwitchedOn(v.Since, v.Who, func(s identity.Service, mode policy.Mode) bool {
+		rec, _ := r.look(modeID(s))
+		if is, _ := decodeMode(rec.Value); rec.Time <= sw.Time || is.masked != 0 {
+			return false
+		}
+		is, err := keyOfMode(rec)
+		return err == nil && state.EqualModes(is, &mode) // otherwise the later record is not applied yet
+	}), true
+}
+
+// Masks returns the records that make earlier releases agree with the switch, given that drafts will be published.
+// Every node computes the same ones.
+func Masks(keys *gossip.State, drafts []gossip.Record) (out []gossip.Record) {
+	r := replicated{keys, drafts}
+	sw, known := r.look(SwitchID)
+	if !known {
+		return nil
+	}
+	_, on := decodeSwitch(sw)
+	if all, replaced := r.replacement(sw); on && replaced { // that record may be a deletion, which expires
+		on, sw.Time, sw.Node, sw.Value = false, sw.Time+1, all.Node, encodeSwitch(nil)
+		out = append(out, sw)
+	}
+	list := slices.DeleteFunc(keys.List(ClassMode), func(rec gossip.Record) bool { return rec.Key == AllServices })
+	all, known := r.look(modeID(state.All))
+	if !known {
+		all = gossip.Record{Class: ClassMode, Key: AllServices, Node: sw.Node}
+	}
+	for _, rec := range append(list, all) {
+		if draft, known := r.look(rec.ID()); known {
+			rec = draft
+		}
+		m, unsigned := decodeMode(rec.Value)
+		switch {
+		case !unsigned:
+			continue
+		case on && m.masked == 0 && rec.Time <= sw.Time && (m.mode != nil || rec.Key == AllServices):
+			m.masked = sw.Time
+		case !on && m.masked != 0 && m.masked <= sw.Time: // otherwise it belongs to a switch that is on its way
+			m.masked = 0
+		default:
+			continue
+		}
+		rec.Time, rec.Value = rec.Time+1, m.encode(rec.Key)
+		out = append(out, rec)
+	}
+	return out
+}
+
+// notBefore returns the timestamp that a write must exceed, because the switch and the modes are compared by time.
+func notBefore(keys *gossip.State, id gossip.ID) (t gossip.Timestamp) {
+	var others []gossip.Record
+	switch id.Class {
+	case ClassSwitch:
+		all, _ := keys.Look(ClassMode, AllServices)
+		others = append(keys.List(ClassMode), all)
+	case ClassMode:
+		others = keys.List(ClassSwitch)
+	}
+	for _, rec := range others {
+		t = max(t, rec.Time)
+	}
+	return t
+}
+
+// modeWrites lists the replicated keys that change from one set of modes to another. Lifting the switch writes no mode,
+// so it cannot undo a change that this node has missed.
+func (r replicated) modeWrites(before, after *Modes) (out []write) {
+	if before == after {
+		return nil
+	}
+	switched := !after.Switch.Same(before.Switch)
+	if switched {
+		out = append(out, write{SwitchID, encodeSwitch(after.Switch)})
+	}
+	sw, _ := r.look(SwitchID)
+	for _, s := range state.Keys(before, after) {
+		m := modeRecord{mode: after.Underlying(s)}
+		overrides := after.Switch != nil && after.OwnOf(s) != nil
+		overrode := !switched && before.Switch != nil && before.OwnOf(s) != nil
+		if overrides == overrode && state.EqualModes(before.Underlying(s), m.mode) {
+			continue
+		}
+		if after.Switch != nil && !overrides && (m.mode != nil || s == state.All) {
+			m.masked = sw.Time
+		}
+		w := write{ID: modeID(s)}
+		if m != (modeRecord{}) {
+			w.Value = m.encode(w.ID.Key)
+		}
+		out = append(out, w)
+	}
+	return out
+}
+
+// Reflects reports whether a record has the mode that the current state has for its key, covered or not.
+func (st *State) Reflects(rec gossip.Record) bool {
+	s, err := state.ParseKey(rec.Key)
+	mode, bad := keyOfMode(rec)
+	return rec.Class == ClassMode && err == nil && bad == nil && state.EqualModes(st.current.Load().Modes.Underlying(s), mode)
+}
+
+// SeedModes returns records for the modes and the switch from before the node joined, where the cluster has none. Modes
+// have no stored time, so they get first, or a time after the switch if they override it.
+func (st *State) SeedModes(keys *gossip.State, first gossip.Timestamp) (out []gossip.Record) {
+	m := st.current.Load().Modes
+	add := func(id gossip.ID, t gossip.Timestamp, value []byte) {
+		if _, known := keys.Look(id.Class, id.Key); !known {
+			out = append(out, gossip.Record{Class: id.Class, Key: id.Key, Node: st.cfg.Node, Time: t, Value: value})
+		}
+	}
+	later := first
+	if m.Switch != nil {
+		later = gossip.Timestamp(max(m.Switch.Since.UnixMilli(), 1))<<16 + 1
+		add(SwitchID, later-1, encodeSwitch(m.Switch))
+	}
+	for _, s := range state.Keys(m) {
+		switch mode := m.Underlying(s); {
+		case mode == nil, state.IsMembership(s) && st.Signing.Verifies(): // a membership has no signature
+		case m.OwnOf(s) != nil:
+			add(modeID(s), later, []byte(mode.String()))
+		default:
+			add(modeID(s), first, []byte(mode.String()))
+		}
+	}
+	return out
+}
