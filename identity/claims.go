@@ -228,6 +228,9 @@ func (ix *Index) completeLocked(r *record) Workload {
 		if len(w.Ports) == 0 {
 			w.Ports = d.told.Ports
 		}
+		if len(w.HostPorts) == 0 {
+			w.HostPorts = d.told.HostPorts
+		}
 		if w.Node == "" {
 			w.Node = d.told.Node
 		}

@@ -32,6 +32,8 @@ type Delta struct {
 	// OwnNode is set if the addresses of this node changed, World if [View.World] did, and Cluster if
 	// [View.Cluster] or [View.PodRanges] did.
 	OwnNode, World, Cluster bool
+	// Neighbourhoods is set if [View.Neighbourhoods] changed.
+	Neighbourhoods bool
 	// Whole says that something else changed, or too much: resolvers, networks, pod blocks, the API server.
 	// Nothing of the former view can be relied on; the rest of the Delta is empty.
 	Whole bool
@@ -125,6 +127,7 @@ func join(steps []step, from uint64) Delta {
 		d.EmptyPorts = append(d.EmptyPorts, s.EmptyPorts...)
 		d.Services, d.Backends, d.Hosts = append(d.Services, s.Services...), append(d.Backends, s.Backends...), append(d.Hosts, s.Hosts...)
 		d.OwnNode, d.World, d.Cluster = d.OwnNode || s.OwnNode, d.World || s.World, d.Cluster || s.Cluster
+		d.Neighbourhoods = d.Neighbourhoods || s.Neighbourhoods
 		for _, key := range s.VIPs {
 			vips[key] = true
 		}

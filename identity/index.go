@@ -208,7 +208,8 @@ func (ix *Index) Withdraw(id string, src Source) bool {
 func (ix *Index) normalLocked(w Workload) Workload {
 	addrs := make([]netip.Addr, 0, len(w.Addrs))
 	for _, a := range w.Addrs {
-		if a = Normal(a); a.IsValid() && !a.IsUnspecified() && !slices.Contains(addrs, a) {
+		foreign := w.Source == SourceGossip && Normal(a).IsLinkLocalUnicast() // valid on its own node only
+		if a = Normal(a); a.IsValid() && !a.IsUnspecified() && !foreign && !slices.Contains(addrs, a) {
 			addrs = append(addrs, a)
 		}
 	}
@@ -225,7 +226,7 @@ func (ix *Index) normalLocked(w Workload) Workload {
 	w.Service = Service{textOf(w.Service.Namespace), textOf(w.Service.Name)}
 	w.Labels = ix.interned.labelsOf(w.Labels)
 	w.NamespaceLabels = ix.interned.labelsOf(w.NamespaceLabels)
-	w.Ports = ix.interned.portsOf(w.Ports)
+	w.Ports, w.HostPorts = ix.interned.portsOf(w.Ports), slices.Clone(w.HostPorts)
 	return w
 }
 
@@ -254,6 +255,7 @@ func (ix *Index) SetNamespaceLabels(spaces map[string]Labels) {
 	for name, l := range spaces {
 		clean[name] = maps.Clone(l)
 	}
+	ix.tell(!reflect.DeepEqual(ix.spaces[hostNamespace], clean[hostNamespace]))
 	if set(ix, &ix.spaces, clean) {
 		ix.pending.allServices = ix.pending.allServices || ix.emptyPortsOutdatedLocked()
 		for name := range ix.groups {

@@ -20,13 +20,13 @@ func NodeName(peer string) (name string, ok bool) { return strings.CutPrefix(pee
 
 // nodeTable holds all addresses of all nodes, including overlay addresses. It is immutable.
 type nodeTable struct {
-	addrs    map[string][]netip.Addr // by node; overlay addresses come last
-	names    map[netip.Addr][]string // sorted; nodes behind NAT can share an address
-	overlays map[netip.Addr][]string // includes those that a workload owns
+	addrs  map[string][]netip.Addr // by node; overlay addresses come last
+	names  map[netip.Addr][]string // sorted; nodes behind NAT can share an address
+	listed map[netip.Addr][]string // all that Node objects list, including those that a workload owns
 }
 
 // changedNodes adds to a set the nodes whose addresses depend on changed workloads: those in a node's network
-// namespace, and those that acquired or released an overlay address.
+// namespace, and those that acquired or released an address of a Node object.
 func (v *View) changedNodes(set *map[string]bool, changes []Change) {
 	for _, c := range changes {
 		for _, w := range []*Workload{c.Before, c.After} {
@@ -34,7 +34,7 @@ func (v *View) changedNodes(set *map[string]bool, changes []Change) {
 				mark(set, v.hostOf(w))
 			}
 			for _, a := range w.own() {
-				for _, name := range v.nodes.overlays[a] {
+				for _, name := range v.nodes.listed[a] {
 					mark(set, name)
 				}
 			}
@@ -55,7 +55,7 @@ func (v *View) hostAddrs(names map[string]bool) map[string][]netip.Addr {
 	hosts := map[string][]netip.Addr{}
 	for name := range names {
 		if n, known := v.Nodes[name]; known {
-			hosts[name] = slices.Clone(n.Addrs)
+			hosts[name] = slices.DeleteFunc(slices.Clone(n.Addrs), func(a netip.Addr) bool { return v.Owner(a) != nil })
 		}
 	}
 	if names[v.Node] {
@@ -75,10 +75,10 @@ func (v *View) updateNodes(names map[string]bool, before map[string]NodeInfo) (c
 	if len(names) == 0 {
 		return nil
 	}
-	t := nodeTable{maps.Clone(v.nodes.addrs), maps.Clone(v.nodes.names), maps.Clone(v.nodes.overlays)}
+	t := nodeTable{maps.Clone(v.nodes.addrs), maps.Clone(v.nodes.names), maps.Clone(v.nodes.listed)}
 	hosts, now := maps.Clone(v.hosts), v.hostAddrs(names)
 	for name := range names {
-		t.remove(name, before[name].Overlay)
+		t.remove(name, slices.Concat(before[name].Addrs, before[name].Overlay))
 		delete(hosts, name)
 		if addrs, known := now[name]; known {
 			hosts[name] = normalAddrs(addrs)
@@ -92,20 +92,23 @@ func (v *View) updateNodes(names map[string]bool, before map[string]NodeInfo) (c
 	return changed
 }
 
-func (t nodeTable) remove(name string, overlay []netip.Addr) {
+func (t nodeTable) remove(name string, listed []netip.Addr) {
 	for _, a := range t.addrs[name] {
 		removeFrom(t.names, a, name)
 	}
-	for _, a := range overlay {
-		removeFrom(t.overlays, a, name)
+	for _, a := range listed {
+		removeFrom(t.listed, a, name)
 	}
 	delete(t.addrs, name)
 }
 
 func (t nodeTable) add(v *View, name string, addrs []netip.Addr) {
 	addrs = slices.Clip(addrs)
+	for _, a := range v.Nodes[name].Addrs {
+		t.listed[a] = append(slices.Clip(t.listed[a]), name)
+	}
 	for _, a := range v.Nodes[name].Overlay {
-		t.overlays[a] = append(slices.Clip(t.overlays[a]), name)
+		t.listed[a] = append(slices.Clip(t.listed[a]), name)
 		if v.Owner(a) == nil && !slices.Contains(addrs, a) {
 			addrs = append(addrs, a)
 		}
@@ -173,13 +176,8 @@ func (v *View) Network(name string) []netip.Prefix {
 	return out
 }
 
-// hostName returns the peer name of a node's or the API server's address, or "".
-func (v *View) hostName(a netip.Addr) string {
-	if node := v.NodeAt(a); node != "" {
-		return nodePrefix + node
-	}
-	if slices.ContainsFunc(v.APIServer(), func(e Endpoint) bool { return e.Addr == a }) {
-		return APIServerName
-	}
-	return ""
-}
+// hostNamespace is the empty namespace that stands for the nodes in OpenShift's policies. Tenants cannot create it.
+const hostNamespace = "openshift-host-network"
+
+// HostNamespace returns the labels of the namespace that stands for the nodes, or nil if the cluster has none.
+func (v *View) HostNamespace() Labels { return v.hostNamespace }

@@ -25,7 +25,8 @@ type podRanges struct {
 	pods    map[string]int       // with an address of their own, by node
 	used    map[string]usedRange // by node
 	covered int                  // pods of the nodes in used
-	active  bool
+	trusted bool                 // see overlayIsKnown
+	active  bool                 // the cluster is large
 }
 
 type usedRange struct {
@@ -65,15 +66,17 @@ func (r *podRanges) update(v *View, changes []Change, nodes map[string]bool) (ch
 		r.covered += now.pods - old.pods
 		changed = changed || !slices.Equal(old.blocks, now.blocks)
 	}
-	was := r.active
-	r.active = (r.covered >= rangesFromPods || was && r.covered >= rangesFromPods/2) && v.overlayIsKnown()
-	return r.active != was || r.active && changed
+	trusted := v.overlayIsKnown()
+	active := (r.covered >= rangesFromPods || r.active && r.covered >= rangesFromPods/2) && trusted
+	changed = changed || trusted != r.trusted || active != r.active
+	r.trusted, r.active = trusted, active
+	return changed
 }
 
-// blocks returns the used ranges, merged and sorted.
-func (r *podRanges) blocks() []netip.Prefix {
-	if !r.active {
-		return nil
+// blocks returns the used ranges, merged and sorted. The second result is nil unless the cluster is large.
+func (r *podRanges) blocks() (used, ifLarge []netip.Prefix) {
+	if !r.trusted {
+		return nil, nil
 	}
 	var b netipx.IPSetBuilder
 	for _, u := range r.used {
@@ -82,7 +85,10 @@ func (r *podRanges) blocks() []netip.Prefix {
 		}
 	}
 	set, _ := b.IPSet() // only invalid prefixes cause errors
-	return set.Prefixes()
+	if used = set.Prefixes(); r.active {
+		return used, used
+	}
+	return used, nil
 }
 
 // PodRanges returns the ranges of Node objects that are in use, if the cluster is large. Unlike [View.Cluster], they

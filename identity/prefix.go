@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -44,19 +45,59 @@ func (v *View) Cluster() []netip.Prefix {
 	return v.cluster
 }
 
-// World is what the peer "world" means: everything but
+// World returns the blocks of the peer "world": everything but
 //   - loopback, link-local, multicast and reserved addresses,
 //   - the network "metadata" (for IPv6 with its /64),
-//   - the cluster's pod blocks,
-//   - around each known workload outside of them, its /24 (IPv4) or /64 (IPv6): a neighbour that is
-//     not known yet, or no longer, is not the world,
-//   - around each Service address of a private range, its /24 (IPv4) or /112 (IPv6),
+//   - the cluster's pod blocks, and the ranges of Node objects that are in use,
+//   - the range of private cluster IPs,
 //   - this node's own addresses.
 //
-// A resolver, or a named network other than "metadata", that lies outside of these is part of it.
-// The list is short and stays the same while workloads come and go in their blocks. Sorted, disjoint.
+// They may contain workloads, which are not part of the world; [View.InWorld] decides for one address.
+// The list stays the same while workloads come and go. Sorted, disjoint.
 func (v *View) World() []netip.Prefix {
 	return v.world
+}
+
+// InWorld reports whether an address belongs to the peer "world". That includes other nodes, also at their addresses
+// in pod ranges, because they forward outside clients from those.
+func (v *View) InWorld(a netip.Addr) bool {
+	if v.Owner(a) != nil {
+		return false
+	}
+	return inPrefixes(v.world, a) ||
+		len(v.NodesAt(a)) > 0 && inPrefixes(v.usedRanges, a) && !inPrefixes(v.PodBlocks, a) && !contains(v.NodeAddrs, a)
+}
+
+// inPrefixes reports whether one of the sorted, disjoint prefixes contains an address.
+func inPrefixes(sorted []netip.Prefix, a netip.Addr) bool {
+	i, found := slices.BinarySearchFunc(sorted, a, func(p netip.Prefix, a netip.Addr) int { return p.Addr().Compare(a) })
+	return found || i > 0 && sorted[i-1].Contains(a)
+}
+
+// Neighbourhoods returns the /24 or /64 around each known workload, sorted. New workloads are likely to be in them.
+func (v *View) Neighbourhoods() []netip.Prefix { return v.around }
+
+// serviceRanges returns the smallest block that contains the private cluster IPs of each /16 or /112. Cluster IPs are
+// allocated from one CIDR, which therefore contains that block.
+func serviceRanges(services []KubeService) []netip.Prefix {
+	ranges := map[netip.Prefix]netip.Prefix{}
+	for i := range services {
+		for _, a := range services[i].clusterIPs() {
+			if !a.IsPrivate() {
+				continue
+			}
+			group := blockAround(a, 16, 112)
+			p, known := ranges[group]
+			if !known {
+				p = Single(a)
+			}
+			for !p.Contains(a) {
+				p = netip.PrefixFrom(p.Addr(), p.Bits()-1).Masked()
+			}
+			ranges[group] = p
+		}
+	}
+	return slices.SortedFunc(maps.Values(ranges), ComparePrefixes)
 }
 
 // WorldWithoutAPIServer is [View.World] without the API server's endpoints. Sorted, disjoint.
@@ -97,7 +138,7 @@ func worldBlocks(v *View) []netip.Prefix {
 	for _, a := range v.NodeAddrs {
 		holes = append(holes, Single(a))
 	}
-	holes = append(holes, v.around...)
+	holes = append(holes, v.usedRanges...)
 	holes = append(holes, v.serviceBlocks...)
 	holes = Union(holes)
 	var out []netip.Prefix
@@ -107,8 +148,6 @@ func worldBlocks(v *View) []netip.Prefix {
 	return out
 }
 
-// neighbourhood is what counts as the cluster around a workload's address: a neighbour that is not known
-// yet is not the world.
 func neighbourhood(a netip.Addr) netip.Prefix { return blockAround(a, 24, 64) }
 
 func blockAround(a netip.Addr, bits4, bits6 int) netip.Prefix {

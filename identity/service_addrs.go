@@ -39,7 +39,7 @@ func (v *View) proxiedChanges(before *View, d *Delta) {
 				continue
 			}
 			for _, key := range v.PortsOf(a) {
-				d.VIPs, d.Backends = append(d.VIPs, key), appendBackends(d.Backends, v.Backends(key))
+				d.VIPs, d.Backends = append(d.VIPs, key), appendBackends(d.Backends, v.serviceBackends(key))
 			}
 		}
 	}

@@ -24,8 +24,11 @@ type EmptyPort struct {
 	Remembered []Labels
 }
 
-// EmptyPort returns the Service port if it has no ready backends, and nil otherwise.
+// EmptyPort returns the Service port if it has no ready backends, and nil otherwise. key may be its node port.
 func (v *View) EmptyPort(key VIPKey) *EmptyPort {
+	if len(v.NodesAt(key.Addr)) > 0 && key.Addr.IsGlobalUnicast() && !v.isServicePort(key) {
+		key = v.nodePorts.byPort[onAnyNode(key)].target
+	}
 	x, _ := v.empty.Get(emptyItem{key: key})
 	return x.port
 }
@@ -68,7 +71,7 @@ func (ix *Index) trackEmptyLocked(v, before *View, keys []VIPKey) (changed []*Em
 		} else {
 			v.former.Delete(backing{key: key})
 		}
-		if s == nil || slices.ContainsFunc(v.Backends(key), func(b Backend) bool { return !b.Workload.Unready }) {
+		if s == nil || slices.ContainsFunc(v.serviceBackends(key), func(b Backend) bool { return !b.Workload.Unready }) {
 			continue
 		}
 		e := &EmptyPort{Key: key, Service: &s.KubeService, Port: port, Former: former, Remembered: ix.memory.selectedBy(&s.KubeService),
@@ -87,7 +90,7 @@ func (v *View) formerBackends(before *View, key VIPKey) []Backend {
 	}
 	x, _ := before.former.Get(backing{key: key})
 	former := x.backends
-	missing(before.Backends(key), v.Backends(key), func(gone Backend) {
+	missing(before.serviceBackends(key), v.serviceBackends(key), func(gone Backend) {
 		if !gone.Known() {
 			if pod := before.Owner(gone.Workload.Addrs[0]); pod != nil {
 				gone.Workload = pod

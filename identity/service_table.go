@@ -13,7 +13,6 @@ type serviceTable struct {
 	byName  map[Service][]*service
 	byLabel map[label][]*service      // by one label of the selector
 	byAddr  map[netip.Addr][]*service // the first names the address, and the first that declares a port owns it
-	blocks  map[netip.Prefix]int      // the number of private Service addresses in each block; see View.World
 }
 
 // service is a Service in a serviceTable.
@@ -29,7 +28,7 @@ type servicePort struct {
 type label struct{ space, key, value string }
 
 func newServiceTable() *serviceTable {
-	return &serviceTable{map[Service][]*service{}, map[label][]*service{}, map[netip.Addr][]*service{}, map[netip.Prefix]int{}}
+	return &serviceTable{map[Service][]*service{}, map[label][]*service{}, map[netip.Addr][]*service{}}
 }
 
 func (s *KubeService) name() Service { return Service{s.Namespace, s.Name} }
@@ -60,9 +59,6 @@ func (t *serviceTable) add(s *service, byName bool) {
 		if byName {
 			slices.SortFunc(t.byAddr[a], func(a, b *service) int { return compareNames(a.name(), b.name()) })
 		}
-		if a.IsPrivate() {
-			t.blocks[serviceBlock(a)]++
-		}
 	}
 }
 
@@ -73,11 +69,6 @@ func (t *serviceTable) remove(s *service) {
 	}
 	for _, a := range s.Addrs {
 		removeFrom(t.byAddr, a, s)
-		if block := serviceBlock(a); t.blocks[block] > 1 {
-			t.blocks[block]--
-		} else {
-			delete(t.blocks, block)
-		}
 	}
 }
 
@@ -87,8 +78,6 @@ func removeFrom[K, V comparable](m map[K][]V, key K, value V) {
 		delete(m, key)
 	}
 }
-
-func serviceBlock(a netip.Addr) netip.Prefix { return blockAround(a, 24, 112) }
 
 // owner returns the Service that a port belongs to, or nil.
 func (t *serviceTable) owner(key VIPKey) (*service, ServicePort) {

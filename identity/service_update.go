@@ -13,7 +13,6 @@ type serviceUpdate struct {
 
 	addrs    []netip.Addr // of the old and new versions
 	backends []*Workload  // old and new
-	world    bool         // a block of Service addresses may have appeared or disappeared
 }
 
 // replace replaces the Services of a name with those in now.
@@ -21,7 +20,7 @@ func (u *serviceUpdate) replace(name Service, now []KubeService) {
 	v := u.view
 	for _, s := range u.table.byName[name] {
 		u.table.remove(s)
-		u.note(s, 0)
+		u.note(s)
 	}
 	if old, found := v.served.Delete(workloadList{listKey: listKey{name.Namespace, name.Name}}); found {
 		u.backends = append(u.backends, old.workloads()...)
@@ -35,7 +34,7 @@ func (u *serviceUpdate) replace(name Service, now []KubeService) {
 func (u *serviceUpdate) add(s *service) {
 	v := u.view
 	u.table.add(s, v.servicesSorted)
-	u.note(s, 1)
+	u.note(s)
 	if _, known := v.endpoints[s.name()]; !known && len(s.Selector) == 0 {
 		v.endpoints[s.name()] = s.Endpoints
 	}
@@ -48,13 +47,9 @@ func (u *serviceUpdate) add(s *service) {
 	listChanges{{s.Namespace, s.Name}: selected}.revise(v.served)
 }
 
-// note records the addresses and endpoints of a Service that was added or removed. alone is the count that one of
-// its blocks has afterwards if no other Service is in it.
-func (u *serviceUpdate) note(s *service, alone int) {
+// note records the addresses and endpoints of a Service that was added or removed.
+func (u *serviceUpdate) note(s *service) {
 	u.addrs = append(u.addrs, s.Addrs...)
-	for _, a := range s.Addrs {
-		u.world = u.world || a.IsPrivate() && u.table.blocks[serviceBlock(a)] <= alone*len(s.Addrs)
-	}
 	for _, e := range s.Endpoints {
 		u.backends = append(u.backends, s.standIn(e))
 	}
@@ -88,7 +83,7 @@ func (u *serviceUpdate) finish() (keys []VIPKey) {
 	v.keys = append(next, rest...)
 	keys = sortedVIPs(keys)
 	for _, key := range keys {
-		u.backends = appendBackends(u.backends, v.Backends(key))
+		u.backends = appendBackends(u.backends, v.serviceBackends(key))
 		if s, port := u.table.owner(key); s == nil {
 			v.back(key, nil)
 			v.fronts.Delete(front{key.Addr, key})
@@ -96,7 +91,7 @@ func (u *serviceUpdate) finish() (keys []VIPKey) {
 			v.back(key, u.table.backends(&v.snapshot, s, servicePort{key, port}))
 			v.fronts.ReplaceOrInsert(front{key.Addr, key})
 		}
-		u.backends = appendBackends(u.backends, v.Backends(key))
+		u.backends = appendBackends(u.backends, v.serviceBackends(key))
 	}
 	return keys
 }
@@ -130,8 +125,8 @@ func sortedVIPs(keys []VIPKey) []VIPKey {
 }
 
 // updateServicesLocked applies the pending changes of Service objects to v and records them in d. It reports
-// whether the world may have changed.
-func (ix *Index) updateServicesLocked(v *View, p pending, d *Delta) (world bool) {
+// whether there were any.
+func (ix *Index) updateServicesLocked(v *View, p pending, d *Delta) bool {
 	if !p.allServices && len(p.services) == 0 {
 		return false
 	}
@@ -157,5 +152,5 @@ func (ix *Index) updateServicesLocked(v *View, p pending, d *Delta) (world bool)
 	d.VIPs = sortedVIPs(append(d.VIPs, u.finish()...))
 	d.Backends = u.backends
 	d.Whole = d.Whole || p.allServices || p.services[apiServerService]
-	return u.world
+	return true
 }

@@ -26,6 +26,7 @@ type snapshot struct {
 	empty   *btree.BTreeG[emptyItem] // the ports without ready backends
 
 	formerFronts *btree.BTreeG[front] // the empty ports, by the addresses of their former backends
+	hostPorts    *btree.BTreeG[hostPort]
 }
 
 type owning struct {
@@ -61,6 +62,7 @@ func newSnapshot() snapshot {
 		fronts: btree.NewG(degree, front.less),
 
 		formerFronts: btree.NewG(degree, front.less),
+		hostPorts:    newHostPortTree(),
 	}
 }
 
@@ -86,7 +88,7 @@ func (p snapshot) clone() snapshot {
 	return snapshot{
 		atHosts: p.atHosts, owners: p.owners.Clone(), local: p.local.Clone(), shared: p.shared, spaces: p.spaces.Clone(), labels: p.labels.Clone(),
 		served: p.served.Clone(), vips: p.vips.Clone(), fronts: p.fronts.Clone(), former: p.former.Clone(), empty: p.empty.Clone(),
-		formerFronts: p.formerFronts.Clone(),
+		formerFronts: p.formerFronts.Clone(), hostPorts: p.hostPorts.Clone(),
 	}
 }
 

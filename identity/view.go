@@ -42,7 +42,7 @@ type View struct {
 
 	snapshot
 	keys    []VIPKey                // see VIPKeys
-	around  []netip.Prefix          // the neighbourhoods of known workloads
+	around  []netip.Prefix          // see Neighbourhoods
 	cluster []netip.Prefix          // see Cluster
 	world   []netip.Prefix          // see World
 	nets    []namedPrefix           // of Networks, the longest first
@@ -56,8 +56,11 @@ type View struct {
 
 	endpoints      map[Service][]Endpoint // of Services without a selector
 	podRanges      []netip.Prefix         // see PodRanges
-	serviceBlocks  []netip.Prefix         // around private Service addresses
-	servicesSorted bool                   // by name
+	usedRanges     []netip.Prefix         // like podRanges, in a cluster of any size
+	serviceBlocks  []netip.Prefix         // see serviceRanges
+	nodePorts      nodePortTable
+	hostNamespace  Labels // see HostNamespace
+	servicesSorted bool   // by name
 }
 
 type namedPrefix struct {
@@ -65,9 +68,9 @@ type namedPrefix struct {
 	name   string
 }
 
-// Peer names an address as it is now. The first that fits: a workload with a namespace of its own,
-// this node, a resolver, a Service's address, another node, the API server, the named network with the
-// longest prefix, the world.
+// Peer names an address as it is now, regardless of the port; for a server, pass the result to [View.Resolve]. The
+// first that fits: a workload with a namespace of its own, this node, another node, a resolver unless it is a metadata
+// server, a Service's address, the API server, the named network with the longest prefix, the world.
 // IPv4-mapped addresses are unmapped and zones stripped.
 func (v *View) Peer(addr netip.Addr) Peer {
 	addr = Normal(addr)
@@ -77,35 +80,26 @@ func (v *View) Peer(addr netip.Addr) Peer {
 	return v.unowned(addr)
 }
 
-// unowned names an address that no workload owns.
-func (v *View) unowned(addr netip.Addr) Peer {
-	if contains(v.NodeAddrs, addr) {
-		return Peer{Kind: Node, Addr: addr}
-	}
-	if contains(v.Resolvers, addr) {
-		return Peer{Kind: Resolver, Addr: addr}
-	}
-	if name, ok := v.VIPNames[addr]; ok {
-		return Peer{Kind: VIP, Addr: addr, Network: name}
-	}
-	if name := v.hostName(addr); name != "" {
-		return Peer{Kind: Network, Addr: addr, Network: name}
-	}
-	for _, n := range v.nets { // longest prefix first
-		if n.prefix.Contains(addr) {
-			return Peer{Kind: Network, Addr: addr, Network: n.name}
-		}
-	}
-	return Peer{Kind: World, Addr: addr}
-}
-
-// Backends lists the workloads behind one port of a virtual address, those only that own an
-// address of its family. Nil: not a Service's port, or nobody behind it.
+// Backends lists the workloads behind a port of a Service address, or behind a node port or host port at the address
+// of any node. Those without an address of its family are left out. See also [View.Resolve].
 func (v *View) Backends(key VIPKey) []Backend {
 	key.Addr = Normal(key.Addr)
+	if len(v.NodesAt(key.Addr)) == 0 || v.isServicePort(key) {
+		return v.serviceBackends(key)
+	}
+	if p, found := v.nodePorts.byPort[onAnyNode(key)]; found && key.Addr.IsGlobalUnicast() {
+		return v.serviceBackends(p.target)
+	}
+	d, _ := v.resolveNodePort(nil, key)
+	return d.Backends
+}
+
+func (v *View) serviceBackends(key VIPKey) []Backend {
 	x, _ := v.vips.Get(backing{key: key})
 	return x.backends
 }
+
+func (v *View) isServicePort(key VIPKey) bool { return slices.Contains(v.PortsOf(key.Addr), key) }
 
 // VIPKeys lists every port of every virtual address, sorted.
 func (v *View) VIPKeys() []VIPKey { return v.keys }

@@ -62,15 +62,21 @@ func (ix *Index) snapshotLocked(last *View, p pending) *View {
 	v.Generation, v.Node, v.memory, v.news = ix.generation, ix.node, ix.memory, news{memo: &memo{}}
 	v.Resolvers, v.Networks, v.PodBlocks, v.NoNode, v.NoDNS = ix.resolvers, ix.networks, ix.podBlocks, ix.noBuiltIn[0], ix.noBuiltIn[1]
 	v.Services, v.servicesSorted, v.Nodes = ix.services, !ix.servicesUnsorted, ix.nodes
+	if _, exists := ix.spaces[hostNamespace]; exists {
+		v.hostNamespace = ix.namespaceLabels(hostNamespace, nil)
+	} else {
+		v.hostNamespace = nil
+	}
 
 	d := Delta{Changes: ix.changesLocked(before, p.workloads), Whole: p.told}
 	v.Workloads = merge(before.Workloads, d.Changes)
 	v.snapshot = before.snapshot.clone()
 	v.around = ix.ownLocked(v, before, d.Changes)
 	v.updateLists(d.Changes)
+	v.updateHostPorts(d.Changes)
 	d.VIPs = ix.serviceTable.serve(&v.snapshot, d.Changes)
 	if ix.updateServicesLocked(v, p, &d) {
-		v.serviceBlocks = slices.SortedFunc(maps.Keys(ix.serviceTable.blocks), ComparePrefixes)
+		v.serviceBlocks, v.nodePorts = serviceRanges(v.Services), newNodePortTable(v.Services)
 	}
 	d.EmptyPorts = ix.trackEmptyLocked(v, before, d.VIPs)
 	if p.nodeAddrs || p.allServices || len(p.services) > 0 {
@@ -133,16 +139,17 @@ func (v *View) settle(before *View, p pending, ranges *podRanges, d *Delta) {
 	d.Hosts = normalAddrs(v.updateNodes(p.nodes, before.Nodes))
 	d.OwnNode = !slices.Equal(v.hosts[v.Node], before.hosts[v.Node])
 	if ranges.update(v, d.Changes, p.nodes) {
-		v.podRanges = ranges.blocks()
+		v.usedRanges, v.podRanges = ranges.blocks()
 	}
 	if d.Whole || moved {
 		v.nets, v.cluster = longestFirst(v.Networks), clusterBlocks(v)
 	}
 	d.Cluster = !slices.Equal(v.cluster, before.cluster) || !slices.Equal(v.podRanges, before.podRanges)
-	if d.Whole || moved || !slices.Equal(v.around, before.around) || !slices.Equal(v.serviceBlocks, before.serviceBlocks) {
+	if d.Whole || moved || !slices.Equal(v.usedRanges, before.usedRanges) || !slices.Equal(v.serviceBlocks, before.serviceBlocks) {
 		v.world = worldBlocks(v)
-		d.World = !slices.Equal(v.world, before.world)
+		d.World = !slices.Equal(v.world, before.world) || !slices.Equal(v.usedRanges, before.usedRanges)
 	}
+	d.Neighbourhoods = !slices.Equal(v.around, before.around)
 	if d.Whole || d.World {
 		v.egressWorld = withoutAPIServer(v)
 	}

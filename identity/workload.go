@@ -46,10 +46,11 @@ type Workload struct {
 	Service         Service
 	Addrs           []netip.Addr // unmapped, without zone; empty once it has ended
 	Ports           []ContainerPort
-	HostNetwork     bool // shares the node's namespace: cannot be told apart by address
-	Local           bool // it runs on this node and we hold its namespace
-	Adopted         bool // it was running before Since, so its start was not observed
-	Operated        bool // a custom controller owns the pod directly; see IsStateful
+	HostPorts       []HostPort `json:",omitempty"`
+	HostNetwork     bool       // shares the node's namespace: cannot be told apart by address
+	Local           bool       // it runs on this node and we hold its namespace
+	Adopted         bool       // it was running before Since, so its start was not observed
+	Operated        bool       // a custom controller owns the pod directly; see IsStateful
 	Ownership       Ownership
 	Unready         bool // its Pod object says that it is not ready, so Services normally send it no connections
 	Source          Source
@@ -63,7 +64,7 @@ type Workload struct {
 // NodeInfo is what a node's object says of it.
 type NodeInfo struct {
 	Labels Labels
-	Addrs  []netip.Addr
+	Addrs  []netip.Addr // a workload that owns one takes precedence, because some clouds list those of pods
 	// Overlay lists the node's addresses in the pod network. They may be inferred, so a workload
 	// that owns one takes precedence.
 	Overlay []netip.Addr
@@ -76,7 +77,7 @@ func (w *Workload) same(o *Workload) bool {
 	return w.ID == o.ID && w.Namespace == o.Namespace && w.Name == o.Name && w.Node == o.Node && w.Service == o.Service &&
 		w.HostNetwork == o.HostNetwork && w.Local == o.Local && w.Source == o.Source && w.Since.Equal(o.Since) &&
 		w.Adopted == o.Adopted && w.Operated == o.Operated && w.Ownership == o.Ownership && w.Unready == o.Unready && slices.Equal(w.Addrs, o.Addrs) && slices.Equal(w.Ports, o.Ports) &&
-		maps.Equal(w.Networks, o.Networks) && maps.Equal(w.Labels, o.Labels) && maps.Equal(w.NamespaceLabels, o.NamespaceLabels)
+		slices.Equal(w.HostPorts, o.HostPorts) && maps.Equal(w.Networks, o.Networks) && maps.Equal(w.Labels, o.Labels) && maps.Equal(w.NamespaceLabels, o.NamespaceLabels)
 }
 
 // PeerKind tells what the other end of a flow is. The zero value is the least trusted.
@@ -126,6 +127,8 @@ type KubeService struct {
 	Endpoints []Endpoint // who is behind a Service without selector
 
 	ClusterIPs []netip.Addr // the Addrs that the cluster allocated, which no host can own
+	// LocalTraffic is externalTrafficPolicy Local: a node port leads only to the backends of that node.
+	LocalTraffic bool `json:",omitempty"`
 }
 
 // Endpoint is one port of one address that somebody put behind a Service.
@@ -144,4 +147,5 @@ type ServicePort struct {
 	Port       uint16
 	Target     uint16
 	TargetName string
+	NodePort   uint16 `json:",omitempty"` // 0: none
 }

@@ -37,7 +37,7 @@ const maxBlocks = 4096
 // block of each family for every node. A Service without an address gets one from 10.96.0.0/16 and
 // fd00:96::/112.
 //
-// Errors: two running pods, or a pod and a node, that claim one address; all of them, joined.
+// Errors: two running pods that claim one address, or a node that has only the addresses of pods; all of them, joined.
 func (inv *Inventory) Complete() error {
 	if err := inv.makePods(); err != nil {
 		return err
@@ -55,6 +55,7 @@ func (inv *Inventory) Complete() error {
 			c.running = append(c.running, w)
 		}
 	}
+	c.removePodAddrs()
 	if err := c.claims(); err != nil {
 		return err
 	}
@@ -74,7 +75,8 @@ func (c *completer) giveServices() error {
 	n := 1
 	for i := range c.inv.Services {
 		if s := &c.inv.Services[i]; c.inv.unnamed[s.Namespace+"/"+s.Name] {
-			s.Addrs = append([]netip.Addr{subnet.Nth(v4, n), subnet.Nth(v6, n)}, s.Addrs...)
+			s.ClusterIPs = []netip.Addr{subnet.Nth(v4, n), subnet.Nth(v6, n)}
+			s.Addrs = slices.Concat(s.ClusterIPs, s.Addrs)
 			n++
 		}
 	}
@@ -95,6 +97,21 @@ func (c *completer) take(a netip.Addr, owner string) error {
 	}
 	c.owner[a] = owner
 	return nil
+}
+
+// removePodAddrs removes the addresses of pods from the nodes that list them beside their own, as on AWS.
+func (c *completer) removePodAddrs() {
+	ofPod := map[netip.Addr]bool{}
+	for _, w := range c.running {
+		for _, a := range w.Addrs {
+			ofPod[a] = ofPod[a] || !w.HostNetwork
+		}
+	}
+	for name, n := range c.inv.Nodes {
+		if n.Addrs = slices.DeleteFunc(slices.Clone(n.Addrs), func(a netip.Addr) bool { return ofPod[a] }); len(n.Addrs) > 0 {
+			c.inv.Nodes[name] = n
+		}
+	}
 }
 
 // claims takes down what the files give.

@@ -23,9 +23,10 @@ type Inventory struct {
 	Services   []identity.KubeService
 	Namespaces map[string]identity.Labels // every namespace met; kubernetes.io/metadata.name is always set
 	Nodes      map[string]identity.NodeInfo
-	Policies   []Document // policies of every kind, in the order of the files
-	Notes      []string   // what was left out and why, one sentence each with file:line
-	Unread     []Unread   // the kinds that were passed over, in the order of the files
+	Endpoints  map[string][]identity.Endpoint // by namespace/name of the Service, which may be in another file
+	Policies   []Document                     // policies of every kind, in the order of the files
+	Notes      []string                       // what was left out and why, one sentence each with file:line
+	Unread     []Unread                       // the kinds that were passed over, in the order of the files
 
 	controllers map[string]controller // whose pods [Inventory.Complete] makes
 	unnamed     map[string]bool       // Services that it gives an address
@@ -110,12 +111,12 @@ func workload(p *corev1.Pod, ns identity.Labels) identity.Workload {
 		Labels:          identity.Labels(p.Labels),
 		NamespaceLabels: ns,
 		Service:         identity.ServiceOfPod(p.Namespace, p.Name, owner(p), identity.Labels(p.Labels), nil),
-		Ports:           containerPorts(p),
 		HostNetwork:     p.Spec.HostNetwork,
 		Operated:        isOperator(owner(p).Kind),
 		Unready:         slices.ContainsFunc(p.Status.Conditions, notReady),
 		Source:          identity.SourceInventory,
 	}
+	w.Ports, w.HostPorts = containerPorts(p)
 	if w.Labels == nil {
 		w.Labels = identity.Labels{}
 	}
@@ -134,14 +135,13 @@ func notReady(c corev1.PodCondition) bool {
 
 // containerPorts lists the ports of containers and of sidecars (init containers that are restarted
 // always); other init containers are gone before the pod serves.
-func containerPorts(p *corev1.Pod) []identity.ContainerPort {
+func containerPorts(p *corev1.Pod) (out []identity.ContainerPort, onHost []identity.HostPort) {
 	all := slices.Clone(p.Spec.Containers)
 	for _, c := range p.Spec.InitContainers {
 		if c.RestartPolicy != nil && *c.RestartPolicy == corev1.ContainerRestartPolicyAlways {
 			all = append(all, c)
 		}
 	}
-	var out []identity.ContainerPort
 	for _, c := range all {
 		for _, port := range c.Ports {
 			proto, err := protocol(port.Protocol)
@@ -149,9 +149,13 @@ func containerPorts(p *corev1.Pod) []identity.ContainerPort {
 				continue // refused when the manifest was checked
 			}
 			out = append(out, identity.ContainerPort{Name: port.Name, Protocol: proto, Port: uint16(port.ContainerPort)})
+			if checkPort(port.HostPort) == nil && !p.Spec.HostNetwork {
+				addr, _ := parseAddr(port.HostIP) // zero stands for all addresses
+				onHost = append(onHost, identity.HostPort{Addr: addr, Protocol: proto, Port: uint16(port.HostPort), Target: uint16(port.ContainerPort)})
+			}
 		}
 	}
-	return out
+	return out, onHost
 }
 
 func protocol(p corev1.Protocol) (identity.Protocol, error) {

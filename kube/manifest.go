@@ -113,7 +113,7 @@ func (l *loader) finish() (*Inventory, error) {
 		}
 		l.inv.Services = append(l.inv.Services, s)
 	}
-	l.inv.controllers, l.inv.unnamed = l.controllers, l.unnamed
+	l.inv.controllers, l.inv.unnamed, l.inv.Endpoints = l.controllers, l.unnamed, l.behind
 	l.inv.finish()
 	return l.inv, nil
 }
@@ -355,7 +355,8 @@ func (o object) refuse(name string, wrong []misplaced) error {
 
 // serviceOf reads a Service's virtual addresses and ports.
 func serviceOf(s *corev1.Service) (out identity.KubeService, wrong []misplaced) {
-	out = identity.KubeService{Namespace: s.Namespace, Name: s.Name, Selector: identity.Labels(s.Spec.Selector)}
+	out = identity.KubeService{Namespace: s.Namespace, Name: s.Name, Selector: identity.Labels(s.Spec.Selector),
+		LocalTraffic: s.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal}
 	for path, ip := range serviceAddrs(s) {
 		a, err := parseAddr(ip)
 		if err != nil {
@@ -416,6 +417,9 @@ func servicePort(p corev1.ServicePort) (identity.ServicePort, error) {
 	}
 	if err := checkPort(p.Port); err != nil {
 		return out, err
+	}
+	if checkPort(p.NodePort) == nil { // otherwise the cluster has not assigned one
+		out.NodePort = uint16(p.NodePort)
 	}
 	switch {
 	case p.TargetPort.Type == intstr.String && p.TargetPort.StrVal != "":

@@ -54,13 +54,18 @@ var overlayAnnotations = []string{
 }
 
 // IsOverlayAnnotation reports whether [Node] reads the annotation.
-func IsOverlayAnnotation(key string) bool { return slices.Contains(overlayAnnotations, key) }
+func IsOverlayAnnotation(key string) bool {
+	return slices.Contains(overlayAnnotations, key) || slices.Contains([]string{ovnSubnets, ovnJoinAddrs, ovnJoinAddr}, key)
+}
 
 // overlayAddrs returns the source addresses that a node uses to reach pods on other nodes: those in
 // annotations, and the first two of each pod CIDR, which host-local IPAM reserves for the tunnel
 // device and the bridge. A plugin whose tunnel address is elsewhere has its own IPAM and may assign
 // those two to pods.
 func overlayAddrs(n *corev1.Node) []netip.Addr {
+	if addrs := ovnAddrs(n); len(addrs) > 0 {
+		return addrs
+	}
 	var published, reserved []netip.Addr
 	for _, key := range overlayAnnotations {
 		if a, err := parseAddr(n.Annotations[key]); err == nil {
@@ -78,7 +83,11 @@ func overlayAddrs(n *corev1.Node) []netip.Addr {
 
 // podRanges returns the valid pod CIDRs of a node, each once.
 func podRanges(n *corev1.Node) (out []netip.Prefix) {
-	for _, cidr := range append([]string{n.Spec.PodCIDR}, n.Spec.PodCIDRs...) {
+	cidrs := ovnRanges(n) // OVN-Kubernetes ignores those of the spec
+	if len(cidrs) == 0 {
+		cidrs = append([]string{n.Spec.PodCIDR}, n.Spec.PodCIDRs...)
+	}
+	for _, cidr := range cidrs {
 		if p, err := netip.ParsePrefix(cidr); err == nil && !p.IsSingleIP() && !slices.Contains(out, p.Masked()) {
 			out = append(out, p.Masked())
 		}

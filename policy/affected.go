@@ -43,6 +43,8 @@ func (s *Set) Affected(v *identity.View, d identity.Delta) *Affected {
 	f := &finder{Affected: a, links: s.linked()}
 	for _, c := range slices.Concat(d.Changes, d.Interim) {
 		f.change(c)
+		f.hostPorts(c.Before)
+		f.hostPorts(c.After)
 		if len(d.VIPs) > 0 { // it may be the one that has left
 			f.behind(c.Before)
 			f.behind(c.After)
@@ -68,8 +70,14 @@ func (f *finder) objects(d identity.Delta) {
 		f.ids[w.ID] = true
 		f.behind(w)
 	}
-	if f.nodes = len(d.Hosts) > 0; f.nodes {
+	if len(d.Hosts) > 0 {
+		f.nodes, f.egress = true, f.egress || f.view.HasPublishedPorts()
 		f.hitAll(f.hosts)
+		for _, x := range f.namespaces {
+			if x.peer.selectsHosts(f.view, x.dir) {
+				f.hit(x)
+			}
+		}
 	}
 	if d.World {
 		f.hitAll(f.world)
@@ -78,7 +86,7 @@ func (f *finder) objects(d identity.Delta) {
 		f.hitAll(f.wholeCluster)
 	}
 	for _, c := range f.set.grants {
-		if c.grant.world && (d.World || len(d.Hosts) > 0) {
+		if c.grant.world && (d.World || d.Neighbourhoods || len(d.Hosts) > 0) {
 			f.cluster = append(f.cluster, selectedBy{compiled: c})
 		}
 	}
@@ -213,7 +221,7 @@ func (f *finder) addresses(w *identity.Workload) {
 	}
 	for _, a := range w.Addrs {
 		for _, x := range f.external {
-			if inSorted(x.peer.prefixes, a) && !inBlocks(f.view.PodBlocks, a) {
+			if inSorted(x.peer.externalBlocks(f.view), a) && !inBlocks(f.view.PodBlocks, a) {
 				f.hit(x)
 			}
 		}

@@ -68,7 +68,7 @@ func (d dice) change(ix *identity.Index) {
 		case 0:
 			w.Labels = fresh.Labels
 		case 1:
-			w.Ports = fresh.Ports
+			w.Ports, w.HostPorts = fresh.Ports, fresh.HostPorts
 		case 2:
 			w.Addrs = fresh.Addrs
 		case 3:

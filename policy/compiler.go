@@ -36,7 +36,7 @@ func compileSide(v *identity.View, w *identity.Workload, l *orderedRules, admitt
 	b := &builder{view: v, subject: w, dir: l.dir, orderedRules: l}
 	b.gather(l)
 	have := newLookup(b.raw, !l.isolated())
-	if l.dir == Egress && len(v.VIPKeys()) > 0 {
+	if l.dir == Egress && len(v.VIPKeys())+len(v.PortHosts(w)) > 0 {
 		b.virtual(have.withSingles(b.raw))
 	}
 	b.admit(admitted)

@@ -35,6 +35,11 @@ func (b *builder) gather(l *orderedRules) {
 		b.rule(r, standing{rank: rank, admin: admin, action: r.action, rule: r.name})
 	})
 	b.markCluster()
+	if b.dir == Egress {
+		b.metadataLookups(l)
+	} else {
+		b.hairpins(l)
+	}
 }
 
 // standing is where a match stands among those that meet it, and what it does.
@@ -126,6 +131,9 @@ func (b *builder) rule(r *rule, at standing) {
 }
 
 func (b *builder) peer(p *peer, r *rule) {
+	if p.selectsHosts(b.view, b.dir) {
+		b.nodes(&peer{nodes: &selector{}}, r)
+	}
 	switch {
 	case p.external:
 		b.externalPeer(p, r)
@@ -133,6 +141,8 @@ func (b *builder) peer(p *peer, r *rule) {
 		b.cluster(r)
 	case p.selects:
 		b.pods(p, r)
+	case p.isWorld():
+		b.world(p, r)
 	case p.network != "":
 		b.network(p.network, r)
 	case p.dnsName != "":
@@ -154,11 +164,9 @@ func (b *builder) network(name string, r *rule) {
 	case NetworkNode:
 		b.addresses(b.view.NodeOf(b.subject), r)
 	case NetworkDNS:
-		b.addresses(b.view.Resolvers, r)
+		b.resolvers(r)
 	case NetworkCluster:
 		b.cluster(r)
-	case NetworkWorld:
-		b.blocks(b.view.World(), r)
 	default:
 		b.blocks(b.view.Networks[name], r)
 	}

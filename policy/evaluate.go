@@ -138,23 +138,30 @@ func egressQuery(v *identity.View, c Connection) *ask {
 func (s *Set) egress(v *identity.View, c Connection) SideDecision {
 	q := egressQuery(v, c)
 	side, open := s.newSide(q, c.Client)
-	switch {
-	case open:
+	if open {
 		return side.SideDecision
-	case isVIP(v, c.Server):
-		return side.evaluateVIP(q)
+	}
+	if to := c.Destination(v); decidedByBackends(to) {
+		q.other = to.Peer
+		return side.evaluateVIP(q, to)
 	}
 	return side.judge(q)
 }
 
+// Destination resolves the server of the connection, seen from the client's node.
+func (c Connection) Destination(v *identity.View) identity.Destination {
+	return v.Resolve(c.Client.Workload, c.Server, c.Protocol, c.Port)
+}
+
 func (s *Set) ingress(v *identity.View, c Connection) SideDecision {
-	if !isVIP(v, c.Server) {
+	to := c.Destination(v)
+	if to.Path == identity.Direct {
 		return s.ingressOf(v, c, false)
 	}
 	if side, known := s.BehindService(v, c, nil); known {
 		return side
 	}
-	return SideDecision{Verdict: Allow, Reason: fmt.Sprintf("service %s has no known workload behind %s/%d", v.VIPNames[c.Server.Addr], c.Protocol, c.Port)}
+	return SideDecision{Verdict: Allow, Reason: fmt.Sprintf("service %s has no known workload behind %s/%d", to.Service, c.Protocol, c.Port)}
 }
 
 func (s *Set) ingressOf(v *identity.View, c Connection, service bool) SideDecision {
@@ -163,7 +170,7 @@ func (s *Set) ingressOf(v *identity.View, c Connection, service bool) SideDecisi
 	if open {
 		return side.SideDecision
 	}
-	return side.judge(q)
+	return side.judge(q.hairpin())
 }
 
 // side is one end with all that has a say about it.

@@ -43,10 +43,13 @@ func containing(prefixes []netip.Prefix, a netip.Addr) []netip.Prefix {
 
 // externalBlocks returns the sorted prefixes of an external peer, before pods and nodes are excluded.
 func (p *peer) externalBlocks(v *identity.View) []netip.Prefix {
-	if p.network != NetworkWorld {
+	switch {
+	case !p.isWorld():
 		return p.prefixes
+	case p.external:
+		return v.WorldWithoutAPIServer()
 	}
-	return v.WorldWithoutAPIServer()
+	return v.World()
 }
 
 func (p *peer) matchExternal(q *ask) manner {
@@ -62,6 +65,25 @@ func (b *builder) externalPeer(p *peer, r *rule) {
 	b.at.scope = externalOnly
 	b.blocks(p.externalBlocks(b.view), r)
 	b.at.scope = anywhere
+}
+
+// world adds the matches of a world that includes nodes: an external peer, and the nodes that its markers exclude.
+func (b *builder) world(p *peer, r *rule) {
+	b.externalPeer(p, r)
+	add := func(addrs ...netip.Addr) {
+		for _, a := range addrs {
+			if b.view.InWorld(a) {
+				b.single(a, nil, r, byAddress)
+			}
+		}
+	}
+	if !b.only.IsValid() {
+		for _, addrs := range b.view.AddrsByNode() {
+			add(addrs...)
+		}
+	} else if len(b.view.NodesAt(b.only)) > 0 {
+		add(b.only)
+	}
 }
 
 // markCluster adds a marker for each cluster address that an external peer would otherwise match.
@@ -92,9 +114,7 @@ func (b *builder) markCluster() {
 			mark(a)
 		}
 	}
-	if slices.ContainsFunc(b.external, func(p *peer) bool { return p.network != NetworkWorld }) { // the world contains no pods
-		for a := range v.OwnedOutside(v.PodBlocks) {
-			mark(a)
-		}
+	for a := range v.OwnedOutside(v.PodBlocks) {
+		mark(a)
 	}
 }

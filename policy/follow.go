@@ -21,7 +21,7 @@ func (s *compiledSide) follow(from, to *identity.View, subject *identity.Workloa
 	if d.Whole || d.World && s.orderedRules.hasPeer((*peer).isWorld) || d.Cluster && s.orderedRules.hasPeer((*peer).isCluster) {
 		return nil, false
 	}
-	addrs := changedAddrs(d, s.orderedRules.dir, older, newer)
+	addrs := changedAddrs(d, s.orderedRules.dir, subject, older, newer)
 	if len(addrs) > 64 && len(addrs) > (s.Entries.Len()+s.Denied.Len())/4 {
 		return nil, false
 	}
@@ -44,7 +44,7 @@ func (p *peer) isCluster() bool { return p.network == NetworkCluster || p.wholeC
 
 // changedAddrs lists the addresses whose matches may differ between two views: those of the workloads, nodes and
 // Services that changed, and of the Services in front of them. Sorted.
-func changedAddrs(d identity.Delta, dir Direction, views ...*identity.View) []netip.Addr {
+func changedAddrs(d identity.Delta, dir Direction, subject *identity.Workload, views ...*identity.View) []netip.Addr {
 	out := slices.Clone(d.Hosts)
 	for _, x := range d.Changes {
 		for _, w := range []*identity.Workload{x.Before, x.After} {
@@ -67,6 +67,14 @@ func changedAddrs(d identity.Delta, dir Direction, views ...*identity.View) []ne
 	}
 	for _, key := range d.VIPs {
 		note(key)
+	}
+	if dir == Ingress && len(d.VIPs) > 0 && len(subject.Addrs) > 0 {
+		out = append(out, identity.HairpinSources()...)
+	}
+	if dir == Egress && slices.ContainsFunc(views, func(v *identity.View) bool { return changesNodePorts(d, out, v) }) {
+		for _, v := range views {
+			out = append(out, v.PortHosts(subject)...)
+		}
 	}
 	return sortedAddrs(out)
 }
@@ -138,6 +146,7 @@ func (p *patcher) single(a netip.Addr) (allowed, denied []Entry, ok bool) {
 				b.port(p.have, key)
 			}
 		}
+		b.nodePorts(p.have, a)
 		raw, p.deniedBackends = b.raw, append(p.deniedBackends, b.deniedBackends...)
 	}
 	slices.SortFunc(raw, compareMatches)

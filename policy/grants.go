@@ -50,14 +50,15 @@ func (s *Set) Grant(v *identity.View, w *identity.Workload) (out Grant) {
 	return Grant{Sources: identity.Union(out.Sources), Shared: slices.Compact(out.Shared)}
 }
 
-// worldWithoutNodes leaves out all known nodes, because workloads trust the address of theirs.
+// worldWithoutNodes leaves out all known nodes, because workloads trust the address of theirs. It also leaves out the
+// neighbourhoods of workloads, so that the grant never covers one that has just started.
 func worldWithoutNodes(v *identity.View) (out []netip.Prefix) {
-	var nodes []netip.Prefix
+	holes := slices.Clone(v.Neighbourhoods())
 	for _, a := range v.NodesWith(func(identity.Labels) bool { return true }) {
-		nodes = append(nodes, identity.Single(a))
+		holes = append(holes, identity.Single(a))
 	}
 	for _, p := range v.World() {
-		out = append(out, identity.Subtract(p, nodes)...)
+		out = append(out, identity.Subtract(p, holes)...)
 	}
 	return out
 }

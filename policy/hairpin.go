@@ -35,3 +35,28 @@ func (s *Set) DeniedToItself(v *identity.View, w *identity.Workload) []Entry {
 	slices.SortFunc(out, compareEntries)
 	return out
 }
+
+// hairpin returns the query for a workload's connection to itself if q comes from a fixed hairpin source, and q otherwise.
+func (q *ask) hairpin() *ask {
+	for _, key := range q.view.HairpinPorts(q.subject, q.other.Addr) {
+		if key.Protocol == q.protocol && key.Port == q.port {
+			self := *q
+			self.other, self.service = identity.Peer{Kind: identity.Pod, Addr: key.Addr, Workload: q.subject}, true
+			return &self
+		}
+	}
+	return q
+}
+
+// hairpins adds the ingress matches for the fixed hairpin sources.
+func (b *builder) hairpins(l *orderedRules) {
+	for _, source := range identity.HairpinSources() {
+		if b.only.IsValid() && b.only != source {
+			continue
+		}
+		for _, key := range b.view.HairpinPorts(b.subject, source) {
+			q := &ask{view: b.view, dir: Ingress, subject: b.subject, other: identity.Peer{Addr: source}, protocol: key.Protocol, port: key.Port}
+			b.override(q.vipKey(), rankDecided, l.decide(q.hairpin(), byAddress).decided())
+		}
+	}
+}

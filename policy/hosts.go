@@ -19,6 +19,16 @@ func (p *peer) selectsNode(v *identity.View, subject *identity.Workload, node st
 	return (!p.remote || node != own) && p.nodes.matches(v.Nodes[node].Labels)
 }
 
+// selectsHosts reports whether a peer selects the whole namespace that stands for the nodes in OpenShift. As in
+// OVN-Kubernetes, that admits connections from them.
+func (p *peer) selectsHosts(v *identity.View, d Direction) bool {
+	return d == Ingress && v.HostNamespace() != nil && p.wholeNamespaces() && p.spaces.matches(v.HostNamespace())
+}
+
+func (p *peer) wholeNamespaces() bool {
+	return p.selects && p.spaces != nil && (p.pods == nil || p.pods.empty())
+}
+
 func (p *peer) matchNode(q *ask) manner {
 	if slices.ContainsFunc(q.view.NodesAt(q.other.Addr), func(node string) bool { return p.selectsNode(q.view, q.subject, node) }) {
 		return byName

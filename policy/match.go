@@ -49,7 +49,9 @@ func (r *rule) matchPeers(q *ask) manner {
 	}
 	best := no
 	for i := range r.peers {
-		best = max(best, r.peers[i].match(q))
+		if p := &r.peers[i]; !p.hasOtherRole(q, r) {
+			best = max(best, p.match(q))
+		}
 	}
 	return best
 }
@@ -169,7 +171,7 @@ func (p *peer) matchService(q *ask) manner {
 // pods matching podSelector in the Namespaces selected by NamespaceSelector. Otherwise it selects
 // the pods matching podSelector in the policy's own namespace."
 func (p *peer) matchPod(q *ask) manner {
-	if p.selected(q.subject, q.other.Workload) {
+	if p.selected(q.subject, q.other.Workload) || p.selectsHosts(q.view, q.dir) && len(q.view.NodesAt(q.other.Addr)) > 0 {
 		return byName
 	}
 	if p.wholeCluster() && inPodRange(q.view, q.other.Addr) {
@@ -198,7 +200,7 @@ func (p *peer) selected(subject, w *identity.Workload) bool {
 // where the configuration gives them: a pod that comes later would be admitted too, and one block
 // takes the place of an element for each.
 func (p *peer) wholeCluster() bool {
-	return p.selects && p.spaces != nil && p.spaces.empty() && (p.pods == nil || p.pods.empty())
+	return p.wholeNamespaces() && p.spaces.empty()
 }
 
 // matchBlock: an address in the block is admitted, whoever has it, a pod too: the block says so.
@@ -230,7 +232,7 @@ func matchNetwork(q *ask, name string) manner {
 			return byAddress
 		}
 	case NetworkWorld:
-		if inBlocks(q.view.World(), a) {
+		if q.view.InWorld(a) {
 			return byAddress
 		}
 	default:
@@ -269,8 +271,7 @@ const (
 	BuiltInSelf = "built-in self" // a workload may talk to its own addresses
 )
 
-// dnsPort is RFC 1035's.
-const dnsPort = 53
+const dnsPort = identity.DNSPort
 
 // alwaysAllowed gives the built-in rule that nothing written can change, or "".
 //

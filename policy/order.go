@@ -77,8 +77,9 @@ func denyFirst(policies []*compiled, d Direction) []*rule {
 
 // Ranks of what is no written rule. Lower is asked first.
 const (
-	rankAdmitted = -3
-	rankVIP      = -2
+	rankAdmitted = -4
+	rankVIP      = -3
+	rankDecided  = -2 // evaluated for one port instead of compiled
 	rankNode     = -1
 	rankLast     = 1 << 30
 )

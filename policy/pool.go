@@ -169,7 +169,15 @@ func (s *compiledSide) specialize(v *identity.View, w *identity.Workload, last *
 	addrs := slices.Clone(w.Addrs)
 	if s.orderedRules.dir == Ingress {
 		addrs = append(addrs, v.ProxySources(w)...)
+		for _, a := range identity.HairpinSources() {
+			if len(v.HairpinPorts(w, a)) > 0 {
+				addrs = append(addrs, a)
+			}
+		}
 	} else {
+		if behindNodePort(v, w) {
+			addrs = append(addrs, v.PortHosts(w)...)
+		}
 		for _, a := range w.Addrs {
 			v.Fronts(identity.Single(a), func(key identity.VIPKey) { addrs = append(addrs, key.Addr) })
 		}

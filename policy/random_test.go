@@ -130,6 +130,8 @@ func (d dice) peer(native bool) Peer {
 
 var portNumbers = []uint16{1, 53, 80, 81, 443, 8080, 8081, 65535}
 
+func (d dice) portNumber() uint16 { return portNumbers[d.IntN(len(portNumbers))] }
+
 func (d dice) port(native bool) Port {
 	protocols := []identity.Protocol{identity.TCP, identity.TCP, identity.UDP, identity.SCTP, identity.AnyProtocol}
 	if native {
@@ -279,6 +281,9 @@ func (d dice) workload(i int) identity.Workload {
 	for range 1 + d.IntN(2) {
 		w.Addrs = append(w.Addrs, d.addr())
 	}
+	if d.chance(20) {
+		w.HostPorts = []identity.HostPort{{Protocol: identity.TCP, Port: d.portNumber(), Target: d.portNumber(), Published: d.chance(30)}}
+	}
 	return w
 }
 
@@ -295,6 +300,9 @@ func (d dice) service(i int) identity.KubeService {
 		if d.chance(30) {
 			p.Target, p.TargetName = 0, d.pick("http", "dns", "admin")
 		}
+		if d.chance(30) {
+			p.NodePort, s.LocalTraffic = d.portNumber(), d.chance(30)
+		}
 		s.Ports = append(s.Ports, p)
 	}
 	return s
@@ -308,13 +316,21 @@ func (d dice) index() *identity.Index {
 	for _, n := range names {
 		spaces[n] = d.labels()
 	}
+	if d.chance(20) {
+		spaces["openshift-host-network"] = d.labels()
+	}
 	ix.SetNamespaceLabels(spaces)
 	for i := range 3 + d.IntN(12) {
 		ix.Upsert(d.workload(i))
 	}
 	ix.SetNode(d.addrs(3))
-	ix.SetResolvers(d.addrs(2))
-	ix.SetNetworks(map[string][]netip.Prefix{"lab": {netip.PrefixFrom(d.addr(), 30), netip.PrefixFrom(d.addr(), 20)}})
+	resolvers := d.addrs(2)
+	ix.SetResolvers(resolvers)
+	networks := map[string][]netip.Prefix{"lab": {netip.PrefixFrom(d.addr(), 30), netip.PrefixFrom(d.addr(), 20)}}
+	if len(resolvers) > 0 && d.chance(30) {
+		networks[NetworkMetadata] = []netip.Prefix{identity.Single(resolvers[0])}
+	}
+	ix.SetNetworks(networks)
 	if d.chance(40) {
 		ix.SetPodBlocks([]netip.Prefix{netip.MustParsePrefix("10.0.0.0/24"), netip.MustParsePrefix("fd00::/64")})
 	}
@@ -363,7 +379,7 @@ func TestEntriesAgreeWithEvaluate(t *testing.T) {
 		}
 		probes = append(probes, v.NodeAddrs...)
 		probes = append(probes, v.Resolvers...)
-		probes = slices.Concat(probes, v.AddrsByNode()["n2"], v.APIServerSources())
+		probes = slices.Concat(probes, v.AddrsByNode()["n2"], v.APIServerSources(), identity.HairpinSources())
 		for range 25 {
 			probes = append(probes, d.addr())
 		}
@@ -388,7 +404,11 @@ func TestEntriesAgreeWithEvaluate(t *testing.T) {
 					t.FailNow()
 				}
 			}
-			for _, key := range v.VIPKeys() {
+			keys := slices.Clone(v.VIPKeys())
+			for _, a := range slices.Concat(v.AddrsByNode()["n1"], v.AddrsByNode()["n2"]) {
+				keys = append(keys, v.NodePortsAt(a)...)
+			}
+			for _, key := range keys {
 				if v.Owner(key.Addr) == w {
 					continue
 				}

@@ -28,6 +28,7 @@ type links struct {
 	toServices   []link   // egress to a Service, whose endpoints may be any addresses
 	external     []link   // CIDRs that exclude pods
 	hosts        []link   // peers that match or exclude the addresses of nodes
+	namespaces   []link   // peers for whole namespaces, one of which may stand for the nodes
 	world        []link
 	wholeCluster []link
 }
@@ -111,11 +112,15 @@ func (r *rule) byPortName() bool {
 
 func (l *links) add(x link, uses map[spaceLink]int) {
 	p := x.peer
-	if p != nil && (p.nodes != nil || p.apiServer || p.external) {
+	if p != nil && (p.nodes != nil || p.apiServer || p.external || p.isWorld()) {
 		l.hosts = append(l.hosts, x)
 	}
 	if p != nil && p.isWorld() {
 		l.world = append(l.world, x)
+		l.external = append(l.external, x)
+	}
+	if p != nil && p.wholeNamespaces() {
+		l.namespaces = append(l.namespaces, x)
 	}
 	if p != nil && p.isCluster() {
 		l.wholeCluster = append(l.wholeCluster, x)
@@ -256,7 +261,7 @@ func (p *peer) inNetwork(v *identity.View, a netip.Addr) bool {
 	case "", NetworkCluster:
 		return inSorted(v.Cluster(), a) || inSorted(v.PodRanges(), a)
 	case NetworkWorld:
-		return inSorted(v.World(), a)
+		return inSorted(v.World(), a) || v.InWorld(a)
 	}
 	return inSorted(v.Networks[p.network], a)
 }

@@ -19,26 +19,27 @@ import (
 //   - A port without ready backends is also allowed if its pods would be (see vip_empty.go). Address rules apply to a
 //     port without any backend.
 //
-// An address that a workload owns is not a Service address.
-
-// isVIP reports whether the peer is a Service address.
-func isVIP(v *identity.View, p identity.Peer) bool {
-	if p.Workload != nil || !p.Addr.IsValid() || v.Owner(p.Addr) != nil {
-		return false
-	}
-	_, known := v.VIPNames[p.Addr]
-	return known
-}
+// [identity.View.Resolve] determines which connections these are.
 
 func (q *ask) vipKey() identity.VIPKey {
 	return identity.VIPKey{Addr: q.other.Addr, Protocol: q.protocol, Port: q.port}
 }
 
-// evaluateVIP decides the egress to a Service address.
-func (s side) evaluateVIP(q *ask) SideDecision {
-	results := s.backendResults(q)
+func decidedByBackends(to identity.Destination) bool { return to.Path != identity.Direct && !to.Remote }
+
+// ownRules is the weakest match of the called address itself that counts beside the backends.
+func ownRules(to identity.Destination) manner {
+	if to.Path == identity.ViaNodePort || to.Path == identity.ViaHostPort {
+		return byAddress
+	}
+	return byName
+}
+
+// evaluateVIP decides the egress to a port that its backends decide.
+func (s side) evaluateVIP(q *ask, to identity.Destination) SideDecision {
+	results := s.backendResults(q, to)
 	if len(results) == 0 {
-		if !s.decide(q, byAddress).allow && s.allowEmpty(q) {
+		if !s.decide(q, byAddress).allow && s.allowEmpty(q, to) {
 			return s.SideDecision
 		}
 		return s.judge(q)
@@ -53,11 +54,11 @@ func (s side) evaluateVIP(q *ask) SideDecision {
 			best = x
 		}
 	}
-	if allowed == 0 && s.allowEmpty(q) {
+	if allowed == 0 && s.allowEmpty(q, to) {
 		return s.SideDecision
 	}
 	s.explain(&best.ask, best.found)
-	switch service := q.view.VIPNames[q.other.Addr]; {
+	switch service := to.Service; {
 	case allowed == 0:
 		s.Reason = fmt.Sprintf("service %s: a workload behind it is not allowed: %s", service, s.Reason)
 	case allowed < len(results):
@@ -75,9 +76,9 @@ type backendResult struct {
 }
 
 // backendResults decides the egress to each of the [targets] of a Service port.
-func (l *orderedRules) backendResults(q *ask) []backendResult {
-	list := targets(q.view, q.vipKey())
-	named := l.decide(q, byName)
+func (l *orderedRules) backendResults(q *ask, to identity.Destination) []backendResult {
+	list := targets(to)
+	named := l.decide(q, ownRules(to))
 	out := make([]backendResult, len(list))
 	for i, t := range list {
 		out[i] = l.backendResult(q, named, t.peer(q.view), t.Port)
@@ -113,18 +114,21 @@ func (l *orderedRules) backendResult(q *ask, named found, backend identity.Peer,
 // target is one address of a backend.
 type target struct {
 	identity.Backend
-	addr netip.Addr
+	addr netip.Addr // invalid if the backend's address is valid on its own node only
 }
 
 // targets lists the addresses to which a Service port may be translated.
-func targets(v *identity.View, key identity.VIPKey) []target {
-	backends := v.Backends(key)
-	out := make([]target, 0, len(backends))
-	for _, b := range backends {
+func targets(to identity.Destination) []target {
+	out := make([]target, 0, len(to.Backends))
+	for _, b := range to.Backends {
+		before := len(out)
 		for _, a := range b.Workload.Addrs {
-			if a.Is4() == key.Addr.Is4() {
+			if a.Is4() == to.Addr.Is4() {
 				out = append(out, target{b, a})
 			}
+		}
+		if len(out) == before && to.Path == identity.ViaHostPort {
+			out = append(out, target{Backend: b})
 		}
 	}
 	return out

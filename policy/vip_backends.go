@@ -17,7 +17,7 @@ type BackendDecision struct {
 }
 
 // EvaluateBackends decides a connection to a Service address for each backend that it may reach. on returns the view
-// of a backend's node; if it is nil, v is used. The result is empty if the server is not a Service port with backends.
+// of a backend's node; if it is nil, v is used. The result is empty unless the server is a Service port, node port or host port with backends.
 func (s *Set) EvaluateBackends(v *identity.View, c Connection, on func(node string) *identity.View) []BackendDecision {
 	return s.evaluateBackends(v, c, on, true)
 }
@@ -25,16 +25,20 @@ func (s *Set) EvaluateBackends(v *identity.View, c Connection, on func(node stri
 // evaluateBackends gives only the verdict of each egress side unless explainEgress is set.
 func (s *Set) evaluateBackends(v *identity.View, c Connection, on func(node string) *identity.View, explainEgress bool) []BackendDecision {
 	c.Client, c.Server = complete(c.Client), complete(c.Server)
-	if !isVIP(v, c.Server) {
+	dest := c.Destination(v)
+	if dest.Path == identity.Direct {
 		return nil
 	}
 	q := egressQuery(v, c)
+	q.other = dest.Peer
 	client, open := s.newSide(q, c.Client)
 	var results []backendResult
-	if !open {
-		results = client.backendResults(q)
+	if !open && dest.Remote { // the node decides, whichever backend is reached
+		client.SideDecision, open = client.judge(q), true
+	} else if !open {
+		results = client.backendResults(q, dest)
 	}
-	list := targets(v, q.vipKey())
+	list := targets(dest)
 	out := make([]BackendDecision, len(list))
 	for i, t := range list {
 		egress, there := client, v
@@ -48,7 +52,7 @@ func (s *Set) evaluateBackends(v *identity.View, c Connection, on func(node stri
 		if on != nil {
 			there = on(t.Workload.Node)
 		}
-		to := t.connection(there, c)
+		to := t.connection(there, c, dest)
 		ingress := s.ingressOf(there, to, true)
 		out[i] = BackendDecision{to.Server, t.Port, Decision{Verdict: min(egress.Verdict, ingress.Verdict), Egress: egress.SideDecision, Ingress: ingress}}
 	}
@@ -56,12 +60,14 @@ func (s *Set) evaluateBackends(v *identity.View, c Connection, on func(node stri
 }
 
 // connection returns c as the backend's node sees it.
-func (t target) connection(there *identity.View, c Connection) Connection {
+func (t target) connection(there *identity.View, c Connection, to identity.Destination) Connection {
 	c.Port, c.Server = t.Port, there.Peer(t.addr)
 	if t.Known() {
 		c.Server = identity.Peer{Kind: identity.Pod, Addr: t.addr, Workload: t.Workload}
 	}
-	if c.Client.Workload == nil {
+	if to.Masquerades && t.Workload.Node != "" && t.Workload.Node != to.Node {
+		c.Client = there.Peer(to.Addr)
+	} else if c.Client.Workload == nil {
 		c.Client = there.Peer(c.Client.Addr)
 	}
 	return c
@@ -95,7 +101,7 @@ func (s *Set) BehindService(v *identity.View, c Connection, on func(node string)
 		return out, false
 	}
 	out.Backends, out.AllowedBackends = len(backends), reachable
-	service := v.VIPNames[identity.Normal(c.Server.Addr)]
+	service := c.Destination(v).Service
 	if out.Verdict == Allow && accepting < len(backends) {
 		service += fmt.Sprintf(", %d of %d backends allowed", accepting, len(backends))
 	}
@@ -110,7 +116,7 @@ func (s *Set) EvaluateTranslated(v *identity.View, c Connection, backend netip.A
 	q := egressQuery(v, c)
 	client, open := s.newSide(q, c.Client)
 	if !open {
-		x := client.backendResult(q, client.decide(q, byName), v.Peer(backend.Addr()), backend.Port())
+		x := client.backendResult(q, client.decide(q, ownRules(c.Destination(v))), v.Peer(backend.Addr()), backend.Port())
 		client.explain(&x.ask, x.found)
 	}
 	return client.SideDecision

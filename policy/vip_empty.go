@@ -16,11 +16,11 @@ import (
 // Guesses about them err toward allowing: the port leads nowhere, and real backends are evaluated when they appear.
 
 // allowEmpty allows the egress to a Service port if it has no ready backends and a stand-in is allowed.
-func (s *side) allowEmpty(q *ask) bool {
+func (s *side) allowEmpty(q *ask, to identity.Destination) bool {
 	x, ok := s.allowedStandIn(q.view, q.subject, q.view.EmptyPort(q.vipKey()))
 	if ok {
 		s.explain(&x.ask, x.found)
-		s.Reason = fmt.Sprintf("service %s has no ready backends, but its pods are allowed: %s", q.view.VIPNames[q.other.Addr], s.Reason)
+		s.Reason = fmt.Sprintf("service %s has no ready backends, but its pods are allowed: %s", to.Service, s.Reason)
 	}
 	return ok
 }

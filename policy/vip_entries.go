@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"sort"
@@ -18,18 +19,26 @@ func (b *builder) virtual(have *lookup) {
 	for e := range b.view.EmptyPorts() {
 		b.emptyPort(have, e)
 	}
+	for _, a := range b.view.PortHosts(b.subject) {
+		b.nodePorts(have, a)
+	}
 }
 
-// port adds the match for a Service port with backends. If only some are allowed, it records the others.
+// port adds the match for a Service port with backends.
 func (b *builder) port(have *lookup, key identity.VIPKey) {
-	list := targets(b.view, key)
-	if len(list) == 0 || b.view.Owner(key.Addr) != nil {
-		return
+	if to := b.view.Resolve(b.subject, identity.Peer{Addr: key.Addr}, key.Protocol, key.Port); len(to.Backends) > 0 {
+		b.addPort(key, to.Service, b.backends(have, key, to, decided{}))
 	}
-	results := b.behind(have, key, list)
-	best := results[0]
-	for _, x := range results {
-		if !best.allow && (x.allow || !best.written && x.written) {
+}
+
+// backends decides a port by its backends, or returns fallback if it has none. If only some are allowed, it records
+// the others.
+func (b *builder) backends(have *lookup, key identity.VIPKey, to identity.Destination, fallback decided) decided {
+	list := targets(to)
+	results := b.behind(have, key, to, list)
+	best := fallback
+	for i, x := range results {
+		if i == 0 || !best.allow && (x.allow || !best.written && x.written) {
 			best = x
 		}
 	}
@@ -38,12 +47,12 @@ func (b *builder) port(have *lookup, key identity.VIPKey) {
 			best = x.decided()
 		}
 	}
-	b.addPort(key, best)
 	for i, t := range list {
-		if best.allow && !results[i].allow {
+		if best.allow && !results[i].allow && t.addr.IsValid() {
 			b.deniedBackends = append(b.deniedBackends, DeniedBackend{key, netip.AddrPortFrom(t.addr, t.Port)})
 		}
 	}
+	return best
 }
 
 // emptyPort adds the match for a Service port without ready backends.
@@ -61,12 +70,18 @@ func (b *builder) emptyPort(have *lookup, e *identity.EmptyPort) {
 	case ok && hasUnready:
 		b.port(have, key)
 	case ok:
-		b.addPort(key, x.decided())
+		b.addPort(key, b.view.VIPNames[key.Addr], x.decided())
 	}
 }
 
-func (b *builder) addPort(key identity.VIPKey, x decided) {
-	b.at = standing{rank: rankVIP, admin: true, rule: x.rule + " (service " + b.view.VIPNames[key.Addr] + ")"}
+func (b *builder) addPort(key identity.VIPKey, service string, x decided) {
+	x.rule += " (service " + service + ")"
+	b.override(key, rankVIP, x)
+}
+
+// override adds a match that precedes all rules.
+func (b *builder) override(key identity.VIPKey, rank int32, x decided) {
+	b.at = standing{rank: rank, admin: true, rule: cmp.Or(x.rule, RuleOpen)}
 	if !x.allow {
 		b.at.action = ActionDeny
 	}
@@ -117,17 +132,20 @@ func (b *builder) concerned() []identity.VIPKey {
 
 // behind decides the egress to each target of a port. It is [orderedRules.backendResults] with a lookup in place of
 // a pass over the rules.
-func (b *builder) behind(have *lookup, key identity.VIPKey, list []target) []decided {
+func (b *builder) behind(have *lookup, key identity.VIPKey, to identity.Destination, list []target) []decided {
 	out := make([]decided, len(list))
-	if slices.ContainsFunc(list, func(t target) bool { return slices.Contains(b.subject.Addrs, t.addr) }) {
-		// The lookup has no matches for the subject itself.
-		q := &ask{view: b.view, dir: Egress, subject: b.subject, other: b.view.Peer(key.Addr), protocol: key.Protocol, port: key.Port}
-		for i, x := range b.orderedRules.backendResults(q) {
+	// The lookup has no matches for the subject itself or without an address, and only the result for a metadata resolver.
+	unlisted := func(t target) bool {
+		return !t.addr.IsValid() || slices.Contains(b.subject.Addrs, t.addr) || isMetadataResolver(b.view, t.addr)
+	}
+	if slices.ContainsFunc(list, unlisted) || isMetadataResolver(b.view, key.Addr) {
+		q := &ask{view: b.view, dir: Egress, subject: b.subject, other: to.Peer, protocol: key.Protocol, port: key.Port}
+		for i, x := range b.orderedRules.backendResults(q, to) {
 			out[i] = x.decided()
 		}
 		return out
 	}
-	named := have.decide(key.Addr, key.Protocol, key.Port, byName)
+	named := have.decide(key.Addr, key.Protocol, key.Port, ownRules(to))
 	for i, t := range list {
 		d := have.decide(t.addr, key.Protocol, t.Port, byAddress)
 		if d.allow && named.written && !named.allow && named.place < d.place || !d.allow && !d.written && named.allow {

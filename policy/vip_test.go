@@ -14,6 +14,9 @@ func compareBackends(t *testing.T, s *Set, v *identity.View, w *identity.Workloa
 	t.Helper()
 	c := Connection{Client: identity.Peer{Kind: identity.Pod, Workload: w}, Server: v.Peer(key.Addr), Protocol: key.Protocol, Port: key.Port}
 	for _, b := range s.EvaluateBackends(v, c, nil) {
+		if !b.Server.Addr.IsValid() {
+			continue // it is behind another host's NAT, where this node cannot filter
+		}
 		filtered := slices.Contains(egress.DeniedBackends, DeniedBackend{key, netip.AddrPortFrom(b.Server.Addr, b.Port)})
 		if got := allows(egress, key.Addr, key.Protocol, key.Port) && !filtered; got != (b.Egress.Verdict == Allow) {
 			t.Errorf("%s to %v at %s: reachable %t, but: %s", w.Name, key, b.Server.Addr, got, b.Egress.Reason)

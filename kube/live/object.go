@@ -133,6 +133,8 @@ type trimmed struct {
 		ExternalIPs []string             `json:"externalIPs,omitempty"`
 		Ports       []corev1.ServicePort `json:"ports,omitempty"`
 
+		ExternalTrafficPolicy corev1.ServiceExternalTrafficPolicy `json:"externalTrafficPolicy,omitempty"`
+
 		PodCIDR  string   `json:"podCIDR,omitempty"` // Node
 		PodCIDRs []string `json:"podCIDRs,omitempty"`
 	} `json:"spec,omitzero"`
@@ -227,6 +229,7 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 		s := corev1.Service{ObjectMeta: m}
 		s.Spec.Type, s.Spec.Selector, s.Spec.Ports = t.Spec.Type, t.Spec.Selector, t.Spec.Ports
 		s.Spec.ClusterIP, s.Spec.ClusterIPs, s.Spec.ExternalIPs = t.Spec.ClusterIP, t.Spec.ClusterIPs, t.Spec.ExternalIPs
+		s.Spec.ExternalTrafficPolicy = t.Spec.ExternalTrafficPolicy
 		if t.Status.LoadBalancer != nil {
 			s.Status.LoadBalancer = *t.Status.LoadBalancer
 		}

@@ -11,7 +11,7 @@ import (
 
 // BackendsNote describes the backends of the Service that c is addressed to, and marks those that policy denies.
 func BackendsNote(view *identity.View, c policy.Connection, backends []policy.BackendDecision) string {
-	service := view.VIPNames[c.Server.Addr]
+	service := c.Destination(view).Service
 	if len(backends) == 0 {
 		return fmt.Sprintf("service %s has no known workload behind %s", service, portName(c))
 	}
@@ -41,7 +41,7 @@ func BackendsNote(view *identity.View, c policy.Connection, backends []policy.Ba
 
 // representative replaces a Service address with a backend that has the same decision as the Service.
 func representative(view *identity.View, set *policy.Set, c policy.Connection, d policy.Decision) policy.Connection {
-	if c.Server.Kind != identity.VIP {
+	if c.Destination(view).Kind != identity.VIP || c.Server.Kind == identity.Resolver {
 		return c
 	}
 	backends := set.EvaluateBackends(view, c, nil)

@@ -102,7 +102,7 @@ func Addresses(inside *netlink.Handle, link netlink.Link, wanted []string) ([]ne
 		return nil, err
 	}
 	for _, a := range list {
-		if addr, ok := netip.AddrFromSlice(a.IP); ok && !addr.IsLinkLocalUnicast() {
+		if addr, ok := netip.AddrFromSlice(a.IP); ok && (addr.Unmap().Is4() || !addr.IsLinkLocalUnicast()) {
 			out = append(out, addr.Unmap())
 		}
 	}

@@ -119,7 +119,7 @@ func parseInventory(order []string) func(string, []byte) (*kube.Inventory, error
 
 func mergeInventory(files lastgood.Files[*kube.Inventory]) inventory {
 	out := inventory{pods: map[string]identity.Workload{}, namespaces: map[string]identity.Labels{}, nodes: map[string]identity.NodeInfo{}}
-	services := map[string]identity.KubeService{}
+	services, endpoints := map[string]identity.KubeService{}, map[string][]identity.Endpoint{}
 	for _, path := range files.Paths() {
 		inv := files.Good[path].Value
 		for _, w := range inv.Workloads {
@@ -127,6 +127,13 @@ func mergeInventory(files lastgood.Files[*kube.Inventory]) inventory {
 		}
 		for _, s := range inv.Services {
 			services[s.Namespace+"/"+s.Name] = s
+		}
+		for key, list := range inv.Endpoints {
+			for _, e := range list {
+				if !slices.Contains(endpoints[key], e) {
+					endpoints[key] = append(endpoints[key], e)
+				}
+			}
 		}
 		maps.Copy(out.nodes, inv.Nodes)
 		for name, labels := range inv.Namespaces {
@@ -137,7 +144,11 @@ func mergeInventory(files lastgood.Files[*kube.Inventory]) inventory {
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(services)) {
-		out.services = append(out.services, services[key])
+		s := services[key]
+		if len(s.Selector) == 0 {
+			s.Endpoints = endpoints[key]
+		}
+		out.services = append(out.services, s)
 	}
 	return out
 }

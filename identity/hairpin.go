@@ -1,0 +1,41 @@
+package identity
+
+import (
+	"net/netip"
+	"slices"
+)
+
+// hairpinSources are the sources that network plugins give to a connection that a Service sends back to its client.
+// They are not addresses of the node, and no router forwards them.
+var hairpinSources = []netip.Addr{
+	netip.MustParseAddr("169.254.0.5"),   // OVN-Kubernetes in OpenShift 4.17 and later
+	netip.MustParseAddr("169.254.42.1"),  // Cilium
+	netip.MustParseAddr("169.254.169.5"), // OVN-Kubernetes
+	netip.MustParseAddr("fd69::5"),       // OVN-Kubernetes
+}
+
+// HairpinSources returns the fixed sources from which a workload may reach itself through a Service, sorted. The
+// caller must not modify them.
+func HairpinSources() []netip.Addr { return hairpinSources }
+
+// HairpinPorts lists the ports at which a workload reaches itself from a source: those at which it is the backend of a
+// Service. It is empty unless the source is one of [HairpinSources]. The keys have the workload's address.
+func (v *View) HairpinPorts(w *Workload, source netip.Addr) (out []VIPKey) {
+	if !contains(hairpinSources, source) || v.Owner(source) != nil {
+		return nil
+	}
+	for _, a := range w.own() {
+		if a.Is4() != source.Is4() {
+			continue
+		}
+		v.Fronts(Single(a), func(key VIPKey) {
+			backends := v.serviceBackends(key)
+			for _, id := range []string{w.ID, endpointID + a.String()} {
+				if i, found := slices.BinarySearchFunc(backends, id, func(b Backend, id string) int { return compareID(b.Workload, id) }); found {
+					out = append(out, VIPKey{a, key.Protocol, backends[i].Port})
+				}
+			}
+		})
+	}
+	return sortedVIPs(out)
+}

@@ -1,0 +1,216 @@
+package identity
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/google/btree"
+)
+
+// Node ports and host ports exist on many addresses, so the view does not list them by address. A node port is an
+// alias of a port of the Service's cluster IP, and a host port is indexed by its node.
+
+// HostPort is a port of a node that leads to a port of one of its workloads.
+type HostPort struct {
+	Addr     netip.Addr // of the node; zero or unspecified: all
+	Protocol Protocol
+	Port     uint16 // on the node
+	Target   uint16 // in the workload
+	// Published is set outside Kubernetes. The workload then also decides the egress of clients on other nodes.
+	Published bool
+}
+
+func (p HostPort) listensOn(a netip.Addr) bool {
+	return !p.Addr.IsValid() || p.Addr.IsUnspecified() || Normal(p.Addr) == a
+}
+
+// nodePortTable holds the node ports of all Services. It is immutable.
+type nodePortTable struct {
+	byPort  map[VIPKey]nodePort // the address of the key is the unspecified one of the family
+	targets map[VIPKey]bool     // the Service ports in byPort
+}
+
+type nodePort struct {
+	target VIPKey
+	local  bool // see KubeService.LocalTraffic
+}
+
+// onAnyNode replaces the address of a key with the unspecified one of its family.
+func onAnyNode(key VIPKey) VIPKey {
+	if key.Addr.Is4() {
+		key.Addr = netip.IPv4Unspecified()
+	} else {
+		key.Addr = netip.IPv6Unspecified()
+	}
+	return key
+}
+
+func newNodePortTable(services []KubeService) nodePortTable {
+	t := nodePortTable{map[VIPKey]nodePort{}, map[VIPKey]bool{}}
+	for i := range services {
+		s := &services[i]
+		for _, p := range s.Ports {
+			for _, a := range s.clusterIPs() {
+				if p.NodePort == 0 {
+					break
+				}
+				key, target := onAnyNode(VIPKey{a, p.protocol(), p.NodePort}), VIPKey{a, p.protocol(), p.Port}
+				if _, taken := t.byPort[key]; !taken {
+					t.byPort[key], t.targets[target] = nodePort{target, s.LocalTraffic}, true
+				}
+			}
+		}
+	}
+	return t
+}
+
+// clusterIPs returns all addresses if the source does not distinguish them.
+func (s *KubeService) clusterIPs() []netip.Addr {
+	if len(s.ClusterIPs) == 0 {
+		return s.Addrs
+	}
+	return s.ClusterIPs
+}
+
+// HasNodePort reports whether a node port leads to a port of a Service address.
+func (v *View) HasNodePort(key VIPKey) bool { return v.nodePorts.targets[key] }
+
+// hostPort is an item of the tree of host ports. The items of published ports occur again under allNodes.
+type hostPort struct {
+	node string
+	HostPort
+	workload *Workload
+}
+
+// allNodes is not a valid node name.
+const allNodes = "\x00"
+
+func newHostPortTree() *btree.BTreeG[hostPort] {
+	return btree.NewG(degree, func(a, b hostPort) bool {
+		return cmp.Or(strings.Compare(a.node, b.node), cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Port, b.Port),
+			strings.Compare(a.workload.ID, b.workload.ID), a.Addr.Compare(b.Addr)) < 0
+	})
+}
+
+// updateHostPorts applies changed workloads to the tree of host ports.
+func (v *View) updateHostPorts(changes []Change) {
+	each := func(w *Workload, do func(hostPort) (hostPort, bool)) {
+		if w == nil || w.HostNetwork {
+			return
+		}
+		for _, p := range w.HostPorts {
+			do(hostPort{v.NodeNameOf(w), p, w})
+			if p.Published {
+				do(hostPort{allNodes, p, w})
+			}
+		}
+	}
+	for _, c := range changes {
+		each(c.Before, v.hostPorts.Delete)
+		each(c.After, v.hostPorts.ReplaceOrInsert)
+	}
+}
+
+// NodeNameOf returns the name of the node that a workload runs on. nil stands for this node.
+func (v *View) NodeNameOf(w *Workload) string {
+	if w == nil || v.IsHere(w) {
+		return v.Node
+	}
+	return w.Node
+}
+
+// eachHostPort visits the host ports of a node in order, starting at a protocol and port, until do returns false.
+func (v *View) eachHostPort(node string, protocol Protocol, port uint16, do func(hostPort) bool) {
+	if v.hostPorts.Len() > 0 {
+		from := hostPort{node, HostPort{Protocol: protocol, Port: port}, &Workload{}}
+		v.hostPorts.AscendGreaterOrEqual(from, func(x hostPort) bool { return x.node == node && do(x) })
+	}
+}
+
+// hostPortBackends lists the workloads behind a host port of a node, and reports whether one of them published it.
+func (v *View) hostPortBackends(node string, key VIPKey) (out []Backend, published bool) {
+	v.eachHostPort(node, key.Protocol, key.Port, func(x hostPort) bool {
+		if x.Protocol != key.Protocol || x.Port != key.Port {
+			return false
+		}
+		w := x.workload
+		hidden := x.Published && !w.Local // its addresses may be valid on its node only
+		if x.listensOn(key.Addr) && (hidden || slices.ContainsFunc(w.Addrs, func(a netip.Addr) bool { return a.Is4() == key.Addr.Is4() })) {
+			out, published = append(out, Backend{w, x.Target}), published || x.Published
+		}
+		return true
+	})
+	return slices.Compact(out), published
+}
+
+// resolveNodePort resolves a node port or a host port.
+func (v *View) resolveNodePort(client *Workload, key VIPKey) (d Destination, found bool) {
+	nodes := v.NodesAt(key.Addr)
+	if len(nodes) == 0 || !key.Addr.IsGlobalUnicast() {
+		return d, false
+	}
+	d.Node = v.NodeNameOf(client)
+	if d.Remote = !contains(v.hosts[d.Node], key.Addr); d.Remote {
+		d.Node = nodes[0]
+	}
+	if p, ok := v.nodePorts.byPort[onAnyNode(key)]; ok {
+		d.Path, d.Service, d.Backends, d.Masquerades = ViaNodePort, v.VIPNames[p.target.Addr], v.serviceBackends(p.target), !p.local
+		if p.local && (d.Remote || client == nil) { // kube-proxy makes an exception for the pods of the node
+			d.Backends = slices.DeleteFunc(slices.Clone(d.Backends), func(b Backend) bool { return b.Known() && v.NodeNameOf(b.Workload) != d.Node })
+		}
+	} else if backends, published := v.hostPortBackends(d.Node, key); len(backends) > 0 {
+		d.Path, d.Service, d.Backends = ViaHostPort, backends[0].Workload.Service.String(), backends
+		d.Remote = d.Remote && !(published && contains(v.hosts[d.Node], key.Addr))
+	} else {
+		return Destination{}, false
+	}
+	d.Peer = Peer{Kind: VIP, Addr: key.Addr, Network: d.Service}
+	if d.Remote {
+		d.Peer = v.unowned(key.Addr)
+	}
+	return d, true
+}
+
+// NodePortsAt lists the ports of a node's address that may be node ports or host ports, sorted.
+func (v *View) NodePortsAt(a netip.Addr) (out []VIPKey) {
+	nodes := v.NodesAt(a)
+	if len(nodes) == 0 || !a.IsGlobalUnicast() {
+		return nil
+	}
+	for key := range v.nodePorts.byPort {
+		if key.Addr.Is4() == a.Is4() {
+			out = append(out, VIPKey{a, key.Protocol, key.Port})
+		}
+	}
+	for _, node := range nodes {
+		v.eachHostPort(node, 0, 0, func(x hostPort) bool {
+			out = append(out, VIPKey{a, x.Protocol, x.Port})
+			return true
+		})
+	}
+	return sortedVIPs(out)
+}
+
+// PortHosts lists the node addresses at which backends can decide a client's egress: those of its own node, and of
+// the nodes that publish ports. Sorted.
+func (v *View) PortHosts(client *Workload) []netip.Addr {
+	if len(v.nodePorts.byPort) == 0 && v.hostPorts.Len() == 0 {
+		return nil
+	}
+	out, seen := slices.Clone(v.NodeOf(client)), map[string]bool{}
+	v.eachHostPort(allNodes, 0, 0, func(x hostPort) bool {
+		if node := v.NodeNameOf(x.workload); !seen[node] {
+			seen[node], out = true, append(out, v.hosts[node]...)
+		}
+		return true
+	})
+	return normalAddrs(out)
+}
+
+// HasPublishedPorts reports whether any workload has a published port.
+func (v *View) HasPublishedPorts() (found bool) {
+	v.eachHostPort(allNodes, 0, 0, func(hostPort) bool { found = true; return false })
+	return found
+}

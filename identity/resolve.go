@@ -1,0 +1,108 @@
+package identity
+
+import (
+	"net/netip"
+	"slices"
+)
+
+// Path is the way by which a connection reaches its server.
+type Path uint8
+
+const (
+	Direct         Path = iota // the address is the server's own
+	ServiceAddress             // a cluster IP, external IP or load balancer address
+	ViaNodePort                // the port that a Service has on every node
+	ViaHostPort                // a port of a node that leads to one of its workloads
+)
+
+func (p Path) String() string {
+	return [...]string{"direct", "Service address", "node port", "host port"}[p]
+}
+
+// Destination is what an address, a protocol and a port lead to, seen from the client's node.
+type Destination struct {
+	// Peer is of kind [VIP] if the backends decide the client's egress.
+	Peer
+	Path Path
+	// Service is the namespace/name of the Service, or of the service that has the host port. Empty if Path is Direct.
+	Service  string
+	Backends []Backend
+	// Node has the node port or host port.
+	Node string
+	// Remote is set for a port of another Kubernetes node. The client's node does not translate it, so that node
+	// decides the egress.
+	Remote bool
+	// Masquerades is set if backends on other nodes than Node see the connection come from Node.
+	Masquerades bool
+}
+
+// DNSPort is the port of resolvers (RFC 1035).
+const DNSPort = 53
+
+// Resolve finds what a connection leads to. One address can be a node, a Service, a resolver and a metadata server,
+// depending on the port. server comes from [View.Peer] or [Index.Name]. A nil client stands for this node.
+func (v *View) Resolve(client *Workload, server Peer, protocol Protocol, port uint16) Destination {
+	server = v.PeerFor(client, server)
+	key := VIPKey{Normal(server.Addr), protocol, port}
+	if w := server.Workload; w != nil && !w.HostNetwork || !key.Addr.IsValid() || v.Owner(key.Addr) != nil {
+		return Destination{Peer: server}
+	}
+	name, ofService := v.VIPNames[key.Addr]
+	if ofService && (len(v.NodesAt(key.Addr)) == 0 || v.isServicePort(key)) {
+		return Destination{Peer: Peer{Kind: VIP, Addr: key.Addr, Network: name}, Path: ServiceAddress, Service: name, Backends: v.serviceBackends(key)}
+	}
+	if d, found := v.resolveNodePort(client, key); found {
+		return d
+	}
+	switch {
+	case server.Kind != Node && server.Workload == nil && v.IsLookup(key):
+		server = Peer{Kind: Resolver, Addr: key.Addr}
+	case server.Kind == Resolver, server.Kind == VIP:
+		server = v.unowned(key.Addr)
+	}
+	return Destination{Peer: server}
+}
+
+// IsLookup reports whether a port is the DNS port of a resolver.
+func (v *View) IsLookup(key VIPKey) bool {
+	return key.Port == DNSPort && (key.Protocol == UDP || key.Protocol == TCP) && contains(v.Resolvers, key.Addr)
+}
+
+// IsMetadata reports whether an address belongs to the network "metadata".
+func (v *View) IsMetadata(a netip.Addr) bool { return inPrefixes(v.Networks[MetadataNetwork], a) }
+
+// ResolveClient identifies the client of a connection to a workload. Sources that the Service proxy substitutes count
+// as the node. server may be nil.
+func (v *View) ResolveClient(server *Workload, client Peer) Peer {
+	client = v.PeerFor(server, client)
+	if server != nil && client.Workload == nil && (slices.Contains(v.ProxySources(server), client.Addr) || len(v.HairpinPorts(server, client.Addr)) > 0) {
+		return Peer{Kind: Node, Addr: client.Addr}
+	}
+	return client
+}
+
+// unowned names an address that no workload owns, regardless of the port.
+func (v *View) unowned(addr netip.Addr) Peer {
+	service, ofService := v.VIPNames[addr]
+	resolver := contains(v.Resolvers, addr)
+	switch node := v.NodeAt(addr); {
+	case contains(v.NodeAddrs, addr):
+		return Peer{Kind: Node, Addr: addr}
+	case node != "":
+		return Peer{Kind: Network, Addr: addr, Network: nodePrefix + node}
+	case resolver && v.IsMetadata(addr):
+		return Peer{Kind: Network, Addr: addr, Network: MetadataNetwork}
+	case resolver:
+		return Peer{Kind: Resolver, Addr: addr}
+	case ofService:
+		return Peer{Kind: VIP, Addr: addr, Network: service}
+	case slices.ContainsFunc(v.APIServer(), func(e Endpoint) bool { return e.Addr == addr }):
+		return Peer{Kind: Network, Addr: addr, Network: APIServerName}
+	}
+	for _, n := range v.nets { // longest prefix first
+		if n.prefix.Contains(addr) {
+			return Peer{Kind: Network, Addr: addr, Network: n.name}
+		}
+	}
+	return Peer{Kind: World, Addr: addr}
+}

@@ -1,0 +1,51 @@
+package policy
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// On Google Cloud the resolver is also the metadata server. At egress, the DNS port of such an address is the network
+// "dns", and its other ports are "metadata". A rule for "dns" that lists other ports still matches them, because
+// earlier versions generated such rules.
+
+// isMetadataResolver reports whether an address has both roles.
+func isMetadataResolver(v *identity.View, a netip.Addr) bool {
+	return v.IsMetadata(a) && slices.Contains(v.Resolvers, a)
+}
+
+// hasOtherRole reports whether a peer that matches the address must not match the port.
+func (p *peer) hasOtherRole(q *ask, r *rule) bool {
+	if p.network == "" || q.dir != Egress || !isMetadataResolver(q.view, q.other.Addr) {
+		return false
+	}
+	if q.view.IsLookup(q.vipKey()) {
+		return p.network == NetworkMetadata
+	}
+	return p.network == NetworkDNS && len(r.ports) == 0
+}
+
+// resolvers adds the matches of the network "dns".
+func (b *builder) resolvers(r *rule) {
+	list := b.view.Resolvers
+	if b.dir == Egress && len(r.ports) == 0 {
+		list = slices.DeleteFunc(slices.Clone(list), b.view.IsMetadata) // see metadataLookups
+	}
+	b.addresses(list, r)
+}
+
+// metadataLookups decides the DNS port of resolvers that are metadata servers. A match cannot leave out one port of
+// all protocols, so the result overrides the matches of the rules.
+func (b *builder) metadataLookups(l *orderedRules) {
+	for _, a := range b.view.Resolvers {
+		if !b.view.IsMetadata(a) {
+			continue
+		}
+		for _, protocol := range []identity.Protocol{identity.TCP, identity.UDP} {
+			q := &ask{view: b.view, dir: Egress, subject: b.subject, other: b.view.Peer(a), protocol: protocol, port: dnsPort}
+			b.override(q.vipKey(), rankDecided, l.decide(q, byAddress).decided())
+		}
+	}
+}

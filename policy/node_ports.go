@@ -1,0 +1,58 @@
+package policy
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// A node port or host port of the client's node is decided like a Service port (see vip.go), with one difference:
+// all rules for the node's address count, not only those by name. Policies from before the backend decided need that.
+
+// nodePorts adds the matches for the node ports and host ports at an address.
+func (b *builder) nodePorts(have *lookup, a netip.Addr) {
+	server := b.view.Peer(a)
+	for _, key := range b.view.NodePortsAt(a) {
+		to := b.view.Resolve(b.subject, server, key.Protocol, key.Port)
+		if !decidedByBackends(to) || to.Path == identity.ServiceAddress {
+			continue
+		}
+		direct := have.decide(a, key.Protocol, key.Port, byAddress)
+		best := b.backends(have, key, to, direct)
+		if best.allow != direct.allow {
+			b.addPort(key, to.Service, best)
+		}
+	}
+}
+
+// behindNodePort reports whether a node port or host port leads to a workload.
+func behindNodePort(v *identity.View, w *identity.Workload) bool {
+	found := len(w.HostPorts) > 0
+	for _, a := range w.Addrs {
+		v.Fronts(identity.Single(a), func(key identity.VIPKey) { found = found || v.HasNodePort(key) })
+	}
+	return found
+}
+
+// changesNodePorts reports whether a change can affect a node port or host port. addrs are the changed addresses,
+// including those of the Services in front of them.
+func changesNodePorts(d identity.Delta, addrs []netip.Addr, v *identity.View) bool {
+	hasHostPorts := func(w *identity.Workload) bool { return w != nil && len(w.HostPorts) > 0 }
+	return slices.ContainsFunc(d.Changes, func(c identity.Change) bool { return hasHostPorts(c.Before) || hasHostPorts(c.After) }) ||
+		slices.ContainsFunc(d.Backends, hasHostPorts) ||
+		slices.ContainsFunc(addrs, func(a netip.Addr) bool {
+			return hasHostPorts(v.Owner(a)) || slices.ContainsFunc(v.PortsOf(a), v.HasNodePort)
+		})
+}
+
+// hostPorts notes the clients for which the host ports of a changed workload decide.
+func (f *finder) hostPorts(w *identity.Workload) {
+	switch {
+	case w == nil || len(w.HostPorts) == 0:
+	case f.view.IsHere(w) || slices.ContainsFunc(w.HostPorts, func(p identity.HostPort) bool { return p.Published }):
+		f.egress = true
+	default:
+		f.nodes = true
+	}
+}
