@@ -65,7 +65,7 @@ func (s *suggester) fewOutside(svc identity.Service, dir policy.Direction) func(
 // apart says that an address is named like the world's, as nobody claims it, but is not part of
 // what policies call the world: it can only be written by itself.
 func (s *suggester) apart(e End) bool {
-	return e.Addr.IsValid() && !slices.ContainsFunc(s.view.World(), func(p netip.Prefix) bool { return p.Contains(e.Addr) })
+	return e.Addr.IsValid() && (!s.view.InWorld(e.Addr) || slices.ContainsFunc(s.view.Neighbourhoods(), func(p netip.Prefix) bool { return p.Contains(e.Addr) }))
 }
 
 // carrierNAT is shared address space of providers, private to all others (RFC 6598).

@@ -155,14 +155,14 @@ func (v *View) resolveNodePort(client *Workload, key VIPKey) (d Destination, fou
 	if d.Remote = !contains(v.hosts[d.Node], key.Addr); d.Remote {
 		d.Node = nodes[0]
 	}
-	if p, ok := v.nodePorts.byPort[onAnyNode(key)]; ok {
+	if backends, published := v.hostPortBackends(d.Node, key); len(backends) > 0 {
+		d.Path, d.Service, d.Backends = ViaHostPort, backends[0].Workload.Service.String(), backends
+		d.Remote = d.Remote && !(published && contains(v.hosts[d.Node], key.Addr))
+	} else if p, ok := v.nodePorts.byPort[onAnyNode(key)]; ok {
 		d.Path, d.Service, d.Backends, d.Masquerades = ViaNodePort, v.VIPNames[p.target.Addr], v.serviceBackends(p.target), !p.local
 		if p.local && (d.Remote || client == nil) { // kube-proxy makes an exception for the pods of the node
 			d.Backends = slices.DeleteFunc(slices.Clone(d.Backends), func(b Backend) bool { return b.Known() && v.NodeNameOf(b.Workload) != d.Node })
 		}
-	} else if backends, published := v.hostPortBackends(d.Node, key); len(backends) > 0 {
-		d.Path, d.Service, d.Backends = ViaHostPort, backends[0].Workload.Service.String(), backends
-		d.Remote = d.Remote && !(published && contains(v.hosts[d.Node], key.Addr))
 	} else {
 		return Destination{}, false
 	}
@@ -171,6 +171,14 @@ func (v *View) resolveNodePort(client *Workload, key VIPKey) (d Destination, fou
 		d.Peer = v.unowned(key.Addr)
 	}
 	return d, true
+}
+
+// servicePortOf returns the port of a cluster IP that a node port leads to, and any other port unchanged.
+func (v *View) servicePortOf(key VIPKey) VIPKey {
+	if d, _ := v.resolveNodePort(nil, key); d.Path == ViaNodePort && !v.isServicePort(key) {
+		return v.nodePorts.byPort[onAnyNode(key)].target
+	}
+	return key
 }
 
 // NodePortsAt lists the ports of a node's address that may be node ports or host ports, sorted.
@@ -199,7 +207,7 @@ func (v *View) PortHosts(client *Workload) []netip.Addr {
 	if len(v.nodePorts.byPort) == 0 && v.hostPorts.Len() == 0 {
 		return nil
 	}
-	out, seen := slices.Clone(v.NodeOf(client)), map[string]bool{}
+	out, seen := slices.Clone(v.hosts[v.NodeNameOf(client)]), map[string]bool{}
 	v.eachHostPort(allNodes, 0, 0, func(x hostPort) bool {
 		if node := v.NodeNameOf(x.workload); !seen[node] {
 			seen[node], out = true, append(out, v.hosts[node]...)

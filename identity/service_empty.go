@@ -26,10 +26,7 @@ type EmptyPort struct {
 
 // EmptyPort returns the Service port if it has no ready backends, and nil otherwise. key may be its node port.
 func (v *View) EmptyPort(key VIPKey) *EmptyPort {
-	if len(v.NodesAt(key.Addr)) > 0 && key.Addr.IsGlobalUnicast() && !v.isServicePort(key) {
-		key = v.nodePorts.byPort[onAnyNode(key)].target
-	}
-	x, _ := v.empty.Get(emptyItem{key: key})
+	x, _ := v.empty.Get(emptyItem{key: v.servicePortOf(key)})
 	return x.port
 }
 

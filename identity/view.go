@@ -84,14 +84,10 @@ func (v *View) Peer(addr netip.Addr) Peer {
 // of any node. Those without an address of its family are left out. See also [View.Resolve].
 func (v *View) Backends(key VIPKey) []Backend {
 	key.Addr = Normal(key.Addr)
-	if len(v.NodesAt(key.Addr)) == 0 || v.isServicePort(key) {
-		return v.serviceBackends(key)
+	if d, _ := v.resolveNodePort(nil, key); d.Path == ViaHostPort && !v.isServicePort(key) {
+		return d.Backends
 	}
-	if p, found := v.nodePorts.byPort[onAnyNode(key)]; found && key.Addr.IsGlobalUnicast() {
-		return v.serviceBackends(p.target)
-	}
-	d, _ := v.resolveNodePort(nil, key)
-	return d.Backends
+	return v.serviceBackends(v.servicePortOf(key))
 }
 
 func (v *View) serviceBackends(key VIPKey) []Backend {

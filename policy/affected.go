@@ -253,6 +253,9 @@ func (f *finder) addresses(w *identity.Workload) {
 // all workloads there, and on rules about the address itself where there are none.
 func (f *finder) port(key identity.VIPKey) {
 	f.addressBehind(key.Addr)
+	if slices.Contains(f.view.NodePortsAt(key.Addr), key) { // the Service port may hide or reveal a port of the node
+		f.egress = true
+	}
 	f.hitAll(f.loose)
 	var last *identity.Workload
 	for _, b := range f.view.Backends(key) {

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"net/netip"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -17,17 +18,22 @@ func (s *Set) DeniedToItself(v *identity.View, w *identity.Workload) []Entry {
 	}
 	l := s.orderedRules(w, Ingress)
 	var out []Entry
+	check := func(a netip.Addr, protocol identity.Protocol, port uint16) {
+		f := l.itself(&ask{view: v, dir: Ingress, subject: w, protocol: protocol, port: port, service: true,
+			other: identity.Peer{Kind: identity.Pod, Addr: a, Workload: w}}, byAddress)
+		e := Entry{Peer: identity.Single(a), Protocol: protocol, Port: port, EndPort: port}
+		if !f.allow && !slices.Contains(out, e) {
+			out = append(out, e)
+		}
+	}
 	for _, a := range w.Addrs {
+		for _, p := range w.HostPorts {
+			check(a, p.Protocol, p.Target)
+		}
 		v.Fronts(identity.Single(a), func(key identity.VIPKey) {
 			for _, b := range v.Backends(key) {
-				if b.Workload != w || a.Is4() != key.Addr.Is4() {
-					continue
-				}
-				f := l.itself(&ask{view: v, dir: Ingress, subject: w, protocol: key.Protocol, port: b.Port, service: true,
-					other: identity.Peer{Kind: identity.Pod, Addr: a, Workload: w}}, byAddress)
-				e := Entry{Peer: identity.Single(a), Protocol: key.Protocol, Port: b.Port, EndPort: b.Port}
-				if !f.allow && !slices.Contains(out, e) {
-					out = append(out, e)
+				if b.Workload == w && a.Is4() == key.Addr.Is4() {
+					check(a, key.Protocol, b.Port)
 				}
 			}
 		})

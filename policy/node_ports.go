@@ -50,7 +50,7 @@ func changesNodePorts(d identity.Delta, addrs []netip.Addr, v *identity.View) bo
 func (f *finder) hostPorts(w *identity.Workload) {
 	switch {
 	case w == nil || len(w.HostPorts) == 0:
-	case f.view.IsHere(w) || slices.ContainsFunc(w.HostPorts, func(p identity.HostPort) bool { return p.Published }):
+	case f.view.IsHere(w) || f.view.HasPublishedPorts() || slices.ContainsFunc(w.HostPorts, func(p identity.HostPort) bool { return p.Published }):
 		f.egress = true
 	default:
 		f.nodes = true

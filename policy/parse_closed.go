@@ -9,7 +9,8 @@ import (
 
 // ParseClosed reads one policy that an API server has taken. A newer server may know fields and values that
 // this program does not: what cannot be read then allows nothing. A rule that allows is left out, one that denies
-// denies everybody, and with a field of the whole that is not known no rule allows anything.
+// denies everybody, unless only peers or ports that match nothing are invalid. With an unknown field of the
+// whole, no rule allows anything.
 //
 // wrong is what could not be read, as of [Parse]; nil: nothing. Where not even the workloads are known that it
 // is about, ok is false.
@@ -43,6 +44,9 @@ func ParseClosed(name string, data []byte) (p Policy, wrong error, ok bool) {
 			c.rule(dir, r)
 		}
 	}
+	if c.deniesAll {
+		wrong = fmt.Errorf("%w; a Deny or Pass rule that cannot be read denies all peers", wrong)
+	}
 	c.last.Text = string(data)
 	return c.last, wrong, true
 }
@@ -54,6 +58,8 @@ type closing struct {
 	spec    map[string]any // what reads so far
 	last    Policy         // of it
 	unknown bool           // a field of the whole cannot be read
+
+	deniesAll bool // a rule was replaced with a denial of all peers
 }
 
 // reads says whether a spec can be read, and keeps it then.
@@ -118,10 +124,13 @@ func (c *closing) rule(dir string, r any) {
 	fields, _ := r.(map[string]any)
 	allows := slices.Contains([]any{nil, "Allow", "Accept"}, fields["action"])
 	held, _ := c.spec[dir].([]any)
-	if c.unknown && allows || c.try(dir, append(slices.Clip(held), r)) || allows {
+	if c.unknown && allows || c.try(dir, append(slices.Clip(held), r)) {
 		return
 	}
-	c.try(dir, append(slices.Clip(held), c.denial(dir)))
+	if rest := pruned(fields, allows); fields != nil && (rest == nil || c.try(dir, append(slices.Clip(held), rest))) || allows {
+		return
+	}
+	c.deniesAll = c.try(dir, append(slices.Clip(held), c.denial(dir))) || c.deniesAll
 }
 
 // denial is a rule that denies everybody.

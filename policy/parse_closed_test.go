@@ -48,3 +48,34 @@ func TestParseClosed(t *testing.T) {
 		})
 	}
 }
+
+func TestParseClosedLeavesOutWhatMatchesNothing(t *testing.T) {
+	const head = "apiVersion: policy.networking.k8s.io/v1alpha2\nkind: ClusterNetworkPolicy\nmetadata: {name: a}\nspec:\n  tier: Admin\n  priority: 5\n  subject: {namespaces: {}}\n  egress: "
+	for rule, want := range map[string]string{
+		"action: Deny, to: [{domainNames: [bad.example.com]}]":                              "",
+		"action: Deny, to: [{domainNames: [bad.example.com]}, {networks: [192.0.2.0/24]}]":  "192.0.2.0/24",
+		"action: Deny, to: [{namespaces: {matchExpressions: [{key: a, operator: In}]}}]":    "",
+		"action: Deny, to: [{namespaces: {}}], protocols: [{destinationNamedPort: HTTP}]":   "",
+		"action: Accept, to: [{namespaces: {}}], protocols: [{destinationNamedPort: HTTP}]": "",
+		"action: Deny, to: [{domainNames: [bad.example.com]}, {}]":                          "0.0.0.0/0 ::/0",
+		"action: Pass, to: [{moons: [x]}]":                                                  "0.0.0.0/0 ::/0",
+		"action: Deny, to: [{networks: [192.0.2.0/33]}]":                                    "0.0.0.0/0 ::/0",
+	} {
+		p, wrong, ok := ParseClosed("api", []byte(head+"[{"+rule+"}]\n"))
+		if !ok || wrong == nil {
+			t.Fatalf("%s: ok %t, %v", rule, ok, wrong)
+		}
+		var blocks []string
+		for _, r := range p.Spec.Egress {
+			for _, x := range r.Peers {
+				if x.IPBlock != nil {
+					blocks = append(blocks, x.IPBlock.CIDR)
+				}
+			}
+		}
+		all := strings.Contains(wrong.Error(), "denies all peers")
+		if got := strings.Join(blocks, " "); got != want || (len(p.Spec.Egress) == 0) != (want == "") || all != strings.HasPrefix(want, "0.0.0.0") {
+			t.Errorf("%s: %d rules for %q, want %q; %v", rule, len(p.Spec.Egress), got, want, wrong)
+		}
+	}
+}

@@ -393,7 +393,7 @@ default/db > 203.0.113.9 TCP/80: deny
 default/db > web/front TCP/443: deny
 default/db > web/front TCP/80: allow
 default/db > 10.0.1.99 TCP/80: deny
-default/db > 10.0.1.99 TCP/443: deny
+default/db > 10.0.1.99 TCP/443: allow
 default/db > 169.254.169.254 TCP/80: allow
 default/db > 169.254.169.254 TCP/443: deny
 default/db > 198.51.100.7 TCP/80: allow

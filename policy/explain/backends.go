@@ -11,9 +11,10 @@ import (
 
 // BackendsNote describes the backends of the Service that c is addressed to, and marks those that policy denies.
 func BackendsNote(view *identity.View, c policy.Connection, backends []policy.BackendDecision) string {
-	service := c.Destination(view).Service
+	to := c.Destination(view)
+	service, path := to.Service, pathNote(c, to)
 	if len(backends) == 0 {
-		return fmt.Sprintf("service %s has no known workload behind %s", service, portName(c))
+		return fmt.Sprintf("%sservice %s has no known workload behind %s", path, service, portName(c))
 	}
 	var names []string
 	allowed := 0
@@ -36,7 +37,18 @@ func BackendsNote(view *identity.View, c policy.Connection, backends []policy.Ba
 	if allowed < len(backends) {
 		service += fmt.Sprintf(", %d of %d backends allowed", allowed, len(backends))
 	}
-	return fmt.Sprintf("behind service %s: %s", service, strings.Join(names, ", "))
+	return fmt.Sprintf("%sbehind service %s: %s", path, service, strings.Join(names, ", "))
+}
+
+// pathNote begins the note for a node port or host port.
+func pathNote(c policy.Connection, to identity.Destination) string {
+	switch {
+	case to.Node == "":
+		return ""
+	case to.Remote && c.Client.Workload != nil:
+		return fmt.Sprintf("%s is a %s of another node, so egress is decided by node %s and not by the backend; ", portName(c), to.Path, to.Node)
+	}
+	return fmt.Sprintf("%s is a %s of node %s; ", portName(c), to.Path, to.Node)
 }
 
 // representative replaces a Service address with a backend that has the same decision as the Service.

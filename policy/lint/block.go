@@ -28,6 +28,7 @@ func (l *linter) block(r *rule, path string, x policy.Peer, p peer) {
 	}
 	l.podBlock(r, path+".cidr", block.Masked(), p)
 	l.serviceBlock(r, path+".cidr", block.Masked())
+	l.metadataRedirect(r, path+".cidr", block)
 	l.metadata(r, path+".cidr", block, p)
 }
 

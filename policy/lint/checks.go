@@ -59,6 +59,8 @@ const (
 	checkHostBits      = "host-bits"
 	checkPodBlock      = "block-of-pods"
 	checkServiceBlock  = "block-of-service"
+	checkNodePort      = "node-port-bypass"
+	checkTranslated    = "translated-address"
 	checkClusterName   = "cluster-dns-name"
 	checkNoResolver    = "no-resolver"
 	checkMesh          = "mesh-port"
@@ -139,6 +141,10 @@ var kinds = []Kind{
 		"Select the pods by labels."},
 	{checkServiceBlock, Warning, true, "A Service's address as an ipBlock", "Connections to a Service are evaluated against its backends and target ports, so the block allows nothing.",
 		"Select the backends by labels. If they are not pods, like the API server, use their own addresses and port."},
+	{checkNodePort, Warning, true, "A Deny can be bypassed at a port of another node", "A connection to a node port or host port of another node is evaluated against that node, not against the pod behind it.",
+		"Also deny `remoteNodes: {}` on that port, or restrict the ingress of the pods."},
+	{checkTranslated, Warning, false, "A rule names GKE's metadata proxy", "Bulkhead filters in the pod, before the node redirects 169.254.169.254:80 to 169.254.169.252:988.",
+		"Add a rule for 169.254.169.254/32, or `network: metadata`, on TCP port 80."},
 	{checkClusterName, Note, false, "A cluster name as a DNS peer", "Selecting a Service by name or labels is more reliable, because it does not depend on DNS queries.",
 		"Write `service: {name: NAME, namespace: NAMESPACE}`."},
 	{checkNoResolver, Note, true, "DNS names without a known resolver", "A name's addresses are allowed when a known resolver returns them, but the inventory contains no resolver.",

@@ -79,3 +79,8 @@ func (l *linter) recorded(s *policy.Set) {
 		}
 	}
 }
+
+// selectsHosts reports whether a peer selects the empty namespace that stands for the nodes in OpenShift.
+func (l *linter) selectsHosts(r *rule, p peer) bool {
+	return l.view != nil && l.view.HostNamespace() != nil && r.dir == policy.Ingress && p.pods.own.free() && p.pods.spaces.matches(l.view.HostNamespace())
+}

@@ -76,6 +76,7 @@ func Check(s *policy.Set, v *identity.View, o Options) []Finding {
 	l.manners(s)
 	l.slips()
 	l.recorded(s)
+	l.nodePortBypass(s)
 	l.discountMissing()
 	return sortFindings(l.found)
 }

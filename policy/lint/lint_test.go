@@ -37,6 +37,9 @@ func view(t testing.TB, name string, manifests []byte) *identity.View {
 		ix.Upsert(w)
 	}
 	ix.SetServices(inv.Services)
+	if name == "nodes.yaml" {
+		ix.SetNodes(inv.Nodes)
+	}
 	ix.SetPodBlocks(prefixes("10.1.0.0/16"))
 	ix.SetNetworks(map[string][]netip.Prefix{"office": prefixes("198.51.100.0/24")})
 	return ix.View()

@@ -81,22 +81,31 @@ func (l *linter) otherFamily(r *rule, p identity.Protocol) bool {
 }
 
 func (l *linter) portName(r *rule, p ports, path string, servers []*identity.Workload) {
+	// A ClusterNetworkPolicy names a port without a protocol, which is read as one port for each protocol.
+	anyProtocol := r.of.Spec.Tier == policy.AdminTier || r.of.Spec.Tier == policy.BaselineTier
+	if anyProtocol && p.protocol != identity.TCP {
+		return
+	}
 	var names []string
 	others := map[identity.Protocol]bool{}
 	for _, w := range servers {
 		for _, c := range w.Ports {
 			switch {
-			case c.Name == p.name && c.Protocol == p.protocol:
+			case c.Name == p.name && (anyProtocol || c.Protocol == p.protocol):
 				return
 			case c.Name == p.name:
 				others[c.Protocol] = true
-			case c.Protocol == p.protocol && c.Name != "" && !slices.Contains(names, c.Name):
+			case (anyProtocol || c.Protocol == p.protocol) && c.Name != "" && !slices.Contains(names, c.Name):
 				names = append(names, c.Name)
 			}
 		}
 	}
 	slices.Sort(names)
-	f := l.add(r.of, path, checkPortName, "no matching workload has a %s port named %q", p.protocol, p.name)
+	what := p.protocol.String() + " port"
+	if anyProtocol {
+		what = "port"
+	}
+	f := l.add(r.of, path, checkPortName, "no matching workload has a %s named %q", what, p.name)
 	near := policy.Nearest(p.name, names)
 	for _, protocol := range []identity.Protocol{identity.TCP, identity.UDP, identity.SCTP} {
 		if others[protocol] {

@@ -219,7 +219,9 @@ func (l *linter) peer(r *rule, i int) {
 	path := r.peerPath(i)
 	switch p.kind {
 	case byPods:
-		l.podPeer(r, path, x, p)
+		if !l.selectsHosts(r, p) {
+			l.podPeer(r, path, x, p)
+		}
 	case byBlock:
 		l.block(r, path, x, p)
 	case byNetwork:

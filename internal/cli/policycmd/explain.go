@@ -86,7 +86,7 @@ func explainOffline(off *offline.Input, client, server string, port suite.Port) 
 	x.Verdict, x.Policy = d.Verdict.String(), d.Verdict.String()
 	x.OnDeny = d.OnDeny()
 	x.Egress, x.Ingress = explainedSide(d.Egress, why.Egress, q.Client), explainedSide(d.Ingress, why.Ingress, q.Server)
-	if q.Server.Kind == identity.VIP {
+	if q.Destination(c.View()).Path != identity.Direct {
 		x.Notes = append(x.Notes, explain.BackendsNote(c.View(), q, c.EvaluateBackends(set, q)))
 	}
 	return x, nil

@@ -57,11 +57,3 @@ func refusedByProxy(view *identity.View, c *alert.Case) bool {
 	e := view.EmptyPort(identity.VIPKey{Addr: r.Server, Protocol: r.Protocol, Port: r.Port})
 	return e != nil && len(e.Former)+len(e.Remembered) > 0
 }
-
-// proxyAsNode identifies the node when it calls a workload from a Service address (see [identity.View.ProxySources]).
-func proxyAsNode(view *identity.View, self *identity.Workload, client identity.Peer) identity.Peer {
-	if self != nil && client.Workload == nil && slices.Contains(view.ProxySources(self), client.Addr) {
-		return identity.Peer{Kind: identity.Node, Addr: client.Addr}
-	}
-	return client
-}

@@ -72,14 +72,13 @@ func (ob *Observer) HandleRecord(id string, r flow.Record) {
 // nameEnds identifies the ends of a record. It returns false if the flow is reported elsewhere.
 func (ob *Observer) nameEnds(id string, view *identity.View, c *alert.Case) bool {
 	r, self := &c.Record, c.Workload
-	client, server := view.PeerFor(self, ob.nameAt(r.Client, r)), view.PeerFor(self, ob.nameAt(r.Server, r))
-	client = proxyAsNode(view, self, client)
+	client, server := view.ResolveClient(self, ob.nameAt(r.Client, r)), view.PeerFor(self, ob.nameAt(r.Server, r))
 	if ob.dataplane.Masqueraded(r, client) {
 		return false
 	}
 	client, server = ob.endedEnds(view, r, client, server)
 	c.Client, server = reportingEnd(self, r, client, server)
-	c.Server, c.Backends = behindVIP(view, r, server)
+	c.Server, c.Backends = resolveServer(view, r, c.Client, server)
 	c.Backends = ob.likelyBackends(view, c)
 	r.Unanswered = ob.unanswered(id, r, c.Client, c.Server)
 	if r.Direction == policy.Egress {
@@ -160,19 +159,19 @@ func reportingEnd(self *identity.Workload, r *flow.Record, client, server identi
 	return client, server
 }
 
-// behindVIP returns the workloads behind a server's address where it is a Service's, and names the Service.
-func behindVIP(view *identity.View, r *flow.Record, server identity.Peer) (identity.Peer, []identity.Backend) {
-	if server.Kind != identity.VIP && server.Kind != identity.Resolver { // kube-dns is both
+// resolveServer identifies the server of a record, with the workloads behind it if they decide the connection.
+func resolveServer(view *identity.View, r *flow.Record, client, server identity.Peer) (identity.Peer, []identity.Backend) {
+	if server.Workload != nil {
 		return server, nil
 	}
-	backends := view.Backends(identity.VIPKey{Addr: r.Server, Protocol: r.Protocol, Port: r.Port})
-	if len(backends) > 0 && !backends[0].Known() {
-		backends = endpointOwners(view, backends)
+	to := view.Resolve(client.Workload, server, r.Protocol, r.Port)
+	switch {
+	case to.Kind != identity.VIP:
+		return to.Peer, nil
+	case len(to.Backends) > 0 && !to.Backends[0].Known():
+		return to.Peer, endpointOwners(view, to.Backends)
 	}
-	if name, ok := view.VIPNames[r.Server]; ok {
-		server = identity.Peer{Kind: identity.VIP, Addr: r.Server, Network: name}
-	}
-	return server, backends
+	return to.Peer, to.Backends
 }
 
 // endpointOwners returns the workloads behind a Service without selector, or nil unless all endpoints are workloads.

@@ -14,7 +14,7 @@ import (
 
 // explainBackends lists the backends of a Service address.
 func explainBackends(x *api.Explanation, state *desired.Snapshot, view *identity.View, c policy.Connection) {
-	if !isService(view, c.Server) {
+	if c.Destination(view).Path == identity.Direct {
 		return
 	}
 	backends := state.At(view).DecideBackends(c)
@@ -23,7 +23,7 @@ func explainBackends(x *api.Explanation, state *desired.Snapshot, view *identity
 
 // traceBackend reports which backend of a Service a probe was sent to, and checks the node filter against policy.
 func traceBackend(out *api.Trace, state *desired.Snapshot, view *identity.View, c policy.Connection, traced firewall.Traced) {
-	if !isService(view, c.Server) {
+	if c.Destination(view).Path == identity.Direct {
 		return
 	}
 	backends := state.At(view).DecideBackends(c)
@@ -47,9 +47,4 @@ func traceBackend(out *api.Trace, state *desired.Snapshot, view *identity.View, 
 		}
 	}
 	out.Notes = append(out.Notes, note)
-}
-
-// isService reports whether a peer is a Service address, which may also be a resolver's or the node's.
-func isService(view *identity.View, p identity.Peer) bool {
-	return p.Workload == nil && view.VIPNames[p.Addr] != ""
 }

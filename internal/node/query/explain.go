@@ -83,10 +83,10 @@ func explainSide(s policy.SideDecision, why explain.Side, p identity.Peer, m pol
 // findEdge finds the edge of a connection in the graph.
 func (q *Service) findEdge(view *identity.View, c policy.Connection) *api.Edge {
 	key := flow.Key{Client: flow.EndOf(c.Client), Server: flow.EndOf(c.Server), Protocol: c.Protocol, Port: c.Port}
-	if c.Server.Kind == identity.VIP {
-		if b := view.Backends(identity.VIPKey{Addr: c.Server.Addr, Protocol: c.Protocol, Port: c.Port}); len(b) > 0 {
-			key.Server, key.Port = flow.EndOf(resolve.PodPeer(b[0].Workload)), b[0].Port
-		}
+	if to := c.Destination(view); to.Kind == identity.VIP && len(to.Backends) > 0 {
+		key.Server, key.Port = flow.EndOf(resolve.PodPeer(to.Backends[0].Workload)), to.Backends[0].Port
+	} else {
+		key.Server = flow.EndOf(to.Peer)
 	}
 	edges := q.observer.AllEdges()
 	e, found := edges.Edge(key)

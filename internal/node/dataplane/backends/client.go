@@ -49,7 +49,7 @@ func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spe
 	e := evaluator{set, view, view.Workload(c.id), c.names}
 	egress := spec.Sides.Egress
 	enforcing := spec.Mode == policy.Enforce && egress.Judged()
-	c.hadServices = c.hadServices || len(view.VIPKeys()) > 0
+	c.hadServices = c.hadServices || len(view.VIPKeys())+len(view.PortHosts(e.client)) > 0
 	c.recheck = enforcing && c.hadServices && !c.unstarted && (c.recheck || !c.enforcing || c.revokes(egress))
 	c.egress, c.enforcing, c.unstarted, c.denied = egress, enforcing, false, nil
 

@@ -174,7 +174,7 @@ func (t *Tracker) opens() func(netip.Addr) bool {
 		case identity.Pod, identity.Node, identity.VIP:
 			return false
 		}
-		return slices.ContainsFunc(view.World(), func(p netip.Prefix) bool { return p.Contains(a) })
+		return view.VIPNames[a] == "" && view.InWorld(a)
 	}
 }
 
