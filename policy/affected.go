@@ -238,6 +238,9 @@ func (f *finder) addresses(w *identity.Workload) {
 				f.hit(x)
 			}
 		}
+		if len(f.view.NodePortsAt(a)) > 0 { // a workload's address has no node ports
+			f.egress = true
+		}
 		if _, virtual := f.view.VIPNames[a]; virtual { // a workload's address is no Service's
 			for _, key := range f.view.PortsOf(a) {
 				f.port(key)

@@ -310,7 +310,11 @@ type resolverPort struct {
 
 func resolverPorts(v *identity.View, protocol identity.Protocol) (out []resolverPort) {
 	for _, r := range v.Resolvers {
-		for _, b := range v.Backends(identity.VIPKey{Addr: r, Protocol: protocol, Port: dnsPort}) {
+		key := identity.VIPKey{Addr: r, Protocol: protocol, Port: dnsPort}
+		if !slices.Contains(v.PortsOf(r), key) {
+			continue
+		}
+		for _, b := range v.Backends(key) {
 			if b.Workload.HostNetwork {
 				continue
 			}
