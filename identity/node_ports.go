@@ -160,7 +160,7 @@ func (v *View) resolveNodePort(client *Workload, key VIPKey) (d Destination, fou
 		d.Remote = d.Remote && !(published && contains(v.hosts[d.Node], key.Addr))
 	} else if p, ok := v.nodePorts.byPort[onAnyNode(key)]; ok {
 		d.Path, d.Service, d.Backends, d.Masquerades = ViaNodePort, v.VIPNames[p.target.Addr], v.serviceBackends(p.target), !p.local
-		if p.local && (d.Remote || client == nil) { // kube-proxy makes an exception for the pods of the node
+		if p.local && (d.Remote || client == nil || client.HostNetwork) { // kube-proxy makes an exception for the pods of the node
 			d.Backends = slices.DeleteFunc(slices.Clone(d.Backends), func(b Backend) bool { return b.Known() && v.NodeNameOf(b.Workload) != d.Node })
 		}
 	} else {

@@ -308,6 +308,9 @@ func service(svc identity.KubeService) *corev1.Service {
 		ObjectMeta: metav1.ObjectMeta{Namespace: svc.Namespace, Name: svc.Name},
 		Spec:       corev1.ServiceSpec{Selector: svc.Selector},
 	}
+	if svc.LocalTraffic {
+		out.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
+	}
 	for _, a := range svc.Addrs {
 		if len(svc.ClusterIPs) == 0 || slices.Contains(svc.ClusterIPs, a) {
 			out.Spec.ClusterIPs = append(out.Spec.ClusterIPs, a.String())
@@ -321,7 +324,7 @@ func service(svc identity.KubeService) *corev1.Service {
 			target = intstr.FromString(p.TargetName)
 		}
 		out.Spec.Ports = append(out.Spec.Ports, corev1.ServicePort{
-			Name: p.Name, Protocol: corev1.Protocol(p.Protocol.String()), Port: int32(p.Port), TargetPort: target,
+			Name: p.Name, Protocol: corev1.Protocol(p.Protocol.String()), Port: int32(p.Port), TargetPort: target, NodePort: int32(p.NodePort),
 		})
 	}
 	return out

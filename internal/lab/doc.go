@@ -19,7 +19,8 @@
 //
 // A verdict is "allow" only if an answer came back from whoever was asked; without one, the question is asked
 // again before it is a denial. A port without a listener gets one for the time, and an address that nobody has
-// becomes a host of the outside network. kube-proxy and the load balancer are NAT that keeps the client's address.
+// becomes a host of the outside network. kube-proxy and the load balancer are NAT that keeps the client's address,
+// except at a node port with externalTrafficPolicy Cluster. Node ports and host ports are at the addresses of Node objects.
 // Session affinity and the Kubernetes API are not there.
 //
 // Loss and cuts are rules of the LAN's bridge (`nft list table bridge faults` in its namespace), for every frame or

@@ -331,6 +331,43 @@ func (p *planner) vips() {
 			}
 		}
 	}
+	for _, n := range p.state.Nodes {
+		for _, a := range n.Known {
+			p.hostPorts(n, a)
+			p.nodePorts(n, a)
+		}
+	}
+}
+
+// nodePorts adds the node ports at one address of a node.
+func (p *planner) nodePorts(n *Node, a netip.Addr) {
+	for _, svc := range p.inv.Services {
+		for _, port := range svc.Ports {
+			if port.NodePort != 0 && slices.ContainsFunc(svc.Addrs, func(x netip.Addr) bool { return x.Is4() == a.Is4() }) {
+				p.state.VIPs = append(p.state.VIPs, VIP{
+					Service: svc.Namespace + "/" + svc.Name, Addr: a, Protocol: port.Protocol, Port: port.NodePort, Backends: p.backends(svc, port, a.Is4()),
+					Node: n.Name, Masquerade: !svc.LocalTraffic, Local: svc.LocalTraffic,
+				})
+			}
+		}
+	}
+}
+
+// hostPorts adds the host ports at one address of a node.
+func (p *planner) hostPorts(n *Node, a netip.Addr) {
+	for _, w := range p.inv.Workloads {
+		pod := p.byName[w.Namespace+"/"+w.Name]
+		if pod == nil || pod.Node != n.Name {
+			continue
+		}
+		for _, port := range w.HostPorts {
+			i := slices.IndexFunc(pod.Addrs, func(x netip.Addr) bool { return x.Is4() == a.Is4() })
+			if i >= 0 && (!port.Addr.IsValid() || port.Addr.IsUnspecified() || port.Addr == a) {
+				p.state.VIPs = append(p.state.VIPs, VIP{Service: pod.Service, Addr: a, Protocol: port.Protocol, Port: port.Port, Node: n.Name,
+					Backends: []netip.AddrPort{netip.AddrPortFrom(pod.Addrs[i], port.Target)}})
+			}
+		}
+	}
 }
 
 func (p *planner) backends(svc identity.KubeService, port identity.ServicePort, v4 bool) []netip.AddrPort {

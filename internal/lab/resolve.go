@@ -74,7 +74,7 @@ func newDirectory(s *State) *directory {
 	}
 	for _, v := range s.VIPs {
 		d.vips[v.Addr] = append(d.vips[v.Addr], v)
-		if _, have := d.byVIP[v.Service]; !have {
+		if _, have := d.byVIP[v.Service]; !have && v.Node == "" {
 			d.byVIP[v.Service] = v.Addr
 		}
 	}
@@ -212,17 +212,19 @@ func (d *directory) port(p *Probe, proto identity.Protocol, server endpoint, to 
 
 // doors is where the answer comes from: the server, or every backend of a Service.
 func (d *directory) doors(server endpoint, proto identity.Protocol, to netip.Addr, port uint16) []door {
-	if !server.vip {
-		return []door{{server.netns, proto, port}}
-	}
 	var out []door
+	translated := server.vip
 	for _, v := range d.vips[to] {
 		if v.Protocol != proto || v.Port != port {
 			continue
 		}
+		translated = true
 		for _, b := range v.Backends {
 			out = append(out, door{d.byAddr[b.Addr()].netns, proto, b.Port()})
 		}
+	}
+	if !translated {
+		return []door{{server.netns, proto, port}}
 	}
 	return out
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os/exec"
+	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
@@ -12,9 +13,9 @@ import (
 
 // natRules is what stands for kube-proxy in one namespace: destination NAT from a Service's address
 // and port to one backend at random, for what passes through (prerouting) and what the namespace
-// sends itself (output). The client's address stays, except where a pod reaches itself through a
-// Service: local says which addresses can.
-func natRules(vips []VIP, local []netip.Addr) string {
+// sends itself (output). The client's address stays, except at a node port that masquerades, and where a pod
+// reaches itself through a Service. local are the addresses of the node's pods. n is nil for the outside network.
+func natRules(vips []VIP, n *Node, local []netip.Addr) string {
 	var b strings.Builder
 	for _, v4 := range []bool{true, false} {
 		family, typ := "ip", "ipv4_addr"
@@ -32,7 +33,7 @@ func natRules(vips []VIP, local []netip.Addr) string {
 				continue
 			}
 			keys = append(keys, fmt.Sprintf("%s . %d . %d : goto service%d", v.Addr, v.Protocol, v.Port, i))
-			serviceChains(&b, family, i, v)
+			serviceChains(&b, family, i, v, n, local)
 		}
 		for _, a := range local {
 			if a.Is4() == v4 {
@@ -47,6 +48,10 @@ func natRules(vips []VIP, local []netip.Addr) string {
 		}
 		refusalChains(&b, family, typ, empty)
 		b.WriteString("\tchain postrouting {\n\t\ttype nat hook postrouting priority 100; policy accept;\n")
+		if n != nil { // masquerade would choose the address on the LAN, by which the node may not be known
+			_, known := n.lanAddr(v4)
+			fmt.Fprintf(&b, "\t\tmeta mark %[1]s oifname eth0 snat to %[2]s\n\t\tmeta mark %[1]s masquerade\n", masqueradeMark, known)
+		}
 		fmt.Fprintf(&b, "\t\t%s saddr . %s daddr @selves ct status dnat masquerade\n\t}\n}\n", family, family)
 	}
 	return b.String()
@@ -61,14 +66,49 @@ func refusalChains(b *strings.Builder, family, typ string, empty []string) {
 	}
 }
 
+// masqueradeMark is kube-proxy's.
+const masqueradeMark = "0x4000"
+
 // serviceChains writes the chain of one Service port and one for each backend.
-func serviceChains(b *strings.Builder, family string, i int, v VIP) {
-	var choice []string
+func serviceChains(b *strings.Builder, family string, i int, v VIP, n *Node, local []netip.Addr) {
+	var all, onNode []string
 	for j, backend := range v.Backends {
 		fmt.Fprintf(b, "\tchain backend%d-%d {\n\t\tmeta l4proto %d dnat to %s\n\t}\n", i, j, v.Protocol, backend)
-		choice = append(choice, fmt.Sprintf("%d : goto backend%d-%d", j, i, j))
+		all = append(all, fmt.Sprintf("backend%d-%d", i, j))
+		if v.Local && (slices.Contains(local, backend.Addr()) || slices.Contains(n.Known, backend.Addr())) {
+			onNode = append(onNode, all[j])
+		}
 	}
-	fmt.Fprintf(b, "\tchain service%d {\n\t\tnumgen random mod %d vmap { %s }\n\t}\n", i, len(choice), strings.Join(choice, ", "))
+	fmt.Fprintf(b, "\tchain service%d {\n", i)
+	switch {
+	case v.Masquerade:
+		fmt.Fprintf(b, "\t\tmeta mark set %s\n", masqueradeMark)
+	case v.Local:
+		for _, a := range local {
+			if a.Is4() == v.Addr.Is4() {
+				fmt.Fprintf(b, "\t\t%s saddr %s %s\n", family, a, oneOf(all))
+			}
+		}
+		all = onNode
+	}
+	fmt.Fprintf(b, "\t\t%s\n\t}\n", oneOf(all))
+}
+
+// oneOf is a statement that goes to one of some chains at random, or drops if there are none.
+func oneOf(chains []string) string {
+	if len(chains) == 0 {
+		return "drop"
+	}
+	choice := make([]string, len(chains))
+	for i, name := range chains {
+		choice[i] = fmt.Sprintf("%d : goto %s", i, name)
+	}
+	return fmt.Sprintf("numgen random mod %d vmap { %s }", len(choice), strings.Join(choice, ", "))
+}
+
+// vipsOn lists the ports that a node translates, or the outside network if node is empty.
+func (s *State) vipsOn(node string) []VIP {
+	return slices.DeleteFunc(slices.Clone(s.VIPs), func(v VIP) bool { return v.Node != "" && v.Node != node })
 }
 
 func elements(list []string) string {
@@ -80,7 +120,7 @@ func elements(list []string) string {
 
 // serve loads the NAT into every node and into the outside network.
 func (s *State) serve() error {
-	if err := nft(nsPath(s.Outside.NetNS), natRules(s.VIPs, nil)); err != nil {
+	if err := nft(nsPath(s.Outside.NetNS), natRules(s.vipsOn(""), nil, nil)); err != nil {
 		return err
 	}
 	for _, n := range s.Nodes {
@@ -90,7 +130,7 @@ func (s *State) serve() error {
 				local = append(local, p.Addrs...)
 			}
 		}
-		if err := nft(n.Path(), natRules(s.VIPs, local)); err != nil {
+		if err := nft(n.Path(), natRules(s.vipsOn(n.Name), n, local)); err != nil {
 			return fmt.Errorf("node %s: %w", n.Name, err)
 		}
 	}

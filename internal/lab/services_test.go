@@ -24,7 +24,7 @@ func TestNATRules(t *testing.T) {
 		{Addr: netip.MustParseAddr("10.96.0.7"), Protocol: identity.TCP, Port: 80, Backends: backends("10.244.1.2:8080", "10.244.1.3:8081")},
 		{Addr: netip.MustParseAddr("10.96.0.8"), Protocol: identity.SCTP, Port: 80},
 		{Addr: netip.MustParseAddr("fd00:96::7"), Protocol: identity.UDP, Port: 53, Backends: backends("[fd00:244::2]:53")},
-	}, addrs("10.244.1.2 fd00:244::2"))
+	}, nil, addrs("10.244.1.2 fd00:244::2"))
 	const file = "testdata/services.nft"
 	if *update {
 		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {

@@ -94,7 +94,7 @@ func (p *Pod) Path() string { return nsPath(p.NetNS) }
 // Path is where the node's network namespace is mounted.
 func (n *Node) Path() string { return nsPath(n.NetNS) }
 
-// VIP is one port of a Service on one of its addresses.
+// VIP is one port of a Service on one of its addresses, a node port, or a host port.
 type VIP struct {
 	Service  string // namespace/name
 	Addr     netip.Addr
@@ -102,6 +102,10 @@ type VIP struct {
 	Port     uint16
 	PortName string
 	Backends []netip.AddrPort // of the same family; none: connections are refused
+
+	Node       string // the only node that translates it, for a node port or host port
+	Masquerade bool   // backends see the node as the client
+	Local      bool   // only the node's pods reach backends on other nodes
 }
 
 func (s *State) file() string { return filepath.Join(s.Dir, "state.json") }

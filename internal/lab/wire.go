@@ -387,7 +387,7 @@ func (s *State) outsideRoutes() error {
 			}
 		}
 	}
-	for _, v := range s.VIPs {
+	for _, v := range s.vipsOn("") {
 		via, _ := s.Nodes[0].lanAddr(v.Addr.Is4())
 		if err := p.route(eth, single(v.Addr), via, netip.Addr{}); err != nil {
 			return fmt.Errorf("outside: %w", err)

@@ -123,15 +123,24 @@ func (e *evaluator) one(set *policy.Set, p probe) suite.Answer {
 	return e.cluster.Ask(set, &asked[0])
 }
 
-// unanswered reports whether a probe goes to a Service address that has no backends on its port.
+// unanswered reports whether a probe goes to a Service address or node port that has no backends for its client.
 func (e *evaluator) unanswered(p probe) bool {
 	view := e.cluster.View()
 	addr, err := netip.ParseAddr(p.Server)
-	if err != nil || view.VIPNames[addr] == "" {
+	if err != nil {
 		return false
 	}
 	protocol, err := identity.ParseProtocol(p.Protocol)
-	return err != nil || len(view.Backends(identity.VIPKey{Addr: addr, Protocol: protocol, Port: p.Port.Number})) == 0
+	if err != nil {
+		return view.VIPNames[addr] != ""
+	}
+	member, _ := e.cluster.Pod(p.Client)
+	client := member.Workload
+	if a, err := netip.ParseAddr(p.Client); err == nil {
+		client = view.Owner(a)
+	}
+	to := view.Resolve(client, view.Peer(addr), protocol, p.Port.Number)
+	return to.Path != identity.Direct && len(to.Backends) == 0
 }
 
 // kernel is the side that sends packets: a lab whose daemons are given one set of policies after the

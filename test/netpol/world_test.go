@@ -134,7 +134,7 @@ func (d dice) relabel(w *world) {
 			}
 		}
 		if len(p.Labels) == 0 || !strings.Contains(fmt.Sprint(p.Labels), "service") {
-			p.Spec.Containers = d.containers()
+			p.Spec.Containers = append(d.containers(), slices.DeleteFunc(p.Spec.Containers, func(c corev1.Container) bool { return c.Name != hostPortContainer })...)
 		}
 	}
 	if d.chance(50) {
@@ -145,6 +145,9 @@ func (d dice) relabel(w *world) {
 	}
 	w.write()
 }
+
+// hostPortContainer has the host port of a pod, which the lab cannot change.
+const hostPortContainer = "on-host"
 
 func (d dice) pod(i, nodes int) *corev1.Pod {
 	p := &corev1.Pod{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"}}
@@ -164,6 +167,11 @@ func (d dice) pod(i, nodes int) *corev1.Pod {
 		p.Status.PodIPs = []corev1.PodIP{{IP: four}, {IP: six}}
 	}
 	p.Spec.Containers = d.containers()
+	if !p.Spec.HostNetwork && d.chance(30) {
+		p.Spec.Containers = append(p.Spec.Containers, corev1.Container{Name: hostPortContainer, Ports: []corev1.ContainerPort{
+			{HostPort: int32(9000 + i), ContainerPort: int32(pick(d, numbers...)), Protocol: pick(d, corev1.ProtocolTCP, corev1.ProtocolUDP)},
+		}})
+	}
 	for i := range 3 {
 		if d.chance(30) {
 			p.Labels[fmt.Sprintf("service%d", i)] = "yes"
@@ -194,10 +202,17 @@ func (d dice) service(i int) *corev1.Service {
 	if d.chance(90) {
 		s.Spec.Selector = map[string]string{fmt.Sprintf("service%d", d.IntN(3)): "yes"}
 	}
+	if d.chance(50) {
+		s.Spec.Type = corev1.ServiceTypeNodePort
+		s.Spec.ExternalTrafficPolicy = pick(d, corev1.ServiceExternalTrafficPolicyCluster, corev1.ServiceExternalTrafficPolicyLocal)
+	}
 	used := map[string]bool{}
 	for range 1 + d.IntN(3) {
 		p := corev1.ServicePort{Protocol: pick(d, corev1.ProtocolTCP, corev1.ProtocolTCP, corev1.ProtocolUDP, corev1.ProtocolSCTP), Port: int32(pick(d, numbers...)), TargetPort: intstr.FromInt32(int32(pick(d, numbers...)))}
 		p.Name = fmt.Sprintf("port%d", len(s.Spec.Ports))
+		if s.Spec.Type == corev1.ServiceTypeNodePort {
+			p.NodePort = int32(30000 + 10*i + len(s.Spec.Ports))
+		}
 		if d.chance(40) {
 			p.TargetPort = intstr.FromString(pick(d, portNames...))
 		}
@@ -232,18 +247,21 @@ func (d dice) probes(w *world, n int) []probe {
 	out := make([]probe, 0, n)
 	for len(out) < n {
 		p := probe{Client: d.end(w, false), Server: d.end(w, true), Protocol: pick(d, "TCP", "TCP", "TCP", "TCP", "UDP", "UDP", "UDP", "SCTP", "ICMP")}
+		onNode := d.chance(15) && d.aimAtNode(w, &p)
 		from, errFrom := netip.ParseAddr(p.Client)
 		to, errTo := netip.ParseAddr(p.Server)
 		if errFrom == nil && errTo == nil && from.Is4() != to.Is4() {
 			continue
 		}
-		if p.Protocol != "ICMP" {
+		if p.Protocol != "ICMP" && !onNode {
 			p.Port.Number = pick(d, numbers...)
 			if d.chance(20) {
 				p.Port.Number = uint16(1 + d.IntN(65535))
 			}
 		}
-		d.aim(w, &p)
+		if !onNode {
+			d.aim(w, &p)
+		}
 		if !slices.Contains(out, p) {
 			out = append(out, p)
 		}
@@ -271,4 +289,25 @@ func (d dice) aim(w *world, p *probe) {
 		}
 		return
 	}
+}
+
+// aimAtNode makes a probe go to a node port or host port, and reports whether the cluster has one.
+func (d dice) aimAtNode(w *world, p *probe) bool {
+	var ports []corev1.ContainerPort
+	for _, s := range w.services {
+		for _, port := range s.Spec.Ports {
+			ports = append(ports, corev1.ContainerPort{Protocol: port.Protocol, HostPort: port.NodePort})
+		}
+	}
+	for _, pod := range w.pods {
+		for _, c := range pod.Spec.Containers {
+			ports = append(ports, c.Ports...)
+		}
+	}
+	if ports = slices.DeleteFunc(ports, func(c corev1.ContainerPort) bool { return c.HostPort == 0 }); len(ports) == 0 {
+		return false
+	}
+	port := pick(d, ports...)
+	p.Server, p.Protocol, p.Port.Number = pick(d, pick(d, w.nodes...).Status.Addresses...).Address, string(port.Protocol), uint16(port.HostPort)
+	return true
 }

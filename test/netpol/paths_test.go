@@ -1,0 +1,215 @@
+package netpol
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
+)
+
+const (
+	answerLimit = 20 * time.Second       // for what must happen
+	silence     = 500 * time.Millisecond // for what must not
+)
+
+// TestPaths takes the probes of corpus/paths as connections that stay open.
+func TestPaths(t *testing.T) {
+	roottest.Need(t)
+	fixtures := corpus(t)
+	fixture := fixtures[slices.IndexFunc(fixtures, func(f fixture) bool { return f.name == "paths" })]
+	allowed, denying := fixture.cases[0], fixture.cases[1:]
+	k, err := newKernel(t.Context(), lab.Options{Manifests: fixture.inventory})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { must(t, k.close()) })
+	for _, p := range allowed.probes {
+		if a, err := netip.ParseAddr(p.Client); err == nil {
+			must(t, k.lab.AddOutside(t.Context(), a))
+		}
+	}
+
+	for _, c := range denying {
+		t.Run("revocation and Reject/"+c.name, func(t *testing.T) {
+			must(t, k.set(t.Context(), allowed.policies))
+			open := k.dial(t, c.probes)
+			open.check(t, func(x *call) error { return x.answered(1) })
+			must(t, k.set(t.Context(), strings.ReplaceAll(c.policies, "spec:\n", "spec:\n  onDeny: Reject\n")))
+			open.check(t, (*call).asExpected)
+			k.dial(t, c.probes).check(t, (*call).answeredOrRejected)
+		})
+	}
+	for _, name := range []string{"egress-denies-backends", "ingress-from-nodes"} {
+		t.Run("restart/"+name, func(t *testing.T) {
+			c := denying[slices.IndexFunc(denying, func(c testCase) bool { return c.name == name })]
+			must(t, k.set(t.Context(), c.policies))
+			open := k.dial(t, c.probes)
+			open.check(t, (*call).asExpected)
+			for _, n := range k.lab.Nodes {
+				must(t, k.lab.StopDaemon(n.Name))
+			}
+			slices.Concat(open, k.dial(t, c.probes)).check(t, (*call).asExpected)
+			for _, n := range k.lab.Nodes {
+				must(t, k.lab.StartDaemon(t.Context(), n.Name))
+			}
+			slices.Concat(open, k.dial(t, c.probes)).check(t, (*call).asExpected)
+		})
+	}
+	t.Run("small MTU", func(t *testing.T) {
+		must(t, k.set(t.Context(), allowed.policies))
+		k.narrowRoutes(t)
+		k.dial(t, allowed.probes).check(t, func(x *call) error { return x.answered(3000) })
+	})
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// narrowRoutes lowers the MTU of each node's routes to its pods, so that senders depend on its ICMP errors.
+func (k *kernel) narrowRoutes(t *testing.T) {
+	for _, p := range k.lab.Pods {
+		for _, a := range p.Addrs {
+			bridge := k.lab.Node(p.Node).Nets[p.Net].Bridge
+			if out, err := k.lab.Exec(t.Context(), p.Node, lab.Admin, "ip", "route", "replace", a.String(), "dev", bridge, "mtu", "lock", "1280"); err != nil {
+				t.Fatalf("%v: %s", err, out)
+			}
+		}
+	}
+}
+
+// call is the connection of a probe. It connects when it first sends.
+type call struct {
+	probe
+	lab     *lab.Lab
+	conn    net.Conn
+	answers *bufio.Reader
+	sent    int
+}
+
+type calls []*call
+
+func (k *kernel) dial(t *testing.T, probes []probe) (out calls) {
+	for _, p := range probes {
+		x := &call{probe: p, lab: k.lab}
+		t.Cleanup(func() {
+			if x.conn != nil {
+				x.conn.Close()
+			}
+		})
+		out = append(out, x)
+	}
+	return out
+}
+
+// check runs f for all calls concurrently.
+func (list calls) check(t *testing.T, f func(*call) error) {
+	t.Helper()
+	errs := make([]error, len(list))
+	var wg sync.WaitGroup
+	for i, x := range list {
+		wg.Add(1)
+		go func() {
+			defer wg.Done()
+			if err := f(x); err != nil {
+				errs[i] = fmt.Errorf("%s (%s): %w", x.probe, x.Because, err)
+			}
+		}()
+	}
+	wg.Wait()
+	if err := errors.Join(errs...); err != nil {
+		t.Error(err)
+	}
+}
+
+func (x *call) connect(wait time.Duration) error {
+	network, where, dialer := strings.ToLower(x.Protocol), x.Client, net.Dialer{Timeout: wait}
+	if a, err := netip.ParseAddr(x.Client); err == nil {
+		where, dialer.LocalAddr = "outside", &net.TCPAddr{IP: a.AsSlice()}
+		if network == "udp" {
+			dialer.LocalAddr = &net.UDPAddr{IP: a.AsSlice()}
+		}
+	}
+	return x.lab.Inside(where, func() error {
+		conn, err := dialer.Dial(network, net.JoinHostPort(x.Server, x.Port.String()))
+		if err == nil {
+			x.conn, x.answers = conn, bufio.NewReaderSize(conn, 1<<16)
+		}
+		return err
+	})
+}
+
+// exchange sends a line of at least size bytes and waits for its echo.
+func (x *call) exchange(size int, wait time.Duration) error {
+	if x.conn == nil {
+		if err := x.connect(wait); err != nil {
+			return err
+		}
+	}
+	x.sent++
+	line := fmt.Sprintf("%s<%d>\n", strings.Repeat("x", size), x.sent)
+	err := x.conn.SetDeadline(time.Now().Add(wait))
+	if err == nil {
+		_, err = x.conn.Write([]byte(line))
+	}
+	for got := ""; err == nil && !strings.HasSuffix(got, line); {
+		got, err = x.answers.ReadString('\n')
+	}
+	return err
+}
+
+// repeated is exchange with a long wait. UDP repeats, because a datagram can be lost to a lower MTU or a rate limit.
+func (x *call) repeated(size int) (err error) {
+	if x.Protocol == "TCP" {
+		return x.exchange(size, answerLimit)
+	}
+	for range answerLimit / time.Second {
+		if err = x.exchange(size, time.Second); !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, unix.EMSGSIZE) {
+			break
+		}
+	}
+	return err
+}
+
+func (x *call) answered(size int) error {
+	if err := x.repeated(size); err != nil {
+		return fmt.Errorf("allowed, but: %w", err)
+	}
+	return nil
+}
+
+func (x *call) asExpected() error {
+	if x.Expect == "allow" {
+		return x.answered(1)
+	}
+	if x.exchange(1, silence) == nil {
+		return errors.New("denied, but answered")
+	}
+	return nil
+}
+
+func (x *call) answeredOrRejected() error {
+	if x.Expect == "allow" {
+		return x.answered(1)
+	}
+	var errno unix.Errno
+	if err := x.repeated(1); !errors.As(err, &errno) {
+		return fmt.Errorf("want a rejection, got: %v", err)
+	}
+	return nil
+}
