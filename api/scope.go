@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 )
@@ -11,6 +12,8 @@ import (
 const (
 	// HeaderNodes is a request header with a node name or AllNodes. Without it, a daemon responds with its own data.
 	HeaderNodes = "Bulkhead-Nodes"
+	// HeaderNamespace is a request header with the namespace of [WithNamespace]. Older daemons ignore it.
+	HeaderNamespace = "Bulkhead-Namespace"
 	// HeaderCoverage is a response header with a Coverage as JSON.
 	HeaderCoverage = "Bulkhead-Coverage"
 	// EventCoverage is a stream event with a Coverage. It is sent whenever the coverage changes.
@@ -77,7 +80,23 @@ func ScopeOf(ctx context.Context) (Scope, bool) {
 	return s, ok
 }
 
+type namespaceKey struct{}
+
+// WithNamespace returns a context whose previews report only on a namespace, provided that the change is confined to it.
+func WithNamespace(ctx context.Context, namespace string) context.Context {
+	return context.WithValue(ctx, namespaceKey{}, namespace)
+}
+
+// NamespaceOf returns the namespace of [WithNamespace], or "".
+func NamespaceOf(ctx context.Context) string {
+	namespace, _ := ctx.Value(namespaceKey{}).(string)
+	return namespace
+}
+
 func sendScope(req *http.Request) {
+	if namespace := NamespaceOf(req.Context()); namespace != "" && req.URL.Path == PathPreview {
+		req.Header.Set(HeaderNamespace, url.PathEscape(namespace))
+	}
 	if s, ok := ScopeOf(req.Context()); ok {
 		req.Header.Set(HeaderNodes, s.Node)
 	}

@@ -4,13 +4,17 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"net/url"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// withScope passes the nodes that a request selects to the backend, and the coverage that the backend reports to the
-// response header.
+// withScope passes the nodes and the namespace that a request selects to the backend, and the coverage that the backend
+// reports to the response header.
 func withScope(ctx context.Context, w http.ResponseWriter, r *http.Request) context.Context {
+	if namespace, err := url.PathUnescape(r.Header.Get(api.HeaderNamespace)); err == nil && namespace != "" {
+		ctx = api.WithNamespace(ctx, namespace)
+	}
 	node := r.Header.Get(api.HeaderNodes)
 	if node == "" {
 		return ctx

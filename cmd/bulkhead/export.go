@@ -21,10 +21,10 @@ every exported object, so no verdict changes.`,
 		Example: "  kubectl bulkhead export > objects.yaml\n  kubectl apply -f objects.yaml\n  kubectl bulkhead export --release",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if a.Writer == nil {
+			if a.Backend == nil {
 				return cli.Usage(cmd, "export needs a Kubernetes cluster; run it as: kubectl bulkhead export")
 			}
-			export, err := a.Writer.Export(cmd.Context())
+			export, err := a.Backend.Export(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -40,7 +40,7 @@ every exported object, so no verdict changes.`,
 				}
 				return a.printPolicies(text)
 			}
-			released, err := a.Writer.Release(cmd.Context(), export)
+			released, err := a.Backend.Release(cmd.Context(), export)
 			for _, name := range released {
 				fmt.Fprintf(a.Out, "released  %s\n", quoted(name))
 			}

@@ -53,7 +53,7 @@ func (a *app) serveUI(ctx context.Context, port uint16, open bool) error {
 	}
 	page := web.New(a.SocketPath())
 	if a.Kube != nil {
-		page = web.NewWithTransport("the cluster", a.Transport())
+		page = web.NewWithTransport("the cluster", a.Backend)
 	}
 	link := "http://" + l.Addr().String() + page.Link()
 	fmt.Fprintf(a.Out, "open this link; it works once: %s\n", link)

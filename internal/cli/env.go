@@ -5,7 +5,6 @@ package cli
 import (
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/backend"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
-	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubewrite"
 )
 
 // labFolder contains the API socket of each lab, at NAME/api.sock.
@@ -37,9 +36,8 @@ type Env struct {
 
 	Plugin        bool               // the program was started as kubectl-bulkhead
 	Kube          *kubeclient.Client // nil if the command uses a local socket
-	Writer        *kubewrite.Writer  // likewise
+	Backend       *backend.Cluster   // likewise
 	kubeOptions   kubeclient.Options
-	transport     http.RoundTripper
 	namespace     string
 	allNamespaces bool
 	only          string // the namespace that responses are filtered by; empty: all
@@ -102,8 +100,8 @@ func (env *Env) Client() *api.Client {
 
 // RawClient is like Client, but it does not make text safe for a terminal.
 func (env *Env) RawClient() *api.Client {
-	if env.transport != nil {
-		return api.NewClientWithTransport("the cluster", env.transport)
+	if env.Backend != nil {
+		return api.NewClientWithTransport("the cluster", env.Backend)
 	}
 	return api.NewClient(env.SocketPath())
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"net/http"
 	"runtime"
 	"strings"
 	"time"
@@ -9,9 +8,8 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/backend"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
-	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubewrite"
-	"github.com/bulkhead-firewall/bulkhead/internal/cli/team"
 )
 
 // selectCluster decides whether the command uses a Kubernetes cluster or a local socket.
@@ -35,26 +33,21 @@ func (env *Env) selectCluster(cmd *cobra.Command) error {
 	}
 	version := ReadBuild().Version
 	env.Kube = kubeclient.New(env.kubeOptions, "kubectl-bulkhead/"+version)
-	env.transport = &team.Fallback{Daemon: kubeclient.NewDaemon(env.Kube, node, version), Kube: env.Kube.Client,
-		Namespace: env.Namespace, DaemonNamespace: env.kubeOptions.DaemonNamespace, Warn: env.Warn, Now: time.Now}
-	env.Writer = kubewrite.New(env.Kube, env.transport, kubewrite.Options{
+	env.Backend = backend.New(env.Kube, kubeclient.NewDaemon(env.Kube, node, version), backend.Options{
 		DefaultNamespace: env.defaultNamespace, Scope: env.Namespace, OnlyNamespace: env.namespace,
+		DaemonNamespace: env.kubeOptions.DaemonNamespace, Warn: env.Warn, Now: time.Now,
 		Attended: cmd.Name() == "ui" || env.Interactive && env.Output == "table",
 	})
-	env.transport = env.Writer
 	return nil
 }
 
 // Close rolls back a change of Kubernetes objects that still awaits confirmation.
 func (env *Env) Close() error {
-	if env.Writer == nil {
+	if env.Backend == nil {
 		return nil
 	}
-	return env.Writer.Close()
+	return env.Backend.Close()
 }
-
-// Transport returns the transport to the daemons of the Kubernetes cluster, or nil if the command uses a local socket.
-func (env *Env) Transport() http.RoundTripper { return env.transport }
 
 // Namespace returns the namespace that the command is limited to: that of --namespace, or else of the kubeconfig
 // context. It is empty with --all-namespaces, or if neither names one.

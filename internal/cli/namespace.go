@@ -31,6 +31,7 @@ func (env *Env) limitNamespace(cmd *cobra.Command) {
 	if f := cmd.Flags().Lookup("service"); f != nil {
 		names = append(names, f.Value.String())
 	}
+	cmd.SetContext(api.WithNamespace(cmd.Context(), env.Namespace()))
 	if cmd.Annotations[namespacedAnnotation] != "" && !slices.ContainsFunc(names, isQualified) {
 		env.only = env.Namespace()
 	}

@@ -23,8 +23,8 @@ var update = flag.Bool("update", false, "write the generated parts of pages unde
 var limits = []struct{ dir, name, unit, what, then string }{
 	{"policy", "maxFile", "bytes", "one policy file", "refused"},
 	{"policy", "maxNodes", "", "values of one policy", "refused"},
-	{"internal/node", "maxPolicyBytes", "bytes", "policies of one request", "refused"},
-	{"internal/node", "maxPolicies", "", "policies and shadows of a node", "refused"},
+	{"internal/model", "MaxPolicyBytes", "bytes", "policies of one request", "refused"},
+	{"internal/model", "MaxPolicies", "", "policies and shadows of a node", "refused"},
 	{"internal/node", "maxGenerations", "", "generations of the history", "the oldest is removed"},
 	{"internal/node", "maxHistory", "bytes", "size of the history", "the oldest generation is removed"},
 	{"internal/node", "maxObjectChanges", "", "changes in the Kubernetes API that can be undone", "the oldest is forgotten"},

@@ -100,7 +100,7 @@ func (a *app) simulateLive(ctx context.Context, paths []string, only bool) (simu
 	if err != nil {
 		return simulation{}, cli.BadInput(err)
 	}
-	p, err := a.Client().Preview(ctx, api.ApplyRequest{Files: files, Prune: only})
+	p, err := a.Client().Preview(ctx, api.ApplyRequest{Files: files, Prune: only, Kubernetes: only && a.Kube != nil})
 	if err != nil {
 		return simulation{}, err
 	}

@@ -1,25 +1,28 @@
 package impact
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/policy"
-	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
-// Risks describes traffic that was never observed and that a change would begin to deny: declared dependencies, and
+// risks describes traffic that was never observed and that a change would begin to deny: declared dependencies, and
 // outside hosts at another address. If the change restricts anything, dependencies with an unknown server count too.
-func Risks(view *identity.View, edges []flow.Edge, unseen []declared.Dependency, now, next simulate.World, restricts bool) (out []string) {
-	denies := func(e *flow.Edge) bool { return beginsToDeny(view, &now, &next, e) }
-	for _, d := range unseen {
+func (c *comparison) risks() []string {
+	out, denies := slices.Clone(c.Unread), c.beginsToDeny
+	restricts := len(c.Result.Created) > 0 || anyService(c.Plan, c.namespace, startsEnforcing(c.Plan))
+	for _, d := range c.Unseen {
 		unknownServer := d.Server == flow.End{}
 		if unknownServer && restricts || !unknownServer && denies(&flow.Edge{Key: d.Key}) {
 			out = append(out, d.String())
 		}
 	}
-	for _, e := range flow.Resolve(edges, view) {
+	for _, e := range flow.Resolve(c.Edges, c.View) {
 		if !e.Fragile() || !e.Allowed() {
 			continue
 		}
@@ -28,17 +31,20 @@ func Risks(view *identity.View, edges []flow.Edge, unseen []declared.Dependency,
 			out = append(out, e.Key.String()+": no DNS lookup was seen, so the rule breaks if the host moves")
 		}
 	}
+	if more := len(out) - change.MaxWarnings; more > 0 {
+		out = append(out[:change.MaxWarnings], fmt.Sprintf("and %d more; see: bulkhead review", more))
+	}
 	return out
 }
 
 // beginsToDeny reports whether the next policies or modes deny an edge that the current ones do not. An unknown
 // client is represented by an outside address.
-func beginsToDeny(view *identity.View, now, next *simulate.World, e *flow.Edge) bool {
-	seen := resolve.SeenEdge(view, e)
+func (c *comparison) beginsToDeny(e *flow.Edge) bool {
+	seen := resolve.SeenEdge(c.View, e)
 	if len(seen.Clients) == 0 {
 		seen.Clients = []identity.Peer{{Addr: resolve.SomeWorld}}
 	}
-	was, wasOutcome, _ := now.Strictest(&seen)
-	will, willOutcome, ok := next.Strictest(&seen)
+	was, wasOutcome, _ := c.now.Strictest(&seen)
+	will, willOutcome, ok := c.next.Strictest(&seen)
 	return ok && (will.Verdict == policy.Deny && was.Verdict != policy.Deny || willOutcome == policy.Deny && wasOutcome != policy.Deny)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
@@ -86,6 +87,8 @@ func (s *State) resolveNode(c policy.Connection) (*identity.View, policy.Connect
 	}
 	switch {
 	case node.Kind != identity.Node || node.Addr.IsValid() || w == nil:
+	case node == &c.Server && resolve.APIServerAt(view, w.Node, c.Protocol, c.Port).IsValid():
+		node.Addr = resolve.APIServerAt(view, w.Node, c.Protocol, c.Port)
 	case len(view.Nodes[w.Node].Addrs) > 0:
 		node.Addr = view.Nodes[w.Node].Addrs[0]
 	case !view.IsHere(w):

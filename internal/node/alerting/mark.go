@@ -8,7 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -18,8 +18,8 @@ func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMar
 	if len(list) == 0 {
 		return api.AlertMarked{}, api.Errorf(api.NotFound, "alert %q: not known; list alerts with: bulkhead alerts", m.ID)
 	}
-	if len(m.Message) > desired.MaxMessage {
-		return api.AlertMarked{}, api.Errorf(api.BadRequest, "message of %d bytes, limit %d", len(m.Message), desired.MaxMessage)
+	if len(m.Message) > change.MaxMessage {
+		return api.AlertMarked{}, api.Errorf(api.BadRequest, "message of %d bytes, limit %d", len(m.Message), change.MaxMessage)
 	}
 	if err := ServersOfAlert(m.ID, m.Servers, list); err != nil {
 		return api.AlertMarked{}, err

@@ -43,7 +43,7 @@ func (st *State) Apply(ctx context.Context, r api.ApplyRequest, check func(*Plan
 	if err := st.notPending(&r); err != nil {
 		return api.ApplyResult{}, nil, err
 	}
-	p, err := st.planRequest(r, false)
+	p, err := st.planRequest(r, *st.PlanOptions())
 	if err == nil {
 		err = check(p)
 	}
@@ -56,14 +56,6 @@ func (st *State) Apply(ctx context.Context, r api.ApplyRequest, check func(*Plan
 	out := p.Result
 	out.Generation, out.Pending = st.Snapshot().Generation, st.PendingRow()
 	return out, p.Records, nil
-}
-
-// DryRun returns the plan of an API request without applying it. Unlike Apply, it accepts changes to objects of the
-// Kubernetes API.
-func (st *State) DryRun(r api.ApplyRequest) (*Plan, error) {
-	st.change.Lock()
-	defer st.change.Unlock()
-	return st.planRequest(r, true)
 }
 
 // Mirror activates changes to policies and mode labels of the Kubernetes API, which have no generation because the API

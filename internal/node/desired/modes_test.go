@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -24,25 +24,10 @@ func TestModesThatStayAreNotTold(t *testing.T) {
 		{"all, as the standard is", before.With(nil, policy.Enforce), "shop/web: learn → enforce", 2},
 		{"all, another", before.With(nil, policy.Learn), "all other services: enforce → learn", 2},
 	} {
-		p := &Plan{ModesBefore: before, Modes: row.after}
+		p := &Plan{Plan: change.Plan{ModesBefore: before, Modes: row.after}}
 		stored := p.diffModes()
-		if told := strings.Join(p.Result.Modes, "; "); told != row.told || len(stored) != row.stored {
+		if told := strings.Join(state.DescribeModes(before, row.after), "; "); told != row.told || len(stored) != row.stored {
 			t.Errorf("%s: told %q, want %q; stored %+v, want %d", row.name, told, row.told, stored, row.stored)
 		}
-	}
-}
-
-// TestServiceToCome: a policy may name a service before its first workload, but not one that is known under another name.
-func TestServiceToCome(t *testing.T) {
-	labels := map[string]string{"com.docker.compose.project": "shop", "com.docker.compose.service": "db"}
-	p := Policy{}
-	p.Spec.PodSelector.MatchLabels = labels
-	held := map[store.PolicyRef]Policy{{Key: policy.Key{Namespace: "default", Name: "shop-db"}}: p}
-	db := identity.Service{Namespace: "default", Name: "db"}
-	if !selectsByName(held, db, nil) {
-		t.Error("a service to come is not known")
-	}
-	if selectsByName(held, db, []*identity.Remembered{{Namespace: "default", Name: "shop-db", Labels: labels}}) {
-		t.Error("default/db is taken for a service; it is default/shop-db")
 	}
 }

@@ -78,8 +78,6 @@ type formerState struct {
 
 // StateAt reconstructs the desired state at a time from the history.
 func (st *State) StateAt(at time.Time) (*formerState, error) {
-	st.change.Lock()
-	defer st.change.Unlock()
 	out := &formerState{Generation: st.Snapshot().Generation}
 	kept, oldest := out.Generation == 0, at
 	err := st.store.Generations(func(g store.Generation) bool {

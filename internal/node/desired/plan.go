@@ -1,13 +1,10 @@
 package desired
 
 import (
-	"fmt"
-	"maps"
-	"slices"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -27,16 +24,12 @@ const (
 	CauseFiles    = "policyDir"
 )
 
-// Limits of caller text in the history.
-const (
-	maxFileNames = 20   // of a generation's files
-	maxFileName  = 4096 // bytes; PATH_MAX of linux/limits.h
-	MaxMessage   = 1000 // bytes
-)
+// maxFileNames limits the file names of a generation in the history.
+const maxFileNames = 20
 
-// Plan is a change of policies and modes in progress. Callers edit Wanted and Modes; finish then computes the
-// difference.
+// Plan is a change of this node's state, with what is needed to store and replicate it.
 type Plan struct {
+	change.Plan
 	Cause   string
 	Message string
 	files   []string      // as the caller named them
@@ -44,23 +37,13 @@ type Plan struct {
 	Remote  bool          // other nodes wrote it
 	who     string        // of them
 
-	Before      *Policies
-	Wanted      map[store.PolicyRef]Policy // what is wanted
-	fresh       []policy.Policy            // what the request brought
 	AutoPromote map[store.PolicyRef]uint64 // shadows that are to be applied by themselves on so many connections
-	ModesBefore *Modes
-	Modes       *Modes               // wanted
-	Relabeled   []string             // namespaces whose mode label or annotations change
-	Orders      map[gossip.ID][]byte // documents that say a removal or a mode, by the replicated key that keeps them
+	Orders      map[gossip.ID][]byte       // documents that say a removal or a mode, by the replicated key that keeps them
 
 	Began           time.Time
 	Planned, Stored time.Time // steps of enact
-	At              time.Time // of the rules: began, unless the clock was set back
-	After           *Policies // from finish on
 	committed       uint64    // its generation, once it is stored
-	Result          api.ApplyResult
 	Change          store.Change
-	Diff            []state.PolicyChange
 	Records         []gossip.Record // replicated keys that it is, for the cluster
 
 	modeWrites []write // see draft
@@ -68,25 +51,17 @@ type Plan struct {
 	overridden func() map[store.PolicyRef]policy.Policy // see Hooks
 }
 
-// newPlan returns a plan that changes nothing. The caller holds the change lock until it is applied.
+// newPlan returns a plan that changes nothing. A caller that applies it holds the change lock until then.
 func (st *State) newPlan(cause string) *Plan {
-	now := st.current.Load()
-	p := &Plan{Cause: cause, Before: now.Policies, ModesBefore: now.Modes, Began: time.Now(), At: st.ExpiryNow()}
-	p.Wanted, p.Modes = maps.Clone(p.Before.ByRef), p.ModesBefore
-	p.overridden = st.hooks.Overridden
-	p.Result = api.ApplyResult{Created: []string{}, Changed: []string{}, Unchanged: []string{}, Removed: []string{}}
-	return p
+	return &Plan{Plan: change.New(st.Snapshot(), st.ExpiryNow()), Cause: cause, Began: time.Now(), overridden: st.hooks.Overridden}
 }
 
 // finish computes the difference from the current state and the store transaction. It fails if the policies are
 // invalid together.
-func (p *Plan) finish() (err error) {
+func (p *Plan) finish() error {
 	p.handOver()
-	if p.After, p.Diff, err = p.Before.With(p.Wanted, p.At); err != nil {
+	if err := p.Finish(); err != nil {
 		return err
-	}
-	if len(p.Diff) > 0 {
-		p.Result.Warnings = append(p.Result.Warnings, p.After.NewGroupWarnings(p.Before)...)
 	}
 	c := &p.Change
 	c.Put = map[string]store.Policy{}
@@ -96,7 +71,6 @@ func (p *Plan) finish() (err error) {
 	changes := make([]store.PolicyChange, 0, len(p.Diff))
 	c.Texts = map[store.Hash]string{}
 	for _, x := range p.Diff {
-		p.note(x)
 		if x.Shadow {
 			c.Evidence[x.StoreKey()] = nil // what was seen of another text says nothing of this one
 		}
@@ -122,18 +96,6 @@ func (p *Plan) finish() (err error) {
 	return nil
 }
 
-// note adds one change to the result.
-func (p *Plan) note(x state.PolicyChange) {
-	switch {
-	case x.Before == nil:
-		p.Result.Created = append(p.Result.Created, x.String())
-	case x.After == nil:
-		p.Result.Removed = append(p.Result.Removed, x.String())
-	default:
-		p.Result.Changed = append(p.Result.Changed, x.String())
-	}
-}
-
 func stateOf(h *Policy) *store.PolicyState {
 	if h == nil {
 		return nil
@@ -141,32 +103,7 @@ func stateOf(h *Policy) *store.PolicyState {
 	return &store.PolicyState{Text: store.HashOf(h.Text), From: h.From, File: h.Source}
 }
 
-// Unisolated lists the services that lose their last isolating policy in a direction, which no learned edge would
-// show. enforced are those in enforce mode.
-func (st *State) Unisolated(p *Plan) (warnings, enforced []string) {
-	if !slices.ContainsFunc(p.Diff, func(x state.PolicyChange) bool { return x.Before != nil && !x.Shadow }) {
-		return nil, nil
-	}
-	for _, w := range st.index.View().Workloads {
-		for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
-			if len(p.Before.Set.Selecting(w, dir)) == 0 || len(p.After.Set.Selecting(w, dir)) > 0 {
-				continue
-			}
-			side := fmt.Sprintf("%s of %s", dir, w.Service)
-			text := side + " is no longer isolated: all traffic passes unless a policy denies it"
-			if slices.Contains(warnings, text) || len(warnings) >= MaxWarnings {
-				continue
-			}
-			warnings = append(warnings, text)
-			if p.ModesBefore.Of(w.Service) == policy.Enforce {
-				enforced = append(enforced, side)
-			}
-		}
-	}
-	return warnings, enforced
-}
-
-// diffModes adds changed modes to the transaction. The result lists only services whose effective mode changes.
+// diffModes adds changed modes to the transaction.
 func (p *Plan) diffModes() []store.ModeChange {
 	var out []store.ModeChange
 	p.Change.Modes = map[string]*policy.Mode{}
@@ -178,6 +115,5 @@ func (p *Plan) diffModes() []store.ModeChange {
 		}
 		out = append(out, store.ModeChange{Service: c.Key(), Before: c.Before, After: c.After})
 	}
-	p.Result.Modes = state.DescribeModes(p.ModesBefore, p.Modes)
 	return out
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/lastgood"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
@@ -54,7 +55,7 @@ func (st *State) usePolicyFiles(files lastgood.Files[[]policy.Policy]) error {
 	if p.Change.Generation == nil && maps.EqualFunc(p.Change.Files, st.policyFiles.Texts(), bytes.Equal) {
 		return nil // a file that was refused is still refused
 	}
-	open, _ := st.Unisolated(p)
+	open, _ := impact.Unisolated(&p.Plan)
 	for _, text := range open {
 		st.log.Warn("policyDir opens a service", "reason", text)
 	}

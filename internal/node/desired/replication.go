@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -198,8 +199,8 @@ func (p *Plan) stamp() {
 		}
 	}
 	p.who = strings.Join(slices.Sorted(maps.Keys(writers)), ", ")
-	if len(p.who) > MaxMessage {
-		p.who = p.who[:MaxMessage]
+	if len(p.who) > change.MaxMessage {
+		p.who = p.who[:change.MaxMessage]
 	}
 }
 

@@ -53,7 +53,7 @@ func (st *State) switchOn(ctx context.Context, r api.ApplyRequest) (api.ApplyRes
 func (st *State) publishSwitch(ctx context.Context, r api.ApplyRequest) (*Plan, error) {
 	st.publishing.Lock()
 	defer st.publishing.Unlock()
-	p, err := st.planRequest(r, false)
+	p, err := st.planRequest(r, *st.PlanOptions())
 	if err != nil {
 		return nil, err
 	}

@@ -2,17 +2,10 @@ package desired
 
 import (
 	"github.com/bulkhead-firewall/bulkhead/firewall"
-	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/policy"
-	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
-
-// World wraps policies and modes for package simulate.
-func World(view *identity.View, set *policy.Set, m *Modes) simulate.World {
-	return (&Snapshot{Policies: &Policies{Set: set}, Modes: m, View: view}).World()
-}
 
 func onDenyFor(o config.OnDeny, d policy.Direction) policy.OnDeny {
 	if d == policy.Egress {

@@ -29,7 +29,7 @@ func (k *API) planNamespace(p *desired.Plan, name string, o *live.Object) {
 	if o != nil {
 		values = o.Modes
 	}
-	err := k.desired.SetModeLabels(p, name, values)
+	err := p.SetLabels(name, values, k.desired.PlanOptions())
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if delete(k.invalidModes, name); err != nil {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
@@ -172,7 +173,7 @@ func (k *API) planOne(p *desired.Plan, key string, o *live.Object, old []store.P
 		k.mu.Lock()
 		k.refused[key] = o
 		k.mu.Unlock()
-		return nil, errors.New(desired.Overridden(s, held.From))
+		return nil, errors.New(change.Overridden(s, held.From))
 	}
 	k.mu.Lock()
 	delete(k.refused, key)

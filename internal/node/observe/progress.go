@@ -12,7 +12,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // Learning reports the learning progress of each service.
@@ -122,13 +121,12 @@ func uncalledPorts(ev *Evidence) map[identity.Service][]string {
 	return out
 }
 
-// NotReady explains why services, or all if none is given, are not ready for enforcement. It skips enforced
-// services.
-func (ob *Observer) NotReady(ev *Evidence, services []identity.Service) (out []string) {
+// NotReady returns the first reason why each service is not ready for enforcement.
+func (ob *Observer) NotReady(ev *Evidence) map[identity.Service]string {
+	out := map[identity.Service]string{}
 	for _, row := range ob.learning(ev).Services {
-		wanted := len(services) == 0 || slices.ContainsFunc(services, func(s identity.Service) bool { return s.String() == row.Service })
-		if wanted && !row.Ready && row.Mode != policy.Enforce.String() {
-			out = append(out, fmt.Sprintf("%s is not ready to be enforced: %s; see bulkhead learn", row.Service, row.Missing[0]))
+		if s, err := identity.ParseService(row.Service); err == nil && !row.Ready {
+			out[s] = row.Missing[0]
 		}
 	}
 	return out

@@ -16,8 +16,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/backend"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
-	"github.com/bulkhead-firewall/bulkhead/internal/cli/team"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
@@ -197,8 +197,9 @@ func (c *cluster) RoundTrip(*http.Request) (*http.Response, error) {
 
 // team returns the client of a user who can read only one namespace.
 func (c *cluster) team(namespace string) *api.Client {
-	return api.NewClientWithTransport("the cluster", &team.Fallback{Daemon: c, Kube: c.kube().Client, Namespace: func() string { return namespace },
-		DaemonNamespace: "kube-system", Warn: c.t.Logf, Now: c.clock})
+	scope := func() string { return namespace }
+	return api.NewClientWithTransport("the cluster", backend.New(c.kube(), c, backend.Options{
+		Scope: scope, DefaultNamespace: scope, DaemonNamespace: "kube-system", Warn: c.t.Logf, Now: c.clock}))
 }
 
 // objects returns the published objects of a namespace as JSON, by name.

@@ -53,8 +53,8 @@ func (p *Publisher) newSnapshot(ev *observe.Evidence) *snapshot {
 	s := &snapshot{
 		Evidence: ev, modes: state.Modes, observers: p.Cluster.Observers(), profiles: flow.Profiles(ev.Edges, ev.View, p.Config.LabelOrder),
 		heartbeat: p.heartbeatName(),
-		active:    desired.World(ev.View, state.Policies.Set, state.Modes),
-		imposed:   desired.World(ev.View, state.Policies.Set.Without(namespaced...), state.Modes),
+		active:    state.At(ev.View).World(),
+		imposed:   state.At(ev.View).WithoutQuarantines().WithSet(state.Policies.Set.Without(namespaced...)).World(),
 		edges:     map[identity.Service][]*edge{}, alerts: map[string][]*alert.Alert{}, members: map[identity.Service][]*identity.Workload{},
 		fronts: map[identity.Service][]*identity.KubeService{}, named: map[string]*identity.KubeService{},
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -19,13 +19,7 @@ import (
 func (q *Service) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResult, error) {
 	begin := time.Now()
 	q.preparePromotion(ctx, r)
-	out, writes, err := q.desired.Apply(ctx, r, func(p *desired.Plan) error {
-		if r.Token == "" {
-			return nil
-		}
-		shown := q.ComparePlan(p)
-		return checkToken(p, r.Token, &shown)
-	})
+	out, writes, err := q.desired.Apply(ctx, r, q.tokenCheck(r))
 	if err == nil && r.Wait != "" {
 		awaited := writes
 		if r.Do == api.DoLift || slices.Contains(r.Services, desired.AllServices) {
@@ -36,6 +30,25 @@ func (q *Service) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 		out.Warnings = append(out.Warnings, q.cluster.Overwritten(writes)...)
 	}
 	return out, err
+}
+
+// tokenCheck returns the function that verifies the token of a request under the change lock. The edges are evaluated
+// before the lock is taken, and again only if another change came in between.
+func (q *Service) tokenCheck(r api.ApplyRequest) func(*desired.Plan) error {
+	if r.Token == "" {
+		return func(*desired.Plan) error { return nil }
+	}
+	var token string
+	early, err := q.desired.DryRun(r, "")
+	if err == nil {
+		token = q.ComparePlan(early).Token
+	}
+	return func(p *desired.Plan) error {
+		if err != nil || p.Before != early.Before || p.ModesBefore != early.ModesBefore || p.Token(nil) != early.Token(nil) {
+			token = q.ComparePlan(p).Token
+		}
+		return change.CheckToken(r.Token, token)
+	}
 }
 
 // await waits until writes are active on all other nodes, and includes those that cannot receive them in the result.
@@ -69,23 +82,18 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 	if _, err := policy.ParseMode(want.Mode); err != nil && want.Mode != api.ModeDefault {
 		return api.ServiceMode{}, api.Errorf(api.BadRequest, "%v", err)
 	}
-	r := api.ApplyRequest{Mode: want.Mode, Services: []string{want.Service}}
+	r := api.ApplyRequest{Mode: want.Mode, Services: []string{want.Service}, Token: want.Token}
 	var does api.Preview
-	var early []string
-	var ev *observe.Evidence
-	if want.Mode == policy.Enforce.String() || want.Mode == api.ModeDefault {
-		ev = q.observer.Evidence(ctx)
+	if want.Mode == policy.Enforce.String() || want.Mode == api.ModeDefault { // other modes break nothing, and may be urgent
+		if p, err := q.desired.DryRun(r, ""); err == nil { // Apply reports the error
+			p.Result.Warnings = nil // and these
+			does = q.previewPlan(ctx, p)
+		}
 	}
-	result, _, err := q.desired.Apply(ctx, r, func(p *desired.Plan) error {
-		if ev == nil && want.Token == "" {
-			return nil // leaving mode enforce breaks nothing, and may be urgent
-		}
-		does, early = q.ComparePlan(p), q.whyNotReady(ev, r, p)
-		if ev != nil && want.Token == "" { // the caller has seen no preview
-			early = slices.Concat(early, ev.Gaps, risks(p, ev))
-		}
-		return checkToken(p, want.Token, &does)
-	})
+	if want.Token == "" { // the caller has seen no preview
+		does.Warnings = slices.Concat(does.Warnings, does.Incomplete, does.Risks)
+	}
+	result, _, err := q.desired.Apply(ctx, r, q.tokenCheck(r))
 	if err != nil {
 		return api.ServiceMode{}, err
 	}
@@ -101,23 +109,9 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 			}
 		}
 	}
-	is.Warnings = slices.Concat(result.Warnings, is.Warnings, early)
+	is.Warnings = slices.Concat(result.Warnings, is.Warnings, does.Warnings)
 	for _, b := range does.Breaks {
 		is.Warnings = append(is.Warnings, fmt.Sprintf("%s was seen and is denied now: %s", apirow.NameOfRow(&b.Edge), b.Reason))
 	}
 	return is, nil
-}
-
-// whyNotReady says why it is early to enforce the services of a request.
-func (q *Service) whyNotReady(ev *observe.Evidence, r api.ApplyRequest, p *desired.Plan) []string {
-	if ev != nil && len(p.Relabeled) > 0 {
-		if services := newlyEnforced(p, ev.View); len(services) > 0 {
-			return q.observer.NotReady(ev, services)
-		}
-	}
-	services, err := desired.ParseServices(r.Services)
-	if ev == nil || r.Mode != policy.Enforce.String() || len(r.Services) == 0 || err != nil {
-		return nil
-	}
-	return q.observer.NotReady(ev, services)
 }

@@ -6,9 +6,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
-	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -39,10 +38,9 @@ func (q *Service) mentionGrants(suggestions []flow.Suggestion) error {
 	return err
 }
 
-// droppedFrames returns the recorded frames with a foreign source that a plan would drop.
-func (q *Service) droppedFrames(view *identity.View, p *desired.Plan) []api.PreviewRow {
-	return sources.Breaks(view, sources.State{Set: p.Before.Set, Modes: &desired.Snapshot{Modes: p.ModesBefore}},
-		sources.State{Set: p.After.Set, Modes: &desired.Snapshot{Modes: p.Modes}}, q.alerts.List.List())
+// droppedFrames returns the recorded frames with a foreign source that a change would drop.
+func (q *Service) droppedFrames(before, after *state.State) []api.PreviewRow {
+	return sources.Breaks(before.View, sources.State{Set: before.Policies.Set, Modes: before}, sources.State{Set: after.Policies.Set, Modes: after}, q.alerts.List.List())
 }
 
 // grant adds the policies that grant the source addresses recorded in spoof alerts.

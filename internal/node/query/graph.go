@@ -13,22 +13,21 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // Graph returns the learned edges and the running services. With a scope, it returns only the edges that the nodes in
 // it have counted themselves.
 func (q *Service) Graph(ctx context.Context) (api.Graph, error) {
-	state := q.desired.Snapshot()
+	now := q.desired.Snapshot()
 	if _, scoped := api.ScopeOf(ctx); !scoped {
-		return q.graphOf(q.observer.Edges(), state.Policies.Set, state.Modes), nil
+		return q.graphOf(q.observer.Edges(), now), nil
 	}
 	edges, err := q.currentEdges(ctx)
-	return q.graphOf(edges, state.Policies.Set, state.Modes), err
+	return q.graphOf(edges, now), err
 }
 
-// graphOf returns the service graph evaluated against policies and modes.
-func (q *Service) graphOf(edges []flow.Edge, set *policy.Set, m *desired.Modes) api.Graph {
+// graphOf returns the service graph evaluated against a state.
+func (q *Service) graphOf(edges []flow.Edge, s *desired.Snapshot) api.Graph {
 	view := q.observer.ClusterView()
 	running := map[identity.Service]int{}
 	for _, w := range view.Workloads {
@@ -36,8 +35,8 @@ func (q *Service) graphOf(edges []flow.Edge, set *policy.Set, m *desired.Modes) 
 			running[w.Service]++
 		}
 	}
-	judge := desired.World(view, set, m)
-	out := impact.Graph(edges, running, m.Of, func(e *flow.Edge) string { return impact.Verdict(&judge, view, e) })
+	judge := s.At(view).World()
+	out := impact.Graph(edges, running, s.Modes.Of, func(e *flow.Edge) string { return impact.Verdict(&judge, view, e) })
 	markHosts(out.Nodes, view)
 	return out
 }
@@ -93,7 +92,7 @@ func (q *Service) GraphAt(_ context.Context, at time.Time) (api.Graph, error) {
 	if err != nil {
 		return api.Graph{}, err
 	}
-	out := q.graphOf(q.observer.Edges(), then.Rules.Set, then.Modes)
+	out := q.graphOf(q.observer.Edges(), q.desired.Snapshot().WithoutQuarantines().With(then.Rules, then.Modes))
 	out.Edges = slices.DeleteFunc(out.Edges, func(e api.Edge) bool { return e.First.After(at) })
 	out.Generation, out.Notes = &then.Generation, then.Notes
 	return out, nil

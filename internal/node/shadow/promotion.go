@@ -223,8 +223,8 @@ func (c *Counts) stillDenied(snap *desired.Policies, of []store.PolicyRef, edges
 			seen = append(seen, resolve.SeenEdge(view, e))
 		}
 	}
-	m := tr.desired.Snapshot().Modes
-	now, then := desired.World(view, snap.Set, m), desired.World(view, snap.Promoted(of...), m)
+	base := tr.desired.Snapshot().At(view).WithoutQuarantines() // a shadow outlasts them
+	now, then := base.WithSet(snap.Set).World(), base.WithSet(snap.Promoted(of...)).World()
 	report := simulate.Compare(&now, then, seen)
 	for _, c := range slices.Concat(report.Breaks, report.Denies) {
 		if c.Before == policy.Deny {

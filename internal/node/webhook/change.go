@@ -9,6 +9,7 @@ import (
 	admissionv1 "k8s.io/api/admission/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // collectors delete objects in bulk. They do not show warnings, and previews would delay the deletion of a namespace.
@@ -18,14 +19,14 @@ var collectors = []string{
 	"system:serviceaccount:kube-system:generic-garbage-collector",
 }
 
-// change is an admission request that can affect traffic.
-type change struct {
+// request is an admission request that can affect traffic.
+type request struct {
 	operation admissionv1.Operation
 	object    *live.Object // the new version, or the deleted one
 }
 
 // readChange returns nil for a request that needs no preview.
-func readChange(r *admissionv1.AdmissionRequest) (*change, error) {
+func readChange(r *admissionv1.AdmissionRequest) (*request, error) {
 	kind := live.Kind(r.Resource.Resource)
 	if kind != live.Namespaces && !kind.HoldsPolicies() || r.SubResource != "" || slices.Contains(collectors, r.UserInfo.Username) {
 		return nil, nil
@@ -41,13 +42,13 @@ func readChange(r *admissionv1.AdmissionRequest) (*change, error) {
 	case after == nil && (before == nil || kind == live.Namespaces):
 		return nil, nil
 	case after == nil:
-		return &change{admissionv1.Delete, before}, nil
+		return &request{admissionv1.Delete, before}, nil
 	case before == nil:
-		return &change{admissionv1.Create, after}, nil
+		return &request{admissionv1.Create, after}, nil
 	case before.Policy == after.Policy && maps.Equal(before.Modes, after.Modes):
 		return nil, nil
 	}
-	return &change{admissionv1.Update, after}, nil
+	return &request{admissionv1.Update, after}, nil
 }
 
 func readObject(kind live.Kind, raw json.RawMessage) (*live.Object, error) {
@@ -63,9 +64,13 @@ func readObject(kind live.Kind, raw json.RawMessage) (*live.Object, error) {
 
 // namespace returns the namespace whose edges the author of a change may see. It is empty for a cluster-wide policy,
 // whose author may see all.
-func (c *change) namespace() string {
+func (c *request) namespace() string {
 	if c.object.Kind == live.Namespaces {
 		return c.object.Name
 	}
 	return c.object.Namespace
+}
+
+func (c *request) key() policy.Key {
+	return policy.Key{Kind: c.object.Kind.One(), Namespace: c.object.Namespace, Name: c.object.Name}
 }

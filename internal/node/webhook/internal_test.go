@@ -32,19 +32,23 @@ func TestPreviewsShareASlowSurvey(t *testing.T) {
 		go s.run(t.Context())
 		begin := time.Now()
 		for range 3 {
-			if s.recent(t.Context()) != nil || time.Since(begin) != surveyWait { // the clock is simulated
+			if _, current := s.recent(t.Context()); current || time.Since(begin) != surveyWait { // the clock is simulated
 				t.Fatalf("waited %v for a node that does not respond", time.Since(begin))
 			}
 		}
 		late := &observe.Evidence{}
 		answer <- late
 		synctest.Wait()
-		if s.recent(t.Context()) != late {
+		if got, current := s.recent(t.Context()); got != late || !current {
 			t.Error("a recent survey was not reused")
 		}
 		time.Sleep(2 * surveyReuse)
-		go func() { answer <- &observe.Evidence{} }()
-		if got := s.recent(t.Context()); got == nil || got == late {
+		if got, current := s.recent(t.Context()); got != late || current {
+			t.Error("the previous survey was not used while the next one is late")
+		}
+		answer <- &observe.Evidence{}
+		synctest.Wait()
+		if got, _ := s.recent(t.Context()); got == nil || got == late {
 			t.Error("an old survey was not repeated")
 		}
 	})

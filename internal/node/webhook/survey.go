@@ -3,6 +3,7 @@ package webhook
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
@@ -21,6 +22,7 @@ const (
 type surveys struct {
 	collect  func(context.Context) *observe.Evidence
 	requests chan *survey // size 1
+	previous atomic.Pointer[observe.Evidence]
 
 	mu      sync.Mutex
 	current *survey // nil while none is running or recent
@@ -32,8 +34,9 @@ type survey struct {
 	evidence *observe.Evidence // set before done is closed
 }
 
-// recent returns the result of a recent survey, or nil if that takes too long.
-func (s *surveys) recent(ctx context.Context) *observe.Evidence {
+// recent returns the result of a recent survey and true. If that takes too long, it returns the previous result, which
+// may be nil.
+func (s *surveys) recent(ctx context.Context) (*observe.Evidence, bool) {
 	s.mu.Lock()
 	if s.current == nil {
 		s.current = &survey{late: time.Now().Add(surveyWait), done: make(chan struct{})}
@@ -49,9 +52,9 @@ func (s *surveys) recent(ctx context.Context) *observe.Evidence {
 	}
 	select {
 	case <-current.done:
-		return current.evidence
+		return current.evidence, true
 	default:
-		return nil
+		return s.previous.Load(), false
 	}
 }
 
@@ -61,6 +64,7 @@ func (s *surveys) run(ctx context.Context) {
 		select {
 		case current := <-s.requests:
 			current.evidence = s.collect(ctx)
+			s.previous.Store(current.evidence)
 			close(current.done)
 		case <-ctx.Done():
 			return

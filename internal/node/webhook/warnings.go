@@ -15,7 +15,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/kubesync"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/kube"
@@ -33,20 +34,21 @@ const (
 const previewHint = "for a full preview, run: kubectl bulkhead policy diff -f FILE"
 
 // warnings previews a change.
-func (w *Webhook) warnings(ctx context.Context, c *change) []string {
+func (w *Webhook) warnings(ctx context.Context, c *request) []string {
 	if c.object.Kind == live.Namespaces && c.operation == admissionv1.Create {
 		return invalidModes(c.object)
 	}
-	var shadow bool
-	p, err := w.desired.PlanObject(func(p *desired.Plan) { shadow = w.plan(p, c) })
-	if err != nil {
+	p := change.New(w.desired.Snapshot(), w.desired.ExpiryNow())
+	shadow := w.plan(&p, c)
+	if err := p.Finish(); err != nil {
 		return []string{"Bulkhead could not activate this change: " + err.Error()}
 	}
 	notes := limited(p.Result.Warnings, maxOthers, "warnings")
+	p.Result.Warnings = nil
 	if shadow {
-		return append(notes, w.promotionWarnings(ctx, c, p)...)
+		return append(notes, w.effects(ctx, c, p.Promoting(c.key()), "once promoted, would")...)
 	}
-	return append(notes, w.effects(ctx, c, p, "would")...)
+	return append(notes, w.effects(ctx, c, &p, "would")...)
 }
 
 // invalidModes checks a new Namespace without using the state of the cluster. The API server reports that an object
@@ -61,13 +63,13 @@ func invalidModes(o *live.Object) (warnings []string) {
 }
 
 // plan writes a change into a plan and reports whether it stores a shadow.
-func (w *Webhook) plan(p *desired.Plan, c *change) (shadow bool) {
+func (w *Webhook) plan(p *change.Plan, c *request) (shadow bool) {
 	o := c.object
 	switch {
 	case o.Kind == live.Namespaces:
-		w.desired.ProposeModeLabels(p, o.Name, o.Modes)
+		p.ProposeLabels(o.Name, o.Modes, w.desired.PlanOptions())
 	case c.operation == admissionv1.Delete:
-		p.DeleteObject(policy.Key{Kind: o.Kind.One(), Namespace: o.Namespace, Name: o.Name})
+		p.DeleteObject(c.key())
 	default:
 		parsed, usable, problem := kubesync.ReadPolicy(o)
 		if problem != nil {
@@ -81,30 +83,23 @@ func (w *Webhook) plan(p *desired.Plan, c *change) (shadow bool) {
 	return false
 }
 
-// promotionWarnings previews the promotion of the shadow that a plan stores.
-func (w *Webhook) promotionWarnings(ctx context.Context, c *change, p *desired.Plan) []string {
-	if len(p.Diff) == 0 {
-		return nil
-	}
-	o := c.object
-	return w.effects(ctx, c, p.Promoting(policy.Key{Kind: o.Kind.One(), Namespace: o.Namespace, Name: o.Name}), "once promoted, would")
-}
-
 // effects describes what a plan does to the edges that the author of a change may see. It omits the deciding rules and
 // the causes of an incomplete preview, which can name objects of other namespaces.
-func (w *Webhook) effects(ctx context.Context, c *change, p *desired.Plan, would string) []string {
+func (w *Webhook) effects(ctx context.Context, c *request, p *change.Plan, would string) []string {
 	if len(p.Diff)+len(p.Result.Modes) == 0 {
 		return nil
 	}
 	var out []string
-	evidence := w.surveys.recent(ctx)
+	survey, current := w.surveys.recent(ctx)
 	switch {
-	case evidence == nil:
+	case !current:
 		out = append(out, "this preview is incomplete: some nodes did not report their recent connections in time; "+previewHint)
-	case len(evidence.Gaps) > 0:
+	case len(survey.Gaps) > 0:
 		out = append(out, "this preview is incomplete: the connections of some nodes are not fully known; "+previewHint)
 	}
-	shown := w.query.PreviewNamespace(p, c.namespace(), evidence)
+	evidence := w.query.Evidence(survey)
+	evidence.Unread = nil // it names nodes
+	shown := impact.Of(p, evidence, c.namespace())
 	denied := w.edges(shown.Breaks, would+" deny %s")
 	denied = append(denied, w.edges(slices.DeleteFunc(shown.Denies, func(r api.PreviewRow) bool { return r.Already }), would+" deny %s in mode enforce")...)
 	out = append(out, limited(denied, maxDenials, "denied edges")...)

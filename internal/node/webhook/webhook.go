@@ -55,7 +55,7 @@ type Webhook struct {
 // preview is a request that waits for a worker.
 type preview struct {
 	ctx      context.Context
-	change   *change
+	request  *request
 	warnings chan<- []string // size 1
 }
 
@@ -161,7 +161,7 @@ func (w *Webhook) work(ctx context.Context) {
 	for {
 		select {
 		case p := <-w.previews:
-			p.warnings <- printable(w.warnings(p.ctx, p.change))
+			p.warnings <- printable(w.warnings(p.ctx, p.request))
 		case <-ctx.Done():
 			return
 		}

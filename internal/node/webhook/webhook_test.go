@@ -98,10 +98,11 @@ func (c *caller) expect(t *testing.T, resource, before, after string, want ...st
 
 func TestWarnings(t *testing.T) {
 	const (
-		api     = "shop/api → shop/db TCP/5432 (1,200 connections, AGE)"
-		web     = "shop/web → shop/db TCP/5432 (1 connection, AGE)"
-		enforce = "labels: {bulkhead.dev/mode: enforce}"
-		global  = "apiVersion: bulkhead.dev/v1alpha1\nkind: GlobalPolicy\nmetadata: {name: a}\nspec: {namespaceSelector: {}, ingress: [{action: Deny, ports: [{port: 5432}]}]}"
+		api      = "shop/api → shop/db TCP/5432 (1,200 connections, AGE)"
+		web      = "shop/web → shop/db TCP/5432 (1 connection, AGE)"
+		notReady = " is not ready to be enforced"
+		enforce  = "labels: {bulkhead.dev/mode: enforce}"
+		global   = "apiVersion: bulkhead.dev/v1alpha1\nkind: GlobalPolicy\nmetadata: {name: a}\nspec: {namespaceSelector: {}, ingress: [{action: Deny, ports: [{port: 5432}]}]}"
 	)
 	c, db, shop := start(t), dbPolicy("db", "enforce", "api"), namespace("shop", "")
 	for name, row := range map[string]struct {
@@ -114,10 +115,10 @@ func TestWarnings(t *testing.T) {
 		"shadow":            {"policies", "", dbPolicy("db.shadow", "shadow", "nobody"), []string{"once promoted, would deny " + api}},
 		"cluster-wide":      {"globalpolicies", "", global, []string{"would deny " + api}},
 		"unreadable":        {"policies", "", "[1]", []string{"Bulkhead has no preview of this change"}},
-		"label":             {"namespaces", shop, namespace("shop", enforce), []string{"would deny " + web}},
-		"label elsewhere":   {"namespaces", namespace("bank", ""), namespace("bank", enforce), []string{"would deny bank/app → bank/vault TCP/8200"}},
-		"annotation":        {"namespaces", shop, namespace("shop", "annotations: {mode.bulkhead.dev/db: enforce}"), []string{"would deny " + web}},
-		"exception":         {"namespaces", shop, namespace("shop", enforce+", annotations: {mode.bulkhead.dev/db: alert}"), nil},
+		"label":             {"namespaces", shop, namespace("shop", enforce), []string{"would deny " + web, "shop/api" + notReady, "shop/db" + notReady, "shop/web" + notReady}},
+		"label elsewhere":   {"namespaces", namespace("bank", ""), namespace("bank", enforce), []string{"would deny bank/app → bank/vault TCP/8200", "bank/app" + notReady, "bank/vault" + notReady}},
+		"annotation":        {"namespaces", shop, namespace("shop", "annotations: {mode.bulkhead.dev/db: enforce}"), []string{"would deny " + web, "shop/db" + notReady}},
+		"exception":         {"namespaces", shop, namespace("shop", enforce+", annotations: {mode.bulkhead.dev/db: alert}"), []string{"shop/api" + notReady, "shop/web" + notReady}},
 		"invalid":           {"namespaces", shop, namespace("shop", `annotations: {mode.bulkhead.dev/db: "on\e"}`), []string{`mode "on\x1b": want learn, alert or enforce`}},
 		"new and invalid":   {"namespaces", "", namespace("new", "labels: {bulkhead.dev/mode: audit}"), []string{`label bulkhead.dev/mode: mode "audit"`}},
 		"existing name":     {"namespaces", "", namespace("shop", enforce), nil},

@@ -1,0 +1,267 @@
+// Package backend is what `kubectl bulkhead` works on. A [Cluster] presents three sources as the API of one daemon, so
+// that commands and the map need no second code path:
+//
+//   - Kubernetes objects, to which changes of policies and modes are written with the user's own credentials;
+//   - a daemon, for previews, queries and the emergency switch;
+//   - ServiceGraphs (package team), for a user who may not reach the daemons.
+//
+// Package change plans the requests for all of them.
+package backend
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/backend/team"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+)
+
+// settleTime limits the wait until the daemon has seen a change.
+const settleTime = 10 * time.Second
+
+// Options describe the command that uses a Cluster.
+type Options struct {
+	DefaultNamespace func() string // of policies that name none; empty: "default"
+	Scope            func() string // namespace that the history and rollbacks are limited to; empty: all
+	OnlyNamespace    string        // if set, policies of other namespaces are rejected
+	DaemonNamespace  string        // empty: the chart's usual one
+	Warn             func(format string, args ...any)
+	Now              func() time.Time
+
+	// Attended means that the process keeps running until a change is confirmed, so that it can roll it back.
+	Attended bool
+}
+
+// Cluster is an http.RoundTripper for the daemon's API. It is safe for concurrent use.
+type Cluster struct {
+	kube    *kubeclient.Client
+	tunnel  http.RoundTripper           // to a daemon
+	graphs  atomic.Pointer[team.Graphs] // nil until RBAC has denied the tunnel
+	daemon  *api.Client                 // uses the tunnel, or else the graphs
+	options Options
+	pending pending
+}
+
+// New returns a Cluster that reaches a daemon through tunnel. Call Close when done.
+func New(kube *kubeclient.Client, tunnel http.RoundTripper, o Options) *Cluster {
+	b := &Cluster{kube: kube, tunnel: tunnel, options: o}
+	b.daemon = api.NewClientWithTransport("the cluster", forwarder{b})
+	return b
+}
+
+func (b *Cluster) preview(ctx context.Context, r api.ApplyRequest) (api.Preview, error) {
+	p, err := b.plan(ctx, r)
+	if err != nil {
+		return api.Preview{}, err
+	}
+	if p == nil {
+		r.Kubernetes = false
+		return b.daemon.Preview(ctx, r)
+	}
+	return b.previewPlan(ctx, p)
+}
+
+func (b *Cluster) previewPlan(ctx context.Context, p *plan) (api.Preview, error) {
+	r, err := p.request()
+	if err != nil {
+		return api.Preview{}, err
+	}
+	preview, err := b.daemon.Preview(ctx, r)
+	if graphs := b.graphs.Load(); graphs != nil {
+		preview, err = graphs.Preview(ctx, r)
+	}
+	preview.Warnings = append(preview.Warnings, p.warnings...)
+	return preview, err
+}
+
+func (b *Cluster) apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResult, error) {
+	if r.Do == api.DoRollback && r.Generation == nil && (r.Pending == 0 && b.pending.get() != nil || r.Pending >= firstObjectChange) {
+		return b.rollBackPending(ctx, r.Pending)
+	}
+	if r.Kubernetes {
+		return api.ApplyResult{}, change.Check(&r, false)
+	}
+	p, err := b.plan(ctx, r)
+	if err != nil {
+		return api.ApplyResult{}, err
+	}
+	if p == nil {
+		return b.daemon.Apply(ctx, r)
+	}
+	within, err := b.checkRequest(ctx, r, p)
+	if err != nil {
+		return api.ApplyResult{}, err
+	}
+	edits, err := b.edits(ctx, p)
+	if err != nil {
+		return api.ApplyResult{}, err
+	}
+	changes, err := b.check(ctx, edits)
+	if err != nil {
+		return api.ApplyResult{}, withSuffix(err, "; nothing was changed")
+	}
+	done, err := b.commit(ctx, withMessage(changes, r.Message))
+	if err != nil {
+		return api.ApplyResult{}, err
+	}
+	result := resultOf(edits, changes)
+	result.Warnings = p.warnings
+	if err := b.settle(ctx, p); err != nil {
+		result.Warnings = append(result.Warnings, "the change is stored, but may not be active: "+err.Error())
+	}
+	cleared, err := b.clearOverrides(ctx, r, p.overrides)
+	if err != nil {
+		return api.ApplyResult{}, errors.Join(err, b.revert(context.WithoutCancel(ctx), done))
+	}
+	result.Modes = append(result.Modes, cleared.Modes...)
+	if within > 0 && (len(done) > 0 || cleared.Pending != nil) {
+		result.Pending = b.awaitConfirmation(ctx, undo{done, cleared.Pending}, within)
+	}
+	return result, nil
+}
+
+// checkRequest verifies that the preview is still valid, and returns the time for a confirmation.
+func (b *Cluster) checkRequest(ctx context.Context, r api.ApplyRequest, p *plan) (within time.Duration, err error) {
+	if waiting := b.pending.get(); waiting != nil {
+		return 0, api.Errorf(api.Conflict, "change %d awaits confirmation; confirm it or roll it back first", waiting.Generation)
+	}
+	if r.Wait != "" {
+		return 0, api.Errorf(api.BadRequest, "--wait does not apply to Kubernetes objects; to see on how many nodes a policy is active, run: kubectl get bhp")
+	}
+	if within, err = change.ConfirmWithin(&r); within > 0 && !b.options.Attended {
+		return 0, api.Errorf(api.BadRequest, "--confirm-within needs a terminal and table output: daemons cannot write to the Kubernetes API, so this command must stay to roll the change back")
+	}
+	if err != nil || r.Token == "" {
+		return within, err
+	}
+	preview, err := b.previewPlan(ctx, p)
+	return within, cmp.Or(err, change.CheckToken(r.Token, preview.Token))
+}
+
+// edits reads the live objects. Deletions follow the other policies, so that no allowed connection is denied in
+// between, and modes come last.
+func (b *Cluster) edits(ctx context.Context, p *plan) ([]edit, error) {
+	var edits []edit
+	for _, d := range p.puts {
+		live, err := b.get(ctx, d.object)
+		if err != nil {
+			return nil, err
+		}
+		edits = append(edits, edit{live, applied(live, d.object)})
+	}
+	for _, live := range p.deletes {
+		edits = append(edits, edit{live, nil})
+	}
+	namespaces, err := b.namespaceEdits(ctx, p.labels)
+	return append(edits, namespaces...), err
+}
+
+// withMessage records the reason for a change on its policies, or removes the reason for an earlier change.
+func withMessage(edits []edit, message string) []edit {
+	for _, e := range edits {
+		switch {
+		case e.after == nil || e.after.Kind == "Namespace":
+		case message != "":
+			metav1.SetMetaDataAnnotation(&e.after.ObjectMeta, changeCause, message)
+		case e.before != nil && e.before.Annotations[changeCause] == e.after.Annotations[changeCause]:
+			delete(e.after.Annotations, changeCause)
+		}
+	}
+	return edits
+}
+
+func resultOf(edits, changes []edit) api.ApplyResult {
+	r := api.ApplyResult{Kubernetes: true, Created: []string{}, Changed: []string{}, Unchanged: []string{}, Removed: []string{}}
+	for _, e := range edits {
+		switch name := e.object().String(); {
+		case e.object().Kind == "Namespace":
+			r.Modes = append(r.Modes, modeChanges(e)...)
+		case !slices.Contains(changes, e):
+			r.Unchanged = append(r.Unchanged, name)
+		case e.before == nil:
+			r.Created = append(r.Created, name)
+		case e.after == nil:
+			r.Removed = append(r.Removed, name)
+		default:
+			r.Changed = append(r.Changed, name)
+		}
+	}
+	return r
+}
+
+// clearOverrides removes the modes set by command that would override new labels.
+func (b *Cluster) clearOverrides(ctx context.Context, r api.ApplyRequest, services []string) (api.ApplyResult, error) {
+	if len(services) == 0 {
+		return api.ApplyResult{}, nil
+	}
+	return b.daemon.Apply(ctx, api.ApplyRequest{Mode: api.ModeDefault, Services: services, Message: r.Message, ConfirmWithin: r.ConfirmWithin})
+}
+
+// settle waits until the daemon has the change, so that the next command sees it.
+func (b *Cluster) settle(ctx context.Context, p *plan) error {
+	ctx, cancel := context.WithTimeout(ctx, settleTime)
+	defer cancel()
+	for delay := 25 * time.Millisecond; ; delay *= 2 {
+		seen, err := b.hasSeen(ctx, p)
+		if api.HasCode(err, api.NotReady) {
+			return err
+		}
+		if seen && ctx.Err() == nil { // includes the error for a deleted policy
+			return nil
+		}
+		select {
+		case <-time.After(delay):
+		case <-ctx.Done():
+			return fmt.Errorf("the daemon has not received it within %v; see: kubectl bulkhead status", settleTime)
+		}
+	}
+}
+
+// hasSeen reports whether the objects of a plan would make no difference to the daemon.
+func (b *Cluster) hasSeen(ctx context.Context, p *plan) (bool, error) {
+	var without api.Preview
+	with, err := b.previewPlan(ctx, p)
+	if err == nil && len(p.overrides) > 0 {
+		without, err = b.previewPlan(ctx, &plan{overrides: p.overrides})
+	}
+	return len(with.Created)+len(with.Changed)+len(with.Removed) == 0 && slices.Equal(with.Modes, without.Modes), err
+}
+
+// setMode implements PUT on api.PathModes.
+func (b *Cluster) setMode(ctx context.Context, want api.ServiceMode) (api.ServiceMode, error) {
+	r := api.ApplyRequest{Mode: want.Mode, Services: []string{want.Service}, Token: want.Token}
+	if isEmergency(r) {
+		return b.daemon.SetMode(ctx, want)
+	}
+	result, err := b.apply(ctx, r)
+	if err != nil {
+		return api.ServiceMode{}, err
+	}
+	is := api.ServiceMode{Service: want.Service, Mode: want.Mode}
+	rows, _ := b.daemon.Modes(ctx) // the change itself succeeded
+	if i := slices.IndexFunc(rows, func(m api.ServiceMode) bool { return m.Service == want.Service }); i >= 0 && want.Service != allServices {
+		is = rows[i]
+	}
+	if is.Mode != want.Mode && want.Mode != api.ModeDefault {
+		is.Warnings = append(is.Warnings, fmt.Sprintf("the annotation is %s, but another setting overrides it; see: kubectl bulkhead status", want.Mode))
+	}
+	is.Warnings = append(is.Warnings, result.Warnings...)
+	return is, nil
+}
+
+// alertChange implements api.PathAlertChange. A Cluster can apply the policies of the Kubernetes API like any others.
+func (b *Cluster) alertChange(ctx context.Context, r api.AlertChangeRequest) (api.AlertChange, error) {
+	out, err := b.daemon.AlertChange(ctx, r)
+	out.Files, out.Objects = append(out.Files, out.Objects...), nil
+	return out, err
+}

@@ -1,0 +1,206 @@
+package backend
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"sigs.k8s.io/yaml"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/kube"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Export is what the nodes store, in the form of objects.
+type Export struct {
+	Warnings []string
+
+	policies   []*document
+	namespaces []edit
+	stored     []api.Policy // the nodes' copies of policies
+	services   []string     // that have a mode by command
+}
+
+// Empty reports whether nothing is set by command.
+func (e *Export) Empty() bool { return len(e.stored)+len(e.services) == 0 }
+
+// Export collects the policies and modes that were set by command in the selected namespace, or in all.
+func (b *Cluster) Export(ctx context.Context) (*Export, error) {
+	e := &Export{}
+	if err := b.exportPolicies(ctx, e); err != nil {
+		return nil, err
+	}
+	labels, err := b.exportModes(ctx, e)
+	if err == nil {
+		e.namespaces, err = b.namespaceEdits(ctx, labels)
+	}
+	return e, err
+}
+
+func (b *Cluster) exportPolicies(ctx context.Context, e *Export) error {
+	all, err := b.daemon.Policies(ctx)
+	scope := b.options.Scope()
+	for _, p := range all {
+		if p.Source != state.SourceAPI || scope != "" && p.Namespace != scope {
+			continue
+		}
+		o, err := decode(p.YAML)
+		if err != nil {
+			return fmt.Errorf("%s: %w", describe(nameOf(p)), err)
+		}
+		if o.Namespace = p.Namespace; p.Mode == policy.ModeShadow {
+			if o.Kind == policy.KindAddressGroup {
+				e.Warnings = append(e.Warnings, fmt.Sprintf("the shadow of %s is not exported: the Kubernetes API cannot have both", describe(nameOf(p))))
+				continue
+			}
+			o.makeShadow()
+			o.Name = strings.TrimSuffix(o.Name, policy.ShadowSuffix) + policy.ShadowSuffix
+		}
+		e.policies, e.stored = append(e.policies, generated(o)), append(e.stored, p)
+	}
+	return err
+}
+
+func (b *Cluster) exportModes(ctx context.Context, e *Export) ([]api.ModeLabel, error) {
+	modes, err := b.daemon.Modes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	namespaces, err := b.list(ctx, namespaceObject(""))
+	if err != nil {
+		return nil, err
+	}
+	scope := b.options.Scope()
+	var labels []api.ModeLabel
+	for _, m := range modes { // that of all services is the first
+		namespace, service, _ := strings.Cut(m.Service, "/")
+		switch {
+		case !m.ByCommand:
+		case m.Service == allServices && (m.Mode == policy.Learn.String() || scope != ""):
+			e.Warnings = append(e.Warnings, fmt.Sprintf("mode %s of all services is not exported; to remove it: kubectl bulkhead mode --all default", m.Mode))
+		case m.Service == allServices:
+			labels, e.services = append(labels, labelsOfAll(namespaces, m.Mode)...), append(e.services, allServices)
+			e.Warnings = append(e.Warnings, "for new namespaces, also set the chart value config.defaultMode="+m.Mode)
+		case scope != "" && namespace != scope:
+		case slices.ContainsFunc(namespaces, func(o *object) bool { return o.Name == namespace }):
+			labels, e.services = append(labels, api.ModeLabel{Namespace: namespace, Service: service, Mode: m.Mode}), append(e.services, m.Service)
+		default:
+			e.Warnings = append(e.Warnings, fmt.Sprintf("the mode of %s is not exported: its namespace does not exist", m.Service))
+		}
+	}
+	return labels, nil
+}
+
+// labelsOfAll gives a mode to every namespace and to its existing exceptions.
+func labelsOfAll(namespaces []*object, mode string) (labels []api.ModeLabel) {
+	for _, ns := range namespaces {
+		labels = append(labels, api.ModeLabel{Namespace: ns.Name, Mode: mode})
+		for service := range kube.ModeLabels(nil, ns.Annotations) {
+			labels = append(labels, api.ModeLabel{Namespace: ns.Name, Service: service, Mode: mode})
+		}
+	}
+	return labels
+}
+
+// YAML returns the objects. Namespaces include their other labels and annotations, which "kubectl apply" could
+// otherwise remove.
+func (e *Export) YAML() (string, error) {
+	var objects []*object
+	for _, ns := range e.namespaces {
+		o := ns.after.manifest()
+		o.Spec = nil
+		objects = append(objects, o)
+	}
+	for _, d := range e.policies {
+		objects = append(objects, d.object)
+	}
+	var docs []string
+	for _, o := range objects {
+		data, err := yaml.Marshal(o)
+		if err != nil {
+			return "", err
+		}
+		docs = append(docs, string(data))
+	}
+	return strings.Join(docs, "---\n"), nil
+}
+
+// Release removes the nodes' copies and returns their names. It refuses unless the exported objects exist.
+func (b *Cluster) Release(ctx context.Context, e *Export) (released []string, err error) {
+	if err := b.checkExported(ctx, e); err != nil {
+		return nil, err
+	}
+	if err := b.checkNodes(ctx); err != nil {
+		return nil, err
+	}
+	remove := api.ApplyRequest{Do: api.DoDelete, Message: "moved to the Kubernetes API"}
+	for _, p := range e.stored {
+		if !slices.Contains(remove.Names, nameOf(p)) {
+			remove.Names, released = append(remove.Names, nameOf(p)), append(released, describe(nameOf(p)))
+		}
+	}
+	if len(remove.Names) > 0 {
+		if _, err := b.daemon.Apply(ctx, remove); err != nil {
+			return nil, err
+		}
+	}
+	if len(e.services) > 0 {
+		if _, err := b.daemon.Apply(ctx, api.ApplyRequest{Mode: api.ModeDefault, Services: e.services, Message: remove.Message}); err != nil {
+			return released, err
+		}
+	}
+	for _, service := range e.services {
+		released = append(released, "mode of "+service)
+	}
+	return released, nil
+}
+
+// checkNodes fails if a node may lack the objects, because it would then have neither copy.
+func (b *Cluster) checkNodes(ctx context.Context) error {
+	var behind []string
+	status, err := b.daemon.Status(api.WithScope(ctx, api.Scope{Node: api.AllNodes, Report: func(c api.Coverage) { behind = c.Gaps() }}))
+	for _, n := range status.Nodes {
+		if k := n.Kubernetes; k == nil || !k.Reached || !k.Synced {
+			behind = append(behind, n.Node)
+		}
+	}
+	if err == nil && len(behind) > 0 {
+		err = api.Errorf(api.Conflict, "node %s may not have the objects yet; nothing was changed; see: kubectl bulkhead status", behind[0])
+	}
+	return err
+}
+
+func (b *Cluster) checkExported(ctx context.Context, e *Export) error {
+	differs := func(o *object) error {
+		return api.Errorf(api.Conflict, "%s is missing or differs from the export; nothing was changed; apply the output of: kubectl bulkhead export", o)
+	}
+	for _, ns := range e.namespaces {
+		if !sameContent(ns.before, ns.after) {
+			return differs(ns.after)
+		}
+	}
+	for _, d := range e.policies {
+		live, err := b.get(ctx, d.object)
+		if err != nil {
+			return err
+		}
+		if live == nil {
+			return differs(d.object)
+		}
+		if reflect.DeepEqual(live.Spec, d.Spec) {
+			continue
+		}
+		defaulted, err := b.write(ctx, edit{live, applied(live, d.object)}, true)
+		if err != nil {
+			return err
+		}
+		if !reflect.DeepEqual(live.Spec, defaulted.after.Spec) {
+			return differs(d.object)
+		}
+	}
+	return nil
+}

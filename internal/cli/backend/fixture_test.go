@@ -1,0 +1,167 @@
+package backend
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/node"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
+)
+
+// cluster is an API server that stores objects, and a real node that follows it.
+type cluster struct {
+	t       *testing.T
+	node    *node.Node
+	server  livetest.Server
+	backend *Cluster
+	client  *api.Client // through backend
+
+	otherNode api.Kubernetes // in the status
+
+	mu   sync.Mutex
+	fail func(r *http.Request) int // an HTTP status, or 0
+}
+
+// newCluster starts a cluster in which api and web have connected to db, in the namespace shop.
+func newCluster(t *testing.T, manifests ...string) *cluster {
+	c := &cluster{t: t, fail: func(*http.Request) int { return 0 }}
+	for _, text := range append([]string{"{apiVersion: v1, kind: Namespace, metadata: {name: shop, labels: {team: a}}}"}, manifests...) {
+		c.server.Apply(t, text)
+	}
+	for i, app := range []string{"db", "api", "web"} {
+		c.server.Apply(t, nodetest.Pod("shop", app, 2+i))
+	}
+	c.node, _ = nodetest.Follow(t, t.TempDir(), livetest.Kubeconfig(t, c.server.Start(t, nil)))
+	nodetest.Connect(t, c.node, "shop/api", "shop/db", 5432)
+	nodetest.Connect(t, c.node, "shop/web", "shop/db", 5432)
+	fixture.Eventually(t, "the first list", func() error {
+		if !c.node.Kubernetes.Status().Synced {
+			return fmt.Errorf("not synced")
+		}
+		return nil
+	})
+	c.node.Kubernetes.CatchUp(t.Context())
+	server := httptest.NewServer(c)
+	t.Cleanup(server.Close)
+	none := func() string { return "" }
+	c.backend = New(kubeclient.New(kubeclient.Options{Kubeconfig: livetest.Kubeconfig(t, server.URL)}, "test"), c, Options{DefaultNamespace: none, Scope: none, Attended: true})
+	c.client = api.NewClientWithTransport("test", c.backend)
+	return c
+}
+
+// put stores an object as another client would.
+func (c *cluster) put(text string) { c.server.Apply(c.t, text) }
+
+// dump returns the stored objects without bookkeeping.
+func (c *cluster) dump() string {
+	var lines []string
+	for _, collection := range []string{"/api/v1/namespaces", "/apis/bulkhead.dev/v1alpha1/policies"} {
+		err := kuberest.List(c.t.Context(), c.backend.kube.Client, collection, func(o *object) {
+			data, _ := json.Marshal(o.manifest())
+			lines = append(lines, string(data))
+		})
+		if err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (c *cluster) setFailure(fail func(*http.Request) int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.fail = fail
+}
+
+// ServeHTTP is the API server for the Cluster.
+func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	c.mu.Lock()
+	code := c.fail(r)
+	c.mu.Unlock()
+	if code == 0 {
+		c.server.ServeHTTP(w, r)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(code)
+	_ = json.NewEncoder(w).Encode(map[string]any{"apiVersion": "v1", "kind": "Status", "status": "Failure", "code": code, "message": http.StatusText(code)})
+}
+
+// RoundTrip is the daemon's API for the Cluster.
+func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.WithContext(api.WithNamespace(r.Context(), r.Header.Get(api.HeaderNamespace)))
+	switch q := c.node.Query; r.Method + " " + r.URL.Path {
+	case "POST " + api.PathPreview:
+		return serve(r, q.Preview)
+	case "POST " + api.PathPolicies:
+		return serve(r, q.Apply)
+	case "PUT " + api.PathModes:
+		return serve(r, q.SetMode)
+	case "GET " + api.PathPolicies:
+		return respond(q.Policies(r.Context()))
+	case "GET " + api.PathStatus:
+		return respond(api.Status{Nodes: []api.NodeStatus{{Node: "node1", Kubernetes: c.node.Kubernetes.Status()}, {Node: "node2", Kubernetes: &c.otherNode}}}, nil)
+	case "GET " + api.PathModes:
+		return respond(q.Modes(r.Context()))
+	case "GET " + api.PathHistory:
+		return respond(c.node.Desired.History(r.Context(), 0))
+	case "GET " + api.PathObjectHistory:
+		return respond(c.node.Kubernetes.History(r.Context()), nil)
+	}
+	return nil, api.Errorf(api.NotFound, "%s: not in this test", r.URL.Path)
+}
+
+func (c *cluster) apply(r api.ApplyRequest) api.ApplyResult {
+	c.t.Helper()
+	preview, err := c.client.Preview(c.t.Context(), r)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	r.Token = preview.Token
+	result, err := c.client.Apply(c.t.Context(), r)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return result
+}
+
+// awaitPolicies waits until the node has exactly these policies, each as "NAME MODE SOURCE CLIENT".
+func (c *cluster) awaitPolicies(want ...string) {
+	c.t.Helper()
+	fixture.Eventually(c.t, "the policies", func() error {
+		if got := c.policies(); !slices.Equal(got, want) {
+			return fmt.Errorf("got %q, want %q", got, want)
+		}
+		return nil
+	})
+}
+
+func (c *cluster) policies() (out []string) {
+	list, _ := c.node.Query.Policies(c.t.Context())
+	for _, p := range list {
+		client := strings.Trim(strings.Fields(p.YAML[strings.Index(p.YAML, "role: "):])[1], "}],")
+		out = append(out, strings.Join([]string{p.Name, p.Mode, p.Source, client}, " "))
+	}
+	return out
+}
+
+// dbPolicy admits the pods with a role to shop/db. metadata has more fields, each after a comma.
+func dbPolicy(name, role, metadata string) string {
+	return fmt.Sprintf("apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: %s, namespace: shop%s}\n"+
+		"spec: {podSelector: {matchLabels: {app: db}}, ingress: [{from: [{podSelector: {matchLabels: {role: %s}}}]}]}\n", name, metadata, role)
+}
+
+func files(docs ...string) []api.File {
+	return []api.File{{Name: "policies.yaml", Data: strings.Join(docs, "---\n")}}
+}

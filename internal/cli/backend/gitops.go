@@ -1,0 +1,134 @@
+package backend
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	jsonpatch "gopkg.in/evanphx/json-patch.v4"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+// controllers are the tools that would revert a live edit, with the marks that they leave on an object.
+var controllers = []struct {
+	name     string
+	keys     []string // of labels or annotations that track the whole object; the value names the application
+	managers []string // field managers
+}{
+	{"Argo CD", []string{"argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance"}, []string{"argocd-controller", "argocd-application-controller"}},
+	{"Flux", []string{"kustomize.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/name"}, []string{"kustomize-controller"}},
+	{"Helm", []string{"meta.helm.sh/release-name"}, []string{"helm"}},
+}
+
+// managedBy returns the tool that would revert an edit or conflict with it, or "".
+//
+// Tools create Namespaces that are in no manifest, and Helm leaves the labels of others alone. In those cases only a
+// mode that the tool has set itself counts.
+func managedBy(e edit) string {
+	o := e.before
+	if o == nil {
+		return ""
+	}
+	for _, c := range controllers {
+		ownsEdit := slices.ContainsFunc(o.ManagedFields, func(f metav1.ManagedFieldsEntry) bool {
+			return slices.Contains(c.managers, f.Manager) && (o.Kind != "Namespace" || ownsChangedMode(f, e))
+		})
+		for _, key := range c.keys {
+			application, _, _ := strings.Cut(o.Labels[key]+o.Annotations[key], ":")
+			if application != "" && (ownsEdit || c.name != "Helm" || o.Kind != "Namespace") {
+				return fmt.Sprintf("%s (%q)", c.name, application)
+			}
+		}
+		if ownsEdit {
+			return c.name
+		}
+	}
+	return ""
+}
+
+// ownsChangedMode reports whether a field manager has set a label or annotation that an edit changes.
+func ownsChangedMode(f metav1.ManagedFieldsEntry, e edit) bool {
+	changes := func(before, after map[string]string) bool {
+		for key, value := range before {
+			if after[key] != value && f.FieldsV1 != nil && bytes.Contains(f.FieldsV1.Raw, []byte(`"f:`+key+`"`)) {
+				return true
+			}
+		}
+		return false
+	}
+	return changes(e.before.Labels, e.after.Labels) || changes(e.before.Annotations, e.after.Annotations)
+}
+
+// checkManaged returns an error with the edits as patches if another tool manages any of their objects.
+func checkManaged(edits []edit) error {
+	i := slices.IndexFunc(edits, func(e edit) bool { return managedBy(e) != "" })
+	if i < 0 {
+		return nil
+	}
+	var patches []string
+	for _, e := range edits {
+		text, err := e.patch()
+		if err != nil {
+			return err
+		}
+		patches = append(patches, text)
+	}
+	refusal := api.Errorf(api.Conflict, "%s is managed by %s, which would revert a live edit; nothing was changed; commit the patch to your repository",
+		edits[i].before, managedBy(edits[i]))
+	refusal.Patch = strings.Join(patches, "---\n")
+	return refusal
+}
+
+// patch returns the edit as a Kustomize patch, or as a manifest if it creates the object.
+func (e edit) patch() (string, error) {
+	if e.before == nil {
+		data, err := yaml.Marshal(e.after.manifest())
+		return "# New object: add it to your manifests.\n" + string(data), err
+	}
+	fields := map[string]any{"$patch": "delete"}
+	if e.after != nil {
+		var err error
+		if fields, err = mergePatch(e.before.manifest(), e.after.manifest()); err != nil {
+			return "", err
+		}
+	}
+	meta, _ := fields["metadata"].(map[string]any)
+	if meta == nil {
+		meta = map[string]any{}
+	}
+	if meta["name"] = e.before.Name; e.before.Namespace != "" {
+		meta["namespace"] = e.before.Namespace
+	}
+	fields["apiVersion"], fields["kind"], fields["metadata"] = e.before.APIVersion, e.before.Kind, meta
+	data, err := yaml.Marshal(fields)
+	return string(data), err
+}
+
+// mergePatch returns the JSON merge patch (RFC 7386) that turns one object into another.
+func mergePatch(from, to *object) (patch map[string]any, err error) {
+	var texts [2][]byte
+	for i, o := range []*object{from, to} {
+		// With the maps always present, the patch removes single keys and never a whole map.
+		meta := map[string]any{"labels": orEmpty(o.Labels), "annotations": orEmpty(o.Annotations)}
+		if texts[i], err = json.Marshal(map[string]any{"metadata": meta, "spec": o.Spec}); err != nil {
+			return nil, err
+		}
+	}
+	data, err := jsonpatch.CreateMergePatch(texts[0], texts[1])
+	if err != nil {
+		return nil, err
+	}
+	return patch, json.Unmarshal(data, &patch)
+}
+
+func orEmpty(m map[string]string) map[string]string {
+	if m == nil {
+		return map[string]string{}
+	}
+	return m
+}

@@ -1,0 +1,165 @@
+package backend
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/kube"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const allServices = "*"
+
+// isEmergency reports whether a request turns the emergency switch on or off.
+func isEmergency(r api.ApplyRequest) bool {
+	return slices.Contains(r.Services, allServices) && (r.Mode == policy.Learn.String() || r.Mode == api.ModeDefault)
+}
+
+// planModes turns the mode of a request into labels and annotations of Namespaces.
+func (b *Cluster) planModes(ctx context.Context, p *plan, r api.ApplyRequest) (err error) {
+	if r.Mode == "" {
+		return nil
+	}
+	mode, services := r.Mode, r.Services
+	if mode == api.ModeDefault {
+		mode = ""
+	} else if _, err := policy.ParseMode(mode); err != nil {
+		return api.Errorf(api.BadRequest, "%v", err)
+	}
+	if slices.Contains(services, allServices) {
+		return b.planAllModes(ctx, p, mode)
+	}
+	if len(services) == 0 {
+		if services, err = b.selected(ctx, p, mode); err != nil {
+			return err
+		}
+	}
+	current, _ := b.daemon.Modes(ctx) // annotations must also be writable while no daemon answers
+	for _, service := range services {
+		namespace, name, _ := strings.Cut(service, "/")
+		if problems := validation.IsQualifiedName(kube.ModeAnnotationPrefix + name); len(problems) > 0 {
+			return api.Errorf(api.BadRequest, "service %s: an annotation cannot have this name: %s", service, problems[0])
+		}
+		p.labels = append(p.labels, api.ModeLabel{Namespace: namespace, Service: name, Mode: mode})
+		i := slices.IndexFunc(current, func(m api.ServiceMode) bool { return m.Service == service })
+		if i >= 0 && current[i].ByCommand {
+			p.overrides = append(p.overrides, service)
+		} else if i < 0 && len(current) > 0 {
+			p.warnings = append(p.warnings, fmt.Sprintf("service %s is not known; list services with: kubectl bulkhead mode", service))
+		}
+	}
+	return nil
+}
+
+// selected returns the services that the planned policies select and that are not in a mode yet.
+func (b *Cluster) selected(ctx context.Context, p *plan, mode string) ([]string, error) {
+	r, err := p.request()
+	if err != nil {
+		return nil, err
+	}
+	r.Mode = mode
+	preview, err := b.daemon.Preview(ctx, r)
+	var services []string
+	for _, change := range preview.Modes { // "shop/cart: learn → enforce"
+		if service, _, _ := strings.Cut(change, ": "); strings.Contains(service, "/") && !strings.Contains(service, " ") {
+			services = append(services, service)
+		}
+	}
+	return services, err
+}
+
+// planAllModes labels every namespace that has services, and removes their exceptions. It leaves kube-system alone,
+// as the chart does.
+func (b *Cluster) planAllModes(ctx context.Context, p *plan, mode string) error {
+	current, err := b.daemon.Modes(ctx)
+	if err != nil {
+		return err
+	}
+	used := map[string]bool{}
+	for _, m := range current {
+		namespace, _, _ := strings.Cut(m.Service, "/")
+		used[namespace] = namespace != metav1.NamespaceSystem
+		if m.ByCommand {
+			p.overrides = []string{allServices}
+		}
+	}
+	namespaces, err := b.list(ctx, namespaceObject(""))
+	for _, ns := range namespaces {
+		if !used[ns.Name] {
+			continue
+		}
+		p.labels = append(p.labels, api.ModeLabel{Namespace: ns.Name, Mode: mode})
+		for service := range kube.ModeLabels(nil, ns.Annotations) {
+			p.labels = append(p.labels, api.ModeLabel{Namespace: ns.Name, Service: service})
+		}
+	}
+	p.warnings = append(p.warnings, "kube-system and namespaces without services are not labeled; new namespaces use the chart's config.defaultMode")
+	return err
+}
+
+// namespaceEdits returns the edits that set labels and annotations.
+func (b *Cluster) namespaceEdits(ctx context.Context, labels []api.ModeLabel) ([]edit, error) {
+	var edits []edit
+	wanted := map[string]*object{}
+	for _, l := range labels {
+		if len(validation.IsDNS1123Label(l.Namespace)) > 0 {
+			return nil, api.Errorf(api.BadRequest, "%q is not the name of a namespace", l.Namespace)
+		}
+		if wanted[l.Namespace] == nil {
+			var live object
+			if err := b.kube.Get(ctx, namespaceObject(l.Namespace).path(), &live); err != nil {
+				return nil, err
+			}
+			wanted[l.Namespace] = live.clone()
+			edits = append(edits, edit{&live, wanted[l.Namespace]})
+		}
+		wanted[l.Namespace].setMode(l.Service, l.Mode)
+	}
+	return edits, nil
+}
+
+// setMode sets the mode of a Namespace, or of one of its services. An empty mode is removed.
+func (o *object) setMode(service, mode string) {
+	o.Labels, o.Annotations = orEmpty(o.Labels), orEmpty(o.Annotations)
+	values, key := o.Labels, kube.ModeLabel
+	if service != "" {
+		values, key = o.Annotations, kube.ModeAnnotationPrefix+service
+	}
+	if values[key] = mode; mode == "" {
+		delete(values, key)
+	}
+}
+
+// modeChanges describes the edit of a Namespace.
+func modeChanges(e edit) []string {
+	before, after := kube.ModeLabels(e.before.Labels, e.before.Annotations), kube.ModeLabels(e.after.Labels, e.after.Annotations)
+	for service := range before {
+		after[service] += ""
+	}
+	var out []string
+	for service, mode := range after {
+		if mode != before[service] {
+			out = append(out, modeSubject(e.after.Name, service)+": "+modeTransition(before[service], mode))
+		}
+	}
+	slices.Sort(out)
+	return out
+}
+
+func modeSubject(namespace, service string) string {
+	if service == "" {
+		return "namespace " + namespace
+	}
+	return namespace + "/" + service
+}
+
+func modeTransition(from, to string) string {
+	return cmp.Or(from, api.ModeDefault) + " → " + cmp.Or(to, api.ModeDefault)
+}

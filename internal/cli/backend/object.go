@@ -1,0 +1,173 @@
+package backend
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"reflect"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const (
+	lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
+	changeCause = "kubernetes.io/change-cause"
+
+	// maxLastApplied leaves room for other annotations within the API server's limit of 256 KiB.
+	maxLastApplied = 200 << 10
+)
+
+// object is a policy or a Namespace, without its status.
+type object struct {
+	metav1.TypeMeta   `json:",inline"`
+	metav1.ObjectMeta `json:"metadata"`
+	Spec              map[string]any `json:"spec,omitempty"`
+}
+
+// kind is where the API has the objects of a kind.
+type kind struct {
+	group      string
+	resource   string
+	namespaced bool
+}
+
+const nativeGroup = "bulkhead.dev"
+
+var kinds = map[string]kind{
+	policy.KindPolicy:                     {nativeGroup, "policies", true},
+	policy.KindGlobalPolicy:               {nativeGroup, "globalpolicies", false},
+	policy.KindAddressGroup:               {nativeGroup, "addressgroups", false},
+	policy.KindNetworkPolicy:              {"networking.k8s.io", "networkpolicies", true},
+	policy.KindClusterNetworkPolicy:       {policy.ClusterGroup, "clusternetworkpolicies", false},
+	policy.KindAdminNetworkPolicy:         {policy.ClusterGroup, "adminnetworkpolicies", false},
+	policy.KindBaselineAdminNetworkPolicy: {policy.ClusterGroup, "baselineadminnetworkpolicies", false},
+}
+
+func (o *object) name() api.PolicyName {
+	return api.PolicyName{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name}
+}
+
+// String returns the name that the daemon uses, such as "Policy shop/db".
+func (o *object) String() string {
+	name := o.Kind + " " + strings.TrimPrefix(o.Namespace+"/"+o.Name, "/")
+	if o.isShadow() {
+		name += " (shadow)"
+	}
+	return name
+}
+
+// collection returns the API path of the objects of its kind and namespace.
+func (o *object) collection() string {
+	k, isPolicy := kinds[o.Kind]
+	switch {
+	case !isPolicy:
+		return "/api/v1/namespaces"
+	case k.namespaced:
+		return "/apis/" + o.APIVersion + "/namespaces/" + o.Namespace + "/" + k.resource
+	}
+	return "/apis/" + o.APIVersion + "/" + k.resource
+}
+
+func (o *object) path() string { return o.collection() + "/" + o.Name }
+
+func (o *object) clone() *object {
+	return &object{o.TypeMeta, *o.ObjectMeta.DeepCopy(), maps.Clone(o.Spec)}
+}
+
+// manifest returns a copy without the fields that the API server or kubectl maintain.
+func (o *object) manifest() *object {
+	out := o.clone()
+	out.ObjectMeta = metav1.ObjectMeta{Name: o.Name, Namespace: o.Namespace, Labels: out.Labels, Annotations: out.Annotations}
+	delete(out.Annotations, lastApplied)
+	return out
+}
+
+func (o *object) hasModeField() bool {
+	return o.Kind == policy.KindPolicy || o.Kind == policy.KindGlobalPolicy
+}
+
+func (o *object) isShadow() bool {
+	return o.Annotations[policy.ModeAnnotation] == policy.ModeShadow || o.hasModeField() && o.Spec["mode"] == policy.ModeShadow
+}
+
+func (o *object) makeShadow() {
+	if o.hasModeField() {
+		o.Spec["mode"] = policy.ModeShadow
+	} else {
+		metav1.SetMetaDataAnnotation(&o.ObjectMeta, policy.ModeAnnotation, policy.ModeShadow)
+	}
+}
+
+// promoted returns the enforced policy that a shadow stands for.
+func (o *object) promoted() *object {
+	out := o.manifest()
+	out.Name = strings.TrimSuffix(o.Name, policy.ShadowSuffix)
+	delete(out.Annotations, policy.ModeAnnotation)
+	delete(out.Spec, "mode")
+	return out
+}
+
+// applied returns what "kubectl apply" would make of want and the live object, which may be nil. It also maintains
+// kubectl's annotation, so that both tools can be used on the same object.
+func applied(live, want *object) *object {
+	out, record := want.manifest(), want.manifest()
+	if live != nil {
+		var previous object
+		_ = json.Unmarshal([]byte(live.Annotations[lastApplied]), &previous) // it may be absent
+		out.ObjectMeta = *live.ObjectMeta.DeepCopy()
+		out.ManagedFields = nil // the server keeps them
+		out.Labels = mergeKeys(live.Labels, previous.Labels, record.Labels)
+		out.Annotations = mergeKeys(live.Annotations, previous.Annotations, record.Annotations)
+	}
+	delete(out.Annotations, lastApplied)
+	if data, err := record.asKubectlRecords(); err == nil && len(data) <= maxLastApplied {
+		metav1.SetMetaDataAnnotation(&out.ObjectMeta, lastApplied, string(data))
+	}
+	return out
+}
+
+// asKubectlRecords returns the same bytes as kubectl, so that kubectl reports the same manifest as unchanged.
+func (o *object) asKubectlRecords() ([]byte, error) {
+	meta := map[string]any{"name": o.Name, "annotations": orEmpty(o.Annotations)}
+	if o.Namespace != "" {
+		meta["namespace"] = o.Namespace
+	}
+	if len(o.Labels) > 0 {
+		meta["labels"] = o.Labels
+	}
+	data, err := json.Marshal(map[string]any{"apiVersion": o.APIVersion, "kind": o.Kind, "metadata": meta, "spec": o.Spec})
+	return append(data, '\n'), err
+}
+
+// mergeKeys merges labels or annotations. A live key is dropped if want omits it and either it was applied before or it
+// affects Bulkhead. Keys that want merely repeats from other writers are removed from want, so that they stay theirs.
+func mergeKeys(live, previous, want map[string]string) map[string]string {
+	out := map[string]string{}
+	for key, value := range live {
+		_, owned := previous[key]
+		if !owned && !strings.HasPrefix(key, nativeGroup+"/") {
+			out[key] = value
+		}
+	}
+	for key, value := range want {
+		if other, foreign := out[key]; foreign && other == value {
+			delete(want, key)
+		}
+		out[key] = value
+	}
+	return out
+}
+
+func sameContent(a, b *object) bool {
+	a, b = a.manifest(), b.manifest()
+	return maps.Equal(a.Labels, b.Labels) && maps.Equal(a.Annotations, b.Annotations) && reflect.DeepEqual(a.Spec, b.Spec)
+}
+
+// edit is the change of one object. Before is nil for a creation, and after for a deletion.
+type edit struct{ before, after *object }
+
+func (e edit) object() *object { return cmp.Or(e.after, e.before) }

@@ -1,0 +1,204 @@
+package backend
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/sign"
+)
+
+// plan is a request, translated into changes of API objects.
+type plan struct {
+	puts    []*document
+	deletes []*object // live objects
+	labels  []api.ModeLabel
+	only    bool // a preview without the other objects
+
+	// overrides are the services whose mode is set by command. That mode is removed, so that the labels apply.
+	overrides []string
+	warnings  []string
+}
+
+// plan translates a request. It returns nil for a request that the daemons handle themselves: the emergency switch,
+// signed orders, and changes to policies that they store.
+func (b *Cluster) plan(ctx context.Context, r api.ApplyRequest) (*plan, error) {
+	if isEmergency(r) || slices.ContainsFunc(r.Files, hasOrders) {
+		return nil, nil
+	}
+	if err := change.Check(&r, true); err != nil || r.Do == api.DoLift {
+		return nil, err
+	}
+	if r.Do == api.DoRollback {
+		return b.planRollback(ctx, r)
+	}
+	docs, err := b.parse(r.Files)
+	if err != nil {
+		return nil, err
+	}
+	names := slices.Clone(r.Names)
+	for _, d := range docs {
+		names = append(names, d.name())
+	}
+	var known []api.Policy
+	if r.Do == api.DoPromote { // it needs the evidence of all nodes
+		if known, err = b.daemon.Policies(api.WithScope(ctx, api.Scope{Node: api.AllNodes})); err != nil {
+			return nil, err
+		}
+	} else if len(names) > 0 {
+		known, _ = b.daemon.Policies(ctx) // objects must also be writable while no daemon answers
+	}
+	if stored, err := storedByNodes(names, known); stored || err != nil {
+		return nil, err
+	}
+	p, err := b.planObjects(ctx, r, docs, change.Options{Preview: true, NamedShadows: true, Prune: change.LikeGiven})
+	if err != nil {
+		return nil, err
+	}
+	if r.Do == api.DoPromote {
+		return p, checkEvidence(r, known)
+	}
+	return p, b.planModes(ctx, p, r)
+}
+
+// planObjects plans the policies of a request against the live objects.
+func (b *Cluster) planObjects(ctx context.Context, r api.ApplyRequest, docs []*document, o change.Options) (p *plan, err error) {
+	p = &plan{labels: slices.Clone(r.ModeLabels), only: r.Kubernetes && r.Prune}
+	r.Kubernetes, r.Prune, r.Mode, r.ModeLabels = true, r.Prune && !p.only, "", nil
+	if r.Files, err = filesOf(docs); err != nil {
+		return nil, err
+	}
+	live, err := b.load(ctx, &r, docs)
+	if err != nil {
+		return nil, err
+	}
+	planned := change.New(stateOf(live), time.Now())
+	if err := planned.Request(&r, o); err != nil {
+		return nil, err
+	}
+	for i, f := range planned.Given {
+		if r.Do == api.DoApply {
+			p.puts = append(p.puts, docs[i].as(&f))
+		}
+	}
+	for _, x := range state.DiffPolicies(planned.Before.ByRef, planned.Wanted) {
+		_, staysActive := planned.Wanted[state.PolicyRef{Key: x.Key}]
+		_, staysShadow := planned.Wanted[state.PolicyRef{Key: x.Key, Shadow: true}]
+		if !staysActive && !staysShadow {
+			p.deletes = append(p.deletes, live[x.Key])
+		}
+		if r.Do == api.DoPromote && x.After == nil {
+			p.puts = append(p.puts, generated(live[x.Key].promoted()))
+		}
+	}
+	return p, nil
+}
+
+// load reads the objects that the plan of a request depends on. A plain apply needs none.
+func (b *Cluster) load(ctx context.Context, r *api.ApplyRequest, docs []*document) (map[policy.Key]*object, error) {
+	names, listed, live := slices.Clone(r.Names), map[string]bool{}, map[policy.Key]*object{}
+	for _, d := range docs {
+		if r.Do == api.DoDelete || r.Shadow || d.isShadow() {
+			names = append(names, d.name())
+		}
+		if !r.Prune || listed[d.collection()] {
+			continue
+		}
+		list, err := b.list(ctx, d.object)
+		if listed[d.collection()] = true; err != nil {
+			return nil, err
+		}
+		for _, o := range list {
+			live[policy.Key(o.name())] = o
+		}
+	}
+	for _, name := range names {
+		if name.Name += policy.ShadowSuffix; r.Do == api.DoDelete {
+			names = append(names, name)
+		}
+	}
+	for _, name := range names {
+		if o, err := b.find(ctx, name); err != nil {
+			return nil, err
+		} else if o != nil {
+			live[policy.Key(name)] = o
+		}
+	}
+	return live, nil
+}
+
+// stateOf returns a state with the names of objects. Their rules are left out, so that invalid objects can be changed;
+// a daemon evaluates the preview, and the API server reports which writes change nothing.
+func stateOf(live map[policy.Key]*object) *state.State {
+	policies := &state.Policies{ByRef: map[state.PolicyRef]state.Policy{}}
+	for key, o := range live {
+		p := policy.Policy{Kind: key.Kind, Namespace: key.Namespace, Name: key.Name, Shadow: o.isShadow()}
+		policies.ByRef[state.PolicyRefOf(&p)] = state.Policy{Policy: p, From: state.SourceKubernetes}
+	}
+	return &state.State{Policies: policies}
+}
+
+// checkEvidence returns an error unless the evidence of the nodes supports a promotion.
+func checkEvidence(r api.ApplyRequest, known []api.Policy) error {
+	if r.After > 0 {
+		return api.Errorf(api.BadRequest, "daemons cannot write to the Kubernetes API, so they cannot promote its shadows later; omit --after")
+	}
+	for _, name := range r.Names {
+		switch i := slices.IndexFunc(known, func(p api.Policy) bool { return nameOf(p) == name }); {
+		case r.Now:
+		case i < 0 || known[i].Shadow == nil:
+			return api.Errorf(api.Conflict, "%s has no evidence; to promote it anyway, use --now", describe(name))
+		case len(known[i].Shadow.Missing) > 0:
+			return api.Errorf(api.Conflict, "%s is not ready: %s; to promote it anyway, use --now", describe(name), strings.Join(known[i].Shadow.Missing, "; "))
+		}
+	}
+	return nil
+}
+
+func hasOrders(f api.File) bool {
+	_, orders, err := sign.Orders([]byte(f.Data))
+	return len(orders) > 0 || err != nil
+}
+
+// storedByNodes reports whether the daemons store all of the named policies themselves. A mix is an error, because no
+// change spans both stores atomically.
+func storedByNodes(names []api.PolicyName, known []api.Policy) (bool, error) {
+	stored := map[api.PolicyName]bool{}
+	for _, p := range known {
+		if p.Source != state.SourceKubernetes {
+			stored[nameOf(p)] = true
+		}
+	}
+	i := slices.IndexFunc(names, func(n api.PolicyName) bool { return stored[n] })
+	if i >= 0 && slices.ContainsFunc(names, func(n api.PolicyName) bool { return !stored[n] }) {
+		return false, api.Errorf(api.Conflict, "%s is stored by the nodes, unlike other policies of this change; change it separately, or move it to the Kubernetes API first: kubectl bulkhead export --help", describe(names[i]))
+	}
+	return i >= 0, nil
+}
+
+func nameOf(p api.Policy) api.PolicyName {
+	return api.PolicyName{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name}
+}
+
+func describe(n api.PolicyName) string { return policy.Key(n).String() }
+
+// request returns the request for a daemon's preview.
+func (p *plan) request() (api.ApplyRequest, error) {
+	files, err := filesOf(p.puts)
+	r := api.ApplyRequest{Kubernetes: true, Files: files, ModeLabels: p.labels, Prune: p.only}
+	for _, o := range p.deletes {
+		r.Names = append(r.Names, o.name())
+	}
+	if len(p.overrides) > 0 {
+		r.Mode, r.Services = api.ModeDefault, p.overrides
+	}
+	if len(r.Names) > 0 && len(r.Files)+len(r.ModeLabels)+len(r.Services) == 0 {
+		r.Do = api.DoDelete
+	}
+	return r, err
+}

@@ -1,0 +1,181 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const fieldManager = "kubectl-bulkhead"
+
+// get returns the live version of an object, or nil if it does not exist.
+func (b *Cluster) get(ctx context.Context, o *object) (*object, error) {
+	var live object
+	err := b.kube.Get(ctx, o.path(), &live)
+	if api.HasCode(err, api.NotFound) {
+		return nil, nil
+	}
+	return &live, err
+}
+
+// find is like get for a policy whose API version is unknown.
+func (b *Cluster) find(ctx context.Context, name api.PolicyName) (*object, error) {
+	k, known := kinds[name.Kind]
+	if !known {
+		return nil, api.Errorf(api.BadRequest, "policy %s: want its kind, such as Policy or NetworkPolicy", name.Name)
+	}
+	versions := []string{"v1alpha1"}
+	switch name.Kind {
+	case policy.KindNetworkPolicy:
+		versions = []string{"v1"}
+	case policy.KindClusterNetworkPolicy:
+		versions = []string{"v1beta1", "v1alpha2"}
+	}
+	for _, version := range versions {
+		live, err := b.get(ctx, &object{
+			TypeMeta:   metav1.TypeMeta{APIVersion: k.group + "/" + version, Kind: name.Kind},
+			ObjectMeta: metav1.ObjectMeta{Namespace: name.Namespace, Name: name.Name},
+		})
+		if live != nil || err != nil {
+			return live, err
+		}
+	}
+	return nil, nil
+}
+
+// list returns the objects with the kind and namespace of o.
+func (b *Cluster) list(ctx context.Context, o *object) (out []*object, err error) {
+	err = kuberest.List(ctx, b.kube.Client, o.collection(), func(item *object) {
+		item.TypeMeta = o.TypeMeta // lists of built-in kinds omit it
+		out = append(out, item)
+	})
+	return out, err
+}
+
+func namespaceObject(name string) *object {
+	return &object{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Namespace"}, ObjectMeta: metav1.ObjectMeta{Name: name}}
+}
+
+// send performs one edit and returns it with the stored object. It fails if the object has changed since it was read.
+func (b *Cluster) send(ctx context.Context, e edit, dryRun bool) (edit, error) {
+	r := kuberest.Request{Method: http.MethodPut, Path: e.object().path(), Query: url.Values{"fieldManager": {fieldManager}}, Body: e.after}
+	if dryRun {
+		r.Query.Set("dryRun", metav1.DryRunAll)
+	}
+	switch {
+	case e.before == nil:
+		r.Method, r.Path = http.MethodPost, e.after.collection()
+	case e.after == nil:
+		options := metav1.DeleteOptions{DryRun: r.Query["dryRun"], Preconditions: &metav1.Preconditions{UID: &e.before.UID}}
+		return e, b.kube.Do(ctx, kuberest.Request{Method: http.MethodDelete, Path: r.Path, Body: options}, nil)
+	case e.after.Kind == "Namespace":
+		patch, err := mergePatch(e.before, e.after)
+		if err != nil {
+			return e, err
+		}
+		r.Patch, r.Body = types.MergePatchType, patch
+	}
+	var stored object
+	err := b.kube.Do(ctx, r, &stored)
+	if e.before == nil && api.HasCode(err, api.NotFound) {
+		err = api.Errorf(api.NotFound, "create %s: %v; its namespace and the definition of its kind must exist", e.after, err)
+	}
+	return edit{e.before, &stored}, err
+}
+
+// write is like send, but it repeats an update that only conflicts with a new status, which the daemons write.
+func (b *Cluster) write(ctx context.Context, e edit, dryRun bool) (edit, error) {
+	for attempt := 1; ; attempt++ {
+		done, err := b.send(ctx, e, dryRun)
+		if !api.HasCode(err, api.Conflict) || e.before == nil || e.after == nil || attempt == 5 {
+			return done, err
+		}
+		live, err := b.get(ctx, e.before)
+		if err != nil {
+			return e, err
+		}
+		if live == nil || !sameContent(live, e.before) {
+			return e, api.Errorf(api.Conflict, "%s was changed by another client in the meantime", e.before)
+		}
+		e.after = e.after.clone()
+		e.after.ResourceVersion = live.ResourceVersion
+	}
+}
+
+// check has the API server authorize and validate edits. It returns those that change something.
+func (b *Cluster) check(ctx context.Context, edits []edit) ([]edit, error) {
+	var changes []edit
+	for _, e := range edits {
+		if e.before != nil && e.after != nil && sameContent(e.before, e.after) {
+			continue
+		}
+		if managedBy(e) != "" { // the user may have no write access
+			changes = append(changes, e)
+			continue
+		}
+		result, err := b.write(ctx, e, true)
+		if err != nil {
+			return nil, err
+		}
+		if e.before == nil || e.after == nil || !sameContent(e.before, result.after) { // with the server's defaults
+			changes = append(changes, e)
+		}
+	}
+	return changes, checkManaged(changes)
+}
+
+// commit performs edits in order and returns them with the stored objects. If one fails, it reverts the others.
+func (b *Cluster) commit(ctx context.Context, edits []edit) ([]edit, error) {
+	var done []edit
+	for _, e := range edits {
+		result, err := b.write(ctx, e, false)
+		if err == nil {
+			done = append(done, result)
+			continue
+		}
+		if failed := b.revert(context.WithoutCancel(ctx), done); failed != nil {
+			return nil, api.Errorf(api.Internal, "%v; the earlier part of the change is still applied: %v", err, failed)
+		}
+		return nil, withSuffix(err, "; nothing was changed")
+	}
+	return done, nil
+}
+
+// revert undoes committed edits, except where another client has changed the object since.
+func (b *Cluster) revert(ctx context.Context, done []edit) error {
+	var errs []error
+	for _, e := range slices.Backward(done) {
+		back := edit{e.after, nil}
+		if e.before != nil {
+			back.after = e.before.manifest()
+			back.after.Annotations = maps.Clone(e.before.Annotations)
+		}
+		if e.before != nil && e.after != nil {
+			back.after.OwnerReferences, back.after.Finalizers = e.after.OwnerReferences, e.after.Finalizers
+			back.after.ResourceVersion = e.after.ResourceVersion
+		}
+		if _, err := b.write(ctx, back, false); err != nil {
+			errs = append(errs, fmt.Errorf("restore %s: %w", e.object(), err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func withSuffix(err error, suffix string) error {
+	var e *api.Error
+	if !errors.As(err, &e) || e.Patch != "" {
+		return err
+	}
+	return api.Errorf(e.Code, "%v%s", e, suffix)
+}

@@ -1,0 +1,158 @@
+package team
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// used returns the edges that had traffic. The others have only a review decision.
+func (n *namespace) used() []flow.Edge {
+	return slices.DeleteFunc(slices.Clone(n.edges), func(e flow.Edge) bool { return e.Unanswered() || e.Last.IsZero() })
+}
+
+func (n *namespace) graph() api.Graph {
+	running := map[identity.Service]int{}
+	for id, s := range n.services {
+		running[id] = s.Replicas
+	}
+	return impact.Graph(n.used(), running, n.state.Modes.Of, func(e *flow.Edge) string { return n.published[e.Key].Verdict })
+}
+
+// flows returns one row for each edge, with the total of the connections that had its current verdict. Single
+// connections are not published.
+func (n *namespace) flows(service, verdict string) []api.Flow {
+	out, world := []api.Flow{}, n.world(n.state)
+	for _, e := range n.used() {
+		row := api.Flow{Time: e.Last, Event: "total", Client: e.Client.String(), Server: apirow.EndText(&e, e.Server), Name: e.Server.Name,
+			Protocol: e.Protocol.String(), Port: e.Port, AppProtocol: e.Application.Name, Process: apirow.Edge(&e).Process}
+		if e.Server.Kind != identity.World {
+			row.Name = ""
+		}
+		switch now := n.published[e.Key].Verdict; {
+		case e.Denied() > 0 && (now == api.VerdictDeny || e.Passed() == 0):
+			row.Verdict, row.Count = policy.Deny.String(), e.Denied()
+		case e.WouldDeny() > 0 && now == api.VerdictAlert:
+			row.Verdict, row.Count = policy.Alert.String(), e.WouldDeny()
+		default:
+			row.Verdict, row.Count = policy.Allow.String(), e.Passed()
+		}
+		seen := resolve.SeenEdge(n.view, &e)
+		d, _, _ := world.Strictest(&seen)
+		switch {
+		case d.Egress.Verdict == policy.Deny:
+			row.Rule = d.Egress.Reason
+		case d.Ingress.Verdict == policy.Deny:
+			row.Rule = d.Ingress.Reason
+		default:
+			row.Rule = cmp.Or(d.Ingress.Rule, d.Egress.Rule)
+		}
+		involved := servicename.Matches(n.view, service, row.Client) || servicename.Matches(n.view, service, row.Server)
+		if involved && (verdict == "" || verdict == row.Verdict) {
+			out = append(out, row)
+		}
+	}
+	slices.SortStableFunc(out, func(a, b api.Flow) int { return a.Time.Compare(b.Time) })
+	return out
+}
+
+func (n *namespace) alertsOf(kind string) []alert.Alert {
+	out := slices.DeleteFunc(append([]alert.Alert{}, n.alerts...), func(a alert.Alert) bool { return kind != "" && string(a.Kind) != kind })
+	slices.SortStableFunc(out, func(a, b alert.Alert) int { return a.Last.Compare(b.Last) })
+	return out
+}
+
+var directions = []policy.Direction{policy.Egress, policy.Ingress}
+
+// selecting returns the policies of a set that isolate a workload of a service.
+func (n *namespace) selecting(set *policy.Set, s identity.Service, dir policy.Direction) (out []*policy.Policy) {
+	for _, p := range resolve.PeersOf(n.view, flow.End{Kind: identity.Pod, Service: s}, flow.Earliest[flow.Member]{}, flow.Earliest[netip.Addr]{}) {
+		out = append(out, set.Selecting(p.Workload, dir)...)
+	}
+	return out
+}
+
+// own returns the services of the namespace itself, sorted.
+func (n *namespace) own() []identity.Service {
+	return slices.DeleteFunc(resolve.SortedServices(n.services), func(s identity.Service) bool { return s.Namespace != n.name })
+}
+
+func (n *namespace) serviceModes() []api.ServiceMode {
+	out := []api.ServiceMode{}
+	for _, s := range n.own() {
+		row := api.ServiceMode{Service: s.String(), Mode: n.state.Modes.Of(s).String(), Workloads: n.services[s].Replicas, Application: servicename.Alias(n.view, s)}
+		for _, dir := range directions {
+			if len(n.selecting(n.state.Policies.Set, s, dir)) > 0 {
+				row.Isolated = append(row.Isolated, dir.String())
+			}
+		}
+		out = append(out, row)
+	}
+	return out
+}
+
+func (n *namespace) policyRows() []api.Policy {
+	out := []api.Policy{}
+	for _, p := range n.policies {
+		row := api.Policy{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name, Mode: policy.ModeEnforce, Source: "kubernetes", YAML: p.Text,
+			Applied: n.states[p.Key()].Metadata.CreationTimestamp, Selects: []string{}, Types: []string{}}
+		set := n.state.Policies.Set
+		if p.Shadow {
+			row.Mode, set = policy.ModeShadow, n.state.Policies.Promoted(state.PolicyRefOf(&p))
+		}
+		if s := n.states[p.Key()].Status.Shadow; s != nil && p.Shadow {
+			row.Shadow = &api.Shadow{Since: row.Applied, Passed: s.Passed, Denied: s.WouldDeny, Opened: s.WouldAllow,
+				Missing: []string{"only the daemons can check the evidence; review these counts instead"}}
+		}
+		for _, t := range p.Spec.PolicyTypes {
+			row.Types = append(row.Types, string(t))
+		}
+		for _, s := range n.own() {
+			selecting := slices.Concat(n.selecting(set, s, policy.Egress), n.selecting(set, s, policy.Ingress))
+			if slices.ContainsFunc(selecting, func(o *policy.Policy) bool { return o.Key() == p.Key() }) {
+				row.Selects = append(row.Selects, s.String())
+			}
+		}
+		out = append(out, row)
+	}
+	return out
+}
+
+// generate implements api.PathGenerate.
+func (g *Graphs) generate(ctx context.Context, q url.Values) (string, error) {
+	ofService, _, _ := strings.Cut(q.Get("service"), "/")
+	n, err := g.load(ctx, cmp.Or(ofService, q.Get("namespace"), g.Namespace()))
+	if err != nil {
+		return "", err
+	}
+	o := flow.Options{
+		Namespace: n.name, Service: q.Get("service"), Format: flow.Format(q.Get("format")), Nodes: n.observers, Now: n.now,
+		OpenSilent: q.Get("open-silent") == "true", ObservedOnly: q.Get("observed-only") == "true",
+		Listening: map[identity.Service][]identity.ContainerPort{}, Profiles: map[identity.Service]flow.Profile{},
+	}
+	for id, s := range n.services {
+		if o.Listening[id] = s.Listening; s.Profile != nil {
+			o.Profiles[id] = *s.Profile
+		}
+	}
+	for _, gap := range n.gaps {
+		o.Notes = append(o.Notes, "Incomplete: "+gap+".")
+	}
+	o.Notes = append(o.Notes, "Services without recorded connections get no policy.")
+	text, err := flow.Render(flow.Suggest(n.edges, n.view, o))
+	return string(text), err
+}

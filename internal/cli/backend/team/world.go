@@ -1,0 +1,80 @@
+package team
+
+import (
+	"fmt"
+	"net/netip"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
+)
+
+// world evaluates connections against policies of the namespace and the published decisions of all other policies.
+func (n *namespace) world(s *state.State) simulate.World {
+	edges := map[flow.Key]*servicegraph.Edge{}
+	for _, e := range n.published {
+		seen := resolve.SeenEdge(n.view, &e.Observed.Edge)
+		for _, client := range seen.Clients {
+			for _, server := range seen.Servers {
+				key := keyOf(policy.Connection{Client: client, Server: server, Protocol: seen.Protocol, Port: seen.Port})
+				if other := edges[key]; other == nil || other.Observed.Compare(e.Observed.Key) > 0 {
+					edges[key] = e
+				}
+			}
+		}
+	}
+	w := s.World()
+	own := w.Judge
+	w.Judge = func(c policy.Connection) policy.Decision {
+		d := own(c)
+		if e := edges[keyOf(c)]; e != nil {
+			d.Egress, d.Ingress = n.combine(d.Egress, e.Egress, c.Client), n.combine(d.Ingress, e.Ingress, c.Server)
+			d.Verdict = min(d.Egress.Verdict, d.Ingress.Verdict)
+		}
+		return d
+	}
+	return w
+}
+
+func keyOf(c policy.Connection) flow.Key {
+	key := flow.Key{Client: flow.EndOf(c.Client), Server: flow.EndOf(c.Server), Protocol: c.Protocol, Port: c.Port}
+	if c.Server.Kind == identity.World && len(c.Names) > 0 { // the host's addresses change
+		key.Server.Name, key.Server.Addr = c.Names[0], netip.Addr{}
+	}
+	return key
+}
+
+// combine follows the order of the tiers. Priorities are not published, so within the namespace tier a Deny rule wins.
+func (n *namespace) combine(own policy.SideDecision, other servicegraph.Side, end identity.Peer) policy.SideDecision {
+	ruled := own.By != policy.Key{}
+	switch other.Tier {
+	case "":
+		return own
+	case policy.AdminTier.String():
+	case policy.NamespaceTier.String():
+		if ruled && !other.Denied {
+			return own
+		}
+	default:
+		if ruled || own.Isolated {
+			return own
+		}
+	}
+	out := policy.SideDecision{Isolated: true, Verdict: policy.Deny, Rule: other.Rule}
+	service := flow.EndOf(end).Service
+	switch {
+	case !other.Denied:
+		out.Verdict, out.Reason = policy.Allow, other.Rule+", which administrators manage, allows it"
+	case other.Rule != "":
+		out.Reason = other.Rule + ", which administrators manage, denies it"
+	case service.Namespace == n.name:
+		out.Reason = fmt.Sprintf("a policy that administrators manage isolates %s, and no rule allows it", service)
+	default:
+		out.Reason = fmt.Sprintf("the policies of %s deny it; ask the owners of namespace %s", service, service.Namespace)
+	}
+	return out
+}

@@ -1,0 +1,128 @@
+package backend
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"strconv"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/backend/team"
+)
+
+// maxBody limits a request body, which may come from a browser.
+const maxBody = 64 << 20
+
+// RoundTrip implements http.RoundTripper.
+func (b *Cluster) RoundTrip(r *http.Request) (*http.Response, error) {
+	switch r.Method + " " + r.URL.Path {
+	case "POST " + api.PathPreview:
+		return serve(r, b.preview)
+	case "POST " + api.PathPolicies:
+		return serve(r, b.apply)
+	case "DELETE " + api.PathPolicies:
+		q := r.URL.Query()
+		name := api.PolicyName{Kind: q.Get("kind"), Namespace: q.Get("namespace"), Name: q.Get("name")}
+		return respond(b.apply(r.Context(), api.ApplyRequest{Do: api.DoDelete, Names: []api.PolicyName{name}}))
+	case "PUT " + api.PathModes:
+		return serve(r, b.setMode)
+	case "POST " + api.PathConfirm:
+		return serve(r, b.confirm)
+	case "POST " + api.PathAlertChange:
+		return serve(r, b.alertChange)
+	case "GET " + api.PathHistory:
+		if number, _ := strconv.ParseUint(r.URL.Query().Get("generation"), 10, 64); number >= firstObjectChange {
+			return respond(b.objectChange(r.Context(), number))
+		}
+		if limit, _ := strconv.Atoi(r.URL.Query().Get("limit")); !r.URL.Query().Has("generation") {
+			return respond(b.history(r.Context(), limit))
+		}
+	case "GET " + api.PathStatus:
+		return b.status(r)
+	}
+	return b.forward(r)
+}
+
+// forward sends a request to a daemon. Once RBAC has denied that, the ServiceGraphs answer instead.
+func (b *Cluster) forward(r *http.Request) (*http.Response, error) {
+	if b.graphs.Load() == nil {
+		resp, err := b.tunnel.RoundTrip(r)
+		if !api.HasCode(err, api.Denied) {
+			return resp, err
+		}
+		o := &b.options
+		b.graphs.Store(&team.Graphs{Kube: b.kube.Client, Denied: err, Namespace: o.Scope, DaemonNamespace: o.DaemonNamespace, Warn: o.Warn, Now: o.Now})
+	}
+	resp, err := respond(b.graphs.Load().Answer(r))
+	if err == nil {
+		resp.Header.Set(api.HeaderCoverage, "{}") // Warn reports gaps, without node names
+	}
+	return resp, err
+}
+
+// forwarder is the transport of Cluster.daemon.
+type forwarder struct{ *Cluster }
+
+func (f forwarder) RoundTrip(r *http.Request) (*http.Response, error) { return f.forward(r) }
+
+// CloseIdleConnections ends the idle tunnels.
+func (b *Cluster) CloseIdleConnections() { (&http.Client{Transport: b.tunnel}).CloseIdleConnections() }
+
+// status adds the state of this process's confirmation to the daemon's status.
+func (b *Cluster) status(r *http.Request) (*http.Response, error) {
+	waiting, failed := b.pending.get(), b.pending.failure()
+	resp, err := b.forward(r)
+	if err != nil || resp.StatusCode != http.StatusOK || waiting == nil && failed == nil {
+		return resp, err
+	}
+	defer resp.Body.Close()
+	var status api.Status
+	err = json.NewDecoder(resp.Body).Decode(&status)
+	if waiting != nil {
+		status.Pending = waiting
+	}
+	if failed != nil {
+		status.Warnings = append(status.Warnings, failed.Error())
+	}
+	out, err := respond(status, err)
+	if err == nil {
+		out.Header = resp.Header
+		out.Header.Del("Content-Length")
+	}
+	return out, err
+}
+
+func serve[Q, A any](r *http.Request, call func(context.Context, Q) (A, error)) (*http.Response, error) {
+	if r.Body == nil {
+		return nil, api.Errorf(api.BadRequest, "%s %s: no body", r.Method, r.URL.Path)
+	}
+	defer r.Body.Close()
+	var request Q
+	decoder := json.NewDecoder(io.LimitReader(r.Body, maxBody))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&request); err != nil {
+		return nil, api.Errorf(api.BadRequest, "%s %s: %v", r.Method, r.URL.Path, err)
+	}
+	return respond(call(r.Context(), request))
+}
+
+// respond returns an error as that of the transport. The API client and the map pass an *api.Error on unchanged.
+func respond[A any](answer A, err error) (*http.Response, error) {
+	if err != nil {
+		return nil, err
+	}
+	text, isText := any(answer).(string)
+	data, contentType := []byte(text), "text/yaml"
+	if !isText {
+		contentType = "application/json"
+		if data, err = json.Marshal(answer); err != nil {
+			return nil, err
+		}
+	}
+	return &http.Response{
+		StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {contentType}},
+		Body: io.NopCloser(bytes.NewReader(data)), ContentLength: int64(len(data)),
+	}, nil
+}

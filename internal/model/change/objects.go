@@ -1,0 +1,122 @@
+package change
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// PutObject plans the creation or update of a policy in the Kubernetes API. An object is either active or a shadow.
+func (p *Plan) PutObject(f policy.Policy) {
+	ref := state.PolicyRefOf(&f)
+	old, exists := p.Before.ByRef[ref]
+	p.DeleteObject(ref.Key)
+	switch {
+	case exists && old.From != state.SourceKubernetes:
+		p.warnf("%s", Overridden(ref, old.From))
+	case exists && sameRules(&old.Policy, &f):
+		p.Wanted[ref] = old
+		p.Result.Unchanged = append(p.Result.Unchanged, ref.String())
+	default:
+		p.put(f, state.SourceKubernetes)
+	}
+	if active := (state.PolicyRef{Key: ref.Key}); ref.Shadow && p.Before.ByRef[active].From == state.SourceKubernetes {
+		p.warnf("%s would become a shadow, which ends its enforcement; to keep it enforced, name the shadow %s%s", active, ref.Name, policy.ShadowSuffix)
+	}
+}
+
+// sameRules reports whether two versions of an object have the same effect. Their texts cannot be compared: the API
+// server reformats them, fills in defaults and drops empty lists.
+func sameRules(a, b *policy.Policy) bool { return withDefaults(a) == withDefaults(b) }
+
+func withDefaults(f *policy.Policy) string {
+	spec := f.Spec
+	spec.PolicyTypes, spec.Ingress, spec.Egress = nil, slices.Clone(spec.Ingress), slices.Clone(spec.Egress)
+	for _, rules := range [][]policy.Rule{spec.Ingress, spec.Egress} {
+		for i := range rules {
+			ports := slices.Clone(rules[i].Ports)
+			for j := range ports {
+				ports[j].Protocol = cmp.Or(ports[j].Protocol, identity.TCP)
+			}
+			rules[i].Ports, rules[i].Comment = ports, nil
+		}
+	}
+	text, _ := json.Marshal([]any{spec, f.Isolates(policy.Ingress), f.Isolates(policy.Egress)}) // it was parsed from such a text
+	return strings.ReplaceAll(string(text), ":[]", ":null")
+}
+
+// DeleteObject plans the deletion of a policy from the Kubernetes API.
+func (p *Plan) DeleteObject(key policy.Key) {
+	for _, s := range []state.PolicyRef{{Key: key}, {Key: key, Shadow: true}} {
+		if p.Wanted[s].From == state.SourceKubernetes {
+			delete(p.Wanted, s)
+		}
+	}
+}
+
+// Overridden explains why an object of the Kubernetes API is not active.
+func Overridden(s state.PolicyRef, by string) string {
+	return fmt.Sprintf("%s is not active: %s defines another policy with that name; remove it there", s, sourceName(by))
+}
+
+// ObjectEdits describes a finished plan for objects of the Kubernetes API, with what [Undo] needs.
+func (p *Plan) ObjectEdits() (policies []api.PolicyEdit, modes []api.ModeEdit) {
+	for i, x := range p.Diff {
+		if i == 0 || p.Diff[i-1].Key != x.Key { // an object that becomes a shadow has two entries
+			policies = append(policies, api.PolicyEdit{PolicyName: api.PolicyName(x.Key), Removed: true})
+		}
+		e := &policies[len(policies)-1]
+		if e.Removed = e.Removed && x.After == nil; x.Before != nil {
+			e.Before = x.Before.Text
+		}
+	}
+	return policies, p.modeEdits()
+}
+
+func (p *Plan) modeEdits() (out []api.ModeEdit) {
+	for _, namespace := range slices.Compact(slices.Sorted(slices.Values(p.Relabeled))) {
+		before, after := labelValues(p.ModesBefore, namespace), labelValues(p.Modes, namespace)
+		for service := range before {
+			after[service] += ""
+		}
+		for _, service := range slices.Sorted(maps.Keys(after)) {
+			if before[service] != after[service] {
+				out = append(out, api.ModeEdit{ModeLabel: api.ModeLabel{Namespace: namespace, Service: service, Mode: after[service]}, Before: before[service]})
+			}
+		}
+	}
+	return out
+}
+
+// Undo returns the request that reverts changes of objects, which are ordered newest first.
+func Undo(changes []api.ObjectChange) api.ApplyRequest {
+	r := api.ApplyRequest{Kubernetes: true}
+	seen := map[any]bool{} // the oldest version of each object counts
+	for _, c := range slices.Backward(changes) {
+		for _, e := range c.Policies {
+			switch {
+			case seen[e.PolicyName]:
+			case e.Before == "":
+				r.Names = append(r.Names, e.PolicyName)
+			default:
+				r.Files = append(r.Files, api.File{Name: path.Join(strings.ToLower(e.Kind), e.Namespace, e.Name), Data: e.Before})
+			}
+			seen[e.PolicyName] = true
+		}
+		for _, e := range c.Modes {
+			if key := [2]string{e.Namespace, e.Service}; !seen[key] {
+				seen[key], r.ModeLabels = true, append(r.ModeLabels, api.ModeLabel{Namespace: e.Namespace, Service: e.Service, Mode: e.Before})
+			}
+		}
+	}
+	return r
+}

@@ -1,0 +1,111 @@
+// Package change turns requests into changes of policies and modes. The daemon, the admission webhook and the kubectl
+// plugin all use it, so a request means the same everywhere. It does no I/O.
+//
+// [New] starts a [Plan] from a state, [Plan.Request] or one of the narrower methods edits it, and [Plan.Finish] computes
+// the difference. Package impact previews a finished plan; storing it is up to the caller.
+package change
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// MaxWarnings limits the warnings of one plan.
+const MaxWarnings = 100
+
+// Plan is a change of policies and modes. Its methods, or the caller, edit Wanted and Modes.
+type Plan struct {
+	At time.Time // as of which rules expire
+
+	Before      *state.Policies
+	Wanted      map[state.PolicyRef]state.Policy
+	ModesBefore *state.Modes
+	Modes       *state.Modes
+	Relabeled   []string        // namespaces whose mode label or annotations change
+	Given       []policy.Policy // the policies in the files of the request
+
+	// Finish sets After and Diff, and completes Result.
+	After  *state.Policies
+	Diff   []state.PolicyChange
+	Result api.ApplyResult
+
+	base *state.State
+}
+
+// New returns a plan that changes nothing.
+func New(s *state.State, at time.Time) Plan {
+	p := Plan{At: at, Before: s.Policies, Wanted: map[state.PolicyRef]state.Policy{}, ModesBefore: s.Modes, Modes: s.Modes, base: s,
+		Result: api.ApplyResult{Created: []string{}, Changed: []string{}, Unchanged: []string{}, Removed: []string{}}}
+	maps.Copy(p.Wanted, p.Before.ByRef)
+	return p
+}
+
+// Finish computes the difference. It fails if the policies are invalid together.
+func (p *Plan) Finish() (err error) {
+	if p.After, p.Diff, err = p.Before.With(p.Wanted, p.At); err != nil {
+		return err
+	}
+	if len(p.Diff) > 0 {
+		p.Result.Warnings = append(p.Result.Warnings, p.After.NewGroupWarnings(p.Before)...)
+	}
+	for _, x := range p.Diff {
+		list := &p.Result.Changed
+		if x.Before == nil {
+			list = &p.Result.Created
+		} else if x.After == nil {
+			list = &p.Result.Removed
+		}
+		*list = append(*list, x.String())
+	}
+	p.Result.Modes = state.DescribeModes(p.ModesBefore, p.Modes)
+	return nil
+}
+
+// States returns the states before and after a finished plan.
+func (p *Plan) States() (before, after *state.State) {
+	return p.base, p.base.With(p.After, p.Modes)
+}
+
+// Within reports whether a finished plan changes only the policies and modes of one namespace.
+func (p *Plan) Within(namespace string) bool {
+	return !slices.ContainsFunc(p.Diff, func(x state.PolicyChange) bool { return x.Namespace != namespace }) &&
+		!slices.ContainsFunc(p.Relabeled, func(name string) bool { return name != namespace }) &&
+		!slices.ContainsFunc(state.DiffModes(p.ModesBefore, p.Modes), func(c state.ModeChange) bool { return c.Service.Namespace != namespace })
+}
+
+// Token returns a hash of a finished plan and of the effects that its preview showed.
+func (p *Plan) Token(effects []string) string {
+	var policies [][3]string
+	for _, x := range p.Diff {
+		policies = append(policies, [3]string{x.String(), cmp.Or(x.Before, &state.Policy{}).Text, cmp.Or(x.After, &state.Policy{}).Text})
+	}
+	h := sha256.New()
+	_ = json.NewEncoder(h).Encode([]any{policies, state.DiffModes(p.ModesBefore, p.Modes), p.modeEdits(), effects}) // strings and numbers
+	return hex.EncodeToString(h.Sum(nil)[:16])
+}
+
+// CheckToken returns an error if a request has a token that is not that of the current preview.
+func CheckToken(requested, current string) error {
+	if requested == "" || requested == current {
+		return nil
+	}
+	return api.Errorf(api.Conflict, "the preview is out of date because of another change or a new connection; nothing was changed; preview it again")
+}
+
+func (p *Plan) warnf(format string, args ...any) {
+	if len(p.Result.Warnings) < MaxWarnings {
+		p.Result.Warnings = append(p.Result.Warnings, fmt.Sprintf(format, args...))
+	}
+}
+
+func badRequest(format string, args ...any) error { return api.Errorf(api.BadRequest, format, args...) }

@@ -1,0 +1,151 @@
+package change
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// apply adds the given policies, and removes those that the request prunes or supersedes.
+func (p *Plan) apply(r *api.ApplyRequest, o *Options) error {
+	source := state.SourceAPI
+	if r.Kubernetes {
+		source = state.SourceKubernetes
+	}
+	for _, n := range r.Names {
+		p.DeleteObject(policy.Key(n))
+	}
+	given := map[state.PolicyRef]bool{}
+	for i := range p.Given {
+		f := &p.Given[i]
+		if err := p.nameShadow(f, o); err != nil {
+			return err
+		}
+		ref := state.PolicyRefOf(f)
+		if given[ref] || r.Kubernetes && given[state.PolicyRef{Key: ref.Key, Shadow: !ref.Shadow}] {
+			return badRequest("%s: %s is defined twice", f.Source, ref)
+		}
+		given[ref] = true
+		switch old, exists := p.Before.ByRef[ref]; {
+		case r.Kubernetes, o.Preview && old.From == state.SourceKubernetes:
+			p.PutObject(*f)
+		case exists && old.From != state.SourceAPI:
+			return api.Errorf(api.Conflict, "%s: %s is managed by %s; change %s", f.Source, ref, sourceName(old.From), changeThere(old.From))
+		case exists && state.SameText(old.Text, f.Text):
+			p.Result.Unchanged = append(p.Result.Unchanged, ref.String())
+		default:
+			p.put(*f, source)
+		}
+	}
+	for ref, old := range p.Before.ByRef {
+		if old.From == source && !given[ref] && (p.pruned(ref, r, o, given) || !r.Kubernetes && p.superseded(ref, given)) {
+			delete(p.Wanted, ref)
+		}
+	}
+	return nil
+}
+
+// put adds a policy, with warnings about likely mistakes in it.
+func (p *Plan) put(f policy.Policy, source string) {
+	p.Wanted[state.PolicyRefOf(&f)] = state.Policy{Policy: f, From: source, Applied: p.At}
+	for _, w := range f.Warnings {
+		p.warnf("%s: %s", f.Source, w)
+	}
+	for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
+		for i, r := range f.Rules(dir) {
+			if !r.Expires.IsZero() && !r.Expires.After(p.At) {
+				p.warnf("%s: rule %s[%d] expired at %s and has no effect", f.Source, dir, i, r.Expires.UTC().Format(time.RFC3339))
+			}
+		}
+	}
+}
+
+// pruned reports whether a request removes a policy that its files lack. A policy whose shadow they have stays.
+func (p *Plan) pruned(ref state.PolicyRef, r *api.ApplyRequest, o *Options, given map[state.PolicyRef]bool) bool {
+	return r.Prune && (ref.Shadow || !r.Shadow && !given[o.shadowOf(ref.Key)]) && (o.Prune == nil || o.Prune(ref, p.Given))
+}
+
+// superseded reports whether a shadow ends because its active policy is replaced by a different text.
+func (p *Plan) superseded(ref state.PolicyRef, given map[state.PolicyRef]bool) bool {
+	active := state.PolicyRef{Key: ref.Key}
+	before, existed := p.Before.ByRef[active]
+	return ref.Shadow && given[active] && !(existed && before.Same(p.Wanted[active]))
+}
+
+// delete removes the given and the named policies with their shadows, or with r.Shadow only the shadows.
+func (p *Plan) delete(r *api.ApplyRequest, o *Options) error {
+	none := "not active"
+	if o.NamedShadows {
+		none = "not found in the Kubernetes API"
+	} else if r.Shadow {
+		none = "no shadow of it"
+	}
+	names, files := slices.Clone(r.Names), make([]string, len(r.Names))
+	for _, f := range p.Given {
+		names, files = append(names, api.PolicyName(f.Key())), append(files, f.Source+": ")
+	}
+	for i, name := range names {
+		key := policy.Key(name)
+		if i < len(r.Names) && !o.NamedShadows { // the name may be incomplete
+			keys, err := p.Before.Pick(names[i:i+1], func(ref state.PolicyRef) bool { return ref.Shadow || !r.Shadow }, none)
+			if err != nil {
+				return err
+			}
+			key = keys[0]
+		}
+		found := false
+		for _, ref := range []state.PolicyRef{{Key: key, Shadow: r.Shadow}, {Key: key, Shadow: true}, o.shadowOf(key)} {
+			old, exists := p.Before.ByRef[ref]
+			switch found = found || exists; {
+			case !exists, r.Kubernetes && old.From != state.SourceKubernetes:
+			case old.From == state.SourceAPI, o.Preview && old.From == state.SourceKubernetes:
+				delete(p.Wanted, ref)
+			default:
+				return api.Errorf(api.Conflict, "%s", removeThere(old.From, ref))
+			}
+		}
+		if !found {
+			return api.Errorf(api.NotFound, "%s%s: %s; nothing was changed", files[i], key, none)
+		}
+	}
+	return nil
+}
+
+// sourceName names the source of a policy for messages.
+func sourceName(from string) string {
+	switch from {
+	case state.SourceAPI:
+		return "bulkhead policy apply"
+	case state.SourceKubernetes:
+		return "the Kubernetes API"
+	}
+	return from
+}
+
+// changeThere says where a policy is changed.
+func changeThere(from string) string {
+	if from == state.SourceKubernetes {
+		return "it with kubectl"
+	}
+	return "that file"
+}
+
+// removeThere explains how to remove a policy of another source.
+func removeThere(from string, ref state.PolicyRef) string {
+	if from != state.SourceKubernetes {
+		return fmt.Sprintf("%s is managed by %s; remove it there", ref, from)
+	}
+	command := "kubectl delete " + strings.ToLower(ref.Kind) + " " + ref.Name
+	if ref.Kind == policy.KindPolicy {
+		command = "kubectl delete policies.bulkhead.dev " + ref.Name
+	}
+	if ref.Namespace != "" {
+		command += " -n " + ref.Namespace
+	}
+	return fmt.Sprintf("%s is managed by the Kubernetes API; remove it there: %s", ref, command)
+}

@@ -1,0 +1,125 @@
+package change
+
+import (
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Limits of a request.
+const (
+	MaxMessage  = 1000 // bytes
+	maxFileName = 4096 // bytes; PATH_MAX of linux/limits.h
+	maxWait     = 10 * time.Minute
+	minConfirm  = time.Second
+	maxConfirm  = 24 * time.Hour
+)
+
+// Options describe where a request is planned.
+type Options struct {
+	// Preview accepts changes to objects of the Kubernetes API in a request that does not set Kubernetes.
+	Preview bool
+	// NamedShadows means that the shadow of the object NAME is the object NAME.shadow, as for the plugin's commands.
+	// Otherwise objects are put and deleted exactly as named.
+	NamedShadows bool
+	// Prune limits the policies that a request with Prune removes. If it is nil, all from the request's source are.
+	Prune Scope
+	// Services returns the known services, for warnings about mistyped names. It may be nil.
+	Services func() (map[identity.Service]bool, []*identity.Remembered)
+	// SignedModes refuses labels that are weaker than the configured mode, because a label cannot be signed.
+	SignedModes bool
+}
+
+// Scope reports whether a policy may be pruned by a request with the given policies.
+type Scope func(ref state.PolicyRef, given []policy.Policy) bool
+
+// LikeGiven is the scope of the kinds and namespaces that occur in the request.
+func LikeGiven(ref state.PolicyRef, given []policy.Policy) bool {
+	return slices.ContainsFunc(given, func(f policy.Policy) bool { return f.Kind == ref.Kind && f.Namespace == ref.Namespace })
+}
+
+// InNamespace returns the scope of a namespace. It has no limit if that is empty or the request goes beyond it.
+func InNamespace(namespace string) Scope {
+	return func(ref state.PolicyRef, given []policy.Policy) bool {
+		return namespace == "" || ref.Namespace == namespace || slices.ContainsFunc(given, func(f policy.Policy) bool { return f.Namespace != namespace })
+	}
+}
+
+// Request adds an apply, a delete or a promotion to the plan. Rollbacks need a history, and the evidence for a
+// promotion needs the nodes, so both are up to the caller. Errors are of type *api.Error.
+func (p *Plan) Request(r *api.ApplyRequest, o Options) (err error) {
+	if p.Given, err = parseFiles(r.Files, r.Shadow); err != nil {
+		return badRequest("%v", err)
+	}
+	switch r.Do {
+	case api.DoApply:
+		if err := p.apply(r, &o); err != nil {
+			return err
+		}
+		return p.setModes(r, &o)
+	case api.DoDelete:
+		return p.delete(r, &o)
+	case api.DoPromote:
+		return p.promote(r, &o)
+	}
+	return badRequest("do %q: want nothing, %s, %s, %s or %s", r.Do, api.DoDelete, api.DoPromote, api.DoRollback, api.DoLift)
+}
+
+// Check rejects contradictory or empty requests.
+func Check(r *api.ApplyRequest, preview bool) error {
+	for _, f := range r.Files {
+		if len(f.Name) > maxFileName {
+			return badRequest("a file's name of %d bytes, limit %d", len(f.Name), maxFileName)
+		}
+	}
+	switch {
+	case !preview && (r.Kubernetes || len(r.ModeLabels) > 0):
+		return badRequest("kubernetes and modeLabels are valid only in a preview; change objects of the Kubernetes API with kubectl")
+	case r.Kubernetes && r.Do != api.DoApply && r.Do != api.DoDelete:
+		return badRequest("kubernetes is valid only with apply and delete")
+	case len(r.ModeLabels) > 0 && r.Do != api.DoApply:
+		return badRequest("modeLabels are valid only with apply")
+	case !goodWait(r.Wait):
+		return badRequest("wait %q: want a duration of up to %v, such as 30s", r.Wait, maxWait)
+	case len(r.Message) > MaxMessage:
+		return badRequest("message of %d bytes, limit %d", len(r.Message), MaxMessage)
+	case r.Do != api.DoApply && (r.Prune || r.Mode != "" || len(r.Services) > 0):
+		return badRequest("prune, mode and services are valid only with apply")
+	case r.Mode != "" && len(r.Services) == 0 && (len(r.Files) == 0 || r.Services != nil):
+		return badRequest("mode %s of no service; name services (* is all), or give files and no services for those that the files select", r.Mode)
+	case r.Do != api.DoPromote && (r.After > 0 || r.Now):
+		return badRequest("after and now are valid only with promote")
+	case r.After > 0 && r.Now:
+		return badRequest("after cannot be combined with now")
+	case r.Do != api.DoRollback && (r.Generation != nil || r.Pending != 0 || r.KeepFiles):
+		return badRequest("generation, pending and keepFiles are valid only with rollback")
+	case r.Generation != nil && r.Pending != 0:
+		return badRequest("generation cannot be combined with pending")
+	case (r.Do == api.DoApply && !r.Kubernetes || r.Do == api.DoRollback || r.Do == api.DoLift) && len(r.Names) > 0:
+		return badRequest("names are valid only with delete and promote")
+	case r.Do != api.DoApply && r.Do != api.DoDelete && len(r.Files) > 0:
+		return badRequest("files are valid only with apply and delete")
+	case (r.Do == api.DoDelete || r.Do == api.DoPromote) && len(r.Files)+len(r.Names) == 0:
+		return badRequest("%s requires at least one policy", r.Do)
+	}
+	return nil
+}
+
+// ConfirmWithin returns the time in which a request must be confirmed, or 0.
+func ConfirmWithin(r *api.ApplyRequest) (time.Duration, error) {
+	span, err := time.ParseDuration(r.ConfirmWithin)
+	if r.ConfirmWithin != "" && (err != nil || span < minConfirm || span > maxConfirm) {
+		return 0, badRequest("confirmWithin %q: want a duration of %v to %v, such as 60s", r.ConfirmWithin, minConfirm, maxConfirm)
+	}
+	return span, nil
+}
+
+// goodWait reports whether the wait of a request is empty or a valid duration.
+func goodWait(span string) bool {
+	d, err := time.ParseDuration(span)
+	return span == "" || err == nil && d > 0 && d <= maxWait
+}

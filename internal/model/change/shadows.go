@@ -1,0 +1,137 @@
+package change
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// shadowOf returns the reference of a policy's shadow.
+func (o *Options) shadowOf(key policy.Key) state.PolicyRef {
+	if o.NamedShadows {
+		key.Name += policy.ShadowSuffix
+	}
+	return state.PolicyRef{Key: key, Shadow: true}
+}
+
+// nameShadow renames a new shadow object, so that it stands beside the enforced policy and does not replace it.
+func (p *Plan) nameShadow(f *policy.Policy, o *Options) error {
+	_, exists := p.Before.ByRef[state.PolicyRefOf(f)]
+	switch {
+	case !o.NamedShadows || !f.Shadow:
+	case f.Kind == policy.KindAddressGroup:
+		return badRequest("%s: an AddressGroup cannot be a shadow in the Kubernetes API; apply it under a new name", f.Source)
+	case !exists && !strings.HasSuffix(f.Name, policy.ShadowSuffix):
+		f.Name += policy.ShadowSuffix
+	}
+	return nil
+}
+
+// promote replaces active policies with the named shadows.
+func (p *Plan) promote(r *api.ApplyRequest, o *Options) error {
+	keys, err := p.Before.Pick(r.Names, func(ref state.PolicyRef) bool { return ref.Shadow }, "no shadow of it; list shadows with: bulkhead policy shadow")
+	for _, key := range keys {
+		if !o.NamedShadows {
+			err = cmp.Or(err, p.Promote(key))
+			continue
+		}
+		f := p.Before.ByRef[state.PolicyRef{Key: key, Shadow: true}].Policy
+		f.Name, f.Shadow = strings.TrimSuffix(f.Name, policy.ShadowSuffix), false
+		p.DeleteObject(key)
+		p.put(f, state.SourceKubernetes)
+	}
+	return err
+}
+
+// Promoting returns a copy of a finished plan in which a shadow is also promoted. It is valid only for previews.
+func (p *Plan) Promoting(key policy.Key) *Plan {
+	next, after := *p, *p.After
+	after.Set, next.After = p.After.Promoted(state.PolicyRef{Key: key, Shadow: true}), &after
+	return &next
+}
+
+// Promote replaces a policy that the nodes store with its shadow.
+func (p *Plan) Promote(key policy.Key) error {
+	shadow := p.Wanted[state.PolicyRef{Key: key, Shadow: true}]
+	if shadow.From != state.SourceAPI {
+		return api.Errorf(api.Conflict, "%s is managed by %s; set its mode to enforce there", state.PolicyRef{Key: key, Shadow: true}, shadow.From)
+	}
+	if now, held := p.Wanted[state.PolicyRef{Key: key}]; held && now.From != state.SourceAPI {
+		return api.Errorf(api.Conflict, "%s is managed by %s; put the shadow's text there", state.PolicyRef{Key: key}, now.From)
+	}
+	if name, ok := strings.CutSuffix(key.Name, policy.ShadowSuffix); ok && key.Kind != policy.KindAddressGroup {
+		return api.Errorf(api.Conflict, "%s stands for the policy %s; apply it under that name", state.PolicyRef{Key: key, Shadow: true}, name)
+	}
+	enforced, err := enforce(shadow.Policy)
+	if err != nil {
+		return api.Errorf(api.Internal, "%v", err)
+	}
+	delete(p.Wanted, state.PolicyRef{Key: key, Shadow: true})
+	p.Wanted[state.PolicyRef{Key: key}] = state.Policy{Policy: enforced, From: state.SourceAPI, Applied: p.At}
+	return nil
+}
+
+// enforce converts a shadow into an active policy. Only the mode changes in its text.
+func enforce(p policy.Policy) (policy.Policy, error) {
+	out := p
+	out.Shadow = false
+	text, err := enforcedText(p.Text)
+	if err != nil {
+		return p, fmt.Errorf("%s: %w", p.Key(), err)
+	}
+	list, err := policy.Parse(p.Source, []byte(text))
+	if err != nil || len(list) != 1 || list[0].Shadow || list[0].Key() != p.Key() {
+		return p, fmt.Errorf("%s: it cannot be converted to an active policy (%v); apply it with mode enforce", p.Key(), err)
+	}
+	out.Text, out.Spec, out.Annotations = text, list[0].Spec, list[0].Annotations
+	return out, nil
+}
+
+// enforcedText exchanges the value of spec.mode, or of the annotation that stands for it.
+func enforcedText(text string) (string, error) {
+	var doc yaml.Node
+	if err := yaml.Unmarshal([]byte(text), &doc); err != nil {
+		return "", err
+	}
+	lines := strings.SplitAfter(text, "\n")
+	for _, path := range [][]string{{"spec", "mode"}, {"metadata", "annotations", policy.ModeAnnotation}} {
+		n := nodeAt(&doc, path)
+		if n == nil || n.Value != policy.ModeShadow {
+			continue
+		}
+		if n.Line > len(lines) {
+			return "", fmt.Errorf("line %d of its text is not there", n.Line)
+		}
+		line := []rune(lines[n.Line-1])
+		if n.Column > len(line) {
+			return "", fmt.Errorf("column %d of line %d of its text is not there", n.Column, n.Line)
+		}
+		rest := strings.Replace(string(line[n.Column-1:]), policy.ModeShadow, policy.ModeEnforce, 1)
+		lines[n.Line-1] = string(line[:n.Column-1]) + rest
+	}
+	return strings.Join(lines, ""), nil
+}
+
+// nodeAt walks down the keys of mappings.
+func nodeAt(n *yaml.Node, path []string) *yaml.Node {
+	if n.Kind == yaml.DocumentNode && len(n.Content) == 1 {
+		n = n.Content[0]
+	}
+next:
+	for _, key := range path {
+		for i := 0; n.Kind == yaml.MappingNode && i+1 < len(n.Content); i += 2 {
+			if n.Content[i].Value == key {
+				n = n.Content[i+1]
+				continue next
+			}
+		}
+		return nil
+	}
+	return n
+}

@@ -1,0 +1,70 @@
+package impact
+
+import (
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
+)
+
+// compareEdges evaluates the edges before and after the change. It lists unused rules only of the changed policies.
+func (c *comparison) compareEdges() api.Preview {
+	seen := make([]simulate.Edge, 0, len(c.Edges))
+	byName := make(map[string]*flow.Edge, len(c.Edges))
+	for i := range c.Edges {
+		e := resolve.SeenEdge(c.View, &c.Edges[i])
+		e.Clients, e.Servers = withFreeReplicas(c.before, e.Clients), withFreeReplicas(c.before, e.Servers)
+		seen, byName[apirow.NameOfEdge(&e)] = append(seen, e), &c.Edges[i]
+	}
+	report := simulate.Compare(&c.now, c.next, seen)
+	rows := func(list []simulate.Change, denied bool) []api.PreviewRow {
+		out := make([]api.PreviewRow, 0, len(list))
+		for _, x := range list {
+			e := byName[apirow.NameOfEdge(&x.Edge)]
+			if denied && e.Refused() {
+				continue // a review decided that it should be denied
+			}
+			if e.Waits() {
+				x.Reason += "; held for review: " + e.Held
+			}
+			out = append(out, api.PreviewRow{Edge: apirow.Edge(e), Reason: x.Reason, Rule: x.Rule, Already: denied && x.Before == policy.Deny})
+		}
+		return out
+	}
+	out := api.Preview{Breaks: rows(report.Breaks, true), Denies: rows(report.Denies, true), Opens: rows(report.Opens, false)}
+	for i := range report.Unknown {
+		out.Unknown = append(out.Unknown, apirow.Edge(byName[apirow.NameOfEdge(&report.Unknown[i])]))
+	}
+	changed := map[policy.Key]bool{}
+	for _, x := range c.Diff {
+		changed[x.Key] = changed[x.Key] || !x.Shadow && x.After != nil
+	}
+	for _, u := range report.Unused() {
+		if changed[u.Policy] && u.Action == policy.ActionAllow {
+			out.Unused = append(out.Unused, u.Rule)
+		}
+	}
+	return out
+}
+
+// withFreeReplicas adds the other replicas of quarantined workloads. One workload can represent all of them, and its
+// quarantine must not hide that the change breaks their connections.
+func withFreeReplicas(s *state.State, peers []identity.Peer) []identity.Peer {
+	for _, p := range peers {
+		if s.QuarantinedPeer(p) == nil {
+			continue
+		}
+		for _, w := range s.View.In(p.Workload.Namespace) {
+			if replica := resolve.PodPeer(w); w.Service == p.Workload.Service && s.QuarantinedPeer(replica) == nil {
+				peers = append(slices.Clip(peers), replica)
+			}
+		}
+	}
+	return peers
+}

@@ -1,0 +1,105 @@
+// Package impact evaluates learned edges against policies and modes. [Of] is the preview of a change for the daemon's
+// API, the admission webhook and the users who only see ServiceGraphs; [Graph] is the service graph. The package does no
+// I/O.
+package impact
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
+)
+
+// Evidence is what is known about the traffic. Only View and Edges are required.
+type Evidence struct {
+	View     *identity.View
+	Edges    []flow.Edge // that had traffic
+	Unseen   []declared.Dependency
+	NotReady map[identity.Service]string // why a service has not been observed enough
+	Gaps     []string                    // why edges may be missing
+	Unread   []string                    // why Unseen may be incomplete
+
+	// World replaces [state.State.World] if the state has only some of the policies.
+	World func(*state.State) simulate.World
+	// Frames returns the recorded frames with a foreign source that pass in one state and are dropped in the other.
+	Frames func(before, after *state.State) []api.PreviewRow
+}
+
+// Of previews a finished plan. If the plan changes nothing outside namespace, the preview reports only on that
+// namespace. Otherwise it covers everything, so that no broken connection is hidden.
+func Of(p *change.Plan, ev *Evidence, namespace string) api.Preview {
+	before, after := p.States()
+	c := comparison{Plan: p, Evidence: *ev, before: before.At(ev.View), after: after.At(ev.View)}
+	if c.World == nil {
+		c.World = (*state.State).World
+	}
+	c.now, c.next = c.World(c.before), c.World(c.after)
+	if namespace != "" && p.Within(namespace) {
+		c.limitTo(namespace)
+	}
+	out := c.compareEdges()
+	var frames []api.PreviewRow
+	if ev.Frames != nil {
+		frames = ev.Frames(c.before, c.after)
+	}
+	out.Token = p.Token(edgeNames(slices.Concat(out.Breaks, frames))) // the same with any namespace
+	out.Breaks = append(out.Breaks, slices.DeleteFunc(frames, c.isForeign)...)
+
+	out.Created, out.Changed, out.Removed, out.Modes = p.Result.Created, p.Result.Changed, p.Result.Removed, p.Result.Modes
+	out.Warnings, out.Opened = Unisolated(p)
+	out.Warnings, out.Incomplete = slices.Concat(out.Warnings, p.Result.Warnings, c.notReady()), ev.Gaps
+	if CanDeny(p) {
+		out.Risks = c.risks()
+		out.Enforced = anyService(p, c.namespace, func(s identity.Service) bool { return p.Modes.Of(s) == policy.Enforce })
+	}
+	return out
+}
+
+// comparison is one call of [Of].
+type comparison struct {
+	*change.Plan
+	Evidence
+	namespace     string // empty: all
+	before, after *state.State
+	now, next     simulate.World
+}
+
+// limitTo removes the evidence that does not concern a namespace.
+func (c *comparison) limitTo(namespace string) {
+	inside := func(p identity.Peer) bool { return p.Workload != nil && p.Workload.Namespace == namespace }
+	outside := func(k flow.Key) bool {
+		return k.Client.Service.Namespace != namespace && k.Server.Service.Namespace != namespace
+	}
+	c.namespace = namespace
+	c.Unseen = slices.DeleteFunc(slices.Clone(c.Unseen), func(d declared.Dependency) bool { return outside(d.Key) })
+	c.Edges = slices.DeleteFunc(slices.Clone(c.Edges), func(e flow.Edge) bool {
+		if !outside(e.Key) || e.Client.Kind == identity.Pod && e.Server.Kind == identity.Pod && len(e.VIPs.Items) == 0 {
+			return outside(e.Key)
+		}
+		seen := resolve.SeenEdge(c.View, &e) // an address or a Service can stand for a workload
+		return !slices.ContainsFunc(seen.Clients, inside) && !slices.ContainsFunc(seen.Servers, inside)
+	})
+}
+
+func (c *comparison) isForeign(r api.PreviewRow) bool {
+	return c.namespace != "" && !strings.HasPrefix(r.Client, c.namespace+"/") && !strings.HasPrefix(r.Server, c.namespace+"/")
+}
+
+// edgeNames returns the effects that a token covers. Edges that would open are left out: under an attack there are new
+// ones all the time, and a rollback must be possible then.
+func edgeNames(breaks []api.PreviewRow) (out []string) {
+	for i := range breaks {
+		out = append(out, apirow.NameOfRow(&breaks[i].Edge))
+	}
+	slices.Sort(out)
+	return out
+}

@@ -1,0 +1,71 @@
+package impact
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// CanDeny reports whether a finished plan can lead to new denials. The preview of other plans, such as the emergency
+// switch, needs no evidence from other nodes.
+func CanDeny(p *change.Plan) bool {
+	return slices.ContainsFunc(p.Diff, func(x state.PolicyChange) bool { return !x.Shadow }) || anyService(p, "", startsEnforcing(p))
+}
+
+func startsEnforcing(p *change.Plan) func(identity.Service) bool {
+	return func(s identity.Service) bool {
+		return p.Modes.Of(s) == policy.Enforce && p.ModesBefore.Of(s) != policy.Enforce
+	}
+}
+
+// anyService tests the services of a namespace, or of all if that is empty: those that run, those with their own mode,
+// and one with the default mode.
+func anyService(p *change.Plan, namespace string, test func(identity.Service) bool) bool {
+	before, _ := p.States()
+	matches := func(s identity.Service) bool { return (namespace == "" || s.Namespace == namespace) && test(s) }
+	return test(identity.Service{Namespace: namespace}) || slices.ContainsFunc(slices.Concat(p.Modes.Named(), p.ModesBefore.Named()), matches) ||
+		slices.ContainsFunc(before.View.Workloads, func(w *identity.Workload) bool { return matches(w.Service) })
+}
+
+// notReady describes the services that the change starts to enforce before they were observed enough.
+func (c *comparison) notReady() (out []string) {
+	starts := startsEnforcing(c.Plan)
+	for _, s := range resolve.SortedServices(c.NotReady) {
+		hasNoRules := func(w *identity.Workload) bool { return w.Service == s && w.HostNetwork }
+		if starts(s) && !slices.ContainsFunc(c.View.In(s.Namespace), hasNoRules) {
+			out = append(out, fmt.Sprintf("%s is not ready to be enforced: %s; see bulkhead learn", s, c.NotReady[s]))
+		}
+	}
+	return out
+}
+
+// Unisolated lists the services that lose their last isolating policy in a direction, which no learned edge would
+// show. enforced are those in enforce mode.
+func Unisolated(p *change.Plan) (warnings, enforced []string) {
+	if !slices.ContainsFunc(p.Diff, func(x state.PolicyChange) bool { return x.Before != nil && !x.Shadow }) {
+		return nil, nil
+	}
+	before, _ := p.States()
+	for _, w := range before.View.Workloads {
+		for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
+			if len(p.Before.Set.Selecting(w, dir)) == 0 || len(p.After.Set.Selecting(w, dir)) > 0 {
+				continue
+			}
+			side := fmt.Sprintf("%s of %s", dir, w.Service)
+			text := side + " is no longer isolated: all traffic passes unless a policy denies it"
+			if slices.Contains(warnings, text) || len(warnings) >= change.MaxWarnings {
+				continue
+			}
+			warnings = append(warnings, text)
+			if p.ModesBefore.Of(w.Service) == policy.Enforce {
+				enforced = append(enforced, side)
+			}
+		}
+	}
+	return warnings, enforced
+}
