@@ -25,13 +25,14 @@ var layers = map[string][]string{
 	"firewall": {"internal/kernel", "flow", "policy", "identity", "internal/protocol"},
 	"kube":     {"policy", "identity", "internal/protocol", "internal/kuberest"},
 	"api":      {},
-	"cni":      {"api"},
+	"cni":      {"api", "internal/docker"},
 	"web":      {"api", "policy"}, // the schema of policies, for the editor
 	"runtimes": {},
 	"holder":   {},
 	"gossip":   {},
 
 	"internal/model":    {"api", "flow", "identity", "kube", "policy", "internal/servicename", "internal/servicegraph"},
+	"internal/docker":   {"api", "cni"},
 	"internal/aligned":  {},
 	"internal/kuberest": {},
 	"internal/text":     {},

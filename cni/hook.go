@@ -78,20 +78,23 @@ func Hook(stdin io.Reader, c *Config) error {
 	if state.PID == 0 {
 		// A namespace that somebody else made may outlive the container, and its rules with it.
 		if _, gone := namespaceAt(path); own && gone != nil {
-			hookEnd(c, state.ID)
+			HookEnd(c, state.ID)
 		}
 		return nil
 	}
 	if err != nil || !own {
 		return err
 	}
-	return hookStart(c, api.CNIRequest{Command: "ADD", ContainerID: state.ID, NetNS: path, IfName: hookInterface})
+	return HookStart(c, api.CNIRequest{ContainerID: state.ID, NetNS: path})
 }
 
 // hookInterface stands for all interfaces of a container: the daemon looks for them in its namespace.
 const hookInterface = "all"
 
-func hookStart(c *Config, req api.CNIRequest) error {
+// HookStart attaches all interfaces of a container that has not started yet, and returns when its rules are active. The
+// failure policy applies as it does in [Add].
+func HookStart(c *Config, req api.CNIRequest) error {
+	req.Command, req.IfName = "ADD", hookInterface
 	switch {
 	case !rootless():
 	case c.Open:
@@ -122,7 +125,8 @@ func rootless() bool {
 	return unix.Stat("/proc/1", &st) != nil || st.Uid != 0
 }
 
-func hookEnd(c *Config, id string) {
+// HookEnd notifies the daemon that a container has ended. Errors are only printed.
+func HookEnd(c *Config, id string) {
 	err := errors.Join(Journal{Dir: c.PendingDir}.Remove(id, hookInterface), ask(c, api.CNIRequest{Command: "DEL", ContainerID: id}))
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "bulkhead-cni: end of %s: %v\n", id, err)

@@ -73,8 +73,11 @@ func madeBy(name string, l Labels) string {
 	}
 	for _, tool := range []string{"com.docker.compose", "io.podman.compose"} {
 		if project, service := l[tool+".project"], l[tool+".service"]; project != "" && service != "" {
-			return project + "-" + service
+			return projectService(project, service, l)
 		}
+	}
+	if job, group := l["com.hashicorp.nomad.job_name"], l["com.hashicorp.nomad.task_group_name"]; job != "" && group != "" {
+		return projectService(job, group, l)
 	}
 	if unit, ok := strings.CutSuffix(l["PODMAN_SYSTEMD_UNIT"], ".service"); ok {
 		unit, _, _ = strings.Cut(unit, "@") // an instance of a template
@@ -84,6 +87,16 @@ func madeBy(name string, l Labels) string {
 		return s
 	}
 	return ""
+}
+
+// QualifiedLabel marks a container whose service is named PROJECT.SERVICE, because another project has PROJECT-SERVICE.
+const QualifiedLabel = "bulkhead.dev/qualified"
+
+func projectService(project, service string, l Labels) string {
+	if l[QualifiedLabel] != "" {
+		return project + "." + service
+	}
+	return project + "-" + service
 }
 
 // beforeHash is a Deployment's name out of its pod's. Of a long one the hash is cut, wholly or in part.

@@ -133,8 +133,9 @@ func (c *choice) choose() (metav1.LabelSelector, bool) {
 	return metav1.LabelSelector{}, false
 }
 
-// composeLabels are those by which Compose tells its services apart.
-var composeLabels = []string{"com.docker.compose.project", "com.docker.compose.service", "io.podman.compose.project", "io.podman.compose.service"}
+// composeLabels are those by which Compose and Nomad distinguish services.
+var composeLabels = []string{"com.docker.compose.project", "com.docker.compose.service", "io.podman.compose.project", "io.podman.compose.service",
+	"com.hashicorp.nomad.job_name", "com.hashicorp.nomad.task_group_name"}
 
 // only reports whether no other service has these labels.
 func (c *choice) only(labels map[string]string) bool {

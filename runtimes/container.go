@@ -23,6 +23,9 @@ type Container struct {
 	Addrs       []netip.Addr // that Docker or Podman assigned; they identify interfaces on overlay networks
 	Resolvers   []string     // addresses; nil: as the runtime has written them down
 	Since       time.Time    // when it was made; zero: not known
+
+	Published      []PublishedPort // by Docker or Podman
+	ResolvesOnHost bool            // Docker forwards its DNS queries from the host's network namespace
 }
 
 const (
@@ -33,11 +36,11 @@ const (
 )
 
 // Pods lists what runs, but those whose id is known: pods of the runtimes with a CRI, containers of nerdctl,
-// Podman and Docker. During an ADD the pod that it is for is not among them.
+// Podman and Docker, and allocations of Nomad. During an ADD the pod that it is for is not among them.
 //
 // Errors: of the runtimes that could not tell, beside what the others did.
 func (s *Sources) Pods(ctx context.Context, known func(id string) bool) ([]Container, error) {
-	var out []Container
+	out := nomadAllocations(known)
 	var errs []error
 	for _, r := range s.cri {
 		list, err := r.pods(ctx, known)

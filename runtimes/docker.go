@@ -2,6 +2,7 @@ package runtimes
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"net/netip"
@@ -11,7 +12,7 @@ import (
 	"sync/atomic"
 )
 
-// dockerd is Docker, which starts containers without asking anybody: it has to be followed.
+// dockerd is the client of Docker's API.
 type dockerd struct {
 	engine
 	socket string
@@ -54,6 +55,17 @@ func (s *Sources) DockerContainer(ctx context.Context, id string) (Container, bo
 	ctx, cancel := context.WithTimeout(ctx, answerWait)
 	defer cancel()
 	return s.docker.container(ctx, id)
+}
+
+// DockerStart describes the container that Docker's runtime wrapper sent as the runtimeConfig of an ADD. ok is false for
+// the requests of other runtimes.
+func DockerStart(runtimeConfig []byte) (c Container, ok bool) {
+	var sent struct{ Docker *inspected }
+	if json.Unmarshal(runtimeConfig, &sent) != nil || sent.Docker == nil {
+		return Container{}, false
+	}
+	sent.Docker.ResolvConfPath = "" // a request names no file to read
+	return sent.Docker.describe("docker", sent.Docker.HostConfig.PortBindings), true
 }
 
 // Addresses are those that Podman or Docker gave a container; false: neither knows it.

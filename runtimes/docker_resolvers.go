@@ -6,31 +6,45 @@ import (
 	"strings"
 )
 
-// hostResolvConfs are the node's own, as dockerd reads them: the second where the first names only a resolver on
-// the node itself.
+// hostResolvConfs are the node's own files. The second is used if the first names only a resolver on loopback.
 var hostResolvConfs = []string{"/etc/resolv.conf", "/run/systemd/resolve/resolv.conf"}
 
-// resolvers are the servers whose answers reach a container of Docker over its network. On a network that users
-// make, programs ask Docker's own resolver at 127.0.0.11, which asks these from within the container.
-func (i inspected) resolvers() []string {
-	text, err := readPlain(i.ResolvConfPath, maxResolvConf)
-	if err != nil {
-		return nil
+// resolvers returns the servers whose responses reach a container over its network. On a user-defined network, programs
+// query Docker's resolver at 127.0.0.11, which forwards from within the container. onHost means that Docker forwards
+// from the host's namespace instead, where the container's rules do not see the responses.
+func (i inspected) resolvers() (servers []string, onHost bool) {
+	text := i.ResolvConf
+	if text == "" {
+		raw, err := readPlain(i.ResolvConfPath, maxResolvConf)
+		if err != nil {
+			return nil, false
+		}
+		text = string(raw)
 	}
-	if direct := nameServers(string(text)); len(direct) > 0 {
-		return texts(direct)
+	if direct := nameServers(text); len(direct) > 0 {
+		return texts(direct), false
 	}
-	// Since Docker 26 a comment names them. host(ADDRESS) is asked from the node, where no container's guard sees it.
-	if _, after, found := strings.Cut(string(text), "# ExtServers: ["); found {
+	// Since Docker 26 a comment lists them: "# ExtServers: [192.0.2.53 host(127.0.0.53)]".
+	if _, after, found := strings.Cut(text, "# ExtServers: ["); found {
 		list, _, _ := strings.Cut(after, "]")
-		return texts(nameServers("nameserver " + strings.ReplaceAll(list, " ", "\nnameserver ")))
+		return parseServers(strings.Fields(list)), strings.Contains(list, "host(")
 	}
 	if len(i.HostConfig.DNS) > 0 {
-		return texts(nameServers("nameserver " + strings.Join(i.HostConfig.DNS, "\nnameserver ")))
+		return parseServers(i.HostConfig.DNS), false
 	}
+	return texts(HostResolvers()), false
+}
+
+func parseServers(list []string) []string {
+	return texts(nameServers("nameserver " + strings.Join(list, "\nnameserver ")))
+}
+
+// HostResolvers returns the node's name servers that a container can reach. Engines pass them on by default.
+func HostResolvers() []netip.Addr {
 	for _, file := range hostResolvConfs {
-		if text, err := os.ReadFile(file); err == nil && len(nameServers(string(text))) > 0 {
-			return texts(nameServers(string(text)))
+		text, _ := os.ReadFile(file) // a missing file names none
+		if servers := nameServers(string(text)); len(servers) > 0 {
+			return servers
 		}
 	}
 	return nil

@@ -38,12 +38,15 @@ type inspected struct {
 		StartedAt time.Time
 	}
 	ResolvConfPath string
+	ResolvConf     string // the content of that file; only the runtime wrapper sends it
 	HostConfig     struct {
-		NetworkMode string
-		DNS         []string `json:"Dns"`
+		NetworkMode  string
+		DNS          []string `json:"Dns"`
+		PortBindings portMap  // as requested
 	}
 	NetworkSettings struct {
 		Networks map[string]struct{ IPAddress, GlobalIPv6Address string }
+		Ports    portMap // as bound
 	}
 }
 
@@ -91,21 +94,32 @@ func noAnswer(name string, err error) error {
 	return fmt.Errorf("%s does not answer: %w", name, err)
 }
 
-// container gives one that runs; false: it does not, or is in another's network, or has none.
+// unmanagedWait is how long a container with the network "none" is ignored, because a CNI plugin may be attaching it.
+const unmanagedWait = 5 * time.Second
+
+// container returns a running container. ok is false if it has ended, or has no network namespace of its own that the
+// engine or another program could have connected.
 func (e engine) container(ctx context.Context, id string) (c Container, ok bool, err error) {
 	var i inspected
 	if ok, err = e.get(ctx, "/containers/"+url.PathEscape(id)+"/json", &i); !ok || err != nil {
 		return Container{}, false, err
 	}
 	mode, _, _ := strings.Cut(i.HostConfig.NetworkMode, ":")
-	if !i.State.Running || i.State.Pid == 0 || slices.Contains([]string{"container", "none", "ns"}, mode) {
+	unmanaged := e.name == "docker" && i.Config.Labels[podName] == "" && time.Since(i.State.StartedAt) > unmanagedWait
+	if !i.State.Running || i.State.Pid == 0 || mode == "container" || mode == "ns" || mode == "none" && !unmanaged {
 		return Container{}, false, nil
 	}
-	return Container{
-		Found: Found{Labels: ofContainer(i.Config.Labels), Name: strings.TrimPrefix(i.Name, "/"), Source: e.name},
-		ID:    i.ID, NetNS: fmt.Sprintf("/proc/%d/ns/net", i.State.Pid), HostNetwork: mode == "host", Resolvers: i.resolvers(),
-		Addrs: i.addrs(), Since: i.State.StartedAt,
-	}, true, nil
+	c = i.describe(e.name, i.NetworkSettings.Ports)
+	c.ID, c.NetNS, c.HostNetwork = i.ID, fmt.Sprintf("/proc/%d/ns/net", i.State.Pid), mode == "host"
+	c.Addrs, c.Since = i.addrs(), i.State.StartedAt
+	return c, true, nil
+}
+
+// describe returns the facts that are known before the container starts.
+func (i *inspected) describe(engine string, ports portMap) Container {
+	c := Container{Found: Found{Labels: ofContainer(i.Config.Labels), Name: strings.TrimPrefix(i.Name, "/"), Source: engine}, Published: ports.list()}
+	c.Resolvers, c.ResolvesOnHost = i.resolvers()
+	return c
 }
 
 // others lists the containers that run, but those whose id is known.

@@ -17,6 +17,9 @@ func main() {
 	if len(os.Args) > 1 && os.Args[1] == "hook" {
 		os.Exit(hook(os.Args[2:], os.Stdin, os.Stdout, os.Stderr))
 	}
+	if len(os.Args) > 1 && os.Args[1] == "docker-runtime" {
+		os.Exit(dockerRuntime(os.Args[2:], os.Stderr))
+	}
 	if _, called := os.LookupEnv("CNI_COMMAND"); !called && len(os.Args) > 1 {
 		os.Exit(install.Main(os.Args[1:], os.Stdout, os.Stderr))
 	}

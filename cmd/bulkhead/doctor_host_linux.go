@@ -27,7 +27,8 @@ func (d *doctor) host(ctx context.Context, confDir, hooksDir string) {
 			d.unsynchronizedClock()
 		}
 	}
-	d.conflist(ctx, confDir, d.hook(ctx, hooksDir))
+	hook, docker := d.hook(ctx, hooksDir), d.docker(ctx)
+	d.conflist(ctx, confDir, hook || docker)
 }
 
 // hook looks whether Podman calls the plugin as a hook, which it needs where it has no CNI. It says whether it is to.
@@ -83,6 +84,6 @@ func (d *doctor) conflist(ctx context.Context, dir string, hook bool) {
 		}
 	}
 	if len(chains) == 0 && err == nil && !hook {
-		d.say(checkWarn, "cni", "this is expected with Docker; otherwise set --cni-conf-dir", "no CNI configuration in %s", where)
+		d.say(checkWarn, "cni", "start Docker, or set --cni-conf-dir", "no CNI configuration in %s", where)
 	}
 }

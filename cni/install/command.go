@@ -16,7 +16,7 @@ import (
 
 const usage = `Usage:
   bulkhead-cni install [flags]     add the plugin to the CNI configuration of this node's container runtimes,
-                                   or install a hook if Podman does not use CNI
+                                   a hook if Podman does not use CNI, and a runtime wrapper if Docker is running
   bulkhead-cni uninstall [flags]   restore their configuration
   bulkhead-cni status [flags]      show that configuration, and containers that run without rules;
                                    exits with 3 if there is a problem

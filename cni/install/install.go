@@ -86,7 +86,7 @@ func (o Options) install(ctx context.Context) (changed int, err error) {
 		lists, err = o.installLists(ctx, h)
 		changed += lists
 	}
-	if err != nil || o.DryRun {
+	if changed, err = o.withDocker(ctx, h, changed, err); err != nil || o.DryRun {
 		return changed, err
 	}
 	return changed, o.recordSuccess(k)

@@ -33,9 +33,10 @@ func (o Options) Status(ctx context.Context) (good bool, err error) {
 	} else if o.podman == "netavark" {
 		say(false, "hook", "Podman does not use CNI here, and the hook is missing: bulkhead-cni install")
 	}
+	docker := o.dockerStatus(ctx, say)
 	for _, f := range places {
 		networks, err := o.networks(h, f)
-		if err != nil {
+		if err != nil && !(docker && errors.Is(err, errNoNetwork)) {
 			say(false, "chain", "%v", err)
 		}
 		for _, n := range networks {

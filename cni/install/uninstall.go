@@ -34,6 +34,9 @@ func (o Options) Uninstall() error {
 			return err
 		}
 	}
+	if err := o.uninstallDocker(); err != nil {
+		return err
+	}
 	places, err := h.findFolders(o.ConfDir, o.BinDir)
 	if err != nil {
 		return err

@@ -14,6 +14,7 @@ case "$1" in configure | abort-*)
   ;;
 esac
 
+mkdir -p /etc/bulkhead # before the daemon starts, because its unit makes the folder writable only if it exists
 if $new && command -v systemctl >/dev/null; then
   systemctl enable -q bulkhead-holder.service bulkheadd.service
 fi

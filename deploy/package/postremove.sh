@@ -6,3 +6,4 @@ if [ -d /run/systemd/system ]; then
 fi
 case "$1" in remove | 0 | purge) rm -rf /run/bulkhead /run/bulkhead-holder ;; esac
 case "$1" in purge) rm -rf /var/lib/bulkhead /var/log/bulkhead ;; esac
+case "$1" in remove | 0 | purge) rmdir /etc/bulkhead 2>/dev/null || true ;; esac # unless it holds a configuration

@@ -116,7 +116,7 @@ func TestHostRPM(t *testing.T) {
 	h.sh("bulkhead-cni install; bulkhead doctor; podman run -d --name web localhost/bb:1 sleep 1d; bulkhead workloads | grep 'default/web .* yes'")
 
 	// An upgrade keeps the configuration, the holder, and what the owner made of the units.
-	h.sh("mkdir /etc/bulkhead; echo 'defaultMode: alert' >/etc/bulkhead/bulkheadd.yaml; systemctl disable -q bulkheadd")
+	h.sh("echo 'defaultMode: alert' >/etc/bulkhead/bulkheadd.yaml; systemctl disable -q bulkheadd")
 	const processes = "systemctl show -P MainPID bulkhead-holder; podman exec web pidof sleep"
 	held := h.sh(processes)
 	h.sh(rpm + "-U --replacepkgs /share/bulkhead.rpm; ! systemctl is-enabled bulkheadd; bulkhead workloads | grep 'default/web .* alert .* yes'")

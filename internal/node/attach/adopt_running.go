@@ -2,6 +2,7 @@ package attach
 
 import (
 	"context"
+	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
@@ -10,48 +11,74 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
 
-// adoptRunning applies rules to a running container, as an ADD would, and returns when they are active. Its open TCP
-// connections are learned as if they had just started. If Source is empty, the runtimes are queried for labels.
-// It returns BadRequest if the container cannot have rules.
-func (h *Handler) adoptRunning(ctx context.Context, c runtimes.Container) error {
-	return h.adoptAll(ctx, []runtimes.Container{c}, true)[0]
+// maxConcurrentAdoptions limits how many containers get their rules at a time.
+const maxConcurrentAdoptions = 8
+
+// adoption is a running container that is to get rules.
+type adoption struct {
+	runtimes.Container
+	justStarted bool // see [store.Workload]
 }
 
-// adoptAll adopts several containers. Connections are learned after all of them are known, because a connection to a
-// container that is adopted later would look like one to an external address.
-func (h *Handler) adoptAll(ctx context.Context, list []runtimes.Container, justStarted bool) []error {
-	errs, open := make([]error, len(list)), make([][]procinfo.OpenConnection, len(list))
-	for i, c := range list {
-		open[i], errs[i] = h.putRules(ctx, c, justStarted)
+// adoptAll applies rules to running containers, and returns one error for each when the rules are active. The error is
+// BadRequest if a container cannot have rules.
+//
+// All containers are identified before any gets rules. Otherwise a connection between two of them would look like one to
+// an external address, and be closed or learned as such.
+func (h *Handler) adoptAll(ctx context.Context, list []adoption) []error {
+	h.adopting.Lock()
+	defer h.adopting.Unlock()
+	errs, plans := make([]error, len(list)), make([]*plan, len(list))
+	open := make([][]procinfo.OpenConnection, len(list))
+	for i, a := range list {
+		if plans[i], errs[i] = h.planAdoption(ctx, a); plans[i] == nil {
+			continue
+		}
+		var err error
+		if open[i], err = procinfo.OpenConnections(a.NetNS); err != nil {
+			h.log.Warn("open connections not learned", "workload", a.ID, "err", err)
+		}
+		defer h.dataplane.Expect(plans[i].record)()
 	}
-	for i, c := range list {
+	var running sync.WaitGroup
+	slots := make(chan struct{}, maxConcurrentAdoptions)
+	for i, p := range plans {
+		if p == nil {
+			continue
+		}
+		slots <- struct{}{}
+		running.Add(1)
+		go func() {
+			defer running.Done()
+			errs[i] = h.activate(ctx, p)
+			<-slots
+		}()
+	}
+	running.Wait()
+	for i, a := range list {
 		if errs[i] == nil {
-			h.learnOpen(c.ID, open[i])
+			h.learnOpen(a.ID, open[i])
 		}
 	}
 	return errs
 }
 
-// putRules attaches a container and returns the connections that it had before.
-func (h *Handler) putRules(ctx context.Context, c runtimes.Container, justStarted bool) ([]procinfo.OpenConnection, error) {
-	if c.HostNetwork {
-		return nil, apirow.Errorf(api.BadRequest, "container %s: %w", c.ID, hostnet.ErrHostNamespace)
+// planAdoption returns nil without an error if the container has rules already.
+func (h *Handler) planAdoption(ctx context.Context, a adoption) (*plan, error) {
+	if a.HostNetwork {
+		return nil, apirow.Errorf(api.BadRequest, "container %s: %w", a.ID, hostnet.ErrHostNamespace)
 	}
-	known := h.dataplane.Lookup(c.ID)
-	if known != nil && known.Record().NetNS == c.NetNS && known.Active().Valid {
+	h.removeEnded(ctx, a.ID)
+	if known := h.dataplane.Lookup(a.ID); known != nil && known.Record().NetNS == a.NetNS && known.Active().Valid {
 		return nil, nil
 	}
-	ifcs, err := hostnet.EngineInterfaces(c.NetNS, c.Addrs)
+	ifcs, err := hostnet.EngineInterfaces(a.NetNS, a.Addrs)
 	if err == nil && len(ifcs) == 0 {
 		err = hostnet.ErrNotHere
 	}
 	if err != nil {
-		return nil, apirow.Errorf(api.BadRequest, "container %s: %w", c.ID, err)
+		return nil, apirow.Errorf(api.BadRequest, "container %s: %w", a.ID, err)
 	}
-	a := attachment{CNIRequest: api.CNIRequest{Command: "ADD", ContainerID: c.ID, NetNS: c.NetNS, Interfaces: ifcs, Resolvers: c.Resolvers}, found: c.Found, justStarted: justStarted}
-	open, err := procinfo.OpenConnections(c.NetNS)
-	if err != nil {
-		h.log.Warn("open connections not learned", "workload", c.ID, "err", err)
-	}
-	return open, h.attach(ctx, a)
+	req := api.CNIRequest{Command: "ADD", ContainerID: a.ID, NetNS: a.NetNS, Interfaces: ifcs, Resolvers: a.Resolvers}
+	return h.prepare(ctx, attachment{CNIRequest: req, container: a.Container, justStarted: a.justStarted})
 }

@@ -53,44 +53,67 @@ func (h *Handler) CNI(ctx context.Context, req api.CNIRequest) error {
 // attachment is one ADD from any source.
 type attachment struct {
 	api.CNIRequest
-	startSeen   bool           // the container does nothing before attach returns
-	justStarted bool           // see [store.Workload]
-	found       runtimes.Found // what its runtime says of it; without Source the runtimes are asked
+	startSeen   bool               // the container does nothing before attach returns
+	justStarted bool               // see [store.Workload]
+	container   runtimes.Container // as its runtime describes it; without Source, the runtimes are queried
+}
+
+// plan is an attachment whose workload is identified but has no rules yet.
+type plan struct {
+	req        api.CNIRequest
+	record     store.Workload
+	ns         *os.File // activate closes it
+	generation uint64   // of the identity index, before the workload was in it
+	late       bool     // no runtime knows its labels yet
+	unresolved bool     // its runtime has not written its resolvers yet
 }
 
 // attach adds a workload, or another interface of one. It returns when the rules are active and local peers know it.
 // It is idempotent.
 func (h *Handler) attach(ctx context.Context, a attachment) error {
-	req := a.CNIRequest
-	if req.ContainerID == "" || req.NetNS == "" {
-		return apirow.Errorf(api.BadRequest, "ADD wants containerID and netns")
-	}
-	if len(req.Interfaces) == 0 { // of an engine that calls no CNI plugin
-		var err error
-		if req.Interfaces, err = hostnet.RunningInterfaces(req.NetNS, nil); err != nil {
-			return apirow.Errorf(api.BadRequest, "container %s: %w", req.ContainerID, err)
-		}
-	}
-	if len(req.Interfaces) > dataplane.MaxInterfaces || len(req.Labels) > MaxLabels || len(req.Args) > MaxLabels {
-		return apirow.Errorf(api.BadRequest, "ADD with %d interfaces, %d labels: limits %d, %d", len(req.Interfaces), len(req.Labels), dataplane.MaxInterfaces, MaxLabels)
-	}
-	if err := h.dataplane.Ready(); err != nil {
-		return err
-	}
-	record, ns, err := h.describe(req)
+	p, err := h.prepare(ctx, a)
 	if err != nil {
 		return err
 	}
-	defer ns.Close()
-	record.StartSeen, record.JustStarted = a.startSeen, a.justStarted
-	late := false
-	if a.found.Source == "" {
-		late = h.identify(ctx, a.CNIRequest, &record)
-	} else {
-		h.nameByRuntime(&record, req, a.found)
+	p.generation = h.index.Generation() // identifying may have taken seconds
+	return h.activate(ctx, p)
+}
+
+// prepare validates an attachment and identifies its workload.
+func (h *Handler) prepare(ctx context.Context, a attachment) (p *plan, err error) {
+	if a.ContainerID == "" || a.NetNS == "" {
+		return nil, apirow.Errorf(api.BadRequest, "ADD wants containerID and netns")
 	}
-	unresolved := h.findResolvers(&record)
-	w, known, before, err := h.add(record)
+	if err := a.complete(); err != nil {
+		return nil, apirow.Errorf(api.BadRequest, "container %s: %w", a.ContainerID, err)
+	}
+	req := a.CNIRequest
+	if len(req.Interfaces) > dataplane.MaxInterfaces || len(req.Labels) > MaxLabels || len(req.Args) > MaxLabels {
+		return nil, apirow.Errorf(api.BadRequest, "ADD with %d interfaces, %d labels: limits %d, %d", len(req.Interfaces), len(req.Labels), dataplane.MaxInterfaces, MaxLabels)
+	}
+	if err := h.dataplane.Ready(); err != nil {
+		return nil, err
+	}
+	p = &plan{req: req, generation: h.index.Generation()}
+	if p.record, p.ns, err = h.describe(req); err != nil {
+		return nil, err
+	}
+	p.record.StartSeen, p.record.JustStarted = a.startSeen, a.justStarted
+	if a.container.Source == "" {
+		p.late = h.identify(ctx, req, &p.record)
+	} else {
+		h.nameByRuntime(&p.record, req, a.container.Found)
+	}
+	describeByEngine(&p.record, a.container)
+	p.unresolved = a.container.Source != fromDocker && h.findResolvers(&p.record)
+	return p, nil
+}
+
+// activate adds the workload of a plan to the dataplane, and waits for its rules and those of its peers.
+func (h *Handler) activate(ctx context.Context, p *plan) error {
+	defer p.ns.Close()
+	req, before := p.req, p.generation
+	w, known, err := h.add(p.record)
 	if err != nil {
 		return err
 	}
@@ -110,10 +133,10 @@ func (h *Handler) attach(ctx context.Context, a attachment) error {
 	}
 	if w.Record().AwaitsLabels != "" && !known {
 		h.releaseWhenIdentified(w, req)
-	} else if late && record.AwaitsLabels == "" {
+	} else if p.late && p.record.AwaitsLabels == "" {
 		h.awaitLabels(w, req)
 	}
-	if unresolved && !known {
+	if p.unresolved && !known {
 		h.awaitResolvers(w)
 	}
 	wait, cancel := context.WithTimeout(ctx, peersWait)

@@ -22,6 +22,12 @@ func (h *Handler) stillRuns(id string) bool {
 	return err == nil && cookie == w.Record().Cookie
 }
 
+// isAttached reports whether a container has a workload. One that was left by an earlier run of the container does not count.
+func (h *Handler) isAttached(id string) bool {
+	w := h.dataplane.Lookup(id)
+	return w != nil && (!strings.HasPrefix(w.Record().NetNS, "/proc/") || h.stillRuns(id))
+}
+
 // cniCheck compares the rules in the kernel with the desired ones.
 func (h *Handler) cniCheck(ctx context.Context, req api.CNIRequest) error {
 	w := h.dataplane.Lookup(req.ContainerID)

@@ -24,6 +24,7 @@ const (
 	fromPodman  = "podman"
 	fromDocker  = "docker"
 	fromNerdctl = "nerdctl"
+	fromNomad   = "nomad"
 )
 
 // otherContainerds returns the sockets used by Kubernetes distributions, unless a socket is configured.
@@ -40,7 +41,9 @@ func notCalled(source string) string {
 	case fromPodman:
 		return "Podman started it without Bulkhead's plugin or hook"
 	case fromDocker:
-		return "Docker started it while bulkheadd was down"
+		return "Docker started it without waiting for its rules"
+	case fromNomad:
+		return "its Nomad network does not call bulkhead-cni"
 	}
 	return "bulkhead-cni was not in the chain when it was created"
 }
@@ -93,7 +96,7 @@ func (h *Handler) rewire(ctx context.Context, w dataplane.Workload, addrs []neti
 		r := w.Record()
 		found := runtimes.Found{Labels: r.RuntimeLabels, Namespace: r.Namespace, Name: r.Name, Source: "store"}
 		req := api.CNIRequest{Command: "ADD", ContainerID: w.ID(), NetNS: path, Interfaces: told}
-		if err := h.attach(ctx, attachment{CNIRequest: req, found: found}); err != nil {
+		if err := h.attach(ctx, attachment{CNIRequest: req, container: runtimes.Container{Found: found}}); err != nil {
 			return err
 		}
 	}

@@ -2,109 +2,243 @@ package attach
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/atomicfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
 
+// Docker's runtime wrapper attaches a container before it starts. Docker's events cover containers that have another
+// runtime, and complete the others with what Docker knows only after the start.
+
 const (
-	// dockerEvery is the interval at which an unreachable dockerd is retried.
+	// dockerEvery is the interval at which an unreachable dockerd, or a failed adoption, is retried.
 	dockerEvery = time.Second
-	// maxConcurrentAdoptions limits how many containers are adopted at a time: Compose starts many together.
-	maxConcurrentAdoptions = 8
+	// maxDockerTries limits the attempts for one event. Afterwards the search for unprotected containers takes over.
+	maxDockerTries = 5
+	// maxDockerQueue limits the containers that wait to be inspected.
+	maxDockerQueue = 4096
+	// dockerSinceFile, in the state directory, holds the start time of the first daemon that found Docker.
+	dockerSinceFile = "docker-since"
 )
 
-// lateDocker is the warning that is shown while Docker containers exist.
-const lateDocker = "Docker reports a container only after it starts, so its first packets are not filtered"
+// lateDocker is the warning that is shown while containers exist that Docker started without the wrapper.
+const lateDocker = "Docker reports a container only after it starts, so the first packets of %s were not filtered; " +
+	"bulkhead doctor shows how to prevent that"
 
-// dockerTries are the pauses after which a container is tried again: Docker is slow to answer while it starts many.
-var dockerTries = []time.Duration{0, 100 * time.Millisecond, time.Second, 5 * time.Second}
+// dockerEvents is the state of Docker's event stream.
+type dockerEvents struct {
+	wake chan struct{}
 
-// dockers are the containers of Docker that were adopted.
-type dockers struct {
-	h  *Handler
-	mu sync.Mutex
-	of map[string]bool // by id
+	mu        sync.Mutex
+	connected time.Time              // when dockerd began to respond; zero while it does not
+	queue     map[string]dockerEvent // by container ID
 }
 
-// routineDocker adopts Docker containers until ctx ends. Docker has no hook that runs before a container starts.
-func (h *Handler) routineDocker(ctx context.Context) error {
-	var routines sync.WaitGroup
-	defer routines.Wait()
-	room := make(chan struct{}, maxConcurrentAdoptions)
-	all := dockers{h: h, of: map[string]bool{}}
+// dockerEvent is a container that has to be inspected.
+type dockerEvent struct {
+	started bool // false if it was running when the stream began
+	tries   int
+}
+
+func (d *dockerEvents) put(id string, e dockerEvent) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.queue == nil {
+		d.queue = map[string]dockerEvent{}
+	}
+	if len(d.queue) < maxDockerQueue && e.tries < maxDockerTries {
+		e.started = e.started || d.queue[id].started
+		d.queue[id] = e
+	}
+}
+
+func (d *dockerEvents) take() map[string]dockerEvent {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	queue := d.queue
+	d.queue = nil
+	return queue
+}
+
+func (d *dockerEvents) setConnected(t time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.connected = t
+}
+
+// DockerWasStarting reports whether dockerd did not respond yet at a time. While it starts, it renews the NAT rules of
+// its resolver in each running container.
+func (h *Handler) DockerWasStarting(t time.Time) bool {
+	h.docker.mu.Lock()
+	defer h.docker.mu.Unlock()
+	return h.docker.connected.IsZero() || t.Before(h.docker.connected)
+}
+
+// followDocker receives Docker's events until ctx ends.
+func (h *Handler) followDocker(ctx context.Context) error {
+	ready := func() {
+		h.health.Warn("docker", "")
+		h.recordDockerSince()
+		h.docker.setConnected(time.Now())
+		routine.Wake(h.docker.wake)
+	}
 	return routine.Every(ctx, dockerEvery, func() {
-		look := func() {
-			h.health.Warn("docker", "") // it answers now, whatever was before
-			routines.Add(1)
-			go func() {
-				defer routines.Done()
-				h.adoptHarmless(ctx, h.findUnprotected(ctx)) // those from before we listened
-			}()
-		}
-		err := h.runtimes.Docker(ctx, look, func(id string, c runtimes.Change) {
+		err := h.runtimes.Docker(ctx, ready, func(id string, c runtimes.Change) {
 			switch c {
 			case runtimes.Runs:
-				all.note(id, true)
-			case runtimes.Ends:
-				h.dataplane.Remove(ctx, id, "", "Docker says that it has ended")
-				all.note(id, false)
+				h.docker.put(id, dockerEvent{})
+				return // ready follows
 			case runtimes.Starts:
-				room <- struct{}{}
-				routines.Add(1)
-				go func() {
-					defer routines.Done()
-					defer func() { <-room }()
-					all.adopt(ctx, id)
-				}()
+				h.docker.put(id, dockerEvent{started: true})
+			case runtimes.Ends:
+				h.removeEnded(ctx, id)
 			}
+			routine.Wake(h.docker.wake)
 		})
+		h.docker.setConnected(time.Time{})
 		text := ""
 		if err != nil {
-			text = "new Docker containers get no rules: " + err.Error()
+			text = "new Docker containers get no rules unless they start through Bulkhead's runtime: " + err.Error()
 		}
 		h.health.Warn("docker", text)
 	})
 }
 
-// adopt puts rules into a container that Docker has started.
-func (s *dockers) adopt(ctx context.Context, id string) {
-	var err error
-	for _, pause := range dockerTries {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
-		c, ok, asked := s.h.runtimes.DockerContainer(ctx, id)
-		if err = asked; err == nil && ok {
-			err = s.h.adoptRunning(ctx, c)
-		}
-		switch {
-		case api.HasCode(err, api.BadRequest): // it has ended, or no network that leads here
-			s.h.log.Debug("Docker container not adopted", "workload", id, "err", err)
-			return
-		case err == nil:
-			s.note(id, ok)
-			return
-		}
+// removeEnded removes the workload of a container whose process has ended. The same ID may be running again already.
+func (h *Handler) removeEnded(ctx context.Context, id string) {
+	if h.dataplane.Lookup(id) != nil && !h.isAttached(id) {
+		h.dataplane.Remove(ctx, id, "", "its process has ended")
 	}
-	s.h.log.Error("Docker container not adopted: it runs without rules", "workload", id, "err", err)
 }
 
-// note tracks running containers and shows the warning while there are any.
-func (s *dockers) note(id string, runs bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if delete(s.of, id); runs {
-		s.of[id] = true
+// routineDocker processes the queued events until ctx ends.
+func (h *Handler) routineDocker(ctx context.Context) error {
+	var retry <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-h.docker.wake:
+		case <-retry:
+		}
+		failed := h.adoptDocker(ctx)
+		for id, e := range failed {
+			e.tries++
+			h.docker.put(id, e)
+		}
+		if retry = nil; len(failed) > 0 {
+			retry = time.After(dockerEvery)
+		}
+		h.warnLateDocker()
 	}
+}
+
+// adoptDocker adopts the queued containers together, and returns the events to retry.
+func (h *Handler) adoptDocker(ctx context.Context) (failed map[string]dockerEvent) {
+	found, events, failed := h.inspectQueued(ctx)
+	var list []adoption
+	installed := sync.OnceValue(func() time.Time { return h.installedAt(ctx) })
+	for _, id := range slices.Sorted(maps.Keys(found)) {
+		switch c := found[id]; {
+		case h.isAttached(id):
+			h.refresh(c)
+		case events[id].started || h.startedAfterInstallation(c, installed):
+			list = append(list, adoption{Container: c, justStarted: events[id].started})
+		default:
+			routine.Wake(h.rescan) // rules might close its connections
+		}
+	}
+	for i, err := range h.adoptAll(ctx, list) {
+		switch id := list[i].ID; {
+		case api.HasCode(err, api.BadRequest): // it has ended, or has no network that leads here
+			h.log.Debug("Docker container not adopted", "workload", id, "err", err)
+		case err != nil:
+			h.log.Error("Docker container not adopted: it runs without rules", "workload", id, "err", err)
+			failed[id] = events[id]
+		}
+	}
+	return failed
+}
+
+// inspectQueued inspects the queued containers. It takes the queue a second time, because the peers of a container often
+// start at the same moment.
+func (h *Handler) inspectQueued(ctx context.Context) (found map[string]runtimes.Container, events, failed map[string]dockerEvent) {
+	found, events, failed = map[string]runtimes.Container{}, map[string]dockerEvent{}, map[string]dockerEvent{}
+	for range 2 {
+		for id, e := range h.docker.take() {
+			events[id] = e
+			switch c, runs, err := h.runtimes.DockerContainer(ctx, id); {
+			case err != nil:
+				h.log.Debug("Docker container not inspected", "workload", id, "err", err)
+				failed[id] = e
+			case runs:
+				found[id] = c
+			}
+		}
+	}
+	return found, events, failed
+}
+
+// refresh updates an attached container with the host ports that Docker chose, and with the facts that an earlier release
+// did not store.
+func (h *Handler) refresh(c runtimes.Container) {
+	w := h.dataplane.Lookup(c.ID)
+	if w == nil || w.Record().NetNS != c.NetNS {
+		return
+	}
+	h.dataplane.Update(w, "Docker", func(r *store.Workload) bool {
+		before := *r
+		describeByEngine(r, c)
+		r.RuntimeLabels = h.withNameLabel(r.Namespace, r.Name, r.RuntimeLabels)
+		return r.Engine != before.Engine || r.ResolvesOnHost != before.ResolvesOnHost ||
+			!slices.Equal(r.Published, before.Published) || !maps.Equal(r.RuntimeLabels, before.RuntimeLabels)
+	})
+}
+
+func (h *Handler) warnLateDocker() {
 	text := ""
-	if len(s.of) > 0 {
-		text = lateDocker
+	if late := h.nameWorkloads(func(r store.Workload) bool { return r.Engine == fromDocker && !r.StartSeen }); late != "" {
+		text = fmt.Sprintf(lateDocker, late)
 	}
-	s.h.health.Warn("docker start", text)
+	h.health.Warn("docker start", text)
+}
+
+// nameWorkloads names the first workload that matches and counts the others. It returns "" if none does.
+func (h *Handler) nameWorkloads(match func(store.Workload) bool) string {
+	list := slices.DeleteFunc(h.dataplane.Workloads(), func(w dataplane.Workload) bool { return !match(w.Record()) })
+	switch len(list) {
+	case 0:
+		return ""
+	case 1:
+		return list[0].String()
+	}
+	return fmt.Sprintf("%s and %d more", list[0], len(list)-1)
+}
+
+// dockerSince returns the time from which Docker's containers are expected to have rules.
+func (h *Handler) dockerSince() time.Time {
+	text, _ := os.ReadFile(filepath.Join(h.cfg.StateDir, dockerSinceFile)) // a missing file does not parse
+	if since, err := time.Parse(time.RFC3339Nano, strings.TrimSpace(string(text))); err == nil && since.Before(h.health.StartTime()) {
+		return since
+	}
+	return h.health.StartTime()
+}
+
+func (h *Handler) recordDockerSince() {
+	text := h.dockerSince().Format(time.RFC3339Nano) + "\n"
+	if err := atomicfile.Write(filepath.Join(h.cfg.StateDir, dockerSinceFile), []byte(text), 0o600); err != nil {
+		h.log.Warn("time of the installation not stored", "err", err)
+	}
 }

@@ -37,7 +37,10 @@ type Handler struct {
 	hooks     Hooks
 
 	runtimes    *runtimes.Sources
-	adding      sync.Map // IDs of the workloads that are being added
+	adding      sync.Map   // IDs of the workloads that are being added
+	adopting    sync.Mutex // serializes adoptAll
+	docker      dockerEvents
+	projects    projectClaims
 	unresolved  unresolved
 	unprotected unprotected
 	chain       *chain.Monitor
@@ -82,6 +85,7 @@ func New(o Options) *Handler {
 	h.runtimes = runtimes.New(runtimes.Config{Containerd: h.cfg.Containerd, Podman: h.cfg.Podman, Docker: h.cfg.Docker, CRIO: h.cfg.CRIO})
 	h.runtimes.AddContainerds(otherContainerds(h.cfg.Containerd)...)
 	h.chain, h.rescan = h.newChainMonitor(), make(chan struct{}, 1)
+	h.docker.wake = make(chan struct{}, 1)
 	return h
 }
 
@@ -93,7 +97,7 @@ func (h *Handler) Run(ctx context.Context) error {
 	journal := func(ctx context.Context) error {
 		return routine.Every(ctx, journalEvery, func() { h.AdoptJournals(ctx) })
 	}
-	return routine.Group(ctx, journal, h.chain.Run, h.routineUnprotected, h.routineDocker)
+	return routine.Group(ctx, journal, h.chain.Run, h.routineUnprotected, h.followDocker, h.routineDocker, h.followNomad)
 }
 
 // LastUnprotected returns the containers that had no rules at the last check.

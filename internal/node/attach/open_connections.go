@@ -49,7 +49,7 @@ func (h *Handler) learnOpen(id string, list []procinfo.OpenConnection) {
 		case c.Guessed && (w.Record().StartSeen || now.Sub(me.Since) > adoptionWindow),
 			c.Direction == policy.Ingress && w.Active().Spec.Redirected: // the local port is the proxy's
 			r.Event, r.Count = flow.Usage, 0
-		case mode == policy.Learn || !h.denies(me, c):
+		case mode == policy.Learn || !h.denies(me, c, nil):
 		case mode == policy.AlertMode:
 			r.Verdict = policy.Alert
 		default:
@@ -65,10 +65,17 @@ func (h *Handler) changedOwner(a netip.Addr, now time.Time, idle time.Duration) 
 	return was != nil && (is == nil || was.Service != is.Service)
 }
 
-// denies reports whether policy denies a connection at the workload's own end.
-func (h *Handler) denies(me *identity.Workload, c procinfo.OpenConnection) bool {
+// denies reports whether policy denies a connection at the workload's own end. expected holds, by address, the
+// workloads that are not in the index yet.
+func (h *Handler) denies(me *identity.Workload, c procinfo.OpenConnection, expected map[netip.Addr]*identity.Workload) bool {
 	view := h.index.View()
-	conn := policy.Connection{Client: view.PeerFor(me, view.Peer(c.Client)), Server: view.PeerFor(me, view.Peer(c.Server)), Protocol: identity.TCP, Port: c.Port}
+	peer := func(a netip.Addr) identity.Peer {
+		if w := expected[a]; w != nil {
+			return identity.Peer{Kind: identity.Pod, Addr: a, Workload: w}
+		}
+		return view.PeerFor(me, view.Peer(a))
+	}
+	conn := policy.Connection{Client: peer(c.Client), Server: peer(c.Server), Protocol: identity.TCP, Port: c.Port}
 	own := identity.Peer{Kind: identity.Pod, Addr: c.Client, Workload: me}
 	if c.Direction == policy.Egress {
 		conn.Client, conn.Names = own, h.dataplane.NamesOf(me.ID, c.Server)

@@ -3,6 +3,7 @@ package attach
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -91,8 +92,25 @@ func (h *Handler) takeResolvers(w dataplane.Workload) bool {
 	return true
 }
 
+// DockerResolverWarning returns a warning about containers whose DNS responses cannot be seen, or "".
+func (h *Handler) DockerResolverWarning() string {
+	affected := h.nameWorkloads(func(r store.Workload) bool { return r.ResolvesOnHost })
+	if affected == "" {
+		return ""
+	}
+	server := "ADDRESS"
+	if known := slices.Concat(runtimes.HostResolvers(), h.cfg.Resolvers); len(known) > 0 {
+		server = known[0].String()
+	}
+	return fmt.Sprintf("Docker resolves names for %s on the host, so names are not learned and dnsName rules match nothing; "+
+		`set "dns": [%q] in /etc/docker/daemon.json and restart Docker, or set dns: %s in the Compose file`, affected, server, server)
+}
+
 // ResolverWarning returns a warning about workloads with unknown resolvers, or "".
 func (h *Handler) ResolverWarning() string {
+	if text := h.DockerResolverWarning(); text != "" {
+		return text
+	}
 	if !h.cfg.AllowDNS || time.Since(h.health.StartTime()) < resolversWait {
 		return ""
 	}

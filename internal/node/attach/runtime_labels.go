@@ -42,6 +42,13 @@ func (h *Handler) nameByRuntime(record *store.Workload, req api.CNIRequest, foun
 	record.RuntimeLabels = found.Labels
 	record.Namespace = cmp.Or(req.Args["K8S_POD_NAMESPACE"], found.Namespace, record.Namespace)
 	record.Name = cmp.Or(req.Args["K8S_POD_NAME"], found.Name, record.Name)
+	if found.Source == "store" || found.Name == "" {
+		return
+	}
+	record.RuntimeLabels = h.withDistinctService(record.Namespace, record.Name, record.RuntimeLabels)
+	if found.Namespace == "" { // not a pod of Kubernetes
+		record.RuntimeLabels = h.withNameLabel(record.Namespace, record.Name, record.RuntimeLabels)
+	}
 }
 
 // awaitLabels polls the runtimes in the background for the labels of a workload.

@@ -42,7 +42,7 @@ func (h *Handler) expectedSource(req api.CNIRequest, queryErr error) string {
 }
 
 // add adds a workload to the dataplane. An unidentified one is isolated before its first rules are computed.
-func (h *Handler) add(r store.Workload) (w dataplane.Workload, known bool, before uint64, err error) {
+func (h *Handler) add(r store.Workload) (w dataplane.Workload, known bool, err error) {
 	h.adding.Store(r.ID, true)
 	defer func() {
 		h.adding.Delete(r.ID)
@@ -51,9 +51,10 @@ func (h *Handler) add(r store.Workload) (w dataplane.Workload, known bool, befor
 	if former := h.dataplane.Lookup(r.ID); former != nil && former.Record().Cookie == r.Cookie {
 		r.AwaitsLabels = former.Record().AwaitsLabels // only another interface
 	} else if err := h.isolate(r); err != nil {
-		return nil, false, 0, err
+		return nil, false, err
 	}
-	return h.dataplane.Add(r)
+	w, known, _, err = h.dataplane.Add(r)
+	return w, known, err
 }
 
 // isolate isolates a workload if it awaits its labels, and otherwise ends its isolation.

@@ -5,19 +5,22 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
@@ -31,8 +34,9 @@ const (
 
 // unprotected are the containers that ran without rules when they were last looked for.
 type unprotected struct {
-	mu   sync.Mutex
-	list []api.Unprotected
+	mu      sync.Mutex
+	list    []api.Unprotected
+	exposed map[string]exposure // by container ID
 }
 
 func (u *unprotected) last() []api.Unprotected {
@@ -45,12 +49,14 @@ func (u *unprotected) last() []api.Unprotected {
 type candidate struct {
 	runtimes.Container
 	row       api.Unprotected
-	unchained bool // it started after the installation, so it should have had rules from the start
+	unchained bool               // it started after the installation, so it should have had rules from the start
+	identity  *identity.Workload // after adoption; nil on the host network
+	open      []procinfo.OpenConnection
 }
 
-func containersOf(list []candidate) (out []runtimes.Container) {
+func adoptionsOf(list []candidate) (out []adoption) {
 	for _, b := range list {
-		out = append(out, b.Container)
+		out = append(out, adoption{Container: b.Container})
 	}
 	return out
 }
@@ -58,7 +64,7 @@ func containersOf(list []candidate) (out []runtimes.Container) {
 // routineUnprotected finds containers without rules until ctx ends, and adopts those for which that breaks nothing.
 func (h *Handler) routineUnprotected(ctx context.Context) error {
 	for {
-		h.adoptHarmless(ctx, h.findUnprotected(ctx))
+		h.adoptHarmless(ctx)
 		h.warnSwarmVIPs(ctx)
 		select {
 		case <-ctx.Done():
@@ -69,29 +75,53 @@ func (h *Handler) routineUnprotected(ctx context.Context) error {
 	}
 }
 
-// findUnprotected asks the runtimes for the pods of this node that have no rules.
-func (h *Handler) findUnprotected(ctx context.Context) []candidate {
-	list, err := h.runtimes.Pods(ctx, func(id string) bool { return h.dataplane.Lookup(id) != nil })
+// findUnprotected queries the runtimes for the containers of this node that have no rules. With an error, the list may be
+// incomplete.
+func (h *Handler) findUnprotected(ctx context.Context) ([]candidate, error) {
+	list, err := h.runtimes.Pods(ctx, h.isAttached)
 	text := ""
 	if err != nil && ctx.Err() == nil {
-		text = fmt.Sprintf("cannot determine whether all containers have rules: %v", err)
+		err = fmt.Errorf("cannot determine whether all containers have rules: %w", err)
+		text = err.Error()
 	}
 	h.health.Warn("unprotected", text)
 	var out []candidate
 	installed := sync.OnceValue(func() time.Time { return h.installedAt(ctx) })
-	for _, c := range list {
+	for _, c := range h.withoutShared(list) {
 		if b, here := h.describeCandidate(c, installed); here {
 			out = append(out, b)
 		}
 	}
+	h.predictEnds(out)
 	slices.SortFunc(out, func(a, b candidate) int {
 		return cmp.Or(strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Name, b.Name), strings.Compare(a.ID, b.ID))
 	})
-	return out
+	return out, err
 }
 
-// describeCandidate explains why a container has no rules and which connections they would close. here is false if it
-// belongs to another node on the same machine.
+// withoutShared omits Docker containers whose namespace has another owner, such as the one that holds the network of a
+// Nomad allocation.
+func (h *Handler) withoutShared(list []runtimes.Container) []runtimes.Container {
+	if !slices.ContainsFunc(list, func(c runtimes.Container) bool { return c.Source == fromDocker }) {
+		return list
+	}
+	owned := map[uint64]bool{}
+	for _, w := range h.dataplane.Workloads() {
+		owned[w.Record().Cookie] = true
+	}
+	return slices.DeleteFunc(list, func(c runtimes.Container) bool {
+		cookie, err := netns.Cookie(c.NetNS)
+		if err != nil {
+			return c.Source == fromDocker && !c.HostNetwork && errors.Is(err, fs.ErrNotExist) // it has ended
+		}
+		shared := owned[cookie] && c.Source == fromDocker
+		owned[cookie] = true
+		return shared
+	})
+}
+
+// describeCandidate explains why a container has no rules. here is false if it has no network, or belongs to another node
+// on the same machine.
 func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.Time) (b candidate, here bool) {
 	b = candidate{Container: c, row: api.Unprotected{ID: c.ID, Namespace: cmp.Or(c.Namespace, h.cfg.Namespace), Name: cmp.Or(c.Name, c.ID),
 		Runtime: c.Source, Since: c.Since, HostNetwork: c.HostNetwork}}
@@ -100,55 +130,83 @@ func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.
 		b.row.Waits = "it can have no rules"
 		return b, true
 	}
-	b.row.Reason = "it was started before Bulkhead was installed"
-	if b.unchained = h.workedBefore(c) || !installed().IsZero() && c.Since.After(installed()); b.unchained {
+	b.row.Reason, b.row.Restart = "it was started before Bulkhead was installed", h.restartCommand(b.row)
+	if b.unchained = h.startedAfterInstallation(c, installed); b.unchained {
 		b.row.Reason = notCalled(c.Source)
-	}
-	if b.row.Namespace != h.cfg.Namespace || !slices.Contains([]string{fromPodman, fromDocker, fromNerdctl}, c.Source) {
-		b.row.Restart = fmt.Sprintf("kubectl delete pod --namespace %s %s", b.row.Namespace, b.row.Name)
-	} else {
-		b.row.Restart = c.Source + " restart " + b.row.Name
 	}
 	foreign, err := hostnet.ForeignInterface(c.NetNS)
 	if foreign != "" && isEngineInterface(c, foreign) {
 		foreign, err = "", nil
 	}
-	switch {
-	case errors.Is(err, hostnet.ErrNotHere):
+	if errors.Is(err, hostnet.ErrNotHere) {
 		return b, false
-	case err != nil:
+	}
+	b.identity = h.identityOf(&b)
+	b.row.Service, b.row.Mode = b.identity.Service.String(), h.desired.Snapshot().Modes.Of(b.identity.Service).String()
+	if err != nil {
 		b.row.Error, b.row.Waits = err.Error(), "it could not be inspected"
 		return b, true
 	}
-	me := h.identityOf(&b)
-	mode := h.desired.Snapshot().Modes.Of(me.Service)
-	b.row.Service, b.row.Mode = me.Service.String(), mode.String()
-	open, err := procinfo.OpenConnections(c.NetNS)
-	if err != nil {
+	if b.open, err = procinfo.OpenConnections(c.NetNS); err != nil {
 		b.row.Error = err.Error()
 	}
-	b.row.Open = len(open)
-	for _, o := range open {
-		if mode == policy.Enforce && len(b.row.Ends) < maxEnds && h.denies(me, o) {
-			b.row.Ends = append(b.row.Ends, h.nameOpen(me, o))
-		}
-	}
-	switch {
-	case foreign != "" && !b.unchained:
+	b.row.Open = len(b.open)
+	if foreign != "" && !b.unchained {
 		b.row.Waits = fmt.Sprintf("it has an additional interface, %s, and forwarded traffic would be dropped", foreign)
-	case len(b.row.Ends) > 0 && !b.unchained:
-		b.row.Waits = "policy would close some of its connections"
 	}
 	return b, true
 }
 
-// workedBefore reports whether a container that was made before this one came to us by an ADD, as it should have itself.
-// Docker sends none: there it is enough that we knew one.
-func (h *Handler) workedBefore(c runtimes.Container) bool {
+func (h *Handler) restartCommand(u api.Unprotected) string {
+	switch {
+	case u.Runtime == fromNomad:
+		return "nomad alloc stop -namespace " + u.Namespace + " " + u.ID
+	case u.Namespace == h.cfg.Namespace && slices.Contains([]string{fromPodman, fromDocker, fromNerdctl}, u.Runtime):
+		return u.Runtime + " restart " + u.Name
+	}
+	return fmt.Sprintf("kubectl delete pod --namespace %s %s", u.Namespace, u.Name)
+}
+
+// predictEnds finds the connections that rules would close, given that all candidates that need no confirmation are
+// adopted together. A candidate that has to wait stays unknown to its peers, so they are evaluated again.
+func (h *Handler) predictEnds(list []candidate) {
+	for again := true; again; {
+		again = false
+		expected := map[netip.Addr]*identity.Workload{}
+		for _, b := range list {
+			for _, a := range b.Addrs {
+				if b.row.Waits == "" {
+					expected[a] = b.identity
+				}
+			}
+		}
+		for i := range list {
+			b := &list[i]
+			if len(b.row.Ends) > 0 || b.row.Mode != policy.Enforce.String() {
+				continue
+			}
+			for _, o := range b.open {
+				if len(b.row.Ends) < maxEnds && h.denies(b.identity, o, expected) {
+					b.row.Ends = append(b.row.Ends, h.nameOpen(b.identity, o))
+				}
+			}
+			if len(b.row.Ends) > 0 && b.row.Waits == "" && !b.unchained {
+				b.row.Waits, again = "policy would close some of its connections", true
+			}
+		}
+	}
+}
+
+// startedAfterInstallation reports whether a container should have had rules from its start. An older workload that came
+// with an ADD proves it too, and for Docker any older workload does.
+func (h *Handler) startedAfterInstallation(c runtimes.Container, installed func() time.Time) bool {
+	if c.Source == fromDocker && c.Since.After(h.dockerSince()) {
+		return true
+	}
 	return slices.ContainsFunc(h.dataplane.Workloads(), func(w dataplane.Workload) bool {
 		r := w.Record()
 		return (r.StartSeen || c.Source == fromDocker) && r.Since.Before(c.Since)
-	})
+	}) || !installed().IsZero() && c.Since.After(installed())
 }
 
 // identityOf returns the identity that a container will have after adoption.
@@ -157,9 +215,11 @@ func (h *Handler) identityOf(b *candidate) *identity.Workload {
 	if w := view.Find(b.row.Namespace, b.row.Name); w != nil {
 		return w
 	}
-	labels := identity.Labels(b.Labels)
-	return &identity.Workload{ID: b.ID, Namespace: b.row.Namespace, Name: b.row.Name, Node: h.cfg.Node, Labels: labels,
-		Service: identity.ServiceOfPod(b.row.Namespace, b.row.Name, identity.Owner{}, labels, h.cfg.LabelOrder)}
+	r := store.Workload{Namespace: b.row.Namespace, Name: b.row.Name}
+	h.nameByRuntime(&r, api.CNIRequest{}, b.Found)
+	return &identity.Workload{ID: b.ID, Namespace: r.Namespace, Name: r.Name, Node: h.cfg.Node, Labels: r.RuntimeLabels, Addrs: b.Addrs,
+		NamespaceLabels: identity.Labels{"kubernetes.io/metadata.name": r.Namespace},
+		Service:         identity.ServiceOfPod(r.Namespace, r.Name, identity.Owner{}, r.RuntimeLabels, h.cfg.LabelOrder)}
 }
 
 // nameOpen is a connection as people read it.
@@ -175,50 +235,41 @@ func (h *Handler) nameOpen(me *identity.Workload, c procinfo.OpenConnection) str
 }
 
 // adoptHarmless adopts the containers that need no confirmation and keeps the rest for the status.
-func (h *Handler) adoptHarmless(ctx context.Context, found []candidate) {
-	var rest []api.Unprotected
-	var harmless []candidate
+func (h *Handler) adoptHarmless(ctx context.Context) {
+	found, _ := h.findUnprotected(ctx) // it has warned
+	var harmless, rest []candidate
 	for _, b := range found {
 		if b.row.Waits == "" {
 			harmless = append(harmless, b)
 		} else {
-			rest = append(rest, b.row)
+			rest = append(rest, b)
 		}
 	}
-	for i, err := range h.adoptAll(ctx, containersOf(harmless), false) {
+	for i, err := range h.adoptAll(ctx, adoptionsOf(harmless)) {
 		b := &harmless[i]
 		if err != nil {
 			b.row.Error = err.Error()
-			rest = append(rest, b.row)
+			rest = append(rest, *b)
 			continue
 		}
 		h.log.Info("running container adopted", "workload", b.row.Namespace+"/"+b.row.Name, "reason", b.row.Reason)
-		if b.unchained && b.Source != fromDocker { // where all begin so
+		if b.unchained && b.Source != fromDocker && b.Source != fromNomad { // for these it is routine
 			h.alertUnchained(b)
 		}
 	}
-	h.unprotected.mu.Lock()
-	h.unprotected.list = rest
-	h.unprotected.mu.Unlock()
+	h.keepUnprotected(rest)
+	h.warnLateDocker()
 }
 
-// alertUnchained raises an alert for a container that started without the plugin after the installation.
-func (h *Handler) alertUnchained(b *candidate) {
-	a := alert.Tampering{Time: h.now(), Workload: h.index.View().Workload(b.ID)}.Alert(h.cfg.Node)
-	a.Severity, a.Breaks = alert.High, ""
-	a.Reason = fmt.Sprintf("%s ran without rules from %s: %s; its rules are active now",
-		a.Client.Workload, b.Since.UTC().Format(time.RFC3339), notCalled(b.Source))
-	a.Advice = "find out what rewrites the CNI configuration: bulkhead-cni status; bulkhead-cni install --watch restores the plugin automatically"
-	if b.Source == fromPodman {
-		a.Advice = "check that Podman still calls Bulkhead: bulkhead-cni status for CNI networks, bulkhead-cni hook install for others"
-	}
-	h.alerts.Send(a)
-}
-
-// Unprotected lists the containers of this node that run without rules now.
+// Unprotected lists the containers of this node that run without rules now. It fails rather than return an empty list
+// while a runtime does not respond.
 func (h *Handler) Unprotected(ctx context.Context) ([]api.Unprotected, error) {
+	found, err := h.findUnprotected(ctx)
+	if err != nil && len(found) == 0 {
+		return nil, apirow.Errorf(api.NotReady, "%w", err)
+	}
 	out := []api.Unprotected{}
-	for _, b := range h.findUnprotected(ctx) {
+	for _, b := range found {
 		out = append(out, b.row)
 	}
 	return out, nil
@@ -229,7 +280,7 @@ func (h *Handler) Adopt(ctx context.Context, r api.AdoptRequest) ([]api.Unprotec
 	if r.All == (len(r.Containers) > 0) {
 		return nil, apirow.Errorf(api.BadRequest, "adopt: want containers, or all")
 	}
-	found := h.findUnprotected(ctx)
+	found, _ := h.findUnprotected(ctx) // it has warned
 	var wanted []candidate
 	for _, name := range r.Containers {
 		at := slices.IndexFunc(found, func(b candidate) bool { return b.is(name) })
@@ -249,7 +300,7 @@ func (h *Handler) Adopt(ctx context.Context, r api.AdoptRequest) ([]api.Unprotec
 	}
 	out := []api.Unprotected{}
 	var changes []api.AuditChange
-	for i, err := range h.adoptAll(ctx, containersOf(wanted), false) {
+	for i, err := range h.adoptAll(ctx, adoptionsOf(wanted)) {
 		if err != nil {
 			wanted[i].row.Error = err.Error()
 		}
@@ -257,7 +308,7 @@ func (h *Handler) Adopt(ctx context.Context, r api.AdoptRequest) ([]api.Unprotec
 		changes = append(changes, api.AuditChange{Name: wanted[i].row.Namespace + "/" + wanted[i].row.Name, Before: "unprotected", After: cmp.Or(wanted[i].row.Error, "protected")})
 	}
 	h.audit.Record(ctx, "adopt", changes...)
-	h.adoptHarmless(ctx, h.findUnprotected(ctx))
+	h.adoptHarmless(ctx)
 	return out, nil
 }
 

@@ -30,9 +30,21 @@ type Workload struct {
 	Gateways   []netip.Addr `json:"gateways,omitempty"`
 	Since      time.Time    `json:"since"`
 	StartSeen  bool         `json:"startSeen"`
-	// JustStarted means that it was adopted right after its start, as containers of Docker always are.
+	// JustStarted means that it was adopted right after its start, as those of Docker without the wrapper are.
 	JustStarted bool `json:"justStarted,omitempty"`
 	Unstored    bool `json:"unstored,omitempty"` // of a copy: the store did not take it
+
+	Engine    string          `json:"engine,omitempty"` // "docker", or empty
+	Published []PublishedPort `json:"published,omitempty"`
+	// ResolvesOnHost means that the engine forwards DNS queries from the host, so the workload's rules see no responses.
+	ResolvesOnHost bool `json:"resolvesOnHost,omitempty"`
+}
+
+// PublishedPort is a port of the host that the engine forwards to a workload.
+type PublishedPort struct {
+	Host     netip.AddrPort    `json:"host"` // an unspecified address stands for all addresses of its family
+	Protocol identity.Protocol `json:"protocol"`
+	Port     uint16            `json:"port"` // in the workload
 }
 
 // Interface is one interface of a StoredWorkload.

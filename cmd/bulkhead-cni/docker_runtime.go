@@ -1,0 +1,29 @@
+package main
+
+import (
+	"flag"
+	"fmt"
+	"io"
+
+	"github.com/bulkhead-firewall/bulkhead/cni"
+	"github.com/bulkhead-firewall/bulkhead/internal/docker"
+)
+
+// dockerRuntime is "bulkhead-cni docker-runtime", which Docker's runtime script calls before the real runtime. It
+// returns the exit code: 0 to continue, 1 if the container must not start, 2 for wrong usage.
+func dockerRuntime(args []string, stderr io.Writer) int {
+	c := cni.DefaultConfig()
+	flags := flag.NewFlagSet("bulkhead-cni docker-runtime [flags] -- RUNTIME ARGUMENTS", flag.ContinueOnError)
+	flags.SetOutput(stderr)
+	flags.Func("socket", "unix `socket` of bulkheadd", c.SetSocket)
+	flags.Func("failure-policy", "`closed` or open", c.SetFailurePolicy)
+	dataRoot := flags.String("data-root", "/var/lib/docker", "Docker's data `folder`")
+	if err := flags.Parse(args); err != nil {
+		return 2
+	}
+	if err := docker.Wrap(c, *dataRoot, flags.Args()); err != nil {
+		fmt.Fprintln(stderr, "bulkhead-cni:", err)
+		return 1
+	}
+	return 0
+}

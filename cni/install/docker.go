@@ -1,0 +1,77 @@
+package install
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/bulkhead-firewall/bulkhead/cni"
+	"github.com/bulkhead-firewall/bulkhead/internal/docker"
+)
+
+// dockerd returns the running dockerd, unless the options name the files of another host or of one runtime.
+func (o Options) dockerd() *docker.Daemon {
+	if !o.thisHost() {
+		return nil
+	}
+	return docker.Find()
+}
+
+func (o Options) dockerInstaller(d *docker.Daemon) docker.Installer {
+	return docker.Installer{Daemon: d, StateDir: o.StateDir, DryRun: o.DryRun, Out: o.Out}
+}
+
+// withDocker registers Docker's runtime wrapper, and merges the outcome with that of the other runtimes. A host with
+// Docker needs no CNI network.
+func (o Options) withDocker(ctx context.Context, h host, changed int, others error) (int, error) {
+	d := o.dockerd()
+	if d == nil {
+		return changed, others
+	}
+	o.FailurePolicy = cmp.Or(o.FailurePolicy, h.kept(o.StateDir).record().FailurePolicy)
+	c := cni.DefaultConfig()
+	c.Open = o.FailurePolicy == "open"
+	program, err := os.Executable()
+	if err = errors.Join(err, c.SetSocket(o.Socket)); err != nil {
+		return changed, errors.Join(others, err)
+	}
+	did, err := o.dockerInstaller(d).Install(ctx, program, c, func() error { return o.daemonAnswers(ctx, h) })
+	if did {
+		changed++
+	}
+	switch {
+	case errors.Is(err, docker.ErrUnsupported) && others == nil: // another runtime is in use
+		if !o.watching {
+			fmt.Fprintln(o.Out, err)
+		}
+		return changed, nil
+	case errors.Is(others, errNoNetwork):
+		return changed, err
+	}
+	return changed, cmp.Or(others, err)
+}
+
+// uninstallDocker removes Docker's runtime wrapper.
+func (o Options) uninstallDocker() error {
+	if !o.thisHost() {
+		return nil
+	}
+	return o.dockerInstaller(docker.Find()).Uninstall(context.Background())
+}
+
+// dockerStatus prints the state of Docker's runtime wrapper, and reports whether dockerd is running.
+func (o Options) dockerStatus(ctx context.Context, say func(bool, string, string, ...any)) bool {
+	d := o.dockerd()
+	if d == nil {
+		return false
+	}
+	for _, f := range d.Check(ctx) {
+		if f.Remedy != "" {
+			f.Text += ": " + f.Remedy
+		}
+		say(f.Level == docker.OK, "docker", "%s", f.Text)
+	}
+	return true
+}

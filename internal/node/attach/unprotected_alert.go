@@ -1,0 +1,66 @@
+package attach
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// unenforcedGrace is how long a container may be without rules before it raises an alert. A container that is starting or
+// ending can fail one adoption.
+const unenforcedGrace = 5 * time.Second
+
+// exposure is a container of an enforcing service that has no rules.
+type exposure struct {
+	since   time.Time
+	alerted bool
+}
+
+// keepUnprotected stores the containers that remain without rules, and raises one alert for each whose service enforces.
+func (h *Handler) keepUnprotected(rest []candidate) {
+	var alerts []alert.Alert
+	u := &h.unprotected
+	u.mu.Lock()
+	before := u.exposed
+	u.list, u.exposed = nil, map[string]exposure{}
+	for _, b := range rest {
+		u.list = append(u.list, b.row)
+		if b.row.Mode != policy.Enforce.String() {
+			continue
+		}
+		e := cmp.Or(before[b.ID], exposure{since: time.Now()})
+		if !e.alerted && time.Since(e.since) >= unenforcedGrace {
+			e.alerted, alerts = true, append(alerts, h.unenforcedAlert(b))
+		}
+		u.exposed[b.ID] = e
+	}
+	u.mu.Unlock()
+	for _, a := range alerts {
+		h.alerts.Send(a)
+	}
+}
+
+func (h *Handler) unenforcedAlert(b candidate) alert.Alert {
+	name := b.row.Namespace + "/" + b.row.Name
+	a := alert.Tampering{Time: h.now(), Workload: b.identity}.Alert(h.cfg.Node)
+	a.Severity, a.Breaks = alert.High, ""
+	a.Reason = fmt.Sprintf("%s runs without rules although %s enforces: %s; %s", name, b.row.Service, b.row.Reason, cmp.Or(b.row.Error, b.row.Waits))
+	a.Advice = fmt.Sprintf("bulkhead adopt %s, or restart it: %s", name, b.row.Restart)
+	return a
+}
+
+// alertUnchained raises an alert for a container that started without the plugin after the installation.
+func (h *Handler) alertUnchained(b *candidate) {
+	a := alert.Tampering{Time: h.now(), Workload: h.index.View().Workload(b.ID)}.Alert(h.cfg.Node)
+	a.Severity, a.Breaks = alert.High, ""
+	a.Reason = fmt.Sprintf("%s ran without rules from %s: %s; its rules are active now",
+		a.Client.Workload, b.Since.UTC().Format(time.RFC3339), notCalled(b.Source))
+	a.Advice = "find out what rewrites the CNI configuration: bulkhead-cni status; bulkhead-cni install --watch restores the plugin automatically"
+	if b.Source == fromPodman {
+		a.Advice = "check that Podman still calls Bulkhead: bulkhead-cni status for CNI networks, bulkhead-cni hook install for others"
+	}
+	h.alerts.Send(a)
+}

@@ -1,0 +1,104 @@
+package runtimes
+
+import (
+	"context"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"regexp"
+
+	"github.com/fsnotify/fsnotify"
+)
+
+// cniResults is where libcni caches each attachment, in a file named NETWORK-CONTAINER-INTERFACE. Nomad's own bridge
+// network cannot be chained, so its allocations are found there.
+var cniResults = "/var/lib/cni/results"
+
+var (
+	// allocationFile matches a cache file whose container ID is a UUID, as those of Nomad are.
+	allocationFile = regexp.MustCompile(`-([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})-eth0$`)
+	// childJob matches the suffix of one run of a periodic or parameterized job.
+	childJob = regexp.MustCompile(`/(periodic|dispatch)-.*$`)
+)
+
+// maxCached limits what is read of a cache file, in bytes.
+const maxCached = 1 << 20
+
+// NomadAllocation identifies an allocation by the CNI arguments that Nomad sends. ok is false for other runtimes.
+func NomadAllocation(args map[string]string) (found Found, ok bool) {
+	job, group, id := childJob.ReplaceAllString(args["NOMAD_JOB_ID"], ""), args["NOMAD_GROUP_NAME"], args["NOMAD_ALLOC_ID"]
+	if job == "" || group == "" || id == "" {
+		return Found{}, false
+	}
+	labels := ofContainer(map[string]string{"com.hashicorp.nomad.job_name": job, "com.hashicorp.nomad.task_group_name": group})
+	return Found{Labels: labels, Namespace: args["NOMAD_NAMESPACE"], Name: group + "-" + id[:min(len(id), 8)], Source: "nomad"}, true
+}
+
+// nomadAllocations lists the allocations that have a network and whose ID is not known.
+func nomadAllocations(known func(id string) bool) (out []Container) {
+	files, _ := os.ReadDir(cniResults) // most hosts have no such directory
+	for _, f := range files {
+		if m := allocationFile.FindStringSubmatch(f.Name()); m != nil && !known(m[1]) {
+			if c, ok := readAllocation(filepath.Join(cniResults, f.Name()), m[1]); ok {
+				out = append(out, c)
+			}
+		}
+	}
+	return out
+}
+
+func readAllocation(file, id string) (c Container, ok bool) {
+	var cached struct {
+		NetNS   string
+		CNIArgs [][2]string
+	}
+	text, err := readPlain(file, maxCached)
+	if err != nil || json.Unmarshal(text, &cached) != nil {
+		return c, false // it is being written or removed
+	}
+	args := map[string]string{}
+	for _, arg := range cached.CNIArgs {
+		args[arg[0]] = arg[1]
+	}
+	info, err := os.Stat(file)
+	if _, gone := os.Stat(cached.NetNS); err != nil || gone != nil { // files outlive a reboot
+		return c, false
+	}
+	c = Container{ID: id, NetNS: cached.NetNS, Since: info.ModTime(), Resolvers: texts(HostResolvers())}
+	c.Found, ok = NomadAllocation(args)
+	return c, ok
+}
+
+// WatchNomad reports allocations that get or lose their network until ctx ends. It returns immediately if no runtime has
+// called a CNI plugin on this host yet.
+func WatchNomad(ctx context.Context, notify func(id string, c Change)) error {
+	if _, err := os.Stat(cniResults); err != nil {
+		return nil
+	}
+	watcher, err := fsnotify.NewWatcher()
+	if err != nil {
+		return err
+	}
+	defer watcher.Close()
+	if err := watcher.Add(cniResults); err != nil {
+		return err
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case err := <-watcher.Errors:
+			return err
+		case e := <-watcher.Events:
+			m := allocationFile.FindStringSubmatch(e.Name)
+			switch {
+			case e.Name == cniResults && e.Has(fsnotify.Remove):
+				return nil
+			case m != nil && e.Has(fsnotify.Remove):
+				notify(m[1], Ends)
+			case m != nil:
+				notify(m[1], Starts)
+			}
+		}
+	}
+}
