@@ -19,7 +19,7 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help build tools web docs screenshots test slow bench bench-policy bench-cluster bench-scale bench-kube e2e engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak release clean
+.PHONY: help build tools web docs screenshots test slow bench bench-policy bench-cluster bench-scale bench-kube e2e docker engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak release clean
 
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 15
@@ -111,6 +111,11 @@ e2e: ## upstream's NetworkPolicy suite on real clusters; the first run builds it
 	@$(MAKE) --no-print-directory -s tools
 	@test/kube/build.sh $(KUBE_BIN)
 	@test/kube/e2e.sh $(KINDS)
+
+docker: ## the .deb and a Compose estate on a systemd host: learning, enforcement, redeploy, restarts, reboot, removal (root)
+	@scripts/need.sh test
+	@$(MAKE) --no-print-directory -s tools
+	go test -C deploy/release -tags e2e,docker -run TestHostDocker -count=1 -timeout 30m -v .
 
 engines: ## containers, and a cluster with our chart, under CRI-O, nerdctl and a newer Podman than the distribution's (root)
 	@scripts/need.sh test

@@ -262,6 +262,7 @@ type ServiceMode struct {
 	Token     string   `json:"token,omitempty"` // asked for: as in ApplyRequest
 
 	Application string `json:"application,omitempty"` // "namespace/name" from the application label, if that name also selects the service
+	Project     string `json:"project,omitempty"`     // its Compose project, Swarm stack or Nomad job
 	ByCommand   bool   `json:"byCommand,omitempty"`   // the nodes store the mode, so it overrides Kubernetes and the configuration
 
 	Nodes []NodeForce `json:"nodes,omitempty"` // in the output of bulkhead mode --all learn: whether it is active on the other nodes

@@ -188,7 +188,7 @@ func (s *suggester) services() []identity.Service {
 
 // wants reports whether the options select the service at an end.
 func (s *suggester) wants(end End) bool {
-	return end.Kind == identity.Pod && (s.Namespace == "" || end.Service.Namespace == s.Namespace) && servicename.Matches(s.view, s.Service, end.String())
+	return end.Kind == identity.Pod && (s.Namespace == "" || servicename.In(s.view, s.Namespace, end.Service)) && servicename.Matches(s.view, s.Service, end.String())
 }
 
 // suggest writes the policy of one service, or says why there is none.

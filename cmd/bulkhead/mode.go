@@ -27,6 +27,7 @@ func (a *app) mode() *cobra.Command {
   default  remove the mode set by command, so that Namespace labels and the configuration apply
 
 As "kubectl bulkhead", the command sets the label of a Namespace or, for one service, an annotation on it.
+On a host, --namespace selects the current services of a namespace, Compose project, Swarm stack or Nomad job.
 
 If enforce would block recorded connections, the command lists them and asks for confirmation. It exits
 with 3 if you decline. With --confirm-within, the change is rolled back unless it is confirmed in time.
@@ -47,7 +48,7 @@ without the Kubernetes API, and exits with 3 if a node did not apply it. --lift 
 				return cli.Usage(cmd, "--all sets the mode in every namespace; omit it to set that of namespace %s", a.NamespaceFlag())
 			}
 			if !all && len(args) > 0 {
-				if _, err := policy.ParseMode(args[0]); err == nil || args[0] == api.ModeDefault && len(args) == 1 && a.Kube != nil {
+				if _, err := policy.ParseMode(args[0]); err == nil || args[0] == api.ModeDefault && len(args) == 1 && (a.Kube != nil || a.NamespaceFlag() != "") {
 					return a.setNamespaceMode(cmd, args, &change{yes: yes, within: within})
 				}
 				service, args = a.Qualified(args[0]), args[1:]
@@ -83,13 +84,21 @@ without the Kubernetes API, and exits with 3 if a node did not apply it. --lift 
 	return cmd
 }
 
-// setNamespaceMode sets or removes the mode label of the namespace of --namespace.
+// setNamespaceMode sets or removes the mode label of the namespace of --namespace. A host has no such labels, so there
+// it sets the mode of each service.
 func (a *app) setNamespaceMode(cmd *cobra.Command, args []string, c *change) error {
 	switch {
-	case a.Kube == nil || len(args) > 1 || a.Watch:
+	case len(args) > 1 || a.Watch:
 		return cli.Usage(cmd, "mode %s: a service name or --all is required", args[0])
 	case a.NamespaceFlag() == "":
 		return cli.Usage(cmd, "mode %s: a service name, --namespace or --all is required", args[0])
+	case a.Kube == nil:
+		services, err := a.servicesIn(cmd.Context(), a.NamespaceFlag())
+		if err != nil {
+			return err
+		}
+		c.req.Mode, c.req.Services, c.yes = args[0], services, c.yes || !mayEnforce(args[0])
+		return a.run(cmd, c)
 	}
 	label := api.ModeLabel{Namespace: a.NamespaceFlag(), Mode: args[0]}
 	if label.Mode == api.ModeDefault {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/nearest"
 )
 
@@ -64,7 +65,7 @@ func (a *app) checkScope(ctx context.Context, namespace, service string) error {
 			names = append(names, name)
 		}
 	}
-	if !slices.Contains(names, namespace) {
+	if len(cli.ServicesIn(modes, namespace)) == 0 {
 		a.Warn("namespace %s has no known services; %s", namespace, nearest.Hint(namespace, names, "list services with: bulkhead mode"))
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 
 	"github.com/bulkhead-firewall/bulkhead/cni"
@@ -47,7 +48,7 @@ func (o Options) withDocker(ctx context.Context, h host, changed int, others err
 			fmt.Fprintln(o.Out, err)
 		}
 		return changed, nil
-	case errors.Is(others, errNoNetwork):
+	case errors.Is(others, errNoNetwork), errors.Is(others, fs.ErrNotExist) && !h.there(defaultBinDirs...): // no CNI is in use
 		return changed, err
 	}
 	return changed, cmp.Or(others, err)

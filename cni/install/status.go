@@ -44,6 +44,10 @@ func (o Options) Status(ctx context.Context) (good bool, err error) {
 				say(true, "chain", "%s (network %q): not in use, because only Podman runs here", n.file, n.list.name)
 				continue
 			}
+			if docker && n.list.ours() < 0 && !h.there(n.bins...) {
+				say(true, "chain", "%s (network %q): not in use, because no CNI plugins are installed", n.file, n.list.name)
+				continue
+			}
 			if n.list.ours() < 0 {
 				say(false, "chain", "%s (network %q): %s; bulkhead-cni is not in it: bulkhead-cni install", n.file, n.list.name, n.list.kinds())
 				continue

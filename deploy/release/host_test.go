@@ -142,13 +142,14 @@ func lines(container, file string) string {
 
 // host is a systemd of its own on this machine.
 type host struct {
-	t   *testing.T
-	dir string
+	t     *testing.T
+	dir   string
+	ended chan struct{} // closed when its process has exited
 }
 
 // boot starts one, which has the packages as /share/bulkhead.deb and /share/bulkhead.rpm, and the reference CNI plugins.
 func boot(t *testing.T) *host {
-	h := &host{t, t.TempDir()}
+	h := &host{t, t.TempDir(), make(chan struct{})}
 	cmd := exec.Command("../../test/host/boot.sh", h.dir)
 	log, err := os.Create(filepath.Join(h.dir, "console"))
 	if err != nil {
@@ -159,8 +160,15 @@ func boot(t *testing.T) *host {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+	var exit error
+	go func() {
+		exit = cmd.Wait()
+		close(h.ended)
+	}()
 	t.Cleanup(func() {
-		if err := errors.Join(cmd.Process.Signal(syscall.SIGTERM), cmd.Wait()); err != nil || t.Failed() {
+		err := cmd.Process.Signal(syscall.SIGTERM)
+		<-h.ended
+		if err = errors.Join(err, exit); err != nil || t.Failed() {
 			text, _ := os.ReadFile(log.Name())
 			t.Errorf("the host's end: %v; its console ends with %s", err, text[max(0, len(text)-2000):])
 		}
@@ -208,24 +216,40 @@ func (h *host) sh(script string) string {
 	return out
 }
 
+// hostWait limits each wait for a host.
+const hostWait = 90 * time.Second
+
+// pause waits between two polls, and fails the test if the host has exited.
+func (h *host) pause(what string) {
+	h.t.Helper()
+	select {
+	case <-h.ended:
+		h.t.Fatalf("the host exited while waiting for %s", what)
+	case <-time.After(200 * time.Millisecond):
+	}
+}
+
 func (h *host) eventually(what, script string) {
 	h.t.Helper()
 	out, err := "", error(nil)
-	for deadline := time.Now().Add(90 * time.Second); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(hostWait); time.Now().Before(deadline); {
 		if out, err = h.try(script); err == nil {
 			return
 		}
-		time.Sleep(200 * time.Millisecond)
+		h.pause(what)
 	}
-	h.t.Fatalf("%s: not there after 90 s: %v: %s", what, err, out)
+	h.t.Fatalf("%s: not there after %v: %v: %s", what, hostWait, err, out)
 }
 
 func (h *host) reboot() {
 	h.t.Helper()
 	first := h.first()
 	h.sh("systemctl reboot")
-	for h.first() == first {
-		time.Sleep(100 * time.Millisecond)
+	for deadline := time.Now().Add(hostWait); h.first() == first; {
+		if time.Now().After(deadline) {
+			h.t.Fatalf("the host did not reboot within %v", hostWait)
+		}
+		h.pause("the reboot")
 	}
 	h.eventually("a running system after the reboot", "systemctl is-system-running")
 }

@@ -71,6 +71,9 @@ func (env *Env) defaultNamespace() string {
 // Qualified returns namespace/name. A bare name is in the selected namespace, or else in "default".
 func (env *Env) Qualified(name string) string {
 	if namespace := env.defaultNamespace(); namespace != "" && Qualified(name) != name {
+		if service, ok := env.projectService(name); ok {
+			return service
+		}
 		return namespace + "/" + name
 	}
 	return Qualified(name)

@@ -46,7 +46,9 @@ func isQualified(name string) bool {
 
 // InNamespace reports whether any of the services or workloads is in the namespace that the command is limited to.
 func (env *Env) InNamespace(names ...string) bool {
-	return env.only == "" || slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, env.only+"/") })
+	return env.only == "" || slices.ContainsFunc(names, func(name string) bool {
+		return strings.HasPrefix(name, env.only+"/") || slices.Contains(env.projectServices(), name)
+	})
 }
 
 // filter removes what does not touch the selected namespace from a response.
@@ -57,11 +59,11 @@ func (env *Env) filter(answer any) {
 	in := env.InNamespace
 	switch v := answer.(type) {
 	case *[]api.Workload:
-		keep(v, func(w api.Workload) bool { return w.Namespace == env.only })
+		keep(v, func(w api.Workload) bool { return w.Namespace == env.only || in(w.Service) })
 	case *[]api.Flow:
 		keep(v, func(f api.Flow) bool { return in(f.Client, f.Server, f.Workload) })
 	case *[]api.Policy:
-		keep(v, func(p api.Policy) bool { return p.Namespace == "" || p.Namespace == env.only })
+		keep(v, func(p api.Policy) bool { return p.Namespace == "" || in(p.Namespace+"/"+p.Name) })
 	case *[]api.ServiceMode:
 		keep(v, func(m api.ServiceMode) bool { return m.Service == "*" || in(m.Service) })
 	case *[]api.Name:

@@ -20,6 +20,7 @@ func (n *Node) connect() {
 		Sent:            n.Observer.Sent,
 		Listed:          n.Inventory.Listed,
 		NetworksChanged: n.Attach.SyncNetworks,
+		DockerStarting:  n.Attach.DockerWasStarting,
 		Changed: func(id string) {
 			n.Attach.WorkloadChanged(id)
 			n.Cluster.WorkloadChanged(id)

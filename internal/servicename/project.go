@@ -18,3 +18,8 @@ func ProjectOf(view *identity.View, s identity.Service) string {
 	}
 	return ""
 }
+
+// In reports whether a service is in a namespace. A name that is not a namespace in use selects a project.
+func In(view *identity.View, name string, s identity.Service) bool {
+	return s.Namespace == name || ProjectOf(view, s) == name && len(view.In(name)) == 0
+}

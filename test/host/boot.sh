@@ -23,11 +23,11 @@ trap stop EXIT
 trap 'exit 0' TERM INT
 
 mount -t tmpfs tmpfs /run
-mkdir -p /run/host/{root,upper,work,containers}
+mkdir -p /run/host/{root,upper,work,containers,docker}
 cd /run/host
 mount -t overlay overlay -o lowerdir=/,upperdir=upper,workdir=work root
 # Only those services start that systemd itself needs, and Podman's.
-rm -rf root/etc/systemd/system root/etc/rc?.d root/etc/fstab root/var/lib/cni root/var/l*/bulkhead root/usr/share/containers/oci
+rm -rf root/etc/systemd/system root/etc/rc?.d root/etc/fstab root/var/lib/cni root/var/lib/containerd root/etc/docker root/var/l*/bulkhead root/usr/share/containers/oci
 rm -f root/usr/sbin/policy-rc.d # container images have one that keeps packages from starting services
 mkdir -p root/etc/systemd/system/multi-user.target.wants
 ln -s /lib/systemd/system/podman{.socket,-restart.service} root/etc/systemd/system/multi-user.target.wants/
@@ -42,7 +42,7 @@ status=133
 while [ $status = 133 ]; do # a reboot
   env -i PATH="$PATH" SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 systemd-nspawn --quiet --directory=root --boot --machine=host \
     --private-network --register=no --keep-unit --link-journal=no --console=read-only --system-call-filter="bpf keyctl" \
-    --bind="$PWD/containers:/var/lib/containers" --bind="$dir/share:/share" &
+    --bind="$PWD/containers:/var/lib/containers" --bind="$PWD/docker:/var/lib/docker" --bind="$dir/share:/share" &
   nspawn=$!
   echo $nspawn >"$dir/nspawn"
   status=0

@@ -29,6 +29,7 @@ var elsewhere = []struct{ command, file, says string }{
 	{"bulkhead ui", "test/ui/ui_test.go", "package ui"},
 	{"bulkheadd release", "daemon/release_test.go", `"release"`},
 	{"ctr ", "test/kube/cluster", "images import"},
+	{"docker ", "deploy/release/host_docker_test.go", "up -d --force-recreate"},
 	{"helm ", "deploy/release/life_test.go", "helm"},
 	{"kubectl krew ", "deploy/release/plugin_test.go", "krew"},
 	{"kubectl ", "deploy/release/manual_test.go", "kubectl"},

@@ -3,6 +3,8 @@ package runtime
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,7 +35,7 @@ func (d *docker) startDocker() {
 	d.process = d.spawn("dockerd", append([]string{"dockerd", "--host", "unix://" + d.path("docker.sock"), "--pidfile", d.path("docker.pid"), "--data-root", d.path("docker"),
 		"--bip", "10.99.0.1/24", "--default-address-pool", "base=10.98.0.0/16,size=24", "--cgroup-parent", "/" + d.cgroup(), "--live-restore",
 		"--oom-score-adjust", "0"}, d.flags...)...) // to lower it needs CAP_SYS_RESOURCE
-	d.eventually("dockerd to answer", func() error {
+	d.awaitReady(d.process, func() error {
 		_, err := d.try(d.argv("version")...)
 		return err
 	})
@@ -86,6 +88,112 @@ func TestDocker(t *testing.T) {
 		d.start(name, append(args, "bb:1", "/bin/httpd", "-f", "-p", "80", "-h", "/www")...)
 	})
 	d.restarts(t)
+}
+
+// TestDockerWrapper follows a Docker host from bulkhead-cni install to uninstall. The node has its own /etc and /run.
+func TestDockerWrapper(t *testing.T) {
+	t.Parallel()
+	d := newDocker(t)
+	d.useDefaultPaths()
+	const original = "{ \"max-concurrent-downloads\":   2 }\n"
+	d.run("sh", "-c", `printf %s "$0" >/etc/docker/daemon.json`, original)
+	d.start("older", "bb:1", "/bin/sleep", "1000")
+
+	d.plugin("install")
+	if out := d.plugin("install"); !strings.Contains(out, "nothing was changed") {
+		t.Errorf("second installation: %s", out)
+	}
+	if out, _ := d.try(d.pluginArgs("status")...); !strings.Contains(out, "docker rm -f older") {
+		t.Errorf("status does not name the older container: %s", out)
+	}
+	d.firstPackets(t)
+	d.projects(t)
+	d.withoutDaemon(t)
+
+	d.plugin("uninstall")
+	d.stopDaemon()
+	d.docker("restart", "-t", "0", "good")
+	if runtime := d.docker("info", "-f", "{{.DefaultRuntime}}"); runtime != "runc" {
+		t.Errorf("default runtime after the uninstallation: %s", runtime)
+	}
+	d.docker(append([]string{"rm", "-f"}, strings.Fields(d.docker("ps", "-aq"))...)...)
+	d.plugin("uninstall")
+	if got := d.run("sh", "-c", "cat /etc/docker/daemon.json; ls /etc/docker/bulkhead* 2>/dev/null || true"); got != strings.TrimSpace(original) {
+		t.Errorf("left in /etc/docker: %s", got)
+	}
+}
+
+// useDefaultPaths links the socket and pidfile of dockerd to where the installer expects them.
+func (d *docker) useDefaultPaths() {
+	d.run("ln", "-s", d.path("docker.sock"), d.path("docker.pid"), "/run")
+	d.run("mkdir", "-p", "/etc/docker")
+	d.run("rm", "-rf", d.path("etc/cni")) // the node's copy; a network in it would make the installer write to /usr or /opt
+}
+
+func (d *docker) pluginArgs(args ...string) []string {
+	return append([]string{filepath.Join(programsDir(d.t), "bulkhead-cni")}, append(args, "--state-dir", d.path("state"), "--socket", d.path("api.sock"))...)
+}
+
+func (d *docker) plugin(args ...string) string { d.t.Helper(); return d.run(d.pluginArgs(args...)...) }
+
+// firstPackets checks that policy applies to the first connections of a new container, and of a restarted one.
+func (d *docker) firstPackets(t *testing.T) {
+	d.docker("network", "create", "shop")
+	d.docker("run", "-d", "--name", "bad", "--network", "shop", "--label", "app=bad", "bb:1", "/bin/sh", "-c", flood, "bad")
+	d.wantWorkload("default/bad", "default/bad", map[string]string{"app": "bad"})
+	d.docker("restart", "-t", "0", "bad")
+	d.docker("run", "-d", "--name", "good", "--label", "app=good", "bb:1", "/bin/sh", "-c", flood, "good")
+	d.wantSilence("bad", "good")
+	d.wantWorkload("default/bad", "default/bad", map[string]string{"app": "bad"})
+	if heard := d.world.heard("bad"); heard > 0 {
+		t.Errorf("%d denied connections were delivered", heard)
+	}
+	d.docker("rm", "-f", "bad")
+	d.wantGone("default/bad")
+}
+
+// projects checks the names of short jobs: two projects whose service names would be equal, and a container without labels.
+func (d *docker) projects(t *testing.T) {
+	const call = "echo job | nc -w 1 192.0.2.1 9999"
+	if _, err := d.api.SetMode(t.Context(), api.ServiceMode{Service: "*", Mode: "learn"}); err != nil {
+		t.Fatal(err)
+	}
+	for _, names := range [][2]string{{"a-b", "c"}, {"a", "b-c"}} {
+		d.docker("run", "--rm", "--label", "com.docker.compose.project="+names[0], "--label", "com.docker.compose.service="+names[1], "bb:1", "/bin/sh", "-c", call)
+	}
+	d.docker("run", "--rm", "--name", "wiki", "bb:1", "/bin/sh", "-c", call)
+	for scope, want := range map[string][]string{"a-b": {"a-b-c"}, "a": {"a.b-c"}, "default": {"a-b-c", "a.b-c", "wiki"}} {
+		d.eventually("the policies of "+scope, func() error {
+			text, err := d.api.Generate(t.Context(), scope, "", "native")
+			for _, name := range []string{"a-b-c", "a.b-c", "wiki"} {
+				if strings.Contains(text, "{name: "+name+",") != slices.Contains(want, name) {
+					return fmt.Errorf("want %v, got %s (%v)", want, text, err)
+				}
+			}
+			return err
+		})
+	}
+}
+
+// withoutDaemon checks both failure policies, and that a release raises no alert.
+func (d *docker) withoutDaemon(t *testing.T) {
+	d.stopDaemon()
+	d.run(filepath.Join(programsDir(t), "bulkheadd"), "release", "--config", d.path("bulkheadd.yaml"))
+	run := d.argv("run", "-d", "--name", "meanwhile", "bb:1", "/bin/sleep", "1000")
+	if out, err := d.try(run...); err == nil || !strings.Contains(out, "bulkheadd is unreachable") {
+		t.Errorf("failure policy closed: %v: %s", err, out)
+	}
+	d.docker("run", "--rm", "--network", "host", "bb:1", "/bin/true")
+	d.startDaemon()
+	d.docker("start", "meanwhile")
+	d.wantWorkload("default/meanwhile", "default/meanwhile", map[string]string{"bulkhead.dev/container": "meanwhile"})
+	d.wantQuiet()
+
+	d.plugin("install", "--failure-policy", "open")
+	d.stopDaemon()
+	d.docker("restart", "-t", "0", "meanwhile")
+	d.startDaemon()
+	d.wantRules("meanwhile")
 }
 
 // adopted: what a policy denies ends soon after the start, and status says that it is not sooner.
@@ -188,12 +296,6 @@ func (d *docker) connect(t *testing.T) {
 // a container that is started again is judged again.
 func (d *docker) restarts(t *testing.T) {
 	d.process.stop(t, unix.SIGTERM)
-	d.eventually("dockerd to end", func() error {
-		if exists(d.path("docker.pid")) {
-			return errors.New("its pidfile is there")
-		}
-		return nil
-	})
 	d.startDocker()
 	d.wantRules("bad")
 	d.stopDaemon()

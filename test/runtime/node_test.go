@@ -124,6 +124,9 @@ func (n *node) startInit() {
 	n.init.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: unix.CLONE_NEWNS | unix.CLONE_NEWPID | unix.CLONE_NEWNET | unix.CLONE_NEWIPC,
 	}
+	if _, err := n.init.StdinPipe(); err != nil { // see beInit; Wait closes it
+		n.t.Fatal(err)
+	}
 	out, err := n.init.StdoutPipe()
 	if err != nil {
 		n.t.Fatal(err)

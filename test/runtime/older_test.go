@@ -68,6 +68,7 @@ func TestOlderPods(t *testing.T) {
 // olderPods starts pods whose chain lacks us, and wants them to be found and protected while they talk.
 func (c *podRuntime) olderPods(t *testing.T) (ids []string) {
 	t.Helper()
+	c.stopDaemon() // otherwise it could adopt the pods before they are connected
 	// The server may answer, and ask nobody: that is told apart by what it had open before.
 	client, server := c.runPod(c.pod("older-1", 0, goodLabels)), c.runPod(c.pod("server-1", 0, badLabels))
 	host := c.pod("host-1", 0, nil)
@@ -75,6 +76,7 @@ func (c *podRuntime) olderPods(t *testing.T) (ids []string) {
 	host.Linux.SecurityContext = &cri.LinuxSandboxSecurityContext{NamespaceOptions: &cri.NamespaceOption{Network: cri.NamespaceMode_NODE}}
 	onHost := c.runPod(host)
 	talk := c.talk(t, client, server)
+	c.startDaemon()
 
 	c.namesUnprotected(t)
 	c.adoptsInLearn(t)
@@ -89,16 +91,27 @@ func (c *podRuntime) namesUnprotected(t *testing.T) {
 	t.Helper()
 	want := map[string]string{
 		"host-1":  " [] it can have no rules",
-		"older-1": "shop/good [shop/good → 10.88.9.3 TCP/5432] policy would close some of its connections",
+		"older-1": "shop/good [shop/good → shop/bad-back TCP/5432] policy would close some of its connections",
 	}
 	c.eventually("the pod to be adopted whose connections policy allows", func() error {
 		s, err := c.api.Status(t.Context())
-		got := map[string]string{}
-		for _, u := range s.Unprotected {
-			got[u.Name] = fmt.Sprint(u.Service, " ", u.Ends, " ", u.Waits)
+		if err == nil && (s.Workloads != 1 || len(s.Unprotected) != len(want)) {
+			err = fmt.Errorf("%d workloads; without rules are %+v", s.Workloads, s.Unprotected)
 		}
-		if err == nil && (s.Workloads != 1 || !maps.Equal(got, want)) {
-			err = fmt.Errorf("%d workloads; without rules are %v, want %v", s.Workloads, got, want)
+		return err
+	})
+	list, err := c.api.Unprotected(t.Context())
+	got := map[string]string{}
+	for _, u := range list {
+		got[u.Name] = fmt.Sprint(u.Service, " ", u.Ends, " ", u.Waits)
+	}
+	if err != nil || !maps.Equal(got, want) {
+		t.Errorf("without rules are %v, want %v: %v", got, want, err)
+	}
+	c.eventually("an alert about the enforcing pod without rules", func() error {
+		alerts, err := c.api.Alerts(t.Context(), "tamper", 0)
+		if err == nil && !strings.Contains(fmt.Sprintf("%s", alerts), "shop/older-1 runs without rules although shop/good enforces") {
+			err = fmt.Errorf("alerts: %s", alerts)
 		}
 		return err
 	})
@@ -196,15 +209,14 @@ func (c *podRuntime) talk(t *testing.T, from, to string) func() (time.Duration, 
 	})); err != nil {
 		t.Fatal(err)
 	}
-	served, spoken, stop := make(chan uint32, 1), make(chan time.Duration, 1), make(chan struct{})
+	in, err := l.Accept()
+	if err = errors.Join(err, l.Close()); err != nil {
+		t.Fatal(err)
+	}
+	served, spoken, stop := make(chan struct{}), make(chan time.Duration, 1), make(chan struct{})
 	go func() {
-		lost := uint32(0)
-		if in, err := l.Accept(); err == nil {
-			_, _ = io.Copy(in, in)
-			lost = tcptest.SentAgain(in.(*net.TCPConn))
-			_ = in.Close()
-		}
-		served <- lost
+		defer close(served)
+		_, _ = io.Copy(in, in) // until it is closed
 	}()
 	go func() {
 		worst := time.Duration(0)
@@ -228,10 +240,12 @@ func (c *podRuntime) talk(t *testing.T, from, to string) func() (time.Duration, 
 	}()
 	end := sync.OnceValues(func() (time.Duration, uint32) {
 		close(stop)
-		worst, lost := <-spoken, tcptest.SentAgain(conn.(*net.TCPConn))
-		_, _ = conn.Close(), l.Close()
-		return worst, lost + <-served
+		return <-spoken, tcptest.SentAgain(conn.(*net.TCPConn)) + tcptest.SentAgain(in.(*net.TCPConn))
 	})
-	t.Cleanup(func() { end() })
+	t.Cleanup(func() { // closing both ends unblocks the goroutines, also if packets are dropped
+		_, _ = conn.Close(), in.Close()
+		<-served
+		end()
+	})
 	return end
 }

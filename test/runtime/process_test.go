@@ -98,7 +98,19 @@ func (n *node) spawn(name string, argv ...string) *process {
 // stop ends a process, and waits until it has.
 func (p *process) stop(t *testing.T, sig syscall.Signal) {
 	t.Helper()
-	_ = unix.Kill(-p.cmd.Process.Pid, sig) // gone already is good
+	// nsenter exits after its child, so a signal to the child alone makes done mean that the program has ended.
+	pid := p.cmd.Process.Pid
+	children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", pid)) // empty if it has ended
+	target, err := strconv.Atoi(strings.TrimSpace(string(children)))
+	if err != nil || sig == unix.SIGKILL {
+		target = -pid
+	}
+	select {
+	case <-p.done:
+		return
+	default:
+		_ = unix.Kill(target, sig) // it may end by itself meanwhile
+	}
 	select {
 	case <-p.done:
 	case <-time.After(patience):
@@ -112,9 +124,22 @@ func (n *node) startDaemon() {
 	n.daemon = n.spawn("bulkheadd", filepath.Join(programsDir(n.t), "bulkheadd"), "--config", n.path("bulkheadd.yaml"))
 	client := api.NewClient(n.path("api.sock"))
 	defer client.Close()
-	n.eventually("bulkheadd to answer", func() error {
+	n.awaitReady(n.daemon, func() error {
 		_, err := client.Status(context.Background())
 		return err
+	})
+}
+
+// awaitReady waits until a process responds, and fails as soon as it has exited.
+func (n *node) awaitReady(p *process, query func() error) {
+	n.t.Helper()
+	n.eventually(p.name+" to respond", func() error {
+		select {
+		case <-p.done:
+			n.t.Fatalf("%s exited: %v\n%s", p.name, p.cmd.ProcessState, n.logs())
+		default:
+		}
+		return query()
 	})
 }
 

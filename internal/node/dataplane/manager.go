@@ -109,6 +109,7 @@ type Hooks struct {
 	Changed         func(id string)                            // a workload was added to the index, updated or removed
 	Listed          func(pod string) (inInventory, inAPI bool) // reports which sources know a pod
 	NetworksChanged func(ctx context.Context, w Workload)      // the container engine may have changed its networks
+	DockerStarting  func(time.Time) bool                       // reports whether dockerd did not respond yet at a time
 }
 
 // Options are the dependencies of the [Manager].

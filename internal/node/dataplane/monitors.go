@@ -155,6 +155,10 @@ func (w tamperOwner) Attachment() tamper.Attachment {
 	}
 }
 
+func (w tamperOwner) EngineWasStarting(t time.Time) bool {
+	return w.Record().Engine != "" && w.dp.hooks.DockerStarting(t)
+}
+
 func (w tamperOwner) QueryEngine() {
 	if w.rewirings.Add(1) != 1 {
 		return // the running query repeats

@@ -19,6 +19,7 @@ import (
 // shutdownState is what the former daemon left, and what this one leaves.
 type shutdownState struct {
 	untouched bool // nobody wrote to nftables on the node meanwhile; set before anything runs
+	released  bool // an administrator removed the rules meanwhile; set before anything runs
 
 	mu           sync.Mutex
 	former, next store.Shutdown
@@ -43,6 +44,9 @@ func (dp *Manager) readShutdownState() (err error) {
 	}
 	if !store.SameBoot(dp.left.former.Boot) {
 		dp.left.former = store.Shutdown{}
+	}
+	if dp.left.released = dp.copies.TakeReleased(); dp.left.released {
+		dp.log.Warn("applying the rules again that bulkheadd release removed")
 	}
 	dp.left.untouched = dp.hostGuards.Untouched(dp.left.former.Node)
 	return nil

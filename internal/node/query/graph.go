@@ -74,6 +74,9 @@ func (q *Service) Generate(ctx context.Context, r api.GenerateRequest) (string, 
 	for _, gap := range ev.Gaps {
 		o.Notes = append(o.Notes, "Incomplete: "+gap+".")
 	}
+	if text := q.attach.DockerResolverWarning(); text != "" {
+		o.Notes = append(o.Notes, text+".")
+	}
 	if n := len(ev.Unseen); n > 0 && o.Service+o.Namespace == "" {
 		o.Notes = append(o.Notes, fmt.Sprintf("Declared but not seen, and not allowed: %d, see bulkhead review.", n))
 	}

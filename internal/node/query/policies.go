@@ -95,7 +95,7 @@ func (q *Service) Modes(context.Context) ([]api.ServiceMode, error) {
 	for _, s := range resolve.SortedServices(count) {
 		row := api.ServiceMode{Service: s.String(), Mode: m.Of(s).String(), Workloads: count[s], Isolated: slices.Sorted(maps.Keys(isolated[s]))}
 		row.ByCommand = m.OwnOf(s) != nil || m.OwnOf(m.Follows(s)) != nil
-		row.Application = servicename.Alias(view, s)
+		row.Application, row.Project = servicename.Alias(view, s), servicename.ProjectOf(view, s)
 		if cutOff := q.quarantineRows(s); len(cutOff) > 0 {
 			row.Warnings = cutOff
 		} else if m.Of(s) != policy.Learn && !about[s] {

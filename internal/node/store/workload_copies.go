@@ -49,6 +49,16 @@ func (c WorkloadCopies) Remove(cookie uint64) {
 	_ = os.Remove(c.path(cookie)) // one that stays names a namespace that is gone
 }
 
+func (c WorkloadCopies) releasedMark() string { return filepath.Join(string(c), "released") }
+
+// MarkReleased records that the rules of all workloads were removed on purpose.
+func (c WorkloadCopies) MarkReleased() error {
+	return errors.Join(os.MkdirAll(string(c), 0o700), c.write(c.releasedMark(), nil))
+}
+
+// TakeReleased reports whether MarkReleased was called, and removes its record.
+func (c WorkloadCopies) TakeReleased() bool { return os.Remove(c.releasedMark()) == nil }
+
 // List reads all copies by container ID. Unreadable ones are skipped and reported in the error.
 func (c WorkloadCopies) List() (map[string]Workload, error) {
 	files, err := os.ReadDir(string(c))

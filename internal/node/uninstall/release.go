@@ -32,7 +32,7 @@ func Release(cfg config.Config, paths []string, out io.Writer) error {
 		return fmt.Errorf("%w; or keep it, and let everything pass: bulkhead mode --all learn", err)
 	}
 	defer end()
-	return releaseAll(cfg, paths, out)
+	return errors.Join(releaseAll(cfg, paths, out), store.CopiesBeside(cfg.Socket).MarkReleased())
 }
 
 func releaseAll(cfg config.Config, paths []string, out io.Writer) error {

@@ -85,6 +85,8 @@ func (d *Detector) processEvents() {
 			d.owner.QueryEngine() // even if an earlier change by the engine explains this one
 		}
 		switch {
+		case byEngine && e.Kind == firewall.EventNftables && d.owner.EngineWasStarting(e.Time):
+			continue // Docker renews the rules of its resolver in containers that outlived it
 		case at.explains(e), d.awaitAnnouncement(at, e, byEngine):
 			continue
 		case at.Outdated && (e.Kind == firewall.EventAddress || e.Kind == firewall.EventLink) && began.Sub(e.Time) < UnannouncedWait:

@@ -66,6 +66,8 @@ type Owner interface {
 	Attachment() Attachment
 	// QueryEngine asks the container engine for the networks of the workload, in the background.
 	QueryEngine()
+	// EngineWasStarting reports whether the container engine was starting at a time.
+	EngineWasStarting(time.Time) bool
 	// Learning reports whether the workload is in learn mode.
 	Learning(*identity.Workload) bool
 }

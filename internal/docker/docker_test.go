@@ -1,0 +1,122 @@
+package docker
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/cni"
+)
+
+func write(t *testing.T, file, text string) string {
+	t.Helper()
+	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, []byte(text), 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+func TestParseCall(t *testing.T) {
+	for line, want := range map[string]string{
+		"runc --root /r --log /l start abc":  "start abc runc --root /r --log /l",
+		"runc --root /r delete --force abc":  "delete abc runc --root /r",
+		"runc delete abc":                    "delete abc runc",
+		"runc --root start create -b /b abc": "",
+		"runc --version":                     "",
+		"start abc":                          "",
+		"start --force abc":                  "",
+	} {
+		verb, rt := parseCall(strings.Fields(line))
+		if got := strings.TrimSpace(verb + " " + rt.id + " " + strings.Join(rt.command, " ")); got != want {
+			t.Errorf("%s: got %q, want %q", line, got, want)
+		}
+	}
+}
+
+// TestScript checks that the previous default runtime keeps its arguments, and that only a refusal stops a container.
+func TestScript(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "it's here")
+	s := settings{"default-runtime": "gpu", "runtimes": map[string]any{"gpu": map[string]any{"path": "echo", "runtimeArgs": []any{"a  b"}}}}
+	wrapper, err := (&Daemon{}).scriptFor(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	program := filepath.Join(dir, "bulkhead-cni")
+	file := write(t, filepath.Join(dir, "script"), string(wrapper.text(program, "/data", cni.DefaultConfig())))
+	if got := readPrevious(file); got != "gpu" {
+		t.Errorf("previous runtime %q", got)
+	}
+	for _, tt := range []struct{ name, program, verb, want string }{
+		{"removed", "", "start", "a  b start id\n"},
+		{"accepted", "exit 0", "start", "a  b start id\n"},
+		{"refused", "exit 1", "start", ""},
+		{"older release", "exit 2", "start", "a  b start id\n"},
+		{"other command", "exit 1", "kill", "a  b kill id\n"},
+	} {
+		if tt.program != "" {
+			write(t, program, "#!/bin/sh\n"+tt.program)
+		}
+		if out, err := exec.Command(file, tt.verb, "id").Output(); string(out) != tt.want || (err != nil) != (tt.want == "") {
+			t.Errorf("%s: got %q, %v; want %q", tt.name, out, err, tt.want)
+		}
+	}
+}
+
+func TestUnsupportedSetups(t *testing.T) {
+	for name, tt := range map[string]struct {
+		args     []string
+		settings settings
+	}{
+		"flag": {args: []string{"--default-runtime=crun"}},
+		"snap": {args: []string{"--config-file", "/var/snap/docker/1/config/daemon.json"}},
+		"shim": {settings: settings{"default-runtime": "io.containerd.kata.v2"}},
+	} {
+		if _, err := (&Daemon{args: tt.args}).scriptFor(tt.settings); !errors.Is(err, ErrUnsupported) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	for text, want := range map[string]string{"{\n\"a\": 1,\n}": "line 3", "[]": "line 1", "null": "one JSON object", "{} {}": "one JSON object"} {
+		if _, err := parseSettings([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v, want %q", text, err, want)
+		}
+	}
+}
+
+// TestUninstallWhileStopped checks daemon.json and the script after an uninstallation without a running dockerd.
+func TestUninstallWhileStopped(t *testing.T) {
+	const ours = `"default-runtime":"bulkhead","runtimes":{"bulkhead":{"path":"/s"}}`
+	for name, tt := range map[string]struct{ original, current, runtime, want string }{
+		"no file before":  {"", "{" + ours + "}", "runc", ""},
+		"unchanged":       {"{ \"mtu\":  1400 }", `{"mtu":1400,` + ours + "}", "runc", "{ \"mtu\":  1400 }"},
+		"edited since":    {"{}", `{"mtu":9007199254740993,` + ours + "}", "runc", "{\n  \"mtu\": 9007199254740993\n}\n"},
+		"container needs": {"", "{" + ours + "}", "bulkhead", "{\n  \"runtimes\": {\n    \"bulkhead\": {\n      \"path\": \"/s\"\n    }\n  }\n}\n"},
+	} {
+		dir := t.TempDir()
+		in := Installer{StateDir: dir, Out: io.Discard}
+		b := backup{SettingsFile: write(t, dir+"/etc/daemon.json", tt.current), DataRoot: dir}
+		if tt.original != "" {
+			b.Original = []byte(tt.original)
+		}
+		record, _ := json.Marshal(b)
+		write(t, in.backupFile(), string(record))
+		write(t, dir+"/containers/1/config.v2.json", `{"Name":"/web"}`)
+		write(t, dir+"/containers/1/hostconfig.json", `{"Runtime":"`+tt.runtime+`"}`)
+		file := write(t, scriptFile(b.SettingsFile), string(script{runtime: []string{"runc"}}.text("/usr/bin/bulkhead-cni", dir, cni.DefaultConfig())))
+		if err := in.Uninstall(context.Background()); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if got, _ := os.ReadFile(b.SettingsFile); string(got) != tt.want {
+			t.Errorf("%s: daemon.json is %q, want %q", name, got, tt.want)
+		}
+		left, _ := os.ReadFile(file)
+		if strings.HasSuffix(string(left), "exec runc \"$@\"\n") != (tt.runtime == "bulkhead") || strings.Contains(string(left), "bulkhead-cni") {
+			t.Errorf("%s: the script is %q", name, left)
+		}
+	}
+}
