@@ -18,7 +18,7 @@ var components = []string{
 	"config", "store", "auditing", "procinfo", "hostnet", "delivery",
 	"desired",
 	"netsetup",
-	"dataplane",
+	"dataplane", "protection",
 	"attach",
 	"observe",
 	"shadow",

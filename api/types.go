@@ -100,11 +100,13 @@ type Status struct {
 	Unprotected  []Unprotected  `json:"unprotected,omitempty"`  // containers that run without rules, as last looked for
 	Role         string         `json:"role,omitempty"`         // what the caller may do: viewer, operator or root
 
-	Emergency           *Emergency    `json:"emergency,omitempty"`           // nil: the emergency switch is off
-	Degraded            []Workload    `json:"degraded,omitempty"`            // workloads with an error or without a guard; limited for each node
-	ClockUnsynchronized bool          `json:"clockUnsynchronized,omitempty"` // of a cluster member
-	Nodes               []NodeStatus  `json:"nodes,omitempty"`               // in the scope of several nodes: each that answered, by name
-	Missing             []MissingNode `json:"missing,omitempty"`             // and each that did not
+	Time                time.Time      `json:"time,omitzero"`                 // by the clock of the node
+	Protection          map[string]int `json:"protection,omitempty"`          // running workloads by Protection.Status
+	Emergency           *Emergency     `json:"emergency,omitempty"`           // nil: the emergency switch is off
+	Degraded            []Workload     `json:"degraded,omitempty"`            // workloads with an error or without a guard; limited for each node
+	ClockUnsynchronized bool           `json:"clockUnsynchronized,omitempty"` // of a cluster member
+	Nodes               []NodeStatus   `json:"nodes,omitempty"`               // in the scope of several nodes: each that answered, by name
+	Missing             []MissingNode  `json:"missing,omitempty"`             // and each that did not
 }
 
 // Counters are since the daemon's start.
@@ -122,15 +124,16 @@ type Counters struct {
 
 // Workload is one row of `bulkhead workloads`.
 type Workload struct {
-	ID        string            `json:"id"`
-	Namespace string            `json:"namespace"`
-	Name      string            `json:"name"`
-	Service   string            `json:"service"`
-	Node      string            `json:"node,omitempty"`
-	Local     bool              `json:"local"`
-	Mode      string            `json:"mode"`
-	Addrs     []string          `json:"addrs"`
-	Labels    map[string]string `json:"labels"`
+	ID         string            `json:"id"`
+	Namespace  string            `json:"namespace"`
+	Name       string            `json:"name"`
+	Service    string            `json:"service"`
+	Node       string            `json:"node,omitempty"`
+	Local      bool              `json:"local"`
+	Mode       string            `json:"mode"` // as desired; Protection tells whether it is active
+	Protection Protection        `json:"protection,omitzero"`
+	Addrs      []string          `json:"addrs"`
+	Labels     map[string]string `json:"labels"`
 
 	NamespaceLabels map[string]string `json:"namespaceLabels,omitempty"`
 	Ports           []string          `json:"ports,omitempty"` // that its containers declare: "http=TCP/80", "UDP/53"
@@ -194,6 +197,8 @@ type Graph struct {
 
 	Generation *uint64  `json:"generation,omitempty"` // of an earlier time: whose policies and modes judge the edges
 	Notes      []string `json:"notes,omitempty"`      // of an earlier time: what is not known of it any more
+
+	Missing []MissingNode `json:"missing,omitempty"` // nodes whose recent connections and active rules are unknown
 }
 
 // GraphNode is one service or named peer.
@@ -202,6 +207,8 @@ type GraphNode struct {
 	Kind      string `json:"kind"` // service, node, dns, world, network
 	Workloads int    `json:"workloads"`
 	Mode      string `json:"mode,omitempty"`
+
+	Protection Protection `json:"protection,omitzero"` // of a service with running workloads
 
 	HostNetwork bool `json:"hostNetwork,omitempty"` // a service whose connections appear as those of its nodes
 
@@ -265,6 +272,9 @@ type ServiceMode struct {
 	Project     string `json:"project,omitempty"`     // its Compose project, Swarm stack or Nomad job
 	ByCommand   bool   `json:"byCommand,omitempty"`   // the nodes store the mode, so it overrides Kubernetes and the configuration
 
+	Protection  Protection `json:"protection,omitzero"`   // absent if no workload runs
+	Unconfirmed int        `json:"unconfirmed,omitempty"` // workloads that are unconfirmed or have no rules
+
 	Nodes []NodeForce `json:"nodes,omitempty"` // in the output of bulkhead mode --all learn: whether it is active on the other nodes
 }
 
@@ -289,6 +299,8 @@ type Explanation struct {
 	Ingress ExplainSide `json:"ingress"`
 	Seen    *Edge       `json:"seen,omitempty"`
 	Notes   []string    `json:"notes,omitempty"` // VIP backends, named ports, what one change would allow it
+
+	Unconfirmed bool `json:"unconfirmed,omitempty"` // a node has not confirmed its rules, so the packet may have another fate; see the notes
 }
 
 // ExplainSide is one end's part.
@@ -301,6 +313,8 @@ type ExplainSide struct {
 	Reason   string   `json:"reason"`
 	OnDeny   string   `json:"onDeny,omitempty"`   // where it is denied: "reject" or "drop"; asked of files, only where a policy says it
 	Policies []string `json:"policies,omitempty"` // that select this end in this direction
+
+	Protection Protection `json:"protection,omitzero"` // of the workload
 
 	Rules []ExplainRule `json:"rules,omitempty"` // that decide, match or nearly match
 	Fix   *ExplainFix   `json:"fix,omitempty"`   // one change that would allow what is denied

@@ -71,6 +71,7 @@ func (d *Daemon) Learning(ctx context.Context) (api.Learning, error) {
 
 // ExportEdges returns the learned edges of the cluster as a file for another cluster.
 func (d *Daemon) ExportEdges(ctx context.Context) (string, error) {
+	d.node.Hub.ReportMissing(ctx)
 	return d.node.Observer.ExportEdges(ctx)
 }
 

@@ -23,7 +23,7 @@ The file has one JSON object per line. It contains the edges between services an
 individual connections.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			text, err := a.Client().ExportEdges(cmd.Context())
+			text, err := cli.FromNodes(cmd.Context(), a.Env, a.Client().ExportEdges)
 			if err != nil {
 				return err
 			}

@@ -32,6 +32,7 @@ func (a *app) graph() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			a.WarnMissing(api.Coverage{Missing: g.Missing})
 			switch {
 			case format == "dot":
 				return writeDot(a.Out, g)

@@ -185,6 +185,10 @@ func (a *app) printMode(is api.ServiceMode) error {
 	for _, w := range is.Warnings {
 		fmt.Fprintf(a.Out, "warning  %s\n", w)
 	}
-	_, err := fmt.Fprintf(a.Out, "%s: %s, active in %s\n", name, a.Colorize(is.Mode), cli.Plural(is.Workloads, "workload", "workloads"))
+	where := cli.Plural(is.Workloads, "workload", "workloads")
+	if is.Unconfirmed > 0 {
+		where = fmt.Sprintf("%d of %s", max(is.Workloads-is.Unconfirmed, 0), where)
+	}
+	_, err := fmt.Fprintf(a.Out, "%s: %s, active in %s\n", name, a.Colorize(is.Mode), where)
 	return err
 }

@@ -59,6 +59,10 @@ func (a *app) printStatus(s api.Status) error {
 		shadows = ", " + cli.Plural(s.Shadows, "shadow", "shadows")
 	}
 	fmt.Fprintf(a.Out, "workloads  %d on %s\n", s.Workloads, where)
+	if p := s.Protection; p != nil {
+		fmt.Fprintf(a.Out, "protection %d enforced, %d open, %d unconfirmed, %d unprotected\n",
+			p[api.ProtectionEnforced], p[api.ProtectionOpen], p[api.ProtectionUnconfirmed], p[api.ProtectionNone])
+	}
 	if len(modes) > 0 {
 		fmt.Fprintf(a.Out, "services   %d: %s\n", s.Services, strings.Join(modes, ", "))
 	}

@@ -44,10 +44,14 @@ func (a *app) workloads() *cobra.Command {
 					if !w.Local {
 						guard, entries, since = "remote", "", "" // its own node knows
 					}
+					problem := w.Error
+					if problem == "" && (w.Protection.Status == api.ProtectionUnconfirmed || w.Protection.Status == api.ProtectionNone) {
+						problem = w.Protection.Reason
+					}
 					rows = append(rows, []string{w.Namespace + "/" + w.Name, w.Service, w.Mode, strings.Join(w.Isolated, ","),
-						entries, guard, strings.Join(w.Addrs, ","), since, w.Error})
+						entries, guard, strings.Join(w.Addrs, ","), since, w.Protection.Status, problem})
 				}
-				return a.Table("WORKLOAD SERVICE MODE ISOLATED ENTRIES GUARD ADDRESSES AGE ERROR", rows)
+				return a.Table("WORKLOAD SERVICE MODE ISOLATED ENTRIES GUARD ADDRESSES AGE PROTECTION ERROR", rows)
 			})
 		},
 	})

@@ -9,8 +9,14 @@ import (
 
 // PrintExplanation prints a verdict and the rules behind it for both endpoints.
 func (env *Env) PrintExplanation(x api.Explanation, port string) error {
-	fmt.Fprintf(env.Out, "%s → %s %s: %s%s\n", x.Client, x.Server, port, env.Colorize(x.Verdict), OnDenyText(x.Verdict, x.OnDeny))
-	if x.Policy != x.Verdict {
+	verdict := env.Colorize(x.Verdict) + OnDenyText(x.Verdict, x.OnDeny)
+	if x.Unconfirmed {
+		verdict = "unknown; " + env.Colorize(x.Verdict) + " once the rules are confirmed"
+	}
+	fmt.Fprintf(env.Out, "%s → %s %s: %s\n", x.Client, x.Server, port, verdict)
+	if x.Policy != x.Verdict && (x.Egress.Protection.Status == api.ProtectionNone || x.Ingress.Protection.Status == api.ProtectionNone) {
+		fmt.Fprintf(env.Out, "the policy verdict is %s, but a workload without rules denies nothing\n", env.Colorize(x.Policy))
+	} else if x.Policy != x.Verdict {
 		fmt.Fprintf(env.Out, "the policy verdict is %s; the services' modes change it to %s\n", env.Colorize(x.Policy), env.Colorize(x.Verdict))
 	}
 	env.printSide("egress", x.Egress)

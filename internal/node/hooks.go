@@ -52,6 +52,7 @@ func (n *Node) connect() {
 	n.Desired.Subscribe(n.Shadows.PoliciesChanged)
 	n.Desired.Subscribe(func(*desired.Plan) { n.Observer.LockBaselines() })
 
+	n.Protection.Connect(n.Dataplane.ActiveRules)
 	if n.Cluster != nil {
 		n.Hub.Connect(n.Cluster)
 	}

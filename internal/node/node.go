@@ -29,6 +29,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/netsetup"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/policystatus"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/protection"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/publish"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/query"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/shadow"
@@ -52,6 +53,7 @@ type Node struct {
 	Desired      *desired.State
 	Setup        *netsetup.Baseline
 	Dataplane    *dataplane.Manager
+	Protection   *protection.Survey
 	Attach       *attach.Handler
 	Observer     *observe.Observer
 	Shadows      *shadow.Tracker
@@ -93,6 +95,7 @@ func New(cfg *config.Config, log *slog.Logger, now func() time.Time) *Node {
 		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, NetlinkErrors: netlinkErrors,
 		Health: n.Health, Host: n.Host, Desired: n.Desired, Setup: n.Setup,
 	})
+	n.Protection = protection.New(cfg.Node, n.Desired, n.Hub)
 	n.Attach = attach.New(attach.Options{
 		Config: cfg, Log: log, Now: now, Index: n.Index, Alerts: n.Alerts, Health: n.Health, Audit: n.Audit,
 		Desired: n.Desired, Dataplane: n.Dataplane,
@@ -133,10 +136,10 @@ func New(cfg *config.Config, log *slog.Logger, now func() time.Time) *Node {
 	n.Query = query.New(query.Options{
 		Config: cfg, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health, Delivery: n.Delivery,
 		Desired: n.Desired, Dataplane: n.Dataplane, Attach: n.Attach, Observer: n.Observer, Shadows: n.Shadows,
-		Alerting: n.Alerting, Kubernetes: n.Kubernetes, Cluster: n.Cluster, HTTP: n.HTTP, Hub: n.Hub, Audit: n.Audit,
+		Alerting: n.Alerting, Kubernetes: n.Kubernetes, Cluster: n.Cluster, HTTP: n.HTTP, Hub: n.Hub, Audit: n.Audit, Protection: n.Protection,
 	})
 	n.PolicyStatus = policystatus.New(policystatus.Options{
-		Log: log, Now: now, Index: n.Index, Desired: n.Desired, Shadows: n.Shadows, Kubernetes: n.Kubernetes,
+		Log: log, Now: now, Desired: n.Desired, Shadows: n.Shadows, Kubernetes: n.Kubernetes, Protection: n.Protection,
 	})
 	n.Webhook = webhook.New(webhook.Options{
 		Config: cfg, Log: log, Now: now, Health: n.Health, Desired: n.Desired, Observer: n.Observer, Kubernetes: n.Kubernetes,
@@ -167,7 +170,7 @@ func (n *Node) registerMetrics(shared prometheus.Collector) {
 	n.Metrics.MustRegister(shared, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	n.Metrics.MustRegister(slices.Concat(
 		n.Delivery.Collectors(), n.Desired.Collectors(), n.Dataplane.Collectors(), n.Attach.Collectors(), n.Observer.Collectors(),
-		n.Alerting.Collectors(), n.Kubernetes.Collectors(), n.Cluster.Collectors(), n.Query.Collectors(),
+		n.Alerting.Collectors(), n.Kubernetes.Collectors(), n.Cluster.Collectors(), n.Query.Collectors(), n.Protection.Collectors(),
 	)...)
 }
 

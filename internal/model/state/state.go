@@ -20,6 +20,8 @@ type State struct {
 	Unidentified Quarantines // workloads whose labels are not known yet
 	View         *identity.View
 	Generation   uint64 // of the last committed change
+
+	withoutRules map[string]bool // by workload ID; see [Table]
 }
 
 // At returns the state with another view of the identities.
@@ -61,6 +63,9 @@ func (s *State) Emergency() bool { return s.Modes.Emergency() }
 
 // ModeOf returns the mode of a peer's rules. A quarantine is always enforced.
 func (s *State) ModeOf(p identity.Peer) policy.Mode {
+	if p.Workload != nil && s.withoutRules[p.Workload.ID] {
+		return policy.Learn
+	}
 	if s.QuarantinedPeer(p) != nil {
 		return policy.Enforce
 	}

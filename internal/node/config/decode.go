@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"sort"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert/sink"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/nearest"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // shift moves a tree's lines from those of its document to those of the file.
@@ -38,12 +40,26 @@ func decodeFields(name, prefix string, mapping *yaml.Node, fields map[string]any
 			errs = append(errs, at(name, key, "%s: unknown key; %s", prefix+key.Value, nearest.Hint(key.Value, known, "valid keys are "+strings.Join(known, ", "))))
 		case seen[key.Value]:
 			errs = append(errs, at(name, key, "%s: given twice", prefix+key.Value))
+		case lacksMode(value, target):
+			errs = append(errs, at(name, key, "%s: a mode is empty; want learn, alert or enforce", prefix+key.Value))
 		default:
 			errs = append(errs, decode(name, prefix+key.Value, value, target)...)
 		}
 		seen[key.Value] = true
 	}
 	return errs
+}
+
+// lacksMode reports whether a mode has no value, as when a template left it out. It would be decoded as learn.
+func lacksMode(value *yaml.Node, target any) bool {
+	isNull := func(n *yaml.Node) bool { return n.ShortTag() == "!!null" }
+	switch target.(type) {
+	case *policy.Mode:
+		return isNull(value)
+	case *map[string]policy.Mode:
+		return slices.ContainsFunc(value.Content, isNull)
+	}
+	return false
 }
 
 // decode fills target from value, element by element where it is a list, so that a message points

@@ -107,15 +107,18 @@ func (w *workload) round(g *nsHandle, due monitor.Due) {
 func (w *workload) serve(ctx context.Context, g *nsHandle) <-chan time.Time {
 	w.mu.Lock()
 	waiters, cause, since, applied := w.waiters, w.cause, w.behind, w.state.applied
-	w.waiters, w.behind = nil, time.Time{}
+	w.waiters, w.behind, w.applying = nil, time.Time{}, since
 	w.mu.Unlock()
 	begin := time.Now()
+	wanted := w.dp.desired.Snapshot() // a later one causes another reconcile
 	err := w.reconcile(ctx, g, cause)
 	w.mu.Lock()
 	changed, updated := fmt.Sprint(w.state.err) != fmt.Sprint(err), w.state.applied != applied
-	w.state.err = err
+	w.state.err, w.applying = err, time.Time{}
 	if err != nil {
 		w.behind = since
+	} else {
+		w.state.policies, w.state.isolated = wanted.SetOf(w.id), wanted.SetOf(w.id) != wanted.Policies.Set
 	}
 	if updated {
 		w.state.Update = [2]time.Time{begin, time.Now()}

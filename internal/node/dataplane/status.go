@@ -93,12 +93,7 @@ func (dp *Manager) mostEntries() float64 {
 func (dp *Manager) policyLag() float64 {
 	oldest := time.Duration(0)
 	for _, w := range dp.all() {
-		w.mu.Lock()
-		since := w.behind
-		w.mu.Unlock()
-		if !since.IsZero() {
-			oldest = max(oldest, time.Since(since))
-		}
+		oldest = max(oldest, w.lag())
 	}
 	return oldest.Seconds()
 }

@@ -72,6 +72,7 @@ type workload struct {
 	record   store.Workload
 	cause    string    // of the latest kick
 	behind   time.Time // since when something changed that the rules do not follow yet; zero: they do
+	applying time.Time // behind, during the reconcile that has taken it over
 	waiters  []chan error
 	state    activeRules
 	places   map[string]tamper.Place // of the interfaces, by the name that CNI gave; replaced, never written to
@@ -90,6 +91,9 @@ type activeRules struct {
 	applied time.Time
 	Update  [2]time.Time // from when to when the latest one took
 	err     error        // of the latest reconcile
+
+	policies *policy.Set // of the latest successful reconcile
+	isolated bool        // they are those of a quarantine
 }
 
 // written returns the sides whose entries are in the kernel.

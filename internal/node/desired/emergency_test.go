@@ -29,7 +29,12 @@ func TestEmergencySwitch(t *testing.T) {
 		{"lifted after other changes", []api.ApplyRequest{on, {Files: []api.File{fixture.Allowing("cart", "web")}}, on, lift}, "enforce", "alert", false, 0},
 		{"a later command takes precedence", []api.ApplyRequest{on, set("shop/web", "enforce")}, "learn", "enforce", true, 1},
 		{"and outlasts the switch", []api.ApplyRequest{on, set("shop/cart", "alert"), lift}, "alert", "alert", false, 0},
-		{"unless it is repeated", []api.ApplyRequest{on, set("shop/web", "enforce"), on, lift}, "enforce", "alert", false, 0},
+		{"a repeated switch covers it", []api.ApplyRequest{on, set("shop/web", "enforce"), on}, "learn", "learn", true, 0},
+		{"and does not remove it", []api.ApplyRequest{on, set("shop/web", "enforce"), on, lift}, "enforce", "enforce", false, 0},
+		{"the same mode again", []api.ApplyRequest{on, set("shop/cart", "enforce")}, "enforce", "learn", true, 1},
+		{"lift rolled back", []api.ApplyRequest{on, lift, {Do: api.DoRollback}, lift}, "enforce", "alert", false, 0},
+		{"a change that is undone under it", []api.ApplyRequest{{Mode: "alert", Services: []string{"shop/cart"}, ConfirmWithin: "1h"}, on, {Do: api.DoRollback}, lift},
+			"enforce", "alert", false, 0},
 		{"rolled back", []api.ApplyRequest{on, {Do: api.DoRollback}}, "enforce", "alert", false, 0},
 		{"replaced", []api.ApplyRequest{on, set("*", "enforce")}, "enforce", "enforce", false, 0},
 	} {

@@ -73,11 +73,15 @@ func (st *State) planUndo(pending *store.Pending, cause string) (*Plan, error) {
 	undo := *g
 	undo.Changes = slices.DeleteFunc(slices.Clone(g.Changes), func(c store.PolicyChange) bool { return !p.policyUnchanged(c) })
 	undo.Modes = slices.DeleteFunc(slices.Clone(g.Modes), func(m store.ModeChange) bool { return !p.modeUnchanged(m) })
+	covered := coveredUndo(p.Modes, g)
 	if err := was.takeBack(&undo); err != nil {
 		return nil, err
 	}
 	left, err := st.restorePast(p, was)
 	p.Result.Warnings = append(p.Result.Warnings, left...)
+	if len(covered) > 0 {
+		p.Modes = p.Modes.Rewrite(covered)
+	}
 	var none *store.Pending
 	p.Change.Pending, p.Change.Settled = &none, map[uint64]string{pending.Generation: store.StateRolledBack}
 	return p, err

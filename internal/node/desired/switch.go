@@ -217,3 +217,15 @@ func (st *State) restoreSwitch(m *Modes) error {
 	}
 	return nil
 }
+
+// coveredUndo returns the settings that undo a generation whose modes the switch has covered since.
+func coveredUndo(m *Modes, g *store.Generation) map[identity.Service]*policy.Mode {
+	out := map[identity.Service]*policy.Mode{}
+	for _, c := range g.Modes {
+		s, err := state.ParseKey(c.Service)
+		if err == nil && state.EqualModes(m.Underlying(s), c.After) && !state.EqualModes(m.Setting(s), c.After) {
+			out[s] = c.Before
+		}
+	}
+	return out
+}

@@ -151,6 +151,18 @@ func (c *Call[Q, A]) GatherEach(ctx context.Context, nodes string, request func(
 		merge(nodes, a)
 		return api.Coverage{Answered: 1}, nil
 	}
+	return c.gather(ctx, alive, missing, request, merge), nil
+}
+
+// GatherSome is like Gather for all nodes, but it skips those that are not selected.
+func (c *Call[Q, A]) GatherSome(ctx context.Context, selected func(node string) bool, q Q, merge func(node string, a A)) api.Coverage {
+	alive, missing := c.hub.Nodes()
+	alive = slices.DeleteFunc(alive, func(node string) bool { return !selected(node) })
+	missing = slices.DeleteFunc(missing, func(m api.MissingNode) bool { return !selected(m.Node) })
+	return c.gather(ctx, alive, missing, func(string) Q { return q }, merge)
+}
+
+func (c *Call[Q, A]) gather(ctx context.Context, alive []string, missing []api.MissingNode, request func(node string) Q, merge func(node string, a A)) api.Coverage {
 	var mu sync.Mutex
 	out := api.Coverage{Missing: missing}
 	Each(ctx, alive, func(ctx context.Context, node string) {
@@ -168,7 +180,7 @@ func (c *Call[Q, A]) GatherEach(ctx context.Context, nodes string, request func(
 		merge(node, a)
 	})
 	out.SortMissing()
-	return out, nil
+	return out
 }
 
 // Scoped is Gather for the scope of an API call, to which it reports the coverage. Without a scope it calls this node.

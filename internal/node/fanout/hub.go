@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 )
 
 const (
@@ -64,20 +65,26 @@ func (h *Hub) Nodes() (alive []string, missing []api.MissingNode) {
 	return alive, append(missing, h.nonMembers(slices.Concat(alive, down))...)
 }
 
+// ReportMissing reports the nodes that cannot be asked to the scope of an API call.
+func (h *Hub) ReportMissing(ctx context.Context) {
+	alive, missing := h.Nodes()
+	h.Scope(ctx).Report(api.Coverage{Answered: len(alive), Missing: missing})
+}
+
 // Alone reports whether this is the only node.
 func (h *Hub) Alone() bool {
 	alive, missing := h.Nodes()
 	return len(alive)+len(missing) == 1
 }
 
-// nonMembers returns the Linux nodes of Kubernetes that are not members.
+// nonMembers returns the nodes of Kubernetes that can run a daemon but are not members.
 func (h *Hub) nonMembers(members []string) []api.MissingNode {
 	if h.kubernetes == nil {
 		return nil
 	}
 	view, idle := h.kubernetes.View(), map[string]bool{}
 	for name, node := range view.Nodes {
-		if os := node.Labels["kubernetes.io/os"]; os == "" || os == "linux" {
+		if state.WithoutDaemon(node.Labels) == "" {
 			idle[name] = true
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
@@ -35,9 +37,21 @@ func open(t *testing.T, dir string, cfg config.Config, now func() time.Time) *no
 	t.Helper()
 	cfg.StateDir, cfg.PolicyDir, cfg.InventoryDir, cfg.AlertLog = dir, filepath.Join(dir, "policies"), "", ""
 	d := node.New(&cfg, slog.New(slog.DiscardHandler), now)
+	d.Protection.Connect(func() state.Report { return confirmAll(d.Desired.Snapshot()) })
 	if _, err := store.Recover(d.Store, dir, now(), slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = d.Store.Close() })
 	return d
+}
+
+// confirmAll stands in for the dataplane: it reports the desired rules for the workloads of this node.
+func confirmAll(s *state.State) state.Report {
+	out := state.Report{Workloads: map[string]state.Rules{}}
+	for _, w := range s.View.Workloads {
+		if s.View.IsHere(w) {
+			out.Workloads[state.RulesKey(w)] = state.Rules{Mode: s.ModeOf(resolve.PodPeer(w)), Policies: state.Digest{}.Of(s.Policies.Set, w)}
+		}
+	}
+	return out
 }

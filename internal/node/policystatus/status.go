@@ -2,14 +2,17 @@ package policystatus
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/kubesync"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/shadow"
@@ -22,19 +25,31 @@ import (
 const (
 	accepted = live.ConditionAccepted // the object is used as written
 	active   = "Active"               // all nodes have this version
-	enforced = "Enforced"             // all services that it selects are in mode enforce
+	enforced = "Enforced"             // the rules of all workloads that it selects are confirmed to be in mode enforce
 )
 
 // facts is the state of the cluster from which statuses are computed.
 type facts struct {
 	counts  *shadow.Counts
 	modes   *desired.Modes
+	table   *state.Table
+	doubts  map[policy.Key][]*identity.Workload // selected workloads that are unconfirmed or have no rules
 	selects map[store.PolicyRef]map[identity.Service]bool
 	now     time.Time
 }
 
-func newFacts(counts *shadow.Counts, modes *desired.Modes, view *identity.View, now time.Time) *facts {
-	return &facts{counts, modes, counts.Policies().Selects(view, now), now}
+func newFacts(counts *shadow.Counts, table *state.Table, now time.Time) *facts {
+	s := table.State
+	f := &facts{counts, s.Modes, table, map[policy.Key][]*identity.Workload{}, counts.Policies().Selects(s.View, now), now}
+	for _, w := range s.View.Workloads {
+		if !state.Runs(w) || !state.InDoubt(table.Of(w)) {
+			continue
+		}
+		for _, p := range slices.Concat(s.Policies.Set.About(w, policy.Ingress), s.Policies.Set.About(w, policy.Egress)) {
+			f.doubts[p.Key()] = append(f.doubts[p.Key()], w)
+		}
+	}
+	return f
 }
 
 // status computes the status of an object. Conditions keep their transition time while their status stays the same.
@@ -122,6 +137,8 @@ func (f *facts) enforcement(ref store.PolicyRef, loaded bool) (status metav1.Con
 		return metav1.ConditionFalse, "Shadow", "a shadow denies nothing"
 	case f.modes.Emergency() && status == metav1.ConditionFalse:
 		return status, "EmergencySwitch", "the emergency switch (bulkhead mode --all learn) allows all traffic; to lift it: kubectl bulkhead mode --lift"
+	case len(f.doubts[ref.Key]) > 0 && status == metav1.ConditionTrue:
+		return f.doubt(f.doubts[ref.Key])
 	case len(overridden) > 0:
 		return status, "ModeOverridden", "modes set by command override the Namespace and the chart values: " + apirow.FirstNames(overridden) + "; see bulkhead status"
 	case len(open) > 0:
@@ -130,4 +147,14 @@ func (f *facts) enforcement(ref store.PolicyRef, loaded bool) (status metav1.Con
 		return status, "NoWorkloads", "it selects no workload"
 	}
 	return status, "ModeEnforce", "all services that it selects are in mode enforce"
+}
+
+// doubt returns the condition of a policy that should be enforced for workloads that are not confirmed.
+func (f *facts) doubt(workloads []*identity.Workload) (status metav1.ConditionStatus, reason, message string) {
+	for _, w := range workloads {
+		if p := f.table.Of(w); p.Status == api.ProtectionNone {
+			return metav1.ConditionFalse, "WorkloadWithoutRules", state.RulesKey(w) + " has no rules: " + p.Reason
+		}
+	}
+	return metav1.ConditionUnknown, "NotConfirmed", state.RulesKey(workloads[0]) + ": " + f.table.Of(workloads[0]).Reason
 }

@@ -46,7 +46,7 @@ func TestStatus(t *testing.T) {
 		good    = "1/1 Accepted=True:Valid Active=True:AllNodes "
 		enforce = "apiVersion: v1\nkind: Namespace\nmetadata: {name: shop, labels: {bulkhead.dev/mode: enforce}}"
 	)
-	db := dbPolicy("db", "policyTypes: [Ingress]")
+	db, podOnNode2 := dbPolicy("db", "policyTypes: [Ingress]"), strings.NewReplacer("node1", "node2", "db-1", "db-2").Replace(nodetest.Pod("shop", "db", 3))
 	for name, row := range map[string]struct {
 		objects []string
 		command api.ApplyRequest
@@ -62,6 +62,10 @@ func TestStatus(t *testing.T) {
 			"0/1 Accepted=False:Overridden Active=False:NotAccepted Enforced=False:NotAccepted"},
 		"unknown field": {objects: []string{dbPolicy("db", "ingress: [{since: 1}]"), enforce},
 			want: "1/1 Accepted=False:Invalid Active=True:AllNodes Enforced=True:ModeEnforce"},
+		"pod on a silent node": {objects: []string{db, enforce, "apiVersion: v1\nkind: Node\nmetadata: {name: node2}", podOnNode2},
+			want: "1/2 Accepted=True:Valid Active=Unknown:NodesNotAnswering Enforced=Unknown:NotConfirmed"},
+		"pod on Fargate": {objects: []string{db, enforce, "apiVersion: v1\nkind: Node\nmetadata: {name: node2, labels: {eks.amazonaws.com/compute-type: fargate}}", podOnNode2},
+			want: good + "Enforced=False:WorkloadWithoutRules"},
 		"silent node": {objects: []string{db, enforce, "apiVersion: v1\nkind: Node\nmetadata: {name: node2}"},
 			want: "1/2 Accepted=True:Valid Active=Unknown:NodesNotAnswering Enforced=True:ModeEnforce"},
 	} {
@@ -101,7 +105,7 @@ func TestOnlyChangesAreWritten(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, begin := policystatus.New(policystatus.Options{Index: n.Index, Desired: n.Desired}), time.Now()
+	w, begin := policystatus.New(policystatus.Options{Desired: n.Desired}), time.Now()
 	for _, step := range []struct {
 		name string
 		at   time.Duration

@@ -13,10 +13,10 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/kubesync"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/protection"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/shadow"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
@@ -38,7 +38,7 @@ const (
 type Writer struct {
 	log        *slog.Logger
 	now        func() time.Time
-	index      *identity.Index
+	protection *protection.Survey
 	desired    *desired.State
 	shadows    *shadow.Tracker
 	kubernetes *kubesync.API
@@ -50,7 +50,7 @@ type Writer struct {
 type Options struct {
 	Log        *slog.Logger
 	Now        func() time.Time
-	Index      *identity.Index
+	Protection *protection.Survey
 	Desired    *desired.State
 	Shadows    *shadow.Tracker
 	Kubernetes *kubesync.API
@@ -58,7 +58,7 @@ type Options struct {
 
 // New creates the Writer.
 func New(o Options) *Writer {
-	return &Writer{log: o.Log, now: o.Now, index: o.Index, desired: o.Desired, shadows: o.Shadows, kubernetes: o.Kubernetes}
+	return &Writer{log: o.Log, now: o.Now, protection: o.Protection, desired: o.Desired, shadows: o.Shadows, kubernetes: o.Kubernetes}
 }
 
 // Run writes statuses while this daemon is elected, until ctx ends.
@@ -114,7 +114,8 @@ func (w *Writer) round(ctx context.Context, objects []kubesync.NativeObject) (ba
 		w.log.Warn("policy status not written", "err", err)
 		return false
 	}
-	updates := w.updates(objects, newFacts(counts, w.desired.Snapshot().Modes, w.index.View(), w.now()))
+	table, _ := w.protection.All(ctx)
+	updates := w.updates(objects, newFacts(counts, table, w.now()))
 	for _, u := range updates[:min(len(updates), maxWrites)] {
 		w.written[u.object.Reference] = w.now()
 		if err := w.kubernetes.WriteStatus(ctx, u.object, u.status); err != nil && !apierrors.IsConflict(err) && !apierrors.IsNotFound(err) {

@@ -37,7 +37,7 @@ func TestTeamSeesItsPartOfTheGraph(t *testing.T) {
 		t.Errorf("%d edges (-daemon +team):\n%s", len(got.Edges), diff)
 	}
 	for _, n := range got.Nodes {
-		if !slices.ContainsFunc(want.Nodes, func(o api.GraphNode) bool { return cmp.Equal(o, n) }) {
+		if !slices.ContainsFunc(want.Nodes, func(o api.GraphNode) bool { o.Protection = api.Protection{}; return cmp.Equal(o, n) }) {
 			t.Errorf("the daemon has no node %+v", n)
 		}
 	}

@@ -77,6 +77,9 @@ func (q *Service) DeletePolicy(ctx context.Context, kind, namespace, name string
 	return err
 }
 
+// modeWait limits how long SetMode waits for other nodes.
+const modeWait = "2s"
+
 // SetMode sets the mode of a service, or of all with "*". It returns when the local workloads have applied it.
 func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.ServiceMode, error) {
 	if _, err := policy.ParseMode(want.Mode); err != nil && want.Mode != api.ModeDefault {
@@ -93,11 +96,16 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 	if want.Token == "" { // the caller has seen no preview
 		does.Warnings = slices.Concat(does.Warnings, does.Incomplete, does.Risks)
 	}
-	result, _, err := q.desired.Apply(ctx, r, q.tokenCheck(r))
+	result, writes, err := q.desired.Apply(ctx, r, q.tokenCheck(r))
 	if err != nil {
 		return api.ServiceMode{}, err
 	}
 	is := api.ServiceMode{Service: want.Service, Mode: want.Mode, Workloads: result.Workloads}
+	for _, n := range q.await(ctx, modeWait, writes, time.Now()) { // so that the protection below includes the change
+		if !n.InForce && want.Service == desired.AllServices && len(is.Warnings) < desired.MaxReported {
+			is.Warnings = append(is.Warnings, fmt.Sprintf("node %s has not confirmed the mode: %s", n.Node, n.Error))
+		}
+	}
 	if want.Service != desired.AllServices {
 		rows, err := q.Modes(ctx)
 		if err != nil {

@@ -3,20 +3,35 @@ package query
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"maps"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/api/server"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/protection"
 )
 
 // Status returns a summary of the nodes in scope. If that is more than one, it is the status of this node with the
 // totals and problems of all.
 func (q *Service) Status(ctx context.Context) (api.Status, error) {
 	scope := q.hub.Scope(ctx)
+	var table *state.Table
+	var surveyed sync.WaitGroup // concurrently, so that a node that does not respond is awaited once
+	defer surveyed.Wait()
+	surveyed.Go(func() {
+		table, _ = q.protection.Nodes(ctx, func(node string) bool { return scope.Node == api.AllNodes || scope.Node == node })
+	})
 	var nodes []api.Status
+	offsets := map[string]time.Duration{}
 	coverage, err := q.calls.status.Gather(ctx, scope.Node, struct{}{}, func(node string, s api.Status) {
-		s.Node = node
+		if s.Node = node; !s.Time.IsZero() {
+			offsets[node] = s.Time.Sub(q.now())
+		}
 		nodes = append(nodes, s)
 	})
 	if err != nil {
@@ -28,10 +43,36 @@ func (q *Service) Status(ctx context.Context) (api.Status, error) {
 		out = mergeStatus(q.cfg.Node, nodes)
 		out.Edges, out.Missing = len(q.observer.Edges()), coverage.Missing
 	}
+	surveyed.Wait()
+	out.Protection = protection.Count(table, scope.Node)
+	out.Warnings = slices.Concat(out.Warnings, wrongClocks(offsets), enforcedNowhere(q.desired.Snapshot()))
 	if c, called := server.CallerOf(ctx); called {
 		out.Role = c.Role.String()
 	}
 	return out, nil
+}
+
+// maxClockOffset is how far clocks may differ without a warning. It exceeds the time that a response can take.
+const maxClockOffset = 30 * time.Second
+
+// wrongClocks names the nodes whose clocks differ from the median.
+func wrongClocks(offsets map[string]time.Duration) (out []string) {
+	nodes := slices.SortedFunc(maps.Keys(offsets), func(a, b string) int { return cmp.Compare(offsets[a], offsets[b]) })
+	if len(nodes) < 2 {
+		return nil
+	}
+	reference := nodes[(len(nodes)-1)/2]
+	for _, node := range nodes {
+		d, direction := offsets[node]-offsets[reference], "ahead of"
+		if d < 0 {
+			direction = "behind"
+		}
+		if d.Abs() > maxClockOffset && len(out) < state.MaxReported {
+			out = append(out, fmt.Sprintf("the clock of %s is %s %s that of %s, so concurrent changes may be ordered wrongly; synchronize the clocks",
+				node, d.Abs().Round(time.Second), direction, reference))
+		}
+	}
+	return out
 }
 
 // mergeStatus combines the status of nodes, which include self.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -18,9 +19,8 @@ import (
 )
 
 // Explain returns the verdict for a connection and the reasons.
-func (q *Service) Explain(_ context.Context, r api.ExplainRequest) (api.Explanation, error) {
-	state := q.desired.Snapshot()
-	view, set := state.View, state.Policies.Set
+func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explanation, error) {
+	view := q.index.View()
 	protocol, err := identity.ParseProtocol(r.Protocol)
 	if err != nil {
 		return api.Explanation{}, api.Errorf(api.BadRequest, "%v", err)
@@ -34,6 +34,9 @@ func (q *Service) Explain(_ context.Context, r api.ExplainRequest) (api.Explanat
 	if err != nil {
 		return x, err
 	}
+	table := q.protectionOf(ctx, view, slices.Concat(clients, servers))
+	state := table.State.At(view)
+	set := state.Policies.Set
 	judge := func(s *policy.Set, c policy.Connection) policy.Decision { return state.WithSet(s).Decide(c) }
 	c, note, err := explain.StandIn(len(clients), len(servers), func(i, j int) (policy.Connection, error) {
 		port, err := portOf(r, protocol, servers[j])
@@ -60,6 +63,7 @@ func (q *Service) Explain(_ context.Context, r api.ExplainRequest) (api.Explanat
 	x.Egress, x.Ingress = explainSide(decision.Egress, why.Egress, client, cm), explainSide(decision.Ingress, why.Ingress, server, sm)
 	x.Egress.OnDeny, x.Ingress.OnDeny = desired.DenyAction(q.cfg.OnDeny, decision.Egress, policy.Egress, cm), desired.DenyAction(q.cfg.OnDeny, decision.Ingress, policy.Ingress, sm)
 	x.OnDeny = cmp.Or(x.Egress.OnDeny, x.Ingress.OnDeny)
+	explainProtection(&x, table, c)
 	explainBackends(&x, state, view, c)
 	x.Seen = q.findEdge(view, c)
 	return x, nil

@@ -17,13 +17,17 @@ import (
 
 // Graph returns the learned edges and the running services. With a scope, it returns only the edges that the nodes in
 // it have counted themselves.
-func (q *Service) Graph(ctx context.Context) (api.Graph, error) {
-	now := q.desired.Snapshot()
-	if _, scoped := api.ScopeOf(ctx); !scoped {
-		return q.graphOf(q.observer.Edges(), now), nil
+func (q *Service) Graph(ctx context.Context) (_ api.Graph, err error) {
+	var edges []flow.Edge
+	if _, scoped := api.ScopeOf(ctx); scoped {
+		edges, err = q.currentEdges(ctx)
+	} else {
+		edges = q.observer.Edges()
 	}
-	edges, err := q.currentEdges(ctx)
-	return q.graphOf(edges, now), err
+	table, missing := q.protection.All(ctx)
+	g := q.graphOf(edges, table.State)
+	markProtection(&g, table, missing)
+	return g, err
 }
 
 // graphOf returns the service graph evaluated against a state.

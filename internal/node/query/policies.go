@@ -55,9 +55,9 @@ func (q *Service) Policies(ctx context.Context) ([]api.Policy, error) {
 }
 
 // Modes lists the default mode and the mode of every known service.
-func (q *Service) Modes(context.Context) ([]api.ServiceMode, error) {
-	state := q.desired.Snapshot()
-	m, view, set := state.Modes, q.index.View(), state.Policies.Set
+func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
+	table, _ := q.protection.All(ctx)
+	m, view, set, active := table.State.Modes, table.State.View, table.State.Policies.Set, table.Services()
 	count := map[identity.Service]int{}
 	follow := map[identity.Service]int{} // workloads of other services that have an application's mode
 	isolated := map[identity.Service]map[string]bool{}
@@ -100,6 +100,9 @@ func (q *Service) Modes(context.Context) ([]api.ServiceMode, error) {
 			row.Warnings = cutOff
 		} else if m.Of(s) != policy.Learn && !about[s] {
 			row.Warnings = append(row.Warnings, "no policy selects it: everything passes")
+		}
+		if row.Protection, row.Unconfirmed = active[s].Protection, active[s].Unconfirmed; row.Unconfirmed > 0 {
+			row.Warnings = append(row.Warnings, row.Protection.Status+": "+row.Protection.Reason)
 		}
 		if text := cmp.Or(lost[s], m.IgnoredApplication(s), m.Override(s)); text != "" {
 			row.Warnings = append(row.Warnings, text)

@@ -19,6 +19,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/httpserve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/kubesync"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/protection"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/shadow"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
@@ -43,6 +44,7 @@ type Service struct {
 	http       *httpserve.Server
 	audit      *auditing.Log
 	hub        *fanout.Hub
+	protection *protection.Survey
 	calls      calls
 }
 
@@ -66,6 +68,7 @@ type Options struct {
 	HTTP       *httpserve.Server
 	Audit      *auditing.Log
 	Hub        *fanout.Hub
+	Protection *protection.Survey
 }
 
 // New creates the Service.
@@ -74,7 +77,7 @@ func New(o Options) *Service {
 		cfg: o.Config, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts, health: o.Health,
 		delivery: o.Delivery, desired: o.Desired, dataplane: o.Dataplane, attach: o.Attach, observer: o.Observer,
 		shadows: o.Shadows, alerting: o.Alerting, kubernetes: o.Kubernetes, cluster: o.Cluster, http: o.HTTP,
-		audit: o.Audit, hub: o.Hub,
+		audit: o.Audit, hub: o.Hub, protection: o.Protection,
 	}
 	q.registerCalls()
 	return q

@@ -28,7 +28,7 @@ func (q *Service) localStatus(context.Context, struct{}) (api.Status, error) {
 		services[w.Service] = true
 	}
 	s := api.Status{
-		Version: version.Program(), Node: q.cfg.Node, PID: os.Getpid(), Started: q.health.StartTime(), Kernel: version.Kernel(),
+		Version: version.Program(), Node: q.cfg.Node, PID: os.Getpid(), Started: q.health.StartTime(), Kernel: version.Kernel(), Time: q.now(),
 		Workloads: q.dataplane.Count(), Services: len(services), Policies: snap.Set.Len(),
 		Edges: q.observer.Graph.Stats().Edges, Modes: map[string]int{}, Counters: q.dataplane.Counters(),
 		Generation: state.Generation, Pending: q.desired.PendingRow(), Shadows: len(snap.Full.Shadows()),
@@ -47,6 +47,7 @@ func (q *Service) localStatus(context.Context, struct{}) (api.Status, error) {
 	}
 	s.Warnings = append(s.Warnings, state.CommandWarnings()...)
 	s.Warnings = append(s.Warnings, q.kubernetes.ModeWarnings()...)
+	s.Warnings = append(s.Warnings, withoutDaemon(view)...)
 	s.Warnings = append(s.Warnings, snap.GroupWarnings()...)
 	s.Warnings = append(s.Warnings, q.desired.PolicyDirWarnings(snap, view)...)
 	s.Warnings = append(s.Warnings, q.kubernetes.LintWarnings()...)

@@ -10,15 +10,14 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Workloads lists all known workloads, with the active rules of local ones.
-func (q *Service) Workloads(context.Context) ([]api.Workload, error) {
-	state := q.desired.Snapshot()
-	snap, view := state.Policies, q.index.View()
+// Workloads lists all known workloads, with their protection and the active rules of local ones.
+func (q *Service) Workloads(ctx context.Context) ([]api.Workload, error) {
+	table, _ := q.protection.All(ctx)
+	snap, view := table.State.Policies, table.State.View
 	local := map[string]dataplane.Workload{}
 	for _, w := range q.dataplane.Workloads() {
 		local[w.ID()] = w
@@ -31,7 +30,7 @@ func (q *Service) Workloads(context.Context) ([]api.Workload, error) {
 	for _, w := range view.Workloads {
 		row := api.Workload{
 			ID: w.ID, Namespace: w.Namespace, Name: w.Name, Service: w.Service.String(), Node: w.Node, Local: w.Local,
-			Mode: state.ModeOf(resolve.PodPeer(w)).String(), Labels: w.Labels, Since: w.Since, Addrs: []string{}, Isolated: []string{},
+			Protection: table.Of(w), Mode: table.DesiredMode(w).String(), Labels: w.Labels, Since: w.Since, Addrs: []string{}, Isolated: []string{},
 			NamespaceLabels: w.NamespaceLabels, HostNetwork: w.HostNetwork,
 		}
 		for _, p := range w.Ports {

@@ -12,15 +12,28 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
+{{/* The value affinity, without Fargate and virtual nodes: a pod for one of them stays Pending and blocks every upgrade. */}}
+{{- define "bulkhead.affinity" -}}
+{{- $affinity := .Values.affinity | default dict | deepCopy }}
+{{- $key := "requiredDuringSchedulingIgnoredDuringExecution" }}
+{{- $terms := list }}
+{{- range dig "nodeAffinity" $key "nodeSelectorTerms" (list (dict)) $affinity }}
+{{- $expressions := concat (.matchExpressions | default list) (list
+  (dict "key" "eks.amazonaws.com/compute-type" "operator" "NotIn" "values" (list "fargate"))
+  (dict "key" "type" "operator" "NotIn" "values" (list "virtual-kubelet"))) }}
+{{- $terms = append $terms (set . "matchExpressions" $expressions) }}
+{{- end }}
+{{- $node := set ($affinity.nodeAffinity | default dict) $key (dict "nodeSelectorTerms" $terms) }}
+{{- toYaml (set $affinity "nodeAffinity" $node) }}
+{{- end }}
+
 {{/* Fields common to the pods of both DaemonSets. */}}
 {{- define "bulkhead.pod" -}}
 # Neither waits for the network that they are part of.
 hostNetwork: true
 dnsPolicy: ClusterFirstWithHostNet
 priorityClassName: {{ .Values.priorityClassName }}
-{{- with .Values.affinity }}
-affinity: {{- toYaml . | nindent 2 }}
-{{- end }}
+affinity: {{- include "bulkhead.affinity" . | nindent 2 }}
 {{- $tolerations := .Values.tolerations | default list }}
 {{- with .Values.startupTaint }}{{ $tolerations = append $tolerations (dict "key" . "operator" "Exists") }}{{ end }}
 {{- with $tolerations }}

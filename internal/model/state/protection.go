@@ -1,0 +1,215 @@
+package state
+
+import (
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Rules describes the active rules of a workload. Nodes exchange it, so it may only gain fields.
+type Rules struct {
+	Mode       policy.Mode
+	Policies   uint64 // the [Digest] of the policies that they were compiled from
+	Quarantine string `json:",omitempty"` // the reason
+	Problem    string `json:",omitempty"` // why they are not up to date
+}
+
+// Report is what a node confirms about its workloads.
+type Report struct {
+	Workloads map[string]Rules // by namespace/name
+	Starting  bool             `json:",omitempty"` // it may have more workloads
+	Missing   string           `json:"-"`          // why the node did not answer
+}
+
+// RulesKey returns the key of a workload in a [Report].
+func RulesKey(w *identity.Workload) string { return w.Namespace + "/" + w.Name }
+
+// Digest hashes the policies that decide about a workload. It caches the hash of each policy, and is not safe for
+// concurrent use.
+type Digest map[*policy.Policy]uint64
+
+// Of returns the hash of the policies in set that select a workload, and of their AddressGroups. It is 0 if there are
+// none.
+func (d Digest) Of(set *policy.Set, w *identity.Workload) (sum uint64) {
+	for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
+		for _, p := range set.About(w, dir) {
+			sum += d.ofPolicy(p)
+			for _, r := range p.Rules(dir) {
+				for _, peer := range r.Peers {
+					if peer.AddressGroup != "" {
+						sum += d.ofPolicy(set.Find(policy.Key{Kind: policy.KindAddressGroup, Name: peer.AddressGroup}))
+					}
+				}
+			}
+		}
+	}
+	return sum
+}
+
+func (d Digest) ofPolicy(p *policy.Policy) uint64 {
+	if _, known := d[p]; !known && p != nil {
+		h := fnv.New64a()
+		fmt.Fprint(h, p.Key(), document(p.Text))
+		d[p] = h.Sum64()
+	}
+	return d[p]
+}
+
+// WithoutDaemon explains why no daemon can run on a node with the given labels, or returns "".
+func WithoutDaemon(node identity.Labels) string {
+	switch os := node["kubernetes.io/os"]; {
+	case os != "" && os != "linux":
+		return "runs " + os
+	case node["eks.amazonaws.com/compute-type"] == "fargate":
+		return "is a Fargate node"
+	case node["type"] == "virtual-kubelet":
+		return "is a virtual node"
+	}
+	return ""
+}
+
+// Table has the protection status of workloads. It is not safe for concurrent use.
+type Table struct {
+	// State is the desired state with the quarantines of other nodes, in which workloads without rules deny nothing.
+	State *State
+
+	reports map[string]Report
+	digest  Digest
+}
+
+// NewTable combines the desired state with the reports of nodes, by name.
+func NewTable(desired *State, reports map[string]Report) *Table {
+	s := *desired
+	s.Quarantines, s.withoutRules = Quarantines{}, map[string]bool{}
+	maps.Copy(s.Quarantines, desired.Quarantines)
+	t := &Table{State: &s, reports: reports, digest: Digest{}}
+	for _, w := range s.View.Workloads {
+		if t.whyNoRules(w) != "" {
+			s.withoutRules[w.ID] = true
+		} else if why := reports[NodeOf(t.State.View, w)].Workloads[RulesKey(w)].Quarantine; why != "" && !w.Local {
+			s.Quarantines[w.ID], _ = QuarantineSet(w.Namespace, why) // only the reason varies, so it is valid
+		}
+	}
+	return t
+}
+
+// NodeOf returns the name of the node of a workload.
+func NodeOf(view *identity.View, w *identity.Workload) string {
+	if view.IsHere(w) {
+		return view.Node
+	}
+	return w.Node
+}
+
+// whyNoRules explains why a workload certainly has no rules, or returns "".
+func (t *Table) whyNoRules(w *identity.Workload) string {
+	node := NodeOf(t.State.View, w)
+	report, asked := t.reports[node]
+	_, has := report.Workloads[RulesKey(w)]
+	switch why := WithoutDaemon(t.State.View.Nodes[node].Labels); {
+	case w.HostNetwork:
+		return "it shares the network of its node"
+	case has:
+		return ""
+	case why != "" && !asked:
+		return fmt.Sprintf("its node %s %s, where no daemon can run", node, why)
+	case asked && report.Missing == "" && !report.Starting && w.Source == identity.SourceKube && len(w.Addrs) > 0:
+		return fmt.Sprintf("the daemon on %s has not attached it; see: bulkhead adopt", node)
+	}
+	return ""
+}
+
+// DesiredMode returns the mode that a workload should have, even if it has no rules.
+func (t *Table) DesiredMode(w *identity.Workload) policy.Mode {
+	s := *t.State
+	s.withoutRules = nil
+	return s.ModeOf(identity.Peer{Kind: identity.Pod, Workload: w})
+}
+
+// Of returns the protection status of a workload.
+func (t *Table) Of(w *identity.Workload) api.Protection {
+	if why := t.whyNoRules(w); why != "" {
+		return api.Protection{Status: api.ProtectionNone, Reason: why}
+	}
+	mode, set := t.DesiredMode(w), t.State.SetOf(w.ID)
+	digest := t.digest.Of(set, w)
+	switch why := t.whyUnconfirmed(w, mode, digest); {
+	case why != "":
+		return api.Protection{Status: api.ProtectionUnconfirmed, Reason: why}
+	case digest == 0:
+		return api.Protection{Status: api.ProtectionOpen, Reason: "no policy selects it"}
+	case mode != policy.Enforce:
+		return api.Protection{Status: api.ProtectionOpen, Reason: "mode " + mode.String() + " blocks nothing"}
+	}
+	return api.Protection{Status: api.ProtectionEnforced}
+}
+
+func (t *Table) whyUnconfirmed(w *identity.Workload, mode policy.Mode, digest uint64) string {
+	node := NodeOf(t.State.View, w)
+	report, asked := t.reports[node]
+	rules, has := report.Workloads[RulesKey(w)]
+	switch {
+	case !has && w.Source == identity.SourceInventory:
+		return "it is known only from inventoryDir"
+	case !asked:
+		return fmt.Sprintf("its node %s is not a member of this cluster", node)
+	case report.Missing != "":
+		return fmt.Sprintf("no answer from its node %s: %s", node, report.Missing)
+	case !has:
+		return fmt.Sprintf("its node %s has not applied its rules yet", node)
+	case (rules.Quarantine != "") != (t.State.isolation(w.ID) != nil):
+		return fmt.Sprintf("its node %s has not applied a change of its quarantine yet", node)
+	case rules.Problem != "":
+		return fmt.Sprintf("on its node %s, %s", node, rules.Problem)
+	case rules.Mode != mode:
+		return fmt.Sprintf("its node %s still applies mode %s", node, rules.Mode)
+	case rules.Policies != digest && mode != policy.Learn && rules.Quarantine == "":
+		return fmt.Sprintf("its node %s applies another version of its policies", node)
+	}
+	return ""
+}
+
+// Service is the protection of the running workloads of a service.
+type Service struct {
+	api.Protection     // the weakest
+	Unconfirmed    int // workloads that are unconfirmed or have no rules
+}
+
+// byWeakness orders the values of a status.
+var byWeakness = []string{"", api.ProtectionEnforced, api.ProtectionOpen, api.ProtectionUnconfirmed, api.ProtectionNone}
+
+// Runs reports whether a workload counts for the protection of its service. A pod that has not started, and one that no
+// policy can select, do not.
+func Runs(w *identity.Workload) bool {
+	return !w.HostNetwork && (w.Local || len(w.Addrs) > 0 || w.Source == identity.SourceGossip) && w.Source != identity.SourceInventory
+}
+
+// InDoubt reports whether the rules of a workload may differ from its desired mode and policies.
+func InDoubt(p api.Protection) bool {
+	return p.Status == api.ProtectionUnconfirmed || p.Status == api.ProtectionNone
+}
+
+// Services returns the protection of each service that has a running workload.
+func (t *Table) Services() map[identity.Service]Service {
+	out := map[identity.Service]Service{}
+	for _, w := range t.State.View.Workloads {
+		if !Runs(w) {
+			continue
+		}
+		s, p := out[w.Service], t.Of(w)
+		if InDoubt(p) {
+			s.Unconfirmed++
+			p.Reason = w.Name + ": " + p.Reason
+		}
+		if slices.Index(byWeakness, p.Status) > slices.Index(byWeakness, s.Status) {
+			s.Protection = p
+		}
+		out[w.Service] = s
+	}
+	return out
+}

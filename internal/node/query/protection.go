@@ -1,0 +1,129 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// endsOf returns the workloads that a peer stands for, which are the backends for a Service address.
+func endsOf(view *identity.View, p identity.Peer) (out []*identity.Workload) {
+	if p.Workload != nil {
+		return []*identity.Workload{p.Workload}
+	}
+	for _, key := range view.PortsOf(p.Addr) {
+		for _, b := range view.Backends(key) {
+			out = append(out, b.Workload)
+		}
+	}
+	return out
+}
+
+// protectionOf asks only the nodes of some peers.
+func (q *Service) protectionOf(ctx context.Context, view *identity.View, peers []identity.Peer) *state.Table {
+	nodes := map[string]bool{}
+	for _, p := range peers {
+		for _, w := range endsOf(view, p) {
+			nodes[state.NodeOf(view, w)] = true
+		}
+	}
+	table, _ := q.protection.Nodes(ctx, func(node string) bool { return nodes[node] })
+	return table
+}
+
+// explainProtection adds the protection of both ends. The verdict is unconfirmed if one of them is, unless the other
+// is known to deny the connection.
+func explainProtection(x *api.Explanation, table *state.Table, c policy.Connection) {
+	denied := false
+	for _, end := range []struct {
+		peer identity.Peer
+		side *api.ExplainSide
+	}{{c.Client, &x.Egress}, {c.Server, &x.Ingress}} {
+		for _, w := range endsOf(table.State.View, end.peer) {
+			p := table.Of(w)
+			if end.peer.Workload != nil {
+				end.side.Protection, end.side.Mode = p, table.DesiredMode(w).String()
+				denied = denied || p.Status == api.ProtectionEnforced && end.side.Verdict == policy.Deny.String()
+			}
+			if note := fmt.Sprintf("%s is %s: %s", state.RulesKey(w), p.Status, p.Reason); state.InDoubt(p) && state.Runs(w) && len(x.Notes) < maxNotes {
+				x.Unconfirmed = x.Unconfirmed || p.Status == api.ProtectionUnconfirmed
+				if !slices.Contains(x.Notes, note) {
+					x.Notes = append(x.Notes, note)
+				}
+			}
+		}
+	}
+	x.Unconfirmed = x.Unconfirmed && !denied
+}
+
+// maxNotes limits the notes of an explanation about the backends of a Service.
+const maxNotes = 10
+
+// markProtection adds the protection of each service to the graph.
+func markProtection(g *api.Graph, table *state.Table, missing []api.MissingNode) {
+	services := table.Services()
+	for i, n := range g.Nodes {
+		if s, err := identity.ParseService(n.Name); err == nil {
+			g.Nodes[i].Protection = services[s].Protection
+		}
+	}
+	g.Missing = missing
+}
+
+// withoutDaemon returns a warning that names the pods on nodes where no daemon can run.
+func withoutDaemon(view *identity.View) []string {
+	nodes := map[string]bool{}
+	for name, n := range view.Nodes {
+		if name != view.Node && state.WithoutDaemon(n.Labels) != "" {
+			nodes[name] = true
+		}
+	}
+	if len(nodes) == 0 {
+		return nil
+	}
+	var pods []string
+	for _, w := range view.Workloads {
+		if nodes[w.Node] && state.Runs(w) {
+			pods = append(pods, state.RulesKey(w)+" on "+w.Node)
+		}
+	}
+	if len(pods) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s no rules, because no daemon can run on Windows, Fargate or virtual nodes: %s; see: bulkhead workloads",
+		count.Of(len(pods), "pod has", "pods have"), apirow.FirstNames(pods))}
+}
+
+// enforcedNowhere returns a warning that names the policies of the Kubernetes API that select pods, but none in mode
+// enforce. The emergency switch has its own warning.
+func enforcedNowhere(s *state.State) []string {
+	if s.Emergency() {
+		return nil
+	}
+	enforced := map[policy.Key]bool{}
+	for _, w := range s.View.Workloads {
+		for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
+			for _, p := range s.Policies.Set.About(w, dir) {
+				enforced[p.Key()] = enforced[p.Key()] || s.Enforces(w)
+			}
+		}
+	}
+	var names []string
+	for key, is := range enforced {
+		if !is && s.Policies.ByRef[state.PolicyRef{Key: key}].From == state.SourceKubernetes {
+			names = append(names, key.String())
+		}
+	}
+	if slices.Sort(names); len(names) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s enforced nowhere, because none of the selected pods is in mode enforce: %s; see: bulkhead mode",
+		count.Of(len(names), "policy is", "policies are"), apirow.FirstNames(names))}
+}
