@@ -87,7 +87,7 @@ type Alert struct {
 	Node     string            `json:"node"`               // node that observed the event
 
 	Title     string   `json:"title,omitempty"`     // short summary for a pager: "shop/web → shop/db TCP/5432: stopped"
-	ID        string   `json:"id,omitempty"`        // short ID shared by all alerts of one client; stable across nodes and restarts
+	ID        string   `json:"id,omitempty"`        // short ID shared by all alerts of one client, except for outages; stable across nodes and restarts
 	Technique string   `json:"technique,omitempty"` // possible MITRE ATT&CK technique, such as "T1046"
 	Details   *Details `json:"details,omitempty"`   // the aggregated events and the alert's state
 
@@ -110,6 +110,7 @@ type Details struct {
 	Acked     time.Time `json:"acked,omitzero"`      // time of acknowledgement
 	Muted     time.Time `json:"muted,omitzero"`      // time at which the mute ends
 
+	Cause     string     `json:"cause,omitempty"`     // denied: the change of policies or modes that cut these connections
 	Changes   []string   `json:"changes,omitempty"`   // tamper: the changes that can be allowed for the service
 	Responses []Response `json:"responses,omitempty"` // automatic responses
 

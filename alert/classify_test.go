@@ -201,13 +201,13 @@ func TestJudge(t *testing.T) {
 			func(s *scene) { s.baseline.Lock(identity.Service{Namespace: "shop", Name: "db"}, morning) },
 			func(s *scene) Case { return s.seen(policy.Ingress, evil, db, identity.TCP, 22, policy.Allow) },
 			"medium new-edge shop/evil → shop/db allow: shop/evil-1 called shop/db on TCP/22, which no workload of shop/evil did while shop/db was learning; no policy denies it and it was let through [baseline shop/db]\n" +
-				"  if this is expected, learn it: bulkhead mode shop/db learn; if not, isolate it: bulkhead policy generate --service shop/db"},
+				"  if this is expected: bulkhead alerts allow " + idOf("shop/web") + "; if not: bulkhead alerts block " + idOf("shop/web")},
 
 		{"the very first connection to a new outside address", "",
 			func(s *scene) { s.baseline.Lock(identity.Service{Namespace: "shop", Name: "web"}, morning) },
 			func(s *scene) Case { return s.seen(policy.Egress, web, outside, identity.TCP, 443, policy.Allow) },
 			"medium new-edge shop/web → world allow: shop/web-1 called 198.51.100.7 on TCP/443, which shop/web never did during learning; no policy denies it and it was let through [baseline shop/web]\n" +
-				"  if this is expected, learn it: bulkhead mode shop/web learn; if not, isolate it: bulkhead policy generate --service shop/web"},
+				"  if this is expected: bulkhead alerts allow " + idOf("shop/web") + "; if not: bulkhead alerts block " + idOf("shop/web")},
 
 		{"a frame with another's sender", "", nil, func(s *scene) Case {
 			c := s.makeCase(flow.Record{Time: morning, Event: flow.Spoof, Sensor: flow.AtGuard, Direction: policy.Egress,
@@ -295,7 +295,7 @@ func TestTamper(t *testing.T) {
 		want string
 	}{
 		{Tampering{Time: morning, Workload: s.view.Find("shop", "evil-1"), What: "table inet evil was added before ours", Process: "nft", PID: 4121, Harmless: true},
-			"critical tamper shop/evil →  deny: in shop/evil-1: table inet evil was added before ours, by nft (pid 4121); Bulkhead's rules were not changed\n" +
+			"critical tamper shop/evil →  allow: in shop/evil-1: table inet evil was added before ours, by nft (pid 4121); Bulkhead's rules were not changed\n" +
 				"  find out what runs in shop/evil-1 with CAP_NET_ADMIN, and drop that capability"},
 		{Tampering{Time: morning, What: "the guard of shop/web-1 is gone", Table: "netdev bulkhead-veth1"},
 			"critical tamper node →  allow: on the node: the guard of shop/web-1 is gone; Bulkhead's rules are being restored [table netdev bulkhead-veth1]\n" +

@@ -161,7 +161,7 @@ func (f *Folder) Hear(node, key string, s *Shared) {
 	}
 	h := &heard{*s, f.Now()}
 	a := &h.Alert
-	a.Node, a.ID, a.Reason, a.Advice = node, idOf(actor(a)), quote.Text(a.Reason), quote.Text(a.Advice)
+	a.Node, a.ID, a.Reason, a.Advice = node, a.ownID(), quote.Text(a.Reason), quote.Text(a.Advice)
 	for i := range a.Details.Edges {
 		if e := &a.Details.Edges[i]; i < len(s.By) {
 			e.by = s.By[i]

@@ -88,12 +88,15 @@ func (f *Folder) Add(a Alert, from policy.Direction) []Alert {
 	if a.Details == nil {
 		a.Details = &Details{}
 	}
-	a.ID = idOf(actor(&a))
+	if cause := f.causeLocked(&a); cause != "" {
+		a = a.copied()
+		a.Details.Cause = cause
+	}
+	a.ID = a.ownID()
 	a.Technique = techniqueOf(&a)
-	own := keyOf(&a)
-	key := f.unmutedLocked(own, &a, now)
+	key := keyOf(&a)
 	r := f.folded[key]
-	if a.repeat && key == own && (r == nil || !slices.ContainsFunc(r.Alert.Details.Edges, edgeOf(&a).same)) {
+	if a.repeat && a.Details.Cause == "" && (r == nil || !slices.ContainsFunc(r.Alert.Details.Edges, edgeOf(&a).same)) {
 		return f.dueLocked(now)
 	}
 	if r != nil && !r.Sent.IsZero() && a.Last.Sub(r.Alert.Last) >= f.Quiet && !r.Alert.Details.Muted.After(now) {
@@ -111,7 +114,6 @@ func (f *Folder) Add(a Alert, from policy.Direction) []Alert {
 	if a.Kind == PortScan && r.Sent.IsZero() {
 		f.absorbLocked(&a)
 	}
-	r.cutOff(&a, now)
 	r.returns(&a, now)
 	r.add(a, from)
 	r.holds(&a)
@@ -121,25 +123,6 @@ func (f *Folder) Add(a Alert, from policy.Direction) []Alert {
 	}
 	f.scheduleLocked(r, now)
 	return f.dueLocked(now)
-}
-
-// unmutedLocked is the key of an alert whose client is muted: what a change of policy cuts off since then is no noise, and
-// so an alert of its own.
-func (f *Folder) unmutedLocked(key string, a *Alert, now time.Time) string {
-	r, e := f.folded[key], edgeOf(a)
-	known := func(is Edge) bool { return is.same(e) && is.Passed.IsZero() && !is.closed }
-	if r == nil || !r.Alert.Details.Muted.After(now) || !a.connection() || slices.ContainsFunc(r.Alert.Details.Edges, known) {
-		return key
-	}
-	for own, o := range f.folded {
-		if o.Alert.ID == a.ID && o.Alert.connection() && o.Alert.Verdict == a.Verdict && slices.ContainsFunc(o.Alert.Details.Edges, known) {
-			return own
-		}
-	}
-	if a.until == "" || a.Verdict != policy.Deny {
-		return key
-	}
-	return hashOf(key+"\n"+e.BeganBy(), 24)
 }
 
 // scheduleLocked plans when an alert is to be sent next.
@@ -213,7 +196,7 @@ func (r *folded) add(a Alert, from policy.Direction) {
 	now := &r.Alert
 	if now.First.IsZero() {
 		*now = a
-		now.Count, now.Details = 0, &Details{}
+		now.Count, now.Details = 0, &Details{Cause: a.Details.Cause}
 	}
 	d := now.Details
 	now.gather(&a)
@@ -230,7 +213,7 @@ func (r *folded) add(a Alert, from policy.Direction) {
 		now.Ports, now.Count, now.Reason, d.Edges = a.Ports, a.Count, a.Reason, a.Details.Edges
 	default:
 		now.Count += a.Count
-		now.Reason = a.Reason // where equal ones differ, in numbers, the last is the truth
+		now.Reason, now.Server, now.Protocol, now.Port = a.Reason, a.Server, a.Protocol, a.Port // all describe the latest event
 	}
 }
 

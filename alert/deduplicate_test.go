@@ -155,7 +155,7 @@ func TestSeveralEdges(t *testing.T) {
 	}
 	got := b.see(3*time.Second, list...)
 	want := "medium denied shop/web → shop/db deny: shop/web 2.4 wants 3 new edges since 08:00 UTC: shop/db on TCP/80, shop/cart on TCP/80 and shop/ad on TCP/80; all were stopped\n" +
-		"  if these are expected, allow them all: bulkhead alerts allow " + idOf("shop/web") + "; otherwise: bulkhead alerts block " + idOf("shop/web")
+		fmt.Sprintf("  if these are expected: bulkhead alerts allow %[1]s; if not: bulkhead alerts block %[1]s", idOf("shop/web")+" shop/db:TCP/80 shop/cart:TCP/80 shop/ad:TCP/80")
 	if len(got) != 1 || line(got[0]) != want {
 		t.Errorf("got\n%s\nwant\n%s", line(got[0]), want)
 	}
@@ -309,9 +309,9 @@ func TestCutOffAtOnce(t *testing.T) {
 	}{
 		{"another denial", []Alert{sample("shop/web", "shop/old", 4)}, "denied shop/web ×4 edges 4"},
 		{"the next one waits for company", []Alert{sample("shop/web", "shop/old", 5)}, ""},
-		{"a change cuts two off", []Alert{cut(80, "generation 7"), cut(443, "generation 7")}, "denied shop/web ×7 edges 7"},
+		{"a change cuts two off", []Alert{cut(80, "generation 7"), cut(443, "generation 7")}, "denied shop/web ×2 edges 2"},
 		{"and a third one later", []Alert{cut(22, "generation 7")}, ""},
-		{"so does the next change", []Alert{cut(25, "generation 8")}, "denied shop/web ×9 edges 9"},
+		{"so does the next change", []Alert{cut(25, "generation 8")}, "denied shop/web ×1"},
 	} {
 		if got := short(b.see(3*time.Second, st.add...)); got != st.want {
 			t.Errorf("%s: sent %q, want %q", st.name, got, st.want)

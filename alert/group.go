@@ -40,6 +40,9 @@ func keyOf(a *Alert) string {
 	switch {
 	case a.connection():
 		parts[1] = "connections " + a.Verdict.String() // that it is stopped from now on is news
+		if a.Details != nil && a.Details.Cause != "" {
+			parts = append(parts, a.Details.Cause)
+		}
 		switch {
 		case a.Server.Service == metadata:
 			parts = append(parts, metadata)
@@ -62,6 +65,14 @@ var ids = base32.NewEncoding("0123456789abcdefghjkmnpqrstvwxyz").WithPadding(bas
 
 // idOf is a short name for who did something.
 func idOf(actor string) string { return hashOf(actor, 6) }
+
+// ownID returns the ID of an alert that is not part of an incident.
+func (a *Alert) ownID() string {
+	if a.Details != nil && a.Details.Cause != "" {
+		return idOf(actor(a) + "\n" + a.Details.Cause)
+	}
+	return idOf(actor(a))
+}
 
 func hashOf(text string, length int) string {
 	sum := sha256.Sum256([]byte(text))

@@ -151,7 +151,10 @@ func (f *Folder) originsLocked() map[string]origin {
 
 // incident is the ID of what an alert is part of.
 func (a *Alert) incident(origins map[string]origin) string {
-	id, service := idOf(actor(a)), a.Client.Service
+	id, service := a.ownID(), a.Client.Service
+	if id != idOf(actor(a)) {
+		return id // an outage
+	}
 	for range maxWay {
 		o, part := origins[service]
 		if !part || a.First.Before(o.since) {

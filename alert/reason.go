@@ -9,7 +9,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -170,8 +169,7 @@ func newEdge(c *Case) Alert {
 		a.Reason = fmt.Sprintf("%s called %s, which no workload of %s did while %s was learning; no policy denies it and it was let through",
 			a.Client.name(), a.target(k), k.Client, c.Baseline)
 	}
-	svc := quote.Shell(c.Baseline.String())
-	a.Advice = fmt.Sprintf("if this is expected, learn it: bulkhead mode %s learn; if not, isolate it: bulkhead policy generate --service %s", svc, svc)
+	a.Advice = fmt.Sprintf("if this is expected: bulkhead alerts allow %[1]s; if not: bulkhead alerts block %[1]s", a.ownID())
 	return a
 }
 

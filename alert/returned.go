@@ -35,17 +35,24 @@ func (f *Folder) Reconsider(passes func(*Alert, Edge) bool) {
 	}
 }
 
-// cutOff notes that a change stopped a connection that passed until then, the first one of the change: whatever else was
-// told of the client, that does not wait for company.
-func (r *folded) cutOff(a *Alert, now time.Time) {
-	if a.Kind != DeniedBy || a.Verdict != policy.Deny || a.until == "" || !r.again.IsZero() {
-		return
+// causeLocked returns the change that cut the connection of an alert, if any. Such an outage has an alert and an ID of
+// its own, so that no remedy or mute for other denials of the client applies to it, and vice versa. An edge stays with
+// its outage when that change is no longer the latest.
+func (f *Folder) causeLocked(a *Alert) (cause string) {
+	if a.Kind != DeniedBy || a.Verdict != policy.Deny {
+		return ""
 	}
 	e := edgeOf(a)
-	known := func(is Edge) bool { return is.same(e) || is.BeganBy() == e.BeganBy() }
-	if r.Alert.Details == nil || !slices.ContainsFunc(r.Alert.Details.Edges, known) {
-		r.again = now
+	if e.Until != "" {
+		return e.BeganBy()
 	}
+	latest := a.Last.Add(-f.Quiet)
+	for _, r := range f.folded {
+		if o := &r.Alert; o.Details.Cause != "" && o.Last.After(latest) && actor(o) == actor(a) && slices.ContainsFunc(o.Details.Edges, e.same) {
+			cause, latest = o.Details.Cause, o.Last
+		}
+	}
+	return cause
 }
 
 // returns notes that a connection is denied that had been let pass.

@@ -21,23 +21,17 @@ func (a Alert) copied() Alert {
 	return a
 }
 
-// told is the alert as it is sent: one sentence for all of its edges.
+// told returns the alert as it is sent, with one sentence and one advice for all of its edges.
 func (a Alert) told() Alert {
 	a = a.copied()
-	allows := a.connection() && a.Kind != NewDestination // bulkhead alerts allow knows what to do
-	if rule, ok := strings.CutPrefix(a.Advice, "if this is expected, "); ok && allows && (strings.HasPrefix(rule, "add") || strings.HasPrefix(rule, "allow")) {
-		a.Advice = fmt.Sprintf("if this is expected: bulkhead alerts allow %s, or %s", a.ID, rule)
-	}
 	current := a.Details.current()
 	if a.connection() && len(current) > 1 {
 		a.Reason = several(&a)
 	} else if a.connection() && len(a.Details.Edges) > 1 {
 		a.Reason = cmp.Or(current[0].Reason, a.Reason)
 	}
-	if allows && len(current) > 1 {
-		a.Advice = fmt.Sprintf("if these are expected, allow them all: bulkhead alerts allow %s; otherwise: bulkhead alerts block %s", a.ID, a.ID)
-	} else if allows && len(a.Details.Edges) > 1 {
-		a.Advice = fmt.Sprintf("if this is expected: bulkhead alerts allow %s; if not: bulkhead alerts block %s", a.ID, a.ID)
+	if a.allowable() {
+		a.Advice = a.remedies()
 	}
 	began := "passed until"
 	if a.Verdict != policy.Deny { // it still passes
@@ -48,8 +42,29 @@ func (a Alert) told() Alert {
 	} else if n > 0 {
 		a.Advice = fmt.Sprintf("%d of them %s %s; %s", n, began, change, a.Advice)
 	}
+	a.pinCommands()
 	a.Title = TitleOf(&a)
 	return a
+}
+
+// remedies returns the advice for the edges of an alert. It never advises blocking traffic that a change has cut.
+func (a *Alert) remedies() string {
+	allow, block := "bulkhead alerts allow "+a.ID, "; if not: bulkhead alerts block "+a.ID
+	if a.Details.Cause != "" {
+		block = ""
+	}
+	rule, isRule := strings.CutPrefix(a.Advice, "if this is expected, ")
+	switch n := len(a.Details.current()); {
+	case n > maxPinned:
+		return "to check them, and allow the expected ones: bulkhead alerts show " + a.ID
+	case n > 1:
+		return "if these are expected: " + allow + block
+	case len(a.Details.Edges) > 1:
+		return "if this is expected: " + allow + block
+	case isRule && (strings.HasPrefix(rule, "add") || strings.HasPrefix(rule, "allow")):
+		return "if this is expected: " + allow + ", or " + rule
+	}
+	return a.Advice
 }
 
 // current are the edges that do not pass by now, or all where each does.

@@ -50,7 +50,6 @@ func (t Tampering) Alert(node string) Alert {
 		a.Reason += "; " + t.Why
 	}
 	if t.Harmless {
-		a.Verdict = policy.Deny
 		a.Reason += "; Bulkhead's rules were not changed"
 	} else {
 		a.Reason += "; Bulkhead's rules are being restored"

@@ -16,9 +16,9 @@ type AlertMark struct {
 	ID    string     `json:"id"`
 	Ack   bool       `json:"ack,omitempty"`   // it is not sent again unless it gets worse
 	Mute  *time.Time `json:"mute,omitempty"`  // nothing is sent until then
-	Learn bool       `json:"learn,omitempty"` // the new edges that no policy is about are known behaviour from now on
+	Learn bool       `json:"learn,omitempty"` // accept its edges and changes: baselines and generated policies include them
 
-	Servers []string `json:"servers,omitempty"` // only connections to these are dealt with: Ack waits for the others; empty: all
+	Servers []string `json:"servers,omitempty"` // only these servers or subjects, such as "shop/db:TCP/5432": Ack waits for the others; empty: all
 	Message string   `json:"message,omitempty"` // why, for the audit log
 }
 
@@ -31,7 +31,7 @@ type AlertMarked struct {
 type AlertChangeRequest struct {
 	ID      string   `json:"id"`
 	Allow   bool     `json:"allow"`
-	Servers []string `json:"servers,omitempty"` // only connections to these; empty: all
+	Servers []string `json:"servers,omitempty"` // only these servers or subjects, such as "shop/db:TCP/5432"; empty: all
 }
 
 // AlertChange is what is to be added to policies.

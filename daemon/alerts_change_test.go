@@ -60,7 +60,7 @@ func TestAllowAndBlock(t *testing.T) {
 		t.Fatalf("to block it: %+v", block)
 	}
 	_, err = d.client.AlertChange(ctx, api.AlertChangeRequest{ID: id, Servers: []string{"shop/cart", "shop/crat"}})
-	if !api.HasCode(err, api.NotFound) || !strings.Contains(err.Error(), "no connection to shop/crat; its servers are shop/cart") {
+	if !api.HasCode(err, api.NotFound) || !strings.Contains(err.Error(), "no connection to shop/crat; it has: shop/cart:TCP/8080") {
 		t.Errorf("a misspelt server: %v", err)
 	}
 	d.apply("", api.File{Name: "block.yaml", Data: block.Rules[0].YAML})
@@ -79,12 +79,12 @@ func TestAllowAndBlock(t *testing.T) {
 	if web.reaches(friend.v4, 8080) == nil {
 		t.Error("web reaches friend")
 	}
-	d.wantAlert(alert.DeniedBy, "about friend, too", func(a alert.Alert) bool {
-		return a.ID == id && slices.ContainsFunc(a.Details.Edges, func(e alert.Edge) bool { return e.Server == "shop/friend" })
-	})
+	id = d.wantAlert(alert.DeniedBy, "about friend, apart from the outage", func(a alert.Alert) bool {
+		return a.ID != id && slices.ContainsFunc(a.Details.Edges, func(e alert.Edge) bool { return e.Server == "shop/friend" })
+	}).ID
 	_, err = d.client.MarkAlert(ctx, api.AlertMark{ID: id, Ack: true, Servers: []string{"shop/cart"}})
 	n.must(err)
-	if a := d.alertsOf(alert.DeniedBy); !a[0].Details.Acked.IsZero() {
+	if slices.ContainsFunc(d.alertsOf(alert.DeniedBy), func(a alert.Alert) bool { return !a.Details.Acked.IsZero() }) {
 		t.Error("who allowed the connections to cart took notice of that to friend")
 	}
 	marked, err := d.client.MarkAlert(ctx, api.AlertMark{ID: id, Ack: true})

@@ -24,9 +24,10 @@ func (a *app) alertChange(allow bool) *cobra.Command {
 	var paths []string
 	c := change{}
 	cmd := &cobra.Command{
-		Use:   word + " ID [SERVER...]",
+		Use:   word + " ID [SERVER[:PROTOCOL/PORT]...]",
 		Short: short,
-		Long: short + `. Name servers to limit the change to those connections.
+		Long: short + `. Name servers, or servers and ports, to limit the change to those connections.
+The command in an alert's advice names them, so it does not affect events that join the alert later.
 
 The command shows the new rules and asks for confirmation. With -f, it also adds them to your policy files,
 preserving comments and layout. With --confirm-within, the change is rolled back unless it is confirmed in time.
@@ -41,6 +42,9 @@ If Argo CD or Flux manages a policy, only your files change. Without -f, the com
 		ValidArgsFunction: a.completeAlert,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := api.AlertChangeRequest{ID: args[0], Allow: allow, Servers: args[1:]}
+			if list, err := a.alertsWith(cmd, req.ID); err == nil && len(req.Servers) == 0 {
+				req.Servers = subjectsOf(list) // the final mark must not accept events that arrive meanwhile
+			}
 			plan, err := a.Client().AlertChange(cmd.Context(), req)
 			if err != nil {
 				return err
@@ -123,8 +127,8 @@ func (a *app) confirmRules(cmd *cobra.Command, req api.AlertChangeRequest, shown
 		return shown, err
 	}
 	plan, err := a.Client().AlertChange(cmd.Context(), req)
-	if err == nil && !slices.Equal(plan.Rules, shown.Rules) {
-		err = cli.Refused("the policies changed after the preview; nothing was changed; run the command again")
+	if err == nil && (!slices.Equal(plan.Rules, shown.Rules) || !slices.Equal(plan.Learn, shown.Learn)) {
+		err = cli.Refused("the policies or the alert changed after the preview; nothing was changed; run the command again")
 	}
 	return plan, err
 }
@@ -156,7 +160,7 @@ func (a *app) carryOut(cmd *cobra.Command, c *change, plan api.AlertChange, of a
 	if !live {
 		fmt.Fprintln(a.Err, "the cluster is unchanged until you commit or apply your files")
 	}
-	_, err = a.Client().MarkAlert(cmd.Context(), api.AlertMark{ID: of.ID, Ack: true, Learn: len(plan.Learn) > 0, Servers: of.Servers, Message: c.req.Message})
+	_, err = a.Client().MarkAlert(cmd.Context(), api.AlertMark{ID: of.ID, Ack: true, Learn: of.Allow, Servers: of.Servers, Message: c.req.Message})
 	return err
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"slices"
 	"strings"
 	"time"
@@ -77,7 +78,7 @@ func (a *app) printIncident(cmd *cobra.Command, list []alert.Alert) error {
 			fmt.Fprintf(w, "do         %s\n", quoted(al.Advice))
 		}
 	}
-	return errors.Join(a.printTimeline(list), a.printRules(cmd, list[0].ID))
+	return errors.Join(a.printTimeline(list), a.printRules(cmd, list[0].ID, subjectsOf(list)))
 }
 
 // processesOf are the processes that opened the connections of an alert, each once.
@@ -97,14 +98,29 @@ func processesOf(al *alert.Alert) (out []string) {
 }
 
 // printRules shows what would allow it, where a policy could.
-func (a *app) printRules(cmd *cobra.Command, id string) error {
-	change, err := a.Client().AlertChange(cmd.Context(), api.AlertChangeRequest{ID: id, Allow: true})
+func (a *app) printRules(cmd *cobra.Command, id string, subjects []string) error {
+	change, err := a.Client().AlertChange(cmd.Context(), api.AlertChangeRequest{ID: id, Allow: true, Servers: subjects})
 	if err != nil || len(change.Rules) == 0 {
 		return nil
 	}
-	fmt.Fprintf(a.Out, "\nbulkhead alerts allow %s would add\n", id)
+	for _, s := range subjects {
+		id += " " + quote.Shell(s)
+	}
+	fmt.Fprintf(a.Out, "\nbulkhead alerts allow %s would add\n", quoted(id))
 	a.printAdditions(change)
 	return nil
+}
+
+// subjectsOf returns the subjects of alerts, each once.
+func subjectsOf(list []alert.Alert) (out []string) {
+	for i := range list {
+		for _, s := range list[i].Subjects() {
+			if !slices.Contains(out, s) {
+				out = append(out, s)
+			}
+		}
+	}
+	return out
 }
 
 func (a *app) alertIDs(ctx context.Context) []string {

@@ -11,7 +11,10 @@ import (
 )
 
 // decodeBuffer is what reading needs and nobody keeps: one serves all logs that one goroutine reads.
-type decodeBuffer struct{ entries []logEntry } // of one read
+type decodeBuffer struct {
+	entries []logEntry    // of one read
+	lag     time.Duration // how long they may have waited to be read
+}
 
 // logEntry is one record on its way.
 type logEntry struct {
@@ -36,11 +39,7 @@ func (r *Reader) batch(buffer *decodeBuffer, b []byte, now time.Time, f func(flo
 	}
 	for i := range buffer.entries {
 		e := &buffer.entries[i]
-		if r.confirm != nil && e.key.Peer.IsValid() && !e.confirmed {
-			emptied := e.key.denied && now.UnixNano()-r.emptied.Load() < int64(emptiedWait)
-			if !emptied && (r.cfg.Probe == nil || !r.cfg.Probe(&e.record)) {
-				r.forged.Add(1)
-			}
+		if r.confirm != nil && e.key.Peer.IsValid() && !e.confirmed && !r.admitUnconfirmed(e, now, buffer.lag) {
 			continue
 		}
 		r.records.Add(1)
@@ -48,6 +47,24 @@ func (r *Reader) batch(buffer *decodeBuffer, b []byte, now time.Time, f func(flo
 	}
 	return messages
 }
+
+// admitUnconfirmed decides on a record whose set element is missing, and counts it if it is forged. After a long lag
+// the element may have expired, so the record is accepted unless this log has carried foreign messages before.
+func (r *Reader) admitUnconfirmed(e *logEntry, now time.Time, lag time.Duration) bool {
+	switch {
+	case r.cfg.Probe != nil && r.cfg.Probe(&e.record):
+	case lag >= lateAfter && r.forged.Load()+r.foreign.Load() == 0:
+		return true
+	case lag >= lateAfter:
+		r.doubtful.Add(1)
+	case !e.key.denied || now.UnixNano()-r.emptied.Load() >= int64(emptiedWait+lag):
+		r.forged.Add(1)
+	}
+	return false
+}
+
+// lateAfter is the lag from which a missing set element proves nothing. Elements live for a minute.
+const lateAfter = 45 * time.Second
 
 // emptiedWait is how long after the sets of denials were emptied a message from before may still be read.
 const emptiedWait = time.Second

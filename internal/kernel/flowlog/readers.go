@@ -76,7 +76,7 @@ func (p *Readers) Add(r *Reader, f func(flow.Record), ended func(error)) (err er
 
 // take hands on what one read gave.
 func (p *Readers) take(m *member, b []byte, err error) (messages int, on bool) {
-	if messages, err = m.hear(p.buffer, b, err); err == nil {
+	if messages, err = p.read(m, p.buffer, b, err); err == nil {
 		return messages, true
 	}
 	if p.forget(m.reader) != nil {
@@ -85,7 +85,7 @@ func (p *Readers) take(m *member, b []byte, err error) (messages int, on bool) {
 	return 0, false
 }
 
-func (m *member) hear(buffer *decodeBuffer, b []byte, err error) (messages int, _ error) {
+func (p *Readers) read(m *member, buffer *decodeBuffer, b []byte, err error) (messages int, _ error) {
 	if errors.Is(err, unix.ENOBUFS) {
 		m.reader.overruns.Add(1) // how many went is told by the next sequence number
 		return 0, nil
@@ -93,6 +93,7 @@ func (m *member) hear(buffer *decodeBuffer, b []byte, err error) (messages int, 
 	if err != nil || len(b) == 0 {
 		return 0, err
 	}
+	buffer.lag = p.poll.Lag()
 	return m.reader.batch(buffer, b, time.Now(), func(r flow.Record, _ int) { m.f(r) }), nil
 }
 
@@ -108,7 +109,7 @@ func (p *Readers) Remove(r *Reader) {
 	buffer, buf := &decodeBuffer{}, make([]byte, netlink.ReadSize)
 	for range readersLast {
 		b, err := r.sock.Poll(buf)
-		if _, err = m.hear(buffer, b, err); err != nil {
+		if _, err = p.read(m, buffer, b, err); err != nil {
 			return
 		}
 	}

@@ -20,6 +20,8 @@ const (
 	// pollTurn is how many sockets are looked at with one question to the kernel. Each has one read in
 	// its turn, and who was read comes last in the next round.
 	pollTurn = 64
+	// pollIdle is the interval at which an idle poller confirms that no message is waiting.
+	pollIdle = 10 * time.Second
 )
 
 // Poller reads the sockets of many namespaces with one goroutine, in turns. A socket costs no goroutine
@@ -29,6 +31,9 @@ type Poller struct {
 	raw  syscall.RawConn
 	rate float64 // what one socket may cost a second for long
 	most float64 // what it may cost at once
+
+	began   time.Time
+	drained atomic.Int64 // when no socket had a message, in nanoseconds since began
 
 	mu    sync.Mutex
 	last  int32
@@ -62,7 +67,7 @@ func NewPoller(rate, most float64) (*Poller, error) {
 	if err := unix.SetNonblock(fd, true); err != nil { // so that os.NewFile gives it to the runtime's poller
 		return nil, errors.Join(fmt.Errorf("make epoll set: %w", err), unix.Close(fd))
 	}
-	p := &Poller{file: os.NewFile(uintptr(fd), "epoll set"), rate: rate, most: most, socks: map[int32]*Polled{}}
+	p := &Poller{file: os.NewFile(uintptr(fd), "epoll set"), rate: rate, most: most, began: time.Now(), socks: map[int32]*Polled{}}
 	if p.raw, err = p.file.SyscallConn(); err != nil {
 		return nil, errors.Join(fmt.Errorf("make epoll set: %w", err), p.file.Close())
 	}
@@ -84,22 +89,29 @@ func (p *Poller) Add(sock *Listener, held *atomic.Uint64, take Take) (*Polled, e
 	return s, nil
 }
 
+// Lag returns how long a message may have waited to be read, unless its socket has exceeded its share. It is large if
+// the process got no CPU or cannot keep up.
+func (p *Poller) Lag() time.Duration { return time.Since(p.began) - time.Duration(p.drained.Load()) }
+
 // Run reads until ctx ends or Close is called, and then returns nil.
 func (p *Poller) Run(ctx context.Context) error {
-	_ = p.file.SetReadDeadline(time.Time{})
+	_ = p.file.SetReadDeadline(time.Now().Add(pollIdle))
 	defer context.AfterFunc(ctx, func() { _ = p.file.SetReadDeadline(time.Unix(1, 0)) })()
 	buf := make([]byte, ReadSize) // lent to one socket at a time
 	var events [pollTurn]unix.EpollEvent
 	for ctx.Err() == nil {
 		n, err := 0, error(nil)
 		waited := p.raw.Read(func(fd uintptr) bool {
-			n, err = unix.EpollWait(int(fd), events[:], 0)
+			at := time.Since(p.began)
+			if n, err = unix.EpollWait(int(fd), events[:], 0); n == 0 {
+				p.drained.Store(int64(at))
+			}
 			return n != 0 // also of an error
 		})
 		switch err = errors.Join(waited, err); {
 		case err == nil, errors.Is(err, unix.EINTR):
-		case errors.Is(err, os.ErrDeadlineExceeded): // by ctx; or by that of an earlier run, late
-			_ = p.file.SetReadDeadline(time.Time{})
+		case errors.Is(err, os.ErrDeadlineExceeded): // idle, or ctx has ended
+			_ = p.file.SetReadDeadline(time.Now().Add(pollIdle))
 		case errors.Is(err, os.ErrClosed):
 			return nil
 		default:

@@ -1,6 +1,7 @@
 package alerting
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -12,30 +13,36 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// ToOneOf reports whether an edge goes to one of the servers. An empty list matches all.
-func ToOneOf(servers []string, e alert.Edge) bool {
-	return len(servers) == 0 || slices.Contains(servers, e.Server) || e.Name != "" && slices.Contains(servers, e.Name)
+// BlockPrefix is followed by an alert ID in the name of a policy that blocks its connections.
+const BlockPrefix = "block-"
+
+// Select returns the alerts with an ID, limited to some of their [alert.Alert.Subjects] if any are given. The ID may be
+// that of one client within an incident.
+func (am *Manager) Select(id string, subjects []string) ([]alert.Alert, error) {
+	list := slices.DeleteFunc(am.alerts.List.List(), func(a alert.Alert) bool { return a.ID != id && a.Details.ClientID != id })
+	if len(list) == 0 || id == "" { // most alerts have no ClientID
+		return nil, api.Errorf(api.NotFound, "alert %q: not known; list alerts with: bulkhead alerts", id)
+	}
+	if len(subjects) == 0 {
+		return list, nil
+	}
+	for _, s := range subjects {
+		if !slices.ContainsFunc(list, func(a alert.Alert) bool { only := a.Only(s); return len(only.Subjects()) > 0 }) {
+			return nil, api.Errorf(api.NotFound, "alert %s has no connection to %s; it has: %s", id, s, cmp.Or(strings.Join(subjectsOf(list), ", "), "none"))
+		}
+	}
+	for i := range list {
+		list[i] = list[i].Only(subjects...)
+	}
+	return list, nil
 }
 
-// ServersOfAlert returns an error if a server is not part of the alert.
-func ServersOfAlert(id string, servers []string, list []alert.Alert) error {
-	var known []string
-	for _, a := range list {
-		for _, e := range EdgesOf(&a) {
-			known = append(known, e.Server)
-			if e.Name != "" {
-				known = append(known, e.Name)
-			}
-		}
+func subjectsOf(list []alert.Alert) (out []string) {
+	for i := range list {
+		out = append(out, list[i].Subjects()...)
 	}
-	slices.Sort(known)
-	known = slices.Compact(known)
-	for _, s := range servers {
-		if len(known) > 0 && !slices.Contains(known, s) {
-			return api.Errorf(api.NotFound, "alert %s has no connection to %s; its servers are %s", id, s, strings.Join(known, ", "))
-		}
-	}
-	return nil
+	slices.Sort(out)
+	return slices.Compact(out)
 }
 
 // ConnectionOf returns the connection of an alert edge between two peers.

@@ -2,6 +2,8 @@ package alerting
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
@@ -36,9 +38,9 @@ func (am *Manager) RememberChange(p *desired.Plan) {
 	c := &lastChange{before: evaluated{p.Before, p.ModesBefore}, at: now}
 	at := now.Local().Format("Jan _2 15:04")
 	if g := p.Change.Generation; g == nil {
-		c.name = "a change of policies in the Kubernetes API, " + at
+		c.name = "a change of policies in the Kubernetes API, " + at + alert.ToUndo + ": kubectl bulkhead policy rollback, with a number from kubectl bulkhead policy history)"
 		if len(p.Diff) == 0 {
-			c.name = "a change of mode labels in the Kubernetes API, " + at
+			c.name = "a change of mode labels in the Kubernetes API, " + at + alert.ToUndo + ", restore the label or annotation)"
 		}
 	} else if c.generation = g.Number; p.Cause == desired.CauseFiles { // which a rollback does not change
 		c.name = fmt.Sprintf("generation %d of %s, %s, by files of policyDir", g.Number, am.cfg.Node, at)
@@ -60,7 +62,7 @@ func (am *Manager) forgetChange() {
 // passedUntil names the latest change if that denies an edge that was seen working before.
 func (am *Manager) passedUntil(c *alert.Case, conn policy.Connection) string {
 	change, is := am.lastChange.Load(), desired.Outcome(c.Decision, c.ClientMode, c.ServerMode)
-	if change == nil || is == policy.Allow || c.Worked.IsZero() || c.Worked.After(change.at) {
+	if change == nil || is == policy.Allow || c.Worked.IsZero() || c.Worked.After(change.at) || blocked(c.Decision) {
 		return ""
 	}
 	state := am.desired.Snapshot()
@@ -69,4 +71,11 @@ func (am *Manager) passedUntil(c *alert.Case, conn policy.Connection) string {
 		return ""
 	}
 	return change.name
+}
+
+// blocked reports whether "alerts block" denies a connection. Rolling that back would readmit an attacker.
+func blocked(d policy.Decision) bool {
+	return slices.ContainsFunc([]policy.SideDecision{d.Egress, d.Ingress}, func(side policy.SideDecision) bool {
+		return side.Verdict != policy.Allow && side.Rule != "" && strings.HasPrefix(side.By.Name, BlockPrefix)
+	})
 }

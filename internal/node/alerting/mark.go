@@ -8,34 +8,30 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // MarkAlert acknowledges or mutes an alert, or learns its connections.
 func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMarked, error) {
-	list := am.ByID(m.ID)
-	if len(list) == 0 {
-		return api.AlertMarked{}, api.Errorf(api.NotFound, "alert %q: not known; list alerts with: bulkhead alerts", m.ID)
+	if m.Ack {
+		am.Reevaluate() // an acknowledgement often follows the change that allowed the alert
+	}
+	list, err := am.Select(m.ID, m.Servers)
+	if err != nil {
+		return api.AlertMarked{}, err
 	}
 	if len(m.Message) > change.MaxMessage {
 		return api.AlertMarked{}, api.Errorf(api.BadRequest, "message of %d bytes, limit %d", len(m.Message), change.MaxMessage)
 	}
-	if err := ServersOfAlert(m.ID, m.Servers, list); err != nil {
-		return api.AlertMarked{}, err
-	}
 	if m.Learn {
-		am.learnAlerts(ctx, list, m.Servers)
-	}
-	for _, a := range list {
-		others := func(e alert.Edge) bool { return !ToOneOf(m.Servers, e) }
-		m.Ack = m.Ack && !slices.ContainsFunc(EdgesOf(&a), others)
+		am.learnAlerts(ctx, list)
 	}
 	if m.Mute != nil {
 		am.alerts.List.Mute(m.ID, *m.Mute)
 	}
-	if m.Ack {
-		am.Reevaluate() // who allows an alert acknowledges it next
+	if m.Ack = m.Ack && am.coversAll(m); m.Ack {
 		am.alerts.List.Ack(m.ID)
 	}
 	am.delivery.Refresh()
@@ -61,34 +57,41 @@ func markText(m api.AlertMark) string {
 	return text
 }
 
-// ByID lists the alerts with an ID, which may be that of one client within an incident.
-func (am *Manager) ByID(id string) (out []alert.Alert) {
-	if id == "" { // most alerts have no ClientID
-		return nil
-	}
-	for _, a := range am.alerts.List.List() {
-		if a.ID == id || a.Details.ClientID == id {
-			out = append(out, a)
-		}
-	}
-	return out
+// coversAll reports whether a mark leaves no subject of its alerts open.
+func (am *Manager) coversAll(m api.AlertMark) bool {
+	all, _ := am.Select(m.ID, nil)
+	return len(m.Servers) == 0 || !slices.ContainsFunc(all, func(a alert.Alert) bool {
+		only := a.Only(m.Servers...)
+		open := slices.ContainsFunc(EdgesOf(&a), func(e alert.Edge) bool { return e.Passed.IsZero() })
+		return (open || len(EdgesOf(&a)) == 0) && slices.ContainsFunc(a.Subjects(), func(s string) bool { return !slices.Contains(only.Subjects(), s) })
+	})
 }
 
-// learnAlerts adds the edges that no policy denies to the baselines, and accepts those that are held for review.
-func (am *Manager) learnAlerts(ctx context.Context, list []alert.Alert, servers []string) {
-	yes, known := am.observer.Decision(ctx, true), am.observer.AllEdges().Edges()
+// learnAlerts accepts the changes and edges of alerts, so that baselines and generated policies include them.
+func (am *Manager) learnAlerts(ctx context.Context, list []alert.Alert) {
+	known := am.observer.AllEdges().Edges()
+	var accepted []flow.Key
 	for _, a := range list {
-		if len(servers) == 0 && len(a.Details.Changes) > 0 {
+		if len(a.Details.Changes) > 0 {
 			am.setup.Accept(a.Client.Service, a.Details.Changes)
 		}
 		for _, e := range EdgesOf(&a) {
-			is := edgeOfAlert(known, &a, e)
-			if is == nil || e.Verdict != policy.Allow || !ToOneOf(servers, e) {
-				continue
+			if is := edgeOfAlert(known, &a, e); is != nil && am.acceptable(is, e) {
+				accepted = append(accepted, is.Key)
 			}
-			am.observer.AcceptEdge(is, yes)
 		}
 	}
+	am.observer.Accept(ctx, accepted)
+}
+
+// acceptable reports whether accepting a learned edge generates a rule for the alert's connection and no broader one.
+func (am *Manager) acceptable(learned *flow.Edge, e alert.Edge) bool {
+	for _, end := range []flow.End{learned.Client, learned.Server} {
+		if e.Verdict != policy.Allow && end == (flow.End{}) || end.Addr.IsValid() && am.index.LastOwner(end.Addr, e.Last) != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // AckDecided acknowledges the learning alerts of a client after all of its held edges have been decided.

@@ -92,11 +92,11 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 	if r.Client == "" || r.Server == "" && (r.Protocol != "" || r.Port != 0) {
 		return api.Review{}, api.Errorf(api.BadRequest, "want only a client, to select all of its held edges, or client, server, protocol and port")
 	}
-	decision := ob.Decision(ctx, r.Decision == "accept")
+	decision := ob.decision(ctx, r.Decision == "accept")
 	out := api.Review{Held: []api.HeldEdge{}}
 	var changes []api.AuditChange
 	for _, e := range ob.Evidence(ctx).decidable(r) {
-		if !ob.Graph.Decide(e.Key, decision) {
+		if !ob.decide(e.Key, decision) {
 			return out, api.Errorf(api.Internal, "%s: the graph is full; the decision was not recorded", e.Key)
 		}
 		before := heldRow(&e)
@@ -104,9 +104,6 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 		after := heldRow(&e)
 		out.Held = append(out.Held, after)
 		changes = append(changes, api.AuditChange{Name: e.Key.String(), Before: before.State, After: after.State})
-		if decision.Accepted {
-			ob.Baseline.Accept(e.Key, decision.At)
-		}
 	}
 	if len(out.Held) == 0 {
 		what := "no edge of " + r.Client
@@ -124,17 +121,28 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 	return out, nil
 }
 
-func (ob *Observer) Decision(ctx context.Context, accepted bool) flow.Decision {
+func (ob *Observer) decision(ctx context.Context, accepted bool) flow.Decision {
 	var who store.Generation
 	auditing.SetAuthor(ctx, &who)
 	return flow.Decision{Accepted: accepted, At: ob.now().UTC(), By: who.Who}
 }
 
-// AcceptEdge adds an edge to the baseline, and records the decision if the edge is held for review.
-func (ob *Observer) AcceptEdge(e *flow.Edge, yes flow.Decision) {
-	if e.Held != "" {
-		ob.Graph.Decide(e.Key, yes)
+// Accept records that the user has allowed edges.
+func (ob *Observer) Accept(ctx context.Context, keys []flow.Key) {
+	yes := ob.decision(ctx, true)
+	for _, k := range keys {
+		ob.decide(k, yes)
 	}
-	ob.Baseline.Accept(e.Key, yes.At)
+	ob.ReviewNow()
 	ob.markDirty()
+}
+
+// decide records a decision and reports whether the graph had room for it.
+func (ob *Observer) decide(k flow.Key, d flow.Decision) bool {
+	// The first entry of a baseline would make all other edges of its service new.
+	untaught := func(end flow.End) bool { return end.Kind == identity.Pod && !ob.Baseline.Taught(end.Service) }
+	if d.Accepted && !untaught(k.Client) && !untaught(k.Server) {
+		ob.Baseline.Accept(k, d.At)
+	}
+	return ob.Graph.Decide(k, d)
 }

@@ -25,11 +25,8 @@ import (
 
 // AlertChange computes the rules that would allow or deny the connections of an alert. It changes nothing.
 func (q *Service) AlertChange(_ context.Context, r api.AlertChangeRequest) (api.AlertChange, error) {
-	list := q.alerting.ByID(r.ID)
-	if len(list) == 0 {
-		return api.AlertChange{}, api.Errorf(api.NotFound, "alert %q: not known; list alerts with: bulkhead alerts", r.ID)
-	}
-	if err := alerting.ServersOfAlert(r.ID, r.Servers, list); err != nil {
+	list, err := q.alerting.Select(r.ID, r.Servers)
+	if err != nil {
 		return api.AlertChange{}, err
 	}
 	now := q.desired.Snapshot().WithoutQuarantines()
@@ -37,18 +34,16 @@ func (q *Service) AlertChange(_ context.Context, r api.AlertChangeRequest) (api.
 	c := alertChange{index: q.index, state: now, view: now.View, set: rules.Set, id: r.ID}
 	c.past = c.view.Past(q.now())
 	for _, a := range list {
-		if r.Allow && len(r.Servers) == 0 {
+		if r.Allow {
 			for _, change := range a.Details.Changes {
 				c.out.Learn = append(c.out.Learn, "in "+a.Client.Service+": "+change)
 			}
 		}
 		for _, e := range alerting.EdgesOf(&a) {
-			if alerting.ToOneOf(r.Servers, e) {
-				c.edge(&a, e, r.Allow)
-			}
+			c.edge(&a, e, r.Allow)
 		}
 	}
-	if r.Allow && len(r.Servers) == 0 {
+	if r.Allow {
 		if err := c.grant(list); err != nil {
 			return c.out, err
 		}
@@ -119,9 +114,6 @@ func (c *alertChange) note(format string, args ...any) {
 	}
 }
 
-// blockPrefix is followed by an alert ID in the name of a policy that blocks its connections.
-const blockPrefix = "block-"
-
 // edge adds the rules that one connection needs at each end.
 func (c *alertChange) edge(a *alert.Alert, e alert.Edge, allow bool) {
 	clients, err1 := c.all(alerting.EndOfAlert(a), 0)
@@ -174,7 +166,7 @@ func (c *alertChange) edge(a *alert.Alert, e alert.Edge, allow bool) {
 			c.deny(end.dir, end.subject.Workload, end.other, e)
 			return // either end is enough
 		case end.is.Verdict == policy.Allow:
-		case end.is.By.Name == blockPrefix+c.id:
+		case end.is.By.Name == alerting.BlockPrefix+c.id:
 			c.note("%s: blocked by %s; to unblock it: bulkhead policy delete %s/%s", name, end.is.By, end.is.By.Namespace, end.is.By.Name)
 		case end.is.Rule != "":
 			c.note("%s: rule %s denies it; edit that rule manually", name, end.is.Rule)
@@ -232,7 +224,7 @@ func takesRules(p *policy.Policy, dir policy.Direction) bool {
 
 // deny creates a policy that denies and isolates nothing.
 func (c *alertChange) deny(dir policy.Direction, w *identity.Workload, other identity.Peer, e alert.Edge) {
-	to := policy.Policy{Kind: policy.KindPolicy, Namespace: w.Namespace, Name: blockPrefix + c.id, Spec: policy.Spec{PodSelector: c.selecting(w)}}
+	to := policy.Policy{Kind: policy.KindPolicy, Namespace: w.Namespace, Name: alerting.BlockPrefix + c.id, Spec: policy.Spec{PodSelector: c.selecting(w)}}
 	if e.Name != "" { // only what is allowed may be named so
 		e.Name = ""
 	}

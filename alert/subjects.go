@@ -1,0 +1,88 @@
+package alert
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+// maxPinned is the number of subjects that a command in an advice may list. A sentence names no more.
+const maxPinned = maxNamed + 1
+
+// Subjects names the parts of an alert that "bulkhead alerts allow" can still allow: connections ("shop/db:TCP/5432"),
+// source addresses ("source:10.0.0.9") and changes of the network setup ("change:4kq2zt"). A command that lists
+// them does not affect events that join the alert later.
+func (a *Alert) Subjects() (out []string) {
+	if a.Details == nil {
+		return nil
+	}
+	add := func(subject string) {
+		if !slices.Contains(out, subject) {
+			out = append(out, subject)
+		}
+	}
+	if a.allowable() {
+		for _, e := range a.Details.current() {
+			add(e.subject(serverName(e)))
+		}
+	}
+	for _, f := range a.Details.Frames {
+		if f.Kind != OtherFrame {
+			add(f.subject())
+		}
+	}
+	for _, change := range a.Details.Changes {
+		add(changeSubject(change))
+	}
+	return out
+}
+
+// Only returns a copy of the alert with just the named subjects. The name of a server stands for all of its ports.
+func (a *Alert) Only(subjects ...string) Alert {
+	if a.Details == nil {
+		return *a
+	}
+	out := a.copied()
+	omitted := func(names ...string) bool {
+		return !slices.ContainsFunc(names, func(name string) bool { return name != "" && slices.Contains(subjects, name) })
+	}
+	d := out.Details
+	d.Edges = slices.DeleteFunc(d.Edges, func(e Edge) bool {
+		return !a.allowable() || omitted(e.Server, e.Name, e.subject(e.Server), e.subject(serverName(e)))
+	})
+	d.Frames = slices.DeleteFunc(d.Frames, func(f Frame) bool { return omitted(f.subject()) })
+	d.Changes = slices.DeleteFunc(slices.Clone(d.Changes), func(change string) bool { return omitted(changeSubject(change)) })
+	return out
+}
+
+// allowable reports whether the edges of the alert can be allowed or blocked by command.
+func (a *Alert) allowable() bool { return a.Kind == DeniedBy || a.Kind == NewEdge }
+
+func (e Edge) subject(server string) string {
+	return fmt.Sprintf("%s:%s/%d", server, e.Protocol, e.Port)
+}
+
+func (f Frame) subject() string {
+	if f.Many {
+		return "source:outside"
+	}
+	return "source:" + f.Source.String()
+}
+
+func changeSubject(change string) string { return "change:" + hashOf(change, 6) }
+
+// pinCommands limits the commands in the advice to the present subjects. If there are too many to list, the advice
+// refers to the command that shows them.
+func (a *Alert) pinCommands() {
+	subjects, args := a.Subjects(), a.ID
+	for _, s := range subjects {
+		args += " " + quote.Shell(s)
+	}
+	allow, block := "alerts allow "+args, "alerts block "+args
+	if len(subjects) > maxPinned {
+		allow, block = "alerts show "+a.ID, "alerts show "+a.ID
+	}
+	a.Advice = strings.NewReplacer("alerts allow "+a.ID, allow, "alerts block "+a.ID, block).Replace(a.Advice)
+}
