@@ -14,7 +14,7 @@ import (
 
 // components lists the packages under internal/node. Each may import only those before it.
 var components = []string{
-	"health", "routine", "telemetry", "version", "heaplimit", "feed", "lastgood", "archive", "fanout",
+	"health", "routine", "telemetry", "version", "heaplimit", "feed", "lastgood", "learned", "fanout",
 	"config", "store", "auditing", "procinfo", "hostnet", "delivery",
 	"desired",
 	"netsetup",

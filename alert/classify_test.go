@@ -201,7 +201,7 @@ func TestJudge(t *testing.T) {
 			func(s *scene) { s.baseline.Lock(identity.Service{Namespace: "shop", Name: "db"}, morning) },
 			func(s *scene) Case { return s.seen(policy.Ingress, evil, db, identity.TCP, 22, policy.Allow) },
 			"medium new-edge shop/evil → shop/db allow: shop/evil-1 called shop/db on TCP/22, which no workload of shop/evil did while shop/db was learning; no policy denies it and it was let through [baseline shop/db]\n" +
-				"  if this is expected: bulkhead alerts allow " + idOf("shop/web") + "; if not: bulkhead alerts block " + idOf("shop/web")},
+				"  if this is expected: bulkhead alerts allow " + idOf("shop/evil") + "; if not: bulkhead alerts block " + idOf("shop/evil")},
 
 		{"the very first connection to a new outside address", "",
 			func(s *scene) { s.baseline.Lock(identity.Service{Namespace: "shop", Name: "web"}, morning) },

@@ -68,9 +68,10 @@ type nameSpan struct {
 	ttlEnd  time.Time
 	until   time.Time // ttlEnd, or later if the address was used after it
 	pattern string
-	query   string // whose last answer contains the pair; empty if it was replaced
-	lastUse uint64 // Names.clock at the last answer or use
-	used    bool   // had an open connection at the last Sweep
+	aliases []string // that the name led to in its last answer; not stored
+	query   string   // whose last answer contains the pair; empty if it was replaced
+	lastUse uint64   // Names.clock at the last answer or use
+	used    bool     // had an open connection at the last Sweep
 }
 
 // NewNames returns an empty Names.
@@ -140,6 +141,9 @@ func (n *Names) Learn(a Answer, opens func(netip.Addr) bool, now time.Time) []ne
 			case x.Addr.IsValid() && (opens == nil || opens(x.Addr)):
 				query := queryOf(a.Names[0], x.Addr, a.hints)
 				touched = append(touched, n.addLocked(namePair{name, x.Addr}, pattern, query, now.Add(clampTTL(x.TTL)))...)
+				if p := n.pairs[namePair{name, x.Addr}]; p != nil && depth == 0 && x.Owner < len(a.Names) {
+					p.aliases = a.Names[1 : x.Owner+1]
+				}
 			case depth == 0:
 				n.stats.Outside++
 			}
@@ -183,6 +187,17 @@ func (n *Names) Of(a netip.Addr) []string {
 		out = append(out, p.name)
 	}
 	slices.Sort(out)
+	return out
+}
+
+// Lookups returns each name of an address followed by the aliases that it led to, sorted by name.
+func (n *Names) Lookups(a netip.Addr) (out [][]string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, p := range n.byAddr[a] {
+		out = append(out, append([]string{p.name}, p.aliases...))
+	}
+	slices.SortFunc(out, slices.Compare)
 	return out
 }
 

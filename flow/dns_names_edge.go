@@ -1,6 +1,7 @@
 package flow
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -12,15 +13,18 @@ type DNSName string
 // Compare orders names.
 func (n DNSName) Compare(o DNSName) int { return strings.Compare(string(n), string(o)) }
 
-// NameList is the names of an edge to one host; of many hosts folded to one edge it gives none, since not
-// all of them have each.
-func (e *Edge) NameList() []string {
-	if e.Server.Kind != identity.World || e.Server == (End{}) {
+// NameList returns the names and aliases that led to the server, its own name first. It is empty for many hosts that
+// were merged into one edge, because no name applies to all of them.
+func (e *Edge) NameList() (out []string) {
+	if e.Server.Kind != identity.World && e.Server.Kind != identity.Network || e.Server == (End{}) {
 		return nil
 	}
-	var out []string
 	for _, it := range e.Names.Items {
-		out = append(out, string(it.What))
+		if name := string(it.What); name == e.Server.Name {
+			out = slices.Insert(out, 0, name)
+		} else {
+			out = append(out, name)
+		}
 	}
 	return out
 }

@@ -18,7 +18,7 @@ type Limits struct {
 	WorldNames int // hosts of the world known by name, likewise: 64
 	Workloads  int // workloads named per end of an edge: 16
 	VIPs       int // virtual addresses named per edge: 4
-	Names      int // DNS names kept per edge to an address of the world: 4
+	Names      int // DNS names kept per edge, with aliases: 8
 	Backends   int // services and ports behind one virtual address: 16
 }
 
@@ -34,7 +34,7 @@ func (l Limits) withDefaults() Limits {
 	set(&l.WorldNames, 64)
 	set(&l.Workloads, 16)
 	set(&l.VIPs, 4)
-	set(&l.Names, 4)
+	set(&l.Names, 8)
 	set(&l.Backends, 16)
 	return l
 }
@@ -114,6 +114,12 @@ func (g *Graph) Observe(r Record, client, server identity.Peer, backends []ident
 // ObserveNamed is Observe for a client that knew the server by DNS names: an edge to a host of the world is
 // one of its name, whatever address that has. Where there are several names, each gets its edge.
 func (g *Graph) ObserveNamed(r Record, client, server identity.Peer, backends []identity.Backend, names []string) (Sighting, bool) {
+	return g.ObserveLookups(r, client, server, backends, slices.Collect(slices.Chunk(names, 1)))
+}
+
+// ObserveLookups is like ObserveNamed for the result of [Names.Lookups]. The edge of a lookup is that of its first name
+// outside the cluster, and keeps all of its names, because a rule for any of them allows it.
+func (g *Graph) ObserveLookups(r Record, client, server identity.Peer, backends []identity.Backend, lookups [][]string) (Sighting, bool) {
 	if r.Event != NewConnection && r.Event != Denied && r.Event != Usage {
 		return Sighting{}, false
 	}
@@ -131,7 +137,8 @@ func (g *Graph) ObserveNamed(r Record, client, server identity.Peer, backends []
 	if server.Kind == identity.VIP {
 		via = dialled(&r, server)
 	}
-	if keys := g.namedLocked(key, names); len(keys) > 0 {
+	defer g.noteNamesLocked(key, lookups, r.Time)
+	if keys := g.namedLocked(key, lookups); len(keys) > 0 {
 		return g.observeNames(&r, key, keys, client, server)
 	}
 	return g.foldLocked(&r, key, client, server, via)

@@ -3,8 +3,10 @@ package flow
 import (
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // group is the edges that differ only in a host of the world. When there are too many they are folded to
@@ -98,14 +100,13 @@ func (g *Graph) foldGroupLocked(wide Key, grp *group) *node {
 // namedLocked gives the keys of an edge to a host of the world that the client knows by names. Where none
 // is known, since the answer was not read yet or was read by a former workload, one counts that had the
 // address before.
-func (g *Graph) namedLocked(addr Key, names []string) (out []Key) {
+func (g *Graph) namedLocked(addr Key, lookups [][]string) (out []Key) {
 	if addr.Server.Kind != identity.World {
 		return nil
 	}
 	k := addr
-	for _, name := range names {
-		if isOutsideName(name) && len(out) < g.lim.Names {
-			k.Server = End{Kind: identity.World, Name: name}
+	for _, names := range lookups {
+		if k.Server = hostOf(names); k.Server.Name != "" && len(out) < maxHostNames && !slices.Contains(out, k) {
 			out = append(out, k)
 		}
 	}
@@ -120,13 +121,51 @@ func (g *Graph) namedLocked(addr Key, names []string) (out []Key) {
 	return out
 }
 
-// observeNames records a connection to a host of the world for each name that the client knows it by.
-func (g *Graph) observeNames(r *Record, addr Key, keys []Key, client, server identity.Peer) (Sighting, bool) {
+// maxHostNames limits the edges that one connection gets for the names of its address.
+const maxHostNames = 4
+
+// hostOf returns the host that a lookup leads to, or the zero End if all of its names belong to the cluster.
+func hostOf(names []string) End {
+	if i := slices.IndexFunc(names, isOutsideName); i >= 0 {
+		return End{Kind: identity.World, Name: names[i]}
+	}
+	return End{}
+}
+
+// noteNamesLocked adds the names of each lookup to its edge. addr is the key without a name.
+func (g *Graph) noteNamesLocked(addr Key, lookups [][]string, at time.Time) {
+	for _, names := range lookups {
+		k := addr
+		if host := hostOf(names); k.Server.Kind == identity.World && host.Name != "" {
+			k.Server = host
+		} else if k.Server.Kind != identity.Network {
+			continue
+		}
+		for _, name := range names {
+			if n := g.edges[k]; n != nil && n.Names.note(DNSName(name), at, g.lim.Names) {
+				g.news++
+				g.markLocked(n)
+			}
+		}
+	}
+}
+
+// observeNames records a connection to an outside host for each name that the client knows it by.
+func (g *Graph) observeNames(r *Record, addr Key, keys []Key, client, server identity.Peer) (first Sighting, ok bool) {
 	g.renameLocked(addr, keys[0])
-	first, ok := g.foldLocked(r, keys[0], client, server, Dialled{})
-	for _, k := range keys[1:] {
-		s, folded := g.foldLocked(r, k, client, server, Dialled{})
-		first.More, first.New, ok = append(first.More, k), first.New || s.New, ok || folded
+	// The kernel logs an address and port once a minute, so a call by a second name may only appear in the counters.
+	repeated := r.Event == Usage && r.Count > 0 && slices.ContainsFunc(keys, func(k Key) bool { return g.edges[k] != nil && g.edges[k].Allowed() })
+	for i, k := range keys {
+		record := *r
+		if at, _ := g.placeLocked(k); repeated && g.edges[at] == nil {
+			record.Event, record.Verdict = NewConnection, policy.Allow
+		}
+		s, folded := g.foldLocked(&record, k, client, server, Dialled{})
+		if ok = ok || folded; i == 0 {
+			first = s
+		} else {
+			first.More, first.New = append(first.More, k), first.New || s.New
+		}
 	}
 	return first, ok
 }

@@ -99,9 +99,12 @@ func currentTargets(v *identity.View, e *Edge) (out []target) {
 	return out
 }
 
-// Fragile reports whether the edge leads to an outside address for which no DNS lookup was seen. A rule for it
-// stops working when the host moves.
+// Fragile reports whether a rule for the edge names an outside address that may move: that of a client, such as a load
+// balancer, or that of a server for which no DNS lookup was seen.
 func (e *Edge) Fragile() bool {
+	if e.Client.Kind == identity.World {
+		return e.Client.Addr.IsGlobalUnicast() && !isPublic(e.Client.Addr)
+	}
 	a := e.Server.Addr
 	return e.Server.Kind == identity.World && a.IsGlobalUnicast() && !metadata[a] && len(e.Names.Items) == 0 && e.Port != 53
 }

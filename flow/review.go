@@ -60,8 +60,8 @@ type Probe struct {
 // and rare must. So nothing is held for being rare or late alone: it is held for the way in which it was
 // called, and for the company it came in. Each rule needs more than one thing to be odd.
 //
-// It depends on the edges and the view alone, not on their order; v may be nil. Decisions are not looked
-// at, see [Edge.Allowed].
+// It depends on the edges and the view alone, not on their order; v may be nil. Decisions matter only
+// within a [Pool]; see [Edge.Allowed].
 func Review(edges []Edge, v *identity.View) (held map[Key]string, probes []Probe) {
 	r := newReviewer(edges, v)
 	held = make(map[Key]string)
@@ -98,6 +98,12 @@ func (r *reviewer) reason(e *Edge) string {
 	}
 	if n := r.ports[pair{e.Client, e.Server}]; n >= scanPorts {
 		return fmt.Sprintf("scan-like: %s called %d or more ports of %s", e.Client, n/scanPorts*scanPorts, e.Server)
+	}
+	if t := r.transfers[e.Key]; t != nil {
+		if t.accepted && e.Decision.At.IsZero() {
+			return "" // a further port of an accepted pool
+		}
+		return t.Reason()
 	}
 	if e.habitual() {
 		return "" // workloads do it when they start, or several do it

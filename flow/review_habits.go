@@ -21,6 +21,7 @@ type reviewer struct {
 	probes   map[Member]*Probe
 	met      relations
 
+	transfers  map[Key]*transferPool
 	clustered  map[End]bool  // stateful sets
 	viaService map[pair]bool // the client calls the server through a Service
 }
@@ -43,7 +44,7 @@ type habits struct {
 
 func newReviewer(edges []Edge, v *identity.View) *reviewer {
 	r := &reviewer{byClient: map[End][]*Edge{}, callers: map[End]map[string]bool{}, ports: map[pair]int{}, asks: map[pair]bool{}, fronted: map[target]bool{}, since: map[End]time.Time{},
-		habits: map[End]habits{}, probes: map[Member]*Probe{}, met: relationsOf(edges), clustered: map[End]bool{}, viaService: map[pair]bool{}}
+		habits: map[End]habits{}, probes: map[Member]*Probe{}, met: relationsOf(edges), clustered: map[End]bool{}, viaService: map[pair]bool{}, transfers: map[Key]*transferPool{}}
 	if v != nil {
 		for _, w := range v.Workloads {
 			if w.IsStateful() {
@@ -67,7 +68,7 @@ func newReviewer(edges []Edge, v *identity.View) *reviewer {
 			r.byClient[e.Client] = append(r.byClient[e.Client], e)
 		}
 		if e.Count() > 0 && !e.Protocol.IsICMP() {
-			if e.Port < ephemeralFirst || e.AtServer.Allowed == 0 { // a listener on a dynamic port is no sign of a scan
+			if countsAsScan(e) {
 				r.ports[pair{e.Client, e.Server}]++
 			}
 			if len(e.VIPs.Items) > 0 {
@@ -90,8 +91,12 @@ func newReviewer(edges []Edge, v *identity.View) *reviewer {
 		r.all.bare += h.bare
 		r.findProbes(client.Service, list)
 	}
+	r.findTransfers(edges)
 	return r
 }
+
+// countsAsScan excludes answered calls to ephemeral ports, which are no sign of a scan.
+func countsAsScan(e *Edge) bool { return e.Port < ephemeralFirst || e.AtServer.Allowed == 0 }
 
 // unset is before which no clock is right: a machine without a battery starts in 1970.
 var unset = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -104,7 +104,8 @@ type suggester struct {
 	closed  map[policy.Direction][]identity.Service // since nothing was seen
 	without []string                                // services without a policy, and why
 	lost    []string                                // what was seen and cannot be written
-	fragile []string                                // edges with addresses that may move
+	fragile []string                                // edges to addresses without a name
+	movable []string                                // edges from private addresses
 	alerted []string                                // edges that only mode alert lets pass
 	held    int                                     // edges that wait for a person's decision
 }

@@ -140,14 +140,17 @@ func TestDayTwo(t *testing.T) {
 				h.owned(10, "", "rmi", "app=rmi")
 				h.owned(11, "", "grpc", "app=grpc", 50051)
 				h.owned(12, "", "bare", "app=bare")
+				h.owned(13, "", "bare", "app=bare")
+				h.owned(14, "", "worker", "app=worker")
 				h.owned(20, "", "web", "app=web")
 				h.tcp(20, podAddr(10), 41234)
 				h.now = h.now.Add(time.Hour)
 				h.tcp(20, podAddr(10), 35001)
 				h.tcp(20, podAddr(11), 50051)
 				h.tcp(20, podAddr(12), 50051)
-				h.tcp(20, podAddr(12), 50052)
-			}, inferred: []call{{20, 10, 60000}}, deny: []call{{20, 10, 8080}, {20, 11, 50053}, {20, 12, 50053}}},
+				h.tcp(20, podAddr(13), 50051)
+				h.tcp(20, podAddr(14), 41647)
+			}, inferred: []call{{20, 10, 60000}, {20, 14, 39181}}, deny: []call{{20, 10, 8080}, {11, 14, 39181}, {20, 11, 50053}, {20, 12, 50053}}},
 	} {
 		for _, o := range []Options{{}, {Format: Kubernetes}, {ObservedOnly: true}} {
 			t.Run(fmt.Sprint(tt.name, " ", o.Format, " ", o.ObservedOnly), func(t *testing.T) {

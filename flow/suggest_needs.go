@@ -17,6 +17,7 @@ var everyPod = End{Kind: identity.Pod}
 type need struct {
 	peer     End             // End{}: everybody (ingress) or the internet (egress)
 	selector identity.Labels // replaces the peer's own selector
+	written  *policy.Peer    // replaces the peer altogether
 	ports    []ports         // sorted; without ports and span: all
 	span     portRange       // instead of ports
 	inferred string          // why it is allowed beyond what was observed
@@ -95,7 +96,9 @@ func (s *suggester) addEdges(set needSet, svc identity.Service, dir policy.Direc
 				end = nodes[p]
 			}
 			k := needKey{peer: end, span: dynamic.portRange, inferred: cmp.Or(inferred, dynamic.reason)}
-			if e.acceptedUnseen() {
+			if e.acceptedUnseen() && e.Client == apiServer {
+				k.inferred = "the API server is a declared client, or may have called it from the pod's own node."
+			} else if e.acceptedUnseen() {
 				k.inferred = "declared in a manifest and accepted in review."
 			}
 			var selector identity.Labels

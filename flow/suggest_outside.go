@@ -33,6 +33,9 @@ func (s *suggester) peerEnds(e *Edge, dir policy.Direction, few func(*Edge) bool
 		}
 		return []End{end}
 	}
+	if isOutsideName(end.Name) {
+		return []End{end}
+	}
 	var out []End
 	for _, name := range e.NameList() {
 		if isOutsideName(name) {

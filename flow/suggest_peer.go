@@ -19,6 +19,9 @@ import (
 // peersOf writes a peer, seen from a policy of svc. No peers and no remark: everybody. No peers with a
 // remark: it cannot be written, and why. Peers with a remark: what they mean beyond what was seen.
 func (s *suggester) peersOf(svc identity.Service, n need, dir policy.Direction) ([]policy.Peer, string) {
+	if n.written != nil {
+		return []policy.Peer{*n.written}, ""
+	}
 	switch n.peer.Kind {
 	case identity.Pod:
 		if n.peer != everyPod {
@@ -50,6 +53,9 @@ func (s *suggester) peersOf(svc identity.Service, n need, dir policy.Direction) 
 	switch {
 	case n.peer.Name != "":
 		return s.hostPeer(n)
+	case n.peer.Addr.IsValid() && n.fragile && dir == policy.Ingress:
+		s.movable = append(s.movable, fmt.Sprintf("%s → %s", n.peer, svc))
+		return blocks(single([]netip.Addr{n.peer.Addr})), "Fragile: this rule breaks if a client gets another address, as load balancers do; consider its subnet."
 	case n.peer.Addr.IsValid() && n.fragile:
 		s.fragile = append(s.fragile, fmt.Sprintf("%s → %s", svc, n.peer))
 		return blocks(single([]netip.Addr{n.peer.Addr})), "Fragile: no DNS lookup was seen, so this rule breaks if the host moves."

@@ -21,7 +21,7 @@ func (s *suggester) side(svc identity.Service, dir policy.Direction) (rules []po
 	others := s.withoutMembers(needs, members)
 	rules, lost = s.rules(svc, dir, others)
 	silent = len(rules) == 0 && len(others) == len(needs)
-	inferred, _ := s.rules(svc, dir, append(members, s.replyNeeds(svc, dir, needs)...))
+	inferred, _ := s.rules(svc, dir, slices.Concat(members, s.replyNeeds(svc, dir, needs), s.operatorNeeds(svc, dir, needs)))
 	return append(rules, inferred...), silent, s.unsaid(svc, dir) || lost
 }
 

@@ -36,6 +36,9 @@ func (s *suggester) summary(list []Suggestion) []string {
 	if len(s.fragile) > 0 {
 		out = append(out, fmt.Sprintf("Fragile, allowed by address: %s. If the client uses a name, restart it and generate again.", strings.Join(slices.Compact(s.fragile), ", ")))
 	}
+	if len(s.movable) > 0 {
+		out = append(out, fmt.Sprintf("Fragile, clients allowed by address: %s. If they can move, allow their subnet.", firstOf(s.movable)))
+	}
 	if s.held > 0 {
 		out = append(out, fmt.Sprintf("Held for review and not allowed: %d, see bulkhead review.", s.held))
 	}

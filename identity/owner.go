@@ -12,6 +12,7 @@ var (
 	replicaSuffix = regexp.MustCompile(`-[bcdfghjklmnpqrstvwxz2456789]{6,10}-[bcdfghjklmnpqrstvwxz2456789]{5}$`)
 	randomSuffix  = regexp.MustCompile(`-[bcdfghjklmnpqrstvwxz2456789]{5}$`)
 	ordinalSuffix = regexp.MustCompile(`-[0-9]{1,4}$`)
+	memberInfix   = regexp.MustCompile(`^(.+)-[0-9]{1,4}(-[a-z].*)$`)
 	// A CronJob's Jobs have the scheduled minute behind their name; others a number, or a random or hashed end.
 	cronSuffix = regexp.MustCompile(`-[0-9]{8,10}$`)
 	runSuffix  = regexp.MustCompile(`-([0-9]{1,14}|[bcdfghjklmnpqrstvwxz2456789]{5,10}|[0-9a-f]{7,40}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$`)
@@ -36,7 +37,7 @@ func ownerName(pod string, o Owner, l Labels) string {
 	name := o.Name
 	switch o.Kind {
 	case "Job":
-		return jobOwner(name)
+		return jobOwner(name, l)
 	case "Node": // a pod of the kubelet's own folder
 		return strings.TrimSuffix(pod, "-"+o.Name)
 	case "ReplicaSet":
@@ -60,7 +61,7 @@ func madeBy(name string, l Labels) string {
 		}
 	}
 	if job := cmp.Or(l["batch.kubernetes.io/job-name"], l["job-name"]); job != "" {
-		return jobOwner(job)
+		return jobOwner(job, l)
 	}
 	if l["statefulset.kubernetes.io/pod-name"] == name {
 		return strip(ordinalSuffix, name)
@@ -131,13 +132,16 @@ func generated(name string) string {
 	return name
 }
 
-// jobOwner is what a Job's runs have in common: the CronJob's name, also of a run that somebody started
-// by hand.
-func jobOwner(job string) string {
-	if words[runSuffix.FindString(job)] {
-		return job
+// jobOwner returns the name that the runs of a Job share: that of its CronJob, also for a manual run. An operator
+// numbers its jobs by member, as in "db-2-join"; the number is dropped if a label names the part before it.
+func jobOwner(job string, l Labels) string {
+	if !words[runSuffix.FindString(job)] {
+		job = strings.TrimSuffix(strip(runSuffix, job), "-manual")
 	}
-	return strings.TrimSuffix(strip(runSuffix, job), "-manual")
+	if m := memberInfix.FindStringSubmatch(job); m != nil && said(m[1], l) {
+		return m[1] + m[2]
+	}
+	return job
 }
 
 // IsStateful reports whether the workload is a member of a stateful set: a pod of a StatefulSet, or one that an

@@ -39,6 +39,8 @@ func TestServiceOfPod(t *testing.T) {
 		{"backup-28912345-k8x2p", Owner{"Job", "backup-28912345"}, Labels{"app": "backup", job: "backup-28912345"}, "backup"},
 		{"backup-manual-w7x-k8x2p", Owner{"Job", "backup-manual-w7xbc"}, Labels{job: "backup-manual-w7xbc"}, "backup"},
 		{"shop-migrate-4-k8x2p", Owner{"Job", "shop-migrate-4"}, Labels{"app": "shop", "job-name": "shop-migrate-4"}, "shop-migrate"},
+		{"pg-2-join-k8x2p", Owner{"Job", "pg-2-join"}, Labels{"db.example.io/cluster": "pg", job: "pg-2-join"}, "pg-join"},
+		{"etl-2-load-k8x2p", Owner{"Job", "etl-2-load"}, Labels{job: "etl-2-load"}, "etl-2-load"},
 		{"build-3f9a2c1-k8x2p", Owner{"Job", "build-3f9a2c1"}, Labels{job: "build-3f9a2c1"}, "build"},
 		{"to-mssql-k8x2p", Owner{"Job", "to-mssql"}, Labels{job: "to-mssql"}, "to-mssql"},
 		// Containers of Compose and of systemd's units.

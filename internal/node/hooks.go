@@ -2,13 +2,16 @@ package node
 
 import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/alerting"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/attach"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/delivery"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/netsetup"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // connect sets up every call that runs against the import order.
@@ -35,6 +38,10 @@ func (n *Node) connect() {
 		Report:           n.Alerting.Report,
 		ProtocolDetected: n.Alerting.ProtocolDetected,
 		Decided:          n.Alerting.AckDecided,
+	})
+	n.Setup.Connect(netsetup.Hooks{
+		IsNew:    n.Observer.IsNew,
+		Enforced: func(s identity.Service) bool { return n.Desired.Snapshot().Modes.Of(s) == policy.Enforce },
 	})
 	n.Alerting.Connect(alerting.Hooks{Preview: n.Query.ComparePlan, Sinks: []alert.Sink{n.Kubernetes}})
 	n.Delivery.Connect(delivery.Hooks{Alerts: n.Alerts.List.List})

@@ -26,9 +26,14 @@ func (c *comparison) risks() []string {
 		if !e.Fragile() || !e.Allowed() {
 			continue
 		}
-		moved := e
-		if moved.Server.Addr = e.Server.Addr.Next(); denies(&moved) && !denies(&e) {
-			out = append(out, e.Key.String()+": no DNS lookup was seen, so the rule breaks if the host moves")
+		moved, why := e, "no DNS lookup was seen, so the rule breaks if the host moves"
+		if e.Client.Addr.IsValid() {
+			moved.Client.Addr, why = e.Client.Addr.Next(), "the rule breaks if the client gets another address, as load balancers do"
+		} else {
+			moved.Server.Addr = e.Server.Addr.Next()
+		}
+		if denies(&moved) && !denies(&e) {
+			out = append(out, e.Key.String()+": "+why)
 		}
 	}
 	if more := len(out) - change.MaxWarnings; more > 0 {

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learned"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 )
@@ -137,7 +138,7 @@ func (c *Member) publishEdges(limit int) {
 		}
 		c.markDirty()
 	}
-	if c.archiveEdges(overflow) {
+	if c.observer.Merge(overflow) {
 		c.edges.overflowed.Store(true)
 	}
 }
@@ -201,13 +202,13 @@ func (c *Member) RemoteEdges() []flow.Edge {
 		}
 	}
 	c.archiveDeparted()
-	fmt.Fprint(&versions, c.observer.Archive.Version())
+	fmt.Fprint(&versions, c.observer.ArchiveVersion())
 	c.edges.mu.Lock()
 	defer c.edges.mu.Unlock()
 	if c.edges.knownOf == versions.String() {
 		return c.edges.known
 	}
-	merged := flow.NewGraph(observe.ClusterLimits)
+	merged := flow.NewGraph(learned.ClusterLimits)
 	for _, owner := range owners {
 		merged.Restore(c.decodeEdges(c.State.Entries(owner, gossip.Edges)))
 	}
@@ -220,7 +221,7 @@ func (c *Member) decodeEdges(entries []gossip.Entry) (out []flow.Edge) {
 	for _, entry := range entries {
 		if e, err := decodeSharedEdge(entry.Value); err != nil || e.Key.ID() != entry.Key {
 			c.log.Debug("edge refused", "edge", entry.Key, "err", err)
-		} else if !c.observer.Archive.Obsolete(&e) {
+		} else if !c.observer.Obsolete(&e) {
 			out = append(out, e)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
@@ -51,7 +50,7 @@ func (c *Member) archiveDeparted() {
 	entries := d.entries
 	d.entries = nil
 	d.mu.Unlock()
-	c.archiveEdges(c.decodeEdges(entries))
+	c.observer.Merge(c.decodeEdges(entries))
 }
 
 // archiveAbsent archives the edges of nodes that are down, except those that a peer has: a peer that never met
@@ -72,15 +71,6 @@ func (c *Member) archiveAbsent(except []string) {
 	c.archiveDeparted()
 }
 
-func (c *Member) archiveEdges(edges []flow.Edge) (changed bool) {
-	before := c.observer.Archive.Version()
-	c.observer.Archive.Add(edges)
-	if changed = c.observer.Archive.Version() != before; changed {
-		c.observer.ArchiveChanged()
-	}
-	return changed
-}
-
 // OfferEdges makes all reachable nodes fetch this node's edges and archive now. The others do so later.
 func (c *Member) OfferEdges(ctx context.Context) {
 	if c == nil {
@@ -97,7 +87,7 @@ func (c *Member) onOffer(ctx context.Context, from string, _ []byte) ([]byte, er
 }
 
 func (c *Member) onArchive(_ context.Context, _ string, request []byte) ([]byte, error) {
-	return c.observer.Archive.Serve(request)
+	return c.observer.ServeArchive(request)
 }
 
 // routineHandover synchronizes with random nodes until ctx ends.

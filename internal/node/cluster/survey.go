@@ -10,8 +10,8 @@ import (
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/archive"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/fanout"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learned"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 )
 
@@ -25,7 +25,7 @@ type edgesRequest struct {
 type edgesResponse struct {
 	Messages [][]byte // for [gossip.State.Receive]
 	Version  gossip.Version
-	Archive  archive.Summary
+	Archive  learned.Summary
 	Report   observe.Report
 }
 
@@ -106,11 +106,7 @@ func (c *Member) pullEdges(ctx context.Context, node string, report bool) (obser
 	if c.State.Version(node, gossip.Edges).Before(r.Version) {
 		return observe.Report{}, errors.New("its edges changed during the transfer")
 	}
-	before := c.observer.Archive.Version()
-	err := c.observer.Archive.Pull(r.Archive, func(request []byte) ([]byte, error) { return c.Ask(ctx, node, "archive", request) })
-	if c.observer.Archive.Version() != before {
-		c.observer.ArchiveChanged()
-	}
+	err := c.observer.PullArchive(r.Archive, func(request []byte) ([]byte, error) { return c.Ask(ctx, node, "archive", request) })
 	return r.Report, err
 }
 
@@ -136,7 +132,7 @@ func (c *Member) onEdges(ctx context.Context, from string, body []byte) (_ []byt
 	}
 	c.publishEdges(math.MaxInt)
 	c.archiveAbsent(q.Absent)
-	r.Version, r.Archive = c.State.Version(c.cfg.Node, gossip.Edges), c.observer.Archive.Summary()
+	r.Version, r.Archive = c.State.Version(c.cfg.Node, gossip.Edges), c.observer.ArchiveSummary()
 	if r.Messages, err = c.State.Receive(from, q.Want); err != nil {
 		return nil, err
 	}

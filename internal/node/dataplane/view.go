@@ -37,6 +37,7 @@ type Workload interface {
 // DNSNames are the names that a workload has resolved. See [flow.Names].
 type DNSNames interface {
 	Of(netip.Addr) []string
+	Lookups(netip.Addr) [][]string
 	Expired(netip.Addr) string
 	Known(onlyPolicy bool) []flow.KnownName
 }

@@ -236,7 +236,9 @@ func (w *workload) identity(listed, inAPI bool) identity.Workload {
 			}
 		}
 	}
-	if len(r.Labels) > 0 || !listed {
+	if r.Service != "" && !listed {
+		me.Service = identity.Service{Namespace: r.Namespace, Name: r.Service}
+	} else if len(r.Labels) > 0 || !listed {
 		me.Service = identity.ServiceOfPod(r.Namespace, r.Name, identity.Owner{}, r.Labels, w.dp.cfg.LabelOrder)
 	}
 	return me

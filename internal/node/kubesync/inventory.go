@@ -36,7 +36,7 @@ type Inventory struct {
 	inventoryFiles  lastgood.Files[*kube.Inventory]
 	inventoryStamp  string // of the directory at the last reload
 
-	localPods, cronJobs manifestCache
+	localPods, cronJobs, webhooks, conversions manifestCache
 
 	publishing sync.Mutex // orders updates of the index, so that the latest wins
 

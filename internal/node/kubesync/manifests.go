@@ -1,6 +1,7 @@
 package kubesync
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -18,6 +19,8 @@ const (
 	manifestsAge = 30 * time.Second
 	// manifestsWait limits one request.
 	manifestsWait = 3 * time.Second
+	// definitionsAge and definitionsWait apply to CustomResourceDefinitions, which can take many megabytes.
+	definitionsAge, definitionsWait = 10 * time.Minute, 10 * time.Second
 )
 
 // declarations is all that is kept of pod specifications. Environment values and arguments are discarded.
@@ -65,15 +68,42 @@ func (in *Inventory) declarations(ctx context.Context, cache *manifestCache, inF
 	if in.kubernetes == nil {
 		return out, nil
 	}
-	cache.mu.Lock()
-	defer cache.mu.Unlock()
-	if time.Since(cache.fetched) > manifestsAge {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), manifestsWait) // later callers share the result
-		defer cancel()
-		pods, cache.err = fetch(ctx)
-		cache.result, cache.fetched = in.declarationsOf(pods), time.Now()
+	listed, err := cache.get(ctx, manifestsAge, manifestsWait, func(ctx context.Context) (declarations, error) {
+		pods, err := fetch(ctx)
+		return in.declarationsOf(pods), err
+	})
+	return declarations{append(out.workloads, listed.workloads...), append(out.references, listed.references...)}, err
+}
+
+// Webhooks returns the Services of admission webhooks, APIServices and conversion webhooks.
+func (in *Inventory) Webhooks(ctx context.Context) ([]declared.Reference, error) {
+	if in.kubernetes == nil {
+		return nil, nil
 	}
-	return declarations{append(out.workloads, cache.result.workloads...), append(out.references, cache.result.references...)}, cache.err
+	from := func(list func(context.Context, func(identity.Service, uint16)) error) func(context.Context) (declarations, error) {
+		return func(ctx context.Context) (out declarations, err error) {
+			err = list(ctx, func(s identity.Service, port uint16) {
+				out.references = append(out.references, declared.Reference{Service: s, Port: port})
+			})
+			return out, err
+		}
+	}
+	hooks, err1 := in.webhooks.get(ctx, manifestsAge, manifestsWait, from(in.kubernetes.source.Webhooks))
+	conversions, err2 := in.conversions.get(ctx, definitionsAge, definitionsWait, from(in.kubernetes.source.ConversionWebhooks))
+	return slices.Concat(hooks.references, conversions.references), cmp.Or(err1, err2)
+}
+
+// get returns the cached result, and fetches it again if it is older than age. An error is not kept beyond manifestsAge.
+func (c *manifestCache) get(ctx context.Context, age, wait time.Duration, fetch func(context.Context) (declarations, error)) (declarations, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if old := time.Since(c.fetched); old > age || c.err != nil && old > manifestsAge {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wait) // later callers share the result
+		defer cancel()
+		c.result, c.err = fetch(ctx)
+		c.fetched = time.Now()
+	}
+	return c.result, c.err
 }
 
 func (in *Inventory) declarationsOf(pods []corev1.Pod) declarations {

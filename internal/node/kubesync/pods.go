@@ -85,7 +85,7 @@ func (k *API) dropPod(name string) {
 	k.index.Withdraw(podPrefix+name, identity.SourceKube)
 }
 
-// leave copies the labels of a deleted pod object to its workload, so that policies keep selecting it.
+// leave copies the labels and service of a deleted pod object to its workload, so that policies keep selecting it.
 func (k *API) leave(pod string) {
 	w := k.dataplane.Find(pod)
 	if w == nil {
@@ -94,7 +94,7 @@ func (k *API) leave(pod string) {
 	k.dataplane.Update(w, "labels", func(r *store.Workload) bool {
 		me := k.index.View().Workload(w.ID())
 		if me != nil {
-			r.Labels, r.RuntimeLabels = nil, maps.Clone(me.Labels)
+			r.Labels, r.RuntimeLabels, r.Service = nil, maps.Clone(me.Labels), me.Service.Name
 		}
 		return me != nil
 	})

@@ -38,8 +38,8 @@ type Profile struct {
 	Changes []string `json:"changes,omitempty"` // sorted signatures
 	Local   bool     `json:"local,omitempty"`   // this node has seen or accepted one of them, and shares them
 
-	// A service whose pods were all adopted while running has never shown what it does at start. Its first pod that
-	// starts is learned from in any mode.
+	// A service that is new, or whose pods were all adopted while running, has never shown what it does at start. Its
+	// first pod that starts is learned from outside of mode learn too.
 	Adopted    bool   `json:"adopted,omitempty"`
 	FirstStart string `json:"firstStart,omitempty"` // ID of that pod
 
@@ -53,12 +53,19 @@ type Options struct {
 	Health *health.Status
 }
 
+// Hooks are the calls into components that import this package.
+type Hooks struct {
+	IsNew    func(identity.Service) bool // the cluster has only recently seen the service for the first time
+	Enforced func(identity.Service) bool
+}
+
 // Baseline has the profiles of all services. It is safe for concurrent use.
 type Baseline struct {
 	now    func() time.Time
 	store  *store.Store
 	health *health.Status
 	dirty  routine.Flusher
+	hooks  Hooks
 
 	mu       sync.Mutex
 	profiles map[string]*Profile // by service
@@ -70,6 +77,9 @@ type Baseline struct {
 func New(o Options) *Baseline {
 	return &Baseline{now: o.Now, store: o.Store, health: o.Health, dirty: routine.NewFlusher(), profiles: map[string]*Profile{}, unstored: map[string]bool{}}
 }
+
+// Connect sets the hooks. Without them no service counts as new.
+func (b *Baseline) Connect(hooks Hooks) { b.hooks = hooks }
 
 // PodAdded records a new local workload; running is set if its start was not observed by this daemon.
 func (b *Baseline) PodAdded(id string, service identity.Service, running bool) {
@@ -102,6 +112,8 @@ func (b *Baseline) Check(pod Pod, e firewall.Event) (Result, []string) {
 	if len(all) == 0 {
 		return Deviation, nil
 	}
+	isNew := b.hooks.IsNew != nil && b.hooks.IsNew(pod.Service)
+	enforced := isNew && b.hooks.Enforced(pod.Service)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	p, starting := b.profileLocked(pod.Service.String()), e.Time.Sub(pod.Started) < startPhase
@@ -114,7 +126,8 @@ func (b *Baseline) Check(pod Pod, e firewall.Event) (Result, []string) {
 			unknown = append(unknown, s)
 		}
 	}
-	learning := pod.Learning || starting && p.Adopted && p.FirstStart == pod.ID
+	first := starting && p.FirstStart == pod.ID
+	learning := pod.Learning || first && (p.Adopted || isNew && (!enforced || b.usualElsewhereLocked(unknown)))
 	if len(unknown) > 0 && !learning || !b.addLocked(p, unknown, true) {
 		return Deviation, unknown
 	}
@@ -122,6 +135,17 @@ func (b *Baseline) Check(pod Pod, e firewall.Event) (Result, []string) {
 		return Learned, nil
 	}
 	return Usual, nil
+}
+
+// usualElsewhereLocked reports whether some service is known to make all of the changes. A mesh or a network plugin
+// sets up every pod alike, so under enforcement only such changes are learned from a new service.
+func (b *Baseline) usualElsewhereLocked(changes []string) bool {
+	for _, p := range b.profiles {
+		if !slices.ContainsFunc(changes, func(s string) bool { return !slices.Contains(p.Changes, s) }) {
+			return true
+		}
+	}
+	return false
 }
 
 // Accept adds changes that an operator has allowed.

@@ -68,3 +68,32 @@ func TestLimits(t *testing.T) {
 		t.Errorf("result %d with %d services; want the learned service to outlast the jobs", got, len(b.profiles))
 	}
 }
+
+// TestFirstPodsTeach verifies which changes are learned from services that were never in mode learn.
+func TestFirstPodsTeach(t *testing.T) {
+	b := New(Options{Now: time.Now})
+	b.Connect(Hooks{
+		IsNew:    func(s identity.Service) bool { return s.Name != "old" },
+		Enforced: func(s identity.Service) bool { return s.Name == "strict" },
+	})
+	for _, step := range []struct {
+		name, pod, table string
+		age              time.Duration
+		want             Result
+	}{
+		{"an unknown change under enforcement", "strict-1", "ip nat", 0, Deviation},
+		{"the first pod in mode alert", "web-1", "ip nat", 0, Usual},
+		{"the same pod much later", "web-1", "ip raw", time.Hour, Deviation},
+		{"the second pod", "web-2", "ip raw", 0, Deviation},
+		{"a known change under enforcement", "strict-1", "ip nat", 0, Usual},
+		{"an old service on a new node", "old-1", "ip nat", 0, Deviation},
+	} {
+		name, _, _ := strings.Cut(step.pod, "-")
+		pod, event := Pod{ID: step.pod, Service: identity.Service{Namespace: "shop", Name: name}}, nft(step.table)
+		b.PodAdded(pod.ID, pod.Service, false)
+		event.Time = pod.Started.Add(step.age)
+		if got, _ := b.Check(pod, event); got != step.want {
+			t.Errorf("%s: result %d, want %d", step.name, got, step.want)
+		}
+	}
+}

@@ -11,8 +11,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// TestRestartAddsNoEdges: calls to an empty Service, to a pod that is not known yet, through a Service without
-// selector, and to a pod that has ended all become one edge.
+// TestRestartAddsNoEdges: calls to an empty Service, to a pod that is not known yet, and through a Service without
+// selector all become one edge. A call to a pod that has ended adds nothing.
 func TestRestartAddsNoEdges(t *testing.T) {
 	now := time.Now()
 	n := nodetest.New(t, t.TempDir(), &now)
@@ -40,5 +40,5 @@ func TestRestartAddsNoEdges(t *testing.T) {
 	n.Index.Withdraw("db", identity.SourceGossip)
 	now = now.Add(time.Hour)
 	call(db)
-	want(4)
+	want(3)
 }

@@ -16,7 +16,8 @@ func (ob *Observer) HandleEnded(id string, r flow.Record) {
 	c := alert.Case{Record: r, Workload: view.Workload(id)}
 	c.Client, c.Server = reportingEnd(c.Workload, &r, view.PeerFor(c.Workload, view.Peer(r.Client)), view.PeerFor(c.Workload, view.Peer(r.Server)))
 	c.Decision = state.At(view).Decide(policy.Connection{Client: c.Client, Server: c.Server, Protocol: r.Protocol, Port: r.Port})
-	c.Client, c.Server = ob.lastOwner(c.Client, &r), ob.lastOwner(c.Server, &r)
+	c.Client, _ = ob.formerOwner(c.Client, &r)
+	c.Server, _ = ob.formerOwner(c.Server, &r)
 	row := flowRow(&c)
 	row.Event = "ended"
 	ob.flows.Add(row)

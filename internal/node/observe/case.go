@@ -16,8 +16,8 @@ func (ob *Observer) completeCase(id string, c *alert.Case, conn policy.Connectio
 		c.OwnMAC = ob.dataplane.HasMAC(id, r.SourceMAC)
 		c.Configured = ob.dataplane.HasConfigured(id, r.Client)
 	case flow.Denied, flow.NewConnection:
-		if !c.Known && r.Verdict == policy.Allow && !ob.Baseline.Taught(c.Baseline) {
-			c.Known = true
+		if !c.Known && r.Verdict == policy.Allow {
+			c.Known = ob.isUsual(c)
 		}
 		if r.Direction != policy.Egress {
 			return

@@ -1,46 +1,87 @@
 package observe
 
 import (
-	"github.com/bulkhead-firewall/bulkhead/alert"
+	"slices"
+	"time"
+
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// When a pod ends, its address leaves the rules of its peers. Some still call it for a while: they keep the addresses
-// of a headless Service, or scrape it. That is stopped, and nothing to alert of where the pod itself might be called.
+const (
+	// formerAlways is how long all former owners of addresses are stored: the kernel sets report peers for that long.
+	formerAlways = 5 * time.Minute
+	// formerOlder limits the stored former owners that are older than that.
+	formerOlder = 1024
+)
 
-// endedEnds attributes a denied connection to the last owners of its addresses if it would have been allowed for
-// them. Otherwise it keeps the addresses, which may have new owners that are not known yet.
-func (ob *Observer) endedEnds(view *identity.View, r *flow.Record, client, server identity.Peer) (identity.Peer, identity.Peer) {
-	if !r.Stopped() {
-		if last := ob.lastOwner(server, r); last != server {
-			if _, known := ob.Graph.Edge(flow.Key{Client: flow.EndOf(client), Server: flow.EndOf(last), Protocol: r.Protocol, Port: r.Port}); known {
-				return client, last // a retry on a known edge, not a new outside host
-			}
+// endedEnds recognizes a connection with the address of a pod that has ended. Clients keep calling such addresses for a
+// while, because they cache the members of a headless Service or scrape them. These calls reach nobody, so they say
+// nothing about any edge.
+//
+// It replaces the peers by the former owners, unless policy denies the connection for them too.
+func (ob *Observer) endedEnds(view *identity.View, r *flow.Record, client, server *identity.Peer) endsState {
+	c, clientEnded := ob.formerOwner(*client, r)
+	s, serverEnded := ob.formerOwner(*server, r)
+	switch {
+	case !clientEnded && !serverEnded || r.Activity > 0 || r.Event == flow.Spoof || r.Event == flow.Raw:
+		return running
+	case r.Stopped():
+		conn := policy.Connection{Client: c, Server: s, Protocol: r.Protocol, Port: r.Port}
+		if ob.desired.Snapshot().Policies.Set.Evaluate(view, conn).Verdict == policy.Allow {
+			break
 		}
-		return client, server
+		if c == *client && s == *server { // both pods ran when it was denied
+			return running
+		}
+		return deniedToEnded
+	case s != *server:
+	case c != *client: // a packet came from there, so it may have a new owner that is not known yet
+		if _, known := ob.Graph.Edge(flow.Key{Client: flow.EndOf(c), Server: flow.EndOf(s), Protocol: r.Protocol, Port: r.Port}); !known {
+			return running
+		}
+	default: // it passed while both pods ran
+		return running
 	}
-	c, s := ob.lastOwner(client, r), ob.lastOwner(server, r)
-	if c == client && s == server || ob.desired.Snapshot().At(view).Decide(policy.Connection{Client: c, Server: s, Protocol: r.Protocol, Port: r.Port}).Verdict != policy.Allow {
-		return client, server
-	}
-	return c, s
+	*client, *server = c, s
+	return retryToEnded
 }
 
-func (ob *Observer) lastOwner(p identity.Peer, r *flow.Record) identity.Peer {
-	if p.Kind == identity.World {
-		if w := ob.index.LastOwner(p.Addr, r.Time); w != nil {
-			return identity.Peer{Kind: identity.Pod, Addr: p.Addr, Workload: w}
-		}
+// formerOwner returns the last owner of a peer's address if it had none at the time of a record, and otherwise the peer.
+func (ob *Observer) formerOwner(p identity.Peer, r *flow.Record) (_ identity.Peer, ended bool) {
+	if p.Kind != identity.World && p.Kind != identity.Pod {
+		return p, false
 	}
-	return p
+	w := ob.index.LastOwner(p.Addr, r.Time)
+	switch {
+	case w == nil:
+		return p, false
+	case p.Kind == identity.Pod:
+		return p, true
+	case !r.Stopped() && ob.index.NameWithin(p.Addr, r.Time.Add(-store.FormerKept), r.Time).Kind != identity.Pod:
+		return p, false // by now it may belong to a host that is no workload
+	}
+	return identity.Peer{Kind: identity.Pod, Addr: p.Addr, Workload: w}, true
 }
 
-// callsEnded reports whether policy stopped a connection only because a pod at one end of it had ended.
-func (ob *Observer) callsEnded(c *alert.Case) bool {
-	ended := func(p identity.Peer) bool {
-		return p.Workload != nil && ob.index.LastOwner(p.Addr, c.Record.Time) != nil
+// formerStored describes the former owners of addresses in the store.
+type formerStored struct {
+	version uint64 // see [identity.Index.FormerOwnersAfter]
+	room    int    // how many may be added before the list is rewritten
+}
+
+// next returns the change that brings the store up to date, and the state after it.
+func (f formerStored) next(index *identity.Index, now time.Time) (store.FormerOwnersChange, formerStored) {
+	since := now.Add(-store.FormerKept)
+	added, version := index.FormerOwnersAfter(f.version, since)
+	if len(added) <= f.room {
+		return store.FormerOwnersChange{Added: added, Now: now}, formerStored{version, f.room - len(added)}
 	}
-	return c.Record.Stopped() && !c.Repeat && c.Decision.Verdict == policy.Allow && (ended(c.Client) || ended(c.Server))
+	all, version := index.FormerOwners(since)
+	slices.SortStableFunc(all, func(a, b identity.FormerOwner) int { return a.Until.Compare(b.Until) })
+	older, _ := slices.BinarySearchFunc(all, now.Add(-formerAlways), func(o identity.FormerOwner, t time.Time) int { return o.Until.Compare(t) })
+	all = all[max(older-formerOlder, 0):]
+	return store.FormerOwnersChange{Added: all, Now: now, Replace: true}, formerStored{version, max(len(all), formerOlder)}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learned"
 )
 
 // Report is the current state of one node's workloads, which edges do not show.
@@ -47,6 +48,8 @@ type Manifests interface {
 	LocalReferences(ctx context.Context) ([]declared.Reference, error)
 	// CronJobs returns a workload for each CronJob, and the Services that they name.
 	CronJobs(ctx context.Context) ([]identity.Workload, []declared.Reference, error)
+	// Webhooks returns the Services that the API server is configured to call.
+	Webhooks(ctx context.Context) ([]declared.Reference, error)
 }
 
 // Report adds the open connections and latest counters of local workloads to the graph, queues the graph's changes
@@ -59,7 +62,7 @@ func (ob *Observer) Report(ctx context.Context) Report {
 	}
 	ob.ReviewNow()
 	ob.shareNow()
-	out.Gaps = append(out.Gaps, ob.capacityGaps()...)
+	out.Gaps = append(out.Gaps, ob.CapacityGaps()...)
 	var err error
 	if out.References, err = ob.hooks.Manifests.LocalReferences(ctx); err != nil {
 		out.Unread = err.Error()
@@ -105,6 +108,10 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	if err != nil {
 		out.Unread = append(out.Unread, "CronJobs were not checked: "+err.Error())
 	}
+	webhooks, err := ob.hooks.Manifests.Webhooks(ctx)
+	if err != nil {
+		out.Unread = append(out.Unread, "webhooks were not checked: "+err.Error())
+	}
 	var resolvers []netip.Addr
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
 		r := reports[node]
@@ -116,10 +123,10 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	ob.ReviewNow()
 	graph := ob.AllEdges()
 	if graph != ob.Graph && (graph.Saturated() || len(graph.Full()) > 0) {
-		out.Gaps = append(out.Gaps, "the cluster has more edges than one node can combine"+forgetHint)
+		out.Gaps = append(out.Gaps, "the cluster has more edges than one node can combine"+learned.ForgetHint)
 	}
 	out.View, out.Edges = ob.ClusterView(), slices.DeleteFunc(graph.Edges(), func(e flow.Edge) bool { return e.Unanswered() && e.Decision.At.IsZero() })
-	out.Unseen = declared.Unseen(out.Edges, out.View, refs, jobs)
+	out.Unseen = append(declared.Unseen(out.Edges, out.View, refs, jobs), declared.FromAPIServer(out.Edges, out.View, webhooks)...)
 	ob.rememberAccepted(out.Edges, jobs)
 	return out
 }

@@ -29,7 +29,7 @@ func (ob *Observer) ImportEdges(ctx context.Context, r api.ImportRequest) (api.I
 	if err != nil {
 		return api.ImportResult{}, api.Errorf(api.BadRequest, "%v; nothing was changed", err)
 	}
-	if ob.Archive.Readmit(edges) {
+	if ob.Readmit(edges) {
 		defer ob.hooks.Cluster.OfferEdges(ctx)
 	}
 	added, refused := ob.Graph.Import(edges)

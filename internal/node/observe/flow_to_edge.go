@@ -18,12 +18,14 @@ import (
 func (ob *Observer) HandleRecord(id string, r flow.Record) {
 	view := ob.index.View()
 	c := alert.Case{Record: r, Workload: view.Workload(id), Known: true}
-	if !ob.nameEnds(id, view, &c) {
+	ends := ob.nameEnds(id, view, &c)
+	if ends == reportedElsewhere {
 		return
 	}
 	r = c.Record
 	answer := ob.answers(&r, c.Client, c.Server)
-	counted := ob.observe(&c, answer)
+	counted := ob.observe(id, &c, ends == running && (answer == noAnswer || answer == maybeAnswer && r.Unanswered))
+	c.Known = ends != deniedToEnded
 	if r.Late && !counted {
 		return // it was told before
 	}
@@ -43,6 +45,9 @@ func (ob *Observer) HandleRecord(id string, r flow.Record) {
 			Edge: c.Sighting.Key, Decision: side})
 	}
 	if r.Event == flow.Usage {
+		if c.Sighting.New { // a further name of a known host
+			ob.Baseline.Learn(c.Sighting, r.Time)
+		}
 		ob.timeCall(id, &c, conn)
 		return
 	}
@@ -58,25 +63,42 @@ func (ob *Observer) HandleRecord(id string, r flow.Record) {
 	ob.timeCall(id, &c, conn)
 	c.Answer, c.Elsewhere = c.Answer || answer == lateAnswer || answer == strayAnswer, answer == strayAnswer
 	ob.findProcess(&c)
-	if !ob.openMissed(&c) && !ob.callsEnded(&c) && !refusedByProxy(view, &c) {
+	if !ob.openMissed(&c) && ends != retryToEnded && !refusedByProxy(view, &c) && !ob.isAdvisedRun(&c) {
 		ob.hooks.Report(c, conn)
 	}
-	ob.detectProtocol(&c)
 	row := flowRow(&c)
+	if ends == running {
+		ob.detectProtocol(&c)
+	} else {
+		row.Rule = endedNote
+	}
 	if r.Event == flow.Denied { // by the end that reports it
 		row.OnDeny = desired.DenyAction(ob.cfg.OnDeny, c.Decision.Side(r.Direction), r.Direction, policy.Enforce)
 	}
 	ob.flows.Add(row)
 }
 
-// nameEnds identifies the ends of a record. It returns false if the flow is reported elsewhere.
-func (ob *Observer) nameEnds(id string, view *identity.View, c *alert.Case) bool {
+// endedNote takes the place of the rule in a flow with the address of an ended pod.
+const endedNote = "(the pod has ended)"
+
+// endsState is the result of naming the ends of a record. Only records of running ends count in the graph.
+type endsState uint8
+
+const (
+	running           endsState = iota
+	reportedElsewhere           // the node reports the flow, with its original client
+	retryToEnded                // a pod has ended, and policy allowed the connection while it ran
+	deniedToEnded               // a pod has ended, and policy denied the connection while it ran
+)
+
+// nameEnds identifies the ends of a record.
+func (ob *Observer) nameEnds(id string, view *identity.View, c *alert.Case) endsState {
 	r, self := &c.Record, c.Workload
 	client, server := view.ResolveClient(self, ob.nameAt(r.Client, r)), view.PeerFor(self, ob.nameAt(r.Server, r))
 	if ob.dataplane.Masqueraded(r, client) {
-		return false
+		return reportedElsewhere
 	}
-	client, server = ob.endedEnds(view, r, client, server)
+	state := ob.endedEnds(view, r, &client, &server)
 	c.Client, server = reportingEnd(self, r, client, server)
 	c.Server, c.Backends = resolveServer(view, r, c.Client, server)
 	c.Backends = ob.likelyBackends(view, c)
@@ -84,17 +106,29 @@ func (ob *Observer) nameEnds(id string, view *identity.View, c *alert.Case) bool
 	if r.Direction == policy.Egress {
 		c.Names = ob.dataplane.NamesOf(id, r.Server)
 	}
-	return true
+	return state
 }
 
-// observe adds a record to the graph unless it is a reply, and reports whether it counts there.
-func (ob *Observer) observe(c *alert.Case, is answer) (counted bool) {
-	if is == noAnswer || is == maybeAnswer && c.Record.Unanswered {
-		c.Sighting, counted = ob.Graph.ObserveNamed(c.Record, c.Client, c.Server, c.Backends, c.Names)
-		return counted
+// observe sets the edge of a case. If record is set it adds the record to the graph, and reports whether it counts there.
+func (ob *Observer) observe(id string, c *alert.Case, record bool) (counted bool) {
+	if !record {
+		c.Sighting.Key = flow.Key{Client: flow.EndOf(c.Client), Server: flow.EndOf(c.Server), Protocol: c.Record.Protocol, Port: c.Record.Port}
+		return false
 	}
-	c.Sighting.Key = flow.Key{Client: flow.EndOf(c.Client), Server: flow.EndOf(c.Server), Protocol: c.Record.Protocol, Port: c.Record.Port}
-	return false
+	var lookups [][]string
+	if len(c.Names) > 0 {
+		lookups = ob.lookups(id, c.Record.Server)
+	}
+	c.Sighting, counted = ob.Graph.ObserveLookups(c.Record, c.Client, c.Server, c.Backends, lookups)
+	return counted
+}
+
+// lookups returns the names and aliases under which a local workload knows an address.
+func (ob *Observer) lookups(id string, a netip.Addr) [][]string {
+	if w := ob.dataplane.Lookup(id); w != nil {
+		return w.DNSNames().Lookups(a)
+	}
+	return nil
 }
 
 // updateBaselines adds an allowed connection to the baselines of both ends and records whether they knew it. It uses the modes
@@ -112,6 +146,11 @@ func (ob *Observer) updateBaselines(state *desired.Snapshot, c *alert.Case, coun
 		return
 	}
 	r := &c.Record
+	for _, end := range []flow.End{c.Sighting.Key.Client, c.Sighting.Key.Server} {
+		if end.Kind == identity.Pod && m.ModeOfEnd(end) != policy.Learn { // a service of another node may not be locked yet
+			ob.Baseline.Lock(end.Service, r.Time)
+		}
+	}
 	if r.Event == flow.NewConnection && !c.Sighting.Refused && !r.Unanswered && c.Outcome() == policy.Allow {
 		ob.Baseline.Learn(c.Sighting, r.Time)
 	}

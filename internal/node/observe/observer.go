@@ -15,21 +15,23 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/archive"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/auditing"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/feed"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learned"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Observer owns everything that this node has learned.
+// Observer feeds the learned edges from flow records, and reviews them.
 type Observer struct {
+	*learned.Store
+
 	cfg       *config.Config
 	log       *slog.Logger
 	now       func() time.Time
@@ -42,12 +44,8 @@ type Observer struct {
 	dataplane *dataplane.Manager
 	hooks     Hooks
 
-	// Archive, Graph and Baseline are safe for concurrent use.
-	Archive  *archive.Archive
-	Graph    *flow.Graph
-	Baseline *flow.Baseline
-
 	review          review
+	history         atomic.Pointer[history] // as of the last review
 	routineSent     routineSent
 	workedElsewhere workedElsewhere
 	udpRequests     udpRequests
@@ -58,8 +56,8 @@ type Observer struct {
 	flows           feed.Feed[api.Flow]
 	counters        flowCounters
 	dirty           routine.Flusher
-	formerStored    uint64 // version of the former address owners in the store; guarded by review.storing
-	clock           int64  // last reading of the clock in Unix nanoseconds; used only by FollowClock
+	formerStored    formerStored // guarded by review.storing
+	clock           int64        // last reading of the clock in Unix nanoseconds; used only by FollowClock
 
 	sharing   sync.Mutex                   // orders the changes that are passed to the cluster; taken after review.storing
 	resolvers atomic.Pointer[[]netip.Addr] // of all nodes
@@ -124,14 +122,15 @@ type Options struct {
 
 // New creates the Observer. Call Connect before using it.
 func New(o Options) *Observer {
-	return &Observer{
+	ob := &Observer{
 		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts, health: o.Health,
 		audit: o.Audit, desired: o.Desired, dataplane: o.Dataplane,
-		Archive:  archive.New(o.Index, o.Now),
-		Graph:    flow.NewGraph(flow.Limits{}),
-		Baseline: flow.NewBaseline(flow.Limits{}),
-		dirty:    routine.NewFlusher(),
+		dirty: routine.NewFlusher(),
 	}
+	ob.Store = learned.New(learned.Options{Log: o.Log, Now: o.Now, Disk: o.Store, Index: o.Index, LabelOrder: o.Config.LabelOrder,
+		Remote: func() []flow.Edge { return ob.hooks.Cluster.RemoteEdges() }, Changed: ob.markDirty})
+	ob.history.Store(&history{})
+	return ob
 }
 
 // Connect sets the hooks.
@@ -144,7 +143,7 @@ func (ob *Observer) Run(ctx context.Context) {
 		func(ctx context.Context) { ob.dirty.Run(ctx, ob.storeLearned) },
 		func(ctx context.Context) { _ = routine.Every(ctx, time.Minute, ob.storeVolumes) },
 		func(ctx context.Context) { _ = routine.Every(ctx, time.Hour, ob.expire) },
-		func(ctx context.Context) { _ = routine.Every(ctx, pruneEvery, ob.prune) },
+		func(ctx context.Context) { _ = routine.Every(ctx, learned.PruneEvery, ob.Prune) },
 		func(ctx context.Context) { _ = routine.Every(ctx, time.Second, ob.FollowClock) })
 }
 
@@ -165,17 +164,11 @@ func (ob *Observer) Edges() []flow.Edge {
 	return slices.DeleteFunc(ob.AllEdges().Edges(), func(e flow.Edge) bool { return e.Unanswered() || e.Last.IsZero() })
 }
 
-// AllEdges returns the local graph merged with the edges of other nodes and the archive.
-func (ob *Observer) AllEdges() *flow.Graph {
-	remote := ob.hooks.Cluster.RemoteEdges()
-	if len(remote)+ob.Archive.Len() == 0 {
-		return ob.Graph
-	}
-	g := flow.NewGraph(ClusterLimits)
-	g.Restore(ob.Graph.Edges())
-	g.Restore(ob.renamed(remote))
-	g.Import(ob.renamed(ob.Archive.Edges()))
-	return g
+// CurrentEdges is like Edges, without the services that ended long ago.
+func (ob *Observer) CurrentEdges() []flow.Edge {
+	edges := ob.Edges()
+	gone := ob.LongGone(edges)
+	return slices.DeleteFunc(edges, func(e flow.Edge) bool { return gone[e.Client.Service] || gone[e.Server.Service] })
 }
 
 // LockBaselines ends learning for the services that left mode learn, and opens it for those that

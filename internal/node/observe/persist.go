@@ -19,16 +19,7 @@ func (ob *Observer) Restore() {
 		ob.log.Error("former owners of addresses lost", "err", err)
 	}
 	ob.index.RestoreFormerOwners(owners)
-	edges, known, err := ob.store.Learned()
-	if err != nil {
-		ob.log.Error("learned edges lost", "err", err)
-	}
-	ob.Graph.Restore(edges)
-	ob.Baseline.Restore(known)
-	archived, err := store.Archive(ob.store)
-	if err := errors.Join(err, ob.Archive.Restore(archived)); err != nil {
-		ob.log.Error("archived edges lost", "err", err)
-	}
+	ob.Load()
 	ob.restoreVolumes()
 }
 
@@ -47,17 +38,17 @@ func (ob *Observer) storeLearned() bool {
 	ob.sharing.Unlock()
 	o.Known = ob.Baseline.Dirty()
 	o.Services, o.Forgotten = ob.index.Changed()
-	former, version := ob.index.FormerOwnersAfter(ob.formerStored, ob.now().Add(-store.FormerKept))
-	o.Former = store.FormerOwnersChange{Added: former, Now: ob.now(), Replace: ob.formerStored == 0}
+	var former formerStored
+	o.Former, former = ob.formerStored.next(ob.index, ob.now())
 	err := store.PutObserved(ob.store, o)
 	if err == nil {
-		ob.formerStored = version
+		ob.formerStored = former
 	} else {
 		ob.Graph.Redo(o.Edges, o.Removed)
 		ob.Baseline.Redo(o.Known)
 		ob.index.Redo(o.Services, o.Forgotten)
 	}
-	err = errors.Join(err, ob.Archive.Save(func(entries map[string][]byte) error { return store.PutArchive(ob.store, entries) }))
+	err = errors.Join(err, ob.SaveArchive())
 	if err != nil {
 		ob.health.Warn("learned", fmt.Sprintf("learned edges are not stored: %v", err))
 		return false

@@ -63,6 +63,8 @@ func (ob *Observer) progress(ev *Evidence) (all flow.Progress, each []flow.Progr
 		started[s], running[s] = r.StartSeen, r.Since
 	}
 	all, each = flow.ProgressOf(ev.Edges, started, ob.now())
+	gone := ob.LongGone(ev.Edges)
+	each = slices.DeleteFunc(each, func(p flow.Progress) bool { return gone[p.Service] })
 	for _, p := range each {
 		delete(running, p.Service)
 	}

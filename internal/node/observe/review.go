@@ -2,6 +2,7 @@ package observe
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -68,20 +69,19 @@ func (ob *Observer) ReviewNow() {
 func (ob *Observer) reviewLocked() {
 	rv := &ob.review
 	ob.hooks.Cluster.RemoteEdges()
-	seen, remote := ob.Graph.News(), fmt.Sprint(ob.hooks.Cluster.RemoteEdgesVersion(), ob.Archive.Version())
+	seen, remote := ob.Graph.News(), fmt.Sprint(ob.hooks.Cluster.RemoteEdgesVersion(), ob.ArchiveVersion())
 	if rv.ready && seen == rv.seen && remote == rv.remote {
 		return
 	}
 	began := time.Now()
-	ob.removeEdges(ob.Archive.Obsolete)
-	ob.attributeLate()
+	ob.Refresh()
 	ob.nameLate()
 	edges := ob.AllEdges().Edges()
 	view := ob.index.View()
 	held, probes := flow.Review(edges, view)
 	for i := range edges {
-		if e := &edges[i]; held[e.Key] != "" && ob.allowedSince(view, e) {
-			delete(held, e.Key)
+		if e := &edges[i]; held[e.Key] != "" && e.Denied()+e.WouldDeny() > 0 && ob.hasRule(view, e) {
+			delete(held, e.Key) // allowing a denied edge counts as a decision
 		}
 	}
 	news := ob.Graph.SetHeld(held)
@@ -93,7 +93,8 @@ func (ob *Observer) reviewLocked() {
 		}
 	}
 	ob.Baseline.Hold(masked)
-	ob.health.Warn("edges", strings.Join(ob.capacityGaps(), "; "))
+	ob.history.Store(ob.history.Load().next(edges, ob.now()))
+	ob.health.Warn("edges", strings.Join(ob.CapacityGaps(), "; "))
 	if !rv.ready {
 		rv.reported = probes // by a former daemon
 	} else if rv.unreported = append(rv.unreported, news...); rv.reportAt.IsZero() && (len(rv.unreported) > 0 || len(probes) > len(rv.reported)) {
@@ -104,10 +105,10 @@ func (ob *Observer) reviewLocked() {
 	rv.next = time.Now().Add(reviewShare * time.Since(began))
 }
 
-// allowedSince reports whether a rule now allows an edge that policy denied, which counts as a decision.
-func (ob *Observer) allowedSince(view *identity.View, e *flow.Edge) bool {
+// hasRule reports whether a rule of the current policies allows an edge.
+func (ob *Observer) hasRule(view *identity.View, e *flow.Edge) bool {
 	clients, servers := resolve.PeersOf(view, e.Client, e.Clients, e.Addrs), resolve.ServersOf(view, e)
-	if e.Denied()+e.WouldDeny() == 0 || len(clients) == 0 || len(servers) == 0 {
+	if len(clients) == 0 || len(servers) == 0 {
 		return false
 	}
 	is := ob.desired.Snapshot().At(view).Decide(policy.Connection{Client: clients[0], Server: servers[0], Protocol: e.Protocol, Port: e.Port, Names: e.NameList()})
@@ -125,17 +126,14 @@ func (ob *Observer) nameLate() {
 			continue
 		}
 		for _, m := range e.Clients.Items {
-			if id := local[m.What.String()]; id != "" {
-				if names := ob.dataplane.NamesOf(id, e.Server.Addr); len(names) > 0 {
-					ob.Graph.NameHost(e.Key, names[0])
-					break
-				}
+			for _, name := range slices.Concat(ob.lookups(local[m.What.String()], e.Server.Addr)...) {
+				ob.Graph.NameHost(e.Key, name) // the first outside name moves the edge
 			}
 		}
 	}
 }
 
-// alertHeldLocked raises one alert for each local workload in learn mode that has newly held edges.
+// alertHeldLocked raises one alert for each local workload that is learning and has newly held edges.
 func (ob *Observer) alertHeldLocked() {
 	rv, m := &ob.review, ob.desired.Snapshot().Modes
 	news, later := ob.stillHeld(rv.unreported)
@@ -157,7 +155,8 @@ func (ob *Observer) alertHeldLocked() {
 	}
 	for i := range news {
 		e := &news[i]
-		if e.Client.Kind != identity.Pod || e.AtClient.Heard == 0 || len(e.Clients.Items) == 0 || m.Of(e.Client.Service) != policy.Learn {
+		if e.Client.Kind != identity.Pod || e.AtClient.Heard == 0 || len(e.Clients.Items) == 0 || !ob.learns(e.Client.Service) ||
+			m.Of(e.Client.Service) != policy.Learn && ob.hasRule(ob.index.View(), e) {
 			continue
 		}
 		a := about(e.Clients.Items[0].What, e.Client.Service)
@@ -170,7 +169,7 @@ func (ob *Observer) alertHeldLocked() {
 		}
 	}
 	for _, p := range probes {
-		if rv.probed(p) || m.Of(p.Service) != policy.Learn || ob.dataplane.Find(p.Client.String()) == nil {
+		if rv.probed(p) || !ob.learns(p.Service) || ob.dataplane.Find(p.Client.String()) == nil {
 			continue
 		}
 		a := about(p.Client, p.Service)

@@ -20,9 +20,18 @@ func (ob *Observer) Review(ctx context.Context) (api.Review, error) {
 	ev := ob.Evidence(ctx)
 	out := api.Review{Held: []api.HeldEdge{}, Incomplete: slices.Concat(ev.Gaps, ev.Unread)}
 	for _, d := range ev.Unseen {
-		out.Unseen = append(out.Unseen, dependencyRow(d))
+		if !d.Inferred() {
+			out.Unseen = append(out.Unseen, dependencyRow(d))
+		}
 	}
+	pools, listed := ev.heldPools(), map[flow.Pool]bool{}
 	for _, e := range ev.Edges {
+		if p, pooled := pools[e.Key]; pooled && e.Waits() { // one entry stands for all of its ports
+			if listed[p] {
+				continue
+			}
+			listed[p] = true
+		}
 		switch {
 		case e.Waits() || !e.Decision.At.IsZero():
 			out.Held = append(out.Held, heldRow(&e))
@@ -56,14 +65,33 @@ func (ev *Evidence) decidable(r api.ReviewRequest) (out []flow.Edge) {
 		return e.Client.String() == r.Client && e.Protocol.String() == r.Protocol && e.Port == r.Port &&
 			(e.Server.String() == r.Server || apirow.EndText(e, e.Server) == r.Server)
 	}
+	pools, wanted := ev.heldPools(), map[flow.Pool]bool{}
 	for _, e := range ev.Edges {
-		if e.Waits() && r.Server == "" && e.Client.String() == r.Client || (e.Waits() || e.Alerted() || !e.Decision.At.IsZero()) && named(&e) {
+		if p, pooled := pools[e.Key]; pooled && named(&e) {
+			wanted[p] = true
+		}
+	}
+	for _, e := range ev.Edges {
+		if e.Waits() && r.Server == "" && e.Client.String() == r.Client || wanted[pools[e.Key]] || (e.Waits() || e.Alerted() || !e.Decision.At.IsZero()) && named(&e) {
 			out = append(out, e)
 		}
 	}
 	for _, d := range ev.Unseen {
 		if e := (flow.Edge{Key: d.Key, Held: d.Reason}); d.Complete() && named(&e) {
 			out = append(out, e)
+		}
+	}
+	return out
+}
+
+// heldPools returns the pool of each held edge that is decided together with the other ports of that pool.
+func (ev *Evidence) heldPools() map[flow.Key]flow.Pool {
+	out := map[flow.Key]flow.Pool{}
+	for _, p := range flow.Pools(ev.Edges, func(e *flow.Edge) bool { return e.Count() > 0 }) {
+		for i := range ev.Edges {
+			if e := &ev.Edges[i]; p.Contains(e.Key) && e.Held == p.Reason() {
+				out[e.Key] = p
+			}
 		}
 	}
 	return out

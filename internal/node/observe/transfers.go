@@ -26,7 +26,7 @@ func (ob *Observer) addTransfers(me *identity.Workload, v dataplane.Volume) uint
 		} {
 			r.Time, r.Workload, r.Event, r.Protocol, r.Verdict, r.Bytes = ob.now(), me.ID, flow.Usage, identity.TCP, policy.Allow, t.Sent+t.Received
 			c := alert.Case{Record: r, Workload: me}
-			if !ob.nameEnds(me.ID, view, &c) || !ob.observe(&c, noAnswer) {
+			if ob.nameEnds(me.ID, view, &c) != running || !ob.observe(me.ID, &c, true) {
 				continue
 			}
 			ob.markDirty()

@@ -53,6 +53,8 @@ func (ob *Observer) answers(r *flow.Record, client, server identity.Peer) answer
 		return lateAnswer
 	case ob.udpRequests.answeredBy(r):
 		return strayAnswer
+	case r.ClientPort != 0 && r.ClientPort < ob.dataplane.ClientPorts(server) && (justAttached(asked, r) || justAttached(ob.dataplane.OfPeer(client), r)):
+		return maybeAnswer // the request may have passed before there were rules
 	case asked != nil:
 		sent, known := asked.SentFromPort(r)
 		if !known {
@@ -65,6 +67,13 @@ func (ob *Observer) answers(r *flow.Record, client, server identity.Peer) answer
 		return maybeAnswer
 	}
 	return noAnswer
+}
+
+// inFlight is how long after a workload got its rules a reply to an earlier request may arrive.
+const inFlight = 30 * time.Second
+
+func justAttached(w dataplane.Workload, r *flow.Record) bool {
+	return w != nil && r.Time.Sub(w.Record().Since) < inFlight
 }
 
 // answeredBy reports whether a datagram is an answer from elsewhere.

@@ -14,7 +14,7 @@ import (
 // An address without an owner stands for its last one, because clients retry a dependency while it restarts.
 func (ob *Observer) worked(c *alert.Case) (first time.Time) {
 	key := c.Sighting.Key
-	if last := ob.lastOwner(c.Server, &c.Record); last != c.Server {
+	if last, _ := ob.formerOwner(c.Server, &c.Record); last != c.Server {
 		key.Server = flow.EndOf(last)
 	} else if c.Expired != "" {
 		key.Server = flow.End{Kind: identity.World, Name: c.Expired}

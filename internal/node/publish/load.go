@@ -13,7 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learned"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
 )
 
@@ -25,7 +25,7 @@ func (p *Publisher) load(ctx context.Context) (err error) {
 	}
 	p.Cluster.Survey(ctx) // fetches the edges and deletions that this node has missed
 	known, namespaces := p.Observer.AllEdges(), p.Kubernetes.Namespaces()
-	objects, lost := map[objectKey]*object{}, flow.NewGraph(observe.ClusterLimits)
+	objects, lost := map[objectKey]*object{}, flow.NewGraph(learned.ClusterLimits)
 	err = p.list(ctx, func(o *servicegraph.Object) {
 		g, m := o.Graph, &o.Metadata
 		g.Updated = time.Time{}
@@ -40,8 +40,7 @@ func (p *Publisher) load(ctx context.Context) (err error) {
 	}
 	if edges := lost.Edges(); len(edges) > 0 {
 		p.Log.Info("edges restored from the Kubernetes API", "count", len(edges))
-		p.Observer.Archive.Add(edges)
-		p.Observer.ArchiveChanged()
+		p.Observer.Merge(edges)
 		p.Cluster.OfferEdges(ctx)
 	}
 	p.objects, p.loaded = objects, p.Now()
@@ -64,7 +63,7 @@ func (p *Publisher) list(ctx context.Context, visit func(*servicegraph.Object)) 
 func (p *Publisher) lostEdges(o *servicegraph.Object, known *flow.Graph) (out []flow.Edge) {
 	for _, published := range o.Graph.Edges {
 		e := published.Observed.Edge
-		if published.Declared != "" || p.Observer.Archive.Obsolete(&e) || strings.ContainsFunc(e.Key.String(), unicode.IsControl) {
+		if published.Declared != "" || p.Observer.Obsolete(&e) || strings.ContainsFunc(e.Key.String(), unicode.IsControl) {
 			continue
 		}
 		if have, found := known.Edge(e.Key); !found || e.First.Before(have.First) || e.Decision.At.After(have.Decision.At) {

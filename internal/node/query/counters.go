@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learned"
 )
 
 // edgeCounters is what one node has counted for an edge.
@@ -28,7 +28,7 @@ func (q *Service) localCounters(context.Context, struct{}) ([]edgeCounters, erro
 // currentEdges returns the edges of the nodes in scope with their current counters, which gossip does not carry. A
 // connection that two nodes report counts once.
 func (q *Service) currentEdges(ctx context.Context) ([]flow.Edge, error) {
-	graph := flow.NewGraph(observe.ClusterLimits)
+	graph := flow.NewGraph(learned.ClusterLimits)
 	err := q.calls.counters.Scoped(ctx, struct{}{}, func(_ string, list []edgeCounters) {
 		edges := make([]flow.Edge, len(list))
 		for i, c := range list {

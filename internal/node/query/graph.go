@@ -11,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 )
@@ -22,7 +23,7 @@ func (q *Service) Graph(ctx context.Context) (_ api.Graph, err error) {
 	if _, scoped := api.ScopeOf(ctx); scoped {
 		edges, err = q.currentEdges(ctx)
 	} else {
-		edges = q.observer.Edges()
+		edges = q.observer.CurrentEdges()
 	}
 	table, missing := q.protection.All(ctx)
 	g := q.graphOf(edges, table.State)
@@ -81,10 +82,10 @@ func (q *Service) Generate(ctx context.Context, r api.GenerateRequest) (string, 
 	if text := q.attach.DockerResolverWarning(); text != "" {
 		o.Notes = append(o.Notes, text+".")
 	}
-	if n := len(ev.Unseen); n > 0 && o.Service+o.Namespace == "" {
+	if n := len(slices.DeleteFunc(slices.Clone(ev.Unseen), declared.Dependency.Inferred)); n > 0 && o.Service+o.Namespace == "" {
 		o.Notes = append(o.Notes, fmt.Sprintf("Declared but not seen, and not allowed: %d, see bulkhead review.", n))
 	}
-	suggestions := flow.Suggest(ev.Edges, ev.View, o)
+	suggestions := flow.Suggest(declared.WithInferred(ev.Edges, ev.Unseen), ev.View, o)
 	if err := q.mentionGrants(suggestions); err != nil {
 		return "", err
 	}

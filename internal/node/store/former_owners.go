@@ -13,8 +13,8 @@ import (
 // single list with another key.
 var bucketFormer = []byte("former owners")
 
-// FormerKept is how long former owners of addresses are stored: the kernel sets report peers for that long.
-const FormerKept = 5 * time.Minute
+// FormerKept is how long former owners of addresses are stored. Clients may retry an address for hours.
+const FormerKept = 24 * time.Hour
 
 // FormerOwnersChange adds former owners of addresses, and removes those that were stored more than FormerKept ago.
 type FormerOwnersChange struct {

@@ -20,6 +20,8 @@ type Workload struct {
 
 	// RuntimeLabels are what the container's runtime said; they count where the inventory says nothing.
 	RuntimeLabels identity.Labels `json:"runtimeLabels,omitempty"`
+	// Service is the name of its service when its pod object was deleted. Labels alone do not show the pod's owner.
+	Service string `json:"service,omitempty"`
 	// AwaitsLabels names the runtime that has yet to report them, if any.
 	AwaitsLabels string `json:"awaitsLabels,omitempty"`
 

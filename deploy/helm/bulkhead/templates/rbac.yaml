@@ -22,6 +22,16 @@ rules:
 - apiGroups: [batch]
   resources: [cronjobs]
   verbs: [list]
+# Services that the API server calls, for generated policies.
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]
+  verbs: [list]
+- apiGroups: [apiregistration.k8s.io]
+  resources: [apiservices]
+  verbs: [list]
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  verbs: [list]
 # Policies.
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]

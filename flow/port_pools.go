@@ -1,0 +1,131 @@
+package flow
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+const (
+	// minPoolPorts is the number of briefly used ports from which they are taken for samples of a pool.
+	minPoolPorts = 6
+	// poolGap separates pools below the ephemeral ports, where well-known ports are dense.
+	poolGap = 500
+	// poolMargin extends a pool at each end by this many average distances between its samples. For uniform
+	// samples the real end lies further out with a probability of about e^-poolMargin.
+	poolMargin = 4
+)
+
+// Pool is a range of ports from which a server takes one for each transfer of a client, as in passive FTP.
+type Pool struct {
+	Key         // without a port
+	First, Last uint16
+}
+
+// Pools finds the pools among the edges that match, in no order.
+func Pools(edges []Edge, match func(*Edge) bool) (out []Pool) {
+	var matching []*Edge
+	for i := range edges {
+		if e := &edges[i]; match(e) {
+			matching = append(matching, e)
+		}
+	}
+	for _, list := range dynamicByPair(matching) {
+		out = append(out, poolsOf(list)...)
+	}
+	return out
+}
+
+// Contains reports whether an edge goes to a port of the pool.
+func (p Pool) Contains(k Key) bool {
+	port := k.Port
+	k.Port = 0
+	return k == p.Key && p.First <= port && port <= p.Last
+}
+
+// Reason returns the text with which [Review] holds the edges of a large pool.
+func (p Pool) Reason() string {
+	return fmt.Sprintf("%s used many ports of %s briefly, as data transfers do; one decision covers them all, and accepting allows about %s-%d",
+		p.Client, p.Server, PortName(p.Protocol, p.First), p.Last)
+}
+
+// dynamicByPair groups the edges whose port may be dynamic by their key without the port. Each list is sorted by port.
+func dynamicByPair(edges []*Edge) map[Key][]*Edge {
+	out := map[Key][]*Edge{}
+	for _, e := range edges {
+		specific := e.Server.Kind == identity.Pod || e.Server.Kind == identity.Network || e.Server.Kind == identity.World && e.Server != End{}
+		if specific && e.Protocol.HasPorts() && e.Port >= firstUnprivileged && len(e.VIPs.Items) == 0 {
+			k := e.Key
+			k.Port = 0
+			out[k] = append(out[k], e)
+		}
+	}
+	for _, list := range out {
+		slices.SortFunc(list, func(a, b *Edge) int { return cmp.Compare(a.Port, b.Port) })
+	}
+	return out
+}
+
+// poolsOf finds the pools in a list of dynamicByPair.
+func poolsOf(edges []*Edge) (out []Pool) {
+	brief := slices.DeleteFunc(slices.Clone(edges), func(e *Edge) bool { return e.times() > fewTimes })
+	for len(brief) > 0 {
+		n := 1
+		for n < len(brief) && (brief[n].Port-brief[n-1].Port <= poolGap || brief[n-1].Port >= ephemeralFirst) {
+			n++
+		}
+		if first, last := int(brief[0].Port), int(brief[n-1].Port); n >= minPoolPorts && last-first >= n-1 {
+			k, span := brief[0].Key, poolAround(brief[0].Protocol, first, last, n)
+			k.Port = 0
+			out = append(out, Pool{k, span.first, span.last})
+		}
+		brief = brief[n:]
+	}
+	return out
+}
+
+// poolAround estimates a pool from n samples. Its ends are rounded, so that more samples rarely change them.
+func poolAround(protocol identity.Protocol, first, last, n int) portRange {
+	margin, floor := poolMargin*(last-first)/(n-1), firstUnprivileged
+	if first >= ephemeralFirst {
+		floor = ephemeralFirst
+	}
+	const step = 50
+	return portRange{protocol, uint16(max((first-margin)/step*step, floor)), uint16(min((last+margin+step-1)/step*step, math.MaxUint16))}
+}
+
+// transferPool is a pool that is too large to be learned without review.
+type transferPool struct {
+	Pool
+	accepted bool // some of its edges
+}
+
+// findTransfers finds the large pools of clients that also have a control connection to the server, and that tried none
+// of its closed ports. Their ports do not count towards a scan.
+func (r *reviewer) findTransfers(edges []Edge) {
+	for _, p := range Pools(edges, func(e *Edge) bool { return e.Count() > 0 }) {
+		t, control, probed := &transferPool{Pool: p}, false, false
+		var members []Key
+		for _, e := range r.byClient[p.Client] {
+			switch {
+			case e.Server != p.Server || e.Protocol.IsICMP():
+			case e.Count() == 0:
+				probed = probed || e.Unanswered()
+			case !p.Contains(e.Key):
+				control = true
+			case countsAsScan(e):
+				members, t.accepted = append(members, e.Key), t.accepted || e.Decision.Accepted
+			}
+		}
+		if len(members) < scanPorts || !control || probed {
+			continue
+		}
+		r.ports[pair{p.Client, p.Server}] -= len(members)
+		for _, k := range members {
+			r.transfers[k] = t
+		}
+	}
+}

@@ -1,0 +1,62 @@
+package flow
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// managedByLabel names the tool that manages a pod; see the recommended labels of Kubernetes.
+const managedByLabel = "app.kubernetes.io/managed-by"
+
+// operatorNeeds lets an operator reach its next instance on the ports on which it calls the present ones. An operator
+// is a client of the API server that calls stateful pods whose labels name it. The instances' own policies stay apart.
+func (s *suggester) operatorNeeds(svc identity.Service, dir policy.Direction, observed []need) (out []need) {
+	if s.ObservedOnly || dir != policy.Egress || !slices.ContainsFunc(s.out[svc], func(e *Edge) bool { return e.Server == apiServer }) {
+		return nil
+	}
+	for _, n := range observed {
+		instance := n.peer.Service
+		if n.peer.Kind != identity.Pod || instance == svc || len(n.ports) == 0 || n.inferred != "" || !s.isStateful(instance) {
+			continue
+		}
+		peer := policy.Peer{PodSelector: s.managedBy(instance, svc)}
+		if instance.Namespace != svc.Namespace {
+			peer.NamespaceSelector = &metav1.LabelSelector{}
+		}
+		next := need{peer: n.peer, written: &peer, ports: n.ports, inferred: "an operator reaches the instances that it creates later."}
+		same := func(o need) bool {
+			return reflect.DeepEqual(o.written, next.written) && slices.Equal(o.ports, next.ports)
+		}
+		if peer.PodSelector != nil && !slices.ContainsFunc(out, same) {
+			out = append(out, next)
+		}
+	}
+	return out
+}
+
+// managedBy returns a selector for all instances of an operator, or nil if the labels of this instance do not name it.
+func (s *suggester) managedBy(instance, operator identity.Service) *metav1.LabelSelector {
+	namedAs := func(name string) bool {
+		return strings.Contains("-"+operator.Name+"-", "-"+name+"-") || slices.ContainsFunc(s.members[operator], func(w *identity.Workload) bool {
+			return w.Application().Name == name
+		})
+	}
+	if manager := s.members[instance][0].Labels[managedByLabel]; manager != "" && namedAs(manager) {
+		return &metav1.LabelSelector{MatchLabels: map[string]string{managedByLabel: manager}}
+	}
+	for _, key := range slices.Sorted(maps.Keys(s.selectorsIn(instance.Namespace).Cluster(instance))) {
+		// The key of a cluster label has the operator's domain, as in "db.example.io/cluster".
+		domain, _, qualified := strings.Cut(key, "/")
+		if parts := strings.Split(domain, "."); qualified && len(parts) > 1 && namedAs(parts[len(parts)-2]) {
+			return &metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{{Key: key, Operator: metav1.LabelSelectorOpExists}}}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,80 @@
+package declared
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// apiServer is the client of webhooks and aggregated APIs.
+var apiServer = flow.End{Kind: identity.Network, Name: identity.APIServerName}
+
+// FromAPIServer returns the calls of the API server that have no edge of their own. A call to a pod on the API server's
+// node is recorded as one of the pod's own node, which needs no rule until the pod moves. hooks are the Services that
+// webhook configurations, APIServices and CustomResourceDefinitions name; their clients are ignored.
+func FromAPIServer(edges []flow.Edge, v *identity.View, hooks []Reference) (out []Dependency) {
+	used, decided := usage(edges)
+	add := func(k flow.Key, reason string) {
+		if !used[k] && !decided[k] && !slices.ContainsFunc(out, func(d Dependency) bool { return d.Key == k }) {
+			out = append(out, Dependency{k, reason})
+		}
+	}
+	fromOwnNode := calledOnControlPlane(edges, v)
+	for i := range v.Services {
+		s := &v.Services[i]
+		name := identity.Service{Namespace: s.Namespace, Name: s.Name}
+		for _, p := range s.Ports {
+			isHook := slices.ContainsFunc(hooks, func(r Reference) bool { return r.Service == name && r.Port == p.Port })
+			if !isHook && len(fromOwnNode) == 0 {
+				continue
+			}
+			for _, k := range targets(v, s, p, apiServer) {
+				if port := (flow.Key{Server: k.Server, Protocol: k.Protocol, Port: k.Port}); isHook {
+					add(k, fmt.Sprintf("the Service %s is registered as a webhook or an API", name))
+				} else if fromOwnNode[port] && !used[port] {
+					add(k, "its only client was the node that runs the API server, and only that node's own pods admit it without a rule")
+				}
+			}
+		}
+	}
+	return out
+}
+
+// calledOnControlPlane returns the ports, as keys without a client, that a node of the API server called on its own pods.
+func calledOnControlPlane(edges []flow.Edge, v *identity.View) map[flow.Key]bool {
+	nodes := map[string]bool{}
+	for _, e := range v.APIServer() {
+		for _, node := range v.NodesAt(e.Addr) {
+			nodes[node] = true
+		}
+	}
+	out := map[flow.Key]bool{}
+	for i := range edges {
+		e := &edges[i]
+		if e.Client.Kind != identity.Node || !e.Allowed() {
+			continue
+		}
+		for _, m := range e.Servers.Items {
+			if w := v.Find(m.What.Namespace, m.What.Name); w != nil && nodes[w.Node] {
+				out[flow.Key{Server: e.Server, Protocol: e.Protocol, Port: e.Port}] = true
+			}
+		}
+	}
+	return out
+}
+
+// Inferred reports whether generated policies allow the dependency without a review.
+func (d Dependency) Inferred() bool { return d.Client == apiServer }
+
+// WithInferred returns the edges, followed by the inferred dependencies as accepted edges without traffic.
+func WithInferred(edges []flow.Edge, unseen []Dependency) []flow.Edge {
+	edges = slices.Clip(edges)
+	for _, d := range unseen {
+		if d.Inferred() {
+			edges = append(edges, flow.Edge{Key: d.Key, Decision: flow.Decision{Accepted: true}})
+		}
+	}
+	return edges
+}

@@ -1,0 +1,51 @@
+package declared
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// TestFromAPIServer verifies that the policy of a webhook admits the API server wherever its pod ran.
+func TestFromAPIServer(t *testing.T) {
+	addr := netip.MustParseAddr
+	hook := identity.Service{Namespace: "shop", Name: "hook"}
+	probe := flow.Edge{Key: flow.Key{Client: flow.End{Kind: identity.Node}, Server: podEnd(hook), Protocol: identity.TCP, Port: 9443}, AtServer: flow.Tally{Allowed: 1}}
+	probe.Servers.Items = []flow.Seen[flow.Member]{{What: flow.Member{Namespace: "shop", Name: "hook-1"}}}
+	fromPod, refused := probe, probe
+	fromPod.Client = podEnd(web)
+	refused.Client, refused.AtServer, refused.Decision = apiServer, flow.Tally{}, flow.Decision{At: time.Now()}
+	registered := []Reference{{Service: hook, Port: 443}}
+	for _, tt := range []struct {
+		name, node string
+		edges      []flow.Edge
+		hooks      []Reference
+		want       bool
+	}{
+		{"registered", "worker", []flow.Edge{probe}, registered, true},
+		{"called on the node of the API server", "control", []flow.Edge{probe}, nil, true},
+		{"probed on another node", "worker", []flow.Edge{probe}, nil, false},
+		{"probed, and called by a pod", "control", []flow.Edge{probe, fromPod}, nil, false},
+		{"refused in review", "worker", []flow.Edge{probe, refused}, registered, false},
+	} {
+		ix := identity.NewIndex(tt.node)
+		ix.SetNodeInfo("control", &identity.NodeInfo{Addrs: []netip.Addr{addr("192.0.2.1")}})
+		ix.SetNodeInfo("worker", &identity.NodeInfo{Addrs: []netip.Addr{addr("192.0.2.2")}})
+		ix.SetServices([]identity.KubeService{
+			{Namespace: "default", Name: "kubernetes", Addrs: []netip.Addr{addr("10.96.0.1")}, Ports: []identity.ServicePort{{Protocol: identity.TCP, Port: 443}},
+				Endpoints: []identity.Endpoint{{Addr: addr("192.0.2.1"), Protocol: identity.TCP, Port: 6443}}},
+			{Namespace: "shop", Name: "hook", Selector: identity.Labels{"app": "hook"}, Addrs: []netip.Addr{addr("10.96.0.2")},
+				Ports: []identity.ServicePort{{Protocol: identity.TCP, Port: 443, Target: 9443}}},
+		})
+		ix.Upsert(identity.Workload{ID: "hook-1", Namespace: "shop", Name: "hook-1", Node: tt.node, Service: hook, Labels: identity.Labels{"app": "hook"},
+			Addrs: []netip.Addr{addr("10.1.0.2")}, Local: true, Source: identity.SourceCNI})
+		text, err := flow.Render(flow.Suggest(WithInferred(tt.edges, FromAPIServer(tt.edges, ix.View(), tt.hooks)), ix.View(), flow.Options{}))
+		if err != nil || strings.Contains(string(text), "apiServer: true") != tt.want {
+			t.Errorf("%s: want a rule for the API server: %t; got %v\n%s", tt.name, tt.want, err, text)
+		}
+	}
+}

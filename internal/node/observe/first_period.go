@@ -1,0 +1,116 @@
+package observe
+
+import (
+	"cmp"
+	"hash/maphash"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const (
+	// firstPeriod is how long a service learns in any mode after its first connection in the cluster. It covers a
+	// nightly job.
+	firstPeriod = 24 * time.Hour
+	// startPeriod is how long after its start a pod opens its start-only connections.
+	startPeriod = 2 * time.Minute
+)
+
+// history is the baseline of services that were never in mode learn. It is derived from the edges of the cluster, so
+// it is the same on every node and needs no storage. It is immutable.
+type history struct {
+	services map[identity.Service]serviceHistory
+	edges    map[uint64]bool // the allowed edges by edgeHash; true if accepted in review
+	pools    []flow.Pool     // of allowed edges
+}
+
+type serviceHistory struct {
+	since     time.Time // of its first edge
+	adopted   bool      // it was running before it was observed
+	startSeen time.Time // when its first observed start was noticed; zero: not yet
+}
+
+var edgeSeed = maphash.MakeSeed()
+
+// edgeHash stands for a key, which is twenty times larger.
+func edgeHash(k flow.Key) uint64 { return maphash.Comparable(edgeSeed, k.AnyNode()) }
+
+// next returns the history of reviewed edges.
+func (h *history) next(edges []flow.Edge, now time.Time) *history {
+	out := &history{services: map[identity.Service]serviceHistory{}, edges: map[uint64]bool{}}
+	for i := range edges {
+		e := &edges[i]
+		if e.Allowed() || e.Decision.Accepted {
+			out.edges[edgeHash(e.Key)] = out.edges[edgeHash(e.Key)] || e.Decision.Accepted
+		}
+		for _, end := range []flow.End{e.Client, e.Server} {
+			if end.Kind != identity.Pod || e.First.IsZero() {
+				continue
+			}
+			s := out.services[end.Service]
+			if s.since.IsZero() || e.First.Before(s.since) {
+				s.since = e.First
+			}
+			if s.adopted = s.adopted || end == e.Client && e.Adopted; end == e.Client && e.Early {
+				s.startSeen = cmp.Or(h.services[end.Service].startSeen, now)
+			}
+			out.services[end.Service] = s
+		}
+	}
+	out.pools = flow.Pools(edges, (*flow.Edge).Allowed)
+	return out
+}
+
+// IsNew reports whether a service is in its first period, in which it is learned from in any mode.
+func (ob *Observer) IsNew(s identity.Service) bool {
+	since := ob.history.Load().services[s].since
+	return since.IsZero() || ob.now().Sub(since) < firstPeriod
+}
+
+// isUsual reports whether an allowed connection needs no alert although a locked baseline lacks its edge.
+func (ob *Observer) isUsual(c *alert.Case) bool {
+	h, k := ob.history.Load(), c.Sighting.Key
+	accepted, allowed := h.edges[edgeHash(k)]
+	if accepted || slices.ContainsFunc(h.pools, func(p flow.Pool) bool { return p.Contains(k) }) {
+		return true
+	}
+	if ob.Baseline.Taught(c.Baseline) {
+		return false
+	}
+	_, folded := h.edges[edgeHash(k.Wide())]
+	isNew := func(end flow.End) bool { return end.Kind == identity.Pod && ob.IsNew(end.Service) }
+	return allowed || folded || isNew(k.Client) || isNew(k.Server) || h.isFirstStart(c.Client.Workload, c.Record.Time)
+}
+
+// isFirstStart reports whether a pod is starting, and is the first of an adopted service whose start is observed.
+// Readiness asks for such a restart.
+func (h *history) isFirstStart(w *identity.Workload, at time.Time) bool {
+	if w == nil || w.Adopted || at.Sub(w.Since) > startPeriod {
+		return false
+	}
+	s := h.services[w.Service]
+	return s.adopted && (s.startSeen.IsZero() || s.startSeen.After(w.Since))
+}
+
+// isAdvisedRun reports whether a connection that passed belongs to the manual first run of a CronJob that review asks
+// for. Its edges are offered in review, and raise no alert. Refused connections and metadata addresses still do.
+func (ob *Observer) isAdvisedRun(c *alert.Case) bool {
+	w := c.Client.Workload
+	if w == nil || c.Record.Event != flow.NewConnection || c.Outcome() == policy.Deny || !declared.IsManualRun(w) {
+		return false
+	}
+	since := ob.history.Load().services[w.Service].since
+	first := since.IsZero() || since.After(w.Since.Add(-startPeriod))
+	return first && !flow.IsMetadata(c.Sighting.Key.Server) && (c.Answered || c.Server.Kind != identity.Pod)
+}
+
+// learns reports whether a service is learning, by its mode or because it is new and in mode alert.
+func (ob *Observer) learns(s identity.Service) bool {
+	mode := ob.desired.Snapshot().Modes.Of(s)
+	return mode == policy.Learn || mode == policy.AlertMode && !ob.Baseline.Taught(s) && ob.IsNew(s)
+}

@@ -1,0 +1,139 @@
+package observe_test
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// scene is a node in mode alert whose clock the test moves.
+type scene struct {
+	*node.Node
+	t   *testing.T
+	dir string
+	now time.Time
+}
+
+func newScene(t *testing.T) *scene {
+	s := &scene{t: t, dir: t.TempDir(), now: time.Now()}
+	s.start()
+	return s
+}
+
+func (s *scene) start() {
+	s.Node = nodetest.New(s.t, s.dir, &s.now)
+	s.Alerts.List.Now = func() time.Time { return s.now }
+}
+
+// call reports a connection of web-1, and returns the number of edges in all alerts.
+func (s *scene) call(server string, port uint16, verdict policy.Verdict) (alerted int) {
+	r := flow.Record{Time: s.now, Event: flow.NewConnection, Direction: policy.Egress, Client: netip.MustParseAddr("10.88.0.2"),
+		Server: netip.MustParseAddr(server), Protocol: identity.TCP, Port: port, Verdict: verdict, Count: 1}
+	if verdict == policy.Deny {
+		r.Event = flow.Denied
+	}
+	s.Observer.HandleRecord("web-1", r)
+	s.Observer.ReviewNow()
+	for range 5 {
+		s.now = s.now.Add(time.Second)
+		s.Alerts.Work()
+	}
+	for _, a := range s.Alerts.List.List() {
+		alerted += len(a.Details.Edges)
+	}
+	return alerted
+}
+
+const cart = "10.88.0.3"
+
+// TestFirstPeriod verifies that a service that never was in mode learn has a baseline after its first day.
+func TestFirstPeriod(t *testing.T) {
+	s := newScene(t)
+	for _, name := range []string{"web", "cart"} { // as with a default mode of alert
+		s.Observer.Baseline.Lock(identity.Service{Namespace: "shop", Name: name}, s.now)
+	}
+	for _, step := range []struct {
+		name  string
+		after time.Duration
+		port  uint16
+		want  int
+	}{
+		{"the first call", 0, 80, 0},
+		{"a nightly call", 20 * time.Hour, 81, 0},
+		{"the nightly call again", 24 * time.Hour, 81, 0},
+		{"a new edge", time.Minute, 22, 1},
+	} {
+		s.now = s.now.Add(step.after)
+		if got := s.call(cart, step.port, policy.Allow); got != step.want {
+			t.Errorf("%s: %d edges in alerts, want %d", step.name, got, step.want)
+		}
+	}
+}
+
+// TestEndedPodAfterRestart verifies that retries to an ended pod leave no edge and no alert, hours and a restart later.
+func TestEndedPodAfterRestart(t *testing.T) {
+	s := newScene(t)
+	const old = "10.88.1.2"
+	s.Index.Upsert(identity.Workload{ID: "db", Namespace: "shop", Name: "db-0", Labels: identity.Labels{"app": "db"},
+		Addrs: []netip.Addr{netip.MustParseAddr(old)}, Source: identity.SourceGossip})
+	s.Index.Withdraw("db", identity.SourceGossip)
+	s.now = s.now.Add(2 * time.Hour)
+	if _, err := s.Observer.ImportEdges(t.Context(), api.ImportRequest{Data: export(t, s)}); err != nil { // stores the learned state
+		t.Fatal(err)
+	}
+	if err := s.Store.Close(); err != nil {
+		t.Fatal(err)
+	}
+	s.start()
+	for _, verdict := range []policy.Verdict{policy.Allow, policy.Deny} {
+		if alerted := s.call(old, 5432, verdict); alerted > 0 || len(s.Observer.Edges()) > 0 {
+			t.Errorf("%s: %d edges in alerts, and in the graph %v", verdict, alerted, s.Observer.Edges())
+		}
+	}
+	if flows, _ := s.Observer.Flows(api.FlowQuery{}, nil); len(flows) != 2 || flows[1].Server != "shop/db" || !strings.Contains(flows[1].Rule, "ended") {
+		t.Errorf("flows %+v", flows)
+	}
+}
+
+func export(t *testing.T, s *scene) string {
+	text, err := s.Observer.ExportEdges(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
+}
+
+func TestLongGoneServicesAreHidden(t *testing.T) {
+	s := newScene(t)
+	s.call(cart, 80, policy.Allow)
+	s.Index.Withdraw("cart-1", identity.SourceCNI)
+	for _, want := range []int{1, 0} {
+		s.now = s.now.Add(31 * 24 * time.Hour)
+		if shown, kept := len(s.Observer.CurrentEdges()), len(s.Observer.Edges()); shown != want || kept != 1 {
+			t.Errorf("%d edges shown and %d kept, want %d and 1", shown, kept, want)
+		}
+	}
+}
+
+// TestAdvisedRunIsOffered verifies that the manual first run of a CronJob raises no alert, unlike any other job.
+func TestAdvisedRunIsOffered(t *testing.T) {
+	for job, want := range map[string]int{"web-manual": 0, "web-29000000": 1} {
+		s := newScene(t)
+		w := *s.Index.View().Workload("web-1")
+		w.Labels = identity.Labels{"app": "web", "job-name": job}
+		s.Index.Upsert(w)
+		alerted := s.call("198.51.100.7", 443, policy.Alert)
+		review, err := s.Observer.Review(t.Context())
+		if err != nil || alerted != want || len(review.Alerted) != 1 {
+			t.Fatalf("%s: %d edges in alerts, want %d; review %+v, %v", job, alerted, want, review, err)
+		}
+	}
+}
