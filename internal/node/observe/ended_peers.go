@@ -30,7 +30,7 @@ func (ob *Observer) endedEnds(view *identity.View, r *flow.Record, client, serve
 		return running
 	case r.Stopped():
 		conn := policy.Connection{Client: c, Server: s, Protocol: r.Protocol, Port: r.Port}
-		if ob.desired.Snapshot().Policies.Set.Evaluate(view, conn).Verdict == policy.Allow {
+		if ob.desired.Snapshot().At(view).Decide(conn).Verdict == policy.Allow {
 			break
 		}
 		if c == *client && s == *server { // both pods ran when it was denied

@@ -14,6 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
@@ -153,6 +154,6 @@ func (g *Graphs) generate(ctx context.Context, q url.Values) (string, error) {
 		o.Notes = append(o.Notes, "Incomplete: "+gap+".")
 	}
 	o.Notes = append(o.Notes, "Services without recorded connections get no policy.")
-	text, err := flow.Render(flow.Suggest(n.edges, n.view, o))
+	text, err := flow.Render(flow.Suggest(declared.WithInferred(n.edges, n.unseen), n.view, o))
 	return string(text), err
 }
