@@ -22,7 +22,7 @@ var layers = map[string][]string{
 	"policy":   {"identity", "internal/servicename"},
 	"flow":     {"policy", "identity", "internal/servicename"},
 	"alert":    {"flow", "policy", "identity", "internal/aligned"},
-	"firewall": {"internal/kernel", "flow", "policy", "identity", "internal/protocol"},
+	"firewall": {"internal/firewall", "internal/kernel", "flow", "policy", "identity", "internal/protocol"},
 	"kube":     {"policy", "identity", "internal/protocol", "internal/kuberest"},
 	"api":      {},
 	"cni":      {"api", "internal/docker"},
@@ -38,6 +38,7 @@ var layers = map[string][]string{
 	"internal/text":     {},
 	"internal/files":    {"api"},
 	"internal/protocol": {"identity"},
+	"internal/firewall": {"internal/kernel", "flow", "policy", "identity", "internal/protocol"},
 	"internal/kernel":   {"flow", "policy", "identity", "internal/protocol", "internal/testkit"},
 }
 
@@ -46,7 +47,7 @@ var shared = []string{"internal/files", "internal/text"}
 
 // only restricts external modules to the listed layers.
 var only = map[string][]string{
-	"github.com/google/nftables":      {"internal/kernel", "firewall", "test"},
+	"github.com/google/nftables":      {"internal/kernel", "internal/firewall", "firewall", "test"},
 	"github.com/hashicorp/memberlist": {"gossip"},
 	"k8s.io/client-go":                {"kube", "internal/kuberest", "internal/cli", "internal/node"},
 	"github.com/google/gopacket":      {"internal/kernel", "test", "examples"},

@@ -1,6 +1,10 @@
 package firewall
 
 import (
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/dnsgate"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/nodefilter"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/trace"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/flowlog"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
@@ -8,7 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// This file is the public interface to the packages under internal/kernel.
+// This file is the public interface to the packages under internal/firewall and internal/kernel.
 
 // Op is what a change does.
 type Op = nft.Op
@@ -199,3 +203,92 @@ func SeenSet(dir policy.Direction, family int) string { return nftnames.SeenSet(
 // DeniedSet names the dynamic set of connections denied or, in alert mode, alerted: the same key as [SeenSet], with
 // a counter of the packets it stands for.
 func DeniedSet(dir policy.Direction, family int) string { return nftnames.DeniedSet(dir, family) }
+
+// Types of the rules of one workload.
+type (
+	// Spec is everything that determines a workload's ruleset: its mode, its policy and its interfaces. Equal specs
+	// compile to equal rulesets.
+	Spec = ruleset.Spec
+	// Interface is one interface of a workload's namespace.
+	Interface = ruleset.Interface
+	// Protected lists the enforcing workloads, which frames with a foreign source may neither reach nor impersonate.
+	Protected = ruleset.Protected
+	// Detour selects the hooks of a guard on the node.
+	Detour = ruleset.Detour
+	// Ruleset is the tables of one workload: the one in its namespace, followed by its guards. It is immutable.
+	Ruleset = ruleset.Ruleset
+)
+
+// The hooks of a guard.
+const (
+	NoDetour  = ruleset.NoDetour  // the netdev hooks of the veth
+	ToBridge  = ruleset.ToBridge  // the hooks of the bridge that the veth is a port of
+	ToRouting = ruleset.ToRouting // the inet hooks
+)
+
+// Compile returns the ruleset of a workload. It performs no I/O.
+func Compile(spec Spec) *Ruleset { return ruleset.Compile(spec) }
+
+// Diff returns the changes that turn have, which may be nil, into want, in the order in which they must be applied.
+func Diff(have, want *Ruleset) []Change { return ruleset.Diff(have, want) }
+
+// Types of permissions by DNS name.
+type (
+	// Answers reads the DNS responses that wait in a workload's namespace. See [OpenAnswers].
+	Answers = dnsgate.Answers
+	// AnswersStats counts DNS responses.
+	AnswersStats = dnsgate.AnswersStats
+	// Learned is the permissions that one address has because of its DNS names. See [Namespace.Learn].
+	Learned = dnsgate.Learned
+)
+
+const (
+	// AnswerQueue is the kernel queue in which DNS responses wait, in each workload's namespace.
+	AnswerQueue = ruleset.AnswerQueue
+	// PrefixAnswer is the log prefix of the DNS responses that a guard sees.
+	PrefixAnswer = ruleset.PrefixAnswer
+)
+
+// AnswerGroup returns the NFLOG group to which the guard of an interface logs DNS responses.
+func AnswerGroup(ifc Interface) uint16 { return ruleset.AnswerGroup(ifc) }
+
+// Types of traces.
+type (
+	// Trace sends one packet and reports the rules that it matched. See [OpenTrace].
+	Trace = trace.Trace
+	// Arrival is the server's half of a Trace whose probe another node sends. See [OpenArrival].
+	Arrival = trace.Arrival
+	// Probe is the first packet of a connection.
+	Probe = trace.Probe
+	// Traced is the result of a Trace.
+	Traced = trace.Traced
+	// Step is the result in one place, with the deciding rule.
+	Step = trace.Step
+	// Stage is one of the four places that filter a packet between two workloads.
+	Stage = trace.Stage
+	// Fate is the outcome of a probe in one place.
+	Fate = trace.Fate
+)
+
+// The stages of a trace, in the order of the packet.
+const (
+	AtClient      = trace.AtClient
+	AtClientGuard = trace.AtClientGuard
+	AtServerGuard = trace.AtServerGuard
+	AtServer      = trace.AtServer
+)
+
+// The fates of a probe.
+const (
+	NotReached = trace.NotReached
+	Passed     = trace.Passed
+	Dropped    = trace.Dropped
+	NotHere    = trace.NotHere // the place is on another node
+)
+
+// TraceTable is the name of a trace's table in each place.
+const TraceTable = trace.TraceTable
+
+// MasqueradeTable is the name of the node's table for masqueraded clients. A table that replaces an earlier one may
+// have a numeric suffix.
+const MasqueradeTable = nodefilter.MasqueradeTable

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -35,10 +36,10 @@ func (ns *Namespace) Apply(want *Ruleset) (int, error) {
 			return total, err
 		}
 		ns.applied = want
-		ns.names.sure = ns.names.sure && want.spec.names() && !ns.dirty
+		ns.namesCurrent = ns.namesCurrent && ruleset.AllowsNames(ruleset.SpecOf(want)) && !ns.dirty
 		n, err := ns.applySteps(want)
 		total += n
-		if err == nil && want.spec.names() && !ns.names.sure {
+		if err == nil && ruleset.AllowsNames(ruleset.SpecOf(want)) && !ns.namesCurrent {
 			err = ns.refillNames()
 		}
 		if err == nil {
@@ -77,7 +78,7 @@ func (ns *Namespace) applySteps(want *Ruleset) (int, error) {
 		}
 	}
 	ns.readSpec(want)
-	for _, step := range stepsTo(ns.have, want) {
+	for _, step := range ruleset.StepsTo(ns.have, want) {
 		n, err := ns.applyOnce(step)
 		total += n
 		if err != nil {
@@ -96,28 +97,28 @@ func (ns *Namespace) applyOnce(want *Ruleset) (int, error) {
 	}
 	want = ns.placed(want)
 	changes := ns.withNames(Diff(ns.have, want))
-	gone := revokedBy(changes)
-	gone.all = gone.all || ns.pendingRevocation
-	revokes := want.spec.Mode == policy.Enforce && gone.any()
+	gone := ruleset.RevokedBy(changes)
+	gone.All = gone.All || ns.pendingRevocation
+	revokes := ruleset.SpecOf(want).Mode == policy.Enforce && gone.Any()
 	if len(changes) == 0 && !revokes {
 		return 0, nil
 	}
 	ns.pendingRevocation = ns.pendingRevocation || revokes
-	rules, guards := apart(changes)
+	rules, guards := ruleset.InPhases(changes)
 	var err error
 	switch {
 	case len(ns.have.Tables) == 0 && ns.unconnected() && !ns.standby.covers(want.Tables[0]):
 		err = ns.commitMade(changes)
-	case loosens(ns.have, want):
-		err = ns.commitAll(guards.more, guards.rules, rules.more, rules.rules, rules.less, guards.less)
+	case ruleset.Loosens(ns.have, want):
+		err = ns.commitAll(guards.More, guards.Rules, rules.More, rules.Rules, rules.Less, guards.Less)
 		if err == nil && revokes {
-			err = ns.revoke(want.spec, want.Tables, gone)
+			err = ns.revoke(ruleset.SpecOf(want), want.Tables, gone)
 		}
 	case revokes:
 		err = ns.tighten(want, rules, guards, gone)
 	default:
-		err = ns.commitAll(guards.more, rules.more, rules.rules, rules.less, guards.rules, guards.less)
-		if err == nil && want.spec.Mode == policy.AlertMode {
+		err = ns.commitAll(guards.More, rules.More, rules.Rules, rules.Less, guards.Rules, guards.Less)
+		if err == nil && ruleset.SpecOf(want).Mode == policy.AlertMode {
 			// Nothing is stopped, but what would be is told at once.
 			err = ns.commit(clearUDPCache(want.Tables[:1], gone))
 		}
@@ -131,94 +132,44 @@ func (ns *Namespace) applyOnce(want *Ruleset) (int, error) {
 
 // tighten lets the guards remember and stops new connections in the namespace, revokes, and then closes the
 // guards, which are told of the connections that were there before them.
-func (ns *Namespace) tighten(want *Ruleset, rules, guards phases, gone revoked) error {
-	spec := want.spec
-	ingress := sync.OnceValue(func() *sideRights { return newSideRights(spec.Sides.Ingress) })
-	remember, restore := rememberAsked(ingress, guards.less)
-	if err := ns.commitAll(append(guards.more, remember...), rules.more); err != nil {
+func (ns *Namespace) tighten(want *Ruleset, rules, guards ruleset.Phases, gone ruleset.Revocation) error {
+	spec := ruleset.SpecOf(want)
+	ingress := sync.OnceValue(func() *ruleset.SidePermissions { return ruleset.NewSidePermissions(spec.Sides.Ingress) })
+	remember, restore := rememberAsked(ingress, guards.Less)
+	if err := ns.commitAll(append(guards.More, remember...), rules.More); err != nil {
 		return err
 	}
-	seeds, err := ns.seeds(spec, ingress, slices.Concat(rules.rules, rules.less))
+	seeds, err := ns.seeds(spec, ingress, slices.Concat(rules.Rules, rules.Less))
 	if err != nil {
 		return err
 	}
 	// Without a guard the namespace itself stops the resets of what loses its right.
-	if !spec.guarded() {
+	if !ruleset.IsGuarded(spec) {
 		if _, err := ns.cut(context.Background(), spec, gone); err != nil {
 			return err
 		}
 	}
-	if err := ns.commitSeeded(rules.rules, seeds, rules.less); err != nil {
+	if err := ns.commitSeeded(rules.Rules, seeds, rules.Less); err != nil {
 		return err
 	}
 	if err := ns.revoke(spec, want.Tables[:1], gone); err != nil {
 		return err
 	}
-	if seeds, err = ns.seeds(spec, ingress, slices.Concat(guards.rules, guards.less)); err != nil {
+	if seeds, err = ns.seeds(spec, ingress, slices.Concat(guards.Rules, guards.Less)); err != nil {
 		return err
 	}
-	if err := ns.commitSeeded(guards.rules, seeds, append(guards.less, restore...)); err != nil {
+	if err := ns.commitSeeded(guards.Rules, seeds, append(guards.Less, restore...)); err != nil {
 		return err
 	}
 	return ns.forget(want.Tables[1:], spec, gone)
 }
 
 // revoke ends what lost its right: connections, and the memory of what may be answered.
-func (ns *Namespace) revoke(spec Spec, tables []*Table, gone revoked) error {
+func (ns *Namespace) revoke(spec Spec, tables []*Table, gone ruleset.Revocation) error {
 	if _, err := ns.cut(context.Background(), spec, gone); err != nil {
 		return err
 	}
 	return ns.forget(tables, spec, gone)
-}
-
-// phases are changes in the order in which no packet is lost that is allowed before and after. The
-// kernel changes rules and exact keys at one moment, but a packet on its way through the old rules
-// meets keys of the new generation, and an interval set changes a moment later than everything else
-// (pipapo swaps its copy at the end of the commit). So what is new must be there before rules or
-// keys rely on it, and what is old must go when nothing does any more.
-//
-// With what is denied it is the other way round: an element that comes takes a right away.
-type phases struct {
-	more  []Change // sets and elements that come; interval sets in which elements come and go
-	rules []Change // chains and rules; tables that are made, whole
-	less  []Change // elements and sets that go
-}
-
-func (p *phases) add(c Change, made, mixed bool) {
-	switch {
-	case made:
-		p.rules = append(p.rules, c)
-	case denySet(c.Name) && (c.Op == AddElements || mixed):
-		p.less = append(p.less, c)
-	case denySet(c.Name) && c.Op == DeleteElements:
-		p.more = append(p.more, c)
-	case c.Op == AddCounter || c.Op == AddSet || c.Op == AddElements || mixed,
-		c.Chain != nil && c.Chain.Records && c.Op != DeleteChain:
-		p.more = append(p.more, c)
-	case c.Op == DeleteElements || c.Op == DeleteSet || c.Op == DeleteCounter:
-		p.less = append(p.less, c)
-	default:
-		p.rules = append(p.rules, c)
-	}
-}
-
-// apart separates the changes of the namespace's own table from those of the guards, each in phases.
-func apart(changes []Change) (rules, guards phases) {
-	has := func(t *Table, set string, ops ...Op) bool {
-		return slices.ContainsFunc(changes, func(c Change) bool {
-			return slices.Contains(ops, c.Op) && c.Table.SameAs(t) && (set == "" || c.Name == set)
-		})
-	}
-	for _, c := range changes {
-		made := has(c.Table, "", DeleteTable, CreateTable)
-		mixed := c.Op == DeleteElements && c.Set.Interval && has(c.Table, c.Name, AddElements)
-		if isGuardTable(c.Table) {
-			guards.add(c, made, mixed)
-		} else {
-			rules.add(c, made, mixed)
-		}
-	}
-	return rules, guards
 }
 
 // commitAll commits one list of changes after the other.
@@ -251,7 +202,7 @@ func (ns *Namespace) union(want *Ruleset) *Ruleset {
 		return out
 	}
 	for _, t := range ns.have.Tables {
-		if want.table(t) == nil {
+		if ruleset.FindTable(want, t) == nil {
 			out.Tables = append(out.Tables, t)
 		}
 	}
@@ -320,12 +271,41 @@ func (ns *Namespace) transaction(p Place, changes []Change) *nft.Batch {
 	return b
 }
 
-// loosens says whether a guard stops to judge frames: then it goes before the namespace.
-func loosens(have, want *Ruleset) bool {
-	for _, t := range have.Tables {
-		if w := want.table(t); t.Chain("raw") != nil && (w == nil || w.Chain("raw") == nil) {
-			return true
-		}
+// Compile is the function of that name for what is to be applied next, which mostly differs little from what was.
+func (ns *Namespace) Compile(spec Spec) *Ruleset {
+	if ns == nil {
+		return Compile(spec)
 	}
-	return false
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	return ruleset.Next(ns.applied, spec)
+}
+
+// readSpec works out what the rules that were read from the kernel were made from, as far as [stepsTo]
+// must know: after a restart nobody else knows. It needs to only where something is denied, before or
+// after; then it is the spec whose chains are the very ones that are there, or none.
+func (ns *Namespace) readSpec(want *Ruleset) {
+	have := ns.have
+	if have == nil || ruleset.SpecOf(have).Mode != 0 || ruleset.SpecOf(want).Mode != policy.Enforce {
+		return
+	}
+	ruleset.RecoverSpec(have, ruleset.FindTable(have, ns.ownTable()), want)
+}
+
+// ActiveSides returns the policy that the namespace applies, or open sides if it is in another mode. Before the first
+// Apply it is reconstructed from the kernel's sets, and has only entries and denials, without rule names.
+func (ns *Namespace) ActiveSides(mode policy.Mode) policy.Sides {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	if ruleset.SpecOf(ns.have).Mode == mode {
+		return ruleset.SpecOf(ns.have).Sides
+	}
+	t := ruleset.FindTable(ns.have, ns.ownTable())
+	if t == nil { // older kernels delete it when the daemon and the holder have both stopped
+		t = ns.standby.copyOf(ns.ownTable())
+	}
+	if t == nil || t.Foreign != "" || (t.Chain("in4_alert") != nil || t.Chain("out4_alert") != nil) != (mode == policy.AlertMode) {
+		return policy.Sides{}
+	}
+	return policy.Sides{Egress: ruleset.ReadSide(t, policy.Egress, policy.Side{}), Ingress: ruleset.ReadSide(t, policy.Ingress, policy.Side{})}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
 )
 
@@ -25,7 +26,7 @@ func (ns *Namespace) crossing(spec Spec, sockets []sockdiag.Socket) []sockdiag.S
 	}
 	defer h.Close()
 	return slices.DeleteFunc(sockets, func(s sockdiag.Socket) bool {
-		if bridged && spec.owns(s.Local.Addr()) {
+		if bridged && ruleset.OwnsAddr(spec, s.Local.Addr()) {
 			return false // its route names the bridge, not the runtime interface behind it
 		}
 		routes, err := h.RouteGetWithOptions(s.Remote.Addr().AsSlice(), &netlink.RouteGetOptions{SrcAddr: s.Local.Addr().AsSlice()})
@@ -53,15 +54,10 @@ func (ns *Namespace) addTranslated(spec Spec, sockets *sockdiag.Sockets) {
 		flows, _ := h.ConntrackTableList(netlink.ConntrackTable, family) // an interrupted dump returns a part
 		for _, f := range flows {
 			local := end(f.Forward.DstIP, f.Forward.DstPort)
-			if f.Forward.Protocol == unix.IPPROTO_TCP && spec.owns(local.Addr()) && local != end(f.Reverse.SrcIP, f.Reverse.SrcPort) {
+			if f.Forward.Protocol == unix.IPPROTO_TCP && ruleset.OwnsAddr(spec, local.Addr()) && local != end(f.Reverse.SrcIP, f.Reverse.SrcPort) {
 				sockets.Open = append(sockets.Open, sockdiag.Socket{Local: local, Remote: end(f.Forward.SrcIP, f.Forward.SrcPort)})
 				sockets.Listening[local.Port()] = true
 			}
 		}
 	}
-}
-
-// owns reports whether an address is one of the workload's on its runtime interfaces.
-func (spec Spec) owns(a netip.Addr) bool {
-	return slices.Contains(spec.Shared, a) || slices.ContainsFunc(spec.Interfaces, func(i Interface) bool { return slices.Contains(i.Addrs, a) })
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -68,10 +69,10 @@ func TestAcceptedSetFull(t *testing.T) {
 	server.serve(t, 80, 0)
 	server.ifc.Machine = true
 	server.apply(t, policy.Enforce, ingress(allows(friend)...))
-	table := server.ns.have.table(&Table{Place: AtNode, Family: FamilyNetdev, Name: GuardPrefix + server.ifc.Host + machineSuffix})
+	table := ruleset.FindTable(server.ns.have, &Table{Place: AtNode, Family: FamilyNetdev, Name: GuardPrefix + server.ifc.Host + ruleset.MachineSuffix})
 	fill := Change{Op: AddElements, Table: table, Name: "accepted4", Set: table.Set("accepted4")}
 	for port := range fill.Set.Size {
-		fill.Elements = append(fill.Elements, right{netip.MustParseAddr("192.0.2.1"), identity.TCP, uint16(port)}.element())
+		fill.Elements = append(fill.Elements, ruleset.Access{Peer: netip.MustParseAddr("192.0.2.1"), Proto: identity.TCP, Port: uint16(port)}.Element())
 	}
 	if err := server.ns.commit([]Change{fill}); err != nil {
 		t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -53,7 +54,7 @@ func benchOnePeer(b *testing.B, n int, dir policy.Direction) {
 	for i := 0; b.Loop(); i++ {
 		side.Entries = side.Entries.With(peer, some[i%2:]...)
 		begin := cpuTime()
-		rs = rs.next(w.spec(policy.Enforce, sides))
+		rs = ruleset.Next(rs, w.spec(policy.Enforce, sides))
 		compiled := cpuTime()
 		if n, err := ns.Apply(rs); err != nil || n == 0 {
 			b.Fatal(n, err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/flowlog"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
@@ -77,28 +78,28 @@ func (c *connectedPeers) listed(open []sockdiag.Socket) {
 
 // noneConnected says that no connection stands on what was revoked: with none of those peers was one open, and none
 // has begun since.
-func (ns *Namespace) noneConnected(spec Spec, gone revoked) bool {
+func (ns *Namespace) noneConnected(spec Spec, gone ruleset.Revocation) bool {
 	c := &ns.connectedPeers
-	if gone.all || spec.Redirected || !c.known || time.Since(c.read) >= connectedPeersGap {
+	if gone.All || spec.Redirected || !c.known || time.Since(c.read) >= connectedPeersGap {
 		return false
 	}
-	t := ns.have.table(&Table{Place: InWorkload, Family: FamilyINet, Name: cmp.Or(ns.fallback[TableName], TableName)})
+	t := ruleset.FindTable(ns.have, &Table{Place: InWorkload, Family: FamilyINet, Name: cmp.Or(ns.fallback[TableName], TableName)})
 	var since []rightIn
 	peers := map[*Set][]netip.Addr{} // that lost every port
-	for i, rights := range [][]right{gone.egress, gone.ingress} {
+	for i, rights := range [][]ruleset.Access{gone.Egress, gone.Ingress} {
 		for _, k := range rights {
-			if !k.includes(identity.TCP) {
+			if !k.Includes(identity.TCP) {
 				continue
 			}
-			if _, met := c.with[k.peer]; met || t == nil {
+			if _, met := c.with[k.Peer]; met || t == nil {
 				return false
 			}
-			s := t.Set(flowlog.LogKey{Peer: k.peer, Dir: []policy.Direction{policy.Egress, policy.Ingress}[i]}.Set())
-			if s == nil || k.wholePeer() && c.seen > connectedPeersScan {
+			s := t.Set(flowlog.LogKey{Peer: k.Peer, Dir: []policy.Direction{policy.Egress, policy.Ingress}[i]}.Set())
+			if s == nil || k.WholePeer() && c.seen > connectedPeersScan {
 				return false
 			}
-			if k.wholePeer() {
-				peers[s] = append(peers[s], k.peer)
+			if k.WholePeer() {
+				peers[s] = append(peers[s], k.Peer)
 			} else {
 				since = append(since, rightIn{t, s, k})
 			}
@@ -106,7 +107,7 @@ func (ns *Namespace) noneConnected(spec Spec, gone revoked) bool {
 	}
 	for s, list := range peers {
 		seen, err := ns.remembered(t, s)
-		if err != nil || slices.ContainsFunc(seen, func(e Element) bool { return slices.Contains(list, readRight(s, e).peer) }) {
+		if err != nil || slices.ContainsFunc(seen, func(e Element) bool { return slices.Contains(list, ruleset.ReadAccess(s, e).Peer) }) {
 			return false
 		}
 	}

@@ -1,9 +1,14 @@
 package firewall
 
 import (
+	"net/netip"
 	"os"
 
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/nodefilter"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // Former names. They stay so that programs written for them still compile.
@@ -72,7 +77,101 @@ func Cookie(path string) (uint64, error) { return netns.Cookie(path) }
 // Deprecated: use the socket option SO_NETNS_COOKIE.
 func CookieFile(f *os.File) (uint64, error) { return netns.CookieFile(f) }
 
-// Guarded says whether answers are believed as the guards saw them.
-//
-// Deprecated: nothing depends on it.
-func (a *Answers) Guarded() bool { return a.guards != nil }
+// Masquerade applies the ingress policy of workloads to the clients that the node masquerades. It is safe for
+// concurrent use.
+type Masquerade struct {
+	sock   *nft.Socket
+	filter *nodefilter.Filter
+}
+
+// NewMasquerade returns a Masquerade for the caller's namespace. Nothing is active before Begin.
+func NewMasquerade() (*Masquerade, error) {
+	cfg, err := nodeFilterConfig()
+	if err != nil {
+		return nil, err
+	}
+	return &Masquerade{cfg.Socket, nodefilter.New(cfg)}, nil
+}
+
+// Join makes g own the table. Call it before any other method.
+func (m *Masquerade) Join(g *Guards) { m.sock.CommitThrough(g.sock, g.commit) }
+
+// Needed reports whether the node translates addresses or tracks connections.
+func (m *Masquerade) Needed() (bool, error) { return m.filter.Translates() }
+
+// Begin activates the table, in place of that of a previous process.
+func (m *Masquerade) Begin() error {
+	if err := m.filter.Start(); err != nil {
+		return err
+	}
+	return m.filter.Prune(func(netip.Addr) bool { return false }, false)
+}
+
+// Put sets the policy of a workload. self lists the connections that it may not open to itself through a Service.
+func (m *Masquerade) Put(id string, spec Spec, self []policy.Entry) error {
+	if m == nil || m.filter == nil {
+		return nil
+	}
+	return m.filter.PutIngress(id, nodefilter.Ingress{Spec: spec, Self: self})
+}
+
+// Forget removes a workload.
+func (m *Masquerade) Forget(id string) error {
+	if m == nil || m.filter == nil {
+		return nil
+	}
+	return m.filter.Remove(id)
+}
+
+// Read returns the masqueraded connections since the last call. whose returns the workload of an address.
+func (m *Masquerade) Read(whose func(netip.Addr) string) ([]flow.Record, error) {
+	records, err := m.filter.Read()
+	for i, r := range records {
+		records[i].Workload = whose(r.Server)
+	}
+	return records, err
+}
+
+// Hides reports whether a connection that a workload received from the node was masqueraded.
+func (m *Masquerade) Hides(r flow.Record) bool {
+	return m != nil && m.filter != nil && m.filter.Hides(r)
+}
+
+// Close releases the table. It stays active.
+func (m *Masquerade) Close() error { return m.filter.Close() }
+
+// BackendRules are one workload's part of a [BackendFilter].
+type BackendRules = nodefilter.Egress
+
+// BackendFilter drops new connections that the node has translated from a Service address to a denied backend. It is
+// safe for concurrent use.
+type BackendFilter struct{ filter *nodefilter.Filter }
+
+// OpenBackendFilter opens the filter of the caller's namespace, which g then owns. The rules of a previous process stay
+// active until [BackendFilter.DropInherited].
+func OpenBackendFilter(g *Guards) (*BackendFilter, error) {
+	f, err := OpenNodeFilter(g)
+	if err != nil {
+		return nil, err
+	}
+	return &BackendFilter{f}, nil
+}
+
+// Put replaces a workload's rules with the union of the given ones.
+func (f *BackendFilter) Put(id string, rules ...BackendRules) error {
+	if len(rules) == 0 {
+		return f.filter.Remove(id)
+	}
+	return f.filter.PutEgress(id, rules...)
+}
+
+// DropInherited removes the previous process's rules for the matching client addresses.
+func (f *BackendFilter) DropInherited(match func(client netip.Addr) bool) error {
+	return f.filter.DropInheritedEgress(match)
+}
+
+// Read returns the connections that matched the filter since the last call. Their Workload is not set.
+func (f *BackendFilter) Read() ([]flow.Record, error) { return f.filter.Read() }
+
+// Close releases the filter. The table stays active.
+func (f *BackendFilter) Close() error { return f.filter.Close() }

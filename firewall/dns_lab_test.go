@@ -210,6 +210,7 @@ type dnsLab struct {
 	mu                       sync.Mutex // of the names in sides: answers are read while tests change them
 	sides                    policy.Sides
 	answers                  *Answers
+	frozen                   sync.Mutex // blocks the reader at the next response
 	end                      context.CancelFunc
 	done                     chan error
 	closed                   bool
@@ -289,6 +290,10 @@ func (l *dnsLab) read() {
 	if err != nil {
 		l.t.Fatal(err)
 	}
+	a.Asked = func(string) {
+		l.frozen.Lock()
+		defer l.frozen.Unlock()
+	}
 	var ctx context.Context
 	ctx, l.end = context.WithCancel(context.Background())
 	l.answers, l.done = a, make(chan error, 1)
@@ -334,7 +339,7 @@ func (l *dnsLab) open(addrs []netip.Addr) error {
 	var list []Learned
 	for _, a := range addrs {
 		entries, until := l.names.Openings(a, l.named())
-		list = append(list, Learned{a, entries, until})
+		list = append(list, Learned{Addr: a, Entries: entries, Until: until})
 	}
 	if len(list) == 0 {
 		return nil

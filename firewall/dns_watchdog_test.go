@@ -11,6 +11,8 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/dnsgate"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -61,8 +63,8 @@ func (l hostsLab) socket() net.Conn {
 
 // freeze blocks the reader until resume is called.
 func (l hostsLab) freeze() (resume func()) {
-	l.answers.mu.Lock()
-	resume = sync.OnceFunc(l.answers.mu.Unlock)
+	l.frozen.Lock()
+	resume = sync.OnceFunc(l.frozen.Unlock)
 	l.t.Cleanup(resume)
 	return resume
 }
@@ -72,7 +74,8 @@ func (l hostsLab) unconfirmed() bool {
 	ns := l.client.ns
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	return contains(ns.in, ns.ownTable(), pendingSet, portOf(right{l.host(1), identity.UDP, 53}.element()))
+	found, _ := ns.in.HasElement(ns.ownTable(), ruleset.PendingSet, portOf(ruleset.Access{Peer: l.host(1), Proto: identity.UDP, Port: 53}.Element()))
+	return found
 }
 
 // DNS recovers while the reader is frozen, and the reader catches up when it resumes.
@@ -115,7 +118,7 @@ func TestFullAnswerQueue(t *testing.T) {
 		resume, c := l.freeze(), l.socket()
 		kerneltest.Until(t, "the queue is full", func() bool {
 			_ = c.SetDeadline(deadline(true))
-			for range answersWaiting / 8 {
+			for range dnsgate.AnswersWaiting / 8 {
 				_, _ = c.Write(question(1, "h1.example.com", dnsmessage.TypeA))
 			}
 			return l.resolves(c, 1, false)

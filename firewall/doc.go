@@ -2,16 +2,17 @@
 // namespace and to the guard on the host end of its veth. It works with addresses, protocols and ports only, and uses
 // neither connection tracking nor packet marks inside containers.
 //
-//	compile.go, namespace_chains.go, guard*.go   build the tables; testdata has them in nft syntax
-//	match.go, lookup.go, sets.go                 the expressions and sets that rules are made of
-//	peer_*.go                                    replace the elements of many similar peers by groups
-//	apply.go, transition.go                      order the transactions of a change
-//	end_connections.go, udp_state.go             end connections that are no longer allowed
+// [Open] returns the [Namespace] of a workload, and [Namespace.Apply] makes a ruleset active. [Guards] commits the
+// guards of many workloads together.
+//
+//	namespace.go, guards.go                      own the sockets and tables
+//	apply.go                                     commits a change in phases
+//	end_connections.go, udp_state.go, reply_*.go end revoked connections and keep the allowed ones
 //	check.go, takeover.go, standby.go            verify the rules and keep them across restarts
 //	kernel_*.go                                  probe the kernel and choose fallbacks
-//	masquerade*.go, backends*.go                 tables on the node, around NAT
-//	trace*.go                                    follow one packet through all tables
+//	dns_*.go, trace.go, node_filter.go           connect a Namespace or Guards to the packages below
 //
-// The nftables model and its netlink encoding, the flow log and the namespace watch are packages under
-// internal/kernel; aliases.go exports their public types.
+// Rule construction (ruleset), the node's tables around NAT (nodefilter), DNS gating (dnsgate) and tracing (trace) are
+// packages under internal/firewall. The nftables model, the flow log and the namespace watch are under
+// internal/kernel. aliases.go exports their public types.
 package firewall

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -22,15 +23,15 @@ func (ns *Namespace) Cut(ctx context.Context, spec Spec) (int, error) {
 	if err := ns.ready(); err != nil {
 		return 0, err
 	}
-	return ns.cut(ctx, spec, revoked{all: true})
+	return ns.cut(ctx, spec, ruleset.Revocation{All: true})
 }
 
-func (ns *Namespace) cut(ctx context.Context, spec Spec, gone revoked) (int, error) {
-	if ns.features.noCut || !gone.of(identity.TCP) || spec.Mode != policy.Enforce || !spec.Sides.Egress.Judged() && !spec.Sides.Ingress.Judged() {
+func (ns *Namespace) cut(ctx context.Context, spec Spec, gone ruleset.Revocation) (int, error) {
+	if ns.features.noCut || !gone.Affects(identity.TCP) || spec.Mode != policy.Enforce || !spec.Sides.Egress.Judged() && !spec.Sides.Ingress.Judged() {
 		return 0, nil
 	}
 	// Where there is a guard it stops what was revoked in any case.
-	if spec.guarded() && ns.noneConnected(spec, gone) {
+	if ruleset.IsGuarded(spec) && ns.noneConnected(spec, gone) {
 		return 0, nil
 	}
 	d, err := sockdiag.Open(ns.file, ns.path)
@@ -49,7 +50,7 @@ func (ns *Namespace) cut(ctx context.Context, spec Spec, gone revoked) (int, err
 	rights := ns.rights(spec)
 	revoked := slices.DeleteFunc(sockets.Open, func(s sockdiag.Socket) bool {
 		server := sockets.Listening[s.Local.Port()]
-		return rights.allowSocket(s, server) || server && spec.Redirected && rights.ingress.allowsPeer(s.Remote.Addr())
+		return rights.AllowSocket(s, server) || server && spec.Redirected && rights.Ingress.AllowsPeer(s.Remote.Addr())
 	})
 	ended, err := ns.destroy(ctx, d, ns.crossing(spec, revoked))
 	ns.reportEnded(ended, sockets.Listening)

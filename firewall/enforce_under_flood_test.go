@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -20,17 +21,17 @@ func TestEnforceUnderFlood(t *testing.T) {
 	client.apply(t, policy.Learn, policy.Sides{})
 	server.apply(t, policy.Learn, policy.Sides{})
 	streams := startStreams(t, client, server)
-	table := server.ns.have.table(&Table{Place: InWorkload, Family: FamilyINet, Name: TableName})
+	table := ruleset.FindTable(server.ns.have, &Table{Place: InWorkload, Family: FamilyINet, Name: TableName})
 	set := table.Set("served4")
 	ask := func(protocol identity.Protocol, from, to int) error {
-		var p packing
+		var p ruleset.KeyBuilder
 		for port := from; port < to; port++ {
-			p.addr(client.v4)
-			p.proto(uint8(protocol))
-			p.port(uint16(port))
-			p.done()
+			p.Addr(client.v4)
+			p.Proto(uint8(protocol))
+			p.Port(uint16(port))
+			p.Done()
 		}
-		return server.ns.commit([]Change{{Op: AddElements, Table: table, Name: set.Name, Set: set, Elements: p.keys(false)}})
+		return server.ns.commit([]Change{{Op: AddElements, Table: table, Name: set.Name, Set: set, Elements: p.Keys(false)}})
 	}
 	for port := 100; port < 65100; port += 1000 {
 		if err := ask(identity.UDP, port, port+1000); err != nil {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -106,7 +107,7 @@ func TestForgedFragments(t *testing.T) {
 				}
 			}
 			testFrame(t, attacker.path, "eth0", first(20))
-			time.Sleep(fragmentsTime + 100*time.Millisecond)
+			time.Sleep(ruleset.FragmentsTime + 100*time.Millisecond)
 			capture := victim.sniffer(t)
 			late := to.fragmentAt(v6, 20, udp, 64, false, later)
 			testFrame(t, attacker.path, "eth0", late)

@@ -4,6 +4,7 @@ import (
 	"net"
 	"testing"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -45,10 +46,10 @@ func TestFullResetSet(t *testing.T) {
 		sides.Ingress.OnDeny = policy.Reject
 		l.apply(policy.Enforce, sides)
 		guard := l.pod.ns.have.Tables[1]
-		set := guard.Set("refused" + ruleFamily{v6: v6}.digit())
+		set := guard.Set("refused" + ruleset.Family{V6: v6}.Digit())
 		fill := Change{Op: AddElements, Table: guard, Name: set.Name, Set: set}
 		for i := range smallSet {
-			fill.Elements = append(fill.Elements, right{peer: l.peer(i)}.element())
+			fill.Elements = append(fill.Elements, ruleset.Access{Peer: l.peer(i)}.Element())
 		}
 		if err := l.pod.ns.commit([]Change{fill}); err != nil {
 			t.Fatal(err)
@@ -68,9 +69,9 @@ func TestRebuiltReplySet(t *testing.T) {
 		l.pod.serve(t, 80, 0)
 		l.apply(policy.Enforce, egress())
 		ns, conns := l.pod.ns, []net.Conn{l.call("tcp", 0), l.call("tcp", 1)}
-		onlyFirst := newRights(l.pod.spec(policy.Enforce, ingress(testEntry(l.peer(0).String(), 0, 0, 0))))
+		onlyFirst := ruleset.NewPermissions(l.pod.spec(policy.Enforce, ingress(testEntry(l.peer(0).String(), 0, 0, 0))), nil)
 		guard := ns.have.Tables[1]
-		set := guard.Set("served" + ruleFamily{v6: v6}.digit())
+		set := guard.Set("served" + ruleset.Family{V6: v6}.Digit())
 		changes, err := ns.rebuilt([]Change{{Table: guard, Name: set.Name, Set: set}}, onlyFirst)
 		if err == nil {
 			err = ns.commit(changes)

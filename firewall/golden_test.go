@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -156,11 +157,11 @@ var goldens = []struct {
 
 func goldenFile(name string, t *Table) string {
 	switch {
-	case strings.HasSuffix(t.Name, machineSuffix):
-		name += machineSuffix
-	case t.Chain(linkLocalChain) != nil:
+	case strings.HasSuffix(t.Name, ruleset.MachineSuffix):
+		name += ruleset.MachineSuffix
+	case t.Chain(ruleset.LinkLocalChain) != nil:
 		name += "-link-local"
-	case isGuardTable(t):
+	case ruleset.IsGuardTable(t):
 		name += "-guard"
 	}
 	return filepath.Join("testdata", name+".nft")

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -35,7 +36,7 @@ func TestOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stream.Close()
-	for _, others := range []int{0, maxInlinePeers - 1, maxInlinePeers, 0} {
+	for _, others := range []int{0, ruleset.MaxInlinePeers - 1, ruleset.MaxInlinePeers, 0} {
 		server.apply(t, policy.Enforce, both(egress(), ingress(every(others)...)))
 		if !exchange(stream, []byte("still there"), kerneltest.Patience(true)) {
 			t.Errorf("with %d others: the connection stopped", others)

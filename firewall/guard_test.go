@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -247,8 +248,8 @@ func TestFrames(t *testing.T) {
 		{"redirect", own.icmp6(137), false, false},
 		{"unknown ethertype", own.build(own.ether(0x88b5), gopacket.Payload(marker)), false, false},
 	}
-	defer func(was func() bool) { overlooksTags = was }(overlooksTags)
-	overlooksTags = func() bool { return true } // the rules for such a kernel hold on every one
+	defer func(was func() bool) { ruleset.OverlooksTags = was }(ruleset.OverlooksTags)
+	ruleset.OverlooksTags = func() bool { return true } // the rules for such a kernel hold on every one
 	for _, guard := range []struct {
 		name  string
 		moved func()

@@ -1,14 +1,19 @@
 package firewall
 
 import (
+	"context"
 	"errors"
 	"os"
 	"runtime"
 	"slices"
 	"sync"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nswatch"
 )
 
 // Guards owns what many Namespaces have in the node's network namespace, by one socket. With each transaction the
@@ -169,4 +174,37 @@ func (g *Guards) Sweep(keep map[string]bool) ([]string, error) {
 	}
 	list = slices.DeleteFunc(list, func(o orphan) bool { return g.inUse[o.table.Name] })
 	return removeOrphans(list, g.sock.Commit)
+}
+
+// HearRules signals when somebody else than the guards' owner writes to nftables in the caller's namespace, until stop
+// is called. It never waits.
+func HearRules(written chan<- struct{}, own *Guards) (stop func(), err error) {
+	s, err := netlink.Listen("", unix.NETLINK_NETFILTER, nswatch.WatchBuffer)
+	if err != nil {
+		return func() {}, err
+	}
+	err = s.Control(func(fd int) error {
+		return errors.Join(nswatch.IgnorePorts(fd, []uint32{own.sock.Port}),
+			unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_ADD_MEMBERSHIP, nswatch.WatchGroupNftables))
+	})
+	if err != nil {
+		return func() {}, errors.Join(err, s.Close())
+	}
+	done := make(chan struct{})
+	signal := func([]byte, error) {
+		select {
+		case written <- struct{}{}:
+		default:
+		}
+	}
+	go func() { // ends with stop
+		defer close(done)
+		for s.Run(context.Background(), make([]byte, netlink.ReadSize), signal) != nil {
+			signal(nil, nil) // what could not be read
+		}
+	}()
+	return func() {
+		_ = s.Close()
+		<-done
+	}, nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
@@ -84,9 +85,9 @@ func writeAlone(b *testing.B, all []*Namespace, guards *Guards, op Op, v4, v6 po
 				to = atNode
 			}
 			for name, e := range map[string]policy.Entry{"ingress4": v4, "ingress6": v6} {
-				var p packing
-				p.entry(e)
-				nft.EncodeChange(Change{Op: op, Table: t, Name: name, Set: t.Set(name), Elements: p.keys(false)}, to, 0)
+				var p ruleset.KeyBuilder
+				p.Entry(e)
+				nft.EncodeChange(Change{Op: op, Table: t, Name: name, Set: t.Set(name), Elements: p.Keys(false)}, to, 0)
 			}
 		}
 	}

@@ -12,6 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/sample"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -88,7 +90,7 @@ func TestIncrementsAreWhole(t *testing.T) {
 		changes := Diff(have, want)
 		held = carry(held, changes)
 		for _, w := range Compile(whole).Tables {
-			if got := held.table(w).String(); got != w.String() {
+			if got := ruleset.FindTable(held, w).String(); got != w.String() {
 				t.Fatalf("round %d: table %s (- want, + got):\n%s", round, w.Name, cmp.Diff(w.String(), got))
 			}
 		}
@@ -129,45 +131,45 @@ func TestKernelFollowsIncrements(t *testing.T) {
 // incremental ruleset must equal a compiled one, and its sets must allow exactly what the sides do.
 func TestGroupsFollowChanges(t *testing.T) {
 	t.Parallel()
-	rnd, peers := rand.New(rand.NewPCG(testseed.Get(t), 29)), crowd(minGroupSize+3)
+	rnd, peers := rand.New(rand.NewPCG(testseed.Get(t), 29)), sample.Crowd(ruleset.MinGroupSize+3)
 	spec := Spec{Mode: policy.Enforce, Interfaces: []Interface{shopInterface("host0")}}
 	var have, held *Ruleset
 	var out, in []policy.Entry
 	layouts := map[string]bool{}
 	for round := range 150 {
-		choices := [][]policy.Entry{webAndDNS, withHTTPS, allPorts, portRanges, withPing, nil}
+		choices := [][]policy.Entry{sample.WebAndDNS, sample.WithHTTPS, sample.AllPorts, sample.PortRanges, sample.WithPing, nil}
 		if round%25 == 0 {
 			out, in = choices[rnd.IntN(len(choices))], choices[round/25%(len(choices)-1)]
-			spec.Sides = both(egress(permit(out, peers...)...), ingress(permit(in, peers...)...))
+			spec.Sides = both(egress(sample.Permit(out, peers...)...), ingress(sample.Permit(in, peers...)...))
 		}
 		a, side, usual := peers[rnd.IntN(16)], &spec.Sides.Egress, out
 		if rnd.IntN(2) == 0 {
 			side, usual = &spec.Sides.Ingress, in
 		}
 		if rnd.IntN(5) == 0 {
-			side.Denied = side.Denied.With(a, permit(webAndDNS[:rnd.IntN(2)], a)...)
+			side.Denied = side.Denied.With(a, sample.Permit(sample.WebAndDNS[:rnd.IntN(2)], a)...)
 		} else {
-			side.Entries = side.Entries.With(a, permit(append(choices, usual, usual, usual)[rnd.IntN(len(choices)+3)], a)...)
+			side.Entries = side.Entries.With(a, sample.Permit(append(choices, usual, usual, usual)[rnd.IntN(len(choices)+3)], a)...)
 		}
-		next := have.next(spec)
+		next := ruleset.Next(have, spec)
 		held, have = carry(held, Diff(have, next)), next
 		for _, want := range Compile(spec).Tables {
-			if got := held.table(want).String(); got != want.String() {
+			if got := ruleset.FindTable(held, want).String(); got != want.String() {
 				t.Fatalf("round %d: table %s (- compiled, + incremental):\n%s", round, want.Name, cmp.Diff(want.String(), got))
 			}
 		}
-		for _, d := range directions {
-			got, want := newSideRights(readSide(held.Tables[0], d, policy.Side{})), newSideRights(spec.side(d))
+		for _, d := range ruleset.Directions {
+			got, want := ruleset.NewSidePermissions(ruleset.ReadSide(held.Tables[0], d, policy.Side{})), ruleset.NewSidePermissions(map[policy.Direction]policy.Side{policy.Egress: spec.Sides.Egress, policy.Ingress: spec.Sides.Ingress}[d])
 			for _, a := range peers[:20] {
-				for _, r := range []right{{a, identity.TCP, 80}, {a, identity.TCP, 443}, {a, identity.UDP, 53}, {a, identity.UDP, 80},
-					{a, identity.TCP, 90}, {a, identity.TCP, 91}, {a, ruleFamily{v6: a.Is6()}.icmp(), 8}, {a, ruleFamily{v6: a.Is6()}.icmp(), 128}} {
-					if got.allow(r) != want.allow(r) {
-						t.Fatalf("round %d: %s %v: allowed by the sets: %v", round, d, r, got.allow(r))
+				for _, r := range []ruleset.Access{{Peer: a, Proto: identity.TCP, Port: 80}, {Peer: a, Proto: identity.TCP, Port: 443}, {Peer: a, Proto: identity.UDP, Port: 53}, {Peer: a, Proto: identity.UDP, Port: 80},
+					{Peer: a, Proto: identity.TCP, Port: 90}, {Peer: a, Proto: identity.TCP, Port: 91}, {Peer: a, Proto: ruleset.Family{V6: a.Is6()}.ICMP(), Port: 8}, {Peer: a, Proto: ruleset.Family{V6: a.Is6()}.ICMP(), Port: 128}} {
+					if got.Allows(r) != want.Allows(r) {
+						t.Fatalf("round %d: %s %v: allowed by the sets: %v", round, d, r, got.Allows(r))
 					}
 				}
 			}
 		}
-		layouts[next.spec.shape().groups] = true
+		layouts[fmt.Sprint(ruleset.GroupsIn(next.Tables[0]))] = true
 	}
 	if len(layouts) < 3 {
 		t.Errorf("only %d layouts were tested", len(layouts))

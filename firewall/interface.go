@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
@@ -19,15 +20,15 @@ func (ns *Namespace) interfacesThere(want *Ruleset) error {
 	if want == ns.applied && !ns.dirty {
 		return nil
 	}
-	for _, ifc := range want.spec.Interfaces {
+	for _, ifc := range ruleset.SpecOf(want).Interfaces {
 		if len(ifc.MAC) != 6 {
 			return fmt.Errorf("network namespace %s: interface %s: MAC %q: want one of Ethernet, for the guard to compare senders with", ns.path, ifc.Name, ifc.MAC)
 		}
-		file, where, name, place, family := ns.node, "the node", ifc.Host, AtNode, ifc.guardFamily()
+		file, where, name, place, family := ns.node, "the node", ifc.Host, AtNode, ruleset.GuardFamily(ifc)
 		if ifc.Host == "" {
 			file, where, name, place, family = ns.file, ns.path, ifc.Name, InWorkload, FamilyNetdev
 		}
-		if ns.have.table(&Table{Place: place, Family: family, Name: GuardPrefix + name}) != nil && !ns.dirty {
+		if ruleset.FindTable(ns.have, &Table{Place: place, Family: family, Name: GuardPrefix + name}) != nil && !ns.dirty {
 			continue
 		}
 		var index uint32

@@ -5,8 +5,16 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
+
+// NoAnswerQueue says that this kernel, as far as it was asked, has no queue for answers.
+func NoAnswerQueue() bool {
+	kernel.Lock()
+	defer kernel.Unlock()
+	return kernel.known != nil && kernel.known.noQueue
+}
 
 // ErrUnsupported means that the kernel lacks a feature without which policy cannot be enforced.
 var ErrUnsupported = errors.New("this kernel cannot run Bulkhead")
@@ -78,22 +86,21 @@ func (f *features) loadable(rs *Ruleset) *Ruleset {
 	if !slices.ContainsFunc(rs.Tables, f.omits) {
 		return rs
 	}
-	out := *rs
-	out.Tables = slices.DeleteFunc(slices.Clone(rs.Tables), f.omits)
-	return &out
+	return ruleset.WithTables(rs, slices.DeleteFunc(slices.Clone(rs.Tables), f.omits))
 }
 
 func (f *features) omits(t *Table) bool {
-	if len(t.Chains) == 1 && t.Chains[0].Name == linkLocalChain {
+	if len(t.Chains) == 1 && t.Chains[0].Name == ruleset.LinkLocalChain {
 		return !f.ingressOnly // otherwise the ingress hook is missing too, or traffic control bypasses it
 	}
 	return f.noNetdev && t.Place == InWorkload && t.Family == FamilyNetdev
 }
 
-// Supported reports whether the kernel has the hooks that a guard with this detour uses.
-func (d Detour) Supported() bool {
-	f, err := kernelFeatures()
-	return err == nil && f.supports(d)
+func init() {
+	ruleset.KernelSupports = func(d Detour) bool {
+		f, err := kernelFeatures()
+		return err == nil && f.supports(d)
+	}
 }
 
 func (f *features) supports(d Detour) bool {
@@ -105,4 +112,11 @@ func (f *features) batch() *nft.Batch {
 	b := nft.NewBatch()
 	b.Compat, b.Destroys, b.Resizes = f.compat, f.destroys, f.resizes
 	return b
+}
+
+// NoReject says that this kernel, as far as it was asked, cannot answer what is denied: it is dropped.
+func NoReject() bool {
+	kernel.Lock()
+	defer kernel.Unlock()
+	return kernel.known != nil && kernel.known.noReject
 }

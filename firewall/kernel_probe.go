@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
@@ -160,12 +161,12 @@ func (p *prober) probeSets() {
 }
 
 func (p *prober) probeVerdicts() {
-	p.compat = !p.hasRule(queue(Spec{}))
-	if p.noQueue = p.compat && !p.hasRule(queue(Spec{})) || !p.hasSubsystem(unix.NFNL_SUBSYS_QUEUE, queueConfigMessage); p.noQueue {
+	p.compat = !p.hasRule(ruleset.Queue(Spec{}))
+	if p.noQueue = p.compat && !p.hasRule(ruleset.Queue(Spec{})) || !p.hasSubsystem(unix.NFNL_SUBSYS_QUEUE, queueConfigMessage); p.noQueue {
 		p.warn("module nft_queue or nfnetlink_queue (CONFIG_NFT_QUEUE, CONFIG_NETFILTER_NETLINK_QUEUE)",
 			"DNS responses cannot be delayed, so the first packet to an address that is allowed by name may be dropped")
 	}
-	if p.noReject = !p.hasChain(FamilyINet, rejectChain(Spec{}, policy.Egress)); p.noReject {
+	if p.noReject = !p.hasChain(FamilyINet, ruleset.RejectChain(Spec{}, policy.Egress)); p.noReject {
 		p.warn("module nft_reject_inet (CONFIG_NFT_REJECT)", "denied connections time out even where policy says reject")
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
@@ -33,11 +34,11 @@ func (p *prober) missingRequirements() (missing []string) {
 		return missing
 	}
 	if need(p.hasSubsystem(unix.NFNL_SUBSYS_ULOG, logConfigMessage), "module nfnetlink_log (CONFIG_NETFILTER_NETLINK_LOG), needed to record connections") {
-		need(p.hasRule(logTo(PrefixRaw)), "module nft_log (CONFIG_NFT_LOG), needed to record connections")
+		need(p.hasRule(ruleset.LogTo(PrefixRaw)), "module nft_log (CONFIG_NFT_LOG), needed to record connections")
 	}
-	need(p.hasRule(atMost(1)), "module nft_limit (CONFIG_NFT_LIMIT), needed to limit the rate of logging")
+	need(p.hasRule(ruleset.AtMost(1)), "module nft_limit (CONFIG_NFT_LIMIT), needed to limit the rate of logging")
 	if need(p.works(p.load(&Table{Family: FamilyINet, Counters: []string{CounterRaw}}, 0)), "module nft_counter (CONFIG_NFT_COUNTER), needed to count packets") {
-		need(p.hasRule(count(CounterRaw), CounterRaw), "module nft_objref (CONFIG_NFT_OBJREF), needed to count dropped packets")
+		need(p.hasRule(ruleset.Count(CounterRaw), CounterRaw), "module nft_objref (CONFIG_NFT_OBJREF), needed to count dropped packets")
 	}
 	return missing
 }
@@ -78,7 +79,7 @@ func (p *prober) loadRulesets() error {
 		Hear: true, Resolvers: []netip.Addr{netip.MustParseAddr("192.0.2.53")}}
 	for _, d := range []Detour{NoDetour, ToBridge, ToRouting} {
 		if p.supports(d) && (d == NoDetour || p.noNetdev) {
-			spec.Interfaces = append(spec.Interfaces, Interface{Name: "eth0", Host: "lo", HostIndex: loopbackIndex, Detour: d,
+			spec.Interfaces = append(spec.Interfaces, Interface{Name: "eth0", Host: "lo", HostIndex: ruleset.LoopbackIndex, Detour: d,
 				MAC: net.HardwareAddr{2, 0, 0, 0, 0, 1}, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")}})
 		}
 	}

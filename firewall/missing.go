@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
@@ -17,7 +18,7 @@ func (ns *Namespace) Missing() []string { return ns.missing }
 // findMissing compares the expected tables with those that were just read.
 func (ns *Namespace) findMissing(expected *Ruleset) (missing []string) {
 	for _, t := range ns.placed(expected).Tables {
-		if ns.have.table(t) == nil && !ns.standby.covers(t) && !ns.inOtherFamily(t) {
+		if ruleset.FindTable(ns.have, t) == nil && !ns.standby.covers(t) && !ns.inOtherFamily(t) {
 			missing = append(missing, t.Family.String()+" "+t.Name)
 		}
 	}
@@ -26,7 +27,7 @@ func (ns *Namespace) findMissing(expected *Ruleset) (missing []string) {
 
 // inOtherFamily reports whether a guard on the node exists on other hooks than expected.
 func (ns *Namespace) inOtherFamily(t *Table) bool {
-	return t.Place == AtNode && slices.ContainsFunc(guardFamilies, func(f Family) bool {
+	return t.Place == AtNode && slices.ContainsFunc(ruleset.GuardFamilies, func(f Family) bool {
 		st, _ := ns.at.ReadHead(&Table{Family: f, Name: t.Name})
 		return st != nil
 	})
@@ -54,7 +55,7 @@ func (g *Guards) Deleted() (hosts []string, err error) {
 		return nil, err
 	}
 	for name := range absent {
-		hosts = append(hosts, strings.TrimSuffix(strings.TrimPrefix(name, GuardPrefix), machineSuffix))
+		hosts = append(hosts, strings.TrimSuffix(strings.TrimPrefix(name, GuardPrefix), ruleset.MachineSuffix))
 	}
 	if len(hosts) == 0 {
 		g.completeAt = writes

@@ -14,6 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/dnsgate"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
@@ -62,7 +64,8 @@ type Namespace struct {
 	verified       [2]verified   // by place
 	intactAt       time.Time     // of Open, or of the last check that found no drift
 	closed         bool
-	names          nameState
+	names          dnsgate.Names
+	namesCurrent   bool // the sets of names have exactly the elements of names
 	connectedPeers connectedPeers
 	fallback       map[string]string // names of tables that somebody holds, and those of ours beside them
 	takeovers      []Takeover        // not told yet
@@ -183,7 +186,7 @@ func (ns *Namespace) read(like *Ruleset) error {
 		if err != nil {
 			return err
 		}
-		if got != nil && have.table(got) == nil {
+		if got != nil && ruleset.FindTable(have, got) == nil {
 			have.Tables = append(have.Tables, got)
 		}
 	}
@@ -231,7 +234,7 @@ func (ns *Namespace) Warnings() []string {
 	if ns.applied == nil {
 		return out
 	}
-	for _, ifc := range ns.applied.spec.Interfaces {
+	for _, ifc := range ruleset.SpecOf(ns.applied).Interfaces {
 		if ifc.Host == "" {
 			why := cmp.Or(ifc.Unseen, "has no end on the host")
 			effect := "frames sent through AF_XDP are not filtered, and its guard is inside the namespace"
@@ -293,4 +296,14 @@ func (ns *Namespace) Remove() error {
 	err = errors.Join(err, ns.standby.remove())
 	ns.mu.Unlock()
 	return errors.Join(err, ns.Close())
+}
+
+// locked runs f while nobody else works on the namespace.
+func (ns *Namespace) locked(f func() error) error {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	if ns.closed {
+		return fmt.Errorf("network namespace %s: %w", ns.path, os.ErrClosed)
+	}
+	return f()
 }

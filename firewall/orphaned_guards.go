@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
@@ -43,9 +44,9 @@ func orphans(s *nft.Socket, keep map[string]bool) (out []orphan, err error) {
 	err = s.Dump(unix.NFT_MSG_GETTABLE, 0, "tables", nil, func(f Family, at []byte) {
 		name := nft.CString(nft.Find(at, unix.NFTA_TABLE_NAME))
 		host, ours := strings.CutPrefix(name, GuardPrefix)
-		host = strings.TrimSuffix(host, machineSuffix)
+		host = strings.TrimSuffix(host, ruleset.MachineSuffix)
 		owner := nft.BE32(nft.Find(at, nft.NftaTableOwner))
-		if ours && slices.Contains(guardFamilies, f) && !keep[host] && (owner == 0 || owner == s.Port) {
+		if ours && slices.Contains(ruleset.GuardFamilies, f) && !keep[host] && (owner == 0 || owner == s.Port) {
 			out = append(out, orphan{host, &Table{Place: AtNode, Family: f, Name: name}})
 		}
 	})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -198,9 +199,9 @@ func TestLateAnswer(t *testing.T) {
 			}
 			for _, w := range []*testWorkload{client, server} {
 				var over []Change // what ends within a minute
-				table := w.ns.have.table(&Table{Place: InWorkload, Family: FamilyINet, Name: TableName})
+				table := ruleset.FindTable(w.ns.have, &Table{Place: InWorkload, Family: FamilyINet, Name: TableName})
 				for _, s := range table.Sets {
-					if s.Counted || strings.HasPrefix(s.Name, udpCacheIn) || strings.HasPrefix(s.Name, udpCacheOut) {
+					if s.Counted || strings.HasPrefix(s.Name, ruleset.UDPCacheIn) || strings.HasPrefix(s.Name, ruleset.UDPCacheOut) {
 						over = append(over, Change{Op: FlushSet, Table: table, Name: s.Name, Set: s})
 					}
 				}

@@ -11,59 +11,32 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/sample"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// crowd returns n addresses of each family that no test workload has.
-func crowd(n int) (out []netip.Addr) {
-	for i := range n {
-		out = append(out, netip.AddrFrom4([4]byte{10, 60, byte(i >> 8), byte(i)}), netip.AddrFrom16([16]byte{0: 0xfd, 1: 0x60, 14: byte(i >> 8), 15: byte(i)}))
-	}
-	return out
-}
-
-// Permissions without a peer.
-var (
-	webAndDNS = []policy.Entry{{Protocol: identity.TCP, Port: 80, EndPort: 80}, {Protocol: identity.UDP, Port: 53, EndPort: 53}}
-	withHTTPS = append([]policy.Entry{{Protocol: identity.TCP, Port: 443, EndPort: 443}}, webAndDNS...)
-	allPorts  = []policy.Entry{{}}
-	// portRanges overlap, and include webAndDNS.
-	portRanges = []policy.Entry{{Protocol: identity.TCP, Port: 70, EndPort: 85}, {Protocol: identity.TCP, Port: 81, EndPort: 90}, {Protocol: identity.UDP, EndPort: 65535}}
-	withPing   = append([]policy.Entry{{Protocol: identity.ICMP, Port: 8, EndPort: 8}, {Protocol: identity.ICMPv6, Port: 128, EndPort: 128}}, portRanges...)
-)
-
-func permit(permissions []policy.Entry, peers ...netip.Addr) (out []policy.Entry) {
-	for _, a := range peers {
-		for _, e := range permissions {
-			e.Peer = identity.Single(a)
-			out = append(out, e)
-		}
-	}
-	return out
-}
-
 func TestGroupsReplaceElements(t *testing.T) {
-	large, small := crowd(minGroupSize), crowd(minGroupSize-1)
+	large, small := sample.Crowd(ruleset.MinGroupSize), sample.Crowd(ruleset.MinGroupSize-1)
 	for name, c := range map[string]struct {
 		sides            policy.Sides
 		groups, elements int
 	}{
-		"two ports":       {ingress(permit(webAndDNS, large...)...), 2, len(large) + 2*2},
-		"both directions": {both(egress(permit(allPorts, large...)...), ingress(permit(allPorts, large...)...)), 2, len(large)},
-		"mixed":           {both(egress(permit(allPorts, large...)...), ingress(permit(withHTTPS, large...)...)), 2, len(large) + 2*3},
-		"ranges":          {ingress(permit(portRanges, large...)...), 2, len(large) + 2*2},
-		"ICMP":            {ingress(permit(withPing[:2], large...)...), 2, len(large) + 2},
-		"one port":        {ingress(permit(webAndDNS[:1], large...)...), 0, len(large)},
-		"few peers":       {ingress(permit(webAndDNS, small...)...), 0, 2 * len(small)},
+		"two ports":       {ingress(sample.Permit(sample.WebAndDNS, large...)...), 2, len(large) + 2*2},
+		"both directions": {both(egress(sample.Permit(sample.AllPorts, large...)...), ingress(sample.Permit(sample.AllPorts, large...)...)), 2, len(large)},
+		"mixed":           {both(egress(sample.Permit(sample.AllPorts, large...)...), ingress(sample.Permit(sample.WithHTTPS, large...)...)), 2, len(large) + 2*3},
+		"ranges":          {ingress(sample.Permit(sample.PortRanges, large...)...), 2, len(large) + 2*2},
+		"ICMP":            {ingress(sample.Permit(sample.WithPing[:2], large...)...), 2, len(large) + 2},
+		"one port":        {ingress(sample.Permit(sample.WebAndDNS[:1], large...)...), 0, len(large)},
+		"few peers":       {ingress(sample.Permit(sample.WebAndDNS, small...)...), 0, 2 * len(small)},
 	} {
 		table := Compile(Spec{Mode: policy.Enforce, Sides: c.sides}).Tables[0]
 		elements := 0
 		for _, s := range table.Sets {
 			elements += len(s.Elements())
 		}
-		if groups := len(groupsIn(table)); groups != c.groups || elements != c.elements {
+		if groups := len(ruleset.GroupsIn(table)); groups != c.groups || elements != c.elements {
 			t.Errorf("%s: %d groups and %d elements, want %d and %d", name, groups, elements, c.groups, c.elements)
 		}
 	}
@@ -72,10 +45,10 @@ func TestGroupsReplaceElements(t *testing.T) {
 // A change of policy must not write the members of a new group as single elements, not even for a moment.
 func TestNewGroupTakesNoElements(t *testing.T) {
 	compile := func(permissions []policy.Entry, peers int) *Ruleset {
-		return Compile(Spec{Mode: policy.Enforce, Sides: ingress(permit(permissions, crowd(peers)...)...)})
+		return Compile(Spec{Mode: policy.Enforce, Sides: ingress(sample.Permit(permissions, sample.Crowd(peers)...)...)})
 	}
-	for name, active := range map[string]*Ruleset{"no group": compile(webAndDNS, 1), "another group": compile(webAndDNS, minGroupSize)} {
-		for i, step := range stepsTo(active, compile(portRanges, minGroupSize)) {
+	for name, active := range map[string]*Ruleset{"no group": compile(sample.WebAndDNS, 1), "another group": compile(sample.WebAndDNS, ruleset.MinGroupSize)} {
+		for i, step := range ruleset.StepsTo(active, compile(sample.PortRanges, ruleset.MinGroupSize)) {
 			if n := len(step.Tables[0].Set("ingress4_nets").Elements()); n > 0 {
 				t.Errorf("%s: step %d has %d intervals", name, i, n)
 			}
@@ -126,7 +99,7 @@ func newGroupLab(t *testing.T, guarded bool, first func(*groupLab)) *groupLab {
 
 // sidesAmong allows this workload and n others in each family, in both directions.
 func (w *testWorkload) sidesAmong(n int, permissions []policy.Entry) policy.Sides {
-	entries := permit(permissions, append(crowd(n), w.v4, w.v6)...)
+	entries := sample.Permit(permissions, append(sample.Crowd(n), w.v4, w.v6)...)
 	return both(egress(entries...), ingress(entries...))
 }
 
@@ -142,7 +115,7 @@ func (l *groupLab) check(t *testing.T, step string, groups int) {
 		if err := w.ns.Check(); err != nil {
 			t.Fatalf("%s: %v", step, err)
 		}
-		if got := len(groupsIn(w.ns.have.Tables...)); got != groups {
+		if got := len(ruleset.GroupsIn(w.ns.have.Tables...)); got != groups {
 			t.Fatalf("%s: %d groups, want %d", step, got, groups)
 		}
 	}
@@ -159,7 +132,7 @@ func TestUpgradeToGroups(t *testing.T) {
 		t.Run(fmt.Sprintf("guarded=%v", guarded), func(t *testing.T) {
 			restart := func(l *groupLab, compile func(Spec) *Ruleset) {
 				for w, peer := range map[*testWorkload]*testWorkload{l.client: l.server, l.server: l.client} {
-					sides, running := peer.sidesAmong(minGroupSize, webAndDNS), w.ns != nil
+					sides, running := peer.sidesAmong(ruleset.MinGroupSize, sample.WebAndDNS), w.ns != nil
 					if running {
 						w.close(t)
 					}
@@ -171,12 +144,12 @@ func TestUpgradeToGroups(t *testing.T) {
 					}
 				}
 			}
-			l := newGroupLab(t, guarded, func(l *groupLab) { restart(l, compileGrouped) })
+			l := newGroupLab(t, guarded, func(l *groupLab) { restart(l, ruleset.CompileGrouped) })
 			for range 2 {
 				l.check(t, "pairs", 0)
 				restart(l, Compile)
 				l.check(t, "groups", 2)
-				restart(l, compileGrouped)
+				restart(l, ruleset.CompileGrouped)
 			}
 		})
 	}
@@ -192,10 +165,10 @@ func TestRegroupingLosesNothing(t *testing.T) {
 		permissions []policy.Entry // nil: blocks
 		groups      int
 	}{
-		{"ports", minGroupSize, webAndDNS, 2}, {"other ports", minGroupSize, withHTTPS, 2}, {"too few", minGroupSize - 2, withHTTPS, 0},
-		{"enough", minGroupSize, withHTTPS, 2}, {"every port", minGroupSize, allPorts, 2}, {"ranges", minGroupSize, portRanges, 2},
-		{"too few ranges", minGroupSize - 2, portRanges, 0}, {"ranges and ICMP", minGroupSize, withPing, 2}, {"ports again", minGroupSize, webAndDNS, 2},
-		{"blocks", 0, nil, 0}, {"ports after blocks", minGroupSize, webAndDNS, 2},
+		{"ports", ruleset.MinGroupSize, sample.WebAndDNS, 2}, {"other ports", ruleset.MinGroupSize, sample.WithHTTPS, 2}, {"too few", ruleset.MinGroupSize - 2, sample.WithHTTPS, 0},
+		{"enough", ruleset.MinGroupSize, sample.WithHTTPS, 2}, {"every port", ruleset.MinGroupSize, sample.AllPorts, 2}, {"ranges", ruleset.MinGroupSize, sample.PortRanges, 2},
+		{"too few ranges", ruleset.MinGroupSize - 2, sample.PortRanges, 0}, {"ranges and ICMP", ruleset.MinGroupSize, sample.WithPing, 2}, {"ports again", ruleset.MinGroupSize, sample.WebAndDNS, 2},
+		{"blocks", 0, nil, 0}, {"ports after blocks", ruleset.MinGroupSize, sample.WebAndDNS, 2},
 	}
 	for _, guarded := range []bool{true, false} {
 		t.Run(fmt.Sprintf("guarded=%v", guarded), func(t *testing.T) {
@@ -221,13 +194,13 @@ func TestRegroupingLosesNothing(t *testing.T) {
 // rules as we do.
 func TestGroupMemberIsRevoked(t *testing.T) {
 	t.Parallel()
-	for name, permissions := range map[string][]policy.Entry{"ports": webAndDNS, "every port": allPorts, "ranges": withPing} {
+	for name, permissions := range map[string][]policy.Entry{"ports": sample.WebAndDNS, "every port": sample.AllPorts, "ranges": sample.WithPing} {
 		t.Run(name, func(t *testing.T) {
 			node := newTestNode(t)
 			client, server := node.workload(t), node.workload(t)
 			server.talk(t, 80)
 			server.serve(t, 8080, 53)
-			sides := client.sidesAmong(minGroupSize, permissions)
+			sides := client.sidesAmong(ruleset.MinGroupSize, permissions)
 			server.apply(t, policy.Enforce, sides)
 			for i, table := range server.ns.have.Tables {
 				listed := kerneltest.In(t, []string{server.path, node.path}[i], "nft", "-s", "list", "table", table.Family.String(), table.Name)
@@ -266,7 +239,7 @@ func TestGroupMemberIsRevoked(t *testing.T) {
 
 // groupLines returns the sorted lines of a ruleset that look up a group.
 func groupLines(text string) []string {
-	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return !strings.Contains(line, "@"+groupPrefix) })
+	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return !strings.Contains(line, "@"+ruleset.GroupPrefix) })
 	slices.Sort(lines)
 	return lines
 }

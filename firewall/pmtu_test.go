@@ -43,7 +43,7 @@ func (n *testNode) farAway(t testing.TB) *testWorkload {
 	wire(mid, "wide", end, "eth0", "10.79.0.", "fd79::", "1500")
 	for _, r := range []struct{ ns, to, via string }{
 		{node, "10.79.0.0/24", "10.78.0.2"}, {node, "fd79::/64", "fd78::2"},
-		{mid, "10.77.0.0/24", "10.78.0.1"}, {mid, "fd77::/64", "fd78::1"},
+		{mid, "default", "10.78.0.1"}, {mid, "::/0", "fd78::1"},
 		{end, "default", "10.79.0.1"}, {end, "::/0", "fd79::1"},
 	} {
 		kerneltest.Run(t, "ip", "-n", r.ns, "route", "add", r.to, "via", r.via)

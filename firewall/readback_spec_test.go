@@ -1,49 +1,11 @@
 package firewall
 
 import (
-	"net/netip"
-	"slices"
-	"strings"
 	"testing"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
-
-func TestSpanPrefixes(t *testing.T) {
-	for _, c := range []struct {
-		lo, hi string
-		want   []string
-	}{
-		{"10.0.0.0", "10.0.0.255", []string{"10.0.0.0/24"}},
-		{"10.0.0.1", "10.0.0.4", []string{"10.0.0.1/32", "10.0.0.2/31", "10.0.0.4/32"}},
-		{"0.0.0.0", "255.255.255.255", []string{"0.0.0.0/0"}},
-		{"255.255.255.254", "255.255.255.255", []string{"255.255.255.254/31"}},
-		{"::", "ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff", []string{"::/0"}},
-		{"fd00::1", "fd00::3", []string{"fd00::1/128", "fd00::2/127"}},
-		{"10.0.0.5", "10.0.0.4", nil},
-	} {
-		var got []string
-		for _, p := range (span{netip.MustParseAddr(c.lo), netip.MustParseAddr(c.hi)}).prefixes() {
-			got = append(got, p.String())
-		}
-		if !slices.Equal(got, c.want) {
-			t.Errorf("%s-%s: got %v, want %v", c.lo, c.hi, got, c.want)
-		}
-	}
-}
-
-// A container can replace the sets of a table that has no owner.
-func TestReadSideIgnoresOtherTypes(t *testing.T) {
-	for _, key := range []Key{nil, {IPv6Addr}, {IPv4Addr, InetProto}, {InetService, InetProto}, {IPv4Addr, ICMPv6Type}} {
-		table := &Table{}
-		for _, name := range []string{"ingress4", "ingress4_nets", "ingress4_icmp", "ingress4_deny", "group4_0", "group4_0_ingress"} {
-			table.Sets = append(table.Sets, &Set{Name: name, Key: key, Members: []Element{{Key: strings.Repeat("\x01", key.Size())}}})
-		}
-		if side := readSide(table, policy.Ingress, policy.Side{}); side.Entries.Len()+side.Denied.Len() > 0 {
-			t.Errorf("sets of type %v: %+v", key, side)
-		}
-	}
-}
 
 // What is read from sets makes the same sets again.
 func TestReadSpec(t *testing.T) {
@@ -63,7 +25,7 @@ func TestReadSpec(t *testing.T) {
 		client.close(t)
 		client.open(t)
 		client.ns.readSpec(want)
-		got := client.ns.have.spec
+		got := ruleset.SpecOf(client.ns.have)
 		if got.Mode == 0 {
 			t.Errorf("row %d: what the rules were made from is not found", i)
 			continue

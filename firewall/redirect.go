@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"net/netip"
 	"os"
 	"slices"
 	"strings"
@@ -12,10 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // rewriting is what is known of who rewrites what comes into the namespace.
@@ -159,22 +156,4 @@ func (r *rewriting) closeFilesLocked() {
 		_ = f.Close()
 	}
 	r.legacy = nil
-}
-
-// allowsPeer says whether the side lets the peer connect on any TCP port: what is known of a connection
-// whose port was rewritten. The guard knows the port, and lets no frame of a revoked one out.
-func (s *sideRights) allowsPeer(peer netip.Addr) bool {
-	return s.open || s.any(peer, func(e policy.Entry) bool {
-		return e.Protocol == identity.AnyProtocol || e.Protocol == identity.TCP || e.EndProtocol >= identity.TCP
-	})
-}
-
-// redirected says that the active rules judge what comes in before it is rewritten.
-func (ns *Namespace) redirected() bool {
-	for _, t := range ns.tables(InWorkload) {
-		if t.Chain(arrivalChain) != nil {
-			return true
-		}
-	}
-	return false
 }

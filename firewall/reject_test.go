@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -124,7 +125,7 @@ func TestRejectIsBounded(t *testing.T) {
 	begin := time.Now()
 	testFrame(t, client.path, "eth0", scan...)
 	resets := countResets(fd, server.v4)
-	most := 2*rejectsPerSecond + int(time.Since(begin).Seconds()+1)*rejectsPerSecond
+	most := 2*ruleset.RejectsPerSecond + int(time.Since(begin).Seconds()+1)*ruleset.RejectsPerSecond
 	t.Logf("%d resets for %d ports in %v", resets, scanned, time.Since(begin))
 	if resets == 0 || resets > most || resets > scanned*3/4 {
 		t.Errorf("%d resets for %d ports, want some and at most %d", resets, scanned, most)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -141,7 +142,7 @@ func (l *crowdLab) elements(set string) (n int) {
 		l.Fatal(err)
 	}
 	for _, f := range fill {
-		if f.Set == set+(ruleFamily{v6: l.v6}).digit() {
+		if f.Set == set+(ruleset.Family{V6: l.v6}).Digit() {
 			n = max(n, f.Elements)
 		}
 	}
@@ -298,7 +299,7 @@ func (l *crowdLab) reclaim() (lasting int) {
 		l.Fatal(err)
 	}
 	for _, t := range ns.have.Tables {
-		s := t.Set(ruleFamily{v6: l.v6}.servedPorts())
+		s := t.Set(ruleset.Family{V6: l.v6}.ServedPorts())
 		ports, _, err := ns.established(t, s)
 		if lasting += len(ports); err == nil && len(ports) == 0 {
 			err = ns.commit([]Change{{Op: FlushSet, Table: t, Name: s.Name, Set: s}})

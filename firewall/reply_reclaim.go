@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
 )
@@ -22,12 +23,12 @@ import (
 func (ns *Namespace) ReclaimReplies() error {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	if err := ns.ready(); err != nil || ns.applied == nil || ns.dirty || !ns.applied.spec.socketsComplete() {
+	if err := ns.ready(); err != nil || ns.applied == nil || ns.dirty || !ruleset.SocketsComplete(ruleset.SpecOf(ns.applied)) {
 		return err
 	}
 	for _, t := range ns.have.Tables {
-		for _, s := range families {
-			if t.Set(s.servedPorts()) == nil {
+		for _, s := range ruleset.Families {
+			if t.Set(s.ServedPorts()) == nil {
 				continue
 			}
 			// If packets changed the set meanwhile, the fallback stays until the next call.
@@ -39,15 +40,10 @@ func (ns *Namespace) ReclaimReplies() error {
 	return nil
 }
 
-// socketsComplete reports whether every connection to a listening port has a socket with that port in the namespace.
-func (spec Spec) socketsComplete() bool {
-	return !spec.atBoundary() && !slices.ContainsFunc(spec.Interfaces, func(i Interface) bool { return i.Machine })
-}
-
 // reclaimPorts rebuilds the elements of overflowed ports from the open sockets. The ports' own records let all responses
 // pass in the meantime, and if a step fails.
-func (ns *Namespace) reclaimPorts(t *Table, s ruleFamily) error {
-	served, fallback := t.Set("served"+s.digit()), t.Set(s.servedPorts())
+func (ns *Namespace) reclaimPorts(t *Table, s ruleset.Family) error {
+	served, fallback := t.Set("served"+s.Digit()), t.Set(s.ServedPorts())
 	ports, _, err := ns.established(t, fallback)
 	if err != nil || len(ports) == 0 {
 		return err
@@ -57,7 +53,7 @@ func (ns *Namespace) reclaimPorts(t *Table, s ruleFamily) error {
 		return err
 	}
 	ports = slices.DeleteFunc(ports, func(e Element) bool { return !sockets.Listening[binary.BigEndian.Uint16([]byte(e.Key[4:]))] })
-	open, roomy := s.connectedTo(ports, sockets), int(served.Size)*3/4
+	open, roomy := connectedTo(s, ports, sockets), int(served.Size)*3/4
 	if len(ports) == 0 || len(open) > roomy {
 		return nil
 	}
@@ -77,9 +73,9 @@ func (ns *Namespace) reclaimPorts(t *Table, s ruleFamily) error {
 		return err
 	}
 	return ns.commit([]Change{
-		{Op: AddElements, Table: t, Name: served.Name, Set: served, Elements: s.connectedTo(ports, sockets), Timeout: replyAllowedTime},
+		{Op: AddElements, Table: t, Name: served.Name, Set: served, Elements: connectedTo(s, ports, sockets), Timeout: ruleset.ReplyAllowedTime},
 		{Op: DeleteElements, Table: t, Name: fallback.Name, Set: fallback, Elements: ports},
-		{Op: AddElements, Table: t, Name: fallback.Name, Set: fallback, Elements: ports, Timeout: synTime}, // for handshakes in progress
+		{Op: AddElements, Table: t, Name: fallback.Name, Set: fallback, Elements: ports, Timeout: ruleset.SynTime}, // for handshakes in progress
 	})
 }
 
@@ -88,7 +84,7 @@ func (ns *Namespace) reclaimPorts(t *Table, s ruleFamily) error {
 func (ns *Namespace) established(t *Table, s *Set) (list []Element, total int, err error) {
 	err = ns.socket(t.Place).EachExpiring(t, s, func(key []byte, left time.Duration) {
 		total++
-		if left > synTime && identity.Protocol(key[len(key)-portKeySize]) == identity.TCP {
+		if left > ruleset.SynTime && identity.Protocol(key[len(key)-ruleset.PortKeySize]) == identity.TCP {
 			list = append(list, Element{Key: string(key)})
 		}
 	})
@@ -97,10 +93,10 @@ func (ns *Namespace) established(t *Table, s *Set) (list []Element, total int, e
 }
 
 // connectedTo returns the sorted elements of served for the open connections to some ports.
-func (s ruleFamily) connectedTo(ports []Element, sockets sockdiag.Sockets) (list []Element) {
+func connectedTo(s ruleset.Family, ports []Element, sockets sockdiag.Sockets) (list []Element) {
 	for _, c := range sockets.Open {
 		peer := c.Remote.Addr()
-		if e := (right{peer, identity.TCP, c.Local.Port()}).element(); peer.Is6() == s.v6 && hasElement(ports, portOf(e)) {
+		if e := (ruleset.Access{Peer: peer, Proto: identity.TCP, Port: c.Local.Port()}).Element(); peer.Is6() == s.V6 && hasElement(ports, portOf(e)) {
 			list = append(list, e)
 		}
 	}

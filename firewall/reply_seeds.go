@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 )
@@ -22,7 +23,7 @@ func (ns *Namespace) ownTable() *Table {
 func (ns *Namespace) copyRequests(guard *Table, name string) ([]Change, error) {
 	served, ports := guard.Set(name), guard.Set(nftnames.PortsPrefix+name)
 	from := ns.ownTable()
-	if guest := ns.have.table(&Table{Place: AtNode, Family: guard.Family, Name: guard.Name + machineSuffix}); guest != nil && guest.Set(name) != nil {
+	if guest := ruleset.FindTable(ns.have, &Table{Place: AtNode, Family: guard.Family, Name: guard.Name + ruleset.MachineSuffix}); guest != nil && guest.Set(name) != nil {
 		from = guest
 	}
 	exact, err := ns.remembered(from, served)
@@ -30,7 +31,7 @@ func (ns *Namespace) copyRequests(guard *Table, name string) ([]Change, error) {
 		return nil, err
 	}
 	var overflowed []Element
-	for _, s := range []*Set{spillSet(served), localPortsSet(served)} {
+	for _, s := range []*Set{ruleset.SpillSet(served), ruleset.LocalPortsSet(served)} {
 		if _, err := ns.socket(from.Place).ListElements(from, s, "table "+from.Name); err != nil && !errors.Is(err, unix.ENOENT) {
 			return nil, err
 		}
@@ -42,27 +43,19 @@ func (ns *Namespace) copyRequests(guard *Table, name string) ([]Change, error) {
 	}, nil
 }
 
-// covers reports whether policy still allows the request that an element of a reply set records.
-func (r *rights) covers(s *Set, e Element) bool {
-	if strings.HasPrefix(s.Name, "clients") {
-		return r.egress.allow(readRight(s, e))
-	}
-	return r.allowReply(readRight(s, e))
-}
-
 // rebuilt replaces deletions from reply sets with changes that flush the sets and restore the allowed elements.
-func (ns *Namespace) rebuilt(deletions []Change, r *rights) (out []Change, err error) {
+func (ns *Namespace) rebuilt(deletions []Change, r *ruleset.Permissions) (out []Change, err error) {
 	for _, c := range slices.CompactFunc(deletions, func(a, b Change) bool { return a.Set == b.Set }) {
 		all, err := ns.remembered(c.Table, c.Set)
 		if err != nil {
 			return nil, err
 		}
-		all = slices.DeleteFunc(all, func(e Element) bool { return !r.covers(c.Set, e) })
+		all = slices.DeleteFunc(all, func(e Element) bool { return !r.Covers(c.Set, e) })
 		c.Op, c.Elements = AddElements, nil
 		flush, datagrams, connections := c, c, c
-		flush.Op, connections.Timeout = FlushSet, replyAllowedTime
+		flush.Op, connections.Timeout = FlushSet, ruleset.ReplyAllowedTime
 		for _, e := range all[:min(len(all), int(c.Set.Size))] {
-			if p := readRight(c.Set, e).proto; p == identity.TCP || p == identity.SCTP {
+			if p := ruleset.ReadAccess(c.Set, e).Proto; p == identity.TCP || p == identity.SCTP {
 				connections.Elements = append(connections.Elements, e)
 			} else {
 				datagrams.Elements = append(datagrams.Elements, e)
@@ -84,12 +77,9 @@ func byPort(seeds []Change) []Change {
 	return out
 }
 
-// portKeySize is the length of protocol . port, with which the keys of served and its fallbacks end.
-const portKeySize = 8
-
 // portOf returns the element of a ports set that covers an element of served.
 func portOf(e Element) Element {
-	return Element{Key: e.Key[max(0, len(e.Key)-portKeySize):]}
+	return Element{Key: e.Key[max(0, len(e.Key)-ruleset.PortKeySize):]}
 }
 
 func portsOf(list []Element) (ports []Element) {

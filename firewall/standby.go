@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // standby keeps policy enforced on kernels that delete an owned table when its socket is closed, which happens
@@ -38,14 +38,9 @@ const (
 	standbyCurrent // the copies match the originals and receive every change
 )
 
-// Enforces reports whether the spec's policy drops any traffic.
-func (spec Spec) Enforces() bool {
-	return spec.Mode == policy.Enforce && (spec.judges(policy.Ingress) || spec.judges(policy.Egress))
-}
-
 // prepare copies the active rules before they begin to enforce, so that the copies miss no request.
 func (s *standby) prepare(active, next *Ruleset) {
-	if s != nil && s.state == standbyAbsent && next.spec.Enforces() {
+	if s != nil && s.state == standbyAbsent && ruleset.SpecOf(next).Enforces() {
 		s.become(standbyCurrent, active.Tables)
 	}
 }
@@ -54,7 +49,7 @@ func (s *standby) prepare(active, next *Ruleset) {
 func (s *standby) sync(active *Ruleset) {
 	switch {
 	case s == nil:
-	case active.spec.Enforces():
+	case ruleset.SpecOf(active).Enforces():
 		s.become(standbyCurrent, active.Tables)
 	default:
 		s.become(standbyAbsent, nil)

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/flowlog"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
@@ -119,7 +120,7 @@ func (ns *Namespace) placed(rs *Ruleset) *Ruleset {
 	if len(ns.fallback) == 0 {
 		return rs
 	}
-	out := &Ruleset{spec: rs.spec, Tables: slices.Clone(rs.Tables)}
+	out := ruleset.WithTables(rs, slices.Clone(rs.Tables))
 	for i, t := range out.Tables {
 		if name := ns.fallback[t.Name]; name != "" && t.Place == InWorkload {
 			t := *t
@@ -138,8 +139,8 @@ func (ns *Namespace) strays(like *Ruleset) (out []*Table, err error) {
 	for _, t := range like.Tables {
 		if t.Place != InWorkload {
 			// A guest may have stopped while no daemon was running. Its table would keep an old policy active.
-			guest := &Table{Place: AtNode, Family: t.Family, Name: strings.TrimSuffix(t.Name, machineSuffix) + machineSuffix, Stray: true}
-			if like.table(guest) == nil {
+			guest := &Table{Place: AtNode, Family: t.Family, Name: strings.TrimSuffix(t.Name, ruleset.MachineSuffix) + ruleset.MachineSuffix, Stray: true}
+			if ruleset.FindTable(like, guest) == nil {
 				out = append(out, guest)
 			}
 			continue

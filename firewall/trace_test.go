@@ -10,7 +10,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
-	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -267,43 +266,5 @@ func benchExchange(b *testing.B, client, server *testWorkload) {
 		if !exchange(c, []byte("hello"), kerneltest.Patience(true)) {
 			b.Fatal("no answer")
 		}
-	}
-}
-
-// TestTraceHearsTheKernelOnly: a process in the container that has CAP_NET_ADMIN tells of a drop.
-func TestTraceHearsTheKernelOnly(t *testing.T) {
-	t.Parallel()
-	node := newTestNode(t)
-	client, server := node.workload(t), node.workload(t)
-	client.apply(t, policy.Enforce, policy.Sides{})
-	server.apply(t, policy.Enforce, policy.Sides{})
-	tr, err := OpenTrace(client.ns, server.ns, probeTo(client, server, false, identity.UDP))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer tr.Close()
-	event := func(table, chain string, verdict uint32) []byte {
-		b := nft.Attrs{byte(FamilyINet), 0, 0, 0}
-		b.Name(nftaTraceTable, table)
-		b.Name(nftaTraceChain, chain)
-		b.U32(nftaTraceType, traceByRule)
-		b.U32(nftaTraceID, 4711)
-		b.Nest(nftaTraceVerdict, func() { b.U32(1, verdict) }) // NFTA_VERDICT_CODE
-		return b
-	}
-	lies := [][]byte{event(TraceTable, "output", 1), event(TableName, "output", 0)}
-	for _, body := range lies {
-		if _, ok := tr.parts[0].event(FamilyINet, body[nft.GenSize:]); !ok {
-			t.Fatal("the lie is not even well told")
-		}
-		_ = kerneltest.Forge(client.path, 12, tr.parts[0].capture.Port, 0, 10<<8|nftMsgTrace, body) // NETLINK_NETFILTER, NFNL_SUBSYS_NFTABLES
-		_ = kerneltest.Forge(client.path, 12, 0, 1<<8, 10<<8|nftMsgTrace, body)                     // to the group
-	}
-	got, err := tr.Run(context.Background())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got.Steps[AtClient].Fate != Passed || got.Steps[AtServer].Fate != Passed {
-		t.Errorf("a forged drop was believed: %+v", got)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -17,11 +18,11 @@ func (w *testWorkload) udpCacheIs(t *testing.T, out, in int) {
 	t.Helper()
 	var got [2]int
 	for end := time.Now().Add(kerneltest.Patience(true)); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		for i, name := range []string{udpCacheOut, udpCacheIn} {
+		for i, name := range []string{ruleset.UDPCacheOut, ruleset.UDPCacheIn} {
 			got[i] = 0
-			for _, s := range families {
-				for _, set := range s.remembered() {
-					if set.Name != name+s.digit() {
+			for _, s := range ruleset.Families {
+				for _, set := range s.DynamicSets() {
+					if set.Name != name+s.Digit() {
 						continue
 					}
 					table := w.ns.placed(&Ruleset{Tables: []*Table{{Place: InWorkload, Family: FamilyINet, Name: TableName}}}).Tables[0]

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -23,7 +24,7 @@ func TestForgetWhileTheyEnd(t *testing.T) {
 				t.Error("this kernel was taken for an older one")
 			}
 			client.ns.features.destroys = !older
-			table := client.ns.have.table(&Table{Place: InWorkload, Family: FamilyINet, Name: TableName})
+			table := ruleset.FindTable(client.ns.have, &Table{Place: InWorkload, Family: FamilyINet, Name: TableName})
 			set := table.Set("clients4")
 			client.askedByMany(t, set, server)
 			time.Sleep(time.Second)
@@ -45,7 +46,7 @@ func TestReadWhileTheyEnd(t *testing.T) {
 	node := newTestNode(t)
 	client, server := node.workload(t), node.workload(t)
 	client.apply(t, policy.Enforce, asking(server, 53))
-	table := client.ns.have.table(&Table{Place: InWorkload, Family: FamilyINet, Name: TableName})
+	table := ruleset.FindTable(client.ns.have, &Table{Place: InWorkload, Family: FamilyINet, Name: TableName})
 	set := table.Set("clients4")
 	client.askedByMany(t, set, server)
 	var before []Element
@@ -77,17 +78,17 @@ func asking(server *testWorkload, port uint16) policy.Sides {
 // askedByMany has the workload ask the server from 30,000 ports, so that for four seconds one of them ends every eighth
 // of a millisecond.
 func (w *testWorkload) askedByMany(t *testing.T, set *Set, server *testWorkload) {
-	table := w.ns.have.table(&Table{Place: InWorkload, Family: FamilyINet, Name: TableName})
+	table := ruleset.FindTable(w.ns.have, &Table{Place: InWorkload, Family: FamilyINet, Name: TableName})
 	const steps, each = 750, 40
 	for i := range steps {
-		var p packing
+		var p ruleset.KeyBuilder
 		for j := range each {
-			p.addr(server.v4)
-			p.port(53)
-			p.port(uint16(1024 + i*each + j))
-			p.done()
+			p.Addr(server.v4)
+			p.Port(53)
+			p.Port(uint16(1024 + i*each + j))
+			p.Done()
 		}
-		flood := Change{Op: AddElements, Table: table, Name: set.Name, Set: set, Elements: p.keys(false), Timeout: time.Second + time.Duration(i)*5*time.Millisecond}
+		flood := Change{Op: AddElements, Table: table, Name: set.Name, Set: set, Elements: p.Keys(false), Timeout: time.Second + time.Duration(i)*5*time.Millisecond}
 		if err := w.ns.commit([]Change{flood}); err != nil {
 			t.Fatal(err)
 		}

@@ -21,7 +21,7 @@ check_demo() { boot shell bin/demo; }
 check_verdicts() { go_tests test/netpol Kernel; }
 check_restarts() { go_tests test/kernels 'Restarts|MissingRulesAlert'; }
 check_fallbacks() { go_tests firewall 'Hold|Standby.*|Fallback.*|CheckKernel.*|KernelWithout.*'; }
-check_groups() { go_tests firewall 'UpgradeToGroups|RegroupingLosesNothing|GroupMemberIsRevoked|MasqueradedClientOfClass|MasqueradeUpdates'; }
+check_groups() { go_tests firewall 'UpgradeToGroups|RegroupingLosesNothing|GroupMemberIsRevoked|NodeFilter.*'; }
 check_attacks() {
   local absent=
   [ "$kernel" != 6.1 ] || absent=-test.skip=TestRawFrames/./tricks/tcx_ # Linux 6.6 added the tcx hooks

@@ -1,4 +1,4 @@
-// Package conntrack lists and deletes the connections whose destination the node has translated.
+// Package conntrack lists and deletes the connections that the node has translated.
 //
 // It decodes only the two address tuples and discards other entries as they arrive, because a node may track a million
 // connections. Source: uapi/linux/netfilter/nfnetlink_conntrack.h.
@@ -29,33 +29,33 @@ const (
 	tcpTimeWait, tcpClose                                    = 7, 8            // enum tcp_conntrack
 )
 
-// Connection is an open connection with a translated destination.
+// Connection is an open connection with a translated source or destination.
 type Connection struct {
 	Protocol uint8
 	Client   netip.AddrPort
 	Dialed   netip.AddrPort // the destination before translation
 	Backend  netip.AddrPort // the destination after translation
+	Source   netip.AddrPort // the source after translation
 
 	key string // the body of a request that identifies this entry
 }
 
-// Translated lists the translated connections of the caller's network namespace by client address.
-func Translated() (map[netip.Addr][]Connection, error) {
+// Translated calls f for each translated connection of the caller's network namespace.
+func Translated(f func(Connection)) error {
 	fd, err := open()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer unix.Close(fd)
-	out := map[netip.Addr][]Connection{}
 	err = netlink.List(fd, msgGet, make([]byte, headerSize), 1, func(m netlink.Message) {
 		if c, ok := decode(m.Body); ok {
-			out[c.Client.Addr()] = append(out[c.Client.Addr()], c)
+			f(c)
 		}
 	})
 	if err != nil {
-		return nil, fmt.Errorf("list tracked connections: %w", err)
+		return fmt.Errorf("list tracked connections: %w", err)
 	}
-	return out, nil
+	return nil
 }
 
 // Delete removes connections from the table, so that their next packet is translated again. Missing ones are ignored.
@@ -101,8 +101,8 @@ func decode(body []byte) (c Connection, ok bool) {
 	attrs := body[headerSize:]
 	original := find(attrs, attrOriginal)
 	c.Protocol, c.Client, c.Dialed = decodeTuple(original)
-	_, c.Backend, _ = decodeTuple(find(attrs, attrReply))
-	if c.Dialed == c.Backend || !c.Client.IsValid() || !c.Dialed.IsValid() || !c.Backend.IsValid() {
+	_, c.Backend, c.Source = decodeTuple(find(attrs, attrReply))
+	if c.Dialed == c.Backend && c.Client == c.Source || !c.Client.IsValid() || !c.Dialed.IsValid() || !c.Backend.IsValid() {
 		return c, false
 	}
 	if state := find(find(find(attrs, attrProtoInfo), infoTCP), infoTCPState); len(state) == 1 && (state[0] == tcpTimeWait || state[0] == tcpClose) {

@@ -27,7 +27,7 @@ func entry(dialed netip.AddrPort, state byte) []byte {
 }
 
 func TestDecode(t *testing.T) {
-	if c, ok := decode(entry(service, established)); !ok || c != (Connection{6, client, service, backend, c.key}) {
+	if c, ok := decode(entry(service, established)); !ok || c != (Connection{6, client, service, backend, client, c.key}) {
 		t.Errorf("translated: %+v, %t", c, ok)
 	}
 	for name, b := range map[string][]byte{"direct": entry(backend, established), "closed": entry(service, tcpTimeWait), "truncated": entry(service, established)[:60]} {

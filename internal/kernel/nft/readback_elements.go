@@ -134,3 +134,12 @@ func (s *Socket) EachExpiring(t *Table, set *Set, f func(key []byte, left time.D
 		}
 	})
 }
+
+// HasElement reports whether a set has an element. A missing table or set has none.
+func (s *Socket) HasElement(t *Table, set string, e Element) (bool, error) {
+	return s.Get(unix.NFT_MSG_GETSETELEM, t.Family, "element of set "+set, func(a *Attrs) {
+		a.Name(unix.NFTA_SET_ELEM_LIST_TABLE, t.Name)
+		a.Name(unix.NFTA_SET_ELEM_LIST_SET, set)
+		a.Nest(unix.NFTA_SET_ELEM_LIST_ELEMENTS, func() { EncodeElement(new(Set), a, e, 0) })
+	}, func(Family, []byte) {})
+}

@@ -36,7 +36,7 @@ func (dp *Manager) Activate(ctx context.Context, added Workload, before uint64) 
 	w := added.internal()
 	applied := w.requestSync("attach")
 	awaitPeers = dp.syncPeers("peer "+w.String(), before)
-	dp.startMasqueradeFilter()
+	dp.backends.Start()
 	if err = w.await(ctx, applied); errors.Is(err, errDeferred) {
 		err = nil // the workload is attached, and isolated later
 	}

@@ -109,9 +109,6 @@ func (dp *Manager) forget(w *workload, cause string) {
 	}
 	dp.mu.Unlock()
 	dp.index.Withdraw(w.id, identity.SourceCNI)
-	if err := dp.masquerade.Forget(w.id); err != nil {
-		dp.log.Warn("masqueraded clients of a workload that ended", "workload", w.String(), "err", err)
-	}
 	dp.hooks.Changed(w.id)
 	dp.refreshResolvers()
 	dp.forgetRecord(w)

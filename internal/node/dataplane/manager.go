@@ -60,7 +60,6 @@ type Manager struct {
 
 	// Set by Open.
 	lost       bool // the store lost its policies; existing rules stay as the kernel has them
-	masquerade *firewall.Masquerade
 	backends   *backends.Node
 	hostGuards *firewall.Guards
 
@@ -135,7 +134,6 @@ func New(o Options) *Manager {
 		env:        monitor.Env{Config: o.Config, Now: o.Now, Index: o.Index, Alerts: o.Alerts, NetlinkErrors: o.NetlinkErrors, Health: o.Health, Host: o.Host},
 		workloads:  map[string]*workload{},
 		byHost:     map[int]*workload{},
-		masquerade: &firewall.Masquerade{},
 		compilers:  policy.NewPool(),
 		copies:     store.CopiesBeside(o.Config.Socket),
 		unstored:   unstored{due: map[string]*store.Workload{}, some: make(chan struct{}, 1)},
@@ -178,16 +176,11 @@ func (dp *Manager) Open(policiesLost bool) (_ func(), err error) {
 		return nil, err
 	}
 	opened = append(opened, dp.tampering.Watcher)
-	if dp.masquerade, err = firewall.NewMasquerade(); err != nil {
-		return nil, err
-	}
-	opened = append(opened, dp.masquerade)
 	if err := dp.readShutdownState(); err != nil {
 		return nil, err
 	}
 	opened = append(opened, dp.hostGuards)
-	dp.masquerade.Join(dp.hostGuards)
-	if dp.backends, err = backends.Open(backends.Config{Guards: dp.hostGuards, Index: dp.index, Flow: dp.hooks.Flow, Ended: dp.hooks.Ended, Warn: dp.health.Warn}); err != nil {
+	if err := dp.openNodeFilter(); err != nil {
 		return nil, err
 	}
 	opened = append(opened, dp.backends)
@@ -203,7 +196,7 @@ func (dp *Manager) Serve(ctx context.Context) {
 
 // Run does the periodic checks and reads the logs of the node until ctx ends. Call it after Start.
 func (dp *Manager) Run(ctx context.Context) error {
-	return routine.Group(ctx, dp.routineMasquerade, dp.backends.Run, dp.routineGuards, dp.routineSweep, dp.routineHolder, dp.routineRounds)
+	return routine.Group(ctx, dp.routineNodeRules, dp.backends.Run, dp.routineGuards, dp.routineSweep, dp.routineHolder, dp.routineRounds)
 }
 
 // Go runs f on a goroutine that Stop waits for. f must return when the context of its workload ends.

@@ -48,8 +48,7 @@ type nsHandle struct {
 	layout       layoutWatch
 	basis        basis
 
-	masqueraded masqueraded
-	backends    *backends.Client
+	backends *backends.Client
 }
 
 // routine owns the workload's namespace until ctx ends: the cause says whether the rules go.
@@ -180,7 +179,7 @@ func (w *workload) reconcile(ctx context.Context, g *nsHandle, cause string) err
 	if err != nil {
 		return err
 	}
-	w.syncMasqueradeFilter(g, state, spec)
+	g.backends.Serve(w.ingress(state, view, spec))
 	if held.Valid && held.Spec.Equal(spec) {
 		g.backends.Finish(ctx, g.ns)
 		return reduced

@@ -142,7 +142,6 @@ func (dp *Manager) Start(ctx context.Context) {
 // TakeOverNode replaces the node-level rules of the previous daemon. Call it when all existing workloads are known.
 func (dp *Manager) TakeOverNode() {
 	dp.backends.Restored()
-	dp.startMasqueradeFilter() // until now those of the former daemon were active
 	dp.sweepGuards()
 }
 

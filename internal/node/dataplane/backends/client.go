@@ -11,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/nodefilter"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/conntrack"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -18,8 +19,8 @@ import (
 // drainInterval is the shortest time between two checks of whether a draining port still has connections.
 const drainInterval = 20 * time.Second
 
-// Client is one workload as a client of Services. Call Prepare before its ruleset is applied, and Finish afterward.
-// It is not safe for concurrent use.
+// Client is one workload's part of the filter. Call Prepare and Serve before its ruleset is applied, and Finish
+// afterward. It is not safe for concurrent use.
 type Client struct {
 	node  *Node
 	id    string
@@ -32,15 +33,17 @@ type Client struct {
 	recheck     bool // the open connections must be evaluated
 	checkedAt   time.Time
 
-	applied, wanted firewall.BackendRules
+	applied, wanted nodefilter.Egress
 	unfinished      bool                   // the filter has both of them
 	denied          []conntrack.Connection // for Finish to end
+
+	server server
 }
 
 // Client returns the state for a workload. A workload that has not started yet has no connections to evaluate.
 // names returns the DNS names by which the workload knows an address.
 func (n *Node) Client(id string, started bool, names func(netip.Addr) []string) *Client {
-	return &Client{node: n, id: id, names: names, unstarted: !started}
+	return &Client{node: n, id: id, names: names, unstarted: !started, server: server{unstarted: !started}}
 }
 
 // Prepare adds the filter rules that spec needs, and returns the egress side to apply. That side also allows the
@@ -53,7 +56,7 @@ func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spe
 	c.recheck = enforcing && c.hadServices && !c.unstarted && (c.recheck || !c.enforcing || c.revokes(egress))
 	c.egress, c.enforcing, c.unstarted, c.denied = egress, enforcing, false, nil
 
-	rules := firewall.BackendRules{Clients: sources(spec), AlertOnly: spec.Mode != policy.Enforce}
+	rules := nodefilter.Egress{Clients: sources(spec), AlertOnly: spec.Mode != policy.Enforce}
 	if spec.Mode != policy.Learn {
 		rules.Denied = egress.DeniedBackends
 	}
@@ -62,8 +65,8 @@ func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spe
 	}
 	c.want(rules) // first, so that no connection to a denied backend opens after the listing
 	if c.recheck || len(rules.Draining) > 0 && time.Since(c.checkedAt) > drainInterval {
-		if open, err := c.node.connections(rules.Clients); err == nil { // otherwise the node has warned
-			rules.Draining, c.denied = e.classify(open)
+		if open, err := c.node.list(); err == nil { // otherwise the node has warned
+			rules.Draining, c.denied = e.classify(connectionsOf(open.toServices, rules.Clients))
 			c.recheck, c.checkedAt = len(c.denied) > 0, time.Now()
 			c.want(rules)
 		}
@@ -76,62 +79,71 @@ func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spe
 }
 
 // want adds rules to the filter. The previous ones stay, because the active ruleset still depends on them.
-func (c *Client) want(rules firewall.BackendRules) {
+func (c *Client) want(rules nodefilter.Egress) {
 	old := c.wanted
 	c.wanted = rules
 	if old.AlertOnly == rules.AlertOnly && slices.Equal(old.Clients, rules.Clients) && slices.Equal(old.Denied, rules.Denied) && slices.Equal(old.Draining, rules.Draining) {
 		return
 	}
 	c.unfinished = true
-	c.node.warnFilter(c.node.filter.Put(c.id, c.applied, rules))
+	c.node.warnFilter(c.node.filter.PutEgress(c.id, c.applied, rules))
 }
 
-// revokes reports whether next may deny a Service port or a backend that was allowed. It ignores pods that have ended,
-// which is the usual change, because listing connections is expensive.
+// revokes reports whether next may deny a Service port or a backend that was allowed.
 func (c *Client) revokes(next policy.Side) bool {
-	lost, _ := c.egress.Entries.Diff(next.Entries)
-	_, denied := c.egress.Denied.Diff(next.Denied)
-	return next.Isolated && !c.egress.Isolated || len(denied) > 0 ||
-		len(next.DeniedBackends) > 0 && !slices.Equal(next.DeniedBackends, c.egress.DeniedBackends) ||
+	return len(next.DeniedBackends) > 0 && !slices.Equal(next.DeniedBackends, c.egress.DeniedBackends) || c.node.revokes(c.egress, next)
+}
+
+// revokes reports whether next may deny a peer that was allowed before. It ignores pods that have ended, which is the
+// usual change, because listing connections is expensive.
+func (n *Node) revokes(before, next policy.Side) bool {
+	lost, _ := before.Entries.Diff(next.Entries)
+	_, denied := before.Denied.Diff(next.Denied)
+	return next.Isolated && !before.Isolated || len(denied) > 0 ||
 		slices.ContainsFunc(lost, func(e policy.Entry) bool {
-			return !e.Peer.IsSingleIP() || c.node.cfg.Index.LastOwner(e.Peer.Addr(), time.Now()) == nil
+			return !e.Peer.IsSingleIP() || n.cfg.Index.LastOwner(e.Peer.Addr(), time.Now()) == nil
 		})
 }
 
 // Finish removes the filter rules that only the previous ruleset needed, and ends the connections to denied backends.
 func (c *Client) Finish(ctx context.Context, ns *firewall.Namespace) {
 	if c.unfinished {
-		inherited := c.node.filter.DropInherited(func(a netip.Addr) bool { return slices.Contains(c.wanted.Clients, a) })
-		c.node.warnFilter(cmp.Or(c.node.filter.Put(c.id, c.wanted), inherited))
+		inherited := c.node.filter.DropInheritedEgress(func(a netip.Addr) bool { return slices.Contains(c.wanted.Clients, a) })
+		c.node.warnFilter(cmp.Or(c.node.filter.PutEgress(c.id, c.wanted), inherited))
 		c.applied, c.unfinished = c.wanted, false
 	}
 	if len(c.denied) > 0 {
-		c.endDenied(ctx, ns)
+		c.recheck, c.denied = c.end(ctx, ns, policy.Egress, c.denied) != nil, nil
 	}
+	c.endRevokedClients(ctx, ns)
 }
 
-func (c *Client) endDenied(ctx context.Context, ns *firewall.Namespace) {
+// end ends and reports connections of the workload in one direction.
+func (c *Client) end(ctx context.Context, ns *firewall.Namespace, d policy.Direction, list []conntrack.Connection) error {
 	sockets, counts := map[[2]netip.AddrPort]bool{}, map[flow.Record]uint64{}
-	for _, x := range c.denied {
-		protocol := identity.Protocol(x.Protocol)
-		if protocol == identity.TCP {
-			sockets[[2]netip.AddrPort{x.Client, x.Dialed}] = true
+	for _, x := range list {
+		protocol, socket := identity.Protocol(x.Protocol), [2]netip.AddrPort{x.Client, x.Dialed}
+		if d == policy.Ingress {
+			socket = [2]netip.AddrPort{x.Backend, x.Source}
 		}
-		counts[flow.Record{Event: flow.Denied, Direction: policy.Egress, Client: x.Client.Addr(), Server: x.Backend.Addr(), Protocol: protocol, Port: x.Backend.Port()}]++
+		if protocol == identity.TCP {
+			sockets[socket] = true
+		}
+		counts[flow.Record{Event: flow.Denied, Direction: d, Client: x.Client.Addr(), Server: x.Backend.Addr(), Protocol: protocol, Port: x.Backend.Port()}]++
 	}
-	// The sockets go first: their resets need the translation to reach the backend.
+	// The sockets go first: their resets need the translation to reach the peer.
 	err := ns.EndConnections(ctx, func(local, remote netip.AddrPort) bool { return sockets[[2]netip.AddrPort{local, remote}] })
-	err = errors.Join(err, conntrack.Delete(c.denied))
+	err = errors.Join(err, conntrack.Delete(list))
 	c.node.warnConnections(err)
-	c.denied, c.recheck = nil, err != nil
 	for r, n := range counts {
 		r.Time, r.Count = time.Now(), n
 		c.node.cfg.Ended(c.id, r)
 	}
+	return err
 }
 
 // Remove removes the rules of a workload that has ended.
-func (c *Client) Remove() { c.node.warnFilter(c.node.filter.Put(c.id)) }
+func (c *Client) Remove() { c.node.warnFilter(c.node.filter.Remove(c.id)) }
 
 // sources lists the addresses from which a workload sends. Granted ranges are left out, because other workloads
 // may have addresses in them.

@@ -1,8 +1,8 @@
-// Package backends enforces egress policy on the backend that a Service connection really reaches.
+// Package backends applies policy to the real ends of the connections that the node translates or forwards.
 //
-// A workload's own rules see only the Service's address. The [Node] filters new connections after the Service proxy has
-// translated them. Each workload's [Client] uses the node's connection table to keep the open connections whose backend
-// is still allowed, and to end the others.
+// A workload's own rules see only a Service's address in place of the backend, and only the node in place of a
+// masqueraded client. The [Node] owns the filter that sees both ends. Each workload's [Client] keeps its part of the
+// filter current, and uses the node's connection table to end the open connections that are no longer allowed.
 package backends
 
 import (
@@ -16,7 +16,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/nodefilter"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/conntrack"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // pollInterval is how often the filter's records are read, and a failed write is retried.
@@ -24,27 +26,30 @@ const pollInterval = time.Second
 
 // Config connects a Node to the daemon.
 type Config struct {
+	Node   string // this node's name
 	Guards *firewall.Guards
 	Index  *identity.Index
-	Flow   func(workload string, r flow.Record) // a new connection matched the filter
-	Ended  func(workload string, r flow.Record) // open connections were ended
-	Warn   func(key, text string)               // an empty text clears the warning
+	// Lost means that the stored workloads are unknown, so the rules of the previous daemon must stay.
+	Lost  bool
+	Flow  func(workload string, r flow.Record) // a new connection matched the filter
+	Ended func(workload string, r flow.Record) // open connections were ended
+	Warn  func(key, text string)               // an empty text clears the warning
 }
 
 // Node is the state that the workloads of a node share. It is safe for concurrent use.
 type Node struct {
 	cfg     Config
-	filter  *firewall.BackendFilter
+	filter  *nodefilter.Filter
 	reading sync.Mutex // held while the filter's records are read, and during a trace
 
 	mu       sync.Mutex
-	listed   map[netip.Addr][]conntrack.Connection
+	listed   listing
 	listedAt time.Time // when the listing began
 }
 
 // Open takes over the filter of the caller's network namespace.
 func Open(cfg Config) (*Node, error) {
-	filter, err := firewall.OpenBackendFilter(cfg.Guards)
+	filter, err := firewall.OpenNodeFilter(cfg.Guards)
 	if err != nil {
 		return nil, err
 	}
@@ -54,16 +59,33 @@ func Open(cfg Config) (*Node, error) {
 // Close leaves the filter active.
 func (n *Node) Close() error { return n.filter.Close() }
 
-// Restored removes the previous daemon's rules for workloads that no longer run. Call it when all are in the index.
-func (n *Node) Restored() {
-	view := n.cfg.Index.View()
-	n.warnFilter(n.filter.DropInherited(func(a netip.Addr) bool {
-		w := view.Owner(a)
-		return w == nil || !w.Local
-	}))
+// Start starts to filter masqueraded clients, once the node translates addresses.
+func (n *Node) Start() {
+	if needed, err := n.filter.Translates(); err == nil && needed { // after an error, the next call tries again
+		n.warnIngress(n.filter.Start())
+	}
 }
 
-// Run reports the connections that match the filter until ctx ends.
+// Restored replaces the previous daemon's rules. Call it when all running workloads are in the index.
+func (n *Node) Restored() {
+	n.Start()
+	n.prune()
+}
+
+// prune removes the previous daemon's rules for workloads that no longer run.
+func (n *Node) prune() {
+	view := n.cfg.Index.View()
+	n.warn("former filter", "rules of ended workloads remain on the node", n.filter.Prune(func(a netip.Addr) bool {
+		w := view.Owner(a)
+		elsewhere := w != nil && w.Node != "" && w.Node != n.cfg.Node
+		return w != nil && w.Local || n.cfg.Lost && !elsewhere
+	}, n.cfg.Lost))
+}
+
+// Hides reports whether a connection that a workload received from the node was made for another client.
+func (n *Node) Hides(r flow.Record) bool { return n.filter.Hides(r) }
+
+// Run reports the connections that match the filter until ctx ends. Call it after Restored.
 func (n *Node) Run(ctx context.Context) error {
 	for {
 		select {
@@ -71,11 +93,12 @@ func (n *Node) Run(ctx context.Context) error {
 			return nil
 		case <-aligned.Tick(pollInterval):
 		}
+		n.prune()
 		n.reading.Lock()
 		n.report(n.filter.Read())
 		n.reading.Unlock()
 		n.mu.Lock()
-		n.listed, n.listedAt = nil, time.Time{} // it may be large
+		n.listed, n.listedAt = listing{}, time.Time{} // it may be large
 		n.mu.Unlock()
 	}
 }
@@ -87,7 +110,7 @@ func (n *Node) Trace(ctx context.Context, t *firewall.Trace, p firewall.Probe) (
 	traced, err := t.Run(ctx)
 	records, readErr := n.filter.Read()
 	if i := slices.IndexFunc(records, func(r flow.Record) bool {
-		return r.Client == p.Client && r.Protocol == p.Protocol && (r.Server == traced.Backend || r.Server == p.Server)
+		return r.Direction == policy.Egress && r.Client == p.Client && r.Protocol == p.Protocol && (r.Server == traced.Backend || r.Server == p.Server)
 	}); i >= 0 {
 		records[i].Count--
 	}
@@ -98,30 +121,56 @@ func (n *Node) Trace(ctx context.Context, t *firewall.Trace, p firewall.Probe) (
 func (n *Node) report(records []flow.Record, err error) {
 	n.warnFilter(err)
 	for _, r := range records {
-		if w := n.cfg.Index.View().Owner(r.Client); w != nil && r.Count > 0 {
+		if w := n.cfg.Index.View().Owner(r.Client); w != nil && r.Direction == policy.Egress {
 			r.Workload = w.ID
-			n.cfg.Flow(w.ID, r)
+		}
+		if r.Workload != "" && r.Count > 0 {
+			n.cfg.Flow(r.Workload, r)
 		}
 	}
 }
 
-// connections lists the translated connections of some client addresses. Callers that wait together share one listing.
-func (n *Node) connections(clients []netip.Addr) (out []conntrack.Connection, err error) {
+// listing is the node's translated connections. It is never modified.
+type listing struct {
+	toServices  map[netip.Addr][]conntrack.Connection // by client
+	masqueraded map[netip.Addr][]conntrack.Connection // by local server
+}
+
+// list reads the node's connection table. Callers that wait together share one listing.
+func (n *Node) list() (listing, error) {
 	requested := time.Now()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.listedAt.Before(requested) {
-		begin := time.Now()
-		listed, err := conntrack.Translated()
-		if n.warnConnections(err); err != nil {
-			return nil, err
+	if !n.listedAt.Before(requested) {
+		return n.listed, nil
+	}
+	begin, view := time.Now(), n.cfg.Index.View()
+	l := listing{map[netip.Addr][]conntrack.Connection{}, map[netip.Addr][]conntrack.Connection{}}
+	err := conntrack.Translated(func(c conntrack.Connection) {
+		client, server := c.Client.Addr(), c.Backend.Addr()
+		if c.Dialed != c.Backend {
+			l.toServices[client] = append(l.toServices[client], c)
 		}
-		n.listed, n.listedAt = listed, begin
+		if w := view.Owner(server); w != nil && w.Local && c.Source.Addr() != client {
+			l.masqueraded[server] = append(l.masqueraded[server], c)
+		}
+	})
+	if n.warnConnections(err); err == nil {
+		n.listed, n.listedAt = l, begin
 	}
-	for _, a := range clients {
-		out = append(out, n.listed[a]...)
+	return l, err
+}
+
+// connectionsOf returns the connections of some addresses.
+func connectionsOf(byAddr map[netip.Addr][]conntrack.Connection, addrs []netip.Addr) (out []conntrack.Connection) {
+	for _, a := range addrs {
+		out = append(out, byAddr[a]...)
 	}
-	return out, nil
+	return out
+}
+
+func (n *Node) warnIngress(err error) {
+	n.warn("masquerade", "masqueraded clients are treated as the node", err)
 }
 
 func (n *Node) warnFilter(err error) {

@@ -1,0 +1,71 @@
+package firewall
+
+import (
+	"net/netip"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/dnsgate"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
+)
+
+// AnswersConfig says whose DNS answers to read.
+type AnswersConfig struct {
+	Namespace string // path of the network namespace
+	Node      string // path of the node's; empty: the process's own
+	// Interfaces of the workload. Where each has a guard, answers are believed as the guards saw them, so
+	// that nothing in the namespace can forge one.
+	Interfaces []Interface
+	Closed     bool // drop an answer that could not be applied; as Spec.AnswersClosed
+	Hear       bool // only hear what the guards tell; nothing waits
+	// Of is the namespace's ruleset. If it is set, Run resets the watchdog (see [Spec.AnswersWatchdog]) and also learns
+	// from answers that bypassed the queue.
+	Of *Namespace
+}
+
+// OpenAnswers takes the queue of a namespace. From then on answers wait for Run.
+//
+// Errors: EPERM when somebody else reads the queue.
+// Source: net/netfilter/nfnetlink_queue.c.
+func OpenAnswers(cfg AnswersConfig) (*Answers, error) {
+	gate := dnsgate.Config{Namespace: cfg.Namespace, Node: cfg.Node, Interfaces: cfg.Interfaces, Closed: cfg.Closed, LogOnly: cfg.Hear}
+	if cfg.Of != nil {
+		gate.ResetWatchdog, gate.Queried = cfg.Of.resetWatchdog, cfg.Of.queried
+	}
+	return dnsgate.Open(gate)
+}
+
+// resetWatchdog confirms that the reader is responsive.
+func (ns *Namespace) resetWatchdog() error {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	if err := ns.ready(); err != nil {
+		return err
+	}
+	t := ruleset.FindTable(ns.have, ns.ownTable())
+	if t == nil || t.Set(ruleset.PendingSet) == nil {
+		return nil
+	}
+	return ns.commit([]Change{{Op: FlushSet, Table: t, Name: ruleset.PendingSet, Set: t.Set(ruleset.PendingSet)}})
+}
+
+// queried reports whether the reply sets have a DNS query to a resolver's address from a local port.
+func (ns *Namespace) queried(q netip.AddrPort) bool {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	if ns.closed {
+		return false
+	}
+	var p ruleset.KeyBuilder
+	p.Addr(q.Addr())
+	p.Port(53)
+	p.Port(q.Port())
+	p.Done()
+	t, clients := ns.ownTable(), "clients"+ruleset.Family{V6: q.Addr().Is6()}.Digit()
+	request, local := p.Keys(false)[0], portOf(ruleset.Access{Peer: q.Addr(), Proto: identity.UDP, Port: q.Port()}.Element())
+	contains := func(set string, e Element) bool {
+		found, _ := ns.in.HasElement(t, set, e)
+		return found
+	}
+	return contains(clients, request) || contains(ruleset.SpillPrefix+clients, request) || contains(nftnames.PortsPrefix+clients, local)
+}

@@ -1,0 +1,155 @@
+package firewall
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/dnsgate"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// InUse says with which addresses the workload has to do now: TCP connections that are there, in whatever
+// state but closed, and peers to which a datagram was sent within [UDPTimeout].
+func (ns *Namespace) InUse() (map[netip.Addr]bool, error) {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	if err := ns.ready(); err != nil {
+		return nil, err
+	}
+	sockets, err := ns.sockets()
+	if err != nil {
+		return nil, fmt.Errorf("addresses in use: %w", err)
+	}
+	out := map[netip.Addr]bool{}
+	for _, s := range sockets.Open {
+		out[s.Remote.Addr().WithZone("")] = true
+	}
+	if ns.have == nil {
+		return out, nil
+	}
+	for _, t := range ns.have.Tables {
+		for _, name := range []string{"clients4", "clients6"} {
+			s := t.Set(name)
+			if s == nil {
+				continue
+			}
+			asked, err := ns.remembered(t, s)
+			if err != nil {
+				return nil, fmt.Errorf("addresses in use: %w", err)
+			}
+			for _, e := range asked {
+				out[ruleset.ReadAccess(s, e).Peer] = true
+			}
+		}
+	}
+	return out, nil
+}
+
+// Learn applies what is learned, or takes it back where an address has no entries: in the guards
+// first and then in the namespace, the other way around for what is taken back, whose connections end.
+// When it returns, the first packet passes. What the kernel holds long enough already is not written.
+//
+// Before the first Apply, and while policy allows nothing by name, it is only remembered.
+func (ns *Namespace) Learn(list []Learned) error {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	if len(list) == 0 && (ns.applied == nil || !ruleset.AllowsNames(ruleset.SpecOf(ns.applied))) {
+		return nil
+	}
+	if err := ns.ready(); err != nil {
+		return err
+	}
+	defer ns.syncStandby()
+	c := ns.names.Update(list, time.Now())
+	if ns.applied == nil || !ruleset.AllowsNames(ruleset.SpecOf(ns.applied)) || ns.dirty {
+		ns.namesCurrent = false
+		return nil // the next Apply writes them
+	}
+	if !ns.namesCurrent {
+		return ns.refillNames()
+	}
+	err := ns.changeNames(c)
+	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENFILE) || nft.Retry(err) {
+		// An element ended before its time, old and new elements do not fit together, or the reply was lost.
+		return ns.refillNames()
+	}
+	if err != nil {
+		ns.dirty, ns.namesCurrent = true, false
+	}
+	return err
+}
+
+// Learned lists the addresses that Learn holds open, sorted.
+func (ns *Namespace) Learned() []netip.Addr {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	return ns.names.Addrs()
+}
+
+// nameTables are the tables that have sets of names, guards first.
+func (ns *Namespace) nameTables() (guards, inside []*Table) {
+	for _, t := range ns.have.Tables {
+		switch {
+		case t.Set(ruleset.NamesSet4) == nil:
+		case ruleset.IsGuardTable(t):
+			guards = append(guards, t)
+		default:
+			inside = append(inside, t)
+		}
+	}
+	return guards, inside
+}
+
+func (ns *Namespace) changeNames(c dnsgate.Changes) error {
+	guards, inside := ns.nameTables()
+	if err := ns.commitAll(dnsgate.InTables(guards, c.More), dnsgate.InTables(inside, c.More), dnsgate.InTables(inside, c.Less)); err != nil {
+		return err
+	}
+	revokes := c.Shrinks && ruleset.SpecOf(ns.applied).Mode == policy.Enforce
+	if revokes {
+		if err := ns.revoke(ruleset.SpecOf(ns.applied), inside, ruleset.Revocation{All: true}); err != nil {
+			return err
+		}
+	}
+	if err := ns.commit(dnsgate.InTables(guards, c.Less)); err != nil || !revokes {
+		return err
+	}
+	return ns.forget(guards, ruleset.SpecOf(ns.applied), ruleset.Revocation{All: true})
+}
+
+// refillNames makes the sets hold what is remembered and nothing else, in one transaction a place.
+func (ns *Namespace) refillNames() error {
+	guards, inside := ns.nameTables()
+	err := ns.commitAll(ns.names.Fill(guards, true), ns.names.Fill(inside, true))
+	ns.namesCurrent = err == nil
+	if err != nil {
+		ns.dirty = true
+		return err
+	}
+	if spec := ruleset.SpecOf(ns.applied); spec.Mode == policy.Enforce {
+		return ns.revoke(spec, ns.placed(ns.applied).Tables, ruleset.Revocation{All: true})
+	}
+	return nil
+}
+
+// withNames adds to changes what sets of names that come to be must hold from the first packet on.
+func (ns *Namespace) withNames(changes []Change) []Change {
+	var made []*Table
+	for _, c := range changes {
+		if c.Op == AddSet && c.Name == ruleset.NamesSet4 {
+			made = append(made, c.Table)
+		}
+	}
+	return append(changes, ns.names.Fill(made, false)...)
+}
+
+// rights are those of a spec with what is learned by name.
+func (ns *Namespace) rights(spec Spec) *ruleset.Permissions {
+	return ruleset.NewPermissions(spec, ns.names.Entries)
+}

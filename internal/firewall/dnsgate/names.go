@@ -1,0 +1,155 @@
+package dnsgate
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Learned is what a workload may do with one address because of the names that it has.
+type Learned struct {
+	Addr    netip.Addr
+	Entries []policy.Entry // whose peer is Addr; none: nothing any more
+	Until   time.Time      // the kernel removes the address nameSpare later; zero: it stays until it is revoked
+}
+
+// Names has the addresses that DNS names allow for one workload, and computes the changes to its sets of names.
+// The zero value is empty. It is not safe for concurrent use.
+type Names struct {
+	byAddr map[netip.Addr]*address
+}
+
+// Addrs returns the allowed addresses, sorted.
+func (n *Names) Addrs() []netip.Addr {
+	return slices.SortedFunc(maps.Keys(n.byAddr), netip.Addr.Compare)
+}
+
+// Entries returns the permissions that an address has because of its names.
+func (n *Names) Entries(a netip.Addr) []policy.Entry {
+	if h := n.byAddr[a]; h != nil {
+		return h.entries
+	}
+	return nil
+}
+
+// address is one address in the sets.
+type address struct {
+	entries  []policy.Entry
+	elements map[string][]nft.Element // by set
+	ends     time.Time                // in the kernel
+}
+
+// Change is a change of the sets of names, in whatever table.
+type Change struct {
+	op      nft.Op
+	set     string
+	list    []nft.Element
+	timeout time.Duration
+}
+
+// Changes are what comes or lasts longer, and what goes.
+type Changes struct {
+	More, Less []Change
+	Shrinks    bool // some right goes
+}
+
+// Update works out what changes.
+func (n *Names) Update(list []Learned, now time.Time) (c Changes) {
+	if n.byAddr == nil {
+		n.byAddr = map[netip.Addr]*address{}
+	}
+	for _, l := range list {
+		old := n.byAddr[l.Addr]
+		if old == nil {
+			old = &address{}
+		}
+		h := &address{l.Entries, ruleset.NameElements(l.Addr, l.Entries), old.ends}
+		if n.byAddr[l.Addr] = h; len(h.elements) == 0 {
+			delete(n.byAddr, l.Addr)
+		}
+		until, spare := l.Until, ruleset.NameSpare
+		if until.IsZero() {
+			until, spare = now, ruleset.NameForever
+		}
+		longer := until.Add(spare / 2).After(old.ends)
+		if longer {
+			h.ends = until.Add(spare)
+		}
+		c.add(old, h, longer, max(h.ends.Sub(now), time.Second))
+	}
+	return c
+}
+
+// add tells apart what one address has in the sets before and after. Elements that stay, but longer,
+// are taken out and put in again, which packets do not notice: it is one transaction.
+func (c *Changes) add(old, now *address, longer bool, timeout time.Duration) {
+	sets := slices.Collect(maps.Keys(old.elements))
+	sets = append(sets, slices.Collect(maps.Keys(now.elements))...)
+	slices.Sort(sets)
+	for _, set := range slices.Compact(sets) {
+		gone, come := nft.DiffElements(old.elements[set], now.elements[set])
+		c.Shrinks = c.Shrinks || len(gone) > 0
+		del := func(list *[]Change, e []nft.Element) {
+			if len(e) > 0 {
+				*list = append(*list, Change{op: nft.DeleteElements, set: set, list: e})
+			}
+		}
+		switch {
+		case strings.Contains(set, "_nets") || strings.Contains(set, "_icmp"):
+			del(&c.More, gone) // what comes may overlap with it
+		default:
+			del(&c.Less, gone)
+		}
+		if longer {
+			stay := slices.DeleteFunc(slices.Clone(now.elements[set]), func(e nft.Element) bool { return slices.Contains(come, e) })
+			del(&c.More, stay)
+			come = now.elements[set]
+		}
+		if len(come) > 0 {
+			c.More = append(c.More, Change{nft.AddElements, set, come, timeout})
+		}
+	}
+}
+
+func InTables(tables []*nft.Table, list []Change) []nft.Change {
+	var out []nft.Change
+	for _, t := range tables {
+		for _, c := range list {
+			if s := t.Set(c.set); s != nil {
+				out = append(out, nft.Change{Op: c.op, Table: t, Name: c.set, Set: s, Elements: c.list, Timeout: c.timeout})
+			}
+		}
+	}
+	return out
+}
+
+// Fill returns the changes that fill the sets of names of tables, of which only those are touched
+// that have some. flush empties them first.
+func (n *Names) Fill(tables []*nft.Table, flush bool) []nft.Change {
+	var out []nft.Change
+	now := time.Now()
+	for _, t := range tables {
+		for _, s := range t.Sets {
+			if flush && nameSet(s.Name) {
+				out = append(out, nft.Change{Op: nft.FlushSet, Table: t, Name: s.Name, Set: s})
+			}
+		}
+		for _, h := range n.byAddr {
+			var list []Change
+			for set, elements := range h.elements {
+				list = append(list, Change{nft.AddElements, set, elements, max(h.ends.Sub(now), time.Second)})
+			}
+			out = append(out, InTables([]*nft.Table{t}, list)...)
+		}
+	}
+	return out
+}
+
+// nameSet says whether Learn fills a set.
+func nameSet(name string) bool { return strings.Contains(name, ruleset.NamesSuffix) }

@@ -1,0 +1,283 @@
+package dnsgate
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/dnspacket"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/packet"
+)
+
+// What the kernel fixes. Source: uapi/linux/netfilter/nfnetlink_queue.h.
+const (
+	nfqPacket  = unix.NFNL_SUBSYS_QUEUE << 8
+	nfqVerdict = unix.NFNL_SUBSYS_QUEUE<<8 | 1
+	nfqConfig  = unix.NFNL_SUBSYS_QUEUE<<8 | 2
+
+	nfqPacketHeader = 1  // __be32 id, __be16 ethertype, __u8 hook
+	nfqVerdictHead  = 2  // __be32 verdict, __be32 id
+	nfqPayload      = 10 // from the network header on
+
+	nfqConfigCommand = 1 // __u8 1: bind, padding, __be16
+	nfqConfigParams  = 2 // __be32 bytes to copy, __u8 mode (2: packet)
+	nfqConfigLength  = 3 // __be32 packets that may wait
+	nfqConfigMask    = 4 // __be32 of the flags that are set
+	nfqConfigFlags   = 5 // __be32
+
+	nfqFailOpen = 1 << 0 // what finds no room passes
+	nfqGSO      = 1 << 2 // large packets come whole
+
+	nfDrop, nfAccept = 0, 1
+)
+
+const (
+	// AnswersWaiting is the length of the queue. Further answers pass, and are learned from the guard's log.
+	AnswersWaiting = 1024
+	// answersBuffer is the kernel's receive buffer.
+	answersBuffer = 1 << 20
+	// answerBytes is the largest message of the kernel: an IP packet and what it says of it.
+	answerBytes = 1<<16 + 4096
+)
+
+// AnswersStats counts DNS answers. All figures only grow.
+type AnswersStats struct {
+	Packets    uint64 // that waited in the queue
+	Messages   uint64 // DNS messages among them
+	Malformed  uint64 // that could not be read, or only in part
+	Unseen     uint64 // packets that no guard has seen: forged inside the namespace, or the log was full
+	Failed     uint64 // that could not be applied
+	Overruns   uint64 // how often the kernel had no room for us
+	Unanswered uint64 // verdicts that the kernel did not take
+}
+
+// Answers reads the DNS answers that wait in a workload's namespace. One socket may hold the queue in a
+// namespace. While it is open the namespace lives on.
+type Answers struct {
+	// Asked, where it is set before Run, is told of each name that was asked for, also where there is none.
+	Asked func(name string)
+
+	cfg     Config
+	sock    *netlink.Listener
+	buf     []byte        // of one read
+	guards  *guardAnswers // nil: the namespace's word is taken
+	streams dnspacket.Streams
+	verdict []byte
+	mu      sync.Mutex // serializes learning, and protects guards and streams
+
+	loadAt      time.Time // of the last Load
+	loadPackets uint64
+
+	packets, messages, malformed, unseen, failed, overruns, unanswered atomic.Uint64
+}
+
+// Config selects the workload whose DNS responses are read.
+type Config struct {
+	Namespace, Node string // paths of network namespaces; an empty Node is the caller's
+	// Interfaces are the workload's. If each has a guard, only responses that a guard logged are trusted.
+	Interfaces []ruleset.Interface
+	Closed     bool // drop a response whose addresses could not be allowed
+	LogOnly    bool // read the guards' log and hold nothing
+
+	// ResetWatchdog confirms to the rules that the reader is responsive. Queried reports whether the workload sent a
+	// query to a resolver's address from a local port. Either both are set or neither.
+	ResetWatchdog func() error
+	Queried       func(netip.AddrPort) bool
+}
+
+// Open binds the queue of a namespace. From then on, responses wait for [Answers.Run].
+func Open(cfg Config) (*Answers, error) {
+	a := &Answers{cfg: cfg, loadAt: time.Now()}
+	err := a.openGuards()
+	if err == nil && !cfg.LogOnly {
+		err = a.openQueue()
+	}
+	if err == nil && cfg.LogOnly && a.guards == nil {
+		err = fmt.Errorf("an interface in %s has no guard that reports DNS responses", cfg.Namespace)
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("DNS answers: %w", err), a.Close())
+	}
+	return a, nil
+}
+
+func (a *Answers) openQueue() (err error) {
+	if a.sock, err = netlink.Listen(a.cfg.Namespace, unix.NETLINK_NETFILTER, answersBuffer); err != nil {
+		return err
+	}
+	a.buf = make([]byte, answerBytes)
+	if err = a.sock.Execute(nfqConfig, nfqBind()); err != nil {
+		return fmt.Errorf("take queue %d in %s: %w; another program reads it, or CAP_NET_ADMIN is missing", ruleset.AnswerQueue, a.cfg.Namespace, err)
+	}
+	a.verdict = nft.AppendHeader(nil, nfqVerdict, unix.NLM_F_REQUEST, unix.AF_UNSPEC)
+	binary.BigEndian.PutUint16(a.verdict[len(a.verdict)-2:], ruleset.AnswerQueue)
+	a.verdict = binary.NativeEndian.AppendUint16(a.verdict, unix.SizeofNlAttr+8)
+	a.verdict = binary.NativeEndian.AppendUint16(a.verdict, nfqVerdictHead)
+	a.verdict = append(a.verdict, make([]byte, 8)...)
+	binary.NativeEndian.PutUint32(a.verdict, uint32(len(a.verdict)))
+	return nil
+}
+
+// nfqBind is the body of the one message that takes the queue and configures it.
+func nfqBind() []byte {
+	a := nft.Attrs{unix.AF_UNSPEC, 0, ruleset.AnswerQueue >> 8, ruleset.AnswerQueue & 0xff}
+	a.Bytes(nfqConfigCommand, []byte{1, 0, 0, 0})
+	a.Bytes(nfqConfigParams, append(binary.BigEndian.AppendUint32(nil, ruleset.AnswerSnapLen), 2))
+	a.U32(nfqConfigLength, AnswersWaiting)
+	a.U32(nfqConfigMask, nfqFailOpen|nfqGSO)
+	a.U32(nfqConfigFlags, nfqFailOpen|nfqGSO)
+	return a
+}
+
+// Run hands each answer that waits to learn, and lets it go when learn returns: what is then active,
+// the first packet after the answer meets. It ends with the context or Close, and then returns nil.
+func (a *Answers) Run(ctx context.Context, learn func(flow.Answer) error) error {
+	sock, buf, take := a.sock, a.buf, a.batch
+	if a.cfg.LogOnly {
+		sock, buf, take = a.guards.sock, a.guards.buf, a.heard
+	}
+	progress, stop := a.startFollowUp(ctx, learn)
+	defer stop()
+	err := sock.Run(ctx, buf, func(b []byte, lost error) {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		defer progress()
+		if lost != nil {
+			a.overruns.Add(1)
+			return
+		}
+		take(b, learn)
+	})
+	if err != nil {
+		return fmt.Errorf("DNS answers: read: %w", err)
+	}
+	return nil
+}
+
+func (a *Answers) batch(b []byte, learn func(flow.Answer) error) {
+	for m := range netlink.Messages(b) {
+		if m.Kind != nfqPacket || len(m.Body) < nft.GenSize {
+			continue
+		}
+		var id uint32
+		var packet []byte
+		for kind, v := range netlink.Attributes(m.Body[nft.GenSize:]) {
+			switch {
+			case kind == nfqPacketHeader && len(v) >= 4:
+				id = binary.BigEndian.Uint32(v)
+			case kind == nfqPayload:
+				packet = v
+			}
+		}
+		a.packets.Add(1)
+		verdict := uint32(nfAccept)
+		if err := a.read(packet, learn); err != nil {
+			a.failed.Add(1)
+			if a.cfg.Closed {
+				verdict = nfDrop
+			}
+		}
+		a.answer(id, verdict)
+	}
+}
+
+// read learns from one packet that waits.
+func (a *Answers) read(b []byte, learn func(flow.Answer) error) (err error) {
+	p, ok := dnspacket.Read(b)
+	if !ok {
+		a.malformed.Add(1)
+		return nil
+	}
+	return a.learn(a.messagesOf(p), learn)
+}
+
+func (a *Answers) learn(messages [][]byte, learn func(flow.Answer) error) (err error) {
+	for _, message := range messages {
+		a.messages.Add(1)
+		if name, ok := flow.Asked(message); ok && a.Asked != nil {
+			a.Asked(name)
+		}
+		answer, bad := flow.ReadAnswer(message)
+		if bad != nil {
+			a.malformed.Add(1)
+		}
+		if len(answer.Addrs)+len(answer.Targets) > 0 {
+			err = errors.Join(err, learn(answer))
+		}
+	}
+	return err
+}
+
+// heard learns from what guards tell, when nothing waits for it.
+func (a *Answers) heard(b []byte, learn func(flow.Answer) error) {
+	a.guards.batch(b)
+	if err := a.learn(a.guards.all(), learn); err != nil {
+		a.failed.Add(1)
+	}
+}
+
+// messagesOf are the DNS messages that are whole with this packet.
+func (a *Answers) messagesOf(p packet.Packet) [][]byte {
+	if a.guards == nil {
+		if p.Protocol == identity.TCP {
+			return a.streams.Take(p)
+		}
+		return [][]byte{p.Payload}
+	}
+	messages, seen := a.guards.messages(p)
+	if !seen {
+		a.unseen.Add(1)
+	}
+	return messages
+}
+
+// answer gives the kernel a verdict on a packet.
+func (a *Answers) answer(id, verdict uint32) {
+	at := len(a.verdict) - 8
+	binary.BigEndian.PutUint32(a.verdict[at:], verdict)
+	binary.BigEndian.PutUint32(a.verdict[at+4:], id)
+	if a.sock.Send(a.verdict) != nil {
+		a.unanswered.Add(1)
+	}
+}
+
+// Stats may be called from any goroutine, also after Close.
+func (a *Answers) Stats() AnswersStats {
+	return AnswersStats{
+		Packets: a.packets.Load(), Messages: a.messages.Load(), Malformed: a.malformed.Load(), Unseen: a.unseen.Load(),
+		Failed: a.failed.Load(), Overruns: a.overruns.Load(), Unanswered: a.unanswered.Load(),
+	}
+}
+
+// Load returns the rate of queued answers since the last call, as a fraction of the rate limit. Only one goroutine
+// may call it.
+func (a *Answers) Load() float64 {
+	since, before := a.loadAt, a.loadPackets
+	a.loadAt, a.loadPackets = time.Now(), a.packets.Load()
+	return float64(a.loadPackets-before) / max(a.loadAt.Sub(since).Seconds(), 1) / ruleset.AnswersPerSecond
+}
+
+// Close gives the queue back and ends Run. What waits is dropped by the kernel, and asked for again by
+// whoever asked.
+func (a *Answers) Close() error {
+	var err error
+	if a.sock != nil {
+		err = a.sock.Close()
+	}
+	if a.guards != nil {
+		err = errors.Join(err, a.guards.close())
+	}
+	return err
+}

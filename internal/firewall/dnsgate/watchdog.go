@@ -1,0 +1,75 @@
+package dnsgate
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+)
+
+// followUpDelay is the time from an answer to the reset of the watchdog. Answers that bypassed the queue are
+// learned then too, before TCP retransmits a SYN.
+const followUpDelay = 400 * time.Millisecond
+
+// startFollowUp starts the goroutine that resets the watchdog and learns bypassed answers after a call of progress.
+func (a *Answers) startFollowUp(ctx context.Context, learn func(flow.Answer) error) (progress, stop func()) {
+	if a.cfg.ResetWatchdog == nil || a.cfg.LogOnly {
+		return func() {}, func() {}
+	}
+	due := make(chan struct{}, 1)
+	progress = func() {
+		select {
+		case due <- struct{}{}:
+		default:
+		}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		for { // the first round ends a bypass that began without a reader
+			if a.cfg.ResetWatchdog() != nil {
+				progress()
+			}
+			a.learnBypassed(learn)
+			select {
+			case <-ctx.Done():
+				return
+			case <-due:
+			}
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(followUpDelay):
+			}
+		}
+	})
+	return progress, func() { cancel(); running.Wait() }
+}
+
+// learnBypassed learns the answers that a guard logged and the queue has not delivered.
+func (a *Answers) learnBypassed(learn func(flow.Answer) error) {
+	if a.guards == nil || a.cfg.Closed {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	g := a.guards
+	g.drain()
+	var messages [][]byte
+	for i := range g.dgrams {
+		// The datagram stays in the list, since it may still be waiting in the queue.
+		if d := &g.dgrams[i]; !d.checked {
+			if d.checked, d.learned = true, a.cfg.Queried(d.from); d.learned {
+				messages = append(messages, d.payload)
+			}
+		}
+	}
+	for _, list := range g.waiting {
+		messages = append(messages, list...)
+	}
+	clear(g.waiting)
+	if a.learn(messages, learn) != nil {
+		a.failed.Add(1)
+	}
+}

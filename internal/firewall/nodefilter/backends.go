@@ -1,0 +1,127 @@
+package nodefilter
+
+import (
+	"encoding/binary"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// BackendTable is the name of the table for Service backends. It cannot collide with a guard, because no interface name is that long.
+const BackendTable = nftnames.GuardPrefix + "service-backends"
+
+// Priorities of the backend table.
+const (
+	BeforeSourceNAT = 90  // postrouting: the packet still has the client's address
+	AfterIPVS       = 110 // input: IPVS translates at priority 99
+)
+
+// Sets of the backend table. Each name is followed by 4 or 6.
+const (
+	deniedBackendSet  = "denied"
+	alertedBackendSet = "alerted"
+	drainingSet       = "draining"
+	droppedSet        = "dropped"
+	wouldDropSet      = "would_drop"
+)
+
+// backendTable returns the table without elements. It filters only the first packet of a connection. That packet is
+// dropped and never rejected: it leaves no conntrack entry, so its retransmission is balanced again.
+func backendTable() *nft.Table {
+	t := &nft.Table{Place: nft.AtNode, Family: nft.FamilyINet, Name: BackendTable}
+	post := &nft.Chain{Name: "postrouting", Hook: &nft.Hook{Number: nft.HookPostrouting, Priority: BeforeSourceNAT}}
+	input := &nft.Chain{Name: "input", Hook: &nft.Hook{Number: nft.HookInput, Priority: AfterIPVS}} // backends on the node itself
+	c := &nft.Chain{Name: "backends"}
+	post.Add("", ctStateNew(), ruleset.GoTo(c.Name))
+	input.Add("", ctStateNew(), ruleset.GoTo(c.Name))
+	for _, s := range ruleset.Families {
+		t.Sets = append(t.Sets, backendSets(s)...)
+		n := s.Digit()
+		dialed := s.Key(s.Addr(true), dialedAddr(s), ruleset.ProtocolField(), dialedPort())
+		reached := s.Key(s.Addr(true), s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"))
+		via := s.Key(s.Addr(true), s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"), dialedAddr(s))
+		// Recording has rules of its own, because a full set ends the rule.
+		c.Add("", via.In(deniedBackendSet+n), reached.Refresh(droppedSet+n, 0))
+		c.Add("", via.In(deniedBackendSet+n), ruleset.Drop())
+		c.Add("", dialed.In(drainingSet+n), dialed.Refresh(droppedSet+n, 0))
+		c.Add("", dialed.In(drainingSet+n), ruleset.Drop())
+		c.Add("", via.In(alertedBackendSet+n), reached.Refresh(wouldDropSet+n, 0))
+	}
+	t.Chains = []*nft.Chain{c, input, post}
+	t.Sort()
+	return t
+}
+
+func backendSets(s ruleset.Family) []*nft.Set {
+	a, n := s.AddrPart(), s.Digit()
+	pair, via := nft.Key{a, a, nft.InetProto, nft.InetService}, nft.Key{a, a, nft.InetProto, nft.InetService, a}
+	out := []*nft.Set{{Name: drainingSet + n, Key: pair, Comment: "client . Service . protocol . port"}}
+	for _, name := range []string{deniedBackendSet, alertedBackendSet} {
+		out = append(out, &nft.Set{Name: name + n, Key: via, Comment: "client . backend . protocol . port . Service"})
+	}
+	for _, name := range []string{droppedSet, wouldDropSet} {
+		out = append(out, recordSet(name+n, pair, "client . server . protocol . port"))
+	}
+	return out
+}
+
+// refreshBackends recomputes the elements of some client addresses. Several workloads may send from a shared address.
+func (f *Filter) refreshBackends(clients []netip.Addr) {
+	for _, client := range clients {
+		var elements []element
+		for _, w := range f.workloads.senders[client] {
+			for _, r := range w.egress {
+				if slices.Contains(r.Clients, client) && !f.workloads.displaced(w, client) {
+					elements = append(elements, backendElements(r, client)...)
+				}
+			}
+		}
+		f.backends.put(client, elements)
+	}
+}
+
+func backendElements(r Egress, client netip.Addr) (out []element) {
+	add := func(set string, server netip.AddrPort, protocol identity.Protocol, service netip.Addr) {
+		if client.Is6() != server.Addr().Is6() {
+			return
+		}
+		var p ruleset.KeyBuilder
+		p.Addr(client)
+		p.Addr(server.Addr())
+		p.Proto(uint8(protocol))
+		p.Port(server.Port())
+		out = append(out, element{set + ruleset.Family{V6: client.Is6()}.Digit(), nft.Element{Key: string(p.Buf) + string(service.AsSlice())}})
+	}
+	set := deniedBackendSet
+	if r.AlertOnly {
+		set = alertedBackendSet
+	}
+	for _, d := range r.Denied {
+		add(set, d.Backend, d.Service.Protocol, d.Service.Addr)
+	}
+	for _, key := range r.Draining {
+		add(drainingSet, netip.AddrPortFrom(key.Addr, key.Port), key.Protocol, netip.Addr{})
+	}
+	return out
+}
+
+// backendRecord decodes a hit in droppedSet or wouldDropSet.
+func backendRecord(h hit) flow.Record {
+	key, n := []byte(h.key), h.set.Key[0].Padded()
+	r := flow.Record{Time: time.Now(), Count: h.packets, Sensor: flow.InNamespace, Event: flow.Denied, Direction: policy.Egress, Verdict: policy.Deny,
+		Protocol: identity.Protocol(key[2*n]), Port: binary.BigEndian.Uint16(key[2*n+4:])}
+	r.Client, _ = netip.AddrFromSlice(key[:n])
+	r.Server, _ = netip.AddrFromSlice(key[n : 2*n])
+	if strings.HasPrefix(h.set.Name, wouldDropSet) {
+		r.Event, r.Verdict = flow.NewConnection, policy.Alert
+	}
+	return r
+}

@@ -1,0 +1,156 @@
+package nodefilter
+
+import (
+	"errors"
+	"net/netip"
+	"runtime"
+	"slices"
+	"sync"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+)
+
+// Filter is the node's tables for all local workloads. It is safe for concurrent use.
+//
+// After an error the requested rules remain wanted, and [Filter.Start] and [Filter.Read] write them again.
+type Filter struct {
+	mu         sync.Mutex
+	kernel     kernel
+	workloads  workloads
+	masquerade masquerade
+	backends   keyedTable[netip.Addr] // by client
+	published  keyedTable[slot]
+	noNATAt    uint32 // generation of the node's ruleset that has no NAT chain; zero if unknown
+}
+
+// Config describes the node's namespace.
+type Config struct {
+	Socket     *nft.Socket // the Filter closes it
+	TableFlags uint32
+	NoReject   bool // the kernel lacks the reject expression
+}
+
+// New returns a Filter. It changes nothing in the kernel.
+func New(cfg Config) *Filter {
+	return &Filter{
+		kernel:    kernel{cfg.Socket, cfg.TableFlags},
+		workloads: newWorkloads(),
+		backends:  newKeyedTable[netip.Addr]("filter Service backends", backendTable()),
+		published: newKeyedTable[slot]("filter published ports", publishedTable(!cfg.NoReject)),
+	}
+}
+
+// Inherit takes over the rules that a previous daemon left for Service backends and published ports. Call it first.
+func (f *Filter) Inherit() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return errors.Join(f.backends.inherit(f.kernel, firstAddr), f.published.inherit(f.kernel, slotOf))
+}
+
+// Start activates the table for masqueraded clients, or restores it if it was lost. Until then [Filter.PutIngress] only
+// records their policies, and the table of a previous daemon stays in effect.
+func (f *Filter) Start() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if m := &f.masquerade; m.layout != nil && !f.kernel.Lost(m.layout.table, f.kernel.flags) {
+		return nil
+	}
+	if err := f.masquerade.start(f.kernel, f.workloads.byID); err != nil {
+		return err
+	}
+	return f.masquerade.release(f.kernel, f.workloads.claimed)
+}
+
+// PutIngress sets the ingress policy of a workload. It returns when the kernel applies it.
+func (f *Filter) PutIngress(id string, in Ingress) error {
+	return f.update(func() {
+		w := f.workloads.get(id)
+		before := w.ingress
+		f.follow(w, f.workloads.setIngress(w, in))
+		f.republish(before.Published, in.Published)
+	})
+}
+
+// PutEgress sets the rules for the Service backends of a workload to the union of the given ones.
+func (f *Filter) PutEgress(id string, rules ...Egress) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.refreshBackends(f.workloads.setEgress(f.workloads.get(id), rules))
+	return f.backends.flush(f.kernel)
+}
+
+// Remove removes all rules of a workload. Its addresses and ports return to any older workload that claims them.
+func (f *Filter) Remove(id string) error {
+	return f.update(func() {
+		w := f.workloads.get(id)
+		before := w.ingress
+		f.refreshBackends(f.workloads.setEgress(w, nil))
+		f.follow(w, f.workloads.setIngress(w, Ingress{}))
+		delete(f.workloads.byID, id)
+		f.republish(before.Published)
+	})
+}
+
+// follow updates the rules of a workload, and of the others that claim one of the changed addresses.
+func (f *Filter) follow(w *workload, changed []netip.Addr) {
+	affected := []*workload{w}
+	for _, a := range changed {
+		affected = append(affected, f.workloads.claims[a]...)
+	}
+	// An address must leave the table before its next owner adds it.
+	for _, o := range affected {
+		if kept := slices.DeleteFunc(f.workloads.owned(o), func(a netip.Addr) bool { return !slices.Contains(o.addrs, a) }); len(kept) < len(o.addrs) {
+			f.masquerade.put(o, kept)
+		}
+	}
+	for _, o := range affected {
+		f.masquerade.put(o, f.workloads.owned(o))
+	}
+	f.refreshBackends(changed)
+}
+
+// update runs change under the lock and commits the result. Updates that arrive together share their transactions,
+// because the kernel visits the chains of all guards for each one.
+func (f *Filter) update(change func()) error {
+	f.mu.Lock()
+	change()
+	err := errors.Join(f.backends.flush(f.kernel), f.published.flush(f.kernel))
+	mine := f.masquerade.pending
+	f.mu.Unlock()
+	if mine == nil {
+		return err
+	}
+	runtime.Gosched()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.masquerade.pending == mine {
+		err = errors.Join(err, f.masquerade.release(f.kernel, f.workloads.claimed))
+	}
+	return errors.Join(err, mine.err)
+}
+
+// DropInheritedEgress removes the previous daemon's rules for the Service backends of the matching clients.
+func (f *Filter) DropInheritedEgress(match func(client netip.Addr) bool) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.backends.dropInherited(match)
+	return f.backends.flush(f.kernel)
+}
+
+// Prune removes the inherited rules of workloads that no longer exist. keep reports whether an address may still
+// belong to a local workload, and keepPorts says the same about published ports. keep must not call the Filter.
+func (f *Filter) Prune(keep func(netip.Addr) bool, keepPorts bool) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.backends.dropInherited(func(a netip.Addr) bool { return !keep(a) })
+	f.published.dropInherited(func(slot) bool { return !keepPorts })
+	return errors.Join(f.backends.flush(f.kernel), f.published.flush(f.kernel),
+		f.masquerade.release(f.kernel, func(a netip.Addr) bool { return f.workloads.claimed(a) || !keep(a) }))
+}
+
+// Close releases the tables. They stay active.
+func (f *Filter) Close() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.kernel.Close()
+}

@@ -1,0 +1,153 @@
+package nodefilter
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+)
+
+// keyedTable is a table with fixed rules, whose elements each belong to a key, such as a client's address. It exists
+// in the kernel only while it has elements. Its elements only deny, so it can be created in one transaction.
+type keyedTable[K comparable] struct {
+	purpose                    string     // for errors
+	table                      *nft.Table // without elements
+	wanted, inherited, written map[K][]element
+	touched                    map[K]bool // keys whose written elements may be out of date
+	active                     bool       // the table may exist
+	dirty                      bool       // the kernel's state is unknown
+	counters                   counters
+}
+
+// element is a member of a named set.
+type element struct {
+	set string
+	nft.Element
+}
+
+func (e element) compare(o element) int {
+	return cmp.Or(cmp.Compare(e.set, o.set), e.Compare(o.Element))
+}
+
+func newKeyedTable[K comparable](purpose string, t *nft.Table) keyedTable[K] {
+	return keyedTable[K]{purpose: purpose, table: t, wanted: map[K][]element{}, inherited: map[K][]element{}, written: map[K][]element{}, touched: map[K]bool{}}
+}
+
+// inherit reads the elements of a previous daemon. They stay until dropInherited.
+func (t *keyedTable[K]) inherit(k kernel, keyOf func(*nft.Set, nft.Element) K) error {
+	st, err := k.ReadTable(t.table)
+	if err != nil {
+		return fmt.Errorf("%s: %w", t.purpose, err)
+	}
+	if st == nil {
+		return nil
+	}
+	for _, s := range st.Table.Sets {
+		if ours := t.table.Set(s.Name); ours == nil || !nft.SameKind(ours, s) {
+			continue
+		}
+		for _, e := range s.Members {
+			if len(e.Key) == s.Key.Size() {
+				key := keyOf(s, e)
+				t.inherited[key], t.touched[key] = append(t.inherited[key], element{s.Name, e}), true
+			}
+		}
+	}
+	t.active, t.dirty = true, true
+	_ = t.flush(k) // read retries and reports a failure
+	return nil
+}
+
+// put sets the wanted elements of a key.
+func (t *keyedTable[K]) put(key K, elements []element) {
+	if t.wanted[key], t.touched[key] = elements, true; len(elements) == 0 {
+		delete(t.wanted, key)
+	}
+}
+
+func (t *keyedTable[K]) dropInherited(match func(K) bool) {
+	for key := range t.inherited {
+		if match(key) {
+			delete(t.inherited, key)
+			t.touched[key] = true
+		}
+	}
+}
+
+// flush writes the changes since the last call in one transaction.
+func (t *keyedTable[K]) flush(k kernel) error {
+	if len(t.touched) == 0 {
+		return nil
+	}
+	var before, after []element
+	for key := range t.touched {
+		next := slices.Concat(t.wanted[key], t.inherited[key])
+		slices.SortFunc(next, element.compare)
+		next = slices.Compact(next)
+		before, after = append(before, t.written[key]...), append(after, next...)
+		if t.written[key] = next; len(next) == 0 {
+			delete(t.written, key)
+		}
+	}
+	clear(t.touched)
+	if !t.dirty && (slices.Equal(before, after) || t.active && k.commit(diff(t.with(before), t.with(after))...) == nil) {
+		return nil
+	}
+	return t.repair(k)
+}
+
+// with returns the table with some elements.
+func (t *keyedTable[K]) with(elements []element) *nft.Table {
+	slices.SortFunc(elements, element.compare)
+	bySet := map[string][]nft.Element{}
+	for _, e := range elements {
+		bySet[e.set] = append(bySet[e.set], e.Element)
+	}
+	out := *t.table
+	out.Sets = nil
+	for _, s := range t.table.Sets {
+		filled := *s
+		filled.Members = bySet[s.Name]
+		out.Sets = append(out.Sets, &filled)
+	}
+	return &out
+}
+
+// repair reads the table and writes the difference. It creates and deletes the table as necessary.
+func (t *keyedTable[K]) repair(k kernel) error {
+	var want *nft.Table
+	if len(t.written) > 0 {
+		want = t.with(slices.Concat(slices.Collect(maps.Values(t.written))...))
+	}
+	have, err := k.TakeOver(t.table, k.flags, false)
+	if err == nil {
+		var changes []nft.Change
+		if have != nil { // marks a table without an owner as in use, too
+			changes = []nft.Change{{Op: nft.CreateTable, Table: have}}
+		}
+		err = k.commit(append(changes, diff(have, want)...)...)
+	}
+	if t.dirty = err != nil; t.dirty {
+		return fmt.Errorf("%s: %w", t.purpose, err)
+	}
+	t.active = want != nil
+	return nil
+}
+
+// read calls f for the counted elements that matched since the last call. It also restores a table that is missing,
+// and deletes one that is no longer needed.
+func (t *keyedTable[K]) read(k kernel, f func(hit)) (err error) {
+	if t.active && !t.dirty {
+		err = t.counters.read(k, t.table, f)
+	}
+	if t.dirty || errors.Is(err, unix.ENOENT) || t.active && len(t.written) == 0 {
+		t.counters = nil
+		return t.repair(k)
+	}
+	return err
+}

@@ -1,0 +1,144 @@
+package nodefilter
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// MasqueradeTable is the name of the table for masqueraded clients. No interface has so long a name, so it cannot
+// collide with a guard. While another table has this name, a new one gets a numeric suffix.
+const MasqueradeTable = nftnames.GuardPrefix + "masqueraded-clients"
+
+// masquerade filters the connections that reach a workload with an address of the node, such as those to a node port.
+// The workload's own rules see the node, which is always allowed, but connection tracking still knows the client.
+//
+// The table is never replaced in place, because the elements of interval sets become visible later than the rules of
+// the same transaction. A new table is filled and activated beside the former ones, which then release their addresses.
+type masquerade struct {
+	layout   *masqueradeLayout // of the active table, including pending; nil if there is none
+	pending  *pendingPlans     // may be nil
+	former   []formerTable
+	counters counters
+}
+
+// pendingPlans are the updates that the next commit applies, in order.
+type pendingPlans struct {
+	plans []*masqueradePlan
+	err   error
+}
+
+// start activates a new table. All that exist, including one that an error made unreliable, become former tables.
+func (m *masquerade) start(k kernel, workloads map[string]*workload) (err error) {
+	m.flush(k)
+	m.layout, m.counters = nil, nil
+	if m.former, err = takeFormerTables(k); err != nil {
+		return fmt.Errorf("filter masqueraded clients: %w", err)
+	}
+	l := newMasqueradeLayout(masqueradeTable(freeName(m.former)))
+	for id, w := range workloads {
+		if len(w.addrs) > 0 {
+			l.put(id, masqueraded(w.spec))
+		}
+	}
+	if err := k.commit(append(diff(nil, l.table), l.contents()...)...); err != nil {
+		return fmt.Errorf("filter masqueraded clients: %w", err)
+	}
+	if err := k.commit(l.hooks()...); err != nil {
+		return errors.Join(fmt.Errorf("filter masqueraded clients: %w", err), k.commit(diff(l.table, nil)...))
+	}
+	m.layout = l
+	return nil
+}
+
+// put plans the update of a workload that owns some addresses.
+func (m *masquerade) put(w *workload, addrs []netip.Addr) {
+	have, want := w.spec, ruleset.Spec{}
+	if len(addrs) > 0 {
+		want = ruleset.Spec{Mode: w.ingress.Spec.Mode, Sides: policy.Sides{Ingress: w.ingress.Spec.Sides.Ingress}, Interfaces: []ruleset.Interface{{Addrs: addrs}}}
+		for _, e := range w.ingress.Self {
+			want.Sides.Ingress.Denied = ruleset.WithEntry(want.Sides.Ingress.Denied, e)
+		}
+	}
+	if w.addrs, w.spec = addrs, want; m.layout == nil || have.Equal(want) {
+		return
+	}
+	for _, spec := range append(ruleset.Transition(have, want), want) {
+		if plan := m.layout.put(w.id, masqueraded(spec)); !plan.isEmpty() {
+			m.pending = cmp.Or(m.pending, &pendingPlans{})
+			m.pending.plans = append(m.pending.plans, plan)
+		}
+	}
+}
+
+// flush commits the pending plans and records the result in them. After an error, only start updates the table.
+func (m *masquerade) flush(k kernel) {
+	p := m.pending
+	if p == nil {
+		return
+	}
+	m.pending = nil
+	for _, changes := range transactionsOf(p.plans) {
+		if err := k.commit(changes...); err != nil {
+			m.layout, p.err = nil, fmt.Errorf("filter masqueraded clients: %w", err)
+			return
+		}
+	}
+}
+
+// release commits the pending plans, and then ends the filtering of the matching addresses by former tables.
+func (m *masquerade) release(k kernel, match func(netip.Addr) bool) (err error) {
+	if m.flush(k); m.layout == nil {
+		return nil
+	}
+	m.former = slices.DeleteFunc(m.former, func(t formerTable) bool {
+		deleted, failed := t.release(k, match)
+		err = errors.Join(err, failed)
+		return deleted
+	})
+	if err != nil {
+		return fmt.Errorf("remove former rules for masqueraded clients: %w", err)
+	}
+	return nil
+}
+
+func (m *masquerade) read(k kernel, f func(hit)) error {
+	if m.layout == nil {
+		return nil
+	}
+	if err := m.counters.read(k, m.layout.table, f); err != nil {
+		return fmt.Errorf("read masqueraded clients: %w", err)
+	}
+	return nil
+}
+
+// hides reports whether a connection that a workload received from the node was masqueraded.
+func (m *masquerade) hides(k kernel, r flow.Record) bool {
+	if m.layout == nil {
+		return false
+	}
+	if r.ClientPort == 0 || r.Protocol.IsICMP() { // only the server's port is known
+		for e := range m.counters {
+			if c := decodeFlow(e.Key); strings.HasPrefix(e.set, passedSet) && c.Server == r.Server && c.Protocol == r.Protocol && c.Port == r.Port {
+				return true
+			}
+		}
+		return false
+	}
+	var p ruleset.KeyBuilder
+	p.Addr(r.Server)
+	p.Proto(uint8(r.Protocol))
+	p.Port(r.Port)
+	p.Port(r.ClientPort)
+	found, _ := k.HasElement(m.layout.table, portsSet+ruleset.Family{V6: r.Server.Is6()}.Digit(), nft.Element{Key: string(p.Buf)})
+	return found
+}

@@ -1,0 +1,209 @@
+package nodefilter
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+)
+
+// maxClassDifference limits the entries by which a workload may differ from a member of the class that it joins.
+const maxClassDifference = 512
+
+// sharedPrefix follows the prefix of a class in the names of its shared sets.
+const sharedPrefix = "shared_"
+
+// clientClass is workloads with nearly the same clients. Its shared sets have the elements that all members have, once.
+// Its own sets have the other elements of each member, so members can be updated one at a time.
+type clientClass struct {
+	groups []ruleset.PeerGroup // those of the first member
+	// capacity is the size from which members move to a new class, whose groups suit their clients again.
+	capacity int
+
+	shared, own []*nft.Set   // in the order of masqueradedClients.sets
+	permissions []*nft.Set   // of the groups
+	chains      []*nft.Chain // by family
+	members     []*masqueradedWorkload
+	// partial has the elements that only some members have, with those members.
+	partial map[clientElement][]*masqueradedWorkload
+}
+
+// clientElement is an element of the set with an index in masqueradedClients.sets.
+type clientElement struct {
+	set int
+	nft.Element
+}
+
+// newClientClass returns a class without members that suits a workload.
+func newClientClass(serial int, like *masqueradedClients) *clientClass {
+	prefix := fmt.Sprintf("class%d_", serial)
+	c := &clientClass{groups: ruleset.TakeCensus(like.sides()).Groups(), capacity: 2 * like.size(), partial: map[clientElement][]*masqueradedWorkload{}}
+	like = like.withSets(c.groups)
+	c.own = like.ownSets(prefix)
+	for _, s := range like.sets {
+		c.shared = append(c.shared, &nft.Set{Name: prefix + sharedPrefix + s.Name, Key: s.Key, Interval: s.Interval})
+	}
+	for _, g := range prefixed(prefix, c.groups) {
+		c.permissions = append(c.permissions, g.PermissionSets()...)
+	}
+	for _, s := range ruleset.Families {
+		c.chains = append(c.chains, clientChain(s, prefix, c.groups))
+	}
+	return c
+}
+
+// prefixed returns groups whose sets have a prefix.
+func prefixed(prefix string, groups []ruleset.PeerGroup) (out []ruleset.PeerGroup) {
+	for _, g := range groups {
+		out = append(out, ruleset.PeerGroup{Signature: g.Signature, Name: prefix + g.Name})
+	}
+	return out
+}
+
+func (c *clientClass) sets() []*nft.Set { return slices.Concat(c.shared, c.own, c.permissions) }
+
+// create plans the sets, shared elements and chains of a class that has members.
+func (c *clientClass) create(p *masqueradePlan) {
+	for _, s := range c.sets() {
+		p.add(stepCopy, nft.Change{Op: nft.AddSet, Name: s.Name, Set: s})
+		p.elements(stepCopy, nft.AddElements, s, s.Members...)
+	}
+	w := c.members[0]
+	for i, own := range c.ownElements(w) {
+		shared, _ := nft.DiffElements(w.clients.sets[i].Elements(), own)
+		p.elements(stepCopy, nft.AddElements, c.shared[i], shared...)
+	}
+	p.createChains(stepCopy, c.chains)
+}
+
+func (c *clientClass) remove(p *masqueradePlan) {
+	p.deleteChains(stepCleanUp, c.chains)
+	for _, s := range c.sets() {
+		p.add(stepCleanUp, nft.Change{Op: nft.DeleteSet, Name: s.Name, Set: s})
+	}
+}
+
+// ownElements returns the sorted elements of a member that are not shared, by set.
+func (c *clientClass) ownElements(w *masqueradedWorkload) [][]nft.Element {
+	out := make([][]nft.Element, len(c.shared))
+	for e, have := range c.partial {
+		if slices.Contains(have, w) {
+			out[e.set] = append(out[e.set], e.Element)
+		}
+	}
+	for _, list := range out {
+		nft.SortElements(list)
+	}
+	return out
+}
+
+// latestOther returns the most recently updated member other than w, or nil.
+func (c *clientClass) latestOther(w *masqueradedWorkload) *masqueradedWorkload {
+	for _, o := range slices.Backward(c.members) {
+		if o != w {
+			return o
+		}
+	}
+	return nil
+}
+
+// join adds a member. The caller plans the member's own elements.
+func (c *clientClass) join(p *masqueradePlan, w *masqueradedWorkload) {
+	model := c.latestOther(w)
+	c.members = append(c.members, w)
+	if model == nil {
+		c.create(p)
+		return
+	}
+	for e, have := range c.partial {
+		if slices.Contains(have, model) {
+			c.partial[e] = append(have, w)
+		}
+	}
+	eachDifference(model.clients, w.clients, func(e clientElement) { c.withdraw(p, stepUnshare, w, e) },
+		func(e clientElement) { c.partial[e] = append(c.partial[e], w) })
+}
+
+// leave removes a member. The caller plans the deletion of the member's own elements.
+func (c *clientClass) leave(p *masqueradePlan, w *masqueradedWorkload) {
+	if c.members = withoutWorkload(c.members, w); len(c.members) == 0 {
+		c.remove(p)
+		return
+	}
+	for e := range c.partial {
+		if c.removePartial(w, e); len(c.partial[e]) == len(c.members) {
+			c.share(p, stepShare, e)
+		}
+	}
+}
+
+// update plans the change of a member whose addresses stay the same.
+func (c *clientClass) update(p *masqueradePlan, w *masqueradedWorkload, next *masqueradedClients) {
+	c.members = append(withoutWorkload(c.members, w), w)
+	eachDifference(w.clients, next, func(e clientElement) {
+		if c.partial[e] != nil {
+			c.planOwn(p, w, stepApply, nft.DeleteElements, e)
+		}
+		c.withdraw(p, stepApply, w, e)
+	}, func(e clientElement) {
+		if len(c.partial[e]) == len(c.members)-1 {
+			c.share(p, stepApply, e)
+			return
+		}
+		c.partial[e] = append(c.partial[e], w)
+		c.planOwn(p, w, stepApply, nft.AddElements, e)
+	})
+}
+
+// withdraw records that a member lacks an element. If the element was shared, the other members get copies.
+func (c *clientClass) withdraw(p *masqueradePlan, step planStep, w *masqueradedWorkload, e clientElement) {
+	if c.partial[e] == nil {
+		p.elements(step, nft.DeleteElements, c.shared[e.set], e.Element)
+		c.partial[e] = slices.Clone(c.members)
+		for _, o := range c.members {
+			if o != w {
+				c.planOwn(p, o, stepCopy, nft.AddElements, e)
+			}
+		}
+	}
+	c.removePartial(w, e)
+}
+
+// share replaces the members' copies of an element by a shared one.
+func (c *clientClass) share(p *masqueradePlan, step planStep, e clientElement) {
+	p.elements(step, nft.AddElements, c.shared[e.set], e.Element)
+	for _, o := range c.partial[e] {
+		c.planOwn(p, o, stepCleanUp, nft.DeleteElements, e)
+	}
+	delete(c.partial, e)
+}
+
+// planOwn adds an element to a member's own elements, or deletes it.
+func (c *clientClass) planOwn(p *masqueradePlan, w *masqueradedWorkload, step planStep, op nft.Op, e clientElement) {
+	p.elements(step, op, c.own[e.set], w.clients.rekeyed(e.set, e.Element)...)
+}
+
+func (c *clientClass) removePartial(w *masqueradedWorkload, e clientElement) {
+	if c.partial[e] = withoutWorkload(c.partial[e], w); len(c.partial[e]) == 0 {
+		delete(c.partial, e)
+	}
+}
+
+func withoutWorkload(list []*masqueradedWorkload, w *masqueradedWorkload) []*masqueradedWorkload {
+	return slices.DeleteFunc(list, func(o *masqueradedWorkload) bool { return o == w })
+}
+
+// eachDifference calls removed for the elements that only from has, and added for those that only to has.
+func eachDifference(from, to *masqueradedClients, removed, added func(clientElement)) {
+	memo := map[any]any{}
+	for i, s := range from.sets {
+		del, add := s.Source.Changes(to.sets[i].Source, memo)
+		for _, e := range del {
+			removed(clientElement{i, e})
+		}
+		for _, e := range add {
+			added(clientElement{i, e})
+		}
+	}
+}

@@ -1,0 +1,146 @@
+package nodefilter
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// masqueradedClients is what the masquerade table must have for one workload. It is never modified.
+type masqueradedClients struct {
+	addrs           [2][]string // of the workload, by family, as sorted keys
+	allowed, denied policy.List
+	rejects         bool
+	// properties are the sets that list workloads, such as judgedSet, in the same order for every workload.
+	properties []*nft.Set
+	// sets are the ingress sets as a namespace has them. Workloads with the same groups have them in the same order.
+	sets []*nft.Set
+}
+
+// noMasqueradedClients stands for a workload that is not in the table.
+var noMasqueradedClients = sync.OnceValue(func() *masqueradedClients { return masqueraded(ruleset.Spec{}).withSets(nil) })
+
+// masqueraded returns the clients of a workload, without sets.
+func masqueraded(spec ruleset.Spec) *masqueradedClients {
+	side := ruleset.SideOf(spec, policy.Ingress)
+	out := &masqueradedClients{allowed: side.Allowed.List, denied: side.Denied.List, rejects: ruleset.Rejects(spec, policy.Ingress)}
+	for i, s := range ruleset.Families {
+		out.addrs[i] = ownKeys(s, spec)
+		var own, pairs []nft.Element
+		for _, a := range out.addrs[i] {
+			own, pairs = append(own, nft.Element{Key: a}), append(pairs, nft.Element{Key: a + a})
+		}
+		property := func(name string, applies bool, members []nft.Element) {
+			if !applies {
+				members = nil
+			}
+			out.properties = append(out.properties, &nft.Set{Name: name + s.Digit(), Members: members})
+		}
+		property(heldSet, true, own)
+		property(judgedSet, ruleset.Filters(spec, policy.Ingress), own)
+		property(openSet, !ruleset.Isolates(spec, policy.Ingress), own)
+		property(alertSet, spec.Mode != policy.Enforce, own)
+		property(rejectSet, out.rejects, own)
+		property(itselfSet, true, pairs)
+	}
+	return out
+}
+
+// sides returns the clients as the sides of a workload without egress entries.
+func (c *masqueradedClients) sides() []ruleset.Side {
+	const in = policy.Ingress
+	return []ruleset.Side{ruleset.SideOf(ruleset.Spec{}, policy.Egress), {Dir: in, Allowed: &ruleset.Entries{Dir: in, List: c.allowed, Except: c.denied}, Denied: &ruleset.Entries{Dir: in, List: c.denied}}}
+}
+
+// withSets returns a copy that has the sets for some groups.
+func (c masqueradedClients) withSets(groups []ruleset.PeerGroup) *masqueradedClients {
+	sides := c.sides()
+	grouping := ruleset.GroupSides(sides, groups)
+	c.sets = nil
+	for _, s := range ruleset.Families {
+		c.sets = append(c.sets, s.AllowSets(policy.Ingress, sides[1].Allowed)...)
+		c.sets = append(c.sets, s.DenySets(policy.Ingress, ruleset.DeniesPort|ruleset.DeniesPeer|ruleset.DeniesNets|ruleset.DeniesTypes, sides[1].Denied)...)
+	}
+	for _, g := range groups {
+		c.sets = append(c.sets, grouping.MembersSet(g))
+	}
+	return &c
+}
+
+// ownSets returns empty sets for the rekeyed elements of several workloads.
+func (c *masqueradedClients) ownSets(prefix string) (out []*nft.Set) {
+	for _, s := range c.sets {
+		out = append(out, &nft.Set{Name: prefix + s.Name, Key: append(slices.Clone(s.Key), s.Key[0]), Interval: s.Interval})
+	}
+	return out
+}
+
+// ownKeys returns the workload's addresses of this family as sorted keys.
+func ownKeys(s ruleset.Family, spec ruleset.Spec) (keys []string) {
+	for _, ifc := range spec.Interfaces {
+		for _, a := range ifc.Addrs {
+			if a = a.Unmap(); a.Is6() == s.V6 {
+				keys = append(keys, string(a.AsSlice()))
+			}
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+func (c *masqueradedClients) size() int { return c.allowed.Len() + c.denied.Len() }
+
+func (c *masqueradedClients) sameAddrs(o *masqueradedClients) bool {
+	return slices.Equal(c.addrs[0], o.addrs[0]) && slices.Equal(c.addrs[1], o.addrs[1])
+}
+
+// resembles reports whether two workloads have nearly the same clients.
+func (c *masqueradedClients) resembles(o *masqueradedClients) bool {
+	limit := min(c.size()/4, maxClassDifference)
+	return max(c.size()-o.size(), o.size()-c.size()) <= limit &&
+		!c.allowed.DiffersByMore(o.allowed, limit) && !c.denied.DiffersByMore(o.denied, limit)
+}
+
+// rekeyed turns elements of a set into those of a set for several workloads: each of the workload's addresses comes
+// first, and the client's address last.
+func (c *masqueradedClients) rekeyed(set int, list ...nft.Element) (out []nft.Element) {
+	n := c.sets[set].Key[0].Padded()
+	for _, own := range c.addrsFor(set) {
+		turn := func(k string) string {
+			if k == "" {
+				return ""
+			}
+			return own + k[n:] + k[:n]
+		}
+		for _, e := range list {
+			out = append(out, nft.Element{Key: turn(e.Key), End: turn(e.End)})
+		}
+	}
+	nft.SortElements(out)
+	return out
+}
+
+// addrsFor returns the workload's addresses of the family of a set.
+func (c *masqueradedClients) addrsFor(set int) []string {
+	if c.sets[set].Key[0] == nft.IPv6Addr {
+		return c.addrs[1]
+	}
+	return c.addrs[0]
+}
+
+// changes returns the rekeyed elements to delete from a set and to add to it. If the addresses stay the same, its
+// cost follows the number of clients that differ.
+func (c *masqueradedClients) changes(to *masqueradedClients, set int, memo map[any]any) (del, add []nft.Element) {
+	if !c.sameAddrs(to) {
+		return nft.DiffElements(c.all(set), to.all(set))
+	}
+	del, add = c.sets[set].Source.Changes(to.sets[set].Source, memo)
+	return c.rekeyed(set, del...), c.rekeyed(set, add...)
+}
+
+func (c *masqueradedClients) all(set int) []nft.Element {
+	return c.rekeyed(set, c.sets[set].Elements()...)
+}

@@ -1,0 +1,95 @@
+package nodefilter
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+)
+
+// formerTable is a masquerade table that still filters for some addresses, typically that of a previous daemon. Every
+// release selects its addresses by heldSet and classMap, so nothing else of it is read.
+type formerTable struct {
+	table *nft.Table
+	addrs map[netip.Addr][]*nft.Set // the sets that list each address
+}
+
+// takeFormerTables takes ownership of all masquerade tables.
+func takeFormerTables(k kernel) (tables []formerTable, err error) {
+	err = k.Dump(unix.NFT_MSG_GETTABLE, nft.FamilyINet, "tables", nil, func(f nft.Family, at []byte) {
+		if name := nft.CString(nft.Find(at, unix.NFTA_TABLE_NAME)); f == nft.FamilyINet && strings.HasPrefix(name, MasqueradeTable) {
+			tables = append(tables, formerTable{&nft.Table{Place: nft.AtNode, Family: f, Name: name}, map[netip.Addr][]*nft.Set{}})
+		}
+	})
+	for _, t := range tables {
+		if err == nil {
+			err = t.take(k)
+		}
+	}
+	return tables, err
+}
+
+func (t formerTable) take(k kernel) error {
+	if err := k.commit(nft.Change{Op: nft.CreateTable, Table: t.table}); err != nil {
+		return err
+	}
+	for _, s := range ruleset.Families {
+		for _, name := range []string{heldSet, classMap} {
+			set := &nft.Set{Name: name + s.Digit(), Key: nft.Key{s.AddrPart()}}
+			err := k.eachElement(t.table, set, func(key string, _ uint64) {
+				if a := firstAddr(set, nft.Element{Key: key}); !slices.Contains(t.addrs[a], set) {
+					t.addrs[a] = append(t.addrs[a], set)
+				}
+			})
+			if err != nil && !errors.Is(err, unix.ENOENT) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// release removes the matching addresses, and deletes the table if none remains. Deleting it directly would drop the
+// packets that are traversing its rules.
+func (t formerTable) release(k kernel, match func(netip.Addr) bool) (deleted bool, err error) {
+	var changes []nft.Change
+	var released []netip.Addr
+	for a, sets := range t.addrs {
+		if !match(a) {
+			continue
+		}
+		released = append(released, a)
+		for _, s := range sets {
+			changes = append(changes, nft.Change{Op: nft.DeleteElements, Table: t.table, Name: s.Name, Set: s, Elements: []nft.Element{{Key: string(a.AsSlice())}}})
+		}
+	}
+	// If an element is missing, another program has deleted or changed the table, and it is of no more use.
+	if err = k.commit(changes...); err != nil && !errors.Is(err, unix.ENOENT) {
+		return false, err
+	}
+	for _, a := range released {
+		delete(t.addrs, a)
+	}
+	if err == nil && len(t.addrs) > 0 {
+		return false, nil
+	}
+	if err = k.commit(diff(t.table, nil)...); err != nil && !errors.Is(err, unix.ENOENT) {
+		return false, err
+	}
+	return true, nil
+}
+
+// freeName returns the first name for a masquerade table that is not in use.
+func freeName(former []formerTable) string {
+	name := MasqueradeTable
+	for n := 2; slices.ContainsFunc(former, func(t formerTable) bool { return t.table.Name == name }); n++ {
+		name = fmt.Sprintf("%s-%d", MasqueradeTable, n)
+	}
+	return name
+}

@@ -1,0 +1,109 @@
+package nodefilter
+
+import (
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+)
+
+// planStep is one transaction of a masqueradePlan. Only stepApply changes verdicts. The others move elements between
+// the shared sets of a class and its members' own. An element is added to its new set one transaction before it leaves
+// the old one, because a packet may look up the two sets on different sides of a commit.
+type planStep int
+
+const (
+	stepCopy    planStep = iota // new classes, and copies of elements that are about to leave a class
+	stepUnshare                 // elements leave a class that gets a member without them
+	stepApply                   // the workload's own change, which is split into ruleset.Phases
+	stepShare                   // elements enter a class that lost the only member without them
+	stepCleanUp                 // redundant copies and empty classes are deleted
+	planSteps
+)
+
+// masqueradePlan is the changes to the masquerade table for one update of a workload.
+type masqueradePlan struct {
+	table *nft.Table
+	addrs []string // of the workload, before and after
+	steps [planSteps][]nft.Change
+}
+
+func (p *masqueradePlan) add(step planStep, c nft.Change) {
+	c.Table = p.table
+	p.steps[step] = append(p.steps[step], c)
+}
+
+// elements adds elements to a set or deletes them.
+func (p *masqueradePlan) elements(step planStep, op nft.Op, set *nft.Set, list ...nft.Element) {
+	if len(list) == 0 {
+		return
+	}
+	if i := slices.IndexFunc(p.steps[step], func(c nft.Change) bool { return c.Op == op && c.Set == set }); i >= 0 {
+		p.steps[step][i].Elements = append(p.steps[step][i].Elements, list...)
+		return
+	}
+	p.add(step, nft.Change{Op: op, Name: set.Name, Set: set, Elements: slices.Clip(list)})
+}
+
+// replace plans a change of verdicts in one set.
+func (p *masqueradePlan) replace(set *nft.Set, del, add []nft.Element) {
+	p.elements(stepApply, nft.DeleteElements, set, del...)
+	p.elements(stepApply, nft.AddElements, set, add...)
+}
+
+func (p *masqueradePlan) isEmpty() bool {
+	return !slices.ContainsFunc(p.steps[:], func(changes []nft.Change) bool { return len(changes) > 0 })
+}
+
+func (p *masqueradePlan) createChains(step planStep, chains []*nft.Chain) {
+	for _, c := range chains {
+		p.add(step, nft.Change{Op: nft.AddChain, Name: c.Name, Chain: c})
+		p.add(step, nft.Change{Op: nft.AddRules, Name: c.Name, Chain: c})
+	}
+}
+
+func (p *masqueradePlan) deleteChains(step planStep, chains []*nft.Chain) {
+	for _, c := range chains {
+		p.add(step, nft.Change{Op: nft.FlushChain, Name: c.Name, Chain: c})
+		p.add(step, nft.Change{Op: nft.DeleteChain, Name: c.Name, Chain: c})
+	}
+}
+
+// sorted returns the changes of a step in the order in which the kernel accepts them.
+func (p *masqueradePlan) sorted(step planStep) []nft.Change {
+	slices.SortStableFunc(p.steps[step], func(a, b nft.Change) int { return int(a.Op) - int(b.Op) })
+	return p.steps[step]
+}
+
+// transactionsOf returns the transactions of consecutive plans. Adjacent changes of verdicts share their phases if they
+// concern different addresses.
+func transactionsOf(plans []*masqueradePlan) (out [][]nft.Change) {
+	var shared ruleset.Phases
+	addrs := map[string]bool{} // of the plans in shared
+	flush := func() {
+		out = append(out, shared.More, shared.Rules, shared.Less)
+		shared = ruleset.Phases{}
+		clear(addrs)
+	}
+	for _, p := range plans {
+		for step := range planSteps {
+			switch changes := p.sorted(step); {
+			case len(changes) == 0:
+			case step != stepApply:
+				flush()
+				out = append(out, changes)
+			default:
+				if slices.ContainsFunc(p.addrs, func(a string) bool { return addrs[a] }) {
+					flush()
+				}
+				own := ruleset.PhasesOf(changes, restricts)
+				shared.More, shared.Rules, shared.Less = append(shared.More, own.More...), append(shared.Rules, own.Rules...), append(shared.Less, own.Less...)
+				for _, a := range p.addrs {
+					addrs[a] = true
+				}
+			}
+		}
+	}
+	flush()
+	return slices.DeleteFunc(out, func(changes []nft.Change) bool { return len(changes) == 0 })
+}

@@ -1,0 +1,186 @@
+package nodefilter
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// The masquerade table evaluates every packet of a client, after source NAT:
+//
+//	postrouting → masqueraded4 → dispatch4 → client4, or the chain of a class → passed4
+//	forward     → translated4  ↗                                     only while a workload rejects
+//
+// A denied packet returns from dispatch4, because only some hooks can respond to it.
+
+// Sets of the addresses of workloads. Each name is followed by 4 or 6.
+const (
+	heldSet   = "workloads" // all
+	judgedSet = "judged"    // ingress is filtered
+	openSet   = "open"      // everything is allowed that is not denied
+	alertSet  = "alerted"   // nothing is dropped
+	rejectSet = "rejecting" // denied clients get a response
+	itselfSet = "itself"    // each with its own address, to which a denied block does not apply
+	classMap  = "classes"   // members of a class, with its chain
+)
+
+// portsSet records masqueraded connections as the workload's namespace sees them.
+const portsSet = "ports"
+
+// restricts reports whether the elements of a set take permissions away.
+func restricts(set string) bool {
+	return ruleset.IsDenySet(set) || slices.Contains([]string{heldSet, judgedSet, rejectSet}, strings.TrimRight(set, "46"))
+}
+
+// masqueradeTable returns the table without elements and without the chains that attach it to hooks.
+func masqueradeTable(name string) *nft.Table {
+	t := &nft.Table{Place: nft.AtNode, Family: nft.FamilyINet, Name: name, Sets: noMasqueradedClients().ownSets("")}
+	for _, s := range ruleset.Families {
+		t.Sets = append(t.Sets, masqueradeSets(s)...)
+		t.Chains = append(t.Chains, masqueradeChains(s)...)
+	}
+	t.Sort()
+	return t
+}
+
+func masqueradeSets(s ruleset.Family) []*nft.Set {
+	a, n := s.AddrPart(), s.Digit()
+	out := clientRecordSets(s)
+	for _, name := range []string{heldSet, judgedSet, openSet, alertSet, rejectSet} {
+		out = append(out, &nft.Set{Name: name + n, Key: nft.Key{a}})
+	}
+	return append(out, &nft.Set{Name: itselfSet + n, Key: nft.Key{a, a}}, &nft.Set{Name: classMap + n, Key: nft.Key{a}, Verdicts: true},
+		&nft.Set{Name: portsSet + n, Key: nft.Key{a, nft.InetProto, nft.InetService, nft.InetService}, Dynamic: true, Size: nftnames.SeenSize,
+			Timeout: nftnames.SeenTime, Comment: "workload . protocol . port . client's port, as the workload sees it"})
+}
+
+// postroutingChains attach the table to its hook.
+func postroutingChains() []*nft.Chain {
+	post := &nft.Chain{Name: "postrouting", Hook: &nft.Hook{Number: nft.HookPostrouting, Priority: ruleset.BehindNAT}}
+	c := &nft.Chain{Name: "masqueraded"}
+	post.Add("", ctSourceNAT(), ctOriginal(), ruleset.GoTo(c.Name)) // one rule: an untracked packet has neither, and passes
+	for _, s := range ruleset.Families {
+		c.Add("", s.IsFamily(), ruleset.GoTo(c.Name+s.Digit()))
+	}
+	return []*nft.Chain{c, post}
+}
+
+// rejectChains respond to denied clients. The kernel cannot do that at postrouting, and does not know earlier whether
+// it will masquerade, so they evaluate each new connection with a translated destination.
+func rejectChains() []*nft.Chain {
+	forward := &nft.Chain{Name: "forward", Hook: &nft.Hook{Number: nft.HookForward, Priority: ruleset.BehindNAT}}
+	out := []*nft.Chain{forward, rejectChain()}
+	for _, s := range ruleset.Families {
+		c := &nft.Chain{Name: "translated" + s.Digit()}
+		forward.Add("", ctStateNew(), ctDestNAT(), s.Key(s.Addr(false)).In(rejectSet+s.Digit()), ruleset.GoTo(c.Name))
+		// With br_netfilter, a reset to a bridge port keeps the translated address and is ignored. A reset from the
+		// workload is not, so such a client gets an ICMP error, and only after postrouting has dropped its first SYN.
+		bridged := []nft.Clause{ruleset.IsL4(identity.TCP), fromBridge()}
+		c.Add("", append(bridged, flowLookup(s).NotIn(refusedSet+s.Digit()), ruleset.Accept())...)
+		c.Add("", ruleset.JumpTo("dispatch"+s.Digit()))
+		record(c, s, refusedSet)
+		c.Add("", append(bridged, ruleset.AtMost(ruleset.RejectsPerSecond), ruleset.Prohibit())...)
+		c.Add("", ruleset.GoTo(rejectChain().Name))
+		out = append(out, c)
+	}
+	return out
+}
+
+// fromBridge matches packets that came in through a bridge.
+func fromBridge() nft.Clause {
+	const inputKind = 26 // NFT_META_IIFKIND
+	return nft.Clause{Text: `meta iifkind "bridge"`, Exprs: []expr.Any{&expr.Meta{Key: inputKind, Register: 1}, ruleset.Equal(append([]byte("bridge"), make([]byte, unix.IFNAMSIZ-len("bridge"))...)...)}}
+}
+
+// rejectChain responds as a workload's own rules do.
+func rejectChain() *nft.Chain { return ruleset.RejectChain(ruleset.Spec{}, policy.Ingress) }
+
+func masqueradeChains(s ruleset.Family) []*nft.Chain {
+	own, n := s.Key(s.Addr(false)), s.Digit()
+	ports := s.Key(s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"), ruleset.Port(true, "th")).Refresh(portsSet+n, 0)
+	entry, dispatch, passed := &nft.Chain{Name: "masqueraded" + n}, &nft.Chain{Name: "dispatch" + n}, &nft.Chain{Name: "passed" + n}
+	entry.Add("", ruleset.JumpTo(dispatch.Name))
+	s.AlwaysRules(entry.Add)
+	if !s.V6 {
+		entry.Add("from the node", loopbackClient(s), ruleset.Accept())
+	}
+	record(entry, s, refusedSet)
+	entry.Add("", own.NotIn(alertSet+n), ruleset.Drop())
+	entry.Add("", ports)
+
+	dispatch.Add("", own.Dispatch(classMap+n))
+	dispatch.Add("", own.In(heldSet+n), ruleset.GoTo("client"+n))
+	dispatch.Add("not to a workload", ruleset.Accept())
+
+	passed.Add("", ctStateNew(), ctSourceNAT(), ports)
+	record(passed, s, passedSet, ctStateNew(), ctSourceNAT())
+	passed.Add("", ruleset.Accept())
+	return []*nft.Chain{entry, dispatch, clientChain(s, "", nil), passed}
+}
+
+// loopbackClient matches IPv4 connections that the node opened to one of its ports on 127.0.0.0/8.
+func loopbackClient(s ruleset.Family) nft.Clause {
+	return nft.Clause{Text: "iif 0 ct original ip saddr 127.0.0.0/8", Exprs: []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyIIF, Register: 1}, ruleset.Equal(0, 0, 0, 0), originalClient(s).Load(1),
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: []byte{0xff, 0, 0, 0}, Xor: make([]byte, 4)}, ruleset.Equal(127, 0, 0, 0)}}
+}
+
+// record adds the rules that count a packet in a set. The type and code of an ICMP message stand for its port.
+func record(c *nft.Chain, s ruleset.Family, set string, given ...nft.Clause) {
+	message := s.Key(s.Addr(false), ruleset.ProtocolField(), ruleset.Port(true, "th"), originalClient(s))
+	c.Add("", slices.Concat(given, []nft.Clause{ruleset.IsNotL4(s.ICMP()), flowLookup(s).Refresh(set+s.Digit(), 0)})...)
+	c.Add("", slices.Concat(given, []nft.Clause{ruleset.IsL4(s.ICMP()), message.Refresh(set+s.Digit(), 0)})...)
+}
+
+// flowLookup is the key of a connection: workload . protocol . port . client.
+func flowLookup(s ruleset.Family) ruleset.Lookup {
+	return s.Key(s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"), originalClient(s))
+}
+
+// clientChain accepts an allowed client and returns for a denied one. class is the prefix of the names of a class; it
+// is empty for the workloads without one, which have no shared sets and no groups.
+func clientChain(s ruleset.Family, class string, groups []ruleset.PeerGroup) *nft.Chain {
+	own, n := s.Addr(false), policy.Ingress.String()+s.Digit()
+	// Each has the key for the workloads' own sets, and that for the shared sets.
+	flow := [2]ruleset.Lookup{flowLookup(s), s.Key(originalClient(s), ruleset.ProtocolField(), ruleset.Port(false, "th"))}
+	peer := [2]ruleset.Lookup{s.Key(own, originalClient(s)), s.Key(originalClient(s))}
+	typed := [2]ruleset.Lookup{s.Key(own, s.TypeField(), originalClient(s)), s.Key(originalClient(s), s.TypeField())}
+	passed, refused, icmp := ruleset.GoTo("passed"+s.Digit()), ruleset.Return(), ruleset.IsL4(s.ICMP())
+	c := &nft.Chain{Name: class + "client" + s.Digit()}
+	lookUp := func(keys [2]ruleset.Lookup, set string, then nft.Clause, given ...nft.Clause) {
+		if class != "" {
+			c.Add("", slices.Concat(given, []nft.Clause{keys[1].In(class + sharedPrefix + set), then})...)
+		}
+		c.Add("", slices.Concat(given, []nft.Clause{keys[0].In(class + set), then})...)
+	}
+	wide := func(set string, then nft.Clause) {
+		lookUp(peer, set+"_any", then)
+		lookUp(flow, set+"_nets", then)
+		lookUp(typed, set+"_icmp", then, icmp)
+	}
+	grouped := func(form policy.Form, port ruleset.Field, given ...nft.Clause) {
+		s.GroupConditions(prefixed(class, groups), policy.Ingress, form, ruleset.PairAt{Protocol: ruleset.ProtocolField(), Port: port}, func(g ruleset.PeerGroup, conditions []nft.Clause) {
+			lookUp(peer, strings.TrimPrefix(g.Name, class), passed, append(given, conditions...)...)
+		})
+	}
+	c.Add("", s.Key(own).NotIn(judgedSet+s.Digit()), passed)
+	grouped(policy.FormPort, ruleset.Port(false, "th"))
+	lookUp(flow, n, passed)
+	lookUp(flow, n+ruleset.DenySuffix, refused)
+	c.Add("", peer[0].In(itselfSet+s.Digit()), passed)
+	wide(n+ruleset.DenySuffix, refused)
+	grouped(policy.FormPeer, ruleset.Field{})
+	grouped(policy.FormRange, ruleset.Port(false, "th"))
+	grouped(policy.FormTypes, s.TypeField(), icmp)
+	wide(n, passed)
+	c.Add("", s.Key(own).In(openSet+s.Digit()), passed)
+	return c
+}

@@ -1,0 +1,262 @@
+package nodefilter
+
+import (
+	"encoding/binary"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"go4.org/netipx"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// A proxy such as docker-proxy accepts a connection on the node and opens its own to the workload, which then sees the
+// node as its client. The first connection is therefore filtered at the node's input hook. Its client may be of an
+// address family that the workload lacks, so the elements are keyed by the node's port and not by the workload.
+
+// Port is a port of the node that is forwarded to a workload.
+type Port struct {
+	Host     netip.AddrPort // an unspecified address stands for all addresses of its family
+	Protocol identity.Protocol
+	Port     uint16 // of the workload
+}
+
+const publishedTableName = nftnames.GuardPrefix + "published-ports-filter"
+
+// Interval sets of the published table. Each name is followed by 4 or 6.
+const (
+	publishedSet      = "published" // node . protocol . port
+	rejectingPortsSet = "rejecting" // likewise
+	deniedClientSet   = "denied"    // node . protocol . port . client
+	alertedClientSet  = "alerted"   // likewise
+)
+
+// publishedTable returns the table without elements. It filters every packet in both directions, so that a revoked
+// connection carries no more data, and resets such a connection at its next segment.
+func publishedTable(canReject bool) *nft.Table {
+	t := &nft.Table{Place: nft.AtNode, Family: nft.FamilyINet, Name: publishedTableName}
+	input := &nft.Chain{Name: "input", Hook: &nft.Hook{Number: nft.HookInput, Priority: AfterIPVS}}
+	output := &nft.Chain{Name: "output", Hook: &nft.Hook{Number: nft.HookOutput}}
+	revoked := &nft.Chain{Name: "revoked"}
+	input.Add("from the node", ruleset.OnLoopback(false), ruleset.Accept())
+	input.Add("", ctReply(), ruleset.Accept())
+	output.Add("", ruleset.OnLoopback(true), ruleset.Accept())
+	output.Add("", ruleset.TCPReset(), ruleset.Accept())
+	if canReject {
+		revoked.Add("", ruleset.IsL4(identity.TCP), ruleset.ResetTCP())
+		t.Chains = append(t.Chains, rejectChain())
+	}
+	revoked.Add("", ruleset.Drop())
+	for _, s := range ruleset.Families {
+		n, port := s.Digit(), flowKey(s)[:3]
+		for name, key := range map[string]nft.Key{publishedSet: port, rejectingPortsSet: port, deniedClientSet: flowKey(s), alertedClientSet: flowKey(s)} {
+			t.Sets = append(t.Sets, &nft.Set{Name: name + n, Key: key, Interval: true})
+		}
+		t.Sets = append(t.Sets, clientRecordSets(s)...)
+		t.Chains = append(t.Chains, publishedChains(s, canReject)...)
+		input.Add("", nodePort(s).In(publishedSet+n), ruleset.GoTo("client"+n))
+		response := s.Key(s.Addr(true), ruleset.ProtocolField(), ruleset.Port(true, "th"), s.Addr(false))
+		output.Add("", ctReply(), response.In(deniedClientSet+n), ruleset.GoTo(revoked.Name))
+	}
+	t.Chains = append(t.Chains, input, output, revoked)
+	t.Sort()
+	return t
+}
+
+func nodePort(s ruleset.Family) ruleset.Lookup {
+	return s.Key(s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"))
+}
+
+func publishedChains(s ruleset.Family, canReject bool) []*nft.Chain {
+	n := s.Digit()
+	request := s.Key(s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"), s.Addr(true))
+	client, denied := &nft.Chain{Name: "client" + n}, &nft.Chain{Name: "deny" + n}
+	client.Add("", request.In(deniedClientSet+n), ruleset.GoTo(denied.Name))
+	client.Add("", ctStateNew(), request.In(alertedClientSet+n), request.Refresh(refusedSet+n, 0), ruleset.Accept())
+	client.Add("", ctStateNew(), request.Refresh(passedSet+n, 0))
+	denied.Add("", request.Refresh(refusedSet+n, 0))
+	denied.Add("", ctEstablished(), ruleset.GoTo("revoked"))
+	if canReject {
+		denied.Add("", nodePort(s).In(rejectingPortsSet+n), ruleset.GoTo(rejectChain().Name))
+	}
+	denied.Add("", ruleset.Drop())
+	return []*nft.Chain{client, denied}
+}
+
+// slot is a port of the node in one address family.
+type slot struct {
+	v6       bool
+	protocol identity.Protocol
+	port     uint16
+}
+
+func (p Port) slot() slot {
+	return slot{identity.Normal(p.Host.Addr()).Is6(), p.Protocol, p.Host.Port()}
+}
+
+func slotOf(s *nft.Set, e nft.Element) slot {
+	rest := []byte(e.Key[s.Key[0].Padded():])
+	return slot{s.Key[0] == nft.IPv6Addr, identity.Protocol(rest[0]), binary.BigEndian.Uint16(rest[4:])}
+}
+
+// addrs returns the node's addresses on which the port is published.
+func (p Port) addrs() netipx.IPRange {
+	switch a := identity.Normal(p.Host.Addr()); {
+	case !a.IsUnspecified():
+		return netipx.IPRangeFrom(a, a)
+	case a.Is6():
+		return netipx.RangeOfPrefix(netip.PrefixFrom(netip.IPv6Unspecified(), 0))
+	}
+	return netipx.RangeOfPrefix(netip.PrefixFrom(netip.IPv4Unspecified(), 0))
+}
+
+// binding is a published port with its workload.
+type binding struct {
+	Port
+	w     *workload
+	addrs netipx.IPRange
+}
+
+// bindings returns the published ports by slot. Those of one slot do not overlap: the newest workload wins.
+func (f *Filter) bindings(wanted func(slot) bool) map[slot][]binding {
+	out := map[slot][]binding{}
+	for _, w := range slices.SortedFunc(maps.Values(f.workloads.byID), newestFirst) {
+		for _, p := range w.ingress.Published {
+			at, b := p.slot(), binding{p, w, p.addrs()}
+			if wanted(at) && b.addrs.IsValid() && !slices.ContainsFunc(out[at], func(o binding) bool { return o.addrs.Overlaps(b.addrs) }) {
+				out[at] = append(out[at], b)
+			}
+		}
+	}
+	return out
+}
+
+// bindingOf returns the published port that a connection to the node reached.
+func (f *Filter) bindingOf(r flow.Record) (binding, bool) {
+	at := slot{r.Server.Is6(), r.Protocol, r.Port}
+	for _, b := range f.bindings(func(s slot) bool { return s == at })[at] {
+		if b.addrs.Contains(r.Server) {
+			return b, true
+		}
+	}
+	return binding{}, false
+}
+
+// republish recomputes the elements of the slots of some ports. They replace the inherited ones.
+func (f *Filter) republish(lists ...[]Port) {
+	slots := map[slot]bool{}
+	for _, p := range slices.Concat(lists...) {
+		slots[p.slot()] = true
+	}
+	if len(slots) == 0 {
+		return
+	}
+	changed := func(s slot) bool { return slots[s] }
+	bindings := f.bindings(changed)
+	for s := range slots {
+		var elements []element
+		for _, b := range bindings[s] {
+			elements = append(elements, b.elements()...)
+		}
+		f.published.put(s, elements)
+	}
+	f.published.dropInherited(changed)
+}
+
+func (b binding) elements() (out []element) {
+	family, spec := ruleset.Family{V6: b.addrs.From().Is6()}, b.w.ingress.Spec
+	key := func(node, client netip.Addr) string {
+		var p ruleset.KeyBuilder
+		p.Addr(node)
+		p.Proto(uint8(b.Protocol))
+		p.Port(b.Host.Port())
+		return string(p.Buf) + string(client.AsSlice())
+	}
+	add := func(set string, clients netipx.IPRange) {
+		out = append(out, element{set + family.Digit(), nft.Element{Key: key(b.addrs.From(), clients.From()), End: key(b.addrs.To(), clients.To())}})
+	}
+	add(publishedSet, netipx.IPRange{})
+	if ruleset.Rejects(spec, policy.Ingress) {
+		add(rejectingPortsSet, netipx.IPRange{})
+	}
+	set := deniedClientSet
+	if spec.Mode != policy.Enforce {
+		set = alertedClientSet
+	}
+	for _, clients := range b.deniedClients() {
+		if clients.From().Is6() == family.V6 {
+			add(set, clients)
+		}
+	}
+	return out
+}
+
+// deniedClients returns the addresses, of both families, that may not reach the workload's port.
+func (b binding) deniedClients() []netipx.IPRange {
+	in := b.w.ingress
+	if !ruleset.Filters(in.Spec, policy.Ingress) {
+		return nil
+	}
+	covering := func(entries []policy.Entry) *netipx.IPSet {
+		var peers netipx.IPSetBuilder
+		for _, e := range entries {
+			if e.Covers(b.Protocol, b.Port.Port) {
+				peers.AddPrefix(e.Peer)
+			}
+		}
+		set, _ := peers.IPSet() // entries have valid prefixes
+		return set
+	}
+	var denied netipx.IPSetBuilder
+	side := in.Spec.Sides.Ingress
+	if side.Isolated {
+		denied.AddSet(covering(side.Entries.Slice()))
+		denied.Complement()
+	}
+	denied.AddSet(covering(side.Denied.Slice()))
+	for _, own := range in.Addrs() {
+		denied.Remove(own)
+	}
+	denied.AddSet(covering(in.Self))
+	set, _ := denied.IPSet()
+	return set.Ranges()
+}
+
+// target returns an address of the workload, of the client's family if it has one.
+func (b binding) target(client netip.Addr) (target netip.Addr) {
+	for _, a := range b.w.ingress.Addrs() {
+		if !a.IsLinkLocalUnicast() && (!target.IsValid() || target.Is6() != client.Is6() && a.Is6() == client.Is6()) {
+			target = a
+		}
+	}
+	return target
+}
+
+// proxied reports whether a client recently reached a published port that leads to the server of a record. The proxy's
+// own connection cannot be told apart from others that the node opens at the same time.
+func (f *Filter) proxied(r flow.Record) (found bool) {
+	w := f.workloads.owner(r.Server)
+	if w == nil || !slices.ContainsFunc(w.ingress.Published, func(p Port) bool { return p.Protocol == r.Protocol && p.Port == r.Port }) {
+		return false
+	}
+	for _, s := range f.published.table.Sets {
+		if !s.Counted || strings.HasPrefix(s.Name, refusedSet) && w.ingress.Spec.Mode == policy.Enforce {
+			continue
+		}
+		// After an error the connection is reported as the node's.
+		_ = f.kernel.eachElement(f.published.table, s, func(key string, _ uint64) {
+			c := decodeFlow(key)
+			found = found || c.Protocol == r.Protocol && slices.ContainsFunc(w.ingress.Published, func(p Port) bool {
+				return p.Protocol == c.Protocol && p.Host.Port() == c.Port && p.Port == r.Port
+			})
+		})
+	}
+	return found
+}

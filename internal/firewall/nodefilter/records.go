@@ -1,0 +1,138 @@
+package nodefilter
+
+import (
+	"encoding/binary"
+	"errors"
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Sets that count connections, by server . protocol . port . client. Each name is followed by 4 or 6.
+const (
+	passedSet  = "passed"
+	refusedSet = "refused"
+)
+
+// recordSet returns a set whose elements count packets.
+func recordSet(name string, key nft.Key, comment string) *nft.Set {
+	return &nft.Set{Name: name, Key: key, Dynamic: true, Size: nftnames.DeniedSize, Timeout: nftnames.SeenTime, Counted: true, Comment: comment}
+}
+
+// flowKey is server . protocol . port . client.
+func flowKey(s ruleset.Family) nft.Key {
+	return nft.Key{s.AddrPart(), nft.InetProto, nft.InetService, s.AddrPart()}
+}
+
+// clientRecordSets returns passedSet and refusedSet.
+func clientRecordSets(s ruleset.Family) []*nft.Set {
+	const comment = "server . protocol . port . client"
+	return []*nft.Set{recordSet(passedSet+s.Digit(), flowKey(s), comment), recordSet(refusedSet+s.Digit(), flowKey(s), comment)}
+}
+
+// counters has the packet counts of a table at the latest reading.
+type counters map[element]uint64
+
+// hit is an element whose counter has advanced.
+type hit struct {
+	set     *nft.Set
+	key     string
+	packets uint64 // since the previous reading
+	known   bool   // the previous reading had the element
+}
+
+// read calls f for each element of the table's counted sets that matched a packet since the last call.
+func (c *counters) read(k kernel, t *nft.Table, f func(hit)) error {
+	now := counters{}
+	for _, s := range t.Sets {
+		if !s.Counted {
+			continue
+		}
+		err := k.eachElement(t, s, func(key string, packets uint64) {
+			e := element{s.Name, nft.Element{Key: key}}
+			before, known := (*c)[e]
+			if now[e] = packets; packets < before {
+				before = 0 // the element expired and was added again
+			}
+			if packets > before {
+				f(hit{s, key, packets - before, known})
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	*c = now
+	return nil
+}
+
+// firstAddr returns the address with which the key of an element begins.
+func firstAddr(s *nft.Set, e nft.Element) netip.Addr {
+	a, _ := netip.AddrFromSlice([]byte(e.Key[:s.Key[0].Padded()]))
+	return a
+}
+
+// decodeFlow decodes a key of the type flowKey.
+func decodeFlow(key string) flow.Record {
+	b, n := []byte(key), (len(key)-8)/2
+	r := flow.Record{Protocol: identity.Protocol(b[n]), Port: binary.BigEndian.Uint16(b[n+4:])}
+	r.Server, _ = netip.AddrFromSlice(b[:n])
+	r.Client, _ = netip.AddrFromSlice(b[n+8:])
+	if r.Protocol.IsICMP() {
+		r.Port >>= 8 // the type, without the code
+	}
+	return r
+}
+
+// ingressRecord completes the record of a hit in passedSet or refusedSet, as the workload's namespace would report it.
+func (w *workload) ingressRecord(r flow.Record, h hit) flow.Record {
+	r.Time, r.Workload, r.Count = time.Now(), w.id, h.packets
+	r.Sensor, r.Direction, r.Event, r.Verdict = flow.InNamespace, policy.Ingress, flow.NewConnection, policy.Allow
+	switch refused := strings.HasPrefix(h.set.Name, refusedSet); {
+	case refused && w.ingress.Spec.Mode == policy.Enforce:
+		r.Event, r.Verdict = flow.Denied, policy.Deny
+	case refused:
+		r.Verdict = policy.Alert
+	case h.known:
+		r.Event = flow.Usage
+	}
+	return r
+}
+
+// Read returns the connections that the tables recorded since the last call. Egress records have no Workload. After an
+// error it still returns the records of the other tables.
+func (f *Filter) Read() (records []flow.Record, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	err = errors.Join(
+		f.backends.read(f.kernel, func(h hit) { records = append(records, backendRecord(h)) }),
+		f.published.read(f.kernel, func(h hit) {
+			r := decodeFlow(h.key)
+			if b, found := f.bindingOf(r); found {
+				r.Server, r.Port = b.target(r.Client), b.Port.Port
+				records = append(records, b.w.ingressRecord(r, h))
+			}
+		}),
+		f.masquerade.read(f.kernel, func(h hit) {
+			r := decodeFlow(h.key)
+			if w := f.workloads.owner(r.Server); w != nil {
+				records = append(records, w.ingressRecord(r, h))
+			}
+		}))
+	return records, err
+}
+
+// Hides reports whether a connection that a workload received from the node was made for another client, which
+// [Filter.Read] reports.
+func (f *Filter) Hides(r flow.Record) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.masquerade.hides(f.kernel, r) || f.proxied(r)
+}

@@ -1,0 +1,150 @@
+package nodefilter
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Ingress is a workload as a server.
+type Ingress struct {
+	Spec ruleset.Spec // only the mode, the ingress side and the addresses of the interfaces are used
+	// Self lists the connections that the workload may not open to itself through a Service.
+	Self      []policy.Entry
+	Published []Port
+	// Since is when the workload started. If several claim an address or a port, the newest owns it.
+	Since time.Time
+}
+
+// Addrs returns the addresses of the workload's interfaces, sorted.
+func (in Ingress) Addrs() (addrs []netip.Addr) {
+	for _, ifc := range in.Spec.Interfaces {
+		for _, a := range ifc.Addrs {
+			addrs = append(addrs, identity.Normal(a))
+		}
+	}
+	slices.SortFunc(addrs, netip.Addr.Compare)
+	return slices.Compact(addrs)
+}
+
+// Allows reports whether ingress policy allows a connection from a client, whatever the mode is.
+func (in Ingress) Allows(client netip.Addr, protocol identity.Protocol, port uint16) bool {
+	if client.IsLoopback() || slices.Contains(in.Addrs(), client) {
+		return !slices.ContainsFunc(in.Self, func(e policy.Entry) bool { return e.Peer.Contains(client) && e.Covers(protocol, port) })
+	}
+	return ruleset.NewSidePermissions(in.Spec.Sides.Ingress).Allows(ruleset.Access{Peer: client, Proto: protocol, Port: port})
+}
+
+// Egress is a workload as a client of Services.
+type Egress struct {
+	Clients   []netip.Addr // the workload's source addresses
+	Denied    []policy.DeniedBackend
+	AlertOnly bool // connections to Denied are recorded but not dropped
+	// Draining are the Service ports that the workload's ruleset allows only for connections that are already open.
+	Draining []identity.VIPKey
+}
+
+type workload struct {
+	id      string
+	serial  int // orders workloads that have the same start time
+	ingress Ingress
+	egress  []Egress
+
+	// addrs and spec are what the masquerade table has of the workload: the addresses that it owns, and its policy.
+	addrs []netip.Addr
+	spec  ruleset.Spec
+}
+
+// newestFirst orders the claims on an address or a port.
+func newestFirst(a, b *workload) int {
+	return cmp.Or(b.ingress.Since.Compare(a.ingress.Since), cmp.Compare(b.serial, a.serial))
+}
+
+// workloads gives each address one owner. Two workloads claim an address if a sandbox was left behind and its address
+// was allocated again.
+type workloads struct {
+	byID    map[string]*workload
+	claims  map[netip.Addr][]*workload // by interface address, the owner first
+	senders map[netip.Addr][]*workload // by the addresses in Egress.Clients
+	serial  int
+}
+
+func newWorkloads() workloads {
+	return workloads{byID: map[string]*workload{}, claims: map[netip.Addr][]*workload{}, senders: map[netip.Addr][]*workload{}}
+}
+
+// get returns a workload, and adds it if necessary.
+func (ws *workloads) get(id string) *workload {
+	if ws.byID[id] == nil {
+		ws.serial++
+		ws.byID[id] = &workload{id: id, serial: ws.serial}
+	}
+	return ws.byID[id]
+}
+
+// setIngress returns the addresses whose owner may have changed.
+func (ws *workloads) setIngress(w *workload, in Ingress) []netip.Addr {
+	before, since, now := w.ingress.Addrs(), w.ingress.Since, in.Addrs()
+	if w.ingress = in; slices.Equal(before, now) && since.Equal(in.Since) {
+		return nil
+	}
+	relist(ws.claims, w, before, now)
+	for _, a := range now {
+		slices.SortFunc(ws.claims[a], newestFirst)
+	}
+	return append(before, now...)
+}
+
+// setEgress returns the client addresses whose rules may have changed.
+func (ws *workloads) setEgress(w *workload, rules []Egress) []netip.Addr {
+	clients := func() (out []netip.Addr) {
+		for _, r := range w.egress {
+			out = append(out, r.Clients...)
+		}
+		return out
+	}
+	before := clients()
+	w.egress = rules
+	now := clients()
+	relist(ws.senders, w, before, now)
+	return append(before, now...)
+}
+
+// relist moves a workload from the lists of some addresses to those of others.
+func relist(lists map[netip.Addr][]*workload, w *workload, from, to []netip.Addr) {
+	for _, a := range from {
+		if lists[a] = slices.DeleteFunc(lists[a], func(o *workload) bool { return o == w }); len(lists[a]) == 0 {
+			delete(lists, a)
+		}
+	}
+	for _, a := range to {
+		if !slices.Contains(lists[a], w) {
+			lists[a] = append(lists[a], w)
+		}
+	}
+}
+
+// owner returns nil if no workload claims the address.
+func (ws *workloads) owner(a netip.Addr) *workload {
+	if list := ws.claims[a]; len(list) > 0 {
+		return list[0]
+	}
+	return nil
+}
+
+func (ws *workloads) claimed(a netip.Addr) bool { return ws.owner(a) != nil }
+
+// displaced reports whether a newer workload owns an address that w claims.
+func (ws *workloads) displaced(w *workload, a netip.Addr) bool {
+	return slices.Index(ws.claims[a], w) > 0
+}
+
+// owned returns the addresses that a workload owns, sorted.
+func (ws *workloads) owned(w *workload) []netip.Addr {
+	return slices.DeleteFunc(w.ingress.Addrs(), func(a netip.Addr) bool { return ws.displaced(w, a) })
+}

@@ -1,0 +1,63 @@
+package ruleset
+
+import (
+	"github.com/google/nftables/expr"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// The TCP connections of a guest or a nested container have no socket in the workload's namespace, so the daemon
+// can neither list nor close them. Instead, the rules record in every mode which client was accepted on which port.
+// Ingress policy then applies to every segment of these connections, and the allowed ones seed the reply sets.
+//
+// A connection that is not recorded, because the set is full, is filtered only when it opens.
+
+// tracksAccepted reports whether the table records accepted connections.
+func (spec Spec) tracksAccepted() bool { return spec.machine || len(spec.Boundary) > 0 }
+
+func (s Family) AcceptedSet() string { return "accepted" + s.Digit() }
+
+func (s Family) acceptedSet() *nft.Set {
+	return &nft.Set{Name: s.AcceptedSet(), Key: s.FlowKey(), Dynamic: true, Size: nftnames.ReplyAllowedSize, Timeout: ReplyAllowedTime,
+		Comment: "peer . protocol . own port: opened by the peer"}
+}
+
+// acceptedRules maintain the set and filter its connections. They precede the rule that passes later segments.
+func (w chainBuilder) acceptedRules(add func(string, ...nft.Clause)) {
+	if !w.spec.tracksAccepted() {
+		return
+	}
+	k, set := w.Key(w.peer(), ProtocolField(), Port(w.out(), "tcp")), w.AcceptedSet()
+	if w.out() {
+		synAck := tcpFlags("tcp flags syn,ack / syn,ack", tcpSYN|tcpACK, tcpSYN|tcpACK, expr.CmpOpEq)
+		add("", synAck, k.addTo(set, SynTime))
+		add("now a client port", TCPOpens(), k.deleteFrom(set))
+	} else {
+		add("", tcpLater(), k.In(set), k.Refresh(set, 0))
+	}
+	if w.filtersAccepted() {
+		add("", tcpLater(), k.In(set), JumpTo(w.name("_accepted")))
+	}
+}
+
+func (w chainBuilder) filtersAccepted() bool {
+	return w.spec.tracksAccepted() && w.requestAllowed(w.spec, policy.Ingress) != nil
+}
+
+// acceptedChain denies the segments of an accepted connection that ingress policy no longer allows.
+func (w chainBuilder) acceptedChain() *nft.Chain {
+	c := &nft.Chain{Name: w.name("_accepted")}
+	allowed := Return()
+	at := w.pairAt(!w.out(), w.out(), "th")
+	addEach(w.exact(w.spec, policy.Ingress, at), allowed, c.Add)
+	addEach(w.wide(w.spec, policy.Ingress, at), allowed, c.Add)
+	c.Add("", TCPReset(), allowed)
+	if w.out() {
+		c.Add("", Count(nftnames.CounterStray), Drop())
+	} else {
+		w.denyBy(c.Add, w.asks("th"))
+	}
+	return c
+}

@@ -1,0 +1,121 @@
+package ruleset
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/google/nftables/expr"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Policy applies to packets as they cross the interfaces that the runtime gave a workload. For an ordinary
+// workload the input and output hooks see exactly those packets. A workload that routes or translates is
+// filtered before destination NAT and after source NAT instead, where packets are as they are on the wire:
+//
+//	prerouting  ──unicast──→ incoming → in4, in6
+//	input, forward ──multicast──↗
+//	postrouting ───────────→ outgoing → out4, out6
+//	output, forward ──SYN──→ out4_connect, out6_connect    only with onDeny: Reject
+//
+// The input and output chains exist in both layouts, so the way back never needs a free slot at a hook.
+const (
+	// beforeNAT is after defragmentation (-400) and before mangle (-150) and destination NAT (-100).
+	beforeNAT    = -170
+	ArrivalChain = "prerouting"
+	// FilteredElsewhere is the comment of rules that accept a packet without deciding on it.
+	FilteredElsewhere = "filtered at the interface"
+)
+
+// atBoundary reports whether the workload is filtered at prerouting and postrouting.
+func (spec Spec) atBoundary() bool {
+	return !spec.machine && (spec.Redirected || len(spec.Boundary) > 0)
+}
+
+// entryChain returns the empty chain in which the evaluation of a direction starts.
+func (spec Spec) entryChain(d policy.Direction) *nft.Chain {
+	switch {
+	case spec.atBoundary() && d == policy.Egress:
+		return &nft.Chain{Name: "outgoing"}
+	case spec.atBoundary():
+		return &nft.Chain{Name: "incoming"}
+	case d == policy.Egress:
+		return &nft.Chain{Name: "output", Hook: &nft.Hook{Number: nft.HookOutput, Drop: true}}
+	}
+	return &nft.Chain{Name: "input", Hook: &nft.Hook{Number: nft.HookInput, Drop: true}}
+}
+
+// boundaryChains returns the base chains of a workload that is filtered at its boundary. They name
+// interfaces, so workloads cannot share them.
+func (spec Spec) boundaryChains() []*nft.Chain {
+	if !spec.atBoundary() {
+		return nil
+	}
+	pre := &nft.Chain{Name: ArrivalChain, Hook: &nft.Hook{Number: nft.HookPrerouting, Priority: beforeNAT}}
+	pre.Add("", spec.internal(false), Accept())
+	// A bridge floods multicast to all its ports. Only routing knows whether the workload joined the group.
+	pre.Add("filtered after routing", multicastFrame(), Accept())
+	pre.Add("", GoTo("incoming"))
+
+	post := &nft.Chain{Name: "postrouting", Hook: &nft.Hook{Number: nft.HookPostrouting, Priority: BehindNAT}}
+	post.Add("", spec.internal(true), Accept())
+	post.Add("", GoTo("outgoing"))
+
+	group := &nft.Chain{Name: "multicast"}
+	group.Add("", spec.internal(false), Accept())
+	group.Add("", GoTo("incoming"))
+
+	input := &nft.Chain{Name: "input", Hook: &nft.Hook{Number: nft.HookInput, Drop: true}}
+	output := &nft.Chain{Name: "output", Hook: &nft.Hook{Number: nft.HookOutput, Drop: true}}
+	forward := &nft.Chain{Name: "forward", Hook: &nft.Hook{Number: nft.HookForward}}
+	input.Add("", multicastFrame(), GoTo(group.Name))
+	forward.Add("", multicastFrame(), GoTo(group.Name))
+	out := append(spec.connectChains(output, forward), pre, post, group, input, output, forward)
+	input.Add(FilteredElsewhere, Accept())
+	output.Add(FilteredElsewhere, Accept())
+	return out
+}
+
+// connectChains rejects denied TCP connections from the given base chains, because the kernel cannot reject
+// at postrouting. Allowed connections continue and are recorded there.
+func (spec Spec) connectChains(bases ...*nft.Chain) (out []*nft.Chain) {
+	if !Rejects(spec, policy.Egress) {
+		return nil
+	}
+	for _, s := range spec.ruleFamilies() {
+		w := chainBuilder{Family: s, spec: spec, dir: policy.Egress, beforePostrouting: true}
+		c := &nft.Chain{Name: w.name("_connect")}
+		c.Add("", spec.internal(true), Accept())
+		c.Add("", s.loopback(), Accept())
+		addEach(w.exactRequests(), Accept(), c.Add)
+		addEach(w.wide(spec, w.dir, w.pairAt(false, false, "th")), Accept(), c.Add)
+		w.denyBy(c.Add, w.asks("th"))
+		for _, base := range bases {
+			base.Add("", s.IsFamily(), TCPOpens(), GoTo(c.Name))
+		}
+		out = append(out, c)
+	}
+	return out
+}
+
+// internal matches packets that enter or leave by an interface that is not part of the boundary.
+func (spec Spec) internal(out bool) nft.Clause {
+	if len(spec.Boundary) == 0 {
+		return OnLoopback(out)
+	}
+	key, name := expr.MetaKeyIIF, "iif"
+	if out {
+		key, name = expr.MetaKeyOIF, "oif"
+	}
+	var c nft.Clause
+	for _, index := range spec.Boundary {
+		c.Text += fmt.Sprintf(" %s != %d", name, index)
+		c.Exprs = append(c.Exprs, load(key), Unequal(binary.NativeEndian.AppendUint32(nil, uint32(index))...))
+	}
+	c.Text = c.Text[1:]
+	return c
+}
+
+// BehindNAT is a priority after every source NAT (100).
+const BehindNAT = 150

@@ -1,0 +1,168 @@
+package ruleset
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// What a side denies is in sets of its own, of the same four kinds as what it allows. They are made and
+// looked up only where they hold something, and never on the way of an exact key: what is denied of
+// those is left out when the sets are made. A wide right (an address, a block, an open side) holds only
+// where none of them has the packet. The rules ask for absence, so that a packet whose ports cannot be
+// read, a first fragment cut short for instance, has no wide right where ports are denied.
+
+// denies says what kinds of things one side and family denies.
+type denies uint8
+
+const (
+	DeniesPort  denies = 1 << iota // address . protocol . port
+	DeniesPeer                     // address, with every protocol and port
+	DeniesNets                     // blocks and ranges
+	DeniesTypes                    // ICMP
+)
+
+// Suffixes of the sets of denied things: egress4_deny and so on.
+const (
+	DenySuffix     = "_deny"
+	denyPeerSuffix = DenySuffix + "_any"
+	denyNetsSuffix = DenySuffix + "_nets"
+	denyTypeSuffix = DenySuffix + "_icmp"
+)
+
+// IsDenySet says whether a set's elements take rights away.
+func IsDenySet(name string) bool { return strings.Contains(name, DenySuffix) }
+
+// denies tells it for a direction and family, nothing where the direction is not judged.
+func (spec Spec) denies(d policy.Direction, v6 bool) denies {
+	if !Filters(spec, d) {
+		return 0
+	}
+	var out denies
+	l := spec.side(d).Denied
+	if l.Len() == 0 {
+		return 0
+	}
+	for form, has := range map[policy.Form]denies{policy.FormPort: DeniesPort, policy.FormPeer: DeniesPeer,
+		policy.FormBlock: DeniesNets, policy.FormRange: DeniesNets, policy.FormTypes: DeniesTypes} {
+		if l.Has(v6, form) > 0 {
+			out |= has
+		}
+	}
+	return out
+}
+
+// DenySets gives the sets of what a direction denies, those that the kinds name.
+func (s Family) DenySets(d policy.Direction, has denies, w *Entries) []*nft.Set {
+	n := d.String() + s.Digit()
+	var out []*nft.Set
+	add := func(kind denies, set *nft.Set) {
+		if has&kind != 0 {
+			out = append(out, set)
+		}
+	}
+	add(DeniesPort, &nft.Set{Name: n + DenySuffix, Key: s.FlowKey(), Source: s.from(w, holdsPorts)})
+	add(DeniesPeer, &nft.Set{Name: n + denyPeerSuffix, Key: nft.Key{s.AddrPart()}, Source: s.from(w, holdsPeers), Comment: "every protocol and port"})
+	add(DeniesNets, &nft.Set{Name: n + denyNetsSuffix, Key: s.FlowKey(), Interval: true, Source: s.from(w, holdsBlocks)})
+	add(DeniesTypes, &nft.Set{Name: n + denyTypeSuffix, Key: s.icmpKey(), Interval: true, Source: s.from(w, holdsTypes)})
+	return out
+}
+
+// PairAt says where in a packet its pair stands: the peer, the protocol and the server's port.
+type PairAt struct{ peer, Protocol, Port Field }
+
+// pairAt is where packets have it that come from the peer or go to it, and from server to client if they
+// are answers; proto is as of port.
+func (s Family) pairAt(fromPeer, answers bool, proto string) PairAt {
+	return PairAt{s.Addr(fromPeer), ProtocolField(), Port(answers, proto)}
+}
+
+func (s Family) pair(at PairAt) Lookup { return s.Key(at.peer, at.Protocol, at.Port) }
+
+// undenied are clauses that match what a direction denies nothing of.
+func (s Family) undenied(spec Spec, d policy.Direction, at PairAt) []nft.Clause {
+	has, n := spec.denies(d, s.V6), d.String()+s.Digit()
+	pair := s.pair(at)
+	var out []nft.Clause
+	if has&DeniesPort != 0 {
+		out = append(out, pair.NotIn(n+DenySuffix))
+	}
+	if has&DeniesPeer != 0 {
+		out = append(out, s.Key(at.peer).NotIn(n+denyPeerSuffix))
+	}
+	if has&DeniesNets != 0 {
+		out = append(out, pair.NotIn(n+denyNetsSuffix))
+	}
+	return out
+}
+
+// undeniedICMP is undenied for ICMP.
+func (s Family) undeniedICMP(spec Spec, d policy.Direction, fromPeer bool) []nft.Clause {
+	has, n := spec.denies(d, s.V6), d.String()+s.Digit()
+	var out []nft.Clause
+	if has&DeniesNets != 0 {
+		out = append(out, s.Key(s.Addr(fromPeer), ProtocolField(), Port(false, "th")).NotIn(n+denyNetsSuffix))
+	}
+	if has&DeniesPeer != 0 {
+		out = append(out, s.Key(s.Addr(fromPeer)).NotIn(n+denyPeerSuffix))
+	}
+	// Last: nft has other names for the ports of what is known to be ICMP.
+	if has&DeniesTypes != 0 {
+		out = append(out, L4(s.ICMP(), ""), s.Key(s.Addr(fromPeer), s.TypeField()).NotIn(n+denyTypeSuffix))
+	}
+	return out
+}
+
+// wide are the rights of a direction that no exact key writes down, each as the clauses of one rule.
+func (s Family) wide(spec Spec, d policy.Direction, at PairAt) [][]nft.Clause {
+	undenied := s.undenied(spec, d, at)
+	if !Isolates(spec, d) {
+		return [][]nft.Clause{undenied}
+	}
+	out := append(s.anyPort(spec, d, at.peer, undenied), s.ranges(spec, d, at, undenied)...)
+	if d == policy.Egress && AllowsNames(spec) {
+		out = append(s.wideNames(at, undenied), out...)
+	}
+	return out
+}
+
+// wideICMP is wide for ICMP. What names types is in typesICMP.
+func (s Family) wideICMP(spec Spec, d policy.Direction, fromPeer bool) [][]nft.Clause {
+	undenied := s.undeniedICMP(spec, d, fromPeer)
+	if !Isolates(spec, d) {
+		return [][]nft.Clause{undenied}
+	}
+	out := append(s.anyPort(spec, d, s.Addr(fromPeer), undenied), s.ranges(spec, d, s.pairAt(fromPeer, false, "th"), undenied)...)
+	if d == policy.Egress && AllowsNames(spec) {
+		out = append(s.wideNamesICMP(spec, fromPeer), out...)
+	}
+	return out
+}
+
+func (s Family) typesICMP(spec Spec, d policy.Direction, fromPeer bool) [][]nft.Clause {
+	if !Isolates(spec, d) {
+		return nil
+	}
+	n, typ := d.String()+s.Digit(), s.Key(s.Addr(fromPeer), s.TypeField())
+	given := slices.Clip(append(s.undeniedICMP(spec, d, fromPeer), L4(s.ICMP(), "")))
+	out := s.groupRules(spec, d, policy.FormTypes, PairAt{s.Addr(fromPeer), ProtocolField(), s.TypeField()}, given, nil)
+	out = append(out, append(given, typ.In(n+"_icmp")))
+	if d == policy.Egress && AllowsNames(spec) {
+		out = append(out, append(given, typ.In(n+NamesSuffix+"_icmp")))
+	}
+	return out
+}
+
+// addEach ends each of the rules with the same clause.
+func addEach(rules [][]nft.Clause, end nft.Clause, add func(string, ...nft.Clause)) {
+	for _, r := range rules {
+		add("", append(slices.Clip(r), end)...)
+	}
+}
+
+// commented returns add with a fixed comment.
+func commented(comment string, add func(string, ...nft.Clause)) func(string, ...nft.Clause) {
+	return func(_ string, cl ...nft.Clause) { add(comment, cl...) }
+}

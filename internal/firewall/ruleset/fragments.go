@@ -1,0 +1,108 @@
+package ruleset
+
+import (
+	"time"
+
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+)
+
+// Later fragments carry no ports, so what lets one pass is a first one, which was judged by its own.
+//
+// In the namespace nothing needs to be remembered. Both families come to output whole, but for what a raw
+// socket makes up, which the guard looks at; IPv4 comes to input whole. IPv6 comes there in fragments, and
+// is put together only where the first one came through. They are let through before anything else: the
+// kernel's shortest way to read ports (nft_payload_fast_eval) takes the bytes of a later one for ports.
+//
+// At the guard real fragments pass, first ones first, because the sender's kernel makes them in one go.
+// Each first one that is allowed opens the way for the rest of its packet, for a moment.
+
+const (
+	// fragmentsSize and fragmentsTime bound how many packets in fragments are remembered. A second is enough
+	// for 64 KiB at half a megabit per second, and no longer than a right may last that was taken away.
+	fragmentsSize = 65535
+	FragmentsTime = time.Second
+)
+
+// fragments are packets that have begun to leave in fragments. IPv6 has an identification that does not
+// depend on the protocol (RFC 8200, 4.5; RFC 791, 3.2).
+func (s Family) fragments() *nft.Set {
+	k := s.FlowKey()
+	if s.V6 {
+		k = nft.Key{nft.IPv6Addr, nft.FragmentID}
+	}
+	return &nft.Set{Name: "pieces" + s.Digit(), Key: k, Dynamic: true, Size: fragmentsSize, Timeout: FragmentsTime,
+		Comment: "peer . packet: later fragments may follow"}
+}
+
+// fragmentPeers is the fallback of fragments. It records only the peer of a packet that did not fit.
+func (s Family) fragmentPeers() *nft.Set {
+	return &nft.Set{Name: SpillPrefix + "pieces" + s.Digit(), Key: nft.Key{s.AddrPart()}, Dynamic: true, Size: spillSize, Timeout: FragmentsTime,
+		Comment: "peers of packets that did not fit in pieces" + s.Digit()}
+}
+
+// packet is the key by which fragments of one packet know each other.
+func (s Family) packet() Lookup {
+	s.familyKnown = false // else nft has no name for the identification
+	if s.V6 {
+		return s.Key(s.Addr(false), fragmentField("frag id", 4, 4))
+	}
+	return s.Key(s.Addr(false), ProtocolField(), packetField("ip id", expr.PayloadBaseNetworkHeader, 4, 2))
+}
+
+// fragmentField is a field of IPv6's fragment header.
+func fragmentField(text string, offset, length uint32) Field {
+	return Field{text, 4, func(r uint32) expr.Any {
+		return &expr.Exthdr{DestRegister: r, Type: unix.IPPROTO_FRAGMENT, Offset: offset, Len: length, Op: expr.ExthdrOpIpv6}
+	}}
+}
+
+// inFragments matches every fragment of IPv4: more follow, or it is not the first. It is met by every
+// frame, see [ruleFamily.known].
+func inFragments() nft.Clause {
+	return nft.Clause{Text: "@nh,48,16 & 0x3fff != 0x0", Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 2),
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 2, Mask: []byte{0x3f, 0xff}, Xor: []byte{0, 0}},
+		Unequal(0, 0)}}
+}
+
+// laterFragment matches the fragments after the first, which carry no transport header.
+func (s Family) laterFragment() nft.Clause {
+	if s.V6 {
+		return nft.Clause{Text: "frag frag-off != 0", Exprs: []expr.Any{
+			fragmentField("", 2, 2).Load(1),
+			&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 2, Mask: []byte{0xff, 0xf8}, Xor: []byte{0, 0}},
+			Unequal(0, 0)}}
+	}
+	return nft.Clause{Text: "ip frag-off & 8191 != 0", Exprs: append(s.family("").Exprs,
+		payload(expr.PayloadBaseNetworkHeader, 6, 2),
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 2, Mask: []byte{0x1f, 0xff}, Xor: []byte{0, 0}},
+		Unequal(0, 0))}
+}
+
+// moreFragments matches the fragments of IPv6 before the last.
+func moreFragments() nft.Clause {
+	return nft.Clause{Text: "frag more-fragments 1", Exprs: []expr.Any{fragmentField("", 3, 1).Load(1),
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{1}, Xor: []byte{0}}, Equal(1)}}
+}
+
+// fragmentChains judge fragments that leave: later ones by what is remembered, first ones as pairChain and
+// messageChain judge whole packets.
+func (g guard) fragmentChains(s Family) []*nft.Chain {
+	name := "pieces" + s.Digit()
+	judge, icmp, first := &nft.Chain{Name: name}, &nft.Chain{Name: name + "_icmp"}, &nft.Chain{Name: name + "_first"}
+	judge.Add("", s.laterFragment(), s.packet().In(name), Accept())
+	named := Family{V6: s.V6, Netdev: s.Netdev}
+	peer := named.Key(named.Addr(false))
+	judge.Add("", s.laterFragment(), peer.In(SpillPrefix+name), Accept())
+	judge.Add("", s.laterFragment(), GoTo("raw"))
+	g.pairRules(s, judge, GoTo(first.Name))
+	g.messageRules(s, icmp, GoTo(first.Name))
+	first.Add("", s.packet().Refresh(name, 0), Accept())
+	first.Add("", peer.Refresh(SpillPrefix+name, 0), Accept())
+	for _, c := range []*nft.Chain{judge, icmp, first} {
+		c.Add("", GoTo("raw"))
+	}
+	return append(g.fallback(s, name, GoTo(first.Name)).chains(), judge, icmp, first)
+}

@@ -1,0 +1,232 @@
+package ruleset
+
+import (
+	"bytes"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// A frame is foreign if its source address or MAC is not the workload's, if it is neither IP nor ARP, or if
+// only a router may send it. The guard of a workload that does not enforce passes it unless it concerns a
+// workload that does:
+//
+//	sender → spoof → spoof_arp, spoof4, spoof6 → forged     logged and dropped
+//	                                           → foreign    logged and passed
+
+// Protected describes the enforcing workloads, which foreign frames may neither reach nor impersonate. If
+// Addrs and MACs are empty, every frame passes. Addresses are unmapped and have no zone.
+type Protected struct {
+	Addrs []netip.Addr       // of enforcing workloads, and of the Services in front of them
+	MACs  []net.HardwareAddr // of enforcing workloads on this node
+	// Nodes forward node ports and host ports to any workload, so foreign frames may only continue TCP
+	// connections with these addresses.
+	Nodes []netip.Addr
+	// Neighbours may not be claimed by ARP or neighbour discovery, which would divert the traffic that
+	// enforcing workloads send to them. The same applies to Addrs and Nodes.
+	Neighbours []netip.Addr
+}
+
+// Equal reports whether both have the same lists. Either may be nil.
+func (p *Protected) Equal(o *Protected) bool {
+	if p == o || p == nil || o == nil {
+		return p == o
+	}
+	return slices.Equal(p.Addrs, o.Addrs) && slices.Equal(p.Nodes, o.Nodes) && slices.Equal(p.Neighbours, o.Neighbours) &&
+		slices.EqualFunc(p.MACs, o.MACs, func(a, b net.HardwareAddr) bool { return bytes.Equal(a, b) })
+}
+
+// foreignAction is how a guard treats foreign frames.
+type foreignAction uint8
+
+const (
+	dropForeign foreignAction = iota
+	filterForeign
+	passForeign
+)
+
+func (spec Spec) foreignAction() foreignAction {
+	switch p := spec.Protected; {
+	case p == nil || spec.Mode == policy.Enforce:
+		return dropForeign
+	case len(p.Addrs)+len(p.MACs) > 0:
+		return filterForeign
+	}
+	return passForeign
+}
+
+// foreignPairs limits the address pairs whose logging is deduplicated. Other pairs pass too, and compete for
+// the log's rate limit.
+const foreignPairs = 1024
+
+// spoofChains decide on foreign frames, starting at the chain "spoof".
+func (g guard) spoofChains() []*nft.Chain {
+	switch g.spec.foreignAction() {
+	case dropForeign:
+		return []*nft.Chain{forgedChain("spoof")}
+	case passForeign:
+		return []*nft.Chain{g.foreignChain("spoof")}
+	}
+	c := &nft.Chain{Name: "spoof"}
+	c.Add("from an enforcing workload", macKey(6).In("protected_macs"), GoTo("forged"))
+	c.Add("to an enforcing workload", macKey(0).In("protected_macs"), GoTo("forged"))
+	c.Add("", g.carries(unix.ETH_P_ARP, "arp"), GoTo("spoof_arp"))
+	c.Add("", g.carries(unix.ETH_P_IP, "ip"), GoTo("spoof4"))
+	c.Add("", g.carries(unix.ETH_P_IPV6, "ip6"), GoTo("spoof6"))
+	if g.inside {
+		c.Add("the type cannot be trusted", GoTo("forged"))
+	} else {
+		c.Add("a second tag hides the addresses", g.carries(unix.ETH_P_8021Q, "8021q"), GoTo("forged"))
+		c.Add("a second tag hides the addresses", g.carries(unix.ETH_P_8021AD, "8021ad"), GoTo("forged"))
+		passUnicast(c)
+	}
+	return []*nft.Chain{c, spoofARPChain(), spoof4Chain(), spoof6Chain(), forgedChain("forged"), g.foreignChain("foreign")}
+}
+
+func forgedChain(name string) *nft.Chain {
+	c := &nft.Chain{Name: name}
+	c.Add("", Count(nftnames.CounterSpoofed), AtMost(guardLogs), LogTo(nftnames.PrefixSpoof))
+	c.Add("", Drop())
+	return c
+}
+
+// foreignChain passes every frame, and logs each pair of addresses once a minute.
+func (g guard) foreignChain(name string) *nft.Chain {
+	c := &nft.Chain{Name: name}
+	for _, s := range g.ruleFamilies() {
+		c.Add("", s.addrPair().In("foreign"+s.Digit()), Accept())
+		c.Add("", s.IsFamily(), AtMost(guardLogs), LogTo(nftnames.PrefixForeign), s.addrPair().addTo("foreign"+s.Digit(), 0))
+		c.Add("", s.IsFamily(), Accept())
+	}
+	c.Add("", AtMost(guardLogs), LogTo(nftnames.PrefixForeign))
+	c.Add("", Accept())
+	return c
+}
+
+func spoofARPChain() *nft.Chain {
+	c, s := &nft.Chain{Name: "spoof_arp"}, Family{}.known()
+	sender, target := s.Key(rawField("nh", 14, 4)), s.Key(rawField("nh", 24, 4))
+	for _, set := range []string{"protected4", "neighbours4"} {
+		c.Add("sender", sender.In(set), GoTo("forged"))
+	}
+	c.Add("target", target.In("protected4"), GoTo("forged"))
+	c.Add("", GoTo("foreign"))
+	return c
+}
+
+func spoof4Chain() *nft.Chain {
+	c, s := &nft.Chain{Name: "spoof4"}, frameFamilies[0]
+	s.dropProtected(c)
+	c.Add("", s.igmp(), notQuery(), GoTo("foreign"))
+	c.Add("options can route it elsewhere", s.known().Key(rawField("nh", 0, 1)).IsNot("0x45", []byte{0x45}), GoTo("forged"))
+	s.dropToNodes(c)
+	passUnicast(c)
+	return c
+}
+
+func spoof6Chain() *nft.Chain {
+	c, s := &nft.Chain{Name: "spoof6"}, frameFamilies[1]
+	s.dropProtected(c)
+	c.Add("", routingHeader(), GoTo("forged"))
+	// A later fragment has no type: its data must not be taken for neighbour discovery.
+	c.Add("", s.laterFragment(), toGroupMAC(), GoTo("forged"))
+	discovery := s.ICMPType(neighbourAsk, neighbourAdvert)
+	c.Add("", discovery, ndTargetKey().In("protected6"), GoTo("forged"))
+	c.Add("", discovery, s.Key(s.Addr(true)).In("neighbours6"), GoTo("forged"))
+	c.Add("", s.ICMPType(neighbourAdvert, neighbourAdvert), ndTargetKey().In("neighbours6"), GoTo("forged"))
+	for _, types := range []nft.Clause{discovery, s.ICMPType(mldReport, mldDone), s.ICMPType(mld2Report, mld2Report)} {
+		c.Add("", types, GoTo("foreign"))
+	}
+	c.Add("", s.ICMPType(routerSolicit, redirectMessage), GoTo("forged"))
+	s.dropToNodes(c)
+	passUnicast(c)
+	return c
+}
+
+func (s Family) dropProtected(c *nft.Chain) {
+	c.Add("", s.Key(s.Addr(true)).In("protected"+s.Digit()), GoTo("forged"))
+	c.Add("", s.Key(s.Addr(false)).In("protected"+s.Digit()), GoTo("forged"))
+}
+
+func (s Family) dropToNodes(c *nft.Chain) {
+	toNode := s.Key(s.Addr(false)).In("nodes" + s.Digit())
+	c.Add("", toNode, tcpLater(), GoTo("foreign"))
+	c.Add("", toNode, GoTo("forged"))
+}
+
+// passUnicast ends a chain. Multicast and broadcast frames reach every workload on the link.
+func passUnicast(c *nft.Chain) {
+	c.Add("multicast or broadcast", toGroupMAC(), GoTo("forged"))
+	c.Add("", GoTo("foreign"))
+}
+
+// duplicateAddressRules decide on duplicate address detection for an address that is not the workload's. The
+// kernel probes an address that it forms before the daemon can know it, so nothing is logged. A dropped probe
+// does no harm: without a response the address counts as free.
+func (g guard) duplicateAddressRules(add func(string, ...nft.Clause), probe ...nft.Clause) {
+	if g.spec.foreignAction() == passForeign {
+		add("", append(probe, Accept())...)
+		return
+	}
+	add("", append(probe, Count(nftnames.CounterSpoofed), Drop())...)
+}
+
+// foreignSets returns the sets that spoofChains use.
+func (g guard) foreignSets() (out []*nft.Set) {
+	action, p := g.spec.foreignAction(), g.spec.Protected
+	if action == dropForeign {
+		return nil
+	}
+	for _, s := range Families {
+		out = append(out, &nft.Set{Name: "foreign" + s.Digit(), Key: nft.Key{s.AddrPart(), s.AddrPart()}, Dynamic: true,
+			Size: foreignPairs, Timeout: nftnames.SeenTime, Comment: "source . destination: logged"})
+	}
+	if action == passForeign {
+		return out
+	}
+	for _, s := range Families {
+		own := g.senders(s.V6) // an isolated network may use the same addresses
+		out = append(out, s.addrSet("protected", p.Addrs, own), s.addrSet("nodes", p.Nodes, nil),
+			s.addrSet("neighbours", slices.Concat(p.Neighbours, p.Nodes), own))
+	}
+	var macs KeyBuilder
+	for _, mac := range p.MACs {
+		if len(mac) == 6 && !bytes.Equal(mac, g.ifc.MAC) { // ipvlan interfaces share one
+			macs.Buf = append(macs.Buf, mac...)
+			macs.Done()
+		}
+	}
+	return append(out, &nft.Set{Name: "protected_macs", Key: nft.Key{nft.EtherAddr}, Members: macs.Keys(false)})
+}
+
+// carries matches the protocol of a frame's payload. On the node that is the protocol after one VLAN tag.
+func (g guard) carries(protocol uint16, name string) nft.Clause {
+	c := nft.Clause{Text: "meta protocol " + name, Exprs: []expr.Any{load(expr.MetaKeyPROTOCOL), Equal(byte(protocol>>8), byte(protocol))}}
+	if g.inside {
+		typ := g.etherType(protocol)
+		return nft.Clause{Text: typ.Text + " " + c.Text, Exprs: typ.Exprs}
+	}
+	return c
+}
+
+// rawField is a field that nft prints by its position.
+func rawField(header string, offset, length int) Field {
+	bases := map[string]expr.PayloadBase{"ll": expr.PayloadBaseLLHeader, "nh": expr.PayloadBaseNetworkHeader, "th": expr.PayloadBaseTransportHeader}
+	return packetField(bits(header, offset, length), bases[header], offset, length)
+}
+
+func macKey(offset int) Lookup { return Family{}.known().Key(rawField("ll", offset, 6)) }
+
+func ndTargetKey() Lookup { return Family{}.known().Key(rawField("th", 8, 16)) }
+
+func toGroupMAC() nft.Clause {
+	return nft.Clause{Text: "@ll,0,8 & 0x1 == 0x1", Exprs: []expr.Any{payload(expr.PayloadBaseLLHeader, 0, 1),
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{1}, Xor: []byte{0}}, Equal(1)}}
+}

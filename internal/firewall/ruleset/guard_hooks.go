@@ -1,0 +1,153 @@
+package ruleset
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/google/nftables/expr"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Detour selects the hooks of a guard on the node. The netdev hooks of the veth are the default. Others are needed
+// if the kernel lacks them, or if traffic control bypasses them: the bandwidth plugin sends every frame through
+// another device, and the frame returns after the ingress hook.
+type Detour uint8
+
+const (
+	NoDetour Detour = iota
+	// ToBridge uses the hooks of the bridge that Host is a port of.
+	ToBridge
+	// ToRouting uses the inet hooks, for a Host that is not a port.
+	ToRouting
+)
+
+// The bridge and inet families use the same hook numbers. The priorities let a guard see the same addresses as its
+// workload.
+const (
+	beforeAll = -450 // before defragmentation (-400) and destination NAT
+	afterAll  = 200  // after source NAT (100) and the filter for masqueraded clients
+)
+
+// MachineSuffix ends the name of a table that judges for a virtual machine.
+const MachineSuffix = "-vm"
+
+// GuardFamilies are those of all tables that may judge frames on the node.
+var GuardFamilies = []nft.Family{nft.FamilyNetdev, nft.FamilyBridge, nft.FamilyINet}
+
+// GuardFamily is that of the tables that judge the interface's frames on the node.
+func GuardFamily(ifc Interface) nft.Family {
+	switch {
+	case ifc.Host == "" || ifc.Detour == NoDetour:
+		return nft.FamilyNetdev
+	case ifc.Detour == ToBridge:
+		return nft.FamilyBridge
+	}
+	return nft.FamilyINet
+}
+
+// hook is where the interface's frames are seen on the node: those that the workload sends, or gets.
+func (ifc Interface) hook(sent bool) *nft.Hook {
+	if sent {
+		return &nft.Hook{Device: ifc.Host, Number: nft.HookIngress, Drop: true}
+	}
+	return &nft.Hook{Device: ifc.Host, Number: nft.HookEgress}
+}
+
+// moveHook hangs chains elsewhere that would hang on the interface, and do not see its frames there. The hooks of
+// bridge and inet have no device, so that a base chain of its own picks them out of all frames.
+func (ifc Interface) moveHook(chains []*nft.Chain) []*nft.Chain {
+	if GuardFamily(ifc) == nft.FamilyNetdev {
+		return chains
+	}
+	out := make([]*nft.Chain, 0, len(chains)+2)
+	for _, c := range chains {
+		if c.Hook == nil {
+			out = append(out, c)
+			continue
+		}
+		hook, on := SharedHook(ifc, c.Hook)
+		base := &nft.Chain{Name: FromChain, Hook: hook, Records: c.Records}
+		if hook.Number == nft.HookPostrouting {
+			base.Name = ToChain
+		}
+		base.Add("", on, GoTo(c.Name))
+		rules := c.Rules
+		if c.Hook.Drop {
+			rules = append(rules[:len(rules):len(rules)], nft.NewRule("", Drop()))
+		}
+		out = append(out, &nft.Chain{Name: c.Name, Rules: rules, Records: c.Records, Remembering: c.Remembering}, base)
+	}
+	return out
+}
+
+// Names of the base chains on hooks that all interfaces share.
+const (
+	FromChain = "from"
+	ToChain   = "to"
+)
+
+// SharedHook returns the bridge or inet hook that replaces a netdev hook, and the match for this interface's frames.
+func SharedHook(ifc Interface, netdev *nft.Hook) (*nft.Hook, nft.Clause) {
+	hook, key, text := &nft.Hook{Number: nft.HookPrerouting, Priority: beforeAll}, expr.MetaKeyIIF, "iif"
+	if netdev.Number == nft.HookEgress {
+		hook, key, text = &nft.Hook{Number: nft.HookPostrouting, Priority: afterAll}, expr.MetaKeyOIF, "oif"
+	}
+	hook.Priority += netdev.Priority
+	return hook, nft.Clause{Text: fmt.Sprintf("%s %q", text, ifc.Host),
+		Exprs: []expr.Any{load(key), Equal(binary.NativeEndian.AppendUint32(nil, uint32(ifc.HostIndex))...)}}
+}
+
+// machineSpec is a spec for frames that the namespace's own hooks never see: a virtual machine gets them from
+// traffic control, as with Kata. They are judged at the host's end, every one in both directions, since there is
+// no socket that could be cut.
+func (spec Spec) machineSpec() Spec {
+	spec.machine, spec.Redirected, spec.NoQueue = true, false, true
+	spec.Sides.Egress.OnDeny, spec.Sides.Ingress.OnDeny = policy.OnDenyDefault, policy.OnDenyDefault // netdev can answer one way only
+	return spec
+}
+
+// machineTable judges for a virtual machine what its namespace's table does for others.
+func machineTable(spec Spec, ifc Interface, sets []*nft.Set) *nft.Table {
+	spec = spec.machineSpec()
+	t := namespaceTable(spec, sets)
+	t.Place, t.Family, t.Name = nft.AtNode, GuardFamily(ifc), nftnames.GuardPrefix+ifc.Host+MachineSuffix
+	for i, c := range t.Chains {
+		if c.Hook != nil {
+			at := *c
+			at.Hook = ifc.hook(c.Name == "output")
+			at.Hook.Drop, at.Hook.Priority = true, -1 // before the guard, to which what is denied would be a raw frame
+			t.Chains[i] = &at
+		}
+	}
+	t.Chains = ifc.moveHook(t.Chains)
+	t.Sort()
+	return t
+}
+
+// ruleFamilies are the families that are judged, as the spec's packets are met: whole, or as frames.
+func (spec Spec) ruleFamilies() []Family {
+	if spec.machine {
+		return spec.judged(frameFamilies)
+	}
+	return spec.judged(Families)
+}
+
+// judged are those of both families of which there are packets.
+func (spec Spec) judged(both []Family) []Family {
+	if spec.IPv6Later {
+		return both[:1]
+	}
+	return both
+}
+
+// IsGuardTable says that a table is none of those in which the workload's own packets are judged: it holds up frames.
+func IsGuardTable(t *nft.Table) bool { return t.Place == nft.AtNode || t.Family == nft.FamilyNetdev }
+
+// KernelSupports answers [Detour.Supported]. Package firewall sets it, because this package does not probe the kernel.
+var KernelSupports func(Detour) bool
+
+// Supported reports whether the kernel has the hooks that a guard with this detour uses.
+func (d Detour) Supported() bool { return KernelSupports(d) }

@@ -1,0 +1,197 @@
+package ruleset
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables/expr"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// pairChain judges every frame that a workload sends: its pair must be allowed as client or as
+// server.
+func (g guard) pairChain(s Family) *nft.Chain {
+	c := &nft.Chain{Name: "pair" + s.Digit()}
+	if !s.V6 { // sentChain sorts those of IPv6 out
+		c.Add("in fragments", inFragments(), GoTo("pieces4"))
+	}
+	g.pairRules(s, c, Accept())
+	g.resetRule(s, c.Add)
+	c.Add("", GoTo("raw"))
+	return c
+}
+
+// pairRules end a packet that is allowed. ICMP has a chain of its own beside c.
+func (g guard) pairRules(s Family, c *nft.Chain, end nft.Clause) {
+	answers := func(proto string) Lookup { return s.pair(s.pairAt(false, true, proto)) }
+	responses := []struct {
+		proto string
+		match nft.Clause
+	}{{"tcp", tcpLater()}, {"udp", udp()}, {"sctp", sctpLater("@th,96,8 != 0x1")}}
+	answer := func(k func(proto string) Lookup, name string, end nft.Clause) {
+		for _, r := range responses {
+			c.Add("", r.match, k(r.proto).In(name), end)
+		}
+	}
+	addEach(s.exact(g.spec, policy.Egress, s.pairAt(false, false, "th")), end, c.Add)
+	for _, r := range responses {
+		addEach(s.exact(g.spec, policy.Ingress, s.pairAt(false, true, r.proto), r.match), end, c.Add)
+	}
+	answer(answers, "served"+s.Digit(), end)
+	c.Add("", IsL4(s.ICMP()), GoTo(c.Name+"_icmp"))
+	addEach(s.wide(g.spec, policy.Egress, s.pairAt(false, false, "th")), end, c.Add)
+	answer(func(proto string) Lookup { return portKey(Port(true, proto)) }, s.ServedPorts(), g.fallback(s, c.Name, end).verdict())
+}
+
+// messageChain is pairChain for ICMP.
+func (g guard) messageChain(s Family) *nft.Chain {
+	c := &nft.Chain{Name: "pair" + s.Digit() + "_icmp"}
+	for _, t := range s.errorTypes() {
+		c.Add("", t, JumpTo("pair"+s.Digit()+"_errors"))
+	}
+	g.messageRules(s, c, Accept())
+	c.Add("", GoTo("raw"))
+	return c
+}
+
+func (g guard) messageRules(s Family, c *nft.Chain, end nft.Clause) {
+	_, reply := s.EchoTypes()
+	c.Add("", s.ICMPType(reply, reply), s.Key(s.Addr(false), ProtocolField(), s.EchoID()).In("served"+s.Digit()), end)
+	c.Add("", s.ICMPType(reply, reply), portKey(s.EchoID()).In(s.ServedPorts()), end)
+	addEach(s.typesICMP(g.spec, policy.Egress, false), end, c.Add)
+	addEach(s.wideICMP(g.spec, policy.Egress, false), end, c.Add)
+}
+
+// replyAllowedChain sees frames to the workload, and only remembers and tells.
+func (g guard) replyAllowedChain() *nft.Chain {
+	c := &nft.Chain{Name: "served", Hook: g.hook(false), Records: true}
+	if g.judges() {
+		for _, s := range g.ruleFamilies() {
+			c.Rules = append(c.Rules, g.passOthersRules(s)...)
+		}
+	}
+	if g.hears() {
+		c.Rules = append(c.Rules, nft.NewRule("", fromPort53(), JumpTo("answers")))
+	}
+	if !g.judges() {
+		return c
+	}
+	for _, s := range g.ruleFamilies() {
+		c.Rules = append(c.Rules, nft.NewRule("", s.IsFamily(), GoTo("served"+s.Digit())))
+	}
+	return c
+}
+
+// callersChain remembers who calls the workload, so that it can answer, and passes over what an exact key lets answer anyway. Its remembering form does not: for the moment
+// in which exact keys go and a block takes their place.
+//
+// Where only single addresses may ask for every port, the node for instance, few frames are from one, and
+// the others pass after one look. Where blocks may ask, that look costs more than the exact keys.
+func (g guard) callersChain(s Family) *nft.Chain {
+	c := g.callerRules(s, Accept())
+	if g.onlyHostsAnyPort(s) {
+		c = &nft.Chain{Name: c.Name, Records: true}
+		addEach(s.anyPort(g.spec, policy.Ingress, s.Addr(true), nil), GoTo("asked"+s.Digit()), c.Add)
+		c.Rules = append(c.Rules, g.rememberPing(s))
+	}
+	c.Remembering = g.callerRules(s, GoTo("remember"+s.Digit()))
+	return c
+}
+
+// onlyHostsAnyPort says that ingress lists whom it allows, and no blocks.
+func (g guard) onlyHostsAnyPort(s Family) bool {
+	return Isolates(g.spec, policy.Ingress) && !g.expectsResets() && !s.hasBlocks(g.spec.Sides.Ingress.Entries)
+}
+
+// anyPortChain is for frames of those who may ask for every port.
+func (g guard) anyPortChain(s Family) *nft.Chain {
+	c := g.callerRules(s, Accept())
+	c.Name = "asked" + s.Digit()
+	return c
+}
+
+// MaxInlinePeers is how many addresses a rule names one by one. Each costs less than a tenth of asking a set.
+const MaxInlinePeers = 3
+
+// anyPortPeers are those who may ask for every port, where nobody else need be remembered, and few enough for a
+// rule.
+func (g guard) anyPortPeers(s Family) (peers []netip.Addr, few bool) {
+	list := g.spec.Sides.Ingress.Entries
+	if !g.judges() || !g.onlyHostsAnyPort(s) || list.Has(s.V6, policy.FormPeer) > MaxInlinePeers {
+		return nil, false
+	}
+	for e := range list.Of(s.V6, policy.FormPeer) {
+		peers = append(peers, e.Peer.Addr())
+	}
+	return slices.Compact(peers), true
+}
+
+// passOthersRules pass most of all frames: they are from nobody whom the chains below would remember, are no
+// ICMP, and no DNS answer that is listened to.
+func (g guard) passOthersRules(s Family) []*nft.Rule {
+	peers, few := g.anyPortPeers(s)
+	if !few {
+		return nil
+	}
+	clauses := []nft.Clause{s.IsFamily()}
+	if len(peers) > 0 {
+		clauses[0].Text = "" // the address says so
+	}
+	for _, a := range peers {
+		clauses = append(clauses, s.known().Key(s.Addr(true)).IsNot(a.String(), a.AsSlice()))
+	}
+	clauses = append(clauses, IsNotL4(s.ICMP()))
+	if g.hears() {
+		clauses = append(clauses, nft.Clause{Text: "th sport != 53", Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 2), Unequal(0, 53)}})
+	}
+	return []*nft.Rule{nft.NewRule("nothing to remember", append(clauses, Accept())...)}
+}
+
+// rememberPing sends echo requests to pingedChain.
+func (g guard) rememberPing(s Family) *nft.Rule {
+	request, _ := s.EchoTypes()
+	return nft.NewRule("", append(s.undeniedICMP(g.spec, policy.Ingress, true), s.ICMPType(request, request), GoTo("pinged"+s.Digit()))...)
+}
+
+// pingedChain records an echo request, so that its reply may leave.
+func (g guard) pingedChain(s Family) *nft.Chain {
+	c := &nft.Chain{Name: "pinged" + s.Digit(), Records: true}
+	request, _ := s.EchoTypes()
+	c.Add("", s.ICMPType(request, request), s.Key(s.Addr(true), ProtocolField(), s.EchoID()).Refresh("served"+s.Digit(), 0), Accept())
+	c.Add("", s.ICMPType(request, request), portKey(s.EchoID()).Refresh(s.ServedPorts(), 0), Accept())
+	return c
+}
+
+func (g guard) callerRules(s Family, exact nft.Clause) *nft.Chain {
+	c := &nft.Chain{Name: "served" + s.Digit(), Records: true}
+	add := c.Add
+	addEach(s.exact(g.spec, policy.Ingress, s.pairAt(true, false, "th")), exact, add)
+	addEach(s.exact(g.spec, policy.Egress, s.pairAt(true, true, "th")), Accept(), commented("answers of servers", add))
+	c.Rules = append(c.Rules, g.rememberPing(s))
+	if !Isolates(g.spec, policy.Egress) {
+		// Who may be asked on that port anyway need not have asked.
+		dgram := L4(identity.UDP, "")
+		if g.spec.denies(policy.Egress, s.V6)&(DeniesPort|DeniesNets) == 0 {
+			dgram = IsL4(identity.UDP) // no port follows that says so
+		}
+		r := append([]nft.Clause{dgram}, s.undenied(g.spec, policy.Egress, s.pairAt(true, true, "udp"))...)
+		add("answers of servers", append(r, Accept())...)
+	}
+	addEach(s.wide(g.spec, policy.Ingress, s.pairAt(true, false, "th")), GoTo("remember"+s.Digit()), add)
+	g.refusedRule(s, add)
+	return c
+}
+
+func (g guard) rememberChain(s Family) *nft.Chain {
+	c := &nft.Chain{Name: "remember" + s.Digit(), Records: true}
+	add := c.Add
+	key := func(proto string) Lookup { return s.Key(s.Addr(true), ProtocolField(), Port(false, proto)) }
+	add("", udp(), key("udp").Refresh("served"+s.Digit(), 0), Accept())
+	s.rememberTCP(add, key("tcp"))
+	add("", udp(), portKey(Port(false, "udp")).Refresh(s.ServedPorts(), 0))
+	s.rememberSCTP(add, key("sctp"))
+	return c
+}

@@ -1,0 +1,170 @@
+package ruleset
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+)
+
+// Field is one part of a key as a rule loads it from a packet.
+type Field struct {
+	Text string
+	Size int // bytes in the key, padding included
+	Load func(register uint32) expr.Any
+}
+
+func packetField(text string, base expr.PayloadBase, offset, length int) Field {
+	return Field{text, (length + 3) &^ 3, func(r uint32) expr.Any {
+		return &expr.Payload{DestRegister: r, Base: base, Offset: uint32(offset), Len: uint32(length)}
+	}}
+}
+
+// Addr is the packet's source or destination address.
+func (s Family) Addr(source bool) Field {
+	offset, length := 16, 4
+	if s.V6 {
+		offset, length = 24, 16
+	}
+	text := s.IP() + " daddr"
+	if source {
+		offset -= length
+		text = s.IP() + " saddr"
+	}
+	if s.familyKnown {
+		text = bits("nh", offset, length)
+	}
+	return packetField(text, expr.PayloadBaseNetworkHeader, offset, length)
+}
+
+// Port is the transport header's source or destination port. proto is the protocol's name where the
+// rule matched one, "th" otherwise.
+func Port(source bool, proto string) Field {
+	if source {
+		return packetField(proto+" sport", expr.PayloadBaseTransportHeader, 0, 2)
+	}
+	return packetField(proto+" dport", expr.PayloadBaseTransportHeader, 2, 2)
+}
+
+// EchoID is the identifier that an echo request and its reply share.
+func (s Family) EchoID() Field {
+	name := "icmp id"
+	if s.V6 {
+		name = "icmpv6 id"
+	}
+	return packetField(name, expr.PayloadBaseTransportHeader, 4, 2)
+}
+
+func (s Family) TypeField() Field {
+	if s.V6 {
+		return packetField("icmpv6 type", expr.PayloadBaseTransportHeader, 0, 1)
+	}
+	return packetField("icmp type", expr.PayloadBaseTransportHeader, 0, 1)
+}
+
+func ProtocolField() Field {
+	return Field{"meta l4proto", 4, func(r uint32) expr.Any {
+		return &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: r}
+	}}
+}
+
+// Lookup is several fields looked up together, in the registers where a set expects them.
+type Lookup struct {
+	text  string
+	exprs []expr.Any
+}
+
+func (s Family) Key(fields ...Field) Lookup {
+	var k Lookup
+	if !s.familyKnown {
+		k.exprs = s.family("").Exprs
+	}
+	at := 0
+	for i, f := range fields {
+		if i > 0 {
+			k.text += " . "
+		}
+		k.text += f.Text
+		k.exprs = append(k.exprs, f.Load(register(at)))
+		at += f.Size
+	}
+	return k
+}
+
+// known is the family of a rule where it was matched before. nft, which looks at one rule at a time, then prints
+// the address by its place in the header. Two expressions less are worth that on the way that most frames take, and
+// in chains that only remember.
+func (s Family) known() Family {
+	s.familyKnown = true
+	return s
+}
+
+// bits is how nft prints a field that it has no name for.
+func bits(base string, offset, length int) string {
+	return fmt.Sprintf("@%s,%d,%d", base, 8*offset, 8*length)
+}
+
+// register numbers the register that starts at a byte of the key, in the form in which the kernel
+// gives it back: 1 to 4 for the wide ones, 8 onward for the others.
+func register(at int) uint32 {
+	if at%16 == 0 {
+		return unix.NFT_REG_1 + uint32(at/16)
+	}
+	return unix.NFT_REG32_00 + uint32(at/4)
+}
+
+// In matches packets whose key is in the set, notIn the others. A counted element counts what in
+// matches; notIn leaves it alone.
+func (k Lookup) In(set string) nft.Clause {
+	return nft.Clause{Text: k.text + " @" + set, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)],
+		&expr.Lookup{SourceRegister: 1, SetName: set})}
+}
+
+func (k Lookup) NotIn(set string) nft.Clause {
+	return nft.Clause{Text: k.text + " != @" + set, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)],
+		&expr.Lookup{SourceRegister: 1, SetName: set, Invert: true})}
+}
+
+// Dispatch goes to the chain that a verdict map has for the key. Without one, the next rule follows.
+func (k Lookup) Dispatch(set string) nft.Clause {
+	return nft.Clause{Text: k.text + " vmap @" + set, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)],
+		&expr.Lookup{SourceRegister: 1, DestRegister: unix.NFT_REG_VERDICT, IsDestRegSet: true, SetName: set})}
+}
+
+// addTo puts the key in a dynamic set, or leaves it there as it is; refresh starts its time anew.
+// Both count the packet, and both end the rule where the set is full.
+func (k Lookup) addTo(set string, timeout time.Duration) nft.Clause {
+	return k.dynamic("add", unix.NFT_DYNSET_OP_ADD, set, timeout)
+}
+
+func (k Lookup) Refresh(set string, timeout time.Duration) nft.Clause {
+	return k.dynamic("update", unix.NFT_DYNSET_OP_UPDATE, set, timeout)
+}
+
+// deleteFrom removes the key from a dynamic set.
+func (k Lookup) deleteFrom(set string) nft.Clause {
+	const opDelete = 2 // NFT_DYNSET_OP_DELETE
+	return k.dynamic("delete", opDelete, set, 0)
+}
+
+func (k Lookup) dynamic(word string, op uint32, set string, timeout time.Duration) nft.Clause {
+	text := fmt.Sprintf("%s @%s { %s }", word, set, k.text)
+	if timeout > 0 {
+		text = fmt.Sprintf("%s @%s { %s timeout %s }", word, set, k.text, nft.SpanText(timeout))
+	}
+	return nft.Clause{Text: text, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)],
+		&expr.Dynset{SrcRegKey: 1, SetName: set, Operation: op, Timeout: timeout})}
+}
+
+// IsNot matches every other value of a field.
+func (k Lookup) IsNot(text string, value []byte) nft.Clause {
+	return nft.Clause{Text: k.text + " != " + text, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)], Unequal(value...))}
+}
+
+// Is matches one value of a field, with the family before it.
+func (k Lookup) Is(text string, value []byte) nft.Clause {
+	return nft.Clause{Text: k.text + " " + text, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)], Equal(value...))}
+}

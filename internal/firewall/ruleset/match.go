@@ -1,0 +1,237 @@
+package ruleset
+
+import (
+	"encoding/binary"
+	"fmt"
+	"net/netip"
+
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
+)
+
+// Family is where a rule stands: the address family it judges, and whether its table is netdev, which
+// sees frames.
+type Family struct {
+	V6          bool
+	Netdev      bool
+	familyKnown bool // only packets of the family get there: keys need not ask for it
+}
+
+func (s Family) Digit() string {
+	if s.V6 {
+		return "6"
+	}
+	return "4"
+}
+
+func (s Family) IP() string {
+	if s.V6 {
+		return "ip6"
+	}
+	return "ip"
+}
+
+// ICMP is the protocol number of the family's control messages.
+func (s Family) ICMP() identity.Protocol {
+	if s.V6 {
+		return identity.ICMPv6
+	}
+	return identity.ICMP
+}
+
+func load(key expr.MetaKey) *expr.Meta { return &expr.Meta{Key: key, Register: 1} }
+
+func Equal(data ...byte) *expr.Cmp { return &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: data} }
+
+func Unequal(data ...byte) *expr.Cmp { return &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: data} }
+
+func payload(base expr.PayloadBase, offset, length uint32) *expr.Payload {
+	return &expr.Payload{DestRegister: 1, Base: base, Offset: offset, Len: length}
+}
+
+// family matches packets of this address family.
+func (s Family) family(text string) nft.Clause {
+	if s.Netdev {
+		proto := []byte{0x08, 0x00}
+		if s.V6 {
+			proto = []byte{0x86, 0xdd}
+		}
+		return nft.Clause{Text: text, Exprs: []expr.Any{load(expr.MetaKeyPROTOCOL), Equal(proto...)}}
+	}
+	proto := byte(unix.NFPROTO_IPV4)
+	if s.V6 {
+		proto = unix.NFPROTO_IPV6
+	}
+	return nft.Clause{Text: text, Exprs: []expr.Any{load(expr.MetaKeyNFPROTO), Equal(proto)}}
+}
+
+// IsFamily is family where nothing follows that implies it.
+func (s Family) IsFamily() nft.Clause {
+	switch {
+	case s.Netdev:
+		return s.family("meta protocol " + s.IP())
+	case s.V6:
+		return s.family("meta nfproto ipv6")
+	}
+	return s.family("meta nfproto ipv4")
+}
+
+// L4 matches a transport protocol; text is empty where what follows implies it.
+func L4(p identity.Protocol, text string) nft.Clause {
+	return nft.Clause{Text: text, Exprs: []expr.Any{load(expr.MetaKeyL4PROTO), Equal(byte(p))}}
+}
+
+// IsL4 is l4 where nothing follows that implies it.
+func IsL4(p identity.Protocol) nft.Clause {
+	return L4(p, "meta l4proto "+nft.ProtocolNames[int(p)])
+}
+
+// toClient matches datagrams to a port that Linux gives to clients.
+func toClient() nft.Clause {
+	c := L4(identity.UDP, fmt.Sprintf("udp dport >= %d", clientPorts))
+	c.Exprs = append(c.Exprs, payload(expr.PayloadBaseTransportHeader, 2, 2),
+		&expr.Cmp{Op: expr.CmpOpGte, Register: 1, Data: binary.BigEndian.AppendUint16(nil, clientPorts)})
+	return c
+}
+
+// IsNotL4 matches every other transport protocol.
+func IsNotL4(p identity.Protocol) nft.Clause {
+	return nft.Clause{Text: "meta l4proto != " + nft.ProtocolNames[int(p)], Exprs: []expr.Any{load(expr.MetaKeyL4PROTO), Unequal(byte(p))}}
+}
+
+// Bits of the TCP header's flags.
+const (
+	tcpSYN = 0x02
+	tcpRST = 0x04
+	tcpACK = 0x10
+)
+
+func tcpFlags(text string, mask, value byte, op expr.CmpOp) nft.Clause {
+	return nft.Clause{Text: text, Exprs: []expr.Any{load(expr.MetaKeyL4PROTO), Equal(byte(identity.TCP)),
+		payload(expr.PayloadBaseTransportHeader, 13, 1),
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{mask}, Xor: []byte{0}},
+		&expr.Cmp{Op: op, Register: 1, Data: []byte{value}}}}
+}
+
+// TCPOpens matches the first segment of a connection, tcpLater every other one. Neither matches
+// what does not carry the flags: a later fragment, or a first one cut short.
+func TCPOpens() nft.Clause {
+	return tcpFlags("tcp flags syn / syn,ack", tcpSYN|tcpACK, tcpSYN, expr.CmpOpEq)
+}
+
+func tcpLater() nft.Clause {
+	return tcpFlags("tcp flags != syn / syn,ack", tcpSYN|tcpACK, tcpSYN, expr.CmpOpNeq)
+}
+
+func TCPReset() nft.Clause { return tcpFlags("tcp flags rst", tcpRST, 0, expr.CmpOpNeq) }
+
+// sctpLater matches every SCTP packet whose first chunk is not INIT (1): INIT travels alone
+// (RFC 9260, 6.10). Text follows what comes after it.
+func sctpLater(text string) nft.Clause {
+	return nft.Clause{Text: text, Exprs: []expr.Any{load(expr.MetaKeyL4PROTO), Equal(byte(identity.SCTP)),
+		payload(expr.PayloadBaseTransportHeader, 12, 1), Unequal(1)}}
+}
+
+// ICMPType matches message types from a to b.
+func (s Family) ICMPType(a, b byte) nft.Clause {
+	names, name := nft.IcmpNames, "icmp"
+	if s.V6 {
+		names, name = nft.Icmpv6Names, "icmpv6"
+	}
+	c := L4(s.ICMP(), name+" type "+nft.NumberRange(int(a), int(b), names))
+	c.Exprs = append(c.Exprs, payload(expr.PayloadBaseTransportHeader, 0, 1))
+	if a == b {
+		c.Exprs = append(c.Exprs, Equal(a))
+	} else {
+		c.Exprs = append(c.Exprs, &expr.Range{Op: expr.CmpOpEq, Register: 1, FromData: []byte{a}, ToData: []byte{b}})
+	}
+	return c
+}
+
+// adminProhibited matches the error that a rejected packet is answered with (RFC 1812, 5.2.7.1;
+// RFC 4443, 3.1).
+func (s Family) adminProhibited() nft.Clause {
+	c, code, text := s.ICMPType(3, 3), byte(13), "icmp code admin-prohibited"
+	if s.V6 {
+		c, code, text = s.ICMPType(1, 1), 1, "icmpv6 code admin-prohibited"
+	}
+	c.Text += " " + text
+	c.Exprs = append(c.Exprs, payload(expr.PayloadBaseTransportHeader, 1, 1), Equal(code))
+	return c
+}
+
+// ndTarget matches the target of a neighbour solicitation or advertisement (RFC 4861, 4.3, 4.4).
+func ndTarget(a netip.Addr) nft.Clause {
+	b := a.As16()
+	return nft.Clause{Text: fmt.Sprintf("@th,64,128 0x%x", b[:]),
+		Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 8, 16), Equal(b[:]...)}}
+}
+
+// LoopbackIndex is the index of lo in every network namespace (LOOPBACK_IFINDEX, include/net/flow.h). Names
+// can be given away.
+const LoopbackIndex = 1
+
+// OnLoopback matches packets that come in by lo or go out by it.
+func OnLoopback(out bool) nft.Clause {
+	key, text := expr.MetaKeyIIF, `iif "lo"`
+	if out {
+		key, text = expr.MetaKeyOIF, `oif "lo"`
+	}
+	return nft.Clause{Text: text, Exprs: []expr.Any{load(key), Equal(binary.NativeEndian.AppendUint32(nil, LoopbackIndex)...)}}
+}
+
+// loopback matches packets to a loopback address.
+func (s Family) loopback() nft.Clause {
+	if s.V6 {
+		one := netip.IPv6Loopback().As16()
+		return s.Key(s.Addr(false)).Is("::1", one[:])
+	}
+	net := packetField("ip daddr", expr.PayloadBaseNetworkHeader, 16, 1)
+	return s.Key(net).Is("127.0.0.0/8", []byte{127})
+}
+
+func Accept() nft.Clause {
+	return nft.Clause{Text: "accept", Exprs: []expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}}}
+}
+
+func Drop() nft.Clause {
+	return nft.Clause{Text: "drop", Exprs: []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}}
+}
+
+func GoTo(chain string) nft.Clause {
+	return nft.Clause{Text: "goto " + chain, Exprs: []expr.Any{&expr.Verdict{Kind: expr.VerdictGoto, Chain: chain}}}
+}
+
+func Count(counter string) nft.Clause {
+	return nft.Clause{Text: fmt.Sprintf("counter name %q", counter),
+		Exprs: []expr.Any{&expr.Objref{Type: unix.NFT_OBJECT_COUNTER, Name: counter}}}
+}
+
+// AtMost bounds what follows to a number of packets a second, bursts of twice as many.
+func AtMost(perSecond uint64) nft.Clause {
+	return nft.Clause{Text: fmt.Sprintf("limit rate %d/second burst %d packets", perSecond, 2*perSecond),
+		Exprs: []expr.Any{&expr.Limit{Type: expr.LimitTypePkts, Rate: perSecond, Unit: expr.LimitTimeSecond, Burst: uint32(2 * perSecond)}}}
+}
+
+func LogTo(prefix string) nft.Clause {
+	return nft.Clause{Text: fmt.Sprintf("log prefix %q group %d snaplen %d", prefix, nftnames.LogGroup, nftnames.LogSnapLen),
+		Exprs: []expr.Any{&expr.Log{
+			Key:     1<<unix.NFTA_LOG_GROUP | 1<<unix.NFTA_LOG_PREFIX | 1<<unix.NFTA_LOG_SNAPLEN,
+			Group:   nftnames.LogGroup,
+			Snaplen: nftnames.LogSnapLen,
+			Data:    []byte(prefix),
+		}}}
+}
+
+func JumpTo(chain string) nft.Clause {
+	return nft.Clause{Text: "jump " + chain, Exprs: []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: chain}}}
+}
+
+// Return continues after the latest jump.
+func Return() nft.Clause {
+	return nft.Clause{Text: "return", Exprs: []expr.Any{&expr.Verdict{Kind: expr.VerdictReturn}}}
+}

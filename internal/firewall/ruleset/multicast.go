@@ -1,0 +1,72 @@
+package ruleset
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+)
+
+// igmpQuery is the type of a membership query (RFC 3376, 4).
+const igmpQuery = 0x11
+
+// multicastRules accept, without a record, group membership messages and the copy of its own multicast or
+// broadcast that the kernel delivers to a sender. They precede only the rules that record or deny a packet,
+// so known peers do not pay for them. MLD is in AlwaysRules.
+func (w chainBuilder) multicastRules(add func(string, ...nft.Clause)) {
+	s := w.Family
+	s.familyKnown = false
+	switch {
+	case s.V6:
+	case w.out():
+		add("group membership", s.igmp(), notQuery(), Accept())
+	default:
+		add("group membership", s.igmp(), Accept())
+	}
+	if !w.out() && !w.spec.machine {
+		notUnicast := nft.Clause{Text: "meta pkttype != host", Exprs: []expr.Any{load(expr.MetaKeyPKTTYPE), Unequal(unix.PACKET_HOST)}}
+		add("own copy", notUnicast, s.Key(s.Addr(true)).In("own"+s.Digit()), Accept())
+	}
+}
+
+// ownSet holds the workload's addresses of one family.
+func (s Family) ownSet(spec Spec) *nft.Set {
+	var addrs []netip.Addr
+	for _, ifc := range spec.Interfaces {
+		addrs = append(addrs, guard{spec: spec, ifc: ifc}.addrs(s.V6)...)
+	}
+	return s.addrSet("own", addrs, nil)
+}
+
+// addrSet returns a set of the addresses that are of this family and not excepted.
+func (s Family) addrSet(name string, addrs, except []netip.Addr) *nft.Set {
+	var p KeyBuilder
+	for _, a := range addrs {
+		if a.Is6() == s.V6 && !slices.Contains(except, a) {
+			p.Addr(a)
+			p.Done()
+		}
+	}
+	return &nft.Set{Name: name + s.Digit(), Key: nft.Key{s.AddrPart()}, Members: p.Keys(false)}
+}
+
+// igmp matches IGMP messages that are sent to a group and cannot leave the link.
+func (s Family) igmp() nft.Clause {
+	return nft.Clause{Text: "ip ttl 1 ip protocol igmp ip daddr 224.0.0.0/4", Exprs: slices.Concat(s.family("").Exprs,
+		[]expr.Any{payload(expr.PayloadBaseNetworkHeader, 8, 2), Equal(1, unix.IPPROTO_IGMP),
+			payload(expr.PayloadBaseNetworkHeader, 16, 4),
+			&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: []byte{0xf0, 0, 0, 0}, Xor: make([]byte, 4)},
+			Equal(224, 0, 0, 0)})}
+}
+
+// notQuery excludes IGMP queries: a bridge forwards all groups to the port of a querier.
+func notQuery() nft.Clause {
+	return nft.Clause{Text: "igmp type != membership-query", Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 1), Unequal(igmpQuery)}}
+}
+
+func multicastFrame() nft.Clause {
+	return nft.Clause{Text: "meta pkttype multicast", Exprs: []expr.Any{load(expr.MetaKeyPKTTYPE), Equal(unix.PACKET_MULTICAST)}}
+}

@@ -1,0 +1,254 @@
+package ruleset
+
+import (
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// chainBuilder builds the chains of one direction and family in a namespace: OUT4, OUT6, IN4 or IN6 below.
+//
+//	output → out4 ──allowed──→ out4_seen → out4_udp, out4_ping …  remembered, logged once, accepted
+//	              ──ICMP─────→ out4_icmp ──allowed→ out4_ping
+//	              ──denied:    remembered, logged once, dropped (alert: out4_alert, accepted)
+//
+// A direction that is not judged starts at out4_seen. An unguarded workload's segments turn off to
+// out4_pair, and in4_wide remembers what came in.
+type chainBuilder struct {
+	Family
+	spec Spec
+	dir  policy.Direction
+
+	beforePostrouting bool // see connectChains
+}
+
+func (w chainBuilder) out() bool { return w.dir == policy.Egress }
+
+func (w chainBuilder) name(suffix string) string {
+	if w.out() {
+		return "out" + w.Digit() + suffix
+	}
+	return "in" + w.Digit() + suffix
+}
+
+// opposite is the same family in the other direction.
+func (w chainBuilder) opposite() chainBuilder {
+	w.dir = policy.Egress + policy.Ingress - w.dir
+	return w
+}
+
+func (w chainBuilder) judges() bool { return Filters(w.spec, w.dir) }
+
+func (w chainBuilder) enforces() bool { return w.spec.Mode == policy.Enforce }
+
+// exactRequests matches packets from a client that an exact permission of this direction names.
+func (w chainBuilder) exactRequests() [][]nft.Clause {
+	return w.exact(w.spec, w.dir, w.pairAt(!w.out(), false, "th"))
+}
+
+// exactResponses matches packets from a server that an exact permission of the opposite direction names.
+func (w chainBuilder) exactResponses(proto string, given ...nft.Clause) [][]nft.Clause {
+	return w.exact(w.spec, w.opposite().dir, w.pairAt(!w.out(), true, proto), given...)
+}
+
+func (w chainBuilder) version() int {
+	if w.V6 {
+		return 6
+	}
+	return 4
+}
+
+func (w chainBuilder) seen() string { return nftnames.SeenSet(w.dir, w.version()) }
+
+func (w chainBuilder) denied() string { return nftnames.DeniedSet(w.dir, w.version()) }
+
+// peer is the other end's address.
+func (w chainBuilder) peer() Field { return w.Addr(!w.out()) }
+
+// asks is the key of a packet from client to server: peer . protocol . server port.
+func (w chainBuilder) asks(proto string) Lookup {
+	return w.Key(w.peer(), ProtocolField(), Port(false, proto))
+}
+
+// answers is the key of a packet from server to client, which is what asks was on the way there.
+func (w chainBuilder) answers(proto string) Lookup {
+	return w.Key(w.peer(), ProtocolField(), Port(true, proto))
+}
+
+// message is the key of an ICMP message: its first two bytes, type and code, stand for the port.
+func (w chainBuilder) message() Lookup { return w.Key(w.peer(), ProtocolField(), Port(true, "th")) }
+
+// echo is the key by which a reply knows its request.
+func (w chainBuilder) echo() Lookup { return w.Key(w.peer(), ProtocolField(), w.EchoID()) }
+
+// flow is the key of a datagram between client and server, whose ports are both looked up.
+func (w chainBuilder) flow(proto string) Lookup {
+	return w.Key(w.peer(), Port(!w.out(), proto), Port(w.out(), proto))
+}
+
+func tcp() nft.Clause { return L4(identity.TCP, "") }
+
+func udp() nft.Clause { return L4(identity.UDP, "") }
+
+// first is the chain that the base chain leads to.
+func (w chainBuilder) first() string {
+	switch {
+	case w.judges():
+		return w.name("")
+	case !w.out() && w.spec.recordsTCP():
+		return w.name("_wide")
+	}
+	return w.name("_seen")
+}
+
+func (w chainBuilder) chains() []*nft.Chain {
+	out := w.bookkeeping()
+	if w.filtersAccepted() {
+		out = append(out, w.acceptedChain())
+	}
+	if w.judges() {
+		out = append(out, w.judgeChain(), w.icmpChain())
+		if !w.enforces() {
+			out = append(out, w.alertChain())
+		}
+	}
+	if !w.spec.newConnectionsOnly(w.dir) {
+		if w.out() || w.judges() {
+			out = append(out, w.pairChain())
+		}
+		if !w.out() {
+			out = append(out, w.wideChain())
+		}
+	}
+	return out
+}
+
+// judgeChain holds new connections and datagrams against the sets of the side, exact keys first.
+func (w chainBuilder) judgeChain() *nft.Chain {
+	c := &nft.Chain{Name: w.name("")}
+	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
+	if !w.spec.newConnectionsOnly(w.dir) {
+		add("", tcpLater(), GoTo(w.name("_pair")))
+	}
+	addEach(w.exactRequests(), GoTo(w.name("_seen")), add)
+	w.answerRules(add)
+	add("", IsL4(w.ICMP()), GoTo(w.name("_icmp")))
+	wide := w.name("_seen")
+	if !w.out() && w.spec.recordsTCP() {
+		wide = w.name("_wide")
+	}
+	addEach(w.wide(w.spec, w.dir, w.pairAt(!w.out(), false, "th")), GoTo(wide), add)
+	w.udpFallbackRules(add)
+	w.denyRules(add)
+	return c
+}
+
+// denyRules end a chain of packets that nothing allowed.
+func (w chainBuilder) denyRules(add func(string, ...nft.Clause)) {
+	w.multicastRules(add)
+	if w.enforces() {
+		w.denyBy(add, w.asks("th"))
+		return
+	}
+	add("", GoTo(w.name("_alert")))
+}
+
+func (w chainBuilder) denyBy(add func(string, ...nft.Clause), k Lookup) {
+	prefix := nftnames.PrefixOutDeny
+	if !w.out() {
+		prefix = nftnames.PrefixInDeny
+	}
+	add("", k.In(w.denied()), w.refuse())
+	add("", k.addTo(w.denied(), 0), LogTo(prefix), w.refuse())
+	add("", Count(nftnames.CounterOverflow), w.refuse())
+}
+
+func (w chainBuilder) alertPrefix() string {
+	if w.out() {
+		return nftnames.PrefixOutAlert
+	}
+	return nftnames.PrefixInAlert
+}
+
+// alertChain remembers and logs what enforce would deny. An answer to it is no second alert.
+func (w chainBuilder) alertChain() *nft.Chain {
+	c := &nft.Chain{Name: w.name("_alert")}
+	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
+	dgram, any := w.asks("udp"), w.asks("th")
+	request, set := w.requestKey("udp")
+	add("", udp(), w.expectAnswer("udp"))
+	add("", udp(), request.NotIn(set), JumpTo(w.name("_spill")))
+	add("", udp(), dgram.NotIn(w.denied()), dgram.addTo(w.denied(), 0), LogTo(w.alertPrefix()), Accept())
+	add("", udp(), dgram.Refresh(w.denied(), 0), Accept())
+	add("", any.In(w.denied()), Accept())
+	add("", any.addTo(w.denied(), 0), LogTo(w.alertPrefix()), Accept())
+	add("", Count(nftnames.CounterOverflow), Accept())
+	return c
+}
+
+// icmpChain holds ICMP against the side's types; a reply passes when its request did.
+func (w chainBuilder) icmpChain() *nft.Chain {
+	c := &nft.Chain{Name: w.name("_icmp")}
+	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
+	w.AlwaysRules(add)
+	_, reply := w.EchoTypes()
+	if w.enforces() {
+		add("", w.ICMPType(reply, reply), w.echo().In("served"+w.Digit()), Accept())
+		add("", w.ICMPType(reply, reply), portKey(w.EchoID()).In(w.ServedPorts()), Accept())
+	} else {
+		add("", w.ICMPType(reply, reply), Accept())
+	}
+	ping := GoTo(w.name("_ping"))
+	addEach(w.typesICMP(w.spec, w.dir, !w.out()), ping, add)
+	addEach(w.wideICMP(w.spec, w.dir, !w.out()), ping, add)
+	if w.enforces() {
+		w.denyBy(add, w.message())
+		return c
+	}
+	k := w.message()
+	add("", k.In(w.denied()), Accept())
+	add("", k.addTo(w.denied(), 0), LogTo(w.alertPrefix()), Accept())
+	add("", Count(nftnames.CounterOverflow), Accept())
+	return c
+}
+
+// AlwaysRules pass errors that belong to a transport; for IPv6 also neighbour discovery and multicast
+// listener discovery, without which there is no IPv6. The guard looks closer at those.
+func (s Family) AlwaysRules(add func(string, ...nft.Clause)) {
+	if s.V6 {
+		add("errors", s.ICMPType(1, 4), Accept())
+		add("MLD and ND", s.ICMPType(130, 137), Accept())
+		add("", s.ICMPType(143, 143), Accept())
+		return
+	}
+	add("", s.ICMPType(3, 3), Accept())
+	add("errors", s.ICMPType(11, 12), Accept())
+}
+
+// EchoTypes are the message types of an echo request and its reply.
+func (s Family) EchoTypes() (request, reply byte) {
+	if s.V6 {
+		return 128, 129
+	}
+	return 8, 0
+}
+
+// pairChain judges every later segment of an unguarded workload: its pair must be allowed in either
+// direction.
+func (w chainBuilder) pairChain() *nft.Chain {
+	c := &nft.Chain{Name: w.name("_pair")}
+	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
+	addEach(w.exactRequests(), Accept(), add)
+	addEach(w.exactResponses("th"), Accept(), add)
+	if w.out() {
+		add("", w.answers("th").In("served"+w.Digit()), Accept())
+		addEach(w.wide(w.spec, w.dir, w.pairAt(false, false, "th")), Accept(), add)
+		add("", portKey(Port(true, "th")).In(w.ServedPorts()), w.fallback().verdict())
+	} else {
+		addEach(w.wide(w.spec, w.dir, w.pairAt(true, false, "th")), GoTo(w.name("_wide")), add)
+		addEach(w.wide(w.spec, policy.Egress, w.pairAt(true, true, "th")), Accept(), add)
+	}
+	add("", Count(nftnames.CounterStray), Drop())
+	return c
+}

@@ -1,0 +1,110 @@
+package ruleset
+
+import (
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+)
+
+// Next compiles spec incrementally from rs, which may be nil. If only peers changed, the cost is
+// proportional to their number, and the result shares everything else with rs.
+func Next(rs *Ruleset, spec Spec) *Ruleset {
+	if rs == nil {
+		return Compile(spec)
+	}
+	sides := spec.judgedSides()
+	out := &Ruleset{Tables: make([]*nft.Table, len(rs.Tables)), sides: sides, census: rs.census.next(rs.sides, sides)}
+	if spec.groups = out.census.Groups(); !rs.spec.sameChains(spec) {
+		whole := CompileGrouped(spec)
+		whole.census = out.census
+		return whole
+	}
+	out.spec = spec
+	out.spec.Interfaces = rs.spec.Interfaces
+	grouped := GroupSides(sides, spec.groups)
+	for i, was := range rs.sides {
+		if grouped == nil && sides[i].same(was) { // membership in a group depends on both sides
+			sides[i] = was
+		}
+	}
+	made := make([]madeSet, 0, 8) // the tables hold the same sets
+	for i, t := range rs.Tables {
+		n := *t
+		n.Sets = slices.Clone(t.Sets)
+		for k, s := range n.Sets {
+			at := slices.IndexFunc(made, func(m madeSet) bool { return m.was == s })
+			if at < 0 {
+				is := out.regenerated(rs, s, grouped)
+				if is == s {
+					continue
+				}
+				at, made = len(made), append(made, madeSet{s, is})
+			}
+			n.Sets[k] = made[at].is
+		}
+		out.Tables[i] = &n
+	}
+	return out
+}
+
+// insteadOf returns the entry list that replaces a list of rs.
+func (out *Ruleset) insteadOf(rs *Ruleset, was *Entries) *Entries {
+	for i, side := range rs.sides {
+		switch was {
+		case side.Allowed:
+			return out.sides[i].Allowed
+		case side.Denied:
+			return out.sides[i].Denied
+		}
+	}
+	return was
+}
+
+type madeSet struct{ was, is *nft.Set }
+
+// regenerated returns the set that replaces a set of rs, which is the same one if its entries are.
+func (out *Ruleset) regenerated(rs *Ruleset, s *nft.Set, grouped *grouping) *nft.Set {
+	var next nft.ElementSource
+	switch from := s.Source.(type) {
+	case *members:
+		next = &members{from.PeerGroup, grouped}
+	case *source:
+		if is := out.insteadOf(rs, from.Entries); is != from.Entries {
+			next = from.site.from(is, from.forms)
+		}
+	}
+	if next == nil {
+		return s
+	}
+	copied := *s
+	copied.Source = next
+	return &copied
+}
+
+// same says that both make the same sets.
+func (s Side) same(o Side) bool {
+	return s.Allowed.List.Same(o.Allowed.List) && s.Allowed.Except.Same(o.Allowed.Except) && s.Denied.List.Same(o.Denied.List)
+}
+
+// SameChains says that two specs compile to tables that differ in nothing but the elements of sets.
+func (spec Spec) sameChains(o Spec) bool {
+	but := o
+	but.Sides = spec.Sides
+	if !spec.Equal(but) || spec.shape() != o.shape() {
+		return false
+	}
+	for _, ifc := range spec.Interfaces {
+		if ifc.Machine {
+			return false
+		}
+		was, is := guard{spec, ifc, ifc.Host == ""}, guard{o, ifc, ifc.Host == ""}
+		for _, s := range Families { // a guard knows a few peers by rules
+			before, few := was.anyPortPeers(s)
+			now, fewNow := is.anyPortPeers(s)
+			if few != fewNow || !slices.Equal(before, now) {
+				return false
+			}
+		}
+	}
+	return true
+}

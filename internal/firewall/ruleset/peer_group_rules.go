@@ -1,0 +1,157 @@
+package ruleset
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// permissionSet returns the set for a group's permissions of one direction and form, without elements. There is no
+// such set for FormPeer.
+func (g PeerGroup) permissionSet(d policy.Direction, form policy.Form) *nft.Set {
+	s := &nft.Set{Name: g.Name + "_" + d.String(), Key: nft.Key{nft.InetProto, nft.InetService}, Interval: form != policy.FormPort}
+	switch form {
+	case policy.FormPeer:
+		return nil
+	case policy.FormRange:
+		s.Name += "_ranges"
+	case policy.FormTypes:
+		s.Name, s.Key[1] = s.Name+"_icmp", Family{V6: g.v6()}.icmpKey()[1]
+	}
+	return s
+}
+
+// PermissionSets returns the sets of what the members of a group may do.
+func (g PeerGroup) PermissionSets() (out []*nft.Set) {
+	for _, d := range Directions {
+		for _, form := range peerForms {
+			s := g.permissionSet(d, form)
+			if s == nil || !g.has(d, form) {
+				continue
+			}
+			var keys KeyBuilder
+			for p := range g.permissions(d) {
+				if p.form == form {
+					keys.permission(form, p.protoLo, p.portLo)
+					if s.Interval {
+						keys.permission(form, p.protoHi, p.portHi)
+					}
+				}
+			}
+			s.Members, out = keys.Keys(s.Interval), append(out, s)
+		}
+	}
+	return out
+}
+
+// permission packs protocol . port, or protocol . type.
+func (p *KeyBuilder) permission(form policy.Form, proto uint8, port uint16) {
+	if p.Proto(proto); form == policy.FormTypes {
+		p.Proto(uint8(port))
+	} else {
+		p.Port(port)
+	}
+	p.Done()
+}
+
+// GroupConditions calls do for each group of this family with permissions of a direction and form. The clauses match
+// these permissions, but not the peer. For FormTypes, at.port is the type.
+func (s Family) GroupConditions(groups []PeerGroup, d policy.Direction, form policy.Form, at PairAt, do func(PeerGroup, []nft.Clause)) {
+	for _, g := range groups {
+		if g.v6() != s.V6 || !g.has(d, form) {
+			continue
+		}
+		var conditions []nft.Clause
+		if set := g.permissionSet(d, form); set != nil {
+			conditions = append(conditions, s.known().Key(at.Protocol, at.Port).In(set.Name))
+		}
+		do(g, conditions)
+	}
+}
+
+// groupRules returns the clauses of the rules that match the groups' permissions of a direction and form, each
+// between before and after.
+func (s Family) groupRules(spec Spec, d policy.Direction, form policy.Form, at PairAt, before, after []nft.Clause) (out [][]nft.Clause) {
+	s.GroupConditions(spec.groups, d, form, at, func(g PeerGroup, conditions []nft.Clause) {
+		out = append(out, slices.Concat(before, []nft.Clause{s.Key(at.peer).In(g.Name)}, conditions, after))
+	})
+	return out
+}
+
+// exact returns the clauses of the rules that match an exact permission of a direction. Each begins with given.
+func (s Family) exact(spec Spec, d policy.Direction, at PairAt, given ...nft.Clause) [][]nft.Clause {
+	if !Isolates(spec, d) {
+		return nil
+	}
+	own := append(slices.Clip(given), s.pair(at).In(d.String()+s.Digit()))
+	return append([][]nft.Clause{own}, s.groupRules(spec, d, policy.FormPort, at, given, nil)...)
+}
+
+// anyPort returns the clauses of the rules that match peers allowed on every port. Each ends with undenied.
+func (s Family) anyPort(spec Spec, d policy.Direction, peer Field, undenied []nft.Clause) [][]nft.Clause {
+	own := append([]nft.Clause{s.Key(peer).In(d.String() + s.Digit() + "_any")}, undenied...)
+	return append(s.groupRules(spec, d, policy.FormPeer, PairAt{peer: peer}, nil, undenied), own)
+}
+
+// ranges returns the clauses of the rules that match blocks, and ranges of ports or protocols. Each ends with undenied.
+func (s Family) ranges(spec Spec, d policy.Direction, at PairAt, undenied []nft.Clause) [][]nft.Clause {
+	own := append([]nft.Clause{s.pair(at).In(d.String() + s.Digit() + "_nets")}, undenied...)
+	return append(s.groupRules(spec, d, policy.FormRange, at, nil, undenied), own)
+}
+
+// GroupsIn returns the groups whose sets are in some tables, which may have been read from the kernel.
+func GroupsIn(tables ...*nft.Table) (out []PeerGroup) {
+	for _, t := range tables {
+		for _, s := range t.Sets {
+			if m, compiled := s.Source.(*members); compiled {
+				out = append(out, m.PeerGroup)
+			} else if strings.HasPrefix(s.Name, GroupPrefix) && len(s.Key) == 1 {
+				out = append(out, readGroup(t, s)...)
+			}
+		}
+	}
+	return sortGroups(out)
+}
+
+// readGroup finds the signature that gives a set its name. It returns nothing if the group's permissions were altered.
+func readGroup(t *nft.Table, members *nft.Set) []PeerGroup {
+	v6 := members.Key[0] == nft.IPv6Addr
+	like := PeerGroup{newSignature(v6, nil), members.Name}
+	var choices [2][2][]permission // by direction: what the sets have, or every port
+	for i, d := range Directions {
+		choices[i][1] = []permission{{dir: d, form: policy.FormPeer}}
+		for _, form := range peerForms {
+			if s := like.permissionSet(d, form); s != nil && t.Set(s.Name) != nil {
+				choices[i][0] = append(choices[i][0], readPermissions(t.Set(s.Name), d, form)...)
+			}
+		}
+	}
+	for _, egress := range choices[0] {
+		for _, ingress := range choices[1] {
+			if g := newPeerGroup(newSignature(v6, slices.Concat(egress, ingress))); g.Name == members.Name {
+				return []PeerGroup{g}
+			}
+		}
+	}
+	return nil
+}
+
+func readPermissions(s *nft.Set, d policy.Direction, form policy.Form) (out []permission) {
+	port := func(key string) uint16 {
+		if form == policy.FormTypes {
+			return uint16(key[4])
+		}
+		return uint16(key[4])<<8 | uint16(key[5])
+	}
+	for _, e := range s.Elements() {
+		if e.End == "" {
+			e.End = e.Key
+		}
+		if len(e.Key) == PortKeySize && len(e.End) == PortKeySize {
+			out = append(out, permission{d, form, interval{span{}, e.Key[0], e.End[0], port(e.Key), port(e.End)}})
+		}
+	}
+	return out
+}

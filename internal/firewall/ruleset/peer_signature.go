@@ -1,0 +1,169 @@
+package ruleset
+
+import (
+	"encoding/binary"
+	"iter"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+var Directions = [2]policy.Direction{policy.Egress, policy.Ingress}
+
+// peerForms are the forms that the entries of a single address can have.
+var peerForms = []policy.Form{policy.FormPort, policy.FormPeer, policy.FormRange, policy.FormTypes}
+
+// permission is something that a peer may do in one direction. For ICMP, the ports are types.
+type permission struct {
+	dir      policy.Direction
+	form     policy.Form
+	interval // without addresses; zero for FormPeer
+}
+
+// permissionSize is the length of an encoded permission.
+const permissionSize = 8
+
+func (p permission) appendTo(b []byte) []byte {
+	b = append(b, byte(p.dir), byte(p.form), p.protoLo, p.protoHi)
+	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(b, p.portLo), p.portHi)
+}
+
+// Signature is what a peer may do by entries of its own address: the digit of its family, and its encoded permissions
+// in sorted order. Ranges are disjoint, so the signature can be read back from the kernel's sets.
+type Signature string
+
+func newSignature(v6 bool, list []permission) Signature {
+	return Signature(appendSignature(nil, v6, list))
+}
+
+func appendSignature(b []byte, v6 bool, list []permission) []byte {
+	slices.SortFunc(list, func(a, b permission) int {
+		var x, y [permissionSize]byte
+		return slices.Compare(a.appendTo(x[:0]), b.appendTo(y[:0]))
+	})
+	b = append(b, Family{V6: v6}.Digit()...)
+	for _, p := range slices.Compact(list) {
+		b = p.appendTo(b)
+	}
+	return b
+}
+
+func (s Signature) v6() bool { return strings.HasPrefix(string(s), "6") }
+
+// permissions iterates over those of one direction.
+func (s Signature) permissions(d policy.Direction) iter.Seq[permission] {
+	return func(yield func(permission) bool) {
+		for rest := s[1:]; rest != ""; rest = rest[permissionSize:] {
+			p := permission{policy.Direction(rest[0]), policy.Form(rest[1]), interval{protoLo: rest[2], protoHi: rest[3],
+				portLo: uint16(rest[4])<<8 | uint16(rest[5]), portHi: uint16(rest[6])<<8 | uint16(rest[7])}}
+			if p.dir == d && !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+func (s Signature) has(d policy.Direction, form policy.Form) bool {
+	for p := range s.permissions(d) {
+		if p.form == form {
+			return true
+		}
+	}
+	return false
+}
+
+// intervalCost is roughly the kernel memory of an element of an interval set, in elements of a hash set.
+const intervalCost = 8
+
+// cost is the kernel memory that a peer takes outside a group, in elements of a hash set.
+func (s Signature) cost() (n int) {
+	for _, d := range Directions {
+		for p := range s.permissions(d) {
+			if n++; p.form == policy.FormRange || p.form == policy.FormTypes {
+				n += intervalCost - 1
+			}
+		}
+	}
+	return n
+}
+
+// signer computes the signatures of the peers of a workload. It is not safe for concurrent use.
+type signer struct {
+	allowed [2]policy.List // by direction
+	cursors [2]policy.Cursor
+	denied  [2]named
+
+	list []permission // reused between calls
+	buf  []byte       // likewise
+}
+
+func newSigner(sides []Side) *signer {
+	s := &signer{}
+	for i, side := range sides {
+		s.allowed[i], s.cursors[i], s.denied[i] = side.Allowed.List, side.Allowed.List.Cursor(), newNamed(side.Allowed.Except)
+	}
+	return s
+}
+
+// of returns the signature of a peer, which is valid until the next call.
+func (s *signer) of(a netip.Addr) []byte {
+	s.list = s.list[:0]
+	s.add(0, a)
+	s.add(1, a)
+	s.buf = appendSignature(s.buf[:0], a.Is6(), s.list)
+	return s.buf
+}
+
+// add appends the permissions of a peer in one direction to s.list.
+func (s *signer) add(i int, a netip.Addr) {
+	entries, d := s.cursors[i].At(a), Directions[i]
+	if slices.ContainsFunc(entries, func(e policy.Entry) bool { return e.Form() == policy.FormPeer }) {
+		s.list = append(s.list, permission{dir: d, form: policy.FormPeer})
+		return
+	}
+	var ranges, types []interval
+	for _, e := range entries {
+		switch e.Form() {
+		case policy.FormPort:
+			if !s.denied[i].names(Access{a, e.Protocol, e.Port}) {
+				s.list = append(s.list, permission{d, policy.FormPort, interval{span{}, uint8(e.Protocol), uint8(e.Protocol), e.Port, e.Port}})
+			}
+		case policy.FormRange:
+			ranges = appendInterval(ranges, e)
+		case policy.FormTypes:
+			types = appendInterval(types, e)
+		}
+	}
+	s.addIntervals(d, policy.FormRange, ranges)
+	s.addIntervals(d, policy.FormTypes, types)
+}
+
+func (s *signer) addIntervals(d policy.Direction, form policy.Form, list []interval) {
+	if len(list) > 1 {
+		list = disjoint(list)
+	}
+	for _, b := range list {
+		if form == policy.FormTypes {
+			b.protoLo, b.portHi = uint8(Family{V6: b.lo.Is6()}.ICMP()), min(b.portHi, 255)
+			b.protoHi = b.protoLo
+		}
+		b.span = span{}
+		s.list = append(s.list, permission{d, form, b})
+	}
+}
+
+// eachPeer calls do once with every address of a family that has a signature.
+func (s *signer) eachPeer(v6 bool, do func(netip.Addr)) {
+	counts := func(e policy.Entry) bool { return e.Form() != policy.FormNothing }
+	for i, list := range s.allowed {
+		var last netip.Prefix
+		for e := range list.Of(v6, peerForms...) {
+			if e.Peer != last && e.Peer.IsSingleIP() && (i == 0 || !slices.ContainsFunc(s.cursors[0].At(e.Peer.Addr()), counts)) {
+				do(e.Peer.Addr())
+			}
+			last = e.Peer
+		}
+	}
+}

@@ -1,0 +1,116 @@
+package ruleset
+
+import (
+	"encoding/binary"
+	"net/netip"
+	"slices"
+
+	"go4.org/netipx"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// RecoverSpec gives have, which was read from the kernel, the spec that compiles to the chains of its table inside. It
+// does nothing if neither have nor want denies anything, or if no variant of want's spec matches.
+func RecoverSpec(have *Ruleset, inside *nft.Table, want *Ruleset) {
+	if inside == nil || inside.Foreign != "" || !tableDenies(inside) && want.spec.Sides.Egress.Denied.Len()+want.spec.Sides.Ingress.Denied.Len() == 0 {
+		return
+	}
+	spec := want.spec
+	spec.groups = GroupsIn(inside)
+	spec.Sides.Egress = ReadSide(inside, policy.Egress, want.spec.Sides.Egress)
+	spec.Sides.Ingress = ReadSide(inside, policy.Ingress, want.spec.Sides.Ingress)
+	if nft.SameChains(inside, namespaceTable(spec, nil)) {
+		have.spec = spec
+	}
+}
+
+// tableDenies says whether one of the table's sets is of what is denied and holds something.
+func tableDenies(t *nft.Table) bool {
+	for _, s := range t.Sets {
+		if IsDenySet(s.Name) && len(s.Elements()) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// ReadSide reads a side back from the sets it was made to; like is how it is wanted now, for what no set
+// tells.
+func ReadSide(t *nft.Table, d policy.Direction, like policy.Side) policy.Side {
+	var entries, denied []policy.Entry
+	for _, s := range Families {
+		n := d.String() + s.Digit()
+		for _, suffix := range []string{"", "_any", "_nets", "_icmp"} {
+			entries = append(entries, s.entries(t.Set(n+suffix))...)
+		}
+		for _, suffix := range []string{DenySuffix, denyPeerSuffix, denyNetsSuffix, denyTypeSuffix} {
+			denied = append(denied, s.entries(t.Set(n+suffix))...)
+		}
+	}
+	for _, g := range GroupsIn(t) {
+		for _, member := range (Family{V6: g.v6()}).entries(t.Set(g.Name)) {
+			for p := range g.permissions(d) {
+				e := p.entry()
+				e.Peer = member.Peer
+				entries = append(entries, e)
+			}
+		}
+	}
+	return policy.Side{
+		Isolated: t.Set(d.String()+"4") != nil, // an open side has no set of what it allows
+		Entries:  policy.ListOf(entries...), Denied: policy.ListOf(denied...), Names: like.Names, OnDeny: like.OnDeny,
+	}
+}
+
+// entries are a set's elements as what they were made from. The container may have replaced the set while it had no
+// owner, so one of another type counts as empty.
+func (s Family) entries(set *nft.Set) (out []policy.Entry) {
+	if set == nil || set.Dynamic || !slices.ContainsFunc([]nft.Key{{s.AddrPart()}, s.FlowKey(), s.icmpKey()}, func(k nft.Key) bool { return slices.Equal(k, set.Key) }) {
+		return nil
+	}
+	size := set.Key[0].Padded()
+	add := func(from, to netip.Addr, e policy.Entry) {
+		for _, p := range (span{from, to}).prefixes() {
+			e.Peer = p
+			out = append(out, e)
+		}
+	}
+	for _, e := range set.Elements() {
+		end := e.End
+		if end == "" {
+			end = e.Key
+		}
+		from, okFrom := netip.AddrFromSlice([]byte(e.Key[:min(size, len(e.Key))]))
+		to, okTo := netip.AddrFromSlice([]byte(end[:min(size, len(end))]))
+		if !okFrom || !okTo {
+			continue // an element that is not ours
+		}
+		lo, hi := e.Key[size:], end[size:]
+		switch {
+		case len(set.Key) == 1:
+			add(from, to, policy.Entry{})
+		case len(set.Key) == len(s.icmpKey()):
+			add(from, to, policy.Entry{Protocol: s.ICMP(), Port: uint16(lo[0]), EndPort: uint16(hi[0])})
+		default:
+			add(from, to, interval{span{}, lo[0], hi[0], binary.BigEndian.Uint16([]byte(lo[4:])), binary.BigEndian.Uint16([]byte(hi[4:]))}.entry())
+		}
+	}
+	return out
+}
+
+// entry returns the protocols and ports of an interval, without a peer.
+func (b interval) entry() policy.Entry {
+	switch {
+	case b.protoLo == 0 && b.protoHi == 255:
+		return policy.Entry{}
+	case b.protoLo != b.protoHi:
+		return policy.Entry{Protocol: identity.Protocol(b.protoLo), EndProtocol: identity.Protocol(b.protoHi)}
+	}
+	return policy.Entry{Protocol: identity.Protocol(b.protoLo), Port: b.portLo, EndPort: b.portHi}
+}
+
+// prefixes returns the fewest CIDR blocks that cover the span.
+func (s span) prefixes() []netip.Prefix { return netipx.IPRangeFrom(s.lo, s.hi).Prefixes() }

@@ -1,0 +1,133 @@
+package ruleset
+
+import (
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// The reply sets served and clients record requests, so that responses can pass an isolated side. When one is full,
+// the rules fall back to a less precise record instead of dropping the response. This needs no daemon:
+//
+//	served, clients          peer and ports, for the full timeout
+//	spill_served, _clients   the same key for spillTime; only for UDP in the workload's own chains
+//	ports_served, _clients   only protocol and local port; large enough for every key
+//
+// UDP has the middle step because it has no SYN: an ordinary socket can use a port record to start a flow, whereas
+// TCP needs a hand-made segment.
+//
+// A response that matches a fallback record passes only if policy allows its peer to make the request. Fallback
+// records therefore need no revocation.
+const (
+	SpillPrefix = "spill_"
+
+	spillSize = 131072
+	// spillTime is how long connection tracking waits for a UDP response (nf_conntrack_udp_timeout).
+	spillTime = 30 * time.Second
+	// portsSize covers every TCP, UDP and SCTP port and every echo identifier twice: an expired element counts
+	// until the kernel collects it.
+	portsSize = 2 * 4 << 16
+)
+
+// SpillSet returns the first fallback of a reply set.
+func SpillSet(of *nft.Set) *nft.Set {
+	return &nft.Set{Name: SpillPrefix + of.Name, Key: of.Key, Dynamic: true, Size: spillSize, Timeout: spillTime,
+		Comment: "UDP requests that did not fit in " + of.Name}
+}
+
+// LocalPortsSet returns the last fallback of a reply set.
+func LocalPortsSet(of *nft.Set) *nft.Set {
+	return &nft.Set{Name: nftnames.PortsPrefix + of.Name, Key: nft.Key{nft.InetProto, nft.InetService}, Dynamic: true, Size: portsSize, Timeout: answerTime,
+		Comment: "local ports of requests that did not fit in " + of.Name}
+}
+
+func (s Family) ServedPorts() string { return nftnames.PortsPrefix + "served" + s.Digit() }
+
+// portKey is the key of a ports set.
+func portKey(local Field) Lookup { return Family{}.known().Key(ProtocolField(), local) }
+
+// requestAllowed returns the conditions under which policy allows the request, in direction d, to which a packet
+// responds. It returns nil if all requests are allowed.
+func (s Family) requestAllowed(spec Spec, d policy.Direction) [][]nft.Clause {
+	if spec.Mode != policy.Enforce || !Isolates(spec, d) && spec.denies(d, s.V6) == 0 {
+		return nil
+	}
+	at := s.pairAt(d == policy.Egress, true, "th")
+	return append(s.wide(spec, d, at), s.exact(spec, d, at)...)
+}
+
+// fallbackCheck applies policy to a response that matched a fallback record.
+type fallbackCheck struct {
+	name    string         // of the chain
+	allowed [][]nft.Clause // see requestAllowed
+	pass    nft.Clause
+}
+
+// verdict ends a rule that matches a fallback record.
+func (f fallbackCheck) verdict() nft.Clause {
+	if f.allowed == nil {
+		return f.pass
+	}
+	return JumpTo(f.name)
+}
+
+// chains returns the chain that verdict needs, if any.
+func (f fallbackCheck) chains() []*nft.Chain {
+	if f.allowed == nil {
+		return nil
+	}
+	c := &nft.Chain{Name: f.name}
+	addEach(f.allowed, f.pass, c.Add)
+	return []*nft.Chain{c}
+}
+
+func (w chainBuilder) fallback() fallbackCheck {
+	return fallbackCheck{w.name("_fallback"), w.known().requestAllowed(w.spec, w.opposite().dir), Accept()}
+}
+
+// fallback is the check for one of the guard's chains.
+func (g guard) fallback(s Family, chain string, pass nft.Clause) fallbackCheck {
+	return fallbackCheck{chain + "_fallback", s.requestAllowed(g.spec, policy.Ingress), pass}
+}
+
+// udpFallbackRules accept responses to UDP requests that did not fit in the reply set.
+func (w chainBuilder) udpFallbackRules(add func(string, ...nft.Clause)) {
+	k, set := w.responseKey("udp")
+	add("", udp(), k.In(SpillPrefix+set), w.fallback().verdict())
+	add("", udp(), portKey(Port(w.out(), "udp")).In(nftnames.PortsPrefix+set), w.fallback().verdict())
+}
+
+// spillChain records a UDP request that did not fit in the reply set.
+func (w chainBuilder) spillChain() *nft.Chain {
+	c := &nft.Chain{Name: w.name("_spill")}
+	k, set := w.requestKey("th")
+	c.Add("", k.Refresh(SpillPrefix+set, 0))
+	c.Add("", k.NotIn(SpillPrefix+set), portKey(Port(w.out(), "th")).Refresh(nftnames.PortsPrefix+set, 0))
+	return c
+}
+
+// rememberTCP records an incoming connection and accepts every segment but its SYN. A SYN is recorded briefly and
+// a later segment for long, so that scans do not fill the set.
+//
+// Only a SYN creates a record. Otherwise a server could keep a revoked outgoing connection alive, if the workload
+// has no socket for it that could be closed. The exception is a port that overflowed: its connections move to the
+// reply set as soon as they fit, so that the port's record can expire.
+func (s Family) rememberTCP(add func(string, ...nft.Clause), k Lookup) {
+	served, local := "served"+s.Digit(), portKey(Port(false, "tcp"))
+	add("", tcpLater(), k.In(served), k.Refresh(served, ReplyAllowedTime), Accept())
+	add("", tcpLater(), local.NotIn(s.ServedPorts()), Accept())
+	add("", tcpLater(), k.Refresh(served, ReplyAllowedTime), Accept())
+	add("", tcpLater(), local.Refresh(s.ServedPorts(), ReplyAllowedTime), Accept())
+	add("", TCPOpens(), k.addTo(served, SynTime))
+	add("", TCPOpens(), k.NotIn(served), local.addTo(s.ServedPorts(), SynTime))
+}
+
+// rememberSCTP records an incoming SCTP packet.
+func (s Family) rememberSCTP(add func(string, ...nft.Clause), k Lookup) {
+	served, sctp := "served"+s.Digit(), L4(identity.SCTP, "")
+	add("", sctp, k.Refresh(served, ReplyAllowedTime))
+	add("", sctp, k.NotIn(served), portKey(Port(false, "sctp")).Refresh(s.ServedPorts(), ReplyAllowedTime))
+}

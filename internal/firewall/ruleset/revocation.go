@@ -1,0 +1,114 @@
+package ruleset
+
+import (
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Revocation is which rights changes take away: mostly exact keys or all ports, of one peer. What may stand on them is
+// then looked for, and not everything that there is: the kernel walks all of its tables for that.
+type Revocation struct {
+	All             bool // something else goes, or nobody knows what
+	Egress, Ingress []Access
+}
+
+// fewRights is how many elements of a set are looked for one by one.
+const fewRights = 32
+
+// RevokedBy tells what changes take away: anything but new elements, unless of what is denied.
+func RevokedBy(changes []nft.Change) (r Revocation) {
+	for _, c := range changes {
+		switch {
+		case c.Op == nft.AddSet, c.Op == nft.AddCounter:
+		case c.Op != nft.AddElements && c.Op != nft.DeleteElements:
+			r.All = true
+		case IsDenySet(c.Name) != (c.Op == nft.AddElements):
+		case strings.HasPrefix(c.Name, policy.Egress.String()), strings.HasPrefix(c.Name, policy.Ingress.String()), strings.HasPrefix(c.Name, GroupPrefix):
+			r.take(c)
+		}
+	}
+	return r
+}
+
+func (r *Revocation) take(c nft.Change) {
+	if len(c.Elements) > fewRights || slices.Contains(c.Elements, nft.Catchall) {
+		r.All = true
+		return
+	}
+	known := false
+	for i, into := range []*[]Access{&r.Egress, &r.Ingress} {
+		for k := range changedRights(c, Directions[i]) {
+			if known = true; !slices.Contains(*into, k) { // the guards hold the same
+				*into = append(*into, k)
+			}
+		}
+	}
+	r.All = r.All || !known || len(r.Egress)+len(r.Ingress) > 4*fewRights
+}
+
+// changedRights iterates over the rights of a direction that the elements of a change stand for, if its set has
+// single peers. A right without a protocol stands for all of its peer.
+func changedRights(c nft.Change, d policy.Direction) iter.Seq[Access] {
+	return func(yield func(Access) bool) {
+		if len(c.Elements) == 0 || c.Set.Interval || nft.FilledAtRuntime(c.Set) {
+			return
+		}
+		group, grouped := c.Set.Source.(*members)
+		if !grouped && !strings.HasPrefix(c.Name, d.String()) {
+			return
+		}
+		for _, e := range c.Elements {
+			rights := []Access{ReadAccess(c.Set, e)}
+			if grouped {
+				rights = group.rights(d, rights[0].Peer)
+			}
+			for _, k := range rights {
+				if !yield(k) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// RemovedKeys iterates over the exact keys of a direction that a change removes from what is allowed.
+func RemovedKeys(c nft.Change, d policy.Direction) iter.Seq[Access] {
+	return func(yield func(Access) bool) {
+		if c.Op != nft.DeleteElements || IsDenySet(c.Name) {
+			return
+		}
+		for k := range changedRights(c, d) {
+			if !k.WholePeer() && !yield(k) {
+				return
+			}
+		}
+	}
+}
+
+func (k Access) WholePeer() bool { return k.Proto == identity.AnyProtocol }
+
+// Includes reports whether the right is about a protocol.
+func (k Access) Includes(proto identity.Protocol) bool { return k.Proto == proto || k.WholePeer() }
+
+func (r Revocation) Any() bool { return r.All || len(r.Egress)+len(r.Ingress) > 0 }
+
+// Affects says whether a right of some protocol goes, in either direction.
+func (r Revocation) Affects(proto identity.Protocol) bool {
+	is := func(k Access) bool { return k.Includes(proto) }
+	return r.All || slices.ContainsFunc(r.Egress, is) || slices.ContainsFunc(r.Ingress, is)
+}
+
+// Element is a right as a key of peer . protocol . port.
+func (k Access) Element() nft.Element {
+	var p KeyBuilder
+	p.Addr(k.Peer)
+	p.Proto(uint8(k.Proto))
+	p.Port(k.Port)
+	p.Done()
+	return p.Keys(false)[0]
+}

@@ -1,0 +1,241 @@
+package ruleset
+
+import (
+	"net/netip"
+	"slices"
+	"sync"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Entries is what one direction's sets are made from, when somebody asks: a ruleset that takes the place
+// of another asks only for what differs, and lists that share most of what they hold tell that at once.
+type Entries struct {
+	List   policy.List
+	Except policy.List // denied: what is exact in list and lies in here is left out
+
+	Dir      policy.Direction
+	grouping *grouping // what its groups stand for is left out too
+}
+
+// source says which part of it a set holds.
+type source struct {
+	*Entries
+	site  Family
+	forms []policy.Form
+
+	once   sync.Once
+	ranges []nft.Element // of an interval set, once somebody has asked
+}
+
+// What each of the four sets of a direction holds.
+var (
+	holdsPorts  = []policy.Form{policy.FormPort}
+	holdsPeers  = []policy.Form{policy.FormPeer}
+	holdsBlocks = []policy.Form{policy.FormBlock, policy.FormRange}
+	holdsTypes  = []policy.Form{policy.FormTypes}
+)
+
+func (s Family) from(w *Entries, forms []policy.Form) *source {
+	return &source{Entries: w, site: s, forms: forms}
+}
+
+// exact says that each entry is one element, whatever the others are.
+func (f *source) exact() bool { return f.forms[0] == policy.FormPort || f.forms[0] == policy.FormPeer }
+
+func (f *source) Elements() []nft.Element {
+	if f.exact() {
+		return f.keys()
+	}
+	f.once.Do(func() { f.ranges = f.intervals() })
+	return f.ranges
+}
+
+// keys makes all elements of a set of exact keys.
+func (f *source) keys() []nft.Element {
+	var p KeyBuilder
+	if n := f.List.Has(f.site.V6, f.forms[0]); f.grouping == nil { // otherwise most entries are omitted
+		p = KeyBuilder{make([]byte, 0, n*f.site.FlowKey().Size()), make([]int, 0, n)}
+	}
+	omitted := f.omitted()
+	for e := range f.List.Of(f.site.V6, f.forms...) {
+		if !omitted(e) {
+			p.Entry(e)
+		}
+	}
+	return p.Keys(false)
+}
+
+// omitted returns a function that reports whether an entry is left out: it is in a group, or it is a denied port.
+func (f *source) omitted() func(policy.Entry) bool {
+	grouped := f.grouping.holder(f.Dir)
+	if f.forms[0] != policy.FormPort {
+		return grouped
+	}
+	denied := newNamed(f.Except)
+	return func(e policy.Entry) bool {
+		return grouped(e) || denied.names(Access{e.Peer.Addr(), e.Protocol, e.Port})
+	}
+}
+
+// Entry packs the key of an exact one.
+func (p *KeyBuilder) Entry(e policy.Entry) {
+	p.Addr(e.Peer.Addr())
+	if e.Protocol != identity.AnyProtocol {
+		p.Proto(uint8(e.Protocol))
+		p.Port(e.Port)
+	}
+	p.Done()
+}
+
+// intervals makes all elements of an interval set.
+func (f *source) intervals() []nft.Element {
+	var intervals []interval
+	types, grouped := f.forms[0] == policy.FormTypes, f.omitted()
+	for e := range f.List.Of(f.site.V6, f.forms...) {
+		if !grouped(e) {
+			intervals = appendInterval(intervals, e)
+		}
+	}
+	var p KeyBuilder
+	for _, b := range disjoint(intervals) {
+		if p.Addr(b.lo); types {
+			p.Proto(uint8(b.portLo))
+		} else {
+			p.Proto(b.protoLo)
+			p.Port(b.portLo)
+		}
+		p.Done()
+		if p.Addr(b.hi); types {
+			p.Proto(uint8(min(b.portHi, 255)))
+		} else {
+			p.Proto(b.protoHi)
+			p.Port(b.portHi)
+		}
+		p.Done()
+	}
+	return p.Keys(true)
+}
+
+// appendInterval appends what an entry that is not exact covers.
+func appendInterval(list []interval, e policy.Entry) []interval {
+	switch types := e.Form() == policy.FormTypes; {
+	case types && e.Port <= 255:
+		return append(list, icmpInterval(e))
+	case types:
+		return list
+	case e.EndProtocol != 0:
+		b := intervalOf(e.Peer, identity.AnyProtocol, 0, 65535)
+		b.protoLo, b.protoHi = uint8(e.Protocol), uint8(e.EndProtocol)
+		return append(list, b)
+	}
+	return append(list, intervalOf(e.Peer, e.Protocol, e.Port, e.EndPort))
+}
+
+// difference is in what two of them differ.
+type difference struct {
+	list, but []policy.Entry
+}
+
+func newDifference(have, want *Entries) *difference {
+	differ := func(a, b policy.List) []policy.Entry {
+		gone, come := a.Diff(b)
+		return append(gone, come...)
+	}
+	return &difference{differ(have.List, want.List), differ(have.Except, want.Except)}
+}
+
+// differenceOf is newDifference, computed once for each diff.
+func differenceOf(have, want *Entries, memo map[any]any) *difference {
+	key := [2]*Entries{have, want}
+	d, known := memo[key].(*difference)
+	if !known {
+		d = newDifference(have, want)
+		memo[key] = d
+	}
+	return d
+}
+
+// overlapped returns the entries of both lists that lie within a denial that differs.
+func (d *difference) overlapped(have, want *Entries) (out []policy.Entry) {
+	for _, e := range d.but {
+		out = slices.AppendSeq(slices.AppendSeq(out, have.List.Within(e.Peer)), want.List.Within(e.Peer))
+	}
+	return out
+}
+
+// about reports whether an entry belongs in this set.
+func (f *source) about(e policy.Entry) bool {
+	return e.Peer.Addr().Is6() == f.site.V6 && slices.Contains(f.forms, e.Form())
+}
+
+// diff tells what to take out of a set of exact keys and what to put in, given the entries that may be in only one.
+func (f *source) diff(want *source, some []policy.Entry) (del, add []nft.Element) {
+	if !slices.ContainsFunc(some, f.about) {
+		return nil, nil
+	}
+	var gone, come KeyBuilder
+	butHave, butWant := f.omitted(), want.omitted()
+	for _, e := range some {
+		if !f.about(e) {
+			continue
+		}
+		switch was, is := f.has(e, butHave), want.has(e, butWant); {
+		case was && !is:
+			gone.Entry(e)
+		case is && !was:
+			come.Entry(e)
+		}
+	}
+	return gone.Keys(false), come.Keys(false)
+}
+
+// has says whether the key of an exact entry is an element, whatever its rule is called.
+func (f *source) has(e policy.Entry, omitted func(policy.Entry) bool) bool {
+	return slices.ContainsFunc(f.List.At(e.Peer.Addr()), func(o policy.Entry) bool {
+		o.Rule = e.Rule
+		return o == e
+	}) && !omitted(e)
+}
+
+// Changes implements nft.ElementSource. The sets of one direction share the difference of their entries.
+func (f *source) Changes(to nft.ElementSource, memo map[any]any) (del, add []nft.Element) {
+	want := to.(*source)
+	switch {
+	case f.List.Len()+want.List.Len() == 0:
+		return nil, nil
+	case !f.grouping.sameGroups(want.grouping):
+		return nft.DiffElements(f.Elements(), want.Elements())
+	}
+	d := differenceOf(f.Entries, want.Entries, memo)
+	switch {
+	case f.exact() && f.grouping == nil:
+		return f.diff(want, slices.Concat(d.list, d.overlapped(f.Entries, want.Entries)))
+	case f.exact():
+		var some []policy.Entry
+		for _, a := range f.grouping.changedPeers(want.grouping, memo) {
+			some = append(append(some, f.List.At(a)...), want.List.At(a)...)
+		}
+		return f.diff(want, some)
+	case f.intervalsDiffer(want, d, memo):
+		return nft.DiffElements(f.Elements(), want.Elements())
+	}
+	return nil, nil
+}
+
+// intervalsDiffer reports whether an interval set may change. Peers that only enter or leave groups do not change it.
+func (f *source) intervalsDiffer(want *source, d *difference, memo map[any]any) bool {
+	if slices.ContainsFunc(d.list, func(e policy.Entry) bool { return f.about(e) && (f.grouping == nil || !e.Peer.IsSingleIP()) }) {
+		return true
+	}
+	return f.grouping != nil && slices.ContainsFunc(f.grouping.changedPeers(want.grouping, memo), func(a netip.Addr) bool {
+		return f.hasPeer(a) || want.hasPeer(a)
+	})
+}
+
+// hasPeer reports whether the set stands for an entry of a single address.
+func (f *source) hasPeer(a netip.Addr) bool {
+	return slices.ContainsFunc(f.List.At(a), func(e policy.Entry) bool { return f.about(e) && !f.omitted()(e) })
+}

@@ -1,0 +1,156 @@
+package ruleset
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// PortKeySize is the length of protocol . port, with which the keys of served and its fallbacks end.
+const PortKeySize = 8
+
+// KeyBuilder collects keys in one buffer, so that ten thousand of them cost a few allocations.
+type KeyBuilder struct {
+	Buf  []byte
+	ends []int
+}
+
+func (p *KeyBuilder) Addr(a netip.Addr) {
+	if a.Is4() {
+		b := a.As4()
+		p.Buf = append(p.Buf, b[:]...)
+		return
+	}
+	b := a.As16()
+	p.Buf = append(p.Buf, b[:]...)
+}
+
+func (p *KeyBuilder) Proto(n uint8) { p.Buf = append(p.Buf, n, 0, 0, 0) }
+
+func (p *KeyBuilder) Port(n uint16) { p.Buf = append(p.Buf, byte(n>>8), byte(n), 0, 0) }
+
+func (p *KeyBuilder) Done() { p.ends = append(p.ends, len(p.Buf)) }
+
+// Keys cuts the buffer and sorts: exact keys, or pairs of first and last for intervals.
+func (p *KeyBuilder) Keys(interval bool) []nft.Element {
+	all, at := string(p.Buf), 0
+	if len(p.ends) == 0 {
+		return nil
+	}
+	out := make([]nft.Element, 0, len(p.ends))
+	for i := 0; i < len(p.ends); i++ {
+		e := nft.Element{Key: all[at:p.ends[i]]}
+		at = p.ends[i]
+		if interval {
+			i++
+			e.End = all[at:p.ends[i]]
+			at = p.ends[i]
+		}
+		out = append(out, e)
+	}
+	// Entries come sorted, so that there is mostly nothing to do.
+	if !slices.IsSortedFunc(out, nft.Element.Compare) {
+		nft.SortElements(out)
+	}
+	return slices.Compact(out)
+}
+
+// hasBlocks says whether a list puts anything in the interval set of a family.
+func (s Family) hasBlocks(l policy.List) bool {
+	return l.Has(s.V6, policy.FormBlock)+l.Has(s.V6, policy.FormRange) > 0
+}
+
+// icmpInterval is an ICMP entry as an interval: its types are the ports, 0 to 65535 for all of them.
+func icmpInterval(e policy.Entry) interval {
+	b := interval{span: span{e.Peer.Masked().Addr(), nft.LastOf(e.Peer)}, protoLo: 1, protoHi: 1, portLo: e.Port, portHi: e.EndPort}
+	if b.portLo == 0 && b.portHi >= 255 {
+		b.portHi = 65535
+	}
+	return b
+}
+
+// Timeouts of what the sets remember.
+const (
+	deniedTime   = nftnames.DeniedTimeout * time.Second
+	answerTime   = nftnames.UDPTimeout * time.Second
+	udpCacheTime = nftnames.UDPCacheTimeout * time.Second
+	// SynTime bounds how long a TCP SYN is remembered that no other segment follows, replyAllowedTime how
+	// long a connection may be silent and still be answered by a server that may open none itself.
+	SynTime          = time.Minute
+	ReplyAllowedTime = 24 * time.Hour
+)
+
+func (s Family) AddrPart() nft.Part {
+	if s.V6 {
+		return nft.IPv6Addr
+	}
+	return nft.IPv4Addr
+}
+
+// FlowKey is peer . protocol . port.
+func (s Family) FlowKey() nft.Key { return nft.Key{s.AddrPart(), nft.InetProto, nft.InetService} }
+
+func (s Family) icmpKey() nft.Key {
+	if s.V6 {
+		return nft.Key{nft.IPv6Addr, nft.ICMPv6Type}
+	}
+	return nft.Key{nft.IPv4Addr, nft.ICMPType}
+}
+
+// judged gives the static sets of a family: what both sides allow and deny.
+func (s Family) judged(spec Spec, sides []Side) []*nft.Set {
+	var out []*nft.Set
+	for _, side := range sides {
+		out = append(out, s.AllowSets(side.Dir, side.Allowed)...)
+		if has := spec.denies(side.Dir, s.V6); has != 0 {
+			out = append(out, s.DenySets(side.Dir, has, side.Denied)...)
+		}
+	}
+	if AllowsNames(spec) {
+		out = append(out, s.nameSets()...)
+	}
+	return out
+}
+
+// AllowSets gives the sets of what a direction allows.
+func (s Family) AllowSets(d policy.Direction, w *Entries) []*nft.Set {
+	n := d.String() + s.Digit()
+	return []*nft.Set{
+		{Name: n, Key: s.FlowKey(), Source: s.from(w, holdsPorts)},
+		{Name: n + "_any", Key: nft.Key{s.AddrPart()}, Source: s.from(w, holdsPeers), Comment: "every protocol and port"},
+		{Name: n + "_nets", Key: s.FlowKey(), Interval: true, Source: s.from(w, holdsBlocks)},
+		{Name: n + "_icmp", Key: s.icmpKey(), Interval: true, Source: s.from(w, holdsTypes)},
+	}
+}
+
+// replyAllowed remembers (peer, protocol, own port) of what came in, for the answers to it.
+func (s Family) replyAllowed() *nft.Set {
+	return &nft.Set{Name: "served" + s.Digit(), Key: s.FlowKey(), Dynamic: true, Size: nftnames.ReplyAllowedSize, Timeout: answerTime,
+		Comment: "peer . protocol . own port: may be answered"}
+}
+
+// DynamicSets gives the dynamic sets of a namespace and family.
+func (s Family) DynamicSets() []*nft.Set {
+	var out []*nft.Set
+	for _, d := range []policy.Direction{policy.Egress, policy.Ingress} {
+		family := 4
+		if s.V6 {
+			family = 6
+		}
+		out = append(out,
+			&nft.Set{Name: nftnames.SeenSet(d, family), Key: s.FlowKey(), Dynamic: true, Size: nftnames.SeenSize, Timeout: nftnames.SeenTime, Counted: true},
+			&nft.Set{Name: nftnames.DeniedSet(d, family), Key: s.FlowKey(), Dynamic: true, Size: nftnames.DeniedSize, Timeout: deniedTime, Counted: true})
+	}
+	served := s.replyAllowed()
+	clients := &nft.Set{Name: "clients" + s.Digit(), Key: nft.Key{s.AddrPart(), nft.InetService, nft.InetService}, Dynamic: true, Size: nftnames.UDPPendingSize,
+		Timeout: answerTime, Comment: "peer . peer's port . own port: may answer"}
+	return append(out, served, SpillSet(served), LocalPortsSet(served), clients, SpillSet(clients), LocalPortsSet(clients),
+		&nft.Set{Name: UDPCacheOut + s.Digit(), Key: nft.Key{s.AddrPart(), nft.InetService, nft.InetService}, Dynamic: true, Size: nftnames.UDPCacheSize,
+			Timeout: udpCacheTime, Comment: "peer . peer's port . own port: datagrams that were let out"},
+		&nft.Set{Name: UDPCacheIn + s.Digit(), Key: nft.Key{s.AddrPart(), nft.InetService}, Dynamic: true, Size: nftnames.UDPCacheSize,
+			Timeout: udpCacheTime, Comment: "peer . own port: datagrams that were let in"})
+}

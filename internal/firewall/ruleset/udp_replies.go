@@ -1,0 +1,93 @@
+package ruleset
+
+import (
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+)
+
+// answerRules lets answers through. A server's answer needs no memory where the set that allows the
+// question names its port; where it allows every port, the question must have been seen. A client
+// gets answers to what it sent.
+func (w chainBuilder) answerRules(add func(string, ...nft.Clause)) {
+	later := sctpLater("")
+	if w.out() {
+		addEach(w.exactResponses("udp", udp()), Accept(), add)
+		add("", udp(), w.answers("udp").In("served"+w.Digit()), Accept())
+	} else {
+		add("", udp(), w.flow("udp").In("clients"+w.Digit()), Accept())
+	}
+	if w.spec.newConnectionsOnly(w.dir) {
+		add("not INIT: judged when opened", sctpLater("meta l4proto sctp @th,96,8 != 0x1"), Accept())
+		return
+	}
+	later.Text = "@th,96,8 != 0x1"
+	addEach(w.exactResponses("sctp", later), Accept(), add)
+	if w.out() {
+		add("", later, w.answers("sctp").In("served"+w.Digit()), Accept())
+		add("", later, portKey(Port(true, "sctp")).In(w.ServedPorts()), w.fallback().verdict())
+	}
+}
+
+// Names of the sets of datagrams that were let through a moment ago, without the family.
+const (
+	UDPCacheOut = "recent_out"
+	UDPCacheIn  = "recent_in"
+)
+
+func (w chainBuilder) udpCache() string {
+	if w.out() {
+		return UDPCacheOut + w.Digit()
+	}
+	return UDPCacheIn + w.Digit()
+}
+
+// clientPorts is where the ports begin that Linux gives to clients (net.ipv4.ip_local_port_range).
+const clientPorts = 1 << 15
+
+// udpCacheRules let datagrams through that were judged a moment ago, and answers to them, after one look.
+// They are on the way of most datagrams, and stand first: what is in these sets was let through by
+// the present rules, see [Namespace.forget]. The port only tells which set to ask first. What is in
+// none is judged, and puts itself there.
+func (w chainBuilder) udpCacheRules(add func(string, ...nft.Clause)) {
+	if w.out() {
+		add("answer", toClient(), w.Key(w.peer(), Port(true, "udp")).In(w.opposite().udpCache()), Accept())
+		add("asked before", udp(), w.flow("udp").In(w.udpCache()), Accept())
+		return
+	}
+	add("answer", toClient(), w.flow("udp").In("clients"+w.Digit()), Accept())
+	add("asked before", udp(), w.Key(w.peer(), Port(false, "udp")).In(w.udpCache()), Accept())
+}
+
+// requestKey returns the key and the reply set that record a UDP request of this direction.
+func (w chainBuilder) requestKey(proto string) (k Lookup, set string) {
+	if w.out() {
+		return w.flow(proto), "clients" + w.Digit()
+	}
+	return w.asks(proto), "served" + w.Digit()
+}
+
+// responseKey returns the key and the reply set in which a UDP response of this direction finds its request.
+func (w chainBuilder) responseKey(proto string) (k Lookup, set string) {
+	if w.out() {
+		return w.answers(proto), "served" + w.Digit()
+	}
+	return w.flow(proto), "clients" + w.Digit()
+}
+
+// expectAnswer records a request, in every mode, so that no response is lost when the mode changes. It ends the
+// rule if the reply set is full.
+func (w chainBuilder) expectAnswer(proto string) nft.Clause {
+	k, set := w.requestKey(proto)
+	return k.Refresh(set, 0)
+}
+
+// replyChain separates first requests from responses, which are not new connections.
+func (w chainBuilder) replyChain() *nft.Chain {
+	c := &nft.Chain{Name: w.name("_reply")}
+	k, set := w.responseKey("th")
+	c.Add("answers open no connection", k.In(set), Accept())
+	w.udpFallbackRules(c.Add)
+	c.Add("", w.expectAnswer("th"), GoTo(w.name("_new")))
+	c.Add("", JumpTo(w.name("_spill")))
+	c.Add("", GoTo(w.name("_new")))
+	return c
+}

@@ -1,0 +1,135 @@
+package trace
+
+import (
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/watch"
+)
+
+// What the kernel tells of a packet that is traced.
+// Source: enum nft_trace_attributes and nft_trace_types in uapi/linux/netfilter/nf_tables.h.
+const (
+	nftMsgTrace = 17
+
+	nftaTraceTable         = 1
+	nftaTraceChain         = 2
+	nftaTraceHandle        = 3
+	nftaTraceType          = 4
+	nftaTraceVerdict       = 5
+	nftaTraceID            = 6
+	nftaTraceNetworkHeader = 8
+	nftaTracePolicy        = 16
+
+	traceByPolicy = 1 // the chain's policy decided
+	traceByRule   = 3
+)
+
+// traceEvent is one rule, or a chain's policy, that the probe met.
+type traceEvent struct {
+	stage Stage
+	table string // family and name
+	chain string
+	rule  nft.Rule // zero for a policy, and for rules of others
+	ours  bool     // a table that we judge by
+	drop  bool
+	dest  netip.Addr // of the packet; only the first event of a base chain has it
+}
+
+// read takes what was told since the last time. Packets that are not the probe are left out: others may
+// trace as well.
+func (p *tracePart) read() ([]traceEvent, error) {
+	var out []traceEvent
+	err := p.capture.Receive(func(m netlink.Message) bool {
+		if m.Kind == unix.NFNL_SUBSYS_NFTABLES<<8|nftMsgTrace && len(m.Body) >= nft.GenSize {
+			if e, ok := p.event(nft.Family(m.Body[0]), m.Body[nft.GenSize:]); ok {
+				out = append(out, e)
+			}
+		}
+		return true
+	})
+	return out, err
+}
+
+// event reads one message. In a foreign table the packet is where it was last.
+func (p *tracePart) event(family nft.Family, body []byte) (e traceEvent, ok bool) {
+	var kind, id uint32
+	var handle uint64
+	verdict, policy := int32(1), int32(1)
+	for at, v := range netlink.Attributes(body) {
+		switch at {
+		case nftaTraceTable:
+			e.table = watch.FamilyName(byte(family)) + " " + netlink.Text(v)
+		case nftaTraceChain:
+			e.chain = netlink.Text(v)
+		case nftaTraceHandle:
+			handle = nft.BE64(v)
+		case nftaTraceType:
+			kind = nft.BE32(v)
+		case nftaTraceID:
+			id = nft.BE32(v)
+		case nftaTraceNetworkHeader:
+			e.dest = destination(v)
+		case nftaTracePolicy:
+			policy = int32(nft.BE32(v))
+		case nftaTraceVerdict:
+			for at, v := range netlink.Attributes(v) {
+				if at == unix.NFTA_VERDICT_CODE {
+					verdict = int32(nft.BE32(v))
+				}
+			}
+		}
+	}
+	stage, ours := p.stages[e.table]
+	if p.at == nft.AtNode && ours && (e.chain == ruleset.FromChain || e.chain == ruleset.ToChain) {
+		return e, false // these chains see the packets of all interfaces
+	}
+	last, known := p.known[id]
+	if mine, is := p.stages[e.table+" "+e.chain]; is && kind == traceByRule {
+		stage, known = mine, true // the rule that turned tracing on
+	} else if !ours && p.at == nft.AtNode {
+		stage = onNode
+	} else if !ours {
+		stage = last
+	}
+	if !known {
+		return e, false
+	}
+	p.known[id] = stage
+	e.stage, e.ours = stage, ours
+	e.drop = kind == traceByRule && verdict == 0 || kind == traceByPolicy && policy == 0 // NF_DROP
+	e.rule = p.rule(e.table, e.chain, handle)
+	return e, true
+}
+
+// destination reads the destination address of an IP header.
+func destination(header []byte) netip.Addr {
+	switch {
+	case len(header) >= 20 && header[0]>>4 == 4:
+		return netip.AddrFrom4([4]byte(header[16:]))
+	case len(header) >= 40 && header[0]>>4 == 6:
+		return netip.AddrFrom16([16]byte(header[24:]))
+	}
+	return netip.Addr{}
+}
+
+// rule finds a rule of ours by its number.
+func (p *tracePart) rule(table, chain string, handle uint64) nft.Rule {
+	for i, h := range p.handles[table+" "+chain] {
+		if h != handle {
+			continue
+		}
+		for _, t := range p.judging {
+			if t.Family.String()+" "+t.Name == table {
+				if c := t.Chain(chain); c != nil && i < len(c.Rules) {
+					return *c.Rules[i]
+				}
+			}
+		}
+	}
+	return nft.Rule{}
+}

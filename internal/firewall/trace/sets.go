@@ -1,0 +1,105 @@
+package trace
+
+import (
+	"errors"
+	"net/netip"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// rememberSets notes what the sets of seen and denied connections hold of the probe's pair. restore takes out
+// what the probe alone put there, so that the next connection of the pair is told as if the probe had
+// never been.
+func (t *Trace) rememberSets() (restore func() error, err error) {
+	var undo []func() error
+	for i, w := range []*Workload{t.from, t.to} {
+		if w == nil {
+			continue
+		}
+		d, peer := policy.Egress, t.probe.Server
+		if i == 1 {
+			d, peer = policy.Ingress, t.probe.Client
+		}
+		at := ruleset.Family{V6: peer.Is6()}
+		if t.probe.Protocol == identity.UDP && d == policy.Ingress {
+			// The probe is to be judged, not taken for one more of those that were.
+			var p ruleset.KeyBuilder
+			p.Addr(peer)
+			p.Port(t.probe.Port)
+			p.Done()
+			if err := w.drop(&nft.Set{Name: ruleset.UDPCacheIn + at.Digit(), Key: nft.Key{at.AddrPart(), nft.InetService}}, p.Keys(false)[0]); err != nil {
+				return nil, err
+			}
+		}
+		for _, s := range probeSets(at, d) {
+			e := t.probeElement(peer)
+			there, err := w.holds(s, e)
+			if err != nil {
+				return nil, err
+			}
+			if !there {
+				undo = append(undo, func() error { return w.drop(s, e) })
+			}
+		}
+	}
+	return func() error {
+		var err error
+		for _, f := range undo {
+			err = errors.Join(err, f())
+		}
+		return err
+	}, nil
+}
+
+// probeSets are the sets that decide what is news: see SeenSet.
+func probeSets(s ruleset.Family, d policy.Direction) []*nft.Set {
+	family := 4
+	if s.V6 {
+		family = 6
+	}
+	return []*nft.Set{{Name: nftnames.SeenSet(d, family), Key: s.FlowKey()}, {Name: nftnames.DeniedSet(d, family), Key: s.FlowKey()}}
+}
+
+// probeElement is the probe as an element of them.
+func (t *Trace) probeElement(peer netip.Addr) nft.Element {
+	var p ruleset.KeyBuilder
+	p.Addr(peer)
+	p.Proto(uint8(t.probe.Protocol))
+	if t.probe.Protocol.IsICMP() {
+		request, _ := ruleset.Family{V6: peer.Is6()}.EchoTypes()
+		p.Port(uint16(request) << 8)
+	} else {
+		p.Port(t.probe.Port)
+	}
+	p.Done()
+	return p.Keys(false)[0]
+}
+
+// holds says whether a set of the namespace's own table has an element.
+func (w *Workload) holds(s *nft.Set, e nft.Element) (there bool, err error) {
+	err = w.Use(nft.InWorkload, func(sock *nft.Socket, _ *os.File) (err error) {
+		there, err = sock.HasElement(w.Own, s.Name, e)
+		return err
+	})
+	return there, err
+}
+
+// drop takes an element out of a set of the namespace's own table, if it is there.
+func (w *Workload) drop(s *nft.Set, e nft.Element) error {
+	err := w.Use(nft.InWorkload, func(sock *nft.Socket, _ *os.File) error {
+		b := nft.NewBatch()
+		nft.EncodeChange(nft.Change{Op: nft.DeleteElements, Table: w.Own, Name: s.Name, Set: s, Elements: []nft.Element{e}}, b, 0)
+		return sock.Commit(b)
+	})
+	if errors.Is(err, unix.ENOENT) {
+		return nil
+	}
+	return err
+}
