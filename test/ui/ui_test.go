@@ -270,7 +270,7 @@ func TestMap(t *testing.T) {
 
 	act("namespace mode and the emergency switch", func(t *testing.T) {
 		all := func(mode string) string {
-			return `[...document.querySelectorAll(".card.service .mode")].every(m => m.innerText.endsWith("` + mode + ` mode"))`
+			return `[...document.querySelectorAll(".card.service .step")].every(m => m.dataset.mode === "` + mode + `")`
 		}
 		b.click("Mode…")
 		b.click("alert")

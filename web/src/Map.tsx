@@ -2,8 +2,10 @@
 
 import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { badges } from './cardSize';
 import { clusterNodes, outside, type Card, type Group, type Line, type Picture, type State } from './model';
 import { Places, type Place, type Scene } from './places';
+import { steps } from './step';
 import { count, port, short, show } from './text';
 import { wirePath, type Path } from './wire';
 
@@ -126,8 +128,6 @@ function GroupBox({ group: g, place, onFold, onNamespace }: { group: Group; plac
   );
 }
 
-const modeSigns: Record<string, string> = { learn: '○', alert: '◐', enforce: '●', mixed: '◌' };
-
 interface CardProps {
   card: Card;
   place: Place;
@@ -139,14 +139,16 @@ interface CardProps {
 }
 
 function CardButton({ card: c, place, alerts, breaks, selected, faded, onPick }: CardProps) {
-  const mode = c.mode && (
-    <span class={'mode ' + c.mode}>
-      <span aria-hidden="true">{modeSigns[c.mode]}</span> {c.mode === 'mixed' ? 'mixed modes' : `${c.mode} mode`}
+  const step = c.step && (
+    <span class={'step ' + c.step} data-mode={c.mode} title={steps[c.step].hint}>
+      <span class="dots" aria-hidden="true">{steps[c.step].sign}</span> {steps[c.step].word}
     </span>
   );
+  const { shown, more } = c.kind === 'namespace' ? { shown: [], more: [] } : badges(c);
+  const uses = (names: string[]) => `Also connects with ${names.map(show).join(', ')}`;
   return (
     <button
-      class={`card ${c.kind}${selected ? ' selected' : ''}${faded ? ' faded' : ''}${alerts || breaks ? ' alerting' : ''}`}
+      class={`card ${c.kind}${c.step === 'open' ? ' unrestricted' : ''}${selected ? ' selected' : ''}${faded ? ' faded' : ''}${alerts || breaks ? ' alerting' : ''}`}
       style={box(place)}
       aria-pressed={selected}
       data-card={c.id}
@@ -155,27 +157,24 @@ function CardButton({ card: c, place, alerts, breaks, selected, faded, onPick }:
     >
       {c.kind === 'namespace' && <span class="unfold" aria-hidden="true">▸</span>}
       <span class="title">
-        <span class={c.label.length > 18 ? 'name long' : 'name'}>{c.label}</span>
+        <span class="name">{c.label}</span>
         {c.kind === 'service' && c.workloads !== 1 && <span class="replicas">{c.workloads ? count(c.workloads, 'replica') : 'not running'}</span>}
       </span>
       {breaks > 0 && <span class="badge bad inner">× {breaks} would break</span>}
       {alerts > 0 && <span class="badge bad" title={count(alerts, 'alert')} aria-label={count(alerts, 'alert')}>▲ {alerts}</span>}
       <span class="facts">
-        {mode}
+        {step}
         {c.kind === 'namespace' && <span>{count(c.services, c.id === outside || c.id === clusterNodes ? 'host' : 'service')}</span>}
         {c.kind === 'host' && !c.id.startsWith('node:') && <span>host network</span>}
         {c.kind === 'host' && c.hosts.length > 0 && (
           <span class="hosted" title={`On the host network: ${c.hosts.map(show).join(', ')}`}>{c.hosts.map(short).join(', ')}</span>
         )}
-        {(c.kind === 'namespace' ? [] : c.shared.toSorted((a, b) => a.length - b.length)).map((s) => (
-          <span class="badge" key={s} title={`connected to the shared service ${show(s)}`}>{badge(s)}</span>
-        ))}
+        {shown.map((s) => <span class="badge" key={s} title={uses([s])}>{short(s)}</span>)}
+        {more.length > 0 && <span class="badge" title={uses(more)}>+{more.length}</span>}
       </span>
     </button>
   );
 }
-
-const badge = (s: string) => show(s.slice(s.indexOf('/') + 1)).replace(/^(kube-|core)?dns$/, 'dns');
 
 const box = (p: Place) => ({ left: p.x + 'px', top: p.y + 'px', width: p.w + 'px', height: p.h + 'px' });
 

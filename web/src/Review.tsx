@@ -10,11 +10,11 @@ import { ago, count, named, port, show } from './text';
 
 export function ReviewPanel({ live, actions }: { live: Live; actions: Actions }) {
   const { value, error } = useAnswer(() => get<Review>('review'), [live.at]);
-  const waits = value?.held.filter((e) => e.state === 'held') ?? [];
-  const decided = value?.held.filter((e) => e.state !== 'held') ?? [];
+  const waits = [...(value?.held ?? []), ...(value?.alerted ?? [])].filter((e) => !e.decided);
+  const decided = value?.held.filter((e) => e.decided) ?? [];
   return (
-    <Panel title="Review" kind="held while learning" onClose={actions.close}>
-      <p class="hint">These connections look like an attack. No generated policy allows them until you accept them.</p>
+    <Panel title="Review" kind="held, or found in mode alert" onClose={actions.close}>
+      <p class="hint">These connections look like an attack, or policy denies them. No generated policy allows them until you accept them.</p>
       <Told error={error} />
       {value && !waits.length && <p>No connections need review.</p>}
       {waits.map((e) => <Held key={e.client + e.server + port(e)} edge={e} actions={actions} />)}
@@ -38,7 +38,7 @@ function Held({ edge: e, actions }: { edge: HeldEdge; actions: Actions }) {
       <p>{show(e.reason)}</p>
       <p class="hint">
         {count(e.count, 'connection')}, first {ago(e.first)}{e.clients[0] ? `, by ${show(e.clients[0])}` : ''}
-        {e.state !== 'held' && `; ${e.state}${e.by ? ' by ' + show(e.by) : ''}`}
+        {e.decided && `; ${e.state}${e.by ? ' by ' + show(e.by) : ''}`}
       </p>
       <div class="buttons">
         {e.state !== 'accepted' && <Act onClick={() => decide('accept')}>Accept</Act>}

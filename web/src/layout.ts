@@ -21,9 +21,11 @@ export interface Drawing {
 
 export const between = (from: string, to: string) => from + '\0' + to;
 
-const gapX = 42;
-const gapY = 22;
-const lane = 12; // height of a line that passes a column
+const gapX = 40; // between columns with one line
+const gapPerLine = 7; // more lines need more room to stay apart
+const gapMax = 120;
+const gapY = 10;
+const lane = 8; // height of a line that passes a column
 
 interface Item {
   id: string;
@@ -153,7 +155,7 @@ function pass(chains: Map<string, Item[]>, key: string, from: Item | undefined, 
 function order(columns: Item[][]) {
   const number = (column: Item[]) => column.forEach((item, i) => (item.y = i / column.length));
   columns.forEach(number);
-  for (let sweep = 0; sweep < 16; sweep++) {
+  for (let sweep = 0; sweep <= 16; sweep++) { // the last one follows the clients, so that a tree has no crossings
     const side = sweep % 2 === 0 ? 'left' : 'right';
     for (const column of side === 'left' ? columns : columns.toReversed()) {
       const middle = new Map(column.map((item) => [item, mean(item[side].map((n) => n.y)) ?? item.y]));
@@ -188,7 +190,7 @@ function coordinates(columns: Item[][], chains: Map<string, Item[]>): Drawing {
       drawing.h = Math.max(drawing.h, i.y + i.h);
     }
     drawing.w = x + w;
-    x += w + gapX;
+    x += w + Math.min(gapMax, gapX + gapPerLine * Math.max(0, column.flatMap((i) => i.right).length - 1));
   }
   for (const [key, chain] of chains) {
     const leftward = chain.length > 1 && passes.get(chain[0])![0].x > passes.get(chain[1])![0].x;

@@ -1,13 +1,13 @@
 import { render } from 'preact';
 import { useCallback, useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { Edge, File, Preview } from './api';
+import { get, type Edge, type File, type Preview, type ServiceMode } from './api';
 import { AlertsPanel, incidents, waits } from './Alerts';
 import { ClusterBars } from './Cluster';
 import { EdgePanel } from './Edge';
 import { EditorPanel, read } from './Editor';
 import { Footer } from './Footer';
 import { Header } from './Header';
-import { useLive, usePast } from './live';
+import { useAnswer, useLive, usePast } from './live';
 import { ServiceMap, type Mark, type Selection } from './Map';
 import { clientCard, edgeID, nameOfCard, picture, type Card, type Line } from './model';
 import { between } from './layout';
@@ -62,9 +62,11 @@ function App() {
   version.current ??= present?.status.version;
 
   const selected = place.at === 'service' ? place.name : undefined;
+  const { value: modes } = useAnswer(() => get<ServiceMode[]>('modes'), [present?.status.generation, present?.status.policies, present?.graph.nodes.length]);
+  const isolated = useMemo(() => (live === present && modes ? new Set(modes.filter((m) => m.isolated?.length).map((m) => m.service)) : undefined), [modes, live === present]);
   const drawn = useMemo(
-    () => live && picture(live.graph, { focus, open, selected, changed: preview && [...preview.breaks, ...preview.opens, ...(preview.denies ?? [])] }),
-    [live?.graph, focus, open, selected, preview],
+    () => live && picture(live.graph, { focus, open, selected, isolated, changed: preview && [...preview.breaks, ...preview.opens, ...(preview.denies ?? [])] }),
+    [live?.graph, focus, open, selected, isolated, preview],
   );
   const onCard = useCallback((c: Card) => {
     if (c.kind === 'namespace') setOpen((o) => new Map(o).set(c.id, true));

@@ -2,6 +2,7 @@
 
 import type { Edge, Graph, GraphNode, Mode, Verdict } from './api';
 import { between } from './layout';
+import { stepOf, type Step } from './step';
 import { short, show } from './text';
 
 export interface Card {
@@ -9,9 +10,10 @@ export interface Card {
   label: string;
   kind: string; // that of the graph's node, or "namespace" for a folded one
   mode?: Mode | 'mixed';
+  step?: Step;
   services: number;
   workloads: number;
-  shared: string[]; // services of everybody's that it has to do with
+  shared: string[]; // the shared services that it connects with
   hosts: string[]; // of a node: services in its network, whose connections are the node's
   inner: Edge[]; // with both ends in this card
 }
@@ -59,7 +61,10 @@ export const stateOf = (e: Edge): State => (e.verdict === 'deny' && !e.denied ? 
 export const namespaceOf = (service: string) => service.slice(0, service.indexOf('/'));
 export const edgeID = (e: Edge) => [e.client, e.server, e.protocol, e.port].join('\0');
 
-/** shared finds services that most others call, and those that call most others, other namespaces too. */
+/**
+ * sharedServices finds the services that most clients of the cluster or of their namespace call, and those that call
+ * most servers, in other namespaces too.
+ */
 export function sharedServices(graph: Graph): Set<string> {
   const kinds = new Map(graph.nodes.map((n) => [n.name, n.kind]));
   const isService = (name: string) => kinds.get(name) === 'service';
@@ -77,7 +82,13 @@ export function sharedServices(graph: Graph): Set<string> {
   const most = (n: number, of: number) => n >= many && 2 * n > of;
   const out = new Set(graph.nodes.filter((n) => n.kind === 'node' || n.kind === 'dns').map((n) => n.name));
   for (const [name, only53] of resolvers) if (only53) out.add(name);
-  for (const [name, by] of callers) if (most(by.size, calls.size)) out.add(name);
+  const within = (namespace: string, names: Iterable<string>) => [...names].filter((name) => namespaceOf(name) === namespace).length;
+  for (const [name, by] of callers) {
+    const home = namespaceOf(name);
+    // Its lines would cross several columns if its clients also call each other, as those of a tracer do.
+    const layered = () => [...by].filter((client) => [...(callers.get(client) ?? [])].some((c) => by.has(c)));
+    if (most(by.size, calls.size) || (by.size >= many && most(within(home, layered()), within(home, calls.keys())))) out.add(name);
+  }
   for (const [name, to] of calls) {
     const elsewhere = [...to].some((t) => namespaceOf(t) !== namespaceOf(name) && !resolvers.get(t));
     if (elsewhere && most(to.size, callers.size)) out.add(name);
@@ -89,6 +100,7 @@ export interface View {
   focus?: string; // a service, drawn with its neighbours alone
   open: ReadonlyMap<string, boolean>; // what somebody folded or unfolded, by group
   selected?: string; // a card whose lines are drawn even where it is everybody's
+  isolated?: ReadonlySet<string>; // the services that a policy isolates
   changed?: Edge[]; // edges of a preview, which are always drawn
 }
 
@@ -130,15 +142,17 @@ export function picture(observed: Graph, view: View): Picture {
   };
   const add = (g: Group, id: string, label: string, n: GraphNode) => {
     const at = g.folded ? g.id : id;
+    const step = stepOf(n, view.isolated);
     let card = cards.get(at);
     if (!card) {
-      card = { id: at, label: g.folded ? g.title : label, kind: g.folded ? 'namespace' : n.kind, mode: n.mode, services: 0, workloads: 0, shared: [], hosts: [], inner: [] };
+      card = { id: at, label: g.folded ? g.title : label, kind: g.folded ? 'namespace' : n.kind, mode: n.mode, step, services: 0, workloads: 0, shared: [], hosts: [], inner: [] };
       cards.set(at, card);
       g.cards.push(card);
     }
     card.services++;
     card.workloads += n.workloads;
     if (card.mode !== n.mode) card.mode = 'mixed';
+    if (card.step !== step) card.step = 'mixed';
     cardOf.set(id, at);
     return card;
   };
@@ -179,6 +193,9 @@ function neighbours(edges: Edge[], focus: string): Set<string> {
   return out;
 }
 
+/** always reports whether an edge passes without a rule, as DNS and the node's probes do. It gets no badge. */
+const always = (common: string, e: Edge) => !common.includes('/') || e.port === 53;
+
 function lines(edges: Edge[], cardOf: Map<string, string>, cards: Map<string, Card>, shared: Set<string>, view: View): Line[] {
   const out = new Map<string, Line>();
   const now = Date.now();
@@ -194,7 +211,7 @@ function lines(edges: Edge[], cardOf: Map<string, string>, cards: Map<string, Ca
     const common = shared.has(e.client) ? e.client : shared.has(e.server) ? e.server : undefined;
     if (common !== undefined && !troubled(e.verdict) && !(changed.size && changed.has(edgeID(e))) && common !== view.focus && view.selected !== cardOf.get(common)) {
       const other = cards.get(common === e.client ? to : from)!;
-      if (!other.shared.includes(common)) other.shared.push(common);
+      if (!other.shared.includes(common) && !always(common, e)) other.shared.push(common);
       continue;
     }
     const id = between(from, to);

@@ -3,8 +3,9 @@
 import type { Point } from './layout';
 import type { Place } from './places';
 
-/** margin is the distance that a route keeps from cards: half of the smallest gap between two. */
+/** margin is the distance that a route keeps from the sides of cards. */
 export const margin = 9;
+const marginY = 5; // half of the gap between two cards of a column
 const bendCost = 40;
 
 /** Router finds orthogonal routes on a grid whose lines run along the cards. */
@@ -17,12 +18,12 @@ export class Router {
   constructor(private readonly cards: Place[]) {
     const sorted = (values: number[]) => [...new Set(values.map(Math.round))].sort((a, b) => a - b);
     this.xs = sorted(cards.flatMap((c) => [c.x - margin, c.x + c.w + margin]));
-    this.ys = sorted(cards.flatMap((c) => [c.y - margin, c.y + c.h / 2, c.y + c.h + margin]));
+    this.ys = sorted(cards.flatMap((c) => [c.y - marginY, c.y + c.h / 2, c.y + c.h + marginY]));
     const width = this.xs.length;
     this.blocked = [new Uint8Array(width * this.ys.length), new Uint8Array(width * this.ys.length)];
     for (const c of cards) {
-      const [left, top] = this.cell({ x: c.x - margin, y: c.y - margin });
-      const [right, bottom] = this.cell({ x: c.x + c.w + margin, y: c.y + c.h + margin });
+      const [left, top] = this.cell({ x: c.x - margin, y: c.y - marginY });
+      const [right, bottom] = this.cell({ x: c.x + c.w + margin, y: c.y + c.h + marginY });
       for (let y = top; y < bottom; y++) {
         if (y > top) this.blocked[0].fill(1, y * width + left, y * width + right);
         this.blocked[1].fill(1, y * width + left + 1, y * width + right);

@@ -21,8 +21,9 @@ export function wirePath(scene: Scene, from: string, to: string, avoid: boolean)
   const [a, b] = [scene.cards.get(from)!, scene.cards.get(to)!];
   const forward = a.x + a.w <= b.x;
   const backward = b.x + b.w <= a.x;
-  const start = { x: backward ? a.x : a.x + a.w, y: a.y + a.h / 2 };
-  const into = { x: forward ? b.x : b.x + b.w, y: b.y + b.h / 2 };
+  const port = scene.ports.get(between(from, to))!;
+  const start = { x: backward ? a.x : a.x + a.w, y: a.y + a.h / 2 + port.from };
+  const into = { x: forward ? b.x : b.x + b.w, y: b.y + b.h / 2 + port.to };
   const end = { x: into.x + (forward ? -margin : margin), y: into.y }; // where the arrowhead begins
   const through = (p: string, q: string) => scene.bends.get(between(p, q)) ?? [];
   const [home, away] = [scene.groupOf.get(from)!, scene.groupOf.get(to)!];
@@ -31,8 +32,12 @@ export function wirePath(scene: Scene, from: string, to: string, avoid: boolean)
   let curves: Curve[] = forward || backward ? smooth([start, ...bends, end]) : [[start, { x: out, y: start.y }, { x: out, y: end.y }, end]];
   let points = avoid ? curves.flatMap(sample) : [];
   if (avoid && scene.router().crosses(points)) {
-    const corners = scene.router().route({ x: start.x + (backward ? -margin : margin), y: start.y }, end);
-    if (corners) points = (curves = rounded([start, ...corners])).flatMap(sample);
+    const corners = scene.router().route({ x: start.x + (backward ? -margin : margin), y: start.y - port.from }, { x: end.x, y: end.y - port.to });
+    if (corners) {
+      start.y -= port.from; // routes begin and end at the middle of a side
+      into.y -= port.to;
+      points = (curves = rounded([start, ...corners])).flatMap(sample);
+    }
   }
   return {
     d: `M${start.x} ${start.y}` + curves.map(([, ...rest]) => 'C' + rest.map((p) => `${p.x} ${p.y}`).join(' ')).join(''),
