@@ -30,8 +30,8 @@ func assess(f *facts, o *Options) *Report {
 			for _, b := range f.blockers(m, s.Next, o) {
 				s.block(o.Accept, b)
 			}
-		} else if note := f.enforcedNote(m); note != "" {
-			r.Notes = append(r.Notes, note)
+		} else {
+			s.Blockers, r.Notes = inactive(m), append(r.Notes, f.enforcedNotes(m)...)
 		}
 		r.Services = append(r.Services, s)
 	}
@@ -153,16 +153,16 @@ func (f *facts) restart(service string, kubernetes bool) []string {
 	return []string{"docker restart " + quote.Shell(w.Name)}
 }
 
-// enforcedNote describes a limit of the protection of an enforced service.
-func (f *facts) enforcedNote(m api.ServiceMode) string {
+// enforcedNotes describes the limits of the protection of an enforced service.
+func (f *facts) enforcedNotes(m api.ServiceMode) []string {
 	name := quote.Shell(m.Service)
 	switch {
 	case len(f.own(m.Service)) == 0:
-		return fmt.Sprintf("%s has no policy of its own; to learn one: bulkhead mode %s learn", m.Service, name)
+		return []string{fmt.Sprintf("%s has no policy of its own; to learn one: bulkhead mode %s learn", m.Service, name)}
 	case len(m.Isolated) == 1:
-		return fmt.Sprintf("%s is restricted in its %s only; to see a policy for both directions: bulkhead policy generate --service %s", m.Service, m.Isolated[0], name)
+		return []string{fmt.Sprintf("%s is restricted in its %s only; to see a policy for both directions: bulkhead policy generate --service %s", m.Service, m.Isolated[0], name)}
 	}
-	return ""
+	return nil
 }
 
 func edgeText(e api.Edge) string {

@@ -29,19 +29,12 @@ type activePolicy struct {
 
 func load(ctx context.Context, c *api.Client) (*facts, error) {
 	f := &facts{learning: map[string]api.ServiceLearning{}}
-	var err error
-	if f.modes, err = c.Modes(ctx); err != nil {
+	err := f.loadPolicies(ctx, c)
+	if err != nil {
 		return nil, err
 	}
 	if f.graph, err = c.Graph(ctx); err != nil {
 		return nil, err
-	}
-	policies, err := c.Policies(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, p := range policies {
-		f.policies = append(f.policies, activePolicy{p, p.Namespace == "" || selectsAll(p.YAML)})
 	}
 	learning, err := c.Learning(ctx)
 	if f.team = api.HasCode(err, api.Denied); f.team {
@@ -61,6 +54,17 @@ func load(ctx context.Context, c *api.Client) (*facts, error) {
 	status, err := c.Status(ctx)
 	f.emergency = status.Emergency != nil
 	return f, err
+}
+
+func (f *facts) loadPolicies(ctx context.Context, c *api.Client) (err error) {
+	if f.modes, err = c.Modes(ctx); err != nil {
+		return err
+	}
+	policies, err := c.Policies(ctx)
+	for _, p := range policies {
+		f.policies = append(f.policies, activePolicy{p, p.Namespace == "" || selectsAll(p.YAML)})
+	}
+	return err
 }
 
 func selectsAll(text string) bool {

@@ -141,12 +141,14 @@ func (r *run) printStep(step *Step) {
 func (r *run) printConclusion() error {
 	r.printf("\n")
 	for _, note := range slices.Compact(r.report.Notes) {
-		r.printf("note: %s\n", note)
+		fmt.Fprintf(r.env.Out, "note: %s\n", note)
 	}
 	enforced, onTrial := 0, false
 	for _, s := range r.report.Services {
-		if s.Stage == Enforced {
+		if s.protected() {
 			enforced++
+		} else if s.Stage == Enforced {
+			r.printf("%s: %s\n", s.Name, s.Blockers[0].Reason)
 		}
 	}
 	for _, step := range r.report.Steps {
@@ -159,7 +161,7 @@ func (r *run) printConclusion() error {
 		r.printf("let the application run through its rare jobs, so that the trial finds what is missing\n")
 	}
 	if r.report.Next != "" {
-		r.printf("next: %s\n", r.report.Next)
+		fmt.Fprintf(r.env.Out, "next: %s\n", r.report.Next)
 	}
 	return nil
 }

@@ -91,6 +91,8 @@ type Step struct {
 	change change
 }
 
+func (s *Service) protected() bool { return s.Stage == Enforced && len(s.Blockers) == 0 }
+
 // block records a blocker, unless it is a risk that is accepted for this or all services.
 func (s *Service) block(accept []string, b Blocker) {
 	if b.Risk != "" && (slices.Contains(accept, b.Risk) || slices.Contains(accept, b.Risk+":"+s.Name)) {

@@ -63,6 +63,7 @@ func Run(ctx context.Context, env *cli.Env, o Options) (*Report, error) {
 		return nil, err
 	}
 	r.conclude()
+	r.adaptCommands()
 	return r.report, env.Print(r.report, r.printConclusion)
 }
 
@@ -155,7 +156,7 @@ func (r *run) take(ctx context.Context, step *Step) error {
 		return err
 	}
 	r.advance(step)
-	return nil
+	return r.awaitActive(ctx, step)
 }
 
 func (r *run) acceptedBreak(e api.Edge) bool {
@@ -229,13 +230,31 @@ func (r *run) offerClosing(ctx context.Context) error {
 func (r *run) conclude() {
 	planned := slices.ContainsFunc(r.report.Steps, func(s *Step) bool { return s.State == Planned && (s.Action != Close || r.opts.Close) })
 	written := slices.ContainsFunc(r.report.Steps, func(s *Step) bool { return s.State == Written })
-	r.report.Done = !planned && !written && !slices.ContainsFunc(r.report.Services, func(s *Service) bool { return s.Stage != Enforced })
+	r.report.Done = !planned && !written && !slices.ContainsFunc(r.report.Services, func(s *Service) bool { return !s.protected() })
 	switch {
 	case planned && r.answers == nil:
 		r.report.Next = r.command("--yes")
 	case !r.report.Done:
 		r.report.Next = r.command()
 	}
+}
+
+// adaptCommands makes the commands of the report begin as this invocation did.
+func (r *run) adaptCommands() {
+	for _, s := range r.report.Services {
+		for _, b := range slices.Concat(s.Blockers, s.Accepted) {
+			for i, command := range b.Commands {
+				b.Commands[i] = r.env.Suggest(command)
+			}
+		}
+	}
+	for _, step := range r.report.Steps {
+		step.Undo = r.env.Suggest(step.Undo)
+	}
+	for i, note := range r.report.Notes {
+		r.report.Notes[i] = r.env.Suggest(note)
+	}
+	r.report.Next = r.env.Suggest(r.report.Next)
 }
 
 // command returns this command with its scope and options, and with more arguments.

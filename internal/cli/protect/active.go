@@ -1,0 +1,57 @@
+package protect
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+const (
+	activeWithin = 10 * time.Second // after a step, for all nodes to confirm its rules
+	activePoll   = 250 * time.Millisecond
+)
+
+// inactive returns a blocker if the rules of a service in mode enforce are not known to be active.
+func inactive(m api.ServiceMode) []Blocker {
+	if status := m.Protection.Status; status != api.ProtectionUnconfirmed && status != api.ProtectionNone {
+		return nil
+	}
+	return []Blocker{{Reason: "it is " + m.Protection.Status + ": " + m.Protection.Reason, Commands: []string{"bulkhead doctor"}}}
+}
+
+// awaitActive waits until the nodes report a step as active, so that the next run or a script sees its result. A
+// service whose rules remain unconfirmed gets a blocker.
+func (r *run) awaitActive(ctx context.Context, step *Step) error {
+	if r.facts.team { // ServiceGraph objects lag, and do not report the protection
+		return nil
+	}
+	for deadline := time.Now().Add(activeWithin); ; {
+		now := &facts{}
+		if err := now.loadPolicies(ctx, r.client); err != nil {
+			return err
+		}
+		pending := slices.ContainsFunc(step.change.docs, func(d document) bool {
+			return !slices.ContainsFunc(now.policies, func(p activePolicy) bool { return p.key() == d.key && p.shadow() == step.change.shadow })
+		})
+		for _, s := range r.report.Services {
+			i := slices.IndexFunc(now.modes, func(m api.ServiceMode) bool { return m.Service == s.Name })
+			if i < 0 || !slices.Contains(step.Services, s.Name) {
+				continue
+			}
+			if s.Stage == Enforced {
+				s.Blockers = inactive(now.modes[i])
+			}
+			pending = pending || now.modes[i].Mode != s.Mode || len(s.Blockers) > 0
+		}
+		if !pending || time.Now().After(deadline) {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(activePoll):
+		}
+	}
+}
