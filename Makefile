@@ -19,7 +19,7 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help build tools web docs screenshots test slow bench bench-policy bench-cluster bench-scale bench-kube e2e docker engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak release clean
+.PHONY: help build tools web docs screenshots test slow bench bench-policy bench-cluster bench-scale bench-kube e2e protect docker engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak release clean
 
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 15
@@ -107,6 +107,7 @@ timelapse: ## false alerts and attacks found, in simulated weeks of CLUSTERS (5)
 	@BULKHEAD_CLUSTERS=$(or $(CLUSTERS),5) BULKHEAD_SEED=$(SEED) go test ./internal/node/dataplane -run 'TestTimelapse$$' -count=1 -timeout 0 -v | grep -vE '^ *(=== |--- PASS)'
 
 e2e: ## upstream's NetworkPolicy suite on real clusters; the first run builds it, a quarter of an hour; KINDS="1:ipv4 3:dual" (root)
+	@scripts/need.sh test
 	@scripts/need.sh e2e
 	@$(MAKE) --no-print-directory -s tools
 	@test/kube/build.sh $(KUBE_BIN)
@@ -116,6 +117,10 @@ docker: ## the .deb and a Compose estate on a systemd host: learning, enforcemen
 	@scripts/need.sh test
 	@$(MAKE) --no-print-directory -s tools
 	go test -C deploy/release -tags e2e,docker -run TestHostDocker -count=1 -timeout 30m -v .
+protect: ## from installation to an enforced namespace with `protect` on a real cluster of three nodes, then rollouts and an upgrade (root)
+	@scripts/need.sh test
+	@$(MAKE) --no-print-directory -s tools
+	KUBE_NODES=3 test/kube/chart.sh -tags e2e,threenodes -run TestProtect -v
 
 engines: ## containers, and a cluster with our chart, under CRI-O, nerdctl and a newer Podman than the distribution's (root)
 	@scripts/need.sh test
