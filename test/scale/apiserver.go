@@ -114,7 +114,7 @@ func (s *apiServer) list(w io.Writer, resource, selector string, protobuf bool) 
 	s.mu.Unlock()
 	var items []object
 	for _, key := range slices.Sorted(maps.Keys(objects)) {
-		if o := objects[key]; selector == "" || selector == "spec.nodeName="+o.node {
+		if o := objects[key]; selector == "" || selector == "spec.nodeName="+o.node || selector == "metadata.name="+path.Base(key) {
 			items = append(items, o)
 		}
 	}

@@ -24,6 +24,7 @@ type testCase struct {
 
 var cases = []testCase{
 	{"small", func() { measureSize(500, 30) }},
+	{"footprint", measureFootprint},
 	{"namespace", func() { measurePeers(sameNamespace, 50, "≤ 120 MiB") }},
 	{"prod", func() { measurePeers(prodNamespaces, 50, "≤ 120 MiB") }},
 	{"range", func() { measurePeers(prodRange, 50, "≤ 120 MiB") }},

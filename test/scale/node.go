@@ -29,6 +29,8 @@ type node struct {
 	cluster *cluster
 	client  *api.Client
 	config  map[string]any
+	env     []string // of all its processes
+	holder  *exec.Cmd
 	daemon  *exec.Cmd
 	ended   chan struct{} // closed when the daemon has exited
 	pods    []*pod
@@ -37,6 +39,13 @@ type node struct {
 }
 
 func startNode(c *cluster, mode string) *node {
+	n := newNode(c, mode)
+	n.startHolder()
+	n.start()
+	return n
+}
+
+func newNode(c *cluster, mode string) *node {
 	kubeconfig := fmt.Appendf(nil, "{current-context: c, contexts: [{name: c, context: {cluster: c}}], clusters: [{name: c, cluster: {server: %q}}]}", c.url)
 	check(os.WriteFile(workFile("kubeconfig"), kubeconfig, 0o600))
 	check(os.MkdirAll(filepath.Dir(apiSocket), 0o755))
@@ -46,26 +55,32 @@ func startNode(c *cluster, mode string) *node {
 		"policyDir": "", "inventoryDir": "", "containerd": "", "podman": "", "docker": "", "crio": "",
 	}}
 	n.kernelBefore = n.kernelMiB()
-	spawn("holder", "--socket", holderSocket)
-	n.await("the holder", func() bool { _, err := os.Stat(holderSocket); return err == nil })
-	n.start()
 	return n
 }
 
-// spawn starts bulkheadd with an empty environment, so that GOGC and the like do not change the figures.
-func spawn(args ...string) *exec.Cmd {
+func (n *node) startHolder() {
+	n.holder = n.spawn("bulkheadd", "holder", "--socket", holderSocket)
+	n.await("the holder", func() bool { _, err := os.Stat(holderSocket); return err == nil })
+}
+
+// spawn starts a program without the caller's environment, so that GOGC and the like do not change the figures.
+func (n *node) spawn(name string, args ...string) *exec.Cmd {
 	output := must(os.OpenFile(workFile("log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600))
 	defer output.Close()
-	cmd := exec.Command(program("bulkheadd"), args...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = []string{}, output, output
+	cmd := exec.Command(program(name), args...)
+	cmd.Env, cmd.Stdout, cmd.Stderr = append([]string{}, n.env...), output, output
 	check(cmd.Start())
 	return cmd
 }
 
+func (n *node) writeConfig() (path string) {
+	check(os.WriteFile(workFile("config"), must(json.Marshal(n.config)), 0o600))
+	return workFile("config")
+}
+
 // start returns when the daemon has read all objects and is idle.
 func (n *node) start() {
-	check(os.WriteFile(workFile("config"), must(json.Marshal(n.config)), 0o600))
-	daemon, ended := spawn("--config", workFile("config")), make(chan struct{})
+	daemon, ended := n.spawn("bulkheadd", "--config", n.writeConfig()), make(chan struct{})
 	n.daemon, n.ended = daemon, ended
 	if cgroup := os.Getenv(envCgroup); cgroup != "" {
 		check(os.WriteFile(filepath.Join(cgroup, "cgroup.procs"), []byte(strconv.Itoa(daemon.Process.Pid)), 0))
