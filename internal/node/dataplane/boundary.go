@@ -117,7 +117,9 @@ func (w *workload) setBoundary(spec *firewall.Spec, g *nsHandle, state *desired.
 	grant := sources.Granted(state.SetOf(w.id), view, me)
 	layout := w.currentLayout()
 	spec.Sources, spec.Shared = grant.Sources, grant.Shared
-	spec.Protected = w.dp.protector.For(view, state, me, g.layout.forwarding.Load() || expectsForeign(layout, spec))
+	foreign := g.layout.forwarding.Load() || expectsForeign(layout, spec)
+	spec.Protected = w.dp.protector.For(view, state, me, foreign)
+	g.inputs = &inputs{set: state.SetOf(w.id), me: me, generation: view.Generation, mode: spec.Mode, expectsForeign: foreign, protected: spec.Protected}
 
 	// The value of ip_forward does not identify a router with one interface: pods inherit it from the node.
 	forwards := len(grant.Sources) > 0 || spec.Mode != policy.Enforce && (g.layout.forwarding.Load() || w.dp.protector.IsSender(me.Service))

@@ -26,17 +26,22 @@ func testManager(t *testing.T, policies ...string) *Manager {
 	cfg, log, index := &config.Config{}, slog.New(slog.DiscardHandler), identity.NewIndex("n1")
 	state := desired.New(desired.Options{Config: cfg, Log: log, Now: time.Now, Store: db, Index: index})
 	for _, text := range policies {
-		list, err := policy.Parse("test.yaml", []byte(text))
-		if err == nil {
-			_, err = state.Mirror(func(p *desired.Plan) {
-				p.Wanted[store.PolicyRefOf(&list[0])] = desired.Policy{Policy: list[0], From: store.SourceKubernetes}
-			})
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		applyPolicy(t, state, text)
 	}
 	return New(Options{Config: cfg, Log: log, Now: time.Now, Store: db, Index: index, Desired: state, Health: health.New(log)})
+}
+
+func applyPolicy(t *testing.T, state *desired.State, text string) {
+	t.Helper()
+	list, err := policy.Parse("test.yaml", []byte(text))
+	if err == nil {
+		_, err = state.Mirror(func(p *desired.Plan) {
+			p.Wanted[store.PolicyRefOf(&list[0])] = desired.Policy{Policy: list[0], From: store.SourceKubernetes}
+		})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 // TestSlowDEL: the runtime takes a container's interfaces away when it has waited long enough for a DEL that waits behind

@@ -47,6 +47,7 @@ type nsHandle struct {
 	hookFull     bool // the rules could not move to the boundary
 	layout       layoutWatch
 	basis        basis
+	inputs       *inputs // of the latest reconcile
 
 	backends *backends.Client
 }
@@ -106,7 +107,7 @@ func (w *workload) round(g *nsHandle, due monitor.Due) {
 func (w *workload) serve(ctx context.Context, g *nsHandle) <-chan time.Time {
 	w.mu.Lock()
 	waiters, cause, since, applied := w.waiters, w.cause, w.behind, w.state.applied
-	w.waiters, w.behind, w.applying = nil, time.Time{}, since
+	w.waiters, w.behind, w.applying, w.inputs = nil, time.Time{}, since, nil
 	w.mu.Unlock()
 	begin := time.Now()
 	wanted := w.dp.desired.Snapshot() // a later one causes another reconcile
@@ -118,6 +119,7 @@ func (w *workload) serve(ctx context.Context, g *nsHandle) <-chan time.Time {
 		w.behind = since
 	} else {
 		w.state.policies, w.state.isolated = wanted.SetOf(w.id), wanted.SetOf(w.id) != wanted.Policies.Set
+		w.inputs = g.inputs
 	}
 	if updated {
 		w.state.Update = [2]time.Time{begin, time.Now()}

@@ -5,10 +5,13 @@ import (
 	"math"
 )
 
-// Sync reconciles all workloads, waits until they finish or ctx ends, and returns how many are up to date.
+// Sync reconciles the workloads that are not up to date, waits until they finish or ctx ends, and returns how many of
+// all workloads are up to date.
 func (dp *Manager) Sync(ctx context.Context, cause string) int {
 	dp.syncSharedAddresses()
-	return syncAll(ctx, cause, dp.all())
+	all := dp.all()
+	outdated := dp.outdated(all)
+	return len(all) - len(outdated) + awaitAll(ctx, outdated, wantAll(cause, outdated))
 }
 
 // Reconcile schedules a reconcile of one workload.
@@ -39,9 +42,6 @@ func (dp *Manager) ReconcilePeers(cause string) {
 	}
 }
 
-func syncAll(ctx context.Context, cause string, all []*workload) int {
-	return awaitAll(ctx, all, wantAll(cause, all))
-}
 
 func wantAll(cause string, all []*workload) []<-chan error {
 	answers := make([]<-chan error, len(all))

@@ -75,6 +75,7 @@ type workload struct {
 	applying time.Time // behind, during the reconcile that has taken it over
 	waiters  []chan error
 	state    activeRules
+	inputs   *inputs                 // of state; nil during a reconcile and after one that failed
 	places   map[string]tamper.Place // of the interfaces, by the name that CNI gave; replaced, never written to
 	found    map[string]time.Time    // since when interfaces are known that no ADD told of
 	attached time.Time               // when an ADD came last; zero: before this daemon started

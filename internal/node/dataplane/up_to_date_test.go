@@ -1,0 +1,53 @@
+package dataplane
+
+import (
+	"math"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestChangesWakeSelectedWorkloads applies changes in order, and checks which workloads each makes outdated.
+func TestChangesWakeSelectedWorkloads(t *testing.T) {
+	const head = "apiVersion: bulkhead.dev/v1alpha1\n"
+	group := func(cidr string) string {
+		return head + "kind: AddressGroup\nmetadata: {name: partners}\nspec: {cidrs: [" + cidr + "]}"
+	}
+	dp := testManager(t)
+	for _, app := range []string{"cart", "db", "web"} {
+		dp.index.Upsert(shopWorkload(0, app))
+		dp.workloads[app+"-0"] = &workload{dp: dp, id: app + "-0"}
+	}
+	apply := func(text string) func() { return func() { applyPolicy(t, dp.desired, text) } }
+	for _, step := range []struct {
+		name   string
+		change func()
+		want   string
+	}{
+		{"start", func() {}, "cart-0 db-0 web-0"},
+		{"no change", func() {}, ""},
+		{"new policy", apply(cartFromWeb), "cart-0"},
+		{"policy of another namespace", apply(strings.Replace(cartFromWeb, "namespace: shop", "namespace: other", 1)), ""},
+		{"moved selector", apply(strings.Replace(cartFromWeb, "app: cart", "app: db", 1)), "cart-0 db-0"},
+		{"new peer", func() { dp.index.Upsert(shopWorkload(1, "web")) }, "db-0"},
+		{"unrelated pod", func() { dp.index.Upsert(shopWorkload(0, "log")); dp.concerned(math.MaxUint64) }, ""},
+		{"unused group", apply(group("192.0.2.0/24")), ""},
+		{"rule with the group", apply(head + "kind: Policy\nmetadata: {name: web, namespace: shop}\n" +
+			"spec: {podSelector: {matchLabels: {app: web}}, egress: [{to: [{addressGroup: partners}]}]}"), "web-0"},
+		{"changed group", apply(group("198.51.100.0/24")), "web-0"},
+		{"pending request", func() { dp.lookup("cart-0").kick("test") }, "cart-0"},
+	} {
+		step.change()
+		var got []string
+		for _, w := range dp.outdated(dp.all()) {
+			got = append(got, w.id)
+			if _, err := w.desiredSpec(&w.handle, dp.desired.Snapshot(), dp.index.View()); err != nil {
+				t.Fatal(err)
+			}
+			w.inputs, w.behind = w.handle.inputs, time.Time{}
+		}
+		if got := strings.Join(got, " "); got != step.want {
+			t.Errorf("%s: outdated are %q, want %q", step.name, got, step.want)
+		}
+	}
+}
