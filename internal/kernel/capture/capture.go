@@ -9,9 +9,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/google/gopacket"
-	"github.com/google/gopacket/layers"
-	"github.com/google/gopacket/pcapgo"
 	"github.com/mdlayher/packet"
 	"golang.org/x/sys/unix"
 )
@@ -36,9 +33,7 @@ func ToFile(ctx context.Context, index int, path, comment string, bytes int64) (
 		return 0, fmt.Errorf("capture: %w", err)
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	w, err := pcapgo.NewNgWriterInterface(f, pcapgo.NgInterface{Name: link.Name, Comment: comment, LinkType: layers.LinkTypeEthernet, SnapLength: maxFrame},
-		pcapgo.NgWriterOptions{SectionInfo: pcapgo.NgSectionInfo{Application: "bulkheadd"}})
-	if err != nil {
+	if _, err := f.Write(fileHeader(link.Name, comment)); err != nil {
 		return 0, fmt.Errorf("capture: write %s: %w", path, err)
 	}
 	defer context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) })()
@@ -51,8 +46,7 @@ func ToFile(ctx context.Context, index int, path, comment string, bytes int64) (
 		if err != nil {
 			return frames, fmt.Errorf("capture on %s: %w", link.Name, err)
 		}
-		err = w.WritePacket(gopacket.CaptureInfo{Timestamp: time.Now(), CaptureLength: n, Length: n}, buf[:n])
-		if err = errors.Join(err, w.Flush()); err != nil { // a crash costs no packet
+		if _, err := f.Write(packetBlock(time.Now(), buf[:n])); err != nil { // unbuffered, so a crash loses no packet
 			return frames, fmt.Errorf("capture: write %s: %w", path, err)
 		}
 		written += int64(n) + 32 // the block's own

@@ -1,0 +1,67 @@
+package capture
+
+import (
+	"encoding/binary"
+	"time"
+)
+
+// The file format is written here because gopacket's writer imports its decoders, whose initializers fill about 6 MiB
+// of tables in every process of the daemon's program.
+//
+// Source: draft-ietf-opsawg-pcapng, sections 3 and 4.
+const (
+	sectionHeaderBlock  = 0x0a0d0d0a
+	interfaceBlock      = 1
+	enhancedPacketBlock = 6
+
+	byteOrderMagic   = 0x1a2b3c4d
+	linkTypeEthernet = 1
+
+	optionEnd         = 0
+	optionComment     = 1
+	optionName        = 2 // if_name
+	optionApplication = 4 // shb_userappl
+	optionResolution  = 9 // if_tsresol
+
+	nanoseconds = "\x09" // value of optionResolution
+)
+
+var order = binary.LittleEndian
+
+// fileHeader returns the blocks that start a capture of one Ethernet interface.
+func fileHeader(name, comment string) []byte {
+	section := order.AppendUint32(nil, byteOrderMagic)
+	section = order.AppendUint16(order.AppendUint16(section, 1), 0) // version 1.0
+	section = order.AppendUint64(section, ^uint64(0))               // unknown length
+	section = appendOption(appendOption(section, optionApplication, "bulkheadd"), optionEnd, "")
+
+	link := order.AppendUint16(order.AppendUint16(nil, linkTypeEthernet), 0)
+	link = order.AppendUint32(link, maxFrame)
+	link = appendOption(appendOption(link, optionName, name), optionComment, comment)
+	link = appendOption(appendOption(link, optionResolution, nanoseconds), optionEnd, "")
+	return append(block(sectionHeaderBlock, section), block(interfaceBlock, link)...)
+}
+
+// packetBlock returns the block of a whole frame.
+func packetBlock(at time.Time, frame []byte) []byte {
+	var body []byte
+	stamp, size := uint64(at.UnixNano()), uint32(len(frame))
+	for _, field := range []uint32{0, uint32(stamp >> 32), uint32(stamp), size, size} { // 0 is the interface
+		body = order.AppendUint32(body, field)
+	}
+	return block(enhancedPacketBlock, pad(append(body, frame...)))
+}
+
+func block(kind uint32, body []byte) []byte {
+	size := uint32(len(body) + 12)
+	head := order.AppendUint32(order.AppendUint32(make([]byte, 0, size), kind), size)
+	return order.AppendUint32(append(head, body...), size)
+}
+
+func appendOption(b []byte, code uint16, value string) []byte {
+	value = value[:min(len(value), 1<<16-1)]
+	return pad(append(order.AppendUint16(order.AppendUint16(b, code), uint16(len(value))), value...))
+}
+
+// pad extends b to a multiple of 32 bits.
+func pad(b []byte) []byte { return append(b, make([]byte, -len(b)&3)...) }
