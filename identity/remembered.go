@@ -140,10 +140,7 @@ func (m *memory) forgetLocked(living map[Service]bool) {
 	}
 	slices.SortFunc(gone, func(a, b *Remembered) int { return a.Last.Compare(b.Last) })
 	for _, r := range gone[:min(len(gone), maxRemembered/10)] {
-		delete(m.spaces[r.Namespace], r.Name)
-		m.dirty[r.Service()] = true
-		m.owned.Delete(r.Service())
-		m.size--
+		m.deleteLocked(r.Service())
 	}
 	m.room = max(maxRemembered, m.size+maxRemembered/10) // those with a workload are bounded by these
 }

@@ -102,7 +102,7 @@ func New(cfg *config.Config, log *slog.Logger, now func() time.Time) *Node {
 	})
 	n.Observer = observe.New(observe.Options{
 		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health,
-		Audit: n.Audit, Desired: n.Desired, Dataplane: n.Dataplane,
+		Audit: n.Audit, Desired: n.Desired, Setup: n.Setup, Dataplane: n.Dataplane,
 	})
 	n.Shadows = shadow.New(shadow.Options{
 		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health,

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -19,9 +20,10 @@ import (
 
 // The environment of a case.
 const (
-	envDir    = "BULKHEAD_SCALE_DIR"    // for the daemon's state and log
-	envCgroup = "BULKHEAD_SCALE_CGROUP" // for the daemon; empty if there is none
-	envBin    = "BULKHEAD_BIN"
+	envDir       = "BULKHEAD_SCALE_DIR"        // for the daemon's state and log
+	envCgroup    = "BULKHEAD_SCALE_CGROUP"     // for the daemon; empty if there is none
+	envCPUCgroup = "BULKHEAD_SCALE_CPU_CGROUP" // in which a case may create others; empty if there is none
+	envBin       = "BULKHEAD_BIN"
 )
 
 // memoryLimit protects the machine from a daemon that grows without bound, in bytes.
@@ -44,29 +46,43 @@ func runIsolated(ctx context.Context, name string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	cgroup := makeCgroup(filepath.Base(dir))
-	defer os.Remove(cgroup)
+	cgroup, cpu := makeCgroup("memory", filepath.Base(dir)), makeCgroup("cpu", filepath.Base(dir))
+	defer removeCgroup(cgroup)
+	defer removeCgroup(cpu)
+	if cgroup != "" {
+		check(os.WriteFile(filepath.Join(cgroup, "memory.limit_in_bytes"), fmt.Append(nil, memoryLimit), 0))
+	}
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", name)
-	cmd.Env = append(os.Environ(), envDir+"="+dir, envCgroup+"="+cgroup, envBin+"="+bin)
+	cmd.Env = append(os.Environ(), envDir+"="+dir, envCgroup+"="+cgroup, envCPUCgroup+"="+cpu, envBin+"="+bin)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWPID, Unshareflags: unix.CLONE_NEWNS, Pdeathsig: unix.SIGKILL}
 	return cmd.Run()
 }
 
-// makeCgroup creates a memory cgroup below that of this process. It returns "" without cgroup v1, because in v2 a
+// makeCgroup creates a cgroup below that of this process. It returns "" without cgroup v1, because in v2 a
 // cgroup with processes cannot account for children separately.
-func makeCgroup(name string) string {
+func makeCgroup(controller, name string) string {
 	own, _ := os.ReadFile("/proc/self/cgroup")
 	for line := range strings.Lines(string(own)) {
-		if _, parent, found := strings.Cut(strings.TrimSpace(line), ":memory:"); found {
-			dir := filepath.Join("/sys/fs/cgroup/memory", parent, name)
+		if f := strings.SplitN(strings.TrimSpace(line), ":", 3); len(f) == 3 && slices.Contains(strings.Split(f[1], ","), controller) {
+			dir := filepath.Join("/sys/fs/cgroup", controller, f[2], name)
 			if os.Mkdir(dir, 0o755) == nil {
-				check(os.WriteFile(filepath.Join(dir, "memory.limit_in_bytes"), fmt.Append(nil, memoryLimit), 0))
 				return dir
 			}
 		}
 	}
 	return ""
+}
+
+// removeCgroup removes an empty cgroup, if there is one, and its children.
+func removeCgroup(dir string) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if e.IsDir() {
+			_ = os.Remove(filepath.Join(dir, e.Name()))
+		}
+	}
+	_ = os.Remove(dir)
 }
 
 // setUpIsolation makes the new network namespace the node. It can send from the addresses of remote pods.

@@ -69,20 +69,32 @@ func (n *node) generateCost(services int) string {
 	return fmt.Sprintf("daemon %.1f s + command %.1f s", daemon.Seconds(), command.Seconds())
 }
 
-// measureStarts runs short jobs one after another. Each is a new service and makes one connection.
+// measureStarts runs short jobs one after another.
 func measureStarts() {
-	const jobs, addresses = 1000, 200
-	check(os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0))
-	n := startNode(newCluster(servicePods), "enforce")
-	n.addPods(1)
-	n.apply(sameNamespace)
+	const jobs = 1000
+	n := startJobNode()
 	before, begin := n.writtenMiB(), time.Now()
 	for i := range jobs {
-		job := n.startPod(fmt.Sprint("job", i), 1+i%addresses)
-		job.inside(func() { n.await("a connection", func() bool { return n.pods[0].accepts(job.addr.String()) }) })
-		n.stopPod(job)
+		n.runJob(i)
 	}
 	rate := jobs / time.Since(begin).Seconds()
 	n.settle()
 	row("disk writes for 1,000 pod starts", "≤ 100 MiB", "%.0f MiB, at %.0f starts a second", n.writtenMiB()-before, rate)
+}
+
+// startJobNode starts a node with one server, which its jobs may call.
+func startJobNode() *node {
+	check(os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0))
+	n := startNode(newCluster(servicePods), "enforce")
+	n.addPods(1)
+	n.apply(sameNamespace)
+	return n
+}
+
+// runJob runs a pod of a new service that makes one connection.
+func (n *node) runJob(number int) {
+	const addresses = 200
+	job := n.startPod(fmt.Sprint("job", number), 1+number%addresses)
+	job.inside(func() { n.await("a connection", func() bool { return n.pods[0].accepts(job.addr.String()) }) })
+	n.stopPod(job)
 }

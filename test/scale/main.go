@@ -24,7 +24,6 @@ type testCase struct {
 
 var cases = []testCase{
 	{"small", func() { measureSize(500, 30) }},
-	{"footprint", measureFootprint},
 	{"namespace", func() { measurePeers(sameNamespace, 50, "≤ 120 MiB") }},
 	{"prod", func() { measurePeers(prodNamespaces, 50, "≤ 120 MiB") }},
 	{"range", func() { measurePeers(prodRange, 50, "≤ 120 MiB") }},
@@ -33,6 +32,13 @@ var cases = []testCase{
 	{"large", measureLarge},
 	{"generate", measureGenerate},
 	{"starts", measureStarts},
+}
+
+// namedCases run only if they are named.
+var namedCases = []testCase{
+	{"footprint", measureFootprint},
+	{"saturated", measureSaturated},
+	{"age", measureAge},
 }
 
 func main() {
@@ -61,16 +67,17 @@ func main() {
 }
 
 func selectCases(names []string) (out []testCase) {
+	all := slices.Concat(cases, namedCases)
 	for _, name := range names {
-		i := slices.IndexFunc(cases, func(c testCase) bool { return c.name == name })
+		i := slices.IndexFunc(all, func(c testCase) bool { return c.name == name })
 		if i < 0 {
 			var known []string
-			for _, c := range cases {
+			for _, c := range all {
 				known = append(known, c.name)
 			}
 			log.Fatalf("case %q: want one of %v", name, known)
 		}
-		out = append(out, cases[i])
+		out = append(out, all[i])
 	}
 	if out == nil {
 		return cases

@@ -108,9 +108,11 @@ func (p *pod) listen() {
 }
 
 // accepts reports whether a connection from a source address of the calling thread's namespace succeeds.
-func (p *pod) accepts(source string) bool {
+func (p *pod) accepts(source string) bool { return p.acceptsWithin(source, 500*time.Millisecond) }
+
+func (p *pod) acceptsWithin(source string, timeout time.Duration) bool {
 	p.listen()
-	dialer := net.Dialer{Timeout: 500 * time.Millisecond, LocalAddr: &net.TCPAddr{IP: net.ParseIP(source)}}
+	dialer := net.Dialer{Timeout: timeout, LocalAddr: &net.TCPAddr{IP: net.ParseIP(source)}}
 	conn, err := dialer.Dial("tcp4", net.JoinHostPort(p.addr.String(), strconv.Itoa(serverPort)))
 	return err == nil && conn.Close() == nil
 }

@@ -1,11 +1,12 @@
 package dataplane
 
 import (
+	"context"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
-	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
@@ -17,16 +18,14 @@ func (dp *Manager) AddSimulated(r store.Workload, listening map[procinfo.Port]bo
 	w := dp.prepare(r)
 	w.Assume(listening, until)
 	dp.announce(w)
+	dp.tampering.Setup.PodAdded(w.id, dp.ServiceOf(w), false)
 	return w
 }
 
 // RemoveSimulated undoes AddSimulated.
 func (dp *Manager) RemoveSimulated(w *workload) {
-	dp.mu.Lock()
-	delete(dp.workloads, w.id)
-	dp.mu.Unlock()
 	w.end(errRemoved)
-	dp.index.Withdraw(w.id, identity.SourceCNI)
+	dp.forget(w, "simulated")
 }
 
 // SimulateQuery processes a DNS query of the workload.
@@ -34,3 +33,11 @@ func (w *workload) SimulateQuery(name string) { w.names.Query(name) }
 
 // SimulateResponse processes a DNS response without changing rules.
 func (w *workload) SimulateResponse(a flow.Answer) { _ = w.names.Allow(nil, a) }
+
+// Store stores the record of a workload, as an ADD does.
+func (dp *Manager) Store(w *workload) error { return dp.keep(w.Record()) }
+
+// ServeSimulated is the part of Serve that needs no kernel.
+func (dp *Manager) ServeSimulated(ctx context.Context) {
+	routine.All(ctx, dp.routineStore, dp.routineNames)
+}

@@ -13,7 +13,10 @@ import (
 )
 
 const (
-	// crowdedEdges is the size of the graph or archive from which uniquely named jobs are removed.
+	// keptRuns is the number of uniquely named jobs that are kept for each pattern of names.
+	keptRuns = 512
+	// crowdedRuns replaces keptRuns while the graph or the archive has crowdedEdges.
+	crowdedRuns  = 64
 	crowdedEdges = 16_384
 	// PruneEvery is the interval at which [Store.Prune] should be called.
 	PruneEvery = 10 * time.Minute
@@ -94,10 +97,14 @@ func (s *Store) removeKnown(match func(flow.Known) bool) {
 	}
 }
 
-// Prune keeps uniquely named jobs from filling the graph, and evicted edges from filling the baseline.
-func (s *Store) Prune() {
-	if max(s.Graph.Stats().Edges, s.archive.Len()) < crowdedEdges {
-		return
+// Prune keeps uniquely named jobs from filling the graph, and evicted edges from filling the baseline. It returns
+// the jobs that it has removed, including those without edges.
+func (s *Store) Prune() map[identity.Service]bool {
+	kept, remembered := keptRuns, s.o.Index.Services()
+	if max(s.Graph.Stats().Edges, s.archive.Len()) >= crowdedEdges {
+		kept = crowdedRuns
+	} else if len(remembered) <= keptRuns {
+		return nil
 	}
 	before, all := s.o.Now().Add(-PruneEvery), s.AllEdges()
 	if s.Graph.Saturated() {
@@ -108,13 +115,14 @@ func (s *Store) Prune() {
 			return !found && !fromNode && !toNode && k.At.Before(before)
 		})
 	}
-	jobs := archive.OneOffs(all.Edges(), s.o.Index.View())
+	jobs := archive.OneOffs(all.Edges(), remembered, s.o.Index.View(), kept)
 	match := func(e *flow.Edge) bool {
 		return e.Decision.At.IsZero() && (jobs[e.Client.Service] || jobs[e.Server.Service])
 	}
 	s.removeEdges(match)
 	s.archive.Remove(match)
 	s.o.Changed()
+	return jobs
 }
 
 // CapacityGaps describes the limits at which this node drops edges.

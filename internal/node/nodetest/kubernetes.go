@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
+	"slices"
 	"testing"
 	"time"
 
@@ -22,29 +22,15 @@ import (
 // stop is called or the test ends.
 func Follow(t *testing.T, dir, kubeconfig string, edits ...func(*config.Config)) (n *node.Node, stop func()) {
 	t.Helper()
-	cfg := config.Default()
-	cfg.Node, cfg.DefaultMode, cfg.Kubernetes = "node1", policy.AlertMode, &config.Kubernetes{Kubeconfig: kubeconfig}
-	for _, edit := range edits {
-		edit(&cfg)
+	follow := func(cfg *config.Config) {
+		cfg.Node, cfg.DefaultMode, cfg.Kubernetes = "node1", policy.AlertMode, &config.Kubernetes{Kubeconfig: kubeconfig}
 	}
-	n = open(t, dir, cfg, time.Now)
-	if err := n.Kubernetes.Open(); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Restore(); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	running.Go(func() { n.Kubernetes.Run(ctx) })
-	running.Go(func() { _ = routine.Group(ctx, n.PolicyStatus.Run, n.Webhook.Run) }) // neither fails
-	stop = func() {
-		cancel()
-		running.Wait()
+	n = Open(t, dir, time.Now, slices.Insert(edits, 0, follow)...)
+	stopAll := Run(t, n.Kubernetes.Run, func(ctx context.Context) { _ = routine.Group(ctx, n.PolicyStatus.Run, n.Webhook.Run) }) // neither fails
+	return n, func() {
+		stopAll()
 		_ = n.Store.Close()
 	}
-	t.Cleanup(stop)
-	return n, stop
 }
 
 // Pod returns the manifest of a pod on node1 whose service is named app. host is the last byte of its address.

@@ -2,10 +2,11 @@
 package nodetest
 
 import (
+	"context"
 	"log/slog"
 	"net/netip"
 	"path/filepath"
-	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -14,35 +15,67 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
-// New is a daemon without kernel and socket, whose clock the test sets: Run's first half.
+// Open returns a node with the default configuration and its state in dir, restored but not running.
+func Open(t *testing.T, dir string, now func() time.Time, edits ...func(*config.Config)) *node.Node {
+	t.Helper()
+	return restore(t, create(t, dir, now, edits...))
+}
+
+func create(t *testing.T, dir string, now func() time.Time, edits ...func(*config.Config)) *node.Node {
+	t.Helper()
+	cfg := config.Default()
+	cfg.StateDir, cfg.PolicyDir, cfg.InventoryDir, cfg.AlertLog = dir, filepath.Join(dir, "policies"), "", ""
+	for _, edit := range edits {
+		edit(&cfg)
+	}
+	log := slog.New(slog.DiscardHandler)
+	n := node.New(&cfg, log, now)
+	n.Protection.Connect(func() state.Report { return confirmAll(n.Desired.Snapshot()) })
+	if _, err := store.Recover(n.Store, dir, now(), log); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = n.Store.Close() })
+	return n
+}
+
+func restore(t *testing.T, n *node.Node) *node.Node {
+	t.Helper()
+	if err := n.Kubernetes.Open(); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Restore(); err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+// Run runs components until stop is called or the test ends.
+func Run(t *testing.T, components ...func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { routine.All(ctx, components...) })
+	stop = func() {
+		cancel()
+		running.Wait()
+	}
+	t.Cleanup(stop)
+	return stop
+}
+
+// New returns a node with the pods shop/web-1 and shop/cart-1, whose clock the test sets.
 func New(t *testing.T, dir string, now *time.Time) *node.Node {
 	t.Helper()
-	d := open(t, dir, config.Default(), func() time.Time { return *now })
-	for i, name := range []string{"web-1", "cart-1"} {
-		app := strings.TrimSuffix(name, "-1")
-		d.Index.Upsert(identity.Workload{ID: name, Namespace: "shop", Name: name, Labels: identity.Labels{"app": app},
+	n := create(t, dir, func() time.Time { return *now })
+	for i, app := range []string{"web", "cart"} {
+		n.Index.Upsert(identity.Workload{ID: app + "-1", Namespace: "shop", Name: app + "-1", Labels: identity.Labels{"app": app},
 			Service: identity.Service{Namespace: "shop", Name: app}, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 88, 0, byte(2 + i)})},
 			Local: true, Source: identity.SourceCNI, Since: *now})
 	}
-	if err := d.Restore(); err != nil {
-		t.Fatal(err)
-	}
-	return d
-}
-
-func open(t *testing.T, dir string, cfg config.Config, now func() time.Time) *node.Node {
-	t.Helper()
-	cfg.StateDir, cfg.PolicyDir, cfg.InventoryDir, cfg.AlertLog = dir, filepath.Join(dir, "policies"), "", ""
-	d := node.New(&cfg, slog.New(slog.DiscardHandler), now)
-	d.Protection.Connect(func() state.Report { return confirmAll(d.Desired.Snapshot()) })
-	if _, err := store.Recover(d.Store, dir, now(), slog.New(slog.DiscardHandler)); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = d.Store.Close() })
-	return d
+	return restore(t, n)
 }
 
 // confirmAll stands in for the dataplane: it reports the desired rules for the workloads of this node.

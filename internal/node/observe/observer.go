@@ -22,6 +22,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/feed"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learned"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/netsetup"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/procinfo"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
@@ -41,6 +42,7 @@ type Observer struct {
 	health    *health.Status
 	audit     *auditing.Log
 	desired   *desired.State
+	setup     *netsetup.Baseline
 	dataplane *dataplane.Manager
 	hooks     Hooks
 
@@ -117,6 +119,7 @@ type Options struct {
 	Health    *health.Status
 	Audit     *auditing.Log
 	Desired   *desired.State
+	Setup     *netsetup.Baseline
 	Dataplane *dataplane.Manager
 }
 
@@ -124,7 +127,7 @@ type Options struct {
 func New(o Options) *Observer {
 	ob := &Observer{
 		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts, health: o.Health,
-		audit: o.Audit, desired: o.Desired, dataplane: o.Dataplane,
+		audit: o.Audit, desired: o.Desired, setup: o.Setup, dataplane: o.Dataplane,
 		dirty: routine.NewFlusher(),
 	}
 	ob.Store = learned.New(learned.Options{Log: o.Log, Now: o.Now, Disk: o.Store, Index: o.Index, LabelOrder: o.Config.LabelOrder,
@@ -143,7 +146,7 @@ func (ob *Observer) Run(ctx context.Context) {
 		func(ctx context.Context) { ob.dirty.Run(ctx, ob.storeLearned) },
 		func(ctx context.Context) { _ = routine.Every(ctx, time.Minute, ob.storeVolumes) },
 		func(ctx context.Context) { _ = routine.Every(ctx, time.Hour, ob.expire) },
-		func(ctx context.Context) { _ = routine.Every(ctx, learned.PruneEvery, ob.Prune) },
+		ob.routinePrune,
 		func(ctx context.Context) { _ = routine.Every(ctx, time.Second, ob.FollowClock) })
 }
 
@@ -153,6 +156,7 @@ func (ob *Observer) WorkloadChanged(id string) {
 		ob.lockBaseline(ob.desired.Snapshot().Modes, me.Service)
 	} else {
 		ob.routineSent.swap(id, 0)
+		ob.beacons.forget(id)
 		ob.markDirty()
 	}
 }

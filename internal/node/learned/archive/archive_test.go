@@ -115,16 +115,21 @@ func TestRetention(t *testing.T) {
 }
 
 func TestOneOffs(t *testing.T) {
+	const keptRuns = 64
 	recurring := edge("runner-7", 200*day)
 	recurring.First = today.Add(-300 * day)
-	edges := []flow.Edge{edge("yearly-report", 360*day), recurring, edge("runner-8", 300*day)}
+	edges := []flow.Edge{edge("yearly-report", 360*day), recurring, edge("runner-8", 300*day), edge("runner-9", 300*day)}
+	remembered := []*identity.Remembered{
+		{Namespace: "jobs", Name: "runner-9", Labels: identity.Labels{"job-name": "runner-9-29000000"}},
+		{Namespace: "jobs", Name: "runner-10", Last: today.Add(-100 * day)},
+	}
 	for i := range keptRuns + 2 {
 		edges = append(edges, edge(fmt.Sprintf("runner-a%d", i), time.Duration(i)*time.Hour))
 	}
 	ix := identity.NewIndex("n")
 	ix.Upsert(identity.Workload{ID: "x", Namespace: "jobs", Name: "x", Service: edges[2].Client.Service, Source: identity.SourceCNI})
-	if got := fmt.Sprint(OneOffs(edges, ix.View())); got != "map[jobs/runner-a64:true jobs/runner-a65:true]" {
-		t.Errorf("got %s, want the two oldest runs", got)
+	if got := fmt.Sprint(OneOffs(edges, remembered, ix.View(), keptRuns)); got != "map[jobs/runner-10:true jobs/runner-a64:true jobs/runner-a65:true]" {
+		t.Errorf("got %s, want the three oldest runs", got)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"math"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
@@ -14,16 +15,15 @@ import (
 const (
 	// oneRun is the longest time between the first and the last connection of a service that ran only once.
 	oneRun = 6 * time.Hour
-	// keptRuns is the number of such services that are kept per name pattern.
-	keptRuns = 64
 )
 
 // generatedPart matches the words of a name that contain a digit or no vowel.
 var generatedPart = regexp.MustCompile(`[[:alnum:]]*[0-9][[:alnum:]]*|\b[b-df-hj-np-tv-z]{5,}\b`)
 
 // OneOffs finds uniquely named jobs, such as those of CI: services that ran once, have ended, and share the
-// pattern of their name with many later ones. A yearly job has a name of its own, and is not among them.
-func OneOffs(edges []flow.Edge, v *identity.View) map[identity.Service]bool {
+// pattern of their name with at least keptRuns later ones. A yearly job has a name of its own, and is not among them,
+// and neither is a CronJob after its first run. A remembered service without edges counts as having run once.
+func OneOffs(edges []flow.Edge, remembered []*identity.Remembered, v *identity.View, keptRuns int) map[identity.Service]bool {
 	type span struct{ first, last int64 }
 	spans := map[identity.Service]span{}
 	for i := range edges {
@@ -33,6 +33,13 @@ func OneOffs(edges []flow.Edge, v *identity.View) map[identity.Service]bool {
 				s := cmp.Or(spans[end.Service], span{math.MaxInt64, math.MinInt64})
 				spans[end.Service] = span{min(s.first, e.First.Unix()), max(s.last, e.Last.Unix())}
 			}
+		}
+	}
+	for _, r := range remembered {
+		if _, connected := spans[r.Service()]; isScheduled(r) {
+			delete(spans, r.Service())
+		} else if !connected {
+			spans[r.Service()] = span{r.Last.Unix(), r.Last.Unix()}
 		}
 	}
 	for _, w := range v.Workloads {
@@ -55,6 +62,12 @@ func OneOffs(edges []flow.Edge, v *identity.View) map[identity.Service]bool {
 		}
 	}
 	return out
+}
+
+// isScheduled reports whether a service has the labels of one run of a CronJob, whose Jobs are named by the minute.
+func isScheduled(r *identity.Remembered) bool {
+	minute, found := strings.CutPrefix(cmp.Or(r.Labels["batch.kubernetes.io/job-name"], r.Labels["job-name"]), r.Name+"-")
+	return found && len(minute) >= 8 && strings.Trim(minute, "0123456789") == ""
 }
 
 // Superseded returns a function that matches the edges of removed nodes for which an existing node has the same

@@ -1,0 +1,68 @@
+package identity
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+)
+
+const (
+	// formerKept is how long the former owner of an address is kept if there are more than minFormer of them. Clients
+	// stop calling an ended pod within minutes.
+	formerKept = time.Hour
+	minFormer  = 1024
+	// spareInterned is the number of shared label sets, beyond one for each workload, at which they are discarded.
+	spareInterned = 256
+)
+
+// Forget removes services from those that the index remembers, unless one of their workloads runs.
+func (ix *Index) Forget(services []Service) {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	ix.memory.forget(services, ix.living())
+}
+
+// Trim releases the old owners of addresses and the labels of ended workloads. Call it periodically.
+func (ix *Index) Trim(now time.Time) {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	ix.past.expire(now.Add(-formerKept))
+	if len(ix.interned.labels) > len(ix.records)+spareInterned {
+		ix.interned = newInterned() // workloads keep their copies
+	}
+}
+
+func (m *memory) forget(services []Service, living map[Service]bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, s := range services {
+		if !living[s] && m.spaces[s.Namespace][s.Name] != nil {
+			m.deleteLocked(s)
+		}
+	}
+}
+
+func (m *memory) deleteLocked(s Service) {
+	if delete(m.spaces[s.Namespace], s.Name); len(m.spaces[s.Namespace]) == 0 {
+		delete(m.spaces, s.Namespace)
+	}
+	m.dirty[s] = true
+	m.owned.Delete(s)
+	m.size--
+}
+
+// expire removes the ownerships that ended before a time, except the newest minFormer of all.
+func (h *history) expire(before time.Time) {
+	if h.added <= minFormer {
+		return
+	}
+	h.order = slices.DeleteFunc(h.order[h.head:], func(a netip.Addr) bool {
+		h.former[a] = slices.DeleteFunc(h.former[a], func(o ownership) bool { return o.until.Before(before) && o.serial+minFormer <= h.added })
+		if len(h.former[a]) > 0 {
+			return false
+		}
+		delete(h.former, a)
+		return true
+	})
+	h.head = 0
+}
