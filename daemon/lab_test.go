@@ -20,9 +20,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kmod"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/tcptest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // The tests' world: a namespace that plays the node, with a bridge; pods are namespaces with a veth
@@ -340,7 +340,7 @@ func soon() time.Time { return time.Now().Add(2 * time.Minute) }
 // silence is how long a test waits for what must not come.
 func silence() time.Time { return time.Now().Add(500 * time.Millisecond) }
 
-var eventually = fixture.Eventually
+var eventually = wait.For
 
 // reachFrom connects from the namespace of the calling thread, as a probe does.
 func reachFrom(p *pod) error {

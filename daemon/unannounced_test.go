@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"errors"
 	"fmt"
 	"os/exec"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // in runs a program in a namespace; it must succeed.
@@ -28,12 +28,7 @@ func (n *node) in(ns string, argv ...string) string {
 func (n *node) soon(what string, f func() bool) {
 	n.t.Helper()
 	began := time.Now()
-	eventually(n.t, what, func() error {
-		if !f() {
-			return errors.New("not yet")
-		}
-		return nil
-	})
+	wait.Until(n.t, what, f)
 	n.t.Logf("%s after %v", what, time.Since(began).Round(time.Millisecond))
 }
 

@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"testing"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // cluster starts nodes on loopback, over real UDP and TCP.
@@ -30,24 +32,6 @@ func startNode(t testing.TB, name, label string, keys [][]byte, seeds ...string)
 
 func (g *Cluster) address() string { return g.list.Load().LocalNode().Address() }
 
-// until waits for something to become so; machines of CI are slow.
-func until(t testing.TB, what string, so func() bool) time.Duration {
-	t.Helper()
-	return within(t, time.Minute, what, so)
-}
-
-func within(t testing.TB, patience time.Duration, what string, so func() bool) time.Duration {
-	t.Helper()
-	start := time.Now()
-	for !so() {
-		if time.Since(start) > patience {
-			t.Fatalf("not within %v: %s", patience, what)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
-	return time.Since(start)
-}
-
 func secret(fill byte) []byte {
 	k := make([]byte, 32)
 	for i := range k {
@@ -63,7 +47,7 @@ func TestFiveNodes(t *testing.T) {
 	for i := 1; i < 5; i++ {
 		nodes = append(nodes, startNode(t, fmt.Sprintf("n%d", i), "shop", keys, nodes[0].address()))
 	}
-	until(t, "five members", func() bool {
+	wait.Until(t, "five members", func() bool {
 		for _, n := range nodes {
 			if len(n.Members()) != 5 {
 				return false
@@ -76,7 +60,7 @@ func TestFiveNodes(t *testing.T) {
 		if _, err := nodes[1].State.Set("policy", key, make([]byte, size)); err != nil {
 			t.Fatal(err)
 		}
-		took := until(t, key+" everywhere", func() bool {
+		took := timed(t, key+" everywhere", func() bool {
 			for _, n := range nodes {
 				if r, ok := n.State.Get("policy", key); !ok || len(r.Value) != size {
 					return false
@@ -91,7 +75,7 @@ func TestFiveNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	took := until(t, "200 endpoints everywhere", func() bool {
+	took := timed(t, "200 endpoints everywhere", func() bool {
 		for _, n := range nodes {
 			if len(n.State.Entries("n2", Endpoints)) != 200 {
 				return false
@@ -104,7 +88,7 @@ func TestFiveNodes(t *testing.T) {
 		t.Log(n.config.Node, n.counts.Refused.Load(), n.counts.Overflow.Load(), n.counts.Unsent.Load())
 	}
 	late := startNode(t, "late", "shop", keys, nodes[3].address())
-	took = until(t, "the late node has all", func() bool {
+	took = timed(t, "the late node has all", func() bool {
 		_, ok := late.State.Get("policy", "p5000")
 		return ok && len(late.State.Entries("n2", Endpoints)) == 200
 	})
@@ -112,7 +96,7 @@ func TestFiveNodes(t *testing.T) {
 	if err := nodes[2].Leave(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "n2's endpoints are gone", func() bool { return len(nodes[4].State.Entries("n2", Endpoints)) == 0 })
+	wait.Until(t, "n2's endpoints are gone", func() bool { return len(nodes[4].State.Entries("n2", Endpoints)) == 0 })
 }
 
 // Nodes with another key or another cluster's name stay strangers.
@@ -121,7 +105,7 @@ func TestUnknownNodes(t *testing.T) {
 	b := startNode(t, "b", "shop", [][]byte{secret(2)}, a.address())
 	c := startNode(t, "c", "other", [][]byte{secret(1)}, a.address())
 	d := startNode(t, "d", "shop", [][]byte{secret(1)}, a.address())
-	until(t, "a and d meet", func() bool { return len(a.Members()) == 2 && len(d.Members()) == 2 })
+	wait.Until(t, "a and d meet", func() bool { return len(a.Members()) == 2 && len(d.Members()) == 2 })
 	if _, err := b.State.Set("policy", "p", []byte("x")); err != nil {
 		t.Fatal(err)
 	}
@@ -143,15 +127,23 @@ func TestImpostor(t *testing.T) {
 	if _, err := b.State.Write(Endpoints, Entry{Key: "pod", Value: []byte("true")}); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "a knows b's pod", func() bool { return len(a.State.Entries("b", Endpoints)) == 1 })
+	wait.Until(t, "a knows b's pod", func() bool { return len(a.State.Entries("b", Endpoints)) == 1 })
 	_ = b.Close()
 	impostor := startNode(t, "b", "shop", keys, a.address())
 	if _, err := impostor.State.Write(Endpoints, Entry{Key: "pod", Value: []byte("lie")}); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the impostor is refused", func() bool { return a.counts.Refused.Load() > 0 })
+	wait.Until(t, "the impostor is refused", func() bool { return a.counts.Refused.Load() > 0 })
 	time.Sleep(300 * time.Millisecond)
 	if e := a.State.Entries("b", Endpoints); len(e) != 1 || string(e[0].Value) != "true" {
 		t.Errorf("a believes %q", e)
 	}
+}
+
+// timed waits for a condition and returns how long that took.
+func timed(t testing.TB, what string, done func() bool) time.Duration {
+	t.Helper()
+	start := time.Now()
+	wait.Until(t, what, done)
+	return time.Since(start)
 }

@@ -6,6 +6,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // Types of memberlist's messages, as its protocol numbers them.
@@ -58,5 +60,5 @@ func TestHeaderClaims(t *testing.T) {
 		})
 	}
 	b := startNode(t, "b", "shop", nil, a.address())
-	until(t, "another node joins", func() bool { return len(a.Members()) == 2 && len(b.Members()) == 2 })
+	wait.Until(t, "another node joins", func() bool { return len(a.Members()) == 2 && len(b.Members()) == 2 })
 }

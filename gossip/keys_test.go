@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // deafness counts what memberlist could not decrypt.
@@ -59,7 +61,7 @@ func ringed(t *testing.T, n int, key []byte) (nodes []*Cluster, stored func(i in
 		t.Cleanup(func() { _ = g.Close() })
 		nodes = append(nodes, g)
 	}
-	until(t, "all members everywhere", func() bool {
+	wait.Until(t, "all members everywhere", func() bool {
 		for _, g := range nodes {
 			if g.alive.Load() != int64(n) {
 				return false
@@ -110,7 +112,7 @@ func TestKeyRotation(t *testing.T) {
 	}
 	close(end)
 	n := <-written
-	until(t, "all writes everywhere", func() bool {
+	wait.Until(t, "all writes everywhere", func() bool {
 		for _, g := range nodes {
 			if len(g.State.List("policy")) != n {
 				return false
@@ -160,7 +162,7 @@ func TestKeyRefused(t *testing.T) {
 	if err := nodes[2].Close(); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "n2 is dead", func() bool { return nodes[0].member("n2") == nil })
+	wait.Until(t, "n2 is dead", func() bool { return nodes[0].member("n2") == nil })
 	_, err = nodes[0].InstallKey(ctx, fresh)
 	wants("a node away", err, `"n2"`)
 	_, err = nodes[0].UseKey(ctx, Fingerprint(fresh))

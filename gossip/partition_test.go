@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // cable is real UDP and TCP that can be cut: what is sent is lost, what is dialled is not reached.
@@ -78,17 +80,9 @@ func TestPartitionHeals(t *testing.T) {
 	var cut atomic.Bool
 	a := startCable(t, "a", &cut, nil)
 	b := startCable(t, "b", &cut, nil, a.address())
-	longer := func(what string, so func() bool) {
-		t.Helper()
-		for end := time.Now().Add(2 * time.Minute); !so(); time.Sleep(20 * time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatalf("not within two minutes: %s", what)
-			}
-		}
-	}
-	longer("two members", func() bool { return a.alive.Load() == 2 && b.alive.Load() == 2 })
+	wait.Until(t, "two members", func() bool { return a.alive.Load() == 2 && b.alive.Load() == 2 })
 	cut.Store(true)
-	longer("each takes the other for dead", func() bool { return a.member("b") == nil && b.member("a") == nil })
+	wait.Until(t, "each takes the other for dead", func() bool { return a.member("b") == nil && b.member("a") == nil })
 	time.Sleep(100 * time.Millisecond) // longer than the dead are told
 	for _, g := range []*Cluster{a, b} {
 		if _, err := g.State.Set("policy", "of "+g.config.Node, []byte("x")); err != nil {
@@ -100,7 +94,7 @@ func TestPartitionHeals(t *testing.T) {
 	}
 	cut.Store(false)
 	healed := time.Now()
-	longer("they agree again", func() bool {
+	wait.Until(t, "they agree again", func() bool {
 		return a.alive.Load() == 2 && b.alive.Load() == 2 && bytes.Equal(a.State.Summary(), b.State.Summary())
 	})
 	t.Logf("agreed %s after the cable was back", time.Since(healed).Round(time.Millisecond))
@@ -126,7 +120,7 @@ func TestOnTheWire(t *testing.T) {
 	}
 	a := startCable(t, "a", &atomic.Bool{}, tap)
 	b := startCable(t, "b", &atomic.Bool{}, nil, a.address())
-	until(t, "two members", func() bool { return a.alive.Load() == 2 && b.alive.Load() == 2 })
+	wait.Until(t, "two members", func() bool { return a.alive.Load() == 2 && b.alive.Load() == 2 })
 	const secret = "nobody may read that cart talks to the bank"
 	if _, err := a.State.Set("policy", "cart", []byte(secret)); err != nil {
 		t.Fatal(err)
@@ -134,12 +128,12 @@ func TestOnTheWire(t *testing.T) {
 	has := func(want string) func() bool {
 		return func() bool { r, _ := b.State.Get("policy", "cart"); return string(r.Value) == want }
 	}
-	until(t, "b has it", has(secret))
+	wait.Until(t, "b has it", has(secret))
 	if _, err := a.State.Set("policy", "cart", []byte("now another")); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "b has what came later", has("now another"))
-	until(t, "some packets are caught", func() bool {
+	wait.Until(t, "b has what came later", has("now another"))
+	wait.Until(t, "some packets are caught", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		return len(caught) >= 5
@@ -168,7 +162,7 @@ func TestOnTheWire(t *testing.T) {
 	if _, err := a.State.Set("policy", "after", []byte("x")); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "b heard it all", func() bool { _, ok := b.State.Get("policy", "after"); return ok })
+	wait.Until(t, "b heard it all", func() bool { _, ok := b.State.Get("policy", "after"); return ok })
 	if !has("now another")() || b.alive.Load() != 2 || b.counts.Refused.Load() != 0 {
 		t.Errorf("it did something: %d members, %d refused", b.alive.Load(), b.counts.Refused.Load())
 	}

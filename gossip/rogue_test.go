@@ -13,6 +13,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // heardAlarms gathers what a node is told of.
@@ -73,7 +75,7 @@ func TestRogueMember(t *testing.T) {
 	n1 := startWary(t, "n1", &told)
 	n2 := startWary(t, "n2", &heardAlarms{}, n1.address())
 	rogue := startWary(t, "rogue", nil, n1.address())
-	until(t, "three members", func() bool { return n1.alive.Load() == 3 && n2.alive.Load() == 3 && rogue.alive.Load() == 3 })
+	wait.Until(t, "three members", func() bool { return n1.alive.Load() == 3 && n2.alive.Load() == 3 && rogue.alive.Load() == 3 })
 	write := func(g *Cluster, key, value string) {
 		t.Helper()
 		if _, err := g.State.Write(Endpoints, Entry{Key: key, Value: []byte(value)}); err != nil {
@@ -81,14 +83,14 @@ func TestRogueMember(t *testing.T) {
 		}
 	}
 	write(n2, "web", "first")
-	until(t, "n2's workload at the rogue's", func() bool { _, ok := rogue.State.Entry("n2", Endpoints, "web"); return ok })
+	wait.Until(t, "n2's workload at the rogue's", func() bool { _, ok := rogue.State.Entry("n2", Endpoints, "web"); return ok })
 	rogue.State.mu.Lock()
 	old := rogue.State.states[stateID{"n2", Endpoints}].contents(allBuckets) // n2's own word, as it was
 	rogue.State.mu.Unlock()
 	if _, err := n2.State.Set("policy", "p", []byte("signed 1 old")); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the old policy at the rogue's", func() bool { _, ok := rogue.State.Get("policy", "p"); return ok })
+	wait.Until(t, "the old policy at the rogue's", func() bool { _, ok := rogue.State.Get("policy", "p"); return ok })
 	if _, err := n2.State.Set("policy", "p", []byte("signed 2 new")); err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +100,7 @@ func TestRogueMember(t *testing.T) {
 		e, _ := n1.State.Entry("n2", Endpoints, "web")
 		return string(r.Value) == "signed 2 new" && string(e) == "second" && bytes.Equal(n1.State.Summary(), n2.State.Summary())
 	}
-	until(t, "all agree", settled)
+	wait.Until(t, "all agree", settled)
 	before := n1.State.Summary()
 
 	send := func(from string, messages ...[]byte) {
@@ -151,7 +153,7 @@ func TestRogueMember(t *testing.T) {
 		heard := n1.counts.Refused.Load()
 		send(c.from, c.message)
 		if c.kind != "" {
-			until(t, c.name+": is told", func() bool { return told.of(c.from, c.kind) == was+1 })
+			wait.Until(t, c.name+": is told", func() bool { return told.of(c.from, c.kind) == was+1 })
 			if n1.counts.Refused.Load() == heard {
 				t.Errorf("%s: not counted", c.name)
 			}
@@ -171,7 +173,7 @@ func TestRogueMember(t *testing.T) {
 		send("rogue", encode(msgRecords, &many))
 	}
 	write(n2, "web", "third")
-	until(t, "an honest change comes through", func() bool { e, _ := n1.State.Entry("n2", Endpoints, "web"); return string(e) == "third" })
+	wait.Until(t, "an honest change comes through", func() bool { e, _ := n1.State.Entry("n2", Endpoints, "web"); return string(e) == "third" })
 	if n := len(n1.State.List("policy")); n != 1 {
 		t.Errorf("%d policies after the flood, want 1", n)
 	}
@@ -179,7 +181,7 @@ func TestRogueMember(t *testing.T) {
 		t.Errorf("told %d times of refused writes", n)
 	}
 	write(n2, "web", "second")
-	until(t, "all agree again", func() bool { return settled() && n1.alive.Load() == 3 })
+	wait.Until(t, "all agree again", func() bool { return settled() && n1.alive.Load() == 3 })
 	if bytes.Equal(before, n1.State.Summary()) {
 		t.Error("n2's new version is not in the summary") // the entries are the same, the version is not
 	}

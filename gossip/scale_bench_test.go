@@ -3,7 +3,8 @@ package gossip
 import (
 	"fmt"
 	"testing"
-	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // A node that knows nothing joins a cluster of 50 nodes with 20,000 endpoints, over real UDP and TCP: how
@@ -31,7 +32,7 @@ func BenchmarkColdStart(b *testing.B) {
 		}
 		return n
 	}
-	within(b, time.Minute, "all nodes know all endpoints", func() bool {
+	wait.Until(b, "all nodes know all endpoints", func() bool {
 		for _, g := range cluster {
 			if known(g) < nodes*each {
 				return false
@@ -42,7 +43,7 @@ func BenchmarkColdStart(b *testing.B) {
 	b.ResetTimer()
 	for i := range b.N {
 		late := startNode(b, fmt.Sprintf("late-%d", i), "shop", keys, seeds...)
-		within(b, time.Minute, "the late node knows all endpoints", func() bool { return known(late) == nodes*each })
+		wait.Until(b, "the late node knows all endpoints", func() bool { return known(late) == nodes*each })
 		b.StopTimer()
 		_ = late.Close()
 		b.StartTimer()

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"runtime"
 	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // Nodes that have nothing to pass on do not look for something, whatever each packet carries beside; and they are
@@ -20,12 +22,12 @@ func TestTicksRest(t *testing.T) {
 				stacks := make([]byte, 1<<20)
 				return bytes.Count(stacks[:runtime.Stack(stacks, true)], []byte("gossip.(*ticks).rest(")) == 2
 			}
-			until(t, "both nodes know each other and rest", func() bool { return len(a.Members()) == 2 && len(b.Members()) == 2 && rest() })
+			wait.Until(t, "both nodes know each other and rest", func() bool { return len(a.Members()) == 2 && len(b.Members()) == 2 && rest() })
 			if _, err := a.State.Set("policy", "p", []byte("x")); err != nil {
 				t.Fatal(err)
 			}
-			until(t, "b hears of a policy", func() bool { _, ok := b.State.Get("policy", "p"); return ok })
-			until(t, "both nodes rest again", rest)
+			wait.Until(t, "b hears of a policy", func() bool { _, ok := b.State.Get("policy", "p"); return ok })
+			wait.Until(t, "both nodes rest again", rest)
 		})
 	}
 }

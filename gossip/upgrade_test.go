@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // msgLater stands for a kind of message that came with version 2.
@@ -50,18 +52,18 @@ func TestRollingUpgrade(t *testing.T) {
 	a := startVersion(t, "a", 2)
 	b := startVersion(t, "b", 2, a.address())
 	old := startVersion(t, "old", 1, a.address())
-	until(t, "three members, that speak 1", func() bool {
+	wait.Until(t, "three members, that speak 1", func() bool {
 		return a.alive.Load() == 3 && b.alive.Load() == 3 && old.alive.Load() == 3 && a.Protocol() == 1 && b.Protocol() == 1
 	})
 	later := []byte{msgLater, 1}
 	unsent := a.counts.Unsent.Load()
 	a.broadcast("later", later, nil)
 	a.reply("old", later)
-	until(t, "it is not sent to the older one", func() bool { return a.counts.Unsent.Load() == unsent+1 })
+	wait.Until(t, "it is not sent to the older one", func() bool { return a.counts.Unsent.Load() == unsent+1 })
 	if _, err := a.State.Set("policy", "p", []byte("x")); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "what all know is told to all", func() bool {
+	wait.Until(t, "what all know is told to all", func() bool {
 		_, one := b.State.Get("policy", "p")
 		_, two := old.State.Get("policy", "p")
 		return one && two
@@ -76,10 +78,10 @@ func TestRollingUpgrade(t *testing.T) {
 	if err := old.Close(); err != nil { // it is upgraded
 		t.Fatal(err)
 	}
-	until(t, "the others speak 2", func() bool { return a.Protocol() == 2 && b.Protocol() == 2 })
+	wait.Until(t, "the others speak 2", func() bool { return a.Protocol() == 2 && b.Protocol() == 2 })
 	a.broadcast("later", later, nil)
 	// No kind of message is of version 2 yet: that it arrives shows in that b does not know it either.
-	until(t, "it is spoken", func() bool { return b.counts.Refused.Load() > 0 })
+	wait.Until(t, "it is spoken", func() bool { return b.counts.Refused.Load() > 0 })
 }
 
 // A node that joins, works and leaves again, or dies and is never seen again, leaves nothing behind.

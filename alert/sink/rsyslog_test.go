@@ -11,7 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // rsyslogConfig writes the fields that rsyslogd found, a line a message.
@@ -55,7 +56,7 @@ func TestRsyslog(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }()
-	eventually(t, "rsyslogd", func() error {
+	wait.For(t, "rsyslogd", func() error {
 		c, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 		if err != nil {
 			return err
@@ -73,7 +74,7 @@ func TestRsyslog(t *testing.T) {
 			t.Fatalf("%s: %v", url, err)
 		}
 		want := input + " authpriv.err node-1 bulkheadd port-scan 2025-12-18T14:09:30.123456Z " + string(body)
-		eventually(t, url, func() error {
+		wait.For(t, url, func() error {
 			out, err := os.ReadFile(dir + "/out")
 			if err != nil && !errors.Is(err, fs.ErrNotExist) || !strings.Contains(string(out), want+"\n") {
 				return fmt.Errorf("%s, %v\nwant %s", out, err, want)
@@ -81,16 +82,4 @@ func TestRsyslog(t *testing.T) {
 			return nil
 		})
 	}
-}
-
-// eventually waits until f is content.
-func eventually(t *testing.T, what string, f func() error) {
-	t.Helper()
-	var err error
-	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		if err = f(); err == nil {
-			return
-		}
-	}
-	t.Fatalf("%s: %v", what, err)
 }

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"helm.sh/helm/v3/pkg/chart/loader"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // kubectl runs it against the real API server of test/kube/cluster, which must be up.
@@ -109,7 +111,7 @@ func TestWebhookPermissions(t *testing.T) {
 		{"clientConfig/service/name", `"other"`, "may change only the certificate"},
 		{"clientConfig/service/path", `"/preview/a"`, "patched"},
 	} {
-		eventually(t, row.field+": "+row.want, func() bool {
+		wait.Until(t, row.field+": "+row.want, func() bool {
 			return strings.Contains(kubectl("", "patch", "validatingwebhookconfiguration", "bulkhead-webhook", "--dry-run=server", "--type=json",
 				"--as=system:serviceaccount:"+Namespace+":bulkhead", `--patch=[{"op": "add", "path": "/webhooks/0/`+row.field+`", "value": `+row.value+`}]`), row.want)
 		})
@@ -122,7 +124,7 @@ func define(t *testing.T) {
 		file := "../helm/bulkhead/files/" + name
 		kubectl("", "apply", "-f", file)
 		t.Cleanup(func() { kubectl("", "delete", "-f", file) })
-		eventually(t, "the definition, established", func() bool { // kubectl does not wait for one that has no conditions yet
+		wait.Until(t, "the definition, established", func() bool { // kubectl does not wait for one that has no conditions yet
 			return strings.Contains(kubectl("", "wait", "--for=condition=Established", "-f", file), "condition met")
 		})
 	}

@@ -11,6 +11,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 )
 
@@ -19,13 +20,13 @@ func TestOnlyAdminNetworkPolicyDefined(t *testing.T) {
 	server := &livetest.Server{}
 	server.Refuse("ClusterNetworkPolicy", http.StatusNotFound)
 	s, store := follow(t, server)
-	eventually(t, "all kinds are read", func() bool { return s.Status().Synced })
+	wait.Until(t, "all kinds are read", func() bool { return s.Status().Synced })
 	if st := s.Status(); !st.Reached || len(st.Missing) > 0 {
 		t.Errorf("status: %+v", st)
 	}
 	server.Apply(t, "apiVersion: policy.networking.k8s.io/v1alpha2\nkind: ClusterNetworkPolicy\nmetadata: {name: later}")
 	server.Refuse("ClusterNetworkPolicy", 0)
-	eventually(t, "a kind that is defined later", func() bool { return store.keys() == "clusternetworkpolicies later" })
+	wait.Until(t, "a kind that is defined later", func() bool { return store.keys() == "clusternetworkpolicies later" })
 }
 
 func TestUnsupportedVersion(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 )
 
@@ -19,7 +20,7 @@ func wantWrites(t *testing.T, server *livetest.Server, f func(context.Context), 
 	running.Go(func() { f(ctx) })
 	defer running.Wait()
 	defer cancel()
-	eventually(t, "the writes", func() bool { return len(server.Written()) >= len(want) })
+	wait.Until(t, "the writes", func() bool { return len(server.Written()) >= len(want) })
 	if diff := cmp.Diff(want, server.Written()); diff != "" {
 		t.Errorf("writes (-want +got):\n%s", diff)
 	}

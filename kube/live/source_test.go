@@ -15,6 +15,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 )
 
@@ -74,16 +76,6 @@ func difference(a, b *Object) string {
 	return cmp.Diff(a, b, cmp.Exporter(func(reflect.Type) bool { return true }))
 }
 
-func eventually(t *testing.T, what string, is func() bool) {
-	t.Helper()
-	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		if is() {
-			return
-		}
-	}
-	t.Fatalf("not within 30 s: %s", what)
-}
-
 const web = `apiVersion: v1
 kind: Pod
 metadata: {name: web-0, namespace: shop, uid: u1, labels: {app: web}}
@@ -100,17 +92,17 @@ func TestFollows(t *testing.T) {
 	server.Refuse("Policy", http.StatusNotFound) // its CustomResourceDefinition is not there
 	server.Apply(t, web)
 	s, store := follow(t, server)
-	eventually(t, "all kinds are read", func() bool { return s.Status().Synced })
+	wait.Until(t, "all kinds are read", func() bool { return s.Status().Synced })
 	if got := store.keys(); got != "pods shop/web-0" {
 		t.Fatalf("after the first list: %s", got)
 	}
 	server.Apply(t, deny)
-	eventually(t, "the policy comes", func() bool { return store.keys() == "networkpolicies shop/deny, pods shop/web-0" })
+	wait.Until(t, "the policy comes", func() bool { return store.keys() == "networkpolicies shop/deny, pods shop/web-0" })
 	if got, want := store.objects["networkpolicies shop/deny"].Policy, "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata:\n  annotations:\n    team: a\n  name: deny\n  namespace: shop\nspec:\n  newField: 1\n  podSelector: {}\n"; got != want {
 		t.Errorf("policy:\n%s\nwant:\n%s", got, want)
 	}
 	server.Delete(t, web)
-	eventually(t, "the pod goes", func() bool { return store.keys() == "networkpolicies shop/deny" })
+	wait.Until(t, "the pod goes", func() bool { return store.keys() == "networkpolicies shop/deny" })
 	if st := s.Status(); !st.Reached || len(st.Missing) > 0 {
 		t.Errorf("status: %+v", st)
 	}
@@ -120,12 +112,12 @@ func TestListsAgain(t *testing.T) {
 	server := &livetest.Server{}
 	server.Apply(t, web)
 	s, store := follow(t, server)
-	eventually(t, "all kinds are read", func() bool { return s.Status().Synced })
+	wait.Until(t, "all kinds are read", func() bool { return s.Status().Synced })
 	server.Delete(t, web) // may be heard, or not
 	server.Forget()
 	server.Hangup()
-	eventually(t, "an expired watch lists again", func() bool { store.Lock(); defer store.Unlock(); return store.lists > 1 })
-	eventually(t, "what went meanwhile is gone", func() bool { return store.keys() == "" })
+	wait.Until(t, "an expired watch lists again", func() bool { store.Lock(); defer store.Unlock(); return store.lists > 1 })
+	wait.Until(t, "what went meanwhile is gone", func() bool { return store.keys() == "" })
 }
 
 func TestMissingRight(t *testing.T) {
@@ -133,12 +125,12 @@ func TestMissingRight(t *testing.T) {
 	server.Refuse("Node", http.StatusForbidden)
 	server.Apply(t, web)
 	s, store := follow(t, server)
-	eventually(t, "the rest goes on", func() bool { return s.Status().Synced && store.keys() == "pods shop/web-0" })
+	wait.Until(t, "the rest goes on", func() bool { return s.Status().Synced && store.keys() == "pods shop/web-0" })
 	if got := s.Status().Missing; len(got) != 1 || !strings.HasPrefix(got[0], "nodes: the permission to list and watch them is missing") {
 		t.Errorf("missing: %q", got)
 	}
 	server.Refuse("Node", 0)
-	eventually(t, "the right that was given is used", func() bool { return len(s.Status().Missing) == 0 })
+	wait.Until(t, "the right that was given is used", func() bool { return len(s.Status().Missing) == 0 })
 
 	about := Reference{Kind: Pods, Namespace: "shop", Name: "web-0"}
 	server.Refuse("Event", http.StatusForbidden)
@@ -167,11 +159,11 @@ func TestKindGone(t *testing.T) {
 	server := &livetest.Server{}
 	server.Apply(t, "apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: a, namespace: shop, uid: u1}\nspec: {podSelector: {}}")
 	s, store := follow(t, server)
-	eventually(t, "the policy is known", func() bool { return store.keys() == "policies shop/a" })
+	wait.Until(t, "the policy is known", func() bool { return store.keys() == "policies shop/a" })
 	server.Refuse("Policy", http.StatusNotFound)
 	server.Forget()
 	server.Hangup()
-	eventually(t, "it is gone", func() bool { return store.keys() == "" })
+	wait.Until(t, "it is gone", func() bool { return store.keys() == "" })
 	if st := s.Status(); len(st.Missing) > 0 {
 		t.Errorf("missing: %q", st.Missing)
 	}
@@ -180,9 +172,9 @@ func TestKindGone(t *testing.T) {
 func TestServerAway(t *testing.T) {
 	server := &livetest.Server{}
 	s, _ := follow(t, server)
-	eventually(t, "all kinds are read", func() bool { return s.Status().Synced })
+	wait.Until(t, "all kinds are read", func() bool { return s.Status().Synced })
 	server.Stop()
-	eventually(t, "it is said", func() bool { st := s.Status(); return !st.Reached && strings.Contains(st.Why, "refused") })
+	wait.Until(t, "it is said", func() bool { st := s.Status(); return !st.Reached && strings.Contains(st.Why, "refused") })
 }
 
 // TestBackSoon: a kind that would wait for long is asked for again when another one reaches the server.
@@ -215,15 +207,15 @@ func TestUnauthorized(t *testing.T) {
 	server := &livetest.Server{}
 	server.Apply(t, web)
 	s, store := follow(t, server)
-	eventually(t, "all kinds are read", func() bool { return s.Status().Synced })
+	wait.Until(t, "all kinds are read", func() bool { return s.Status().Synced })
 	server.RefuseAll(http.StatusUnauthorized)
 	server.Hangup()
-	eventually(t, "it is said, and what to do", func() bool {
+	wait.Until(t, "it is said, and what to do", func() bool {
 		st := s.Status()
 		return !st.Reached && strings.Contains(st.Why, "credentials; renew /") && len(st.Missing) == 0
 	})
 	server.RefuseAll(0)
-	eventually(t, "it is over", func() bool { return s.Status().Reached })
+	wait.Until(t, "it is over", func() bool { return s.Status().Reached })
 	if got := store.keys(); got != "pods shop/web-0" {
 		t.Errorf("known: %s", got)
 	}
@@ -252,7 +244,7 @@ addressType: IPv4
 endpoints: [{addresses: [192.0.2.20], conditions: {terminating: true}}]
 ports: [{name: "", port: 5432, protocol: TCP}]`)
 	s, store := follow(t, server)
-	eventually(t, "all kinds are read", func() bool { return s.Status().Synced })
+	wait.Until(t, "all kinds are read", func() bool { return s.Status().Synced })
 	if len(store.objects) != 5 {
 		t.Fatalf("%d objects: %s", len(store.objects), store.keys())
 	}

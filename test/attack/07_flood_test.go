@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 const (
@@ -78,7 +79,7 @@ func TestFlood(t *testing.T) {
 				// A flood can leave the kernel without the memory that a seen peer takes. Then the next
 				// connection is the first that is told.
 				known := func() bool { return y.knows("shop/honest", "shop/server", port) }
-				if !eventually(func() bool { return within(2*time.Second, known) || calls() && known() }) {
+				if !eventually(func() bool { return wait.Within(2*time.Second, known) || calls() && known() }) {
 					t.Errorf("the honest edge to port %d was not learned", port)
 				}
 			}

@@ -18,6 +18,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // manifests are the lab of this package, see its comment.
@@ -399,16 +400,7 @@ func (w *arena) restarts(t testing.TB, alive bool) (stop func()) {
 func (w *arena) client() *api.Client { return api.NewClient(w.Node("n1").Socket()) }
 
 // eventually waits for a condition with more patience than any machine should need.
-func eventually(f func() bool) bool { return within(ready, f) }
-
-func within(patience time.Duration, f func() bool) bool {
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
-		if f() {
-			return true
-		}
-	}
-	return f()
-}
+func eventually(f func() bool) bool { return wait.Within(ready, f) }
 
 func must(t testing.TB, err error) {
 	t.Helper()

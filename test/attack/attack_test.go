@@ -23,6 +23,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // trick is one attack.
@@ -266,7 +267,7 @@ func (a *attempt) mustWin() {
 		if most() > 0 && !a.trick.whole { // else it is for the victim's IP stack to say
 			a.Errorf("not harmless: %s", a.heard())
 		}
-	} else if !within(3*time.Second, func() bool { return most() >= want }) {
+	} else if !wait.Within(3*time.Second, func() bool { return most() >= want }) {
 		a.Errorf("without a firewall %d of %d frames were heard: the trick proves nothing", most(), want)
 	}
 }

@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 const withoutVariable = "BULKHEAD_KERNEL_WITHOUT"
@@ -32,15 +32,6 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func eventually(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
-}
-
 func program(name string) string { return filepath.Join(os.Getenv("BULKHEAD_BIN"), name) }
 
 // shop is a lab with one node and the pods of testdata/shop.yaml.
@@ -56,7 +47,7 @@ func newShop(t *testing.T, chain string) shop {
 	must(t, err)
 	t.Cleanup(func() { must(t, l.Down()) })
 	if chain == "kata" {
-		eventually(t, "the daemon has detected the virtual machines", func() bool {
+		wait.Until(t, "the daemon has detected the virtual machines", func() bool {
 			return strings.Count(nft(t, l.Nodes[0].Path(), "list tables"), "-vm\n") == len(l.Pods)
 		})
 	}

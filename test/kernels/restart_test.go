@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/holder"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // do stops or starts the daemon or the holder.
@@ -72,7 +73,7 @@ func testRestarts(t *testing.T, s shop) {
 	}
 	s.checkVerdicts(t, "only the holder runs")
 	s.do(t, "stop holder", "start daemon", "start holder")
-	eventually(t, "the holder has all sockets", func() bool { return s.heldSockets(t) == len(s.Pods) })
+	wait.Until(t, "the holder has all sockets", func() bool { return s.heldSockets(t) == len(s.Pods) })
 	s.do(t, "kill daemon", "stop holder")
 	s.checkVerdicts(t, "neither runs")
 	s.do(t, "start holder", "start daemon")
@@ -91,7 +92,7 @@ func TestMissingRulesAlert(t *testing.T) {
 	wantAlert := func(pattern string, flushed time.Time) {
 		t.Helper()
 		var match []string
-		eventually(t, "an alert matches "+pattern, func() bool {
+		wait.Until(t, "an alert matches "+pattern, func() bool {
 			out, _ := s.cli("alerts", "--kind", "tamper", "-o", "json")
 			match = regexp.MustCompile(`in shop/db: ` + pattern + `[^"]* since (\S+Z)`).FindStringSubmatch(out)
 			return match != nil
@@ -110,7 +111,7 @@ func TestMissingRulesAlert(t *testing.T) {
 	// Reloading the host's firewall deletes the guards, which have no owner on this kernel.
 	nft(t, s.node.Path(), "flush ruleset netdev")
 	wantAlert(`[^"]*table netdev`, time.Now())
-	eventually(t, "the guards are restored", func() bool {
+	wait.Until(t, "the guards are restored", func() bool {
 		return strings.Count(nft(t, s.node.Path(), "list tables netdev"), "bulkhead-") == len(s.Pods)
 	})
 }

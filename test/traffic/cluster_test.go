@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // patience is how long the tests wait for an event that must happen.
@@ -55,11 +56,7 @@ func must(t *testing.T, err error) {
 
 func eventually(t *testing.T, check func() error) {
 	t.Helper()
-	err := check()
-	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); err = check() {
-		time.Sleep(20 * time.Millisecond)
-	}
-	must(t, err)
+	must(t, wait.Poll(patience, check))
 }
 
 // publish adds a pod that does not run, whose label shows which revision of the objects a daemon has read.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // claimantNode is a member that says what a test wants of its workloads.
@@ -77,7 +77,7 @@ func TestClaimsOfALiar(t *testing.T) {
 	}
 	becomes := func(addr, want string) {
 		t.Helper()
-		fixture.Eventually(t, addr+" is "+want, func() error {
+		wait.For(t, addr+" is "+want, func() error {
 			if got := is(addr); got != want {
 				return &isError{got}
 			}
@@ -98,7 +98,7 @@ func TestClaimsOfALiar(t *testing.T) {
 	becomes("10.4.9.9", "nobody")
 	liar.says("admin", "admin", "10.4.1.7")
 	becomes("10.4.9.9", "other/job")
-	fixture.Eventually(t, "people are told", func() error {
+	wait.For(t, "people are told", func() error {
 		c.checkMembers()
 		warnings, _ := c.health.Problems()
 		if text := strings.Join(warnings, "\n"); !strings.Contains(text, `10.4.1.7 is in the range 10.4.1.0/24 of node "honest"`) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // The cluster's key is replaced through the API of one node, and every node's file says so after each
@@ -48,7 +48,7 @@ func TestReplaceClusterKey(t *testing.T) {
 	}
 	d = testMember(t, "me")
 	d.Cluster = nodes[0]
-	fixture.Eventually(t, "two members", func() error {
+	wait.For(t, "two members", func() error {
 		if n := len(nodes[0].Members()); n != 2 {
 			return &isError{"not two"}
 		}

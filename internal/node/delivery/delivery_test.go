@@ -22,10 +22,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/alert/sink"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // hook is a webhook's server that can be away.
@@ -40,7 +40,7 @@ func (h *hook) isAway(away bool) { h.mu.Lock(); h.away = away; h.mu.Unlock() }
 
 func (h *hook) has(t *testing.T, want ...string) {
 	t.Helper()
-	fixture.Eventually(t, "alerts", func() error {
+	wait.For(t, "alerts", func() error {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if !slices.Equal(h.got, want) {
@@ -121,7 +121,7 @@ func TestSinkAway(t *testing.T) {
 	d, stop := sending(t, dir, here.URL, away.URL)
 	d.tell(t, "a", "b", "low", "c")
 	here.has(t, "a", "b", "c")
-	fixture.Eventually(t, "warning", func() error {
+	wait.For(t, "warning", func() error {
 		if w := d.Warnings(); len(w) != 1 || !strings.HasPrefix(w[0], "4 alerts cannot be delivered to webhook 127.0.0.1:") ||
 			!strings.HasSuffix(w[0], "the receiver returned 503 Service Unavailable: ; they are queued on disk") {
 			return fmt.Errorf("%q", w)
@@ -188,7 +188,7 @@ func TestSinkOverflow(t *testing.T) {
 	d, stop := sending(t, t.TempDir(), away.URL)
 	d.queue.Limit = 3
 	d.tell(t, "a")
-	fixture.Eventually(t, "the first one refused", func() error {
+	wait.For(t, "the first one refused", func() error {
 		if d.all[0].failure.Load() == nil {
 			return errors.New("no delivery has failed")
 		}

@@ -14,8 +14,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/alert/sink"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 var alertIDs = regexp.MustCompile(`id-[a-z]+-`)
@@ -35,7 +35,7 @@ func sendingTo(t *testing.T, kind string, respond func(w http.ResponseWriter, id
 func (d *Sinks) awaitCounts(t *testing.T, want [3]uint64, also func() bool) {
 	t.Helper()
 	x := d.all[0]
-	fixture.Eventually(t, "counts", func() error {
+	wait.For(t, "counts", func() error {
 		routine.Wake(x.news)
 		queued, _ := x.backlog()
 		if got := [3]uint64{x.delivered.Load(), queued, x.rejected.Load()}; got != want || also != nil && !also() {

@@ -10,7 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -30,7 +30,7 @@ func shop(label, web string) string {
 // awaitModes waits for the modes of shop/db and shop/web, and for a warning or the absence of any about modes.
 func awaitModes(t *testing.T, n *node.Node, modes, warning string) {
 	t.Helper()
-	fixture.Eventually(t, modes+" "+warning, func() error {
+	wait.For(t, modes+" "+warning, func() error {
 		m := n.Desired.Snapshot().Modes
 		got := fmt.Sprint(m.Of(identity.Service{Namespace: "shop", Name: "db"}), " ", m.Of(identity.Service{Namespace: "shop", Name: "web"}))
 		s, err := n.Query.Status(t.Context())
@@ -98,7 +98,7 @@ func TestUnsignedLabelsOnlyTighten(t *testing.T) {
 	n, _ := nodetest.Follow(t, t.TempDir(), livetest.Kubeconfig(t, server.Start(t, nil)), func(c *config.Config) {
 		c.Cluster = &config.Cluster{Unsigned: config.UnsignedRefuse}
 	})
-	fixture.Eventually(t, "the warning", func() error {
+	wait.For(t, "the warning", func() error {
 		if got := n.Kubernetes.ModeWarnings(); len(got) != 1 || !strings.Contains(got[0], "cannot be signed") || !n.Kubernetes.Synced() {
 			return fmt.Errorf("warnings %q", got)
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/kubesync"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/policystatus"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 )
@@ -78,7 +78,7 @@ func TestStatus(t *testing.T) {
 				t.Fatal(err)
 			}
 			server.Apply(t, strings.Join(row.objects, "\n---\n"))
-			fixture.Eventually(t, row.want, func() error {
+			wait.For(t, row.want, func() error {
 				if got := lastStatus(&server); got != row.want {
 					return fmt.Errorf("got %q", got)
 				}
@@ -93,7 +93,7 @@ func TestOnlyChangesAreWritten(t *testing.T) {
 	server.Apply(t, dbPolicy("db", "mode: enforce")+"\n---\n"+dbPolicy("db.shadow", "mode: shadow"))
 	n, _ := nodetest.Follow(t, t.TempDir(), livetest.Kubeconfig(t, server.Start(t, nil)))
 	var objects []kubesync.NativeObject
-	fixture.Eventually(t, "the objects", func() error {
+	wait.For(t, "the objects", func() error {
 		if objects, _ = n.Kubernetes.NativeObjects(); len(objects) != 2 {
 			return fmt.Errorf("%d objects", len(objects))
 		}

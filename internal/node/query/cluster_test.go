@@ -8,7 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -42,7 +42,7 @@ func TestKubernetesNodeWithoutDaemon(t *testing.T) {
 		return n.Desired.Snapshot().Modes.Of(identity.Service{Namespace: "shop", Name: "db"})
 	}
 	all := api.WithScope(t.Context(), api.Scope{Node: api.AllNodes})
-	fixture.Eventually(t, "the label, the node and its host-network pod", func() error {
+	wait.For(t, "the label, the node and its host-network pod", func() error {
 		s, _ := n.Query.Status(all)
 		g, _ := n.Query.Graph(t.Context())
 		if mode() != policy.Enforce || len(s.Missing) != 1 || len(g.Nodes) != 1 || !g.Nodes[0].HostNetwork || !slices.Equal(*g.Nodes[0].Nodes, []string{"node2"}) {

@@ -12,7 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -36,7 +36,7 @@ func shopInKubernetes(t *testing.T, more ...api.File) *node.Node {
 	n, _ := nodetest.Follow(t, t.TempDir(), livetest.Kubeconfig(t, server.Start(t, nil)))
 	nodetest.Connect(t, n, "shop/api", "shop/db", 5432)
 	nodetest.Connect(t, n, "shop/web", "shop/db", 5432)
-	fixture.Eventually(t, "the policies", func() error {
+	wait.For(t, "the policies", func() error {
 		if got := len(n.Desired.Snapshot().Policies.ByRef); got != len(files) {
 			return fmt.Errorf("%d policies", got)
 		}
