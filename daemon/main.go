@@ -12,8 +12,8 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/bulkhead-firewall/bulkhead/holder"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/holdercmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/delivery"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/heaplimit"
@@ -40,7 +40,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	if len(args) > 0 {
 		switch args[0] {
 		case "holder":
-			return mainHolder(args[1:], stderr)
+			return holdercmd.Main("bulkheadd", args[1:], stderr)
 		case "release":
 			return mainRelease(args[1:], stdout, stderr)
 		case "test-sinks":
@@ -94,33 +94,6 @@ func run(c config.Config, stderr io.Writer) error {
 	d := New(c, log)
 	heaplimit.Start(ctx, func() int { return d.node.Index.Count(identity.SourceKube) + d.node.Index.Count(identity.SourceGossip) })
 	return d.Run(ctx)
-}
-
-// mainHolder is "bulkheadd holder".
-func mainHolder(args []string, stderr io.Writer) int {
-	flags := flag.NewFlagSet("bulkheadd holder", flag.ContinueOnError)
-	socket := flags.String("socket", config.Default().Holder, "unix `socket` to listen on")
-	takeOver := flags.Bool("take-over", false, "if another holder is running, copy its sockets and replace it when it exits")
-	if code, ended := onlyFlags(flags, args, stderr); ended {
-		return code
-	}
-	log := slog.New(slog.NewTextHandler(stderr, nil))
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	h, err := holder.Listen(*socket, log)
-	if err != nil && *takeOver {
-		h, err = holder.Succeed(ctx, *socket, log)
-	}
-	if err != nil {
-		fmt.Fprintln(stderr, "bulkheadd:", err)
-		return 1
-	}
-	log.Info("holding", "socket", *socket)
-	if err := h.Run(ctx); err != nil {
-		fmt.Fprintln(stderr, "bulkheadd:", err)
-		return 1
-	}
-	return 0
 }
 
 // mainRelease is "bulkheadd release".

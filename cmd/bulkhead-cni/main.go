@@ -11,6 +11,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/cni"
 	"github.com/bulkhead-firewall/bulkhead/cni/install"
+	"github.com/bulkhead-firewall/bulkhead/internal/holdercmd"
 )
 
 func main() {
@@ -19,6 +20,9 @@ func main() {
 	}
 	if len(os.Args) > 1 && os.Args[1] == "docker-runtime" {
 		os.Exit(dockerRuntime(os.Args[2:], os.Stderr))
+	}
+	if len(os.Args) > 1 && os.Args[1] == "holder" {
+		os.Exit(holdercmd.Main("bulkhead-cni", os.Args[2:], os.Stderr))
 	}
 	if _, called := os.LookupEnv("CNI_COMMAND"); !called && len(os.Args) > 1 {
 		os.Exit(install.Main(os.Args[1:], os.Stdout, os.Stderr))

@@ -21,6 +21,7 @@ const usage = `Usage:
   bulkhead-cni status [flags]      show that configuration, and containers that run without rules;
                                    exits with 3 if there is a problem
   bulkhead-cni hook install        install only the hook; see bulkhead-cni hook --help
+  bulkhead-cni holder [flags]      the same as bulkheadd holder, in less memory
 
 A container runtime calls the same program with its request in CNI_* variables.
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -68,6 +69,7 @@ func (o Options) Watch(ctx context.Context) error {
 			next = watchSoon
 		}
 		report(err)
+		debug.FreeOSMemory() // a pass reads this program and its installed copy
 		select {
 		case <-ctx.Done():
 			return nil

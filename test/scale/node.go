@@ -59,7 +59,7 @@ func newNode(c *cluster, mode string) *node {
 }
 
 func (n *node) startHolder() {
-	n.holder = n.spawn("bulkheadd", "holder", "--socket", holderSocket)
+	n.holder = n.spawn("bulkhead-cni", "holder", "--socket", holderSocket)
 	n.await("the holder", func() bool { _, err := os.Stat(holderSocket); return err == nil })
 }
 

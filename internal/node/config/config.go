@@ -15,6 +15,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert/sink"
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/holdercmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -94,7 +95,7 @@ func Default() Config {
 		AlertLog:           "/var/log/bulkhead/alerts.jsonl",
 		AlertLogSize:       64,
 		LogLevel:           "info",
-		Holder:             "/run/bulkhead-holder/holder.sock",
+		Holder:             holdercmd.DefaultSocket,
 	}
 }
 

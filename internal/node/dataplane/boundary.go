@@ -119,7 +119,8 @@ func (w *workload) setBoundary(spec *firewall.Spec, g *nsHandle, state *desired.
 	spec.Sources, spec.Shared = grant.Sources, grant.Shared
 	foreign := g.layout.forwarding.Load() || expectsForeign(layout, spec)
 	spec.Protected = w.dp.protector.For(view, state, me, foreign)
-	g.inputs = &inputs{set: state.SetOf(w.id), me: me, generation: view.Generation, mode: spec.Mode, expectsForeign: foreign, protected: spec.Protected}
+	g.inputs = &inputs{set: state.SetOf(w.id), me: me, generation: view.Generation, mode: spec.Mode,
+		quarantined: state.SetOf(w.id) != state.Policies.Set, expectsForeign: foreign, protected: spec.Protected}
 
 	// The value of ip_forward does not identify a router with one interface: pods inherit it from the node.
 	forwards := len(grant.Sources) > 0 || spec.Mode != policy.Enforce && (g.layout.forwarding.Load() || w.dp.protector.IsSender(me.Service))

@@ -7,43 +7,69 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane/sources"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // inputs are the parts of the desired state from which the active rules of a workload were computed.
 type inputs struct {
-	set        *policy.Set
-	me         *identity.Workload
-	generation uint64 // of the view
-	mode       policy.Mode
+	set         *policy.Set
+	me          *identity.Workload
+	generation  uint64 // of the view
+	mode        policy.Mode
+	quarantined bool // set replaces the policies
 
 	expectsForeign bool // the argument of sources.Protector.For
 	protected      *firewall.Protected
 }
 
 // outdated returns the workloads whose rules may differ from the desired state. It errs on the side of including one.
+// The others are recorded as having the current policies.
 func (dp *Manager) outdated(all []*workload) []*workload {
-	state, view := dp.desired.Snapshot(), dp.index.View()
-	affectedSince := map[uint64]*policy.Affected{}
+	c := comparison{dp, dp.desired.Snapshot(), dp.index.View(), map[uint64]*policy.Affected{}}
 	return slices.DeleteFunc(slices.Clone(all), func(w *workload) bool {
 		w.mu.Lock()
-		in, idle := w.inputs, w.behind.IsZero()
+		in := w.inputs
 		w.mu.Unlock()
-		me, set := view.Workload(w.id), state.SetOf(w.id)
-		if in == nil || !idle || me != in.me || set != state.Policies.Set || !set.SameFor(in.set, me) || sources.Shares(set, view, me) ||
-			state.ModeOf(resolve.PodPeer(me)) != in.mode || !dp.protector.For(view, state, me, in.expectsForeign).Equal(in.protected) {
+		if in == nil || !c.sameState(w, in) || !c.samePeers(w, in) {
 			return false
 		}
-		since := in.generation
-		if u := w.untouched.Load(); u != nil && u.from <= since && u.set.SameFor(set, me) {
-			since = max(since, u.until.Generation)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if w.inputs != in || !w.behind.IsZero() {
+			return false
 		}
-		if since >= view.Generation {
-			return true
-		}
-		if affectedSince[since] == nil {
-			affectedSince[since] = set.Affected(view, view.Since(since))
-		}
-		return !affectedSince[since].Includes(me)
+		w.state.policies = c.state.Policies.Set
+		return true
 	})
+}
+
+// comparison compares the inputs of workloads with one desired state.
+type comparison struct {
+	dp            *Manager
+	state         *desired.Snapshot
+	view          *identity.View
+	affectedSince map[uint64]*policy.Affected // by generation
+}
+
+// sameState reports whether the workload has the same identity, policies and mode, and is not in quarantine.
+func (c comparison) sameState(w *workload, in *inputs) bool {
+	me, set := c.view.Workload(w.id), c.state.Policies.Set
+	return me == in.me && !in.quarantined && c.state.SetOf(w.id) == set && set.SameFor(in.set, me) && !sources.Shares(set, c.view, me) &&
+		c.state.ModeOf(resolve.PodPeer(me)) == in.mode && c.dp.protector.For(c.view, c.state, me, in.expectsForeign).Equal(in.protected)
+}
+
+// samePeers reports whether no identity change since can affect the workload.
+func (c comparison) samePeers(w *workload, in *inputs) bool {
+	since, set := in.generation, c.state.Policies.Set
+	if u := w.untouched.Load(); u != nil && u.from <= since && u.set.SameFor(set, in.me) {
+		since = max(since, u.until.Generation)
+	}
+	if since >= c.view.Generation {
+		return true
+	}
+	if c.affectedSince[since] == nil {
+		c.affectedSince[since] = set.Affected(c.view, c.view.Since(since))
+	}
+	return !c.affectedSince[since].Includes(in.me)
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api/server"
+	"github.com/bulkhead-firewall/bulkhead/internal/idle"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/version"
@@ -76,6 +77,7 @@ func Cleanup(c config.Config, ctx context.Context, gossipSecret string, out io.W
 		if err := os.WriteFile(cleanupMark(c), []byte(mine), 0o600); err != nil {
 			return err
 		}
+		idle.Shrink()
 		<-ctx.Done()
 	case <-ctx.Done():
 	}
