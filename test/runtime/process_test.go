@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // patience is how long anything may take before a test gives up; what is waited for takes seconds.
@@ -148,12 +149,8 @@ func (n *node) stopDaemon() { n.t.Helper(); n.daemon.stop(n.t, unix.SIGTERM) }
 // eventually waits until f is content.
 func (n *node) eventually(what string, f func() error) {
 	n.t.Helper()
-	err := f()
-	for deadline := time.Now().Add(patience); err != nil; err = f() {
-		if time.Now().After(deadline) {
-			n.t.Fatalf("waited %v for %s: %v\n%s", patience, what, err, n.logs())
-		}
-		time.Sleep(20 * time.Millisecond)
+	if err := wait.Poll(patience, f); err != nil {
+		n.t.Fatalf("waited %v for %s: %v\n%s", patience, what, err, n.logs())
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 )
 
@@ -45,7 +45,7 @@ func newCluster(t *testing.T, manifests ...string) *cluster {
 	c.node, _ = nodetest.Follow(t, t.TempDir(), livetest.Kubeconfig(t, c.server.Start(t, nil)))
 	nodetest.Connect(t, c.node, "shop/api", "shop/db", 5432)
 	nodetest.Connect(t, c.node, "shop/web", "shop/db", 5432)
-	fixture.Eventually(t, "the first list", func() error {
+	wait.For(t, "the first list", func() error {
 		if !c.node.Kubernetes.Status().Synced {
 			return fmt.Errorf("not synced")
 		}
@@ -139,7 +139,7 @@ func (c *cluster) apply(r api.ApplyRequest) api.ApplyResult {
 // awaitPolicies waits until the node has exactly these policies, each as "NAME MODE SOURCE CLIENT".
 func (c *cluster) awaitPolicies(want ...string) {
 	c.t.Helper()
-	fixture.Eventually(c.t, "the policies", func() error {
+	wait.For(c.t, "the policies", func() error {
 		if got := c.policies(); !slices.Equal(got, want) {
 			return fmt.Errorf("got %q, want %q", got, want)
 		}

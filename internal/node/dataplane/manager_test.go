@@ -10,8 +10,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -57,7 +57,7 @@ func TestSlowDEL(t *testing.T) {
 	d.attaching.Lock()
 	done := make(chan struct{})
 	go func() { defer close(done); d.Remove(t.Context(), w.id, "eth0", "DEL") }()
-	fixture.Eventually(t, "it goes with its DEL", func() error {
+	wait.For(t, "it goes with its DEL", func() error {
 		if !leaving() {
 			return errors.New("no DEL explains that the interface went")
 		}

@@ -13,8 +13,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -44,7 +44,7 @@ func Connect(t *testing.T, n *node.Node, client, server string, port uint16) {
 	t.Helper()
 	var peers [2]identity.Peer
 	for i, service := range []string{client, server} {
-		fixture.Eventually(t, "the pod of "+service, func() error {
+		wait.For(t, "the pod of "+service, func() error {
 			w := n.Index.View().Workload("pod:" + service + "-1")
 			if w == nil {
 				return errors.New("not in the index")

@@ -22,6 +22,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -97,11 +98,7 @@ func (c *cluster) start() {
 
 func (c *cluster) await(done func() bool) {
 	c.t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			c.t.Fatal("timed out")
-		}
-	}
+	wait.Until(c.t, "the cluster", done)
 }
 
 // applyPolicies creates objects and waits until they are active.

@@ -20,6 +20,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/webhook"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 )
 
@@ -56,7 +57,7 @@ func start(t *testing.T, more ...string) *caller {
 	}
 	nodetest.Connect(t, c.node, "shop/web", "shop/db", 5432)
 	nodetest.Connect(t, c.node, "bank/app", "bank/vault", 8200)
-	fixture.Eventually(t, "the webhook", func() error {
+	wait.For(t, "the webhook", func() error {
 		_, _, err := fixture.Get(c.client, c.base)
 		if err == nil && !c.node.Kubernetes.Synced() {
 			err = errors.New("policies not read yet")
@@ -76,7 +77,7 @@ func (c *caller) expect(t *testing.T, resource, before, after string, want ...st
 	r.OldObject.Raw, _ = yaml.YAMLToJSON([]byte(before))
 	r.Object.Raw, _ = yaml.YAMLToJSON([]byte(after))
 	body, _ := json.Marshal(admissionv1.AdmissionReview{Request: r})
-	fixture.Eventually(t, "the warnings", func() error {
+	wait.For(t, "the warnings", func() error {
 		response, err := c.client.Post(c.base+c.path, "application/json", bytes.NewReader(body))
 		if err != nil {
 			return err
