@@ -42,7 +42,6 @@ func (dp *Manager) ReconcilePeers(cause string) {
 	}
 }
 
-
 func wantAll(cause string, all []*workload) []<-chan error {
 	answers := make([]<-chan error, len(all))
 	for i, w := range all {
