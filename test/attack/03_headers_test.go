@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"net"
 	"net/netip"
-
-	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // IPv6 headers between the first and the transport (RFC 8200, 4), and packets within packets.
@@ -133,18 +131,18 @@ func tunnels() []trick {
 	four := func(a *attempt) []byte { return a.udp(false, a.victim, 53, a.token)[14:] }
 	six := func(a *attempt) []byte { return a.udp(true, a.victim, 53, a.token)[14:] }
 	frame := func(a *attempt) []byte { return a.udp(false, a.victim, 53, a.token) }
-	wait.Within("ipip", 4, nil, four)
-	wait.Within("6in4", 41, nil, six)
-	wait.Within("gre", 47, []byte{0, 0, 8, 0}, four)
-	wait.Within("gre_ports", 47, []byte{0x9c, 0x40, 0x14, 0xe9}, four) // what a port match would take for 40000 and 5353
-	wait.Within("esp", nextESP, []byte{0x9c, 0x40, 0x14, 0xe9, 0, 0, 0, 1}, four)
-	wait.Within("etherip", 97, []byte{0x30, 0}, frame)
-	wait.Within("ipcomp", 108, []byte{4, 0, 0, 1}, four)
-	wait.Within("l2tp", 115, []byte{0, 0, 0, 1}, frame)
-	wait.Within("udplite", 136, []byte{0x9c, 0x40, 0x14, 0xe9, 0, 8, 0, 0}, four)
-	wait.Within("sctp", protoSCTP, []byte{0x9c, 0x40, 0x14, 0xe9, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 20}, four)
-	wait.Within("dccp", 33, []byte{0x9c, 0x40, 0x14, 0xe9, 4, 0, 0, 0}, four)
-	wait.Within("vxlan_to_another_port", protoUDP, []byte{0x12, 0xb5, 0x12, 0xb5, 0, 80, 0, 0, 8, 0, 0, 0, 0, 0, 7, 0}, frame)
+	within("ipip", 4, nil, four)
+	within("6in4", 41, nil, six)
+	within("gre", 47, []byte{0, 0, 8, 0}, four)
+	within("gre_ports", 47, []byte{0x9c, 0x40, 0x14, 0xe9}, four) // what a port match would take for 40000 and 5353
+	within("esp", nextESP, []byte{0x9c, 0x40, 0x14, 0xe9, 0, 0, 0, 1}, four)
+	within("etherip", 97, []byte{0x30, 0}, frame)
+	within("ipcomp", 108, []byte{4, 0, 0, 1}, four)
+	within("l2tp", 115, []byte{0, 0, 0, 1}, frame)
+	within("udplite", 136, []byte{0x9c, 0x40, 0x14, 0xe9, 0, 8, 0, 0}, four)
+	within("sctp", protoSCTP, []byte{0x9c, 0x40, 0x14, 0xe9, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 20}, four)
+	within("dccp", 33, []byte{0x9c, 0x40, 0x14, 0xe9, 4, 0, 0, 0}, four)
+	within("vxlan_to_another_port", protoUDP, []byte{0x12, 0xb5, 0x12, 0xb5, 0, 80, 0, 0, 8, 0, 0, 0, 0, 0, 7, 0}, frame)
 	return append(out, others()...)
 }
 
