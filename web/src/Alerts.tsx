@@ -93,13 +93,16 @@ function changesBehind(alerts: Alert[]): Map<string, { began: string; ids: Set<s
 /** Incident shows all alerts with one ID, as `bulkhead alerts show` does; what is done is done to all of them. */
 function Incident({ alerts, actions }: { alerts: Alert[]; actions: Actions }) {
   const a = alerts[0]!;
-  const [change, setChange] = useState<{ plan: AlertChange; word: string }>();
+  const [change, setChange] = useState<{ plan: AlertChange; allow: boolean; servers?: string[] }>();
   const [error, setError] = useState<string>();
-  const ask = (allow: boolean) =>
-    send<AlertChange>('alerts/change', { id: a.id, allow }).then(
-      (plan) => (setChange({ plan, word: allow ? 'Allow' : 'Block' }), setError(undefined)),
+  const ask = (allow: boolean) => {
+    // The change covers the connections that are shown now, and none that join the alert later.
+    const servers = edges.length && alerts.every((o) => o.kind === 'denied' || o.kind === 'new-edge') ? edges.map((e) => `${e.server}:${port(e)}`) : undefined;
+    return send<AlertChange>('alerts/change', { id: a.id, allow, servers }).then(
+      (plan) => (setChange({ plan, allow, servers }), setError(undefined)),
       (e: Error) => (setChange(undefined), setError(e.message)),
     );
+  };
   const mark = (m: object) => send('alerts/mark', { id: a.id, ...m }).then(actions.refresh, (e: Error) => setError(e.message));
   const edges = alerts.flatMap((o) => o.details?.edges ?? []).sort((x, y) => Date.parse(x.first) - Date.parse(y.first));
   useEffect(() => edges[0] && actions.select(a.client.service, edges[0].server), [a.id]);
@@ -113,7 +116,15 @@ function Incident({ alerts, actions }: { alerts: Alert[]; actions: Actions }) {
         <Act onClick={() => mark({ mute: new Date(Date.now() + 8 * 3600_000) })}>Mute for 8 h</Act>
       </div>
       <Told error={error} />
-      {change && <Rules {...change} id={a.id} actions={actions} onDone={(learn) => (setChange(undefined), void mark({ ack: true, learn }))} />}
+      {change && (
+        <Rules
+          plan={change.plan}
+          word={change.allow ? 'Allow' : 'Block'}
+          id={a.id}
+          actions={actions}
+          onDone={() => (setChange(undefined), void mark({ ack: true, learn: change.allow, servers: change.servers }))}
+        />
+      )}
       <h2>Timeline</h2>
       <ol class="timeline">
         {edges.map((e) => (
@@ -149,7 +160,7 @@ interface RulesProps {
   word: string;
   id: string;
   actions: Actions;
-  onDone: (learn: boolean) => void;
+  onDone: () => void;
 }
 
 /** Rules shows what goes to which policy; the same as `bulkhead alerts allow` and `block`. */
@@ -169,9 +180,9 @@ function Rules({ plan, word, id, actions, onDone }: RulesProps) {
       {plan.notes?.map((n) => <p class="hint" key={n}>{show(n)}</p>)}
       {elsewhere.map((r) => <p key={r.name + r.direction}>{r.kind} {show(r.name)} is kept in a file{r.source && ` (${show(r.source)})`}: add these lines there.</p>)}
       {files.length > 0 ? (
-        <Change request={{ files, message: `alert ${id}` }} does={word} confirms={false} actions={actions} onDone={() => onDone(learn)} />
+        <Change request={{ files, message: `alert ${id}` }} does={word} confirms={false} actions={actions} onDone={onDone} />
       ) : (
-        learn && <Act class="primary" onClick={() => onDone(true)}>{word}</Act>
+        learn && <Act class="primary" onClick={onDone}>{word}</Act>
       )}
     </section>
   );

@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -105,7 +106,7 @@ func (f *facts) blockers(m api.ServiceMode, next Action, o *Options) (out []Bloc
 func (f *facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
 	namespace, name := split(m.Service)
 	if f.neverRan(m.Service) {
-		run := fmt.Sprintf("kubectl -n %s create job --from=cronjob/%s %s", quote.Shell(namespace), quote.Shell(name), quote.Shell(name[:min(len(name), 50)]+"-manual"))
+		run := fmt.Sprintf("kubectl -n %s create job %s --from=cronjob/%s", quote.Shell(namespace), quote.Shell(name+declared.ManualSuffix), quote.Shell(name))
 		return []Blocker{{Risk: riskJob, Reason: "no connection of this CronJob was seen; run it once", Commands: []string{run}}}
 	}
 	l := f.learning[m.Service]

@@ -57,7 +57,7 @@ func Unseen(edges []flow.Edge, v *identity.View, refs []Reference, cronJobs []id
 	for _, job := range cronJobs {
 		if k := (flow.Key{Client: podEnd(job.Service)}); !used[k] && !job.HostNetwork {
 			out = append(out, Dependency{k, fmt.Sprintf("no connection of this CronJob was seen; run it once before you enforce: kubectl -n %s create job %s%s --from=cronjob/%[2]s",
-				job.Namespace, job.Name, manualSuffix)})
+				job.Namespace, job.Name, ManualSuffix)})
 		}
 	}
 	for i := range v.Services {
@@ -72,12 +72,12 @@ func Unseen(edges []flow.Edge, v *identity.View, refs []Reference, cronJobs []id
 	return slices.CompactFunc(out, func(a, b Dependency) bool { return a.Key == b.Key })
 }
 
-// manualSuffix ends the name of a Job that a user creates from a CronJob. Its pods belong to the CronJob's service.
-const manualSuffix = "-manual"
+// ManualSuffix ends the name of a Job that a user creates from a CronJob. Its pods belong to the CronJob's service.
+const ManualSuffix = "-manual"
 
 // IsManualRun reports whether a pod belongs to a Job that is named as the reason of an unseen CronJob advises.
 func IsManualRun(w *identity.Workload) bool {
-	return strings.HasPrefix(cmp.Or(w.Labels["batch.kubernetes.io/job-name"], w.Labels["job-name"]), w.Service.Name+manualSuffix)
+	return strings.HasPrefix(cmp.Or(w.Labels["batch.kubernetes.io/job-name"], w.Labels["job-name"]), w.Service.Name+ManualSuffix)
 }
 
 // usage indexes edges by their key, and by each end alone. A node's probes are not use.
