@@ -121,7 +121,7 @@ func New(cfg *config.Config, log *slog.Logger, now func() time.Time) *Node {
 	})
 	n.Cluster = cluster.New(cluster.Options{
 		Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health,
-		Audit: n.Audit, Desired: n.Desired, Setup: n.Setup, Dataplane: n.Dataplane, Observer: n.Observer, Kubernetes: n.Kubernetes, Hub: n.Hub,
+		Audit: n.Audit, Desired: n.Desired, Setup: n.Setup, Dataplane: n.Dataplane, Observer: n.Observer, Kubernetes: n.Kubernetes, Inventory: n.Inventory, Hub: n.Hub,
 	})
 	n.Publisher = publish.New(publish.Options{
 		Config: cfg, Log: log, Now: now, Index: n.Index, Alerts: n.Alerts, Health: n.Health, Desired: n.Desired,

@@ -127,7 +127,7 @@ func (c *Member) reportDisputes(list []gossip.Dispute) {
 // identityText is equal for workloads that policy cannot distinguish.
 func identityText(w *identity.Workload) string {
 	same := *w
-	same.Name, same.Addrs = "-", nil
+	same.Name, same.Addrs, same.HostPorts = "-", nil, nil
 	value, err := encodeEndpoint(&same)
 	if err != nil {
 		return w.ID // like nobody else

@@ -24,6 +24,7 @@ type endpoint struct {
 	Ports     []endpointPort    `cbor:"7,keyasint,omitempty"`
 	Owned     bool              `cbor:"8,keyasint,omitempty"` // Service is what its owner makes; versions before named it by one label
 	Operated  bool              `cbor:"9,keyasint,omitempty"`
+	Published []publishedPort   `cbor:"10,keyasint,omitempty"`
 }
 
 type endpointPort struct {
@@ -31,6 +32,14 @@ type endpointPort struct {
 	Name     string
 	Protocol uint8
 	Port     uint16
+}
+
+// publishedPort is a port of the workload's host that leads to it.
+type publishedPort struct {
+	_            struct{} `cbor:",toarray"`
+	Addr         []byte   // empty: all addresses
+	Protocol     uint8
+	Port, Target uint16
 }
 
 // Limits of an endpoint.
@@ -77,6 +86,11 @@ func encodeEndpoint(w *identity.Workload) ([]byte, error) {
 	for _, p := range w.Ports[:min(len(w.Ports), maxEndpointPorts)] {
 		e.Ports = append(e.Ports, endpointPort{Name: p.Name, Protocol: uint8(p.Protocol), Port: p.Port})
 	}
+	for _, p := range w.HostPorts {
+		if p.Published && !p.Addr.IsLoopback() && len(e.Published) < maxEndpointPorts {
+			e.Published = append(e.Published, publishedPort{Addr: p.Addr.AsSlice(), Protocol: uint8(p.Protocol), Port: p.Port, Target: p.Target})
+		}
+	}
 	e.limit()
 	return endpointEncoder.Marshal(&e)
 }
@@ -110,6 +124,11 @@ func decodeEndpoint(owner, key string, value []byte) (identity.Workload, error) 
 	}
 	for _, p := range e.Ports {
 		w.Ports = append(w.Ports, identity.ContainerPort{Name: p.Name, Protocol: identity.Protocol(p.Protocol), Port: p.Port})
+	}
+	for _, p := range e.Published {
+		if a, ok := netip.AddrFromSlice(p.Addr); ok || len(p.Addr) == 0 {
+			w.HostPorts = append(w.HostPorts, identity.HostPort{Addr: a, Protocol: identity.Protocol(p.Protocol), Port: p.Port, Target: p.Target, Published: true})
+		}
 	}
 	return w, nil
 }

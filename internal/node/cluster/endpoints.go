@@ -62,6 +62,7 @@ func (c *Member) publish(ids ...string) {
 	for _, id := range ids {
 		e := gossip.Entry{Key: id}
 		if w := view.Workload(id); w != nil && w.Local {
+			w = c.asShared(w)
 			value, err := encodeEndpoint(w)
 			if id != plainText(id) || strings.Contains(id, "/") {
 				err = fmt.Errorf("container id %.80q: want at most %d bytes without slash or control characters", id, maxLabelText)
@@ -77,7 +78,7 @@ func (c *Member) publish(ids ...string) {
 		}
 		entries = append(entries, e)
 	}
-	written, err := c.State.Write(gossip.Endpoints, entries...)
+	written, err := c.State.Write(gossip.Endpoints, append(entries, c.hostEntries()...)...)
 	text := ""
 	if err != nil {
 		text = fmt.Sprintf("cannot share this node's workloads with other nodes: %v", err)
@@ -96,6 +97,9 @@ func (c *Member) receiveEndpoints(changes []gossip.Change) {
 	for _, x := range changes { // first, so that what follows is judged by them
 		if x.Key == gossip.BlocksKey {
 			c.grantBlocks(x.Owner)
+		}
+		if x.Key == hostKey && x.Owner != c.cfg.Node {
+			c.receiveHost(x.Owner)
 		}
 		if strings.HasPrefix(x.Key, endedKey) && x.Owner != c.cfg.Node {
 			c.receiveEnded(x.Owner, x.Key)
@@ -233,6 +237,7 @@ func (c *Member) removeEndpoints(owner string) {
 	for _, x := range list {
 		c.index.Withdraw(endpointID(owner, x.Key), identity.SourceGossip)
 	}
+	c.receiveHost(owner)
 	c.dataplane.ReconcilePeers("cluster: " + owner + " is dead")
 }
 

@@ -47,6 +47,7 @@ type Member struct {
 	dataplane  *dataplane.Manager
 	observer   *observe.Observer
 	kubernetes *kubesync.API
+	inventory  *kubesync.Inventory
 	hub        *fanout.Hub
 	settings   config.Cluster
 
@@ -70,6 +71,7 @@ type Member struct {
 
 	propagation convergence
 	starts      starts
+	hosts       hosts
 	edges       edges
 	departures  departures
 	partial     map[string]partialChange // by writer; routineReplicatedKeys' own
@@ -96,6 +98,7 @@ type Options struct {
 	Dataplane  *dataplane.Manager
 	Observer   *observe.Observer
 	Kubernetes *kubesync.API
+	Inventory  *kubesync.Inventory
 	Hub        *fanout.Hub
 }
 
@@ -106,7 +109,7 @@ func New(o Options) *Member {
 	}
 	return &Member{
 		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts, health: o.Health,
-		audit: o.Audit, desired: o.Desired, setup: o.Setup, dataplane: o.Dataplane, observer: o.Observer, kubernetes: o.Kubernetes, hub: o.Hub,
+		audit: o.Audit, desired: o.Desired, setup: o.Setup, dataplane: o.Dataplane, observer: o.Observer, kubernetes: o.Kubernetes, inventory: o.Inventory, hub: o.Hub,
 		changed: make(chan struct{}, 1), queued: make(chan struct{}, 1), modesChanged: make(chan struct{}, 1),
 		expired: map[string]bool{}, absent: map[string]time.Time{}, queue: map[gossip.ID]struct{}{},
 		refused: map[gossip.ID]refusedRecord{}, alerted: map[gossip.ID]gossip.Timestamp{},

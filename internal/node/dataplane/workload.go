@@ -237,6 +237,9 @@ func (w *workload) identity(listed, inAPI bool) identity.Workload {
 			}
 		}
 	}
+	for _, p := range r.Published {
+		me.HostPorts = append(me.HostPorts, identity.HostPort{Addr: p.Host.Addr(), Protocol: p.Protocol, Port: p.Host.Port(), Target: p.Port, Published: true})
+	}
 	if r.Service != "" && !listed {
 		me.Service = identity.Service{Namespace: r.Namespace, Name: r.Service}
 	} else if len(r.Labels) > 0 || !listed {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"sync"
 
@@ -40,8 +41,9 @@ type Inventory struct {
 
 	publishing sync.Mutex // orders updates of the index, so that the latest wins
 
-	mu     sync.Mutex
-	merged inventory
+	mu      sync.Mutex
+	merged  inventory
+	members map[string]netip.Addr // see SetMembers
 }
 
 // InventoryOptions are the dependencies of the [Inventory].
@@ -225,7 +227,7 @@ func (in *Inventory) updateIndex() {
 	in.publishing.Lock()
 	defer in.publishing.Unlock()
 	in.mu.Lock()
-	spaces, nodes, services := maps.Clone(in.merged.namespaces), maps.Clone(in.merged.nodes), map[string]identity.KubeService{}
+	spaces, nodes, services := maps.Clone(in.merged.namespaces), in.nodesLocked(), map[string]identity.KubeService{}
 	for _, s := range in.merged.services {
 		services[s.Namespace+"/"+s.Name] = s
 	}
