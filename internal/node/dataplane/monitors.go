@@ -155,6 +155,8 @@ func (w tamperOwner) Attachment() tamper.Attachment {
 	}
 }
 
+func (w tamperOwner) InheritsRules() bool { return w.adopted && !w.dp.left.released }
+
 func (w tamperOwner) EngineWasStarting(t time.Time) bool {
 	return w.Record().Engine != "" && w.dp.hooks.DockerStarting(t)
 }

@@ -191,9 +191,7 @@ func (w *workload) reconcile(ctx context.Context, g *nsHandle, cause string) err
 		return err
 	}
 	if opened {
-		if !w.dp.left.released {
-			w.tamper.AlertMissingRules(g.ns, spec, w.dp.lastHeartbeat)
-		}
+		w.tamper.AlertMissingRules(g.ns, spec, w.dp.lastHeartbeat)
 		defer w.openBeside(g).Wait() // before anybody hears that the rules are active
 		// What opening has found.
 		spec.Redirected, spec.NoQueue, spec.Sides = g.redirected, firewall.NoAnswerQueue(), desired.WithDenyActions(w.dp.cfg.OnDeny, spec.Sides)

@@ -62,7 +62,7 @@ func possiblySince(t time.Time) string { return "possibly since " + t.UTC().Form
 // at lastSeen.
 func (d *Detector) AlertMissingRules(ns *firewall.Namespace, spec firewall.Spec, lastSeen time.Time) {
 	missing := ns.Missing()
-	if !d.scope.Adopted() || len(missing) == 0 {
+	if !d.owner.InheritsRules() || len(missing) == 0 {
 		return
 	}
 	since := slices.MaxFunc([]time.Time{lastSeen, d.scope.Record().Since}, time.Time.Compare)

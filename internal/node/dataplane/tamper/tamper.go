@@ -66,6 +66,8 @@ type Owner interface {
 	Attachment() Attachment
 	// QueryEngine asks the container engine for the networks of the workload, in the background.
 	QueryEngine()
+	// InheritsRules reports whether the previous daemon left its tables in the namespace.
+	InheritsRules() bool
 	// EngineWasStarting reports whether the container engine was starting at a time.
 	EngineWasStarting(time.Time) bool
 	// Learning reports whether the workload is in learn mode.
@@ -92,7 +94,7 @@ func New(scope monitor.Scope, node *Node, owner Owner) *Detector {
 // Watch starts watching the namespace. If that fails, sweeps detect the changes and polls retry.
 func (d *Detector) Watch(ns *firewall.Namespace) error {
 	watch, err := d.node.Watcher.Watch(firewall.WatchConfig{
-		Namespace: d.scope.Record().NetNS, Own: ns, Adopted: d.scope.Adopted(), LayoutChanged: d.owner.LayoutChanged,
+		Namespace: d.scope.Record().NetNS, Own: ns, Adopted: d.owner.InheritsRules(), LayoutChanged: d.owner.LayoutChanged,
 		Tell: func(e firewall.Event) {
 			d.owner.Notice(e)
 			d.queue.add(e)
