@@ -22,6 +22,8 @@ const scriptHeader = `#!/bin/sh
 
 var (
 	previousLine = regexp.MustCompile(`(?m)^# Previous default-runtime: (.*)$`)
+	// programLine matches the path of bulkhead-cni, unless it needs quotes.
+	programLine = regexp.MustCompile(`(?m)^if \[ -x (/\S+) \]`)
 	// wrapBlock matches everything that refers to bulkhead-cni.
 	wrapBlock = regexp.MustCompile(`(?ms)^if \[ -x .*^fi\n`)
 )

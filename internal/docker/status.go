@@ -42,8 +42,8 @@ func (d *Daemon) Check(ctx context.Context) []Finding {
 		return []Finding{{Warning, "Docker does not wait for rules, so the first packets of its containers are not filtered", install}}
 	}
 	path := scriptFile(d.settingsFile())
-	if text, err := os.ReadFile(path); err != nil || !wrapBlock.Match(text) {
-		return []Finding{{Failure, path + " is missing or does not call bulkhead-cni", install}}
+	if err := checkScript(path); err != nil {
+		return []Finding{{Failure, err.Error(), install}}
 	}
 	out := []Finding{{OK, "Docker starts new containers through " + path, ""}}
 	all, err := readContainers(active.DockerRootDir)
@@ -51,6 +51,23 @@ func (d *Daemon) Check(ctx context.Context) []Finding {
 		return append(out, Finding{Warning, "the runtimes of existing containers are not known: " + err.Error(), "run this command as root"})
 	}
 	return append(out, olderContainers(all)...)
+}
+
+// checkScript returns an error unless the script calls a program that exists.
+func checkScript(path string) error {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return fmt.Errorf("%w, so Docker cannot start containers", err)
+	}
+	if !wrapBlock.Match(text) {
+		return fmt.Errorf("%s does not call bulkhead-cni", path)
+	}
+	if m := programLine.FindSubmatch(text); m != nil {
+		if _, err := os.Stat(string(m[1])); err != nil {
+			return fmt.Errorf("%w, so Docker does not wait for rules", err)
+		}
+	}
+	return nil
 }
 
 // olderContainers returns one finding for each command that recreates containers with another runtime.
