@@ -122,6 +122,11 @@ protect: ## from installation to an enforced namespace with `protect` on a real 
 	@$(MAKE) --no-print-directory -s tools
 	KUBE_NODES=3 test/kube/chart.sh -tags e2e,threenodes -run TestProtect -v
 
+nomad: ## allocations of a real Nomad agent, which must be in PATH (root)
+	@scripts/need.sh test
+	@$(MAKE) --no-print-directory -s tools
+	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) go test -tags nomad ./test/runtime -run TestNomad -count=1
+
 engines: ## containers, and a cluster with our chart, under CRI-O, nerdctl and a newer Podman than the distribution's (root)
 	@scripts/need.sh test
 	@$(MAKE) --no-print-directory -s tools
