@@ -46,6 +46,10 @@ If Argo CD or Flux manages a policy, only your files change. Without -f, the com
 				req.Servers = subjectsOf(list) // the final mark must not accept events that arrive meanwhile
 			}
 			plan, err := a.Client().AlertChange(cmd.Context(), req)
+			if len(args) == 1 && len(req.Servers) > 0 && api.HasCode(err, api.NotFound) { // an older daemon knows only servers
+				req.Servers = nil
+				plan, err = a.Client().AlertChange(cmd.Context(), req)
+			}
 			if err != nil {
 				return err
 			}

@@ -22,7 +22,7 @@ func (a *app) printGrants(grants []api.Grant) (proposed int) {
 		}
 		if g.YAML != "" {
 			proposed++
-			fmt.Fprintf(a.Out, "  to grant these addresses: bulkhead alerts allow %s\n", quoted(g.Alert))
+			fmt.Fprintf(a.Out, "  to grant these addresses: bulkhead alerts allow %s\n", quoted(strings.Join(append([]string{g.Alert}, g.Subjects...), " ")))
 		}
 	}
 	return proposed

@@ -61,10 +61,13 @@ func (s *Store) Expire() {
 	s.o.Changed()
 }
 
-// LongGone returns the services of edges that have no workload and have had no connection for 40 days. The default
+// LongGone returns the services that have had no workload, and none of the edges, for 40 days. The default
 // views omit them; generated policies, previews and exports do not.
 func (s *Store) LongGone(edges []flow.Edge) map[identity.Service]bool {
 	gone, before := map[identity.Service]bool{}, s.o.Now().Add(-shownFor)
+	for _, r := range s.o.Index.Services() {
+		gone[r.Service()] = r.Last.Before(before)
+	}
 	for i := range edges {
 		e := &edges[i]
 		for _, end := range []flow.End{e.Client, e.Server} {

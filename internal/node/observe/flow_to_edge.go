@@ -98,8 +98,8 @@ func (ob *Observer) nameEnds(id string, view *identity.View, c *alert.Case) ends
 	if ob.dataplane.Masqueraded(r, client) {
 		return reportedElsewhere
 	}
-	state := ob.endedEnds(view, r, &client, &server)
 	c.Client, server = reportingEnd(self, r, client, server)
+	state := ob.endedEnds(view, r, &c.Client, &server)
 	c.Server, c.Backends = resolveServer(view, r, c.Client, server)
 	c.Backends = ob.likelyBackends(view, c)
 	r.Unanswered = ob.unanswered(id, r, c.Client, c.Server)

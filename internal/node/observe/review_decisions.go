@@ -105,7 +105,7 @@ func heldRow(e *flow.Edge) api.HeldEdge {
 	if at := e.Decision.At; !at.IsZero() {
 		out.State, out.By, out.Decided = "refused", e.Decision.By, &at
 		if e.Decision.Accepted {
-			out.State = "accepted"
+			out.State, out.Reason = "accepted", cmp.Or(out.Reason, "its alert was allowed")
 		}
 	}
 	return out

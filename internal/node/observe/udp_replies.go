@@ -53,8 +53,6 @@ func (ob *Observer) answers(r *flow.Record, client, server identity.Peer) answer
 		return lateAnswer
 	case ob.udpRequests.answeredBy(r):
 		return strayAnswer
-	case r.ClientPort != 0 && r.ClientPort < ob.dataplane.ClientPorts(server) && (justAttached(asked, r) || justAttached(ob.dataplane.OfPeer(client), r)):
-		return maybeAnswer // the request may have passed before there were rules
 	case asked != nil:
 		sent, known := asked.SentFromPort(r)
 		if !known {
@@ -65,6 +63,10 @@ func (ob *Observer) answers(r *flow.Record, client, server identity.Peer) answer
 		}
 	case server.Workload != nil && ob.hooks.Cluster.Observers()[server.Workload.Node]: // which can tell
 		return maybeAnswer
+	}
+	fromServer := r.ClientPort != 0 && r.ClientPort < ob.dataplane.ClientPorts(client)
+	if fromServer && (justAttached(asked, r) || justAttached(ob.dataplane.OfPeer(client), r)) {
+		return maybeAnswer // the request may have passed before there were rules
 	}
 	return noAnswer
 }

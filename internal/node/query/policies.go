@@ -82,8 +82,11 @@ func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
 			}
 		}
 	}
+	gone := q.observer.LongGone(q.observer.Edges())
 	for s := range q.desired.Services() {
-		count[s] += 0
+		if !gone[s] || m.OwnOf(s) != nil {
+			count[s] += 0
+		}
 	}
 	for app, n := range follow {
 		if count[app] == 0 { // it is only that

@@ -18,7 +18,7 @@ func Resolve(c *suite.Cluster, edges []api.Edge) []simulate.Edge {
 		protocol, _ := identity.ParseProtocol(e.Protocol) // was read once
 		out[i] = simulate.Edge{
 			Client: e.Client, Server: e.Server, Protocol: protocol, Port: e.Port,
-			Count: e.Count, Denied: e.Denied, First: e.First, Last: e.Last,
+			Count: e.Count, Denied: e.Denied, First: e.First, Last: e.Last, Names: e.Names,
 		}
 		clients, servers := members(c, e.Client, e.Clients), members(c, e.Server, e.Servers)
 		out[i].Clients, out[i].Servers = peers(c, e.Client, clients, servers), peers(c, e.Server, servers, clients)

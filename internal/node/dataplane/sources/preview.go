@@ -5,6 +5,7 @@ import (
 	"math"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -39,7 +40,7 @@ func Breaks(view *identity.View, before, after State, alerts []alert.Alert) (row
 }
 
 func (s *sender) row(f alert.Frame, why string) api.PreviewRow {
-	subject, remedy := "frames with source address "+f.Source.String(), "; grant it first: bulkhead alerts allow "+s.alert
+	subject, remedy := "frames with source address "+f.Source.String(), "; grant it first: bulkhead alerts allow "+strings.Join(append([]string{s.alert}, subjectsOf(f)...), " ")
 	switch {
 	case f.Kind == alert.OtherFrame:
 		subject, remedy = "frames with a foreign MAC, VLAN tag, EtherType or router message", "; see: bulkhead alerts show "+s.alert
@@ -98,4 +99,9 @@ func (g guard) drops(w *identity.Workload, f alert.Frame) string {
 		return "a node can forward them to enforcing workloads"
 	}
 	return ""
+}
+
+// subjectsOf returns the arguments that limit "alerts allow" to frames.
+func subjectsOf(frames ...alert.Frame) []string {
+	return (&alert.Alert{Details: &alert.Details{Frames: frames}}).Subjects()
 }

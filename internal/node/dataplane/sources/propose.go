@@ -88,6 +88,7 @@ func Propose(set *policy.Set, view *identity.View, alerts []alert.Alert) ([]api.
 func (s *sender) propose(view *identity.View, active policy.Grant) api.Grant {
 	g := api.Grant{Service: s.workload.Service.String(), Alert: s.alert}
 	missing := slices.DeleteFunc(slices.Clone(s.frames), func(f alert.Frame) bool { return covers(active, f) })
+	g.Subjects = subjectsOf(missing...)
 	many, nodes := slices.ContainsFunc(missing, func(f alert.Frame) bool { return f.Many }), nodeAddrs(view)
 	for _, f := range missing {
 		_, service := view.VIPNames[f.Source]
