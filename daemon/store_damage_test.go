@@ -1,8 +1,10 @@
 package daemon
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -65,4 +67,37 @@ func TestStartDamaged(t *testing.T) {
 			}
 		})
 	}
+}
+
+// After a rollback, the store can have a policy of an unknown kind. The daemon starts, and the workload that the policy
+// isolated keeps its rules until the policy is deleted.
+func TestStartWithUnreadablePolicy(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	d := n.start()
+	web, cart, bad := n.pod("web-1"), n.pod("cart-1"), n.pod("bad-1")
+	d.add(web, cart, bad)
+	cart.serve(8080)
+	d.apply("enforce", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
+	d.stop()
+	db, err := store.Open(filepath.Join(n.dir, "state"))
+	n.must(err)
+	stored, err := db.Policies()
+	n.must(err)
+	n.must(db.Commit(store.Change{Delete: slices.Collect(maps.Keys(stored)), Put: map[string]store.Policy{"FuturePolicy/shop/cart": {File: "cart.yaml",
+		Text: "apiVersion: bulkhead.dev/v2\nkind: FuturePolicy\nmetadata: {name: cart, namespace: shop}\nspec: {podSelector: {matchLabels: {app: cart}}}"}}}))
+	n.must(db.Close())
+	for range 2 { // it is kept
+		d = n.start()
+		n.must(web.reaches(cart.v4, 8080))
+		n.must(bad.isDenied(cart.v4, 8080))
+		if s, err := d.client.Status(ctx); err != nil || !strings.Contains(strings.Join(s.PolicyErrors, "\n"), "cannot read the stored FuturePolicy/shop/cart") {
+			t.Errorf("status: %q, %v", s.PolicyErrors, err)
+		}
+		d.stop()
+	}
+	d = n.start()
+	d.add(n.pod("late-1"))
+	d.do(api.ApplyRequest{Do: api.DoDelete, Names: []api.PolicyName{{Name: "cart"}}})
+	n.must(bad.reaches(cart.v4, 8080))
 }

@@ -126,8 +126,8 @@ func (snap *Policies) selectsOf(workloads []*identity.Workload) map[PolicyRef]ma
 	return out
 }
 
-// matchesName reports whether a name that a caller gave means this policy ref's policy.
-func matchesName(s PolicyRef, n api.PolicyName) bool {
+// MatchesName reports whether a name in a request means a policy.
+func MatchesName(s PolicyRef, n api.PolicyName) bool {
 	return s.Name == n.Name && (n.Namespace == "" || s.Namespace == n.Namespace) && (n.Kind == "" || strings.EqualFold(s.Kind, n.Kind))
 }
 
@@ -142,7 +142,7 @@ func (snap *Policies) Pick(names []api.PolicyName, only func(PolicyRef) bool, no
 		}
 		var found []policy.Key
 		for _, s := range snap.Refs() {
-			if matchesName(s, n) && only(s) && (len(found) == 0 || found[len(found)-1] != s.Key) {
+			if MatchesName(s, n) && only(s) && (len(found) == 0 || found[len(found)-1] != s.Key) {
 				found = append(found, s.Key)
 			}
 		}

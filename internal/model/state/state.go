@@ -18,6 +18,7 @@ type State struct {
 	Modes        *Modes
 	Quarantines  Quarantines
 	Unidentified Quarantines // workloads whose labels are not known yet
+	Unreadable   []Unreadable
 	View         *identity.View
 	Generation   uint64 // of the last committed change
 

@@ -37,7 +37,7 @@ func (dp *Manager) Activate(ctx context.Context, added Workload, before uint64) 
 	applied := w.requestSync("attach")
 	awaitPeers = dp.syncPeers("peer "+w.String(), before)
 	dp.backends.Start()
-	if err = w.await(ctx, applied); errors.Is(err, errDeferred) {
+	if err = w.await(ctx, applied); errors.Is(err, errDeferred) || errors.Is(err, errUnreadable) {
 		err = nil // the workload is attached, and isolated later
 	}
 	return awaitPeers, err

@@ -20,8 +20,9 @@ const entriesHeadroom = 2
 
 // Reasons why a policy is applied only in part.
 var (
-	errLimit    = errors.New("bound reached")
-	errDeferred = errors.New("isolation is deferred until the Kubernetes API has listed pods, namespaces, Services and policies")
+	errUnreadable = errors.New("it keeps its earlier rules, because a stored policy cannot be read")
+	errLimit      = errors.New("bound reached")
+	errDeferred   = errors.New("isolation is deferred until the Kubernetes API has listed pods, namespaces, Services and policies")
 )
 
 // Coverage describes how much of the cluster the identity index and the policies cover.
@@ -54,7 +55,9 @@ func (w *workload) constrain(ctx context.Context, g *nsHandle, spec *firewall.Sp
 	w.reportEntries(g, entries)
 	// A container that starts now has no traffic to cut, and must not start unprotected.
 	deferred := coverage != Complete && w.wasRunning()
-	if !deferred && entries <= limit {
+	unreadable := w.dp.desired.Snapshot().UnreadableFor(w.id)
+	frozen := unreadable != "" && w.adopted
+	if !deferred && !frozen && entries <= limit {
 		return nil, nil
 	}
 	active, err := w.activeSides(ctx, g, spec.Mode)
@@ -64,6 +67,11 @@ func (w *workload) constrain(ctx context.Context, g *nsHandle, spec *firewall.Sp
 	if deferred {
 		if sides := partial.Defer(spec.Sides, active, coverage == Stale); !sides.Equal(spec.Sides) {
 			spec.Sides, reduced = sides, errDeferred
+		}
+	}
+	if frozen {
+		if sides := partial.Freeze(spec.Sides, active); !sides.Equal(spec.Sides) {
+			spec.Sides, reduced = sides, fmt.Errorf("%w: %s", errUnreadable, unreadable)
 		}
 	}
 	if partial.Entries(spec.Sides) > limit {

@@ -141,7 +141,7 @@ func (w *workload) serve(ctx context.Context, g *nsHandle) <-chan time.Time {
 	if err == nil && w.Active().Spec.IPv6Later {
 		w.kick("IPv6")
 	}
-	if err != nil && ctx.Err() == nil && !errors.Is(err, errLimit) && !errors.Is(err, errDeferred) { // these last until something changes
+	if err != nil && ctx.Err() == nil && !errors.Is(err, errLimit) && !errors.Is(err, errDeferred) && !errors.Is(err, errUnreadable) { // these last until something changes
 		return time.After(routine.RetryEvery)
 	}
 	return nil

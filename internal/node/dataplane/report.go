@@ -14,9 +14,9 @@ const maxLag = 5 * time.Second
 // ActiveRules describes the active rules of all workloads.
 func (dp *Manager) ActiveRules() state.Report {
 	out := state.Report{Workloads: map[string]state.Rules{}, Starting: dp.health.WhyUnready() != ""}
-	view, digest := dp.index.View(), state.Digest{}
+	now, digest := dp.desired.Snapshot(), state.Digest{}
 	for _, w := range dp.all() {
-		me := view.Workload(w.id)
+		me := now.View.Workload(w.id)
 		if me == nil {
 			continue
 		}
@@ -27,6 +27,8 @@ func (dp *Manager) ActiveRules() state.Report {
 			rules.Problem = "its rules do not match policy: " + active.err.Error()
 		case !active.Valid || active.policies == nil:
 			rules.Problem = "its rules are not active yet"
+		case now.UnreadableFor(w.id) != "":
+			rules.Problem = "the daemon cannot read " + now.UnreadableFor(w.id)
 		case lag > maxLag:
 			rules.Problem = fmt.Sprintf("its rules are %s behind", lag.Round(time.Second))
 		default:

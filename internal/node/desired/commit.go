@@ -3,6 +3,7 @@ package desired
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -208,6 +209,10 @@ func (st *State) draft(p *Plan) ([]gossip.Record, error) {
 func (st *State) makeCurrent(p *Plan) {
 	st.alertExpired(p.Before, p.At)
 	st.installPlan(p)
+	st.dropUnreadable(func(key string) bool {
+		_, replaced := p.Change.Put[key]
+		return replaced || slices.Contains(p.Change.Delete, key)
+	})
 	st.notify(p)
 }
 

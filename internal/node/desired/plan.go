@@ -47,13 +47,15 @@ type Plan struct {
 	Records         []gossip.Record // replicated keys that it is, for the cluster
 
 	modeWrites []write // see draft
+	unreadable []state.Unreadable
 
 	overridden func() map[store.PolicyRef]policy.Policy // see Hooks
 }
 
 // newPlan returns a plan that changes nothing. A caller that applies it holds the change lock until then.
 func (st *State) newPlan(cause string) *Plan {
-	return &Plan{Plan: change.New(st.Snapshot(), st.ExpiryNow()), Cause: cause, Began: time.Now(), overridden: st.hooks.Overridden}
+	return &Plan{Plan: change.New(st.Snapshot(), st.ExpiryNow()), Cause: cause, Began: time.Now(), overridden: st.hooks.Overridden,
+		unreadable: st.current.Load().Unreadable}
 }
 
 // finish computes the difference from the current state and the store transaction. It fails if the policies are

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -34,6 +35,16 @@ func (st *State) reloadPolicies() {
 		st.policyFiles = next
 		err = nil
 	}
+	resolved := func(key string) bool {
+		_, exists := files[key]
+		_, good := st.policyFiles.Good[key]
+		return filepath.IsAbs(key) && (good || !exists)
+	}
+	if st.dropUnreadable(resolved) {
+		wait, cancel := context.WithTimeout(context.Background(), SyncTimeout)
+		defer cancel()
+		st.hooks.Dataplane.Sync(wait, CauseFiles)
+	}
 	errs = append(errs, err)
 	for _, text := range next.Errors() {
 		errs = append(errs, errors.New(text))
@@ -48,11 +59,11 @@ func (st *State) usePolicyFiles(files lastgood.Files[[]policy.Policy]) error {
 	if err != nil {
 		return fmt.Errorf("policyDir: %w; nothing was changed", err)
 	}
-	p.Wanted, p.Change.Files = held, files.Texts()
+	p.Wanted, p.Change.Files = held, st.fileTexts(files)
 	if err := p.finish(); err != nil {
 		return fmt.Errorf("policyDir: %w; nothing was changed", err)
 	}
-	if p.Change.Generation == nil && maps.EqualFunc(p.Change.Files, st.policyFiles.Texts(), bytes.Equal) {
+	if p.Change.Generation == nil && maps.EqualFunc(p.Change.Files, st.fileTexts(st.policyFiles), bytes.Equal) {
 		return nil // a file that was refused is still refused
 	}
 	open, _ := impact.Unisolated(&p.Plan)

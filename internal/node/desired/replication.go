@@ -67,6 +67,11 @@ func (p *Plan) writes() []write {
 		}
 		out = append(out, w)
 	}
+	for _, key := range p.Change.Delete {
+		if id := (gossip.ID{Class: ClassPolicy, Key: key}); p.isUnreadable(key) && !slices.ContainsFunc(out, func(w write) bool { return w.ID == id }) {
+			out = append(out, write{ID: id})
+		}
+	}
 	out = append(out, p.modeWrites...)
 	slices.SortFunc(out, func(a, b write) int { return CompareIDs(a.ID, b.ID) })
 	return out
@@ -153,6 +158,9 @@ func (p *Plan) applyPolicyRecord(rec gossip.Record) error {
 	case held && old.From != store.SourceAPI && there:
 		return fmt.Errorf("%s is managed by %s on this node, which takes precedence; remove it there", s, old.From)
 	case held && old.From != store.SourceAPI:
+		return nil
+	case !there && !held && p.isUnreadable(rec.Key):
+		p.Change.Delete = append(p.Change.Delete, rec.Key)
 		return nil
 	case !there:
 		delete(p.Wanted, s)

@@ -29,7 +29,9 @@ func (st *State) planRequest(r api.ApplyRequest, o change.Options) (p *Plan, err
 		p, err = st.planApply(r, o)
 	default:
 		p = st.newPlan(causeDelete)
-		err = p.Request(&r, o)
+		if r.Names = p.deleteUnreadable(r.Names); len(r.Names)+len(r.Files) > 0 {
+			err = p.Request(&r, o)
+		}
 	}
 	if err != nil {
 		return nil, err

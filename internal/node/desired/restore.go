@@ -2,24 +2,25 @@ package desired
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/lastgood"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Restore loads the stored modes and policies; addExternal adds the cached policies of the Kubernetes API. A stored
-// policy that does not parse is an error, because starting without it would open workloads that are closed now.
+// Restore loads the stored modes and policies; addExternal adds the cached policies of the Kubernetes API. Records that
+// cannot be read are reported and open nothing.
 func (st *State) Restore(addExternal func(map[store.PolicyRef]Policy) error) error {
 	if err := st.restoreModes(); err != nil {
-		return fmt.Errorf("restore modes: %w", err)
+		st.health.SetErrors("unreadable modes", []error{fmt.Errorf("this version cannot read some stored modes: %w; an unknown mode counts as enforce; set it again", err)})
 	}
-	held, err := st.storedPolicies()
-	if err != nil {
-		return fmt.Errorf("restore policies: %w", err)
-	}
+	held := st.storedPolicies()
 	if err := addExternal(held); err != nil {
 		return fmt.Errorf("restore cached Kubernetes objects: %w", err)
 	}
@@ -29,54 +30,68 @@ func (st *State) Restore(addExternal func(map[store.PolicyRef]Policy) error) err
 	return nil
 }
 
+// restoreModes loads what it can, and returns the errors of the rest.
 func (st *State) restoreModes() error {
 	own, standard, err := st.store.Modes()
-	if err != nil {
-		return err
-	}
 	m := st.newModes()
 	if st.cfg.Kubernetes != nil {
-		if err := store.ReadValue(st.store, store.ModeLabels, &m.Labels); err != nil {
-			return err
-		}
+		err = errors.Join(err, st.restoreModeLabels(m))
 	}
 	if standard != nil {
 		m.Default, m.DefaultSet = *standard, true
 	}
 	for name, mode := range own {
-		s, err := identity.ParseService(name)
-		if err != nil {
-			return err
+		s, bad := identity.ParseService(name)
+		if err = errors.Join(err, bad); bad == nil {
+			m.Own[s] = mode
+			st.restoredModes = append(st.restoredModes, s)
 		}
-		m.Own[s] = mode
-		st.restoredModes = append(st.restoredModes, s)
 	}
-	if err := st.restoreSwitch(m); err != nil {
-		return err
-	}
+	err = errors.Join(err, st.restoreSwitch(m))
 	st.storedModes.Store(m)
 	st.swapSnapshot(func(next *Snapshot) { next.Modes = m })
-	return nil
+	return err
 }
 
-func (st *State) storedPolicies() (map[store.PolicyRef]Policy, error) {
+func (st *State) restoreModeLabels(m *Modes) error {
+	var stored map[string]map[string]string
+	err := store.ReadValue(st.store, store.ModeLabels, &stored)
+	m.Labels = state.Labels{}
+	for namespace, words := range stored {
+		m.Labels[namespace] = map[string]policy.Mode{}
+		for service, word := range words {
+			mode, bad := store.ParseMode(word)
+			m.Labels[namespace][service], err = mode, errors.Join(err, bad)
+		}
+	}
+	return err
+}
+
+// storedPolicies returns the policies of the API. Of one that has unknown fields, it returns the part that allows
+// nothing because of them, for new workloads.
+func (st *State) storedPolicies() map[store.PolicyRef]Policy {
 	stored, err := st.store.Policies()
 	if err != nil {
-		return nil, err
+		st.noteUnreadable("policies", "", err)
 	}
 	held := map[store.PolicyRef]Policy{}
-	for key, p := range stored {
+	for _, key := range slices.Sorted(maps.Keys(stored)) {
+		p := stored[key]
 		s, err := store.ParsePolicyRef(key)
-		if err != nil {
-			return nil, err
+		var restored policy.Policy
+		if err == nil {
+			restored, err = parseStored(s, p.File, p.Text)
 		}
-		restored, err := parseStored(s, p.File, p.Text)
 		if err != nil {
-			return nil, err
+			st.noteUnreadable(key, p.Text, err)
+			restored, _, _ = policy.ParseClosed(p.File, []byte(p.Text))
+			restored.Source, restored.Shadow = p.File, s.Shadow
 		}
-		held[s] = Policy{Policy: restored, From: store.SourceAPI, Applied: p.Applied}
+		if restored.Name != "" && restored.Key() == s.Key {
+			held[s] = Policy{Policy: restored, From: store.SourceAPI, Applied: p.Applied}
+		}
 	}
-	return held, nil
+	return held
 }
 
 // RestorePending loads the pending change and reverts it if its deadline passed while no daemon was running.
@@ -125,7 +140,7 @@ func (st *State) restorePolicyFolder(held map[store.PolicyRef]Policy) error {
 	if err != nil {
 		return err
 	}
-	before := lastgood.Restore(texts, parsePolicies)
+	before := st.restoreFiles(texts)
 	was, err := withFiles(held, before, before, st.now())
 	if err != nil {
 		return err
@@ -154,7 +169,7 @@ func (st *State) LoadPolicyDir() (err error) {
 	if !changed && p.Change.Generation == nil {
 		return nil
 	}
-	p.Change.Files = next.Texts()
+	p.Change.Files = st.fileTexts(next)
 	st.numberGeneration(context.Background(), p)
 	// A full disk must not keep the daemon from starting: the files themselves are there.
 	if err := st.store.Commit(p.Change); err != nil {

@@ -51,6 +51,12 @@ func (q *Service) Policies(ctx context.Context) ([]api.Policy, error) {
 		}
 		out = append(out, row)
 	}
+	for _, u := range q.desired.Snapshot().Unreadable { // listed so that they can be exported and deleted
+		if s, err := state.ParsePolicyRef(u.Key); err == nil && snap.ByRef[s].From == "" {
+			out = append(out, api.Policy{Kind: s.Kind, Namespace: s.Namespace, Name: s.Name, Mode: "unreadable", Source: state.SourceAPI, YAML: u.Text,
+				Selects: []string{}, Types: []string{}})
+		}
+	}
 	return out, nil
 }
 

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -34,28 +35,39 @@ func (s *Store) Policies() (map[string]Policy, error) {
 	return out, err
 }
 
-// Modes returns each service's own mode, and the default if one was ever set by the API.
+// Modes returns each service's own mode, and the default if one was ever set by the API. If some are unknown, it
+// returns all of them with an error.
 func (s *Store) Modes() (map[string]policy.Mode, *policy.Mode, error) {
 	out := map[string]policy.Mode{}
 	var standard *policy.Mode
+	var bad error
+	parse := func(of, raw []byte) policy.Mode {
+		mode, err := ParseMode(string(raw))
+		if err != nil {
+			bad = errors.Join(bad, fmt.Errorf("%s: %w", of, err))
+		}
+		return mode
+	}
 	err := s.db.View(func(tx *bbolt.Tx) error {
 		if raw := tx.Bucket(bucketMeta).Get(keyDefaultMode); raw != nil {
-			mode, err := policy.ParseMode(string(raw))
-			if err != nil {
-				return fmt.Errorf("default mode: %w", err)
-			}
+			mode := parse(keyDefaultMode, raw)
 			standard = &mode
 		}
 		return tx.Bucket(bucketModes).ForEach(func(k, v []byte) error {
-			mode, err := policy.ParseMode(string(v))
-			if err != nil {
-				return fmt.Errorf("mode of %s: %w", k, err)
-			}
-			out[string(k)] = mode
+			out[string(k)] = parse(k, v)
 			return nil
 		})
 	})
-	return out, standard, err
+	return out, standard, errors.Join(err, bad)
+}
+
+// ParseMode parses a stored mode. With an error it returns enforce, so that a mode of a later release opens nothing.
+func ParseMode(word string) (policy.Mode, error) {
+	mode, err := policy.ParseMode(word)
+	if err != nil {
+		return policy.Enforce, err
+	}
+	return mode, nil
 }
 
 // Switch is the emergency switch; the zero value is off. The stored modes are those in effect, so that earlier releases

@@ -31,6 +31,17 @@ func Defer(want, active policy.Sides, revoke bool) policy.Sides {
 	return policy.Sides{Egress: side(want.Egress, active.Egress), Ingress: side(want.Ingress, active.Ingress)}
 }
 
+// Freeze returns want, except for the sides that deny anything now, which stay as they are.
+func Freeze(want, active policy.Sides) policy.Sides {
+	if active.Egress.Judged() {
+		want.Egress = unchanged(want.Egress, active.Egress)
+	}
+	if active.Ingress.Judged() {
+		want.Ingress = unchanged(want.Ingress, active.Ingress)
+	}
+	return want
+}
+
 // unchanged returns the active side with the settings that cannot be read back from the kernel.
 func unchanged(want, active policy.Side) policy.Side {
 	active.Names, active.OnDeny = want.Names, want.OnDeny

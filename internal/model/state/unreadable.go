@@ -1,0 +1,74 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Unreadable is a stored policy or file that this release cannot parse, as after a rollback. The rules of the running
+// workloads that it may select must not change, because they could open without it.
+type Unreadable struct {
+	Key  string // the key in the store, or the path of the file
+	Text string
+	Err  error
+
+	subjects []subject
+}
+
+// subject is a superset of the workloads that a document selects.
+type subject struct {
+	Metadata struct{ Namespace string }
+	Spec     struct {
+		PodSelector struct {
+			MatchLabels map[string]string `yaml:"matchLabels"`
+		} `yaml:"podSelector"`
+	}
+}
+
+// NewUnreadable reads as much as it can about the workloads that a text selects.
+func NewUnreadable(key, text string, err error) Unreadable {
+	u := Unreadable{Key: key, Text: text, Err: err}
+	ref, bad := ParsePolicyRef(key)
+	if bad == nil && ref.Shadow {
+		return u
+	}
+	for _, doc := range policy.Split([]byte(text)) {
+		var s subject
+		if yaml.Unmarshal(doc, &s) != nil {
+			s = subject{}
+		}
+		s.Metadata.Namespace = cmp.Or(ref.Namespace, s.Metadata.Namespace)
+		u.subjects = append(u.subjects, s)
+	}
+	if len(u.subjects) == 0 {
+		u.subjects = make([]subject, 1)
+	}
+	return u
+}
+
+// MaySelect reports whether the record can be about a workload.
+func (u Unreadable) MaySelect(w *identity.Workload) bool {
+	return slices.ContainsFunc(u.subjects, func(s subject) bool {
+		for key, value := range s.Spec.PodSelector.MatchLabels {
+			if w.Labels[key] != value {
+				return false
+			}
+		}
+		return s.Metadata.Namespace == "" || s.Metadata.Namespace == w.Namespace
+	})
+}
+
+// UnreadableFor returns the key of an unreadable record that may select a workload, or "". A quarantine replaces it.
+func (s *State) UnreadableFor(id string) string {
+	for _, u := range s.Unreadable {
+		if w := s.View.Workload(id); w != nil && s.isolation(id) == nil && u.MaySelect(w) {
+			return u.Key
+		}
+	}
+	return ""
+}
