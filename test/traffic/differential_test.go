@@ -28,7 +28,10 @@ const differentialPolicies = `
  podSelector: {matchLabels: {app: batch}}, egress: [{action: Deny, to: [{podSelector: {matchLabels: {track: next}}}]}]}}
 ---
 {apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: db, namespace: shop}, spec: {
- podSelector: {matchLabels: {app: db}}, ingress: [{from: [{podSelector: {matchLabels: {app: web}}}]}]}}`
+ podSelector: {matchLabels: {app: db}}, ingress: [{from: [{podSelector: {matchLabels: {app: web}}}]}]}}
+---
+{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: rogue, namespace: shop}, spec: {
+ podSelector: {matchLabels: {app: rogue}}, egress: [{action: Deny, to: [{podSelector: {matchLabels: {app: idle}}}]}]}}`
 
 // allows restates differentialPolicies, so that the test does not depend on Bulkhead's evaluator.
 func (d *differential) allows(client, server string) bool {
@@ -56,8 +59,8 @@ type differential struct {
 }
 
 // TestDifferential applies the same random events and calls to a cluster without Bulkhead and to one with it. The
-// outcomes must be equal in learn and alert mode, and may differ in enforce mode only where policy denies. It runs one
-// round, or as many as fit in BULKHEAD_BUDGET.
+// outcomes must be equal in learn and alert mode, and may differ in enforce mode only where policy denies. The
+// outputs of the daemons must agree with the packets. It runs one round, or as many as fit in BULKHEAD_BUDGET.
 func TestDifferential(t *testing.T) {
 	t.Parallel()
 	var budget time.Duration
@@ -68,7 +71,7 @@ func TestDifferential(t *testing.T) {
 	}
 	o := differentialObjects()
 	d := &differential{t: t, random: rand.New(rand.NewPCG(testseed.Get(t), 0)), objects: o,
-		plain: up(t, o, "", lab.Options{NoBulkhead: true}), bulkhead: up(t, o, differentialPolicies, lab.Options{Mode: "learn"})}
+		plain: up(t, o, "", lab.Options{NoBulkhead: true}), bulkhead: up(t, o, differentialPolicies, lab.Options{Mode: "learn", Config: quarantineRogue})}
 	for end := time.Now().Add(budget); d.compared == 0 || time.Now().Before(end); {
 		for _, d.mode = range []string{"learn", "alert", "enforce", "enforce"} {
 			d.step(func() { d.bulkhead.setMode(d.mode) })
@@ -81,6 +84,7 @@ func TestDifferential(t *testing.T) {
 				d.step(events[i])
 			}
 		}
+		d.faults()
 	}
 	t.Logf("%d calls compared, %d with denials; %d calls during events; open connections: %d checks passed, %d ended by policy",
 		d.compared, d.denied, d.during, d.kept, d.ended)
@@ -90,11 +94,12 @@ func TestDifferential(t *testing.T) {
 }
 
 // The first pods of differentialObjects are its clients, and the last ones change.
-const clientCount, fixedCount = 3, 5
+const clientCount, fixedCount = 3, 6
 
 func differentialObjects() *objects {
 	o := &objects{pods: []*pod{
 		{name: "web-1", app: "web"}, {name: "web-2", app: "web"}, {name: "batch", app: "batch"}, {name: "steady", app: "steady"}, {name: "idle", app: "idle"},
+		{name: "rogue", app: "rogue"},
 		{name: "a", app: "api"}, {name: "b", app: "api"}, {name: "c", app: "api"}, {name: "d", app: "db"},
 	}}
 	for i, p := range o.pods {
@@ -134,6 +139,7 @@ func (d *differential) step(event func()) {
 	defer close(stop)
 	event()
 	d.compare()
+	d.compareOutputs(nodes, confirmed)
 }
 
 // sample is a call with the outcomes that the objects predict without Bulkhead.
