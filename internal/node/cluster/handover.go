@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -10,7 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
@@ -76,17 +75,14 @@ func (c *Member) OfferEdges(ctx context.Context) {
 	if c == nil {
 		return
 	}
-	c.forEachNode(ctx, c.others(gossip.Alive), func(ctx context.Context, node string) (observe.Report, error) {
-		_, err := c.Ask(ctx, node, "offer", nil)
-		return observe.Report{}, err
-	})
+	fanout.Each(ctx, c.others(gossip.Alive), func(ctx context.Context, node string) { _, _ = c.calls.offer.Ask(ctx, node, nil) })
 }
 
-func (c *Member) onOffer(ctx context.Context, from string, _ []byte) ([]byte, error) {
+func (c *Member) onOffer(ctx context.Context, from string, _ fanout.Raw) (fanout.Raw, error) {
 	return nil, c.syncWith(ctx, from)
 }
 
-func (c *Member) onArchive(_ context.Context, _ string, request []byte) ([]byte, error) {
+func (c *Member) onArchive(_ context.Context, _ string, request fanout.Raw) (fanout.Raw, error) {
 	return c.observer.ServeArchive(request)
 }
 
@@ -125,21 +121,13 @@ func (c *Member) syncWith(ctx context.Context, node string) error {
 	if !wanted {
 		return nil
 	}
-	var history store.History
-	if err := c.askJSON(ctx, node, "history", request, &history); err != nil {
+	history, err := c.calls.history.Ask(ctx, node, request)
+	if err != nil {
 		return err
 	}
 	return c.desired.AdoptHistory(request, history)
 }
 
-func (c *Member) onHistory(_ context.Context, _ string, body []byte) ([]byte, error) {
-	var request desired.HistoryRequest
-	if err := json.Unmarshal(body, &request); err != nil {
-		return nil, err
-	}
-	history, err := c.desired.ExportHistory(request)
-	if err != nil {
-		return nil, err
-	}
-	return json.Marshal(history)
+func (c *Member) onHistory(_ context.Context, _ string, request desired.HistoryRequest) (store.History, error) {
+	return c.desired.ExportHistory(request)
 }

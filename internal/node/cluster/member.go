@@ -49,6 +49,7 @@ type Member struct {
 	kubernetes *kubesync.API
 	inventory  *kubesync.Inventory
 	hub        *fanout.Hub
+	calls      calls
 	settings   config.Cluster
 
 	changed chan struct{} // size 1: the state is not as it is stored
@@ -107,7 +108,7 @@ func New(o Options) *Member {
 	if o.Config.Cluster == nil {
 		return nil
 	}
-	return &Member{
+	c := &Member{
 		cfg: o.Config, log: o.Log, now: o.Now, store: o.Store, index: o.Index, alerts: o.Alerts, health: o.Health,
 		audit: o.Audit, desired: o.Desired, setup: o.Setup, dataplane: o.Dataplane, observer: o.Observer, kubernetes: o.Kubernetes, inventory: o.Inventory, hub: o.Hub,
 		changed: make(chan struct{}, 1), queued: make(chan struct{}, 1), modesChanged: make(chan struct{}, 1),
@@ -118,6 +119,8 @@ func New(o Options) *Member {
 		edges:    edges{shared: map[string]sharedEdge{}, due: map[string]flow.Edge{}, gone: map[string]bool{}},
 		settings: *o.Config.Cluster, starts: starts{of: map[string]*start{}},
 	}
+	c.registerCalls()
+	return c
 }
 
 // followEvery is the interval at which membership is polled, because a dead node sends nothing.
@@ -196,9 +199,8 @@ func (c *Member) gossipConfig() (gossip.Config, error) {
 	conf := gossip.Config{
 		Node: c.cfg.Node, Label: c.settings.Name, Bind: c.settings.Bind, Advertise: c.settings.Advertise, Seeds: c.settings.Seeds, Blocks: c.settings.NodePodBlocks,
 		Version: version.Program(), Log: c.log, Now: c.now,
-		Handlers: map[string]gossip.Handler{"force": c.answers(c.onActive), "position": c.answers(c.onPosition), "greet": c.answers(c.onPeerSync),
-			"edges": c.answers(c.onEdges), "archive": c.answers(c.onArchive), "offer": c.answers(c.onOffer), "history": c.answers(c.onHistory)},
-		Check: c.desired.Signing.CheckRecord, Trust: c.desired.Signing.Hash(), Alarm: c.onAlarm, Orphaned: c.departures.add,
+		Handlers: map[string]gossip.Handler{},
+		Check:    c.desired.Signing.CheckRecord, Trust: c.desired.Signing.Hash(), Alarm: c.onAlarm, Orphaned: c.departures.add,
 	}
 	for name, handle := range c.hub.Handlers() {
 		conf.Handlers[name] = c.answers(handle)

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
@@ -30,9 +31,9 @@ func testMember(t *testing.T, name string) *Member {
 	state := desired.New(desired.Options{Config: cfg, Log: log, Now: time.Now, Index: index})
 	return New(Options{
 		Config: cfg, Log: log, Now: time.Now, Store: db, Index: index, Health: health.New(log),
-		Alerts:    &alerting.Pipeline{Dispatcher: alert.NewDispatcher(nil, nil, nil)}, // not running: alerts stay queued
-		Audit:     auditing.New(auditing.Options{Config: cfg, Now: time.Now, Store: db, Health: health.New(log)}),
-		Desired:   state,
+		Alerts:  &alerting.Pipeline{Dispatcher: alert.NewDispatcher(nil, nil, nil)}, // not running: alerts stay queued
+		Audit:   auditing.New(auditing.Options{Config: cfg, Now: time.Now, Store: db, Health: health.New(log)}),
+		Desired: state, Hub: fanout.New(name, nil),
 		Dataplane: dataplane.New(dataplane.Options{Config: cfg, Log: log, Index: index, Desired: state}),
 		Observer:  observe.New(observe.Options{Config: cfg, Now: time.Now, Index: index}),
 	})

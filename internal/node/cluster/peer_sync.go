@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/fanout"
 )
 
 // syncRequest asks a node to apply the workloads of the sender up to a version.
@@ -22,11 +23,7 @@ type syncRequest struct {
 const syncPoll = 10 * time.Millisecond
 
 // onPeerSync replies when the workloads of the sender are known here and the local rules reflect them.
-func (c *Member) onPeerSync(ctx context.Context, from string, body []byte) ([]byte, error) {
-	var q syncRequest
-	if err := rpcDecoder.Unmarshal(body, &q); err != nil {
-		return nil, fmt.Errorf("malformed request: %w", err)
-	}
+func (c *Member) onPeerSync(ctx context.Context, from string, q syncRequest) (fanout.Raw, error) {
 	ctx, cancel := context.WithTimeout(ctx, min(startFollow, time.Duration(q.Wait)*time.Millisecond))
 	defer cancel()
 	if len(q.Message) > 0 {

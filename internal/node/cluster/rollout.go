@@ -1,14 +1,16 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 )
@@ -64,8 +66,15 @@ type activeResponse struct {
 	Workloads  int      // that hold what is active there
 	Of         int      // that run there
 	Generation uint64
+}
 
-	known bool // it has answered
+// row converts the response of a node. lacking is the error if writes are neither active nor refused there.
+func (a activeResponse) row(node, lacking string) api.NodeForce {
+	out := api.NodeForce{Node: node, InForce: len(a.Lack) == 0, Workloads: a.Workloads, Of: a.Of}
+	if !out.InForce {
+		out.Error = cmp.Or(strings.Join(a.Refused[:min(3, len(a.Refused))], "; "), lacking)
+	}
+	return out
 }
 
 func writesOf(list []gossip.Record) []writeTime {
@@ -77,11 +86,7 @@ func writesOf(list []gossip.Record) []writeTime {
 }
 
 // onActive answers activeRequest.
-func (c *Member) onActive(ctx context.Context, _ string, body []byte) ([]byte, error) {
-	var q activeRequest
-	if err := rpcDecoder.Unmarshal(body, &q); err != nil {
-		return nil, fmt.Errorf("malformed request: %w", err)
-	}
+func (c *Member) onActive(ctx context.Context, _ string, q activeRequest) (activeResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, desired.SyncTimeout)
 	defer cancel()
 	for {
@@ -91,14 +96,14 @@ func (c *Member) onActive(ctx context.Context, _ string, body []byte) ([]byte, e
 		a := c.missingWrites(q.List)
 		if !q.Wait || len(a.Lack) == len(a.Refused) {
 			a.Workloads, a.Of = c.upToDate(ctx), c.dataplane.Count()
-			return rpcEncoder.Marshal(a)
+			return a, nil
 		}
 		select {
 		case <-moved:
 		case <-time.After(time.Second): // one may be refused meanwhile, or beaten
 		case <-ctx.Done():
 			a.Of = c.dataplane.Count()
-			return rpcEncoder.Marshal(a)
+			return a, nil
 		}
 	}
 }

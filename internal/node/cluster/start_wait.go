@@ -56,10 +56,6 @@ func (c *Member) syncPeers(w dataplane.Workload, before uint64) *start {
 	s := &start{began: time.Now(), nodes: c.peerNodes(w, before), known: map[string]time.Time{}, all: make(chan struct{})}
 	message, version := c.State.Latest(gossip.Endpoints)
 	q := syncRequest{Message: message, Epoch: version.Epoch, Seq: version.Seq, Wait: uint64(startFollow / time.Millisecond)}
-	body, err := rpcEncoder.Marshal(&q)
-	if err != nil {
-		panic(err) // texts and numbers
-	}
 	c.starts.mu.Lock()
 	if w.Context().Err() == nil { // otherwise WorkloadChanged would never remove it
 		c.starts.of[w.ID()] = s
@@ -76,7 +72,7 @@ func (c *Member) syncPeers(w dataplane.Workload, before uint64) *start {
 		ctx, cancel := context.WithTimeout(c.life, startFollow)
 		defer cancel()
 		concurrently(len(s.nodes), func(i int) {
-			if _, err := c.Ask(ctx, s.nodes[i], "greet", body); err == nil {
+			if _, err := c.calls.peerSync.Ask(ctx, s.nodes[i], q); err == nil {
 				s.note(s.nodes[i])
 			}
 		})

@@ -8,12 +8,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
@@ -30,8 +30,8 @@ type position struct {
 }
 
 // onPosition returns the position of this node.
-func (c *Member) onPosition(context.Context, string, []byte) ([]byte, error) {
-	return rpcEncoder.Marshal(c.position())
+func (c *Member) onPosition(context.Context, string, fanout.Raw) (position, error) {
+	return c.position(), nil
 }
 
 func (c *Member) position() position {
@@ -147,13 +147,9 @@ func (c *Member) askPositions(ctx context.Context, members []api.ClusterMember) 
 		case m.State != string(gossip.Alive):
 			return
 		}
-		raw, err := c.Ask(ctx, m.Node, "position", nil)
-		var theirs position
-		if err == nil {
-			err = rpcDecoder.Unmarshal(raw, &theirs)
-		}
+		theirs, err := c.calls.position.Ask(ctx, m.Node, nil)
 		if err != nil {
-			m.Error = err.Error()
+			m.Error = fanout.Missing(m.Node, err).Reason
 			return
 		}
 		m.Behind, m.Ahead = mine.behind(&theirs), theirs.behind(&mine)
@@ -184,50 +180,25 @@ func (c *Member) ClusterForce(ctx context.Context) (api.ClusterForce, error) {
 		}
 	}
 	out := api.ClusterForce{Generation: state.Generation, Policies: map[string]api.PolicyForce{}}
-	body, err := rpcEncoder.Marshal(&activeRequest{List: writesOf(writes)})
-	if err != nil {
-		return out, err
-	}
-	nodes := append(append(c.others(gossip.Alive), c.others(gossip.Dead)...), c.cfg.Node)
-	slices.Sort(nodes)
-	out.Nodes = make([]api.NodeForce, len(nodes))
-	answers := make([]activeResponse, len(nodes))
-	concurrently(len(nodes), func(i int) { out.Nodes[i], answers[i] = c.activeOn(ctx, nodes[i], body) })
-	for k, s := range policyRefs {
-		f := api.PolicyForce{OfNodes: len(nodes)}
-		for i := range nodes {
-			if answers[i].known && !slices.Contains(answers[i].Lack, uint32(k)) {
-				f.Nodes++
-				f.Workloads += answers[i].Workloads
+	forces := make([]api.PolicyForce, len(policyRefs))
+	coverage, err := c.calls.active.Gather(ctx, api.AllNodes, activeRequest{List: writesOf(writes)}, func(node string, a activeResponse) {
+		out.Nodes = append(out.Nodes, a.row(node, count.Of(len(a.Lack), "policy is", "policies are")+" not active there yet"))
+		for k := range forces {
+			if !slices.Contains(a.Lack, uint32(k)) {
+				forces[k].Nodes++
+				forces[k].Workloads += a.Workloads
 			}
 		}
-		out.Policies[s.String()] = f
+	})
+	for _, m := range coverage.Missing {
+		out.Nodes = append(out.Nodes, api.NodeForce{Node: m.Node, Error: m.Reason})
 	}
-	return out, nil
-}
-
-// activeOn asks one node, or this one itself.
-func (c *Member) activeOn(ctx context.Context, node string, body []byte) (api.NodeForce, activeResponse) {
-	out := api.NodeForce{Node: node}
-	ask := func() ([]byte, error) { return c.Ask(ctx, node, "force", body) }
-	if node == c.cfg.Node {
-		ask = func() ([]byte, error) { return c.onActive(ctx, node, body) }
+	slices.SortFunc(out.Nodes, func(a, b api.NodeForce) int { return cmp.Compare(a.Node, b.Node) })
+	for k, s := range policyRefs {
+		forces[k].OfNodes = len(out.Nodes)
+		out.Policies[s.String()] = forces[k]
 	}
-	raw, err := ask()
-	var a activeResponse
-	if err == nil {
-		err = rpcDecoder.Unmarshal(raw, &a)
-	}
-	if err != nil {
-		out.Error = err.Error()
-		return out, a
-	}
-	a.known = true
-	out.InForce, out.Workloads, out.Of = len(a.Lack) == 0, a.Workloads, a.Of
-	if !out.InForce {
-		out.Error = cmp.Or(strings.Join(a.Refused[:min(3, len(a.Refused))], "; "), count.Of(len(a.Lack), "policy is", "policies are")+" not active there yet")
-	}
-	return out, a
+	return out, err
 }
 
 // Summary counts the members. It returns nil on a single node.

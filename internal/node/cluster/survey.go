@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -35,8 +34,19 @@ func (c *Member) Survey(ctx context.Context) map[string]observe.Report {
 	if c == nil {
 		return nil
 	}
-	reports := c.forEachNode(ctx, c.others(gossip.Alive), func(ctx context.Context, node string) (observe.Report, error) { return c.pullEdges(ctx, node, true) })
-	for _, node := range c.AbsentNodes() {
+	var mu sync.Mutex
+	alive, down := c.Peers()
+	reports := map[string]observe.Report{}
+	fanout.Each(ctx, alive, func(ctx context.Context, node string) {
+		r, err := c.pullEdges(ctx, node, true)
+		if err != nil {
+			r = gap(fmt.Sprintf("it did not report its connections (%s)", fanout.Missing(node, err).Reason))
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		reports[node] = r
+	})
+	for _, node := range down {
 		reports[node] = gap("it is down, so its recent connections are unknown; if it is gone for good, run: bulkhead cluster forget " + node)
 	}
 	return reports
@@ -47,26 +57,11 @@ func (c *Member) AbsentNodes() []string {
 	if c == nil {
 		return nil
 	}
-	return slices.DeleteFunc(c.absentOwners(), func(node string) bool { return c.kubernetes.RemovedNode(c.cfg.Node, node) })
+	_, down := c.Peers()
+	return down
 }
 
 func gap(text string) observe.Report { return observe.Report{Gaps: []string{text}} }
-
-// forEachNode calls do concurrently, for at most [fanout.Deadline].
-func (c *Member) forEachNode(ctx context.Context, nodes []string, do func(context.Context, string) (observe.Report, error)) map[string]observe.Report {
-	var mu sync.Mutex
-	out := map[string]observe.Report{}
-	fanout.Each(ctx, nodes, func(ctx context.Context, node string) {
-		r, err := do(ctx, node)
-		if err != nil {
-			r = gap(fmt.Sprintf("it did not report its connections (%v)", err))
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		out[node] = r
-	})
-	return out
-}
 
 // Peers implements [fanout.Transport]. Nodes that left or whose Node object was deleted are neither alive nor down.
 func (c *Member) Peers() (alive, down []string) {
@@ -94,8 +89,8 @@ func (c *Member) absentOwners() []string {
 
 // pullEdges brings this node up to date with another node's published edges and its archive.
 func (c *Member) pullEdges(ctx context.Context, node string, report bool) (observe.Report, error) {
-	var r edgesResponse
-	if err := c.askJSON(ctx, node, "edges", edgesRequest{c.State.Request(node, gossip.Edges), c.absentOwners(), report}, &r); err != nil {
+	r, err := c.calls.edges.Ask(ctx, node, edgesRequest{c.State.Request(node, gossip.Edges), c.absentOwners(), report})
+	if err != nil {
 		return observe.Report{}, err
 	}
 	for _, m := range r.Messages {
@@ -106,35 +101,17 @@ func (c *Member) pullEdges(ctx context.Context, node string, report bool) (obser
 	if c.State.Version(node, gossip.Edges).Before(r.Version) {
 		return observe.Report{}, errors.New("its edges changed during the transfer")
 	}
-	err := c.observer.PullArchive(r.Archive, func(request []byte) ([]byte, error) { return c.Ask(ctx, node, "archive", request) })
+	err = c.observer.PullArchive(r.Archive, func(request []byte) ([]byte, error) { return c.calls.archive.Ask(ctx, node, request) })
 	return r.Report, err
 }
 
-func (c *Member) askJSON(ctx context.Context, node, what string, request, response any) error {
-	body, err := json.Marshal(request)
-	if err == nil {
-		body, err = c.Ask(ctx, node, what, body)
-	}
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(body, response)
-}
-
-func (c *Member) onEdges(ctx context.Context, from string, body []byte) (_ []byte, err error) {
-	var q edgesRequest
-	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, err
-	}
-	var r edgesResponse
+func (c *Member) onEdges(ctx context.Context, from string, q edgesRequest) (r edgesResponse, err error) {
 	if q.Report {
 		r.Report = c.observer.Report(ctx)
 	}
 	c.publishEdges(math.MaxInt)
 	c.archiveAbsent(q.Absent)
 	r.Version, r.Archive = c.State.Version(c.cfg.Node, gossip.Edges), c.observer.ArchiveSummary()
-	if r.Messages, err = c.State.Receive(from, q.Want); err != nil {
-		return nil, err
-	}
-	return json.Marshal(r)
+	r.Messages, err = c.State.Receive(from, q.Want)
+	return r, err
 }

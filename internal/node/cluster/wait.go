@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/fanout"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
@@ -135,12 +135,9 @@ func (c *Member) Overwritten(writes []gossip.Record) (out []string) {
 
 // askAll asks nodes, some at a time, and waits for all.
 func (c *Member) askAll(ctx context.Context, nodes []string, writes []gossip.Record, begin time.Time) []api.NodeForce {
-	body, err := rpcEncoder.Marshal(&activeRequest{List: writesOf(writes), Wait: true})
-	if err != nil {
-		panic(err) // texts and numbers
-	}
+	q := activeRequest{List: writesOf(writes), Wait: true}
 	out := make([]api.NodeForce, len(nodes))
-	concurrently(len(nodes), func(i int) { out[i] = c.askOne(ctx, nodes[i], body, begin) })
+	concurrently(len(nodes), func(i int) { out[i] = c.askOne(ctx, nodes[i], q, begin) })
 	return out
 }
 
@@ -154,30 +151,20 @@ func concurrently(n int, do func(int)) {
 	_ = all.Wait()
 }
 
-func (c *Member) askOne(ctx context.Context, node string, body []byte, begin time.Time) api.NodeForce {
-	out := api.NodeForce{Node: node}
-	raw, err := c.Ask(ctx, node, "force", body)
-	var a activeResponse
-	if err == nil {
-		err = rpcDecoder.Unmarshal(raw, &a)
+func (c *Member) askOne(ctx context.Context, node string, q activeRequest, begin time.Time) api.NodeForce {
+	a, err := c.calls.active.Ask(ctx, node, q)
+	out := a.row(node, "not active there yet")
+	if err != nil {
+		out = api.NodeForce{Node: node, Error: fanout.Missing(node, err).Reason}
 	}
-	switch {
-	case err != nil:
-		out.Error = err.Error()
-	case len(a.Refused) > 0:
-		out.Error = strings.Join(a.Refused[:min(3, len(a.Refused))], "; ")
-	case len(a.Lack) > 0:
-		out.Error = "not active there yet"
-	default:
+	if out.InForce {
 		took := time.Since(begin)
-		out.InForce, out.Seconds = true, took.Seconds()
+		out.Seconds = took.Seconds()
 		c.propagation.add(took)
+		return out
 	}
-	if !out.InForce {
-		c.propagation.mu.Lock()
-		c.propagation.missed++
-		c.propagation.mu.Unlock()
-	}
-	out.Workloads, out.Of = a.Workloads, a.Of
+	c.propagation.mu.Lock()
+	defer c.propagation.mu.Unlock()
+	c.propagation.missed++
 	return out
 }

@@ -16,12 +16,14 @@ import (
 // maxResponse limits the bytes of one node's response, which must fit into a gossip message.
 const maxResponse = 15 << 20
 
-// Call is a function that every node serves. Q and A are encoded as JSON and may only gain fields, because nodes of
-// different versions call each other.
+// Call is a function that every node serves. Q and A may only gain fields, because nodes of different versions call
+// each other.
 type Call[Q, A any] struct {
-	hub   *Hub
-	name  string
-	local func(context.Context, Q) (A, error)
+	hub    *Hub
+	name   string
+	codec  Codec
+	local  func(ctx context.Context, from string, q Q) (A, error)
+	decode func([]byte) (A, *api.Error, error) // a response: its value, the error that it carries, or why it is invalid
 }
 
 // response carries an error with its API code.
@@ -32,27 +34,71 @@ type response[A any] struct {
 
 // Register makes local available to other nodes. Call it before the node joins its cluster.
 func Register[Q, A any](h *Hub, name string, local func(context.Context, Q) (A, error)) *Call[Q, A] {
-	c := &Call[Q, A]{hub: h, name: "call/" + name, local: local}
-	h.handlers[c.name] = c.serve
+	c := &Call[Q, A]{hub: h, name: "call/" + name, codec: JSON}
+	c.local = func(ctx context.Context, _ string, q Q) (A, error) { return local(ctx, q) }
+	c.decode = func(body []byte) (A, *api.Error, error) {
+		var r response[A]
+		err := json.Unmarshal(body, &r)
+		return r.Value, r.Error, err
+	}
+	h.handlers[c.name] = handler(JSON, func(ctx context.Context, _ string, q Q) (r response[A], err error) {
+		ctx, cancel := context.WithTimeout(ctx, Deadline)
+		defer cancel()
+		if r.Value, err = local(ctx, q); err != nil && !errors.As(err, &r.Error) {
+			r.Error = api.Errorf(api.Internal, "%v", err)
+		}
+		return r, nil
+	})
 	return c
 }
 
-func (c *Call[Q, A]) serve(ctx context.Context, _ string, body []byte) ([]byte, error) {
-	var q Q
-	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, fmt.Errorf("malformed request: %w", err)
+// RegisterPlain is Register for the calls of the replication protocol. They have their own name and encoding on the
+// wire, know their caller, set their own deadlines, and return errors as text.
+func RegisterPlain[Q, A any](h *Hub, name string, codec Codec, local func(ctx context.Context, from string, q Q) (A, error)) *Call[Q, A] {
+	h.handlers[name] = handler(codec, local)
+	return &Call[Q, A]{hub: h, name: name, codec: codec, local: local, decode: func(body []byte) (a A, _ *api.Error, err error) {
+		err = codec.decode(body, &a)
+		return a, nil, err
+	}}
+}
+
+func handler[Q, A any](codec Codec, local func(context.Context, string, Q) (A, error)) gossip.Handler {
+	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
+		var q Q
+		if err := codec.decode(body, &q); err != nil {
+			return nil, fmt.Errorf("malformed request: %w", err)
+		}
+		a, err := local(ctx, from, q)
+		if err != nil {
+			return nil, err
+		}
+		if body, err = codec.encode(a); len(body) > maxResponse {
+			return nil, fmt.Errorf("the response has %d bytes, limit %d; run the command on that node with --node", len(body), maxResponse)
+		}
+		return body, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, Deadline)
-	defer cancel()
-	var r response[A]
-	var err error
-	if r.Value, err = c.local(ctx, q); err != nil && !errors.As(err, &r.Error) {
-		r.Error = api.Errorf(api.Internal, "%v", err)
+}
+
+// Ask calls a node that the caller knows to be a member, for as long as ctx allows.
+func (c *Call[Q, A]) Ask(ctx context.Context, node string, q Q) (a A, err error) {
+	if node == c.hub.self {
+		return c.local(ctx, node, q)
 	}
-	if body, err = json.Marshal(r); len(body) > maxResponse {
-		return nil, fmt.Errorf("the response has %d bytes, limit %d; run the command on that node with --node", len(body), maxResponse)
+	var carried *api.Error
+	body, err := c.codec.encode(q)
+	if err == nil {
+		body, err = c.hub.transport.Ask(ctx, node, c.name, body)
 	}
-	return body, err
+	if err == nil {
+		a, carried, err = c.decode(body)
+	}
+	switch {
+	case err != nil:
+		return *new(A), &unanswered{api.MissingNode{Node: node, Reason: reason(err)}}
+	case carried != nil:
+		return *new(A), carried
+	}
+	return a, nil
 }
 
 // unanswered is the error of a node that did not respond, as opposed to one that responded with an error.
@@ -78,7 +124,7 @@ func (c *Call[Q, A]) On(ctx context.Context, node string, q Q) (a A, err error) 
 		ctx, cancel = context.WithTimeout(ctx, Deadline)
 		defer cancel()
 	}
-	return c.ask(ctx, node, q)
+	return c.Ask(ctx, node, q)
 }
 
 func (h *Hub) checkAlive(node string) error {
@@ -96,27 +142,6 @@ func (h *Hub) checkAlive(node string) error {
 		return api.Errorf(api.NotFound, "node %q: not in the cluster; did you mean %q?", node, near)
 	}
 	return api.Errorf(api.NotFound, "node %q: not in the cluster; list the nodes with: bulkhead status", node)
-}
-
-func (c *Call[Q, A]) ask(ctx context.Context, node string, q Q) (A, error) {
-	if node == c.hub.self {
-		return c.local(ctx, q)
-	}
-	var r response[A]
-	body, err := json.Marshal(q)
-	if err == nil {
-		body, err = c.hub.transport.Ask(ctx, node, c.name, body)
-	}
-	if err == nil {
-		err = json.Unmarshal(body, &r)
-	}
-	switch {
-	case err != nil:
-		return *new(A), &unanswered{api.MissingNode{Node: node, Reason: reason(err)}}
-	case r.Error != nil:
-		return *new(A), r.Error
-	}
-	return r.Value, nil
 }
 
 func reason(err error) string {
@@ -169,7 +194,7 @@ func (c *Call[Q, A]) gather(ctx context.Context, alive []string, missing []api.M
 		mu.Lock()
 		q := request(node)
 		mu.Unlock()
-		a, err := c.ask(ctx, node, q)
+		a, err := c.Ask(ctx, node, q)
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil {
