@@ -120,7 +120,7 @@ func (p *Plan) delete(r *api.ApplyRequest, o *Options) error {
 func sourceName(from string) string {
 	switch from {
 	case state.SourceAPI:
-		return "bulkhead policy apply"
+		return "a command on the nodes"
 	case state.SourceKubernetes:
 		return "the Kubernetes API"
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -150,6 +151,21 @@ func TestPreviewOfOneNamespace(t *testing.T) {
 		p, err := c.Query.Preview(api.WithNamespace(t.Context(), "shop"), previewRequest(text))
 		if err != nil || len(p.Denies) == 0 || strings.Contains(fmt.Sprint(p), "secret/") != reportsOthers {
 			t.Errorf("%s: %+v, %v", text, p, err)
+		}
+	}
+}
+
+// TestEdgeKeepsTheAddressOfANode verifies that a preview evaluates the address that was called, not the node's first.
+func TestEdgeKeepsTheAddressOfANode(t *testing.T) {
+	c := newCluster(t)
+	c.server.Apply(t, "{kind: Node, metadata: {name: node9}, status: {addresses: [{type: InternalIP, address: 198.51.100.9}, {type: ExternalIP, address: 192.0.2.99}]}}")
+	c.await(func() bool { return c.Index.View().NodeAt(netip.MustParseAddr("198.51.100.9")) == "node9" })
+	c.pod("shop/web")
+	c.connect("shop/web", "198.51.100.9", 10250, policy.Allow)
+	for cidr, want := range map[string]int{"198.51.100.9/32": 0, "192.0.2.99/32": 1} {
+		p, err := c.Query.Preview(t.Context(), previewRequest(shopPolicy("web", "{podSelector: {}, egress: [{to: [{ipBlock: {cidr: "+cidr+"}}]}]}")))
+		if err != nil || len(p.Breaks) != want {
+			t.Errorf("allowing %s: %d edges break, want %d; error %v", cidr, len(p.Breaks), want, err)
 		}
 	}
 }

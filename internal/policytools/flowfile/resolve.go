@@ -1,12 +1,14 @@
 package flowfile
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 	"github.com/bulkhead-firewall/bulkhead/policy/suite"
 )
@@ -22,6 +24,9 @@ func Resolve(c *suite.Cluster, edges []api.Edge) []simulate.Edge {
 		}
 		clients, servers := members(c, e.Client, e.Clients), members(c, e.Server, e.Servers)
 		out[i].Clients, out[i].Servers = peers(c, e.Client, clients, servers), peers(c, e.Server, servers, clients)
+		if node, ok := identity.NodeName(e.Server); ok && len(out[i].Servers) == 1 {
+			out[i].Servers[0].Addr = cmp.Or(resolve.APIServerAt(c.View(), node, protocol, e.Port), out[i].Servers[0].Addr)
+		}
 		if vip, err := netip.ParseAddrPort(e.VIP); err == nil && slices.Contains(c.View().Resolvers, vip.Addr()) { // rules about network dns count, too
 			out[i].Servers, out[i].Port = []identity.Peer{c.View().Peer(vip.Addr())}, vip.Port()
 		} else if err == nil {
