@@ -64,11 +64,14 @@ func (a attribution) appendTo(list []flow.Edge, e *flow.Edge) []flow.Edge {
 	return append(list, *e)
 }
 
-// attributed returns edges of other nodes or of the archive under their current names.
+// attributed returns edges of other nodes or of the archive under their current names. It copies them only if needed.
 func (s *Store) attributed(edges []flow.Edge) []flow.Edge {
-	a := attribution{s.o.Index, s.o.Index.View(), sync.OnceValue(s.heirs)}
-	out := make([]flow.Edge, 0, len(edges))
-	for i := range edges {
+	a, i := attribution{s.o.Index, s.o.Index.View(), sync.OnceValue(s.heirs)}, 0
+	for i < len(edges) && a.of(&edges[i]) == nil {
+		i++
+	}
+	out := edges[:i:i]
+	for ; i < len(edges); i++ {
 		out = a.appendTo(out, &edges[i])
 	}
 	return out
@@ -88,7 +91,7 @@ func (s *Store) attributeLocal() {
 	}
 	for i := range moved {
 		moved[i].Held = "" // reviewed again under its new key
-		s.Baseline.Learn(flow.Sighting{Key: moved[i].Key}, moved[i].First)
+		s.Learn(flow.Sighting{Key: moved[i].Key}, moved[i].First)
 	}
 	s.Graph.Restore(moved)
 	s.Graph.Redo(moved, nil)

@@ -26,6 +26,8 @@ type Options struct {
 	LabelOrder []string
 	// Remote returns the edges that other nodes publish. They are not modified.
 	Remote func() []flow.Edge
+	// Learning reports whether a service is in mode learn.
+	Learning func(identity.Service) bool
 	// Changed is called when there is something to store.
 	Changed func()
 }
@@ -61,6 +63,27 @@ func (s *Store) Load() {
 // SaveArchive writes the changes of the archive. After an error they stay pending. Calls must not overlap.
 func (s *Store) SaveArchive() error {
 	return s.archive.Save(func(entries map[string][]byte) error { return store.PutArchive(s.o.Disk, entries) })
+}
+
+// Learn adds an allowed connection to the baselines of those of its services that are in mode learn.
+func (s *Store) Learn(seen flow.Sighting, at time.Time) {
+	for _, k := range append([]flow.Key{seen.Key}, seen.More...) {
+		for _, end := range []flow.End{k.Client, k.Server} {
+			if end.Kind == identity.Pod {
+				s.FollowMode(end.Service) // a service of another node may have appeared since the last change of modes
+			}
+		}
+	}
+	s.Baseline.Learn(seen, at)
+}
+
+// FollowMode opens the baseline of a service in mode learn, and locks it otherwise.
+func (s *Store) FollowMode(svc identity.Service) {
+	if s.o.Learning(svc) {
+		s.Baseline.Open(svc)
+	} else {
+		s.Baseline.Lock(svc, s.o.Now())
+	}
 }
 
 // AllEdges returns the local graph merged with the edges of other nodes and the archive.

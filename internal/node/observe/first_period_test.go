@@ -14,7 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// scene is a node in mode alert whose clock the test moves.
+// scene is a node whose clock the test moves.
 type scene struct {
 	*node.Node
 	t   *testing.T
@@ -57,8 +57,8 @@ const cart = "10.88.0.3"
 // TestFirstPeriod verifies that a service that never was in mode learn has a baseline after its first day.
 func TestFirstPeriod(t *testing.T) {
 	s := newScene(t)
-	for _, name := range []string{"web", "cart"} { // as with a default mode of alert
-		s.Observer.Baseline.Lock(identity.Service{Namespace: "shop", Name: name}, s.now)
+	if _, err := s.Query.SetMode(t.Context(), api.ServiceMode{Service: "*", Mode: "alert"}); err != nil {
+		t.Fatal(err)
 	}
 	for _, step := range []struct {
 		name  string

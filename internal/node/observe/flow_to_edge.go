@@ -46,7 +46,7 @@ func (ob *Observer) HandleRecord(id string, r flow.Record) {
 	}
 	if r.Event == flow.Usage {
 		if c.Sighting.New { // a further name of a known host
-			ob.Baseline.Learn(c.Sighting, r.Time)
+			ob.Learn(c.Sighting, r.Time)
 		}
 		ob.timeCall(id, &c, conn)
 		return
@@ -146,13 +146,8 @@ func (ob *Observer) updateBaselines(state *desired.Snapshot, c *alert.Case, coun
 		return
 	}
 	r := &c.Record
-	for _, end := range []flow.End{c.Sighting.Key.Client, c.Sighting.Key.Server} {
-		if end.Kind == identity.Pod && m.ModeOfEnd(end) != policy.Learn { // a service of another node may not be locked yet
-			ob.Baseline.Lock(end.Service, r.Time)
-		}
-	}
 	if r.Event == flow.NewConnection && !c.Sighting.Refused && !r.Unanswered && c.Outcome() == policy.Allow {
-		ob.Baseline.Learn(c.Sighting, r.Time)
+		ob.Learn(c.Sighting, r.Time)
 	}
 	c.Baseline, c.Known = ob.Baseline.Knows(c.Sighting)
 	if k := c.Sighting.Key; !c.Known { // earlier versions learned other nodes and the API server by address

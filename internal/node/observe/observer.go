@@ -131,7 +131,8 @@ func New(o Options) *Observer {
 		dirty: routine.NewFlusher(),
 	}
 	ob.Store = learned.New(learned.Options{Log: o.Log, Now: o.Now, Disk: o.Store, Index: o.Index, LabelOrder: o.Config.LabelOrder,
-		Remote: func() []flow.Edge { return ob.hooks.Cluster.RemoteEdges() }, Changed: ob.markDirty})
+		Remote: func() []flow.Edge { return ob.hooks.Cluster.RemoteEdges() }, Changed: ob.markDirty,
+		Learning: func(s identity.Service) bool { return ob.desired.Snapshot().Modes.Of(s) == policy.Learn }})
 	ob.history.Store(&history{})
 	return ob
 }
@@ -153,7 +154,7 @@ func (ob *Observer) Run(ctx context.Context) {
 // WorkloadChanged updates the baseline of a local workload that was added or changed, or stores that it is gone.
 func (ob *Observer) WorkloadChanged(id string) {
 	if me := ob.index.View().Workload(id); me != nil {
-		ob.lockBaseline(ob.desired.Snapshot().Modes, me.Service)
+		ob.FollowMode(me.Service)
 	} else {
 		ob.routineSent.swap(id, 0)
 		ob.beacons.forget(id)
@@ -187,15 +188,7 @@ func (ob *Observer) LockBaselines() {
 		services[s] = true
 	}
 	for s := range services {
-		ob.lockBaseline(m, s)
-	}
-}
-
-func (ob *Observer) lockBaseline(m *desired.Modes, s identity.Service) {
-	if m.Of(s) == policy.Learn {
-		ob.Baseline.Open(s)
-	} else {
-		ob.Baseline.Lock(s, ob.now())
+		ob.FollowMode(s)
 	}
 }
 
