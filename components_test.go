@@ -14,13 +14,13 @@ import (
 
 // components lists the packages under internal/node. Each may import only those before it.
 var components = []string{
-	"health", "routine", "telemetry", "version", "heaplimit", "feed", "lastgood", "learned", "fanout",
+	"health", "routine", "telemetry", "version", "heaplimit", "feed", "lastgood", "fanout",
 	"config", "store", "auditing", "procinfo", "hostnet", "delivery",
 	"desired",
 	"netsetup",
 	"dataplane", "protection",
 	"attach",
-	"observe",
+	"learned", "observe",
 	"shadow",
 	"alerting",
 	"kubesync",

@@ -126,7 +126,7 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 		out.Gaps = append(out.Gaps, "the cluster has more edges than one node can combine"+learned.ForgetHint)
 	}
 	out.View, out.Edges = ob.ClusterView(), slices.DeleteFunc(graph.Edges(), func(e flow.Edge) bool { return e.Unanswered() && e.Decision.At.IsZero() })
-	out.Unseen = append(declared.Unseen(out.Edges, out.View, refs, jobs), declared.FromAPIServer(out.Edges, out.View, webhooks)...)
+	out.Unseen = declared.AddAPIServer(declared.Unseen(out.Edges, out.View, refs, jobs), out.Edges, out.View, webhooks)
 	ob.rememberAccepted(out.Edges, jobs)
 	return out
 }

@@ -11,10 +11,11 @@ import (
 // apiServer is the client of webhooks and aggregated APIs.
 var apiServer = flow.End{Kind: identity.Network, Name: identity.APIServerName}
 
-// FromAPIServer returns the calls of the API server that have no edge of their own. A call to a pod on the API server's
+// AddAPIServer adds to unseen the API server's calls that have no edge of their own. A call to a pod on the API server's
 // node is recorded as one of the pod's own node, which needs no rule until the pod moves. hooks are the Services that
 // webhook configurations, APIServices and CustomResourceDefinitions name; their clients are ignored.
-func FromAPIServer(edges []flow.Edge, v *identity.View, hooks []Reference) (out []Dependency) {
+func AddAPIServer(unseen []Dependency, edges []flow.Edge, v *identity.View, hooks []Reference) []Dependency {
+	out := slices.Clone(unseen)
 	used, decided := usage(edges)
 	add := func(k flow.Key, reason string) {
 		if !used[k] && !decided[k] && !slices.ContainsFunc(out, func(d Dependency) bool { return d.Key == k }) {
@@ -32,6 +33,7 @@ func FromAPIServer(edges []flow.Edge, v *identity.View, hooks []Reference) (out 
 			}
 			for _, k := range targets(v, s, p, apiServer) {
 				if port := (flow.Key{Server: k.Server, Protocol: k.Protocol, Port: k.Port}); isHook {
+					out = slices.DeleteFunc(out, func(d Dependency) bool { return d.Key == port }) // its client is known after all
 					add(k, fmt.Sprintf("the Service %s is registered as a webhook or an API", name))
 				} else if fromOwnNode[port] && !used[port] {
 					add(k, "its only client was the node that runs the API server, and only that node's own pods admit it without a rule")

@@ -10,8 +10,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// TestFromAPIServer verifies that the policy of a webhook admits the API server wherever its pod ran.
-func TestFromAPIServer(t *testing.T) {
+// TestAddAPIServer verifies that the policy of a webhook admits the API server wherever its pod ran.
+func TestAddAPIServer(t *testing.T) {
 	addr := netip.MustParseAddr
 	hook := identity.Service{Namespace: "shop", Name: "hook"}
 	probe := flow.Edge{Key: flow.Key{Client: flow.End{Kind: identity.Node}, Server: podEnd(hook), Protocol: identity.TCP, Port: 9443}, AtServer: flow.Tally{Allowed: 1}}
@@ -43,7 +43,7 @@ func TestFromAPIServer(t *testing.T) {
 		})
 		ix.Upsert(identity.Workload{ID: "hook-1", Namespace: "shop", Name: "hook-1", Node: tt.node, Service: hook, Labels: identity.Labels{"app": "hook"},
 			Addrs: []netip.Addr{addr("10.1.0.2")}, Local: true, Source: identity.SourceCNI})
-		text, err := flow.Render(flow.Suggest(WithInferred(tt.edges, FromAPIServer(tt.edges, ix.View(), tt.hooks)), ix.View(), flow.Options{}))
+		text, err := flow.Render(flow.Suggest(WithInferred(tt.edges, AddAPIServer(nil, tt.edges, ix.View(), tt.hooks)), ix.View(), flow.Options{}))
 		if err != nil || strings.Contains(string(text), "apiServer: true") != tt.want {
 			t.Errorf("%s: want a rule for the API server: %t; got %v\n%s", tt.name, tt.want, err, text)
 		}
