@@ -142,7 +142,7 @@ func New(cfg *config.Config, log *slog.Logger, now func() time.Time) *Node {
 		Log: log, Now: now, Desired: n.Desired, Shadows: n.Shadows, Kubernetes: n.Kubernetes, Protection: n.Protection,
 	})
 	n.Webhook = webhook.New(webhook.Options{
-		Config: cfg, Log: log, Now: now, Health: n.Health, Desired: n.Desired, Observer: n.Observer, Kubernetes: n.Kubernetes,
+		Config: cfg, Log: log, Now: now, Health: n.Health, Desired: n.Desired, Kubernetes: n.Kubernetes,
 		HTTP: n.HTTP, Query: n.Query,
 	})
 	n.connect()

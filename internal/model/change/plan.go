@@ -71,10 +71,8 @@ func (p *Plan) Finish() (err error) {
 	return nil
 }
 
-// States returns the states before and after a finished plan.
-func (p *Plan) States() (before, after *state.State) {
-	return p.base, p.base.With(p.After, p.Modes)
-}
+// Base returns the state that the plan started from.
+func (p *Plan) Base() *state.State { return p.base }
 
 // Within reports whether a finished plan changes only the policies and modes of one namespace.
 func (p *Plan) Within(namespace string) bool {

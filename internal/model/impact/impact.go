@@ -21,12 +21,13 @@ import (
 
 // Evidence is what is known about the traffic. Only View and Edges are required.
 type Evidence struct {
-	View     *identity.View
-	Edges    []flow.Edge // that had traffic
-	Unseen   []declared.Dependency
-	NotReady map[identity.Service]string // why a service has not been observed enough
-	Gaps     []string                    // why edges may be missing
-	Unread   []string                    // why Unseen may be incomplete
+	View        *identity.View
+	Edges       []flow.Edge // that had traffic
+	Unseen      []declared.Dependency
+	NotReady    map[identity.Service]string // why a service has not been observed enough
+	Gaps        []string                    // why edges may be missing
+	Unread      []string                    // why Unseen may be incomplete
+	Quarantines state.Quarantines           // of all nodes; nil: those of the plan's state
 
 	// World replaces [state.State.World] if the state has only some of the policies.
 	World func(*state.State) simulate.World
@@ -37,22 +38,25 @@ type Evidence struct {
 // Of previews a finished plan. If the plan changes nothing outside namespace, the preview reports only on that
 // namespace. Otherwise it covers everything, so that no broken connection is hidden.
 func Of(p *change.Plan, ev *Evidence, namespace string) api.Preview {
-	before, after := p.States()
-	c := comparison{Plan: p, Evidence: *ev, before: before.At(ev.View), after: after.At(ev.View)}
+	c := comparison{Plan: p, Evidence: *ev}
 	if c.World == nil {
 		c.World = (*state.State).World
 	}
-	c.now, c.next = c.World(c.before), c.World(c.after)
 	if namespace != "" && p.Within(namespace) {
 		c.limitTo(namespace)
 	}
-	out := c.compareEdges()
-	var frames []api.PreviewRow
-	if ev.Frames != nil {
-		frames = ev.Frames(c.before, c.after)
+	// The token must be the same on every node and with every namespace, so it ignores quarantines and has all frames.
+	base := p.Base()
+	out, frames := c.compare(base.WithoutQuarantines())
+	token := p.Token(edgeNames(slices.Concat(out.Breaks, frames)))
+	actual := *base
+	if ev.Quarantines != nil {
+		actual.Quarantines = ev.Quarantines
 	}
-	out.Token = p.Token(edgeNames(slices.Concat(out.Breaks, frames))) // the same with any namespace
-	out.Breaks = append(out.Breaks, slices.DeleteFunc(frames, c.isForeign)...)
+	if len(actual.Quarantines)+len(actual.Unidentified) > 0 {
+		out, frames = c.compare(&actual)
+	}
+	out.Token, out.Breaks = token, append(out.Breaks, slices.DeleteFunc(frames, c.isForeign)...)
 
 	out.Created, out.Changed, out.Removed, out.Modes = p.Result.Created, p.Result.Changed, p.Result.Removed, p.Result.Modes
 	out.Warnings, out.Opened = Unisolated(p)
@@ -68,9 +72,20 @@ func Of(p *change.Plan, ev *Evidence, namespace string) api.Preview {
 type comparison struct {
 	*change.Plan
 	Evidence
-	namespace     string // empty: all
-	before, after *state.State
-	now, next     simulate.World
+	namespace string // empty: all
+	before    *state.State
+	now, next simulate.World
+}
+
+// compare evaluates the plan on top of a state.
+func (c *comparison) compare(base *state.State) (edges api.Preview, frames []api.PreviewRow) {
+	c.before = base.At(c.View)
+	after := c.before.With(c.After, c.Modes)
+	c.now, c.next = c.World(c.before), c.World(after)
+	if c.Frames != nil {
+		frames = c.Frames(c.before, after)
+	}
+	return c.compareEdges(), frames
 }
 
 // limitTo removes the evidence that does not concern a namespace.

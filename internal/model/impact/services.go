@@ -26,10 +26,9 @@ func startsEnforcing(p *change.Plan) func(identity.Service) bool {
 // anyService tests the services of a namespace, or of all if that is empty: those that run, those with their own mode,
 // and one with the default mode.
 func anyService(p *change.Plan, namespace string, test func(identity.Service) bool) bool {
-	before, _ := p.States()
 	matches := func(s identity.Service) bool { return (namespace == "" || s.Namespace == namespace) && test(s) }
 	return test(identity.Service{Namespace: namespace}) || slices.ContainsFunc(slices.Concat(p.Modes.Named(), p.ModesBefore.Named()), matches) ||
-		slices.ContainsFunc(before.View.Workloads, func(w *identity.Workload) bool { return matches(w.Service) })
+		slices.ContainsFunc(p.Base().View.Workloads, func(w *identity.Workload) bool { return matches(w.Service) })
 }
 
 // notReady describes the services that the change starts to enforce before they were observed enough.
@@ -50,8 +49,7 @@ func Unisolated(p *change.Plan) (warnings, enforced []string) {
 	if !slices.ContainsFunc(p.Diff, func(x state.PolicyChange) bool { return x.Before != nil && !x.Shadow }) {
 		return nil, nil
 	}
-	before, _ := p.States()
-	for _, w := range before.View.Workloads {
+	for _, w := range p.Base().View.Workloads {
 		for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
 			if len(p.Before.Set.Selecting(w, dir)) == 0 || len(p.After.Set.Selecting(w, dir)) > 0 {
 				continue

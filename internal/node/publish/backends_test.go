@@ -13,6 +13,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/backend"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -167,5 +168,21 @@ func TestEdgeKeepsTheAddressOfANode(t *testing.T) {
 		if err != nil || len(p.Breaks) != want {
 			t.Errorf("allowing %s: %d edges break, want %d; error %v", cidr, len(p.Breaks), want, err)
 		}
+	}
+}
+
+// TestTokenIgnoresQuarantines verifies that a preview stays valid on a node that does not know of a quarantine.
+func TestTokenIgnoresQuarantines(t *testing.T) {
+	c := newCluster(t)
+	c.pod("shop/web")
+	c.pod("shop/db")
+	c.connect("shop/web", "shop/db", 5432, policy.Allow)
+	p, err := c.Desired.DryRun(previewRequest(shopPolicy("closed", "{podSelector: {}}")), "")
+	c.check(err)
+	set, err := state.QuarantineSet("shop", "test")
+	c.check(err)
+	local, surveyed := c.Query.ComparePlan(p), impact.Of(&p.Plan, c.Query.Evidence(&impact.Evidence{Quarantines: state.Quarantines{"shop/web": set}}), "")
+	if len(local.Breaks) != 1 || len(surveyed.Breaks) != 0 || local.Token != surveyed.Token {
+		t.Errorf("without the quarantine: %+v\nwith it: %+v", local, surveyed)
 	}
 }

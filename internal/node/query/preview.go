@@ -1,14 +1,16 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"strings"
+	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/policy/lint"
 )
 
@@ -26,20 +28,28 @@ func (q *Service) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview,
 
 // previewPlan queries the other nodes only if the plan can deny something, because other changes may be urgent.
 func (q *Service) previewPlan(ctx context.Context, p *desired.Plan) api.Preview {
-	var survey *observe.Evidence
+	var survey *impact.Evidence
 	if impact.CanDeny(&p.Plan) {
-		survey = q.observer.Evidence(ctx)
+		survey = q.Survey(ctx)
 	}
 	return impact.Of(&p.Plan, q.Evidence(survey), api.NamespaceOf(ctx))
 }
 
-// Evidence returns this node's current knowledge of the traffic, and that of a survey of all nodes, which may be nil.
-func (q *Service) Evidence(survey *observe.Evidence) *impact.Evidence {
-	ev := &impact.Evidence{View: q.observer.ClusterView(), Edges: q.observer.Edges(), Frames: q.droppedFrames}
-	if survey != nil {
-		ev.Unseen, ev.Gaps, ev.Unread, ev.NotReady = survey.Unseen, survey.Gaps, survey.Unread, q.observer.NotReady(survey)
-	}
-	return ev
+// Survey queries all nodes for the evidence that gossip does not carry. It can take seconds if one does not respond.
+func (q *Service) Survey(ctx context.Context) *impact.Evidence {
+	var table *state.Table
+	var running sync.WaitGroup
+	running.Go(func() { table, _ = q.protection.All(ctx) }) // the gaps name the missing nodes
+	ev := q.observer.Evidence(ctx)
+	running.Wait()
+	return &impact.Evidence{Unseen: ev.Unseen, Gaps: ev.Gaps, Unread: ev.Unread, NotReady: q.observer.NotReady(ev), Quarantines: table.State.Quarantines}
+}
+
+// Evidence adds this node's current knowledge of the traffic to a copy of a survey, which may be nil.
+func (q *Service) Evidence(survey *impact.Evidence) *impact.Evidence {
+	ev := *cmp.Or(survey, &impact.Evidence{})
+	ev.View, ev.Edges, ev.Frames = q.observer.ClusterView(), q.observer.Edges(), q.droppedFrames
+	return &ev
 }
 
 // lint returns the lint findings for the policies of a plan. Notes are omitted, except for ports

@@ -9,7 +9,7 @@ import (
 
 	admissionv1 "k8s.io/api/admission/v1"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 )
 
 func TestBusyWorkersDoNotDelayTheResponse(t *testing.T) {
@@ -27,8 +27,8 @@ func TestBusyWorkersDoNotDelayTheResponse(t *testing.T) {
 
 func TestPreviewsShareASlowSurvey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		answer := make(chan *observe.Evidence)
-		s := surveys{collect: func(context.Context) *observe.Evidence { return <-answer }, requests: make(chan *survey, 1)}
+		answer := make(chan *impact.Evidence)
+		s := surveys{collect: func(context.Context) *impact.Evidence { return <-answer }, requests: make(chan *survey, 1)}
 		go s.run(t.Context())
 		begin := time.Now()
 		for range 3 {
@@ -36,7 +36,7 @@ func TestPreviewsShareASlowSurvey(t *testing.T) {
 				t.Fatalf("waited %v for a node that does not respond", time.Since(begin))
 			}
 		}
-		late := &observe.Evidence{}
+		late := &impact.Evidence{}
 		answer <- late
 		synctest.Wait()
 		if got, current := s.recent(t.Context()); got != late || !current {
@@ -46,7 +46,7 @@ func TestPreviewsShareASlowSurvey(t *testing.T) {
 		if got, current := s.recent(t.Context()); got != late || current {
 			t.Error("the previous survey was not used while the next one is late")
 		}
-		answer <- &observe.Evidence{}
+		answer <- &impact.Evidence{}
 		synctest.Wait()
 		if got, _ := s.recent(t.Context()); got == nil || got == late {
 			t.Error("an old survey was not repeated")

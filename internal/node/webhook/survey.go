@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 )
 
@@ -20,9 +20,9 @@ const (
 
 // surveys shares one query of all nodes between the previews of a moment.
 type surveys struct {
-	collect  func(context.Context) *observe.Evidence
+	collect  func(context.Context) *impact.Evidence
 	requests chan *survey // size 1
-	previous atomic.Pointer[observe.Evidence]
+	previous atomic.Pointer[impact.Evidence]
 
 	mu      sync.Mutex
 	current *survey // nil while none is running or recent
@@ -31,12 +31,12 @@ type surveys struct {
 type survey struct {
 	late     time.Time // when previews stop waiting
 	done     chan struct{}
-	evidence *observe.Evidence // set before done is closed
+	evidence *impact.Evidence // set before done is closed
 }
 
 // recent returns the result of a recent survey and true. If that takes too long, it returns the previous result, which
 // may be nil.
-func (s *surveys) recent(ctx context.Context) (*observe.Evidence, bool) {
+func (s *surveys) recent(ctx context.Context) (*impact.Evidence, bool) {
 	s.mu.Lock()
 	if s.current == nil {
 		s.current = &survey{late: time.Now().Add(surveyWait), done: make(chan struct{})}

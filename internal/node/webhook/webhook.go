@@ -22,7 +22,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/httpserve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/kubesync"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/query"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 )
@@ -66,7 +65,6 @@ type Options struct {
 	Now        func() time.Time
 	Health     *health.Status
 	Desired    *desired.State
-	Observer   *observe.Observer
 	Kubernetes *kubesync.API
 	HTTP       *httpserve.Server
 	Query      *query.Service
@@ -76,7 +74,7 @@ type Options struct {
 func New(o Options) *Webhook {
 	return &Webhook{
 		cfg: o.Config, log: o.Log, now: o.Now, health: o.Health, desired: o.Desired, kubernetes: o.Kubernetes, http: o.HTTP, query: o.Query,
-		surveys: surveys{collect: o.Observer.Evidence, requests: make(chan *survey, 1)}, previews: make(chan preview),
+		surveys: surveys{collect: o.Query.Survey, requests: make(chan *survey, 1)}, previews: make(chan preview),
 	}
 }
 
