@@ -19,7 +19,7 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help build tools web docs screenshots test slow bench bench-policy bench-cluster bench-scale bench-kube e2e protect docker engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak release clean
+.PHONY: help build tools web docs screenshots test slow bench bench-policy bench-cluster bench-scale bench-kube e2e protect docker nomad engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak release clean
 
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 15
