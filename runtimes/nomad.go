@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 
 	"github.com/fsnotify/fsnotify"
 )
@@ -20,6 +21,9 @@ var (
 	// childJob matches the suffix of one run of a periodic or parameterized job.
 	childJob = regexp.MustCompile(`/(periodic|dispatch)-.*$`)
 )
+
+// nomadConfig is the directory that Nomad's packages create.
+const nomadConfig = "/etc/nomad.d"
 
 // maxCached limits what is read of a cache file, in bytes.
 const maxCached = 1 << 20
@@ -69,10 +73,12 @@ func readAllocation(file, id string) (c Container, ok bool) {
 	return c, ok
 }
 
-// WatchNomad reports allocations that get or lose their network until ctx ends. It returns immediately if no runtime has
-// called a CNI plugin on this host yet.
+// WatchNomad reports allocations that get or lose their network until ctx ends. It returns immediately if the host
+// shows no sign of Nomad.
 func WatchNomad(ctx context.Context, notify func(id string, c Change)) error {
-	if _, err := os.Stat(cniResults); err != nil {
+	files, err := os.ReadDir(cniResults)
+	_, unconfigured := os.Stat(nomadConfig)
+	if err != nil || unconfigured != nil && !slices.ContainsFunc(files, func(f os.DirEntry) bool { return allocationFile.MatchString(f.Name()) }) {
 		return nil
 	}
 	watcher, err := fsnotify.NewWatcher()

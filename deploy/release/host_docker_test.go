@@ -27,10 +27,10 @@ func TestHostDocker(t *testing.T) {
 	e.eventually("the job in the graph", "bulkhead graph -n shop | grep shop-job")
 	e.undisturbed("enforcement", func() {
 		for _, project := range projects {
-			e.sh(fmt.Sprintf("bulkhead policy generate -n %[1]s >/root/%[1]s.yaml; bulkhead policy apply -f /root/%[1]s.yaml --yes", project))
-		}
-		if out := e.sh("bulkhead policy lint -f /root/edge.yaml -f /root/shop.yaml -f /root/blog.yaml"); strings.Contains(out, "warning") {
-			t.Errorf("lint warns about generated policies: %s", out)
+			const script = "bulkhead policy generate -n $p >/root/$p.yaml; bulkhead policy lint -f /root/$p.yaml; bulkhead policy apply -f /root/$p.yaml --yes"
+			if out := e.sh("p=" + project + "; " + script); strings.Contains(out, "warning") {
+				t.Errorf("a warning about generated policies: %s", out)
+			}
 		}
 		for _, project := range projects {
 			e.sh("bulkhead mode -n " + project + " enforce --yes")

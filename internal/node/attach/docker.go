@@ -81,6 +81,9 @@ func (d *dockerEvents) setConnected(t time.Time) {
 // DockerWasStarting reports whether dockerd did not respond yet at a time. While it starts, it renews the NAT rules of
 // its resolver in each running container.
 func (h *Handler) DockerWasStarting(t time.Time) bool {
+	if _, err := os.Stat(h.cfg.Docker); err != nil { // dockerd creates its socket first
+		return false
+	}
 	h.docker.mu.Lock()
 	defer h.docker.mu.Unlock()
 	return h.docker.connected.IsZero() || t.Before(h.docker.connected)

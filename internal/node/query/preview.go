@@ -66,7 +66,7 @@ func (q *Service) lint(p *desired.Plan) (out []string) {
 		if f.Check == "unknown-address-group" || p.Cause == desired.CauseApply && (f.Check == "host-bits" || f.Check == "expired") {
 			continue // among the plan's own
 		}
-		public := f.Check == "open-to-everybody" && strings.HasPrefix(f.Path, "spec.ingress") // may be a "- " too many
+		public := touched[f.Policy] && q.opensUnusedPort(p.After.Full, f) // may be a "- " too many
 		if touched[f.Policy] && (f.Severity != lint.Note || public) && len(out) < change.MaxWarnings {
 			out = append(out, strings.Replace(f.String(), ": "+f.Severity.String()+": ", ": ", 1)) // it is told as a warning
 		}
