@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -44,17 +45,27 @@ func (g *Cluster) UDPBlocked() bool {
 }
 
 // Push sends records to a member over TCP, ahead of their broadcast.
-func (g *Cluster) Push(node string, list []Record) error {
+func (g *Cluster) Push(ctx context.Context, node string, list []Record) error {
 	to, members := g.member(node), g.list.Load()
 	if to == nil || members == nil {
 		return fmt.Errorf("gossip: push to node %q: %w", node, ErrUnreachable)
 	}
-	for batch := range slices.Chunk(list, pushBatch) {
-		if err := members.SendReliable(to, g.frame(encode(msgRecords, &records{List: batch}))); err != nil {
-			return fmt.Errorf("gossip: push to node %q: %w: %w", node, ErrUnreachable, err)
+	sent := make(chan error, 1)
+	go func() { // SendReliable takes no context; it ends with memberlist's TCP timeout
+		defer close(sent)
+		for batch := range slices.Chunk(list, pushBatch) {
+			if err := members.SendReliable(to, g.frame(encode(msgRecords, &records{List: batch}))); err != nil {
+				sent <- fmt.Errorf("gossip: push to node %q: %w: %w", node, ErrUnreachable, err)
+				return
+			}
 		}
+	}()
+	select {
+	case err := <-sent:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
 	}
-	return nil
 }
 
 // pushBatch limits the records of one message.

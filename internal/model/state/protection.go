@@ -189,6 +189,13 @@ func Runs(w *identity.Workload) bool {
 	return !w.HostNetwork && (w.Local || len(w.Addrs) > 0 || w.Source == identity.SourceGossip) && w.Source != identity.SourceInventory
 }
 
+// Counts reports whether a workload [Runs] and is not a pod that is shutting down. The Kubernetes API still lists such
+// a pod, as not ready, after its node has detached it.
+func (t *Table) Counts(w *identity.Workload) bool {
+	report, asked := t.reports[NodeOf(t.State.View, w)]
+	return Runs(w) && !(w.Unready && asked && report.Missing == "" && t.State.withoutRules[w.ID])
+}
+
 // InDoubt reports whether the rules of a workload may differ from its desired mode and policies.
 func InDoubt(p api.Protection) bool {
 	return p.Status == api.ProtectionUnconfirmed || p.Status == api.ProtectionNone
@@ -198,7 +205,7 @@ func InDoubt(p api.Protection) bool {
 func (t *Table) Services() map[identity.Service]Service {
 	out := map[identity.Service]Service{}
 	for _, w := range t.State.View.Workloads {
-		if !Runs(w) {
+		if !t.Counts(w) {
 			continue
 		}
 		s, p := out[w.Service], t.Of(w)

@@ -24,7 +24,7 @@ func (c *Member) push(list []gossip.Record) {
 	nodes := c.others(gossip.Alive)
 	c.tasks.Go(func() {
 		concurrently(len(nodes), func(i int) {
-			if err := c.Push(nodes[i], list); err != nil {
+			if err := c.Push(c.life, nodes[i], list); err != nil {
 				c.log.Debug("a change was not pushed", "node", nodes[i], "err", err)
 			}
 		})

@@ -42,7 +42,7 @@ func newFacts(counts *shadow.Counts, table *state.Table, now time.Time) *facts {
 	s := table.State
 	f := &facts{counts, s.Modes, table, map[policy.Key][]*identity.Workload{}, counts.Policies().Selects(s.View, now), now}
 	for _, w := range s.View.Workloads {
-		if !state.Runs(w) || !state.InDoubt(table.Of(w)) {
+		if !table.Counts(w) || !state.InDoubt(table.Of(w)) {
 			continue
 		}
 		for _, p := range slices.Concat(s.Policies.Set.About(w, policy.Ingress), s.Policies.Set.About(w, policy.Egress)) {

@@ -58,7 +58,7 @@ func (s *Survey) Nodes(ctx context.Context, selected func(node string) bool) (*s
 func Count(t *state.Table, node string) map[string]int {
 	out := map[string]int{api.ProtectionEnforced: 0, api.ProtectionOpen: 0, api.ProtectionUnconfirmed: 0, api.ProtectionNone: 0}
 	for _, w := range t.State.View.Workloads {
-		if state.Runs(w) && (node == api.AllNodes || node == state.NodeOf(t.State.View, w)) {
+		if t.Counts(w) && (node == api.AllNodes || node == state.NodeOf(t.State.View, w)) {
 			out[t.Of(w).Status]++
 		}
 	}

@@ -103,7 +103,7 @@ func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
 	out := []api.ServiceMode{{Service: desired.AllServices, Mode: m.Default.String(), ByCommand: m.DefaultSet}}
 	for _, s := range resolve.SortedServices(count) {
 		row := api.ServiceMode{Service: s.String(), Mode: m.Of(s).String(), Workloads: count[s], Isolated: slices.Sorted(maps.Keys(isolated[s]))}
-		row.ByCommand = m.OwnOf(s) != nil || m.OwnOf(m.Follows(s)) != nil
+		row.ByCommand = m.Resolve(s).Source >= state.FromApplication
 		row.Application, row.Project = servicename.Alias(view, s), servicename.ProjectOf(view, s)
 		if cutOff := q.quarantineRows(s); len(cutOff) > 0 {
 			row.Warnings = cutOff
