@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -45,11 +46,28 @@ func (q *Service) Status(ctx context.Context) (api.Status, error) {
 	}
 	surveyed.Wait()
 	out.Protection = protection.Count(table, scope.Node)
-	out.Warnings = slices.Concat(out.Warnings, wrongClocks(offsets), enforcedNowhere(q.desired.Snapshot()))
+	ofCluster := slices.Concat(wrongClocks(offsets), enforcedNowhere(q.desired.Snapshot()))
+	if len(coverage.Missing) == 0 && (scope.Node == api.AllNodes || q.hub.Alone()) {
+		ofCluster = append(ofCluster, blockedWebhook(nodes)...)
+	}
+	out.Warnings = slices.Concat(out.Warnings, ofCluster)
+	if i := slices.IndexFunc(out.Nodes, func(n api.NodeStatus) bool { return n.Node == q.cfg.Node }); i >= 0 { // doctor reads these
+		out.Nodes[i].Warnings = slices.Concat(out.Nodes[i].Warnings, ofCluster)
+	}
 	if c, called := server.CallerOf(ctx); called {
 		out.Role = c.Role.String()
 	}
 	return out, nil
+}
+
+// blockedWebhook returns a warning if the API server has reached the webhook on none of the nodes.
+func blockedWebhook(nodes []api.Status) []string {
+	if slices.ContainsFunc(nodes, func(s api.Status) bool { return s.WebhookMissed == "" }) {
+		return nil
+	}
+	_, port, _ := net.SplitHostPort(nodes[0].WebhookMissed)
+	return []string{fmt.Sprintf("policies were edited, but the API server has never called the webhook, so kubectl waits and shows no previews; "+
+		"allow TCP port %s from the API server to the nodes", port)}
 }
 
 // maxClockOffset is how far clocks may differ without a warning. It exceeds the time that a response can take.

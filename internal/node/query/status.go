@@ -57,6 +57,7 @@ func (q *Service) localStatus(context.Context, struct{}) (api.Status, error) {
 	s.Warnings = append(s.Warnings, store.AuditFailure(q.store)...)
 	lost := slices.Sorted(maps.Values(m.LostModes(view)))
 	s.Warnings = append(s.Warnings, lost[:min(len(lost), desired.MaxReported)]...)
+	s.WebhookMissed = q.hooks.WebhookMissed()
 	s.Unprotected = q.attach.LastUnprotected()
 	s.CNIConfDir, s.Unchained = q.attach.Chain()
 	return s, nil
