@@ -126,6 +126,18 @@ func TestTeamPreviewsLikeTheDaemon(t *testing.T) {
 		c.applyPolicies(generated)
 		requests = append(requests, api.ApplyRequest{Kubernetes: true, Do: api.DoDelete, Names: []api.PolicyName{{Kind: "Policy", Namespace: "shop", Name: "db"}}})
 	}
+	rows := func(list []api.Policy, err error) (out []string) {
+		c.check(err)
+		for _, p := range list {
+			if p.Namespace == "shop" {
+				out = append(out, fmt.Sprint(p.Kind, p.Name, p.Mode, p.Types))
+			}
+		}
+		return out
+	}
+	if diff := cmp.Diff(rows(c.Query.Policies(t.Context())), rows(c.team("shop").Policies(t.Context()))); diff != "" {
+		t.Errorf("policies (-daemon +team):\n%s", diff)
+	}
 	if p, err := c.team("").Preview(t.Context(), requests[0]); err != nil || len(p.Changed) > 0 {
 		t.Errorf("applied policies count as changed: %v, %v", p.Changed, err)
 	}

@@ -25,31 +25,17 @@ func (q *Service) Policies(ctx context.Context) ([]api.Policy, error) {
 		return nil, err
 	}
 	scope.Report(counts.Coverage)
-	snap, view := counts.Policies(), q.index.View()
-	ends, now, selects := snap.ExpiriesByPolicy(), q.desired.ExpiryNow(), snap.Selects(view, q.now())
-	out := make([]api.Policy, 0, len(snap.ByRef))
-	for _, s := range snap.Refs() {
-		h := snap.ByRef[s]
-		row := api.Policy{Kind: s.Kind, Namespace: s.Namespace, Name: s.Name, Mode: policy.ModeEnforce, Source: h.From, Applied: h.Applied, YAML: h.Text,
-			Selects: []string{}, Types: []string{}}
+	snap := counts.Policies()
+	out := snap.Rows(q.index.View(), q.desired.ExpiryNow())
+	for i, s := range snap.Refs() {
 		if s.Shadow {
-			row.Mode, row.Shadow = policy.ModeShadow, counts.Shadow(s)
+			out[i].Shadow = counts.Shadow(s)
 		} else {
-			row.Stats = counts.RuleStats(s.Key)
+			out[i].Stats = counts.RuleStats(s.Key)
 		}
 		if active := counts.Active(s); active.OfNodes > 1 {
-			row.Force = &active
+			out[i].Force = &active
 		}
-		for _, service := range resolve.SortedServices(selects[s]) {
-			row.Selects = append(row.Selects, service.String())
-		}
-		row.Expires, row.Expired = state.ExpiryOf(ends[s], now)
-		for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
-			if h.Isolates(dir) {
-				row.Types = append(row.Types, strings.ToUpper(dir.String()[:1])+dir.String()[1:])
-			}
-		}
-		out = append(out, row)
 	}
 	for _, u := range q.desired.Snapshot().Unreadable { // listed so that they can be exported and deleted
 		if s, err := state.ParsePolicyRef(u.Key); err == nil && snap.ByRef[s].From == "" {

@@ -3,7 +3,6 @@ package team
 import (
 	"cmp"
 	"context"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -16,7 +15,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -77,16 +75,6 @@ func (n *namespace) alertsOf(kind string) []alert.Alert {
 	return out
 }
 
-var directions = []policy.Direction{policy.Egress, policy.Ingress}
-
-// selecting returns the policies of a set that isolate a workload of a service.
-func (n *namespace) selecting(set *policy.Set, s identity.Service, dir policy.Direction) (out []*policy.Policy) {
-	for _, p := range resolve.PeersOf(n.view, flow.End{Kind: identity.Pod, Service: s}, flow.Earliest[flow.Member]{}, flow.Earliest[netip.Addr]{}) {
-		out = append(out, set.Selecting(p.Workload, dir)...)
-	}
-	return out
-}
-
 // own returns the services of the namespace itself, sorted.
 func (n *namespace) own() []identity.Service {
 	return slices.DeleteFunc(resolve.SortedServices(n.services), func(s identity.Service) bool { return s.Namespace != n.name })
@@ -96,8 +84,11 @@ func (n *namespace) serviceModes() []api.ServiceMode {
 	out := []api.ServiceMode{}
 	for _, s := range n.own() {
 		row := api.ServiceMode{Service: s.String(), Mode: n.state.Modes.Of(s).String(), Workloads: n.services[s].Replicas, Application: servicename.Alias(n.view, s)}
-		for _, dir := range directions {
-			if len(n.selecting(n.state.Policies.Set, s, dir)) > 0 {
+		for _, dir := range []policy.Direction{policy.Egress, policy.Ingress} {
+			isolated := func(w *identity.Workload) bool {
+				return w.Service == s && len(n.state.Policies.Set.Selecting(w, dir)) > 0
+			}
+			if slices.ContainsFunc(n.view.In(n.name), isolated) || slices.ContainsFunc(n.view.Past(n.now), isolated) {
 				row.Isolated = append(row.Isolated, dir.String())
 			}
 		}
@@ -107,28 +98,12 @@ func (n *namespace) serviceModes() []api.ServiceMode {
 }
 
 func (n *namespace) policyRows() []api.Policy {
-	out := []api.Policy{}
-	for _, p := range n.policies {
-		row := api.Policy{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name, Mode: policy.ModeEnforce, Source: "kubernetes", YAML: p.Text,
-			Applied: n.states[p.Key()].Metadata.CreationTimestamp, Selects: []string{}, Types: []string{}}
-		set := n.state.Policies.Set
-		if p.Shadow {
-			row.Mode, set = policy.ModeShadow, n.state.Policies.Promoted(state.PolicyRefOf(&p))
-		}
-		if s := n.states[p.Key()].Status.Shadow; s != nil && p.Shadow {
-			row.Shadow = &api.Shadow{Since: row.Applied, Passed: s.Passed, Denied: s.WouldDeny, Opened: s.WouldAllow,
+	out := n.state.Policies.Rows(n.view, n.now)
+	for i, ref := range n.state.Policies.Refs() {
+		if s := n.states[ref.Key].Status.Shadow; s != nil && ref.Shadow {
+			out[i].Shadow = &api.Shadow{Since: out[i].Applied, Passed: s.Passed, Denied: s.WouldDeny, Opened: s.WouldAllow,
 				Missing: []string{"only the daemons can check the evidence; review these counts instead"}}
 		}
-		for _, t := range p.Spec.PolicyTypes {
-			row.Types = append(row.Types, string(t))
-		}
-		for _, s := range n.own() {
-			selecting := slices.Concat(n.selecting(set, s, policy.Egress), n.selecting(set, s, policy.Ingress))
-			if slices.ContainsFunc(selecting, func(o *policy.Policy) bool { return o.Key() == p.Key() }) {
-				row.Selects = append(row.Selects, s.String())
-			}
-		}
-		out = append(out, row)
 	}
 	return out
 }

@@ -130,7 +130,7 @@ func (g *Graphs) loadPolicies(ctx context.Context, n *namespace) (err error) {
 	}
 	byRef, modes := map[state.PolicyRef]state.Policy{}, map[identity.Service]*policy.Mode{}
 	for _, p := range n.policies {
-		byRef[state.PolicyRefOf(&p)] = state.Policy{Policy: p, From: state.SourceKubernetes}
+		byRef[state.PolicyRefOf(&p)] = state.Policy{Policy: p, From: state.SourceKubernetes, Applied: n.states[p.Key()].Metadata.CreationTimestamp}
 	}
 	for id, s := range n.services {
 		modes[id] = &s.Mode
