@@ -29,10 +29,10 @@ func (i inspected) resolvers() (servers []string, onHost bool) {
 		list, _, _ := strings.Cut(after, "]")
 		return parseServers(strings.Fields(list)), strings.Contains(list, "host(")
 	}
-	if len(i.HostConfig.DNS) > 0 {
-		return parseServers(i.HostConfig.DNS), false
+	if servers = parseServers(i.HostConfig.DNS); len(i.HostConfig.DNS) == 0 {
+		servers = texts(HostResolvers())
 	}
-	return texts(HostResolvers()), false
+	return servers, len(servers) == 0 && strings.Contains(text, "nameserver 127.0.0.11") // all of them are on the host's loopback
 }
 
 func parseServers(list []string) []string {

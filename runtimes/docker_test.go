@@ -14,6 +14,7 @@ func TestDockerStart(t *testing.T) {
 		{"forwarded from the container", `"ResolvConf":"` + embedded + `# ExtServers: [192.0.2.53 192.0.2.54]"`, "[192.0.2.53 192.0.2.54] false []"},
 		{"forwarded from the host", `"ResolvConf":"` + embedded + `# ExtServers: [host(198.51.100.53)]"`, "[] true []"},
 		{"old Docker with --dns", `"ResolvConf":"` + embedded + `","HostConfig":{"Dns":["192.0.2.53"]}`, "[192.0.2.53] false []"},
+		{"old Docker with a resolver on loopback", `"ResolvConf":"` + embedded + `","HostConfig":{"Dns":["127.0.0.53"]}`, "[] true []"},
 		{"ports", `"HostConfig":{"PortBindings":{"53/udp":[{"HostIp":"192.0.2.1","HostPort":"5353"}],"80/tcp":[{"HostPort":"8080"},{"HostPort":""},{"HostPort":"1-9"}]}}`,
 			"[] false [{192.0.2.1:5353 udp 53} {0.0.0.0:8080 tcp 80} {[::]:8080 tcp 80}]"},
 	} {
