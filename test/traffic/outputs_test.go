@@ -41,21 +41,19 @@ func (d *differential) daemon(node string) *api.Client {
 // quarantine has a pod put in quarantine, which only its own node knows, and ends it.
 func (d *differential) quarantine() {
 	d.t.Log("quarantine")
-	denied, allowed := d.callOf("rogue", "idle"), d.callOf("rogue", "steady")
-	awaitAllowed := func(want string) {
-		eventually(d.t, func() error {
-			if want == lost {
-				d.bulkhead.try(denied, shortWait)
-			}
-			if got := d.bulkhead.outcomes(allowed, []string{lost}); !slices.Equal(got, []string{want}) {
-				return fmt.Errorf("%s: %v, want %s", allowed, got, want)
-			}
-			return nil
-		})
-	}
-	awaitAllowed(lost)
-	d.compareOutputs(nodes, confirmed)
 	home := d.daemon(nodes[d.objects.pod("rogue").node-1])
+	verdictIs := func(want string) error {
+		x, err := home.Explain(d.t.Context(), api.ExplainRequest{Client: "shop/rogue", Server: "shop/steady", Protocol: "TCP", Port: podPort})
+		if err == nil && x.Verdict != want {
+			err = fmt.Errorf("rogue → steady: %s, want %s", x.Verdict, want)
+		}
+		return err
+	}
+	eventually(d.t, func() error {
+		d.bulkhead.try(d.callOf("rogue", "idle"), shortWait)
+		return verdictIs("deny")
+	})
+	d.compareOutputs(nodes, confirmed)
 	list, err := home.Alerts(d.t.Context(), "denied", 0)
 	must(d.t, err)
 	for _, raw := range list {
@@ -65,7 +63,7 @@ func (d *differential) quarantine() {
 			must(d.t, err)
 		}
 	}
-	awaitAllowed("steady")
+	eventually(d.t, func() error { return verdictIs("allow") })
 }
 
 // partition turns the emergency switch on while the daemons cannot reach each other.
