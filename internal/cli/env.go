@@ -49,8 +49,7 @@ type Env struct {
 	progress      sync.Mutex // held while the progress of a request is shown
 	lastMissing   string
 
-	program  string          // how suggested commands begin
-	commands map[string]bool // whose suggestions are rewritten; nil: none
+	commands map[string]string // how suggestions of each command begin; nil: they are not rewritten
 
 	command   string // path of the running command, such as "bulkhead policy lint"
 	StdinArgs string // arguments that make the command read stdin, for hints; empty means "-f -"

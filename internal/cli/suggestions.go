@@ -23,14 +23,19 @@ func (env *Env) adaptSuggestions(cmd *cobra.Command) {
 	if !env.Plugin && env.Kube == nil {
 		return
 	}
-	env.program, env.commands = cmd.Root().DisplayName(), map[string]bool{}
-	for _, name := range []string{"socket", "kubeconfig", "context", "bulkhead-namespace"} {
+	program := cmd.Root().DisplayName()
+	for _, name := range []string{"socket", "kubeconfig", "context", "as", "bulkhead-namespace"} {
 		if f := cmd.Flags().Lookup(name); f != nil && f.Changed {
-			env.program += " --" + name + "=" + shellWord(f.Value.String())
+			program += " --" + name + "=" + shellWord(f.Value.String())
 		}
 	}
+	env.commands = map[string]string{}
 	for _, c := range cmd.Root().Commands() {
-		env.commands[c.Name()] = true
+		env.commands[c.Name()] = program + " " + c.Name()
+		// A team's queries need the namespace. The mode command would change its meaning with it.
+		if limited := c.Annotations[namespacedAnnotation] != "" || c.Name() == "policy"; limited && env.namespace != "" && c.Name() != "mode" {
+			env.commands[c.Name()] = program + " -n " + shellWord(env.namespace) + " " + c.Name()
+		}
 	}
 	env.Err = suggestionWriter{env.Err, env}
 }
@@ -45,8 +50,8 @@ func shellWord(s string) string {
 // Suggest returns a text in which the suggested commands begin as this invocation did.
 func (env *Env) Suggest(text string) string {
 	return suggestion.ReplaceAllStringFunc(text, func(match string) string {
-		if m := suggestion.FindStringSubmatch(match); env.commands[m[2]] {
-			return m[1] + env.program + " " + m[2]
+		if m := suggestion.FindStringSubmatch(match); env.commands[m[2]] != "" {
+			return m[1] + env.commands[m[2]]
 		}
 		return match
 	})
