@@ -17,7 +17,7 @@ import (
 // Apply brings the kernel from what is active to what is wanted and says how many changes that
 // took, zero where nothing differs and nothing was written.
 //
-// A table is made in one transaction with its rules. Later changes are up to three, see [phases].
+// A table is made in one transaction with its rules. Later changes are up to three, see [ruleset.Phases].
 // Where rights shrink, the order is: what may answer is remembered; new connections stop in the namespace;
 // connections that lost their right are cut, while their reset can still leave; then their frames
 // stop at the guard. Where the guard gets looser, it goes first. Connections that are allowed before
@@ -27,6 +27,10 @@ import (
 func (ns *Namespace) Apply(want *Ruleset) (int, error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
+	if spec := ruleset.SpecOf(want); ns.features.noQueue && !spec.NoQueue && spec.Enforces() {
+		spec.NoQueue = true
+		want = Compile(spec)
+	}
 	total, before, certain := 0, ns.applied, !ns.dirty
 	if before != nil && certain && !ns.closed {
 		ns.standby.prepare(ns.have, want)
@@ -228,9 +232,13 @@ func (ns *Namespace) commit(changes []Change) error {
 // commitAt commits the changes of one place, and keeps the standby copies in step.
 func (ns *Namespace) commitAt(p Place, changes []Change) error {
 	send := func(changes []Change) error {
-		b := ns.transaction(p, changes)
+		rest, bulk := nft.SplitBulk(p, changes)
+		b := ns.transaction(p, rest)
 		defer b.Empty()
-		return ns.socket(p).Commit(b)
+		if err := ns.socket(p).Commit(b); err != nil {
+			return err
+		}
+		return ns.socket(p).CommitBulk(bulk)
 	}
 	if p == AtNode {
 		return send(changes)
@@ -281,7 +289,7 @@ func (ns *Namespace) Compile(spec Spec) *Ruleset {
 	return ruleset.Next(ns.applied, spec)
 }
 
-// readSpec works out what the rules that were read from the kernel were made from, as far as [stepsTo]
+// readSpec works out what the rules that were read from the kernel were made from, as far as [ruleset.StepsTo]
 // must know: after a restart nobody else knows. It needs to only where something is denied, before or
 // after; then it is the spec whose chains are the very ones that are there, or none.
 func (ns *Namespace) readSpec(want *Ruleset) {

@@ -325,8 +325,7 @@ func TestForgedAnswers(t *testing.T) {
 	}
 }
 
-// TestLargeAnswers: of an answer in fragments, what the first one says is learned; where the kernel puts
-// it together for us and no guard has the last word, all of it.
+// All addresses of a response in fragments are allowed before it is delivered.
 func TestLargeAnswers(t *testing.T) {
 	t.Parallel()
 	for _, guarded := range []bool{true, false} {
@@ -347,12 +346,8 @@ func TestLargeAnswers(t *testing.T) {
 				if got := ask(t, c, "big.example.com", dnsmessage.TypeA); len(got) != 200 {
 					t.Fatalf("%d addresses delivered", len(got))
 				}
-				if !l.connects(addr78(0), true) || !l.connects(addr78(50), true) {
-					t.Error("what the first fragment says is not open")
-				}
-				all := !guarded && !v6
-				if got := l.connects(addr78(199), all); got != all {
-					t.Errorf("the last address is open: %v, want %v", got, all)
+				if !l.connects(addr78(0), true) || !l.connects(addr78(199), true) || l.connects(addr78(200), false) {
+					t.Error("want exactly the addresses of all fragments to be allowed")
 				}
 				if s := l.answers.Stats(); s.Unseen > 0 {
 					t.Errorf("taken for forged: %+v", s)

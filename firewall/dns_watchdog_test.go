@@ -74,7 +74,7 @@ func (l hostsLab) unconfirmed() bool {
 	ns := l.client.ns
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	found, _ := ns.in.HasElement(ns.ownTable(), ruleset.PendingSet, portOf(ruleset.Access{Peer: l.host(1), Proto: identity.UDP, Port: 53}.Element()))
+	found, _ := ns.in.HasElement(ns.ownTable(), ruleset.PendingSet, Element{Key: string([]byte{byte(identity.UDP), 0, 0, 0})})
 	return found
 }
 

@@ -205,6 +205,7 @@ func unordered(nft string) string {
 	// complaints about a family that it does not know.
 	nft = regexp.MustCompile(`(?m)^# Warning: .*\n|libxtables: .*\n`).ReplaceAllString(nft, "")
 	nft = strings.ReplaceAll(nft, "queue num 4711 bypass", "queue flags bypass to 4711")
+	nft = strings.ReplaceAll(nft, "queue num 4712", "queue to 4712")
 	blocks := strings.Split(strings.TrimSuffix(strings.TrimSpace(nft), "}"), "\n\n")
 	head, first, _ := strings.Cut(blocks[0], "\n")
 	blocks[0] = first

@@ -21,8 +21,8 @@ func (ns *Namespace) interfacesThere(want *Ruleset) error {
 		return nil
 	}
 	for _, ifc := range ruleset.SpecOf(want).Interfaces {
-		if len(ifc.MAC) != 6 {
-			return fmt.Errorf("network namespace %s: interface %s: MAC %q: want one of Ethernet, for the guard to compare senders with", ns.path, ifc.Name, ifc.MAC)
+		if !ruleset.HasGuard(ifc) {
+			continue
 		}
 		file, where, name, place, family := ns.node, "the node", ifc.Host, AtNode, ruleset.GuardFamily(ifc)
 		if ifc.Host == "" {

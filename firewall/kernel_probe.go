@@ -164,7 +164,8 @@ func (p *prober) probeVerdicts() {
 	p.compat = !p.hasRule(ruleset.Queue(Spec{}))
 	if p.noQueue = p.compat && !p.hasRule(ruleset.Queue(Spec{})) || !p.hasSubsystem(unix.NFNL_SUBSYS_QUEUE, queueConfigMessage); p.noQueue {
 		p.warn("module nft_queue or nfnetlink_queue (CONFIG_NFT_QUEUE, CONFIG_NETFILTER_NETLINK_QUEUE)",
-			"DNS responses cannot be delayed, so the first packet to an address that is allowed by name may be dropped")
+			"DNS responses cannot be delayed, so the first packet to an address that is allowed by name may be dropped, "+
+				"and sending a denied datagram fails with EPERM")
 	}
 	if p.noReject = !p.hasChain(FamilyINet, ruleset.RejectChain(Spec{}, policy.Egress)); p.noReject {
 		p.warn("module nft_reject_inet (CONFIG_NFT_REJECT)", "denied connections time out even where policy says reject")

@@ -76,7 +76,7 @@ func (p *prober) loadRulesets() error {
 		policy.Entry{Peer: netip.MustParsePrefix("2001:db8:1::/48"), Protocol: identity.UDP, Port: 1, EndPort: 1023})
 	side := policy.Side{Isolated: true, Entries: peers}
 	spec := Spec{Mode: policy.Enforce, Sides: policy.Sides{Egress: side, Ingress: side},
-		Hear: true, Resolvers: []netip.Addr{netip.MustParseAddr("192.0.2.53")}}
+		NoQueue: p.noQueue, Hear: true, Resolvers: []netip.Addr{netip.MustParseAddr("192.0.2.53")}}
 	for _, d := range []Detour{NoDetour, ToBridge, ToRouting} {
 		if p.supports(d) && (d == NoDetour || p.noNetdev) {
 			spec.Interfaces = append(spec.Interfaces, Interface{Name: "eth0", Host: "lo", HostIndex: ruleset.LoopbackIndex, Detour: d,

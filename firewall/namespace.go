@@ -235,7 +235,9 @@ func (ns *Namespace) Warnings() []string {
 		return out
 	}
 	for _, ifc := range ruleset.SpecOf(ns.applied).Interfaces {
-		if ifc.Host == "" {
+		if !ruleset.HasGuard(ifc) {
+			out = append(out, fmt.Sprintf("interface %s has no Ethernet address and therefore no guard: a process with CAP_NET_RAW can bypass its policy and forge source addresses", ifc.Name))
+		} else if ifc.Host == "" {
 			why := cmp.Or(ifc.Unseen, "has no end on the host")
 			effect := "frames sent through AF_XDP are not filtered, and its guard is inside the namespace"
 			if ns.features.noNetdev {

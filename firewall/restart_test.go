@@ -207,7 +207,6 @@ func TestNoInterface(t *testing.T) {
 	}{
 		{"absent", func(i *Interface) { i.Host = "nosuch0" }, "interface nosuch0 in the node: no such interface"},
 		{"replaced", func(i *Interface) { i.HostIndex = 4711 }, "it was replaced by another of that name"},
-		{"no MAC", func(i *Interface) { i.MAC = nil }, "want one of Ethernet"},
 		{"absent inside", func(i *Interface) { i.Host, i.Name = "", "nosuch0" }, "no such interface"},
 	} {
 		w.ifc = good

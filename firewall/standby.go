@@ -196,10 +196,14 @@ func (s *standby) copyOf(t *Table) *Table {
 
 func (s *standby) commit(changes []Change) error {
 	b := s.features.batch()
-	for _, c := range changes {
+	rest, bulk := nft.SplitBulk(InWorkload, changes)
+	for _, c := range rest {
 		nft.EncodeChange(c, b, 0)
 	}
-	return s.sock.Commit(b)
+	if err := s.sock.Commit(b); err != nil {
+		return err
+	}
+	return s.sock.CommitBulk(bulk)
 }
 
 func (s *standby) warnings() []string {

@@ -108,7 +108,7 @@ func hasElements(s *nft.Socket, list []rightIn) ([]rightIn, error) {
 const forgetTries = 3
 
 // forget deletes from the tables what may no longer be answered, or may no longer answer, until nothing of it is
-// left to be read: a list can lack some, see readFilled.
+// left to be read: a list can lack some, see [nft.Socket.ReadElements].
 func (ns *Namespace) forget(tables []*Table, spec Spec, gone ruleset.Revocation) error {
 	r := sync.OnceValue(func() *ruleset.Permissions { return ns.rights(spec) })
 	judged := clearUDPCache(tables, gone)

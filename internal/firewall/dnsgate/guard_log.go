@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -37,18 +38,18 @@ const (
 // Who can inject packets inside of the namespace (root there, through a tunnel device) can put anything
 // in the queue, and nothing here.
 type guardAnswers struct {
-	sock    *netlink.Listener
-	buf     []byte          // of one read
-	dgrams  []guardDatagram // oldest first
-	bytes   int             // of their payloads
-	streams dnspacket.Streams
-	waiting map[netip.AddrPort][][]byte // whole messages of connections, until the queue asks
+	sock      *netlink.Listener
+	buf       []byte          // of one read
+	dgrams    []guardDatagram // oldest first
+	bytes     int             // of their payloads
+	streams   dnspacket.Streams
+	fragments dnspacket.Fragments
+	waiting   map[netip.AddrPort][][]byte // whole messages of connections, until the queue asks
 }
 
 type guardDatagram struct {
 	from    netip.AddrPort // see [dnspacket.Client]
 	payload []byte
-	partial bool // of a first fragment
 
 	checked, learned bool // by learnBypassed
 }
@@ -56,7 +57,7 @@ type guardDatagram struct {
 // openGuards takes the groups to which the guards log, where all interfaces have one.
 func (a *Answers) openGuards() error {
 	for _, ifc := range a.cfg.Interfaces {
-		if ifc.Host == "" {
+		if !ruleset.GuardedOnNode(ifc) {
 			return nil
 		}
 	}
@@ -87,7 +88,7 @@ func (g *guardAnswers) messages(p packet.Packet) (list [][]byte, seen bool) {
 	g.drain()
 	if p.Protocol != identity.TCP {
 		for i, d := range g.dgrams {
-			if d.from == dnspacket.Client(p) && d.is(p.Payload) {
+			if d.from == dnspacket.Client(p) && bytes.Equal(d.payload, p.Payload) {
 				g.dgrams = append(g.dgrams[:i], g.dgrams[i+1:]...)
 				g.bytes -= len(d.payload)
 				if d.learned {
@@ -102,12 +103,6 @@ func (g *guardAnswers) messages(p packet.Packet) (list [][]byte, seen bool) {
 	list, seen = g.waiting[k]
 	delete(g.waiting, k)
 	return list, seen || g.streams.Follows(p) || len(p.Payload) == 0
-}
-
-// is says whether a datagram that waits in the queue is this one. Of one in fragments the guard saw the
-// first, and that is what is believed; IPv4 has put it together by then.
-func (d *guardDatagram) is(payload []byte) bool {
-	return bytes.Equal(d.payload, payload) || d.partial && bytes.HasPrefix(payload, d.payload)
 }
 
 // all are the messages that are whole, whoever they are for.
@@ -143,7 +138,7 @@ func (g *guardAnswers) batch(b []byte) {
 		if !ok || string(l.Prefix) != ruleset.PrefixAnswer {
 			continue
 		}
-		if p, ok := dnspacket.Read(l.Payload); ok {
+		if p, ok, _ := g.fragments.Read(l.Payload, time.Now()); ok {
 			g.keep(p)
 		}
 	}
@@ -158,7 +153,7 @@ func (g *guardAnswers) keep(p packet.Packet) {
 		}
 		return
 	}
-	g.dgrams = append(g.dgrams, guardDatagram{from: dnspacket.Client(p), payload: bytes.Clone(p.Payload), partial: p.First})
+	g.dgrams = append(g.dgrams, guardDatagram{from: dnspacket.Client(p), payload: bytes.Clone(p.Payload)})
 	g.bytes += len(p.Payload)
 	for len(g.dgrams) > guardAnswersKept || g.bytes > guardAnswersBytes {
 		g.bytes -= len(g.dgrams[0].payload)

@@ -16,7 +16,7 @@ import (
 type Learned struct {
 	Addr    netip.Addr
 	Entries []policy.Entry // whose peer is Addr; none: nothing any more
-	Until   time.Time      // the kernel removes the address nameSpare later; zero: it stays until it is revoked
+	Until   time.Time      // the kernel removes the address ruleset.NameSpare later; zero: it stays until it is revoked
 }
 
 // Names has the addresses that DNS names allow for one workload, and computes the changes to its sets of names.
@@ -117,6 +117,7 @@ func (c *Changes) add(old, now *address, longer bool, timeout time.Duration) {
 	}
 }
 
+// InTables returns the changes for each table that has the sets.
 func InTables(tables []*nft.Table, list []Change) []nft.Change {
 	var out []nft.Change
 	for _, t := range tables {

@@ -69,13 +69,14 @@ type Answers struct {
 	// Asked, where it is set before Run, is told of each name that was asked for, also where there is none.
 	Asked func(name string)
 
-	cfg     Config
-	sock    *netlink.Listener
-	buf     []byte        // of one read
-	guards  *guardAnswers // nil: the namespace's word is taken
-	streams dnspacket.Streams
-	verdict []byte
-	mu      sync.Mutex // serializes learning, and protects guards and streams
+	cfg       Config
+	sock      *netlink.Listener
+	buf       []byte        // of one read
+	guards    *guardAnswers // nil: the namespace's word is taken
+	streams   dnspacket.Streams
+	fragments dnspacket.Fragments
+	verdict   []byte
+	mu        sync.Mutex // serializes learning, and protects guards, streams and fragments
 
 	loadAt      time.Time // of the last Load
 	loadPackets uint64
@@ -195,7 +196,10 @@ func (a *Answers) batch(b []byte, learn func(flow.Answer) error) {
 
 // read learns from one packet that waits.
 func (a *Answers) read(b []byte, learn func(flow.Answer) error) (err error) {
-	p, ok := dnspacket.Read(b)
+	p, ok, pending := a.fragments.Read(b, time.Now())
+	if pending {
+		return nil
+	}
 	if !ok {
 		a.malformed.Add(1)
 		return nil

@@ -18,13 +18,17 @@ type kernel struct {
 	flags uint32 // of new tables
 }
 
-// commit applies changes in one transaction.
+// commit applies changes in one transaction, except for large deletions, which follow it.
 func (k kernel) commit(changes ...nft.Change) error {
 	b := nft.NewBatch()
-	for _, c := range changes {
+	rest, bulk := nft.SplitBulk(nft.AtNode, changes)
+	for _, c := range rest {
 		nft.EncodeChange(c, b, k.flags)
 	}
-	return k.Commit(b)
+	if err := k.Commit(b); err != nil {
+		return err
+	}
+	return k.CommitBulk(bulk)
 }
 
 // diff returns the changes that turn a table into another. Either may be nil.

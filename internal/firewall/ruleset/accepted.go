@@ -17,6 +17,7 @@ import (
 // tracksAccepted reports whether the table records accepted connections.
 func (spec Spec) tracksAccepted() bool { return spec.machine || len(spec.Boundary) > 0 }
 
+// AcceptedSet returns the name of the set of accepted connections.
 func (s Family) AcceptedSet() string { return "accepted" + s.Digit() }
 
 func (s Family) acceptedSet() *nft.Set {
@@ -57,7 +58,7 @@ func (w chainBuilder) acceptedChain() *nft.Chain {
 	if w.out() {
 		c.Add("", Count(nftnames.CounterStray), Drop())
 	} else {
-		w.denyBy(c.Add, w.asks("th"))
+		w.denyBy(c.Add, w.asks("th"), w.refuse())
 	}
 	return c
 }

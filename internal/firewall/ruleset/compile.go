@@ -35,6 +35,9 @@ func CompileGrouped(spec Spec) *Ruleset {
 	}
 	rs := &Ruleset{spec: spec, sides: sides, Tables: []*nft.Table{namespaceTable(spec, sets)}}
 	for _, ifc := range spec.Interfaces {
+		if !HasGuard(ifc) {
+			continue
+		}
 		g := guard{spec: spec, ifc: ifc}
 		rs.Tables = append(rs.Tables, g.withBridgeNAT(guardTable(spec, ifc, sets))...)
 		rs.Tables = append(rs.Tables, g.linkLocalTables()...)
@@ -52,7 +55,7 @@ func IsGuarded(spec Spec) bool {
 		return false // its connections cannot be cut
 	}
 	for _, ifc := range spec.Interfaces {
-		if ifc.Host == "" {
+		if !GuardedOnNode(ifc) {
 			return false
 		}
 	}
@@ -128,6 +131,7 @@ type shape struct {
 	tracksAccepted   bool
 	names            bool
 	reads, closed    bool // DNS answers
+	noQueue          bool
 	watchdog         bool
 	ipv6Later        bool
 	groups           string // their names
@@ -155,7 +159,7 @@ func (spec Spec) shape() shape {
 	}
 	return shape{groups: groups, mode: spec.Mode, egress: side(policy.Egress), ingress: side(policy.Ingress), guarded: IsGuarded(spec),
 		atBoundary: spec.atBoundary(), machine: spec.machine, tracksAccepted: spec.tracksAccepted(),
-		names: AllowsNames(spec), reads: spec.reads(), closed: spec.AnswersClosed, watchdog: spec.AnswersWatchdog, ipv6Later: spec.IPv6Later}
+		names: AllowsNames(spec), reads: spec.reads(), closed: spec.AnswersClosed, noQueue: spec.NoQueue, watchdog: spec.AnswersWatchdog, ipv6Later: spec.IPv6Later}
 }
 
 // shapes bounds how many shapes are remembered; the chains of others are made each time.
@@ -234,6 +238,9 @@ func baseChain(spec Spec, d policy.Direction) *nft.Chain {
 			c.Rules = append(c.Rules, nft.NewRule("", s.loopback(), Accept()))
 		}
 		if d == policy.Ingress && s.V6 || !local {
+			if d == policy.Ingress && spec.reads() { // the fragment that arrives last completes the response
+				c.Add("", append(s.answerFragment(), JumpTo(queueChainName))...)
+			}
 			c.Add("nobody can use it without the first", s.laterFragment(), Accept())
 		}
 		c.Rules = append(c.Rules, nft.NewRule("", s.IsFamily(), GoTo(w.first())))

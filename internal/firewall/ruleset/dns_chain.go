@@ -82,19 +82,34 @@ func Queue(spec Spec) nft.Clause {
 // queue says when an answer arrives, this what it says. It is on the way to the workload.
 func (g guard) answerLogChain() *nft.Chain {
 	c := &nft.Chain{Name: "answers", Records: true}
-	rate := uint64(labelsPerSecond)
-	if g.spec.reads() || AllowsNames(g.spec) {
-		rate = AnswersPerSecond
-	}
 	for _, s := range g.ruleFamilies() {
 		from := s.Key(s.Addr(true)).In("resolvers" + s.Digit())
 		for _, p := range []identity.Protocol{identity.TCP, identity.UDP} {
 			name := nft.ProtocolNames[int(p)]
 			sport := nft.Clause{Text: name + " sport 53", Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 2), Equal(0, 53)}}
-			c.Rules = append(c.Rules, nft.NewRule("", L4(p, ""), sport, from, AtMost(rate), g.logAnswer()))
+			c.Rules = append(c.Rules, nft.NewRule("", L4(p, ""), sport, from, g.answerLimit(), g.logAnswer()))
 		}
 	}
 	return c
+}
+
+// answerFragmentRules log the later fragments of UDP datagrams from resolvers, which have no ports.
+func (g guard) answerFragmentRules(c *nft.Chain) {
+	for _, s := range g.ruleFamilies() {
+		c.Add("", append(s.answerFragment(), g.answerLimit(), g.logAnswer())...)
+	}
+}
+
+// answerFragment matches a later fragment that may belong to a DNS response.
+func (s Family) answerFragment() []nft.Clause {
+	return []nft.Clause{IsL4(identity.UDP), s.laterFragment(), s.Key(s.Addr(true)).In("resolvers" + s.Digit())}
+}
+
+func (g guard) answerLimit() nft.Clause {
+	if g.spec.reads() || AllowsNames(g.spec) {
+		return AtMost(AnswersPerSecond)
+	}
+	return AtMost(labelsPerSecond)
 }
 
 // logAnswer logs whole packets to the group of the workload behind this guard.

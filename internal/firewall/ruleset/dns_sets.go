@@ -10,7 +10,7 @@ import (
 )
 
 // What a side allows by DNS name is in sets of its own, of the same four kinds as what it allows by
-// address. They are made where a side names names, filled by [Namespace.Learn] as answers come, and
+// address. They are made where a side names names, filled by firewall.Namespace.Learn as answers come, and
 // looked up as wide rights are. Their elements end by themselves.
 
 // NamesSuffix begins the suffixes of those sets: egress4_names and so on.
@@ -81,7 +81,7 @@ func NameElements(a netip.Addr, entries []policy.Entry) map[string][]nft.Element
 	return out
 }
 
-// resolverSets gives the set of the workload's resolvers of a family, by which answers are known.
+// resolverSet gives the set of the workload's resolvers of a family, by which answers are known.
 // Loopback is left out: whatever runs in the namespace can answer there.
 func (s Family) resolverSet(spec Spec) *nft.Set {
 	var p KeyBuilder

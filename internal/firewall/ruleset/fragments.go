@@ -20,7 +20,7 @@ import (
 // Each first one that is allowed opens the way for the rest of its packet, for a moment.
 
 const (
-	// fragmentsSize and fragmentsTime bound how many packets in fragments are remembered. A second is enough
+	// fragmentsSize and FragmentsTime bound how many packets in fragments are remembered. A second is enough
 	// for 64 KiB at half a megabit per second, and no longer than a right may last that was taken away.
 	fragmentsSize = 65535
 	FragmentsTime = time.Second
@@ -60,7 +60,7 @@ func fragmentField(text string, offset, length uint32) Field {
 }
 
 // inFragments matches every fragment of IPv4: more follow, or it is not the first. It is met by every
-// frame, see [ruleFamily.known].
+// frame, see [Family.known].
 func inFragments() nft.Clause {
 	return nft.Clause{Text: "@nh,48,16 & 0x3fff != 0x0", Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 2),
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 2, Mask: []byte{0x3f, 0xff}, Xor: []byte{0, 0}},
@@ -105,4 +105,14 @@ func (g guard) fragmentChains(s Family) []*nft.Chain {
 		c.Add("", GoTo("raw"))
 	}
 	return append(g.fallback(s, name, GoTo(first.Name)).chains(), judge, icmp, first)
+}
+
+// noLaterFragment excludes later fragments at the cost of one comparison. For IPv6 it excludes all packets with an
+// immediate fragment header. The family must have been matched before.
+func (s Family) noLaterFragment() nft.Clause {
+	if s.V6 {
+		return nft.Clause{Text: "ip6 nexthdr != ipv6-frag", Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 1), Unequal(unix.IPPROTO_FRAGMENT)}}
+	}
+	return nft.Clause{Text: "ip frag-off & 8191 == 0", Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 2),
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 2, Mask: []byte{0x1f, 0xff}, Xor: []byte{0, 0}}, Equal(0, 0)}}
 }

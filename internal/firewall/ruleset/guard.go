@@ -264,7 +264,7 @@ func (g guard) ownFrame(n uint16, a netip.Addr) nft.Clause {
 		// A sender inside can say one type to the kernel and write another.
 		c.Exprs = append(c.Exprs, load(expr.MetaKeyPROTOCOL), Equal(byte(n>>8), byte(n)))
 	} else {
-		// Without the type in a rule of its own nft does not know that these are addresses, see [ruleFamily.known].
+		// Without the type in a rule of its own nft does not know that these are addresses, see [Family.known].
 		s := Family{V6: a.Is6()}
 		from.Text = hexText(s.known().Addr(true).Text, a.AsSlice())
 	}

@@ -65,7 +65,7 @@ func (g guard) allowBackendResponses(t *nft.Table) {
 		requests.Add("", udp(), out.answers("udp").NotIn("served"+s.Digit()), ports(false).Refresh(pending, 0))
 		sender := s.pairAt(true, true, "udp")
 		for _, match := range append(s.wide(g.spec, policy.Egress, sender), s.exact(g.spec, policy.Egress, sender)...) {
-			responses.Add("from a backend", slices.Concat([]nft.Clause{udp(), ports(true).In(pending)}, match, []nft.Clause{Accept()})...)
+			responses.Add("from a backend", slices.Concat([]nft.Clause{udp(), ports(true).renew(pending)}, match, []nft.Clause{Accept()})...)
 		}
 		prepend(t, out.name("_udp"), requests.Rules)
 		prepend(t, "input", responses.Rules)
@@ -95,7 +95,7 @@ func (g guard) allowMasqueradedReplies(t *nft.Table, in, out string) {
 			if t.Set(s.fragments().Name) != nil {
 				replies.Add("masqueraded", to, first, udp(), portKey(true, "udp").In(udpPorts), s.packet().Refresh(s.fragments().Name, 0))
 			}
-			replies.Add("masqueraded", to, udp(), portKey(true, "udp").In(udpPorts), Accept())
+			replies.Add("masqueraded", to, udp(), portKey(true, "udp").renew(udpPorts), Accept())
 			replies.Add("masqueraded", to, sctpLater("meta l4proto sctp @th,96,8 != 0x1"), Accept())
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 )
 
+// LinkLocalChain is the only chain of the netdev table that completes a guard in the bridge family.
 const LinkLocalChain = "link_local"
 
 // linkLocalTables completes a guard in the bridge family. A bridge handles frames to the IEEE 802.1D reserved

@@ -15,35 +15,74 @@ import (
 // server.
 func (g guard) pairChain(s Family) *nft.Chain {
 	c := &nft.Chain{Name: "pair" + s.Digit()}
-	if !s.V6 { // sentChain sorts those of IPv6 out
+	if !s.V6 { // neighbourChain sorts those of IPv6 out
 		c.Add("in fragments", inFragments(), GoTo("pieces4"))
 	}
+	g.likelyResponseRules(s, c)
 	g.pairRules(s, c, Accept())
 	g.resetRule(s, c.Add)
 	c.Add("", GoTo("raw"))
 	return c
 }
 
-// pairRules end a packet that is allowed. ICMP has a chain of its own beside c.
-func (g guard) pairRules(s Family, c *nft.Chain, end nft.Clause) {
-	answers := func(proto string) Lookup { return s.pair(s.pairAt(false, true, proto)) }
-	responses := []struct {
-		proto string
-		match nft.Clause
-	}{{"tcp", tcpLater()}, {"udp", udp()}, {"sctp", sctpLater("@th,96,8 != 0x1")}}
-	answer := func(k func(proto string) Lookup, name string, end nft.Clause) {
-		for _, r := range responses {
-			c.Add("", r.match, k(r.proto).In(name), end)
+// looksLikeResponse matches packets from a port below clientPorts to one from there on.
+func looksLikeResponse() nft.Clause {
+	return nft.Clause{Text: "@th,0,32 & 0x80008000 == 0x8000", Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 4),
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: []byte{0x80, 0, 0x80, 0}, Xor: make([]byte, 4)}, Equal(0, 0, 0x80, 0)}}
+}
+
+// likelyResponseRules repeat some of pairRules, so that most responses skip the lookup of egress permissions. The ports
+// decide only the order of the lookups. A jump to a chain of their own would cost more than the rules do.
+func (g guard) likelyResponseRules(s Family, c *nft.Chain) {
+	add := func(_ string, cl ...nft.Clause) {
+		c.Add("likely a response", append([]nft.Clause{looksLikeResponse()}, cl...)...)
+	}
+	tcpAndUDP := responses()[:2]
+	g.exactResponseRules(s, tcpAndUDP, Accept(), add)
+	if !g.onlyHostsAnyPort(s) { // otherwise few responses depend on a record
+		recordedResponseRules(s, tcpAndUDP, Accept(), add)
+	}
+}
+
+// response matches the packets of a protocol that open no connection.
+type response struct {
+	proto string
+	match nft.Clause
+}
+
+func responses() []response {
+	return []response{{"tcp", tcpLater()}, {"udp", udp()}, {"sctp", sctpLater("@th,96,8 != 0x1")}}
+}
+
+// exactResponseRules match a packet whose peer has an exact permission for the port that the packet comes from.
+func (g guard) exactResponseRules(s Family, kinds []response, end nft.Clause, add func(string, ...nft.Clause)) {
+	for _, r := range kinds {
+		addEach(s.exact(g.spec, policy.Ingress, s.pairAt(false, true, r.proto), r.match), end, add)
+	}
+}
+
+// recordedResponseRules match a packet whose peer has sent a request to the port that the packet comes from.
+func recordedResponseRules(s Family, kinds []response, end nft.Clause, add func(string, ...nft.Clause)) {
+	for _, r := range kinds {
+		k, served := s.pair(s.pairAt(false, true, r.proto)), "served"+s.Digit()
+		if r.proto == "udp" { // the client of a stream may stay silent
+			add("", r.match, k.renew(served), end)
+		} else {
+			add("", r.match, k.In(served), end)
 		}
 	}
+}
+
+// pairRules end a packet that is allowed. ICMP has a chain of its own beside c.
+func (g guard) pairRules(s Family, c *nft.Chain, end nft.Clause) {
 	addEach(s.exact(g.spec, policy.Egress, s.pairAt(false, false, "th")), end, c.Add)
-	for _, r := range responses {
-		addEach(s.exact(g.spec, policy.Ingress, s.pairAt(false, true, r.proto), r.match), end, c.Add)
-	}
-	answer(answers, "served"+s.Digit(), end)
+	g.exactResponseRules(s, responses(), end, c.Add)
+	recordedResponseRules(s, responses(), end, c.Add)
 	c.Add("", IsL4(s.ICMP()), GoTo(c.Name+"_icmp"))
 	addEach(s.wide(g.spec, policy.Egress, s.pairAt(false, false, "th")), end, c.Add)
-	answer(func(proto string) Lookup { return portKey(Port(true, proto)) }, s.ServedPorts(), g.fallback(s, c.Name, end).verdict())
+	for _, r := range responses() {
+		c.Add("", r.match, portKey(Port(true, r.proto)).In(s.ServedPorts()), g.fallback(s, c.Name, end).verdict())
+	}
 }
 
 // messageChain is pairChain for ICMP.
@@ -75,6 +114,7 @@ func (g guard) replyAllowedChain() *nft.Chain {
 	}
 	if g.hears() {
 		c.Rules = append(c.Rules, nft.NewRule("", fromPort53(), JumpTo("answers")))
+		g.answerFragmentRules(c)
 	}
 	if !g.judges() {
 		return c
@@ -137,7 +177,7 @@ func (g guard) passOthersRules(s Family) []*nft.Rule {
 		return nil
 	}
 	clauses := []nft.Clause{s.IsFamily()}
-	if len(peers) > 0 {
+	if len(peers) > 0 || g.hears() {
 		clauses[0].Text = "" // the address says so
 	}
 	for _, a := range peers {
@@ -145,7 +185,7 @@ func (g guard) passOthersRules(s Family) []*nft.Rule {
 	}
 	clauses = append(clauses, IsNotL4(s.ICMP()))
 	if g.hears() {
-		clauses = append(clauses, nft.Clause{Text: "th sport != 53", Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 2), Unequal(0, 53)}})
+		clauses = append(clauses, nft.Clause{Text: "th sport != 53", Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 2), Unequal(0, 53)}}, s.noLaterFragment())
 	}
 	return []*nft.Rule{nft.NewRule("nothing to remember", append(clauses, Accept())...)}
 }

@@ -58,6 +58,7 @@ func (s Family) EchoID() Field {
 	return packetField(name, expr.PayloadBaseTransportHeader, 4, 2)
 }
 
+// TypeField is the type of an ICMP message.
 func (s Family) TypeField() Field {
 	if s.V6 {
 		return packetField("icmpv6 type", expr.PayloadBaseTransportHeader, 0, 1)
@@ -65,6 +66,7 @@ func (s Family) TypeField() Field {
 	return packetField("icmp type", expr.PayloadBaseTransportHeader, 0, 1)
 }
 
+// ProtocolField is the transport protocol.
 func ProtocolField() Field {
 	return Field{"meta l4proto", 4, func(r uint32) expr.Any {
 		return &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: r}
@@ -77,6 +79,7 @@ type Lookup struct {
 	exprs []expr.Any
 }
 
+// Key concatenates fields. It first matches the family, unless that is known.
 func (s Family) Key(fields ...Field) Lookup {
 	var k Lookup
 	if !s.familyKnown {
@@ -116,13 +119,14 @@ func register(at int) uint32 {
 	return unix.NFT_REG32_00 + uint32(at/4)
 }
 
-// In matches packets whose key is in the set, notIn the others. A counted element counts what in
-// matches; notIn leaves it alone.
+// In matches packets whose key is in the set, NotIn the others. A counted element counts what in
+// matches; NotIn leaves it alone.
 func (k Lookup) In(set string) nft.Clause {
 	return nft.Clause{Text: k.text + " @" + set, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)],
 		&expr.Lookup{SourceRegister: 1, SetName: set})}
 }
 
+// NotIn matches packets whose key is not in the set.
 func (k Lookup) NotIn(set string) nft.Clause {
 	return nft.Clause{Text: k.text + " != @" + set, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)],
 		&expr.Lookup{SourceRegister: 1, SetName: set, Invert: true})}
@@ -140,8 +144,15 @@ func (k Lookup) addTo(set string, timeout time.Duration) nft.Clause {
 	return k.dynamic("add", unix.NFT_DYNSET_OP_ADD, set, timeout)
 }
 
+// Refresh adds the key to a dynamic set or restarts its timeout. A zero timeout is the set's.
 func (k Lookup) Refresh(set string, timeout time.Duration) nft.Clause {
 	return k.dynamic("update", unix.NFT_DYNSET_OP_UPDATE, set, timeout)
+}
+
+// renew matches a key that is in a dynamic set, and restarts its timeout.
+func (k Lookup) renew(set string) nft.Clause {
+	in, refresh := k.In(set), k.Refresh(set, 0)
+	return nft.Clause{Text: in.Text + " " + refresh.Text, Exprs: append(in.Exprs, refresh.Exprs...)}
 }
 
 // deleteFrom removes the key from a dynamic set.

@@ -21,6 +21,7 @@ type Family struct {
 	familyKnown bool // only packets of the family get there: keys need not ask for it
 }
 
+// Digit returns "4" or "6", the suffix of sets and chains.
 func (s Family) Digit() string {
 	if s.V6 {
 		return "6"
@@ -28,6 +29,7 @@ func (s Family) Digit() string {
 	return "4"
 }
 
+// IP returns the name of the network header in nft syntax.
 func (s Family) IP() string {
 	if s.V6 {
 		return "ip6"
@@ -45,8 +47,10 @@ func (s Family) ICMP() identity.Protocol {
 
 func load(key expr.MetaKey) *expr.Meta { return &expr.Meta{Key: key, Register: 1} }
 
+// Equal matches if the first register has this value.
 func Equal(data ...byte) *expr.Cmp { return &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: data} }
 
+// Unequal matches if the first register has another value.
 func Unequal(data ...byte) *expr.Cmp { return &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: data} }
 
 func payload(base expr.PayloadBase, offset, length uint32) *expr.Payload {
@@ -127,6 +131,7 @@ func tcpLater() nft.Clause {
 	return tcpFlags("tcp flags != syn / syn,ack", tcpSYN|tcpACK, tcpSYN, expr.CmpOpNeq)
 }
 
+// TCPReset matches segments with the RST flag.
 func TCPReset() nft.Clause { return tcpFlags("tcp flags rst", tcpRST, 0, expr.CmpOpNeq) }
 
 // sctpLater matches every SCTP packet whose first chunk is not INIT (1): INIT travels alone
@@ -194,18 +199,22 @@ func (s Family) loopback() nft.Clause {
 	return s.Key(net).Is("127.0.0.0/8", []byte{127})
 }
 
+// Accept ends the evaluation of a base chain and passes the packet.
 func Accept() nft.Clause {
 	return nft.Clause{Text: "accept", Exprs: []expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}}}
 }
 
+// Drop drops the packet.
 func Drop() nft.Clause {
 	return nft.Clause{Text: "drop", Exprs: []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}}
 }
 
+// GoTo continues in a chain and does not return.
 func GoTo(chain string) nft.Clause {
 	return nft.Clause{Text: "goto " + chain, Exprs: []expr.Any{&expr.Verdict{Kind: expr.VerdictGoto, Chain: chain}}}
 }
 
+// Count increments a named counter.
 func Count(counter string) nft.Clause {
 	return nft.Clause{Text: fmt.Sprintf("counter name %q", counter),
 		Exprs: []expr.Any{&expr.Objref{Type: unix.NFT_OBJECT_COUNTER, Name: counter}}}
@@ -217,6 +226,7 @@ func AtMost(perSecond uint64) nft.Clause {
 		Exprs: []expr.Any{&expr.Limit{Type: expr.LimitTypePkts, Rate: perSecond, Unit: expr.LimitTimeSecond, Burst: uint32(2 * perSecond)}}}
 }
 
+// LogTo sends the beginning of the packet to the flow log.
 func LogTo(prefix string) nft.Clause {
 	return nft.Clause{Text: fmt.Sprintf("log prefix %q group %d snaplen %d", prefix, nftnames.LogGroup, nftnames.LogSnapLen),
 		Exprs: []expr.Any{&expr.Log{
@@ -227,6 +237,7 @@ func LogTo(prefix string) nft.Clause {
 		}}}
 }
 
+// JumpTo evaluates a chain, and continues with the next rule if that has no verdict.
 func JumpTo(chain string) nft.Clause {
 	return nft.Clause{Text: "jump " + chain, Exprs: []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: chain}}}
 }

@@ -104,6 +104,9 @@ func (w chainBuilder) first() string {
 
 func (w chainBuilder) chains() []*nft.Chain {
 	out := w.bookkeeping()
+	if w.discards() {
+		out = append(out, w.discardChain())
+	}
 	if w.filtersAccepted() {
 		out = append(out, w.acceptedChain())
 	}
@@ -147,21 +150,25 @@ func (w chainBuilder) judgeChain() *nft.Chain {
 // denyRules end a chain of packets that nothing allowed.
 func (w chainBuilder) denyRules(add func(string, ...nft.Clause)) {
 	w.multicastRules(add)
+	if w.discards() {
+		add("", IsNotL4(identity.TCP), GoTo(w.name("_discard")))
+	}
 	if w.enforces() {
-		w.denyBy(add, w.asks("th"))
+		w.denyBy(add, w.asks("th"), w.refuse())
 		return
 	}
 	add("", GoTo(w.name("_alert")))
 }
 
-func (w chainBuilder) denyBy(add func(string, ...nft.Clause), k Lookup) {
+// denyBy logs a denied packet once for each key, and ends it with a verdict.
+func (w chainBuilder) denyBy(add func(string, ...nft.Clause), k Lookup, verdict nft.Clause) {
 	prefix := nftnames.PrefixOutDeny
 	if !w.out() {
 		prefix = nftnames.PrefixInDeny
 	}
-	add("", k.In(w.denied()), w.refuse())
-	add("", k.addTo(w.denied(), 0), LogTo(prefix), w.refuse())
-	add("", Count(nftnames.CounterOverflow), w.refuse())
+	add("", k.In(w.denied()), verdict)
+	add("", k.addTo(w.denied(), 0), LogTo(prefix), verdict)
+	add("", Count(nftnames.CounterOverflow), verdict)
 }
 
 func (w chainBuilder) alertPrefix() string {
@@ -202,8 +209,12 @@ func (w chainBuilder) icmpChain() *nft.Chain {
 	ping := GoTo(w.name("_ping"))
 	addEach(w.typesICMP(w.spec, w.dir, !w.out()), ping, add)
 	addEach(w.wideICMP(w.spec, w.dir, !w.out()), ping, add)
+	if w.discards() {
+		w.discardRules(add, w.message())
+		return c
+	}
 	if w.enforces() {
-		w.denyBy(add, w.message())
+		w.denyBy(add, w.message(), w.refuse())
 		return c
 	}
 	k := w.message()

@@ -70,6 +70,7 @@ func (g *grouping) sets() (out []*nft.Set) {
 	return out
 }
 
+// MembersSet returns the set of a group's addresses.
 func (g *grouping) MembersSet(x PeerGroup) *nft.Set {
 	return &nft.Set{Name: x.Name, Key: nft.Key{Family{V6: x.v6()}.AddrPart()}, Source: &members{x, g}, Comment: "peers with the same permissions"}
 }

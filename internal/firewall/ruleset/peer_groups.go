@@ -45,6 +45,7 @@ func sortGroups(groups []PeerGroup) []PeerGroup {
 // any group, and never modified once it is complete.
 type census map[Signature]int
 
+// TakeCensus counts the peers of both sides by their permissions.
 func TakeCensus(sides []Side) census {
 	if sides[0].Allowed.List.Len()+sides[1].Allowed.List.Len() < MinGroupSize {
 		return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
+// Directions is the order in which the sides of a workload are listed.
 var Directions = [2]policy.Direction{policy.Egress, policy.Ingress}
 
 // peerForms are the forms that the entries of a single address can have.

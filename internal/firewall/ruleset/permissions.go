@@ -34,6 +34,7 @@ type Permissions struct {
 	own             map[netip.Addr]bool
 }
 
+// SidePermissions evaluates single connections of one direction.
 type SidePermissions struct {
 	open bool
 	named
@@ -67,6 +68,7 @@ func NewPermissions(spec Spec, byName func(netip.Addr) []policy.Entry) *Permissi
 	return r
 }
 
+// NewSidePermissions returns the permissions of a side, without those by DNS name.
 func NewSidePermissions(side policy.Side) *SidePermissions {
 	return &SidePermissions{!side.Isolated, newNamed(side.Entries), newNamed(side.Denied)}
 }

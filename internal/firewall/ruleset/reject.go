@@ -37,7 +37,7 @@ func Rejects(spec Spec, d policy.Direction) bool {
 }
 
 // resets says that a TCP connection is refused with a reset. At ingress it must get by whoever judges
-// what the workload sends: the guard expects it (see refusedRules); where there is none, the workload's
+// what the workload sends: the guard expects it (see refusedRule); where there is none, the workload's
 // own chains judge every segment and would take it for one of a connection that nobody allowed. Errors
 // of ICMP pass both.
 func (spec Spec) resets(d policy.Direction) bool {
@@ -75,6 +75,7 @@ func RejectChain(spec Spec, d policy.Direction) *nft.Chain {
 	return c
 }
 
+// RejectText is part of the text of every rule that responds to a denied packet.
 const RejectText = "reject with "
 
 // ResetTCP drops a segment and responds with a reset.

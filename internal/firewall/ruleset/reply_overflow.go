@@ -44,6 +44,7 @@ func LocalPortsSet(of *nft.Set) *nft.Set {
 		Comment: "local ports of requests that did not fit in " + of.Name}
 }
 
+// ServedPorts returns the name of the set of local ports whose requests did not fit in served.
 func (s Family) ServedPorts() string { return nftnames.PortsPrefix + "served" + s.Digit() }
 
 // portKey is the key of a ports set.
@@ -96,7 +97,7 @@ func (g guard) fallback(s Family, chain string, pass nft.Clause) fallbackCheck {
 // udpFallbackRules accept responses to UDP requests that did not fit in the reply set.
 func (w chainBuilder) udpFallbackRules(add func(string, ...nft.Clause)) {
 	k, set := w.responseKey("udp")
-	add("", udp(), k.In(SpillPrefix+set), w.fallback().verdict())
+	add("", udp(), k.renew(SpillPrefix+set), w.fallback().verdict())
 	add("", udp(), portKey(Port(w.out(), "udp")).In(nftnames.PortsPrefix+set), w.fallback().verdict())
 }
 

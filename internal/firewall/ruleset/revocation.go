@@ -90,11 +90,13 @@ func RemovedKeys(c nft.Change, d policy.Direction) iter.Seq[Access] {
 	}
 }
 
+// WholePeer reports whether the access covers every protocol and port.
 func (k Access) WholePeer() bool { return k.Proto == identity.AnyProtocol }
 
 // Includes reports whether the right is about a protocol.
 func (k Access) Includes(proto identity.Protocol) bool { return k.Proto == proto || k.WholePeer() }
 
+// Any reports whether any permission is revoked.
 func (r Revocation) Any() bool { return r.All || len(r.Egress)+len(r.Ingress) > 0 }
 
 // Affects says whether a right of some protocol goes, in either direction.

@@ -9,7 +9,7 @@ import (
 )
 
 // Ruleset is everything that one workload holds in the kernel: the inet table in its namespace
-// first, then one guard for each interface. [Compile] makes what is wanted, [Open] reads what is
+// first, then one guard for each interface. [Compile] makes what is wanted, firewall.Open reads what is
 // there, [Diff] tells the difference. A Ruleset is never written to after it was made.
 type Ruleset struct {
 	Tables []*nft.Table

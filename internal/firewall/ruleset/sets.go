@@ -19,6 +19,7 @@ type KeyBuilder struct {
 	ends []int
 }
 
+// Addr appends an address.
 func (p *KeyBuilder) Addr(a netip.Addr) {
 	if a.Is4() {
 		b := a.As4()
@@ -29,10 +30,13 @@ func (p *KeyBuilder) Addr(a netip.Addr) {
 	p.Buf = append(p.Buf, b[:]...)
 }
 
+// Proto appends a protocol or an ICMP type.
 func (p *KeyBuilder) Proto(n uint8) { p.Buf = append(p.Buf, n, 0, 0, 0) }
 
+// Port appends a port.
 func (p *KeyBuilder) Port(n uint16) { p.Buf = append(p.Buf, byte(n>>8), byte(n), 0, 0) }
 
+// Done ends the current key.
 func (p *KeyBuilder) Done() { p.ends = append(p.ends, len(p.Buf)) }
 
 // Keys cuts the buffer and sorts: exact keys, or pairs of first and last for intervals.
@@ -78,12 +82,13 @@ const (
 	deniedTime   = nftnames.DeniedTimeout * time.Second
 	answerTime   = nftnames.UDPTimeout * time.Second
 	udpCacheTime = nftnames.UDPCacheTimeout * time.Second
-	// SynTime bounds how long a TCP SYN is remembered that no other segment follows, replyAllowedTime how
+	// SynTime bounds how long a TCP SYN is remembered that no other segment follows, ReplyAllowedTime how
 	// long a connection may be silent and still be answered by a server that may open none itself.
 	SynTime          = time.Minute
 	ReplyAllowedTime = 24 * time.Hour
 )
 
+// AddrPart returns the key type of an address.
 func (s Family) AddrPart() nft.Part {
 	if s.V6 {
 		return nft.IPv6Addr

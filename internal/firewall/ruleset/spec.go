@@ -23,7 +23,7 @@ type Interface struct {
 	Name      string           // in the namespace: eth0
 	Host      string           // the host's end of the veth; empty where there is none (macvlan, ipvlan, host-device)
 	HostIndex int              // ifindex of Host in the daemon's namespace; 0 where there is none
-	MAC       net.HardwareAddr // of Name
+	MAC       net.HardwareAddr // of Name; an interface without an Ethernet address gets no guard
 	Addrs     []netip.Addr     // of Name, as CNI assigned them; link-local IPv6 is added from the MAC
 	Others    []netip.Addr     // of the workload's other interfaces: with two ways out, Linux takes either for any of them
 	Detour    Detour           // who takes frames at Host before a chain there
@@ -38,7 +38,7 @@ type Spec struct {
 	Sides      policy.Sides
 	Interfaces []Interface
 
-	// Redirected says that somebody rewrites what comes in, see [Namespace.Redirects]: ingress is judged
+	// Redirected says that somebody rewrites what comes in, see firewall.Namespace.Redirects: ingress is judged
 	// before that.
 	Redirected bool
 	// Boundary lists the indexes of the interfaces that lead out of a workload that forwards packets or has
@@ -59,7 +59,7 @@ type Spec struct {
 	// people, for suggestions and for policies that are only tried.
 	Hear bool
 	// NoQueue says that answers cannot wait on this kernel, see NoAnswerQueue: names are learned from what
-	// the guards tell, and the first packet may come too early.
+	// the guards tell, and the first packet may come too early. Sending a denied datagram then fails with EPERM.
 	NoQueue bool
 	// IPv6Later leaves out the rules for IPv6, which is dropped if anything enforces: for the moment in which a new workload cannot have an address of
 	// that family yet. Half of the rules wait then until nobody waits for them.
@@ -71,7 +71,7 @@ type Spec struct {
 	// names that are known stay open until their elements end.
 	AnswersClosed bool
 	// AnswersWatchdog lets answers bypass a reader that has stopped responding, unless AnswersClosed is set. The
-	// reader must be opened with [AnswersConfig.Of].
+	// reader must be opened with firewall.AnswersConfig.Of.
 	AnswersWatchdog bool
 }
 
@@ -96,3 +96,10 @@ func (i Interface) Equal(o Interface) bool {
 func (spec Spec) Enforces() bool {
 	return spec.Mode == policy.Enforce && (Filters(spec, policy.Ingress) || Filters(spec, policy.Egress))
 }
+
+// HasGuard reports whether an interface can have a guard, whose rules read Ethernet headers. Layer 3 devices such as
+// netkit and tun have none.
+func HasGuard(ifc Interface) bool { return len(ifc.MAC) == 6 }
+
+// GuardedOnNode reports whether the guard of an interface is out of the workload's reach.
+func GuardedOnNode(ifc Interface) bool { return ifc.Host != "" && HasGuard(ifc) }

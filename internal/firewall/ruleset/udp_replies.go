@@ -11,9 +11,9 @@ func (w chainBuilder) answerRules(add func(string, ...nft.Clause)) {
 	later := sctpLater("")
 	if w.out() {
 		addEach(w.exactResponses("udp", udp()), Accept(), add)
-		add("", udp(), w.answers("udp").In("served"+w.Digit()), Accept())
+		add("", udp(), w.answers("udp").renew("served"+w.Digit()), Accept())
 	} else {
-		add("", udp(), w.flow("udp").In("clients"+w.Digit()), Accept())
+		add("", udp(), w.flow("udp").renew("clients"+w.Digit()), Accept())
 	}
 	if w.spec.newConnectionsOnly(w.dir) {
 		add("not INIT: judged when opened", sctpLater("meta l4proto sctp @th,96,8 != 0x1"), Accept())
@@ -45,7 +45,7 @@ const clientPorts = 1 << 15
 
 // udpCacheRules let datagrams through that were judged a moment ago, and answers to them, after one look.
 // They are on the way of most datagrams, and stand first: what is in these sets was let through by
-// the present rules, see [Namespace.forget]. The port only tells which set to ask first. What is in
+// the present rules, see firewall.Namespace.forget. The port only tells which set to ask first. What is in
 // none is judged, and puts itself there.
 func (w chainBuilder) udpCacheRules(add func(string, ...nft.Clause)) {
 	if w.out() {
@@ -53,7 +53,9 @@ func (w chainBuilder) udpCacheRules(add func(string, ...nft.Clause)) {
 		add("asked before", udp(), w.flow("udp").In(w.udpCache()), Accept())
 		return
 	}
-	add("answer", toClient(), w.flow("udp").In("clients"+w.Digit()), Accept())
+	// A client that keeps sending renews its own record. Otherwise the responses do, so that a stream lasts.
+	add("answer", toClient(), w.flow("udp").In(w.opposite().udpCache()), Accept())
+	add("answer", toClient(), w.flow("udp").renew("clients"+w.Digit()), Accept())
 	add("asked before", udp(), w.Key(w.peer(), Port(false, "udp")).In(w.udpCache()), Accept())
 }
 
@@ -84,7 +86,7 @@ func (w chainBuilder) expectAnswer(proto string) nft.Clause {
 func (w chainBuilder) replyChain() *nft.Chain {
 	c := &nft.Chain{Name: w.name("_reply")}
 	k, set := w.responseKey("th")
-	c.Add("answers open no connection", k.In(set), Accept())
+	c.Add("answers open no connection", k.renew(set), Accept())
 	w.udpFallbackRules(c.Add)
 	c.Add("", w.expectAnswer("th"), GoTo(w.name("_new")))
 	c.Add("", JumpTo(w.name("_spill")))

@@ -21,7 +21,7 @@ var (
 	WebAndDNS = []policy.Entry{{Protocol: identity.TCP, Port: 80, EndPort: 80}, {Protocol: identity.UDP, Port: 53, EndPort: 53}}
 	WithHTTPS = append([]policy.Entry{{Protocol: identity.TCP, Port: 443, EndPort: 443}}, WebAndDNS...)
 	AllPorts  = []policy.Entry{{}}
-	// PortRanges overlap, and include webAndDNS.
+	// PortRanges overlap, and include WebAndDNS.
 	PortRanges = []policy.Entry{{Protocol: identity.TCP, Port: 70, EndPort: 85}, {Protocol: identity.TCP, Port: 81, EndPort: 90}, {Protocol: identity.UDP, EndPort: 65535}}
 	WithPing   = append([]policy.Entry{{Protocol: identity.ICMP, Port: 8, EndPort: 8}, {Protocol: identity.ICMPv6, Port: 128, EndPort: 128}}, PortRanges...)
 )

@@ -2,6 +2,7 @@ package trace
 
 import (
 	"net/netip"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -103,6 +104,7 @@ func (p *tracePart) event(family nft.Family, body []byte) (e traceEvent, ok bool
 	e.stage, e.ours = stage, ours
 	e.drop = kind == traceByRule && verdict == 0 || kind == traceByPolicy && policy == 0 // NF_DROP
 	e.rule = p.rule(e.table, e.chain, handle)
+	e.drop = e.drop || strings.HasSuffix(e.rule.Text, ruleset.Discard().Text)
 	return e, true
 }
 

@@ -46,7 +46,7 @@ func (t *Trace) listen() error {
 		inet := &nft.Table{Family: nft.FamilyINet, Name: TraceTable}
 		p.add(inet, chain, nft.Hook{Number: hook, Priority: traceFirst}, stage, m(ruleset.Family{V6: t.probe.Server.Is6()}))
 		for _, ifc := range w.Interfaces {
-			if ifc.Host == "" && !w.NoNetdev {
+			if ifc.Host == "" && ruleset.HasGuard(ifc) && !w.NoNetdev {
 				p.guard(ifc, guard, m)
 			}
 		}
@@ -70,7 +70,7 @@ func (t *Trace) listen() error {
 		}
 		node.judging = append(node.judging, w.tables(nft.AtNode)...)
 		for _, ifc := range w.Interfaces {
-			if ifc.Host != "" {
+			if ruleset.GuardedOnNode(ifc) {
 				node.guard(ifc, []Stage{AtClientGuard, AtServerGuard}[i], m)
 			}
 		}
@@ -158,7 +158,7 @@ func (p *tracePart) table(family nft.Family) *nft.Table {
 	return &nft.Table{Family: family, Name: TraceTable}
 }
 
-// followTranslation adds chains before the [BackendFilter] that recognize the probe after its destination was
+// followTranslation adds chains before the filter for Service backends that recognize the probe after its destination was
 // translated. The kernel may have given it another trace ID by then.
 func (t *Trace) followTranslation(node *tracePart) {
 	p := t.probe

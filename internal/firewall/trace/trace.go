@@ -79,7 +79,7 @@ type Traced struct {
 	Unsent error   // why the packet could not even be sent, no route for instance
 
 	Backend       netip.Addr // to which the node translated the destination, if any chain saw that
-	BackendDenied bool       // the [BackendFilter] dropped the packet
+	BackendDenied bool       // the filter for Service backends dropped the packet
 }
 
 // Trace sends one packet and hears from the kernel which rules it met. It asks by a table of its own in

@@ -170,7 +170,7 @@ func matchesLink(i store.Interface, l netlink.Link) bool {
 	if i.HostIndex != 0 && l.Type() == "veth" {
 		return a.ParentIndex == i.HostIndex
 	}
-	return a.Name == i.Name || a.HardwareAddr.String() == i.MAC
+	return a.Name == i.Name || i.MAC != "" && a.HardwareAddr.String() == i.MAC
 }
 
 // placeOf finds an interface among the links of its namespace, and its end on the host.

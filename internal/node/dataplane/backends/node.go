@@ -62,7 +62,7 @@ func (n *Node) Close() error { return n.filter.Close() }
 // Start starts to filter masqueraded clients, once the node translates addresses.
 func (n *Node) Start() {
 	if needed, err := n.filter.Translates(); err == nil && needed { // after an error, the next call tries again
-		n.warnIngress(n.filter.Start())
+		n.warn("masquerade", "masqueraded clients are treated as the node", n.filter.Start())
 	}
 }
 
@@ -169,12 +169,8 @@ func connectionsOf(byAddr map[netip.Addr][]conntrack.Connection, addrs []netip.A
 	return out
 }
 
-func (n *Node) warnIngress(err error) {
-	n.warn("masquerade", "masqueraded clients are treated as the node", err)
-}
-
 func (n *Node) warnFilter(err error) {
-	n.warn("backend filter", "denied pods are reachable through Services that also have allowed pods", err)
+	n.warn("node filter", "denied connections may pass through Services, node ports and published ports", err)
 }
 
 func (n *Node) warnConnections(err error) {

@@ -30,7 +30,9 @@ func (c *Client) Serve(in nodefilter.Ingress) {
 	s.recheck = in.Spec.Mode == policy.Enforce && (side.Judged() || len(in.Self) > 0) && !s.unstarted &&
 		(s.recheck || before.Spec.Mode != policy.Enforce || !sameSelf || c.node.revokes(before.Spec.Sides.Ingress, side))
 	err := c.node.filter.PutIngress(c.id, in)
-	c.node.warnIngress(err)
+	if err != nil { // the node clears the warning when it has written the rules again
+		c.node.warnFilter(err)
+	}
 	s.ingress, s.applied, s.unstarted = in, err == nil, false
 }
 

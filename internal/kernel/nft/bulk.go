@@ -1,0 +1,155 @@
+package nft
+
+import (
+	"fmt"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
+)
+
+// The kernel moves the whole lookup table of an interval set for each element that it deletes (pipapo_drop in
+// net/netfilter/nft_set_pipapo.c), and a flush does the same. Deleting 2,400 of 2,402 elements takes about a second on
+// Linux 6.18, whereas deleting the set is immediate. Large deletions therefore replace the set.
+
+const (
+	// minBulkDeletion is the number of deleted elements from which a replacement is considered.
+	minBulkDeletion = 128
+	// deletionCost is roughly how many times more a deletion costs than an insertion into a set of the same size.
+	deletionCost = 8
+)
+
+// BulkChange is a change that deletes many elements of an interval set.
+type BulkChange struct {
+	table    *Table
+	set      *Set
+	del, add []Element
+}
+
+// SplitBulk takes the changes of one place for [Socket.CommitBulk] out of a transaction. They must be committed after the rest, so
+// the transaction must not rely on being atomic across sets.
+func SplitBulk(place Place, changes []Change) (rest []Change, bulk []BulkChange) {
+	for _, c := range changes {
+		if c.Op == DeleteElements && c.Table.Place == place && len(c.Elements) >= minBulkDeletion && c.Set.Interval && !FilledAtRuntime(c.Set) &&
+			!slices.ContainsFunc(bulk, func(b BulkChange) bool { return b.concerns(c) }) {
+			bulk = append(bulk, BulkChange{table: c.Table, set: c.Set})
+		}
+	}
+	if len(bulk) == 0 {
+		return changes, nil
+	}
+	for _, c := range changes {
+		switch i := slices.IndexFunc(bulk, func(b BulkChange) bool { return b.concerns(c) }); {
+		case i >= 0 && c.Op == DeleteElements:
+			bulk[i].del = append(bulk[i].del, c.Elements...)
+		case i >= 0 && c.Op == AddElements:
+			bulk[i].add = append(bulk[i].add, c.Elements...)
+		default:
+			rest = append(rest, c)
+		}
+	}
+	return rest, slices.DeleteFunc(bulk, func(b BulkChange) bool {
+		return slices.ContainsFunc(rest, func(c Change) bool { return c.Op == DeleteSet && b.concerns(c) })
+	})
+}
+
+func (b BulkChange) concerns(c Change) bool { return c.Name == b.set.Name && c.Table.SameAs(b.table) }
+
+// CommitBulk applies each change at one moment, by the cheaper of two ways. After an error, the table must be read
+// again, because its rules may use a temporary set.
+func (s *Socket) CommitBulk(changes []BulkChange) error {
+	for _, c := range changes {
+		if err := s.commitBulk(c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Socket) commitBulk(c BulkChange) error {
+	defer func(was bool) { s.IgnoreInterrupted = was }(s.IgnoreInterrupted)
+	s.IgnoreInterrupted = true // only the caller writes to this table
+	next := *c.set
+	next.Source = nil
+	if err := s.ReadElements(&Table{Family: c.table.Family, Name: c.table.Name}, &next, "table "+c.table.Name); err != nil {
+		return err
+	}
+	SortElements(c.del)
+	kept, _ := DiffElements(next.Members, c.del)
+	if n := len(kept) + len(c.add); n*n > deletionCost*len(c.del)*len(next.Members) {
+		return s.commitChanges(Change{Op: DeleteElements, Table: c.table, Name: c.set.Name, Set: c.set, Elements: c.del},
+			Change{Op: AddElements, Table: c.table, Name: c.set.Name, Set: c.set, Elements: c.add})
+	}
+	// Sets cannot be renamed, so the rules move to a temporary one and back.
+	next.Members = slices.Concat(kept, c.add)
+	temporary := next
+	temporary.Name += "_next"
+	if err := s.moveRules(c.table, c.set, &temporary); err != nil {
+		return err
+	}
+	return s.moveRules(c.table, &temporary, &next)
+}
+
+// moveRules creates the set to, makes it replace from in all rules, and deletes from. Each step is a transaction,
+// because the elements of an interval set become visible after the rules of the same one.
+func (s *Socket) moveRules(t *Table, from, to *Set) error {
+	err := s.commitChanges(Change{Op: AddSet, Table: t, Name: to.Name, Set: to}, Change{Op: AddElements, Table: t, Name: to.Name, Set: to, Elements: to.Members})
+	if err != nil {
+		return err
+	}
+	b, label := NewBatch(), fmt.Sprintf("table %s %s: use set %s", t.Family, t.Name, to.Name)
+	err = s.Dump(unix.NFT_MSG_GETRULE, t.Family, "table "+t.Name+": rules", func(a *Attrs) { a.Name(unix.NFTA_RULE_TABLE, t.Name) }, func(f Family, rule []byte) {
+		exprs, changed := withSet(Find(rule, unix.NFTA_RULE_EXPRESSIONS), from.Name, to.Name)
+		if !changed || f != t.Family || CString(Find(rule, unix.NFTA_RULE_TABLE)) != t.Name {
+			return
+		}
+		b.Add(unix.NFT_MSG_NEWRULE, unix.NLM_F_REPLACE, t.Family, label, func(a *Attrs) {
+			for _, kind := range []uint16{unix.NFTA_RULE_TABLE, unix.NFTA_RULE_CHAIN, unix.NFTA_RULE_HANDLE, unix.NFTA_RULE_USERDATA} {
+				if v := Find(rule, kind); v != nil {
+					a.Bytes(kind, v)
+				}
+			}
+			a.Bytes(unix.NFTA_RULE_EXPRESSIONS|Nested, exprs)
+		})
+	})
+	if err == nil {
+		err = s.Commit(b)
+	}
+	if err != nil {
+		return err
+	}
+	return s.commitChanges(Change{Op: DeleteSet, Table: t, Name: from.Name, Set: from})
+}
+
+// withSet returns the expressions of a rule with another set in their lookups.
+func withSet(exprs []byte, from, to string) (out Attrs, changed bool) {
+	for _, e := range netlink.Attributes(exprs) {
+		data := Find(e, unix.NFTA_EXPR_DATA)
+		if CString(Find(e, unix.NFTA_EXPR_NAME)) != "lookup" || CString(Find(data, unix.NFTA_LOOKUP_SET)) != from {
+			out.Bytes(unix.NFTA_LIST_ELEM|Nested, e)
+			continue
+		}
+		changed = true
+		out.Nest(unix.NFTA_LIST_ELEM, func() {
+			out.Name(unix.NFTA_EXPR_NAME, "lookup")
+			out.Nest(unix.NFTA_EXPR_DATA, func() {
+				out.Name(unix.NFTA_LOOKUP_SET, to)
+				out.U32(unix.NFTA_LOOKUP_SREG, BE32(Find(data, unix.NFTA_LOOKUP_SREG)))
+				out.U32(unix.NFTA_LOOKUP_FLAGS, BE32(Find(data, unix.NFTA_LOOKUP_FLAGS)))
+			})
+		})
+	}
+	return out, changed
+}
+
+// commitChanges commits changes to sets in one transaction.
+func (s *Socket) commitChanges(changes ...Change) error {
+	b := NewBatch()
+	for _, c := range changes {
+		if c.Op != AddElements || len(c.Elements) > 0 {
+			EncodeChange(c, b, 0)
+		}
+	}
+	return s.Commit(b)
+}
