@@ -17,7 +17,7 @@ import (
 // kernel: a new namespace with 10,000 pairs, one peer more or less, a restart with nothing changed, and
 // 100,000 pairs.
 func benchChanges(ctx context.Context, o options) (err error) {
-	l, err := lab.Up(ctx, lab.Options{Manifests: manifests(1), NoBulkhead: true, NoListen: true})
+	l, err := lab.Up(ctx, lab.Options{Manifests: manifests([]rules{{name: ours}}), NoBulkhead: true, NoListen: true})
 	if err != nil {
 		return err
 	}

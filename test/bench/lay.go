@@ -40,11 +40,15 @@ func lay(l *lab.Lab, i int, r rules) (p pair, undo func(), err error) {
 		}
 		return err
 	})
+	node := l.Node(server.Node).Path()
+	if err == nil && r.path != direct {
+		p.server, err = serviceAddr, translate(node, r.path, server.Addrs[0])
+	}
 	if err != nil || r.lay == nil {
 		return p, undo, err
 	}
 	for _, pod := range []*lab.Pod{client, server} {
-		e := end{node: l.Nodes[0].Path(), path: pod.Path(), peer: server.Addrs[0], router: firstOf(pod.Addrs[0])}
+		e := end{node: node, path: pod.Path(), peer: p.server, router: firstOf(pod.Addrs[0])}
 		if e.serves = pod == server; e.serves {
 			e.peer = client.Addrs[0]
 		}
@@ -95,12 +99,17 @@ func linkIn(path string, find func(*netlink.Handle) (netlink.Link, error)) (netl
 
 func podName(role string, i int) string { return fmt.Sprintf("bench/%s-%d", role, i) }
 
-func manifests(pairs int) string {
+// manifests describes the pods. Translated pairs get a node each, because NAT and the node filter affect all traffic.
+func manifests(kinds []rules) string {
 	var b strings.Builder
-	for i := range pairs {
+	for i, k := range kinds {
+		node := 1
+		if k.path != direct {
+			node += i
+		}
 		for _, role := range []string{"client", "server"} {
-			fmt.Fprintf(&b, "---\napiVersion: v1\nkind: Pod\nmetadata: {name: %s-%d, namespace: bench, labels: {app: %s-%d}}\nspec: {containers: [{name: c, image: none}]}\n",
-				role, i, role, i)
+			fmt.Fprintf(&b, "---\napiVersion: v1\nkind: Pod\nmetadata: {name: %s-%d, namespace: bench, labels: {app: %s-%d}}\nspec: {nodeName: n%d, containers: [{name: c, image: none}]}\n",
+				role, i, role, i, node)
 		}
 	}
 	return b.String()

@@ -38,7 +38,7 @@ type options struct {
 
 func main() {
 	o := options{}
-	only := flag.String("only", "adds,changes,nodes,traffic,rivals", "what to measure, of: adds, changes, nodes, traffic, rivals")
+	only := flag.String("only", "adds,changes,nodes,traffic,translated,rivals", "what to measure, of: adds, changes, nodes, traffic, translated, rivals")
 	flag.IntVar(&o.rounds, "rounds", 40, "interleaved rounds")
 	flag.IntVar(&o.adds, "adds", 100, "ADDs with and without the plugin")
 	flag.IntVar(&o.pods, "pods", 100, "pods on the node meanwhile")
@@ -53,8 +53,8 @@ func main() {
 	flag.Parse()
 	o.only = strings.Split(*only, ",")
 	for _, name := range o.only {
-		if !slices.Contains([]string{"adds", "changes", "nodes", "traffic", "rivals"}, name) {
-			fmt.Fprintf(os.Stderr, "bench: -only: %q: want adds, changes, nodes, traffic or rivals\n", name)
+		if !slices.Contains([]string{"adds", "changes", "nodes", "traffic", "translated", "rivals"}, name) {
+			fmt.Fprintf(os.Stderr, "bench: -only: %q: want adds, changes, nodes, traffic, translated or rivals\n", name)
 			os.Exit(2)
 		}
 	}
@@ -90,6 +90,7 @@ func run(ctx context.Context, o options) error {
 		{"changes", func() error { return benchChanges(ctx, o) }},
 		{"nodes", func() error { return benchNodes(ctx, o) }},
 		{"traffic", func() error { return benchTraffic(ctx, o) }},
+		{"translated", func() error { return benchTranslated(ctx, o) }},
 		{"rivals", func() error { return benchRivals(ctx, o) }},
 	} {
 		if !slices.Contains(o.only, part.name) {

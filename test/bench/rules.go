@@ -23,6 +23,7 @@ type rules struct {
 	name  string
 	pairs int
 	lay   func(e end, pairs int) (remove func(), err error) // nil: no rules
+	path  translation                                       // of the connection by the node
 	needs []string                                          // programs
 }
 
@@ -37,7 +38,7 @@ type end struct {
 }
 
 func (r rules) String() string {
-	if r.lay == nil {
+	if r.pairs == 0 {
 		return r.name
 	}
 	return fmt.Sprintf("%s, %d", r.name, r.pairs)
@@ -55,6 +56,7 @@ func (r rules) missing() error {
 
 const (
 	noRules   = "no rules"
+	acceptAll = "chains that only accept"
 	ours      = "Bulkhead"
 	unguarded = "Bulkhead, no guard"
 	tapped    = "Bulkhead while it reads protocols"
@@ -145,6 +147,20 @@ func layOurs(guarded bool) func(end, int) (func(), error) {
 		}
 		return func() { ns.Remove() }, nil
 	}
+}
+
+// layAcceptAll is the floor for rules like ours: base chains on the same hooks that accept immediately.
+func layAcceptAll(e end, _ int) (func(), error) {
+	const chain = "chain at_%s { type filter hook %[1]s %[2]s priority 0; accept; }\n"
+	guard, device := "netdev floor-"+e.ifc.Host, "device "+e.ifc.Host
+	remove := func() {
+		feed(e.path, "", "nft", "delete table inet floor")
+		feed(e.node, "", "nft", "delete table "+guard)
+	}
+	err := errors.Join(
+		feed(e.path, "table inet floor {\n"+fmt.Sprintf(chain, "input", "")+fmt.Sprintf(chain, "output", "")+"}\n", "nft", "-f", "-"),
+		feed(e.node, "table "+guard+" {\n"+fmt.Sprintf(chain, "ingress", device)+fmt.Sprintf(chain, "egress", device)+"}\n", "nft", "-f", "-"))
+	return remove, err
 }
 
 // layTapped is layOurs while the daemon listens for what is spoken on another connection.

@@ -8,7 +8,7 @@ import (
 
 // benchTraffic measures our rules against none, and against the least that connection tracking needs.
 func benchTraffic(ctx context.Context, o options) error {
-	kinds := []rules{{name: noRules}}
+	kinds := []rules{{name: noRules}, {name: acceptAll, lay: layAcceptAll}}
 	for _, w := range ways() {
 		for _, n := range []int{10, 10_000, 100_000} {
 			if w.name == ours || (w.name == unguarded || w.name == tapped || w.name == ctSet) && n == 10 {
@@ -25,7 +25,14 @@ func benchTraffic(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("\nCPU time against no rules, %d rounds, core %d: ratio of medians (95 %% interval) · the same by samples in hooks\n\n", o.rounds, o.core)
+	printRatios("Direct connections", o, pairs, figures)
+	compareRulesets(pairs, figures)
+	return nil
+}
+
+// printRatios prints each load over each pair, relative to the first pair.
+func printRatios(title string, o options, pairs []pair, figures [][]figure) {
+	fmt.Printf("\n%s, CPU time against no rules, %d rounds, core %d: ratio of medians (95 %% interval) · the same by samples in hooks\n\n", title, o.rounds, o.core)
 	header := []string{"traffic", "no rules, µs each"}
 	for _, p := range pairs[1:] {
 		header = append(header, p.String())
@@ -44,8 +51,6 @@ func benchTraffic(ctx context.Context, o options) error {
 		row(cells)
 	}
 	fmt.Println()
-	compareRulesets(pairs, figures)
-	return nil
 }
 
 // compareRulesets holds the figures of some rulesets against each other.
