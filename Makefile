@@ -19,7 +19,7 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help build tools web docs screenshots test slow bench bench-policy bench-cluster bench-scale bench-kube e2e protect docker nomad engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak release clean
+.PHONY: help build tools web docs screenshots test slow bench bench-policy bench-cluster bench-scale bench-kube e2e protect docker nomad engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak age release clean
 
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 15
@@ -141,11 +141,12 @@ kernels: ## the demo, verdicts, restarts, attacks and the .deb on Debian's kerne
 	@$(MAKE) --no-print-directory -s tools
 	@test/kernels/run.sh
 
-bench-kube: ## ADD latency, idle cost and policy latency in Kubernetes, compared with reference implementations (root)
+bench-kube: ## ADD latency, memory, idle cost and policy latency in Kubernetes, compared with reference implementations (root)
 	@scripts/need.sh e2e
 	@$(MAKE) --no-print-directory -s tools
 	@test/kube/build.sh $(KUBE_BIN)
 	@BULKHEAD_BIN=$(BIN) go run ./test/bench -only adds,nodes -workloads 100,200
+	@BULKHEAD_BIN=$(BIN) go run ./test/scale footprint
 	@test/kube/bench.sh
 
 attack: ## every attack that is promised to fail, in every state of the daemon, as a table (root)
@@ -186,12 +187,16 @@ netpol: ## random policies, kernel against evaluator, for BUDGET (10m); SEED=N r
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) BULKHEAD_BUDGET=$(BUDGET) BULKHEAD_SEED=$(or $(SEED),new) \
 	  go test ./test/netpol -run 'TestEvaluator|TestKernel|TestRandom' -count=1 -timeout 0 -v | grep -vE '^ *(=== |--- PASS)'
 
-soak: ## random attacks and crashes, then traffic with and without Bulkhead, each for BUDGET (10m); SEED=N repeats a run; CHURN, FLOWS, REUSES (root)
+soak: ## random attacks and crashes, traffic with and without Bulkhead, and the growth of memory, descriptors and disk, each for BUDGET (10m); SEED=N repeats a run; CHURN, FLOWS, REUSES (root)
 	@scripts/need.sh test
 	@$(MAKE) --no-print-directory -s tools
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) BULKHEAD_BUDGET=$(BUDGET) BULKHEAD_SEED=$(or $(SEED),new) \
 	  BULKHEAD_CHURN=$(or $(CHURN),2000) BULKHEAD_FLOWS=$(or $(FLOWS),1000000) BULKHEAD_REUSES=$(or $(REUSES),50) \
 	  go test -p 1 ./test/attack ./test/traffic -run 'TestDifferential|TestSoak|TestReusedAddresses|TestFlood' -count=1 -timeout 0 -v | grep -vE '^ *=== '
+	BULKHEAD_BIN=$(BIN) BULKHEAD_BUDGET=$(BUDGET) go run ./test/scale age
+
+age: ## memory and disk over 100,000 uniquely named jobs, on a simulated clock and kernel; JOBS=N
+	go test ./internal/node/dataplane -run 'TestAge$$' -count=1 -timeout 0 -v -jobs $(or $(JOBS),100000)
 
 release: ## image, packages, chart, manifests and kubectl plugin of the last commit into dist/; PLATFORMS=linux/amd64,darwin/arm64
 	@scripts/need.sh build
