@@ -144,6 +144,27 @@ func TestNodeFilterModes(t *testing.T) {
 	}
 }
 
+func TestNodeFilterBackends(t *testing.T) {
+	t.Parallel()
+	l := newFilterLab(t)
+	clients := []netip.Addr{l.client.v4, l.client.v6}
+	denied, draining := nodefilter.Egress{Clients: clients, Reject: true}, nodefilter.Egress{Clients: clients, Reject: true}
+	for _, v6 := range []bool{false, true} {
+		for _, e := range sample.WebAndDNS {
+			port := identity.VIPKey{Addr: l.vip.addr(v6), Protocol: e.Protocol, Port: e.Port}
+			draining.Draining = append(draining.Draining, port)
+			denied.Denied = append(denied.Denied, policy.DeniedBackend{Service: port, Backend: netip.AddrPortFrom(l.server.addr(v6), e.Port)})
+		}
+	}
+	l.check(l.filter.PutEgress("client", draining))
+	l.wantRejected(l.client, l.vip, true)
+	l.check(l.filter.PutEgress("client", denied))
+	l.reopen()
+	l.want("inherited", l.vip, false)
+	l.check(l.filter.DropInheritedEgress(func(netip.Addr) bool { return true }))
+	l.want("dropped", l.vip, true)
+}
+
 // The errors of an allowed connection pass, although policy allows no ICMP.
 func TestNodeFilterPathMTU(t *testing.T) {
 	t.Parallel()

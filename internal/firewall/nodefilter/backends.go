@@ -20,8 +20,9 @@ const BackendTable = nftnames.GuardPrefix + "service-backends"
 
 // Priorities of the backend table.
 const (
-	BeforeSourceNAT = 90  // postrouting: the packet still has the client's address
-	AfterIPVS       = 110 // input: IPVS translates at priority 99
+	beforeDestNAT   = -110 // prerouting: after connection tracking
+	BeforeSourceNAT = 90   // postrouting: the packet still has the client's address
+	AfterIPVS       = 110  // input: IPVS translates at priority 99
 )
 
 // Sets of the backend table. Each name is followed by 4 or 6.
@@ -29,13 +30,14 @@ const (
 	deniedBackendSet  = "denied"
 	alertedBackendSet = "alerted"
 	drainingSet       = "draining"
+	rejectedSet       = "rejected" // the draining ports of clients that get a response
 	droppedSet        = "dropped"
 	wouldDropSet      = "would_drop"
 )
 
-// backendTable returns the table without elements. It filters only the first packet of a connection. That packet is
-// dropped and never rejected: it leaves no conntrack entry, so its retransmission is balanced again.
-func backendTable() *nft.Table {
+// backendTable returns the table without elements. It filters only the first packet of a connection. One to a denied
+// backend is never rejected: a drop leaves no conntrack entry, so the retransmission is balanced again.
+func backendTable(canReject bool) *nft.Table {
 	t := &nft.Table{Place: nft.AtNode, Family: nft.FamilyINet, Name: BackendTable}
 	post := &nft.Chain{Name: "postrouting", Hook: &nft.Hook{Number: nft.HookPostrouting, Priority: BeforeSourceNAT}}
 	input := &nft.Chain{Name: "input", Hook: &nft.Hook{Number: nft.HookInput, Priority: AfterIPVS}} // backends on the node itself
@@ -56,14 +58,33 @@ func backendTable() *nft.Table {
 		c.Add("", via.In(alertedBackendSet+n), reached.Refresh(wouldDropSet+n, 0))
 	}
 	t.Chains = []*nft.Chain{c, input, post}
+	if canReject {
+		t.Chains = append(t.Chains, drainingRejectChains()...)
+	}
 	t.Sort()
 	return t
+}
+
+// drainingRejectChains respond to new connections to draining ports, before their destination is translated.
+func drainingRejectChains() []*nft.Chain {
+	pre := &nft.Chain{Name: "prerouting", Hook: &nft.Hook{Number: nft.HookPrerouting, Priority: beforeDestNAT}}
+	c, reject := &nft.Chain{Name: "services"}, rejectChain()
+	pre.Add("", ctStateNew(), ruleset.GoTo(c.Name))
+	for _, s := range ruleset.Families {
+		dialed := s.Key(s.Addr(true), s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"))
+		c.Add("", dialed.In(rejectedSet+s.Digit()), dialed.Refresh(droppedSet+s.Digit(), 0))
+		c.Add("", dialed.In(rejectedSet+s.Digit()), ruleset.GoTo(reject.Name))
+	}
+	return []*nft.Chain{pre, c, reject}
 }
 
 func backendSets(s ruleset.Family) []*nft.Set {
 	a, n := s.AddrPart(), s.Digit()
 	pair, via := nft.Key{a, a, nft.InetProto, nft.InetService}, nft.Key{a, a, nft.InetProto, nft.InetService, a}
-	out := []*nft.Set{{Name: drainingSet + n, Key: pair, Comment: "client . Service . protocol . port"}}
+	var out []*nft.Set
+	for _, name := range []string{drainingSet, rejectedSet} {
+		out = append(out, &nft.Set{Name: name + n, Key: pair, Comment: "client . Service . protocol . port"})
+	}
 	for _, name := range []string{deniedBackendSet, alertedBackendSet} {
 		out = append(out, &nft.Set{Name: name + n, Key: via, Comment: "client . backend . protocol . port . Service"})
 	}
@@ -109,6 +130,9 @@ func backendElements(r Egress, client netip.Addr) (out []element) {
 	}
 	for _, key := range r.Draining {
 		add(drainingSet, netip.AddrPortFrom(key.Addr, key.Port), key.Protocol, netip.Addr{})
+		if r.Reject {
+			add(rejectedSet, netip.AddrPortFrom(key.Addr, key.Port), key.Protocol, netip.Addr{})
+		}
 	}
 	return out
 }

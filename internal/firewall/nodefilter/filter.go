@@ -35,7 +35,7 @@ func New(cfg Config) *Filter {
 	return &Filter{
 		kernel:    kernel{cfg.Socket, cfg.TableFlags},
 		workloads: newWorkloads(),
-		backends:  newKeyedTable[netip.Addr]("filter Service backends", backendTable()),
+		backends:  newKeyedTable[netip.Addr]("filter Service backends", backendTable(!cfg.NoReject)),
 		published: newKeyedTable[slot]("filter published ports", publishedTable(!cfg.NoReject)),
 	}
 }

@@ -47,6 +47,7 @@ type Egress struct {
 	AlertOnly bool // connections to Denied are recorded but not dropped
 	// Draining are the Service ports that the workload's ruleset allows only for connections that are already open.
 	Draining []identity.VIPKey
+	Reject   bool // new connections to Draining get a response
 }
 
 type workload struct {

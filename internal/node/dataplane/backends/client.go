@@ -56,7 +56,7 @@ func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spe
 	c.recheck = enforcing && c.hadServices && !c.unstarted && (c.recheck || !c.enforcing || c.revokes(egress))
 	c.egress, c.enforcing, c.unstarted, c.denied = egress, enforcing, false, nil
 
-	rules := nodefilter.Egress{Clients: sources(spec), AlertOnly: spec.Mode != policy.Enforce}
+	rules := nodefilter.Egress{Clients: sources(spec), AlertOnly: spec.Mode != policy.Enforce, Reject: egress.OnDeny == policy.Reject}
 	if spec.Mode != policy.Learn {
 		rules.Denied = egress.DeniedBackends
 	}
@@ -82,7 +82,7 @@ func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spe
 func (c *Client) want(rules nodefilter.Egress) {
 	old := c.wanted
 	c.wanted = rules
-	if old.AlertOnly == rules.AlertOnly && slices.Equal(old.Clients, rules.Clients) && slices.Equal(old.Denied, rules.Denied) && slices.Equal(old.Draining, rules.Draining) {
+	if old.AlertOnly == rules.AlertOnly && old.Reject == rules.Reject && slices.Equal(old.Clients, rules.Clients) && slices.Equal(old.Denied, rules.Denied) && slices.Equal(old.Draining, rules.Draining) {
 		return
 	}
 	c.unfinished = true
