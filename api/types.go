@@ -97,6 +97,7 @@ type Status struct {
 	Kubernetes   *Kubernetes    `json:"kubernetes,omitempty"`   // nil: no API server is asked
 	Unchained    string         `json:"unchained,omitempty"`    // why new containers start without rules; also among the warnings
 	CNIConfDir   string         `json:"cniConfDir,omitempty"`   // where the plugin must be chained, if configured
+	CNIBinDirs   []string       `json:"cniBinDirs,omitempty"`   // where the runtime looks for plugins, if it reports that
 	Unprotected  []Unprotected  `json:"unprotected,omitempty"`  // containers that run without rules, as last looked for
 	Role         string         `json:"role,omitempty"`         // what the caller may do: viewer, operator or root
 

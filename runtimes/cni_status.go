@@ -10,6 +10,7 @@ import (
 // LoadedCNI is the CNI configuration that a runtime uses for new pods.
 type LoadedCNI struct {
 	Dir     string   // that the runtime reads
+	BinDirs []string // in which it looks for plugins
 	Plugins []string // types, in order; empty if no network is loaded
 }
 
@@ -34,6 +35,7 @@ func (r podRuntime) loadedCNI(ctx context.Context) *LoadedCNI {
 	status, err := cri.NewRuntimeServiceClient(conn).Status(ctx, &cri.StatusRequest{Verbose: true})
 	var config struct { // ConfigResult of github.com/containerd/go-cni
 		PluginConfDir string
+		PluginDirs    []string
 		Networks      []struct {
 			Config struct {
 				Plugins []struct{ Network struct{ Type string } }
@@ -43,7 +45,7 @@ func (r podRuntime) loadedCNI(ctx context.Context) *LoadedCNI {
 	if err != nil || json.Unmarshal([]byte(status.GetInfo()["cniconfig"]), &config) != nil || config.PluginConfDir == "" {
 		return nil
 	}
-	loaded := &LoadedCNI{Dir: config.PluginConfDir}
+	loaded := &LoadedCNI{Dir: config.PluginConfDir, BinDirs: config.PluginDirs}
 	for _, network := range config.Networks {
 		for _, p := range network.Config.Plugins {
 			if p.Network.Type != "loopback" {

@@ -27,7 +27,6 @@ const (
 // firing when it was restarted: so what goes on is told again by Refresh, and what ended is resolved.
 type alertmanagerSink struct {
 	client poster
-	url    string
 	firing map[string]*firing // by labels; those of the last Refresh and what was delivered since
 }
 
@@ -96,7 +95,7 @@ func (s *alertmanagerSink) send(ctx context.Context, list []*firing) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrRejected, err)
 	}
-	_, err = s.client.post(ctx, s.url, "application/json", body, nil)
+	_, err = s.client.post(ctx, "application/json", body, nil)
 	return err
 }
 

@@ -47,11 +47,31 @@ func (c *Config) tls() (*tls.Config, error) {
 // poster sends by HTTP. After an error it connects anew, with files read anew.
 type poster struct {
 	cfg    Config
+	path   string       // of the API, to append to the configured URL
 	client *http.Client // nil: not connected
 }
 
+// target returns the URL to post to. A URL that is a secret, such as Slack's, is read from its file each time.
+func (p *poster) target() (string, error) {
+	to := p.cfg.URL
+	if file, err := url.Parse(to); err == nil && file.Scheme == "file" {
+		text, err := os.ReadFile(file.Path)
+		if err != nil {
+			return "", err
+		}
+		to = string(bytes.TrimSpace(text))
+		if u, err := url.Parse(to); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+			return "", fmt.Errorf("%s: want one URL that begins with http:// or https://", file.Path)
+		}
+	}
+	if p.path != "" {
+		to = below(to, p.path)
+	}
+	return to, nil
+}
+
 // post sends a body and gives the answer's.
-func (p *poster) post(ctx context.Context, to, contentType string, body []byte, header http.Header) ([]byte, error) {
+func (p *poster) post(ctx context.Context, contentType string, body []byte, header http.Header) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	if p.client == nil {
@@ -62,6 +82,10 @@ func (p *poster) post(ctx context.Context, to, contentType string, body []byte, 
 		}
 		// A redirection would turn the request into another one, at a place that nobody configured.
 		p.client = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	}
+	to, err := p.target()
+	if err != nil {
+		return nil, err
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(body))
 	if err != nil {

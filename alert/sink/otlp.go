@@ -17,7 +17,6 @@ import (
 // otlpSink sends log records by OTLP over HTTP.
 type otlpSink struct {
 	client poster
-	url    string
 }
 
 var otlpSeverities = map[alert.Severity]logs.SeverityNumber{
@@ -30,7 +29,7 @@ func (s *otlpSink) Deliver(ctx context.Context, m *Message) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrRejected, err)
 	}
-	text, err := s.client.post(ctx, s.url, "application/x-protobuf", body, nil)
+	text, err := s.client.post(ctx, "application/x-protobuf", body, nil)
 	if err != nil {
 		return err
 	}

@@ -55,7 +55,7 @@ var Kinds = []string{Syslog, Webhook, Alertmanager, OTLP}
 
 // Config is one sink. Files are read when they are needed, so that a new secret needs no restart.
 type Config struct {
-	Kind, URL string         // syslog, webhook, alertmanager or otlp: URL of the receiver
+	Kind, URL string         // syslog, webhook, alertmanager or otlp: URL of the receiver; for all but syslog also file://PATH, a file that contains the URL
 	Format    string         // format: payload format for syslog and webhook: alert, cloudevents or ocsf (1.2); of webhook also slack
 	Severity  alert.Severity // severity: lowest severity that is sent
 
@@ -80,6 +80,10 @@ func (c *Config) Check(bad func(key, format string, args ...any)) {
 	switch {
 	case err != nil:
 		bad(c.Kind, "not a URL") // the library's message repeats it, with what is secret in it
+	case u.Scheme == "file" && c.Kind != Syslog:
+		if u.Host != "" || !filepath.IsAbs(u.Path) {
+			bad(c.Kind, "want file:// and an absolute path, such as file:///etc/bulkhead/url")
+		}
 	case !slices.Contains(schemes[c.Kind], u.Scheme):
 		bad(c.Kind, "want a URL that begins with %s://", strings.Join(schemes[c.Kind], "://, "))
 	case u.Scheme == "unix" && (u.Host != "" || !filepath.IsAbs(u.Path)):
@@ -136,7 +140,7 @@ func (c *Config) Host() string {
 	if err != nil {
 		return "?"
 	}
-	if u.Scheme == "unix" {
+	if u.Scheme == "unix" || u.Scheme == "file" {
 		return u.Path
 	}
 	return u.Host
@@ -150,9 +154,9 @@ func Open(c Config) (Sink, error) {
 	case Webhook:
 		return &webhookSink{cfg: c, client: poster{cfg: c}}, nil
 	case Alertmanager:
-		return &alertmanagerSink{client: poster{cfg: c}, url: below(c.URL, "/api/v2/alerts"), firing: map[string]*firing{}}, nil
+		return &alertmanagerSink{client: poster{cfg: c, path: "/api/v2/alerts"}, firing: map[string]*firing{}}, nil
 	case OTLP:
-		return &otlpSink{client: poster{cfg: c}, url: below(c.URL, "/v1/logs")}, nil
+		return &otlpSink{client: poster{cfg: c, path: "/v1/logs"}}, nil
 	}
 	return nil, fmt.Errorf("sink %q: want %s", c.Kind, strings.Join(Kinds, ", "))
 }

@@ -33,7 +33,7 @@ func (w *webhookSink) Deliver(ctx context.Context, m *Message) error {
 		}
 		header.Set(standardwebhooks.HeaderWebhookSignature, signature)
 	}
-	_, err = w.client.post(ctx, w.cfg.URL, contentType, body, header)
+	_, err = w.client.post(ctx, contentType, body, header)
 	return err
 }
 

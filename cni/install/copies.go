@@ -60,6 +60,9 @@ func (o Options) wantsMirror(h host, n network) bool {
 	if !o.watching || o.noCopy || o.All || o.FailurePolicy == "open" || !isList(n.file) || isOfNerdctl(n.file) || n.list.isThinMultus() {
 		return false
 	}
+	if n.conf == nomadConfDir || h.kept(o.StateDir).editedByIstio(n) {
+		return false
+	}
 	rewritten := n.list.ours() < 0 && h.there(h.kept(o.StateDir).installed(n.file))
 	return rewritten || n.list.plugins[0].kind != "bridge"
 }
@@ -71,7 +74,7 @@ func (k kept) mirror(source string) error {
 		return nil // it is being rewritten; the previous copy stays in use until the next pass
 	}
 	file := copyOf(source)
-	if !k.holds(file, list.text) {
+	if !k.holds(file, list.text) || k.isLink(file) {
 		if err := k.replace(file, list.text, 0o644, source, nil); err != nil {
 			return err
 		}
@@ -101,29 +104,48 @@ func (k kept) writeBack(f folders) error {
 
 // removeCopies removes the copies whose source is gone, or all of them, and returns their number.
 func (o Options) removeCopies(h host, f folders, all bool) (removed int, err error) {
-	k := h.kept(o.StateDir)
 	for _, file := range h.copies(f) {
 		source := h.sourceOf(file)
 		if source != "" && !all {
 			continue
 		}
+		if err := o.removeCopy(h, f, file); err != nil {
+			return removed, err
+		}
 		if o.DryRun {
-			fmt.Fprintf(o.Out, "would remove %s\n", file)
 			continue
 		}
-		if err := h.redirectReferences(f, file, source); err != nil {
-			return removed, err
-		}
-		if err := errors.Join(h.remove(file), h.remove(k.installed(file)), h.remove(k.mirrored(file))); err != nil {
-			return removed, err
-		}
 		removed++
-		fmt.Fprintf(o.Out, "%s: removed\n", file)
 		if source != "" && !isList(source) && !o.noCopy {
 			fmt.Fprintf(o.Out, "%s: as it was before\n", source)
 		}
+		if isList(source) && !o.noCopy { // with --no-copy, the runtime may load every file
+			if err := o.keepName(h, file, source); err != nil {
+				return removed, err
+			}
+		}
 	}
 	return removed, nil
+}
+
+// removeCopy removes one copy, if it exists.
+func (o Options) removeCopy(h host, f folders, file string) error {
+	if !h.there(file) {
+		return nil
+	}
+	if o.DryRun {
+		fmt.Fprintf(o.Out, "would remove %s\n", file)
+		return nil
+	}
+	if err := h.redirectReferences(f, file, h.sourceOf(file)); err != nil {
+		return err
+	}
+	k := h.kept(o.StateDir)
+	if err := errors.Join(h.remove(file), h.remove(k.installed(file)), h.remove(k.mirrored(file))); err != nil {
+		return err
+	}
+	fmt.Fprintf(o.Out, "%s: removed\n", file)
+	return nil
 }
 
 // undoRenames converts lists that replaced the file of a single plugin into copies, and restores that file.

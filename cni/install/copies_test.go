@@ -35,10 +35,7 @@ func (n *node) record() Record { return host{n.root}.kept("/var/lib/bulkhead").r
 // mirrored returns a node on which a watch has chained Flannel's list and was then killed, as by a power failure.
 func mirrored(t *testing.T) *node {
 	n := newNode(t, podsFile, flannel)
-	n.daemon()
-	kill := n.background(n.command("install", "--watch"))
-	n.eventually("the installation", func() bool { return !n.record().Since.IsZero() })
-	kill()
+	n.watchOnce()
 	return n
 }
 
@@ -72,10 +69,10 @@ func TestRewriteAtBoot(t *testing.T) {
 
 func TestMeshEditsMirror(t *testing.T) {
 	n := mirrored(t)
-	withMesh := func(text string) string { return strings.Replace(text, "}]", `},{"type":"istio-cni"}]`, 1) }
+	withMesh := func(text string) string { return strings.Replace(text, "}]", `},{"type":"linkerd-cni"}]`, 1) }
 	n.write(copyOf(podsFile), withMesh(n.files()[podsFile]))
 	n.want(exitOK, "", "install")
-	n.wantChain("flannel", pluginName, "istio-cni")
+	n.wantChain("flannel", pluginName, "linkerd-cni")
 	n.wantAfterUninstall(map[string]string{podsFile: withMesh(flannel)})
 }
 

@@ -14,6 +14,9 @@ import (
 // Where runtimes look unless they are told otherwise.
 const defaultConfDir = "/etc/cni/net.d"
 
+// nomadConfDir has the networks of Nomad, which chooses one for each job.
+const nomadConfDir = "/opt/cni/config"
+
 // defaultBinDirs are containerd's, and where distributions put the plugins that Podman uses. The first that is there counts.
 var defaultBinDirs = []string{"/opt/cni/bin", "/usr/libexec/cni", "/usr/lib/cni"}
 
@@ -41,24 +44,16 @@ type folders struct {
 func (h host) findFolders(confDir, binDir string) ([]folders, error) {
 	var found []folders
 	if confDir == "" {
-		for _, file := range containerdFiles {
-			f, err := h.containerdFolders(file)
-			if errors.Is(err, fs.ErrNotExist) {
-				continue
-			}
-			if err != nil {
-				return nil, err
-			}
-			found = append(found, f)
-		}
-		f, err := h.crioFolders()
-		if err != nil {
+		var err error
+		if found, err = h.configuredFolders(); err != nil {
 			return nil, err
 		}
-		found = append(found, f...)
 	}
 	if len(found) == 0 {
 		found = []folders{{conf: confDir}}
+	}
+	if confDir == "" && h.there(nomadConfDir) {
+		found = append(found, folders{conf: nomadConfDir, bins: defaultBinDirs[:1]})
 	}
 	var out []folders
 	for _, f := range found {
@@ -79,6 +74,22 @@ func (h host) findFolders(confDir, binDir string) ([]folders, error) {
 		}
 	}
 	return out, nil
+}
+
+// configuredFolders returns what the configuration files of containerd and CRI-O set.
+func (h host) configuredFolders() (found []folders, err error) {
+	for _, file := range containerdFiles {
+		f, err := h.containerdFolders(file)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, f)
+	}
+	crio, err := h.crioFolders()
+	return append(found, crio...), err
 }
 
 // nerdctlPlugins is the folder that nerdctl's configuration names, else the first that is there of those that it knows.

@@ -149,6 +149,9 @@ func (o Options) installNetwork(ctx context.Context, h host, n network) (bool, e
 	o.FailurePolicy = cmp.Or(o.FailurePolicy, k.failurePolicyOf(n))
 	mirrored := o.wantsMirror(h, n) || isList(n.file) && h.there(copyOf(n.file))
 	changed, err := o.chain(ctx, h, n)
+	if err == nil && mirrored && h.isDerived(n) {
+		return changed, o.removeCopy(h, n.folders, copyOf(n.file))
+	}
 	if err == nil && mirrored && !o.DryRun {
 		file := copyOf(n.file)
 		changed = changed || h.there(k.mirrored(file)) && !h.there(file) // another program removed it
@@ -164,8 +167,11 @@ func (o Options) chain(ctx context.Context, h host, n network) (bool, error) {
 		return false, err
 	}
 	in := n.list.ours() >= 0
-	if !in && !h.there(copyOf(n.file)) { // else containers wait for the daemon already
+	if !in && (!h.there(copyOf(n.file)) || h.isLink(copyOf(n.file))) { // else containers wait for the daemon already
 		if err := o.daemonAnswers(ctx, h); err != nil {
+			return false, err
+		}
+		if err := o.checkBinDir(ctx, h, n); err != nil {
 			return false, err
 		}
 	}

@@ -37,8 +37,9 @@ func TestMain(m *testing.M) {
 
 // node is the files of one, in a folder, with a daemon that takes every container.
 type node struct {
-	t    *testing.T
-	root string
+	t      *testing.T
+	root   string
+	status api.Status // of its daemon
 }
 
 const (
@@ -54,7 +55,7 @@ func newNode(t *testing.T, files ...string) *node {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(root) })
-	n := &node{t, root}
+	n := &node{t: t, root: root}
 	if os.Geteuid() == 0 { // in memory: a disk takes long to say that it has a program
 		n.must(unix.Mount("tmpfs", root, "tmpfs", 0, ""))
 		t.Cleanup(func() { n.must(unix.Unmount(root, unix.MNT_DETACH)) })
@@ -89,6 +90,7 @@ func (n *node) daemon(without ...api.Unprotected) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST "+api.PathCNI, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
 	mux.HandleFunc("GET "+api.PathUnprotected, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(without) })
+	mux.HandleFunc("GET "+api.PathStatus, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(n.status) })
 	s := &http.Server{Handler: mux}
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(l) }()

@@ -46,7 +46,7 @@ func (o Options) networks(h host, f folders) ([]network, error) {
 		if isCopy(file) || copied && h.sourceOf(copyOf(file)) != file {
 			continue
 		}
-		always := o.All || isOfNerdctl(file) || copied
+		always := o.All || f.conf == nomadConfDir || isOfNerdctl(file) || copied
 		if pods && !always {
 			continue
 		}
@@ -58,7 +58,7 @@ func (o Options) networks(h host, f folders) ([]network, error) {
 			}
 			return nil, errors.Join(errs...)
 		}
-		if n.list.plugins[0].kind == "loopback" {
+		if !slices.ContainsFunc(n.list.plugins, func(p element) bool { return p.kind != "loopback" }) {
 			continue // it stands beside the real one
 		}
 		forPods := !pods && (f.network == "" || f.network == n.list.name)

@@ -21,7 +21,7 @@ func (h *Handler) newChainMonitor() *chain.Monitor {
 		Persists: func(problem string) { h.hooks.Unchained(problem) },
 	}
 	if h.cfg.Kubernetes != nil {
-		m.ConfDir = h.cfg.Kubernetes.CNIConfDir
+		m.ConfDir, m.BinDir = h.cfg.Kubernetes.CNIConfDir, h.cfg.Kubernetes.CNIBinDir
 	}
 	h.health.Block("chain", m.Problem())
 	return m
@@ -29,6 +29,9 @@ func (h *Handler) newChainMonitor() *chain.Monitor {
 
 // Chain returns the directory in which the plugin must be chained, if one is configured, and why it is not chained.
 func (h *Handler) Chain() (confDir, problem string) { return h.chain.ConfDir, h.chain.Problem() }
+
+// PluginDirs returns the directories in which the runtime looks for plugins, if it reports them.
+func (h *Handler) PluginDirs(ctx context.Context) []string { return h.chain.BinDirs(ctx) }
 
 // installedAt returns when Bulkhead was installed in the cluster or on this node, whichever is earlier. It is zero if
 // neither is known.

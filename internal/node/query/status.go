@@ -20,7 +20,7 @@ import (
 const maxDegraded = 250
 
 // localStatus returns a summary of this node.
-func (q *Service) localStatus(context.Context, struct{}) (api.Status, error) {
+func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, error) {
 	state := q.desired.Snapshot()
 	snap, view, m := state.Policies, q.index.View(), state.Modes
 	services := map[identity.Service]bool{}
@@ -60,6 +60,7 @@ func (q *Service) localStatus(context.Context, struct{}) (api.Status, error) {
 	s.WebhookMissed = q.hooks.WebhookMissed()
 	s.Unprotected = q.attach.LastUnprotected()
 	s.CNIConfDir, s.Unchained = q.attach.Chain()
+	s.CNIBinDirs = q.attach.PluginDirs(ctx)
 	return s, nil
 }
 

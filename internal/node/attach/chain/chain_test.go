@@ -48,6 +48,16 @@ func TestCheck(t *testing.T) {
 	}
 }
 
+func TestWrongPluginDirectory(t *testing.T) {
+	loaded := &runtimes.LoadedCNI{Dir: "/net.d", BinDirs: []string{"/a", "/b/"}, Plugins: []string{"ptp", "bulkhead-cni"}}
+	for dir, want := range map[string]string{"/b": "", "/c": "the runtime looks for plugins in /a and /b/, not /c"} {
+		n := Node{StateDir: t.TempDir(), ConfDir: "/net.d", BinDir: dir, Loaded: func(context.Context) *runtimes.LoadedCNI { return loaded }}
+		if got := n.check(t.Context()); !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("%s: got %q, want %q", dir, got, want)
+		}
+	}
+}
+
 func TestMonitor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())

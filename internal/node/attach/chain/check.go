@@ -18,6 +18,7 @@ type Node struct {
 	// ConfDir is the directory whose pod network must be chained. If it is empty, only the networks that the
 	// installer has chained before are checked: a host may have no CNI at all.
 	ConfDir string
+	BinDir  string // where the installer puts the plugin, if that is known
 	Loaded  func(context.Context) *runtimes.LoadedCNI
 }
 
@@ -44,6 +45,8 @@ func (n Node) checkPodNetwork(ctx context.Context) string {
 	switch {
 	case loaded == nil:
 		return n.checkFiles(ctx)
+	case n.BinDir != "" && len(loaded.BinDirs) > 0 && !slices.ContainsFunc(loaded.BinDirs, func(dir string) bool { return filepath.Clean(dir) == filepath.Clean(n.BinDir) }):
+		return fmt.Sprintf("the runtime looks for plugins in %s, not %s; check the chart values host.cniConf and host.cniBin", strings.Join(loaded.BinDirs, " and "), n.BinDir)
 	case slices.Contains(loaded.Plugins, "bulkhead-cni"):
 		return ""
 	case filepath.Clean(loaded.Dir) != filepath.Clean(n.ConfDir):

@@ -23,6 +23,23 @@ type Monitor struct {
 	Persists func(problem string) // is called for a problem that does not resolve itself, and again as a reminder
 
 	problem atomic.Pointer[string]
+	binDirs atomic.Pointer[[]string]
+}
+
+// BinDirs returns the directories in which the runtime looks for plugins, or nil if it does not report them. The
+// installer needs them before it chains the plugin, which may be before the first check.
+func (m *Monitor) BinDirs(ctx context.Context) []string {
+	if dirs := m.binDirs.Load(); dirs != nil && m.Problem() == "" {
+		return *dirs
+	}
+	var dirs []string
+	if m.ConfDir != "" {
+		if loaded := m.Loaded(ctx); loaded != nil {
+			dirs = loaded.BinDirs
+		}
+	}
+	m.binDirs.Store(&dirs)
+	return dirs
 }
 
 // Problem returns why new containers start without rules, or "" if they get them.
