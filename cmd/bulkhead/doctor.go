@@ -47,15 +47,23 @@ func (d *doctor) say(state, check, do, format string, args ...any) {
 
 func (a *app) doctor() *cobra.Command {
 	var confDir, hooksDir string
+	var withPackets bool
+	var probeNodes []string
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check the installation on all nodes and suggest a fix for each problem",
 		Long: `Check the installation on all nodes and suggest a fix for each problem. It covers the daemon, kernel, CNI
 configuration, workloads, policies, cluster and clock. Nodes that do not answer are named. Nothing is changed.
 
+With --probe, verify a Kubernetes installation with real packets instead. It starts unprivileged pods from
+Bulkhead's image in a temporary namespace, and tries each path without enforcement, allowed and denied.
+
 Exit codes: 0 no check failed (there may be warnings), 1 a check failed.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if withPackets || len(probeNodes) > 0 {
+				return a.probe(cmd, probeNodes)
+			}
 			d := &doctor{}
 			if a.Node != "" {
 				own, err := a.Client().Status(cmd.Context())
@@ -76,6 +84,8 @@ Exit codes: 0 no check failed (there may be warnings), 1 a check failed.`,
 	}
 	cmd.Flags().StringVar(&confDir, "cni-conf-dir", defaultConfDir, "`folder` of the runtime's CNI configuration")
 	cmd.Flags().StringVar(&hooksDir, "hooks-dir", defaultHooksDir, "`folder` of Podman's hooks, hooks_dir of containers.conf")
+	cmd.Flags().BoolVar(&withPackets, "probe", false, "verify a Kubernetes installation with real packets, in a temporary namespace")
+	cmd.Flags().StringSliceVar(&probeNodes, "probe-nodes", nil, "probe these `nodes`; the first gets the server (default: two that run a daemon)")
 	return a.NodeFlag(cmd)
 }
 

@@ -73,7 +73,7 @@ Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied, 4 protect 
 	cli.Group(root, "Roll out policy:", a.protect(), a.learn(), a.review(), a.policy(), a.mode(), a.export())
 	cli.Group(root, "Inspect traffic and verdicts:", a.status(), a.workloads(), a.graph(), a.flows(), a.top(), a.names(), a.alerts(), a.explain(), a.trace(), a.rules(), a.ui())
 	cli.Group(root, "Manage the installation:", a.doctor(), a.adopt(), a.cluster(), a.audit(), a.supportBundle())
-	root.AddCommand(a.version(), a.dialStdio())
+	root.AddCommand(a.version(), a.dialStdio(), a.probeAgent())
 	cli.Namespaced(root, "workloads", "graph", "flows", "top", "names", "alerts", "learn", "review", "mode", "protect",
 		"policy get", "policy shadow", "policy delete", "policy promote")
 	return root

@@ -25,6 +25,9 @@ const removalTries = 6
 // Whoever deletes everything at once takes our rights as well, often before a pod is told to end. So the DaemonSet is
 // followed all the time: its deletion is heard on a connection that is open already.
 type Removal struct {
+	// Node, if set, names the caller's node. A DaemonSet that no longer selects it counts as deleted.
+	Node string
+
 	client          *kuberest.Client
 	namespace, name string
 	log             *slog.Logger
@@ -112,7 +115,7 @@ const (
 func (r *Removal) ask(ctx context.Context) answer {
 	ctx, cancel := context.WithTimeout(ctx, removalPause)
 	defer cancel()
-	var o metav1.PartialObjectMetadata
+	var o daemonSet
 	err := r.client.Do(ctx, kuberest.Request{Path: r.daemonSets() + "/" + r.name, NoRetry: true}, &o)
 	switch {
 	case apierrors.IsNotFound(err):
@@ -121,7 +124,7 @@ func (r *Removal) ask(ctx context.Context) answer {
 		return refused
 	case err != nil:
 		return away
-	case o.DeletionTimestamp != nil || r.withNamespace(ctx):
+	case o.DeletionTimestamp != nil || r.withNamespace(ctx) || r.excludesNode(ctx, &o.Spec.Template.Spec):
 		return gone
 	}
 	return there

@@ -77,7 +77,8 @@ updateStrategy:
 # Labels of all objects of the chart. Pods get podLabels instead.
 commonLabels: {}
 
-# For the pods of both DaemonSets.
+# For the pods of both DaemonSets. A node that they no longer select is cleaned up as after helm uninstall, and its
+# pods are unprotected.
 priorityClassName: system-node-critical
 tolerations: [{operator: Exists}]  # every node that runs pods needs a firewall
 nodeSelector: {kubernetes.io/os: linux}

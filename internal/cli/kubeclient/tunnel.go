@@ -32,6 +32,7 @@ const (
 	tunnelProtocol = 1
 
 	tunnelTimeout = 20 * time.Second
+	maxStdout     = 1 << 20
 	maxStderr     = 4 << 10
 )
 
@@ -73,7 +74,9 @@ func (t *tunnel) Close() error {
 
 // openTunnel connects to the daemon in a pod. ctx only limits the setup.
 func (c *Client) openTunnel(ctx context.Context, pod *corev1.Pod, pluginVersion string) (*tunnel, error) {
-	executor, err := c.executor(pod)
+	executor, err := c.executor(pod.Namespace, pod.Name, url.Values{
+		"container": {daemonContainer}, "command": {"bulkhead", TunnelCommand}, "stdin": {"true"}, "stdout": {"true"}, "stderr": {"true"},
+	})
 	if err != nil {
 		return nil, configError(err)
 	}
@@ -82,7 +85,7 @@ func (c *Client) openTunnel(ctx context.Context, pod *corev1.Pod, pluginVersion 
 	t := &tunnel{Conn: near, reader: bufio.NewReader(near), cancel: cancel}
 	ended := make(chan error, 1)
 	go func() { // ends when the tunnel is closed or the command exits
-		var stderr firstBytes
+		stderr := firstBytes{limit: maxStderr}
 		err := executor.StreamWithContext(life, remotecommand.StreamOptions{Stdin: far, Stdout: far, Stderr: &stderr})
 		if life.Err() == nil {
 			ended <- c.tunnelError(ctx, pod, err, stderr.String(), pluginVersion)
@@ -112,14 +115,12 @@ func (c *Client) openTunnel(ctx context.Context, pod *corev1.Pod, pluginVersion 
 }
 
 // executor uses WebSocket, or SPDY where the server or a proxy lacks it, as kubectl does.
-func (c *Client) executor(pod *corev1.Pod) (remotecommand.Executor, error) {
+func (c *Client) executor(namespace, pod string, query url.Values) (remotecommand.Executor, error) {
 	conn, err := c.connect()
 	if err != nil {
 		return nil, err
 	}
-	req, err := c.Build(kuberest.Request{Method: "POST", Path: "/api/v1/namespaces/" + pod.Namespace + "/pods/" + pod.Name + "/exec", Query: url.Values{
-		"container": {daemonContainer}, "command": {"bulkhead", TunnelCommand}, "stdin": {"true"}, "stdout": {"true"}, "stderr": {"true"},
-	}})
+	req, err := c.Build(kuberest.Request{Method: "POST", Path: "/api/v1/namespaces/" + namespace + "/pods/" + pod + "/exec", Query: query})
 	if err != nil {
 		return nil, err
 	}
@@ -163,6 +164,8 @@ func versionMismatch(pod *corev1.Pod, daemonVersion, pluginVersion string) error
 
 // firstBytes keeps the start of a stream. The executor may still write after it has failed.
 type firstBytes struct {
+	limit int
+
 	mu   sync.Mutex
 	data bytes.Buffer
 }
@@ -170,7 +173,7 @@ type firstBytes struct {
 func (b *firstBytes) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.data.Write(p[:min(len(p), maxStderr-b.data.Len())])
+	b.data.Write(p[:min(len(p), b.limit-b.data.Len())])
 	return len(p), nil
 }
 

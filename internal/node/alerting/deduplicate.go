@@ -3,6 +3,7 @@ package alerting
 import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -30,6 +31,9 @@ func (am *Manager) connectPipeline() {
 
 // Report queues a connection for classification, naming the policy change that began to deny it, if any.
 func (am *Manager) Report(c alert.Case, conn policy.Connection) {
+	if resolve.IsProbeCall(c.Client, c.Server) {
+		return
+	}
 	if c.Record.Event == flow.Denied || c.Record.Event == flow.NewConnection {
 		c.Until = am.passedUntil(&c, conn)
 	}

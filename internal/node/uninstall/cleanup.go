@@ -51,8 +51,8 @@ func AwaitCleanup(c config.Config, ctx context.Context, log *slog.Logger) {
 	}
 }
 
-// Cleanup waits until ctx ends and cleans up the node if the DaemonSet was deleted. It runs in a pod that upgrades
-// do not replace, because a daemon that is starting or failing could not do it.
+// Cleanup waits until ctx ends and cleans up the node if the DaemonSet was deleted or no longer selects it. It runs
+// in a pod that upgrades do not replace, because a daemon that is starting or failing could not do it.
 // If gossipSecret is set, it also keeps a gossip key in that Secret.
 func Cleanup(c config.Config, ctx context.Context, gossipSecret string, out io.Writer) error {
 	if c.Kubernetes == nil || c.Kubernetes.DaemonSet == "" {
@@ -63,6 +63,7 @@ func Cleanup(c config.Config, ctx context.Context, gossipSecret string, out io.W
 	if err != nil {
 		return err
 	}
+	r.Node = c.Node
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	var watches sync.WaitGroup
 	defer func() { end(); watches.Wait() }()
@@ -118,7 +119,7 @@ func leave(c config.Config, mine string, out io.Writer) error {
 		args = append(args, "--conf-dir", c.Kubernetes.CNIConfDir, "--bin-dir", c.Kubernetes.CNIBinDir)
 	}
 	text, err := exec.Command("bulkhead-cni", args...).CombinedOutput()
-	fmt.Fprintf(out, "the DaemonSet %s is gone: cleaning up this node\n%s", c.Kubernetes.DaemonSet, text)
+	fmt.Fprintf(out, "the DaemonSet %s is gone from this node: cleaning up this node\n%s", c.Kubernetes.DaemonSet, text)
 	if err != nil {
 		return fmt.Errorf("bulkhead-cni uninstall: %w; run it on the node", err) // the chain needs a daemon still
 	}

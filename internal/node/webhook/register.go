@@ -65,6 +65,7 @@ func (w *Webhook) report(about string, err error) {
 
 // register maintains both objects while this daemon is elected.
 func (w *Webhook) register(ctx context.Context) {
+	missed := 0
 	for wait := leaderPoll; routine.Sleep(ctx, wait); {
 		var err error
 		if wait = leaderPoll; w.kubernetes.Leading() {
@@ -73,6 +74,12 @@ func (w *Webhook) register(ctx context.Context) {
 			}
 		}
 		w.report("webhook registration", err)
+		if wait != registerEvery || w.reachable(ctx) {
+			missed = 0
+		} else if missed++; missed < maxMissed {
+			wait = retryEvery
+		}
+		w.reportUnreachable(missed >= maxMissed)
 	}
 }
 

@@ -149,6 +149,9 @@ func (w *Webhook) serve(rw http.ResponseWriter, r *http.Request) {
 
 // review returns the warnings of a request when they are ready or ctx ends.
 func (w *Webhook) review(ctx context.Context, r *admissionv1.AdmissionRequest) []string {
+	if r.Resource.Resource == "leases" {
+		return []string{reached}
+	}
 	c, err := readChange(r)
 	if err != nil {
 		return printable([]string{"Bulkhead has no preview of this change: " + err.Error()})

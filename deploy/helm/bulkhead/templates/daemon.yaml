@@ -116,6 +116,9 @@ spec:
         volumeMounts:
         - {name: cni-conf, mountPath: /host{{ $host.cniConf }}}
         - {name: cni-bin, mountPath: /host{{ $host.cniBin }}}
+        {{- if $host.crio }}
+        - {name: crio-config, mountPath: /host/etc/crio, readOnly: true} # its plugin directories
+        {{- end }}
         - {name: run, mountPath: /host/run/bulkhead}
         - {name: state, mountPath: /host/var/lib/bulkhead}
         - {name: cni-cache, mountPath: /host/var/lib/cni, readOnly: true}
@@ -132,5 +135,6 @@ spec:
       {{- end }}
       - {name: sandboxes, hostPath: {path: {{ $host.containerdRoot }}/io.containerd.grpc.v1.cri/sandboxes, type: DirectoryOrCreate}}
       {{- if $host.crio }}
+      - {name: crio-config, hostPath: {path: /etc/crio, type: DirectoryOrCreate}}
       - {name: crio-pods, hostPath: {path: /run/containers/storage, type: DirectoryOrCreate}}
       {{- end }}

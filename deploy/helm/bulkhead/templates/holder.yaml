@@ -41,11 +41,13 @@ spec:
         resources: {{- include "bulkhead.resources" .Values.holder | nindent 10 }}
         volumeMounts:
         - {name: holder, mountPath: /run/bulkhead-holder}
-      # Takes everything off the node when both are deleted: the DaemonSet bulkhead, and this pod.
+      # Takes everything off the node when this pod ends and the DaemonSet bulkhead is deleted or excludes the node.
       - name: cleanup
         image: {{ include "bulkhead.image" . }}
         imagePullPolicy: {{ .Values.image.pullPolicy }}
         command: [bulkheadd, cleanup, --config, /etc/bulkhead/bulkheadd.yaml{{ if include "bulkhead.nodesGenerateKey" . }}, --gossip-secret, bulkhead-gossip{{ end }}]
+        env:
+        - {name: BULKHEAD_NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
         securityContext:
           runAsUser: 0
           capabilities:

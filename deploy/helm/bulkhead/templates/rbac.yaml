@@ -138,3 +138,21 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: bulkhead-holder}
 subjects:
 - {kind: ServiceAccount, name: bulkhead-holder, namespace: {{ .Release.Namespace }}}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: bulkhead-holder
+  labels: {{- include "bulkhead.labels" . | nindent 4 }}
+rules:
+# A node is also cleaned up when the DaemonSet no longer selects it.
+- {apiGroups: [""], resources: [nodes], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: bulkhead-holder
+  labels: {{- include "bulkhead.labels" . | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: bulkhead-holder}
+subjects:
+- {kind: ServiceAccount, name: bulkhead-holder, namespace: {{ .Release.Namespace }}}

@@ -77,6 +77,18 @@ webhooks:
     - {key: bulkhead.dev/mode, operator: Exists}
   {{- end }}
 {{- end }}
+# The elected daemon calls this one with a dry run, to find out whether the API server can reach the port.
+- name: reachability.preview.bulkhead.dev
+  admissionReviewVersions: [v1]
+  failurePolicy: Ignore
+  sideEffects: None
+  timeoutSeconds: 2
+  clientConfig:
+    service: {name: bulkhead-webhook, namespace: {{ $.Release.Namespace }}, port: 443}
+  rules:
+  - {apiGroups: [coordination.k8s.io], apiVersions: [v1], resources: [leases], operations: [CREATE]}
+  objectSelector:
+    matchLabels: {bulkhead.dev/reachability: "true"}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

@@ -1,0 +1,161 @@
+package probe
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strconv"
+	"sync"
+	"time"
+)
+
+// AgentCommand is the hidden command of bulkhead that runs in the probe's pods: "serve", or "dial CALLS".
+const AgentCommand = "probe-agent"
+
+// Ports of every pod.
+const (
+	echoPort    = 8080 // TCP and UDP
+	kubeletPort = 8081 // for the readiness probe
+	awaitPort   = 8082 // on loopback; echoes after the next readiness probe
+)
+
+const (
+	callTimeout = 2 * time.Second
+	maxEcho     = 1 << 20
+)
+
+// call is one connection attempt.
+type call struct {
+	Protocol string `json:"protocol"` // TCP, UDP or DNS
+	Address  string `json:"address"`  // host:port, or the name to look up
+	Size     int    `json:"size"`     // of the payload
+}
+
+// Dial makes the calls of a JSON list concurrently, and writes the list of their errors, with "" for a success. It
+// reports whether all succeeded.
+func Dial(ctx context.Context, list string, out io.Writer) (bool, error) {
+	var calls []call
+	if err := json.Unmarshal([]byte(list), &calls); err != nil {
+		return false, fmt.Errorf("read the calls: %w", err)
+	}
+	errs, texts := make([]error, len(calls)), make([]string, len(calls))
+	var all sync.WaitGroup
+	for i, c := range calls {
+		all.Go(func() {
+			if errs[i] = c.make(ctx); errs[i] != nil {
+				texts[i] = errs[i].Error()
+			}
+		})
+	}
+	all.Wait()
+	return errors.Join(errs...) == nil, json.NewEncoder(out).Encode(texts)
+}
+
+// make sends the payload once and waits for its echo.
+func (c call) make(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if c.Protocol == "DNS" {
+		_, err := net.DefaultResolver.LookupHost(ctx, c.Address)
+		return err
+	}
+	conn, err := new(net.Dialer).DialContext(ctx, map[string]string{"TCP": "tcp", "UDP": "udp"}[c.Protocol], c.Address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	deadline, _ := ctx.Deadline()
+	_ = conn.SetDeadline(deadline) // fails only after Close
+	payload := bytes.Repeat([]byte{'x'}, min(max(c.Size, 1), maxEcho))
+	written := make(chan error, 1)
+	go func() { // ends by the deadline
+		_, err := conn.Write(payload)
+		written <- err
+	}()
+	_, err = io.ReadFull(conn, make([]byte, len(payload)))
+	if failed := <-written; failed != nil {
+		return failed
+	}
+	return err
+}
+
+// Serve answers calls on the ports of a pod until ctx ends.
+func Serve(ctx context.Context) error {
+	port := func(n int) string { return ":" + strconv.Itoa(n) }
+	return serve(ctx, port(echoPort), port(kubeletPort), "127.0.0.1"+port(awaitPort))
+}
+
+func serve(ctx context.Context, echoAt, kubeletAt, awaitAt string) error {
+	var routines sync.WaitGroup
+	defer routines.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	datagrams, err := net.ListenPacket("udp", echoAt)
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(ctx, func() { datagrams.Close() })
+	routines.Go(func() { echoDatagrams(datagrams) })
+	probed := make(chan struct{})
+	for _, s := range []struct {
+		address string
+		handle  func(net.Conn)
+	}{
+		{echoAt, echo},
+		{awaitAt, func(conn net.Conn) {
+			select {
+			case <-probed:
+				echo(conn)
+			case <-time.After(callTimeout):
+			}
+		}},
+		{kubeletAt, func(net.Conn) { // last, so that a ready pod has all ports
+			select {
+			case probed <- struct{}{}:
+			default:
+			}
+		}},
+	} {
+		l, err := net.Listen("tcp", s.address)
+		if err != nil {
+			return err
+		}
+		context.AfterFunc(ctx, func() { l.Close() })
+		routines.Go(func() { accept(l, &routines, s.handle) })
+	}
+	<-ctx.Done()
+	return nil
+}
+
+func accept(l net.Listener, routines *sync.WaitGroup, handle func(net.Conn)) {
+	for {
+		conn, err := l.Accept()
+		if err != nil {
+			return
+		}
+		routines.Go(func() {
+			defer conn.Close()
+			_ = conn.SetDeadline(time.Now().Add(2 * callTimeout)) // fails only after Close
+			handle(conn)
+		})
+	}
+}
+
+func echo(conn net.Conn) { _, _ = io.Copy(conn, io.LimitReader(conn, maxEcho)) } // the client notices a failure
+
+// echoDatagrams answers only payloads of the probe, so that the port cannot keep a loop with another service going.
+func echoDatagrams(conn net.PacketConn) {
+	for buf := make([]byte, 1<<16); ; {
+		n, from, err := conn.ReadFrom(buf)
+		if err != nil {
+			return
+		}
+		if len(bytes.Trim(buf[:n], "x")) == 0 {
+			_, _ = conn.WriteTo(buf[:n], from) // the client notices a failure
+		}
+	}
+}

@@ -1,0 +1,265 @@
+package probe
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/kube"
+)
+
+const (
+	startTimeout   = 45 * time.Second
+	cleanupTimeout = 30 * time.Second
+	pollEvery      = 250 * time.Millisecond
+)
+
+// deployment is the probe's namespace and what runs in it. The server is on the first node, and a client on each.
+type deployment struct {
+	Options
+	namespace string
+	image     string
+	nodes     []node
+
+	serverAddrs []netip.Addr
+	clusterIPs  []netip.Addr
+	nodePorts   map[corev1.ServiceExternalTrafficPolicy]int32
+	hostPort    int32
+	omitted     []string // paths that the cluster refused, with the reason
+	newPods     int
+}
+
+type node struct {
+	name  string
+	addrs []netip.Addr // one of each family
+}
+
+// startError reports a pod that does not start.
+type startError struct{ pod, node, cause string }
+
+func (e *startError) Error() string {
+	return fmt.Sprintf("pod %s does not start on %s: %s", e.pod, e.node, e.cause)
+}
+
+// locate chooses the image and the nodes.
+func (d *deployment) locate(ctx context.Context) error {
+	image, names, err := d.Cluster.Installation(ctx)
+	if err != nil {
+		return err
+	}
+	if d.image, names = image, names[:min(len(names), 2)]; len(d.Nodes) > 0 {
+		names = d.Nodes
+	}
+	for _, name := range names {
+		var object corev1.Node
+		if err := d.get(ctx, "/api/v1/nodes/"+name, &object); err != nil {
+			return err
+		}
+		n := node{name: name}
+		for _, a := range object.Status.Addresses {
+			addr, err := netip.ParseAddr(a.Address)
+			if err == nil && a.Type == corev1.NodeInternalIP && !hasFamily(n.addrs, addr) {
+				n.addrs = append(n.addrs, addr)
+			}
+		}
+		d.nodes = append(d.nodes, n)
+	}
+	return nil
+}
+
+func hasFamily(list []netip.Addr, of netip.Addr) bool {
+	return slices.ContainsFunc(list, func(a netip.Addr) bool { return a.Is4() == of.Is4() })
+}
+
+func (d *deployment) path(resource string) string {
+	return "/api/v1/namespaces/" + d.namespace + "/" + resource
+}
+
+func (d *deployment) get(ctx context.Context, path string, out any) error {
+	return d.Cluster.Do(ctx, kuberest.Request{Path: path}, out)
+}
+
+func (d *deployment) create(ctx context.Context, resource string, body, out any) error {
+	return d.Cluster.Do(ctx, kuberest.Request{Method: http.MethodPost, Path: d.path(resource), Body: body}, out)
+}
+
+// createNamespace is not interrupted, because the namespace could exist without being known.
+func (d *deployment) createNamespace(ctx context.Context) error {
+	var created corev1.Namespace
+	body := object{"apiVersion": "v1", "kind": "Namespace", "metadata": object{
+		"generateName": "bulkhead-probe-", "labels": object{resolve.ProbeLabel: "true", kube.ModeLabel: control.mode},
+	}}
+	err := d.Cluster.Do(context.WithoutCancel(ctx), kuberest.Request{Method: http.MethodPost, Path: "/api/v1/namespaces", Body: body}, &created)
+	d.namespace = created.Name
+	return err
+}
+
+// start creates the Services and pods, and waits until the pods run.
+func (d *deployment) start(ctx context.Context) error {
+	if err := d.createServices(ctx); err != nil {
+		return err
+	}
+	// Pods are refused until a controller has created the service account.
+	if err := poll(ctx, startTimeout, func() bool { return d.get(ctx, d.path("serviceaccounts/default"), nil) == nil }); err != nil {
+		return fmt.Errorf("wait for the service account of namespace %s: %w", d.namespace, err)
+	}
+	d.hostPort = 20000 + rand.Int32N(10000) // below the ranges of node ports and ephemeral ports
+	if err := d.create(ctx, "pods", newServer(d.nodes[0].name, d.image, d.hostPort), nil); err != nil {
+		d.hostPort, d.omitted = 0, append(d.omitted, "host port: "+err.Error())
+		if err := d.create(ctx, "pods", newServer(d.nodes[0].name, d.image, 0), nil); err != nil {
+			return err
+		}
+	}
+	for i, n := range d.nodes {
+		if err := d.create(ctx, "pods", newPod(clientPod(i), "client", n.name, d.image, "serve"), nil); err != nil {
+			return err
+		}
+	}
+	running := func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning && len(p.Status.PodIPs) > 0 }
+	server, err := d.await(ctx, serverPod, running)
+	for i := 0; err == nil && i < len(d.nodes); i++ {
+		_, err = d.await(ctx, clientPod(i), running)
+	}
+	if err != nil {
+		return err
+	}
+	for _, ip := range server.Status.PodIPs {
+		d.serverAddrs = append(d.serverAddrs, parseAddrs(ip.IP)...)
+	}
+	for i := range d.nodes {
+		d.nodes[i].addrs = slices.DeleteFunc(d.nodes[i].addrs, func(a netip.Addr) bool { return !hasFamily(d.clusterIPs, a) })
+	}
+	if len(d.serverAddrs) == 0 {
+		return fmt.Errorf("pod %s/%s has no valid address", d.namespace, serverPod)
+	}
+	return nil
+}
+
+func parseAddrs(texts ...string) (out []netip.Addr) {
+	for _, text := range texts {
+		if a, err := netip.ParseAddr(text); err == nil {
+			out = append(out, a)
+		}
+	}
+	return out
+}
+
+func (d *deployment) createServices(ctx context.Context) error {
+	var s corev1.Service
+	if err := d.create(ctx, "services", newService(serverPod, ""), &s); err != nil {
+		return err
+	}
+	d.clusterIPs, d.nodePorts = parseAddrs(s.Spec.ClusterIPs...), map[corev1.ServiceExternalTrafficPolicy]int32{}
+	for _, policy := range trafficPolicies {
+		if err := d.create(ctx, "services", newService(strings.ToLower(string(policy)), policy), &s); err != nil {
+			d.omitted = append(d.omitted, fmt.Sprintf("node port (%s): %v", policy, err))
+		} else if len(s.Spec.Ports) > 0 {
+			d.nodePorts[policy] = s.Spec.Ports[0].NodePort
+		}
+	}
+	return nil
+}
+
+// await returns a pod once it is done. If it ends or times out before that, the error is a *startError.
+func (d *deployment) await(ctx context.Context, name string, done func(*corev1.Pod) bool) (*corev1.Pod, error) {
+	var pod *corev1.Pod
+	var failed error
+	_ = poll(ctx, startTimeout, func() bool { // the state of the pod shows a timeout
+		pod = &corev1.Pod{}
+		failed = d.get(ctx, d.path("pods/"+name), pod)
+		return failed != nil || done(pod) || pod.Status.Phase == corev1.PodFailed
+	})
+	if err := cmp.Or(ctx.Err(), failed); err != nil || done(pod) {
+		return pod, err
+	}
+	return nil, &startError{name, pod.Spec.NodeName, d.whyNotRunning(ctx, pod)}
+}
+
+func (d *deployment) whyNotRunning(ctx context.Context, pod *corev1.Pod) string {
+	if end := ended(pod); end != nil {
+		return strings.TrimSpace(fmt.Sprintf("exit code %d: %s", end.ExitCode, end.Message))
+	}
+	var events corev1.EventList
+	query := url.Values{"fieldSelector": {"type=Warning,involvedObject.name=" + pod.Name}}
+	if d.Cluster.Do(ctx, kuberest.Request{Path: d.path("events"), Query: query}, &events) == nil && len(events.Items) > 0 {
+		return events.Items[len(events.Items)-1].Message
+	}
+	return cmp.Or(pod.Status.Message, "still "+string(pod.Status.Phase)+" after "+startTimeout.String())
+}
+
+func ended(pod *corev1.Pod) *corev1.ContainerStateTerminated {
+	for _, s := range pod.Status.ContainerStatuses {
+		if s.Name == container {
+			return s.State.Terminated
+		}
+	}
+	return nil
+}
+
+// enter sets the policies and then the mode of a phase.
+func (d *deployment) enter(ctx context.Context, in phase) error {
+	if in == control {
+		return nil // as created
+	}
+	for name, body := range policies(in) {
+		r := kuberest.Request{
+			Path:  "/apis/bulkhead.dev/v1alpha1/namespaces/" + d.namespace + "/policies/" + name,
+			Patch: types.ApplyPatchType, Query: url.Values{"fieldManager": {"bulkhead-probe"}}, Body: body,
+		}
+		if err := d.Cluster.Do(ctx, r, nil); err != nil {
+			return err
+		}
+	}
+	body := object{"metadata": object{"labels": object{kube.ModeLabel: in.mode}}}
+	return d.Cluster.Do(ctx, kuberest.Request{Path: "/api/v1/namespaces/" + d.namespace, Patch: types.MergePatchType, Body: body}, nil)
+}
+
+// remove deletes the namespace and, once its pods have ended, their edges. It also runs after ctx has ended.
+func (d *deployment) remove(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	// The namespace's controller would delete the pods only after several seconds.
+	_ = d.Cluster.Do(ctx, kuberest.Request{Method: http.MethodDelete, Path: d.path("pods")}, nil)
+	if err := d.Cluster.Do(ctx, kuberest.Request{Method: http.MethodDelete, Path: "/api/v1/namespaces/" + d.namespace}, nil); err != nil {
+		return fmt.Errorf("%w; run: kubectl delete namespace %s", err, d.namespace)
+	}
+	_ = poll(ctx, cleanupTimeout/2, func() bool { // a pod that outlasts this makes no more calls
+		var pods corev1.PodList
+		return d.get(ctx, d.path("pods"), &pods) != nil || len(pods.Items) == 0
+	})
+	if _, err := d.Daemon.ForgetEdges(ctx, api.ForgetRequest{Namespace: d.namespace}); err != nil && !api.HasCode(err, api.NotFound) {
+		return fmt.Errorf("%w; run: kubectl bulkhead flows forget --namespace %s", err, d.namespace)
+	}
+	return nil
+}
+
+var errTimeout = errors.New("timed out")
+
+// poll calls done until it returns true.
+func poll(ctx context.Context, timeout time.Duration, done func() bool) error {
+	for deadline := time.Now().Add(timeout); !done(); {
+		if time.Now().After(deadline) {
+			return errTimeout
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(pollEvery):
+		}
+	}
+	return nil
+}

@@ -1,0 +1,95 @@
+package probe
+
+import (
+	"cmp"
+	"strings"
+)
+
+const reportIt = "if that shows nothing, report it with the output of -o json"
+
+func fail(text, do string) *Finding { return &Finding{State: stateFail, Text: text, Do: do} }
+func warn(text, do string) *Finding { return &Finding{State: stateWarn, Text: text, Do: do} }
+
+// diagnose names the cause of an unexpected result, or returns nil.
+func diagnose(t *trial) *Finding {
+	switch {
+	case t.settled():
+		return nil
+	case t.phase == control:
+		return blockedControl(t)
+	case t.unknown != nil:
+		return fail("the daemon cannot explain the connections of the probe's pods", "kubectl bulkhead doctor; the first error was: "+t.unknown.Error())
+	case !t.enforced():
+		return fail("the namespace's label does not set enforce mode", "kubectl bulkhead status shows an emergency switch, stored modes and an unreachable API server")
+	case t.explainedAsPassing() != t.passes(t.phase):
+		return otherVerdict(t)
+	case t.passed():
+		return leak(t)
+	}
+	return drop(t)
+}
+
+// blockedControl explains a path that does not work without enforcement.
+func blockedControl(t *trial) *Finding {
+	switch {
+	case t.unknown == nil && !t.explainedAsPassing():
+		return fail("Bulkhead enforces the namespace although its label sets learn mode", "kubectl bulkhead mode -A shows the modes that override labels")
+	case t.kind == direct:
+		return fail("another engine or the network blocks connections between pods while Bulkhead enforces nothing",
+			"allow the traffic within namespaces with the label bulkhead.dev/probe in that engine, and check the firewalls between the nodes")
+	}
+	return warn("not verified: another engine or the network blocks these paths while Bulkhead enforces nothing",
+		"nothing, if the cluster does not offer them; otherwise check the other engine, kube-proxy and the firewalls between the nodes")
+}
+
+// otherVerdict explains a verdict of the daemon that the probe's policies would not give.
+func otherVerdict(t *trial) *Finding {
+	side := t.explained.Ingress
+	if !t.phase.egress || t.explained.Egress.Verdict == "deny" {
+		side = t.explained.Egress
+	}
+	switch {
+	case t.passed() != t.explainedAsPassing():
+		return fail("explain disagrees with the packets", "kubectl bulkhead status shows nodes that are behind; "+reportIt)
+	case t.kind >= hairpin:
+		return warn("the configuration or a cluster-wide policy denies what passes by default", "check allowDNS, allowNode and the policy: "+side.Reason)
+	case t.passed() && (len(side.Policies) == 0 || strings.Contains(side.Rule, "bulkhead-probe-")):
+		return fail("the daemons do not receive changes of policies", "kubectl bulkhead doctor shows their permissions and their connection to the API server")
+	}
+	return warn("not verified: a cluster-wide policy decides before the probe's policies", "exempt namespaces with the label bulkhead.dev/probe from "+cmp.Or(side.Rule, side.Reason))
+}
+
+// leak explains a denied connection that passed.
+func leak(t *trial) *Finding {
+	switch t.kind {
+	case firstPacket:
+		return fail("a new pod sends before it has rules", "kubectl bulkhead doctor shows whether the plugin is chained; check also the chart value failurePolicy")
+	case translated:
+		return fail("denied connections pass through a node's ports", "check the node's warnings in kubectl bulkhead status; "+reportIt)
+	}
+	return fail("denied connections pass: the pods have no rules, or old ones", "kubectl bulkhead doctor shows nodes without a daemon or without the plugin; "+reportIt)
+}
+
+// drop explains an allowed connection that was blocked.
+func drop(t *trial) *Finding {
+	switch t.kind {
+	case firstPacket:
+		return fail("the first packet of a new pod is dropped", "allow the gossip port (UDP and TCP 10271) between the nodes, and keep the chart value gossip.enabled")
+	case translated:
+		return fail("allowed connections through a node's ports are dropped", "a node translates them to an address that is not known as its own; allow that address by ipBlock, and report it")
+	case large:
+		return fail("allowed large packets are dropped", "check the MTU of the pod network; "+reportIt)
+	case dns:
+		return fail("DNS is dropped although it is always allowed", "allow the resolver's address by ipBlock, and report it")
+	case kubelet:
+		return fail("the kubelet's probes are dropped, so enforced pods would not be ready", "allow the address that the probes come from by ipBlock, and report it")
+	}
+	return fail("allowed connections are dropped", "the network may translate the pods' addresses, or a node is behind: see kubectl bulkhead status; "+reportIt)
+}
+
+func startFinding(e *startError) *Finding {
+	if strings.Contains(e.cause, "unknown command") {
+		return fail(e.Error(), "install the plugin and the chart from the same release")
+	}
+	return fail(e.Error(), "if the message names Bulkhead, no pod can start there: run kubectl bulkhead doctor --node "+e.node)
+}

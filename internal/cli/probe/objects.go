@@ -1,0 +1,95 @@
+package probe
+
+import (
+	"strconv"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/utils/ptr"
+)
+
+const (
+	serverPod = "server"
+	container = "probe"
+	// podLifetime ends the pods of a probe that was killed, in seconds.
+	podLifetime = 600
+	nonRootUser = 65532
+)
+
+var trafficPolicies = []corev1.ServiceExternalTrafficPolicy{corev1.ServiceExternalTrafficPolicyCluster, corev1.ServiceExternalTrafficPolicyLocal}
+
+func clientPod(node int) string { return "client-" + strconv.Itoa(node+1) }
+
+// newPod returns a pod that meets the restricted security standard. Its node has the image, because it runs the daemon.
+func newPod(name, role, node, image string, args ...string) *corev1.Pod {
+	return &corev1.Pod{
+		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"},
+		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"app": role, "sidecar.istio.io/inject": "false"}},
+		Spec: corev1.PodSpec{
+			NodeName: node, RestartPolicy: corev1.RestartPolicyNever, Tolerations: []corev1.Toleration{{Operator: corev1.TolerationOpExists}},
+			AutomountServiceAccountToken: ptr.To(false), TerminationGracePeriodSeconds: ptr.To[int64](1), ActiveDeadlineSeconds: ptr.To[int64](podLifetime),
+			Containers: []corev1.Container{{
+				Name: container, Image: image, ImagePullPolicy: corev1.PullIfNotPresent, Command: append([]string{"bulkhead", AgentCommand}, args...),
+				TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError,
+				SecurityContext: &corev1.SecurityContext{
+					RunAsNonRoot: ptr.To(true), RunAsUser: ptr.To[int64](nonRootUser), AllowPrivilegeEscalation: ptr.To(false), ReadOnlyRootFilesystem: ptr.To(true),
+					Capabilities:   &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}},
+					SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
+				},
+			}},
+		},
+	}
+}
+
+// newServer returns the server's pod. It stays ready if the kubelet's probes are blocked, so that this failure does
+// not affect the paths through its Services.
+func newServer(node, image string, hostPort int32) *corev1.Pod {
+	pod := newPod(serverPod, "server", node, image, "serve")
+	c := &pod.Spec.Containers[0]
+	c.Ports = []corev1.ContainerPort{
+		{Protocol: corev1.ProtocolTCP, ContainerPort: echoPort, HostPort: hostPort}, {Protocol: corev1.ProtocolUDP, ContainerPort: echoPort, HostPort: hostPort},
+	}
+	c.ReadinessProbe = &corev1.Probe{
+		ProbeHandler: corev1.ProbeHandler{TCPSocket: &corev1.TCPSocketAction{Port: intstr.FromInt32(kubeletPort)}}, PeriodSeconds: 1, FailureThreshold: podLifetime,
+	}
+	return pod
+}
+
+// newService returns a Service of the server, with node ports unless policy is empty. TCP and UDP get the same one.
+func newService(name string, policy corev1.ServiceExternalTrafficPolicy) *corev1.Service {
+	s := &corev1.Service{
+		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Service"}, ObjectMeta: metav1.ObjectMeta{Name: name},
+		Spec: corev1.ServiceSpec{
+			Selector: map[string]string{"app": "server"}, IPFamilyPolicy: ptr.To(corev1.IPFamilyPolicyPreferDualStack), ExternalTrafficPolicy: policy,
+			Ports: []corev1.ServicePort{{Name: "tcp", Protocol: corev1.ProtocolTCP, Port: echoPort}, {Name: "udp", Protocol: corev1.ProtocolUDP, Port: echoPort}},
+		},
+	}
+	if policy != "" {
+		s.Spec.Type = corev1.ServiceTypeNodePort
+	}
+	return s
+}
+
+type object = map[string]any
+
+// policies returns the policies of a phase by name. They are native ones, which other engines ignore.
+func policies(in phase) map[string]object {
+	app := func(role string) object { return object{"matchLabels": object{"app": role}} }
+	nodes := object{"nodes": object{}} // for translated connections
+	ingress, egress := []object{}, []object{}
+	if in.ingress {
+		ingress = append(ingress, object{"from": []object{{"podSelector": app("client")}, nodes}})
+	}
+	if in.egress {
+		egress = append(egress, object{"to": []object{{"podSelector": app("server")}, nodes}})
+	}
+	out := map[string]object{}
+	for name, spec := range map[string]object{
+		"server": {"podSelector": app("server"), "policyTypes": []string{"Ingress"}, "ingress": ingress},
+		"client": {"podSelector": app("client"), "policyTypes": []string{"Egress"}, "egress": egress},
+	} {
+		out[name] = object{"apiVersion": "bulkhead.dev/v1alpha1", "kind": "Policy", "metadata": object{"name": name}, "spec": spec}
+	}
+	return out
+}

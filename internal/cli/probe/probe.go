@@ -1,0 +1,221 @@
+// Package probe verifies an installation in Kubernetes with real packets, for "kubectl bulkhead doctor --probe".
+//
+// [Run] starts a server and clients from Bulkhead's image in a temporary namespace. It tries each path between them
+// without enforcement, then allowed, then denied, and compares the results with the daemon's explanations. The pods run
+// [Serve] and [Dial].
+package probe
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+)
+
+// settleTimeout is how long a path is retried while a change of Services, policies or the mode spreads.
+const settleTimeout = 12 * time.Second
+
+// ExitBlocked is the exit code of the agent if a call fails.
+const ExitBlocked = 3
+
+// Cluster is the Kubernetes API.
+type Cluster interface {
+	Do(ctx context.Context, r kuberest.Request, out any) error
+	// Exec runs a command in a container and returns its output.
+	Exec(ctx context.Context, namespace, pod, container string, command ...string) ([]byte, error)
+	// Installation returns the daemons' image and some of their nodes, at least one.
+	Installation(ctx context.Context) (image string, nodes []string, err error)
+}
+
+// Daemon is the API of any daemon of the cluster.
+type Daemon interface {
+	Explain(context.Context, api.ExplainRequest) (api.Explanation, error)
+	ForgetEdges(context.Context, api.ForgetRequest) (api.ForgetResult, error)
+}
+
+// Options configure a probe.
+type Options struct {
+	Cluster  Cluster
+	Daemon   Daemon
+	Nodes    []string          // the first one gets the server; default: two that run a daemon
+	Progress func(step string) // is called before each step
+}
+
+// Run probes the cluster and removes what it created, even if ctx ends. A faulty installation is a result, not an
+// error. The report is nil if the probe could not finish.
+func Run(ctx context.Context, o Options) (report *Report, err error) {
+	d := &deployment{Options: o}
+	if err := d.locate(ctx); err != nil {
+		return nil, err
+	}
+	if err := d.createNamespace(ctx); err != nil {
+		return nil, err
+	}
+	defer func() {
+		o.Progress("removing namespace " + d.namespace)
+		err = errors.Join(err, d.remove(ctx))
+	}()
+	o.Progress("starting pods in namespace " + d.namespace)
+	report = &Report{Image: d.image, Paths: []Path{}, Findings: []Finding{}}
+	for _, n := range d.nodes {
+		report.Nodes = append(report.Nodes, n.name)
+	}
+	if err = d.start(ctx); err == nil {
+		err = d.tryPhases(ctx, report)
+	}
+	if stuck := (*startError)(nil); errors.As(err, &stuck) {
+		report.add(startFinding(stuck), "")
+	} else if err != nil {
+		return nil, err
+	}
+	report.Omitted = d.omitted
+	return report, nil
+}
+
+// trial is one path in one phase.
+type trial struct {
+	*path
+	row       int // in the report
+	phase     phase
+	failure   string // of the call; empty if it passed
+	explained api.Explanation
+	unknown   error // why there is no explanation
+}
+
+func (t *trial) passed() bool { return t.failure == "" }
+
+func (t *trial) explainedAsPassing() bool { return t.explained.Verdict != "deny" }
+
+// settled reports whether the packets and the explanation are as expected. The control does not depend on the daemon.
+func (t *trial) settled() bool {
+	if t.phase == control {
+		return t.passed()
+	}
+	return t.unknown == nil && t.passed() == t.passes(t.phase) && t.explainedAsPassing() == t.passed() && t.enforced()
+}
+
+// enforced reports whether the daemon has the pods of the explanation in enforce mode.
+func (t *trial) enforced() bool {
+	return t.explained.Ingress.Mode == "enforce" || t.explained.Egress.Mode == "enforce"
+}
+
+func (d *deployment) tryPhases(ctx context.Context, report *Report) error {
+	paths := d.paths()
+	for _, p := range paths {
+		report.Paths = append(report.Paths, Path{Name: p.name, Results: map[string]Result{}})
+	}
+	for _, in := range phases {
+		d.Progress("trying the paths: " + in.name)
+		if err := d.enter(ctx, in); err != nil {
+			return err
+		}
+		var trials []*trial
+		for i := range paths {
+			if paths[i].runs(in) && (in == control || report.Paths[i].Results[control.name].Passed) {
+				trials = append(trials, &trial{path: &paths[i], row: i, phase: in})
+			}
+		}
+		if err := d.try(ctx, trials); err != nil {
+			return err
+		}
+		for _, t := range trials {
+			report.record(t)
+		}
+	}
+	return nil
+}
+
+// try repeats the calls of running pods until they settle. Only then it starts new pods, which get one attempt.
+func (d *deployment) try(ctx context.Context, trials []*trial) (err error) {
+	running := slices.DeleteFunc(slices.Clone(trials), func(t *trial) bool { return t.client == "" })
+	// Each round repeats all calls: a success may be left over from the previous phase.
+	_ = poll(ctx, settleTimeout, func() bool { // the trials show a timeout
+		d.explain(ctx, running)
+		err = d.dial(ctx, running)
+		return err != nil || !slices.ContainsFunc(running, func(t *trial) bool { return !t.settled() })
+	})
+	for _, t := range trials {
+		if t.client == "" && err == nil {
+			d.explain(ctx, []*trial{t})
+			err = d.dialFromNewPod(ctx, t)
+		}
+	}
+	return cmp.Or(ctx.Err(), err)
+}
+
+func (d *deployment) explain(ctx context.Context, trials []*trial) {
+	known := map[api.ExplainRequest]*trial{}
+	for _, t := range trials {
+		r := api.ExplainRequest{Client: t.from, Server: t.to, Protocol: t.call.Protocol, Port: t.port}
+		if t.kind == dns {
+			r.Protocol = "UDP"
+		}
+		if same := known[r]; same != nil {
+			t.explained, t.unknown = same.explained, same.unknown
+			continue
+		}
+		t.explained, t.unknown = d.Daemon.Explain(ctx, r)
+		known[r] = t
+	}
+}
+
+func encodeCalls(trials []*trial) string {
+	var calls []call
+	for _, t := range trials {
+		calls = append(calls, t.call)
+	}
+	text, _ := json.Marshal(calls) // plain data
+	return string(text)
+}
+
+// dial makes the calls of all clients concurrently.
+func (d *deployment) dial(ctx context.Context, trials []*trial) error {
+	byClient := map[string][]*trial{}
+	for _, t := range trials {
+		byClient[t.client] = append(byClient[t.client], t)
+	}
+	errs := make(chan error, len(byClient))
+	var all sync.WaitGroup
+	for client, own := range byClient {
+		all.Go(func() {
+			out, err := d.Cluster.Exec(ctx, d.namespace, client, container, "bulkhead", AgentCommand, "dial", encodeCalls(own))
+			var failures []string
+			if json.Unmarshal(out, &failures) != nil || len(failures) != len(own) {
+				errs <- fmt.Errorf("run the calls in pod %s/%s: %w", d.namespace, client, cmp.Or(err, errors.New("unexpected output")))
+				return
+			}
+			for i, t := range own {
+				t.failure = failures[i]
+			}
+		})
+	}
+	all.Wait()
+	close(errs)
+	return <-errs
+}
+
+// dialFromNewPod starts a pod whose first action is the call.
+func (d *deployment) dialFromNewPod(ctx context.Context, t *trial) error {
+	d.newPods++
+	name, node := fmt.Sprint("new-", d.newPods), d.nodes[len(d.nodes)-1].name
+	if err := d.create(ctx, "pods", newPod(name, "client", node, d.image, "dial", encodeCalls([]*trial{t})), nil); err != nil {
+		return err
+	}
+	pod, err := d.await(ctx, name, func(p *corev1.Pod) bool {
+		end := ended(p)
+		return end != nil && (end.ExitCode == 0 || end.ExitCode == ExitBlocked)
+	})
+	if err == nil && ended(pod).ExitCode != 0 {
+		t.failure = "no answer to the first packet"
+	}
+	return err
+}

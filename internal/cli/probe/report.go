@@ -1,0 +1,99 @@
+package probe
+
+import (
+	"slices"
+	"strings"
+)
+
+// States of a result or a finding.
+const (
+	stateOK   = "ok"
+	stateWarn = "warn" // the path could not be verified
+	stateFail = "fail"
+)
+
+// Report is the outcome of a probe.
+type Report struct {
+	Image    string    `json:"image"`
+	Nodes    []string  `json:"nodes"` // the server is on the first
+	Paths    []Path    `json:"paths"`
+	Omitted  []string  `json:"omitted,omitempty"` // paths that the cluster refused, with the reason
+	Findings []Finding `json:"findings"`
+}
+
+// Path has the results of one path, by the name of the phase. A path that fails its control has no others.
+type Path struct {
+	Name    string            `json:"name"`
+	Results map[string]Result `json:"results"`
+}
+
+// Result is the outcome of a path in one phase.
+type Result struct {
+	State   string `json:"state"`
+	Passed  bool   `json:"passed"`
+	Error   string `json:"error,omitempty"`   // of the call
+	Explain string `json:"explain,omitempty"` // the daemon's verdict
+}
+
+// Finding is one cause, with the paths that it affects.
+type Finding struct {
+	State string   `json:"state"`
+	Text  string   `json:"text"`
+	Do    string   `json:"do"`
+	Paths []string `json:"paths,omitempty"`
+}
+
+// Failed reports whether the installation is faulty, or nothing could be verified.
+func (r *Report) Failed() bool {
+	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.State == stateFail })
+}
+
+// Table returns a header and a row for each path.
+func (r *Report) Table() (header []string, rows [][]string) {
+	header = []string{"PATH"}
+	for _, in := range phases {
+		header = append(header, strings.ToUpper(in.name))
+	}
+	for _, p := range r.Paths {
+		row := []string{p.Name}
+		for _, in := range phases {
+			row = append(row, p.Results[in.name].cell())
+		}
+		rows = append(rows, row)
+	}
+	return header, rows
+}
+
+func (r Result) cell() string {
+	text := "blocked"
+	if r.Passed {
+		text = "passed"
+	}
+	switch r.State {
+	case "":
+		return "-"
+	case stateOK:
+		return text
+	}
+	return strings.ToUpper(r.State) + ": " + text
+}
+
+func (r *Report) record(t *trial) {
+	result := Result{State: stateOK, Passed: t.passed(), Error: t.failure, Explain: t.explained.Verdict}
+	if f := diagnose(t); f != nil {
+		result.State = f.State
+		r.add(f, t.name)
+	}
+	r.Paths[t.row].Results[t.phase.name] = result
+}
+
+// add merges a finding with an equal one.
+func (r *Report) add(f *Finding, path string) {
+	i := slices.IndexFunc(r.Findings, func(g Finding) bool { return g.State == f.State && g.Text == f.Text })
+	if i < 0 {
+		i, r.Findings = len(r.Findings), append(r.Findings, *f)
+	}
+	if merged := &r.Findings[i]; path != "" && !slices.Contains(merged.Paths, path) {
+		merged.Paths = append(merged.Paths, path)
+	}
+}

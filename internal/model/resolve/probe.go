@@ -1,0 +1,19 @@
+package resolve
+
+import "github.com/bulkhead-firewall/bulkhead/identity"
+
+// ProbeLabel marks the temporary namespace of "bulkhead doctor --probe".
+const ProbeLabel = "bulkhead.dev/probe"
+
+// IsProbeCall reports whether a connection belongs to that probe: it goes to one of its pods, from another one or from
+// a node. The label therefore hides nothing that involves another namespace or an outside host.
+func IsProbeCall(client, server identity.Peer) bool {
+	to := server.Workload
+	if to == nil || to.NamespaceLabels[ProbeLabel] != "true" {
+		return false
+	}
+	if from := client.Workload; from != nil {
+		return from.Namespace == to.Namespace
+	}
+	return client.Kind == identity.Node
+}

@@ -1,0 +1,66 @@
+package live
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/selection"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+)
+
+// daemonSet has the fields of a DaemonSet that decide where its pods run.
+type daemonSet struct {
+	metav1.ObjectMeta `json:"metadata"`
+	Spec              struct {
+		Template corev1.PodTemplateSpec `json:"template"`
+	} `json:"spec"`
+}
+
+// excludesNode reports whether pods of this specification are known to be removed from the caller's node.
+func (r *Removal) excludesNode(ctx context.Context, pod *corev1.PodSpec) bool {
+	var node corev1.Node
+	return r.Node != "" && r.client.Do(ctx, kuberest.Request{Path: "/api/v1/nodes/" + r.Node, NoRetry: true}, &node) == nil && !keepsRunning(pod, &node)
+}
+
+// keepsRunning reports whether the DaemonSet controller leaves a pod on a node.
+func keepsRunning(pod *corev1.PodSpec, node *corev1.Node) bool {
+	if !labels.SelectorFromSet(pod.NodeSelector).Matches(labels.Set(node.Labels)) ||
+		slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return evicts(t, pod.Tolerations) }) {
+		return false
+	}
+	if a := pod.Affinity; a != nil && a.NodeAffinity != nil && a.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution != nil {
+		return slices.ContainsFunc(a.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms, func(t corev1.NodeSelectorTerm) bool {
+			return len(t.MatchExpressions)+len(t.MatchFields) > 0 &&
+				meetsAll(t.MatchExpressions, node.Labels) && meetsAll(t.MatchFields, labels.Set{"metadata.name": node.Name})
+		})
+	}
+	return true
+}
+
+// evicts reports whether a taint removes a pod for good. Kubernetes' own taints describe conditions that pass.
+func evicts(taint corev1.Taint, tolerations []corev1.Toleration) bool {
+	return taint.Effect == corev1.TaintEffectNoExecute && !strings.HasPrefix(taint.Key, "node.kubernetes.io/") &&
+		!slices.ContainsFunc(tolerations, func(t corev1.Toleration) bool {
+			return (t.Effect == "" || t.Effect == taint.Effect) && (t.Key == "" || t.Key == taint.Key) &&
+				(t.Operator != "" && t.Operator != corev1.TolerationOpEqual || t.Value == taint.Value)
+		})
+}
+
+var nodeOperators = map[corev1.NodeSelectorOperator]selection.Operator{
+	corev1.NodeSelectorOpIn: selection.In, corev1.NodeSelectorOpNotIn: selection.NotIn,
+	corev1.NodeSelectorOpExists: selection.Exists, corev1.NodeSelectorOpDoesNotExist: selection.DoesNotExist,
+	corev1.NodeSelectorOpGt: selection.GreaterThan, corev1.NodeSelectorOpLt: selection.LessThan,
+}
+
+// meetsAll counts an unknown requirement as met, so that it never removes a firewall.
+func meetsAll(requirements []corev1.NodeSelectorRequirement, set labels.Set) bool {
+	return !slices.ContainsFunc(requirements, func(r corev1.NodeSelectorRequirement) bool {
+		parsed, err := labels.NewRequirement(r.Key, nodeOperators[r.Operator], r.Values)
+		return err == nil && !parsed.Matches(set)
+	})
+}
