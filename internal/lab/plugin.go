@@ -14,6 +14,7 @@ import (
 // RunPlugin is bulkhead-lab as a plugin of a chain: it passes the result on as other networks tell it.
 //
 //	{ "type": "bulkhead-lab", "result": "host" }   only the host's end is listed, as Calico does
+//	{ "type": "bulkhead-lab", "result": "routed" } after ptp: the interfaces and routes of Calico
 func RunPlugin() {
 	nothing := func(*skel.CmdArgs) error { return nil }
 	skel.PluginMainFuncs(skel.CNIFuncs{Add: retell, Check: nothing, Del: nothing, GC: nothing, Status: nothing},
@@ -28,8 +29,8 @@ func retell(args *skel.CmdArgs) error {
 	if err := json.Unmarshal(args.StdinData, &conf); err != nil {
 		return err
 	}
-	if conf.Result != "host" {
-		return fmt.Errorf("result %q: want host", conf.Result)
+	if conf.Result != "host" && conf.Result != "routed" {
+		return fmt.Errorf("result %q: want host or routed", conf.Result)
 	}
 	if err := version.ParsePrevResult(&conf.NetConf); err != nil {
 		return err
@@ -37,6 +38,12 @@ func retell(args *skel.CmdArgs) error {
 	r, err := types100.NewResultFromResult(conf.PrevResult)
 	if err != nil {
 		return err
+	}
+	if conf.Result == "routed" {
+		if err := makeRouted(args, r); err != nil {
+			return err
+		}
+		return types.PrintResult(r, conf.CNIVersion)
 	}
 	// The bridge is no end of anything.
 	r.Interfaces = slices.DeleteFunc(r.Interfaces, func(i *types100.Interface) bool { return i.Sandbox != "" || i.Name == "cni0" })
