@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -134,6 +136,7 @@ func (d *doctor) localNode(ctx context.Context, c *api.Client, s api.Status) {
 	total := len(list)
 	s.Degraded = slices.DeleteFunc(list, func(w api.Workload) bool { return w.Error == "" && w.Guarded })
 	d.node(s.OfNode())
+	d.unguarded(s.Degraded)
 	if err != nil {
 		d.say(checkFail, "workloads", "", "%v", err)
 	} else if len(s.Degraded) == 0 {
@@ -156,7 +159,7 @@ func (d *doctor) node(s api.NodeStatus) {
 	for _, w := range warnings {
 		if w == s.Unchained {
 			d.say(checkFail, "cni", "see bulkhead-cni status, or the log of the container install", "%s", w)
-		} else {
+		} else if !apirow.IsInterfaceWarning(w) || strings.Contains(w, "virtual machine") { // the others are in Degraded
 			d.say(checkWarn, "protection", "", "%s", w)
 		}
 	}
@@ -197,11 +200,30 @@ func (d *doctor) kernel(s api.NodeStatus) (others []string) {
 
 func (d *doctor) workloads(degraded []api.Workload) {
 	for _, w := range degraded {
-		if name := w.Namespace + "/" + w.Name; w.Error != "" {
-			d.say(checkFail, "workloads", "its previous rules stay active, and the daemon retries automatically", "%s has rules that do not match policy: %s", name, w.Error)
+		if w.Error != "" {
+			d.say(checkFail, "workloads", "its previous rules stay active, and the daemon retries automatically", "%s/%s has rules that do not match policy: %s", w.Namespace, w.Name, w.Error)
+		}
+	}
+}
+
+// unguarded reports each cause of a missing guard once.
+func (d *doctor) unguarded(degraded []api.Workload) {
+	byCause := map[string][]string{}
+	for _, w := range degraded {
+		if cause := apirow.Cause(w.Unguarded); w.Error == "" {
+			byCause[cause] = append(byCause[cause], w.Namespace+"/"+w.Name)
+		}
+	}
+	for _, cause := range slices.Sorted(maps.Keys(byCause)) {
+		names := byCause[cause]
+		subject := names[0] + " has"
+		if len(names) > 1 {
+			subject = fmt.Sprintf("%d workloads, such as %s, have", len(names), slices.Min(names))
+		}
+		if cause == "" {
+			d.say(checkWarn, "workloads", "use a network whose interfaces are veth pairs, or drop CAP_NET_RAW and CAP_NET_ADMIN there", "%s an interface without a guard outside of it", subject)
 		} else {
-			d.say(checkWarn, "workloads", "use a network whose interfaces are veth pairs, or drop CAP_NET_RAW and CAP_NET_ADMIN there",
-				"%s", strings.TrimSpace(name+" has an interface without a guard outside of it "+w.Unguarded))
+			d.say(checkWarn, "workloads", "policy is still enforced inside; so that no process can bypass it, drop CAP_NET_RAW and CAP_NET_ADMIN there", "%s no guard: %s", subject, cause)
 		}
 	}
 }

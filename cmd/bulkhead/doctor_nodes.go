@@ -11,7 +11,9 @@ import (
 func (d *doctor) nodes(nodes []api.NodeStatus) {
 	type key struct{ state, check, text, do string }
 	index, first, total := map[key]int{}, len(d.findings), 0
+	var degraded []api.Workload
 	for _, s := range nodes {
+		degraded = append(degraded, s.Degraded...)
 		var one doctor
 		one.node(s)
 		total += s.Workloads
@@ -30,7 +32,7 @@ func (d *doctor) nodes(nodes []api.NodeStatus) {
 			f.Text = cli.NodeNames(f.Nodes) + ": " + f.Text
 		}
 	}
-	if !slices.ContainsFunc(nodes, func(s api.NodeStatus) bool { return len(s.Degraded) > 0 }) {
+	if d.unguarded(degraded); len(degraded) == 0 {
 		d.healthyWorkloads(total)
 	}
 }

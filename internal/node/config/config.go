@@ -38,6 +38,7 @@ type Config struct {
 	NodeSources        []NodeSource              // nodeSources: further source addresses that count as the node, for probes that it translates; istio-ambient stands for those of Istio
 	AllowDNS           bool                      // allowDNS: workloads may query their own resolvers, unless a rule denies it
 	OnDeny             OnDeny                    // onDeny: action for denied packets unless a policy sets one: Drop, Reject, or {egress: Reject, ingress: Drop}
+	ExemptInterfaces   []string                  // exemptInterfaces: names of secondary interfaces, such as net1 of Multus, that are neither filtered nor observed
 	MaxEntries         int                       // maxEntries: allowed and denied entries (peer, protocol, port) of one workload, up to about 220 bytes of kernel memory each; more raise an alert, and additions beyond twice as many are refused
 	DropUnreadAnswers  bool                      // dropUnreadAnswers: while the daemon is down, drop DNS responses to workloads whose policies allow DNS names; otherwise they pass unread
 	Namespace          string                    // namespace: namespace for workloads whose runtime has none, such as Podman
@@ -105,7 +106,7 @@ func (c *Config) fields() map[string]any {
 		"socket": &c.Socket, "node": &c.Node, "stateDir": &c.StateDir, "policyDir": &c.PolicyDir,
 		"inventoryDir": &c.InventoryDir, "defaultMode": &c.DefaultMode, "namespaceModes": &c.NamespaceModes,
 		"promoteConnections": &c.PromoteConnections, "promoteAge": &c.PromoteAge,
-		"allowNode": &c.AllowNode, "allowDNS": &c.AllowDNS, "dropUnreadAnswers": &c.DropUnreadAnswers, "onDeny": &c.OnDeny, "maxEntries": &c.MaxEntries, "namespace": &c.Namespace,
+		"exemptInterfaces": &c.ExemptInterfaces, "allowNode": &c.AllowNode, "allowDNS": &c.AllowDNS, "dropUnreadAnswers": &c.DropUnreadAnswers, "onDeny": &c.OnDeny, "maxEntries": &c.MaxEntries, "namespace": &c.Namespace,
 		"containerd": &c.Containerd, "podman": &c.Podman, "docker": &c.Docker, "crio": &c.CRIO,
 		"nodeSources": &c.NodeSources, "resolvers": &c.Resolvers, "networks": &c.Networks, "podBlocks": &c.PodBlocks,
 		"alertLog": &c.AlertLog, "alertLogSize": &c.AlertLogSize, "alerts": &c.Alerts, "metrics": &c.Metrics, "traces": &c.Traces, "sinks": &c.Sinks, "responses": &c.Responses, "labelOrder": &c.LabelOrder,

@@ -109,7 +109,7 @@ func (w *workload) layoutIsStale(g *nsHandle) bool {
 		return w.adopted || !r.StartSeen
 	}
 	active := w.Active().Spec
-	return len(active.Boundary) > 0 && len(r.Interfaces) > len(active.Interfaces)
+	return len(active.Boundary) > 0 && len(r.Interfaces) > len(active.Interfaces)+len(w.exemptInterfaces())
 }
 
 // setBoundary adds to a spec where the workload is filtered and which source addresses it may use.
@@ -128,6 +128,9 @@ func (w *workload) setBoundary(spec *firewall.Spec, g *nsHandle, state *desired.
 	exposed := slices.ContainsFunc(spec.Interfaces, func(i firewall.Interface) bool { return i.Machine && i.Host == "" })
 	if (layout.Internal || forwards) && !exposed && !g.hookFull {
 		spec.Boundary = layout.External
+	}
+	if state.Quarantines[w.id] == nil {
+		w.exempt(spec, g)
 	}
 }
 

@@ -82,6 +82,11 @@ func (w *workload) locate(g *nsHandle) {
 		}
 		return
 	}
+	if g.links == nil {
+		for _, i := range found {
+			g.initial = append(g.initial, i.Name)
+		}
+	}
 	g.links = make([]int, len(links))
 	for i, l := range links {
 		g.links[i] = l.Attrs().Index

@@ -151,7 +151,7 @@ func (w tamperOwner) Attachment() tamper.Attachment {
 	return tamper.Attachment{
 		Interfaces: w.record.Interfaces, Announced: announcedInterfaces(w.record), Places: w.places, Found: maps.Clone(w.found),
 		Attached: w.attached, Rewired: w.rewired, Leaving: w.leaving.Load() > 0,
-		Links: w.handle.links, Inspected: !w.handle.inspected.IsZero(), Outdated: w.handle.relocate,
+		Initial: w.handle.initial, Links: w.handle.links, Inspected: !w.handle.inspected.IsZero(), Outdated: w.handle.relocate,
 	}
 }
 

@@ -40,6 +40,7 @@ type nsHandle struct {
 
 	inspected time.Time // when the interfaces were last read
 	links     []int     // their indexes at that time
+	initial   []string  // interfaces without an ADD that existed at the first inspection
 	relocate  bool      // they must be read again, because the record could not be updated
 
 	entriesLevel int  // how many times maxEntries was exceeded at the last report

@@ -50,7 +50,7 @@ func (q *Service) Status(ctx context.Context) (api.Status, error) {
 	if len(coverage.Missing) == 0 && (scope.Node == api.AllNodes || q.hub.Alone()) {
 		ofCluster = append(ofCluster, blockedWebhook(nodes)...)
 	}
-	out.Warnings = slices.Concat(out.Warnings, ofCluster)
+	out.Warnings = slices.Concat(apirow.GroupWarnings(out.Warnings), ofCluster)
 	if i := slices.IndexFunc(out.Nodes, func(n api.NodeStatus) bool { return n.Node == q.cfg.Node }); i >= 0 { // doctor reads these
 		out.Nodes[i].Warnings = slices.Concat(out.Nodes[i].Warnings, ofCluster)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/netsetup"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
 // alertEvent raises an alert for a foreign change, unless it is part of the usual setup of the service.
@@ -45,15 +46,26 @@ func Warnings(ns *firewall.Namespace) []string {
 	return slices.DeleteFunc(ns.Warnings(), func(text string) bool { return slices.Contains(kernel, text) })
 }
 
-// alertUnguarded raises one alert for each interface that cannot have a guard.
+// alertUnguarded raises one alert for each interface that cannot have a guard, unless the runtime made it.
 func (d *Detector) alertUnguarded(warnings []string) {
 	for _, text := range warnings {
-		if !slices.Contains(d.warned, text) {
+		if !slices.Contains(d.warned, text) && !d.isOfRuntimeInterface(text) {
 			d.scope.AlertTampering(alert.Tampering{Time: d.scope.Now(), What: text, Harmless: true, Severity: alert.Medium,
 				Advice: "use a network whose interfaces are veth pairs (bridge, ptp), or drop CAP_NET_RAW and CAP_NET_ADMIN in this workload"})
 		}
 	}
 	d.warned = warnings
+}
+
+// isOfRuntimeInterface reports whether a warning is only about the missing guard of an interface that the runtime made.
+func (d *Detector) isOfRuntimeInterface(warning string) bool {
+	rest, ok := strings.CutPrefix(warning, "interface ")
+	name, problem, _ := strings.Cut(rest, " ")
+	if !ok || strings.HasPrefix(problem, "belongs to a virtual machine") {
+		return false
+	}
+	at := d.owner.Attachment()
+	return slices.Contains(at.Initial, name) || slices.ContainsFunc(at.Announced, func(i store.Interface) bool { return i.Name == name })
 }
 
 func possiblySince(t time.Time) string { return "possibly since " + t.UTC().Format(time.RFC3339) }

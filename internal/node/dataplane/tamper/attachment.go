@@ -22,6 +22,7 @@ type Attachment struct {
 	Announced  []store.Interface    // those of Interfaces that an ADD announced
 	Places     map[string]Place     // by interface name
 	Found      map[string]time.Time // when each of the other interfaces was discovered
+	Initial    []string             // those of the others that were there from the start, as with Multus
 	Links      []int                // the indexes in the namespace
 
 	Attached  time.Time // the last ADD; zero if that was before this daemon started
