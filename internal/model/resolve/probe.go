@@ -6,7 +6,7 @@ import "github.com/bulkhead-firewall/bulkhead/identity"
 const ProbeLabel = "bulkhead.dev/probe"
 
 // IsProbeCall reports whether a connection belongs to that probe: it goes to one of its pods, from another one or from
-// a node. The label therefore hides nothing that involves another namespace or an outside host.
+// a node or named network. The label therefore hides nothing that involves another namespace or an unknown host.
 func IsProbeCall(client, server identity.Peer) bool {
 	to := server.Workload
 	if to == nil || to.NamespaceLabels[ProbeLabel] != "true" {
@@ -15,5 +15,5 @@ func IsProbeCall(client, server identity.Peer) bool {
 	if from := client.Workload; from != nil {
 		return from.Namespace == to.Namespace
 	}
-	return client.Kind == identity.Node
+	return client.Kind == identity.Node || client.Kind == identity.Network // another node
 }

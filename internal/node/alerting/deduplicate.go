@@ -3,8 +3,10 @@ package alerting
 import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/policy"
+	"slices"
 )
 
 // alertsKept limits the alerts that the API lists.
@@ -31,7 +33,7 @@ func (am *Manager) connectPipeline() {
 
 // Report queues a connection for classification, naming the policy change that began to deny it, if any.
 func (am *Manager) Report(c alert.Case, conn policy.Connection) {
-	if resolve.IsProbeCall(c.Client, c.Server) {
+	if isProbeCall(&c) {
 		return
 	}
 	if c.Record.Event == flow.Denied || c.Record.Event == flow.NewConnection {
@@ -43,4 +45,14 @@ func (am *Manager) Report(c alert.Case, conn policy.Connection) {
 // ProtocolDetected adds the application protocol to the alerts about an edge.
 func (am *Manager) ProtocolDetected(k flow.Key, protocol string) {
 	am.alerts.List.Speaks(k.Client.String(), k.Server.String(), k.Protocol, k.Port, protocol)
+}
+
+// isProbeCall reports whether a connection belongs to doctor --probe, which causes denials on purpose.
+func isProbeCall(c *alert.Case) bool {
+	if len(c.Backends) > 0 {
+		return !slices.ContainsFunc(c.Backends, func(b identity.Backend) bool {
+			return !resolve.IsProbeCall(c.Client, identity.Peer{Workload: b.Workload})
+		})
+	}
+	return resolve.IsProbeCall(c.Client, c.Server)
 }

@@ -1,0 +1,32 @@
+package alerting
+
+import (
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+)
+
+func TestOnlyCallsWithinAProbeAreSilent(t *testing.T) {
+	probe := identity.Peer{Kind: identity.Pod, Workload: &identity.Workload{Namespace: "probe", NamespaceLabels: identity.Labels{resolve.ProbeLabel: "true"}}}
+	other := identity.Peer{Kind: identity.Pod, Workload: &identity.Workload{Namespace: "shop"}}
+	world, node, service := identity.Peer{}, identity.Peer{Kind: identity.Network}, identity.Peer{Kind: identity.VIP}
+	for name, tt := range map[string]struct {
+		c      alert.Case
+		silent bool
+	}{
+		"between its pods":       {alert.Case{Client: probe, Server: probe}, true},
+		"from another node":      {alert.Case{Client: node, Server: probe}, true},
+		"to its Service":         {alert.Case{Client: probe, Server: service, Backends: []identity.Backend{{Workload: probe.Workload}}}, true},
+		"to another Service":     {alert.Case{Client: probe, Server: service, Backends: []identity.Backend{{Workload: probe.Workload}, {Workload: other.Workload}}}, false},
+		"to another namespace":   {alert.Case{Client: probe, Server: other}, false},
+		"from another namespace": {alert.Case{Client: other, Server: probe}, false},
+		"to a node":              {alert.Case{Client: probe, Server: node}, false},
+		"from outside":           {alert.Case{Client: world, Server: probe}, false},
+	} {
+		if got := isProbeCall(&tt.c); got != tt.silent {
+			t.Errorf("%s: silent = %v", name, got)
+		}
+	}
+}
