@@ -2506,6 +2506,17 @@ rules:
   resources: [events]
   verbs: [create, patch, update]
 ---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: bulkhead-holder
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+rules:
+# A node is also cleaned up when the DaemonSet no longer selects it.
+- {apiGroups: [""], resources: [nodes], verbs: [get]}
+---
 # The built-in roles get the same access to Policy as to NetworkPolicy. admin includes edit, which includes view.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -2550,6 +2561,17 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: bulkhead}
 subjects:
 - {kind: ServiceAccount, name: bulkhead, namespace: bulkhead-system}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: bulkhead-holder
+  labels:
+    app.kubernetes.io/name: bulkhead
+    app.kubernetes.io/version: "dev"
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: bulkhead-holder}
+subjects:
+- {kind: ServiceAccount, name: bulkhead-holder, namespace: bulkhead-system}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -2892,11 +2914,13 @@ spec:
             memory: 16Mi
         volumeMounts:
         - {name: holder, mountPath: /run/bulkhead-holder}
-      # Takes everything off the node when both are deleted: the DaemonSet bulkhead, and this pod.
+      # Takes everything off the node when this pod ends and the DaemonSet bulkhead is deleted or excludes the node.
       - name: cleanup
         image: ghcr.io/bulkhead-firewall/bulkhead:dev
         imagePullPolicy: IfNotPresent
         command: [bulkheadd, cleanup, --config, /etc/bulkhead/bulkheadd.yaml, --gossip-secret, bulkhead-gossip]
+        env:
+        - {name: BULKHEAD_NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
         securityContext:
           runAsUser: 0
           capabilities:
@@ -3040,3 +3064,15 @@ webhooks:
       f in o[0].metadata && o[0].metadata[f].exists(k,
       (f == 'labels' ? k == 'bulkhead.dev/mode' : k.startsWith('mode.bulkhead.dev/')) &&
       !(o[1] != null && f in o[1].metadata && k in o[1].metadata[f] && o[1].metadata[f][k] == o[0].metadata[f][k]))))
+# The elected daemon calls this one with a dry run, to find out whether the API server can reach the port.
+- name: reachability.preview.bulkhead.dev
+  admissionReviewVersions: [v1]
+  failurePolicy: Ignore
+  sideEffects: None
+  timeoutSeconds: 2
+  clientConfig:
+    service: {name: bulkhead-webhook, namespace: bulkhead-system, port: 443}
+  rules:
+  - {apiGroups: [coordination.k8s.io], apiVersions: [v1], resources: [leases], operations: [CREATE]}
+  objectSelector:
+    matchLabels: {bulkhead.dev/reachability: "true"}
