@@ -98,11 +98,21 @@ func TestEvaluator(t *testing.T) {
 	}
 }
 
-// TestKernel: every verdict of the corpus is the kernel's, with real packets.
+// TestKernel: every verdict of the corpus is the kernel's, with real packets, on the lab's own chain and on those
+// like Flannel's and Calico's.
 func TestKernel(t *testing.T) {
 	roottest.Need(t)
+	for name, chain := range map[string]string{"default": "", "flannel": "flannel", "calico": "calico-routed"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testKernel(t, chain)
+		})
+	}
+}
+
+func testKernel(t *testing.T, chain string) {
 	for _, fixture := range corpus(t) {
-		k, err := newKernel(t.Context(), lab.Options{Manifests: fixture.inventory})
+		k, err := newKernel(t.Context(), lab.Options{Manifests: fixture.inventory, Chain: chain})
 		if err != nil {
 			t.Fatal(err)
 		}
