@@ -139,7 +139,7 @@ func (d *doctor) localNode(ctx context.Context, c *api.Client, s api.Status) {
 	d.unguarded(s.Degraded)
 	if err != nil {
 		d.say(checkFail, "workloads", "", "%v", err)
-	} else if len(s.Degraded) == 0 {
+	} else if len(s.Degraded) == 0 && !lacksRules(s.OfNode()) {
 		d.healthyWorkloads(total)
 	}
 }
@@ -226,6 +226,11 @@ func (d *doctor) unguarded(degraded []api.Workload) {
 			d.say(checkWarn, "workloads", "policy is still enforced inside; so that no process can bypass it, drop CAP_NET_RAW and CAP_NET_ADMIN there", "%s no guard: %s", subject, cause)
 		}
 	}
+}
+
+// lacksRules reports whether a container of a node could have rules and has none.
+func lacksRules(s api.NodeStatus) bool {
+	return slices.ContainsFunc(s.Unprotected, func(u api.Unprotected) bool { return !u.HostNetwork })
 }
 
 func (d *doctor) healthyWorkloads(n int) {

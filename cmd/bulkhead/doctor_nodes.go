@@ -32,7 +32,7 @@ func (d *doctor) nodes(nodes []api.NodeStatus) {
 			f.Text = cli.NodeNames(f.Nodes) + ": " + f.Text
 		}
 	}
-	if d.unguarded(degraded); len(degraded) == 0 {
+	if d.unguarded(degraded); len(degraded) == 0 && !slices.ContainsFunc(nodes, lacksRules) {
 		d.healthyWorkloads(total)
 	}
 }
