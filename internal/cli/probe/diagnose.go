@@ -3,6 +3,8 @@ package probe
 import (
 	"cmp"
 	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
 const reportIt = "if that shows nothing, report it with the output of -o json"
@@ -21,12 +23,21 @@ func diagnose(t *trial) *Finding {
 		return fail("the daemon cannot explain the connections of the probe's pods", "kubectl bulkhead doctor; the first error was: "+t.unknown.Error())
 	case !t.enforced():
 		return fail("the namespace's label does not set enforce mode", "kubectl bulkhead status shows an emergency switch, stored modes and an unreachable API server")
+	case t.hasEnd(api.ProtectionNone):
+		return fail("pods of the probe run without rules", "kubectl bulkhead doctor shows nodes without a daemon or without the plugin")
+	case t.hasEnd(api.ProtectionUnconfirmed):
+		return fail("a node has not confirmed the rules of the probe's pods", "kubectl bulkhead status shows nodes that are down, cut off or behind")
 	case t.explainedAsPassing() != t.passes(t.phase):
 		return otherVerdict(t)
 	case t.passed():
 		return leak(t)
 	}
 	return drop(t)
+}
+
+// hasEnd reports whether the client or the server has a protection status.
+func (t *trial) hasEnd(status string) bool {
+	return t.explained.Egress.Protection.Status == status || t.explained.Ingress.Protection.Status == status
 }
 
 // blockedControl explains a path that does not work without enforcement.

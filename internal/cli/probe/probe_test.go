@@ -21,7 +21,7 @@ import (
 
 // installation simulates a cluster of two nodes. Its exported fields break it.
 type installation struct {
-	NoSandbox, Emergency, NoPolicies, Restricted, GlobalDeny bool
+	NoSandbox, NoRules, Emergency, NoPolicies, Restricted, GlobalDeny bool
 	// Packet, if set, returns whether a call passes, given the verdict of correct rules.
 	Packet func(i *installation, pod string, c call, verdict bool) bool
 
@@ -94,7 +94,7 @@ func (i *installation) start(pod *corev1.Pod) error {
 }
 
 func (i *installation) allows(builtIn bool) bool {
-	return builtIn || !i.enforcing || !i.GlobalDeny && !i.denies["server"] && !i.denies["client"]
+	return builtIn || i.NoRules || !i.enforcing || !i.GlobalDeny && !i.denies["server"] && !i.denies["client"]
 }
 
 func (i *installation) Exec(_ context.Context, _, pod, _ string, command ...string) ([]byte, error) {
@@ -122,6 +122,9 @@ func (i *installation) Explain(_ context.Context, r api.ExplainRequest) (api.Exp
 	}
 	if !i.allows(r.Server == "dns" || r.Client == "node" || r.Client == r.Server) {
 		x.Verdict = "deny"
+	}
+	if i.NoRules {
+		x.Ingress.Protection.Status = api.ProtectionNone
 	}
 	if i.GlobalDeny {
 		x.Ingress.Rule = "lockdown ingress[0]"
@@ -161,6 +164,7 @@ func TestNamesEachFault(t *testing.T) {
 		{"healthy", installation{}, ""},
 		{"no host ports", installation{Restricted: true}, ""},
 		{"plugin in the wrong directory", installation{NoSandbox: true}, `fail: pod server does not start on n1: failed to find plugin "bulkhead-cni"`},
+		{"node without a daemon", installation{NoRules: true}, "fail: pods of the probe run without rules"},
 		{"emergency switch", installation{Emergency: true}, "fail: the namespace's label does not set enforce mode"},
 		{"policies are not watched", installation{NoPolicies: true}, "fail: the daemons do not receive changes of policies"},
 		{"cluster-wide Deny", installation{GlobalDeny: true}, "warn: not verified: a cluster-wide policy decides"},
