@@ -103,7 +103,6 @@ type Status struct {
 
 	Time                time.Time      `json:"time,omitzero"`                 // by the clock of the node
 	Protection          map[string]int `json:"protection,omitempty"`          // running workloads by Protection.Status
-	WebhookMissed       string         `json:"webhookMissed,omitempty"`       // the address of the admission webhook, if it was never called although a policy was edited
 	Emergency           *Emergency     `json:"emergency,omitempty"`           // nil: the emergency switch is off
 	Degraded            []Workload     `json:"degraded,omitempty"`            // workloads with an error or without a guard; limited for each node
 	ClockUnsynchronized bool           `json:"clockUnsynchronized,omitempty"` // of a cluster member

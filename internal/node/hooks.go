@@ -11,7 +11,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/netsetup"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/query"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -60,7 +59,6 @@ func (n *Node) connect() {
 	n.Desired.Subscribe(n.Shadows.PoliciesChanged)
 	n.Desired.Subscribe(func(*desired.Plan) { n.Observer.LockBaselines() })
 
-	n.Query.Connect(query.Hooks{WebhookMissed: n.Webhook.Missed})
 	n.Protection.Connect(n.Dataplane.ActiveRules)
 	if n.Cluster != nil {
 		n.Hub.Connect(n.Cluster)

@@ -101,15 +101,3 @@ func (h *history) trim() {
 		h.changes, h.sizes = slices.Delete(h.changes, 0, 1), slices.Delete(h.sizes, 0, 1)
 	}
 }
-
-// LastPolicyEdit returns when this daemon last saw a policy being created or updated, or zero.
-func (k *API) LastPolicyEdit() time.Time {
-	k.history.mu.Lock()
-	defer k.history.mu.Unlock()
-	for _, c := range slices.Backward(k.history.changes) {
-		if slices.ContainsFunc(c.Policies, func(e api.PolicyEdit) bool { return !e.Removed }) {
-			return c.Time
-		}
-	}
-	return time.Time{}
-}

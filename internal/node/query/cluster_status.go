@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"sync"
 	"time"
@@ -47,9 +46,6 @@ func (q *Service) Status(ctx context.Context) (api.Status, error) {
 	surveyed.Wait()
 	out.Protection = protection.Count(table, scope.Node)
 	ofCluster := slices.Concat(wrongClocks(offsets), enforcedNowhere(q.desired.Snapshot()))
-	if len(coverage.Missing) == 0 && (scope.Node == api.AllNodes || q.hub.Alone()) {
-		ofCluster = append(ofCluster, blockedWebhook(nodes)...)
-	}
 	out.Warnings = slices.Concat(apirow.GroupWarnings(out.Warnings), ofCluster)
 	if i := slices.IndexFunc(out.Nodes, func(n api.NodeStatus) bool { return n.Node == q.cfg.Node }); i >= 0 { // doctor reads these
 		out.Nodes[i].Warnings = slices.Concat(out.Nodes[i].Warnings, ofCluster)
@@ -58,16 +54,6 @@ func (q *Service) Status(ctx context.Context) (api.Status, error) {
 		out.Role = c.Role.String()
 	}
 	return out, nil
-}
-
-// blockedWebhook returns a warning if the API server has reached the webhook on none of the nodes.
-func blockedWebhook(nodes []api.Status) []string {
-	if slices.ContainsFunc(nodes, func(s api.Status) bool { return s.WebhookMissed == "" }) {
-		return nil
-	}
-	_, port, _ := net.SplitHostPort(nodes[0].WebhookMissed)
-	return []string{fmt.Sprintf("policies were edited, but the API server has never called the webhook, so kubectl waits and shows no previews; "+
-		"allow TCP port %s from the API server to the nodes", port)}
 }
 
 // maxClockOffset is how far clocks may differ without a warning. It exceeds the time that a response can take.

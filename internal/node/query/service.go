@@ -46,17 +46,7 @@ type Service struct {
 	hub        *fanout.Hub
 	protection *protection.Survey
 	calls      calls
-	hooks      Hooks
 }
-
-// Hooks are the calls into components that import this package.
-type Hooks struct {
-	// WebhookMissed returns the value of api.Status.WebhookMissed.
-	WebhookMissed func() string
-}
-
-// Connect sets the hooks.
-func (q *Service) Connect(hooks Hooks) { q.hooks = hooks }
 
 // Options are the dependencies of the [Service].
 type Options struct {

@@ -57,7 +57,6 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 	s.Warnings = append(s.Warnings, store.AuditFailure(q.store)...)
 	lost := slices.Sorted(maps.Values(m.LostModes(view)))
 	s.Warnings = append(s.Warnings, lost[:min(len(lost), desired.MaxReported)]...)
-	s.WebhookMissed = q.hooks.WebhookMissed()
 	s.Unprotected = q.attach.LastUnprotected()
 	s.CNIConfDir, s.Unchained = q.attach.Chain()
 	s.CNIBinDirs = q.attach.PluginDirs(ctx)

@@ -47,7 +47,6 @@ type Webhook struct {
 	query      *query.Service
 
 	credentials atomic.Pointer[credentials] // nil until the Secret has valid ones
-	called      atomic.Bool                 // the API server has sent a request
 	surveys     surveys
 	previews    chan preview
 }
@@ -93,18 +92,6 @@ func (w *Webhook) Run(ctx context.Context) error {
 	return nil
 }
 
-// registrationTime is how long after a start the API server may not know the webhook yet.
-const registrationTime = time.Minute
-
-// Missed returns the address of the webhook if a policy was edited and this node has never received a request. The API
-// server calls any one node, so that indicates a problem only if it is true of all.
-func (w *Webhook) Missed() string {
-	if w.credentials.Load() == nil || w.called.Load() || w.kubernetes.LastPolicyEdit().Sub(w.health.StartTime()) < registrationTime {
-		return ""
-	}
-	return string(w.cfg.Kubernetes.Webhook)
-}
-
 // objectName returns the namespace and the name of the webhook's Service and Secret. The
 // ValidatingWebhookConfiguration has the same name.
 func (w *Webhook) objectName() (namespace, name string) {
@@ -135,7 +122,6 @@ func (w *Webhook) serve(rw http.ResponseWriter, r *http.Request) {
 		http.NotFound(rw, r)
 		return
 	}
-	w.called.Store(true)
 	var review admissionv1.AdmissionReview
 	if err := json.NewDecoder(http.MaxBytesReader(rw, r.Body, maxRequest)).Decode(&review); err != nil || review.Request == nil {
 		http.Error(rw, "want an AdmissionReview with a request", http.StatusBadRequest)
