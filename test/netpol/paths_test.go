@@ -81,14 +81,21 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// narrowRoutes lowers the MTU of each node's routes to its pods, so that senders depend on its ICMP errors.
+// narrowRoutes lowers the MTU on each node's way from the LAN to its pods, so that senders depend on its ICMP errors.
+// Traffic within a bridge keeps its MTU, because the kernel drops larger fragments there without an error.
 func (k *kernel) narrowRoutes(t *testing.T) {
+	ip := func(node, args string) {
+		if out, err := k.lab.Exec(t.Context(), node, lab.Admin, strings.Fields("ip "+args)...); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	for _, n := range k.lab.Nodes {
+		ip(n.Name, "-4 rule add iif eth0 lookup 100")
+		ip(n.Name, "-6 rule add iif eth0 lookup 100")
+	}
 	for _, p := range k.lab.Pods {
 		for _, a := range p.Addrs {
-			bridge := k.lab.Node(p.Node).Nets[p.Net].Bridge
-			if out, err := k.lab.Exec(t.Context(), p.Node, lab.Admin, "ip", "route", "replace", a.String(), "dev", bridge, "mtu", "lock", "1280"); err != nil {
-				t.Fatalf("%v: %s", err, out)
-			}
+			ip(p.Node, fmt.Sprintf("route add %s dev %s mtu lock 1280 table 100", a, k.lab.Node(p.Node).Nets[p.Net].Bridge))
 		}
 	}
 }
