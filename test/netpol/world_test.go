@@ -169,7 +169,7 @@ func (d dice) pod(i, nodes int) *corev1.Pod {
 	p.Spec.Containers = d.containers()
 	if !p.Spec.HostNetwork && d.chance(30) {
 		p.Spec.Containers = append(p.Spec.Containers, corev1.Container{Name: hostPortContainer, Ports: []corev1.ContainerPort{
-			{HostPort: int32(9000 + i), ContainerPort: int32(pick(d, numbers...)), Protocol: pick(d, corev1.ProtocolTCP, corev1.ProtocolUDP)},
+			{Name: hostPortContainer, HostPort: int32(9000 + i), ContainerPort: int32(pick(d, numbers...)), Protocol: pick(d, corev1.ProtocolTCP, corev1.ProtocolUDP)},
 		}})
 	}
 	for i := range 3 {
