@@ -3,6 +3,7 @@ package netpol
 import (
 	"context"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -15,6 +16,8 @@ const (
 	probesPerSet = 160
 	setsPerWorld = 25 // a new lab costs as much as ten sets
 	usualBudget  = 25 * time.Second
+	// followLimit is how long rules may take to follow new labels. It is below the interval of the daemon's sweep.
+	followLimit = 10 * time.Second
 )
 
 // budget is how long random runs go on: BULKHEAD_BUDGET, a span such as 10m.
@@ -89,14 +92,14 @@ func (r *trial) rounds(end time.Time) {
 		if err := r.kernel.set(r.t.Context(), string(text)); err != nil {
 			r.t.Fatalf("%v\n%s", err, text)
 		}
-		r.round(list, string(text))
+		r.round(list, string(text), 0)
 		if !r.t.Failed() && r.d.chance(40) {
 			// The same policies, other labels: what nobody applied must follow too.
 			r.d.relabel(r.world)
 			r.evaluate()
 			r.tally.relabelled++
 			r.describe()
-			r.round(list, string(text))
+			r.round(list, string(text), followLimit)
 		}
 		r.before = string(text)
 	}
@@ -123,14 +126,19 @@ func (r *trial) evaluate() {
 	}
 }
 
-// round compares both sides under the policies that are active.
-func (r *trial) round(list []policy.Policy, text string) {
+// round compares both sides under the policies that are active. They must agree within a time limit.
+func (r *trial) round(list []policy.Policy, text string, limit time.Duration) {
 	ctx := r.t.Context()
 	probes, want, err := r.certain(text, r.d.probes(r.world, probesPerSet))
 	if err != nil {
 		r.t.Fatalf("%v\n%s", err, text)
 	}
+	start := time.Now()
 	got, err := r.kernel.settled(ctx, probes, want)
+	for err == nil && !slices.EqualFunc(got, want, verdict.agree) && time.Since(start) < limit {
+		r.t.Logf("the rules have not followed after %s", time.Since(start))
+		got, err = r.kernel.settled(ctx, probes, want)
+	}
 	if err != nil {
 		r.t.Fatal(err)
 	}
