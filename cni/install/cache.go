@@ -9,18 +9,18 @@ import (
 	"strings"
 )
 
-// resultsDir is where libcni keeps what it told the plugins of each container that has a network. An entry goes when
-// the container's DEL has worked.
+// resultsDir is libcni's cache of the configuration that each container's plugins received. A successful DEL removes
+// the container's entry.
 const resultsDir = "/var/lib/cni/results"
 
-// Attachment is one container's place in a network, as libcni remembers it.
+// Attachment is a container's attachment to a network, as cached by libcni.
 type Attachment struct {
 	ContainerID string
 	IfName      string
 	Name        string // namespace/name of a pod, else the id
 }
 
-// attachments lists those whose chain had us when they were made.
+// attachments lists the attachments that were created by a chain with this plugin.
 func (h host) attachments() (out []Attachment) {
 	for _, file := range h.glob(filepath.Join(resultsDir, "*")) {
 		text, err := h.read(file)
@@ -31,10 +31,10 @@ func (h host) attachments() (out []Attachment) {
 			Args        [][2]string `json:"cniArgs"`
 		}
 		if err != nil || json.Unmarshal(text, &e) != nil || !bytes.Contains(e.Config, []byte(`"`+pluginName+`"`)) {
-			continue // of an old libcni, or gone meanwhile
+			continue // written by an old libcni, or already removed
 		}
 		if bytes.Contains(e.Config, []byte(`"nerdctlID"`)) {
-			continue // nerdctl's DEL goes by the list of today
+			continue // nerdctl uses the current list for DEL
 		}
 		args := map[string]string{}
 		for _, a := range e.Args {

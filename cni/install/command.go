@@ -28,15 +28,15 @@ A container runtime calls the same program with its request in CNI_* variables.
 Flags:
 `
 
-// What the process ends with.
+// Exit codes.
 const (
 	exitOK    = 0
 	exitError = 1
 	exitUsage = 2
-	exitNot   = 3 // status: something is not in order
+	exitNot   = 3 // status found a problem
 )
 
-// Main is the program when a person or a DaemonSet calls it. It returns the exit code.
+// Main runs the installer's commands and returns the exit code.
 func Main(args []string, stdout, stderr io.Writer) int {
 	o := Options{Out: stdout}
 	watch := false
@@ -102,7 +102,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	return exitOK
 }
 
-// check refuses what cannot be meant.
+// check validates the flags and arguments.
 func (o Options) check(rest []string, watch bool) error {
 	for name, path := range map[string]string{"root": o.Root, "conf-dir": o.ConfDir, "bin-dir": o.BinDir, "state-dir": o.StateDir, "socket": o.Socket} {
 		if path != "" && !filepath.IsAbs(path) {

@@ -9,16 +9,16 @@ import (
 	"strings"
 )
 
-// pluginName is our type in a list.
+// pluginName is this plugin's type in a list.
 const pluginName = "bulkhead-cni"
 
-// conflist is the text of a list of plugins, with where its elements are. The text is only ever cut and added to:
-// fields that nobody here knows, their order and the formatting stay.
+// conflist is the text of a plugin list, with the positions of its elements. Edits only cut and insert text, which
+// preserves unknown fields, their order and the formatting.
 type conflist struct {
 	text    []byte
 	name    string // of the network
 	version string
-	several bool // versions are offered
+	several bool // the list has cniVersions
 	plugins []element
 }
 
@@ -28,7 +28,7 @@ type element struct {
 	kind       string // its type
 }
 
-// parseConflist reads a list as the runtimes do. Errors say the line and column.
+// parseConflist parses a list as the runtimes do. Errors include the line and column.
 func parseConflist(text []byte) (*conflist, error) {
 	c := &conflist{text: text}
 	at := func(offset int, err error) error {
@@ -101,7 +101,7 @@ func (c *conflist) readPlugins(d *json.Decoder) error {
 	return err
 }
 
-// ours is the index of our element; -1: there is none.
+// ours returns the index of this plugin's element, or -1.
 func (c *conflist) ours() int {
 	for i, p := range c.plugins {
 		if p.kind == pluginName {
@@ -111,7 +111,7 @@ func (c *conflist) ours() int {
 	return -1
 }
 
-// kinds names the plugins in order.
+// kinds returns the types of the plugins, in order.
 func (c *conflist) kinds() string {
 	var out []string
 	for _, p := range c.plugins {
@@ -120,14 +120,14 @@ func (c *conflist) kinds() string {
 	return strings.Join(out, ", ")
 }
 
-// with is the list's text with one more element at its end, written like the one before it.
+// with returns the list's text with an element appended, formatted like the previous one.
 func (c *conflist) with(e section) []byte {
 	last := c.plugins[len(c.plugins)-1]
 	gap := c.text[len(bytes.TrimRight(c.text[:last.start], " \t\r\n")):last.start]
 	return splice(c.text, last.end, last.end, slices.Concat([]byte(","), gap, e.like(c.text[last.start:last.end])))
 }
 
-// without is the list's text less all elements of ours.
+// without returns the list's text without this plugin's elements.
 func (c *conflist) without() []byte {
 	out := c.text
 	for i := len(c.plugins) - 1; i >= 0; i-- {
@@ -142,13 +142,12 @@ func (c *conflist) without() []byte {
 	return out
 }
 
-// splice puts text in the place of from:to.
+// splice replaces text[from:to].
 func splice(text []byte, from, to int, by []byte) []byte {
 	return slices.Concat(text[:from], by, text[to:])
 }
 
-// listOf makes a list of the configuration of a single plugin, as the runtimes do with a file that ends in .conf:
-// the plugin stands in it as it is.
+// listOf wraps the configuration of a single plugin in a list, as the runtimes do with a .conf file.
 func listOf(text []byte) (*conflist, error) {
 	var single struct {
 		Name, CNIVersion, Type string
@@ -168,7 +167,7 @@ func listOf(text []byte) (*conflist, error) {
 	return parseConflist(out.Bytes())
 }
 
-// section is our element of a list.
+// section is this plugin's element of a list.
 type section struct {
 	Type          string          `json:"type"`
 	Socket        string          `json:"socket,omitempty"`
@@ -176,7 +175,7 @@ type section struct {
 	Capabilities  map[string]bool `json:"capabilities"`
 }
 
-// like writes the section as another element is written: on one line, or on several with its indentation.
+// like formats the section like another element: on one line, or on several with the same indentation.
 func (e section) like(other []byte) []byte {
 	var out bytes.Buffer
 	j := json.NewEncoder(&out)
@@ -185,11 +184,11 @@ func (e section) like(other []byte) []byte {
 		prefix := indent(other[last+1:])
 		j.SetIndent(prefix, strings.TrimPrefix(indent(other[first+1:]), prefix))
 	}
-	_ = j.Encode(e) // of strings and booleans
+	_ = j.Encode(e) // strings and booleans always encode
 	return bytes.TrimSpace(out.Bytes())
 }
 
-// says whether our element in a list says the same as the section, where that says something.
+// says reports whether this plugin's element has the values that are set in e.
 func (c *conflist) says(e section) bool {
 	var has section
 	if json.Unmarshal(c.element(c.ours()), &has) != nil {
@@ -201,7 +200,7 @@ func (c *conflist) says(e section) bool {
 // element returns the text of the i-th plugin.
 func (c *conflist) element(i int) []byte { return c.text[c.plugins[i].start:c.plugins[i].end] }
 
-// failurePolicy returns that of our element, which must exist.
+// failurePolicy returns the policy of this plugin's element, which must exist.
 func (c *conflist) failurePolicy() string {
 	var has section
 	_ = json.Unmarshal(c.element(c.ours()), &has) // a malformed value counts as unset

@@ -14,10 +14,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/files/atomicfile"
 )
 
-// host is the node's files: at root in a container, else as they are.
+// host accesses the node's files, which in a container are mounted at root.
 type host struct{ root string }
 
-// at is where a path of the node is for us. Links in it lead to places of the node, too.
+// at returns the local path for a path of the node. Symbolic links are resolved within the node's root.
 func (h host) at(path string) (string, error) {
 	if h.root == "" || h.root == "/" {
 		return path, nil
@@ -25,7 +25,7 @@ func (h host) at(path string) (string, error) {
 	return securejoin.SecureJoin(h.root, path)
 }
 
-// entry is where a path of the node is for us, a link itself where it is one.
+// entry is like at, but does not follow a link in the last element.
 func (h host) entry(path string) (string, error) {
 	dir, err := h.at(filepath.Dir(path))
 	return filepath.Join(dir, filepath.Base(path)), err
@@ -41,7 +41,7 @@ func (h host) read(path string) ([]byte, error) {
 	return text, named(err, path)
 }
 
-// named says the node's own path in an error.
+// named puts the node's path into an error.
 func named(err error, path string) error {
 	var e *fs.PathError
 	if errors.As(err, &e) {
@@ -50,8 +50,8 @@ func named(err error, path string) error {
 	return err
 }
 
-// replace puts a whole file in the place of the former one, or nothing: who reads the path meanwhile finds one of
-// the two. Mode and owner are those of like, where that is given. check looks at the file before it gets its name.
+// replace writes a file atomically. If like is set, the file gets that file's mode and owner. check, if set, validates
+// the temporary file before it is renamed.
 func (h host) replace(path string, data []byte, mode fs.FileMode, like string, check func(file string) error) (err error) {
 	defer func() {
 		if err != nil {
@@ -66,7 +66,7 @@ func (h host) replace(path string, data []byte, mode fs.FileMode, like string, c
 	return atomicfile.Options{Prepare: prepare, Check: check}.Write(to, data, mode)
 }
 
-// lend gives a file the mode and owner of another one.
+// lend gives f the mode and owner of the file like.
 func (h host) lend(like string, f *os.File) error {
 	if like == "" {
 		return nil
@@ -79,7 +79,7 @@ func (h host) lend(like string, f *os.File) error {
 	if err := unix.Stat(at, &st); err != nil {
 		return &fs.PathError{Op: "stat", Path: like, Err: err}
 	}
-	if err := f.Chmod(fs.FileMode(st.Mode & 0o777)); err != nil { // first: after the chown it would need CAP_FOWNER
+	if err := f.Chmod(fs.FileMode(st.Mode & 0o777)); err != nil { // first, because after the chown it would need CAP_FOWNER
 		return err
 	}
 	if err := f.Chown(int(st.Uid), int(st.Gid)); !errors.Is(err, fs.ErrPermission) { // root without CAP_CHOWN
@@ -88,7 +88,7 @@ func (h host) lend(like string, f *os.File) error {
 	return nil
 }
 
-// remove removes a file of the node; one that is not there is no error.
+// remove removes a file of the node. A missing file is not an error.
 func (h host) remove(path string) error {
 	at, err := h.entry(path)
 	if err == nil {
@@ -100,7 +100,7 @@ func (h host) remove(path string) error {
 	return named(err, path)
 }
 
-// advice is what to do about what disks say.
+// advice returns the remedy for a file system error.
 func advice(err error) string {
 	switch {
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
@@ -109,26 +109,26 @@ func advice(err error) string {
 		return "; it is mounted read-only: mount it writable, or name another folder (--conf-dir, --bin-dir)"
 	case errors.Is(err, fs.ErrPermission):
 		return "; run it as root, with CAP_DAC_OVERRIDE if another user owns the folder"
-	case errors.Is(err, fs.ErrNotExist): // the folder of plugins: that of networks was read
+	case errors.Is(err, fs.ErrNotExist): // the plugin directory, since the other one was already read
 		return "; name the folder of the runtime's plugins: --bin-dir"
 	}
 	return ""
 }
 
-// clean removes files in the making that an interrupted run has left in a runtime's folders. Nobody else makes any
-// while we hold the lock.
+// clean removes the temporary files of an interrupted run from a runtime's directories. The caller holds the lock, so
+// no other run is using them.
 func (o Options) clean(h host, f folders) {
 	if o.DryRun {
 		return
 	}
 	for _, dir := range append([]string{f.conf, f.nerdctl}, f.bins...) {
 		for _, file := range h.glob(filepath.Join(dir, atomicfile.TempPattern)) {
-			_ = h.remove(file) // a runtime does not read it
+			_ = h.remove(file) // runtimes ignore it
 		}
 	}
 }
 
-// holds says whether a file of the node has this content.
+// holds reports whether a file of the node has this content.
 func (h host) holds(path string, data []byte) bool {
 	has, err := h.read(path)
 	return err == nil && bytes.Equal(has, data)

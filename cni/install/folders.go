@@ -11,16 +11,16 @@ import (
 	toml "github.com/pelletier/go-toml/v2"
 )
 
-// Where runtimes look unless they are told otherwise.
+// defaultConfDir is where runtimes look for networks by default.
 const defaultConfDir = "/etc/cni/net.d"
 
 // nomadConfDir has the networks of Nomad, which chooses one for each job.
 const nomadConfDir = "/opt/cni/config"
 
-// defaultBinDirs are containerd's, and where distributions put the plugins that Podman uses. The first that is there counts.
+// defaultBinDirs are the plugin directories of containerd and of distributions' Podman. The first that exists is used.
 var defaultBinDirs = []string{"/opt/cni/bin", "/usr/libexec/cni", "/usr/lib/cni"}
 
-// containerdFiles are containerd's configuration, its own and what distributions of Kubernetes make for theirs.
+// containerdFiles are the configuration files of containerd, on its own and in Kubernetes distributions.
 var containerdFiles = []string{
 	"/etc/containerd/config.toml",
 	"/var/lib/rancher/k3s/agent/etc/containerd/config.toml",
@@ -29,18 +29,18 @@ var containerdFiles = []string{
 	"/var/snap/microk8s/current/args/containerd.toml",
 }
 
-// crioFiles are CRI-O's: what comes later counts.
+// crioFiles are the configuration files of CRI-O. Later ones override earlier ones.
 var crioFiles = []string{"/etc/crio/crio.conf", "/etc/crio/crio.conf.d/*.conf"}
 
 // folders are where one runtime looks for networks and for plugins.
 type folders struct {
 	conf    string
 	bins    []string
-	network string // the list that counts, by its network's name; empty: the first file's
-	nerdctl string // where nerdctl looks for plugins, whatever containerd is told
+	network string // the name of the pod network; empty: that of the first file
+	nerdctl string // nerdctl's plugin directory, which is independent of containerd's
 }
 
-// findFolders reads the runtimes' configuration. Without any, the usual folders are taken.
+// findFolders returns the directories of the configured runtimes, or the defaults if there are none.
 func (h host) findFolders(confDir, binDir string) ([]folders, error) {
 	var found []folders
 	if confDir == "" {
@@ -92,7 +92,8 @@ func (h host) configuredFolders() (found []folders, err error) {
 	return append(found, crio...), err
 }
 
-// nerdctlPlugins is the folder that nerdctl's configuration names, else the first that is there of those that it knows.
+// nerdctlPlugins returns the plugin directory from nerdctl's configuration, or else the first of its defaults that
+// exists.
 func (h host) nerdctlPlugins() string {
 	var c struct {
 		Path string `toml:"cni_path"`
@@ -104,7 +105,7 @@ func (h host) nerdctlPlugins() string {
 	return dirs[max(slices.IndexFunc(dirs, func(dir string) bool { return h.there(dir) }), 0)]
 }
 
-// cniSection is what containerd says of CNI, under a name for each version of its configuration.
+// cniSection has containerd's CNI settings. The section's name depends on the version of the configuration.
 type cniSection struct {
 	CNI struct {
 		ConfDir string   `toml:"conf_dir"`
@@ -118,12 +119,12 @@ func (h host) containerdFolders(file string) (folders, error) {
 	if err != nil {
 		return folders{}, err
 	}
-	for _, pattern := range imports { // what is imported counts more
+	for _, pattern := range imports { // imports override the main file
 		if !filepath.IsAbs(pattern) {
 			pattern = filepath.Join(filepath.Dir(file), pattern)
 		}
 		for _, more := range h.glob(pattern) {
-			if part, _, err := h.containerdFile(more); err == nil { // else containerd would not run with it
+			if part, _, err := h.containerdFile(more); err == nil { // containerd would not start with an invalid import
 				out = out.or(part)
 			}
 		}
@@ -143,7 +144,7 @@ func (h host) containerdFile(file string) (out folders, imports []string, err er
 	if err := toml.Unmarshal(text, &c); err != nil {
 		return out, nil, fmt.Errorf("%s: %w; name the folders yourself: --conf-dir, --bin-dir", file, err)
 	}
-	for _, name := range []string{"cri", "io.containerd.grpc.v1.cri", "io.containerd.cri.v1.runtime"} { // by version
+	for _, name := range []string{"cri", "io.containerd.grpc.v1.cri", "io.containerd.cri.v1.runtime"} { // oldest version first
 		cni := c.Plugins[name].CNI
 		if len(cni.BinDirs) == 0 && cni.BinDir != "" {
 			cni.BinDirs = []string{cni.BinDir}
@@ -153,7 +154,7 @@ func (h host) containerdFile(file string) (out folders, imports []string, err er
 	return out, c.Imports, nil
 }
 
-// or is f with what o says otherwise.
+// or returns f, overridden by the fields that are set in o.
 func (f folders) or(o folders) folders {
 	if o.conf != "" {
 		f.conf = o.conf
@@ -199,13 +200,13 @@ func (h host) crioFolders() ([]folders, error) {
 	return []folders{out}, nil
 }
 
-// glob lists files of the node by the node's own names, sorted.
+// glob returns the node's paths that match a pattern, sorted.
 func (h host) glob(pattern string) []string {
 	dir, err := h.at(filepath.Dir(pattern))
 	if err != nil {
 		return nil
 	}
-	found, _ := filepath.Glob(filepath.Join(dir, filepath.Base(pattern))) // a wrong pattern finds nothing
+	found, _ := filepath.Glob(filepath.Join(dir, filepath.Base(pattern))) // an invalid pattern matches nothing
 	for i, file := range found {
 		found[i] = filepath.Join(filepath.Dir(pattern), filepath.Base(file))
 	}

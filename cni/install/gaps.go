@@ -7,8 +7,8 @@ import (
 	"io/fs"
 )
 
-// Gaps says which lists that we were put into lack us now, or cannot be read: a sentence each. A list that is gone is
-// none, for its network is gone as well.
+// Gaps returns a sentence for each previously chained list that now lacks the plugin or cannot be read. Deleted lists
+// are ignored, because their networks no longer exist.
 func Gaps(stateDir string) []string { return host{}.gaps(stateDir) }
 
 func (h host) gaps(stateDir string) (out []string) {
@@ -37,9 +37,8 @@ type Chain struct {
 	Ours bool // bulkhead-cni is among them
 }
 
-// Chains lists those in use. Without confDir the runtimes' configuration says where they are.
-//
-// Errors: a list or configuration that cannot be read, beside the others.
+// Chains lists the chains in use. If confDir is empty, it is taken from the runtimes' configuration. If some files
+// cannot be read, it returns the other chains along with the error.
 func Chains(ctx context.Context, confDir string) ([]Chain, error) {
 	o := Options{ConfDir: confDir}.withPodman(ctx)
 	h := host{}

@@ -14,11 +14,12 @@ import (
 
 var hookFile = filepath.Join(cni.HooksDir, cni.HookFile)
 
-// thisHost says that nobody named files of another host, or folders of one runtime: then Podman's hook counts, too.
+// thisHost reports whether the options name neither another root nor a runtime's directories. Only then is Podman's
+// hook managed.
 func (o Options) thisHost() bool { return o.Root == "" && o.ConfDir == "" && o.BinDir == "" }
 
-// withPodman asks Podman what makes its networks, unless files of another host are named, or another folder of
-// networks. With CNI a container can be on any of the folder.
+// withPodman queries Podman's network backend, unless the options name another root or configuration directory. If
+// Podman uses CNI, all networks are chained, because a container can use any of them.
 func (o Options) withPodman(ctx context.Context) Options {
 	if o.Root != "" || o.ConfDir != "" {
 		return o
@@ -31,7 +32,7 @@ func (o Options) withPodman(ctx context.Context) Options {
 	return o
 }
 
-// hook has Podman call this program, unless it does so already. It says how many files it wrote.
+// hook installs Podman's hook unless it exists, and returns the number of files that it wrote.
 func (o Options) hook(ctx context.Context, h host) (changed int, err error) {
 	if h.there(hookFile) && o.FailurePolicy == "" {
 		return 0, nil
@@ -52,7 +53,7 @@ func (o Options) hook(ctx context.Context, h host) (changed int, err error) {
 	return 1, InstallHook(o.Out, cni.HooksDir, "", c)
 }
 
-// InstallHook has Podman call program for the containers that it starts from now on: this one, if none is named.
+// InstallHook makes Podman call program for each container that it starts from now on. The default is this program.
 func InstallHook(out io.Writer, dir, program string, c *cni.Config) (err error) {
 	if reason := (&api.DialError{Socket: c.Socket}).Unsupported(); reason != "" {
 		return fmt.Errorf("the hook was not installed because %s", reason)

@@ -19,31 +19,30 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// Options are what the commands are told. Paths are the node's own, wherever its files are for us.
+// Options are the settings of the commands. Paths are as the node sees them, without Root.
 type Options struct {
-	Root              string // where the node's files are; empty: here
-	ConfDir           string // of the runtime's networks; empty: what its configuration says
-	BinDir            string // of the runtime's plugins, likewise
-	StateDir          string // where originals are kept
+	Root              string // where the node's file system is mounted; empty: /
+	ConfDir           string // the runtime's networks; empty: from its configuration
+	BinDir            string // the runtime's plugins; empty: from its configuration
+	StateDir          string // for backups of the original lists
 	Socket            string // of the daemon
 	FailurePolicy     string // empty: the previous choice, else closed
-	All               bool   // every network of the folder, not only the one that a kubelet's containers get
+	All               bool   // chain all networks of the directory, not only the pod network
 	DryRun            bool
-	Wait              time.Duration // for a network and a daemon, where one of them is missing
-	podman            string        // what makes its networks; see [cni.PodmanBackend]
+	Wait              time.Duration // how long to wait for a network and the daemon
+	podman            string        // Podman's network backend; see [cni.PodmanBackend]
 	noCopy, noCopySet bool          // the value of --no-copy, and whether it was given
 	watching          bool          // the installer keeps running, so it can keep mirrors current
 
-	Out io.Writer // what was done
+	Out io.Writer // receives a line for each change
 }
 
-// daemonWait is how long the daemon may take to say that it takes containers.
+// daemonWait limits each request to the daemon.
 const daemonWait = 5 * time.Second
 
-// Install puts the plugin into the chain of every runtime that is found. Where it stands already, only the program
-// is renewed. Whatever ends it in between, the node's network works: each step leaves a chain that is whole.
-//
-// Errors: nothing was changed in the file that the error names; errNoNetwork where there is none yet.
+// Install adds the plugin to the chain of every runtime that it finds. If it is already chained, only the program is
+// updated. Each step leaves a valid chain, so an interruption does not break the node's network. A file that an error
+// names is unchanged.
 func (o Options) Install(ctx context.Context) error {
 	release, err := o.lock()
 	if err != nil {
@@ -65,7 +64,7 @@ func (o Options) Install(ctx context.Context) error {
 	return err
 }
 
-// missing says that something was not there yet, and may come.
+// missing reports whether an error is about a network or daemon that may still appear.
 func missing(err error) bool {
 	var daemon *noDaemonError
 	return errors.Is(err, errNoNetwork) || errors.As(err, &daemon)
@@ -136,7 +135,7 @@ func (o Options) installIn(ctx context.Context, h host, f folders) (changed int,
 		if did {
 			changed++
 		}
-		if chainErr != nil && (err == nil || !strings.Contains(err.Error(), chainErr.Error())) { // one directory fails alike for each list
+		if chainErr != nil && (err == nil || !strings.Contains(err.Error(), chainErr.Error())) { // all lists of a directory fail with the same error
 			err = errors.Join(err, chainErr)
 		}
 	}
@@ -207,8 +206,8 @@ func (o Options) chain(ctx context.Context, h host, n network) (bool, error) {
 	return true, nil
 }
 
-// putList lets a new list take the place of the former one. The file of a single plugin goes last: whichever of the
-// two a runtime takes until then makes a network.
+// putList backs up a list and replaces it. A single plugin's file is removed last, so that the runtime always finds a
+// network.
 func (o Options) putList(h host, n network, after []byte) error {
 	if err := h.kept(o.StateDir).put(n, after); err != nil {
 		return err
@@ -230,8 +229,8 @@ func (o Options) section() section {
 	return s
 }
 
-// copyProgram puts the plugin into the first of the runtime's folders that takes it, and says where it is. It is run
-// once before it gets its name: on another architecture, or where programs may not run, no list will name it.
+// copyProgram copies the plugin to the first writable directory and returns its path. The copy is run once before it is
+// renamed, so no list names a program that is for another architecture or on a noexec mount.
 func (o Options) copyProgram(h host, bins []string, program []byte) (string, error) {
 	var errs []error
 	for _, dir := range bins {
@@ -242,7 +241,7 @@ func (o Options) copyProgram(h host, bins []string, program []byte) (string, err
 			}
 			return file, nil
 		}
-		mark, err := h.lockMark(dir, 0) // else the last DEL may remove what is put there
+		mark, err := h.lockMark(dir, 0) // otherwise the last DEL could remove the new copy
 		if errors.Is(err, fs.ErrNotExist) {
 			err = nil
 		}
@@ -261,14 +260,14 @@ func (o Options) copyProgram(h host, bins []string, program []byte) (string, err
 	return "", errors.Join(errs...)
 }
 
-// runs says whether a plugin can be called here.
+// runs verifies that a file can be executed as a plugin.
 func runs(file string) error {
 	cmd := exec.Command(file)
 	cmd.Env = []string{"CNI_COMMAND=VERSION", "CNI_NETNS=none", "CNI_IFNAME=none", "CNI_PATH=none"}
 	out, err := cmd.CombinedOutput()
 	var start *fs.PathError
 	switch {
-	case errors.As(err, &start): // for another architecture, or from a disk whose programs may not run
+	case errors.As(err, &start): // another architecture, or a noexec mount
 		return fmt.Errorf("a copy of this program cannot be started from there: %w", errors.New(start.Err.Error()))
 	case err != nil || !bytes.Contains(out, []byte("supportedVersions")):
 		return fmt.Errorf("a copy of this program does not respond there: %w %s", err, bytes.TrimSpace(out))
@@ -276,7 +275,7 @@ func runs(file string) error {
 	return nil
 }
 
-// daemonAnswers makes sure that containers can start once the plugin is in the chain.
+// daemonAnswers verifies that containers can start once the plugin is in the chain.
 func (o Options) daemonAnswers(ctx context.Context, h host) error {
 	if o.DryRun {
 		return nil
@@ -312,7 +311,7 @@ func (o Options) askDaemon(ctx context.Context, h host) error {
 	return nil
 }
 
-// noDaemonError says that nobody would answer the plugin.
+// noDaemonError reports that no daemon would answer the plugin.
 type noDaemonError struct{ error }
 
 func (e *noDaemonError) Error() string {

@@ -9,10 +9,10 @@ import (
 	"strings"
 )
 
-// kept is what we remember of the lists that we changed, below the daemon's state and nowhere near a runtime:
+// kept stores backups of the changed lists in the daemon's state directory, where no runtime reads them:
 //
 //	STATE/cni/original/etc/cni/net.d/10-main.conf       as the main plugin wrote it, byte for byte
-//	STATE/cni/installed/etc/cni/net.d/10-main.conflist  as we left it
+//	STATE/cni/installed/etc/cni/net.d/10-main.conflist  as the installer wrote it
 //	STATE/cni/mirrored/etc/cni/net.d/…                  a mirror, when it last matched its source
 //	STATE/cni/istio/etc/cni/net.d/…                     empty: istio-cni edits this list
 //	STATE/cni/record.json                               see [Record]
@@ -27,8 +27,8 @@ func (k kept) original(file string) string  { return filepath.Join(k.dir, "origi
 func (k kept) installed(file string) string { return filepath.Join(k.dir, "installed", file) }
 func (k kept) mirrored(file string) string  { return filepath.Join(k.dir, "mirrored", file) }
 
-// put writes down what a list was and what it will be. The original comes first: a run that ends in between leaves
-// a list of which we know nothing yet, and in which we are not. Where we are in it already it is no original.
+// put stores a list before and after the change. The original is written first, so an interrupted run never records a
+// list without its backup. A list that already has the plugin is not stored as an original.
 func (k kept) put(n network, after []byte) error {
 	if isCopy(n.to) {
 		return k.write(k.installed(n.to), after) // the original stays in place
@@ -42,7 +42,7 @@ func (k kept) put(n network, after []byte) error {
 	if err := k.write(k.original(n.file), n.text); err != nil {
 		return err
 	}
-	for _, was := range formerNames(n.to) { // of another time
+	for _, was := range formerNames(n.to) { // backups of earlier installations
 		if was != n.file {
 			if err := k.remove(k.original(was)); err != nil {
 				return err
@@ -52,13 +52,13 @@ func (k kept) put(n network, after []byte) error {
 	return k.write(k.installed(n.to), after)
 }
 
-// lists names those that we were put into.
+// lists returns the paths of the lists that were chained.
 func (k kept) lists() (out []string) {
 	root, err := k.at(k.installed(""))
 	if err != nil {
 		return nil
 	}
-	_ = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error { // nothing was installed where it is not there
+	_ = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error { // a missing directory means that nothing was installed
 		if err == nil && !d.IsDir() {
 			out = append(out, strings.TrimPrefix(path, root))
 		}
@@ -67,11 +67,11 @@ func (k kept) lists() (out []string) {
 	return out
 }
 
-// forgetGone forgets lists of nerdctl that are gone: its networks come and go with what uses them.
+// forgetGone removes the backups of deleted nerdctl lists, whose networks are short-lived.
 func (k kept) forgetGone() {
 	for _, file := range k.lists() {
 		if isOfNerdctl(file) && !k.there(file) {
-			_ = errors.Join(k.remove(k.installed(file)), k.remove(k.original(file))) // tried again
+			_ = errors.Join(k.remove(k.installed(file)), k.remove(k.original(file))) // the next pass retries
 		}
 	}
 }
@@ -87,14 +87,13 @@ func (k kept) write(path string, data []byte) error {
 	return k.replace(path, data, 0o600, "", nil)
 }
 
-// formerNames are what the file may have been called in whose place a list of ours stands: the list itself, or that of
-// a single plugin.
+// formerNames returns the possible names of the file that a list replaced: its own, or that of a single plugin's file.
 func formerNames(list string) []string {
 	stem := strings.TrimSuffix(list, endings[0])
 	return []string{list, stem, stem + endings[1], stem + endings[2]}
 }
 
-// originalOf finds what stood in the place of a list that we wrote.
+// originalOf returns the name and content of the file that a chained list replaced.
 func (k kept) originalOf(list string) (was string, text []byte, err error) {
 	for _, was := range formerNames(list) {
 		if text, err := k.read(k.original(was)); err == nil {

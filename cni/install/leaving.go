@@ -17,12 +17,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/cni"
 )
 
-// leavingMark stands beside a plugin that is in no chain any more and only answers the DEL of containers from before.
-// It has a line for each DEL that the plugin has answered since, and whoever installs or removes the plugin locks it.
+// leavingMark is a file beside an uninstalled plugin that remains only to answer the DEL of older containers. It has a
+// line for each DEL since then, and is locked while the plugin is installed or removed.
 const leavingMark = ".bulkhead-cni-leaving"
 
-// lockMark opens the mark of a folder of plugins and locks it until it is closed. Where there is none, the error is
-// fs.ErrNotExist, or with os.O_CREATE there is one now.
+// lockMark opens and locks the mark in a plugin directory. If there is none, it returns fs.ErrNotExist, unless flags
+// include os.O_CREATE.
 func (h host) lockMark(dir string, flags int) (*os.File, error) {
 	path, err := h.entry(filepath.Join(dir, leavingMark))
 	if err != nil {
@@ -40,21 +40,21 @@ func (h host) lockMark(dir string, flags int) (*os.File, error) {
 		if st.Nlink > 0 {
 			return f, nil
 		}
-		_ = f.Close() // removed while we waited
+		_ = f.Close() // removed while waiting for the lock
 	}
 }
 
-// unanswered are those of some attachments whose DEL has not called the plugin since it has this mark. libcni forgets an
-// attachment only after the whole chain's DEL, so of several that end at once each would see the others.
+// unanswered returns the attachments whose DEL is not recorded in the mark. libcni's cache is not enough: it keeps an
+// entry until the whole chain's DEL has ended, so concurrent DELs would all see each other.
 func unanswered(of []Attachment, mark *os.File) ([]Attachment, error) {
 	text, err := io.ReadAll(io.NewSectionReader(mark, 0, math.MaxInt64))
 	answered := strings.Split(string(text), "\n")
 	return slices.DeleteFunc(of, func(a Attachment) bool { return slices.Contains(answered, a.ContainerID+" "+a.IfName) }), err
 }
 
-// removeUnused removes the plugin from a folder after a while in which a runtime may go on with an old list, and a DEL
-// that has called the plugin before there was a mark can end. Where the DEL of others may still call it, it stays with
-// a mark, and they are returned.
+// removeUnused waits until runtimes have reloaded their lists and running DELs have ended, and then removes the plugin
+// from a directory. If the DEL of some attachments may still call it, it leaves the plugin with a mark and returns
+// them.
 func (h host) removeUnused(dir string, wait time.Duration) (left []Attachment, err error) {
 	file := filepath.Join(dir, pluginName)
 	remove := func() error { return errors.Join(h.remove(file), h.remove(filepath.Join(dir, leavingMark))) }
@@ -69,13 +69,13 @@ func (h host) removeUnused(dir string, wait time.Duration) (left []Attachment, e
 	defer mark.Close()
 	time.Sleep(wait)
 	left, err = unanswered(h.attachments(), mark)
-	if err != nil || len(left) > 0 && h.there(file) { // else the last DEL was faster
+	if err != nil || len(left) > 0 && h.there(file) { // otherwise the last DEL has already removed it
 		return left, err
 	}
 	return nil, remove()
 }
 
-// Funcs are the plugin's verbs for skel. A DEL that was the last one to need the plugin removes it.
+// Funcs returns the plugin's commands for skel. After uninstallation, the last DEL that needs the plugin removes it.
 func Funcs() skel.CNIFuncs {
 	verbs := cni.Funcs()
 	verbs.Del = func(args *skel.CmdArgs) error {
@@ -86,7 +86,7 @@ func Funcs() skel.CNIFuncs {
 	return verbs
 }
 
-// lastDel removes this program where it is in no chain any more and no other container's DEL will name it.
+// lastDel removes this program if it is uninstalled and no other container's DEL will call it.
 func lastDel(containerID, ifName string) {
 	self, err := filepath.Abs(os.Args[0]) // not os.Executable: the runtime's folder may have a link to it
 	if err != nil {
@@ -95,7 +95,7 @@ func lastDel(containerID, ifName string) {
 	h := host{}
 	mark, err := h.lockMark(filepath.Dir(self), 0)
 	if err != nil {
-		return // it is in a chain
+		return // it is still installed
 	}
 	defer mark.Close()
 	if _, err := fmt.Fprintln(mark, containerID, ifName); err != nil {

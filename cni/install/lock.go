@@ -11,7 +11,7 @@ import (
 // lockFile is in the daemon's state folder.
 const lockFile = "cni.lock"
 
-// lock keeps two runs on one node from changing files together, until release is called. A dry run needs none.
+// lock excludes other runs on this node until release is called. A dry run takes no lock.
 func (o Options) lock() (release func(), err error) {
 	if o.DryRun {
 		return func() {}, nil

@@ -11,36 +11,35 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/cni"
 )
 
-// errNoNetwork says that the main plugin has not written its list yet.
+// errNoNetwork reports that the main plugin has not written its list yet.
 var errNoNetwork = errors.New("no network is configured there yet")
 
 // network is a file from which a runtime reads a network.
 type network struct {
 	folders
-	file string // as it is
-	text []byte // of it
+	file string // the current path
+	text []byte // its content
 	list *conflist
-	to   string // where the list goes: file, unless that is of a single plugin
+	to   string // the path of the chained list: file, unless that configures a single plugin
 
-	programs [][]string // who reads the list looks for plugins in these folders, the one or the other
+	programs [][]string // for each runtime that reads the list, its plugin directories
 }
 
-// endings of the files that runtimes read; all but the first hold a single plugin.
+// endings are the extensions that runtimes load. All but the first configure a single plugin.
 var endings = []string{".conflist", ".conf", ".json"}
 
-// nerdctlLists are nerdctl's networks: those of all its namespaces in the folder itself, those of one in a folder of its
-// name.
+// nerdctlLists matches nerdctl's networks. Those of one containerd namespace are in a subdirectory of that name.
 const nerdctlLists = "nerdctl-*.conflist"
 
-// networks reads the list that a runtime uses for its containers: the first by name, which all of them take, or the
-// one that CRI-O is told. Podman and nerdctl choose by name for each container: of nerdctl every list is taken, and with
-// All every one of the folder. So is every file that has a copy, which must stay current.
+// networks reads the lists to chain. The pod network is the first file by name, or the network that CRI-O is configured
+// with. Podman and nerdctl choose a network for each container, so all of nerdctl's lists are included, and with All
+// every list. So is every file that has a copy, which must stay current.
 //
-// Errors: errNoNetwork; a file that a runtime could not read either.
+// It returns errNoNetwork if there is none, and an error for each file that a runtime could not load either.
 func (o Options) networks(h host, f folders) ([]network, error) {
 	var out []network
 	var errs []error
-	pods := false // their list is found
+	pods := false // whether the pod network has been found
 	for _, file := range h.networkFiles(f) {
 		copied := h.there(copyOf(file))
 		if isCopy(file) || copied && h.sourceOf(copyOf(file)) != file {
@@ -59,7 +58,7 @@ func (o Options) networks(h host, f folders) ([]network, error) {
 			return nil, errors.Join(errs...)
 		}
 		if !slices.ContainsFunc(n.list.plugins, func(p element) bool { return p.kind != "loopback" }) {
-			continue // it stands beside the real one
+			continue // not a network of its own
 		}
 		forPods := !pods && (f.network == "" || f.network == n.list.name)
 		if isOfNerdctl(file) {
@@ -91,7 +90,7 @@ func (h host) networkFiles(f folders) (files []string) {
 }
 
 func isOfNerdctl(file string) bool {
-	match, _ := filepath.Match(nerdctlLists, filepath.Base(file)) // the pattern is good
+	match, _ := filepath.Match(nerdctlLists, filepath.Base(file)) // the pattern is valid
 	return match
 }
 

@@ -11,10 +11,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
-// Status prints where the plugin stands, whether its daemon answers, and which containers run without rules. It says
-// whether all is in order.
-//
-// Errors: what kept it from finding out.
+// Status prints where the plugin is chained, whether its daemon answers, and which containers run without rules. It
+// reports whether it found no problem. An error means that it could not check.
 func (o Options) Status(ctx context.Context) (good bool, err error) {
 	o = o.withPodman(ctx)
 	h := host{o.Root}
@@ -82,7 +80,7 @@ func (o Options) Status(ctx context.Context) (good bool, err error) {
 	return good, nil
 }
 
-// statusOfProgram says whether the runtime finds the plugin, and whether it is this one.
+// statusOfProgram prints whether the runtime finds the plugin, and whether that is this version.
 func (o Options) statusOfProgram(h host, bins []string, say func(bool, string, string, ...any)) {
 	program, err := os.ReadFile("/proc/self/exe")
 	for _, dir := range bins {

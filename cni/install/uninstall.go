@@ -14,12 +14,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/cni"
 )
 
-// reloadWait is how long a runtime may go on with the list that it has read before. It takes a second at most.
+// reloadWait exceeds the time, at most a second, for which a runtime keeps using a replaced list.
 var reloadWait = 2 * time.Second
 
-// Uninstall takes the plugin out of every chain. A list that is as we left it gets every byte back that it had;
-// another one loses our element only. The program stays as long as a container's DEL may name it: it then removes
-// itself with the last one, see [Funcs].
+// Uninstall removes the plugin from every chain. A list that is unchanged since the installation is restored byte for
+// byte; from any other, only the plugin's element is removed. The program stays while a container's DEL may call it,
+// and then removes itself; see [Funcs].
 func (o Options) Uninstall() error {
 	release, err := o.lock()
 	if err != nil {
@@ -115,7 +115,7 @@ func (o Options) unchainLists(h host, f folders) (changed int, err error) {
 	return changed, errors.Join(errs...)
 }
 
-// restore gives a list back what it was.
+// restore replaces a list by its original, or removes the plugin's element if the list has changed.
 func (o Options) restore(h host, file string, list *conflist) error {
 	k := h.kept(o.StateDir)
 	was, before, err := k.originalOf(file)
@@ -144,7 +144,7 @@ func (o Options) restore(h host, file string, list *conflist) error {
 	return nil
 }
 
-// removeProgram removes the plugin after a while, unless a DEL may still call it.
+// removeProgram removes the plugin after wait, unless a DEL may still call it.
 func (o Options) removeProgram(h host, bins []string, wait time.Duration) error {
 	for _, dir := range bins {
 		file := filepath.Join(dir, pluginName)
@@ -171,7 +171,7 @@ func (o Options) removeProgram(h host, bins []string, wait time.Duration) error 
 	return nil
 }
 
-// names lists the workloads of attachments, which are in their order.
+// names joins the workload names of sorted attachments.
 func names(of []Attachment) string {
 	var out []string
 	for _, a := range of {
@@ -180,20 +180,20 @@ func names(of []Attachment) string {
 	return strings.Join(slices.Compact(out), ", ")
 }
 
-// podRuntimes call CNI plugins for pods. With containerd DEL goes by the list of today, with the others by the one that a
-// container was made with.
+// rememberers are directories of the runtimes whose DEL uses the list with which a container was created. containerd
+// uses the current list.
 var rememberers = []string{"/run/crio", "/var/lib/cni/multus"}
 
-// there says whether one of some files or folders is.
+// there reports whether any of the paths exists.
 func (h host) there(paths ...string) bool {
 	return slices.ContainsFunc(paths, func(path string) bool { return len(h.glob(path)) > 0 })
 }
 
-// runsPods says whether there is another runtime than Podman that calls CNI plugins.
+// runsPods reports whether a runtime other than Podman calls CNI plugins.
 func (h host) runsPods() bool { return h.there(cni.ContainerdSockets...) || h.there(rememberers...) }
 
-// remembersChains says whether a DEL may name a plugin that is in no list any more. Where no runtime can be told, as in
-// a container that sees little of the node, it may.
+// remembersChains reports whether a DEL may call a plugin that is no longer in any list. It assumes so if the runtime
+// is unknown, as in a container that sees few of the node's files.
 func (h host) remembersChains() bool {
 	return !h.there(cni.ContainerdSockets...) || h.there(rememberers...) || h.there("/run/libpod")
 }

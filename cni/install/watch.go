@@ -16,19 +16,19 @@ import (
 )
 
 const (
-	// watchEvery is how often the chain is looked at without an event: a folder may come, or be another one.
+	// watchEvery is the interval of checks without an event, which find new and replaced directories.
 	watchEvery = 30 * time.Second
-	// watchSoon is how soon after something was missing it is looked for again.
+	// watchSoon is the delay before a failed installation is retried.
 	watchSoon = time.Second
-	// maxFights is how often within a minute the plugin takes its place again. Somebody who rewrites the file
-	// whenever it changes would do so for ever.
+	// maxFights limits the repairs of the chain within a minute. Otherwise a conflict with a program that rewrites the
+	// file on every change would never end.
 	maxFights  = 5
 	fightPause = 5 * time.Minute
 )
 
-// Watch installs the plugin as soon as there are a network and a daemon, and again whenever it is no longer in the
-// chain: main plugins write their whole list when they start. It ends with ctx and leaves everything in place, and
-// stands down when the plugin is uninstalled or another watch begins.
+// Watch installs the plugin as soon as a network and a daemon exist, and again whenever it is removed from the chain:
+// main plugins rewrite their list when they start. When ctx ends, it leaves everything in place. It becomes idle if the
+// plugin is uninstalled or another watch begins.
 func (o Options) Watch(ctx context.Context) error {
 	logged := ""
 	report := func(err error) {
@@ -111,7 +111,7 @@ func (c *conflicts) add() error {
 	return errConflict
 }
 
-// drain takes what has come together with an event.
+// drain discards the events that closely follow the first one.
 func drain(events *fsnotify.Watcher) {
 	for {
 		select {
@@ -123,10 +123,10 @@ func drain(events *fsnotify.Watcher) {
 	}
 }
 
-// follow asks for events of the folders with networks. One that is not there is asked for again later.
+// follow watches the configuration directories. The next pass retries a missing one.
 func (o Options) follow(events *fsnotify.Watcher) {
 	h := host{o.Root}
-	places, _ := h.findFolders(o.ConfDir, o.BinDir) // an error was told of
+	places, _ := h.findFolders(o.ConfDir, o.BinDir) // the installation reports the same error
 	for _, f := range places {
 		for _, dir := range append([]string{f.conf}, h.subfolders(f.conf)...) {
 			if at, err := h.at(dir); err == nil {
@@ -136,10 +136,10 @@ func (o Options) follow(events *fsnotify.Watcher) {
 	}
 }
 
-// errStoodDown ends a watch whose work is another's, or nobody's.
+// errStoodDown reports that the plugin was uninstalled or another watch has taken over.
 var errStoodDown = errors.New("the plugin was uninstalled or another watcher has started; this watcher is now idle")
 
-// watchFile is among the kept files, and says which watch is at work.
+// watchFile returns the path of the file that identifies the active watch.
 func (o Options) watchFile() (string, error) {
 	dir, err := (host{o.Root}).at((host{}).kept(o.StateDir).dir)
 	return filepath.Join(dir, "watch"), err
