@@ -18,8 +18,8 @@ func TestPlatforms(t *testing.T) {
 		{"Ubuntu 22.04", "persist,egress", "", "bridge", `warn +kernel .*CONFIG_NETFILTER_EGRESS`},
 		{"Ubuntu 22.04 with Kata", "persist,egress", "kata", "bridge", `ok +workloads`},
 		{"COS", "persist,netdev,bridge", "ptp", "inet", `warn +kernel .*CONFIG_NF_TABLES_NETDEV`},
-		{"COS with a bridge", "persist,netdev,bridge", "", "", `warn +workloads +shop/db .*CONFIG_NF_TABLES_BRIDGE`},
-		{"Azure Linux with bandwidth", "persist,bridge", "bandwidth", "", `warn +workloads +shop/db .*CONFIG_NF_TABLES_BRIDGE`},
+		{"COS with a bridge", "persist,netdev,bridge", "", "", `warn +workloads +3 workloads, such as shop/db, .*CONFIG_NF_TABLES_BRIDGE`},
+		{"Azure Linux with bandwidth", "persist,bridge", "bandwidth", "", `warn +workloads +3 workloads, such as shop/db, .*CONFIG_NF_TABLES_BRIDGE`},
 		{"no optional modules", "diag,queue,reject", "", "netdev", `warn +kernel .*inet_diag`},
 	} {
 		t.Run(row.name, func(t *testing.T) {
