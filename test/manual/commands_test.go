@@ -46,8 +46,8 @@ var placeholders = map[string]string{
 }
 
 // named are commands that the text only names; their help is asked for.
-var named = []string{"bulkhead policy apply", "bulkhead policy convert --to clusternetworkpolicy", "bulkhead policy lint",
-	"bulkhead policy verdicts", "bulkheadd cleanup", "bulkheadd holder"}
+var named = []string{"bulkhead alerts allow", "bulkhead policy apply", "bulkhead policy delete", "bulkhead policy convert --to clusternetworkpolicy",
+	"bulkhead policy lint", "bulkhead policy verdicts", "bulkheadd cleanup", "bulkheadd holder"}
 
 // codes are exit codes beside 0 that a command may have here. 3 is for what is denied, or asks where nobody answers.
 var codes = map[string]string{
