@@ -10,14 +10,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// explain is the command that shows why a connection has the verdict it has.
+// explain returns the command that explains the verdict on an edge.
 func explain(k flow.Key) string {
 	return fmt.Sprintf("bulkhead explain %s %s %s/%d", quote.Shell(k.Client.String()), quote.Shell(k.Server.String()), strings.ToLower(k.Protocol.String()), k.Port)
 }
 
-// allowing is the YAML line that would allow the connection at the end that denies it, or what to
-// look at where one line cannot.
-func allowing(c *Case, k flow.Key, dir policy.Direction, side policy.SideDecision) string {
+// allowAdvice returns advice with the YAML rule that would allow a connection at the end that denies it. If one line
+// cannot do that, it refers to the explain command.
+func allowAdvice(c *Case, k flow.Key, dir policy.Direction, side policy.SideDecision) string {
 	if side.Rule != "" {
 		return fmt.Sprintf("if this is expected, narrow rule %s, which denies it; details: %s", side.Rule, explain(k))
 	}
@@ -29,7 +29,7 @@ func allowing(c *Case, k flow.Key, dir policy.Direction, side policy.SideDecisio
 		}
 	}
 	where := "a policy that selects " + svc.String()
-	if side.Narrow != "" { // one that selects every pod would open it for all of them
+	if side.Narrow != "" { // a policy that selects every pod would allow it for all of them
 		where = "policy " + side.Narrow
 	}
 	selector := selecting(peer, end, svc.Namespace)
@@ -40,7 +40,7 @@ func allowing(c *Case, k flow.Key, dir policy.Direction, side policy.SideDecisio
 		dir, where, word, selector, k.Protocol, k.Port)
 }
 
-// selecting is the peer of a rule, seen from namespace, that names an end.
+// selecting returns the YAML peer that selects an end from a policy in namespace, or "".
 func selecting(p identity.Peer, e flow.End, namespace string) string {
 	if _, node := identity.NodeName(e.Name); node && e.Kind == identity.Network {
 		return "{nodes: {}}"
@@ -67,7 +67,7 @@ func selecting(p identity.Peer, e flow.End, namespace string) string {
 	return ""
 }
 
-// serviceLabel is the label that gave a workload's service its name: "app: web".
+// serviceLabel returns the label that has the name of a workload's service, such as "app: web".
 func serviceLabel(w *identity.Workload, name string) string {
 	if w == nil {
 		return ""

@@ -9,7 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Kind is what an alert is about.
+// Kind is the type of an alert.
 type Kind string
 
 // Each comment has the form "severity: meaning" and is published in docs/alerts.md.
@@ -33,7 +33,7 @@ const (
 	State            Kind = "state"             // critical: the stored state was damaged and set aside; policies, modes and workloads come from copies, history and learned edges are lost
 )
 
-// Kinds are all of them.
+// Kinds lists all kinds.
 var Kinds = []Kind{NewEdge, DeniedBy, PortScan, DNSTunnel, NewDestination, ProtocolMismatch, LateralMovement, Beaconing, Volume, Spoof, RawSocket, Tamper, Shadow, Expired, Bound, Cluster, State}
 
 // Severity orders alerts.
@@ -46,18 +46,18 @@ const (
 	Critical Severity = "critical"
 )
 
-// Severities are all of them, the worst last.
+// Severities lists all severities in ascending order.
 var Severities = []Severity{Low, Medium, High, Critical}
 
-// rank is how bad a severity is, from 1; 0 is none of them.
+// rank returns the position of a severity, from 1, or 0 if it is invalid.
 func (s Severity) rank() int {
 	return map[Severity]int{Low: 1, Medium: 2, High: 3, Critical: 4}[s]
 }
 
-// AtLeast says whether s is as bad as another severity, or worse.
+// AtLeast reports whether s is at least as severe as other.
 func (s Severity) AtLeast(other Severity) bool { return s.rank() >= other.rank() }
 
-// Party is one end of what happened.
+// Party is the source or the destination of an event.
 type Party struct {
 	Service  string     `json:"service"`            // "namespace/name", "node", "dns", "world" or a network's name
 	Workload string     `json:"workload,omitempty"` // "namespace/pod"
@@ -67,7 +67,7 @@ type Party struct {
 	Process *flow.Process `json:"process,omitempty"` // first client process that opened a connection: command without arguments, pid, user and image
 }
 
-// Alert is one JSON line.
+// Alert reports suspicious events of one client. It is delivered as one line of JSON.
 type Alert struct {
 	Time     time.Time         `json:"time"`               // when it was sent
 	Kind     Kind              `json:"kind"`               // alert kind, such as "denied"
@@ -91,16 +91,16 @@ type Alert struct {
 	Technique string   `json:"technique,omitempty"` // possible MITRE ATT&CK technique, such as "T1046"
 	Details   *Details `json:"details,omitempty"`   // the aggregated events and the alert's state
 
-	cause  string // what equal alerts have in common, where that is not the reason
-	why    string // what alerts about different things of one sort have in common
+	cause  string // deduplication key, if it is not the reason
+	why    string // groups different alerts of one sort for rate limiting
 	known  bool   // see Edge
 	until  string // see Edge
-	repeat bool   // counts what was told when it began; it begins nothing
+	repeat bool   // counts further occurrences of a reported event, and starts no alert
 
-	evidence float64 // that the client scans, see ScanTest
+	evidence float64 // that the client is scanning; see ScanTest
 }
 
-// Details is what is behind an alert.
+// Details has the events that an alert aggregates, and its state.
 type Details struct {
 	Version   string    `json:"version,omitempty"`   // version of the client service, from its labels
 	Workloads []string  `json:"workloads,omitempty"` // the first client workloads involved
@@ -118,13 +118,13 @@ type Details struct {
 	ClientID string `json:"clientID,omitempty"`
 }
 
-// Response is something that a response rule did, or would do.
+// Response is an action that a response rule took, or would take.
 type Response struct {
 	Time time.Time `json:"time"`
 	Text string    `json:"text"`
 }
 
-// Edge is connections of one service to one server port.
+// Edge aggregates the connections of one service to one port of a server.
 type Edge struct {
 	Client   string            `json:"client,omitempty"`  // client service, if it differs from the alert's
 	Server   string            `json:"server"`            // a service, or an address
@@ -143,7 +143,7 @@ type Edge struct {
 	AppProtocol string `json:"appProtocol,omitempty"` // application protocol: "TLS", "PostgreSQL"
 	Until       string `json:"until,omitempty"`       // the change that caused the denial, and the command to roll it back
 
-	closed bool // it passed again for a while, and was not seen since
+	closed bool // it was allowed for a while and is denied again, but has not been seen since
 
-	by [3]uint64 // counts by the end that reported, by policy.Direction; 0 for none
+	by [3]uint64 // counts by the policy.Direction of the reporting end; index 0 if unknown
 }

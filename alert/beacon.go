@@ -9,12 +9,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
-// BeaconTest says when calls are so regular that a program makes them to hear what it is to do. The score is that of
-// RITA for times (https://github.com/activecm/rita): the mean of how symmetric the intervals between calls are (Bowley's
-// skewness) and of how close they are to their median (median absolute deviation).
+// BeaconTest configures the detection of calls that are regular enough to be command-and-control traffic. It uses the
+// time score of RITA (https://github.com/activecm/rita): the mean of the symmetry of the intervals (Bowley's skewness)
+// and their closeness to the median (median absolute deviation).
 type BeaconTest struct {
-	Score float64 // from which calls are odd; 1 is a clock, calls at random have 0.5; default 0.85
-	Calls int     // that are looked at together; default 24
+	Score float64 // threshold; 1 is perfectly periodic and 0.5 is random; default 0.85
+	Calls int     // number of calls that are scored together; default 24
 }
 
 func (t *BeaconTest) defaults() {
@@ -27,19 +27,19 @@ func (t *BeaconTest) defaults() {
 }
 
 const (
-	// minInterval is the shortest interval that is judged: calls are counted every ten seconds, so what calls more often
-	// always looks regular.
+	// minInterval is the shortest interval that counts. Counters are read every ten seconds, so more frequent calls
+	// always look regular.
 	minInterval = 20 * time.Second
-	// minSpread is below what the spread of intervals says nothing of their symmetry; RITA's.
+	// minSpread is the spread of the intervals below which their symmetry is ignored, as in RITA.
 	minSpread = 10 * time.Second
 )
 
-// Calls are the times at which one workload called one outside host. The zero value has none.
+// Calls has the times at which one workload called one outside host. The zero value is empty.
 type Calls struct {
 	at []int64 // Unix seconds
 }
 
-// Last is when it called last.
+// Last returns the time of the latest call.
 func (c *Calls) Last() time.Time {
 	if len(c.at) == 0 {
 		return time.Time{}
@@ -47,7 +47,7 @@ func (c *Calls) Last() time.Time {
 	return time.Unix(c.at[len(c.at)-1], 0)
 }
 
-// Note takes a call. Where enough of them were regular it gives their interval, and begins anew.
+// Note records a call. If enough calls were regular, it returns their interval and true, and starts over.
 func (c *Calls) Note(t BeaconTest, at time.Time) (interval time.Duration, odd bool) {
 	t.defaults()
 	if at.Before(c.Last().Add(-minInterval)) {
@@ -68,7 +68,7 @@ func (c *Calls) Note(t BeaconTest, at time.Time) (interval time.Duration, odd bo
 	return interval, true
 }
 
-// regular gives the median of the intervals between times, and RITA's score.
+// regular returns the median of the intervals between times, and RITA's score.
 func regular(at []int64) (median time.Duration, score float64) {
 	var between []float64
 	for i, t := range at[1:] {
@@ -87,7 +87,7 @@ func regular(at []int64) (median time.Duration, score float64) {
 	return time.Duration(q2 * float64(time.Second)), (1 - math.Abs(skew) + max(0, 1-quantile(between, 0.5)/q2)) / 2
 }
 
-// quantile is of sorted values.
+// quantile returns the interpolated quantile of sorted values.
 func quantile(values []float64, share float64) float64 {
 	at := share * float64(len(values)-1)
 	low := int(at)
@@ -97,7 +97,7 @@ func quantile(values []float64, share float64) float64 {
 	return values[low] + (at-float64(low))*(values[low+1]-values[low])
 }
 
-// Beacon is about regular calls to an outside host, of which c is the last.
+// Beacon returns the alert for regular calls to an outside host, of which c is the latest.
 func Beacon(c *Case, calls int, interval time.Duration) Alert {
 	a, k := connection(c)
 	a.Kind, a.Severity, a.Verdict, a.cause = Beaconing, High, c.Record.Verdict, "calls "+k.String()

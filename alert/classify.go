@@ -10,65 +10,66 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Case is everything that is known of one record.
+// Case is a flow record with the context that is needed to classify it.
 type Case struct {
 	Record     flow.Record
-	Workload   *identity.Workload // that reported: in whose namespace or at whose guard it was
+	Workload   *identity.Workload // the workload whose namespace or guard reported it
 	Client     identity.Peer
 	Server     identity.Peer
 	Names      []string           // DNS names under which the client knows the server's address
-	Backends   []identity.Backend // behind the server's address, where that is virtual
-	Sighting   flow.Sighting      // what Graph.Observe made of it; may be zero for Spoof and Raw
+	Backends   []identity.Backend // of the server's address, if that is virtual
+	Sighting   flow.Sighting      // the result of Graph.Observe; may be zero for Spoof and Raw
 	Decision   policy.Decision
 	ClientMode policy.Mode      // of the client's service
 	ServerMode policy.Mode      // of the server's service
-	Known      bool             // no locked baseline is broken, see flow.Baseline.Knows
-	Baseline   identity.Service // whose locked baseline is broken, where Known is false
+	Known      bool             // all locked baselines include the edge; see flow.Baseline.Knows
+	Baseline   identity.Service // if Known is false, the service whose baseline lacks the edge
 
-	Answer     bool          // the datagram is an answer that came too late: the server asked for it before
-	Elsewhere  bool          // and it comes from a port or address that was not asked
-	Expired    string        // DNS name under which the client knew the server's address until a while ago
+	Answer     bool          // the datagram is a late reply to a request of its receiver
+	Elsewhere  bool          // the reply comes from a port or address that received no request
+	Expired    string        // recently expired DNS name of the server's address
 	OwnMAC     bool          // of a frame: its MAC is the workload's own
 	Configured bool          // of a frame: its source address is configured on the workload's interface
-	NewHost    bool          // a new outside host of a service that may call any, and hardly ever calls a new one
-	Process    *flow.Process // that opened the connection; nil: not looked for
-	Until      string        // the change of policies or modes until which it passed, and what undoes it
+	NewHost    bool          // the server is a new outside host of a service that may call any but rarely does
+	Process    *flow.Process // the process that opened the connection; nil if not looked up
+	Until      string        // the change of policies or modes that denied it, and how to undo that
 	Worked     time.Time     // when the edge was first seen, if earlier connections on it were answered; otherwise zero
 	Answered   bool          // the server accepted this connection
-	Repeat     bool          // counts what was told when it began; it begins nothing
+	Repeat     bool          // it counts further occurrences of a reported event, and starts no alert
 }
 
-// Judge decides which cases are odd, and why. Methods may be called from any goroutine.
+// Judge decides which cases raise an alert. It is safe for concurrent use.
 type Judge struct {
 	Node      string           // written into every alert
-	Scan      ScanTest         // how scans are told from honest clients
-	Lateral   ChainTest        // which connections follow from each other
-	Window    time.Duration    // after which a client that did nothing new is forgotten; default 24 h
-	Clients   int              // clients watched; default 4096. Beyond them nobody new is found to scan
-	Addresses int              // of these, addresses of the world; default 256
+	Scan      ScanTest         // parameters for port scans
+	Lateral   ChainTest        // parameters for lateral movement
+	Window    time.Duration    // idle time after which a client is forgotten; default 24 h
+	Clients   int              // tracked clients; default 4096. Scans by further clients are not detected
+	Addresses int              // outside addresses among those clients; default 256
 	Now       func() time.Time // default time.Now
-	// Listens says whether somebody listens on a port of a workload. nil: on every port.
+	// Listens reports whether a workload listens on a port. If it is nil, every port counts as open.
 	Listens func(*identity.Workload, identity.Protocol, uint16) bool
 
-	Ports    int           // Deprecated: Scan says what is a scan.
-	Hold     time.Duration // Deprecated: Folder.Settle is how long an alert waits for company.
-	LongHold time.Duration // Deprecated: as Hold.
-	Attempts int           // Deprecated: what a client tried is bounded for each.
+	Ports    int           // Deprecated: use Scan.
+	Hold     time.Duration // Deprecated: use Folder.Settle.
+	LongHold time.Duration // Deprecated: use Folder.Settle.
+	Attempts int           // Deprecated: attempts are limited per client.
 
 	mu       sync.Mutex
 	suspects map[suspectKey]*suspect
-	world    int                 // suspects that are addresses of the world
+	world    int                 // number of suspects that are outside addresses
 	reached  map[string]*arrival // by workload
 
 	elsewhere map[string]map[string]sighted // by source and node, see Hear
 }
 
-// Judge says what is odd about a case, or nil.
+// Judge returns the alert for a case, or nil. In order of precedence, these raise one:
+//   - a frame that the guard dropped;
+//   - a connection that policy denies, even if mode alert let it through;
+//   - a new connection that a locked baseline lacks, unless a policy allows it or the other end denies it;
+//   - a new outside host of a service that rarely calls one.
 //
-// Its rules, in order: a frame that the guard stopped is odd; a denied packet and one that mode alert let
-// through are odd; a new connection that a locked baseline does not know is odd, unless some policy allows
-// it or the other end denies it and will say so; so is a new outside host of a service that hardly ever calls a
-// new one. Who tries what is not there is scanning.
+// Attempts at many closed ports become a port-scan alert instead.
 func (j *Judge) Judge(c Case) *Alert {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -92,7 +93,7 @@ func (j *Judge) Judge(c Case) *Alert {
 		return j.attemptLocked(&c, j.finish(newEdge(&c)))
 	case r.Event == flow.NewConnection && c.NewHost && c.Outcome() == policy.Allow:
 		return j.finish(newDestination(&c))
-	case r.Event == flow.NewConnection && c.Outcome() == policy.Allow: // else the other end tells
+	case r.Event == flow.NewConnection && c.Outcome() == policy.Allow: // otherwise the other end reports it
 		j.succeedLocked(&c)
 	}
 	return nil
@@ -106,8 +107,8 @@ func (c *Case) isOutage() bool {
 	return (!c.Worked.IsZero() || c.Elsewhere) && !deliberate
 }
 
-// allowed says that somebody wrote down, or it is built in, that this may be: a policy isolates one of the ends
-// and both let it pass.
+// allowed reports whether a connection is allowed explicitly: by a built-in rule, or by the policies of at least one
+// end.
 func (c *Case) allowed() bool {
 	d := c.Decision
 	if c.Client.Kind == identity.Node || c.Server.Kind == identity.Resolver {
@@ -116,16 +117,15 @@ func (c *Case) allowed() bool {
 	return d.Verdict == policy.Allow && (d.Egress.Isolated || d.Egress.Rule != "" || d.Ingress.Isolated || d.Ingress.Rule != "")
 }
 
-// Outcome is what becomes of the connection: the stricter end wins, and what the kernel did counts.
-// Only what it says Allow of may teach a baseline: the end that reported may have let out what the
-// other end will stop.
+// Outcome returns the strictest of the kernel's verdict and those of both ends. Only Allow may teach a baseline,
+// because the reporting end may have let out a connection that the other end stops.
 func (c *Case) Outcome() policy.Verdict {
 	return min(c.Record.Verdict, c.Decision.Egress.Under(c.ClientMode), c.Decision.Ingress.Under(c.ServerMode))
 }
 
 func (j *Judge) finish(a Alert) *Alert {
 	a.Node, a.Count = j.Node, max(a.Count, 1)
-	a.Reason = quote.Text(a.Reason) // names and labels are others' words
+	a.Reason = quote.Text(a.Reason) // names and labels are untrusted
 	if a.Time.IsZero() {
 		a.Time = a.Last
 	}

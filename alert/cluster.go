@@ -7,18 +7,17 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Misconduct is something that a member of the cluster, or somebody who holds the cluster's key, tried.
-// It had no effect here.
+// Misconduct is a rejected action of a cluster member, or of another holder of the cluster key.
 type Misconduct struct {
 	Time  time.Time
-	Other string // the node that it came from, by its own word; empty: not known
-	What  string // what it was, as a sentence without its end
-	Count uint64 // how often since it was last told of; 0 stands for once
-	// Mistaken says that an honest node may do it by a wrong configuration.
+	Other string // the node that it claims to come from; empty if unknown
+	What  string // a description without a final period
+	Count uint64 // occurrences since the last report; 0 means one
+	// Mistaken is set if a misconfigured node may have caused it.
 	Mistaken bool
 }
 
-// Alert says it to people.
+// Alert returns the alert for the action.
 func (m Misconduct) Alert(node string) Alert {
 	a := Alert{Kind: Cluster, Severity: Critical, Time: m.Time, First: m.Time, Last: m.Time, Count: max(m.Count, 1), Node: node,
 		Client: Party{Service: "node"}, Verdict: policy.Deny}

@@ -9,43 +9,43 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
-// Nodes tell each other of their alerts, so that one cause is one message in the whole cluster and each node can
-// list all. Two that see the same at the same time agree by their names: the first one tells, the other
-// waits for it for a moment. What is high or worse each node tells by itself: so no member can keep it quiet.
+// Nodes share their alerts, so that one cause yields one notification in the cluster and every node can list all
+// alerts. If two nodes see the same alert, the first by name sends it and the other waits briefly. Every node sends
+// high and critical alerts itself, so that no member can suppress them.
 
 const (
-	// maxShared bounds the alerts that one node tells the others, those that were seen last, and
-	// maxSharedEdges the connections of each: some 4 KiB.
+	// maxShared limits the alerts that a node shares to the most recent ones. maxSharedEdges limits the edges of each,
+	// to about 4 KiB.
 	maxShared      = 64
 	maxSharedEdges = 16
-	// maxHeard bounds the alerts of all other nodes together.
+	// maxHeard limits the alerts of all other nodes together.
 	maxHeard = 4096
-	// claimed is how long one node waits for another one that is about to tell the same.
+	// claimed is how long a node waits for another that is about to send the same alert.
 	claimed = 3 * time.Second
-	// toldAgain is how old what others know of an alert may be while it goes on.
-	toldAgain = 10 * time.Minute
+	// reshareEvery is the interval at which an ongoing alert is shared again.
+	reshareEvery = 10 * time.Minute
 )
 
-// Shared is an alert as a node tells it to others.
+// Shared is the form in which a node shares an alert.
 type Shared struct {
 	Record
 	Waits bool        `json:"waits,omitempty"` // it is about to be sent
 	By    [][3]uint64 `json:"by,omitempty"`    // counts of its edges, by the end that reported
 
-	Evidence map[string]float64 `json:"evidence,omitempty"` // that its clients scan, by workload or address: see ScanTest
+	Evidence map[string]float64 `json:"evidence,omitempty"` // that its clients are scanning, by workload or address; see ScanTest
 }
 
-// heard is what another node told.
+// heard is an alert received from another node.
 type heard struct {
 	Shared
 	at time.Time
 }
 
-// toldOthers is what other nodes know of an alert.
-type toldOthers struct {
+// sharedState summarizes the last shared state of an alert.
+type sharedState struct {
 	count        uint64
 	edges        int
-	passed       int // of them, that policies and modes let pass by now
+	passed       int // edges that policies and modes now allow
 	waits        bool
 	severity     Severity
 	last, sent   time.Time
@@ -56,26 +56,26 @@ type toldOthers struct {
 	frames       int
 }
 
-func toldOf(r *folded) toldOthers {
+func sharedStateOf(r *folded) sharedState {
 	a, passed := &r.Alert, 0
 	for _, e := range a.Details.Edges {
 		if !e.Passed.IsZero() {
 			passed++
 		}
 	}
-	return toldOthers{a.Count, len(a.Details.Edges), passed, !r.due.IsZero(), a.Severity, a.Last, r.Sent, a.Details.Acked, a.Details.Muted, len(a.Details.Responses), r.With, r.grown, len(a.Details.Frames)}
+	return sharedState{a.Count, len(a.Details.Edges), passed, !r.due.IsZero(), a.Severity, a.Last, r.Sent, a.Details.Acked, a.Details.Muted, len(a.Details.Responses), r.With, r.grown, len(a.Details.Frames)}
 }
 
-// worth says whether an alert is worth telling again: counts change all the time.
-func (t toldOthers) worth(now toldOthers) bool {
-	if now.count >= 2*t.count || now.last.Sub(t.last) >= toldAgain {
+// worth reports whether an alert has changed enough to be shared again. Small changes of the count are not enough.
+func (t sharedState) worth(now sharedState) bool {
+	if now.count >= 2*t.count || now.last.Sub(t.last) >= reshareEvery {
 		return true
 	}
 	now.count, now.last = t.count, t.last
 	return now != t
 }
 
-// HasNews signals when News may have something; at first it may without a signal.
+// HasNews returns a channel that signals when News may have changes. The first changes may come without a signal.
 func (f *Folder) HasNews() <-chan struct{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -91,8 +91,7 @@ func (f *Folder) staleLocked() {
 	}
 }
 
-// News returns what other nodes are to know that changed since it was last called, and the keys of what they are to
-// forget.
+// News returns the alerts to share that changed since the last call, and the keys of those to withdraw.
 func (f *Folder) News() (changed []Shared, gone []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -113,7 +112,7 @@ func (f *Folder) News() (changed []Shared, gone []string) {
 	for _, r := range list[:min(len(list), maxShared)] {
 		keep[r.Key] = true
 		was, known := f.told[r.Key]
-		if is := toldOf(r); !known || was.worth(is) {
+		if is := sharedStateOf(r); !known || was.worth(is) {
 			f.told[r.Key] = is
 			changed = append(changed, r.shared())
 		}
@@ -127,7 +126,7 @@ func (f *Folder) News() (changed []Shared, gone []string) {
 	return changed, gone
 }
 
-// shared leaves out what others can say by themselves, and what is too long.
+// shared returns the alert without the reasons of its edges, and with a limited number of them.
 func (r *folded) shared() Shared {
 	s := Shared{Record: r.Record, Waits: !r.due.IsZero(), Evidence: maps.Clone(r.evidence)}
 	s.Alert = s.Alert.copied()
@@ -142,7 +141,7 @@ func (r *folded) shared() Shared {
 	return s
 }
 
-// Hear takes what another node tells of one of its alerts; nil: it does so no more.
+// Hear records the state of an alert on another node. A nil s withdraws it.
 func (f *Folder) Hear(node, key string, s *Shared) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -175,7 +174,7 @@ func (f *Folder) Hear(node, key string, s *Shared) {
 	}
 }
 
-// followMarks takes over that somebody took notice of an alert on another node, or muted it.
+// followMarks adopts an acknowledgement or mute from another node.
 func (r *folded) followMarks(d *Details) {
 	if d.Acked.After(r.Alert.Details.Acked) {
 		r.ack(d.Acked)
@@ -185,7 +184,7 @@ func (r *folded) followMarks(d *Details) {
 	}
 }
 
-// yieldLocked says that what is due is not to be sent now, since another node tells of it, or is about to.
+// yieldLocked reports whether a due alert should not be sent now, because another node has sent it or is about to.
 func (f *Folder) yieldLocked(r *folded, now time.Time) bool {
 	if r.Alert.Severity.AtLeast(High) {
 		return false
@@ -211,7 +210,7 @@ func (f *Folder) yieldLocked(r *folded, now time.Time) bool {
 		r.Sent, r.Worst, r.Times, r.due, r.again, r.dirty = now, r.Alert.Severity, max(r.Times, times, 1), time.Time{}, time.Time{}, true
 		f.staleLocked()
 		r.With = with
-		if r.Edges = len(edges); !all { // what is missing is told with what else is added
+		if r.Edges = len(edges); !all { // the missing edges go with the next update
 			r.Edges--
 			r.plan(now, f)
 		}
@@ -223,7 +222,7 @@ func (f *Folder) yieldLocked(r *folded, now time.Time) bool {
 	return false
 }
 
-// takeEdgesLocked adds to an alert what was told with it of other nodes' connections, so that they know that it was.
+// takeEdgesLocked adds the other nodes' edges that were sent with an alert, so that those nodes do not send them again.
 func (f *Folder) takeEdgesLocked(r *folded) {
 	if !r.Alert.connection() {
 		return

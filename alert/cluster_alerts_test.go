@@ -42,7 +42,7 @@ func (f *fleet) pass(d time.Duration) string {
 				changed, gone = n.News()
 			default:
 			}
-			f.late = append(f.late, func() { f.tell(n, changed, gone) })
+			f.late = append(f.late, func() { f.finalize(n, changed, gone) })
 		}
 		for len(f.late) > f.lag*len(f.nodes) {
 			f.late[0]()
@@ -54,7 +54,7 @@ func (f *fleet) pass(d time.Duration) string {
 	return out
 }
 
-func (f *fleet) tell(from *Folder, changed []Shared, gone []string) {
+func (f *fleet) finalize(from *Folder, changed []Shared, gone []string) {
 	for _, to := range f.nodes {
 		for _, s := range changed {
 			raw, err := json.Marshal(s)

@@ -9,61 +9,60 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Folder makes one alert of one cause. Connections of one service fold, whichever of its pods made them:
-// those within the cluster are one alert, those to outside hosts one for each port. What is no connection
-// folds by service and cause.
+// Folder deduplicates alerts. The connections of all pods of a service form one alert within the cluster, and one for
+// each port of outside hosts. Connections that a change has cut form a separate alert. Other alerts are grouped by
+// service and cause.
 //
-// A connection waits for company for Settle and at most twice that, so that a new version that wants three
-// new connections is one message. After it was sent, repeats are only counted. It is sent again when it
-// gets worse, when connections were added (after a Window, and each time twice as late), and when it comes back
-// after Quiet.
+// An alert for a connection is delayed by Settle, and at most twice that, so that the new connections of a rollout
+// arrive in one notification. Repeats are then only counted. It is sent again when its severity rises, when connections
+// were added (after Window, which doubles each time), and when it recurs after Quiet.
 type Folder struct {
 	Window time.Duration    // delay before further ports of a reported server are sent; a new server waits only seconds; default 5 min
-	Keys   int              // alerts remembered; default 4096. The one that was quiet longest is forgotten first
+	Keys   int              // retained alerts; default 4096. The one that has been quiet longest is evicted first
 	Now    func() time.Time // default time.Now
 
-	Different int           // alerts of one sort and client within a minute, beyond which the rest is one; default 50
+	Different int           // distinct alerts of one sort and client per minute, beyond which one alert counts the rest; default 50
 	Settle    time.Duration // default 1 s
 	Quiet     time.Duration // default 25 h: a job that runs once a day stays one alert
-	Node      string        // this node's name: of several that see the same, the first by name tells of it
+	Node      string        // this node's name; of several nodes with the same alert, the first by name sends it
 
 	mu      sync.Mutex
 	folded  map[string]*folded // by key
 	bursts  map[foldSort]*burst
-	removed []string  // keys, since Changes was called
-	next    time.Time // nothing is due before; zero: nothing is due
+	removed []string  // keys removed since the last call of Changes
+	next    time.Time // the earliest due time; zero if nothing is due
 
 	heard map[string]map[string]*heard // by key and node
-	told  map[string]toldOthers        // by key: what other nodes know
-	stale bool                         // of told
+	told  map[string]sharedState       // the last shared state, by key
+	stale bool                         // told may be outdated
 	news  chan struct{}                // of size 1: see HasNews
 }
 
-// folded is one alert and what was sent of it.
+// folded is one alert with its delivery state.
 type folded struct {
 	Record
-	began time.Time // when it was first heard of, by this daemon
-	due   time.Time // when it is sent next; zero: not by itself
-	dirty bool      // since Changes was called
+	began time.Time // when this daemon first saw it
+	due   time.Time // when it is sent next; zero if it is not scheduled
+	dirty bool      // changed since the last call of Changes
 
 	evidence map[string]float64 // of scans, by source
-	grown    int                // how often there was more of it
-	again    time.Time          // since when something of it is denied that had been let pass meanwhile; zero: nothing that was not sent
+	grown    int                // number of times that evidence grew
+	again    time.Time          // when an edge that had been allowed was denied again; zero once that is sent
 }
 
-// Record is an alert as a store keeps it.
+// Record is the stored form of an alert.
 type Record struct {
 	Key   string    `json:"key"`
-	Alert Alert     `json:"alert"`          // as of now
+	Alert Alert     `json:"alert"`          // the current state
 	Sent  time.Time `json:"sent"`           // when it was sent last; zero: not yet
-	Worst Severity  `json:"worst"`          // that was sent
-	Edges int       `json:"edges"`          // that were sent
+	Worst Severity  `json:"worst"`          // the severity that was last sent
+	Edges int       `json:"edges"`          // number of edges that were sent
 	Times int       `json:"times"`          // how often it was sent
-	With  string    `json:"with,omitempty"` // key of the alert that it is told with
+	With  string    `json:"with,omitempty"` // key of the alert that it is sent together with
 }
 
-// foldSort is what alerts of one sort have in common. Somebody who does ever new things (interfaces that
-// come and go, frames with ever other senders) would else bury all other alerts.
+// foldSort groups similar alerts for rate limiting. A client that keeps causing distinct events, such as new interfaces
+// or forged senders, would otherwise displace all other alerts.
 type foldSort struct {
 	kind     Kind
 	client   string
@@ -77,8 +76,7 @@ type burst struct {
 	n     int
 }
 
-// Add takes an alert that the given end reported (0 where that has no meaning), and returns what is to be
-// sent now.
+// Add records an alert that the given end reported (0 if not applicable), and returns the alerts to send now.
 func (f *Folder) Add(a Alert, from policy.Direction) []Alert {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -116,7 +114,7 @@ func (f *Folder) Add(a Alert, from policy.Direction) []Alert {
 	}
 	r.returns(&a, now)
 	r.add(a, from)
-	r.holds(&a)
+	r.noteEvidence(&a)
 	f.staleLocked()
 	if a.Kind == LateralMovement {
 		f.coverLocked(&a, now)
@@ -125,7 +123,7 @@ func (f *Folder) Add(a Alert, from policy.Direction) []Alert {
 	return f.dueLocked(now)
 }
 
-// scheduleLocked plans when an alert is to be sent next.
+// scheduleLocked sets the due time of an alert and of the folder.
 func (f *Folder) scheduleLocked(r *folded, now time.Time) {
 	r.plan(now, f)
 	if !r.due.IsZero() && (f.next.IsZero() || r.due.Before(f.next)) {
@@ -157,7 +155,7 @@ func (f *Folder) removeLocked(key string) {
 	f.staleLocked()
 }
 
-// burstLocked counts a new alert, and says whether there are too many of its sort.
+// burstLocked counts a new alert, and reports whether there are too many of its sort.
 func (f *Folder) burstLocked(a *Alert, now time.Time) bool {
 	if a.connection() {
 		return false
@@ -175,7 +173,7 @@ func (f *Folder) burstLocked(a *Alert, now time.Time) bool {
 	return b.n > f.Different
 }
 
-// absorbLocked takes what belongs to a scan out of the alerts about connections.
+// absorbLocked removes the edges of a scan from the client's alerts about connections.
 func (f *Folder) absorbLocked(scan *Alert) {
 	for key, r := range f.folded {
 		if r.Alert.ID != scan.ID || !r.Alert.connection() {
@@ -190,7 +188,7 @@ func (f *Folder) absorbLocked(scan *Alert) {
 	}
 }
 
-// add counts an alert.
+// add merges an event into the alert.
 func (r *folded) add(a Alert, from policy.Direction) {
 	r.dirty = true
 	now := &r.Alert
@@ -204,12 +202,12 @@ func (r *folded) add(a Alert, from policy.Direction) {
 	case a.connection():
 		d.note(edgeOf(&a), from)
 		now.Count = d.count()
-	case a.Kind == LateralMovement: // the longest way is told
+	case a.Kind == LateralMovement: // the latest reason has the longest chain
 		for _, e := range a.Details.Edges {
 			d.join(e)
 		}
 		now.Count, now.Reason = uint64(len(d.Edges)), a.Reason
-	case a.Kind == PortScan: // its judge counts
+	case a.Kind == PortScan: // the Judge keeps the totals
 		now.Ports, now.Count, now.Reason, d.Edges = a.Ports, a.Count, a.Reason, a.Details.Edges
 	default:
 		now.Count += a.Count
@@ -217,10 +215,10 @@ func (r *folded) add(a Alert, from policy.Direction) {
 	}
 }
 
-// plan says when the alert is to be sent next.
+// plan sets the time at which the alert is sent next.
 func (r *folded) plan(now time.Time, f *Folder) {
 	d := r.Alert.Details
-	waits := r.Alert.connection() || r.Alert.Kind == PortScan && len(d.Edges) > 0 // a scan that others found is whole
+	waits := r.Alert.connection() || r.Alert.Kind == PortScan && len(d.Edges) > 0 // a scan found by other nodes is already complete
 	switch {
 	case !r.Sent.IsZero() && !r.again.IsZero():
 		r.due = earlier(now.Add(f.Settle), r.again.Add(2*f.Settle))
@@ -250,14 +248,14 @@ func (r *folded) hasNewTarget() bool {
 	})
 }
 
-// waits says that something is to be sent, now or later.
+// waits reports whether any alert is scheduled.
 func (f *Folder) waits() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return !f.next.IsZero()
 }
 
-// Due returns what is to be sent now.
+// Due returns the alerts to send now.
 func (f *Folder) Due() []Alert {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -265,7 +263,7 @@ func (f *Folder) Due() []Alert {
 	return f.dueLocked(f.Now())
 }
 
-// Flush returns what was never sent: for a daemon that stops.
+// Flush returns the alerts that were never sent. Call it when the daemon stops.
 func (f *Folder) Flush() []Alert {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -298,7 +296,7 @@ func (f *Folder) dueLocked(now time.Time) (out []Alert) {
 	return out
 }
 
-// sentLocked notes that an alert was sent as it is now.
+// sentLocked records that an alert was sent in its current state.
 func (f *Folder) sentLocked(r *folded, now time.Time) {
 	r.due, r.again, r.dirty = time.Time{}, time.Time{}, true
 	f.staleLocked()
@@ -321,7 +319,7 @@ func (f *Folder) defaultsLocked() {
 	}
 	if f.folded == nil {
 		f.folded, f.bursts = make(map[string]*folded), make(map[foldSort]*burst)
-		f.heard, f.told = make(map[string]map[string]*heard), make(map[string]toldOthers)
+		f.heard, f.told = make(map[string]map[string]*heard), make(map[string]sharedState)
 		f.news = make(chan struct{}, 1)
 	}
 }

@@ -220,7 +220,7 @@ func TestFolderRemembers(t *testing.T) {
 }
 
 // TestAckAndMute: who took notice is not told again unless it gets worse; who does not want to hear of it is not
-// told at all.
+// forDelivery at all.
 func TestAckAndMute(t *testing.T) {
 	b := newTestFolder()
 	b.see(3*time.Second, sample("shop/web", "shop/db", 22))

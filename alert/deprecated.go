@@ -7,29 +7,29 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Held was an alert that Judge kept back for a moment.
+// Held is an alert that Judge delayed.
 //
-// Deprecated: Judge returns everything at once, and Folder waits.
+// Deprecated: Judge returns alerts immediately, and Folder delays them.
 type Held struct {
 	Alert Alert
 	From  policy.Direction
 }
 
-// Due returns nothing.
+// Due returns nil.
 //
-// Deprecated: Judge returns everything at once.
+// Deprecated: Judge returns alerts immediately.
 func (j *Judge) Due() []Held { return nil }
 
-// Flush returns nothing.
+// Flush returns nil.
 //
-// Deprecated: Judge returns everything at once.
+// Deprecated: Judge returns alerts immediately.
 func (j *Judge) Flush() []Held { return nil }
 
-// Ring keeps the last alerts in memory and hands new ones to those who follow. An update takes the
-// place of the alert that it updates; followers get both. A follower who is too slow misses alerts,
-// which it can see; it never holds up the others.
+// Ring keeps the latest alerts in memory and passes new ones to subscribers. An update replaces the alert that it
+// updates, and subscribers receive both. A slow subscriber misses alerts, which are counted, and never blocks the
+// others.
 //
-// Deprecated: the daemon remembers its alerts in a [Folder].
+// Deprecated: the daemon keeps its alerts in a [Folder].
 type Ring struct {
 	mu   sync.Mutex
 	max  int
@@ -38,12 +38,12 @@ type Ring struct {
 	subs map[*Subscription]struct{}
 }
 
-// NewRing makes a ring of the last n alerts.
+// NewRing returns a ring that keeps the last n alerts.
 func NewRing(n int) *Ring {
 	return &Ring{max: max(n, 1), subs: make(map[*Subscription]struct{})}
 }
 
-// Send is for the dispatcher. It never fails and never blocks.
+// Send implements [Sink]. It never fails or blocks.
 func (r *Ring) Send(a Alert) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -74,7 +74,7 @@ func (r *Ring) keepLocked(a Alert) {
 	r.next = (r.next + 1) % r.max
 }
 
-// updates says that a tells of the same as old, with a new count.
+// updates reports whether a is old with a higher count.
 func updates(a, old *Alert) bool {
 	if a.Kind != old.Kind || !a.First.Equal(old.First) || a.Count <= old.Count {
 		return false
@@ -104,15 +104,15 @@ func (r *Ring) lastLocked(n int, want func(*Alert) bool) []Alert {
 	return out
 }
 
-// Subscription is one follower.
+// Subscription receives the new alerts of a Ring.
 type Subscription struct {
 	ring   *Ring
 	c      chan Alert
 	missed atomic.Uint64
 }
 
-// Follow returns the last n alerts (none for n ≤ 0) and a subscription that continues right after
-// them, with room for queue alerts that were not yet read. Close it.
+// Follow returns the last n alerts (none for n ≤ 0) and a subscription that continues after them and buffers queue
+// alerts. The caller must close it.
 func (r *Ring) Follow(n, queue int) ([]Alert, *Subscription) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -124,10 +124,10 @@ func (r *Ring) Follow(n, queue int) ([]Alert, *Subscription) {
 	return r.lastLocked(n, nil), s
 }
 
-// C delivers alerts. It is never closed: select on it beside what ends the follower.
+// C returns the channel of alerts. It is never closed.
 func (s *Subscription) C() <-chan Alert { return s.c }
 
-// Missed counts alerts that found the follower's queue full.
+// Missed returns the number of alerts that were dropped because the buffer was full.
 func (s *Subscription) Missed() uint64 { return s.missed.Load() }
 
 // Close ends the subscription.

@@ -6,15 +6,15 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
-// DestinationTest says when a new outside host of a service is odd that may call any: when the service hardly
-// ever meets a new one. How likely the next connection is to somebody new is estimated by the share of
-// connections to hosts that were met just once.
+// DestinationTest configures the detection of a new outside host for a service that may call any host but rarely calls
+// a new one. The probability of a new host is estimated as the share of connections to hosts that were called only
+// once.
 //
-// I. J. Good: The Population Frequencies of Species and the Estimation of Population Parameters, Biometrika 40,
+// Source: I. J. Good, The Population Frequencies of Species and the Estimation of Population Parameters, Biometrika 40,
 // 1953.
 type DestinationTest struct {
-	Likely      float64 // what is likelier is no news; default 0.01
-	Connections uint64  // to outside hosts, before which nothing is known; default 100
+	Likely      float64 // a new host is suspicious below this probability; default 0.01
+	Connections uint64  // minimum number of earlier connections to outside hosts; default 100
 }
 
 func (t *DestinationTest) defaults() {
@@ -26,7 +26,7 @@ func (t *DestinationTest) defaults() {
 	}
 }
 
-// Odd takes the connections that a service made to each outside host before.
+// Odd reports whether a new host is suspicious, given the number of earlier connections to each outside host.
 func (t DestinationTest) Odd(met []uint64) bool {
 	t.defaults()
 	var all, once uint64
@@ -39,7 +39,7 @@ func (t DestinationTest) Odd(met []uint64) bool {
 	return all >= t.Connections && float64(once) < t.Likely*float64(all)
 }
 
-// newDestination is about the first connection to an outside host that a wide rule lets through.
+// newDestination returns the alert for the first connection to an outside host under a broad rule.
 func newDestination(c *Case) Alert {
 	a, k := connection(c)
 	a.Kind, a.Severity = NewDestination, Medium

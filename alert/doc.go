@@ -1,13 +1,8 @@
 // Package alert detects suspicious connections, deduplicates the resulting alerts and dispatches them.
 //
-// A [Dispatcher] owns the one goroutine: it hands cases to [Judge], what Judge says to [Folder], and
-// what is left to each [Sink]. Judge and Folder are pure but for their clock, which tests set. No
-// queue, map or file here grows with an attacker; what a bound cost is counted ([Stats]).
+// A [Dispatcher] runs the only goroutine. It passes cases to a [Judge], the resulting alerts to a [Folder], and the
+// deduplicated alerts to each [Sink]. Judge and Folder perform no I/O, and their clocks can be replaced. Every queue,
+// map and file has a size limit, and [Stats] counts the losses.
 //
-// Severities:
-//
-//	critical  tamper, cluster, state
-//	high      port-scan, dns-tunnel, lateral-movement, beacon, spoof, raw-socket, bound; a connection to a cloud's metadata address
-//	medium    denied and stopped, new-edge, new-destination, volume
-//	low       denied by policy but let through by mode alert: most often a rule that is missing; shadow, expired
+// The constants of [Kind] document the severity of each alert.
 package alert

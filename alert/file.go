@@ -11,8 +11,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/files/logfile"
 )
 
-// File writes one JSON object a line, mode 0640, and rotates by size: path, path.1 (newer) to
-// path.N. A line is written whole or not at all, also when the disk is full.
+// File is a [Sink] that writes one JSON object per line to a file with mode 0640. It rotates the file by size, to
+// path.1 (the newest) through path.N. A line is written completely or not at all, even if the disk is full.
 type File struct {
 	path string
 	max  int64 // bytes of one file
@@ -22,8 +22,8 @@ type File struct {
 	size int64
 }
 
-// OpenFile opens or makes the file at path. maxBytes is the size at which it is rotated (default
-// 16 MiB), keep how many old ones stay (default 4; -1: none).
+// OpenFile opens or creates the file at path. maxBytes is the size at which it is rotated (default 16 MiB), and keep is
+// the number of old files (default 4; -1 for none).
 func OpenFile(path string, maxBytes int64, keep int) (*File, error) {
 	if maxBytes <= 0 {
 		maxBytes = 16 << 20
@@ -55,7 +55,7 @@ func (w *File) open() error {
 	return nil
 }
 
-// Send appends an alert. After an error the next Send tries again from the start.
+// Send appends an alert. After an error the next call tries again.
 func (w *File) Send(a Alert) error {
 	line, err := json.Marshal(a)
 	if err != nil {
@@ -73,7 +73,7 @@ func (w *File) Send(a Alert) error {
 	return w.write(line)
 }
 
-// follow reopens the file when somebody moved or removed it (logrotate, an operator).
+// follow reopens the file if it was moved or removed, for example by logrotate.
 func (w *File) follow() error {
 	if w.f != nil {
 		there, err := os.Stat(w.path)
@@ -87,7 +87,7 @@ func (w *File) follow() error {
 	return w.open()
 }
 
-// write appends whole bytes or takes back what got written of them.
+// write appends all of data, or nothing.
 func (w *File) write(data []byte) error {
 	if err := logfile.Append(w.f, w.size, data); err != nil {
 		return fmt.Errorf("write alert log: %w; alerts are kept in memory only", err)

@@ -30,8 +30,8 @@ type Frame struct {
 	Protocol    identity.Protocol `json:"protocol,omitempty"` // of the first frame
 	Port        uint16            `json:"port,omitempty"`     // of the first frame
 	Count       uint64            `json:"count"`              // how often it was logged
-	First       time.Time         `json:"first"`              // when first
-	Last        time.Time         `json:"last"`               // and last
+	First       time.Time         `json:"first"`              // time of the first frame
+	Last        time.Time         `json:"last"`               // time of the last frame
 
 	outside bool // the source is not in the cluster
 }

@@ -12,18 +12,19 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// What an alert keeps at most.
+// Limits of one alert.
 const (
 	maxEdges     = 64
 	maxWorkloads = 8
 )
 
-// connection says that an alert is about connections, which fold to one.
+// connection reports whether an alert is about connections, which are aggregated.
 func (a *Alert) connection() bool {
 	return a.Kind == DeniedBy || a.Kind == NewEdge || a.Kind == NewDestination
 }
 
-// actor is who did it: a service, whichever of its pods; who is no workload, by whom it turned to.
+// actor returns the name under which a client's alerts are grouped: its service. Outside clients are grouped by the
+// server that they called, or by address for a scan.
 func actor(a *Alert) string {
 	switch {
 	case a.Client.Service != "world":
@@ -34,12 +35,12 @@ func actor(a *Alert) string {
 	return "world → " + a.Server.Service
 }
 
-// keyOf is what alerts have in common that are one.
+// keyOf returns the key that duplicates of an alert share.
 func keyOf(a *Alert) string {
 	parts := []string{actor(a), string(a.Kind)}
 	switch {
 	case a.connection():
-		parts[1] = "connections " + a.Verdict.String() // that it is stopped from now on is news
+		parts[1] = "connections " + a.Verdict.String() // a changed verdict is a new alert
 		if a.Details != nil && a.Details.Cause != "" {
 			parts = append(parts, a.Details.Cause)
 		}
@@ -60,10 +61,10 @@ func keyOf(a *Alert) string {
 	return hashOf(strings.Join(parts, "\n"), 24)
 }
 
-// ids are written in lower case, without letters that look like digits.
+// ids encodes in lower case, without letters that look like digits.
 var ids = base32.NewEncoding("0123456789abcdefghjkmnpqrstvwxyz").WithPadding(base32.NoPadding)
 
-// idOf is a short name for who did something.
+// idOf returns the short ID of an actor.
 func idOf(actor string) string { return hashOf(actor, 6) }
 
 // ownID returns the ID of an alert that is not part of an incident.
@@ -79,7 +80,7 @@ func hashOf(text string, length int) string {
 	return ids.EncodeToString(sum[:])[:length]
 }
 
-// rest is the alert that stands for itself and all of its sort that follow.
+// rest returns the alert that counts this event and all further ones of its sort.
 func (a Alert) rest(after int) Alert {
 	a.Reason += fmt.Sprintf("; more than %d distinct events of this kind occurred within a minute, so further ones are only counted", after)
 	a.cause, a.Breaks = fmt.Sprintf("the rest, %s: %s", a.Severity, a.why), ""
@@ -87,7 +88,7 @@ func (a Alert) rest(after int) Alert {
 	return a
 }
 
-// edgeOf is the connection that an alert is about.
+// edgeOf returns the connection of an alert.
 func edgeOf(a *Alert) Edge {
 	e := Edge{Server: a.Server.Service, Name: a.Server.Name, Protocol: a.Protocol, Port: a.Port, Verdict: a.Verdict,
 		Count: a.Count, First: a.First, Last: a.Last, Reason: a.Reason, Known: a.known, Until: a.until, Process: a.Client.Process}
@@ -97,7 +98,7 @@ func edgeOf(a *Alert) Edge {
 	return e
 }
 
-// same says whether two are about the same server and port. Addresses of one name are one server.
+// same reports whether two edges have the same client, server and port. Addresses with the same name are one server.
 func (e Edge) same(o Edge) bool {
 	return e.Client == o.Client && e.Protocol == o.Protocol && e.Port == o.Port && (e.Server == o.Server || e.Name != "" && e.Name == o.Name)
 }
@@ -108,7 +109,7 @@ func (d *Details) note(e Edge, from policy.Direction) {
 	d.join(e)
 }
 
-// Speaks adds to what a client is told of which protocol is spoken with one of its servers.
+// Speaks adds the application protocol to an edge in the alerts of a client.
 func (f *Folder) Speaks(client, server string, protocol identity.Protocol, port uint16, name string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -11,14 +11,15 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// ChainTest says when new connections are a way through the cluster: somebody newly reaches a workload, and soon after
-// that workload newly calls another one. That the second follows from the first is inferred from their times, as in
-// G. Ho, M. Dhiman, D. Akhawe, V. Paxson, S. Savage, G. Voelker, D. Wagner: Hopper: Modeling and Detecting Lateral
-// Movement, USENIX Security 2021.
+// ChainTest configures the detection of lateral movement: a new client reaches a workload, and soon afterwards that
+// workload calls a new server. Causality is inferred from the times.
+//
+// Source: G. Ho, M. Dhiman, D. Akhawe, V. Paxson, S. Savage, G. Voelker, D. Wagner, Hopper: Modeling and Detecting
+// Lateral Movement, USENIX Security 2021.
 type ChainTest struct {
-	Within time.Duration // how soon after; default 30 min
-	// Settled is how long the workload in between must have run before: a new version calls what is new, too.
-	// Default 10 min.
+	Within time.Duration // maximum time between the two connections; default 30 min
+	// Settled is the minimum age of the workload in the middle, because a new version also calls new servers. The
+	// default is 10 minutes.
 	Settled time.Duration
 }
 
@@ -32,23 +33,24 @@ func (t *ChainTest) defaults() {
 }
 
 const (
-	// maxWay bounds the connections of one chain.
-	maxWay = 16
-	// firstTold is how long after an edge was met both ends may have told of it.
-	firstTold = 10 * time.Second
+	// maxChain limits the connections of one chain.
+	maxChain = 16
+	// newEdgeWindow is how long after an edge's first sighting its ends may still report it as new.
+	newEdgeWindow = 10 * time.Second
 )
 
-// arrival is the latest new connection by which somebody reached a workload.
+// arrival is the latest new connection to a workload.
 type arrival struct {
 	at   time.Time
 	from Party
-	way  []Edge // by which it was reached; of the first the client is from
+	way  []Edge // the chain that reached it, which began at from
 }
 
-// Chain says whether what Judge found odd about a connection goes on where another odd one ended.
+// Chain returns a lateral-movement alert if the connection of alert a continues from the server of an earlier
+// suspicious connection, and otherwise nil.
 func (j *Judge) Chain(c Case, a *Alert) *Alert {
 	if a == nil || !a.connection() || c.Repeat || c.Answer || c.Client.Kind == identity.Node || c.Server.Kind == identity.Node ||
-		c.Record.Time.Sub(c.Sighting.First) > firstTold {
+		c.Record.Time.Sub(c.Sighting.First) > newEdgeWindow {
 		return nil
 	}
 	j.mu.Lock()
@@ -60,7 +62,7 @@ func (j *Judge) Chain(c Case, a *Alert) *Alert {
 	var found *Alert
 	if w := c.Client.Workload; w != nil && c.Client.Kind == identity.Pod {
 		in := j.reached[w.ID]
-		if in != nil && !at.Before(in.at) && at.Sub(in.at) <= j.Lateral.Within && in.at.Sub(w.Since) >= j.Lateral.Settled && len(in.way) < maxWay {
+		if in != nil && !at.Before(in.at) && at.Sub(in.at) <= j.Lateral.Within && in.at.Sub(w.Since) >= j.Lateral.Settled && len(in.way) < maxChain {
 			e.Client, e.Reason = a.Client.Service, fmt.Sprintf("%s called %s", a.Client.name(), targetName(e))
 			way, from = append(slices.Clone(in.way), e), in.from
 			found = j.finish(lateral(from, way, a))
@@ -75,7 +77,7 @@ func (j *Judge) Chain(c Case, a *Alert) *Alert {
 	return found
 }
 
-// reachLocked remembers how a workload was reached, for as long as it matters.
+// reachLocked records how a workload was reached, and evicts expired records if there are too many.
 func (j *Judge) reachLocked(workload string, in *arrival) {
 	if len(j.reached) >= j.Clients {
 		for id, old := range j.reached {
@@ -87,7 +89,7 @@ func (j *Judge) reachLocked(workload string, in *arrival) {
 	old := j.reached[workload]
 	switch {
 	case old == nil && len(j.reached) >= j.Clients:
-	case old != nil && in.at.Sub(old.at) <= j.Lateral.Within && len(old.way) >= len(in.way): // both ends tell of one connection
+	case old != nil && in.at.Sub(old.at) <= j.Lateral.Within && len(old.way) >= len(in.way): // both ends report one connection
 	default:
 		if j.reached == nil {
 			j.reached = map[string]*arrival{}
@@ -98,7 +100,7 @@ func (j *Judge) reachLocked(workload string, in *arrival) {
 
 func targetName(e Edge) string { return serverName(e) + " on " + flow.PortName(e.Protocol, e.Port) }
 
-// lateral tells of a chain; a is about its last connection.
+// lateral returns the alert for a chain. a is the alert for its last connection.
 func lateral(from Party, way []Edge, a *Alert) Alert {
 	out := Alert{Kind: LateralMovement, Severity: High, Client: from, Server: Party{Service: way[0].Server}, Protocol: way[0].Protocol, Port: way[0].Port,
 		Verdict: a.Verdict, Count: 1, First: way[0].First, Last: a.Last, cause: "chain", Details: &Details{Edges: way}}
@@ -119,13 +121,13 @@ func lateral(from Party, way []Edge, a *Alert) Alert {
 	return out
 }
 
-// origin is with whom something began that others went on with.
+// origin is the client that started an incident.
 type origin struct {
 	id, service string
 	since       time.Time
 }
 
-// originsLocked gives it for each service that is part of a chain.
+// originsLocked returns the origin for each service that is part of a chain.
 func (f *Folder) originsLocked() map[string]origin {
 	out := map[string]origin{}
 	add := func(a *Alert) {
@@ -149,13 +151,13 @@ func (f *Folder) originsLocked() map[string]origin {
 	return out
 }
 
-// incident is the ID of what an alert is part of.
+// incident returns the ID of the incident that an alert belongs to, or its own ID.
 func (a *Alert) incident(origins map[string]origin) string {
 	id, service := a.ownID(), a.Client.Service
 	if id != idOf(actor(a)) {
 		return id // an outage
 	}
-	for range maxWay {
+	for range maxChain {
 		o, part := origins[service]
 		if !part || a.First.Before(o.since) {
 			break
@@ -165,7 +167,7 @@ func (a *Alert) incident(origins map[string]origin) string {
 	return id
 }
 
-// coverLocked takes connections as told that a chain tells of.
+// coverLocked marks connections as sent if the alert for a chain reports them.
 func (f *Folder) coverLocked(chain *Alert, now time.Time) {
 	for _, r := range f.folded {
 		edges := r.Alert.Details.Edges

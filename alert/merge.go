@@ -10,10 +10,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// gather takes over what two alerts of one cause have in common, but for counts.
+// gather merges a duplicate into the alert, except for counts and edges.
 func (a *Alert) gather(o *Alert) {
 	a.First, a.Last = earlier(a.First, o.First), later(a.Last, o.Last)
-	a.Verdict = max(a.Verdict, o.Verdict) // one that was let through matters more than all that were stopped
+	a.Verdict = max(a.Verdict, o.Verdict) // one connection that passed matters more than those that were stopped
 	if o.Severity.rank() > a.Severity.rank() {
 		a.Severity, a.Kind, a.Technique, a.Breaks = o.Severity, o.Kind, o.Technique, o.Breaks
 	}
@@ -29,22 +29,22 @@ func (a *Alert) gather(o *Alert) {
 	if len(o.Details.Changes) > 0 {
 		d.Changes = o.Details.Changes
 	}
-	a.Client.Process = rather(a.Client.Process, o.Client.Process)
+	a.Client.Process = preferRunning(a.Client.Process, o.Client.Process)
 	d.Version = cmp.Or(o.Details.Version, d.Version)
 }
 
-// rather is the first process, unless it had ended when it was looked for.
-func rather(first, second *flow.Process) *flow.Process {
+// preferRunning returns the first process, unless that had ended before it was looked up.
+func preferRunning(first, second *flow.Process) *flow.Process {
 	if second == nil || first != nil && first.Command != "" {
 		return first
 	}
 	return second
 }
 
-// join adds what else was seen of the same cause, by another node or at another port.
+// join merges a related alert, from another node or for another port.
 func (a *Alert) join(o *Alert) {
 	a.gather(o)
-	if a.Count == 0 { // it was only marked there
+	if a.Count == 0 { // this node had only marked it
 		a.Node = o.Node
 	}
 	a.Time = later(a.Time, o.Time)
@@ -67,7 +67,7 @@ func (a *Alert) join(o *Alert) {
 	}
 }
 
-// join adds what somebody else counted of an edge.
+// join adds the counts of an edge.
 func (d *Details) join(e Edge) {
 	i := slices.IndexFunc(d.Edges, e.same)
 	if i < 0 {
@@ -82,20 +82,20 @@ func (d *Details) join(e Edge) {
 	for end := range is.by {
 		is.by[end] += e.by[end]
 	}
-	// Both ends may report one connection: the one that saw more of it counts.
+	// Both ends may report the same connections, so the higher count applies.
 	is.Count = max(is.Count, e.Count, is.by[0]+max(is.by[policy.Egress], is.by[policy.Ingress]))
 	is.First, is.Last, is.Verdict = earlier(is.First, e.First), later(is.Last, e.Last), max(is.Verdict, e.Verdict)
 	is.AppProtocol, is.Until = cmp.Or(is.AppProtocol, e.AppProtocol), cmp.Or(e.Until, is.Until)
-	is.Process = rather(is.Process, e.Process)
+	is.Process = preferRunning(is.Process, e.Process)
 }
 
-// changes says that an alert is about new connections of a workload, such as a new version brings: they are told
-// together, wherever they go.
+// changes reports whether an alert is about connections that a rollout may add. All such alerts of a client are sent
+// together.
 func (a *Alert) changes() bool {
 	return a.connection() && a.Kind != NewDestination && a.Client.Service != "world" && a.Server.Service != metadata
 }
 
-// sendLocked gives an alert as it is to be sent, with all that waits to be sent of its client's new connections.
+// sendLocked returns an alert for delivery, merged with the client's other pending alerts about new connections.
 func (f *Folder) sendLocked(r *folded, now time.Time) Alert {
 	all := []*folded{r}
 	if r.Alert.changes() {
@@ -105,7 +105,7 @@ func (f *Folder) sendLocked(r *folded, now time.Time) Alert {
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b *folded) int { // who was told before leads; else the same one on each node
+	slices.SortFunc(all, func(a, b *folded) int { // an alert that was already sent leads; the key breaks ties equally on all nodes
 		return cmp.Or(compareBool(!a.Sent.IsZero(), !b.Sent.IsZero()), cmp.Compare(a.Key, b.Key))
 	})
 	lead := f.leadLocked(all[0].Key, all[0].With)
@@ -120,10 +120,10 @@ func (f *Folder) sendLocked(r *folded, now time.Time) Alert {
 		f.sentLocked(c, now)
 	}
 	a.Time = now
-	return tell(a, f.originsLocked())
+	return finalize(a, f.originsLocked())
 }
 
-// compareBool puts what is true first.
+// compareBool orders true before false.
 func compareBool(a, b bool) int {
 	switch {
 	case a == b:
@@ -134,7 +134,7 @@ func compareBool(a, b bool) int {
 	return 1
 }
 
-// leadLocked is the key of the alert that one is told with: its own, where there is no other.
+// leadLocked returns the key of the alert that an alert is sent with, or its own key if that alert is gone.
 func (f *Folder) leadLocked(key, with string) string {
 	if f.folded[with] == nil && len(f.heard[with]) == 0 {
 		return key
@@ -142,7 +142,7 @@ func (f *Folder) leadLocked(key, with string) string {
 	return with
 }
 
-// leadsLocked gives the keys of alerts that are told together, by that of the first of them.
+// leadsLocked returns the keys of the alerts that are sent together, by the key of their lead.
 func (f *Folder) leadsLocked() map[string][]string {
 	out := map[string][]string{}
 	add := func(key, with string) {
@@ -160,7 +160,7 @@ func (f *Folder) leadsLocked() map[string][]string {
 	return out
 }
 
-// wholeLocked is all that is known of an alert: what is told with it, and what other nodes saw.
+// wholeLocked merges an alert with those that are sent with it, including the parts that other nodes saw.
 func (f *Folder) wholeLocked(leads map[string][]string, lead string) (out Alert) {
 	keys := leads[lead]
 	slices.SortFunc(keys, func(a, b string) int { return cmp.Or(compareBool(a == lead, b == lead), cmp.Compare(a, b)) })
@@ -183,10 +183,10 @@ func (f *Folder) wholeLocked(leads map[string][]string, lead string) (out Alert)
 	return out
 }
 
-// tell is an alert as people read it.
-func tell(a Alert, origins map[string]origin) Alert {
-	a = a.told()
-	if a.Time.After(a.Details.Acked) { // it got worse since, and was sent again
+// finalize returns an alert in its final form, with the ID of its incident.
+func finalize(a Alert, origins map[string]origin) Alert {
+	a = a.forDelivery()
+	if a.Time.After(a.Details.Acked) { // it escalated after the acknowledgement
 		a.Details.Acked = time.Time{}
 	}
 	if id := a.incident(origins); id != a.ID {
@@ -195,7 +195,7 @@ func tell(a Alert, origins map[string]origin) Alert {
 	return a
 }
 
-// List returns the alerts that are remembered, with those of other nodes, the newest last.
+// List returns the retained alerts of all nodes, the newest last.
 func (f *Folder) List() []Alert {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -204,7 +204,7 @@ func (f *Folder) List() []Alert {
 	out := make([]Alert, 0, len(leads))
 	for lead, keys := range leads {
 		if slices.ContainsFunc(keys, f.wasSentLocked) {
-			out = append(out, tell(f.wholeLocked(leads, lead), origins))
+			out = append(out, finalize(f.wholeLocked(leads, lead), origins))
 		}
 	}
 	slices.SortFunc(out, byLast)

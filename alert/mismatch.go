@@ -7,12 +7,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
-// ProtocolTest says when another protocol on an edge is odd.
+// ProtocolTest configures the detection of an edge that changes its application protocol.
 type ProtocolTest struct {
-	Connections int // on which the former one was recognised before, and no other; default 3
+	Connections int // minimum number of connections with the earlier protocol; default 3
 }
 
-// Odd says whether an edge that spoke one protocol is known well enough that another one is odd.
+// Odd reports whether an edge has used its protocol often enough for a different one to be suspicious.
 func (t ProtocolTest) Odd(was flow.Application) bool {
 	if t.Connections <= 0 {
 		t.Connections = 3
@@ -20,7 +20,7 @@ func (t ProtocolTest) Odd(was flow.Application) bool {
 	return was.Seen >= t.Connections
 }
 
-// Mismatch is about a connection that speaks another protocol than its edge always did.
+// Mismatch returns the alert for a connection whose protocol differs from that of its edge.
 func Mismatch(c *Case, was, now string) Alert {
 	a, k := connection(c)
 	a.Kind, a.Severity, a.cause = ProtocolMismatch, High, "protocol of "+k.String()

@@ -12,7 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// keyOfCase is the edge that a case is about: through a virtual address, that of its backend.
+// keyOfCase returns the edge of a case. For a virtual address, that is the edge to its backend.
 func keyOfCase(c *Case) flow.Key {
 	if k := c.Sighting.Key; k.Protocol != identity.AnyProtocol {
 		return k
@@ -32,7 +32,7 @@ func partyOf(p identity.Peer, e flow.End) Party {
 	return out
 }
 
-// name is how a sentence calls a party: the workload, else its address, else the service.
+// name returns the most specific name of a party: its workload, its outside address, or its service.
 func (p Party) name() string {
 	switch {
 	case p.Workload != "":
@@ -43,7 +43,7 @@ func (p Party) name() string {
 	return p.Service
 }
 
-// connection fills what denied and newEdge have in common.
+// connection returns an alert with the fields that all alerts about a connection share.
 func connection(c *Case) (Alert, flow.Key) {
 	k, r := keyOfCase(c), &c.Record
 	a := Alert{
@@ -64,7 +64,7 @@ func connection(c *Case) (Alert, flow.Key) {
 	return a, k
 }
 
-// versionOf is what a workload's labels say of its version.
+// versionOf returns the version label of a workload.
 func versionOf(w *identity.Workload) string {
 	if w == nil {
 		return ""
@@ -81,7 +81,7 @@ func (a *Alert) target(k flow.Key) string {
 	return k.Server.String() + name + " on " + flow.PortName(k.Protocol, k.Port)
 }
 
-// denied is about a connection that policy denies.
+// denied returns the alert for a connection that policy denies.
 func denied(c *Case) Alert {
 	a, k := connection(c)
 	a.Kind, a.Verdict = DeniedBy, min(a.Verdict, c.Record.Verdict)
@@ -125,11 +125,11 @@ func denied(c *Case) Alert {
 	if side.Severity != "" {
 		a.Severity = Severity(side.Severity)
 	}
-	a.Advice = allowing(c, k, dir, side)
+	a.Advice = allowAdvice(c, k, dir, side)
 	return a
 }
 
-// denyingSide is the end whose policies deny: the client's first, as on the wire. Zero: neither.
+// denyingSide returns the end whose policies deny a connection, or zero. The client's end comes first, as on the wire.
 func denyingSide(c *Case) (policy.Direction, policy.SideDecision) {
 	d := c.Decision
 	switch {
@@ -155,7 +155,7 @@ func policies(names []string) string {
 	}
 }
 
-// newEdge is about a connection that nothing denies and no baseline knows.
+// newEdge returns the alert for a connection that no policy denies and that a baseline lacks.
 func newEdge(c *Case) Alert {
 	a, k := connection(c)
 	a.Kind, a.Severity = NewEdge, Medium
@@ -173,8 +173,8 @@ func newEdge(c *Case) Alert {
 	return a
 }
 
-// lateAnswer is about a datagram that is the answer to one that was sent too long ago. It is no connection of
-// the server's: its port is the one that the client happened to have.
+// lateAnswer returns the alert for a UDP reply that came too late or from elsewhere. It omits the port, which is an
+// ephemeral one of the client.
 func lateAnswer(c *Case, a Alert) Alert {
 	a.Severity, a.Protocol, a.Port = Low, 0, 0
 	port := flow.PortName(c.Record.Protocol, c.Record.ClientPort)
@@ -195,7 +195,7 @@ func lateAnswer(c *Case, a Alert) Alert {
 	return a
 }
 
-// sender is the workload that a guard speaks of. What the frame says of its sender may be a lie.
+// sender returns the workload whose guard reported a frame. The frame's own source may be forged.
 func sender(c *Case) Party {
 	if c.Workload != nil {
 		return workloadParty(c.Workload)
@@ -214,7 +214,7 @@ func workloadParty(w *identity.Workload) Party {
 	return p
 }
 
-// What ICMPv6 says of neighbours and routers (RFC 4861, RFC 2710, RFC 3810), and why a workload may not.
+// neighbourMessages describes the ICMPv6 messages (RFC 4861, RFC 2710, RFC 3810) that a workload must not send.
 var neighbourMessages = map[uint16]string{
 	130: "a multicast listener query, which only routers send",
 	133: "a router solicitation that is not addressed to all routers",
@@ -225,8 +225,7 @@ var neighbourMessages = map[uint16]string{
 	143: "a multicast listener report to a single host",
 }
 
-// spoof is about a frame that the guard does not let a workload send: with somebody else's sender, or one that
-// speaks for others.
+// spoof returns the alert for a frame with a foreign source, or one that only a router may send.
 func spoof(c *Case) Alert {
 	r := &c.Record
 	a := Alert{Kind: Spoof, Severity: High, Client: sender(c), Protocol: r.Protocol, Port: r.Port, Verdict: policy.Deny,
@@ -258,12 +257,12 @@ func spoof(c *Case) Alert {
 	default:
 		a.Reason = fmt.Sprintf("%s sent %s with sender %s and address %s, neither of which is its own", a.Client.name(), frame(r), mac, r.Client)
 	}
-	a.cause = cmp.Or(message, "sender") // they are one, whatever senders it makes up
+	a.cause = cmp.Or(message, "sender") // one alert for all forged senders
 	a.describeFrame(c, own)
 	return a
 }
 
-// rawSocket is about a frame that the namespace's own rules would never have let out.
+// rawSocket returns the alert for a frame that bypassed the rules in the namespace.
 func rawSocket(c *Case) Alert {
 	r := &c.Record
 	a := Alert{Kind: RawSocket, Severity: High, Client: sender(c), Protocol: r.Protocol, Port: r.Port, Verdict: policy.Deny,
@@ -278,14 +277,14 @@ func rawSocket(c *Case) Alert {
 			to += " on " + flow.PortName(r.Protocol, r.Port)
 		}
 	}
-	a.cause = "past the rules" // they are one, wherever they were sent
+	a.cause = "past the rules" // one alert for all destinations
 	a.Reason = fmt.Sprintf("%s sent %s%s past the rules of its own namespace, probably through a raw socket (AF_PACKET, AF_XDP); the guard dropped it",
 		a.Client.name(), frame(r), to)
 	a.Advice = "find out what runs in " + a.Client.name() + "; consider dropping CAP_NET_RAW"
 	return a
 }
 
-// frame says what kind of frame it was.
+// frame describes the type of a frame.
 func frame(r *flow.Record) string {
 	switch r.EtherType {
 	case 0:

@@ -8,11 +8,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// countedWithin is how old the packets may be that a repeat counts.
+// countedWithin is the maximum age of the packets that a repeat counts.
 const countedWithin = 10 * time.Second
 
-// Reconsider asks of all denied connections whether policies and modes let them pass by now. If one that did is denied again,
-// that is news, whoever took notice of it before: a permission was taken back, and something may need it.
+// Reconsider marks each denied edge for which passes reports that policies and modes now allow it. If such an edge is
+// denied again later, its alert is sent again even if it was acknowledged, because a revoked permission may cause an
+// outage.
 func (f *Folder) Reconsider(passes func(*Alert, Edge) bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -28,7 +29,7 @@ func (f *Folder) Reconsider(passes func(*Alert, Edge) bool) {
 				e.Passed, r.dirty = f.Now(), true
 				f.staleLocked()
 			case !is && !e.Passed.IsZero():
-				e.Passed, e.Until, e.closed, r.dirty = time.Time{}, "", true, true // another change closed it
+				e.Passed, e.Until, e.closed, r.dirty = time.Time{}, "", true, true // another change denied it
 				f.staleLocked()
 			}
 		}
@@ -55,7 +56,7 @@ func (f *Folder) causeLocked(a *Alert) (cause string) {
 	return cause
 }
 
-// returns notes that a connection is denied that had been let pass.
+// returns schedules an update if an edge that had been allowed is denied again.
 func (r *folded) returns(a *Alert, now time.Time) {
 	if r.Alert.Details == nil || a.Kind != DeniedBy || a.Verdict == policy.Allow {
 		return
@@ -76,14 +77,14 @@ func (r *folded) returns(a *Alert, now time.Time) {
 	}
 }
 
-// ToUndo parts a change's name, the same on every node of a cluster, from what undoes it on one of them.
+// ToUndo separates the name of a change, which is the same on all nodes, from the node-specific command that undoes it.
 const ToUndo = " (to undo it"
 
-// cutOff names the latest change that keeps connections from passing as before, or has them reported, and says how many.
+// cutOff returns the latest change that denies edges of the alert, and the number of those edges.
 func (d *Details) cutOff() (n int, change string) {
 	for _, e := range d.Edges {
 		switch {
-		case e.Until == "" || !e.Passed.IsZero(): // or it was undone
+		case e.Until == "" || !e.Passed.IsZero(): // unrelated to a change, or allowed again
 		case change != "" && e.BeganBy() == (Edge{Until: change}).BeganBy():
 			n++
 		default:
@@ -93,7 +94,7 @@ func (d *Details) cutOff() (n int, change string) {
 	return n, change
 }
 
-// BeganBy is the change of Until, without what undoes it.
+// BeganBy returns the change in Until, without the command that undoes it.
 func (e Edge) BeganBy() string {
 	change, _, _ := strings.Cut(e.Until, ToUndo)
 	return change

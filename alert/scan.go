@@ -14,20 +14,20 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// ScanTest has the parameters of threshold random walk: each server port that a client turns to for the
-// first time is one step, toward "scans" where nothing listens and toward "honest" where it is let through.
-// How long the client takes between two does not matter.
+// ScanTest has the parameters of a threshold random walk. Each port that a client tries for the first time is one step:
+// towards "scanner" if it is closed, and towards "benign" if the connection is allowed. The time between attempts does
+// not matter.
 //
-// J. Jung, V. Paxson, A. Berger, H. Balakrishnan: Fast Portscan Detection Using Sequential Hypothesis
-// Testing, IEEE Symposium on Security and Privacy, 2004. The names and defaults are theirs.
+// Source of the method, names and defaults: J. Jung, V. Paxson, A. Berger, H. Balakrishnan, Fast Portscan Detection
+// Using Sequential Hypothesis Testing, IEEE Symposium on Security and Privacy, 2004.
 type ScanTest struct {
-	HonestSuccess  float64 // θ0: how often an honest client finds what it turns to; default 0.8
-	ScannerSuccess float64 // θ1: how often a scanner does; default 0.2
-	FalseAlarms    float64 // α: how often an honest client may be called a scanner; default 0.01
-	Detection      float64 // β: how often a scanner must be found; default 0.99
+	HonestSuccess  float64 // θ0: success rate of a benign client; default 0.8
+	ScannerSuccess float64 // θ1: success rate of a scanner; default 0.2
+	FalseAlarms    float64 // α: maximum false positive rate; default 0.01
+	Detection      float64 // β: minimum detection rate; default 0.99
 }
 
-// DefaultScanTest has the paper's parameters.
+// DefaultScanTest returns the parameters of the paper.
 func DefaultScanTest() ScanTest {
 	return ScanTest{HonestSuccess: 0.8, ScannerSuccess: 0.2, FalseAlarms: 0.01, Detection: 0.99}
 }
@@ -38,7 +38,7 @@ func (t *ScanTest) defaults() {
 	}
 }
 
-// Check refuses parameters with which the test decides nothing.
+// Check returns an error if the test cannot reach a decision with these parameters.
 func (t ScanTest) Check() error {
 	for _, p := range []float64{t.HonestSuccess, t.ScannerSuccess, t.FalseAlarms, t.Detection} {
 		if !(p > 0 && p < 1) {
@@ -51,41 +51,41 @@ func (t ScanTest) Check() error {
 	return nil
 }
 
-// The steps of the walk, and where it ends, as logarithms of the likelihood ratio.
+// The two steps and the two thresholds of the walk, as log-likelihood ratios.
 func (t ScanTest) failure() float64 { return math.Log((1 - t.ScannerSuccess) / (1 - t.HonestSuccess)) }
 func (t ScanTest) success() float64 { return math.Log(t.ScannerSuccess / t.HonestSuccess) }
 func (t ScanTest) scans() float64   { return math.Log(t.Detection / t.FalseAlarms) }
 func (t ScanTest) honest() float64  { return math.Log((1 - t.Detection) / (1 - t.FalseAlarms)) }
 
-// suspectKey is one client: a workload, an address of the world, or a named peer.
+// suspectKey identifies a client: a workload, an outside address or a named peer.
 type suspectKey struct {
 	workload string
 	end      flow.End
 }
 
-// suspect is a client that turned to something that is not there.
+// suspect is a client that has tried a closed port.
 type suspect struct {
 	walk     float64
-	own      float64             // of walk: what no other node sees
-	met      map[uint64]struct{} // what it turned to
-	absent   []Edge              // what of that is not there, the first of them
-	ports    int                 // all of that
-	count    uint64              // attempts at it
+	own      float64             // the part of walk that no other node sees
+	met      map[uint64]struct{} // hashes of the targets that it tried
+	absent   []Edge              // the first closed ports
+	ports    int                 // number of closed ports
+	count    uint64              // attempts at closed ports
 	scanning bool
 	last     time.Time
 	first    time.Time
 	verdict  policy.Verdict
-	latest   Alert // about it
+	latest   Alert // the alert for its latest attempt
 }
 
-// maxMet bounds what is remembered of one client.
-const maxMet = 1024
+// maxTargets limits the remembered targets of one client.
+const maxTargets = 1024
 
-// seed makes what an attacker chooses fall into unforeseeable places.
+// seed keeps an attacker from choosing hash collisions.
 var seed = maphash.MakeSeed()
 
-// targetOf is what a client turned to: a port of one workload. The world is one target for each port: the
-// addresses of one name may be many.
+// targetOf returns a hash of the workload and port that a client tried. All outside hosts count as one target per port,
+// because one name may have many addresses.
 func targetOf(c *Case) uint64 {
 	k := keyOfCase(c)
 	k.Client = flow.End{}
@@ -102,7 +102,7 @@ func targetOf(c *Case) uint64 {
 	}{k, id})
 }
 
-// absent says that nothing listens where the client turned to, as far as is known.
+// absent reports whether the port that a client tried appears to be closed.
 func (j *Judge) absent(c *Case) bool {
 	if c.Answered || !c.Worked.IsZero() {
 		return false
@@ -116,7 +116,8 @@ func (j *Judge) absent(c *Case) bool {
 	return c.Outcome() != policy.Allow
 }
 
-// suspectLocked finds or makes the suspect of a case; nil where there are too many.
+// suspectLocked returns the suspect of a case, and creates it if make is set. It returns nil if there is none or the
+// limit is reached.
 func (j *Judge) suspectLocked(c *Case, make bool) *suspect {
 	k := suspectKey{end: keyOfCase(c).Client}
 	if w := c.Client.Workload; w != nil && c.Client.Kind == identity.Pod {
@@ -141,7 +142,7 @@ func (j *Judge) suspectLocked(c *Case, make bool) *suspect {
 	return s
 }
 
-// forgetLocked drops clients that did nothing new for long.
+// forgetLocked removes the clients that have been idle for Window.
 func (j *Judge) forgetLocked() {
 	now := j.Now()
 	for k, s := range j.suspects {
@@ -155,8 +156,8 @@ func (j *Judge) forgetLocked() {
 	}
 }
 
-// succeedLocked is a step toward "honest", where the service met somebody new: whom it calls every day says nothing.
-// Nobody is watched who never turned to what is not there.
+// succeedLocked takes a step towards "benign" for a connection on a new edge. Known edges are no evidence, and clients
+// that never tried a closed port are not tracked.
 func (j *Judge) succeedLocked(c *Case) {
 	if !c.Sighting.New {
 		return
@@ -167,20 +168,20 @@ func (j *Judge) succeedLocked(c *Case) {
 	}
 	s.own += j.Scan.success()
 	if s.walk += j.Scan.success(); s.walk <= j.Scan.honest() {
-		s.walk, s.own = 0, 0 // decided: honest; the test begins anew
+		s.walk, s.own = 0, 0 // benign; the test starts over
 	}
 }
 
-// meet says whether a client turned to something for the first time.
+// meet records a target and reports whether it is new for this client.
 func (s *suspect) meet(target uint64) bool {
-	if _, known := s.met[target]; known || len(s.met) >= maxMet {
+	if _, known := s.met[target]; known || len(s.met) >= maxTargets {
 		return false
 	}
 	s.met[target] = struct{}{}
 	return true
 }
 
-// attemptLocked takes what is odd about a connection, and returns it, or the scan that it belongs to.
+// attemptLocked returns the alert for a connection, or the alert for the scan that it belongs to.
 func (j *Judge) attemptLocked(c *Case, a *Alert) *Alert {
 	if c.Client.Kind == identity.Node || c.Repeat || !j.absent(c) {
 		return a
@@ -202,7 +203,7 @@ func (j *Judge) attemptLocked(c *Case, a *Alert) *Alert {
 			s.absent = append(s.absent, edgeOf(a))
 		}
 	}
-	a.evidence = min(s.own, j.Scan.scans()) // more says no more
+	a.evidence = min(s.own, j.Scan.scans()) // capped at the threshold
 	s.latest = *a
 	if scan := j.scanLocked(s); scan != nil {
 		return scan
@@ -210,7 +211,7 @@ func (j *Judge) attemptLocked(c *Case, a *Alert) *Alert {
 	return a
 }
 
-// scanLocked is the alert about a client's scan; nil: it is not known to scan.
+// scanLocked returns the alert for a client's scan, or nil if the evidence is insufficient.
 func (j *Judge) scanLocked(s *suspect) *Alert {
 	elsewhere, nodes := j.elsewhereLocked(s.latest.source())
 	if s.scanning = s.scanning || max(s.walk, s.own+elsewhere) >= j.Scan.scans(); !s.scanning {
@@ -221,7 +222,7 @@ func (j *Judge) scanLocked(s *suspect) *Alert {
 	return j.finish(a)
 }
 
-// alert tells of a scan, of which other nodes saw more.
+// alert describes a scan. nodes are the other nodes that saw part of it.
 func (s *suspect) alert(a *Alert, nodes []string) Alert {
 	out := Alert{Kind: PortScan, Severity: High, Client: a.Client, Server: a.Server, Verdict: s.verdict,
 		Count: s.count, First: earlier(s.first, a.First), Last: a.Last, Ports: s.ports, Details: &Details{Edges: slices.Clone(s.absent)}}
@@ -255,5 +256,5 @@ func (s *suspect) alert(a *Alert, nodes []string) Alert {
 	return out
 }
 
-// severalServers stands for the server of a scan over more than one.
+// severalServers is the server name in the alert for a scan of more than one server.
 const severalServers = "several servers"

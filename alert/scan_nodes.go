@@ -7,16 +7,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// A scan may try less on each node than shows there. What speaks for it on several nodes adds up: these are
-// logarithms of likelihood ratios, and each target is counted by one node.
+// A scan may stay below the threshold on every single node. The evidence of several nodes can be added, because it
+// consists of log-likelihood ratios and each target is counted by one node.
 
-// sighted is how much another node holds against a client.
+// sighted is another node's evidence against a client.
 type sighted struct {
 	evidence float64
 	at       time.Time
 }
 
-// source is who did it, by a name that all nodes know.
+// source returns a name for the client that is the same on all nodes.
 func (a *Alert) source() string {
 	if a.Client.Workload != "" {
 		return a.Client.Workload
@@ -24,10 +24,10 @@ func (a *Alert) source() string {
 	return a.Client.Addr.String()
 }
 
-// Hear takes how much another node holds against clients, and returns the scans that this shows.
+// Hear records another node's evidence against clients, and returns the scans that it reveals.
 func (j *Judge) Hear(node string, evidence map[string]float64) (scans []*Alert) {
 	if len(evidence) > maxWorkloads {
-		return nil // no honest node tells of more with one alert
+		return nil // a correct node never sends more with one alert
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -52,7 +52,7 @@ func (j *Judge) Hear(node string, evidence map[string]float64) (scans []*Alert) 
 	return scans
 }
 
-// elsewhereLocked sums up what other nodes hold against a client, and names them.
+// elsewhereLocked returns the total evidence of other nodes against a client, and their names.
 func (j *Judge) elsewhereLocked(source string) (sum float64, nodes []string) {
 	for node, s := range j.elsewhere[source] {
 		if s.evidence > 0 && j.Now().Sub(s.at) < j.Window {
@@ -64,13 +64,13 @@ func (j *Judge) elsewhereLocked(source string) (sum float64, nodes []string) {
 	return sum, nodes
 }
 
-// seenElsewhere says that a connection was let out to another node, which sees it come.
+// seenElsewhere reports whether a connection left for another node, which counts it too.
 func (c *Case) seenElsewhere() bool {
 	return c.Record.Direction == policy.Egress && c.Record.Verdict != policy.Deny && c.Server.Workload != nil && !c.Server.Workload.Local
 }
 
-// holds notes how much speaks for it that a client of the alert scans.
-func (r *folded) holds(a *Alert) {
+// noteEvidence records the evidence that a client of the alert is scanning.
+func (r *folded) noteEvidence(a *Alert) {
 	was, known := r.evidence[a.source()]
 	if a.evidence <= was || !known && len(r.evidence) >= maxWorkloads {
 		return

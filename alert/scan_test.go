@@ -121,7 +121,7 @@ func TestScanCounts(t *testing.T) {
 	for i := range 2000 {
 		last = j.Judge(s.seen(policy.Ingress, evil, db, identity.TCP, uint16(1+i), policy.Deny))
 	}
-	if last.Kind != PortScan || last.Ports != maxMet || last.Count != 2000 || len(last.Details.Edges) != maxEdges {
+	if last.Kind != PortScan || last.Ports != maxTargets || last.Count != 2000 || len(last.Details.Edges) != maxEdges {
 		t.Errorf("%s ×%d, %d ports, %d edges", last.Kind, last.Count, last.Ports, len(last.Details.Edges))
 	}
 }

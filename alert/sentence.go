@@ -10,10 +10,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// maxNamed is how many edges a sentence names.
+// maxNamed limits the edges that a sentence names.
 const maxNamed = 4
 
-// copied shares nothing that changes.
+// copied returns a copy that shares no mutable state with a.
 func (a Alert) copied() Alert {
 	d := *a.Details
 	d.Workloads, d.Edges, d.Frames = slices.Clone(d.Workloads), slices.Clone(d.Edges), slices.Clone(d.Frames)
@@ -21,8 +21,8 @@ func (a Alert) copied() Alert {
 	return a
 }
 
-// told returns the alert as it is sent, with one sentence and one advice for all of its edges.
-func (a Alert) told() Alert {
+// forDelivery returns the alert as it is sent, with one sentence and one advice for all of its edges.
+func (a Alert) forDelivery() Alert {
 	a = a.copied()
 	current := a.Details.current()
 	if a.connection() && len(current) > 1 {
@@ -67,7 +67,7 @@ func (a *Alert) remedies() string {
 	return a.Advice
 }
 
-// current are the edges that do not pass by now, or all where each does.
+// current returns the edges that are still not allowed, or all edges if there are none.
 func (d *Details) current() []Edge {
 	if out := slices.DeleteFunc(slices.Clone(d.Edges), func(e Edge) bool { return !e.Passed.IsZero() }); len(out) > 0 {
 		return out
@@ -75,8 +75,8 @@ func (d *Details) current() []Edge {
 	return d.Edges
 }
 
-// several is the sentence about more than one edge: "shop/web 2.4 wants 3 new edges since 14:02 UTC: shop/db on
-// TCP/5432, …; all were stopped".
+// several returns the reason of an alert with more than one edge, such as "shop/web 2.4 wants 3 new edges since 14:02
+// UTC: shop/db on TCP/5432, …; all were stopped".
 func several(a *Alert) string {
 	d, edges := a.Details, a.Details.current()
 	var names []string

@@ -71,12 +71,12 @@ func TestOthersWords(t *testing.T) {
 // TestAdviceBeginsWithTheCommand: who is new reads the command that allows it before the rule that does the same.
 func TestAdviceBeginsWithTheCommand(t *testing.T) {
 	a := Alert{Kind: DeniedBy, ID: "jwvnch", Advice: "if this is expected, add to ingress of policy shop/db: …", Details: &Details{}}
-	if got, want := a.told().Advice, "if this is expected: bulkhead alerts allow jwvnch, or add to ingress of policy shop/db: …"; got != want {
+	if got, want := a.forDelivery().Advice, "if this is expected: bulkhead alerts allow jwvnch, or add to ingress of policy shop/db: …"; got != want {
 		t.Errorf("advice %q, want %q", got, want)
 	}
 	for _, kind := range []Kind{Shadow, NewDestination} { // of which that command knows nothing
 		a := Alert{Kind: kind, ID: "jwvnch", Advice: "if this is expected, allow it in the shadow", Details: &Details{Edges: make([]Edge, 2)}}
-		if got := a.told().Advice; got != a.Advice {
+		if got := a.forDelivery().Advice; got != a.Advice {
 			t.Errorf("%s: advice %q, want %q", kind, got, a.Advice)
 		}
 	}
@@ -102,7 +102,7 @@ func TestAdviceNamesTheChange(t *testing.T) {
 		for _, until := range tt.until {
 			a.Details.Edges = append(a.Details.Edges, Edge{Until: until})
 		}
-		if got := a.told().Advice; !strings.HasPrefix(got, tt.want) {
+		if got := a.forDelivery().Advice; !strings.HasPrefix(got, tt.want) {
 			t.Errorf("%s: advice %q, want it to begin with %q", tt.name, got, tt.want)
 		}
 	}

@@ -14,8 +14,8 @@ type Sink interface {
 	Send(Alert) error
 }
 
-// Dispatcher brings alerts from whoever sees something to all sinks, off the path of those who
-// report: Report and Send never block. Run must be running.
+// Dispatcher delivers alerts to all sinks asynchronously, so Report and Send never block. It needs a goroutine that
+// calls Run.
 type Dispatcher struct {
 	judge   *Judge
 	folder  *Folder
@@ -31,40 +31,39 @@ type Dispatcher struct {
 	errorAt   time.Time
 }
 
-// item is a case to judge, or an alert that needs no judging.
+// item is a case to classify, or a finished alert.
 type item struct {
 	c *Case
 	a *Alert
 }
 
-// queueLen is how many cases may wait for the dispatcher; some 500 bytes each, when they do.
+// queueLen limits the queued cases, which take about 500 bytes each.
 const queueLen = 8192
 
 const (
-	// dueEvery is how often it is looked for alerts that waited long enough.
+	// dueEvery is the interval at which delayed alerts are checked.
 	dueEvery = 200 * time.Millisecond
-	// idleEvery is the same while none waits: marks of other nodes may have one sent again.
+	// idleEvery is that interval while none is delayed. Updates from other nodes may still make one due.
 	idleEvery = time.Second
 )
 
-// Stats counts alerts, and what was lost of them.
+// Stats counts delivered and lost alerts.
 type Stats struct {
-	Sent    uint64 `json:"sent"`    // alerts handed to the sinks, folded ones not counted
-	Dropped uint64 `json:"dropped"` // cases that found the queue full
-	Unsent  uint64 `json:"unsent"`  // alerts that a sink could not take
+	Sent    uint64 `json:"sent"`    // alerts passed to the sinks, after deduplication
+	Dropped uint64 `json:"dropped"` // cases dropped because the queue was full
+	Unsent  uint64 `json:"unsent"`  // alerts that a sink failed to accept
 }
 
-// NewDispatcher wires judge, folder and sinks. onError hears of a sink that fails: at once, and
-// then at most once a minute while it goes on for the same reason. It is called from Run's
-// goroutine.
+// NewDispatcher returns a Dispatcher for a judge, a folder and sinks. onError is called on Run's goroutine when a sink
+// fails, and at most once a minute while the same error persists.
 func NewDispatcher(j *Judge, f *Folder, onError func(error), sinks ...Sink) *Dispatcher {
 	return &Dispatcher{judge: j, folder: f, sinks: sinks, onError: onError, queue: make(chan item, queueLen)}
 }
 
-// Report hands over a connection to be judged.
+// Report queues a case for classification.
 func (d *Dispatcher) Report(c Case) { d.enqueue(item{c: &c}) }
 
-// Send hands over an alert that needs no judging: Tampering.Alert.
+// Send queues a finished alert, such as that of a [Tampering].
 func (d *Dispatcher) Send(a Alert) { d.enqueue(item{a: &a}) }
 
 func (d *Dispatcher) enqueue(it item) {
@@ -75,7 +74,7 @@ func (d *Dispatcher) enqueue(it item) {
 	}
 }
 
-// Hear takes what another node tells of one of its alerts; nil: it does so no more.
+// Hear records the state of an alert on another node. A nil s withdraws it.
 func (d *Dispatcher) Hear(node, key string, s *Shared) {
 	d.folder.Hear(node, key, s)
 	if s == nil {
@@ -91,7 +90,7 @@ func (d *Dispatcher) Stats() Stats {
 	return Stats{Sent: d.sent.Load(), Dropped: d.dropped.Load(), Unsent: d.unsent.Load()}
 }
 
-// Run works until ctx ends, then sends what is still held back, and returns.
+// Run dispatches alerts until ctx ends, and then sends those that are still delayed.
 func (d *Dispatcher) Run(ctx context.Context) {
 	every := dueEvery
 	tick := aligned.Tick(every)
@@ -116,7 +115,7 @@ func (d *Dispatcher) Run(ctx context.Context) {
 	}
 }
 
-// Work takes what waits, and sends what is due: Run's beat, for those who have a clock of their own.
+// Work processes the queue and sends the alerts that are due. It replaces Run for callers with their own clock.
 func (d *Dispatcher) Work() {
 	for {
 		select {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Changes returns the records that changed since it was last called, and the keys of those that are gone.
+// Changes returns the records that changed since the last call, and the keys of those that were removed.
 func (f *Folder) Changes() (changed []Record, removed []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -21,14 +21,14 @@ func (f *Folder) Changes() (changed []Record, removed []string) {
 	return changed, removed
 }
 
-// Restore brings records back, before the first Add.
+// Restore adds stored records. Call it before the first Add.
 func (f *Folder) Restore(list []Record) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.defaultsLocked()
 	now := f.Now()
 	for _, c := range list {
-		c.Sent = earlier(c.Sent, now) // a clock that was ahead would keep what comes now back until then
+		c.Sent = earlier(c.Sent, now) // a time in the future would delay updates until then
 		if c.Alert.Details == nil {
 			c.Alert.Details = &Details{}
 		}
@@ -40,14 +40,13 @@ func (f *Folder) Restore(list []Record) {
 		f.folded[c.Key] = r
 		f.scheduleLocked(r, now) // a daemon that crashed may not have sent it
 	}
-	f.staleLocked() // other nodes forget what the new daemon does not tell
+	f.staleLocked() // other nodes drop the alerts that are not shared again
 }
 
-// Ack takes notice of all that has an id: it is not sent again unless it gets worse. It says how many alerts
-// there are.
+// Ack acknowledges all alerts with an ID, so that they are sent again only if they escalate. It returns their number.
 func (f *Folder) Ack(id string) int { return f.AckIf(id, func(*Alert) bool { return true }) }
 
-// AckIf is Ack for some of what has an id.
+// AckIf is like Ack, but acknowledges only the alerts for which is reports true.
 func (f *Folder) AckIf(id string, is func(*Alert) bool) int {
 	return f.mark(id, func(r *folded) {
 		if !is(&r.Alert) {
@@ -55,7 +54,7 @@ func (f *Folder) AckIf(id string, is func(*Alert) bool) int {
 		}
 		at := later(f.Now(), r.Alert.Time)
 		for _, h := range f.heard[r.Key] {
-			at = later(at, h.Alert.Time) // by a clock that may be ahead
+			at = later(at, h.Alert.Time) // another node's clock may be ahead
 		}
 		r.ack(at)
 	})
@@ -65,15 +64,15 @@ func (r *folded) ack(at time.Time) {
 	r.Alert.Details.Acked, r.Edges, r.due, r.again, r.dirty = at, len(r.Alert.Details.Edges), time.Time{}, time.Time{}, true
 }
 
-// Mute keeps all that has an id from being sent until a time.
+// Mute suppresses all alerts with an ID until a time, and returns their number.
 func (f *Folder) Mute(id string, until time.Time) int {
 	return f.mark(id, func(r *folded) { r.Alert.Details.Muted, r.due = until, time.Time{} })
 }
 
-// maxResponses bounds what is kept of the responses to one alert: the last ones.
+// maxResponses limits the responses of one alert to the latest ones.
 const maxResponses = 16
 
-// Respond notes what was done about an alert of a kind.
+// Respond records a response in the alerts with an ID and a kind.
 func (f *Folder) Respond(id string, kind Kind, r Response) {
 	f.mark(id, func(is *folded) {
 		if d := is.Alert.Details; is.Alert.Kind == kind {
@@ -99,8 +98,8 @@ func (f *Folder) mark(id string, do func(*folded)) (n int) {
 	return n
 }
 
-// adoptLocked makes alerts that only other nodes saw ones of this node too, with nothing counted, so that they can be
-// marked here.
+// adoptLocked makes local copies, with zero counts, of alerts that only other nodes saw, so that they can be marked
+// here.
 func (f *Folder) adoptLocked(id string, origins map[string]origin) {
 	for key, nodes := range f.heard {
 		for _, h := range nodes {

@@ -10,23 +10,23 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Tampering is something that was done to what we hold in the kernel, as the firewall noticed it.
+// Tampering is a foreign change of a network namespace or of Bulkhead's rules.
 type Tampering struct {
 	Time     time.Time
-	Workload *identity.Workload // whose namespace or guard; nil: the node's own
-	What     string             // what happened, to follow "in shop/web-1: ": "table inet evil was added"
-	Table    string             // "inet bulkhead", where one is concerned
-	Process  string             // name of the process that did it, where the kernel tells
-	PID      int                // of that process, as the node numbers it; 0: not known
-	Harmless bool               // what we hold is as it was: it was refused, or added beside
-	Others   []string           // processes that may have done it, where it is not known which
-	Why      string             // why it is odd; empty: What says so
-	Advice   string             // what to do; empty: the usual
+	Workload *identity.Workload // the owner of the namespace or guard; nil for the node itself
+	What     string             // the change, such as "table inet evil was added"
+	Table    string             // the affected table, if any, such as "inet bulkhead"
+	Process  string             // name of the responsible process, if the kernel reports it
+	PID      int                // of that process on the node; 0 if unknown
+	Harmless bool               // Bulkhead's own rules are unchanged
+	Others   []string           // candidates, if the responsible process is unknown
+	Why      string             // why the change matters; may be empty
+	Advice   string             // empty for the default advice
 	Severity Severity           // default critical
-	Changes  []string           // what `bulkhead alerts allow` would add to the usual setup of the service
+	Changes  []string           // the changes that "bulkhead alerts allow" would add to the service's usual setup
 }
 
-// Alert says it to people.
+// Alert returns the alert for the change.
 func (t Tampering) Alert(node string) Alert {
 	a := Alert{Kind: Tamper, Severity: Critical, Time: t.Time, First: t.Time, Last: t.Time, Count: 1, Node: node,
 		Client: Party{Service: "node"}, Verdict: policy.Allow}
@@ -39,7 +39,7 @@ func (t Tampering) Alert(node string) Alert {
 		where = "in " + a.Client.Workload
 	}
 	a.Reason = where + ": " + t.What
-	a.cause = t.What // whichever pod of the service, and whichever process: in a loop each has another number
+	a.cause = t.What // one alert for all pods and processes, since a loop uses many PIDs
 	switch {
 	case t.Process != "" || t.PID != 0:
 		a.Reason += fmt.Sprintf(", by %s (pid %d)", orUnknown(t.Process), t.PID)

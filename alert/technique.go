@@ -3,7 +3,7 @@ package alert
 // metadata is the named network of a cloud's metadata servers.
 const metadata = "metadata"
 
-// techniqueOf is what MITRE ATT&CK for Enterprise calls it, if it is an attack: https://attack.mitre.org.
+// techniqueOf returns the MITRE ATT&CK for Enterprise technique that an alert may indicate (https://attack.mitre.org).
 func techniqueOf(a *Alert) string {
 	switch a.Kind {
 	case PortScan:

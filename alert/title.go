@@ -11,7 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// TitleOf is an alert in a few words: "shop/web → shop/db TCP/5432: stopped".
+// TitleOf returns a short summary of an alert, such as "shop/web → shop/db TCP/5432: stopped".
 func TitleOf(a *Alert) string {
 	who, edges, current := a.Client.Service, 0, []Edge(nil)
 	if d := a.Details; d != nil {
@@ -43,7 +43,7 @@ func TitleOf(a *Alert) string {
 	case edges > 1:
 		return fmt.Sprintf("%s wants %d new edges: %s", who, edges, became)
 	}
-	if edges == 1 && len(a.Details.Edges) > 1 { // the alert has the first of them
+	if edges == 1 && len(a.Details.Edges) > 1 { // the alert's own fields describe its first edge
 		return fmt.Sprintf("%s → %s %s: %s", who, serverName(current[0]), flow.PortName(current[0].Protocol, current[0].Port), became)
 	}
 	server := a.Server.Service

@@ -36,7 +36,7 @@ func TestTitle(t *testing.T) {
 	}
 	one := to(passes, cache)
 	one.ID = "abc"
-	if told := one.told(); told.Reason != cache.Reason || told.Advice != "passed until generation 7; if this is expected: bulkhead alerts allow abc shop/cache:TCP/6379; if not: bulkhead alerts block abc shop/cache:TCP/6379" {
+	if told := one.forDelivery(); told.Reason != cache.Reason || told.Advice != "passed until generation 7; if this is expected: bulkhead alerts allow abc shop/cache:TCP/6379; if not: bulkhead alerts block abc shop/cache:TCP/6379" {
 		t.Errorf("of two edges one passes again: %q, %q", told.Reason, told.Advice)
 	}
 }

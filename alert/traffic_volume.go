@@ -9,12 +9,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// VolumeTest says when a workload sends far more than its service ever does. What "ever" is are block maxima
-// (E. J. Gumbel: Statistics of Extremes, 1958): the most that one of its workloads sent in one interval, for
-// each day of a week.
+// VolumeTest configures the detection of a workload that sends far more than is usual for its service. The usual volume
+// is based on block maxima (E. J. Gumbel, Statistics of Extremes, 1958): the most that one of its workloads sent in one
+// interval, for each of the last seven days.
 type VolumeTest struct {
-	Factor float64 // how many times the most of that week; default 20
-	MiB    float64 // and at least so much in one interval; default 32
+	Factor float64 // multiple of the weekly maximum; default 20
+	MiB    float64 // minimum volume of an interval; default 32
 }
 
 func (t *VolumeTest) defaults() {
@@ -26,22 +26,22 @@ func (t *VolumeTest) defaults() {
 	}
 }
 
-// volumeAfter is how long a service must be known before anything is odd.
+// volumeAfter is how long a service must be known before its volume can raise an alert.
 const volumeAfter = time.Minute
 
-// Volumes is what the workloads of one service send, as a store keeps it. The zero value knows nothing.
+// Volumes is the stored volume history of one service. The zero value is empty.
 type Volumes struct {
 	Since time.Time `json:"since"`
 	Days  [7]Day    `json:"days"`
 
-	recent [2]interval // the last one and the one before; see together
+	recent [2]interval // the last two intervals; see together
 }
 
-// together is how long after an interval the next one may end that what is sent at once lies across: the first part is
-// not usual yet when the second is judged.
+// together is the longest gap between the ends of two intervals that one burst may span. The first part of the burst
+// does not count as usual when the second is evaluated.
 const together = 15 * time.Second
 
-// interval is the most that one workload sent in the interval that ended then.
+// interval has the most that one workload sent in the interval with that end.
 type interval struct {
 	end  time.Time
 	most uint64
@@ -53,7 +53,7 @@ type Day struct {
 	Most uint64 `json:"most"`
 }
 
-// Most is the most of the last week.
+// Most returns the maximum of the last week.
 func (v *Volumes) Most(now time.Time) (most uint64) {
 	for _, d := range v.Days {
 		if dayOf(now)-d.Day < int64(len(v.Days)) {
@@ -65,7 +65,8 @@ func (v *Volumes) Most(now time.Time) (most uint64) {
 
 func dayOf(t time.Time) int64 { return t.Unix() / (24 * 60 * 60) }
 
-// Note takes what one workload sent in an interval. It says whether the service never did the like.
+// Note records the bytes that one workload sent in an interval. It returns the usual maximum, and whether they far
+// exceed it.
 func (v *Volumes) Note(t VolumeTest, sent uint64, now time.Time) (usual uint64, odd bool) {
 	t.defaults()
 	if v.Since.IsZero() {
@@ -83,7 +84,7 @@ func (v *Volumes) Note(t VolumeTest, sent uint64, now time.Time) (usual uint64, 
 	return usual, now.Sub(v.Since) >= volumeAfter && float64(sent) >= t.MiB*(1<<20) && float64(sent) >= t.Factor*float64(usual)
 }
 
-// keep makes an interval part of what is usual.
+// keep adds an interval to the history.
 func (v *Volumes) keep(i interval) {
 	if i.end.IsZero() {
 		return
@@ -95,17 +96,17 @@ func (v *Volumes) keep(i interval) {
 	d.Most = max(d.Most, i.most)
 }
 
-// Sent is a workload that sent far more than its service ever does.
+// Sent describes a workload that sent far more than is usual for its service.
 type Sent struct {
 	Time     time.Time
-	Span     time.Duration // in which
+	Span     time.Duration // length of the interval
 	Workload *identity.Workload
 	Bytes    uint64
-	Usual    uint64 // the most of the last week
-	Peers    []Edge // with whom it was in touch meanwhile
+	Usual    uint64 // the maximum of the last week
+	Peers    []Edge // its peers during the interval
 }
 
-// Alert says it to people.
+// Alert returns the alert for the volume.
 func (s Sent) Alert(node string) Alert {
 	a := Alert{Kind: Volume, Severity: Medium, Client: workloadParty(s.Workload), Verdict: policy.Allow, Count: 1,
 		Time: s.Time, First: s.Time.Add(-s.Span), Last: s.Time, Node: node, cause: "volume"}
@@ -123,7 +124,7 @@ func (s Sent) Alert(node string) Alert {
 	return a
 }
 
-// size is a number of bytes in the unit that fits.
+// size formats a number of bytes with a suitable unit.
 func size(n uint64) string {
 	switch {
 	case n >= 1<<30:

@@ -14,15 +14,15 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// TunnelTest bounds what a workload may tell somebody by the names that it asks its resolvers for: whoever
-// answers for a domain reads every name below it. The bound is on the information in the names, as in
-// V. Paxson, M. Christodorescu, M. Javed, J. Rao, R. Sailer, D. Schales, M. Stoecklin, K. Thomas, W. Venema,
-// N. Weaver: Practical Comprehensive Bounds on Surreptitious Communication Over DNS, USENIX Security 2013;
-// 4 KiB for each client, domain and day are theirs. They compress the names, here the entropy of their letters
-// stands for that.
+// TunnelTest limits the information that a workload may leak in DNS queries, since the name server of a domain sees
+// every name under it. The method and the default of 4 KiB per client, domain and day are those of the source, which
+// measures information by compression. Here it is the entropy of the characters.
+//
+// Source: V. Paxson, M. Christodorescu, M. Javed, J. Rao, R. Sailer, D. Schales, M. Stoecklin, K. Thomas, W. Venema, N.
+// Weaver, Practical Comprehensive Bounds on Surreptitious Communication Over DNS, USENIX Security 2013.
 type TunnelTest struct {
 	Bytes  int      // default 4096
-	Ignore []string // domains that get more, such as a blocklist that is asked by address
+	Ignore []string // exempt domains, such as a DNS blocklist
 }
 
 func (t *TunnelTest) defaults() {
@@ -31,30 +31,30 @@ func (t *TunnelTest) defaults() {
 	}
 }
 
-// What is remembered of one workload's questions.
+// Limits on the remembered queries of one workload.
 const (
 	maxDomains = 128
 	maxNames   = 8192 // of one domain
 	tunnelSpan = 24 * time.Hour
 )
 
-// Questions are the names that one workload asked for. It is for one goroutine.
+// Questions tracks the names that one workload has queried. It is not safe for concurrent use.
 type Questions struct {
 	Test TunnelTest
 
 	domains map[string]*domainNames
 }
 
-// domainNames are the names below one domain that were asked for.
+// domainNames has the queried names under one domain.
 type domainNames struct {
 	since   time.Time
 	names   map[uint64]struct{}
 	letters [256]uint32
 	total   uint32
-	next    float64 // bytes at which it is told next
+	next    float64 // bytes at which the next alert is raised
 }
 
-// local says that nobody outside answers for a name.
+// local reports whether a name is never resolved outside the local network.
 func local(name string) bool {
 	for _, top := range []string{"local", "internal", "arpa", "localhost"} {
 		if name == top || strings.HasSuffix(name, "."+top) {
@@ -64,8 +64,8 @@ func local(name string) bool {
 	return false
 }
 
-// Ask takes a name, in lower case and without its last dot. It returns an alert about the workload where the
-// domain was told too much; then again when that has doubled.
+// Ask records a query for a name, which must be in lower case and without the final dot. It returns an alert when the
+// domain exceeds the limit, and again whenever the amount has doubled.
 func (q *Questions) Ask(name string, w *identity.Workload, now time.Time) *Alert {
 	q.Test.defaults()
 	domain, err := publicsuffix.EffectiveTLDPlusOne(name)
@@ -119,7 +119,7 @@ func (q *Questions) domain(domain string, now time.Time) *domainNames {
 	return d
 }
 
-// bytes is the information in the names: their letters, each by its entropy.
+// bytes returns the information in the names, estimated from the entropy of their characters.
 func (d *domainNames) bytes() float64 {
 	bits := 0.0
 	for _, n := range d.letters {

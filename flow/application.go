@@ -1,17 +1,17 @@
 package flow
 
-// Application is the protocol that is spoken on an edge, as its first bytes say. It names, and decides nothing.
+// Application is the application protocol of an edge, detected from its first bytes. It never affects a verdict.
 type Application struct {
 	Name       string `json:"name,omitempty"`
-	ServerName string `json:"serverName,omitempty"` // of TLS: whom the client asked for (SNI)
-	Seen       int    `json:"seen,omitempty"`       // on how many connections it was recognised; without a name: looked for in vain
+	ServerName string `json:"serverName,omitempty"` // the TLS server name (SNI)
+	Seen       int    `json:"seen,omitempty"`       // connections on which it was detected; if Name is empty, failed attempts
 }
 
-// applicationSeen is when counting ends, so that a living edge is not written for ever.
+// applicationSeen limits the count, so that an active edge is not stored again and again.
 const applicationSeen = 100
 
-// Speaks notes what is spoken on an edge, and gives what was known before. same says whether two names may stand
-// for one protocol; where they do not, the first one stays.
+// Speaks records the application protocol of an edge and returns the previous value. same reports whether two names may
+// denote one protocol; if they do not, the first name is kept.
 func (g *Graph) Speaks(k Key, now Application, same func(a, b string) bool) (was Application) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -30,7 +30,7 @@ func (g *Graph) Speaks(k Key, now Application, same func(a, b string) bool) (was
 		return was
 	}
 	if now.Seen = was.Seen + 1; was.Name != "" && now.Name == "TLS" && now.ServerName == "" {
-		now.Name, now.ServerName = was.Name, was.ServerName // TLS hides what was known better
+		now.Name, now.ServerName = was.Name, was.ServerName // keep the more specific earlier result
 	}
 	n.Application = now
 	g.markLocked(n)

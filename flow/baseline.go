@@ -8,42 +8,40 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// How says how an edge came into a baseline.
+// How is the way in which an edge entered a baseline.
 type How string
 
 const (
 	Learned  How = "learned"  // seen while the service was in mode learn
-	Accepted How = "accepted" // somebody said so
+	Accepted How = "accepted" // accepted by a user, or imported
 )
 
-// Known is an edge of a baseline. One edge lies in the baselines of both its services, and each
-// service takes it on its own.
+// Known is an edge of a baseline. The baselines of the client and the server each include it independently.
 type Known struct {
 	Key
 	How      How
-	At       time.Time // first time that it was taken
+	At       time.Time // when it was first added
 	ByClient bool      // in the baseline of the client's service
 	ByServer bool      // in the baseline of the server's service
 	Labelled bool      // see Edge.Labelled
 }
 
-// Baseline holds the edges accepted as known behaviour of each service. A service is open (it takes
-// every allowed edge that is seen) until Lock, and again after Open. All methods may be called from
-// any goroutine.
+// Baseline holds the edges that count as known behavior of each service. A service is open, and learns every allowed
+// edge, until Lock and again after Open. It is safe for concurrent use.
 type Baseline struct {
 	lim Limits
 
 	mu      sync.Mutex
 	known   map[Key]*Known
-	clients map[End]int                    // known edges by who pays, see charge
-	locked  map[identity.Service]time.Time // since when
-	held    map[Key]string                 // not known, whatever was learned; see Hold
-	taught  map[identity.Service]struct{}  // that were ever open, or hold an edge
+	clients map[End]int                    // number of known edges by account; see accountOf
+	locked  map[identity.Service]time.Time // time of the lock
+	held    map[Key]string                 // edges that count as unknown; see Hold
+	taught  map[identity.Service]struct{}  // services that were ever open or have an edge
 	dirty   map[Key]struct{}
 	refused uint64
 }
 
-// NewBaseline makes an empty baseline with every service open. It uses Edges and PerClient of lim.
+// NewBaseline returns an empty baseline in which every service is open. It uses only Edges and PerClient of lim.
 func NewBaseline(lim Limits) *Baseline {
 	return &Baseline{
 		lim:     lim.withDefaults(),
@@ -55,7 +53,7 @@ func NewBaseline(lim Limits) *Baseline {
 	}
 }
 
-// Lock ends learning for a service, when it leaves mode learn. Locking again changes nothing.
+// Lock ends learning for a service that leaves mode learn. It is idempotent.
 func (b *Baseline) Lock(s identity.Service, at time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -64,7 +62,7 @@ func (b *Baseline) Lock(s identity.Service, at time.Time) {
 	}
 }
 
-// Open lets a service learn, which is how every service begins.
+// Open resumes learning for a service. Every service is initially open.
 func (b *Baseline) Open(s identity.Service) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -72,7 +70,7 @@ func (b *Baseline) Open(s identity.Service) {
 	b.taught[s] = struct{}{}
 }
 
-// Taught says whether a service ever learned: the baseline of one that began in another mode says nothing.
+// Taught reports whether a service has ever learned. If not, its baseline is meaningless.
 func (b *Baseline) Taught(s identity.Service) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -80,7 +78,7 @@ func (b *Baseline) Taught(s identity.Service) bool {
 	return taught
 }
 
-// Locked says since when a service's baseline is locked.
+// Locked reports whether the baseline of a service is locked, and since when.
 func (b *Baseline) Locked(s identity.Service) (since time.Time, locked bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -88,16 +86,15 @@ func (b *Baseline) Locked(s identity.Service) (since time.Time, locked bool) {
 	return since, locked
 }
 
-// Hold says which edges wait for a decision (see Review). While they do, nobody knows them.
+// Hold sets the edges that await a decision (see [Review]). They count as unknown even if they were learned.
 func (b *Baseline) Hold(held map[Key]string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.held = held
 }
 
-// Learn takes a sighting of an allowed new connection into the baseline of each of its services that is
-// open. It must not be told of denied connections, nor of those that only mode alert let through.
-// It says whether it took something that was not known.
+// Learn adds a new connection to the baseline of each of its services that is open, and reports whether it added
+// anything. The connection must be allowed by policy, not merely let through by mode alert.
 func (b *Baseline) Learn(s Sighting, at time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -112,7 +109,7 @@ func (b *Baseline) Learn(s Sighting, at time.Time) bool {
 	return took
 }
 
-// Accept takes an edge into the baselines of both its services, locked or not.
+// Accept adds an edge to the baselines of both of its services, even if they are locked.
 func (b *Baseline) Accept(k Key, at time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -134,7 +131,7 @@ func (b *Baseline) takeLocked(k Key, how How, at time.Time, byClient, byServer b
 	k = k.AnyNode()
 	e := b.known[k]
 	if e == nil {
-		payer := charge(k)
+		payer := accountOf(k)
 		if len(b.known) >= b.lim.Edges || b.clients[payer] >= b.lim.PerClient {
 			b.refused++
 			return false
@@ -161,8 +158,8 @@ func (b *Baseline) takeLocked(k Key, how How, at time.Time, byClient, byServer b
 	return took
 }
 
-// Knows says whether no locked baseline is broken by a sighting. When one is, it names the service:
-// the server's if both are.
+// Knows reports whether all locked baselines include a sighting. If not, it returns the service whose baseline lacks
+// it, preferring the server.
 func (b *Baseline) Knows(s Sighting) (breaks identity.Service, known bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -179,7 +176,7 @@ func (b *Baseline) Knows(s Sighting) (breaks identity.Service, known bool) {
 
 func (b *Baseline) knowsLocked(k Key) (identity.Service, bool) {
 	has := func(of func(*Known) bool) bool {
-		// A world address is known by itself, or because so many were learned that all are.
+		// An outside address is known individually, or as one of many that were merged.
 		for _, k := range [2]Key{k.AnyNode(), k.Wide()} {
 			if e := b.known[k]; e != nil && of(e) && b.held[k] == "" {
 				return true
@@ -198,7 +195,7 @@ func (b *Baseline) knowsLocked(k Key) (identity.Service, bool) {
 	return identity.Service{}, true
 }
 
-// Of returns what the baseline of one service holds, sorted by Key.
+// Of returns the baseline of one service, sorted by Key.
 func (b *Baseline) Of(s identity.Service) []Known {
 	me := End{Kind: identity.Pod, Service: s}
 	return b.list(func(e *Known) bool { return e.Client == me && e.ByClient || e.Server == me && e.ByServer })
@@ -220,7 +217,7 @@ func (b *Baseline) list(want func(*Known) bool) []Known {
 	return out
 }
 
-// Refused counts sightings that found the baseline full.
+// Refused returns the number of sightings that were dropped because the baseline was full.
 func (b *Baseline) Refused() uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()

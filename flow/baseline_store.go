@@ -31,7 +31,7 @@ func (b *Baseline) Redo(list []Known) {
 	}
 }
 
-// Restore brings stored edges back. Locks are not among them: they follow from each service's mode.
+// Restore adds stored edges. Locks are not stored, because they follow from the modes of the services.
 func (b *Baseline) Restore(list []Known) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -52,7 +52,7 @@ type knownJSON struct {
 	ByServer bool      `json:"byServer"`
 }
 
-// EncodeKnown gives the bytes to store for a known edge under Key.ID.
+// EncodeKnown returns the value to store under [Key.ID].
 func EncodeKnown(e Known) ([]byte, error) {
 	return json.Marshal(knownJSON{e.Key.json(e.Labelled), e.How, e.At, e.ByClient, e.ByServer})
 }

@@ -6,10 +6,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// Named notes under which names the client of a sighting knew the server. Names are kept with edges to
-// single addresses of the world.
+// Named records the names by which the client of a sighting knew the server. It applies only to edges to a single
+// outside address.
 //
-// Deprecated: ObserveNamed makes such an edge one of the name.
+// Deprecated: use ObserveNamed, which records such an edge under its name.
 func (g *Graph) Named(k Key, names []string, at time.Time) {
 	if k.Server.Kind != identity.World || !k.Server.Addr.IsValid() || len(names) == 0 {
 		return

@@ -11,13 +11,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// How long what an answer says is held to be true.
+// Limits on the TTL of a DNS response.
 const (
-	// NameFloor is the shortest. Programs look a name up, do something else, and connect; resolvers of
-	// rotating services answer with TTLs of a few seconds.
+	// NameFloor is the minimum. Programs may connect some time after a lookup, and services with rotating addresses
+	// have TTLs of a few seconds.
 	NameFloor = time.Minute
-	// NameCeiling is the longest: a day, with which resolvers cap TTLs themselves (RFC 8767, 4, says
-	// one to seven).
+	// NameCeiling is the maximum. Resolvers apply a similar cap; RFC 8767, section 4, mentions one to seven days.
 	NameCeiling = 24 * time.Hour
 )
 
@@ -50,12 +49,12 @@ type Names struct {
 	expired    map[netip.Addr]string // former names of addresses, if they match a pattern
 }
 
-// NameStats counts what a Names could not keep. Figures but Pairs only grow.
+// NameStats describes the fill level of a Names. All fields except Pairs are cumulative.
 type NameStats struct {
-	Pairs   int    `json:"pairs"`   // of name and address, now
-	Evicted uint64 `json:"evicted"` // given up before their time, for others
-	Refused uint64 `json:"refused"` // not taken, since all others are in use
-	Outside uint64 `json:"outside"` // addresses that names may not open
+	Pairs   int    `json:"pairs"`   // current pairs of name and address
+	Evicted uint64 `json:"evicted"` // pairs removed early to make room
+	Refused uint64 `json:"refused"` // pairs dropped because all others were in use
+	Outside uint64 `json:"outside"` // addresses that names must not allow
 }
 
 type namePair struct {
@@ -108,7 +107,7 @@ func (n *Names) SetPatterns(patterns []string) {
 	n.version++
 }
 
-// patternLocked finds the pattern that counts a name: itself, else the longest wildcard.
+// patternLocked returns the pattern that a name counts towards: the name itself, or else the longest matching wildcard.
 func (n *Names) patternLocked(name string) string {
 	best := ""
 	for _, p := range n.patterns {
@@ -178,7 +177,7 @@ func (n *Names) addLocked(k namePair, pattern, query string, ttlEnd time.Time) (
 	return touched
 }
 
-// Of gives the names of an address, sorted.
+// Of returns the names of an address, sorted.
 func (n *Names) Of(a netip.Addr) []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -213,7 +212,8 @@ func (n *Names) Addrs() []netip.Addr {
 	return out
 }
 
-// Openings is what entries by name allow with one address, and until when at least.
+// Openings returns the entries that name-based entries yield for one address, and the time until which they last at
+// least.
 func (n *Names) Openings(a netip.Addr, entries []policy.NameEntry) (out []policy.Entry, until time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -239,7 +239,7 @@ func (n *Names) Openings(a netip.Addr, entries []policy.NameEntry) (out []policy
 	return out, until
 }
 
-// Stats tells how full it is.
+// Stats returns the counters.
 func (n *Names) Stats() NameStats {
 	n.mu.Lock()
 	defer n.mu.Unlock()

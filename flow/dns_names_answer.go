@@ -10,18 +10,17 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 )
 
-// Bounds of what is read of one answer; what is beyond them is not learned.
+// Limits for one response. Records beyond them are ignored.
 const (
 	answerRecords = 512 // records of the answer section
 	answerAddrs   = 256 // addresses
-	answerChain   = 16  // aliases behind the asked name
+	answerChain   = 16  // aliases of the queried name
 )
 
-// Answer is what one DNS message says of the addresses of the name that was asked for. Without
-// addresses and targets it says nothing: a question, an error, an answer about something else.
+// Answer has the addresses that one DNS message gives for the queried name. It has no addresses or targets if the
+// message is a query, an error or unrelated.
 type Answer struct {
-	// Names is the asked name, then each name that it is an alias of (CNAME), in order: lower case,
-	// without the last dot.
+	// Names is the queried name followed by its chain of CNAME targets, in lower case and without the final dot.
 	Names   []string
 	Addrs   []AnswerAddr
 	Targets []AnswerTarget
@@ -29,18 +28,18 @@ type Answer struct {
 	hints bool // the query was for SVCB or HTTPS records
 }
 
-// AnswerAddr is one address with the name that has it, and how long that holds.
+// AnswerAddr is one address with its owner name and TTL.
 type AnswerAddr struct {
 	Addr  netip.Addr    // unmapped
 	Owner int           // the name is Names[Owner]; the ones before it are aliases of it
-	TTL   time.Duration // the shortest on the way from the asked name
+	TTL   time.Duration // the minimum along the chain from the queried name
 }
 
-// ReadAnswer reads a DNS message (RFC 1035, 4.1): addresses in A and AAAA records (RFC 3596), and in
-// the hints of SVCB and HTTPS records (RFC 9460, 7.3), of the asked name and of what it is an alias
-// of. Records of other names, and other sections than the answer, mean nothing.
+// ReadAnswer parses a DNS message (RFC 1035, 4.1). It returns the addresses of the queried name and its CNAME targets
+// from A and AAAA records (RFC 3596) and from the hints of SVCB and HTTPS records (RFC 9460, 7.3). It ignores records
+// of other names and all sections but the answer.
 //
-// Errors: it is no DNS message, or is cut off or garbled; what was read until there is returned too.
+// If the message is truncated or malformed, it returns an error together with the records read so far.
 func ReadAnswer(message []byte) (Answer, error) {
 	var p dnsmessage.Parser
 	head, err := p.Start(message)
@@ -69,8 +68,8 @@ func ReadAnswer(message []byte) (Answer, error) {
 	return a, err
 }
 
-// hostName is a name in lower case, without its last dot. It is false for what no host is called:
-// policies cannot name it, and people should not be shown it.
+// hostName returns a name in lower case without its final dot. It returns false for an invalid host name, which
+// policies cannot match and which is unsafe to display.
 func hostName(n dnsmessage.Name) (string, bool) {
 	b := n.Data[:n.Length]
 	if len(b) < 2 || b[len(b)-1] != '.' { // the root has no addresses
@@ -92,7 +91,7 @@ func hostName(n dnsmessage.Name) (string, bool) {
 	return out.String(), true
 }
 
-// answerRecordSet is what an answer section holds of use, in whatever order it comes.
+// answerRecordSet has the relevant records of an answer section, which may come in any order.
 type answerRecordSet struct {
 	aliases map[string]alias
 	targets []ownedTarget
@@ -131,7 +130,7 @@ func (r *answerRecordSet) read(p *dnsmessage.Parser) error {
 	return nil
 }
 
-// record reads one record, whose header was read.
+// record reads the body of one record.
 func (r *answerRecordSet) record(p *dnsmessage.Parser, head dnsmessage.ResourceHeader) error {
 	owner, ok := hostName(head.Name)
 	if !ok || head.Class != dnsmessage.ClassINET {
@@ -171,8 +170,8 @@ func (r *answerRecordSet) add(owner string, a netip.Addr, ttl time.Duration, err
 	}
 }
 
-// service takes the hints and the target of a record. Hints are addresses of the record's owner, never the
-// target's: whoever writes the record has no say over another name.
+// service adds the hints and the target of a record. Hints count as addresses of the record's owner, never of its
+// target, because the author of a record has no authority over another name.
 func (r *answerRecordSet) service(owner string, s *dnsmessage.SVCBResource, ttl time.Duration, err error) {
 	if err != nil {
 		return
@@ -198,11 +197,11 @@ func answerTTL(seconds uint32) time.Duration {
 	return time.Duration(seconds) * time.Second
 }
 
-// resolve follows the aliases from the asked name and gathers the addresses on the way.
+// resolve follows the aliases from the queried name and collects their addresses.
 func (r *answerRecordSet) resolve(asked string) Answer {
 	out := Answer{Names: []string{asked}}
 	at := map[string]int{asked: 0}
-	ttls := []time.Duration{1<<63 - 1} // the shortest up to each name
+	ttls := []time.Duration{1<<63 - 1} // the minimum up to each name
 	for len(out.Names) <= answerChain {
 		last := len(out.Names) - 1
 		next, ok := r.aliases[out.Names[last]]

@@ -2,7 +2,7 @@ package flow
 
 import "golang.org/x/net/dns/dnsmessage"
 
-// Asked gives the name that a DNS answer is about, whatever it says of it: there may be no such name.
+// Asked returns the queried name of a DNS response, including a negative one.
 func Asked(message []byte) (string, bool) {
 	var p dnsmessage.Parser
 	head, err := p.Start(message)

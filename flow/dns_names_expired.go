@@ -2,10 +2,10 @@ package flow
 
 import "net/netip"
 
-// maxExpired bounds the addresses of which it is remembered which name they had.
+// maxExpired limits the addresses whose former name is remembered.
 const maxExpired = 256
 
-// expiredLocked remembers a name that policy speaks of, after it has ended.
+// expiredLocked remembers an expired name if it matches a pattern.
 func (n *Names) expiredLocked(p *nameSpan) {
 	if p.pattern == "" {
 		return
@@ -16,7 +16,7 @@ func (n *Names) expiredLocked(p *nameSpan) {
 	n.expired[p.addr] = p.name
 }
 
-// Expired gives a name that an address had until a while ago, of those that policy speaks of; else "".
+// Expired returns a recently expired name of an address that matches a pattern, or "".
 func (n *Names) Expired(a netip.Addr) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -12,7 +12,7 @@ type KnownName struct {
 	Name  string     `json:"name"`
 	Addr  netip.Addr `json:"addr"`
 	Until time.Time  `json:"until"`           // UTC; the earliest time at which it is removed, once it is replaced
-	Used  bool       `json:"inUse,omitempty"` // a connection used the address when it was last looked at
+	Used  bool       `json:"inUse,omitempty"` // a connection used the address at the last Sweep
 
 	Replaced bool      `json:"replaced,omitempty"` // a newer answer lacks the address
 	Query    string    `json:"query,omitempty"`    // whose last answer has it; empty: the A or AAAA query for Name
@@ -37,7 +37,7 @@ func (n *Names) Version() uint64 {
 	return n.version
 }
 
-// Known lists what is known by name and address. With onlyPolicy it leaves out what no policy names.
+// Known returns the pairs, sorted by name and address. With onlyPolicy it omits those that match no pattern.
 func (n *Names) Known(onlyPolicy bool) []KnownName {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -51,8 +51,8 @@ func (n *Names) Known(onlyPolicy bool) []KnownName {
 	return out
 }
 
-// Restore takes back what a former Names knew, up to the bound of all. What has ended since stays until
-// the first Sweep has looked: a connection may have outlived the daemon.
+// Restore adds stored pairs, up to the total limit. Expired ones stay until the first Sweep, because a connection may
+// have outlived the daemon.
 func (n *Names) Restore(list []KnownName, now time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -61,7 +61,7 @@ func (n *Names) Restore(list []KnownName, now time.Time) {
 		if !k.Addr.IsValid() || n.entries >= n.lim.Total || n.pairs[namePair{k.Name, k.Addr}] != nil {
 			continue
 		}
-		// No further ahead than an answer could say: the clock may have been set back.
+		// Cap the expiry at the longest TTL, because the clock may have been set back.
 		until := k.Until
 		if limit := now.Add(NameCeiling); until.After(limit) {
 			until = limit
@@ -78,7 +78,7 @@ func (n *Names) Restore(list []KnownName, now time.Time) {
 	}
 }
 
-// Keep forgets the addresses that names may no longer open, and says which had names.
+// Keep removes the addresses that names may no longer allow, and returns them.
 func (n *Names) Keep(opens func(netip.Addr) bool) []netip.Addr {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -7,26 +7,26 @@ import (
 	"time"
 )
 
-// maxTargets bounds the names that a Names knows as targets of others.
+// maxTargets limits the names that are remembered as targets of others.
 const maxTargets = 256
 
-// AnswerTarget is the name at which a service of the asked name, or of what it is an alias of, is found, as
-// SVCB and HTTPS records say (RFC 9460, 2.4 and 2.5). Clients ask for its addresses apart.
+// AnswerTarget is the target of an SVCB or HTTPS record for the queried name or one of its aliases (RFC 9460, 2.4 and
+// 2.5). Clients resolve it in a separate query.
 type AnswerTarget struct {
 	Name  string
 	Owner int // the name is a target of Names[Owner]
 	TTL   time.Duration
 }
 
-// nameTarget says which names of policy lead to a target, and until when.
+// nameTarget has the names that match a pattern and lead to a target, and their expiry.
 type nameTarget struct {
 	from    []string
 	until   time.Time
 	learned uint64 // Names.clock
 }
 
-// learnTargetsLocked remembers the targets of names that policy speaks of: their addresses are those names',
-// as behind an alias. leading are names that lead to the asked one.
+// learnTargetsLocked remembers the targets of names that match a pattern. A target's addresses count for those names,
+// as with an alias. leading has the names that lead to the queried one.
 func (n *Names) learnTargetsLocked(a *Answer, leading []string, now time.Time) {
 	for _, t := range a.Targets {
 		from := slices.Clone(leading)
@@ -48,7 +48,7 @@ func (n *Names) learnTargetsLocked(a *Answer, leading []string, now time.Time) {
 		}
 		old := n.targets[t.Name]
 		if now.Before(old.until) {
-			for _, name := range old.from { // several services may be at one host
+			for _, name := range old.from { // several services may share one host
 				if !slices.Contains(from, name) && len(from) < answerChain {
 					from = append(from, name)
 				}
@@ -58,7 +58,7 @@ func (n *Names) learnTargetsLocked(a *Answer, leading []string, now time.Time) {
 	}
 }
 
-// leadingLocked are the names of policy that lead to a name by a record of a service.
+// leadingLocked returns the names that match a pattern and have name as their SVCB or HTTPS target.
 func (n *Names) leadingLocked(name string, now time.Time) []string {
 	if t := n.targets[name]; now.Before(t.until) {
 		return t.from

@@ -1,7 +1,7 @@
-// Package flow turns flow records into a service graph, a baseline and a suggested policy.
+// Package flow turns flow records into a service graph, a baseline and suggested policies.
 //
-// Records and names come in ([Graph.Observe]); edges ([Edge]), what is accepted of them
-// ([Baseline]) and YAML ([Suggest]) come out. It is pure: it opens no socket, reads no clock and
-// writes no file. It never guesses who is the client: a record says so, or makes no edge. Nothing in
-// it grows without a bound, and every bound that was reached is counted ([Stats]).
+// [Graph.Observe] aggregates records into edges ([Edge]). [Review] holds suspicious edges, a [Baseline] tracks the
+// accepted ones, and [Suggest] generates policies from them. The package performs no I/O and reads no clock. It never
+// guesses which end is the client: a record without a direction creates no edge. All of its state is limited, and
+// [Stats] counts what the limits drop.
 package flow

@@ -10,16 +10,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// End is one end of an edge: a service, or the named peer that stands for it. It is comparable, and
-// only the fields that its kind needs are set. The zero value is the world, any address.
+// End is one end of an edge: a service or a named peer. It is comparable, and only the fields of its kind are set. The
+// zero value is any outside address.
 type End struct {
 	Kind    identity.PeerKind
 	Service identity.Service // for Pod
-	Name    string           // for Network its name; for VIP namespace/name of the Service; for World the DNS name that was asked for
-	Addr    netip.Addr       // for World without a name; invalid: more addresses than are kept apart
+	Name    string           // the name of a Network, the namespace/name of a VIP's Service, or the DNS name of a World host
+	Addr    netip.Addr       // for World without a name; invalid if many addresses were merged
 }
 
-// EndOf folds a peer to the end it belongs to: a workload to its service, a resolver to "dns".
+// EndOf returns the end that a peer belongs to: the service of a workload, or "dns" for a resolver.
 func EndOf(p identity.Peer) End {
 	switch p.Kind {
 	case identity.Pod:
@@ -39,7 +39,7 @@ func EndOf(p identity.Peer) End {
 	return End{Kind: identity.World, Addr: p.Addr}
 }
 
-// wide is the end without its address or DNS name: "the world" for one host of it.
+// wide replaces a specific outside host by the zero End.
 func (e End) wide() End {
 	if e.Kind == identity.World {
 		return End{}
@@ -47,7 +47,7 @@ func (e End) wide() End {
 	return e
 }
 
-// String names the end for people, as identity.Peer does.
+// String returns the display name of the end, like [identity.Peer.String].
 func (e End) String() string {
 	switch e.Kind {
 	case identity.Pod:
@@ -82,8 +82,8 @@ func (e End) Compare(o End) int {
 	return cmp.Or(rank(e.Kind)-rank(o.Kind), strings.Compare(e.Name, o.Name), e.Addr.Compare(o.Addr))
 }
 
-// Key tells edges apart: who calls whom, over which protocol, at which port of the server. The
-// port is always the one that the server's own process listens on, never a Service's.
+// Key identifies an edge by client, server, protocol and port. The port is the one on which the server's process
+// listens, never that of a Service.
 type Key struct {
 	Client   End
 	Server   End
@@ -91,7 +91,7 @@ type Key struct {
 	Port     uint16 // the type for ICMP and ICMPv6, 0 for protocols without ports
 }
 
-// Wide is the key with the hosts of the world taken out: what many of them fold to.
+// Wide returns the key under which many outside hosts are merged.
 func (k Key) Wide() Key {
 	k.Client, k.Server = k.Client.wide(), k.Server.wide()
 	return k
@@ -109,26 +109,26 @@ func (k Key) Compare(o Key) int {
 	)
 }
 
-// String gives "shop/web → shop/db TCP/5432".
+// String returns a text such as "shop/web → shop/db TCP/5432".
 func (k Key) String() string {
 	return k.Client.String() + " → " + k.Server.String() + " " + PortName(k.Protocol, k.Port)
 }
 
-// Tally is what one end of an edge reported, in connections (judged datagrams for UDP) and bytes.
+// Tally has the counts that one end of an edge reported, in connections (evaluated datagrams for UDP) and bytes.
 type Tally struct {
 	Allowed   uint64 `json:"allowed,omitempty"`
 	Denied    uint64 `json:"denied,omitempty"`
 	WouldDeny uint64 `json:"wouldDeny,omitempty"` // let through by mode alert
-	// Unanswered were let through, and nobody listened at the server's port.
+	// Unanswered counts connections that passed but found no listener on the server's port.
 	Unanswered uint64 `json:"unanswered,omitempty"`
 	Bytes      uint64 `json:"bytes,omitempty"`
-	Heard      int64  `json:"heard,omitempty"` // when it reported last, Unix nanoseconds
+	Heard      int64  `json:"heard,omitempty"` // time of its last report, in Unix nanoseconds
 }
 
-// refused says that this end reported the edge and has only ever said no to it.
+// refused reports whether this end has seen the edge but never allowed and answered it.
 func (t Tally) refused() bool { return t.Allowed == 0 && t.Denied+t.WouldDeny+t.Unanswered > 0 }
 
-// stopped says that this end reported the edge and let nothing of it through.
+// stopped reports whether this end has seen the edge but no connection got through.
 func (t Tally) stopped() bool { return t.Allowed+t.WouldDeny == 0 && t.Denied+t.Unanswered > 0 }
 
 func (t *Tally) add(o Tally) {
@@ -140,30 +140,30 @@ func (t *Tally) add(o Tally) {
 	t.Heard = max(t.Heard, o.Heard)
 }
 
-// Edge is flows folded to service → service : protocol/port. Both ends report the same connections;
-// their tallies are kept apart so that nothing is counted twice.
+// Edge aggregates the flows from one service to one port of another. Both ends report the same connections, so their
+// counts are kept separately.
 type Edge struct {
 	Key
-	First    time.Time // of any record, denied ones too
+	First    time.Time // including denied records
 	Last     time.Time
-	AtClient Tally                // what the client's namespace reported
-	AtServer Tally                // what the server's namespace reported
-	Clients  Earliest[Member]     // workloads that called, the first ones
-	Servers  Earliest[Member]     // workloads that answered, as their own namespace reported
-	VIPs     Earliest[Dialled]    // virtual addresses that clients dialled to get there, the first ones
-	Names    Earliest[DNSName]    // under which clients knew an address of the world, the first ones
-	Times    Occasions            // on which it was used
-	Early    bool                 // a client called it when it started
+	AtClient Tally                // reported by the client's namespace
+	AtServer Tally                // reported by the server's namespace
+	Clients  Earliest[Member]     // the first client workloads
+	Servers  Earliest[Member]     // the first server workloads
+	VIPs     Earliest[Dialled]    // the first virtual addresses that clients called
+	Names    Earliest[DNSName]    // the first DNS names and aliases that led to the server
+	Times    Occasions            // the first intervals in which it was used
+	Early    bool                 // a client used it while starting
 	Adopted  bool                 // it was in use when observation of an already running client began
 	Activity uint64               // the highest [Record.Activity] of its long-lived connections
-	Held     string               // why it waits for a person's decision, see Review; empty: it does not
-	Decision Decision             // what a person said of it
+	Held     string               // the reason why it awaits a decision, or empty; see [Review]
+	Decision Decision             // the user's decision in review
 	Addrs    Earliest[netip.Addr] // the first addresses of another node, or of an outside end that has none of its own
-	Process  Process              // that opened it, the first one known
+	Process  Process              // the first known process that opened it
 
-	Application Application // that is spoken
+	Application Application // the detected protocol
 
-	Labelled bool // an earlier version wrote it, which named services by one label; see Rename
+	Labelled bool // written by a version that named services by one label; see [Edge.Rename]
 }
 
 // Allowed reports whether generated policies include the edge. That is the case if it was seen and accepted in review,
@@ -191,13 +191,13 @@ func (e *Edge) habitual() bool {
 	return e.Early || e.Adopted || e.Clients.More || len(e.Clients.Items) > 1
 }
 
-// Waits says that the edge is held and nobody decided yet.
+// Waits reports whether the edge is held and has no decision yet.
 func (e *Edge) Waits() bool { return e.Held != "" && e.Decision.At.IsZero() && e.Count() > 0 }
 
-// Refused says that a person said no to it.
+// Refused reports whether a user refused the edge in review.
 func (e *Edge) Refused() bool { return !e.Decision.At.IsZero() && !e.Decision.Accepted }
 
-// Count is how many connections were allowed: what the end that saw more of them reported.
+// Count returns the number of allowed connections, according to the end that saw more of them.
 func (e *Edge) Count() uint64 {
 	if e.AtClient.refused() || e.AtServer.refused() {
 		return 0
@@ -205,13 +205,13 @@ func (e *Edge) Count() uint64 {
 	return max(e.AtClient.Allowed, e.AtServer.Allowed)
 }
 
-// Unanswered says that this edge is nothing but attempts at a port at which nobody listens.
+// Unanswered reports whether the edge consists only of attempts at a closed port.
 func (e *Edge) Unanswered() bool {
 	return e.AtServer.Unanswered > 0 && e.AtServer.refused() && e.Denied()+e.WouldDeny() == 0
 }
 
-// Passed is how many connections got through and were answered, whatever policy or a review says of them:
-// those that break when it is enforced and denies them.
+// Passed returns the number of connections that got through and were answered, regardless of policy and review.
+// Enforcing a policy that denies the edge would break them.
 func (e *Edge) Passed() uint64 {
 	if e.AtClient.stopped() || e.AtServer.stopped() {
 		return 0
@@ -219,17 +219,17 @@ func (e *Edge) Passed() uint64 {
 	return max(e.AtClient.Allowed+e.AtClient.WouldDeny, e.AtServer.Allowed+e.AtServer.WouldDeny)
 }
 
-// Denied is how many connections were stopped, at either end: what the client's end stops, the
-// server's never sees.
+// Denied returns the number of stopped connections. It is the sum of both ends, because the server never sees those
+// that the client's end stops.
 func (e *Edge) Denied() uint64 { return e.AtClient.Denied + e.AtServer.Denied }
 
-// WouldDeny is how many connections mode alert let through although policy denies them.
+// WouldDeny returns the number of connections that mode alert let through although policy denies them.
 func (e *Edge) WouldDeny() uint64 { return max(e.AtClient.WouldDeny, e.AtServer.WouldDeny) }
 
-// Bytes is the volume, as the end that saw more of it reported.
+// Bytes returns the volume, according to the end that saw more of it.
 func (e *Edge) Bytes() uint64 { return max(e.AtClient.Bytes, e.AtServer.Bytes) }
 
-// merge folds o, another edge, into e.
+// merge adds the counts and lists of o to e.
 func (e *Edge) merge(o *Edge, lim Limits) {
 	if e.First.IsZero() || !o.First.IsZero() && o.First.Before(e.First) {
 		e.First = o.First
@@ -258,7 +258,7 @@ func (e *Edge) merge(o *Edge, lim Limits) {
 	}
 }
 
-// clone is a copy that shares no list with e.
+// clone returns a deep copy.
 func (e *Edge) clone() Edge {
 	c := *e
 	c.Clients.Items = append([]Seen[Member](nil), e.Clients.Items...)

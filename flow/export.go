@@ -10,12 +10,12 @@ import (
 	"time"
 )
 
-// An export is a graph as JSON lines: an ExportHeader, then an edge a line. A reader takes every version up
-// to its own, and refuses a later one.
+// An export consists of JSON lines: an ExportHeader, and then one edge per line. A reader accepts every version up to
+// its own.
 const (
 	exportFormat  = "bulkhead-flows"
 	exportVersion = 1
-	// exportLine bounds one line, in bytes; an edge has some 1,000.
+	// exportLine limits one line, in bytes. An edge takes about 1,000.
 	exportLine = 1 << 20
 )
 
@@ -23,14 +23,13 @@ const (
 type ExportHeader struct {
 	Format   string    `json:"format"`
 	Version  int       `json:"version"`
-	Program  string    `json:"program,omitempty"` // that wrote it
+	Program  string    `json:"program,omitempty"` // version of the program that wrote it
 	Node     string    `json:"node,omitempty"`
 	Exported time.Time `json:"exported"`
 	Edges    int       `json:"edges"`
 }
 
-// Export writes edges, all that Review needs with them: attempts at closed ports, what is held, and what was
-// decided.
+// Export writes edges with everything that [Review] needs: attempts at closed ports, holds and decisions.
 func Export(w io.Writer, h ExportHeader, edges []Edge) error {
 	h.Format, h.Version, h.Edges = exportFormat, exportVersion, len(edges)
 	out := json.NewEncoder(w)
@@ -49,7 +48,7 @@ func Export(w io.Writer, h ExportHeader, edges []Edge) error {
 	return nil
 }
 
-// ReadExport reads what Export wrote. It takes all of it, or says which line it cannot take and why.
+// ReadExport parses the output of Export. If a line is invalid, it returns no edges and an error that names the line.
 func ReadExport(file string, data []byte) (h ExportHeader, edges []Edge, err error) {
 	lines := bufio.NewScanner(bytes.NewReader(data))
 	lines.Buffer(nil, exportLine)
@@ -89,14 +88,14 @@ func ReadExport(file string, data []byte) (h ExportHeader, edges []Edge, err err
 	return h, edges, nil
 }
 
-// Import adds edges that were seen elsewhere. Importing them again changes nothing: of an edge that is
-// there already the larger counts stay. It says how many are new, and how many found no room.
+// Import adds edges that were observed elsewhere. It is idempotent, because an existing edge keeps the larger of each
+// count. It returns the number of new edges, and of those dropped at a limit.
 func (g *Graph) Import(edges []Edge) (added, refused int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for i := range edges {
 		e := edges[i].clone()
-		e.AtClient.Heard, e.AtServer.Heard = 0, 0 // not here
+		e.AtClient.Heard, e.AtServer.Heard = 0, 0 // this node did not observe it
 		n := g.edges[e.Key]
 		if n == nil {
 			added++
@@ -121,7 +120,7 @@ func (g *Graph) Import(edges []Edge) (added, refused int) {
 	return added, refused
 }
 
-// larger has of each count the larger one.
+// larger returns the maximum of each count.
 func (t Tally) larger(o Tally) Tally {
 	return Tally{Allowed: max(t.Allowed, o.Allowed), Denied: max(t.Denied, o.Denied), WouldDeny: max(t.WouldDeny, o.WouldDeny),
 		Unanswered: max(t.Unanswered, o.Unanswered), Bytes: max(t.Bytes, o.Bytes), Heard: max(t.Heard, o.Heard)}

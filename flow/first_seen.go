@@ -10,7 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// Member is a workload by the name that people know it by.
+// Member identifies a workload by namespace and name.
 type Member struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
@@ -29,7 +29,7 @@ type Dialled struct {
 	Key  identity.VIPKey `json:"key"`
 }
 
-// String gives "10.96.0.7:80".
+// String returns a text such as "10.96.0.7:80".
 func (d Dialled) String() string {
 	if d.Key.Addr.Is4() {
 		return d.Key.Addr.String() + ":" + strconv.Itoa(int(d.Key.Port))
@@ -43,25 +43,23 @@ func (d Dialled) Compare(o Dialled) int {
 		cmp.Compare(d.Key.Protocol, o.Key.Protocol), cmp.Compare(d.Key.Port, o.Key.Port))
 }
 
-// Seen is something with the time of its first sight.
+// Seen is a value with the time at which it was first seen.
 type Seen[T any] struct {
 	What T         `json:"what"`
 	At   time.Time `json:"at"`
 }
 
-// Earliest keeps the few that were seen first, earliest first, and forgets the others but for the
-// fact that there were some. What it holds in the end does not depend on the order in which it was
-// told: one that belongs to the earliest has at any moment fewer than the bound before it.
+// Earliest keeps a limited number of the values that were seen first, in that order. The result does not depend on the
+// order of insertion: a value that belongs to the earliest never has enough predecessors to be evicted.
 type Earliest[T interface {
 	comparable
 	Compare(T) int
 }] struct {
 	Items []Seen[T] `json:"items,omitempty"`
-	More  bool      `json:"more,omitempty"` // there were others, seen later than these
+	More  bool      `json:"more,omitempty"` // later values were dropped
 }
 
-// note tells the list of one sight. It says whether the list changed. It allocates only when
-// something new gets in.
+// note records a sighting and reports whether the list changed. It allocates only when it adds a value.
 func (l *Earliest[T]) note(what T, at time.Time, bound int) bool {
 	for i := range l.Items {
 		if it := &l.Items[i]; it.What == what {

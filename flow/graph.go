@@ -10,12 +10,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Limits bounds what a Graph keeps. A field that is zero takes the default named beside it.
+// Limits has the size limits of a Graph. A zero field takes the default in its comment.
 type Limits struct {
-	Edges      int // all edges: 65536, some 600 bytes each
-	PerClient  int // edges that one client may cause, so that its scan leaves room for the others: 4096
-	WorldAddrs int // world addresses kept apart per (service, direction, protocol, port): 8, as many as a policy lists
-	WorldNames int // hosts of the world known by name, likewise: 64
+	Edges      int // all edges, about 600 bytes each: 65536
+	PerClient  int // edges of one client, so that a scan leaves room for others: 4096
+	WorldAddrs int // separate outside addresses per (service, direction, protocol, port): 8, as many as a policy lists
+	WorldNames int // separate outside hosts with a name, likewise: 64
 	Workloads  int // workloads named per end of an edge: 16
 	VIPs       int // virtual addresses named per edge: 4
 	Names      int // DNS names kept per edge, with aliases: 8
@@ -30,7 +30,7 @@ func (l Limits) withDefaults() Limits {
 	}
 	set(&l.Edges, 65536)
 	set(&l.PerClient, 4096)
-	set(&l.WorldAddrs, fewAddresses)
+	set(&l.WorldAddrs, maxListedAddresses)
 	set(&l.WorldNames, 64)
 	set(&l.Workloads, 16)
 	set(&l.VIPs, 4)
@@ -39,40 +39,40 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// Stats counts what a Graph could not keep as it came. Nothing is dropped without one of these.
+// Stats counts the records that a Graph dropped or merged. Every dropped record is counted.
 type Stats struct {
-	Edges    int    `json:"edges"`    // in the graph now
-	Refused  uint64 `json:"refused"`  // records that would have made an edge beyond Limits.Edges or PerClient
-	Folded   uint64 `json:"folded"`   // groups of world addresses folded to "world"
-	Unsided  uint64 `json:"unsided"`  // records that do not say who opened the connection, or to where
+	Edges    int    `json:"edges"`    // current number of edges
+	Refused  uint64 `json:"refused"`  // records whose new edge would exceed Limits.Edges or PerClient
+	Folded   uint64 `json:"folded"`   // groups of outside addresses merged into "world"
+	Unsided  uint64 `json:"unsided"`  // records without a direction or a destination
 	Backends uint64 `json:"backends"` // backends of a virtual address beyond Limits.Backends
 }
 
-// Graph folds flow records to edges. All methods may be called from any goroutine.
+// Graph aggregates flow records into edges. It is safe for concurrent use.
 type Graph struct {
 	lim Limits
 
 	mu      sync.Mutex
 	edges   map[Key]*node
-	clients map[End]int   // edges that each client caused, see charge
-	closed  map[End][]Key // of these, attempts at closed ports
+	clients map[End]int   // number of edges by account; see accountOf
+	closed  map[End][]Key // attempts at closed ports, by account
 	world   map[groupKey]*group
-	dirty   []*node          // changed since Dirty was called; a node is in it once
-	removed map[Key]struct{} // saved edges folded away since Dirty was called
+	dirty   []*node          // changed since the last call of Dirty, each once
+	removed map[Key]struct{} // stored edges that were removed since the last call of Dirty
 	stats   Stats
 	news    uint64 // see News
 
-	fruitless map[bool]time.Time // when makeRoomLocked last found nothing: for one client (true), and for all
+	lastFailedEviction map[bool]time.Time // when makeRoomLocked last found nothing: for one client (true), and for all
 }
 
 // node is an edge with its bookkeeping.
 type node struct {
 	Edge
 	dirty bool // in Graph.dirty
-	saved bool // Dirty handed it out before, or Restore brought it: a store may hold it
+	saved bool // it may be in the store: Dirty returned it, or Restore added it
 }
 
-// NewGraph makes an empty graph.
+// NewGraph returns an empty graph.
 func NewGraph(lim Limits) *Graph {
 	return &Graph{
 		lim:     lim.withDefaults(),
@@ -82,37 +82,36 @@ func NewGraph(lim Limits) *Graph {
 		world:   make(map[groupKey]*group),
 		removed: make(map[Key]struct{}),
 
-		fruitless: make(map[bool]time.Time),
+		lastFailedEviction: make(map[bool]time.Time),
 	}
 }
 
-// Sighting is what Observe made of a record.
+// Sighting describes the edge that Observe found for a record.
 type Sighting struct {
-	Key     Key   // with the exact address of the world, also when the edge is folded
-	New     bool  // the graph had no such edge, or had only ever seen it refused
-	Folded  bool  // the edge is one of many world addresses that are kept as one
-	Refused bool  // a bound was reached: the edge is not in the graph
-	More    []Key // further edges, when several services or ports stand behind a virtual address
+	Key     Key   // has the exact outside address, even if the edge is merged
+	New     bool  // the edge is new, or was never allowed before
+	Folded  bool  // the edge merges many outside addresses
+	Refused bool  // a limit was reached, so the edge is not in the graph
+	More    []Key // further edges, if the virtual address has several services or ports as backends
 
-	Application Application // that is known to be spoken on it
-	First       time.Time   // when the edge was met first
+	Application Application // the known protocol of the edge
+	First       time.Time   // when the edge was first seen
 }
 
-// Observe folds a record into the graph. Client and server are the record's addresses with their
-// names; backends are what stands behind the server's address, protocol and port when that is
-// virtual (View.Backends), else nil. It returns false, and changes no edge, for what is not a
-// connection (Spoof, Raw), for Usage of an edge that was never opened, and for a record that does not
-// say who opened the connection.
+// Observe adds a record to the graph. client and server identify the record's addresses, and backends are those of the
+// server's address if it is virtual (see [identity.View.Backends]).
 //
-// Denied records, and new connections that only mode alert let through, are kept but never make an edge
-// Allowed. Usage carries increments since the last one of the same peer. A record that is Late is
-// false as well where the same end reported its edge since.
+// It returns false, and changes nothing, for Spoof and Raw records, for a record without a direction, for Usage of an
+// unknown edge, and for a Late record if the same end has reported its edge since.
+//
+// Denied records, and connections that only mode alert let through, are counted but do not make an edge Allowed. A
+// Usage record has the increments since the previous one for the same peer.
 func (g *Graph) Observe(r Record, client, server identity.Peer, backends []identity.Backend) (Sighting, bool) {
 	return g.ObserveNamed(r, client, server, backends, nil)
 }
 
-// ObserveNamed is Observe for a client that knew the server by DNS names: an edge to a host of the world is
-// one of its name, whatever address that has. Where there are several names, each gets its edge.
+// ObserveNamed is like Observe for a client that knew the server by DNS names. An edge to an outside host is then keyed
+// by its name instead of its address, and each name gets its own edge.
 func (g *Graph) ObserveNamed(r Record, client, server identity.Peer, backends []identity.Backend, names []string) (Sighting, bool) {
 	return g.ObserveLookups(r, client, server, backends, slices.Collect(slices.Chunk(names, 1)))
 }
@@ -125,7 +124,7 @@ func (g *Graph) ObserveLookups(r Record, client, server identity.Peer, backends 
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !sided(&r) {
+	if !hasDirection(&r) {
 		g.stats.Unsided++
 		return Sighting{}, false
 	}
@@ -148,16 +147,15 @@ func dialled(r *Record, server identity.Peer) Dialled {
 	return Dialled{Name: server.Network, Key: identity.VIPKey{Addr: r.Server, Protocol: r.Protocol, Port: r.Port}}
 }
 
-// sided says whether a record tells both ends, the direction, and the port if there must be one.
-func sided(r *Record) bool {
+// hasDirection reports whether a record has both addresses, a direction, and a port if its protocol needs one.
+func hasDirection(r *Record) bool {
 	return (r.Direction == policy.Egress || r.Direction == policy.Ingress) &&
 		r.Client.IsValid() && r.Server.IsValid() &&
 		r.Protocol != identity.AnyProtocol && (r.Port != 0 || !r.Protocol.HasPorts())
 }
 
-// observeVIP records a connection to a virtual address for what stands behind it: the backend's
-// service and the backend's port. Which of several the connection went to is not known here,
-// so each gets its edge.
+// observeVIP records a connection to a virtual address under the services and ports of its backends. The chosen backend
+// is not known here, so each of them gets an edge.
 func (g *Graph) observeVIP(r *Record, key Key, client, server identity.Peer, backends []identity.Backend) (Sighting, bool) {
 	via := dialled(r, server)
 	var first Sighting
@@ -225,7 +223,7 @@ func (g *Graph) foldLocked(r *Record, key Key, client, server identity.Peer, via
 	if is := n.shape(); is != was {
 		g.news++
 		if is.unanswered && !was.unanswered {
-			payer := charge(at)
+			payer := accountOf(at)
 			g.closed[payer] = append(g.closed[payer], at)
 		}
 	}
@@ -243,7 +241,7 @@ func (g *Graph) refreshLocked(n *node, r *Record, client, server identity.Peer, 
 	g.markLocked(n)
 }
 
-// end is the one that reported a record.
+// end returns the counts of the end that reported a record.
 func (e *Edge) end(r *Record) *Tally {
 	if r.Direction == policy.Egress {
 		return &e.AtClient
@@ -285,7 +283,7 @@ func (e *Edge) count(r *Record) {
 	}
 }
 
-// meet notes when, and who it was.
+// meet records the time, workloads and addresses of a record.
 func (e *Edge) meet(r *Record, client, server identity.Peer, via Dialled, lim Limits) {
 	if e.First.IsZero() || r.Time.Before(e.First) {
 		e.First = r.Time
@@ -319,9 +317,9 @@ func (e *Edge) meet(r *Record, client, server identity.Peer, via Dialled, lim Li
 	}
 }
 
-// charge is who pays for an edge. A workload pays for what it opens; anybody else shares one account
-// per server, so that a scan from outside takes nothing from the workloads.
-func charge(k Key) End {
+// accountOf returns the account whose limit an edge counts towards. A service has its own. Other clients share one per
+// server, so that a scan from outside cannot exhaust the limits of services.
+func accountOf(k Key) End {
 	if k.Client.Kind == identity.Pod {
 		return k.Client
 	}
@@ -350,7 +348,7 @@ func (g *Graph) Edges() []Edge {
 	return out
 }
 
-// Edge returns a copy of one edge. A world address that was folded is found by its exact key too.
+// Edge returns a copy of one edge. The key of an outside address also finds the edge that it was merged into.
 func (g *Graph) Edge(k Key) (Edge, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

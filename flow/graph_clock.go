@@ -2,7 +2,7 @@ package flow
 
 import "time"
 
-// SetBack is told that the clock was ahead until now: what the graph holds of the time after it was seen now at the latest.
+// SetBack caps all timestamps at now. Call it after the clock was set back.
 func (g *Graph) SetBack(now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// shape is what Review looks at of an edge beside its times: what is more of the same changes nothing.
+// shape has the properties of an edge that Review uses, except for times. Repeated traffic does not change it.
 type shape struct {
 	clients, vips, names        int
 	more, early, ok, unanswered bool
@@ -16,14 +16,14 @@ func (e *Edge) shape() shape {
 	return shape{len(e.Clients.Items), len(e.VIPs.Items), len(e.Names.Items), e.Clients.More, e.Early || e.Adopted, e.Count() > 0, e.Unanswered()}
 }
 
-// News counts changes that may change what Review says.
+// News returns a counter that increases whenever the result of [Review] may have changed.
 func (g *Graph) News() uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.news
 }
 
-// Answered says whether the server's end of an edge was seen to answer.
+// Answered reports whether the server of an edge has accepted a connection.
 func (g *Graph) Answered(k Key) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -34,8 +34,7 @@ func (g *Graph) Answered(k Key) bool {
 	return n != nil && n.AtServer.Allowed > 0
 }
 
-// SetHeld marks the edges that Review holds, and no others, and returns those that were not held before
-// and wait for a decision.
+// SetHeld replaces the set of held edges, and returns the newly held ones that have no decision.
 func (g *Graph) SetHeld(held map[Key]string) (news []Edge) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -54,8 +53,8 @@ func (g *Graph) SetHeld(held map[Key]string) (news []Edge) {
 	return news
 }
 
-// Decide notes what a person said of an edge, also of one that only another node saw. It says whether there
-// was room for that.
+// Decide records a user's decision on an edge, even one that only another node has seen. It returns false if the graph
+// has no room for the edge.
 func (g *Graph) Decide(k Key, d Decision) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -71,8 +70,8 @@ func (g *Graph) Decide(k Key, d Decision) bool {
 	return true
 }
 
-// NameHost makes an edge to an address of the world one to a host with a name, which was heard too late for
-// its first connections.
+// NameHost moves an edge from an outside address to a name whose DNS response was processed after its first
+// connections.
 func (g *Graph) NameHost(addr Key, name string) {
 	if !isOutsideName(name) {
 		return
@@ -90,8 +89,8 @@ func (g *Graph) NameHost(addr Key, name string) {
 	g.news++
 }
 
-// forgetClosedLocked makes room for an edge of a client that has too many: an attempt at a closed port gives
-// way, so that what a scanned or scanning service honestly does is still learned.
+// forgetClosedLocked makes room in a full account by removing an attempt at a closed port, so that the legitimate edges
+// of a scanned or scanning service are still learned.
 func (g *Graph) forgetClosedLocked(payer End) {
 	list := g.closed[payer]
 	for len(list) > 0 {
@@ -107,7 +106,7 @@ func (g *Graph) forgetClosedLocked(payer End) {
 	}
 }
 
-// Full lists the clients that have as many edges as are kept of one, sorted.
+// Full returns the clients that have reached Limits.PerClient, sorted.
 func (g *Graph) Full() []End {
 	g.mu.Lock()
 	defer g.mu.Unlock()

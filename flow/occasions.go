@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// occasion is how long one lasts: programs open several connections at once, and the kernel tells of
-// repeats every ten seconds.
+// occasion is the length of an interval that counts as one use. Programs open several connections at once, and repeats
+// are read from the kernel every ten seconds.
 const occasion = 15 * time.Second
 
-// Occasions are the first few spans of time in which an edge was used, numbered since 1970, sorted. Like
-// Earliest it does not depend on the order in which it was told.
+// Occasions has the first few intervals in which an edge was used, numbered since 1970 and sorted. Like [Earliest], it
+// does not depend on the order of insertion.
 type Occasions []int64
 
 func (o *Occasions) note(at time.Time) {
@@ -20,7 +20,7 @@ func (o *Occasions) note(at time.Time) {
 	}
 }
 
-// first is what is kept of an unsorted list.
+// first sorts the list and returns the part that is kept.
 func (o Occasions) first() Occasions {
 	slices.Sort(o)
 	o = slices.Compact(o)

@@ -9,9 +9,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// group is the edges that differ only in a host of the world. When there are too many they are folded to
-// one edge, all of them, so that the result does not depend on which came first. Hosts that are known by
-// name are a group of their own: the names of a service that calls many are worth more than their addresses.
+// group has the edges that differ only in their outside host. If there are too many, all of them are merged into one
+// edge, so that the result does not depend on their order. Hosts with a name form a separate group with a higher limit,
+// because names are more useful than addresses.
 type group struct {
 	keys   []Key // of edges in the graph; nil once folded
 	folded bool
@@ -28,8 +28,8 @@ func groupKeyOf(k Key) groupKey {
 	return groupKey{k.Wide(), k.Server.Kind == identity.World && k.Server.Name != ""}
 }
 
-// placeLocked says under which key an edge is kept: hosts of the world that are too many, and all clients
-// from the internet, are one.
+// placeLocked returns the key under which an edge is kept. Outside hosts beyond the limit, and all clients from the
+// internet, share one key.
 func (g *Graph) placeLocked(k Key) (at Key, folded bool) {
 	if !isWorld(k) {
 		return k, false
@@ -41,8 +41,8 @@ func (g *Graph) placeLocked(k Key) (at Key, folded bool) {
 	return k, false
 }
 
-// addLocked makes an edge for a key that has none. It returns nil when a bound forbids it, and
-// whether the edge it returns is the fold of many hosts of the world.
+// addLocked creates the edge for a new key, and reports whether that edge merges many outside hosts. It returns nil at
+// a limit.
 func (g *Graph) addLocked(k Key) (n *node, folded bool) {
 	if !isWorld(k) {
 		return g.insertLocked(k), false
@@ -58,7 +58,7 @@ func (g *Graph) addLocked(k Key) (n *node, folded bool) {
 		}
 		return n, false
 	}
-	if id.named { // what has too many names is the internet, its addresses with it
+	if id.named { // too many names mean the whole internet, including unnamed addresses
 		g.foldGroupLocked(id.wide, g.groupLocked(groupKey{wide: id.wide}))
 	}
 	return g.foldGroupLocked(id.wide, grp), true
@@ -73,7 +73,7 @@ func (g *Graph) groupLocked(id groupKey) *group {
 	return grp
 }
 
-// foldGroupLocked replaces all edges of a group by one. It returns nil when a bound forbids it.
+// foldGroupLocked replaces all edges of a group by one. It returns nil at a limit.
 func (g *Graph) foldGroupLocked(wide Key, grp *group) *node {
 	var old []Edge
 	for _, k := range grp.keys {
@@ -97,8 +97,8 @@ func (g *Graph) foldGroupLocked(wide Key, grp *group) *node {
 	return sum
 }
 
-// namedLocked gives the keys of an edge to a host of the world that the client knows by names. Where none
-// is known, since the answer was not read yet or was read by a former workload, one counts that had the
+// namedLocked returns the keys of an edge to an outside host that the client knows by name. The lookup may not have
+// been read yet, or an earlier workload may have made it, so without lookups it returns a named edge that had the
 // address before.
 func (g *Graph) namedLocked(addr Key, lookups [][]string) (out []Key) {
 	if addr.Server.Kind != identity.World {
@@ -180,7 +180,7 @@ func (e *Edge) absorb(o *Edge, lim Limits) {
 	}
 }
 
-// renameLocked makes what was seen of an address before its name was known part of that name's edge.
+// renameLocked merges the edge of an address into the edge of its name.
 func (g *Graph) renameLocked(addr, name Key) {
 	old := g.edges[addr]
 	if old == nil {
@@ -194,7 +194,7 @@ func (g *Graph) renameLocked(addr, name Key) {
 		}
 	}
 	if old = g.edges[addr]; old == nil {
-		return // making room folded it
+		return // it was merged to make room
 	}
 	n.absorb(&old.Edge, g.lim)
 	grp := g.groupLocked(groupKeyOf(addr))
@@ -203,9 +203,9 @@ func (g *Graph) renameLocked(addr, name Key) {
 	g.markLocked(n)
 }
 
-// insertLocked puts an empty edge into the graph, or returns nil when a bound is reached.
+// insertLocked adds an empty edge, or returns nil at a limit.
 func (g *Graph) insertLocked(k Key) *node {
-	payer := charge(k)
+	payer := accountOf(k)
 	if g.clients[payer] >= g.lim.PerClient {
 		g.forgetClosedLocked(payer)
 	}
@@ -225,7 +225,7 @@ func (g *Graph) removeLocked(k Key) {
 		return
 	}
 	delete(g.edges, k)
-	if payer := charge(k); g.clients[payer] > 1 {
+	if payer := accountOf(k); g.clients[payer] > 1 {
 		g.clients[payer]--
 	} else {
 		delete(g.clients, payer)
@@ -235,7 +235,7 @@ func (g *Graph) removeLocked(k Key) {
 	}
 }
 
-// forgetLocked takes an edge out as if it had never been.
+// forgetLocked removes an edge and its membership in a group.
 func (g *Graph) forgetLocked(k Key) {
 	g.removeLocked(k)
 	id := groupKeyOf(k)

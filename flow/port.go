@@ -6,7 +6,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// PortName gives "TCP/443", "ICMP/8", or "protocol 47" where there are no ports.
+// PortName returns a text such as "TCP/443", "ICMP/8" or, for a protocol without ports, "protocol 47".
 func PortName(p identity.Protocol, port uint16) string {
 	if p.HasPorts() || p.IsICMP() {
 		return p.String() + "/" + strconv.Itoa(int(port))

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// minPoolPorts is the number of briefly used ports from which they are taken for samples of a pool.
+	// minPoolPorts is the minimum number of briefly used ports that form a pool.
 	minPoolPorts = 6
 	// poolGap separates pools below the ephemeral ports, where well-known ports are dense.
 	poolGap = 500
@@ -100,7 +100,7 @@ func poolAround(protocol identity.Protocol, first, last, n int) portRange {
 // transferPool is a pool that is too large to be learned without review.
 type transferPool struct {
 	Pool
-	accepted bool // some of its edges
+	accepted bool // at least one of its edges was accepted
 }
 
 // findTransfers finds the large pools of clients that also have a control connection to the server, and that tried none

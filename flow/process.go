@@ -5,16 +5,16 @@ import (
 	"strings"
 )
 
-// Process is who opened a connection, as far as it was found out: what a program and its container say of
-// themselves. It names, and decides nothing.
+// Process describes the process that opened a connection. The container controls these values, so they never affect a
+// verdict.
 type Process struct {
 	Command string `json:"command,omitempty"` // path or name of the program, with the script of an interpreter; empty: it had ended
-	PID     int    `json:"pid,omitempty"`     // on the node
-	User    string `json:"user,omitempty"`    // by the container's own list, or "uid 1000"
+	PID     int    `json:"pid,omitempty"`     // in the node's PID namespace
+	User    string `json:"user,omitempty"`    // from the container's passwd file, or "uid 1000"
 	Image   string `json:"image,omitempty"`   // of the container
 }
 
-// String gives "/usr/bin/psql (pid 4121), user app, image registry.example/shop/web:2.4".
+// String returns a text such as "/usr/bin/psql (pid 4121), user app, image registry.example/shop/web:2.4".
 func (p Process) String() string {
 	var parts []string
 	if p.Command != "" {
@@ -31,7 +31,7 @@ func (p Process) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// OpenedBy notes which process opened a connection, unless one is known.
+// OpenedBy records the process that opened an edge, unless one is already known.
 func (g *Graph) OpenedBy(k Key, p Process) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

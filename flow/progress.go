@@ -8,15 +8,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// What we chose; TestReady holds the figures against graphs whose truth is known.
+// Thresholds for readiness. TestReady checks them against graphs whose true edges are known.
 const (
-	// enough is how much of a service's traffic may still be on edges that nobody has seen.
+	// enough is the largest share of a ready service's traffic that may use unseen edges.
 	enough = 0.01
-	// fewTimes is up to how many times an edge was seen that says something of those not seen yet.
+	// fewTimes is the highest frequency at which an edge counts as rare in the estimate.
 	fewTimes = 3
-	// leastWatched is how long a service is watched at least: what it does when it starts says nothing of
-	// what it does later.
-	leastWatched = 2 * starting
+	// minObserved is the minimum observation time, because a service behaves differently while it starts.
+	minObserved = 2 * starting
 	// QuietEnough is the time without a new edge after which a service is ready however little traffic it has.
 	// It covers a weekly cycle.
 	QuietEnough = 8 * 24 * time.Hour
@@ -26,30 +25,30 @@ const (
 	enoughRuns = 3
 )
 
-// Progress is how much of what a service does was seen.
+// Progress describes how completely the traffic of a service has been observed.
 type Progress struct {
-	Service   identity.Service // the zero value for all together
-	Since     time.Time        // first sight of it
-	LastNew   time.Time        // first sight of its latest edge
+	Service   identity.Service // zero for the total of all services
+	Since     time.Time        // when it was first seen
+	LastNew   time.Time        // when its newest edge was first seen
 	Edges     int
 	Once      int    // edges seen one time only
-	Calls     uint64 // connections; without those that are always allowed: probes of the node, and DNS
-	Runs      int    // workloads of it that were seen, as far as they are remembered
-	StartSeen bool   // one of them was seen starting, or none runs and it calls nobody
+	Calls     uint64 // connections, except node probes and DNS, which are always allowed
+	Runs      int    // its workloads that the edges still name
+	StartSeen bool   // a workload's start was observed, or none runs and it has no outgoing edge
 	Held      int    // edges that wait for a decision
-	// Unseen is the part of the traffic that goes over edges not seen yet, at most: an upper bound of the
-	// estimate of Good and Turing, which is the part of traffic on edges seen once. Rare edges come in all
-	// frequencies (as in Fisher's logarithmic series), so those seen two or three times lend it weight, and so
-	// do those that are new in the latter half of the time.
+	// Unseen is an upper bound on the share of traffic that uses edges not seen yet. It is based on the Good-Turing
+	// estimate, the share of traffic on edges seen once. Rare edges have all frequencies (as in Fisher's logarithmic
+	// series), so edges seen two or three times, and those first seen in the second half of the period, also
+	// contribute.
 	//
-	// Source: I. J. Good, The population frequencies of species and the estimation of population parameters,
-	// Biometrika 40 (1953), 237-264.
+	// Source: I. J. Good, The population frequencies of species and the estimation of population parameters, Biometrika
+	// 40 (1953), 237-264.
 	Unseen float64
 	Ready  bool // a start was seen, and Unseen is at most one percent, a job repeats itself, or no edge is new for eight days
 }
 
-// ProgressOf tells how far learning has come: of all services together, and of each, sorted. started has an
-// entry for each running service: whether one of its workloads was observed from its first packet.
+// ProgressOf returns the learning progress of all services together, and of each one, sorted. started has an entry for
+// each running service, which is true if one of its workloads was observed from its first packet.
 func ProgressOf(edges []Edge, started map[identity.Service]bool, now time.Time) (all Progress, each []Progress) {
 	total, of := &sample{}, map[identity.Service]*sample{}
 	total.StartSeen = true
@@ -86,7 +85,7 @@ func ProgressOf(edges []Edge, started map[identity.Service]bool, now time.Time) 
 	return total.finish(now), each
 }
 
-// sample is a Progress while it is counted.
+// sample accumulates a Progress.
 type sample struct {
 	Progress
 	uses  uint64           // connections, and exchanges on long-lived ones
@@ -94,17 +93,17 @@ type sample struct {
 	fresh []fresh
 	runs  map[Member]bool
 
-	calls, started bool // others, at all and when it started
+	calls, started bool // it has outgoing edges; it used one while starting
 	varies         bool // it serves, or has an edge that fewer than enoughRuns runs used
 	repeats        bool // it is a job between runs, and does not vary
 }
 
-// weight sums edges by how many connections each of their times has.
+// weight sums the connections per use of edges, and their squares.
 type weight struct{ sum, squares float64 }
 
 func (w *weight) add(calls float64) { w.sum, w.squares = w.sum+calls, w.squares+calls*calls }
 
-// bound is the sum, and z times what it may be off by chance.
+// bound returns the sum plus z standard deviations.
 func (w weight) bound(z float64) float64 { return w.sum + z*math.Sqrt(w.squares+1) }
 
 type fresh struct {
@@ -112,9 +111,9 @@ type fresh struct {
 	calls float64
 }
 
-// add counts an edge. A resolver's work is to answer for names, which nobody else needs policy for.
+// add counts an edge. DNS counts only for the resolver, because its clients need no rule for it.
 func (s *sample) add(e *Edge, now time.Time, serves bool) {
-	if e.First.After(unset) && !e.First.After(now) { // else a clock was wrong
+	if e.First.After(unset) && !e.First.After(now) { // otherwise a clock was wrong
 		if s.Since.IsZero() || e.First.Before(s.Since) {
 			s.Since = e.First
 		}
@@ -142,7 +141,7 @@ func (s *sample) add(e *Edge, now time.Time, serves bool) {
 		s.Once++
 	}
 	if e.Early && times == 1 {
-		return // it belongs to starts, which are seen or not
+		return // start-only edges are covered by StartSeen
 	}
 	each := 1.0
 	if times <= fewTimes {
@@ -152,7 +151,8 @@ func (s *sample) add(e *Edge, now time.Time, serves bool) {
 	s.fresh = append(s.fresh, fresh{e.First, each})
 }
 
-// times is how often an edge was seen, fewTimes+1 for more; what an earlier version stored did not say.
+// times returns the number of intervals in which an edge was used, at most fewTimes+1. For edges of earlier versions it
+// falls back to the number of connections.
 func (e *Edge) times() uint64 {
 	if n := uint64(len(e.Times)); n > 0 {
 		return n
@@ -160,7 +160,7 @@ func (e *Edge) times() uint64 {
 	return min(fewTimes+1, max(1, e.Count()+e.WouldDeny()))
 }
 
-// met remembers workloads of the service.
+// met records the workloads and the role of the service in an edge.
 func (s *sample) met(e *Edge, end End) {
 	list := e.Servers
 	if end == e.Client {
@@ -185,11 +185,11 @@ func (s *sample) finish(now time.Time) Progress {
 	if s.uses > 0 {
 		s.Unseen = min(1, s.unseen(now)/float64(s.uses))
 	}
-	s.Ready = (s.Unseen <= enough || s.repeats || now.Sub(s.LastNew) >= QuietEnough) && s.StartSeen && !s.Since.IsZero() && now.Sub(s.Since) >= leastWatched
+	s.Ready = (s.Unseen <= enough || s.repeats || now.Sub(s.LastNew) >= QuietEnough) && s.StartSeen && !s.Since.IsZero() && now.Sub(s.Since) >= minObserved
 	return s.Progress
 }
 
-// unseen is how many of the calls went, at most, over edges that were not known when they came.
+// unseen returns an upper bound on the number of calls that used an edge not known before.
 func (s *sample) unseen(now time.Time) float64 {
 	var few, late weight
 	parts := 0.0

@@ -6,13 +6,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// Heirs says which services now have what was learned of a service when one label named it: that of a
-// workload of it, or with m nil all that it may have been. port is where it was called; 0 for a caller.
-// It gives at least one.
+// Heirs maps a service name of an earlier version, which was taken from one label, to at least one current service. m
+// is a workload of the old service; if it is nil, all candidates are returned. port is the port on which it was called,
+// or 0 for a client.
 type Heirs func(s identity.Service, m *Member, port uint16) []identity.Service
 
-// Rename gives the edges that take the place of one whose services were named by one label. Which
-// workloads were at its ends tells which services have it now; each gets all of its counts.
+// Rename returns the edges that replace one with the service names of an earlier version. The workloads at its ends
+// determine the current services, and each resulting edge gets the full counts.
 func (e *Edge) Rename(heirs Heirs) []Edge {
 	var out []Edge
 	for _, client := range partsOf(e.Client, e.Clients, 0, heirs) {
@@ -27,7 +27,7 @@ func (e *Edge) Rename(heirs Heirs) []Edge {
 	return out
 }
 
-// part is one of the services that an end was.
+// part is one of the current services of a renamed end.
 type part struct {
 	end     End
 	members Earliest[Member]
@@ -60,8 +60,8 @@ func partsOf(e End, members Earliest[Member], port uint16, heirs Heirs) []part {
 	return out
 }
 
-// Rename brings edges that were restored under former names to the services that have them now. It
-// returns what became of each.
+// Rename moves the edges with service names of an earlier version to the current services. It returns the new keys of
+// each.
 func (g *Graph) Rename(heirs Heirs) map[Key][]Key {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -73,7 +73,7 @@ func (g *Graph) Rename(heirs Heirs) map[Key][]Key {
 			moved[k] = nil
 		}
 	}
-	slices.SortFunc(old, func(a, b Edge) int { return a.Key.Compare(b.Key) }) // where a bound is reached, too, the same stay
+	slices.SortFunc(old, func(a, b Edge) int { return a.Key.Compare(b.Key) }) // deterministic even at a limit
 	for i := range old {
 		g.forgetLocked(old[i].Key)
 	}
@@ -99,8 +99,8 @@ func (g *Graph) Rename(heirs Heirs) map[Key][]Key {
 	return moved
 }
 
-// Rename brings the edges of baselines to the services that have them now. moved is what became of the
-// graph's, which knows whose workloads they were of.
+// Rename moves the known edges with service names of an earlier version to the current services. moved is the result of
+// [Graph.Rename], which is more precise because the graph knows the workloads.
 func (b *Baseline) Rename(moved map[Key][]Key, heirs Heirs) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

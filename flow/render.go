@@ -7,8 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Render writes suggestions as one YAML stream; Notes become comments. The same suggestions give the same
-// bytes.
+// Render formats suggestions as one YAML stream, with Notes as comments. The output is deterministic.
 func Render(list []Suggestion) ([]byte, error) {
 	var out bytes.Buffer
 	for i, s := range list {

@@ -34,9 +34,9 @@ func (g *Graph) Forget(match func(*Edge) bool) map[Key]bool {
 // makeRoomLocked evicts the least recently used stale edges if a new edge, used at the given time, would exceed
 // a limit. Edges with a decision are kept.
 func (g *Graph) makeRoomLocked(k Key, now time.Time) {
-	payer, limit := charge(k), g.lim.Edges
+	payer, limit := accountOf(k), g.lim.Edges
 	own := g.clients[payer] >= g.lim.PerClient
-	if !own && len(g.edges) < limit || g.fruitless[own].Sub(now).Abs() < evictPause {
+	if !own && len(g.edges) < limit || g.lastFailedEviction[own].Sub(now).Abs() < evictPause {
 		return
 	}
 	if own {
@@ -44,12 +44,12 @@ func (g *Graph) makeRoomLocked(k Key, now time.Time) {
 	}
 	var stale []*node
 	for _, n := range g.edges {
-		if (!own || charge(n.Key) == payer) && n.Decision.At.IsZero() && n.Last.After(unset) && now.Sub(n.Last) > evictAfter {
+		if (!own || accountOf(n.Key) == payer) && n.Decision.At.IsZero() && n.Last.After(unset) && now.Sub(n.Last) > evictAfter {
 			stale = append(stale, n)
 		}
 	}
 	if len(stale) == 0 {
-		g.fruitless[own] = now
+		g.lastFailedEviction[own] = now
 	}
 	slices.SortFunc(stale, func(a, b *node) int { return a.Last.Compare(b.Last) })
 	for _, n := range stale[:min(len(stale), 1+limit/evictShare)] {
@@ -82,8 +82,8 @@ func (b *Baseline) Forget(match func(Known) bool) (removed []Key) {
 		removed = append(removed, k)
 		delete(b.known, k)
 		delete(b.dirty, k)
-		if b.clients[charge(k)]--; b.clients[charge(k)] == 0 {
-			delete(b.clients, charge(k))
+		if b.clients[accountOf(k)]--; b.clients[accountOf(k)] == 0 {
+			delete(b.clients, accountOf(k))
 		}
 	}
 	return removed

@@ -10,27 +10,27 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// What we chose.
+// Thresholds for suspicious edges.
 const (
-	// scanPorts is from how many ports of one server on a client looks like a scanner. Known shops
-	// stay under five.
+	// scanPorts is the number of ports of one server at which a client looks like a scanner. The demo shops use fewer
+	// than five.
 	scanPorts = 15
-	// probePorts is how many ports that nobody answers a workload may try within probeWindow. A service
-	// whose dependencies are all missing tries as many as it has, which is rarely more than three.
+	// probePorts is the number of closed ports within probeWindow at which a workload counts as probing. A service
+	// whose dependencies are all down rarely tries more than three.
 	probePorts  = 5
 	probeWindow = 10 * time.Minute
-	// probeLead is how long before its first such port a probing workload is under suspicion already.
+	// probeLead is how long before its first closed port the new edges of a probing workload are held.
 	probeLead = time.Minute
-	// starting is how long a workload opens what it needs. What it calls then is what it was made for.
+	// starting is how long a workload counts as starting. Its calls in that time are assumed to be intended.
 	starting = 30 * time.Second
-	// settled is after how long without a call of some sort the first one is odd.
+	// settled is the time without a kind of call after which the first such call is suspicious.
 	settled = 24 * time.Hour
-	// platformClients is from how many namespaces a server is called that is there for everybody.
+	// platformClients is the number of client namespaces at which a server counts as shared infrastructure.
 	platformClients = 3
 )
 
-// metadata is where clouds hand out credentials to whoever asks from the machine: AWS, Google,
-// Azure and others; AWS over IPv6; AWS ECS; Alibaba.
+// metadata has the addresses of cloud metadata servers, which give credentials to any local client: AWS, Google, Azure
+// and others; AWS over IPv6; AWS ECS; Alibaba.
 var metadata = map[netip.Addr]bool{
 	netip.MustParseAddr("169.254.169.254"): true,
 	netip.MustParseAddr("fd00:ec2::254"):   true,
@@ -38,30 +38,29 @@ var metadata = map[netip.Addr]bool{
 	netip.MustParseAddr("100.100.100.200"): true,
 }
 
-// Decision is what a person said of an edge that was held. The zero value: nothing.
+// Decision is a user's decision on an edge. The zero value means that there is none.
 type Decision struct {
-	Accepted bool      `json:"accepted"` // else refused
+	Accepted bool      `json:"accepted"` // false if it was refused
 	At       time.Time `json:"at"`
 	By       string    `json:"by,omitempty"`
 }
 
-// Probe is a workload that tried many ports at which nobody listens.
+// Probe is a workload that tried many closed ports.
 type Probe struct {
 	Client  Member
 	Service identity.Service
-	Server  End // one of those that it tried
+	Server  End // one of the servers that it tried
 	Ports   int // distinct pairs of server and port
 	First   time.Time
 	Last    time.Time
 }
 
-// Review says which edges wait for a person's decision, each with the reason in one sentence, and which
-// workloads are probing. An attack that began while we learned must not become policy; what is honest
-// and rare must. So nothing is held for being rare or late alone: it is held for the way in which it was
-// called, and for the company it came in. Each rule needs more than one thing to be odd.
+// Review returns the edges that need a user's decision, each with a reason, and the workloads that are probing. An
+// attack during learning must not become policy, but legitimate rare traffic must. No edge is therefore held only for
+// being rare or late: each rule needs several signs, such as how the server was called and what else the client did.
 //
-// It depends on the edges and the view alone, not on their order; v may be nil. Decisions matter only
-// within a [Pool]; see [Edge.Allowed].
+// The result depends only on the edges and the view, not on their order. v may be nil. Decisions matter only within a
+// [Pool]; see [Edge.Allowed].
 func Review(edges []Edge, v *identity.View) (held map[Key]string, probes []Probe) {
 	r := newReviewer(edges, v)
 	held = make(map[Key]string)
@@ -78,14 +77,13 @@ func Review(edges []Edge, v *identity.View) (held map[Key]string, probes []Probe
 	return held, probes
 }
 
-// Reviews gives for each suspicious edge the reason why a person should look at it before it is
-// allowed for good.
+// Reviews is like [Review] without a view, and returns only the held edges.
 func Reviews(edges []Edge) map[Key]string {
 	held, _ := Review(edges, nil)
 	return held
 }
 
-// reason asks the rules in order, the plainest first.
+// reason applies the rules in order, the most obvious first.
 func (r *reviewer) reason(e *Edge) string {
 	if reason := reviewAddr(e.Server); reason != "" {
 		return reason
@@ -106,7 +104,7 @@ func (r *reviewer) reason(e *Edge) string {
 		return t.Reason()
 	}
 	if e.habitual() {
-		return "" // workloads do it when they start, or several do it
+		return "" // it is used at start, or by several workloads
 	}
 	switch e.Server.Kind {
 	case identity.Pod:
@@ -117,8 +115,8 @@ func (r *reviewer) reason(e *Edge) string {
 	return ""
 }
 
-// probing gives the probing workload that an edge is of; nil where another workload calls it too, or it was
-// there before.
+// probing returns the probe that an edge belongs to. It returns nil if the edge predates the probe or another workload
+// uses it too.
 func (r *reviewer) probing(e *Edge) *Probe {
 	var found *Probe
 	for _, it := range e.Clients.Items {
@@ -134,8 +132,8 @@ func (r *reviewer) probing(e *Edge) *Probe {
 	return found
 }
 
-// bareAddress is about a pod that was called by its own address, past the Service in front of it, by a
-// client that calls others through theirs. Programs get such addresses from a list of pods, or by trying.
+// bareAddress holds a call to a pod's own address, bypassing its Service, by a client that normally uses Services.
+// Programs find such addresses by listing pods or by scanning.
 func (r *reviewer) bareAddress(e *Edge) string {
 	// Only the client's end sees which address was dialled. Clustered servers redirect their clients to a member.
 	if e.AtClient.Allowed == 0 || r.clustered[e.Server] && r.viaService[pair{e.Client, e.Server}] {
@@ -149,7 +147,7 @@ func (r *reviewer) bareAddress(e *Edge) string {
 	return fmt.Sprintf("one workload of %s called a pod of %s directly by its address, although it normally uses Services", e.Client, e.Server)
 }
 
-// otherNamespace is about the first call into a namespace, long after the client was first seen.
+// otherNamespace holds the first call into a namespace long after the client was first seen.
 func (r *reviewer) otherNamespace(e *Edge) string {
 	from, to := e.Client.Service.Namespace, e.Server.Service.Namespace
 	late := r.late(e)
@@ -161,8 +159,7 @@ func (r *reviewer) otherNamespace(e *Edge) string {
 	return fmt.Sprintf("the first call of %s into namespace %s, after %s without one", e.Client, to, span(late))
 }
 
-// unnamedHost is about a host outside that nobody asked a resolver for, where the client does ask for
-// those that it calls.
+// unnamedHost holds a call to an outside address without a DNS lookup by a client that normally resolves names.
 func (r *reviewer) unnamedHost(e *Edge) string {
 	h := r.habits[e.Client]
 	if len(e.Names.Items) > 0 || h.unnamed || !r.named || !h.resolves {
@@ -171,7 +168,7 @@ func (r *reviewer) unnamedHost(e *Edge) string {
 	return fmt.Sprintf("one workload of %s called an external host by its address, although it normally resolves names first", e.Client)
 }
 
-// firstOutside is about the first call to the outside, long after the client was first seen.
+// firstOutside holds the first call to an outside host long after the client was first seen.
 func (r *reviewer) firstOutside(e *Edge) string {
 	late := r.late(e)
 	if late < settled || r.calledBefore(e, func(o *Edge) bool { return o.Server.Kind == identity.World }) {
@@ -180,7 +177,7 @@ func (r *reviewer) firstOutside(e *Edge) string {
 	return fmt.Sprintf("the first call of %s to an external host, after %s without one", e.Client, span(late))
 }
 
-// late is how long after its client an edge was first seen.
+// late returns the time from the first sighting of an edge's client to that of the edge.
 func (r *reviewer) late(e *Edge) time.Duration {
 	since, known := r.since[e.Client]
 	if !known || !e.First.After(unset) {
@@ -189,7 +186,7 @@ func (r *reviewer) late(e *Edge) time.Duration {
 	return e.First.Sub(since)
 }
 
-// calledBefore says whether the client of an edge had done something like it before.
+// calledBefore reports whether the client of an edge has an earlier edge for which like is true.
 func (r *reviewer) calledBefore(e *Edge, like func(*Edge) bool) bool {
 	return slices.ContainsFunc(r.byClient[e.Client], func(o *Edge) bool {
 		return o.Count() > 0 && o.First.Before(e.First) && like(o)
@@ -219,7 +216,7 @@ func reviewAddr(server End) string {
 	return ""
 }
 
-// IsMetadata says that an end is a cloud's metadata server, named so or not.
+// IsMetadata reports whether an end is a cloud metadata server, by network name or by address.
 func IsMetadata(e End) bool {
 	return e.Kind == identity.Network && e.Name == identity.MetadataNetwork || e.Kind == identity.World && metadata[e.Addr]
 }

@@ -7,17 +7,17 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// reviewer knows what clients usually do, so that an edge can be held against it.
+// reviewer has the usual behavior of clients, against which each edge is compared.
 type reviewer struct {
 	byClient map[End][]*Edge
 	callers  map[End]map[string]bool // namespaces that call a server
 	ports    map[pair]int
-	asks     map[pair]bool     // by datagrams
-	fronted  map[target]bool   // there is a Service in front
+	asks     map[pair]bool     // the client sends UDP requests to the server
+	fronted  map[target]bool   // ports behind a Service
 	since    map[End]time.Time // when a service was first seen, at either end
 	habits   map[End]habits
 	all      habits // of all clients together
-	named    bool   // names of outside hosts are heard here
+	named    bool   // DNS lookups of outside hosts are observed in this cluster
 	probes   map[Member]*Probe
 	met      relations
 
@@ -35,11 +35,11 @@ type target struct {
 	port     uint16
 }
 
-// habits are how a client calls others. What one workload did once, and not when it started, is no habit.
+// habits describes how a client usually calls servers. A late call by a single workload does not count.
 type habits struct {
 	viaService, bare int  // edges to pods that have a Service in front, by how they were called
 	unnamed          bool // calls outside hosts by their addresses
-	resolves         bool // asks resolvers
+	resolves         bool // makes DNS queries
 }
 
 func newReviewer(edges []Edge, v *identity.View) *reviewer {
@@ -98,7 +98,7 @@ func newReviewer(edges []Edge, v *identity.View) *reviewer {
 // countsAsScan excludes answered calls to ephemeral ports, which are no sign of a scan.
 func countsAsScan(e *Edge) bool { return e.Port < ephemeralFirst || e.AtServer.Allowed == 0 }
 
-// unset is before which no clock is right: a machine without a battery starts in 1970.
+// unset precedes the time of any correct clock. A machine without a battery starts in 1970.
 var unset = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func (r *reviewer) habitsOf(list []*Edge) (h habits) {
@@ -122,7 +122,7 @@ func (r *reviewer) habitsOf(list []*Edge) (h habits) {
 	return h
 }
 
-// findProbes finds the workloads of one client that tried many ports at which nobody listens in a short time.
+// findProbes finds the workloads of one client that tried many closed ports in a short time.
 func (r *reviewer) findProbes(client identity.Service, list []*Edge) {
 	type try struct {
 		at     time.Time
@@ -130,7 +130,7 @@ func (r *reviewer) findProbes(client identity.Service, list []*Edge) {
 	}
 	tries := map[Member][]try{}
 	for _, e := range list {
-		// A datagram to somebody who asks this client may be an answer that came late.
+		// A datagram to one of this service's UDP clients may be a late reply.
 		if e.Unanswered() && !(e.Protocol == identity.UDP && r.asks[pair{e.Server, e.Client}]) {
 			for _, it := range e.Clients.Items {
 				tries[it.What] = append(tries[it.What], try{it.At, e.Server})

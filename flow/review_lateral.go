@@ -8,10 +8,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// watchedEnough is how long a service is watched before a call to one that it has nothing to do with is odd.
-const watchedEnough = time.Hour
+// minLateralAge is the observation time after which a call to an unrelated service is suspicious.
+const minLateralAge = time.Hour
 
-// relations are who calls whom among services, since when. Questions for names are left out.
+// relations records which services call which, and since when. It omits DNS.
 type relations struct {
 	since            map[pair]time.Time
 	callees, callers map[End][]End
@@ -37,15 +37,15 @@ func relationsOf(edges []Edge) relations {
 	return r
 }
 
-// lateral is about the first call to a service that others use, by one that called nobody before or has nothing
-// to do with it: no service calls both, stands between them, or is called by both. TestSideways tells how many
-// calls of an attacker this holds in public shops, and how many true ones.
+// lateral holds the first call to a service that others use, by a client that has called no service before or is
+// unrelated to it: no service calls both, lies between them, or is called by both. TestSideways measures how many
+// malicious and legitimate calls this holds in public demo shops.
 func (r *reviewer) lateral(e *Edge) string {
 	late := r.late(e)
-	if late < watchedEnough || e.Port == 53 {
+	if late < minLateralAge || e.Port == 53 {
 		return ""
 	}
-	at := e.First.Add(-watchedEnough) // what came since may be of the same attacker
+	at := e.First.Add(-minLateralAge) // later edges may come from the same attacker
 	calls := func(client, server End) bool {
 		since, known := r.met.since[pair{client, server}]
 		return known && since.Before(at)
@@ -64,7 +64,7 @@ func (r *reviewer) lateral(e *Edge) string {
 			users++
 		}
 	}
-	if users == 0 || 2*users >= len(r.met.callees) { // it is new itself, or there for everybody
+	if users == 0 || 2*users >= len(r.met.callees) { // the server is new, or shared by most services
 		return ""
 	}
 	if first {

@@ -11,13 +11,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// schema is the version of what EncodeEdge and EncodeKnown write. A reader refuses what is newer
-// than itself.
+// schema is the format version of EncodeEdge and EncodeKnown. A reader rejects newer versions.
 const schema = 1
 
-// Dirty returns the edges that changed since it was last called, and the keys of edges that were
-// stored before and are no more, both sorted. A store writes these and nothing else, in one
-// transaction; when it could not, it hands both back to Redo.
+// Dirty returns the edges that changed since the last call, and the keys of stored edges that were removed, both
+// sorted. The caller writes them in one transaction, and passes both to Redo if that fails.
 func (g *Graph) Dirty() (changed []Edge, removed []Key) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -38,7 +36,7 @@ func (g *Graph) Dirty() (changed []Edge, removed []Key) {
 	return changed, removed
 }
 
-// Redo marks what Dirty returned as not yet stored: for a store whose disk was full.
+// Redo marks the result of Dirty as not stored, for example because the disk was full.
 func (g *Graph) Redo(changed []Edge, removed []Key) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -54,8 +52,8 @@ func (g *Graph) Redo(changed []Edge, removed []Key) {
 	}
 }
 
-// Restore adds stored edges to the graph, as they were. Those beyond a bound are counted as
-// refused. Edges of a group of world addresses that was folded are folded again.
+// Restore adds stored edges to the graph. Those beyond a limit are counted as refused, and groups of too many outside
+// addresses are merged again.
 func (g *Graph) Restore(edges []Edge) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -75,13 +73,13 @@ func (g *Graph) Restore(edges []Edge) {
 			n.saved = true
 			continue
 		}
-		n.absorb(&e, g.lim) // its own place in the store is free
+		n.absorb(&e, g.lim) // the stored edge is replaced by the merged one
 		g.removed[e.Key] = struct{}{}
 		g.markLocked(n)
 	}
 }
 
-// restoreLocked makes or finds the edge that a stored key belongs to.
+// restoreLocked finds or creates the edge that a stored key belongs to.
 func (g *Graph) restoreLocked(k Key) *node {
 	at, _ := g.placeLocked(k)
 	if n := g.edges[at]; n != nil {
@@ -144,7 +142,7 @@ type keyJSON struct {
 	Server   End               `json:"server"`
 	Protocol identity.Protocol `json:"protocol"`
 	Port     uint16            `json:"port"`
-	Owned    bool              `json:"owned,omitempty"` // services are what their owners make; see Edge.Labelled
+	Owned    bool              `json:"owned,omitempty"` // services are named after their owners; see Edge.Labelled
 }
 
 func (j *keyJSON) key() (Key, error) {
@@ -161,11 +159,10 @@ func (k Key) json(labelled bool) keyJSON {
 	return keyJSON{V: schema, Client: k.Client, Server: k.Server, Protocol: k.Protocol, Port: k.Port, Owned: !labelled}
 }
 
-// quote keeps names apart from the marks between them.
+// quote escapes the separators of an ID.
 var quote = strings.NewReplacer("%", "%25", "|", "%7C", ">", "%3E")
 
-// ID is a stable text for the key, unique among keys: what a store files it under. It sorts by
-// client.
+// ID returns a stable, unique text under which a store keeps the edge. IDs sort by client.
 func (k Key) ID() string {
 	end := func(e End) string {
 		return strings.Join([]string{e.Kind.String(), quote.Replace(e.Service.Namespace),
@@ -204,7 +201,7 @@ type edgeJSON struct {
 	Application Application `json:"appProtocol,omitzero"`
 }
 
-// EncodeEdge gives the bytes to store for an edge under Key.ID.
+// EncodeEdge returns the value to store under [Key.ID].
 func EncodeEdge(e Edge) ([]byte, error) {
 	return json.Marshal(edgeJSON{e.Key.json(e.Labelled), e.First, e.Last, e.AtClient, e.AtServer, e.Clients, e.Servers, e.VIPs, e.Names, e.Times, e.Early, e.Adopted, e.Activity, e.Held, e.Decision, e.Addrs, e.Process, e.Application})
 }

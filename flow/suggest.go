@@ -18,18 +18,18 @@ type Format string
 
 const (
 	Native     Format = "native"     // bulkhead.dev/v1alpha1 Policy
-	Kubernetes Format = "kubernetes" // networking.k8s.io/v1 NetworkPolicy: what it cannot say becomes a comment
+	Kubernetes Format = "kubernetes" // networking.k8s.io/v1 NetworkPolicy; comments describe what it cannot express
 )
 
-// Options say what Suggest writes.
+// Options control the output of [Suggest].
 type Options struct {
-	Namespace  string // only services of it; empty: all
+	Namespace  string // only services of this namespace; empty: all
 	Service    string // only this "namespace/name"; empty: all
 	Format     Format // default Native
 	LabelOrder []string
-	Nodes      map[string]bool // other nodes that told what they saw: it is among the edges
-	OpenSilent bool            // a direction in which nothing was seen is left open, not closed
-	Now        time.Time       // tells how long a service was watched; zero: when the last edge was seen
+	Nodes      map[string]bool // other nodes whose observations the edges include
+	OpenSilent bool            // leave a direction without observed traffic open instead of closing it
+	Now        time.Time       // the end of the observation; zero: when the last edge was seen
 
 	ObservedOnly bool                                          // infer nothing: no rules between members, port ranges, or future release tracks
 	Listening    map[identity.Service][]identity.ContainerPort // ports on which the services' workloads listen
@@ -39,22 +39,21 @@ type Options struct {
 	Profiles map[identity.Service]Profile
 }
 
-// Suggestion is the policy of one service, or of several with the same rules. One without a policy holds
-// lines for people: the last is the summary of all.
+// Suggestion is the policy of one service, or of several with the same rules. The last suggestion may have no policy
+// and holds the summary in Notes.
 type Suggestion struct {
 	Service identity.Service // the first one; zero: the summary
 	Policy  *policy.Policy   // nil: see Notes
 	Notes   []string
 }
 
-// Suggest turns edges into policies that allow what was seen and little else. The policies depend on which
-// edges are Allowed and on the workloads that are known: not on the order of the edges, and on counts and
-// times only to recognize dynamic ports. Rules that go beyond observation have a comment "Inferred: ...".
+// Suggest generates policies that allow the observed edges and little else. The result depends on which edges are
+// Allowed and on the known workloads. It does not depend on the order of the edges, and uses counts and times only to
+// recognize dynamic ports. Rules that go beyond observation have a comment that begins with "Inferred".
 //
-// A service that was seen at work is closed in a direction in which it was not seen: the summary says so.
-// One of which nothing was seen gets no policy. What policy allows by itself (the own node's probes, asking
-// the resolvers) is not repeated. Every policy selects exactly the workloads that the flows are of; no
-// policy is written for a service that labels cannot select.
+// A service with traffic in only one direction is closed in the other, and the summary reports that. A service without
+// traffic gets no policy, nor does one that no labels can select. Built-in allowances, for probes of the own node and
+// for DNS, are not repeated.
 func Suggest(edges []Edge, v *identity.View, o Options) []Suggestion {
 	if len(o.LabelOrder) == 0 {
 		o.LabelOrder = identity.DefaultLabelOrder
@@ -87,7 +86,7 @@ func Suggest(edges []Edge, v *identity.View, o Options) []Suggestion {
 	return all
 }
 
-// suggester holds what all services need.
+// suggester has the state for generating the policies of all services.
 type suggester struct {
 	Options
 	view    *identity.View
@@ -101,13 +100,13 @@ type suggester struct {
 
 	begun   time.Time                               // when the first edge was seen
 	denied  map[identity.Service]bool               // those with connections that policy denies, in whatever mode
-	closed  map[policy.Direction][]identity.Service // since nothing was seen
+	closed  map[policy.Direction][]identity.Service // directions without observed traffic
 	without []string                                // services without a policy, and why
-	lost    []string                                // what was seen and cannot be written
+	lost    []string                                // observed traffic that the format cannot express
 	fragile []string                                // edges to addresses without a name
 	movable []string                                // edges from private addresses
 	alerted []string                                // edges that only mode alert lets pass
-	held    int                                     // edges that wait for a person's decision
+	held    int                                     // edges that await a decision
 }
 
 func newSuggester(v *identity.View, o Options) *suggester {
@@ -129,7 +128,7 @@ func newSuggester(v *identity.View, o Options) *suggester {
 	return s
 }
 
-// index files the allowed edges under their services, and returns them sorted.
+// index groups the allowed edges by service, and returns them sorted.
 func (s *suggester) index(edges []Edge) (allowed []*Edge) {
 	now := s.Now
 	for i := range edges {
@@ -164,7 +163,7 @@ func (s *suggester) index(edges []Edge) (allowed []*Edge) {
 	return allowed
 }
 
-// services lists those that the options ask for, known now or seen in flows.
+// services returns the running and observed services that the options select, sorted.
 func (s *suggester) services() []identity.Service {
 	set := map[identity.Service]bool{}
 	for svc := range s.members {
@@ -192,9 +191,9 @@ func (s *suggester) wants(end End) bool {
 	return end.Kind == identity.Pod && (s.Namespace == "" || servicename.In(s.view, s.Namespace, end.Service)) && servicename.Matches(s.view, s.Service, end.String())
 }
 
-// suggest writes the policy of one service, or says why there is none.
+// suggest returns the policy of one service, or the reason why it gets none.
 func (s *suggester) suggest(svc identity.Service) (p *policy.Policy, why string) {
-	running, here := 0, 0 // a job that has ended was seen where it ran
+	running, here := 0, 0 // both stay zero for a job that has ended
 	for _, w := range s.members[svc] {
 		if w.Local || len(w.Addrs) > 0 {
 			running++
@@ -226,7 +225,7 @@ func (s *suggester) suggest(svc identity.Service) (p *policy.Policy, why string)
 		rules, silent, lost := s.side(svc, dir)
 		if silent {
 			if lost || s.OpenSilent || here < running {
-				continue // silence of workloads that nobody watches proves nothing
+				continue // unobserved workloads may have traffic
 			}
 			s.closed[dir] = append(s.closed[dir], svc)
 		}
@@ -245,12 +244,12 @@ func (s *suggester) suggest(svc identity.Service) (p *policy.Policy, why string)
 	return p, ""
 }
 
-// isKnown says that it is known how the workloads of a service are labelled.
+// isKnown reports whether the labels of a service's workloads are known.
 func (s *suggester) isKnown(svc identity.Service) bool {
 	return len(s.members[svc]) > 0 || s.view.Remembered(svc) != nil
 }
 
-// clean keeps names that somebody else chose from ending a comment.
+// clean replaces control characters, so that an untrusted name cannot end a YAML comment.
 func clean(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' || r == 0x7f || r == 0x85 || r == 0x2028 || r == 0x2029 {

@@ -9,11 +9,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// manyPeers is from how many peers on that differ in the value of one label one selector stands for them.
-const manyPeers = 3
+// minJoinedPeers is the number of peers that differ in one label value at which they share one selector.
+const minJoinedPeers = 3
 
-// join makes one policy of those of a namespace that have the same rules, where one selector can say whom
-// it is for: nightly jobs that do the same, shards. It keeps the name of the first.
+// join merges the policies of a namespace that have the same rules, such as those of shards or similar jobs, if one
+// selector can select all of their services. The result keeps the name of the first.
 func join(list []Suggestion) []Suggestion {
 	var out []Suggestion
 	at, values := map[string]int{}, map[string][]string{}
@@ -39,7 +39,7 @@ func join(list []Suggestion) []Suggestion {
 	return out
 }
 
-// rulesText is what a policy says, whomever it is for.
+// rulesText returns the specification of a policy without its selector, for comparison.
 func rulesText(p *policy.Policy) string {
 	spec := p.Spec
 	spec.PodSelector = metav1.LabelSelector{}
@@ -72,7 +72,7 @@ func joinPeers(peers []policy.Peer) []policy.Peer {
 	}
 	out := slices.Grow([]policy.Peer(nil), len(peers))
 	for _, group := range groups {
-		if len(group) < manyPeers {
+		if len(group) < minJoinedPeers {
 			out = append(out, group...)
 			continue
 		}
@@ -86,7 +86,7 @@ func joinPeers(peers []policy.Peer) []policy.Peer {
 	return out
 }
 
-// oneLabel is the label of a selector that asks for one and nothing else.
+// oneLabel returns the label of a selector that consists of exactly one label.
 func oneLabel(s *metav1.LabelSelector) (key, value string) {
 	if len(s.MatchLabels) == 1 && len(s.MatchExpressions) == 0 {
 		for key, value = range s.MatchLabels {

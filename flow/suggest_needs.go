@@ -87,7 +87,7 @@ func (s *suggester) needs(svc identity.Service, dir policy.Direction) []need {
 func (s *suggester) addEdges(set needSet, svc identity.Service, dir policy.Direction, inferred string) {
 	few, nodes := s.fewOutside(svc, dir), s.nodeGroups(svc, dir)
 	for _, e := range s.edgesOf(svc, dir) {
-		if s.builtIn(e, dir) || !s.canSay(e) {
+		if s.builtIn(e, dir) || !s.canExpress(e) {
 			continue
 		}
 		p, dynamic := ports{e.Protocol, e.Port}, s.dynamic[e]

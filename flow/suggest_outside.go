@@ -12,20 +12,18 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// fewAddresses is up to how many outside addresses of one service at one port are kept apart, in the graph
-// and in policy. More of them are the internet.
-const fewAddresses = 8
+// maxListedAddresses limits the outside addresses per service and port that the graph and policies list individually. More
+// are treated as the whole internet.
+const maxListedAddresses = 8
 
-// peerEnds are the peers that an edge asks a rule for: mostly the one that it names.
-//
-// What the internet reaches is published, so that it is for everybody. A host that was asked for by name
-// is that name.
+// peerEnds returns the peers that an edge needs a rule for, usually just its other end. A port with clients from the
+// internet is public, so it is opened to all. A host that was looked up is allowed by name.
 func (s *suggester) peerEnds(e *Edge, dir policy.Direction, few func(*Edge) bool) []End {
 	end := peerEnd(e, dir)
 	switch {
 	case end.Kind == identity.Pod && s.isShared(e, dir):
 		return []End{everyPod}
-	case end.Kind != identity.World || s.apart(end):
+	case end.Kind != identity.World || s.outsideWorld(end):
 		return []End{end}
 	case dir == policy.Ingress:
 		if isPublic(end.Addr) || !few(e) {
@@ -51,41 +49,41 @@ func (s *suggester) peerEnds(e *Edge, dir policy.Direction, few func(*Edge) bool
 	return []End{{}}
 }
 
-// fewOutside tells whether the outside addresses at an edge's port are few enough to be written one by one.
+// fewOutside returns a function that reports whether the outside addresses on an edge's port are few enough to list.
 func (s *suggester) fewOutside(svc identity.Service, dir policy.Direction) func(*Edge) bool {
 	n := map[ports]int{}
 	for _, e := range s.edgesOf(svc, dir) {
-		if end := peerEnd(e, dir); end.Kind == identity.World && !s.apart(end) && len(e.NameList()) == 0 {
+		if end := peerEnd(e, dir); end.Kind == identity.World && !s.outsideWorld(end) && len(e.NameList()) == 0 {
 			n[ports{e.Protocol, e.Port}]++
 			if !end.Addr.IsValid() {
-				n[ports{e.Protocol, e.Port}] += fewAddresses
+				n[ports{e.Protocol, e.Port}] += maxListedAddresses
 			}
 		}
 	}
-	return func(e *Edge) bool { return n[ports{e.Protocol, e.Port}] <= fewAddresses }
+	return func(e *Edge) bool { return n[ports{e.Protocol, e.Port}] <= maxListedAddresses }
 }
 
-// apart says that an address is named like the world's, as nobody claims it, but is not part of
-// what policies call the world: it can only be written by itself.
-func (s *suggester) apart(e End) bool {
+// outsideWorld reports whether an unowned address lies outside of the network "world", so that only a rule for the address
+// itself can allow it.
+func (s *suggester) outsideWorld(e End) bool {
 	return e.Addr.IsValid() && (!s.view.InWorld(e.Addr) || slices.ContainsFunc(s.view.Neighbourhoods(), func(p netip.Prefix) bool { return p.Contains(e.Addr) }))
 }
 
-// carrierNAT is shared address space of providers, private to all others (RFC 6598).
+// carrierNAT is the shared address space of providers (RFC 6598), which is not public.
 var carrierNAT = netip.MustParsePrefix("100.64.0.0/10")
 
-// isPublic says that an address is one of the internet's. The zero address stands for many of them.
+// isPublic reports whether an address belongs to the internet. The zero address stands for many such addresses.
 func isPublic(a netip.Addr) bool {
 	return !a.IsValid() || a.IsGlobalUnicast() && !a.IsPrivate() && !carrierNAT.Contains(a)
 }
 
-// isOutsideName says whether a DNS name is that of a host outside of the cluster. Names of Services and
-// names without a dot mean what the cluster says.
+// isOutsideName reports whether a DNS name denotes a host outside the cluster. The cluster resolves Service names and
+// names without a dot.
 func isOutsideName(name string) bool {
 	return strings.Contains(name, ".") && !strings.HasSuffix(name, ".svc") && !strings.HasSuffix(name, ".cluster.local")
 }
 
-// addrsOf lists the addresses that an edge's peer was seen to have.
+// addrsOf returns the observed addresses of an edge's peer.
 func addrsOf(e *Edge, dir policy.Direction) (out []netip.Addr) {
 	if a := peerEnd(e, dir).Addr; a.IsValid() {
 		return []netip.Addr{a}
@@ -96,7 +94,7 @@ func addrsOf(e *Edge, dir policy.Direction) (out []netip.Addr) {
 	return out
 }
 
-// hostPeer writes an outside host by its name, or by addresses where the format knows no names.
+// hostPeer returns the peers for an outside host: its name, or its addresses if the format does not support names.
 func (s *suggester) hostPeer(n need) ([]policy.Peer, string) {
 	if s.Format == Native {
 		return []policy.Peer{{DNSName: n.peer.Name}}, ""
@@ -107,7 +105,7 @@ func (s *suggester) hostPeer(n need) ([]policy.Peer, string) {
 	return s.internet(), fmt.Sprintf("%s, whose address changes: NetworkPolicy does not support DNS names, so this is the whole internet.", n.peer.Name)
 }
 
-// internet is every address outside of the cluster.
+// internet returns the peers for all addresses outside the cluster.
 func (s *suggester) internet() []policy.Peer {
 	if s.Format == Native {
 		return []policy.Peer{{Network: policy.NetworkWorld}}

@@ -16,8 +16,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// peersOf writes a peer, seen from a policy of svc. No peers and no remark: everybody. No peers with a
-// remark: it cannot be written, and why. Peers with a remark: what they mean beyond what was seen.
+// peersOf returns the peers of a need for a policy of svc, and a remark. No peers and no remark mean all peers. No
+// peers with a remark mean that the need cannot be expressed, for that reason. A remark with peers describes how they
+// exceed the observation.
 func (s *suggester) peersOf(svc identity.Service, n need, dir policy.Direction) ([]policy.Peer, string) {
 	if n.written != nil {
 		return []policy.Peer{*n.written}, ""
@@ -64,7 +65,7 @@ func (s *suggester) peersOf(svc identity.Service, n need, dir policy.Direction) 
 	case dir == policy.Ingress:
 		return nil, ""
 	}
-	return s.internet(), fmt.Sprintf("More than %d hosts without a name, so the whole internet.", fewAddresses)
+	return s.internet(), fmt.Sprintf("More than %d hosts without a name, so the whole internet.", maxListedAddresses)
 }
 
 // servicePeer selects another service's workloads.
@@ -87,7 +88,7 @@ func (s *suggester) servicePeer(svc identity.Service, n need) ([]policy.Peer, st
 	return []policy.Peer{p}, fmt.Sprintf("Broader than observed: no labels distinguish %s from other workloads of namespace %s.", peer.Name, peer.Namespace)
 }
 
-// named is a peer that the native kind has a name for; the other kind gets its addresses of today.
+// named returns a named network in the native format, and its current addresses in a NetworkPolicy.
 func (s *suggester) named(network string, addrs []netip.Addr) ([]policy.Peer, string) {
 	if s.Format == Native {
 		return []policy.Peer{{Network: network}}, ""
@@ -102,7 +103,7 @@ func currentAddresses(network string, addrs []netip.Addr) ([]policy.Peer, string
 	return blocks(single(addrs)), fmt.Sprintf("The addresses of %s, as they are now.", network)
 }
 
-// single is addresses as blocks, sorted, each once.
+// single converts addresses to sorted, distinct prefixes.
 func single(addrs []netip.Addr) []netip.Prefix {
 	out := make([]netip.Prefix, len(addrs))
 	for i, a := range addrs {
@@ -122,8 +123,8 @@ func blocks(prefixes []netip.Prefix) []policy.Peer {
 
 var notInName = regexp.MustCompile(`[^a-z0-9.-]+`)
 
-// objectName is a service's name as an object may be called. One that had to be changed gets a
-// mark of the original, so that two do not become one.
+// objectName converts a service name to a valid object name. A changed name gets a hash of the original, to keep it
+// unique.
 func objectName(name string) string {
 	if len(validation.IsDNS1123Subdomain(name)) == 0 {
 		return name

@@ -5,11 +5,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// manyServices is from how many other services on one can be called a service of everybody's.
-const manyServices = 5
+// minSharedPeers is the minimum number of peers of a shared service.
+const minSharedPeers = 5
 
-// sharedServices are those that the next new service will need, too: resolvers, metrics scrapers, ingress
-// controllers, collectors of traces.
+// sharedServices are the services that any new service will also talk to: resolvers, metrics scrapers, ingress
+// controllers and trace collectors.
 type sharedServices struct {
 	servers map[servicePort]bool // called by most clients
 	clients map[identity.Service]bool
@@ -21,14 +21,14 @@ type servicePort struct {
 	ports
 }
 
-// findShared finds servers that more than half of all clients call, and clients that call more than half
-// of all servers, those of other namespaces too: what a front end calls in its own shop is its own affair.
+// findShared finds servers that more than half of all clients call, and clients that call more than half of all
+// servers. Such a client must also call another namespace, so that the front end of one application does not qualify.
 func (s *suggester) findShared() {
 	callers, calls, elsewhere := map[servicePort]set{}, map[identity.Service]set{}, map[identity.Service]bool{}
 	servers := 0
 	for svc, edges := range s.in {
 		if s.resolverPorts(svc) != nil {
-			continue // open to everybody anyway
+			continue // resolvers are open to all pods anyway
 		}
 		called := false
 		for _, e := range edges {
@@ -43,7 +43,7 @@ func (s *suggester) findShared() {
 			servers++
 		}
 	}
-	most := func(n, of int) bool { return n >= manyServices && 2*n > of }
+	most := func(n, of int) bool { return n >= minSharedPeers && 2*n > of }
 	s.sharedServices = sharedServices{servers: map[servicePort]bool{}, clients: map[identity.Service]bool{}}
 	for d, by := range callers {
 		s.servers[d] = most(len(by), len(calls))
@@ -63,8 +63,8 @@ func (s set) with(svc identity.Service) set {
 	return s
 }
 
-// isShared says that an edge is a case of a service that everybody needs: a server that most services
-// call, or a client that calls most services.
+// isShared reports whether an edge belongs to a shared service: a server that most services call, or a client that
+// calls most services.
 func (s *suggester) isShared(e *Edge, dir policy.Direction) bool {
 	if dir == policy.Ingress {
 		return s.servers[servicePort{e.Server.Service, ports{e.Protocol, e.Port}}]
@@ -72,7 +72,7 @@ func (s *suggester) isShared(e *Edge, dir policy.Direction) bool {
 	return s.clients[e.Client.Service]
 }
 
-// resolverPorts are the ports at which a service answers the cluster's questions for names.
+// resolverPorts returns the ports on which a service answers the cluster's DNS queries.
 func (s *suggester) resolverPorts(svc identity.Service) (out []ports) {
 	for _, protocol := range []identity.Protocol{identity.TCP, identity.UDP} {
 		for _, a := range s.view.Resolvers {

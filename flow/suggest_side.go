@@ -11,8 +11,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
-// manyPorts is the number of ports above which adjacent ones are merged into a range.
-const manyPorts = 16
+// minRangePorts is the number of ports above which adjacent ones are merged into a range.
+const minRangePorts = 16
 
 // side makes the rules of one direction of a service. silent reports that no edge led to a rule, and lost that an
 // edge cannot be expressed: a direction with both must not be closed.
@@ -22,7 +22,7 @@ func (s *suggester) side(svc identity.Service, dir policy.Direction) (rules []po
 	rules, lost = s.rules(svc, dir, others)
 	silent = len(rules) == 0 && len(others) == len(needs)
 	inferred, _ := s.rules(svc, dir, slices.Concat(members, s.replyNeeds(svc, dir, needs), s.operatorNeeds(svc, dir, needs)))
-	return append(rules, inferred...), silent, s.unsaid(svc, dir) || lost
+	return append(rules, inferred...), silent, s.noteInexpressible(svc, dir) || lost
 }
 
 // rules makes one rule of the needs that have the same ports and comment.
@@ -65,11 +65,11 @@ func (n *need) rule(peers []policy.Peer, remark string) policy.Rule {
 	return r
 }
 
-// unsaid says that something was seen for which the format has no words, and notes what.
-func (s *suggester) unsaid(svc identity.Service, dir policy.Direction) bool {
+// noteInexpressible reports whether a direction has edges that the format cannot express, and adds them to the summary.
+func (s *suggester) noteInexpressible(svc identity.Service, dir policy.Direction) bool {
 	var what []string
 	for _, e := range s.edgesOf(svc, dir) {
-		if s.canSay(e) {
+		if s.canExpress(e) {
 			continue
 		}
 		if name := PortName(e.Protocol, e.Port); !slices.Contains(what, name) {
@@ -89,8 +89,7 @@ func (s *suggester) edgesOf(svc identity.Service, dir policy.Direction) []*Edge 
 	return s.out[svc]
 }
 
-// builtIn says that policy allows the edge by itself: probes of the own node, and questions to the
-// resolvers.
+// builtIn reports whether an edge is allowed without a rule, as are probes of the own node and DNS queries.
 func (s *suggester) builtIn(e *Edge, dir policy.Direction) bool {
 	if dir == policy.Ingress {
 		return e.Client.Kind == identity.Node && !s.view.NoNode
@@ -105,15 +104,15 @@ func (s *suggester) builtIn(e *Edge, dir policy.Direction) bool {
 		slices.ContainsFunc(s.members[e.Server.Service], s.resolves)
 }
 
-// resolves says that a workload is one of the resolvers by its own address.
+// resolves reports whether one of a workload's own addresses is that of a resolver.
 func (s *suggester) resolves(w *identity.Workload) bool {
 	return slices.ContainsFunc(w.Addrs, s.isResolver)
 }
 
 func (s *suggester) isResolver(a netip.Addr) bool { return slices.Contains(s.view.Resolvers, a) }
 
-// canSay says whether the format has words for the edge's protocol.
-func (s *suggester) canSay(e *Edge) bool {
+// canExpress reports whether the format supports the edge's protocol.
+func (s *suggester) canExpress(e *Edge) bool {
 	return e.Protocol.HasPorts() || s.Format == Native
 }
 
@@ -124,11 +123,11 @@ func peerEnd(e *Edge, dir policy.Direction) End {
 	return e.Client
 }
 
-// portsOf writes sorted ports; where there are many, neighbours become a range.
+// portsOf converts sorted ports. If there are many, adjacent ones become a range.
 func portsOf(list []ports) []policy.Port {
 	var out []policy.Port
 	for i, p := range list {
-		if i > 0 && len(list) > manyPorts && p.protocol.HasPorts() && list[i-1] == (ports{p.protocol, p.port - 1}) {
+		if i > 0 && len(list) > minRangePorts && p.protocol.HasPorts() && list[i-1] == (ports{p.protocol, p.port - 1}) {
 			end := int32(p.port)
 			out[len(out)-1].EndPort = &end
 			continue

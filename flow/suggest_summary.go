@@ -12,7 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
-// summary tells in a few lines what the policies close and leave open beyond what was seen.
+// summary describes where the policies are stricter or broader than the observation.
 func (s *suggester) summary(list []Suggestion) []string {
 	out := slices.Clone(s.Notes)
 	if s.Format == Kubernetes && !s.view.NoDNS {
@@ -81,7 +81,7 @@ func inferredRules(list []Suggestion) (n int) {
 	return n
 }
 
-// watched is how long there was something to see of a service.
+// watched returns how long a service was observed, for display.
 func (s *suggester) watched(svc identity.Service) string {
 	var since time.Time
 	note := func(t time.Time) {
@@ -111,11 +111,11 @@ func (s *suggester) watched(svc identity.Service) string {
 	return fmt.Sprintf("%dd", d/(24*time.Hour))
 }
 
-// manyPairs is up to how many questions to policy the excess is counted: about a second.
-const manyPairs = 100_000
+// maxExcessPairs limits the policy evaluations for the excess to about a second.
+const maxExcessPairs = 100_000
 
-// excess tells over how many (client service, server service, port) the policies allow that were not seen,
-// beside what one policy a namespace would: everybody within, and from those namespaces that were seen to call.
+// excess reports how many unobserved (client, server, port) combinations the policies allow. For comparison it gives
+// the same figure for one policy per namespace that admits its own pods and the namespaces seen to call it.
 func (s *suggester) excess(list []Suggestion) string {
 	type call struct {
 		client identity.Service
@@ -142,7 +142,7 @@ func (s *suggester) excess(list []Suggestion) string {
 			}
 		}
 	}
-	if len(s.members)*len(servicePorts) > manyPairs {
+	if len(s.members)*len(servicePorts) > maxExcessPairs {
 		return fmt.Sprintf("Allowed beyond what was seen: not counted for %d services.", len(s.members))
 	}
 	var all []policy.Policy
@@ -157,7 +157,7 @@ func (s *suggester) excess(list []Suggestion) string {
 	for d := range servicePorts {
 		server, ok := one[d.service]
 		if !ok || slices.Contains(s.resolverPorts(d.service), d.ports) {
-			continue // everybody may ask for names
+			continue // DNS is open to all
 		}
 		for svc, client := range one {
 			if svc == d.service || seen[call{svc, d}] {
