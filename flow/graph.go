@@ -113,7 +113,11 @@ func (g *Graph) Observe(r Record, client, server identity.Peer, backends []ident
 // ObserveNamed is like Observe for a client that knew the server by DNS names. An edge to an outside host is then keyed
 // by its name instead of its address, and each name gets its own edge.
 func (g *Graph) ObserveNamed(r Record, client, server identity.Peer, backends []identity.Backend, names []string) (Sighting, bool) {
-	return g.ObserveLookups(r, client, server, backends, slices.Collect(slices.Chunk(names, 1)))
+	var lookups [][]string
+	for i := range names {
+		lookups = append(lookups, names[i:i+1])
+	}
+	return g.ObserveLookups(r, client, server, backends, lookups)
 }
 
 // ObserveLookups is like ObserveNamed for the result of [Names.Lookups]. The edge of a lookup is that of its first name

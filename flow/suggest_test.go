@@ -423,7 +423,7 @@ func TestSizeIsBoundedByServicesTimesPorts(t *testing.T) {
 		h.pod("shop/db-1", "app=db", "10.1.0.10")
 		for i := range pods {
 			h.pod(fmt.Sprintf("shop/web-%d", i), "app=web", fmt.Sprintf("10.1.%d.%d", 1+i/200, i%200))
-			h.call(fmt.Sprintf("10.1.%d.%d", 1+i/200, i%200), "10.1.0.10", identity.TCP, 50051)
+			h.call(fmt.Sprintf("10.1.%d.%d", 1+i/200, i%200), "10.1.0.10", identity.TCP, 5432)
 		}
 		for i := range addrs {
 			h.call("10.1.1.0", fmt.Sprintf("198.51.%d.%d", i/200, i%200), identity.TCP, 443)
@@ -433,7 +433,7 @@ func TestSizeIsBoundedByServicesTimesPorts(t *testing.T) {
 		if strings.Contains(text, "3276") {
 			t.Error("a client's port is in the text")
 		}
-		return len(text), strings.Count(text, "port: 50051")
+		return len(text), strings.Count(text, "port: 5432")
 	}
 	few, _ := size(4, 10)
 	many, rules := size(400, 400)
