@@ -8,9 +8,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// As gives the workloads of this inventory with the labels and ports that another has of them, and with its
-// Services: what a change of manifests changed. Pods are found by name, or since they get new names by what made
-// them. Both inventories must be complete. False: nothing differs.
+// As returns a copy of the inventory whose namespaces, workloads and Services have the labels, ports and selectors that
+// they have in other. It also reports whether anything differs. Pods are matched by name, or else by service, because
+// their names change. Both inventories must be complete.
 func (inv *Inventory) As(other *Inventory) (*Inventory, bool) {
 	pods, services := map[string]*identity.Workload{}, map[string]*identity.Workload{}
 	for i := range other.Workloads {

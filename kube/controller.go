@@ -13,10 +13,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// maxReplicas bounds the pods that are made of templates, all controllers together.
+// maxReplicas limits the pods that are created from the templates of all controllers.
 const maxReplicas = 100_000
 
-// controllerKinds are what makes pods of a template, with their API groups.
+// controllerKinds maps the kinds that create pods from a template to their API groups.
 var controllerKinds = map[string]string{
 	"Deployment": "apps", "StatefulSet": "apps", "DaemonSet": "apps", "ReplicaSet": "apps", "ReplicationController": "",
 	"Job": "batch", "CronJob": "batch",
@@ -28,7 +28,7 @@ func isOperator(kind string) bool {
 	return !builtIn && kind != "" && kind != "Node"
 }
 
-// controller is one of them: the fields that they have in common, and where each has its template.
+// controller has the fields that all controllerKinds share, and each kind's template.
 type controller struct {
 	metav1.ObjectMeta `json:"metadata"`
 	Spec              struct {
@@ -43,7 +43,7 @@ type controller struct {
 
 	kind  string
 	place string // file:line, for messages
-	other bool   // none of Kubernetes' own: an Argo Rollout, OpenShift's DeploymentConfig
+	other bool   // not built into Kubernetes, such as an Argo Rollout or a DeploymentConfig
 }
 
 type podSpec struct {
@@ -52,7 +52,7 @@ type podSpec struct {
 	Template    corev1.PodTemplateSpec `json:"template"`
 }
 
-// makesPods says whether an object of a kind that is not known has a template of labelled pods.
+// makesPods reports whether an object of an unknown kind has a template for labeled pods.
 func makesPods(o object) bool {
 	template := child(child(o.node, "spec"), "template")
 	return child(child(template, "metadata"), "labels") != nil && child(child(template, "spec"), "containers") != nil
@@ -83,12 +83,12 @@ func (l *loader) controller(o object) error {
 	return nil
 }
 
-// makePods adds the pods that controllers would make, where the files have none of them: as many as the
-// object says, one of a DaemonSet for every node, and one that has ended where there shall be none now.
+// makePods adds the pods of controllers that have none in the files: one for each replica, or for each node of a
+// DaemonSet. A controller without replicas gets one pod that has ended.
 func (inv *Inventory) makePods() error {
 	controllers := inv.controllers
 	inv.controllers = nil
-	there := map[string]bool{} // owners of pods that exist, pods by their names
+	there := map[string]bool{} // existing pods, their owners and their services
 	for i := range inv.Pods {
 		p := &inv.Pods[i]
 		if len(p.OwnerReferences) > 0 {
@@ -119,8 +119,8 @@ func (inv *Inventory) makePods() error {
 	return nil
 }
 
-// labelled says whether a pod has these labels: one that another's controller makes may be owned by what is not
-// in the files.
+// labelled reports whether a pod has these labels. The pods of a custom controller may have an intermediate owner that
+// is not in the files.
 func (inv *Inventory) labelled(namespace string, with map[string]string) bool {
 	selector := labels.SelectorFromSet(with)
 	return slices.ContainsFunc(inv.Pods, func(p corev1.Pod) bool {
@@ -128,7 +128,7 @@ func (inv *Inventory) labelled(namespace string, with map[string]string) bool {
 	})
 }
 
-// ownedBy says whether another controller of the files makes this one's pods: a Deployment a ReplicaSet's.
+// ownedBy reports whether another controller in the files owns this one, as a Deployment owns a ReplicaSet.
 func (c *controller) ownedBy(all map[string]controller) bool {
 	return slices.ContainsFunc(c.OwnerReferences, func(ref metav1.OwnerReference) bool {
 		_, there := all[ref.Kind+" "+c.Namespace+"/"+ref.Name]
@@ -145,7 +145,7 @@ func (c *controller) replicas() int {
 	return 1
 }
 
-// pods makes the controller's pods; on each of nodes, where it is a DaemonSet.
+// pods returns the controller's pods. A DaemonSet has one on each of nodes.
 func (c *controller) pods(nodes []string) []corev1.Pod {
 	n := c.replicas()
 	if c.kind == "DaemonSet" {
@@ -161,7 +161,7 @@ func (c *controller) pods(nodes []string) []corev1.Pod {
 		if p.Labels == nil {
 			p.Labels = map[string]string{}
 		}
-		switch c.kind { // the labels that policies select by
+		switch c.kind { // Kubernetes adds these labels, and policies can select them
 		case "StatefulSet":
 			p.Labels["statefulset.kubernetes.io/pod-name"] = p.Name
 			p.Labels["apps.kubernetes.io/pod-index"] = strconv.Itoa(i)
@@ -180,7 +180,7 @@ func (c *controller) pods(nodes []string) []corev1.Pod {
 	return out
 }
 
-// nodesFor lists the nodes that a DaemonSet's pods run on; one, where no node is known.
+// nodesFor lists the nodes that run the pods of a DaemonSet. If no node is known, it returns one empty name.
 func (inv *Inventory) nodesFor(c *controller) []string {
 	if c.kind != "DaemonSet" {
 		return nil

@@ -13,10 +13,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/protocol/subnet"
 )
 
-// DefaultNode is where pods without a node run.
+// DefaultNode is the node of pods that name none.
 const DefaultNode = "node1"
 
-// Where addresses that no file gives come from: blocks of these lengths, past those that are taken.
+// Missing addresses are assigned from these blocks, or from the next free ones of the same length.
 var (
 	nodeBlock4 = netip.MustParsePrefix("10.200.0.0/24")
 	nodeBlock6 = netip.MustParsePrefix("fd00:200::/64")
@@ -27,17 +27,16 @@ var (
 	serviceBlock6 = netip.MustParsePrefix("fd00:96::/112")
 )
 
-// maxBlocks is how many blocks are tried for a free one.
+// maxBlocks limits the search for a free block.
 const maxBlocks = 4096
 
-// Complete makes the inventory one that could run: the pods that Deployments and other controllers would make
-// of their templates are there, every pod has a node, every node is in Nodes, and
-// every node and running pod has an address: where the files give none, one of each family, those of
-// nodes from 10.200.0.0/24 and fd00:200::/64 on, those of pods from 10.244.1.0/24 and fd00:244::/64 on, a
-// block of each family for every node. A Service without an address gets one from 10.96.0.0/16 and
-// fd00:96::/112.
+// Complete adds what a running cluster would have and the files lack: the pods of Deployments and other controllers, a
+// node for every pod, and an IPv4 and an IPv6 address for every node, running pod and Service without one.
 //
-// Errors: two running pods that claim one address, or a node that has only the addresses of pods; all of them, joined.
+// Node addresses start at 10.200.0.0/24 and fd00:200::/64. The pods of each node get a block of their own, starting at
+// 10.244.1.0/24 and fd00:244::/64. Service addresses start at 10.96.0.0/16 and fd00:96::/112.
+//
+// It returns a joined error if two running pods have the same address, or if all addresses of a node belong to pods.
 func (inv *Inventory) Complete() error {
 	if err := inv.makePods(); err != nil {
 		return err
@@ -62,7 +61,7 @@ func (inv *Inventory) Complete() error {
 	return errors.Join(c.giveNodes(), c.givePods(), c.giveServices())
 }
 
-// giveServices gives every Service that a cluster would give an address one of each family.
+// giveServices assigns an address of each family to the Services that a cluster would assign one to.
 func (c *completer) giveServices() error {
 	if len(c.inv.unnamed) == 0 {
 		return nil
@@ -84,7 +83,7 @@ func (c *completer) giveServices() error {
 	return nil
 }
 
-// completer knows which addresses are taken.
+// completer assigns addresses and records their owners.
 type completer struct {
 	inv     *Inventory
 	running []*identity.Workload
@@ -114,7 +113,7 @@ func (c *completer) removePodAddrs() {
 	}
 }
 
-// claims takes down what the files give.
+// claims records the addresses that the files specify.
 func (c *completer) claims() error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(c.inv.Nodes)) {
@@ -134,15 +133,15 @@ func (c *completer) claims() error {
 	for _, s := range c.inv.Services {
 		for _, a := range s.Addrs {
 			if _, taken := c.owner[a]; !taken { // an external address may be a node's own
-				_ = c.take(a, "service "+s.Namespace+"/"+s.Name) // it is free
+				_ = c.take(a, "service "+s.Namespace+"/"+s.Name) // cannot fail: the address is free
 			}
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// giveNodes gives every node without an address the next one of a block that nobody is in. A node
-// whose pods in its own network tell its addresses has those.
+// giveNodes assigns addresses to the nodes without any: those of their host-network pods, or else the next ones of a
+// free block.
 func (c *completer) giveNodes() error {
 	lan4, ok4 := subnet.Free(nodeBlock4, maxBlocks, c.owner)
 	lan6, ok6 := subnet.Free(nodeBlock6, maxBlocks, c.owner)
@@ -178,9 +177,8 @@ func (c *completer) giveNodes() error {
 	return nil
 }
 
-// givePods gives every running pod without an address one of each family; one in its node's network
-// has the node's. The pods of a node get theirs from one block of each family, as a cluster hands out
-// blocks to nodes.
+// givePods assigns an address of each family to the running pods without any. A host-network pod gets those of its
+// node. As in a cluster, each node has its own block of each family.
 func (c *completer) givePods() error {
 	for i, node := range slices.Sorted(maps.Keys(c.inv.Nodes)) {
 		var pods []*identity.Workload
@@ -197,7 +195,7 @@ func (c *completer) givePods() error {
 			continue
 		}
 		length := nodeBlock4.Bits()
-		for 1<<(32-length) < len(pods)+3 { // the block's first and last address and its gateway are no pod's
+		for 1<<(32-length) < len(pods)+3 { // the first address, the last one and the gateway are reserved
 			length--
 		}
 		start := netip.PrefixFrom(subnet.Nth(podBlock4, (i+1)<<(32-nodeBlock4.Bits())), length).Masked()
@@ -218,7 +216,7 @@ func (c *completer) givePods() error {
 	return nil
 }
 
-// onePerFamily gives the first address of each family, as a pod has them.
+// onePerFamily returns the first address of each family.
 func onePerFamily(addrs []netip.Addr) []netip.Addr {
 	var out []netip.Addr
 	for _, a := range addrs {

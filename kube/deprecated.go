@@ -5,14 +5,14 @@ import (
 	"encoding/json"
 )
 
-// ReadDir reads every *.yaml, *.yml and *.json of one directory, in the order of their names.
-// Directories inside of it and files whose names begin with a dot are left alone.
+// ReadDir reads the *.yaml, *.yml and *.json files of a directory in the order of their names. It skips subdirectories
+// and files whose names begin with a dot.
 //
 // Deprecated: use ReadFiles.
 func ReadDir(dir string) (*Inventory, error) { return ReadFiles(dir) }
 
-// Foreign says whether a file is JSON and certainly no manifest: a list, or an object without kind. In a
-// folder of manifests such a file belongs to somebody else: probes, a report, an editor's settings.
+// Foreign reports whether a file is JSON that cannot be a manifest: a list, or an object without a kind. Examples are
+// probes, reports and editor settings.
 //
 // Deprecated: [ReadFiles] lists what it does not read in Inventory.Unread.
 func Foreign(data []byte) bool {

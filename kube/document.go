@@ -14,21 +14,21 @@ import (
 
 const (
 	maxFileSize  = 64 << 20 // bytes of one manifest file; a cluster of 10,000 pods dumps to about 40 MiB
-	maxListDepth = 4        // Lists inside of Lists
-	maxItemNodes = 500_000  // values of one item of a List that is handed on
+	maxListDepth = 4        // nesting of Lists
+	maxItemNodes = 500_000  // YAML values of one List item, with aliases expanded
 )
 
-// object is one Kubernetes object as a YAML tree that still knows its lines.
+// object is a Kubernetes object as a YAML tree with line numbers.
 type object struct {
 	file string
-	doc  *manifest.Document // that the tree was parsed from
+	doc  *manifest.Document // the source of the tree
 	node *yaml.Node
-	item bool // of a List
+	item bool // the object is an item of a List
 	api  string
 	kind string
 }
 
-// objects lists the objects of one file; a List gives its items.
+// objects returns the objects of a file. A List is replaced by its items.
 func objects(file string, data []byte) ([]object, error) {
 	if len(data) > maxFileSize {
 		return nil, fmt.Errorf("%s: %d bytes: more than %d; split the file", file, len(data), maxFileSize)
@@ -54,8 +54,8 @@ func objects(file string, data []byte) ([]object, error) {
 	return out, errors.Join(errs...)
 }
 
-// expand reads apiVersion and kind, which items of a typed list (PodList) may leave out, and
-// replaces a List by its items.
+// expand reads apiVersion and kind, which the items of a typed list such as PodList may omit, and replaces a List by
+// its items.
 func (o object) expand(api, kind string, depth int) ([]object, error) {
 	if o.node.Kind != yaml.MappingNode {
 		return nil, o.errorf(o.node, "not a Kubernetes object: want a mapping with apiVersion and kind")
@@ -98,7 +98,7 @@ func (o object) expand(api, kind string, depth int) ([]object, error) {
 	return out, errors.Join(errs...)
 }
 
-// mistypedItems finds what a list calls its items in other letters, as "Items": it would be empty.
+// mistypedItems returns an error for a misspelled key such as "Items", which would make the list seem empty.
 func (o object) mistypedItems(isList bool) error {
 	for i := 0; isList && i < len(o.node.Content); i += 2 {
 		if key := o.node.Content[i]; policy.Nearest(key.Value, []string{"items"}) != "" {
@@ -108,8 +108,8 @@ func (o object) mistypedItems(isList bool) error {
 	return nil
 }
 
-// stated is a field of the object; where it is left out, what its list says is written into it, so that
-// the object can be handed on alone.
+// stated returns a field of the object. If the field is absent, it inserts the value inherited from the list, so that
+// the object can be used alone.
 func stated(n *yaml.Node, key, inherited string) string {
 	if v := child(n, key); v != nil {
 		return v.Value
@@ -129,13 +129,13 @@ func (o object) errorf(n *yaml.Node, format string, args ...any) error {
 	return fmt.Errorf("%s:%d: %w", o.file, o.line(n), fmt.Errorf(format, args...))
 }
 
-// document hands the object on as text.
+// document returns the object as text.
 func (o object) document() (Document, error) {
 	d := Document{Kind: o.kind, Name: o.name(), File: o.file, Line: o.doc.Line}
 	if !o.item {
 		d.Text = string(o.doc.Text)
 	}
-	for { // so that line 1 of the text is Line of the file
+	for { // skip leading separators, so that the text begins at d.Line
 		row, rest, more := strings.Cut(d.Text, "\n")
 		if row = strings.TrimSpace(row); !more || row != "" && row != "---" {
 			break
@@ -158,8 +158,8 @@ func (o object) document() (Document, error) {
 	return d, nil
 }
 
-// whole is a tree with what its aliases stand for in their places: the anchors may be in other items of
-// the list. It gives up when room for nodes is used up, which is then negative.
+// whole returns a copy of a tree with its aliases expanded, because their anchors may be in other items of the list. It
+// decrements room for each node and stops when that is negative.
 func whole(n *yaml.Node, room *int) *yaml.Node {
 	if *room--; *room < 0 {
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null"}
@@ -175,7 +175,7 @@ func whole(n *yaml.Node, room *int) *yaml.Node {
 	return &out
 }
 
-// name is namespace/name as far as the object says.
+// name returns namespace/name, or the parts of it that the object has.
 func (o object) name() string {
 	meta := child(o.node, "metadata")
 	ns, name := child(meta, "namespace"), child(meta, "name")
@@ -188,7 +188,7 @@ func (o object) name() string {
 	return ns.Value + "/" + name.Value
 }
 
-// child is the value of a key of a mapping; nil when there is none.
+// child returns the value of a key in a mapping, or nil.
 func child(n *yaml.Node, key string) *yaml.Node {
 	if n == nil || n.Kind != yaml.MappingNode {
 		return nil
@@ -204,8 +204,8 @@ func child(n *yaml.Node, key string) *yaml.Node {
 	return nil
 }
 
-// at follows a path such as "spec.containers[0].ports[1]" as far as the tree goes and gives the
-// deepest node reached, so that an error always has a line.
+// at returns the deepest existing node on a path such as "spec.containers[0].ports[1]", so that an error always has a
+// line.
 func (o object) at(path string) *yaml.Node {
 	n := o.node
 	for _, step := range strings.FieldsFunc(path, func(r rune) bool { return r == '.' || r == '[' || r == ']' }) {

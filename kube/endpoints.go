@@ -13,8 +13,8 @@ import (
 // serviceNameLabel names the Service that an EndpointSlice belongs to.
 const serviceNameLabel = "kubernetes.io/service-name"
 
-// endpoints is an Endpoints object or an EndpointSlice: who is behind a Service that selects no pods. (The
-// types of k8s.io/api are two with nothing in common.)
+// endpoints is an Endpoints object or an EndpointSlice, which lists the backends of a Service without a selector. It
+// decodes both, because their types in k8s.io/api share no fields.
 type endpoints struct {
 	metav1.ObjectMeta `json:"metadata"`
 	Subsets           []struct {
@@ -40,7 +40,7 @@ func (l *loader) endpoints(o object) error {
 		name = e.Labels[serviceNameLabel]
 	}
 	if name == "" || e.AddressType == "FQDN" {
-		return nil // nobody's, or names that only DNS knows
+		return nil // it belongs to no Service, or has names instead of addresses
 	}
 	if e.Namespace == "" {
 		e.Namespace = corev1.NamespaceDefault
@@ -55,7 +55,7 @@ func (l *loader) endpoints(o object) error {
 	return o.refuse(e.Namespace+"/"+e.Name, wrong)
 }
 
-// list gives every port of every address.
+// list returns each combination of an address and a port.
 func (e *endpoints) list() (out []identity.Endpoint, wrong []misplaced) {
 	add := func(path, ip string, ports []corev1.EndpointPort) {
 		a, err := parseAddr(ip)
@@ -66,7 +66,7 @@ func (e *endpoints) list() (out []identity.Endpoint, wrong []misplaced) {
 		for _, p := range ports {
 			proto, err := protocol(p.Protocol)
 			if err != nil || checkPort(p.Port) != nil {
-				continue // a protocol of its own, or every port
+				continue // an unsupported protocol, or all ports
 			}
 			out = append(out, identity.Endpoint{Addr: a, PortName: p.Name, Protocol: proto, Port: uint16(p.Port)})
 		}

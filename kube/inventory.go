@@ -15,24 +15,24 @@ import (
 // namespaceNameLabel is set on every namespace by Kubernetes itself (NamespaceDefaultLabelName).
 const namespaceNameLabel = corev1.LabelMetadataName
 
-// Inventory is what manifests say of a cluster. Pods and Workloads run in parallel: Workloads[i]
-// is what Pods[i] means to policy. Both are sorted by namespace and name, as are Services.
+// Inventory describes a cluster as its manifests do. Workloads[i] is the identity of Pods[i]. Pods, Workloads and
+// Services are sorted by namespace and name.
 type Inventory struct {
 	Workloads  []identity.Workload
 	Pods       []corev1.Pod
 	Services   []identity.KubeService
-	Namespaces map[string]identity.Labels // every namespace met; kubernetes.io/metadata.name is always set
+	Namespaces map[string]identity.Labels // all that occur; kubernetes.io/metadata.name is always set
 	Nodes      map[string]identity.NodeInfo
 	Endpoints  map[string][]identity.Endpoint // by namespace/name of the Service, which may be in another file
 	Policies   []Document                     // policies of every kind, in the order of the files
-	Notes      []string                       // what was left out and why, one sentence each with file:line
-	Unread     []Unread                       // the kinds that were passed over, in the order of the files
+	Notes      []string                       // skipped or replaced objects, each with file:line and the reason
+	Unread     []Unread                       // the kinds that were skipped, in the order of the files
 
-	controllers map[string]controller // whose pods [Inventory.Complete] makes
-	unnamed     map[string]bool       // Services that it gives an address
+	controllers map[string]controller // [Inventory.Complete] creates their pods
+	unnamed     map[string]bool       // Services to which Complete assigns an address
 }
 
-// Unread is a kind of object that was passed over.
+// Unread is a kind of object that was skipped.
 type Unread struct {
 	Group  string // API group; empty for the core group
 	Kind   string
@@ -43,13 +43,13 @@ type Unread struct {
 // Document is one policy document, unparsed.
 type Document struct {
 	Kind string // "NetworkPolicy", "Policy", ...
-	Name string // namespace/name, or what is there of it
+	Name string // namespace/name, or the parts of it that the document has
 	File string
 	Line int    // where Text begins in File, from 1
-	Text string // YAML; as written, except for an item of a List, which is printed anew
+	Text string // YAML as written; an item of a List is reformatted
 }
 
-// Relabel names the service of every workload again, by another order of labels than the default.
+// Relabel derives the service of every workload again, with a label order other than the default.
 func (inv *Inventory) Relabel(order []string) {
 	for i := range inv.Workloads {
 		w := &inv.Workloads[i]
@@ -57,7 +57,7 @@ func (inv *Inventory) Relabel(order []string) {
 	}
 }
 
-// finish sorts and fills in what needs the whole inventory.
+// finish sorts the inventory and derives the workloads from the pods.
 func (inv *Inventory) finish() {
 	byName := func(a, b corev1.Pod) int {
 		return cmp.Or(strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Name, b.Name))
@@ -75,7 +75,7 @@ func (inv *Inventory) finish() {
 	}
 }
 
-// addPods puts pods among those that are there, and keeps what is known of these.
+// addPods adds pods and keeps the workloads of the existing ones unchanged.
 func (inv *Inventory) addPods(pods []corev1.Pod) {
 	if len(pods) == 0 {
 		return
@@ -100,8 +100,8 @@ func namespaceLabels(name string, l map[string]string) identity.Labels {
 	return out
 }
 
-// workload turns a checked pod into what policy sees. A pod that has ended owns no address: its
-// object keeps it while another pod may have it already.
+// workload returns the identity of a validated pod. A pod that has ended has no address, because another pod may
+// already use the one in its object.
 func workload(p *corev1.Pod, ns identity.Labels) identity.Workload {
 	w := identity.Workload{
 		ID:              "inventory:" + p.Namespace + "/" + p.Name,
@@ -133,8 +133,8 @@ func notReady(c corev1.PodCondition) bool {
 	return c.Type == corev1.PodReady && c.Status != corev1.ConditionTrue
 }
 
-// containerPorts lists the ports of containers and of sidecars (init containers that are restarted
-// always); other init containers are gone before the pod serves.
+// containerPorts lists the ports of containers and sidecars (init containers with restartPolicy Always). Other init
+// containers end before the pod serves.
 func containerPorts(p *corev1.Pod) (out []identity.ContainerPort, onHost []identity.HostPort) {
 	all := slices.Clone(p.Spec.Containers)
 	for _, c := range p.Spec.InitContainers {
@@ -146,7 +146,7 @@ func containerPorts(p *corev1.Pod) (out []identity.ContainerPort, onHost []ident
 		for _, port := range c.Ports {
 			proto, err := protocol(port.Protocol)
 			if err != nil {
-				continue // refused when the manifest was checked
+				continue // validation has reported it
 			}
 			out = append(out, identity.ContainerPort{Name: port.Name, Protocol: proto, Port: uint16(port.ContainerPort)})
 			if checkPort(port.HostPort) == nil && !p.Spec.HostNetwork {
@@ -170,7 +170,7 @@ func protocol(p corev1.Protocol) (identity.Protocol, error) {
 	return 0, fmt.Errorf("protocol %q: want TCP, UDP or SCTP", p)
 }
 
-// owner is what made the pod, by its owner references; zero where nobody did.
+// owner returns the controller of a pod, or else its first owner, or the zero value.
 func owner(p *corev1.Pod) identity.Owner {
 	var out identity.Owner
 	for i, ref := range p.OwnerReferences {

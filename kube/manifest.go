@@ -20,24 +20,23 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// maxNotes bounds what a dump with thousands of unread kinds may say.
+// maxNotes limits Inventory.Notes, because a dump can have thousands of unread objects.
 const maxNotes = 100
 
-// ParseManifests reads one file of Kubernetes manifests: YAML with any number of documents, or
-// JSON, Lists included. Namespace, Pod and Service are read, policies are handed on unparsed,
-// other kinds are named in Notes. Fields that are not needed are not checked.
+// ParseManifests reads one file of Kubernetes manifests in YAML or JSON, with any number of documents and Lists. It
+// reads Namespaces, Nodes, Pods, Services, their endpoints and pod controllers, keeps policies unparsed, and names
+// other kinds in Notes. It does not validate fields that it does not need.
 //
-// Errors read "file:line: what"; all of them are joined, and the inventory is then nil.
+// Errors have the form "file:line: message" and are joined. The inventory is then nil.
 func ParseManifests(name string, data []byte) (*Inventory, error) {
 	l := newLoader()
-	l.plain = true // what a daemon has stored of its inventory is read so
+	l.plain = true // a daemon reads its stored inventory this way
 	l.add(name, data)
 	return l.finish()
 }
 
-// ReadFiles reads manifests from files and directories as if they were one stream: where an object
-// comes twice the later one counts, and Notes says so. What lies in a directory and belongs to another tool
-// is left out with a note.
+// ReadFiles reads manifests from files and directories as one stream. If an object occurs twice, the later one replaces
+// the earlier. Files of other tools in a directory are skipped. Notes reports both.
 func ReadFiles(paths ...string) (*Inventory, error) {
 	l := newLoader()
 	for _, path := range paths {
@@ -72,16 +71,16 @@ func manifestFiles(path string) ([]string, error) {
 	return slices.DeleteFunc(files, func(f string) bool { return strings.HasPrefix(filepath.Base(f), ".") }), err
 }
 
-// loader gathers objects of several files.
+// loader collects the objects of several files.
 type loader struct {
 	inv      *Inventory
 	pods     map[string]corev1.Pod
 	services map[string]identity.KubeService
 	behind   map[string][]identity.Endpoint // by Service
-	unnamed  map[string]bool                // Services that a cluster would give an address
+	unnamed  map[string]bool                // Services to which a cluster would assign an address
 	seen     map[string]string              // kind and name → file:line
 	errs     []error
-	holds    Holds // the file that is being read
+	holds    Holds // of the file that is being read
 	plain    bool  // see [manifest.Settle]
 
 	controllers map[string]controller // by kind, namespace and name
@@ -157,14 +156,14 @@ func (l *loader) take(o object) error {
 		d, err := o.document()
 		l.inv.Policies = append(l.inv.Policies, d)
 		return err
-	case makesPods(o) && l.controller(o) == nil: // its other fields may be of other types than Kubernetes' own have
+	case makesPods(o) && l.controller(o) == nil: // if decoding fails, its fields differ from a controller's, and it is skipped
 		return nil
 	}
 	l.unread(o)
 	return nil
 }
 
-// maxUnread bounds how many kinds are told apart.
+// maxUnread limits Inventory.Unread.
 const maxUnread = 100
 
 func (l *loader) unread(o object) {
@@ -183,13 +182,13 @@ func (l *loader) unread(o object) {
 	l.inv.Unread[at].Count++
 }
 
-// otherEngine are the names that other engines give to their policies.
+// otherEngine matches the kinds that other engines use for policies.
 var otherEngine = regexp.MustCompile(`Policy$|Policies$|PolicySet$`)
 
-// suiteKind is a file of tests, which package policy/suite reads.
+// suiteKind is the kind of the tests that package policy/suite reads.
 const suiteKind = "PolicyTest"
 
-// isSuite says whether a kind is that of tests, or is meant to be.
+// isSuite reports whether a kind is suiteKind or a typo of it.
 func isSuite(kind string) bool {
 	return kind != "PolicyList" && policy.Nearest(kind, []string{suiteKind}) != ""
 }
@@ -204,7 +203,7 @@ func (l *loader) note(o object, what string) {
 	l.inv.Notes = append(l.inv.Notes, fmt.Sprintf("%s:%d: %s %s: %s", o.file, o.line(o.node), o.kind, o.name(), what))
 }
 
-// once notes that an object comes a second time.
+// once records an object and adds a note if it occurred before.
 func (l *loader) once(o object, name string) {
 	key := o.kind + " " + name
 	if first, ok := l.seen[key]; ok {
@@ -268,7 +267,7 @@ func (l *loader) pod(o object) error {
 	return nil
 }
 
-// checkPod refuses ports, protocols and addresses that cannot be. before is the path of a template.
+// checkPod rejects invalid ports, protocols and addresses. before is the path prefix of a pod template.
 func checkPod(o object, p *corev1.Pod, before string) error {
 	var errs []error
 	refuse := func(path string, err error) {
@@ -338,13 +337,13 @@ func (l *loader) service(o object) error {
 	return o.refuse(key, wrong)
 }
 
-// misplaced is a field that cannot be what it says.
+// misplaced is an invalid field.
 type misplaced struct {
 	path string
 	err  error
 }
 
-// refuse tells of fields with their lines.
+// refuse returns the errors of invalid fields, with their lines.
 func (o object) refuse(name string, wrong []misplaced) error {
 	errs := make([]error, 0, len(wrong))
 	for _, m := range wrong {
@@ -400,7 +399,7 @@ func serviceAddrs(s *corev1.Service) func(yield func(string, string) bool) {
 			}
 		}
 		for i, in := range s.Status.LoadBalancer.Ingress {
-			// Proxy: the load balancer is a machine of its own and the address is not this Service's.
+			// In mode Proxy, the address belongs to a separate machine and not to this Service.
 			proxy := in.IPMode != nil && *in.IPMode == corev1.LoadBalancerIPModeProxy
 			if in.IP != "" && !proxy && !yield(fmt.Sprintf("status.loadBalancer.ingress[%d].ip", i), in.IP) {
 				return

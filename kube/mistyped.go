@@ -12,12 +12,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 )
 
-// mistyped tells of a value of another type than Kubernetes has there. The JSON reader knows neither its line
-// nor its place in a list.
+// mistyped returns the error for a value of the wrong type. It locates the value in the tree, because the JSON decoder
+// reports neither its line nor its list indexes.
 func (o object) mistyped(name string, e *json.UnmarshalTypeError) error {
 	steps := strings.Split(e.Field, ".")
 	node, path := find(o.node, steps, "", e.Value)
-	for i := 0; i < len(steps) && node == nil; i++ { // one may be the name of an embedded type
+	for i := 0; i < len(steps) && node == nil; i++ { // one step may be the name of an embedded type
 		node, path = find(o.node, slices.Delete(slices.Clone(steps), i, i+1), "", e.Value)
 	}
 	if node == nil {
@@ -48,7 +48,7 @@ func (o object) mistyped(name string, e *json.UnmarshalTypeError) error {
 	return o.errorf(node, "%s %s: %s: %s where Kubernetes has %s%s", o.kind, name, path, article(e.Value), want, hint)
 }
 
-// find looks for the first value of a type at a path that has no places in lists, and gives the path with them.
+// find returns the first value of a JSON type at a path without list indexes, and its path with indexes.
 func find(n *yaml.Node, steps []string, path, value string) (*yaml.Node, string) {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
@@ -79,10 +79,10 @@ func find(n *yaml.Node, steps []string, path, value string) (*yaml.Node, string)
 	return nil, ""
 }
 
-// isOf says whether a value is what the JSON reader calls it.
+// isOf reports whether a node has the type that the JSON decoder calls value.
 func isOf(n *yaml.Node, value string) bool {
 	literal := ""
-	if rest, ok := strings.CutPrefix(value, "number "); ok { // one that does not fit
+	if rest, ok := strings.CutPrefix(value, "number "); ok { // a number that is out of range
 		value, literal = "number", rest
 	}
 	switch n.Kind {

@@ -10,8 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// node reads a Node's labels and its own addresses, internal and external ones. What it lists as
-// names (Hostname, InternalDNS) says nothing of addresses.
+// node reads the labels and the internal and external addresses of a Node. It ignores Hostname and InternalDNS entries.
 func (l *loader) node(o object) error {
 	var n corev1.Node
 	if err := l.decode(o, &n); err != nil {

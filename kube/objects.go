@@ -10,10 +10,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// What single objects of an API server mean to policy. Errors name the field; what is returned with one is
-// the rest of the object.
+// These functions convert single objects of an API server. An error names the invalid fields, and the result has the
+// others.
 
-// Workload is a pod. Labels name its service in that order; empty: the built-in one.
+// Workload returns the identity of a pod. order lists the labels that name its service; if it is empty, the built-in
+// order applies.
 func Workload(p *corev1.Pod, order []string) identity.Workload {
 	w := workload(p, namespaceLabels(p.Namespace, nil))
 	if len(order) > 0 {
@@ -22,24 +23,25 @@ func Workload(p *corev1.Pod, order []string) identity.Workload {
 	return w
 }
 
-// NamespaceLabels are a namespace's own, with its name.
+// NamespaceLabels returns the labels of a Namespace, including the one with its name.
 func NamespaceLabels(ns *corev1.Namespace) identity.Labels {
 	return namespaceLabels(ns.Name, ns.Labels)
 }
 
-// Service is a Service's virtual addresses and ports, without endpoints.
+// Service returns the virtual addresses and ports of a Service, without endpoints.
 func Service(s *corev1.Service) (identity.KubeService, error) {
 	out, wrong := serviceOf(s)
 	return out, joined(wrong)
 }
 
-// Node is a node's labels and addresses.
+// Node returns the labels and addresses of a Node.
 func Node(n *corev1.Node) (identity.NodeInfo, error) {
 	out, wrong := nodeOf(n)
 	return out, joined(wrong)
 }
 
-// EndpointSlice reads who is behind which Service of the slice's namespace; no name: behind none.
+// EndpointSlice decodes a slice and returns the name of its Service and the endpoints. The name is empty if it belongs
+// to no Service.
 func EndpointSlice(data []byte) (service string, list []identity.Endpoint, err error) {
 	var e endpoints
 	if err := json.Unmarshal(data, &e); err != nil {

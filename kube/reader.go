@@ -1,13 +1,13 @@
 package kube
 
-// Reader gathers the manifests of several files that are in memory, as [ReadFiles] does those on disk.
+// Reader is like [ReadFiles] for files that are in memory.
 type Reader struct{ l *loader }
 
-// NewReader has read nothing yet.
+// NewReader returns an empty Reader.
 func NewReader() *Reader { return &Reader{newLoader()} }
 
-// Holds says what a file has in it that other packages read, or should refuse: kinds that look like
-// one of theirs mistyped count too.
+// Holds reports which documents of a file are for other packages. A mistyped kind counts too, so that those packages
+// can reject it.
 type Holds struct {
 	Policies bool // for package policy
 	Tests    bool // for package policy/suite
@@ -20,5 +20,5 @@ func (r *Reader) Add(name string, data []byte) Holds {
 	return r.l.holds
 }
 
-// Inventory is all that was added. Errors: as of [ParseManifests].
+// Inventory returns everything that was added. Its errors are those of [ParseManifests].
 func (r *Reader) Inventory() (*Inventory, error) { return r.l.finish() }

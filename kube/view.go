@@ -10,12 +10,11 @@ import (
 // dnsServices are the names under which clusters run their resolver.
 var dnsServices = []string{"kube-system/kube-dns", "kube-system/coredns", "kube-system/rke2-coredns-rke2-coredns", "openshift-dns/dns-default"}
 
-// View is the snapshot that an inventory gives without a cluster that runs, with upstream's rules where
-// nothing is written: a node may talk to its own pods, and DNS is allowed by nothing but policies. It
-// completes the inventory first.
+// View completes the inventory and returns its identities, without a running cluster. It uses the defaults of
+// Kubernetes: a node may reach its own pods, and DNS needs a policy like other traffic.
 //
-// Errors: as of [Inventory.Complete]; more workloads, addresses or Services than are read of one
-// cluster.
+// It returns the errors of [Inventory.Complete], or an error if the workloads, addresses or Services exceed the limits
+// for one cluster.
 func (inv *Inventory) View() (*identity.View, error) {
 	if err := inv.Complete(); err != nil {
 		return nil, err

@@ -19,12 +19,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
 
-// Config says how an API server is reached: by a kubeconfig file, or as a pod of its cluster.
+// Config selects an API server: that of a kubeconfig file, or that of the cluster in which the process runs.
 type Config struct {
 	Kubeconfig string
 	InCluster  bool
 	LabelOrder []string // labels that name a pod's service; empty: the built-in order
-	Agent      string   // of the requests: "bulkheadd/1.2.3"
+	Agent      string   // User-Agent, such as "bulkheadd/1.2.3"
 }
 
 // requestTimeout limits a request that is not a list or a watch.
@@ -46,8 +46,8 @@ func (c *Config) connect() (rest.Interface, error) {
 	return kuberest.Dial(to)
 }
 
-// ask sends what a reflector wants to know, and gives the answer as it comes.
-func (f *follower) ask(ctx context.Context, o metav1.ListOptions, watching bool) (io.ReadCloser, error) {
+// open sends the list or watch request of a reflector and returns the body of the response.
+func (f *follower) open(ctx context.Context, o metav1.ListOptions, watching bool) (io.ReadCloser, error) {
 	version, err := f.version(ctx)
 	if err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func (f *follower) ask(ctx context.Context, o metav1.ListOptions, watching bool)
 	return f.client.Stream(ctx, kuberest.Request{Path: f.place.path(version) + "/" + string(f.kind), Query: q, Accept: f.kind.accept()})
 }
 
-// events decodes a watch's answer.
+// events decodes the response to a watch request.
 type events struct {
 	f    *follower
 	body io.ReadCloser
@@ -89,7 +89,7 @@ func (e *events) next() (watch.EventType, []byte, error) {
 	return event.Type, event.Object, err
 }
 
-// Decode is called by client-go until it fails.
+// Decode implements watch.Decoder.
 func (e *events) Decode() (watch.EventType, runtime.Object, error) {
 	kind, data, err := e.next()
 	if err != nil {
@@ -111,16 +111,16 @@ func (e *events) Decode() (watch.EventType, runtime.Object, error) {
 // Close ends the watch.
 func (e *events) Close() { _ = e.body.Close() }
 
-// reporter turns what ends a watch into the last event.
+// reporter converts the error that ends a watch into its last event.
 type reporter struct{}
 
-// AsObject is called with what Decode failed with.
+// AsObject implements watch.Reporter.
 func (reporter) AsObject(err error) runtime.Object {
 	return &metav1.Status{Status: metav1.StatusFailure, Message: err.Error(), Reason: metav1.StatusReasonInternalError, Code: 500}
 }
 
 func (f *follower) watch(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
-	body, err := f.ask(ctx, o, true)
+	body, err := f.open(ctx, o, true)
 	if err != nil {
 		return nil, err
 	}

@@ -40,7 +40,7 @@ func TestUnsupportedVersion(t *testing.T) {
 	}
 	for _, f := range s.followers {
 		_, err := f.version(t.Context())
-		_ = f.told(err)
+		_ = f.noteResult(err)
 	}
 	if st := s.Status(); !st.Reached || len(st.Missing) != 1 || !strings.Contains(st.Missing[0], `not enforced: the server has versions ["v9"]`) {
 		t.Errorf("status: %+v", st)

@@ -1,6 +1,5 @@
-// Package live follows the objects of a Kubernetes API server. Its main types are [Source], which lists and
-// watches them by client-go's reflectors, and [Object], one of them as far as policy needs it.
+// Package live follows the objects of a Kubernetes API server. A [Source] lists and watches them with the reflectors of
+// client-go, and passes each to a [Store] as an [Object] with the fields that policies depend on.
 //
-// It keeps none of them: whoever follows does. Policies are handed on as text, so that a field which this
-// program does not know is seen by who parses them.
+// The package keeps no objects itself. It passes policies on as text, so that their parser can report unknown fields.
 package live

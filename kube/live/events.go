@@ -18,7 +18,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
 
-// component names us in Events.
+// component is the source of Bulkhead's Events.
 const component = "bulkhead"
 
 // Reference names an object that an Event is about.
@@ -34,29 +34,29 @@ func (r Reference) object() *corev1.ObjectReference {
 		Namespace: r.Namespace, Name: r.Name, UID: types.UID(r.UID)}
 }
 
-// Recorder writes Events of this node's pods. client-go folds those that are alike and bounds their rate: 25 of
-// one object at once, then one in five minutes.
+// Recorder writes Events about the pods of this node. client-go aggregates similar ones and limits their rate for each
+// object: a burst of 25, then one every five minutes.
 type Recorder struct {
 	events record.EventRecorder
 	all    record.EventBroadcaster
 }
 
-// Recorder works until it is closed.
+// Recorder starts a Recorder, which runs until it is closed.
 func (s *Source) Recorder(node string) *Recorder {
 	b := record.NewBroadcaster(record.WithContext(klog.NewContext(context.Background(), klog.New(nil))))
 	b.StartRecordingToSink(&eventSink{s})
 	return &Recorder{b.NewRecorder(runtime.NewScheme(), corev1.EventSource{Component: component, Host: node}), b}
 }
 
-// Close ends it; what waits is lost.
+// Close stops the Recorder. Queued Events are lost.
 func (r *Recorder) Close() { r.all.Shutdown() }
 
-// Warn tells of something that is wrong with an object. It does not wait.
+// Warn queues a warning about an object. It does not block.
 func (r *Recorder) Warn(about Reference, reason, message string) {
 	r.events.Event(about.object(), corev1.EventTypeWarning, reason, shorten(message))
 }
 
-// maxMessage is what the API server takes of an Event's message, in bytes.
+// maxMessage is the API server's limit for the message of an Event, in bytes.
 const maxMessage = 1024
 
 func shorten(message string) string {
@@ -66,7 +66,7 @@ func shorten(message string) string {
 	return message
 }
 
-// eventSink is client-go's way to the API server.
+// eventSink implements record.EventSink.
 type eventSink struct{ *Source }
 
 func (s *eventSink) send(r kuberest.Request) (*corev1.Event, error) {
@@ -77,25 +77,25 @@ func (s *eventSink) send(r kuberest.Request) (*corev1.Event, error) {
 	return out, nil
 }
 
-// Create is called by client-go.
+// Create implements record.EventSink.
 func (s *eventSink) Create(e *corev1.Event) (*corev1.Event, error) {
 	return s.send(kuberest.Request{Method: http.MethodPost, Path: eventsOf(e), Body: e})
 }
 
-// Update is called by client-go.
+// Update implements record.EventSink.
 func (s *eventSink) Update(e *corev1.Event) (*corev1.Event, error) {
 	return s.send(kuberest.Request{Method: http.MethodPut, Path: eventsOf(e) + "/" + e.Name, Body: e})
 }
 
-// Patch is called by client-go.
+// Patch implements record.EventSink.
 func (s *eventSink) Patch(e *corev1.Event, patch []byte) (*corev1.Event, error) {
 	return s.send(kuberest.Request{Patch: types.StrategicMergePatchType, Path: eventsOf(e) + "/" + e.Name, Body: json.RawMessage(patch)})
 }
 
 func eventsOf(e *corev1.Event) string { return "/api/v1/namespaces/" + e.Namespace + "/events" }
 
-// WarnOnce tells of what every node finds wrong with an object: the Event has one name, so the API server takes
-// that of the first node alone.
+// WarnOnce writes a warning that every node would write. The Event's name is derived from its content, so the API
+// server keeps only the first.
 func (s *Source) WarnOnce(about Reference, reason, message string) error {
 	ref := about.object()
 	space := ref.Namespace

@@ -4,10 +4,10 @@ import (
 	"strings"
 )
 
-// Kind is what one reflector follows.
+// Kind is the resource name of a kind of object. Each has its own reflector.
 type Kind string
 
-// The kinds that are followed, by their names in the API.
+// The kinds that a [Source] follows.
 const (
 	Namespaces             Kind = "namespaces"
 	Nodes                  Kind = "nodes"
@@ -24,26 +24,26 @@ const (
 	baselineAdminNetworkPolicies Kind = "baselineadminnetworkpolicies"
 )
 
-// Kinds lists all of them.
+// Kinds returns all kinds that a [Source] follows.
 func Kinds() []Kind {
 	return []Kind{Namespaces, Nodes, Services, EndpointSlices, Pods, NetworkPolicies, ClusterNetworkPolicies, Policies,
 		globalPolicies, addressGroups, adminNetworkPolicies, baselineAdminNetworkPolicies}
 }
 
-// place is where the API has a kind.
+// place locates a kind in the API.
 type place struct {
 	group    string
-	versions []string // that we read, the best first
-	kind     string   // of one object
-	selector string   // of labels
-	custom   bool     // comes with a CustomResourceDefinition, which may not be there
+	versions []string // supported versions, in order of preference
+	kind     string   // the kind field of an object
+	selector string   // label selector
+	custom   bool     // it needs a CustomResourceDefinition, which may be absent
 }
 
 var places = map[Kind]place{
 	Namespaces: {"", []string{"v1"}, "Namespace", "", false},
 	Nodes:      {"", []string{"v1"}, "Node", "", false},
 	Services:   {"", []string{"v1"}, "Service", "", false},
-	// Who is behind a Service with a selector its labels tell; the controller's slices of those say nothing new.
+	// The backends of a Service with a selector follow from pod labels, so the controller's slices are not needed.
 	EndpointSlices:         {"discovery.k8s.io", []string{"v1"}, "EndpointSlice", "endpointslice.kubernetes.io/managed-by!=endpointslice-controller.k8s.io", false},
 	Pods:                   {"", []string{"v1"}, "Pod", "", false},
 	NetworkPolicies:        {"networking.k8s.io", []string{"v1"}, "NetworkPolicy", "", false},
@@ -56,12 +56,12 @@ var places = map[Kind]place{
 	baselineAdminNetworkPolicies: {policyGroup, []string{"v1alpha1"}, "BaselineAdminNetworkPolicy", "", true},
 }
 
-// String is "networkpolicies.networking.k8s.io", as kubectl takes it.
+// String returns the name in the form that kubectl accepts, such as "networkpolicies.networking.k8s.io".
 func (k Kind) String() string {
 	return strings.TrimSuffix(string(k)+"."+places[k].group, ".")
 }
 
-// HoldsPolicies says that objects of the kind are policies.
+// HoldsPolicies reports whether objects of the kind are policies.
 func (k Kind) HoldsPolicies() bool {
 	return k == NetworkPolicies || places[k].custom
 }
@@ -71,7 +71,7 @@ const nativeGroup = "bulkhead.dev"
 // Native reports whether Bulkhead defines the kind and writes the status of its objects.
 func (k Kind) Native() bool { return places[k].group == nativeGroup }
 
-// One is the kind's name in an object.
+// One returns the kind field of an object, such as "NetworkPolicy".
 func (k Kind) One() string { return places[k].kind }
 
 func (p place) path(version string) string {

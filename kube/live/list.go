@@ -60,7 +60,7 @@ func (f *follower) list(ctx context.Context, o metav1.ListOptions) (_ runtime.Ob
 
 // page requests a page and decodes it one object at a time: the pods of a large cluster have hundreds of megabytes.
 func (f *follower) page(ctx context.Context, o metav1.ListOptions, put func(*item)) (metav1.ListMeta, error) {
-	body, err := f.ask(ctx, o, false)
+	body, err := f.open(ctx, o, false)
 	if err != nil {
 		return metav1.ListMeta{}, err
 	}

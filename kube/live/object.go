@@ -19,11 +19,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/kube"
 )
 
-// Object is one object as far as policy needs it. Which field is set its kind says.
+// Object has the parts of a Kubernetes object that policies depend on. Its Kind determines which fields are set.
 type Object struct {
 	Kind            Kind
 	Namespace, Name string
-	UID             string // of a static pod: what the kubelet gave it
+	UID             string // for a static pod, the UID that the kubelet assigned
 
 	Pod       identity.Workload
 	Labels    identity.Labels   // of a namespace
@@ -31,9 +31,9 @@ type Object struct {
 	Node      identity.NodeInfo
 	Service   identity.KubeService
 	Endpoints Endpoints
-	Policy    string // YAML, with all fields that the API server gave, but for its bookkeeping
+	Policy    string // YAML, without the status and the metadata that the API server maintains
 
-	Made time.Time // of a Node
+	Made time.Time // creation time of a Node
 
 	// These are set for the native kinds, and are not in Data.
 	Generation      int64
@@ -42,24 +42,24 @@ type Object struct {
 	// Accepted and Refused report the condition [ConditionAccepted] of this generation, if Status has it.
 	Accepted, Refused bool
 
-	Seen time.Time // when a watch told of it; zero: it was in a list
+	Seen time.Time // when a watch delivered it; zero if it came from a list
 
-	// Data is what [Restore] reads again.
+	// Data is the encoded object, for [Restore].
 	Data []byte
-	// Wrong is what could not be read of it; the rest holds.
+	// Wrong describes the invalid fields. The others can be used.
 	Wrong error
 }
 
 // Endpoints are the addresses of an EndpointSlice.
 type Endpoints struct {
-	Service string // of the same namespace; empty: nobody's
+	Service string // in the same namespace; empty if the slice belongs to none
 	List    []identity.Endpoint
 }
 
-// Key is namespace/name, or the name of what is in no namespace.
+// Key returns namespace/name, or the name of a cluster-scoped object.
 func (o *Object) Key() string { return Key(o.Namespace, o.Name) }
 
-// Key is how an object of a kind is called.
+// Key returns the result of [Object.Key] for a namespace and a name.
 func Key(namespace, name string) string {
 	if namespace == "" {
 		return name
@@ -67,7 +67,7 @@ func Key(namespace, name string) string {
 	return namespace + "/" + name
 }
 
-// Restore reads an object from its Data. Labels name a pod's service in that order.
+// Restore decodes an object from its Data. order lists the labels that name a pod's service.
 func Restore(kind Kind, data []byte, order []string) (*Object, error) {
 	i, err := read(kind, order, func(into any) error { return json.Unmarshal(data, into) })
 	if err != nil {
@@ -76,7 +76,7 @@ func Restore(kind Kind, data []byte, order []string) (*Object, error) {
 	return i.object, nil
 }
 
-// meta is what is kept of an object's metadata.
+// meta has the metadata fields that are kept.
 type meta struct {
 	Name            string            `json:"name"`
 	Namespace       string            `json:"namespace,omitempty"`
@@ -117,7 +117,7 @@ func (m *meta) object() metav1.ObjectMeta {
 	return out
 }
 
-// trimmed is an object of any kind that is no policy, less what nobody here reads.
+// trimmed has the fields that are used of all kinds except policies.
 type trimmed struct {
 	Metadata meta `json:"metadata"`
 	Spec     struct {
@@ -181,20 +181,20 @@ func containers(list []container) []corev1.Container {
 	return out
 }
 
-// item is what client-go's reflector handles: an object with its version.
+// item is an object with its version, in the form that a reflector expects.
 type item struct {
 	metav1.TypeMeta
 	metav1.ObjectMeta
 	object *Object
 }
 
-// DeepCopyObject is asked for by the interface; nothing writes to an item.
+// DeepCopyObject implements runtime.Object. An item is never modified.
 func (i *item) DeepCopyObject() runtime.Object { return i }
 
-// GetObjectKind says nothing: all items of a reflector are of one kind.
+// GetObjectKind implements runtime.Object. The kind is empty, because a reflector has only one.
 func (i *item) GetObjectKind() schema.ObjectKind { return schema.EmptyObjectKind }
 
-// read decodes one object. Errors: it is none.
+// read decodes one object.
 func read(kind Kind, order []string, decode func(into any) error) (*item, error) {
 	if kind.HoldsPolicies() {
 		return readPolicy(kind, decode)
@@ -277,13 +277,13 @@ func readSlice(decode func(into any) error) (*item, error) {
 	return out, nil
 }
 
-// bookkeeping is what an API server adds to an object's metadata.
+// bookkeeping lists the metadata fields that the API server maintains.
 var bookkeeping = []string{"creationTimestamp", "generation", "managedFields", "resourceVersion", "selfLink", "uid"}
 
 // lastApplied is kubectl's copy of the whole object.
 const lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
 
-// readPolicy keeps a policy as text. Everything that is not known stays in it.
+// readPolicy converts a policy to text, including its unknown fields.
 func readPolicy(kind Kind, decode func(into any) error) (*item, error) {
 	var raw json.RawMessage
 	var t struct {
@@ -309,7 +309,7 @@ func readPolicy(kind Kind, decode func(into any) error) (*item, error) {
 	}
 	delete(all, "status")
 	all["metadata"] = marshal(metadata)
-	if t.APIVersion == "" { // items of a list leave it out
+	if t.APIVersion == "" { // the items of a list omit it
 		all["apiVersion"], all["kind"] = marshal(places[kind].group+"/"+places[kind].versions[0]), marshal(kind.One())
 	}
 	text, err := yaml.JSONToYAML(marshal(all))
@@ -337,7 +337,7 @@ func withUID(metadata map[string]json.RawMessage, uid string) map[string]json.Ra
 	return metadata
 }
 
-// marshal writes what was read from JSON a moment ago.
+// marshal encodes a value that was decoded from JSON, which cannot fail.
 func marshal(v any) json.RawMessage {
 	out, err := json.Marshal(v)
 	if err != nil {

@@ -18,7 +18,7 @@ func TestNodeLeavesDaemonSet(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		node, spec string
-		want       answer
+		want       presence
 	}{
 		{"n1", tolerant + `"nodeSelector": {"pool": "a"}`, there},
 		{"n1", tolerant + `"nodeSelector": {"pool": "b"}`, gone},

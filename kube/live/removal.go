@@ -14,16 +14,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
 
-// removalPause lies between the two times that the API is asked, and before it is followed again after a failure.
+// removalPause is the interval between queries, and the delay before a failed watch is retried.
 var removalPause = 3 * time.Second
 
-// removalTries are the most questions: with their timeouts, well within the pod's terminationGracePeriodSeconds.
+// removalTries limits the queries, so that they end well within the pod's terminationGracePeriodSeconds.
 const removalTries = 6
 
-// Removal tells whether a DaemonSet was deleted, or only one of its pods.
+// Removal distinguishes the deletion of a DaemonSet from that of one of its pods.
 //
-// Whoever deletes everything at once takes our rights as well, often before a pod is told to end. So the DaemonSet is
-// followed all the time: its deletion is heard on a connection that is open already.
+// Deleting a whole installation also revokes the daemon's permissions, often before its pod is terminated. Removal
+// therefore watches the DaemonSet continuously, so that the deletion arrives on a connection that is already open.
 type Removal struct {
 	// Node, if set, names the caller's node. A DaemonSet that no longer selects it counts as deleted.
 	Node string
@@ -31,23 +31,23 @@ type Removal struct {
 	client          *kuberest.Client
 	namespace, name string
 	log             *slog.Logger
-	followed        chan struct{} // closed when it is for the first time
+	followed        chan struct{} // closed when the first watch is open
 	once            sync.Once
 
 	mu      sync.Mutex
-	deleted bool // the API said so last
+	deleted bool // according to the latest response or event
 }
 
-// NewRemoval asks the server nothing before Run.
+// NewRemoval returns a Removal for a DaemonSet. It sends no request before Run.
 func NewRemoval(c Config, namespace, name string, log *slog.Logger) (*Removal, error) {
 	connection, err := c.connect()
 	return &Removal{client: kuberest.New(connection, requestTimeout), namespace: namespace, name: name, log: log, followed: make(chan struct{})}, err
 }
 
-// Followed is closed when a deletion would be heard.
+// Followed returns a channel that is closed once the DaemonSet is being watched.
 func (r *Removal) Followed() <-chan struct{} { return r.followed }
 
-// Run follows the DaemonSet until ctx ends. A connection that has lasted is renewed at once.
+// Run watches the DaemonSet until ctx ends. A watch that has lasted for some seconds is renewed immediately.
 func (r *Removal) Run(ctx context.Context) {
 	told := ""
 	for ctx.Err() == nil {
@@ -71,9 +71,9 @@ func (r *Removal) daemonSets() string {
 	return "/apis/apps/v1/namespaces/" + r.namespace + "/daemonsets"
 }
 
-// follow asks how things are and reads events from then on, until the server or ctx ends the connection. Version 0 is
-// answered at once: without one the server first waits until its cache is as new as etcd, and gives up after three
-// seconds.
+// follow lists the DaemonSet and then watches it until the server or ctx ends the connection. It lists at resource
+// version 0, which the server answers immediately. Without a version, the server waits until its cache has caught up
+// with etcd, and fails after three seconds.
 func (r *Removal) follow(ctx context.Context) error {
 	var now struct {
 		Metadata metav1.ListMeta                `json:"metadata"`
@@ -102,17 +102,17 @@ func (r *Removal) heard(deleted bool) {
 	r.mu.Unlock()
 }
 
-// answer is what the API says of the DaemonSet.
-type answer int
+// presence is the result of a query for the DaemonSet.
+type presence int
 
 const (
-	away    answer = iota // nothing, or an error of its own
-	there                 // it is there, and stays
-	gone                  // it is not there, or about to go
-	refused               // we have no right to ask any more
+	away    presence = iota // no response, or a server error
+	there                   // it exists and is not being deleted
+	gone                    // it is absent or being deleted
+	refused                 // the permission to read it was revoked
 )
 
-func (r *Removal) ask(ctx context.Context) answer {
+func (r *Removal) ask(ctx context.Context) presence {
 	ctx, cancel := context.WithTimeout(ctx, removalPause)
 	defer cancel()
 	var o daemonSet
@@ -130,17 +130,19 @@ func (r *Removal) ask(ctx context.Context) answer {
 	return there
 }
 
-// withNamespace says whether the whole namespace is being deleted: its pods may go before their DaemonSet.
+// withNamespace reports whether the namespace is being deleted. Its pods may then be deleted before their DaemonSet.
 func (r *Removal) withNamespace(ctx context.Context) bool {
 	var o metav1.PartialObjectMetadata
 	err := r.client.Do(ctx, kuberest.Request{Path: "/api/v1/namespaces/" + r.namespace, NoRetry: true}, &o)
 	return err == nil && o.DeletionTimestamp != nil
 }
 
-// Removed says whether the DaemonSet was deleted, when a pod is told to end; an error says why that is not known. It
-// wants to hear it twice, a few seconds apart: a DaemonSet that is replaced is there again. A server that is away,
-// or that refuses us while nobody deleted anything, means no. Where it told of the deletion before, it is asked for
-// half a minute: an API server with much to do answers late.
+// Removed reports whether the DaemonSet was deleted, or returns an error if that is unknown. Call it when the pod is
+// terminated.
+//
+// It needs two results a few seconds apart, because a DaemonSet that is replaced reappears. An unreachable server, or
+// one that refuses the query although no deletion was seen, does not count as a deletion. If a deletion was seen,
+// Removed retries for half a minute, because a busy server responds late.
 func (r *Removal) Removed(ctx context.Context) (bool, error) {
 	for try, heard := 1, 0; ; try++ {
 		a := r.ask(ctx)

@@ -8,8 +8,8 @@ import (
 	"k8s.io/utils/clock"
 )
 
-// backSoon is how long after an API server has come back all that it refused is tried again within: it answers before
-// it knows its own roles. It is also the time over which the nodes of a cluster spread.
+// backSoon is the period within which refused requests are retried after the API server returns, because it responds
+// before it has loaded its roles. The nodes of a cluster spread their retries over it.
 const backSoon = 10 * time.Second
 
 // spreadPerObject is how much each object of a list widens the period over which nodes repeat that list.
@@ -26,14 +26,15 @@ func spreadList(ctx context.Context, size int) error {
 	}
 }
 
-// sooner is a clock by which a reflector waits a third as long before it tries again. Of itself it ends at 30 to 60
-// seconds; so long no new policy should wait for a right that was given. When the server is back nobody waits that long.
+// sooner is a clock that shortens the backoff of a reflector to a third. The default grows to between 30 and 60
+// seconds, which is too long for a policy to wait after a permission was granted. The backoff is shorter still when the
+// server has just returned.
 type sooner struct {
 	clock.RealClock
 	source *Source
 }
 
-// NewTimer is called by client-go for these waits alone: there is no resync.
+// NewTimer implements clock.Clock. Without a resync period, a reflector uses it only for its backoff.
 func (c sooner) NewTimer(d time.Duration) clock.Timer {
 	t := &retryTimer{source: c.source, c: make(chan time.Time, 1)}
 	t.Timer = time.AfterFunc(c.source.wait(d), func() {
@@ -48,7 +49,7 @@ func (c sooner) NewTimer(d time.Duration) clock.Timer {
 	return t
 }
 
-// retryTimer is the one that a reflector has; it sets it anew for every wait.
+// retryTimer is the backoff timer of one reflector, which resets it for every wait.
 type retryTimer struct {
 	*time.Timer
 	source *Source
@@ -60,14 +61,14 @@ func (t *retryTimer) C() <-chan time.Time { return t.c }
 func (t *retryTimer) Reset(d time.Duration) bool {
 	active := t.Timer.Stop()
 	select {
-	case <-t.c: // of a wait that is over
+	case <-t.c: // drain an expired wait
 	default:
 	}
-	t.Timer.Reset(t.source.wait(d)) // last: it may end at once
+	t.Timer.Reset(t.source.wait(d)) // last, because it may fire immediately
 	return active
 }
 
-// wait is how long a reflector waits that would wait for d.
+// wait returns the shortened form of a backoff.
 func (s *Source) wait(d time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -77,7 +78,7 @@ func (s *Source) wait(d time.Duration) time.Duration {
 	return d
 }
 
-// retryLocked has all that wait try again soon.
+// retryLocked makes all waiting reflectors retry within backSoon.
 func (s *Source) retryLocked() {
 	for _, t := range s.retries {
 		t.Timer.Reset(rand.N(backSoon))

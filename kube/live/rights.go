@@ -16,17 +16,17 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
 
-// rights are those that the API server refused when something was written, by resource.
+// rights has the write permissions that the API server has refused, by resource.
 type rights struct {
 	mu      sync.Mutex
 	missing map[string]string
-	asked   time.Time // whether they are there again
+	asked   time.Time // when the missing ones were last checked
 }
 
-// rightsEvery is how often it is asked whether a missing right to write was given: there may be nothing to write for long.
+// rightsEvery is the interval at which missing permissions are checked, because the next write may be far away.
 const rightsEvery = 15 * time.Second
 
-// CheckRights asks for those that are missing, if it is time to.
+// CheckRights checks whether the missing write permissions were granted, if that is due.
 func (s *Source) CheckRights(ctx context.Context) {
 	s.writes.mu.Lock()
 	missing := slices.Sorted(maps.Keys(s.writes.missing))
@@ -54,8 +54,8 @@ func (s *Source) mayWrite(ctx context.Context, of string) bool {
 	return s.client.Do(ctx, r, &response) == nil && response.Status.Allowed
 }
 
-// told takes note of how a request to write ended, and says whether a right is missing since then.
-func (r *rights) told(resource, verbs string, err error) (lost string) {
+// noteResult records the result of a write. It returns a message if a permission is newly missing.
+func (r *rights) noteResult(resource, verbs string, err error) (lost string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {

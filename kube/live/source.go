@@ -22,13 +22,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 )
 
-// Store is told of every change. Calls for one kind come one after the other, those for several at once.
+// Store receives every change. Calls for one kind are sequential, and calls for different kinds are concurrent.
 type Store interface {
-	// Replace gives all objects of a kind that there are now.
+	// Replace sets all objects of a kind.
 	Replace(kind Kind, all []*Object)
-	// Put gives one that is new or another than before.
+	// Put adds or updates an object.
 	Put(o *Object)
-	// Delete says that one is gone.
+	// Delete removes an object.
 	Delete(kind Kind, namespace, name string)
 }
 
@@ -39,19 +39,19 @@ type Source struct {
 	log        *slog.Logger
 	followers  []*follower
 	server     string
-	renew      string // what to do when the server does not know who asks
+	renew      string // the remedy if the server rejects the credentials
 	writes     rights
 
 	mu           sync.Mutex
 	reached      bool
-	unauthorized bool // it answers, but does not know who asks
+	unauthorized bool // the server responds, but rejects the credentials
 	since        time.Time
-	why          string // it is not reached
+	why          string // why the server is unreachable
 	asked        bool
-	retries      []*retryTimer // one for each kind that ever had to wait
+	retries      []*retryTimer // one for each kind that has had to retry
 }
 
-// New makes a source. It asks the server nothing before Run.
+// New returns a Source. It sends no request before Run.
 func New(c Config, store Store, log *slog.Logger) (*Source, error) {
 	connection, err := c.connect()
 	if err != nil {
@@ -73,7 +73,7 @@ func (s *Source) Client() rest.Interface { return s.connection }
 
 // Run follows all kinds until ctx ends.
 func (s *Source) Run(ctx context.Context) {
-	ctx = klog.NewContext(ctx, klog.New(nil)) // what matters is in Status
+	ctx = klog.NewContext(ctx, klog.New(nil)) // Status reports the errors
 	var all sync.WaitGroup
 	for _, f := range s.followers {
 		all.Go(func() { f.run(ctx) })
@@ -87,7 +87,7 @@ func (f *follower) run(ctx context.Context) {
 	lw := &cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 			out, err := f.list(ctx, o)
-			undefined.Store(apierrors.IsNotFound(f.told(err)) && f.place.custom)
+			undefined.Store(apierrors.IsNotFound(f.noteResult(err)) && f.place.custom)
 			if undefined.Load() {
 				return &list{}, nil
 			}
@@ -98,13 +98,13 @@ func (f *follower) run(ctx context.Context) {
 				return nil, f.awaitDefinition(ctx)
 			}
 			out, err := f.watch(ctx, o)
-			return out, f.told(err)
+			return out, f.noteResult(err)
 		},
 	}
 	cache.NewReflectorWithOptions(lw, &item{}, f, cache.ReflectorOptions{Name: string(f.kind), TypeDescription: f.kind.String(), Clock: sooner{source: f.source}}).RunWithContext(ctx)
 }
 
-// follower hands what a reflector tells of one kind on to the store.
+// follower passes the changes of one kind from a reflector to the store.
 type follower struct {
 	source *Source
 	kind   Kind
@@ -116,12 +116,12 @@ type follower struct {
 
 	mu     sync.Mutex
 	synced bool      // a list was read since the start
-	last   time.Time // when the server said anything of it
+	last   time.Time // of the server's latest response or event
 	err    error     // why it cannot be read now
 }
 
-// told takes note of how a request ended.
-func (f *follower) told(err error) error {
+// noteResult records the result of a request and returns its error.
+func (f *follower) noteResult(err error) error {
 	f.mu.Lock()
 	before, _ := f.refused()
 	f.err = err
@@ -147,7 +147,8 @@ func (f *follower) heard() {
 	f.mu.Unlock()
 }
 
-// answered tells an API server that says no from one that does not answer, or not to us.
+// answered records whether the server is reachable. It is if it refuses a request, but not if it fails or rejects the
+// credentials.
 func (s *Source) answered(err error) {
 	status, unauthorized := apierrors.APIStatus(nil), apierrors.IsUnauthorized(err)
 	reached := err == nil || asStatus(err, &status) && status.Status().Code < http.StatusInternalServerError && !unauthorized
@@ -177,7 +178,7 @@ func (s *Source) answered(err error) {
 	s.log.Warn("Kubernetes API not reached; using cached objects", "server", s.server, "err", s.why)
 }
 
-// Replace is called by the reflector with a whole list.
+// Replace implements cache.ReflectorStore.
 func (f *follower) Replace(all []any, _ string) error {
 	objects := make([]*Object, 0, len(all))
 	for _, x := range all {
@@ -192,38 +193,38 @@ func (f *follower) Replace(all []any, _ string) error {
 	return nil
 }
 
-// Add is called by the reflector.
+// Add implements cache.ReflectorStore.
 func (f *follower) Add(x any) error { return f.Update(x) }
 
-// Update is called by the reflector.
+// Update implements cache.ReflectorStore.
 func (f *follower) Update(x any) error {
 	f.store.Put(x.(*item).object)
 	return nil
 }
 
-// Delete is called by the reflector.
+// Delete implements cache.ReflectorStore.
 func (f *follower) Delete(x any) error {
 	o := x.(*item).object
 	f.store.Delete(f.kind, o.Namespace, o.Name)
 	return nil
 }
 
-// Resync is never asked for: nothing is kept here.
+// Resync implements cache.ReflectorStore. It is never called, because no resync period is set.
 func (f *follower) Resync() error { return nil }
 
-// Status is how things are with the API server.
+// Status describes the connection to the API server.
 type Status struct {
 	Server  string
-	Asked   bool // it answered, or did not
+	Asked   bool // a request has ended, successfully or not
 	Reached bool
-	Since   time.Time // it is reached, or not
-	Why     string    // it is not reached
-	Synced  bool      // everything that may be read was read since the start
-	Heard   time.Time // when it said anything last
-	Missing []string  // what cannot be read or written, and why: "pods: the right …"
+	Since   time.Time // when Reached last changed
+	Why     string    // why the server is unreachable
+	Synced  bool      // all readable kinds were listed since the start
+	Heard   time.Time // time of the latest response or event
+	Missing []string  // the kinds that cannot be read or written, each with the reason
 }
 
-// Status tells it as it is now.
+// Status returns the current status.
 func (s *Source) Status() Status {
 	s.mu.Lock()
 	out := Status{Server: s.server, Asked: s.asked, Reached: s.reached, Since: s.since, Synced: true}
@@ -247,15 +248,15 @@ func (s *Source) Status() Status {
 	return out
 }
 
-// wrote takes note of how a request to write ended.
+// wrote records the result of a write and returns its error.
 func (s *Source) wrote(resource, verbs string, err error) error {
-	if lost := s.writes.told(resource, verbs, err); lost != "" {
+	if lost := s.writes.noteResult(resource, verbs, err); lost != "" {
 		s.log.Warn("Kubernetes API refuses", "reason", lost)
 	}
 	return err
 }
 
-// Refused says that the server does not let a kind be read now.
+// Refused reports whether the server currently refuses to list or watch a kind.
 func (s *Source) Refused(kind Kind) bool {
 	for _, f := range s.followers {
 		if f.kind == kind {
@@ -268,11 +269,11 @@ func (s *Source) Refused(kind Kind) bool {
 	return false
 }
 
-// refused says why the server does not let a kind be read, and whether it simply has none of it.
+// refused returns why the server refuses the kind, and whether the kind is merely not defined.
 func (f *follower) refused() (why string, absent bool) {
 	status := apierrors.APIStatus(nil)
 	switch {
-	case f.err == nil || apierrors.IsUnauthorized(f.err): // which concerns all kinds alike
+	case f.err == nil || apierrors.IsUnauthorized(f.err): // Status.Why reports rejected credentials
 		return "", false
 	case apierrors.IsNotFound(f.err):
 		if f.place.custom {
@@ -289,7 +290,7 @@ func (f *follower) refused() (why string, absent bool) {
 
 func asStatus(err error, into *apierrors.APIStatus) bool { return errors.As(err, into) }
 
-// plain leaves out the request, which says nothing to a person.
+// plain returns the text of an error without the URL of the request.
 func plain(err error) string {
 	var request *url.Error
 	if errors.As(err, &request) {

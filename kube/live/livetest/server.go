@@ -1,5 +1,5 @@
-// Package livetest is a small API server for tests: it lists and watches what a test puts in, refuses what it
-// shall refuse, and forgets its history when told to.
+// Package livetest is a small Kubernetes API server for tests. It lists, watches and stores objects, and can refuse
+// requests and expire watches.
 package livetest
 
 import (
@@ -19,23 +19,23 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// Server answers what package live asks. Its zero value is empty.
+// Server serves the requests of package live and of the kubectl plugin. Its zero value has no objects.
 type Server struct {
 	mu      sync.Mutex
 	version int
 	objects map[string]map[string]json.RawMessage // by collection, then namespace/name
 	events  []event                               // of all collections
-	oldest  int                                   // version from which on events are known
+	oldest  int                                   // the oldest version from which a watch can resume
 	refused map[string]int                        // collection → HTTP status
-	more    chan struct{}                         // closed with every event, made anew
-	writes  []string                              // requests that were no GET: "PATCH /path body"
+	more    chan struct{}                         // closed and replaced at every event
+	writes  []string                              // see Written
 	http    *httptest.Server
 	ended   chan struct{}
 	once    sync.Once
 }
 
-// Start answers on a listener until Stop, or the test's end; nil: one on loopback. After Stop it may start again,
-// with the same objects.
+// Start serves on a listener, or on loopback if l is nil, until Stop or the end of the test. After Stop, the server can
+// start again with the same objects.
 func (s *Server) Start(t *testing.T, l net.Listener) (url string) {
 	s.ended, s.once, s.http = make(chan struct{}), sync.Once{}, httptest.NewUnstartedServer(s)
 	if l != nil {
@@ -47,13 +47,13 @@ func (s *Server) Start(t *testing.T, l net.Listener) (url string) {
 	return s.http.URL
 }
 
-// Stop ends all requests and answers no more.
+// Stop ends all requests and closes the listener.
 func (s *Server) Stop() {
-	s.once.Do(func() { close(s.ended) }) // watches end by it
+	s.once.Do(func() { close(s.ended) }) // ends the watches
 	s.http.Close()
 }
 
-// Hangup cuts all connections.
+// Hangup closes all connections.
 func (s *Server) Hangup() { s.http.CloseClientConnections() }
 
 type event struct {
@@ -62,7 +62,7 @@ type event struct {
 	text       []byte
 }
 
-// collections are where the kinds lie.
+// collections maps kinds to their paths.
 var collections = map[string]string{
 	"Namespace": "/api/v1/namespaces", "Node": "/api/v1/nodes", "Service": "/api/v1/services", "Pod": "/api/v1/pods",
 	"EndpointSlice": "/apis/discovery.k8s.io/v1/endpointslices", "NetworkPolicy": "/apis/networking.k8s.io/v1/networkpolicies",
@@ -75,13 +75,13 @@ var collections = map[string]string{
 	"AdminNetworkPolicy": policyGroup + "/v1alpha1/adminnetworkpolicies", "BaselineAdminNetworkPolicy": policyGroup + "/v1alpha1/baselineadminnetworkpolicies",
 }
 
-// Apply puts objects in, as YAML documents.
+// Apply creates or replaces the objects of YAML documents.
 func (s *Server) Apply(t *testing.T, manifests string) {
 	t.Helper()
 	s.each(t, manifests, s.storeLocked)
 }
 
-// Delete takes objects out.
+// Delete removes the objects of YAML documents.
 func (s *Server) Delete(t *testing.T, manifests string) {
 	t.Helper()
 	s.each(t, manifests, s.removeLocked)
@@ -96,7 +96,7 @@ func (s *Server) each(t *testing.T, manifests string, do func(collection, key st
 	}
 	for _, text := range strings.Split(manifests, "\n---\n") {
 		var o map[string]any
-		read := json.Unmarshal // much faster, where that does
+		read := json.Unmarshal // much faster than YAML
 		if !strings.HasPrefix(text, `{"`) {
 			read = func(data []byte, into any) error { return yaml.Unmarshal(data, into) }
 		}
@@ -125,7 +125,7 @@ func (s *Server) tell(kind, collection string, o json.RawMessage) {
 	s.more = make(chan struct{})
 }
 
-// Refuse answers requests for a kind with an HTTP status; 0: no more.
+// Refuse makes requests for a kind fail with an HTTP status, or succeed again if status is 0.
 func (s *Server) Refuse(kind string, status int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -138,14 +138,15 @@ func (s *Server) Refuse(kind string, status int) {
 	s.refused[collections[kind]] = status
 }
 
-// RefuseAll answers all requests with an HTTP status; 0: no more.
+// RefuseAll is like Refuse for all kinds.
 func (s *Server) RefuseAll(status int) {
 	for kind := range collections {
 		s.Refuse(kind, status)
 	}
 }
 
-// Forget drops the history, as a server does after some minutes: who watches from before must list again.
+// Forget drops the history of events, as a real server does after some minutes. Clients that watch from an older
+// version must list again.
 func (s *Server) Forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -235,14 +236,14 @@ func (s *Server) write(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(text)
 }
 
-// Written lists the requests that were no GET: "PATCH /path body".
+// Written lists the writes that were recorded instead of stored, each as "PATCH /path body".
 func (s *Server) Written() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.writes)
 }
 
-// Kubeconfig writes the file by which a client finds a server.
+// Kubeconfig writes a kubeconfig for a server and returns its path.
 func Kubeconfig(t *testing.T, url string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "kubeconfig")
