@@ -172,6 +172,8 @@ func Masks(keys *gossip.State, drafts []gossip.Record) (out []gossip.Record) {
 			continue
 		case on && m.masked == 0 && rec.Time <= sw.Time && (m.mode != nil || rec.Key == AllServices):
 			m.masked = sw.Time
+		case on && m.masked != 0 && m.masked < sw.Time: // masks for two switches can have the same time, and would never converge
+			m.masked = sw.Time
 		case !on && m.masked != 0 && m.masked <= sw.Time: // otherwise it belongs to a switch that is on its way
 			m.masked = 0
 		default:
