@@ -5,14 +5,14 @@ import (
 	"net/netip"
 )
 
-// BlocksKey is the entry of a node's node state of endpoints that says which ranges its workloads' addresses
-// are from. Keys that begin with "@" are no workloads.
+// BlocksKey is the key, among a node's endpoints, of the ranges that its workloads' addresses come from. Keys that
+// begin with "@" are not workloads.
 const BlocksKey = "@blocks"
 
-// maxBlocks bounds the ranges of one node.
+// maxBlocks limits the ranges of one node.
 const maxBlocks = 64
 
-// encodeBlocks writes ranges down; nil: there are none.
+// encodeBlocks encodes ranges. It returns nil if there are none.
 func encodeBlocks(list []netip.Prefix) ([]byte, error) {
 	if len(list) == 0 {
 		return nil, nil
@@ -27,7 +27,7 @@ func encodeBlocks(list []netip.Prefix) ([]byte, error) {
 	return encoder.Marshal(text)
 }
 
-// DecodeBlocks reads what a node says under [BlocksKey]. Errors: it is not that.
+// DecodeBlocks decodes and validates the value of [BlocksKey].
 func DecodeBlocks(value []byte) ([]netip.Prefix, error) {
 	var text []string
 	if err := decoder.Unmarshal(value, &text); err != nil {
@@ -47,7 +47,7 @@ func DecodeBlocks(value []byte) ([]netip.Prefix, error) {
 	return out, nil
 }
 
-// writeBlocks says which ranges are this node's own.
+// writeBlocks publishes this node's ranges.
 func (g *Cluster) writeBlocks() error {
 	value, err := encodeBlocks(g.config.Blocks)
 	if err != nil {

@@ -9,23 +9,23 @@ import (
 	"slices"
 )
 
-// In the Internet's documentation ranges (RFC 5737, RFC 3849): nobody is there, but a route is.
+// These documentation addresses (RFC 5737, RFC 3849) are used only to look up the default routes.
 var towards4, towards6 = netip.MustParseAddrPort("192.0.2.1:9"), netip.MustParseAddrPort("[2001:db8::1]:9")
 
-// without4 says that a node shall listen on all IPv4 addresses, and has only IPv6.
+// without4 reports whether the node is configured to listen on all IPv4 addresses but has only IPv6.
 func without4(bind netip.Addr) bool {
 	_, has4 := sourceTo(towards4.Addr())
 	_, has6 := sourceTo(towards6.Addr())
 	return bind == netip.IPv4Unspecified() && !has4 && has6
 }
 
-// advertised finds the address under which others reach this node: the one that is configured; else the
-// one that it listens on; else, where it listens on all, the one from which the kernel would send to the
-// first seed that it has a route to, or by default; else, where there are no seeds, the first that is not
-// of this host alone. With seeds that no route leads to, the network is not there yet: an address may be a
-// bridge's of this host.
+// advertised returns the address at which other nodes reach this one. It uses the first that exists of:
+//   - the configured address;
+//   - the address that the node listens on;
+//   - the source address of the route to a seed, or of the default route;
+//   - without seeds, the first global address of an interface.
 //
-// Errors: there is none.
+// If there are seeds but no route, the network is not up yet, and an interface address could be that of a local bridge.
 func advertised(ctx context.Context, c *Config) (netip.AddrPort, error) {
 	if a := c.Advertise; a.IsValid() {
 		return netip.AddrPortFrom(a.Addr(), cmp.Or(a.Port(), c.Bind.Port())), nil
@@ -57,13 +57,13 @@ func advertised(ctx context.Context, c *Config) (netip.AddrPort, error) {
 	return netip.AddrPort{}, errors.New("no address that other nodes reach this one at; set cluster.advertise")
 }
 
-// reaches says whether a socket bound to all addresses hears what is sent to one: those of "::" hear both
+// reaches reports whether other nodes can reach a wildcard socket at an address. A socket bound to "::" receives both
 // families.
 func reaches(bind, a netip.Addr) bool {
 	return !a.IsLoopback() && !a.IsLinkLocalUnicast() && (bind.Is6() || a.Is4())
 }
 
-// sourceTo is the address that the kernel would send from; nothing is sent.
+// sourceTo returns the source address that the kernel would use for a destination. It sends no packet.
 func sourceTo(to netip.Addr) (netip.Addr, bool) {
 	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(to, 9)))
 	if err != nil {

@@ -6,28 +6,28 @@ import (
 	"time"
 )
 
-// Alarm tells that a member, or somebody who holds the cluster's key, did what no honest one does. What
-// it tried had no effect.
+// Alarm reports a message that no correct member would send, from a member or another holder of the cluster's key. The
+// message had no effect.
 type Alarm struct {
-	Node string // who sent it, by its own word
+	Node string // the sender's claimed name
 	Kind AlarmKind
 	What string
-	More int // how many like it since the last one that was told
+	More int // similar alarms suppressed since the last report
 }
 
-// AlarmKind is what an Alarm is about.
+// AlarmKind classifies an [Alarm].
 type AlarmKind string
 
 const (
-	AlarmForged    AlarmKind = "forged"     // something in another node's name, not in its hand
-	AlarmImpostor  AlarmKind = "impostor"   // a node under a known name shows another key
-	AlarmNameClash AlarmKind = "name clash" // two living nodes go by one name
-	AlarmRefused   AlarmKind = "refused"    // a write that is not allowed: not signed by whom it must be, or an old one again
+	AlarmForged    AlarmKind = "forged"     // data in another node's name without its signature
+	AlarmImpostor  AlarmKind = "impostor"   // a known node name with a different key
+	AlarmNameClash AlarmKind = "name clash" // two live nodes have the same name
+	AlarmRefused   AlarmKind = "refused"    // a write without the required signature, or a replayed one
 	AlarmMalformed AlarmKind = "malformed"  // messages that no version of this program sends
-	AlarmFull      AlarmKind = "full"       // more than this node has room for
+	AlarmFull      AlarmKind = "full"       // a limit of this node was exceeded
 )
 
-// kindOf sorts the errors of a message; "": it happens among honest nodes.
+// kindOf classifies the error of a message. It returns "" for errors that also occur between correct nodes.
 func kindOf(err error) AlarmKind {
 	switch {
 	case errors.Is(err, errImpostor):
@@ -44,13 +44,13 @@ func kindOf(err error) AlarmKind {
 	return ""
 }
 
-// How often the same is told.
+// Rate limits of alarms.
 const (
 	alarmEvery = time.Minute
-	maxAlarms  = 1024 // of nodes and kinds that are remembered
+	maxAlarms  = 1024 // combinations of node and kind that are tracked
 )
 
-// alarms folds repeats: a liar must not flood whoever listens.
+// alarms suppresses repeats, so that a malicious node cannot flood the receiver.
 type alarms struct {
 	mu   sync.Mutex
 	told map[Alarm]*repeats // by Node and Kind
@@ -61,7 +61,7 @@ type repeats struct {
 	more int
 }
 
-// due says whether it is time to tell of it, and how many there were since.
+// due reports whether an alarm should be raised now, and how many were suppressed since the last one.
 func (a *alarms) due(node string, kind AlarmKind, now time.Time) (more int, due bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -76,7 +76,7 @@ func (a *alarms) due(node string, kind AlarmKind, now time.Time) (more int, due 
 			}
 		}
 		if len(a.told) >= maxAlarms {
-			key.Node = "" // too many names: they are one
+			key.Node = "" // further nodes share one entry
 			if r = a.told[key]; r == nil {
 				r = &repeats{}
 				a.told[key] = r
@@ -94,7 +94,7 @@ func (a *alarms) due(node string, kind AlarmKind, now time.Time) (more int, due 
 	return more, true
 }
 
-// refuse counts what was refused, and tells of it where it is hostile.
+// refuse counts a rejected message, and raises an alarm if it indicates misconduct.
 func (g *Cluster) refuse(from string, err error) {
 	g.counts.Refused.Add(1)
 	kind := kindOf(err)

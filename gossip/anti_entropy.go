@@ -1,17 +1,17 @@
 package gossip
 
-// Anti-entropy: what broadcasts did not bring. A summary of some twenty bytes goes to a random node
-// now and then; if that node's differs, both send the hashes of their parts, then the versions in the
-// parts that differ, and each asks for what it lacks:
+// Anti-entropy repairs what broadcasts have missed. Each node periodically sends a summary of about twenty bytes to a
+// random node. If the summaries differ, both send the hashes of their parts, then the versions in the parts that
+// differ, and each requests what it lacks:
 //
 //	a → b  summary
 //	b → a  vector               a → b  heads of differing parts, vector
 //	b → a  want, heads          a → b  contents, want
 //	b → a  contents
 //
-// Two nodes that hold the same pay the summary.
+// Two nodes with the same state exchange only the summary.
 
-// Summary is the message that starts an exchange.
+// Summary returns the message that starts an exchange.
 func (s *State) Summary() []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -22,7 +22,7 @@ func (s *State) summary() *summary {
 	return &summary{NodeStates: fold(&s.stateParts), Keys: fold(&s.replicated.hashes)}
 }
 
-// fold makes one hash of many; a rotation keeps equal parts from cancelling each other out.
+// fold combines hashes into one. The rotation keeps equal parts from canceling each other out.
 func fold(list *[parts]uint64) (out uint64) {
 	for _, h := range list {
 		out = (out<<7 | out>>57) ^ h
@@ -68,7 +68,7 @@ func (s *State) onVector(v *vector) ([][]byte, error) {
 	return out, nil
 }
 
-// onWant sends what was asked for: the buckets of node states that differ, and records, some at a time.
+// onWant responds with the requested records, in batches, and with the buckets of node states that differ.
 func (s *State) onWant(w *want) ([][]byte, error) {
 	var out [][]byte
 	for _, x := range w.NodeStates {

@@ -7,11 +7,10 @@ import (
 	"strings"
 )
 
-// Handler answers a question of another node. It may take its time, within ctx. An error reaches the
-// asker as text.
+// Handler serves a request of another node. It may block until ctx ends. The caller receives an error as text.
 type Handler func(ctx context.Context, from string, body []byte) ([]byte, error)
 
-// question and answer are between two nodes, over TCP.
+// question and answer are a request and its response, sent over TCP.
 type question struct {
 	_    struct{} `cbor:",toarray"`
 	ID   uint64
@@ -29,15 +28,14 @@ type answer struct {
 func (q *question) check() error { return checkText("question", q.What, maxName) }
 func (a *answer) check() error   { return nil }
 
-// ErrUnreachable says that a node is no member, or cannot be reached.
+// ErrUnreachable reports that a node is not a member or cannot be reached.
 var ErrUnreachable = errors.New("not reachable")
 
 // ErrUnknownQuestion reports that a node has no handler for a question, because it runs an older version.
 var ErrUnknownQuestion = errors.New("no such question")
 
-// Ask puts a question to another node and waits for its answer, as long as ctx lives. Errors: the node
-// is not reachable, knows no such question (it may be of another version), answered with an error, or
-// not in time.
+// Ask sends a request to another node and waits for the response until ctx ends. The error wraps [ErrUnreachable],
+// [ErrUnknownQuestion] or the error of ctx, or has the text of the handler's error.
 func (g *Cluster) Ask(ctx context.Context, node, what string, body []byte) ([]byte, error) {
 	to, list := g.member(node), g.list.Load()
 	if to == nil || list == nil {
@@ -77,10 +75,10 @@ func (g *Cluster) Ask(ctx context.Context, node, what string, body []byte) ([]by
 	}
 }
 
-// maxAnswering bounds how many questions are answered at a time; more are refused.
+// maxAnswering limits concurrent requests. Further ones are rejected.
 const maxAnswering = 64
 
-// onQuestion answers in a task of its own.
+// onQuestion serves a request in a new goroutine.
 func (g *Cluster) onQuestion(ctx context.Context, f frame) error {
 	q, err := decode[question](f.message)
 	if err != nil {

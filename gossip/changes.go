@@ -2,17 +2,16 @@ package gossip
 
 import "sync"
 
-// Change names something that other nodes changed: an entry of a node's node state, or a replicated key. What it
-// is now is read from the State.
+// Change identifies an entry of a node state, or a replicated key, that another node has changed. Read its current
+// value from the [State].
 type Change struct {
-	Owner string // of a node state; empty: a replicated key
+	Owner string // of the node state; empty for a replicated key
 	Kind  Kind
 	Class string
 	Key   string
 }
 
-// changes gathers what the daemon has not looked at. Repeats are one, so it is never larger than the
-// state.
+// changes collects the changes that the daemon has not processed. It is a set, so it is never larger than the state.
 type changes struct {
 	mu    sync.Mutex
 	wake  chan struct{}
@@ -37,10 +36,10 @@ func (c *changes) entry(owner string, kind Kind, key string) {
 	c.add(Change{Owner: owner, Kind: kind, Key: key})
 }
 
-// Changed is readable when there are changes to take.
+// Changed returns a channel that receives a value when [State.TakeChanges] has something to return.
 func (s *State) Changed() <-chan struct{} { return s.changes.wake }
 
-// TakeChanges gives what changed since it was last called, in no order.
+// TakeChanges returns the changes since its last call, in no particular order.
 func (s *State) TakeChanges() []Change {
 	s.changes.mu.Lock()
 	defer s.changes.mu.Unlock()
@@ -48,6 +47,6 @@ func (s *State) TakeChanges() []Change {
 	for x := range s.changes.fresh {
 		out = append(out, x)
 	}
-	s.changes.fresh = map[Change]struct{}{} // a cleared one keeps the room of the largest burst
+	s.changes.fresh = map[Change]struct{}{} // a cleared map would keep the capacity of the largest burst
 	return out
 }

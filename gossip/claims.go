@@ -11,27 +11,25 @@ import (
 	"unique"
 )
 
-// Claims decides whose an address is, where nodes claim addresses for their workloads. A node that was
-// taken over must not get what policy allows to another one's workload by claiming its address, nor may a
-// late word of a former owner:
+// Claims decides which workload owns an address when several nodes claim it. Neither a compromised node nor a delayed
+// message of a former owner may gain the permissions of another node's workload by claiming its address. The rules are:
+//   - This node's claims for its own workloads always win.
+//   - A node that declares ranges gets only addresses in them, and no other node does. Of two overlapping
+//     ranges, one that was known at least a minute earlier wins; otherwise both are ignored.
+//   - Any other address that two live nodes claim has no owner, unless both give it the same identity. The claim
+//     of a dead node loses.
 //
-//   - what this node says of its own workloads stands;
-//   - a node that declared ranges gets addresses out of them only, and nobody else does; of two ranges
-//     that overlap, the one that was known well before stands, else neither;
-//   - of the rest, an address that two living nodes claim is nobody's, unless both say that it has the
-//     same identity; the claim of a dead node yields.
-//
-// It does not ask who is later: clocks lie, and so do nodes. Not safe for concurrent use.
+// Timestamps are not compared, because clocks can be wrong and nodes can lie. Claims is not safe for concurrent use.
 type Claims struct {
 	self      string
 	claimants map[string]*claimant
-	byAddr    map[netip.Addr]*claim   // one of an address
-	more      map[netip.Addr][]*claim // the others: hardly ever
+	byAddr    map[netip.Addr]*claim   // the first claim of each address
+	more      map[netip.Addr][]*claim // further claims, which are rare
 	blocks    map[netip.Prefix][]*block
-	lengths   map[prefixLength]int // how many blocks have it
+	lengths   map[prefixLength]int // the number of blocks with each length
 	stale     map[Ref]struct{}
-	disputed  map[Ref]Dispute // of those that were looked at
-	all       bool            // ranges changed: everything is stale
+	disputed  map[Ref]Dispute // as of the last TakeChanged
+	all       bool            // ranges have changed, so every claim is stale
 }
 
 // prefixLength is a range's length and family.
@@ -40,7 +38,7 @@ type prefixLength struct {
 	is4  bool
 }
 
-// Ref names a workload: a key in its node's node state.
+// Ref identifies a workload by its node and its key in that node's state.
 type Ref struct{ Node, Key string }
 
 type claimant struct {
@@ -53,7 +51,7 @@ type claimant struct {
 type claim struct {
 	Ref
 	addrs   []netip.Addr
-	granted []netip.Addr // as TakeChanged found it last
+	granted []netip.Addr // as of the last TakeChanged
 	is      unique.Handle[string]
 }
 
@@ -61,15 +59,15 @@ type claim struct {
 type block struct {
 	node string
 	span netip.Prefix
-	at   time.Time // when it was heard
-	over []*block  // of other nodes, that overlap it
+	at   time.Time // when it was received
+	over []*block  // overlapping ranges of other nodes
 }
 
-// blockTie is how much earlier a range must have been known to stand against another one. What is read
-// back at a start is known at once, and tells nothing about who was first.
+// blockTie is how much earlier a range must have been known to win against another. Ranges that are restored at a start
+// become known together, so their order means nothing.
 const blockTie = time.Minute
 
-// stands says that no other node's range speaks against it.
+// stands reports whether the range wins against all that overlap it.
 func (b *block) stands() bool {
 	for _, o := range b.over {
 		if b.at.IsZero() && !o.at.IsZero() { // this node's own
@@ -82,21 +80,21 @@ func (b *block) stands() bool {
 	return true
 }
 
-// maxClaimed bounds the addresses that one node may claim; a node has some hundred workloads.
+// maxClaimed limits the addresses that one node may claim. A typical node has a few hundred workloads.
 const maxClaimed = 16_384
 
 // Dispute is a claim that is not granted.
 type Dispute struct {
-	Node  string // who claims
-	Key   string // for which workload; empty: a range
-	Other string // whose it is, or who claims it too; empty: nobody's
+	Node  string // the node that makes the claim
+	Key   string // its workload; empty for a range
+	Other string // the owner or the competing node, if any
 	What  string // the address or range, and why it is not granted
-	// Passing says that it happens among honest nodes, for the blink of an eye: a workload moved, and its
-	// old node has not said so yet.
+	// Passing is set if the dispute also occurs briefly between correct nodes: a workload has moved, and its former
+	// node has not reported that yet.
 	Passing bool
 }
 
-// NewClaims makes the claims as a node of that name judges them.
+// NewClaims returns empty claims for the node named self.
 func NewClaims(self string) *Claims {
 	return &Claims{self: self, claimants: map[string]*claimant{}, byAddr: map[netip.Addr]*claim{}, more: map[netip.Addr][]*claim{},
 		blocks: map[netip.Prefix][]*block{}, lengths: map[prefixLength]int{}, stale: map[Ref]struct{}{}, disputed: map[Ref]Dispute{}}
@@ -111,9 +109,8 @@ func (c *Claims) claimant(node string) *claimant {
 	return n
 }
 
-// Set takes what a node claims for a workload: its addresses, and who it is, in any words that are equal
-// for equal identities. No addresses: nothing any more. Errors: more than one node can have; the claim is
-// then without them.
+// Set replaces the addresses that a node claims for a workload; no addresses withdraw the claim. The argument is must
+// be equal for equal identities. If the node exceeds its limit, Set returns an error and ignores the excess addresses.
 func (c *Claims) Set(node, key string, addrs []netip.Addr, is string) error {
 	n := c.claimant(node)
 	if old := n.claims[key]; old != nil {
@@ -166,7 +163,7 @@ func (c *Claims) drop(n *claimant, x *claim) {
 	}
 }
 
-// claiming gives all claims of an address.
+// claiming iterates over the claims of an address.
 func (c *Claims) claiming(a netip.Addr) iter.Seq[*claim] {
 	return func(yield func(*claim) bool) {
 		if x := c.byAddr[a]; x == nil || !yield(x) {
@@ -180,14 +177,14 @@ func (c *Claims) claiming(a netip.Addr) iter.Seq[*claim] {
 	}
 }
 
-// touch notes that the claims of an address must be looked at anew.
+// touch marks the claims of an address as stale.
 func (c *Claims) touch(a netip.Addr) {
 	for x := range c.claiming(a) {
 		c.stale[x.Ref] = struct{}{}
 	}
 }
 
-// Alive says whether a node is a living member. It is until it is said otherwise.
+// Alive records whether a node is a live member. Nodes are initially alive.
 func (c *Claims) Alive(node string, alive bool) {
 	if n := c.claimants[node]; n != nil && n.dead == alive {
 		n.dead = !alive
@@ -199,7 +196,7 @@ func (c *Claims) Alive(node string, alive bool) {
 	}
 }
 
-// Forget drops all that a node claims.
+// Forget removes all claims of a node.
 func (c *Claims) Forget(node string) {
 	n := c.claimants[node]
 	if n == nil {
@@ -212,8 +209,8 @@ func (c *Claims) Forget(node string) {
 	delete(c.claimants, node)
 }
 
-// SetBlocks takes the ranges that a node declares, heard at a time; none: it may claim what is in
-// nobody's.
+// SetBlocks replaces the ranges that a node declares, received at the given time. A node without ranges may claim any
+// address outside those of other nodes.
 func (c *Claims) SetBlocks(node string, declared []netip.Prefix, at time.Time) {
 	n := c.claimant(node)
 	if node == c.self {
@@ -267,8 +264,8 @@ func (c *Claims) dropBlock(b *block) {
 	}
 }
 
-// ranges says how declared ranges judge a claim: whether the node may have it, and else whose it is, if
-// anybody's.
+// ranges reports whether the declared ranges let a node claim an address. If not, it returns the range of another node
+// that contains it, if any.
 func (c *Claims) ranges(node string, a netip.Addr) (whose *block, ok bool) {
 	for l := range c.lengths {
 		if l.is4 != a.Is4() {
@@ -290,7 +287,7 @@ func (c *Claims) ranges(node string, a netip.Addr) (whose *block, ok bool) {
 	return whose, whose == nil && len(c.claimants[node].blocks) == 0
 }
 
-// Held gives those of a workload's addresses that are its own. They must not be written to.
+// Held returns the addresses that are granted to a workload. The caller must not modify them.
 func (c *Claims) Held(r Ref) []netip.Addr {
 	if n := c.claimants[r.Node]; n != nil && n.claims[r.Key] != nil {
 		held, _ := c.held(n.claims[r.Key])
@@ -299,8 +296,8 @@ func (c *Claims) Held(r Ref) []netip.Addr {
 	return nil
 }
 
-// held tells of the first address that is not granted, too. Mostly all are: then it is the claim's own
-// list.
+// held also returns the dispute of the first address that is not granted. If all are, as usual, it returns the claim's
+// own slice.
 func (c *Claims) held(x *claim) (out []netip.Addr, first *Dispute) {
 	for i, a := range x.addrs {
 		switch d := c.judge(x, a); {
@@ -316,7 +313,7 @@ func (c *Claims) held(x *claim) (out []netip.Addr, first *Dispute) {
 	return out, first
 }
 
-// judge says why an address is not granted; nil: it is.
+// judge returns the reason why an address is not granted, or nil if it is.
 func (c *Claims) judge(x *claim, a netip.Addr) *Dispute {
 	no := func(other string, passing bool, format string, args ...any) *Dispute {
 		return &Dispute{Node: x.Node, Key: x.Key, Other: other, Passing: passing, What: a.String() + " " + fmt.Sprintf(format, args...)}
@@ -338,7 +335,7 @@ func (c *Claims) judge(x *claim, a netip.Addr) *Dispute {
 		case c.claimants[y.Node].dead && !n.dead:
 		default:
 			if _, ok := c.ranges(y.Node, a); !ok {
-				continue // it has no say
+				continue // its claim is invalid
 			}
 			return no(y.Node, true, "is claimed by node %q too, for another workload: it has no owner until one claim is withdrawn", y.Node)
 		}
@@ -346,8 +343,7 @@ func (c *Claims) judge(x *claim, a netip.Addr) *Dispute {
 	return nil
 }
 
-// TakeChanged gives the workloads whose granted addresses are others than when it was last called,
-// sorted.
+// TakeChanged returns the workloads whose granted addresses have changed since its last call, sorted.
 func (c *Claims) TakeChanged() []Ref {
 	if c.all {
 		c.all = false
@@ -369,21 +365,21 @@ func (c *Claims) TakeChanged() []Ref {
 			x.granted = held
 			out = append(out, r)
 		}
-		// The claim of a dead node yields, and nobody has to do anything about it.
+		// The claim of a dead node loses without needing an operator's attention.
 		if delete(c.disputed, r); dispute != nil && !n.dead && len(c.disputed) < maxDisputes {
 			c.disputed[r] = *dispute
 		}
 	}
-	c.stale = map[Ref]struct{}{} // a cleared one keeps the room of the largest burst
+	c.stale = map[Ref]struct{}{} // a cleared map would keep the capacity of the largest burst
 	slices.SortFunc(out, func(a, b Ref) int { return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Key, b.Key)) })
 	return out
 }
 
-// maxDisputes bounds what is listed.
+// maxDisputes limits the listed disputes.
 const maxDisputes = 1000
 
-// Disputes lists claims that are not granted, as TakeChanged found them last, ranges first. Of a workload
-// the first address is told.
+// Disputes lists the claims that were not granted at the last [Claims.TakeChanged], ranges first. It has at most one
+// address for each workload.
 func (c *Claims) Disputes() []Dispute {
 	var out []Dispute
 	for _, node := range slices.Sorted(maps.Keys(c.claimants)) {
@@ -399,5 +395,5 @@ func (c *Claims) Disputes() []Dispute {
 	return out
 }
 
-// Nodes lists who claims anything.
+// Nodes lists the nodes that have claims, sorted.
 func (c *Claims) Nodes() []string { return slices.Sorted(maps.Keys(c.claimants)) }

@@ -12,7 +12,7 @@ import (
 // clocks of their nodes are.
 type Timestamp uint64
 
-// Time is when it was, by the clock of the node that was ahead of the others.
+// Time returns the physical part of the timestamp.
 func (t Timestamp) Time() time.Time { return time.UnixMilli(int64(t >> 16)) }
 
 func (t Timestamp) String() string {
@@ -21,8 +21,8 @@ func (t Timestamp) String() string {
 
 func timestampAt(t time.Time) Timestamp { return Timestamp(max(t.UnixMilli(), 0)) << 16 }
 
-// maxAhead is how far ahead of this node's clock a timestamp may be. Hours of skew are met in the
-// field; a year is an attempt to win for ever.
+// maxAhead is how far ahead of this node's clock a timestamp may be. Skews of hours occur in practice, but a timestamp
+// a year ahead is an attempt to win permanently.
 const maxAhead = 30 * 24 * time.Hour
 
 // maxSkew is how far ahead of this node's clock a timestamp may be and still delay writes to other keys.
@@ -61,7 +61,7 @@ func (c *clock) next(after Timestamp) Timestamp {
 	return max(t, after+1)
 }
 
-// believe says whether a timestamp can be true. Errors: it lies further in the future than skew explains.
+// believe returns an error if a timestamp is further in the future than skew explains.
 func (c *clock) believe(t Timestamp) error {
 	if ahead := t.Time().Sub(c.now()); ahead > maxAhead {
 		return fmt.Errorf("timestamp %s is %s ahead of this node's clock; set the clocks", t, ahead.Round(time.Hour))

@@ -16,41 +16,42 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Config of a Cluster.
+// Config configures a [Cluster].
 type Config struct {
-	Node      string              // this node's name, the only one of it in the cluster
-	Label     string              // the cluster's name: nodes of another one are not heard
-	Key       ed25519.PrivateKey  // this node's own: see [StateConfig]
-	Keyring   [][]byte            // AES keys of 16, 24 or 32 bytes; the first encrypts, all decrypt; none: in the clear
+	Node      string              // this node's name, which is unique in the cluster
+	Label     string              // the cluster's name; messages of other clusters are ignored
+	Key       ed25519.PrivateKey  // this node's signing key; see [StateConfig]
+	Keyring   [][]byte            // AES keys of 16, 24 or 32 bytes; the first encrypts, and all decrypt; empty: no encryption
 	Bind      netip.AddrPort      // UDP and TCP
-	Advertise netip.AddrPort      // where others reach it; invalid: found out, see advertised
-	Seeds     []string            // whom to join: "host", "host:port" (every address of a name), "file:PATH" with one a line
-	Nodes     func() []netip.Addr // more to join, asked anew each time; nil: none
+	Advertise netip.AddrPort      // where other nodes reach this one; zero: detected from the routes
+	Seeds     []string            // "host" or "host:port", meaning all addresses of the name, or "file:PATH" with one seed on each line
+	Nodes     func() []netip.Addr // further addresses to join, called in each round; may be nil
 	Version   string              // of the program
-	Stored    []byte              // what State.Snapshot gave before the restart; nil: nothing
+	Stored    []byte              // the result of [State.Snapshot] before the restart; may be nil
 	Log       *slog.Logger
-	// Handlers answer what other nodes ask with [Cluster.Ask], beside this package's own.
+	// Handlers serve the requests of [Cluster.Ask], by name, in addition to those of this package.
 	Handlers map[string]Handler
-	// KeysChanged stores the keyring, the encrypting key first, after somebody changed it; nil: not.
+	// KeysChanged stores the keyring after a change, with the encrypting key first. It may be nil.
 	KeysChanged func(keys [][]byte) error
-	Blocks      []netip.Prefix // this node's own pod ranges, for [Claims]; none: not declared
-	// Check says which writes to replicated keys are taken, and in which rank: see [StateConfig].
+	Blocks      []netip.Prefix // this node's pod ranges, for [Claims]; may be empty
+	// Check accepts and ranks writes to replicated keys. See [StateConfig].
 	Check func(Record) (rank uint64, err error)
-	// Trust is a short hash of what Check goes by, shown to the others: see [Member].
+	// Trust is a short hash of the configuration of Check. Other nodes see it in [Member].
 	Trust []byte
 	// Orphaned receives the edges of a node that is being forgotten. It must not block or call the cluster.
 	Orphaned func([]Entry)
-	// Alarm is told of what no honest member does, repeats once a minute. It must not block. nil: logged only.
+	// Alarm receives each kind of alarm at most once a minute for each node. It must not block. If it is nil, alarms
+	// are only logged.
 	Alarm     func(Alarm)
 	Now       func() time.Time     // nil: time.Now
 	Transport memberlist.Transport // nil: UDP and TCP on Bind
 
 	protocol uint8                 // 0: protocolMax
-	deadTold time.Duration         // for how long memberlist tells the dead; 0: its default, 30 s
-	since    func(kind byte) uint8 // nil: the table
+	deadTold time.Duration         // how long memberlist gossips to dead nodes; 0: its default of 30 s
+	since    func(kind byte) uint8 // nil: the package variable since
 }
 
-// deadForgotten is how long a dead node's node states and key are kept for its return.
+// deadForgotten is how long the state and the key of a dead node are kept.
 const deadForgotten = 72 * time.Hour
 
 // Cluster is this node's membership.
@@ -59,13 +60,13 @@ type Cluster struct {
 
 	config Config
 	log    *slog.Logger
-	list   atomic.Pointer[memberlist.Memberlist] // nil: there is no network yet
+	list   atomic.Pointer[memberlist.Memberlist] // nil until the network is up
 	queue  *Queue
 	ticks  ticks
 	probes probes
 
-	ring *memberlist.Keyring // nil: in the clear
-	keys sync.Mutex          // one order at a time
+	ring *memberlist.Keyring // nil without encryption
+	keys sync.Mutex          // serializes changes of the keyring
 
 	inbox  chan frame
 	outbox chan outgoing
@@ -74,28 +75,28 @@ type Cluster struct {
 	about  meta
 	mu     sync.Mutex
 	nodes  map[string]*known
-	living map[uint8]int // other nodes that are alive, by the highest protocol version that they read
+	living map[uint8]int // the number of other live nodes, by the highest protocol version that they read
 
 	handlers  map[string]Handler
 	questions atomic.Uint64
-	waiting   map[uint64]chan *answer // by question; bounded by who asks
+	waiting   map[uint64]chan *answer // by request ID; limited by the number of callers
 	answering chan struct{}
 
 	leaving atomic.Bool
-	common  atomic.Int32  // the version that all living members read
-	kick    chan struct{} // somebody died
-	alive   atomic.Int64  // members, this node too; read under memberlist's locks
+	common  atomic.Int32  // the highest protocol version that all live members read
+	kick    chan struct{} // signals that a member has died
+	alive   atomic.Int64  // live members, including this node; read under memberlist's locks
 
-	waits  atomic.Pointer[error] // why there is no network yet; nil: there is
-	tried  chan struct{}         // closed when it listens, or ends before it does
+	waits  atomic.Pointer[error] // why the network is not up yet, or nil
+	tried  chan struct{}         // closed when the node listens or gives up
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
 }
 
-// Counts of what went wrong on the way.
+// Counts has the numbers of failed messages.
 type Counts struct {
-	Refused  atomic.Uint64 // messages that were not as they must be
-	Overflow atomic.Uint64 // messages that came faster than they were taken
+	Refused  atomic.Uint64 // invalid messages
+	Overflow atomic.Uint64 // messages that were dropped because the inbox was full
 	Unsent   atomic.Uint64 // replies that could not be delivered
 }
 
@@ -104,16 +105,16 @@ type outgoing struct {
 	message []byte
 }
 
-// Bounds of what waits. A lost message is found by the next exchange.
+// Limits of the message queues. The next exchange repairs a lost message.
 const (
 	maxInbox  = 4096
 	maxOutbox = 1024
 	senders   = 4
 )
 
-// Join starts this node's membership: at once on its own, then with whom it finds, for as long as ctx
-// lives. Where the network is not there yet it is waited for in the background, see [Cluster.Waits].
-// Errors: the configuration, stored state that is malformed (the membership is then not started).
+// Join starts this node's membership and returns without waiting for other nodes. It keeps contacting them until ctx
+// ends. If the network is not up yet, it waits in the background; see [Cluster.Waits]. Join fails if the configuration
+// is invalid or the stored state is malformed.
 func Join(ctx context.Context, c Config) (*Cluster, error) {
 	if c.Now == nil {
 		c.Now = time.Now
@@ -169,18 +170,18 @@ func (g *Cluster) run(ctx context.Context, task func(context.Context)) {
 	}()
 }
 
-// memberlistConfig is all but the address that others reach this node at.
+// memberlistConfig returns the configuration of memberlist, except for the advertised address.
 func (g *Cluster) memberlistConfig() (*memberlist.Config, error) {
 	c := memberlist.DefaultLANConfig()
 	c.Name, c.Label = g.config.Node, g.config.Label
 	c.BindAddr, c.BindPort = g.config.Bind.Addr().String(), int(g.config.Bind.Port())
 	c.AdvertisePort = c.BindPort
-	c.EnableCompression = false // its tables cost each packet more than they save
+	c.EnableCompression = false // the compression tables cost more than they save on small packets
 	c.GossipInterval, c.GossipNodes, c.RetransmitMult = Interval, Fanout, Full
-	// memberlist wants every node to read the version that another one speaks: the lowest is said to be
-	// spoken, and what is really spoken goes by the highest that each reads.
+	// memberlist requires every node to read the version that another speaks. Each node therefore announces the lowest,
+	// and chooses the actual version by the highest that the receiver reads.
 	c.DelegateProtocolMin, c.DelegateProtocolMax, c.DelegateProtocolVersion = protocolMin, g.config.protocol, protocolMin
-	c.DeadNodeReclaimTime = 30 * time.Second // a node may come back at another address; its key must be the same
+	c.DeadNodeReclaimTime = 30 * time.Second // a node may return at another address, with the same key
 	c.Delegate, c.Events, c.Alive, c.Conflict = g, g, g, g
 	c.Transport, c.Ping = g.config.Transport, &g.probes
 	if g.config.deadTold > 0 {
@@ -197,7 +198,7 @@ func (g *Cluster) memberlistConfig() (*memberlist.Config, error) {
 	return c, nil
 }
 
-// Leave tells the others that this node goes, and ends. Its endpoints are gone for them at once.
+// Leave notifies the other nodes, which remove this node's endpoints immediately, and then closes the cluster.
 func (g *Cluster) Leave(ctx context.Context) error {
 	wait := time.Second
 	if end, ok := ctx.Deadline(); ok {
@@ -212,7 +213,7 @@ func (g *Cluster) Leave(ctx context.Context) error {
 	return errors.Join(err, g.Close())
 }
 
-// Close ends without a word: the others find it dead, and keep its endpoints for a time.
+// Close stops without notifying the other nodes. They consider this node dead and keep its endpoints for a while.
 func (g *Cluster) Close() error {
 	g.cancel()
 	<-g.tried
@@ -227,7 +228,7 @@ func (g *Cluster) Close() error {
 // broadcast queues a message for all nodes.
 func (g *Cluster) broadcast(name string, full, brief []byte) {
 	if !g.reads(uint8(g.common.Load()), full) {
-		return // an older node would refuse it; those that read it find out when they compare
+		return // an older node would reject it; newer ones get it by anti-entropy
 	}
 	if brief != nil {
 		brief = g.frame(brief)
@@ -236,7 +237,7 @@ func (g *Cluster) broadcast(name string, full, brief []byte) {
 	g.ticks.wake()
 }
 
-// take handles what came in, one after the other.
+// take handles received messages sequentially.
 func (g *Cluster) take(ctx context.Context) {
 	for {
 		select {
@@ -285,7 +286,7 @@ func (g *Cluster) send(ctx context.Context) {
 	}
 }
 
-// exchange asks a random member now and then whether it holds the same.
+// exchange periodically starts anti-entropy with a random member.
 func (g *Cluster) exchange(ctx context.Context) {
 	for {
 		select {

@@ -7,15 +7,14 @@ import (
 )
 
 var (
-	// ErrOutranked says that the present value was signed later, or that only it is signed.
+	// ErrOutranked reports that the current value has a later signature, or that the new one has none.
 	ErrOutranked = errors.New("the present value has a newer signature, or this one has none")
-	// ErrNotAllowed is what [StateConfig.Check] refused.
+	// ErrNotAllowed reports that [StateConfig.Check] rejected a write.
 	ErrNotAllowed = errors.New("not allowed")
 )
 
-// admit is the way into the replicated keys, from the network and from this node itself.
-// False: what is there stays. Errors: the time is not to be believed, the check refused it, there is no
-// room.
+// admit merges a local or received record and reports whether it changed the state. It fails if the timestamp is
+// implausible, the check rejects the record, or the state is full.
 func (s *State) admit(rec *Record) (bool, error) {
 	if err := s.clock.believe(rec.Time); err != nil {
 		return false, fmt.Errorf("%s %q: %w: %w", rec.Class, rec.Key, errMalformed, err)
@@ -23,10 +22,10 @@ func (s *State) admit(rec *Record) (bool, error) {
 	return s.merge(rec)
 }
 
-// merge takes a record if it is allowed and beats what is there.
+// merge stores a record if it is allowed and beats the current one.
 func (s *State) merge(rec *Record) (bool, error) {
 	if old, had := s.replicated.records[rec.ID()]; had && rec.Time == old.Time && rec.Node == old.Node && (rec.Value == nil) == (old.Value == nil) && bytes.Equal(rec.Value, old.Value) {
-		return false, nil // everybody hears everything several times: it is checked once
+		return false, nil // each record arrives several times, but is checked once
 	}
 	rec.rank = 0
 	if s.check != nil {

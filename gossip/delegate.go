@@ -8,14 +8,14 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// frame is a message with who sent it. The name is the sender's word: what counts carries a signature
-// of its own.
+// frame is a message with the name of its sender. The name is not authenticated; data that matters has its own
+// signature.
 type frame struct {
 	from    string
 	message []byte
 }
 
-// kind is the message's type; zero: it is empty.
+// kind returns the type of the message, or 0 if it is empty.
 func (f frame) kind() byte {
 	if len(f.message) == 0 {
 		return 0
@@ -52,8 +52,7 @@ func (g *Cluster) NotifyMsg(b []byte) {
 	}
 }
 
-// LocalState is called by memberlist when it compares members with another node over TCP: this package
-// adds a summary, never its state.
+// LocalState is called by memberlist for its state exchange over TCP. It returns only a summary, never the state.
 func (g *Cluster) LocalState(bool) []byte { return g.frame(g.State.Summary()) }
 
 // MergeRemoteState is called by memberlist with the other node's LocalState.
@@ -72,11 +71,10 @@ func (g *Cluster) NodeMeta(limit int) []byte {
 	return sealMeta(g.config.Node, about, g.config.Key, limit)
 }
 
-// NotifyAlive is called by memberlist, under its lock, before it takes a node for a member: what it says
-// of itself must be in its own hand, its key the one that it is known by, and none of it older than what
-// is known.
+// NotifyAlive is called by memberlist, under its lock, before it accepts a member. The member's metadata must be signed
+// with the key that is pinned for its name.
 func (g *Cluster) NotifyAlive(n *memberlist.Node) error {
-	g.ticks.wake() // memberlist passes on what is new in it
+	g.ticks.wake() // memberlist may broadcast the update
 	err := g.admitMember(n)
 	if err != nil {
 		g.refuse(n.Name, fmt.Errorf("member %q at %s: %w", n.Name, n.Address(), err))
@@ -104,8 +102,8 @@ func (g *Cluster) admitMember(n *memberlist.Node) error {
 	return g.State.Pin(n.Name, m.Key)
 }
 
-// NotifyConflict is called by memberlist when a node is said to live at two addresses. Both show the
-// same key (see NotifyAlive): somebody copied a node with its state.
+// NotifyConflict is called by memberlist when a node is announced at two addresses. NotifyAlive has verified that both
+// have the same key, so a node was probably copied together with its state.
 func (g *Cluster) NotifyConflict(have, other *memberlist.Node) {
 	g.alarm(have.Name, AlarmNameClash, fmt.Sprintf("node %q is at %s and is also announced at %s, with the same key; if it did not just move, its state folder was copied: give the copy its own name and state", have.Name, have.Address(), other.Address()))
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Delta is what changed in a node state after From, up to its head's version: what is broadcast. An entry
-// without a value was deleted.
+// Delta has the changes of a node state after version From, up to that of its head. It is broadcast. An entry without a
+// value is a deletion.
 type Delta struct {
 	_       struct{} `cbor:",toarray"`
 	Head    Head
@@ -18,16 +18,16 @@ type Delta struct {
 	Entries []Entry
 }
 
-// Contents is some buckets of a node state as they are at its head's version: what is fetched.
+// Contents has some buckets of a node state at the version of its head. It is sent on request.
 type Contents struct {
 	_       struct{} `cbor:",toarray"`
 	Head    Head
-	Buckets uint16 // bit i: bucket i is in Entries, whole
+	Buckets uint16 // bit i is set if Entries contains all of bucket i
 	Entries []Entry
 }
 
-// delta gives the last changes, those since a time and the very last, as many of them as fit into limit
-// bytes; nil: not even the last one.
+// delta returns the latest change and those since a time, as far as they fit into limit bytes. It returns nil if not
+// even the latest fits.
 func (b *NodeState) delta(limit int, since time.Time) *Delta {
 	d := &Delta{Head: b.head, From: b.head.Version.Seq}
 	size := headSize + len(b.head.Owner)
@@ -45,25 +45,25 @@ func (b *NodeState) delta(limit int, since time.Time) *Delta {
 			seen[c.key] = true
 			d.Entries = append(d.Entries, Entry{Key: c.key, Value: value})
 		}
-		// All changes of a number, or none.
+		// From advances only over complete sequence numbers.
 		if i == 0 || b.recent[i-1].seq != c.seq {
 			d.From = c.seq - 1
 		}
 	}
-	// What belongs to a number that did not fit whole does no harm: values are the newest.
+	// Entries of an incomplete sequence number are harmless, because all values are current.
 	if d.From == b.head.Version.Seq {
 		return nil
 	}
 	return d
 }
 
-// Upper bounds of what CBOR adds.
+// Upper limits of the encoding overhead.
 const (
 	headSize      = 160
 	entryOverhead = 8
 )
 
-// contents gives the buckets.
+// contents returns the selected buckets.
 func (b *NodeState) contents(want bucketSet) *Contents {
 	c := &Contents{Head: b.head, Buckets: uint16(want)}
 	for i, list := range b.entries {
@@ -74,8 +74,8 @@ func (b *NodeState) contents(want bucketSet) *Contents {
 	return c
 }
 
-// apply brings a copy of another node's node state to the delta's version. Errors: [ErrStale], [ErrGap],
-// [ErrForged] (the signature, or the entries are not what it was given for); the node state is then as it was.
+// apply updates the copy of another node's state to the version of a delta. It returns [ErrStale], [ErrGap], or
+// [ErrForged] if the signature is invalid or does not cover the entries. On error the state is unchanged.
 func (b *NodeState) apply(d *Delta, key ed25519.PublicKey) ([]Entry, error) {
 	have, to := b.head.Version, d.Head.Version
 	switch {
@@ -94,8 +94,7 @@ func (b *NodeState) apply(d *Delta, key ed25519.PublicKey) ([]Entry, error) {
 	return b.take(next, &d.Head, touchedBy(d.Entries), ErrForged)
 }
 
-// replace brings a copy of another node's node state to the contents' version: these buckets are replaced,
-// the others must be so already. Errors: as of apply.
+// replace is like apply for contents. It replaces the included buckets; the others must already be current.
 func (b *NodeState) replace(c *Contents, key ed25519.PublicKey) ([]Entry, error) {
 	if !b.head.Version.Before(c.Head.Version) {
 		return nil, ErrStale
@@ -120,7 +119,7 @@ func (b *NodeState) replace(c *Contents, key ed25519.PublicKey) ([]Entry, error)
 		}
 		next.put(e.Key, e.Value)
 	}
-	// The buckets that were not sent may have been others when they were asked for.
+	// The other buckets may have changed since the request.
 	otherwise := ErrGap
 	if fresh == allBuckets {
 		otherwise = ErrForged
@@ -135,7 +134,7 @@ func touchedBy(entries []Entry) (s bucketSet) {
 	return s
 }
 
-// copyFor shares all buckets but those that will be written to.
+// copyFor returns a copy that shares all buckets except those in write.
 func (b *NodeState) copyFor(write bucketSet) *NodeState {
 	next := &NodeState{head: b.head, entries: b.entries, hashes: b.hashes, bytes: b.bytes}
 	for i := range next.entries {
@@ -146,8 +145,8 @@ func (b *NodeState) copyFor(write bucketSet) *NodeState {
 	return next
 }
 
-// take makes next the node state if it is what head was signed for, and says what changed; if it is not, the
-// error wraps otherwise.
+// take replaces the state with next and returns the changed entries. If next does not match head, it returns an error
+// that wraps otherwise.
 func (b *NodeState) take(next *NodeState, head *Head, touched bucketSet, otherwise error) ([]Entry, error) {
 	next.rehash(touched)
 	if next.head.Root != head.Root || next.head.Count != head.Count {
@@ -162,7 +161,7 @@ func (b *NodeState) take(next *NodeState, head *Head, touched bucketSet, otherwi
 	}
 	for i := range next.entries {
 		if touched.has(i) {
-			next.entries[i] = slices.Clone(next.entries[i]) // without the room that it grew by
+			next.entries[i] = slices.Clone(next.entries[i]) // releases the spare capacity
 		}
 	}
 	next.head = *head
@@ -170,7 +169,7 @@ func (b *NodeState) take(next *NodeState, head *Head, touched bucketSet, otherwi
 	return changed, nil
 }
 
-// differences lists what to do to make was into is; both are sorted.
+// differences returns the changes that turn one sorted list into another.
 func differences(was, is []Entry) []Entry {
 	var out []Entry
 	for len(was) > 0 || len(is) > 0 {
@@ -191,7 +190,7 @@ func differences(was, is []Entry) []Entry {
 	return out
 }
 
-// compareFirst compares the first keys; a list that has ended is greater.
+// compareFirst compares the first keys of two lists. An empty list sorts last.
 func compareFirst(a, b []Entry) int {
 	switch {
 	case len(a) == 0:

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Draft makes a write to a replicated key without writing it: what must survive a crash is stored first, and
-// then Put. A nil value deletes. Errors: those that Set would give.
+// Draft prepares a write to a replicated key without applying it, so that the caller can store it before calling
+// [State.Put]. A nil value is a deletion. It returns the same errors as [State.Set].
 func (s *State) Draft(class, key string, value []byte) (Record, error) {
 	return s.DraftAfter(0, class, key, value)
 }
@@ -34,9 +34,8 @@ func (s *State) DraftAfter(after Timestamp, class, key string, value []byte) (Re
 	return rec, nil
 }
 
-// Put makes writes that were drafted, on this node and perhaps before a restart: they have the time
-// that they had then. One that is beaten by what is there is left out. Errors: no room; the others are
-// made.
+// Put applies and broadcasts drafted writes with their original timestamps, even after a restart. It skips those that
+// the current records beat. If one fails, it still applies the others.
 func (s *State) Put(list ...Record) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -53,14 +52,15 @@ func (s *State) Put(list ...Record) error {
 	return failed
 }
 
-// KeyOf is the key that a node signs with; nil: it is not known.
+// KeyOf returns the public key of a node, or nil if it is unknown.
 func (s *State) KeyOf(node string) ed25519.PublicKey {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.pins[node])
 }
 
-// Look reads a replicated key as it was written, deletions too; false: it was never written, or is forgotten.
+// Look returns the record of a replicated key, even if it is a deletion. It returns false if the key was never written
+// or its deletion has expired.
 func (s *State) Look(class, key string) (Record, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -68,9 +68,8 @@ func (s *State) Look(class, key string) (Record, bool) {
 	return rec, ok
 }
 
-// Latest is a message with the latest changes of this node's own node state, for who is to have them at once
-// and not wait for a broadcast (see [State.Receive]), and the version that they lead to. Nil: they are
-// too large for that.
+// Latest returns a message for [State.Receive] with the latest changes of this node's own state, and the resulting
+// version. It is for nodes that should not wait for the broadcast. The message is nil if the changes are too large.
 func (s *State) Latest(kind Kind) ([]byte, Version) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

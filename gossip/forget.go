@@ -7,15 +7,15 @@ import (
 	"fmt"
 )
 
-// ClassForget is the class of replicated keys that say which nodes are gone for good: a node's name, and the
-// key that it had. A machine that was set up anew has another key and may come back under the name.
+// ClassForget is the class of the replicated keys that remove nodes permanently. The key is the name of a node, and the
+// value is its public key. A reinstalled machine has another key, so it can rejoin under the same name.
 const ClassForget = "forget"
 
-// ErrForgotten says that a node was removed from the cluster for good.
+// ErrForgotten reports that a node was permanently removed from the cluster.
 var ErrForgotten = errors.New("the cluster has forgotten it")
 
-// Forget drops what is known of a node that is no living member. The replicated key of [ClassForget] is the
-// caller's to write; it keeps the node away.
+// Forget removes all data about a node that is not alive. To keep it from rejoining, the caller must also write a key
+// of [ClassForget].
 func (g *Cluster) Forget(node string) {
 	g.mu.Lock()
 	if k := g.nodes[node]; k != nil && k.status != Alive {
@@ -25,7 +25,7 @@ func (g *Cluster) Forget(node string) {
 	g.State.Forget(node)
 }
 
-// isForgotten says whether a node was forgotten under that key.
+// isForgotten returns an error if the node with that key was removed permanently.
 func (g *Cluster) isForgotten(node string, key ed25519.PublicKey) error {
 	if rec, gone := g.State.Get(ClassForget, node); gone && bytes.Equal(rec.Value, key) {
 		return fmt.Errorf("%w; let it back with: bulkhead cluster forget --undo %s", ErrForgotten, node)

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// Entry reads one entry of a node's node state, which must not be written to; false: it is not there.
+// Entry returns one value of a node state, and whether it exists. The caller must not modify it.
 func (s *State) Entry(owner string, kind Kind, key string) ([]byte, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -17,7 +17,7 @@ func (s *State) Entry(owner string, kind Kind, key string) ([]byte, bool) {
 	return nil, false
 }
 
-// Heads lists what node states it holds, and in which state, by owner and kind.
+// Heads returns the heads of all node states, sorted by owner and kind.
 func (s *State) Heads() []Head {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -29,7 +29,7 @@ func (s *State) Heads() []Head {
 	return out
 }
 
-// RegistersHash is the same on two nodes, in hex, exactly where they hold the same replicated keys.
+// RegistersHash returns a hash of the replicated keys, in hex. It is equal on nodes that have the same records.
 func (s *State) RegistersHash() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -41,10 +41,10 @@ func (s *State) RegistersHash() string {
 	return hex.EncodeToString(sum[:])
 }
 
-// Counts are of what went wrong on the way since this node joined; they go on counting.
+// Counts returns the live counters of failed messages since this node joined.
 func (g *Cluster) Counts() *Counts { return &g.counts }
 
-// EncryptsWith is the fingerprint of the key that this node encrypts with; empty: it does not.
+// EncryptsWith returns the fingerprint of the key that this node encrypts with, or "" without encryption.
 func (g *Cluster) EncryptsWith() string {
 	if g.ring == nil {
 		return ""

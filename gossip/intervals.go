@@ -2,19 +2,19 @@ package gossip
 
 import "time"
 
-// How fast changes spread: see docs/performance.md for what that costs.
+// These constants set how fast changes spread. See docs/performance.md for their cost.
 const (
-	// Interval is how often a node sends what it has to pass on.
+	// Interval is how often a node sends its queued broadcasts.
 	Interval = 50 * time.Millisecond
-	// Fanout is to how many nodes it does.
+	// Fanout is the number of nodes that it sends them to.
 	Fanout = 3
-	// Full is how often a node passes a change on in full, and Brief how often, for each power of ten of the
-	// cluster's size up to a hundred, in brief: see [Queue]. A node misses a change with e to the minus
-	// their sum.
+	// Full is how many times a node forwards a whole change. Brief is how many times it then announces the change, for
+	// each power of ten of the cluster size up to 100; see [Queue]. A node misses a change with a probability of about
+	// e^-n, where n is the total.
 	Full, Brief = 6, 6
-	// Exchange is how often, on average, a node compares what it holds with another one.
+	// Exchange is the average interval at which a node compares its state with another's.
 	Exchange = 4 * time.Second
-	// repeated is how long a change goes along with later ones of its node state: who has not heard of it by then
-	// finds out by comparing.
+	// repeated is how long a change is included in later broadcasts of its node state. A node that still lacks it gets
+	// it by anti-entropy.
 	repeated = 2 * time.Second
 )

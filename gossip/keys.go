@@ -13,28 +13,28 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// A key is replaced in three steps, each on all nodes before the next, so that no message is lost:
-// install (everybody can decrypt with it), use (everybody encrypts with it), remove the old one.
+// A key is rotated in three steps, each completed on all nodes before the next, so that no message is lost: install the
+// new key for decryption, use it for encryption, and remove the old one.
 
-// Fingerprint names a key without telling it: the first eight bytes of its SHA-256, in hex.
+// Fingerprint identifies a key without revealing it. It is the first eight bytes of the key's SHA-256, in hex.
 func Fingerprint(key []byte) string {
 	h := sha256.Sum256(key)
 	return hex.EncodeToString(h[:8])
 }
 
-// KeyState is what one node answers about its keys.
+// KeyState describes the keyring of one node.
 type KeyState struct {
 	Node    string   `json:"node"`
-	Primary string   `json:"primary"` // fingerprint of the key that it encrypts with
-	Keys    []string `json:"keys"`    // fingerprints of all that it decrypts with, sorted
+	Primary string   `json:"primary"` // fingerprint of the encrypting key
+	Keys    []string `json:"keys"`    // fingerprints of all keys, sorted
 	Error   string   `json:"error,omitempty"`
 }
 
 type keyOrder struct {
 	_    struct{} `cbor:",toarray"`
 	Do   string
-	Key  []byte // install
-	Name string // use, remove: its fingerprint
+	Key  []byte // for install
+	Name string // the fingerprint, for use and remove
 }
 
 type keyReport struct {
@@ -43,16 +43,16 @@ type keyReport struct {
 	Keys    []string
 }
 
-// ErrNotEncrypted says that the cluster was started without keys.
+// ErrNotEncrypted reports that the cluster was started without keys.
 var ErrNotEncrypted = errors.New("gossip is not encrypted: start every node with a key first")
 
-// Keys asks all members what keys they have, by node.
+// Keys returns the keyrings of all members, sorted by node.
 func (g *Cluster) Keys(ctx context.Context) ([]KeyState, error) {
 	return g.orderKeys(ctx, keyOrder{Do: "list"})
 }
 
-// InstallKey gives all members a further key of 16, 24 or 32 bytes to decrypt with. Errors name the
-// nodes that did not take it; say it again when they are back.
+// InstallKey adds a key of 16, 24 or 32 bytes for decryption on all members. The error names the nodes that failed;
+// call it again when they are back.
 func (g *Cluster) InstallKey(ctx context.Context, key []byte) ([]KeyState, error) {
 	if err := memberlist.ValidateKey(key); err != nil {
 		return nil, fmt.Errorf("gossip: key of %d bytes: want 16, 24 or 32", len(key))
@@ -60,8 +60,8 @@ func (g *Cluster) InstallKey(ctx context.Context, key []byte) ([]KeyState, error
 	return g.orderKeys(ctx, keyOrder{Do: "install", Key: key})
 }
 
-// UseKey makes all members encrypt with the key of that fingerprint. Errors: it is refused while a
-// member lacks it, or cannot be asked.
+// UseKey makes all members encrypt with the key that has the given fingerprint. It fails if a member lacks the key or
+// cannot be reached.
 func (g *Cluster) UseKey(ctx context.Context, fingerprint string) ([]KeyState, error) {
 	now, err := g.Keys(ctx)
 	if err != nil {
@@ -79,8 +79,8 @@ func (g *Cluster) UseKey(ctx context.Context, fingerprint string) ([]KeyState, e
 	return g.orderKeys(ctx, keyOrder{Do: "use", Name: fingerprint})
 }
 
-// RemoveKey makes all members forget the key of that fingerprint. Errors: it is refused while a member
-// encrypts with it, or cannot be asked, or where nobody has it.
+// RemoveKey removes the key that has the given fingerprint from all members. It fails if a member encrypts with it or
+// cannot be reached, or if no member has it.
 func (g *Cluster) RemoveKey(ctx context.Context, fingerprint string) ([]KeyState, error) {
 	now, err := g.Keys(ctx)
 	if err != nil {
@@ -99,7 +99,7 @@ func (g *Cluster) RemoveKey(ctx context.Context, fingerprint string) ([]KeyState
 	return g.orderKeys(ctx, keyOrder{Do: "remove", Name: fingerprint})
 }
 
-// orderKeys gives all members the same order, side by side, and gathers what they answer.
+// orderKeys sends an order to all members concurrently and collects their responses.
 func (g *Cluster) orderKeys(ctx context.Context, o keyOrder) ([]KeyState, error) {
 	if g.ring == nil {
 		return nil, fmt.Errorf("gossip: keys: %w", ErrNotEncrypted)
@@ -148,7 +148,7 @@ func (g *Cluster) askKeys(ctx context.Context, s *KeyState, order []byte) error 
 	return nil
 }
 
-// onKeys carries an order out on this node's ring.
+// onKeys applies an order to this node's keyring.
 func (g *Cluster) onKeys(_ context.Context, from string, body []byte) ([]byte, error) {
 	var o keyOrder
 	if err := decoder.Unmarshal(body, &o); err != nil {
@@ -171,7 +171,7 @@ func (g *Cluster) onKeys(_ context.Context, from string, body []byte) ([]byte, e
 	return encoder.Marshal(&r)
 }
 
-// changeKeys carries out an order that changes the ring, and stores it. What is so already is no error.
+// changeKeys changes the keyring and stores it. Repeating an order is not an error.
 func (g *Cluster) changeKeys(o *keyOrder) error {
 	g.keys.Lock()
 	defer g.keys.Unlock()
@@ -206,7 +206,7 @@ func (g *Cluster) changeKeys(o *keyOrder) error {
 	return nil
 }
 
-// maxKeys bounds the ring: each message is tried with each key.
+// maxKeys limits the keyring, because decryption may try every key.
 const maxKeys = 8
 
 func (g *Cluster) keyNamed(fingerprint string) []byte {

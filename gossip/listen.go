@@ -9,15 +9,15 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// A node boots with its containers before its network is there, and a container may start only when this
-// program runs: so the network is waited for in the background.
+// At boot, containers start before the network is up, and they can start only while the daemon runs. It therefore waits
+// for the network in the background.
 const (
-	// listenFirst bounds the resolving of seeds while the start waits for it.
+	// listenFirst limits how long Join waits for the seeds to resolve.
 	listenFirst = time.Second
 	listenEvery = 500 * time.Millisecond
 )
 
-// Waits says why this node does not listen for others yet; nil: it does.
+// Waits returns the reason why this node does not listen yet, or nil if it does.
 func (g *Cluster) Waits() error {
 	if err := g.waits.Load(); err != nil {
 		return *err
@@ -25,7 +25,7 @@ func (g *Cluster) Waits() error {
 	return nil
 }
 
-// listen finds this node's address and takes its ports.
+// listen determines this node's address and binds its ports.
 func (g *Cluster) listen(ctx context.Context, conf *memberlist.Config) (err error) {
 	defer func() {
 		if err == nil {
@@ -57,7 +57,7 @@ func (g *Cluster) listen(ctx context.Context, conf *memberlist.Config) (err erro
 	return nil
 }
 
-// awaitNetwork tries again until this node listens.
+// awaitNetwork retries until this node listens.
 func (g *Cluster) awaitNetwork(ctx context.Context, conf *memberlist.Config) {
 	tick := time.NewTicker(listenEvery)
 	defer tick.Stop()

@@ -13,26 +13,26 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Status of a member.
+// Status is the liveness of a member.
 type Status string
 
 const (
 	Alive Status = "alive"
-	Dead  Status = "dead" // not heard; its endpoints are kept for a time
-	Left  Status = "left" // said goodbye
+	Dead  Status = "dead" // it does not respond; its endpoints are kept for a while
+	Left  Status = "left" // it announced that it leaves
 )
 
-// Member is what is known of a node.
+// Member describes a node of the cluster.
 type Member struct {
 	Node    string         `json:"node"`
 	Address netip.AddrPort `json:"address"`
 	Status  Status         `json:"status"`
-	Since   time.Time      `json:"since"` // of the status
-	Heard   time.Time      `json:"heard"` // of its last message; zero: none yet
+	Since   time.Time      `json:"since"` // when the status last changed
+	Heard   time.Time      `json:"heard"` // when its last message arrived, or zero
 	Program string         `json:"program"`
-	State   Version        `json:"state"`    // of its endpoints, as this node has them
-	Speaks  int            `json:"protocol"` // the highest version of messages that it reads; 0: not heard yet
-	Trust   string         `json:"trust"`    // a hash of whose policies it trusts, in hex
+	State   Version        `json:"state"`    // the version of this node's copy of its endpoints
+	Speaks  int            `json:"protocol"` // the highest protocol version that it reads; 0 if unknown
+	Trust   string         `json:"trust"`    // its [Config].Trust, in hex
 }
 
 type known struct {
@@ -40,13 +40,13 @@ type known struct {
 	status Status
 	since  time.Time
 	heard  time.Time
-	meta   []byte // that was verified last
+	meta   []byte // the last verified metadata
 }
 
-// maxNodes bounds how many nodes are known, the dead ones too.
+// maxNodes limits the known nodes, including dead ones.
 const maxNodes = 20_000
 
-// Members lists all nodes that are or lately were part of the cluster, by name, this one too.
+// Members lists the current and recent members, including this node, sorted by name.
 func (g *Cluster) Members() []Member {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -71,10 +71,10 @@ func (g *Cluster) NotifyJoin(n *memberlist.Node) { g.note(n, Alive) }
 // NotifyUpdate is called by memberlist.
 func (g *Cluster) NotifyUpdate(n *memberlist.Node) { g.note(n, Alive) }
 
-// NotifyLeave is called by memberlist, for nodes that died too.
+// NotifyLeave is called by memberlist when a node leaves or dies.
 func (g *Cluster) NotifyLeave(n *memberlist.Node) {
-	g.ticks.wake() // memberlist passes it on
-	// memberlist does not tell who left from who died.
+	g.ticks.wake() // memberlist broadcasts it
+	// memberlist does not distinguish leaving from dying.
 	if m, err := readMeta(n.Meta); err == nil && m.Leaving && !m.Last.Before(g.State.Version(n.Name, Endpoints)) {
 		g.note(n, Left)
 		g.State.Forget(n.Name)
@@ -114,7 +114,7 @@ func (g *Cluster) note(n *memberlist.Node, s Status) {
 	g.counted()
 }
 
-// heard notes that a node sent something.
+// heard records that a message of a node has arrived.
 func (g *Cluster) heard(node string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -123,7 +123,7 @@ func (g *Cluster) heard(node string) {
 	}
 }
 
-// reap forgets nodes that are gone for good.
+// reap removes expired deletions, and nodes that have been gone for too long.
 func (g *Cluster) reap() {
 	g.State.Expire()
 	g.mu.Lock()
@@ -137,7 +137,7 @@ func (g *Cluster) reap() {
 	}
 }
 
-// member gives a node to send to; nil: it is none.
+// member returns a live member, or nil.
 func (g *Cluster) member(node string) *memberlist.Node {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -147,7 +147,7 @@ func (g *Cluster) member(node string) *memberlist.Node {
 	return nil
 }
 
-// anyone gives a random other member; nil: there is none.
+// anyone returns a random other live member, or nil.
 func (g *Cluster) anyone() *memberlist.Node {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -163,7 +163,7 @@ func (g *Cluster) anyone() *memberlist.Node {
 	return chosen
 }
 
-// count takes a living node in, or out.
+// count adds a live node to the counts by protocol version, or subtracts it.
 func (g *Cluster) count(name string, k *known, by int) {
 	if name == g.config.Node || k.status != Alive {
 		return
@@ -173,7 +173,7 @@ func (g *Cluster) count(name string, k *known, by int) {
 	}
 }
 
-// counted tells what the counts come to.
+// counted updates the number of live members and their common protocol version.
 func (g *Cluster) counted() {
 	n, common := 1, g.config.protocol
 	for version, nodes := range g.living {
@@ -186,8 +186,8 @@ func (g *Cluster) counted() {
 	}
 }
 
-// remember takes those that it has stored node states of for dead until they are heard: so that they are waited
-// for as long as any dead node, and no longer.
+// remember marks the owners of restored states as dead until they respond, so that their state expires like that of any
+// dead node.
 func (g *Cluster) remember() {
 	for _, name := range g.State.Owners() {
 		if name != g.config.Node {
@@ -196,7 +196,7 @@ func (g *Cluster) remember() {
 	}
 }
 
-// knowsMeta says whether that is what a member has shown before.
+// knowsMeta reports whether the metadata of a member was verified before.
 func (g *Cluster) knowsMeta(node string, b []byte) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -204,7 +204,7 @@ func (g *Cluster) knowsMeta(node string, b []byte) bool {
 	return k != nil && len(k.meta) > 0 && bytes.Equal(k.meta, b)
 }
 
-// room says whether one more node can be known; whoever is gone longest makes room.
+// room makes room for one more node by removing the one that has been gone longest. It fails if all are alive.
 func (g *Cluster) room(node string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

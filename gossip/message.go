@@ -7,18 +7,18 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// What a message is, its first byte. A new meaning gets a new number: an older node refuses what it
-// does not know and says so, it never guesses.
+// The first byte of a message is its type. A new meaning needs a new number, so that older nodes reject the message
+// instead of misreading it.
 const (
-	// broadcast; who learns from one passes it on
+	// Broadcasts, which a node forwards if they are new to it.
 	msgDelta byte = iota + 1 // a change of a node state
 	msgWrite                 // a write to a replicated key
-	msgNews                  // that there is such a change or write, too large for a packet
+	msgNews                  // announces a change or write that is too large for a packet
 
-	// between two nodes
-	msgSummary  // hashes of all that the sender has
+	// Messages between two nodes.
+	msgSummary  // hashes of the sender's whole state
 	msgVector   // hashes of all parts
-	msgHeads    // what the sender has, of some parts
+	msgHeads    // the sender's versions in some parts
 	msgWant     // a request
 	msgContents // buckets of a node state
 	msgRecords  // replicated keys
@@ -27,22 +27,22 @@ const (
 	msgAnswer
 )
 
-// summary tells in a few bytes whether two nodes hold the same.
+// summary shows in a few bytes whether two nodes have the same state.
 type summary struct {
 	_          struct{} `cbor:",toarray"`
 	NodeStates uint64
 	Keys       uint64
 }
 
-// vector tells in which parts they differ.
+// vector shows which parts of their states differ.
 type vector struct {
 	_          struct{} `cbor:",toarray"`
 	NodeStates []uint64
 	Keys       []uint64
-	Answer     bool // the sender was sent a vector already
+	Answer     bool // it is the response to a vector
 }
 
-// heads is what the sender has of some parts of its state.
+// heads lists the sender's versions in some parts of its state.
 type heads struct {
 	_          struct{} `cbor:",toarray"`
 	NodeStates []stateHead
@@ -65,7 +65,7 @@ type recordHead struct {
 	Node  string
 }
 
-// want asks for what the sender lacks.
+// want requests the data that the sender lacks.
 type want struct {
 	_          struct{} `cbor:",toarray"`
 	NodeStates []wantState
@@ -77,19 +77,19 @@ type wantState struct {
 	Owner  string
 	Kind   Kind
 	Have   Version
-	Hashes []uint64 // of the buckets that the sender has; empty: it has none
+	Hashes []uint64 // of the sender's buckets; empty if it has none
 }
 
-// Limits of what is taken from the network.
+// Limits of received data.
 const (
 	maxName         = 253       // of a node (RFC 1123)
 	maxKey          = 512       // of an entry or record
 	maxValue        = 64 << 10  // of an entry
 	maxRecord       = 4 << 20   // of a record's value
 	maxStateEntries = 100_000   // entries of one node state
-	maxStateBytes   = 12 << 20  // keys and values of one node state: it must fit into a message
-	maxStatesBytes  = 256 << 20 // of all other nodes' node states: 100,000 endpoints are some 30 MiB
-	maxMessage      = 16 << 20  // memberlist takes 20 MiB of one stream
+	maxStateBytes   = 12 << 20  // keys and values of one node state, which must fit into a message
+	maxStatesBytes  = 256 << 20 // of the states of all other nodes; 100,000 endpoints take about 30 MiB
+	maxMessage      = 16 << 20  // memberlist accepts 20 MiB in one stream
 	recordsAtOnce   = 256 << 10 // bytes of records in one message
 )
 
@@ -112,7 +112,7 @@ var decoder = func() cbor.DecMode {
 	return m
 }()
 
-// encode makes a message of one of the types above. All of them can be encoded.
+// encode returns a message of one of the types above, all of which can be encoded.
 func encode(kind byte, body any) []byte {
 	b, err := encoder.Marshal(body)
 	if err != nil {
@@ -123,7 +123,7 @@ func encode(kind byte, body any) []byte {
 
 var errMalformed = errors.New("malformed")
 
-// decode reads a message's body and holds it to the limits. Errors wrap errMalformed.
+// decode decodes the body of a message and checks its limits. Its errors wrap errMalformed.
 func decode[T any, P interface {
 	*T
 	check() error

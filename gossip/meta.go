@@ -10,18 +10,18 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// meta is what a node tells all others of itself, in its own hand: memberlist passes it on by whoever
-// heard it. A later version may add fields; numbers are never used again.
+// meta is the metadata of a node. The node signs it, because memberlist forwards it through other nodes. A later
+// version may add fields, but must not reuse their numbers.
 type meta struct {
 	Key     []byte  `cbor:"1,keyasint"`           // the node's public key
-	Leaving bool    `cbor:"2,keyasint,omitempty"` // its last word
-	Last    Version `cbor:"3,keyasint,omitempty"` // with Leaving: of its endpoints, so that an old goodbye is known
+	Leaving bool    `cbor:"2,keyasint,omitempty"` // the node is leaving
+	Last    Version `cbor:"3,keyasint,omitempty"` // with Leaving: the version of its endpoints, which exposes a replay
 	Version string  `cbor:"4,keyasint,omitempty"` // of the program
-	Trust   []byte  `cbor:"5,keyasint,omitempty"` // a hash of whose policies it trusts: see [Config.Trust]
-	Can     uint64  `cbor:"6,keyasint,omitempty"` // what it can beside its protocol version; bits that nobody knows mean nothing
+	Trust   []byte  `cbor:"5,keyasint,omitempty"` // see [Config.Trust]
+	Can     uint64  `cbor:"6,keyasint,omitempty"` // capabilities beyond the protocol version; unknown bits are ignored
 }
 
-// signedBody is how it travels.
+// signedBody is the wire format of meta.
 type signedBody struct {
 	_    struct{} `cbor:",toarray"`
 	Body []byte
@@ -30,10 +30,10 @@ type signedBody struct {
 
 var errImpostor = errors.New("not the key that the node is known by")
 
-// maxProgram bounds a program's version, in bytes: memberlist takes 512 for all that a node says.
+// maxProgram limits the bytes of a program version, because memberlist allows 512 for all metadata.
 const maxProgram = 64
 
-// lenient reads what a later version may have added to.
+// lenient ignores the fields that a later version has added.
 var lenient = func() cbor.DecMode {
 	m, err := cbor.DecOptions{DupMapKey: cbor.DupMapKeyEnforcedAPF, IndefLength: cbor.IndefLengthForbidden,
 		TagsMd: cbor.TagsForbidden, MaxNestedLevels: 4, MaxArrayElements: 64, MaxMapPairs: 64}.DecMode()
@@ -47,7 +47,7 @@ func signedMeta(node string, body []byte) []byte {
 	return append([]byte("bulkhead member 1\x00"+node+"\x00"), body...)
 }
 
-// sealMeta writes and signs it, in at most limit bytes.
+// sealMeta encodes and signs metadata in at most limit bytes.
 func sealMeta(node string, m meta, key ed25519.PrivateKey, limit int) []byte {
 	m.Version = m.Version[:min(len(m.Version), maxProgram)]
 	for {
@@ -66,7 +66,7 @@ func sealMeta(node string, m meta, key ed25519.PrivateKey, limit int) []byte {
 	}
 }
 
-// readMeta reads what was verified before.
+// readMeta decodes metadata without verifying its signature.
 func readMeta(b []byte) (meta, error) {
 	var s signedBody
 	var m meta
@@ -85,9 +85,9 @@ func readMeta(b []byte) (meta, error) {
 	return m, nil
 }
 
-// openMeta reads what somebody says that a node says of itself.
+// openMeta decodes and verifies received metadata.
 func openMeta(node string, b []byte) (meta, error) {
-	// Names are printed, in logs and on terminals.
+	// Names are printed in logs and on terminals.
 	if len(node) > maxName || strings.ContainsFunc(node, unicode.IsControl) {
 		return meta{}, fmt.Errorf("its name has %d bytes, or control characters; want 1 to %d: %w", len(node), maxName, errMalformed)
 	}

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// Kind is what a node state is about.
+// Kind is the type of the entries of a node state.
 type Kind uint8
 
 const (
@@ -34,19 +34,19 @@ func (k Kind) String() string {
 // Hash is a SHA-256.
 type Hash [sha256.Size]byte
 
-// Version numbers the states of one node state. An owner that lost its state starts a later epoch.
+// Version orders the versions of one node state. An owner that has lost its state starts a later epoch.
 type Version struct {
 	_     struct{} `cbor:",toarray"`
 	Epoch uint64
 	Seq   uint64
 }
 
-// Before orders versions.
+// Before reports whether v is older than w.
 func (v Version) Before(w Version) bool {
 	return v.Epoch < w.Epoch || v.Epoch == w.Epoch && v.Seq < w.Seq
 }
 
-// Head says what a node state holds at a version, in its owner's hand.
+// Head describes one version of a node state, and is signed by its owner.
 type Head struct {
 	_       struct{} `cbor:",toarray"`
 	Owner   string
@@ -67,7 +67,7 @@ func (h *Head) signed() []byte {
 	return append(b, h.Owner...)
 }
 
-// verify says whether the owner of that key signed it.
+// verify returns an error unless the head was signed with the key.
 func (h *Head) verify(key ed25519.PublicKey) error {
 	if len(key) != ed25519.PublicKeySize || !ed25519.Verify(key, h.signed(), h.Sign) {
 		return fmt.Errorf("%s of node %q at %d/%d: signature is not the node's: %w", h.Kind, h.Owner, h.Version.Epoch, h.Version.Seq, ErrForged)
@@ -75,41 +75,41 @@ func (h *Head) verify(key ed25519.PublicKey) error {
 	return nil
 }
 
-// Errors of a message that was refused.
+// Errors of rejected messages.
 var (
 	ErrForged = errors.New("forged")
 	ErrStale  = errors.New("not newer than what is known")
 	ErrGap    = errors.New("changes in between were missed")
 )
 
-// buckets is into how many parts a node state is hashed, so that two nodes find out which part differs.
+// buckets is the number of separately hashed parts of a node state, which lets two nodes find the part that differs.
 const buckets = 16
 
-// Entry is one line of a node state.
+// Entry is a key and its value in a node state.
 type Entry struct {
 	_     struct{} `cbor:",toarray"`
 	Key   string
 	Value []byte
 }
 
-// NodeState is one owner's entries of one kind. Keys fall into buckets by hash; a bucket's hash is over its
-// entries in key order, the root over the buckets' hashes. Not safe for concurrent use.
+// NodeState has one owner's entries of one kind. Keys are assigned to buckets by their hash. The hash of a bucket
+// covers its entries in key order, and the root covers the hashes of the buckets. It is not safe for concurrent use.
 type NodeState struct {
 	head    Head
 	entries [buckets][]Entry // sorted by key
 	hashes  [buckets]Hash
 	bytes   int      // of keys and values
-	recent  []change // of the owner only: the last changes, oldest first
+	recent  []change // on the owner only: the latest changes, oldest first
 }
 
-// change is what the owner wrote at a version.
+// change records that the owner wrote a key.
 type change struct {
 	seq uint64
 	key string
 	at  time.Time
 }
 
-// maxRecent bounds how many changes a broadcast can go back.
+// maxRecent limits the changes that a broadcast can include.
 const maxRecent = 64
 
 func newNodeState(owner string, kind Kind, epoch uint64) *NodeState {
@@ -123,10 +123,10 @@ func newNodeState(owner string, kind Kind, epoch uint64) *NodeState {
 
 var emptyBucket = hashBucket(nil)
 
-// Len is how many entries it has.
+// Len returns the number of entries.
 func (b *NodeState) Len() int { return int(b.head.Count) }
 
-// Get gives an entry's value; it must not be written to.
+// Get returns the value of an entry. The caller must not modify it.
 func (b *NodeState) Get(key string) ([]byte, bool) {
 	list := b.entries[bucketOf(key)]
 	if i, ok := findEntry(list, key); ok {
@@ -139,7 +139,7 @@ func findEntry(list []Entry, key string) (int, bool) {
 	return slices.BinarySearchFunc(list, key, func(e Entry, key string) int { return strings.Compare(e.Key, key) })
 }
 
-// Entries lists them, by key. They must not be written to.
+// Entries returns all entries, sorted by key. The caller must not modify their values.
 func (b *NodeState) Entries() []Entry {
 	out := slices.Concat(b.entries[:]...)
 	slices.SortFunc(out, func(x, y Entry) int { return strings.Compare(x.Key, y.Key) })
@@ -153,7 +153,8 @@ func bucketOf(key string) int {
 	return int((s ^ s>>16) % buckets)
 }
 
-// put writes without numbering or hashing; false: nothing changed. A nil value deletes.
+// put sets an entry, or deletes it if value is nil, and reports whether anything changed. It updates neither the
+// version nor the hashes.
 func (b *NodeState) put(key string, value []byte) bool {
 	list := &b.entries[bucketOf(key)]
 	i, had := findEntry(*list, key)
@@ -216,8 +217,8 @@ func hashBucket(entries []Entry) (out Hash) {
 	return out
 }
 
-// write is the owner's: it changes entries (a nil value deletes), numbers and signs the result. False:
-// all was so already.
+// write changes the owner's entries, and signs the result as a new version. A nil value deletes an entry. It reports
+// whether anything changed.
 func (b *NodeState) write(entries []Entry, key ed25519.PrivateKey, now time.Time) bool {
 	var touched bucketSet
 	seq := b.head.Version.Seq + 1

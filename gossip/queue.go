@@ -6,25 +6,24 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Queue holds what this node has to tell all others, and how often it has told it: first in full, then in
-// brief, that there is news; who has not heard of it then fetches it. So a change is told often enough to
-// miss nobody, and costs its full length only a few times (lazy push, as in Plumtree: Leitão et al.,
-// "Epidemic Broadcast Trees", 2007). Both lists are memberlist's.
+// Queue holds this node's broadcasts. Each is first sent in full, and then as a brief announcement, upon which a node
+// that lacks it fetches it. A change is thus announced often enough to reach every node, but costs its full size only a
+// few times (lazy push, as in Plumtree: Leitão et al., "Epidemic Broadcast Trees", 2007).
 type Queue struct {
 	full, brief memberlist.TransmitLimitedQueue
 	waiting     atomic.Int64
 }
 
-// maxQueue bounds each list; what was told most falls out. Who was missed finds out by comparing.
+// maxQueue limits each list. The most transmitted messages are dropped first, and anti-entropy repairs the loss.
 const maxQueue = 4096
 
-// NewQueue makes a queue for a cluster of a size.
+// NewQueue returns a queue for a cluster whose size nodes returns.
 func NewQueue(nodes func() int) *Queue {
 	q := &Queue{}
 	// memberlist multiplies log10 of the size, rounded up, by RetransmitMult.
 	q.full = memberlist.TransmitLimitedQueue{NumNodes: func() int { return 9 }, RetransmitMult: Full}
 	q.brief = memberlist.TransmitLimitedQueue{RetransmitMult: Brief, NumNodes: func() int {
-		// In a large cluster, and where much happens, the few that are missed hear of it later.
+		// In a large or busy cluster, the few nodes that are missed catch up by anti-entropy.
 		if n := min(nodes(), 99); q.waiting.Load() < 96 {
 			return n
 		}
@@ -33,8 +32,7 @@ func NewQueue(nodes func() int) *Queue {
 	return q
 }
 
-// Add queues a message; one of the same name that waits still is replaced. An empty brief one: it is
-// brief already.
+// Add queues a message, replacing a queued one with the same name. brief is empty if full is already short.
 func (q *Queue) Add(name string, full, brief []byte) {
 	b := &broadcast{name: name, message: full}
 	if len(brief) > 0 {
@@ -54,7 +52,7 @@ func (q *Queue) add(list *memberlist.TransmitLimitedQueue, b *broadcast) {
 	}
 }
 
-// Take gives messages for one packet: overhead is what each adds, limit the room, in bytes.
+// Take returns messages for one packet of at most limit bytes, to which each message adds overhead.
 func (q *Queue) Take(overhead, limit int) [][]byte {
 	out := q.full.GetBroadcasts(overhead, limit)
 	for _, m := range out {
@@ -73,9 +71,9 @@ type broadcast struct {
 
 func (b *broadcast) Name() string                          { return b.name }
 func (b *broadcast) Message() []byte                       { return b.message }
-func (b *broadcast) Invalidates(memberlist.Broadcast) bool { return false } // the name does
+func (b *broadcast) Invalidates(memberlist.Broadcast) bool { return false } // messages are replaced by name
 
-// Finished is called when it was told often enough, or another one takes its place.
+// Finished is called by memberlist when the message was sent often enough or was replaced.
 func (b *broadcast) Finished() {
 	if b.finished != nil {
 		b.finished()

@@ -8,9 +8,9 @@ import (
 	"slices"
 )
 
-// Receive takes a message that another node sent, and gives the messages to send back to it, over a
-// reliable way. What was new is passed on to all. Errors name the sender and what it did; the state is
-// then as it was. ErrStale is none: everybody hears everything several times.
+// Receive processes a message of another node and returns the responses, which must be sent reliably. New data is
+// broadcast. An error names the sender, and the rejected data changes nothing. Stale data is not an error, because
+// every message arrives several times.
 func (s *State) Receive(from string, message []byte) ([][]byte, error) {
 	if len(message) == 0 {
 		return nil, fmt.Errorf("gossip: from node %q: empty message: %w", from, errMalformed)
@@ -48,7 +48,7 @@ func (s *State) receive(m []byte) ([][]byte, error) {
 	return nil, fmt.Errorf("message of type %d: %w", m[0], errUnknownKind)
 }
 
-// with decodes a message for what handles it.
+// with decodes a message and passes it to its handler.
 func with[T any, P interface {
 	*T
 	check() error
@@ -60,7 +60,7 @@ func with[T any, P interface {
 	return handle(body)
 }
 
-// pinOf is the key that a node's node states must carry.
+// pinOf returns the key with which a node must sign its state.
 func (s *State) pinOf(node string) (ed25519.PublicKey, error) {
 	key, ok := s.pins[node]
 	if !ok {
@@ -73,8 +73,8 @@ var errUnknownKind = errors.New("unknown type of message; the sender may be of a
 
 var errNoMember = errors.New("not a member")
 
-// onDelta takes a change and passes it on as it came: its owner made it so that it covers what a node
-// may have missed.
+// onDelta applies a change and forwards it unmodified, because its owner has included earlier changes that a node may
+// have missed.
 func (s *State) onDelta(d *Delta, raw []byte) ([][]byte, error) {
 	taken, err := s.update(&d.Head, sizeOf(d.Entries), func(b *NodeState, key ed25519.PublicKey) ([]Entry, error) { return b.apply(d, key) })
 	if taken {
@@ -99,7 +99,7 @@ func (s *State) onContents(c *Contents) ([][]byte, error) {
 	return nil, err
 }
 
-// update brings another node's node state forward by so many bytes of entries. False: it is no news.
+// update applies a change of about incoming bytes to another node's state, and reports whether it was new.
 func (s *State) update(h *Head, incoming int, change func(*NodeState, ed25519.PublicKey) ([]Entry, error)) (bool, error) {
 	key, err := s.pinOf(h.Owner)
 	if err != nil {
@@ -138,8 +138,8 @@ func (s *State) update(h *Head, incoming int, change func(*NodeState, ed25519.Pu
 	return true, nil
 }
 
-// returned is called when somebody holds a later version of this node's own node state than it does itself:
-// its state was restored from an old copy. A new epoch wins over what it does not remember.
+// returned handles another node's copy of this node's own state. If that copy is newer, this node was restored from an
+// old backup, and starts a new epoch to supersede it.
 func (s *State) returned(h *Head) error {
 	b := s.states[stateID{s.self, h.Kind}]
 	if !b.head.Version.Before(h.Version) {
@@ -158,7 +158,7 @@ func (s *State) returned(h *Head) error {
 	return nil
 }
 
-// wanted asks for a node state, from where this node is.
+// wanted returns a request for the parts of a node state that this node lacks.
 func (s *State) wanted(owner string, kind Kind) wantState {
 	w := wantState{Owner: owner, Kind: kind}
 	if b := s.states[stateID{owner, kind}]; b != nil {
@@ -176,7 +176,7 @@ func (b *NodeState) shortHashes() []uint64 {
 	return out
 }
 
-// onWrite takes a record and passes it on.
+// onWrite stores records and forwards the new ones.
 func (s *State) onWrite(r *records) ([][]byte, error) {
 	taken, err := s.take(r)
 	for i := range taken {
@@ -196,7 +196,7 @@ func (s *State) onRecords(r *records) ([][]byte, error) {
 	return nil, err
 }
 
-// take puts records that beat what is there, and says which.
+// take stores the records that beat the current ones, and returns them.
 func (s *State) take(r *records) ([]Record, error) {
 	var taken []Record
 	var errs []error
@@ -213,17 +213,17 @@ func (s *State) take(r *records) ([]Record, error) {
 	return taken, errors.Join(errs...)
 }
 
-// maxFetching bounds how much is passed on after it was fetched; the rest is found by exchange.
+// maxFetching limits the fetches that are forwarded when they complete. Anti-entropy spreads the rest.
 const maxFetching = 4096
 
-// onNews fetches what was too large to be told, and then tells others.
+// onNews fetches announced data, which is announced again when it arrives.
 func (s *State) onNews(h *heads) ([][]byte, error) {
 	out := s.fetch(*h)
 	if len(out) == 0 {
 		return out, nil
 	}
 	if len(s.fetching) > maxFetching {
-		clear(s.fetching) // what never came: somebody tells of news that are none
+		clear(s.fetching) // these never arrived, so the announcements were false
 	}
 	for _, x := range h.NodeStates {
 		s.fetching[stateID{x.Owner, x.Kind}] = struct{}{}
@@ -234,11 +234,10 @@ func (s *State) onNews(h *heads) ([][]byte, error) {
 	return out, nil
 }
 
-// onHeads asks for what the sender has and this node has not. What the sender lacks it will ask for
-// itself.
+// onHeads requests the data that this node lacks. The sender makes its own request.
 func (s *State) onHeads(h *heads) ([][]byte, error) { return s.fetch(*h), nil }
 
-// fetch asks for what is newer than what is here.
+// fetch returns a request for the heads that are newer than the local ones.
 func (s *State) fetch(h heads) [][]byte {
 	var w want
 	for _, x := range h.NodeStates {
@@ -250,7 +249,7 @@ func (s *State) fetch(h heads) [][]byte {
 	}
 	for _, x := range h.Keys {
 		mine, had := s.replicated.records[ID{Class: x.Class, Key: x.Key}]
-		// Without the value, the same time and node is the same write.
+		// Heads have no value, so the same time and node count as the same write.
 		theirs := Record{Time: x.Time, Node: x.Node, Value: mine.Value, rank: x.Rank}
 		if !had || theirs.beats(&mine) {
 			w.Keys = append(w.Keys, ID{Class: x.Class, Key: x.Key})
@@ -262,12 +261,12 @@ func (s *State) fetch(h heads) [][]byte {
 	return [][]byte{encode(msgWant, &w)}
 }
 
-// announceNews tells all nodes that a node state has changes to be fetched.
+// announceNews broadcasts that a node state has changes to fetch.
 func (s *State) announceNews(b *NodeState) {
 	s.outbox(stateName(&b.head), newsOf(&b.head), nil)
 }
 
-// newsOf says that a node state has changes.
+// newsOf returns the announcement of a version of a node state.
 func newsOf(h *Head) []byte {
 	return encode(msgNews, &heads{NodeStates: []stateHead{{Owner: h.Owner, Kind: h.Kind, Version: h.Version}}})
 }

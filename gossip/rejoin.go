@@ -12,21 +12,21 @@ import (
 	"time"
 )
 
-// How often nodes that should be members and are not are tried: soon at first, then for ever.
+// Missing nodes are retried indefinitely, with an interval that grows from rejoinFirst to rejoinMost.
 const (
 	rejoinFirst = 500 * time.Millisecond
 	rejoinMost  = 20 * time.Second
-	// rejoinAtOnce is how many of them are tried in one round: one that answers brings the others.
+	// rejoinAtOnce limits the attempts of one round. One node that responds introduces the others.
 	rejoinAtOnce = 8
-	// maxSeeds bounds the addresses that one name or file stands for.
+	// maxSeeds limits the addresses of the seeds.
 	maxSeeds = 4096
-	// rejoinWait bounds the resolving of names.
+	// rejoinWait limits the time to resolve names.
 	rejoinWait = 5 * time.Second
 )
 
-// rejoin joins the seeds, and whoever died: memberlist forgets a dead node after half a minute, and both
-// sides of a longer partition would never find each other again. Names are resolved anew in each round: a
-// headless service has other addresses an hour later.
+// rejoin contacts the seeds and the dead members. memberlist forgets a dead node after half a minute, so the sides of a
+// longer partition would otherwise never reconnect. Names are resolved in each round, because the addresses of a
+// headless Service change.
 func (g *Cluster) rejoin(ctx context.Context) {
 	wait := rejoinFirst
 	for {
@@ -48,7 +48,7 @@ func (g *Cluster) rejoin(ctx context.Context) {
 			timer.Stop()
 			return
 		case <-g.kick:
-			wait = rejoinFirst // somebody died just now: it may be a cut that ends soon
+			wait = rejoinFirst // a member has just died, possibly because of a short partition
 		case <-timer.C:
 			wait = min(wait*2, rejoinMost)
 		}
@@ -56,8 +56,8 @@ func (g *Cluster) rejoin(ctx context.Context) {
 	}
 }
 
-// missing lists some of those to try: addresses of seeds that are no members, and the last ones of the
-// dead. Errors: seeds that say nothing; the others are given.
+// missing returns a random sample of the seeds that are not members and of the last addresses of dead members. If some
+// seeds cannot be resolved, it returns the rest with an error.
 func (g *Cluster) missing(ctx context.Context) ([]netip.AddrPort, error) {
 	seeds, err := resolveSeeds(ctx, g.config.Seeds, g.config.Bind.Port())
 	if g.config.Nodes != nil {
@@ -89,8 +89,8 @@ func (g *Cluster) missing(ctx context.Context) ([]netip.AddrPort, error) {
 	return out[:min(len(out), rejoinAtOnce)], err
 }
 
-// resolveSeeds gives the addresses that seeds stand for. Errors: a file that cannot be read, a name that
-// has no address; the others are given.
+// resolveSeeds returns the addresses of the seeds. If a file cannot be read or a name cannot be resolved, it returns
+// the rest with an error.
 func resolveSeeds(ctx context.Context, list []string, port uint16) ([]netip.AddrPort, error) {
 	ctx, cancel := context.WithTimeout(ctx, rejoinWait)
 	defer cancel()
@@ -133,8 +133,8 @@ func splitSeed(seed string, port uint16) (string, uint16, error) {
 	return host, uint16(n), nil
 }
 
-// readSeeds puts the lines of files in the place of "file:PATH". Errors: a file that cannot be read; the
-// other seeds are given.
+// readSeeds replaces each "file:PATH" with the lines of that file. If one cannot be read, it returns the rest with an
+// error.
 func readSeeds(list []string) ([]string, error) {
 	var out []string
 	var failed error

@@ -14,16 +14,16 @@ import (
 // Record is one write to the cluster's state.
 type Record struct {
 	_     struct{} `cbor:",toarray"`
-	Class string   // "policy", "mode", "baseline", …: the daemon's words
+	Class string   // defined by the daemon, such as "policy" or "mode"
 	Key   string
 	Time  Timestamp
-	Node  string // who wrote it
+	Node  string // the writer
 	Value []byte // nil: deleted
 
-	rank uint64 // what [StateConfig.Check] gave
+	rank uint64 // the result of [StateConfig.Check]
 }
 
-// ID is what a record is about.
+// ID identifies a replicated key.
 type ID struct {
 	_     struct{} `cbor:",toarray"`
 	Class string
@@ -32,16 +32,15 @@ type ID struct {
 
 func (r *Record) ID() ID { return ID{Class: r.Class, Key: r.Key} }
 
-// beats decides between two writes to the same key, on every node alike: the one of the higher rank, so
-// that no clock helps an old signature against a new one; then the later one, and of two that did not
-// know of each other at the same moment the node with the greater name. The value ends a tie that only a
-// liar can make.
+// beats orders two writes to the same key, identically on every node. The higher rank wins, so that no timestamp lets
+// an old signature beat a new one. Then the later time wins, and then the greater node name. The value breaks any
+// remaining tie.
 func (r *Record) beats(other *Record) bool {
 	return cmp.Or(cmp.Compare(r.rank, other.rank), cmp.Compare(r.Time, other.Time), cmp.Compare(r.Node, other.Node),
 		cmp.Compare(len(r.Value), len(other.Value)), slices.Compare(r.Value, other.Value)) > 0
 }
 
-// hash is of all that a record says.
+// hash covers all fields that are sent.
 func (r *Record) hash() (out [16]byte) {
 	s := sha256.New()
 	var n [8]byte
@@ -64,14 +63,14 @@ func b2i(b bool) byte {
 	return 0
 }
 
-// parts is into how many parts replicated keys are hashed.
+// parts is the number of separately hashed parts of the replicated keys.
 const parts = 64
 
-// Replicated keys are the cluster's key-value pairs. Two nodes hold the same ones exactly when their hashes
-// are equal. Not safe for concurrent use.
+// ReplicatedKeys are the key-value pairs of the cluster. Two nodes have the same records if their hashes are equal. It
+// is not safe for concurrent use.
 type ReplicatedKeys struct {
 	records map[ID]Record
-	hashes  [parts]uint64 // of each part: its records' hashes, XORed
+	hashes  [parts]uint64 // for each part, the XOR of the hashes of its records
 	bytes   int
 }
 
@@ -79,8 +78,8 @@ type ReplicatedKeys struct {
 const (
 	maxRecords     = 200_000
 	maxRecordBytes = 64 << 20
-	// tombstoneLife is how long a deletion is remembered. A node that was away for longer must not
-	// bring its own replicated keys back, see [State.Expire].
+	// tombstoneLife is how long a deletion is remembered. A node that was down for longer can bring a deleted key back;
+	// see [State.Expire].
 	tombstoneLife = 30 * 24 * time.Hour
 )
 
@@ -102,7 +101,7 @@ func (r *ReplicatedKeys) toggle(rec *Record) {
 	r.hashes[partOf(rec.ID())] ^= binary.BigEndian.Uint64(h[:])
 }
 
-// put takes a record if it beats what is there; false: it does not. Errors: there is no room.
+// put stores a record if it beats the current one, and reports whether it did. It fails if the state is full.
 func (r *ReplicatedKeys) put(rec Record) (bool, error) {
 	id := rec.ID()
 	old, had := r.records[id]
@@ -122,7 +121,7 @@ func (r *ReplicatedKeys) put(rec Record) (bool, error) {
 	return true, nil
 }
 
-// drop forgets a record altogether.
+// drop removes a record without leaving a tombstone.
 func (r *ReplicatedKeys) drop(id ID) {
 	if old, had := r.records[id]; had {
 		r.toggle(&old)
@@ -131,13 +130,13 @@ func (r *ReplicatedKeys) drop(id ID) {
 	}
 }
 
-// Get gives a value; false: never written, or deleted.
+// Get returns the record of a key, or false if it was never written or is deleted.
 func (r *ReplicatedKeys) Get(id ID) (Record, bool) {
 	rec, ok := r.records[id]
 	return rec, ok && rec.Value != nil
 }
 
-// List gives the records of a class that are not deleted, by key.
+// List returns the records of a class, without deletions, sorted by key.
 func (r *ReplicatedKeys) List(class string) []Record {
 	var out []Record
 	for id, rec := range r.records {
@@ -149,7 +148,7 @@ func (r *ReplicatedKeys) List(class string) []Record {
 	return out
 }
 
-// expire forgets tombstones that are older than their life.
+// expire removes the tombstones that are older than tombstoneLife.
 func (r *ReplicatedKeys) expire(now time.Time) (expired []ID) {
 	for id, rec := range r.records {
 		if rec.Value == nil && now.Sub(rec.Time.Time()) > tombstoneLife {

@@ -10,7 +10,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// snapshot is all of a State that a restart must not lose.
+// snapshot is the part of a State that survives a restart.
 type snapshot struct {
 	_          struct{} `cbor:",toarray"`
 	Format     uint8
@@ -62,9 +62,9 @@ func (s *State) snapshotLocked() ([]byte, error) {
 	return encoder.Marshal(&out)
 }
 
-// Restore takes over what Snapshot wrote, of this node too: its node states go on from the version that they
-// had. Node states that are not what their nodes signed are left out and named in the error; they are fetched
-// again. Errors that wrap errMalformed mean that nothing was taken over.
+// Restore loads the result of [State.Snapshot], including this node's own states, which continue from their stored
+// versions. Node states with an invalid signature are skipped and named in the error; they are fetched again. If the
+// snapshot as a whole is malformed, nothing is loaded.
 func (s *State) Restore(data []byte) error {
 	in, err := decodeSnapshot(data)
 	if err != nil {
@@ -88,8 +88,8 @@ func (s *State) Restore(data []byte) error {
 	return errors.Join(errs...)
 }
 
-// restoreRecord takes a record whatever its time: it was believed when it was written down, and this
-// node's clock may be far behind after a restart.
+// restoreRecord accepts a record regardless of its timestamp, which was checked when it was stored. This node's clock
+// may be far behind after a restart.
 func (s *State) restoreRecord(r *Record) error {
 	if err := (&records{List: []Record{*r}}).check(); err != nil {
 		return fmt.Errorf("gossip: stored state: %w", err)

@@ -11,8 +11,7 @@ import (
 	"time"
 )
 
-// State is what a node holds of the cluster's state, its own part of it included. Safe for concurrent
-// use.
+// State is one node's copy of the cluster's state, including its own part. It is safe for concurrent use.
 type State struct {
 	self  string
 	key   ed25519.PrivateKey
@@ -20,16 +19,16 @@ type State struct {
 
 	mu         sync.Mutex
 	states     map[stateID]*NodeState
-	stateBytes int           // of other nodes' node states
-	stateParts [parts]uint64 // hashes of node states' versions, XORed
+	stateBytes int           // the size of the states of other nodes
+	stateParts [parts]uint64 // for each part, the XOR of the hashes of its heads
 	replicated *ReplicatedKeys
-	pins       map[string]ed25519.PublicKey // by node: whose signature its node states carry
+	pins       map[string]ed25519.PublicKey // the key with which each node signs its state
 	changes    changes
 	unsaved    *unsaved         // nil until Checkpoint is called
-	fetching   map[any]struct{} // stateID or ID: what news told of, to be passed on when it is here
+	fetching   map[any]struct{} // by stateID or ID: announced data, to be forwarded when it arrives
 	orphaned   func([]Entry)    // see [Config].Orphaned
 	check      func(Record) (uint64, error)
-	outbox     func(name string, full, brief []byte) // queues a broadcast; a later one of the same name takes its place
+	outbox     func(name string, full, brief []byte) // see [StateConfig].Broadcast
 }
 
 type stateID struct {
@@ -37,22 +36,21 @@ type stateID struct {
 	kind  Kind
 }
 
-// Config of a State.
+// StateConfig configures a [State].
 type StateConfig struct {
 	Node string             // this node's name
-	Key  ed25519.PrivateKey // signs its node states; lasts as long as the node does
+	Key  ed25519.PrivateKey // signs this node's state, and must not change
 	Now  func() time.Time
-	// Broadcast queues a message for all nodes; one of the same name that waits still is replaced.
-	// It must not block nor call the State.
-	// Brief says in a few bytes that there is news; nil: full is short.
+	// Broadcast queues a message for all nodes, replacing a queued one with the same name. brief is a short
+	// announcement of it, or nil if full is short. It must not block or call the State.
 	Broadcast func(name string, full, brief []byte)
-	// Check says whether a write to a replicated key may be taken, and its rank among the writes to the same
-	// key: the higher one wins, whatever their times. It must say the same on all nodes, must not block
-	// nor call the State. nil: all may, with rank 0.
+	// Check accepts or rejects a write to a replicated key, and returns its rank. Among writes to the same key, the
+	// higher rank wins regardless of time. It must give the same result on all nodes, and must not block or call the
+	// State. If it is nil, all writes are accepted with rank 0.
 	Check func(Record) (rank uint64, err error)
 }
 
-// NewState makes the state of a node that knows nothing yet but itself.
+// NewState returns the state of a node that knows only itself.
 func NewState(c StateConfig) *State {
 	s := &State{
 		self: c.Node, key: c.Key, clock: clock{now: c.Now},
@@ -69,11 +67,11 @@ func NewState(c StateConfig) *State {
 	return s
 }
 
-// packet is how many bytes of a broadcast fit beside memberlist's own in a UDP packet of 1,400 bytes.
+// packet is the size of a broadcast that fits into a UDP packet of 1,400 bytes, together with memberlist's own data.
 const packet = 1100
 
-// Write changes entries of this node's own node state; those without a value are deleted. False: all was so.
-// Errors: an entry, or the node state, is too large; nothing is written then.
+// Write changes entries of this node's own state, and deletes those without a value. It reports whether anything
+// changed. If an entry or the resulting state is too large, it writes nothing and returns an error.
 func (s *State) Write(kind Kind, entries ...Entry) (bool, error) {
 	if err := errors.Join(checkNodeState(s.self, kind), checkEntries(entries)); err != nil {
 		return false, fmt.Errorf("gossip: write %s: %w", kind, err)
@@ -102,7 +100,8 @@ func sizeOf(entries []Entry) (n int) {
 	return n
 }
 
-// Set writes to a replicated key of the cluster; a nil value deletes. Errors: too large, no room.
+// Set writes a replicated key, or deletes it if value is nil. It fails if the record is too large, is rejected or
+// outranked, or the state is full.
 func (s *State) Set(class, key string, value []byte) (Record, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -119,7 +118,7 @@ func (s *State) Set(class, key string, value []byte) (Record, error) {
 	return rec, nil
 }
 
-// clear deletes all entries of this node's own node state.
+// clear deletes all entries of this node's own state of one kind.
 func (s *State) clear(kind Kind) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -137,7 +136,7 @@ func (s *State) clear(kind Kind) {
 	}
 }
 
-// Entries lists a node's node state, by key. They must not be written to.
+// Entries returns the entries of a node state, sorted by key. The caller must not modify their values.
 func (s *State) Entries(owner string, kind Kind) []Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -147,7 +146,7 @@ func (s *State) Entries(owner string, kind Kind) []Entry {
 	return nil
 }
 
-// Version is which state of a node's node state this node holds; zero: none.
+// Version returns the version of this node's copy of a node state, or zero if it has none.
 func (s *State) Version(owner string, kind Kind) Version {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -157,7 +156,7 @@ func (s *State) Version(owner string, kind Kind) Version {
 	return Version{}
 }
 
-// Owners lists the nodes that it holds node states of, sorted.
+// Owners lists the nodes whose state this node has, sorted.
 func (s *State) Owners() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -169,23 +168,22 @@ func (s *State) Owners() []string {
 	return slices.Compact(out)
 }
 
-// Get reads a replicated key; false: never written, or deleted.
+// Get returns the record of a replicated key, or false if it was never written or is deleted.
 func (s *State) Get(class, key string) (Record, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.replicated.Get(ID{Class: class, Key: key})
 }
 
-// List reads all replicated keys of a class, by key.
+// List returns the records of a class, without deletions, sorted by key.
 func (s *State) List(class string) []Record {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.replicated.List(class)
 }
 
-// Pin says which key a node signs with; without it no node state of that node is taken. Errors: another key
-// is pinned already: somebody pretends to be that node, or it was set up anew, and must be forgotten
-// first.
+// Pin records the key with which a node signs; its state is rejected until then. Pin fails if another key is already
+// pinned, which means that the node is impersonated, or was reinstalled and must be forgotten first.
 func (s *State) Pin(node string, key ed25519.PublicKey) error {
 	if len(key) != ed25519.PublicKeySize {
 		return fmt.Errorf("gossip: node %q: key of %d bytes, want %d: %w", node, len(key), ed25519.PublicKeySize, errMalformed)
@@ -203,8 +201,8 @@ func (s *State) Pin(node string, key ed25519.PublicKey) error {
 	return nil
 }
 
-// Forget drops all that a node owns, and its key. What others say of it is not taken until it is
-// pinned again. This node itself cannot be forgotten.
+// Forget removes the state and the key of a node. Data about it is rejected until it is pinned again. This node cannot
+// forget itself.
 func (s *State) Forget(node string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -233,7 +231,7 @@ func (s *State) Forget(node string) {
 	}
 }
 
-// Expire forgets deletions that everybody must have heard of by now.
+// Expire removes the deletions that are old enough to have reached every node, and returns their number.
 func (s *State) Expire() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -244,13 +242,13 @@ func (s *State) Expire() int {
 	return len(expired)
 }
 
-// setState puts a node state in its place.
+// setState stores a node state and adds it to the hashes.
 func (s *State) setState(b *NodeState) {
 	s.states[stateID{b.head.Owner, b.head.Kind}] = b
 	s.toggleState(b)
 }
 
-// toggleState puts a node state's version in or out of the hashes.
+// toggleState adds the version of a node state to the hashes, or removes it.
 func (s *State) toggleState(b *NodeState) {
 	h := stateHash(&b.head)
 	s.stateParts[partOfOwner(b.head.Owner)] ^= h
@@ -264,8 +262,8 @@ func stateHash(h *Head) uint64 {
 
 func partOfOwner(owner string) int { return partOf(ID{Key: owner}) }
 
-// announceState queues a node state's last changes for all nodes, or, where they are too large for a packet,
-// that there are some.
+// announceState broadcasts the latest changes of a node state, or only an announcement if they do not fit into a
+// packet.
 func (s *State) announceState(b *NodeState) {
 	if d := b.delta(packet, s.clock.now().Add(-repeated)); d != nil {
 		s.outbox(stateName(&b.head), encode(msgDelta, d), newsOf(&b.head))

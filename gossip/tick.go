@@ -2,17 +2,17 @@ package gossip
 
 import "github.com/hashicorp/memberlist"
 
-// memberlist looks for something to pass on in each [Interval], and for the process to wake costs a hundred times what
-// the look does. So a look that finds nothing does not return before there may be something: the runtime does not wake
-// for a ticker that nobody waits for, and a tick that was missed comes at once. Whoever has news thus waits for at most
-// one interval, and mostly for none.
+// ticks keeps an idle node asleep. memberlist polls for broadcasts every [Interval], and waking the process costs a
+// hundred times as much as the poll. An empty poll therefore blocks until there may be something to send. The runtime
+// does not wake for a ticker without a receiver, and a missed tick fires immediately, so a new broadcast waits at most
+// one interval, and usually not at all.
 type ticks struct {
-	room int           // what a look offers when memberlist has nothing of its own to say; pings and their answers offer less
-	news chan struct{} // there may be something
+	room int           // the size limit of a poll when memberlist has no messages of its own; pings and acks offer less
+	news chan struct{} // signals that there may be a broadcast
 	done <-chan struct{}
 }
 
-// newTicks works out the room as (*memberlist.Memberlist).gossip does.
+// newTicks computes the size limit as (*memberlist.Memberlist).gossip does.
 func newTicks(c *memberlist.Config, done <-chan struct{}) ticks {
 	const compound, label, encryption = 2, 2, 29
 	room := c.UDPBufferSize - compound
@@ -25,7 +25,7 @@ func newTicks(c *memberlist.Config, done <-chan struct{}) ticks {
 	return ticks{room: room, news: make(chan struct{}, 1), done: done}
 }
 
-// wake has memberlist look again.
+// wake lets memberlist poll again.
 func (t *ticks) wake() {
 	select {
 	case t.news <- struct{}{}:
@@ -33,7 +33,7 @@ func (t *ticks) wake() {
 	}
 }
 
-// rest waits for news.
+// rest blocks until wake is called.
 func (t *ticks) rest() {
 	select {
 	case <-t.news:
@@ -41,12 +41,12 @@ func (t *ticks) rest() {
 	}
 }
 
-// GetBroadcasts is called by memberlist to fill a packet: one of its looks', or a ping or the answer to one.
+// GetBroadcasts is called by memberlist to fill the packet of a poll, a ping or an ack.
 func (g *Cluster) GetBroadcasts(overhead, limit int) [][]byte {
 	out := g.queue.Take(overhead, limit)
 	switch {
 	case limit != g.ticks.room:
-		g.ticks.wake() // memberlist may have something to say, of which it tells nobody
+		g.ticks.wake() // memberlist may have queued a message of its own, which it does not signal
 	case len(out) == 0:
 		g.ticks.rest()
 	}
