@@ -11,7 +11,7 @@ const (
 	PathAlertChange = "/v1/alerts/change"
 )
 
-// AlertMark says what becomes of all alerts with an id.
+// AlertMark acknowledges, mutes or accepts all alerts with an ID.
 type AlertMark struct {
 	ID    string     `json:"id"`
 	Ack   bool       `json:"ack,omitempty"`   // it is not sent again unless it gets worse
@@ -19,27 +19,27 @@ type AlertMark struct {
 	Learn bool       `json:"learn,omitempty"` // accept its edges and changes: baselines and generated policies include them
 
 	Servers []string `json:"servers,omitempty"` // only these servers or subjects, such as "shop/db:TCP/5432": Ack waits for the others; empty: all
-	Message string   `json:"message,omitempty"` // why, for the audit log
+	Message string   `json:"message,omitempty"` // the reason, for the audit log
 }
 
-// AlertMarked says how many alerts there were.
+// AlertMarked is the number of alerts that were marked.
 type AlertMarked struct {
 	Alerts int `json:"alerts"`
 }
 
-// AlertChangeRequest asks what would allow, or deny, the connections that an alert is about.
+// AlertChangeRequest requests the rules that would allow or deny the connections of an alert.
 type AlertChangeRequest struct {
 	ID      string   `json:"id"`
 	Allow   bool     `json:"allow"`
 	Servers []string `json:"servers,omitempty"` // only these servers or subjects, such as "shop/db:TCP/5432"; empty: all
 }
 
-// AlertChange is what is to be added to policies.
+// AlertChange lists the rules to add to policies.
 type AlertChange struct {
 	Rules []AlertRules `json:"rules"`
-	Learn []string     `json:"learn,omitempty"` // edges that no policy is about: it is enough to learn them
-	Notes []string     `json:"notes,omitempty"` // what needs people
-	Files []File       `json:"files,omitempty"` // to apply: each policy whole, with its rules; without those that a file of policyDir holds
+	Learn []string     `json:"learn,omitempty"` // edges that no policy selects, so learning them is enough
+	Notes []string     `json:"notes,omitempty"` // cases that need a manual change
+	Files []File       `json:"files,omitempty"` // the complete policies to apply, except those of policyDir
 
 	Objects []File `json:"objects,omitempty"` // like Files, for the policies of the Kubernetes API
 }
@@ -50,15 +50,15 @@ type AlertRules struct {
 	Direction string `json:"direction"` // "ingress" or "egress"; empty: YAML is a whole new policy
 	Source    string `json:"source,omitempty"`
 	YAML      string `json:"yaml"`
-	HeldBy    string `json:"heldBy,omitempty"` // a file of policyDir, or kubernetes: the rules are to be added there; empty: Files has the policy
+	HeldBy    string `json:"heldBy,omitempty"` // a file of policyDir, or kubernetes, where the rules must be added; empty: Files has the policy
 }
 
-// MarkAlert takes notice of an alert, or mutes it.
+// MarkAlert acknowledges, mutes or accepts an alert.
 func (c *Client) MarkAlert(ctx context.Context, m AlertMark) (AlertMarked, error) {
 	return send[AlertMarked](ctx, c, http.MethodPost, PathAlertMark, m)
 }
 
-// AlertChange asks for the rules that would allow, or deny, what an alert is about.
+// AlertChange returns the rules that would allow or deny the connections of an alert.
 func (c *Client) AlertChange(ctx context.Context, r AlertChangeRequest) (AlertChange, error) {
 	return send[AlertChange](ctx, c, http.MethodPost, PathAlertChange, r)
 }

@@ -10,7 +10,7 @@ const (
 	PathAuditVerify = "/v1/audit/verify" // GET: AuditReport
 )
 
-// AgentUI is what the web page calls itself (User-Agent).
+// AgentUI is the User-Agent of the web page.
 const AgentUI = "bulkhead-ui"
 
 // HeaderUser is the request header in which `kubectl bulkhead` names the Kubernetes user, percent-encoded. The daemon
@@ -21,42 +21,42 @@ const HeaderUser = "Bulkhead-User"
 type AuditEntry struct {
 	Line       uint64        `json:"line"` // its number, from 1
 	Time       time.Time     `json:"time"`
-	Node       string        `json:"node"`              // whose log it is
-	From       string        `json:"from"`              // command line, kubectl, ui, api, gossip (another node), files (policyDir) or daemon (by itself)
-	Who        string        `json:"who"`               // user, with the one who logged in before sudo; of gossip: the node that wrote it
-	UID        *uint32       `json:"uid,omitempty"`     // none: no user of this node
+	Node       string        `json:"node"`              // the node that wrote the log
+	From       string        `json:"from"`              // command line, kubectl, ui, api, gossip (another node), files (policyDir) or daemon (automatic)
+	Who        string        `json:"who"`               // the user, with the login user behind sudo; for gossip, the node that made the change
+	UID        *uint32       `json:"uid,omitempty"`     // absent unless the caller is a user of this node
 	PID        int32         `json:"pid,omitempty"`     // of the caller
-	Process    string        `json:"process,omitempty"` // its name
+	Process    string        `json:"process,omitempty"` // the name of the calling process
 	Action     string        `json:"action"`            // apply, delete, mode, rollback, confirm, …
 	Generation uint64        `json:"generation,omitempty"`
 	Message    string        `json:"message,omitempty"`
 	Changes    []AuditChange `json:"changes,omitempty"`
 
 	First    uint64 `json:"first"`    // the oldest line that was kept when this one was written
-	Previous string `json:"previous"` // hash of the line before; empty: this is the first
-	Hash     string `json:"hash"`     // SHA-256 of this line without its end, which begins at ,"hash"
+	Previous string `json:"previous"` // the hash of the previous line; empty for the first
+	Hash     string `json:"hash"`     // the SHA-256 of this line up to ,"hash"
 }
 
-// AuditChange is one thing before and after. An empty text: there was none, or is none any more.
+// AuditChange is the value of one object before and after a change. An empty text means that it does not exist.
 type AuditChange struct {
 	Name   string `json:"name"`
 	Before string `json:"before,omitempty"` // YAML of a policy, a mode, or a word
 	After  string `json:"after,omitempty"`
 }
 
-// AuditReport says whether the audit log is as it was written.
+// AuditReport is the result of verifying the audit log.
 type AuditReport struct {
 	First uint64 `json:"first"`           // the oldest line that is kept
 	Last  uint64 `json:"last"`            // the newest
 	Fault string `json:"fault,omitempty"` // the first line that was changed or is missing
 }
 
-// Audit gives the newest lines of the audit log, oldest first; limit 0 gives all that are kept.
+// Audit returns the newest lines of the audit log, oldest first. A limit of 0 returns all.
 func (c *Client) Audit(ctx context.Context, limit int) ([]AuditEntry, error) {
 	return get[[]AuditEntry](ctx, c, PathAudit, values("limit", number(limit)))
 }
 
-// VerifyAudit checks the chain of the audit log.
+// VerifyAudit verifies the hash chain of the audit log.
 func (c *Client) VerifyAudit(ctx context.Context) (AuditReport, error) {
 	return get[AuditReport](ctx, c, PathAuditVerify, nil)
 }

@@ -16,15 +16,14 @@ import (
 )
 
 const (
-	maxAnswer = 256 << 20 // bytes of an answer that the client reads; a graph of 10,000 services is far below
+	maxAnswer = 256 << 20 // bytes of a response; a graph of 10,000 services is far smaller
 	maxError  = 1 << 20   // bytes of an error's body
 )
 
-// Client speaks to a bulkheadd over its unix socket. It is safe for concurrent use and holds idle
-// connections until Close.
+// Client calls a bulkheadd over its Unix socket. It is safe for concurrent use, and keeps idle connections until Close.
 //
-// Every method ends with its context. Errors: *[DialError] when nobody listens, *[Error] for every
-// answer that is not 2xx, else the transport's error with the method and the socket before it.
+// Every method returns when its context ends. The error is a *[DialError] if no daemon listens, an *[Error] for a
+// response that is not 2xx, and otherwise that of the transport, prefixed with the method and the socket.
 type Client struct {
 	socket string
 	http   *http.Client
@@ -32,12 +31,12 @@ type Client struct {
 	during *func(method, path string) (done func())
 }
 
-// Each has f called with a pointer to each decoded answer and event before the caller gets it: to make text
-// of others fit to be shown, for example. Call it before all other methods.
+// Each sets a function that receives a pointer to each decoded response and event before the caller does, for example
+// to sanitize untrusted text. Call it before all other methods.
 func (c *Client) Each(f func(answer any)) { c.each = &f }
 
-// During has f called before each request that is not a stream, and its result when the request has ended: to show
-// progress, for example. Call it before all other methods.
+// During sets a function that is called before each request other than a stream, for example to show progress. Its
+// result is called when the request ends. Call it before all other methods.
 func (c *Client) During(f func(method, path string) (done func())) { c.during = &f }
 
 func (c *Client) begin(method, path string) (done func()) {
@@ -53,8 +52,8 @@ func (c *Client) received(answer any) {
 	}
 }
 
-// NewClient makes a client for the daemon at a socket; empty is [DefaultSocket]. Nothing is dialled
-// before the first call.
+// NewClient returns a client for the daemon at a socket, or at [DefaultSocket] if that is empty. It connects on the
+// first call.
 func NewClient(socket string) *Client {
 	if socket == "" {
 		socket = DefaultSocket
@@ -74,24 +73,24 @@ func NewClientWithTransport(name string, transport http.RoundTripper) *Client {
 	return &Client{socket: name, http: &http.Client{Transport: transport}}
 }
 
-// Socket is the path that the client dials.
+// Socket returns the path that the client connects to.
 func (c *Client) Socket() string { return c.socket }
 
-// Close drops idle connections.
+// Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// Status is the daemon at a glance.
+// Status returns a summary of the daemon.
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	return get[Status](ctx, c, PathStatus, nil)
 }
 
-// Workloads lists what the daemon knows, local ones and others.
+// Workloads lists the known workloads of all nodes.
 func (c *Client) Workloads(ctx context.Context) ([]Workload, error) {
 	return get[[]Workload](ctx, c, PathWorkloads, nil)
 }
 
-// Rules is the ruleset of a workload of any node (id, or namespace/name) in nft syntax with addresses
-// named; guard adds the chain on the host's end.
+// Rules returns the ruleset of a workload on any node, given its ID or namespace/name, in nft syntax with named
+// addresses. With guard, it includes the chain on the host.
 func (c *Client) Rules(ctx context.Context, workload string, guard bool) (string, error) {
 	q := url.Values{"workload": {workload}}
 	if guard {
@@ -100,13 +99,13 @@ func (c *Client) Rules(ctx context.Context, workload string, guard bool) (string
 	return c.text(ctx, PathRules, q)
 }
 
-// Flows are the flows that the daemon remembers, newest last.
+// Flows returns the recent flows, newest last.
 func (c *Client) Flows(ctx context.Context, q FlowQuery) ([]Flow, error) {
 	return get[[]Flow](ctx, c, PathFlows, q.values())
 }
 
-// FollowFlows calls fn for q.Limit past flows and then for each as it happens, until ctx ends or
-// fn returns an error; that error is returned as it is.
+// FollowFlows calls fn for q.Limit past flows and then for each new one, until ctx ends or fn returns an error, which
+// is returned unchanged.
 func (c *Client) FollowFlows(ctx context.Context, q FlowQuery, fn func(Flow) error) error {
 	return follow(ctx, c, PathFlows, q.values(), fn)
 }
@@ -115,38 +114,37 @@ func (q FlowQuery) values() url.Values {
 	return values("service", q.Service, "verdict", q.Verdict, "limit", number(q.Limit))
 }
 
-// Graph is the service graph.
+// Graph returns the service graph.
 func (c *Client) Graph(ctx context.Context) (Graph, error) {
 	return get[Graph](ctx, c, PathGraph, nil)
 }
 
-// GraphAt is the service graph as it was known at a time, judged by the policies and modes of then.
+// GraphAt returns the service graph as it was known at a time, evaluated against the policies and modes of that time.
 func (c *Client) GraphAt(ctx context.Context, at time.Time) (Graph, error) {
 	return get[Graph](ctx, c, PathGraph, values("at", at.Format(time.RFC3339Nano)))
 }
 
-// Policies are the active policies.
+// Policies lists the active policies and the shadows.
 func (c *Client) Policies(ctx context.Context) ([]Policy, error) {
 	return get[[]Policy](ctx, c, PathPolicies, nil)
 }
 
-// Apply carries out a change of policies and modes: all of it, or nothing and an Error, for files with
-// file:line:column.
+// Apply changes policies and modes atomically. An error in a file names its line and column.
 func (c *Client) Apply(ctx context.Context, r ApplyRequest) (ApplyResult, error) {
 	return send[ApplyResult](ctx, c, http.MethodPost, PathPolicies, r)
 }
 
-// Preview says what Apply would change of what was seen. Nothing is changed.
+// Preview returns the effect that Apply would have on the observed connections. It changes nothing.
 func (c *Client) Preview(ctx context.Context, r ApplyRequest) (Preview, error) {
 	return send[Preview](ctx, c, http.MethodPost, PathPreview, r)
 }
 
-// History lists the generations of policies and modes, newest first; limit 0 gives all that are kept.
+// History lists the generations of policies and modes, newest first. A limit of 0 returns all.
 func (c *Client) History(ctx context.Context, limit int) ([]Generation, error) {
 	return get[[]Generation](ctx, c, PathHistory, values("limit", number(limit)))
 }
 
-// Generation is one generation with all that it changed.
+// Generation returns one generation with all of its changes.
 func (c *Client) Generation(ctx context.Context, n uint64) (Generation, error) {
 	list, err := get[[]Generation](ctx, c, PathHistory, url.Values{"generation": {strconv.FormatUint(n, 10)}})
 	if err == nil && len(list) != 1 {
@@ -163,19 +161,19 @@ func (c *Client) Confirm(ctx context.Context, r ConfirmRequest) (Pending, error)
 	return send[Pending](ctx, c, http.MethodPost, PathConfirm, r)
 }
 
-// DeletePolicy removes one policy that came through Apply.
+// DeletePolicy removes a policy that was added with Apply.
 func (c *Client) DeletePolicy(ctx context.Context, kind, namespace, name string) error {
 	q := values("kind", kind, "namespace", namespace, "name", name)
 	return c.do(ctx, http.MethodDelete, PathPolicies, q, nil, nil)
 }
 
-// Generate writes policies from what was seen, as YAML. Empty namespace or service means all;
-// format is "native" (also when empty) or "kubernetes".
+// Generate returns policies that allow the observed connections, as YAML. An empty namespace or service means all. The
+// format is "native", which is the default, or "kubernetes".
 func (c *Client) Generate(ctx context.Context, namespace, service, format string) (string, error) {
 	return c.text(ctx, PathGenerate, values("namespace", namespace, "service", service, "format", format))
 }
 
-// GenerateOpen is Generate that leaves open a direction in which nothing was seen.
+// GenerateOpen is like Generate, but does not isolate a direction in which no connection was observed.
 func (c *Client) GenerateOpen(ctx context.Context, namespace, service, format string) (string, error) {
 	return c.text(ctx, PathGenerate, values("namespace", namespace, "service", service, "format", format, "open-silent", "true"))
 }
@@ -185,32 +183,30 @@ func (c *Client) Modes(ctx context.Context) ([]ServiceMode, error) {
 	return get[[]ServiceMode](ctx, c, PathModes, nil)
 }
 
-// SetMode sets a service's mode, or with Service "*" every service's and the default. It returns
-// what is then active.
+// SetMode sets the mode of a service, or of all current and future services if Service is "*". It returns the resulting
+// mode.
 func (c *Client) SetMode(ctx context.Context, m ServiceMode) (ServiceMode, error) {
 	return send[ServiceMode](ctx, c, http.MethodPut, PathModes, m)
 }
 
-// Alerts are the alerts that the daemon remembers, newest last, each the JSON of an alert.Alert.
-// They are raw because the CNI plugin links this package and must not link alert. Empty kind means
-// all kinds, limit 0 the daemon's default.
+// Alerts returns the recent alerts, newest last, each as the JSON of an alert.Alert. They are not decoded, because the
+// CNI plugin links this package and must not link package alert. An empty kind means all kinds, and a limit of 0 the
+// daemon's default.
 func (c *Client) Alerts(ctx context.Context, kind string, limit int) ([]json.RawMessage, error) {
 	return get[[]json.RawMessage](ctx, c, PathAlerts, values("kind", kind, "limit", number(limit)))
 }
 
-// FollowAlerts calls fn for limit past alerts and then for each as it is sent, as FollowFlows does.
-// The bytes are fn's to keep.
+// FollowAlerts is like FollowFlows for alerts. fn may keep the bytes.
 func (c *Client) FollowAlerts(ctx context.Context, kind string, limit int, fn func(json.RawMessage) error) error {
 	return follow(ctx, c, PathAlerts, values("kind", kind, "limit", number(limit)), fn)
 }
 
-// Explain asks for a verdict and its reasons.
+// Explain returns the verdict for a connection and its reasons.
 func (c *Client) Explain(ctx context.Context, r ExplainRequest) (Explanation, error) {
 	return send[Explanation](ctx, c, http.MethodPost, PathExplain, r)
 }
 
-// CNI tells the daemon of an attachment, or asks about one. It is the plugin's call: the socket
-// answers it to root and to the daemon's own user only.
+// CNI passes a command of the CNI plugin to the daemon. Only root and the daemon's own user may call it.
 func (c *Client) CNI(ctx context.Context, r CNIRequest) error {
 	return c.do(ctx, http.MethodPost, PathCNI, nil, r, nil)
 }
@@ -225,7 +221,7 @@ func send[T any](ctx context.Context, c *Client, method, path string, body any) 
 	return answer, err
 }
 
-// do sends body, if there is one, and decodes the answer, if one is wanted.
+// do sends a request and decodes the response into answer. Both body and answer may be nil.
 func (c *Client) do(ctx context.Context, method, path string, q url.Values, body, answer any) error {
 	defer c.begin(method, path)()
 	resp, err := c.open(ctx, method, path, q, body)
@@ -257,7 +253,7 @@ func (c *Client) text(ctx context.Context, path string, q url.Values) (string, e
 	return string(b), nil
 }
 
-// open sends a request and returns its answer when that is 2xx; the caller closes the body.
+// open sends a request and returns the response if it is 2xx. The caller closes its body.
 func (c *Client) open(ctx context.Context, method, path string, q url.Values, body any) (*http.Response, error) {
 	var r io.Reader
 	if body != nil {
@@ -286,7 +282,7 @@ func (c *Client) open(ctx context.Context, method, path string, q url.Values, bo
 		}
 		var u *url.Error
 		if errors.As(err, &u) {
-			err = u.Err // its own text repeats the method and a made-up URL
+			err = u.Err // the text of url.Error repeats the method and a placeholder URL
 		}
 		return nil, c.wrap(method, path, err)
 	}
@@ -298,7 +294,7 @@ func (c *Client) open(ctx context.Context, method, path string, q url.Values, bo
 	return nil, readError(resp)
 }
 
-// readError turns an answer that is not 2xx into an *Error, also when its body is none of ours.
+// readError converts a response that is not 2xx into an *Error, even if its body is not one.
 func readError(resp *http.Response) *Error {
 	e := &Error{}
 	b, _ := io.ReadAll(io.LimitReader(resp.Body, maxError))
@@ -316,7 +312,7 @@ func (c *Client) wrap(method, path string, err error) error {
 	return fmt.Errorf("%s %s at %s: %w", method, path, c.socket, err)
 }
 
-// values makes a query of pairs, leaving empty ones out.
+// values builds a query from pairs of keys and values, omitting empty values.
 func values(pairs ...string) url.Values {
 	q := url.Values{}
 	for i := 0; i < len(pairs); i += 2 {

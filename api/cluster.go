@@ -19,26 +19,27 @@ type ClusterStatus struct {
 	Name        string          `json:"name"`
 	Node        string          `json:"node"`
 	Fingerprint string          `json:"fingerprint"`           // of the key that this node signs with
-	Encrypted   string          `json:"encrypted,omitempty"`   // fingerprint of the key that messages are encrypted with; empty: they are not
-	Registers   string          `json:"registers"`             // a hash of policies, modes and what else all share: nodes with the same one hold the same
-	Books       []ClusterBook   `json:"books"`                 // what this node holds of what each says of itself
+	Encrypted   string          `json:"encrypted,omitempty"`   // the fingerprint of the encryption key; empty without encryption
+	Registers   string          `json:"registers"`             // a hash of policies, modes and other shared data, equal on nodes that agree
+	Books       []ClusterBook   `json:"books"`                 // this node's copies of the states of all nodes
 	Members     []ClusterMember `json:"members"`               // by name
-	Convergence *Convergence    `json:"convergence,omitempty"` // of what was written on this node since its daemon started
-	StartWait   *Convergence    `json:"startWait,omitempty"`   // until the nodes of a new workload's peers knew it, where they did in time
-	Refused     []string        `json:"refused,omitempty"`     // policies of the cluster that this node cannot take
+	Convergence *Convergence    `json:"convergence,omitempty"` // of the changes made on this node since its daemon started
+	StartWait   *Convergence    `json:"startWait,omitempty"`   // the time until the nodes of a new workload's peers knew it, without timeouts
+	Refused     []string        `json:"refused,omitempty"`     // replicated policies that this node cannot apply
 	Counters    ClusterCounters `json:"counters"`
 }
 
-// ClusterCounters are since the daemon's start.
+// ClusterCounters has totals since the daemon started.
 type ClusterCounters struct {
-	Refused  uint64 `json:"refused"`  // messages that were not as they must be
-	Overflow uint64 `json:"overflow"` // messages that came faster than they were taken
-	Unsent   uint64 `json:"unsent"`   // answers that could not be delivered
+	Refused  uint64 `json:"refused"`  // invalid messages
+	Overflow uint64 `json:"overflow"` // messages that were dropped because the queue was full
+	Unsent   uint64 `json:"unsent"`   // responses that could not be delivered
 	Starts   uint64 `json:"starts"`   // of workloads of this node
-	Unheard  uint64 `json:"unheard"`  // of these, that went on before all nodes of their peers knew them
+	Unheard  uint64 `json:"unheard"`  // starts that proceeded before all nodes of their peers knew them
 }
 
-// ClusterBook is one node's book of one kind as this node holds it. Same version and root: same book.
+// ClusterBook describes this node's copy of one node's state of one kind. Copies with the same version and root are
+// equal.
 type ClusterBook struct {
 	Owner   string `json:"owner"`
 	Kind    string `json:"kind"`
@@ -53,96 +54,95 @@ type ClusterMember struct {
 	Address     string    `json:"address"`
 	State       string    `json:"state"` // alive, dead or left
 	Since       time.Time `json:"since"`
-	Heard       time.Time `json:"heard"` // its last message
+	Heard       time.Time `json:"heard"` // when its last message arrived
 	Program     string    `json:"program"`
 	Protocol    int       `json:"protocol"`
 	Fingerprint string    `json:"fingerprint,omitempty"` // of the key that it signs with
-	Workloads   int       `json:"workloads"`             // that it told of
+	Workloads   int       `json:"workloads"`             // that it has announced
 
-	// What it answered when it was asked just now.
-	Behind     uint64 `json:"behind"`               // changes that this node has and it has not
-	Ahead      uint64 `json:"ahead"`                // the reverse
-	Agrees     bool   `json:"agrees"`               // it holds the same policies and modes
+	// The following fields come from a query of the node.
+	Behind     uint64 `json:"behind"`               // changes that it lacks
+	Ahead      uint64 `json:"ahead"`                // changes that this node lacks
+	Agrees     bool   `json:"agrees"`               // it has the same policies and modes
 	Generation uint64 `json:"generation,omitempty"` // its own count of applied changes
 	Error      string `json:"error,omitempty"`      // why it did not answer
 }
 
-// Start is who knew a workload when it began, among the nodes whose workloads have policies that mean it.
+// Start describes which nodes knew a workload when it started, among those whose policies refer to it.
 type Start struct {
-	Nodes   int      `json:"nodes"`             // that were asked
-	Known   int      `json:"known"`             // that knew it when its program began
-	Seconds float64  `json:"seconds"`           // until the last of those that know it did
-	Unknown []string `json:"unknown,omitempty"` // that do not know it yet, as far as was followed; bounded
+	Nodes   int      `json:"nodes"`             // that were notified
+	Known   int      `json:"known"`             // that knew it when its process started
+	Seconds float64  `json:"seconds"`           // until the last confirmation
+	Unknown []string `json:"unknown,omitempty"` // that have not confirmed it; limited
 }
 
-// Convergence is how long writes took from the call until they were active on each other node, in
-// seconds.
+// Convergence is the time from a change until it was active on each other node, in seconds.
 type Convergence struct {
-	Samples int     `json:"samples"` // latest ones, one for each write and node
+	Samples int     `json:"samples"` // recent measurements, one for each change and node
 	P50     float64 `json:"p50"`
 	P99     float64 `json:"p99"`
 	Missed  uint64  `json:"missed"` // nodes that did not answer in time
 }
 
-// Members are the nodes of a cluster in short.
+// Members summarizes the nodes of a cluster.
 type Members struct {
 	Name  string   `json:"name"`
-	Alive int      `json:"alive"` // this node too
+	Alive int      `json:"alive"` // including this node
 	Dead  []string `json:"dead,omitempty"`
 }
 
-// ClusterForget removes a node for good: what it tells is not taken any more.
+// ClusterForget removes a node permanently, so that its data is rejected.
 type ClusterForget struct {
 	Node string `json:"node"`
-	Back bool   `json:"back,omitempty"` // let it come back
+	Back bool   `json:"back,omitempty"` // allow it to rejoin
 }
 
-// ClusterLeave says what a node's daemon tells the others when it is stopped.
+// ClusterLeave sets whether a node leaves the cluster when its daemon stops.
 type ClusterLeave struct {
-	Node string `json:"node"`           // that was asked; set in the answer
-	Stay bool   `json:"stay,omitempty"` // nothing, as is usual: it will be back
+	Node string `json:"node"`           // set in the response
+	Stay bool   `json:"stay,omitempty"` // it stays a member, which is the default
 }
 
-// ClusterForce is where else the policies of this node are active.
+// ClusterForce reports on which nodes the policies of this node are active.
 type ClusterForce struct {
 	Generation uint64                 `json:"generation"` // of this node
-	Nodes      []NodeForce            `json:"nodes"`      // all but the left ones, this one too, by name
-	Policies   map[string]PolicyForce `json:"policies"`   // by name as ApplyResult has it: "Policy shop/cart"
+	Nodes      []NodeForce            `json:"nodes"`      // all nodes that have not left, including this one, sorted
+	Policies   map[string]PolicyForce `json:"policies"`   // by name, as in ApplyResult: "Policy shop/cart"
 }
 
-// PolicyForce is where one policy's present text is active.
+// PolicyForce counts the nodes on which the current version of a policy is active.
 type PolicyForce struct {
 	Nodes     int `json:"nodes"`
 	OfNodes   int `json:"ofNodes"`
-	Workloads int `json:"workloads"` // that run on these nodes, and hold what is active there
+	Workloads int `json:"workloads"` // on these nodes, whose rules are up to date
 }
 
-// ClusterForce asks all nodes what is active there.
+// ClusterForce asks all nodes which policies are active there.
 func (c *Client) ClusterForce(ctx context.Context) (ClusterForce, error) {
 	return get[ClusterForce](ctx, c, PathClusterForce, nil)
 }
 
-// ClusterStatus is the cluster as the daemon's node sees it.
+// ClusterStatus returns the cluster as the daemon's node sees it.
 func (c *Client) ClusterStatus(ctx context.Context) (ClusterStatus, error) {
 	return get[ClusterStatus](ctx, c, PathCluster, nil)
 }
 
-// ClusterForget removes a node for good, on all nodes.
+// ClusterForget removes a node permanently from all nodes.
 func (c *Client) ClusterForget(ctx context.Context, r ClusterForget) (ClusterForget, error) {
 	return send[ClusterForget](ctx, c, http.MethodPost, PathClusterForget, r)
 }
 
-// ClusterLeave has a node say goodbye when its daemon is stopped.
+// ClusterLeave makes a node leave the cluster when its daemon stops.
 func (c *Client) ClusterLeave(ctx context.Context, r ClusterLeave) (ClusterLeave, error) {
 	return send[ClusterLeave](ctx, c, http.MethodPost, PathClusterLeave, r)
 }
 
-// NodeForce is whether a change is active on a node.
+// NodeForce reports whether a change is active on a node.
 type NodeForce struct {
 	Node      string  `json:"node"`
 	InForce   bool    `json:"inForce"`
-	Workloads int     `json:"workloads"`         // that hold it
+	Workloads int     `json:"workloads"`         // that have applied it
 	Of        int     `json:"of"`                // that run there
-	Seconds   float64 `json:"seconds,omitempty"` // from the call until it was known to be
-	Error     string  `json:"error,omitempty"`   // why it is not
+	Seconds   float64 `json:"seconds,omitempty"` // from the call until the confirmation
+	Error     string  `json:"error,omitempty"`   // why it is not active
 }

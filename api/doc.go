@@ -1,3 +1,3 @@
-// Package api defines the types of the daemon's HTTP API and provides a client for its unix socket. The CNI plugin
-// links it: it imports the standard library only. The server is in api/server.
+// Package api defines the types of the daemon's HTTP API and provides a client for its Unix socket. It imports only the
+// standard library, because the CNI plugin links it. The server is in api/server.
 package api

@@ -5,7 +5,7 @@ import (
 	"net/http"
 )
 
-// PathEdges is what was learned, as a file: GET text (JSON lines, docs/learning.md); POST ImportRequest:
+// PathEdges transfers the learned edges as a file: GET text (JSON lines, docs/learning.md); POST ImportRequest:
 // ImportResult.
 const PathEdges = "/v1/edges"
 
@@ -15,7 +15,7 @@ type ImportRequest struct {
 	Data string `json:"data"`
 }
 
-// ImportResult says what an import brought.
+// ImportResult counts the imported edges.
 type ImportResult struct {
 	Node    string `json:"node"` // that wrote the export
 	Edges   int    `json:"edges"`
@@ -23,12 +23,12 @@ type ImportResult struct {
 	Refused int    `json:"refused"` // for which the graph had no room
 }
 
-// ExportEdges gives what was learned as JSON lines.
+// ExportEdges returns the learned edges as JSON lines.
 func (c *Client) ExportEdges(ctx context.Context) (string, error) {
 	return c.text(ctx, PathEdges, nil)
 }
 
-// ImportEdges adds what was learned elsewhere: all of a file, or nothing and an Error with file:line.
+// ImportEdges atomically adds the edges of an export. An error names the file and the line.
 func (c *Client) ImportEdges(ctx context.Context, r ImportRequest) (ImportResult, error) {
 	return send[ImportResult](ctx, c, http.MethodPost, PathEdges, r)
 }

@@ -11,28 +11,28 @@ import (
 
 // Codes of an [Error], and the HTTP status of each.
 const (
-	BadRequest = "bad-request" // 400: what was asked for makes no sense; asking again will not help
-	Denied     = "denied"      // 403: the caller may not
+	BadRequest = "bad-request" // 400: the request is invalid; retrying will not help
+	Denied     = "denied"      // 403: the caller lacks the role
 	NotFound   = "not-found"   // 404
-	Conflict   = "conflict"    // 409: the kernel, or what is active, is not as the request takes for granted
+	Conflict   = "conflict"    // 409: the request conflicts with the active state or the kernel
 	TooLarge   = "too-large"   // 413: the body is over its limit
-	NotReady   = "not-ready"   // 503: not yet, or not any more; ask again
+	NotReady   = "not-ready"   // 503: temporarily unavailable; retry
 	Internal   = "internal"    // 500
 
-	// Streams only: the last event of a stream says why it ended.
+	// The last event of a stream has one of these codes, or one above.
 
-	TooSlow  = "too-slow" // the reader fell behind by more than the queue holds
-	Stopping = "stopping" // the daemon stops
+	TooSlow  = "too-slow" // the reader fell too far behind
+	Stopping = "stopping" // the daemon is shutting down
 )
 
-// Errorf makes an Error with a code and a message.
+// Errorf returns an Error with a code and a formatted message.
 func Errorf(code, format string, args ...any) *Error {
 	e := &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 	e.Status = e.HTTPStatus()
 	return e
 }
 
-// HTTPStatus is the status that goes with the code. An unknown code is the server's fault.
+// HTTPStatus returns the status for the error's code, or 500 for an unknown code.
 func (e *Error) HTTPStatus() int {
 	switch e.Code {
 	case BadRequest:
@@ -51,13 +51,13 @@ func (e *Error) HTTPStatus() int {
 	return http.StatusInternalServerError
 }
 
-// HasCode says whether err is, or wraps, an Error with this code.
+// HasCode reports whether err is, or wraps, an Error with the code.
 func HasCode(err error, code string) bool {
 	var e *Error
 	return errors.As(err, &e) && e.Code == code
 }
 
-// DialError says that nobody answers at the socket, and what to do about it.
+// DialError reports that the socket cannot be reached. Its message includes a remedy.
 type DialError struct {
 	Socket string
 	Err    error // the errno
@@ -84,8 +84,7 @@ func (e *DialError) advice() string {
 	return "start the bulkheadd that is configured with this socket"
 }
 
-// dialError digs the errno out of what the HTTP transport made of a failed dial; nil when err is
-// about something else.
+// dialError extracts the errno of a failed dial from a transport error. It returns nil for other errors.
 func dialError(socket string, err error) *DialError {
 	var op *net.OpError
 	if !errors.As(err, &op) || op.Op != "dial" {

@@ -10,28 +10,28 @@ type Pending struct {
 	Who        string    `json:"who"`
 }
 
-// ConfirmRequest keeps what waits for confirmation.
+// ConfirmRequest confirms the pending change.
 type ConfirmRequest struct {
-	Generation uint64 `json:"generation,omitempty"` // only that one; 0: whichever waits
+	Generation uint64 `json:"generation,omitempty"` // confirm only this one; 0: whichever is pending
 }
 
 // Generation is one change of policies and modes that was applied.
 type Generation struct {
 	Number  uint64    `json:"number"`
 	Time    time.Time `json:"time"`
-	Who     string    `json:"who"`           // "root (pid 4711)", "bulkheadd" for what it does by itself
+	Who     string    `json:"who"`           // "root (pid 4711)", or "bulkheadd" for automatic changes
 	UID     *uint32   `json:"uid,omitempty"` // of the caller, as the kernel knows it
 	PID     int32     `json:"pid,omitempty"`
 	Cause   string    `json:"cause"`             // apply, delete, promote, rollback, not confirmed, mode, policyDir, …
 	Message string    `json:"message,omitempty"` // as given with the change
-	State   string    `json:"state,omitempty"`   // pending, confirmed, rolled back; empty: nobody had to confirm it
-	Files   []string  `json:"files,omitempty"`   // as the caller named them, bounded
+	State   string    `json:"state,omitempty"`   // pending, confirmed or rolled back; empty if it needed no confirmation
+	Files   []string  `json:"files,omitempty"`   // as the caller named them; limited
 	Created int       `json:"created"`
 	Changed int       `json:"changed"`
 	Removed int       `json:"removed"`
 	Modes   int       `json:"modes"` // services whose mode changed
 
-	Changes []GenerationChange `json:"changes,omitempty"` // only where one generation was asked for
+	Changes []GenerationChange `json:"changes,omitempty"` // only if a single generation was requested
 }
 
 // GenerationChange is what one generation did to one policy, or to a service's mode.
@@ -41,19 +41,19 @@ type GenerationChange struct {
 	File string `json:"file,omitempty"`
 }
 
-// Shadow is what a shadow policy has seen since it was applied, in connections (judged datagrams for UDP)
-// of the workloads that it selects, on the nodes in the scope of the call. What is active is judged as if all modes were
+// Shadow counts the connections, or for UDP the evaluated datagrams, of the workloads that a shadow selects, since it
+// was applied and on the nodes in the scope of the call. The active policies are evaluated as if all modes were
 // enforce.
 type Shadow struct {
 	Since   time.Time    `json:"since"`
-	Passed  uint64       `json:"passed"`            // allowed by what is active, and with all shadows active
-	Denied  uint64       `json:"denied"`            // allowed by what is active; would be denied
-	Opened  uint64       `json:"opened"`            // denied by what is active; would be allowed
+	Passed  uint64       `json:"passed"`            // allowed now, and with all shadows active
+	Denied  uint64       `json:"denied"`            // allowed now, but would be denied
+	Opened  uint64       `json:"opened"`            // denied now, but would be allowed
 	Refused uint64       `json:"refused"`           // denied by both
-	Edges   []ShadowEdge `json:"edges,omitempty"`   // where there is a difference, most connections first; bounded
-	Beyond  uint64       `json:"beyond,omitempty"`  // differences counted above that found Edges full
-	After   uint64       `json:"after,omitempty"`   // it is applied by itself on so many connections
-	Missing []string     `json:"missing,omitempty"` // what the evidence lacks for promote
+	Edges   []ShadowEdge `json:"edges,omitempty"`   // those whose verdict differs, most connections first; limited
+	Beyond  uint64       `json:"beyond,omitempty"`  // differences that did not fit into Edges
+	After   uint64       `json:"after,omitempty"`   // it is promoted automatically after this many connections
+	Missing []string     `json:"missing,omitempty"` // the evidence that a promotion still needs
 }
 
 // ShadowEdge is one edge whose verdict a shadow changes.
@@ -62,11 +62,11 @@ type ShadowEdge struct {
 	Server    string    `json:"server"`
 	Protocol  string    `json:"protocol"`
 	Port      uint16    `json:"port"`
-	Direction string    `json:"direction"` // whose end the shadow judges: egress the client's, ingress the server's
-	Verdict   string    `json:"verdict"`   // what it would be: deny or allow
+	Direction string    `json:"direction"` // the end at which the shadow applies: egress (client) or ingress (server)
+	Verdict   string    `json:"verdict"`   // with the shadow: deny or allow
 	Count     uint64    `json:"count"`
 	First     time.Time `json:"first"`
 	Last      time.Time `json:"last"`
-	Examples  []string  `json:"examples"` // "shop/web-1 (10.88.0.2) → shop/db-1 (10.88.0.4)", bounded
+	Examples  []string  `json:"examples"` // "shop/web-1 (10.88.0.2) → shop/db-1 (10.88.0.4)"; limited
 	Reason    string    `json:"reason"`
 }

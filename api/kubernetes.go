@@ -2,17 +2,17 @@ package api
 
 import "time"
 
-// Kubernetes is how things are with the API server whose pods and policies count here.
+// Kubernetes describes the connection to the API server.
 type Kubernetes struct {
 	Server  string    `json:"server"`
 	Reached bool      `json:"reached"`
-	Since   time.Time `json:"since"`           // it is reached, or not
-	Error   string    `json:"error,omitempty"` // why it is not
-	Synced  bool      `json:"synced"`          // all that may be read was read since the daemon's start
-	Heard   time.Time `json:"heard,omitzero"`  // when the server said anything last
+	Since   time.Time `json:"since"`           // when Reached last changed
+	Error   string    `json:"error,omitempty"` // why it is not reached
+	Synced  bool      `json:"synced"`          // all readable kinds were listed since the daemon started
+	Heard   time.Time `json:"heard,omitzero"`  // when the server last responded
 
-	Objects map[string]int `json:"objects"`           // that are known, by kind: "pods", "networkpolicies"
-	Lag     float64        `json:"lag"`               // seconds from the server's word on the latest policy until it was active
+	Objects map[string]int `json:"objects"`           // known objects, by kind: "pods", "networkpolicies"
+	Lag     float64        `json:"lag"`               // seconds from receiving the latest policy until it was active
 	Missing []string       `json:"missing,omitempty"` // kinds that cannot be read, and why
 	Wrong   []string       `json:"wrong,omitempty"`   // objects that are not active as written
 }

@@ -5,35 +5,35 @@ import (
 	"time"
 )
 
-// PathLearning says how much of what services do was seen: GET Learning.
+// PathLearning reports the progress of learning: GET Learning.
 const PathLearning = "/v1/learning"
 
-// Learning is how far learning has come.
+// Learning is the progress of learning.
 type Learning struct {
 	All      ServiceLearning   `json:"all"` // all services together
 	Services []ServiceLearning `json:"services"`
-	Next     string            `json:"next"` // the command to go on with
+	Next     string            `json:"next"` // the suggested next command
 }
 
-// ServiceLearning is how far learning has come for one service.
+// ServiceLearning is the progress of learning for one service.
 type ServiceLearning struct {
 	Service     string     `json:"service,omitempty"`
 	Mode        string     `json:"mode,omitempty"`
-	Since       *time.Time `json:"since,omitempty"`   // first sight of it
-	LastNew     *time.Time `json:"lastNew,omitempty"` // first sight of its latest edge
+	Since       *time.Time `json:"since,omitempty"`   // when it was first seen
+	LastNew     *time.Time `json:"lastNew,omitempty"` // when its newest edge was first seen
 	Edges       int        `json:"edges"`
-	Once        int        `json:"once"`        // edges seen one time only
+	Once        int        `json:"once"`        // edges that were seen only once
 	Connections uint64     `json:"connections"` // without DNS and the node's probes
 	Runs        int        `json:"runs"`        // workloads seen
 	StartSeen   bool       `json:"startSeen"`
 	Held        int        `json:"held"`               // edges that wait for a decision
-	Uncalled    []string   `json:"uncalled,omitempty"` // ports at which it listens and that nobody called: "TCP/8081"
-	Unseen      float64    `json:"unseen"`             // the part of the traffic that goes over edges not seen yet, at most
+	Uncalled    []string   `json:"uncalled,omitempty"` // listening ports without connections: "TCP/8081"
+	Unseen      float64    `json:"unseen"`             // an upper estimate of the share of traffic on edges that were not seen yet
 	Ready       bool       `json:"ready"`
 	Missing     []string   `json:"missing,omitempty"` // why it is not ready
 }
 
-// Learning says how much of what services do was seen.
+// Learning returns the progress of learning.
 func (c *Client) Learning(ctx context.Context) (Learning, error) {
 	return get[Learning](ctx, c, PathLearning, nil)
 }
@@ -41,7 +41,7 @@ func (c *Client) Learning(ctx context.Context) (Learning, error) {
 // GenerateRequest has all options of [Client.Generate].
 type GenerateRequest struct {
 	Namespace, Service, Format string
-	OpenSilent                 bool // leave open a direction in which nothing was seen
+	OpenSilent                 bool // do not isolate a direction in which no connection was observed
 	ObservedOnly               bool // omit inferred rules
 }
 

@@ -13,9 +13,9 @@ type Name struct {
 	Workload string    `json:"workload"` // namespace/name
 	Name     string    `json:"name"`
 	IP       string    `json:"ip"`
-	Until    time.Time `json:"until"` // from then on only while it is in use or in the last answer
-	InUse    bool      `json:"inUse"` // a connection used it when it was last looked at
-	Opens    []string  `json:"opens"` // what policy allows with the address because of the name: "TCP/443"
+	Until    time.Time `json:"until"` // after this time it is kept only while it is in use or in the last answer
+	InUse    bool      `json:"inUse"` // a connection used it at the last check
+	Opens    []string  `json:"opens"` // the ports that policy allows because of the name: "TCP/443"
 
 	LastAnswer bool `json:"lastAnswer,omitempty"` // no newer answer has replaced the address
 }

@@ -7,47 +7,47 @@ type Policy struct {
 	Kind      string     `json:"kind"` // Policy, NetworkPolicy, …
 	Namespace string     `json:"namespace,omitempty"`
 	Name      string     `json:"name"`
-	Mode      string     `json:"mode"`    // enforce: active; shadow: only judged beside what is active
-	Source    string     `json:"source"`  // "api", or the file of the watched directory
+	Mode      string     `json:"mode"`    // enforce, shadow (evaluated but not enforced), or unreadable (stored by a later release)
+	Source    string     `json:"source"`  // "api", "kubernetes", or a file of policyDir
 	Selects   []string   `json:"selects"` // services
 	Types     []string   `json:"types"`   // Ingress, Egress
 	Applied   time.Time  `json:"applied"`
-	Expires   *time.Time `json:"expires,omitempty"` // when the next of its rules ends by itself
-	Expired   []string   `json:"expired,omitempty"` // rules that have ended
-	Shadow    *Shadow    `json:"shadow,omitempty"`  // what a shadow has seen
+	Expires   *time.Time `json:"expires,omitempty"` // when its next rule expires
+	Expired   []string   `json:"expired,omitempty"` // rules that have expired
+	Shadow    *Shadow    `json:"shadow,omitempty"`  // the counts of a shadow
 	YAML      string     `json:"yaml"`
 
-	Stats *PolicyStats `json:"stats,omitempty"` // what an active policy was used for
-	Force *PolicyForce `json:"force,omitempty"` // in a cluster, where somebody asked the other nodes
+	Stats *PolicyStats `json:"stats,omitempty"` // the counts of an active policy
+	Force *PolicyForce `json:"force,omitempty"` // the nodes on which it is active, if several were asked
 }
 
-// File is one file's name, for messages, and its text.
+// File is the text of a file, with its name for messages.
 type File struct {
 	Name string `json:"name"`
 	Data string `json:"data"`
 }
 
-// What an [ApplyRequest] does.
+// The operations of an [ApplyRequest].
 const (
 	DoApply    = ""         // apply Files
-	DoDelete   = "delete"   // take the policies of Files and Names out
-	DoPromote  = "promote"  // apply the shadows of Names
-	DoRollback = "rollback" // go back to a generation
-	DoLift     = "lift"     // turn the emergency switch off and restore the modes before it
+	DoDelete   = "delete"   // delete the policies in Files and Names
+	DoPromote  = "promote"  // promote the shadows in Names
+	DoRollback = "rollback" // return to a generation
+	DoLift     = "lift"     // turn the emergency switch off
 )
 
-// ApplyRequest is one change of policies and modes: all of it is applied, or nothing.
+// ApplyRequest is one atomic change of policies and modes.
 type ApplyRequest struct {
 	Do    string       `json:"do,omitempty"` // one of the Do constants
 	Files []File       `json:"files,omitempty"`
 	Names []PolicyName `json:"names,omitempty"` // delete, promote; apply with Kubernetes: objects to delete as well
 
-	Shadow bool   `json:"shadow,omitempty"` // apply: as shadows, whatever the files say; delete: only shadows
+	Shadow bool   `json:"shadow,omitempty"` // apply: add all policies as shadows; delete: remove only shadows
 	Prune  bool   `json:"prune,omitempty"`  // apply: remove policies of source "api" that are not in Files; without Files, all of them
 	Mode   string `json:"mode,omitempty"`   // apply: set the services that the files select to this mode, in the same step
 
-	// Services, with Mode, are what goes to that mode instead; "*" is all of them. With them
-	// Files may be absent: the mode alone changes. An empty list is refused.
+	// Services receive Mode instead of the services that the files select; "*" means all. With Services, Files may be
+	// absent. An empty list is rejected.
 	Services []string `json:"services,omitempty"`
 
 	// Kubernetes and ModeLabels are valid only in a preview, because the daemon never writes to the Kubernetes API.
@@ -55,17 +55,17 @@ type ApplyRequest struct {
 	Kubernetes bool        `json:"kubernetes,omitempty"`
 	ModeLabels []ModeLabel `json:"modeLabels,omitempty"`
 
-	After uint64 `json:"after,omitempty"` // promote: not now, but by itself on evidence of so many connections
-	Now   bool   `json:"now,omitempty"`   // promote: whatever the evidence
+	After uint64 `json:"after,omitempty"` // promote: wait until the shadow has seen this many connections
+	Now   bool   `json:"now,omitempty"`   // promote: regardless of the evidence
 
-	Generation *uint64 `json:"generation,omitempty"` // rollback: to it; absent: undo the newest, or the one that waits for confirmation
-	Pending    uint64  `json:"pending,omitempty"`    // rollback: undo this generation, which waits for confirmation; refused if it no longer does
-	KeepFiles  bool    `json:"keepFiles,omitempty"`  // rollback: leave what the watched directory holds as it is
+	Generation *uint64 `json:"generation,omitempty"` // rollback: the target; absent: undo the pending or the newest generation
+	Pending    uint64  `json:"pending,omitempty"`    // rollback: undo this generation, only if it still awaits confirmation
+	KeepFiles  bool    `json:"keepFiles,omitempty"`  // rollback: leave the policies of policyDir unchanged
 
-	ConfirmWithin string `json:"confirmWithin,omitempty"` // a span ("60s"): undone by itself unless confirmed until then
-	Token         string `json:"token,omitempty"`         // of the preview that was agreed to: what would do something else by now is refused
-	Message       string `json:"message,omitempty"`       // why, for the history
-	Wait          string `json:"wait,omitempty"`          // a span: the answer waits so long until it is active on all nodes of the cluster
+	ConfirmWithin string `json:"confirmWithin,omitempty"` // a duration such as "60s", after which the change is undone unless it is confirmed
+	Token         string `json:"token,omitempty"`         // from a preview; the request is rejected if its effect has changed since
+	Message       string `json:"message,omitempty"`       // the reason, for the history
+	Wait          string `json:"wait,omitempty"`          // a duration for which the response waits until the change is active on all nodes
 }
 
 // ModeDefault, as the mode of a request, removes the modes that commands have set for its services. Their modes then
@@ -79,14 +79,14 @@ type ModeLabel struct {
 	Mode      string `json:"mode,omitempty"`    // empty: remove the label or annotation
 }
 
-// PolicyName names a policy. Kind and namespace may be left out where the name is the only one.
+// PolicyName names a policy. Kind and namespace may be omitted if the name is unique.
 type PolicyName struct {
 	Kind      string `json:"kind,omitempty"`
 	Namespace string `json:"namespace,omitempty"`
 	Name      string `json:"name"`
 }
 
-// ApplyResult says what changed. Shadows are named with " (shadow)" behind.
+// ApplyResult describes a change. The names of shadows end with " (shadow)".
 type ApplyResult struct {
 	Created    []string `json:"created"`
 	Changed    []string `json:"changed"`
@@ -94,43 +94,43 @@ type ApplyResult struct {
 	Removed    []string `json:"removed"`
 	Modes      []string `json:"modes,omitempty"` // "shop/cart: learn → enforce"
 	Generation uint64   `json:"generation"`
-	Workloads  int      `json:"workloads"` // local workloads that hold the new generation
+	Workloads  int      `json:"workloads"` // local workloads that have applied it
 	Warnings   []string `json:"warnings,omitempty"`
 	Pending    *Pending `json:"pending,omitempty"` // it waits for confirmation
-	Missing    []string `json:"missing,omitempty"` // promote with After: what the evidence lacks still
+	Missing    []string `json:"missing,omitempty"` // promote with After: the evidence that is still missing
 
 	Kubernetes bool `json:"kubernetes,omitempty"` // `kubectl bulkhead` wrote API objects, so there is no generation
 
-	Nodes []NodeForce `json:"nodes,omitempty"` // with Wait: how the other nodes of the cluster stand
+	Nodes []NodeForce `json:"nodes,omitempty"` // with Wait: whether it is active on each other node
 }
 
-// Preview is what a change would do to what was seen.
+// Preview is the effect that a change would have on the observed connections.
 type Preview struct {
 	Created []string     `json:"created"`
 	Changed []string     `json:"changed"`
 	Removed []string     `json:"removed"`
 	Modes   []string     `json:"modes,omitempty"`  // "shop/cart: learn → enforce"
-	Breaks  []PreviewRow `json:"breaks"`           // seen edges that would be denied and are not now
-	Denies  []PreviewRow `json:"denies,omitempty"` // seen edges that only the modes would let through: policy denies them
-	Opens   []PreviewRow `json:"opens"`            // seen edges that would be allowed and are not now
+	Breaks  []PreviewRow `json:"breaks"`           // observed edges that would be newly denied
+	Denies  []PreviewRow `json:"denies,omitempty"` // observed edges that policy would deny, but the modes let pass
+	Opens   []PreviewRow `json:"opens"`            // observed edges that would be newly allowed
 
-	Unknown  []Edge   `json:"unknown,omitempty"` // seen edges with an end of which too little is known to judge them
+	Unknown  []Edge   `json:"unknown,omitempty"` // observed edges that cannot be evaluated, because too little is known about one end
 	Opened   []string `json:"opened,omitempty"`  // "ingress of shop/cart": enforced until now, and no policy would isolate it
-	Unused   []string `json:"unused,omitempty"`  // allowing rules of created and changed policies that no seen edge needs
+	Unused   []string `json:"unused,omitempty"`  // allow rules of created and changed policies that no observed edge needs
 	Warnings []string `json:"warnings,omitempty"`
 
 	Incomplete []string `json:"incomplete,omitempty"` // why connections may be missing from this preview
 	Enforced   bool     `json:"enforced,omitempty"`   // the change can drop packets as soon as it is applied
 	Risks      []string `json:"risks,omitempty"`      // traffic that was never seen, is likely to occur, and would be denied
 
-	Token string `json:"token,omitempty"` // for the request that makes this change
+	Token string `json:"token,omitempty"` // for ApplyRequest.Token
 }
 
-// PreviewRow is one seen edge whose verdict changes.
+// PreviewRow is an observed edge whose verdict changes.
 type PreviewRow struct {
 	Edge
 	Reason string `json:"reason"`
-	Rule   string `json:"rule,omitempty"` // that denies or allows; empty: none does
+	Rule   string `json:"rule,omitempty"` // the deciding rule, if any
 
-	Already bool `json:"already,omitempty"` // among Denies: the policies that are active now deny it, too
+	Already bool `json:"already,omitempty"` // in Denies: the active policies deny it too
 }

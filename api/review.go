@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// PathReview is what was seen while learning and waits for a decision: GET Review; POST ReviewRequest:
-// Review of what was decided.
+// PathReview lists the learned edges that await a decision: GET Review; POST ReviewRequest: Review of the decided
+// edges.
 const PathReview = "/v1/review"
 
-// Review is what a person should look at before it becomes policy.
+// Review lists the observations that need a decision before they become policy.
 type Review struct {
 	Held       []HeldEdge   `json:"held"`
 	Alerted    []HeldEdge   `json:"alerted,omitempty"` // policy denies them and mode alert let them pass; each is decided on its own
@@ -20,7 +20,7 @@ type Review struct {
 	Grants     []Grant      `json:"grants,omitempty"`
 }
 
-// HeldEdge is an edge that `policy generate` leaves out until somebody accepts it.
+// HeldEdge is an edge that `policy generate` omits until it is accepted.
 type HeldEdge struct {
 	Edge
 	State   string     `json:"state"`  // held, alerted, accepted or refused
@@ -38,17 +38,17 @@ type Dependency struct {
 	Reason   string `json:"reason"`
 }
 
-// Probe is a workload that tried many ports at which nobody listens.
+// Probe is a workload that tried many closed ports.
 type Probe struct {
 	Workload string    `json:"workload"`
 	Service  string    `json:"service"`
-	Server   string    `json:"server"` // one of those that it tried
+	Server   string    `json:"server"` // one of the servers that it tried
 	Ports    int       `json:"ports"`
 	First    time.Time `json:"first"`
 	Last     time.Time `json:"last"`
 }
 
-// ReviewRequest decides on one held edge, or on all of a service where no server is given.
+// ReviewRequest decides one held edge or, without a server, all of a service.
 type ReviewRequest struct {
 	Decision string `json:"decision"` // accept or refuse
 	Client   string `json:"client"`
@@ -57,7 +57,7 @@ type ReviewRequest struct {
 	Port     uint16 `json:"port,omitempty"`
 }
 
-// Review lists what is held, and what was decided before.
+// Review lists the held edges and earlier decisions.
 func (c *Client) Review(ctx context.Context) (Review, error) {
 	return get[Review](ctx, c, PathReview, nil)
 }

@@ -2,16 +2,16 @@ package api
 
 import "time"
 
-// PolicyStats is what an active policy was used for, on the nodes in the scope of the call.
+// PolicyStats counts the connections that an active policy decided, on the nodes in the scope of the call.
 type PolicyStats struct {
-	Since time.Time   `json:"since"` // when counting began: the policy's text was applied, or this node first had it
+	Since time.Time   `json:"since"` // when counting began, which is when this version was applied or first received
 	Rules []RuleStats `json:"rules,omitempty"`
-	Rest  Hits        `json:"rest"` // what no rule allowed where the policy isolates
+	Rest  Hits        `json:"rest"` // connections that the policy isolates and no rule allows
 
 	Uncounted []string `json:"uncounted,omitempty"` // nodes in the scope that did not answer or have another version of the policy
 }
 
-// RuleStats is what one rule was used for.
+// RuleStats counts the connections that one rule decided.
 type RuleStats struct {
 	Direction string `json:"direction"` // ingress or egress
 	Index     int    `json:"index"`     // among the policy's rules of that direction
@@ -20,8 +20,8 @@ type RuleStats struct {
 	Hits
 }
 
-// Hits are connections (judged datagrams for UDP) that something decided. Repeats of a known one are read
-// from the kernel's counters every few seconds.
+// Hits counts connections or, for UDP, evaluated datagrams. Repeats of a known connection are read from the kernel's
+// counters every few seconds.
 type Hits struct {
 	Allowed   uint64     `json:"allowed"`
 	Denied    uint64     `json:"denied"`

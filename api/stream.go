@@ -12,18 +12,17 @@ import (
 	"net/url"
 )
 
-// The stream format is server-sent events (https://html.spec.whatwg.org/multipage/server-sent-events.html):
-// an event is lines "event: NAME" and "data: JSON", ended by an empty line; a line that starts with
-// a colon is a sign of life.
+// Streams use server-sent events (https://html.spec.whatwg.org/multipage/server-sent-events.html). An event is the
+// lines "event: NAME" and "data: JSON", followed by an empty line. A line that starts with a colon is a keepalive.
 const (
 	EventItem = "item" // data is one object of the stream
-	EventEnd  = "end"  // the last event: data is an Error that says why the stream ends
+	EventEnd  = "end"  // the last event; data is an Error with the reason
 )
 
-// maxEvent bounds one line of a stream, in bytes. An alert or a flow is a few hundred.
+// maxEvent limits the bytes of one event. An alert or a flow has a few hundred.
 const maxEvent = 1 << 20
 
-// errStreamCut is what a stream without an end event means.
+// errStreamCut reports a stream that ended without an end event.
 var errStreamCut = errors.New("the stream ended unexpectedly: lost the connection to the daemon")
 
 // follow opens a stream and calls fn for each item until ctx ends, fn fails, or the daemon ends it.
@@ -70,9 +69,8 @@ func follow[T any](ctx context.Context, c *Client, path string, q url.Values, fn
 	return c.wrap(http.MethodGet, path, err)
 }
 
-// readEvents calls fn for every whole event; data is fn's to keep. It ends with fn's error, the
-// reader's, or errStreamCut at the end of the input. An event that the input breaks off is not
-// delivered.
+// readEvents calls fn for every complete event; fn may keep data. It returns the error of fn or of the reader, or
+// errStreamCut at the end of the input.
 func readEvents(r io.Reader, fn func(name string, data []byte) error) error {
 	sc := bufio.NewScanner(r)
 	sc.Buffer(make([]byte, 0, 4096), maxEvent)

@@ -5,11 +5,10 @@ import (
 	"time"
 )
 
-// DefaultSocket is where bulkheadd listens unless told otherwise.
+// DefaultSocket is the default path of the daemon's socket.
 const DefaultSocket = "/run/bulkhead/api.sock"
 
-// Paths of the API. A stream is asked for with ?follow=true and answered with server-sent events,
-// one JSON object each.
+// Paths of the API. With ?follow=true, the response is a stream of server-sent events with one JSON object each.
 const (
 	PathStatus    = "/v1/status"    // GET Status
 	PathWorkloads = "/v1/workloads" // GET []Workload
@@ -27,11 +26,11 @@ const (
 	PathCNI       = "/v1/cni"       // POST CNIRequest; 204, or Error
 )
 
-// Error is the body of every answer that is not 2xx.
+// Error is the body of every response that is not 2xx.
 type Error struct {
 	Status  int    `json:"-"`
 	Code    string `json:"code"`              // one of the constants in errors.go
-	Message string `json:"message"`           // a sentence with file:line:column where there is one
+	Message string `json:"message"`           // a sentence, with file:line:column if applicable
 	Details string `json:"details,omitempty"` // the cause
 	Patch   string `json:"patch,omitempty"`   // from `kubectl bulkhead`: the refused change as YAML, to commit to Git
 }
@@ -43,7 +42,7 @@ func (e *Error) Error() string {
 	return e.Message + ": " + e.Details
 }
 
-// CNIRequest is what the plugin tells the daemon.
+// CNIRequest is a command that the CNI plugin passes to the daemon.
 type CNIRequest struct {
 	Command       string            `json:"command"` // ADD, CHECK, DEL, GC, STATUS
 	ContainerID   string            `json:"containerID,omitempty"`
@@ -52,14 +51,13 @@ type CNIRequest struct {
 	Args          map[string]string `json:"args,omitempty"` // CNI_ARGS, parsed
 	Network       string            `json:"network,omitempty"`
 	RuntimeConfig json.RawMessage   `json:"runtimeConfig,omitempty"`
-	Labels        map[string]string `json:"labels,omitempty"` // where the runtime put labels in the request itself
+	Labels        map[string]string `json:"labels,omitempty"` // if the runtime included them in the request
 	Interfaces    []CNIInterface    `json:"interfaces,omitempty"`
 	Resolvers     []string          `json:"resolvers,omitempty"`        // dns.nameservers of prevResult and of the dns capability
 	Valid         []CNIAttachment   `json:"validAttachments,omitempty"` // GC; always sent with GC, empty means none is valid
 }
 
-// CNIInterface is one interface of prevResult that lies in the container's namespace, with the
-// addresses that prevResult gives it.
+// CNIInterface is an interface of prevResult in the container's namespace, with its addresses.
 type CNIInterface struct {
 	Name     string   `json:"name"`
 	MAC      string   `json:"mac,omitempty"`
@@ -74,7 +72,8 @@ type CNIAttachment struct {
 	IfName      string `json:"ifname"`
 }
 
-// Status is the daemon at a glance. In the scope of several nodes, workloads, edges, counters and problems are those of all.
+// Status is a summary of the daemon. In the scope of several nodes, its workloads, edges, counters and problems are
+// those of all.
 type Status struct {
 	Version      string         `json:"version"`
 	Node         string         `json:"node"`
@@ -87,19 +86,19 @@ type Status struct {
 	Edges        int            `json:"edges"`
 	Modes        map[string]int `json:"modes"` // services per mode
 	Counters     Counters       `json:"counters"`
-	Warnings     []string       `json:"warnings,omitempty"`     // protection that is reduced, one sentence each
-	PolicyErrors []string       `json:"policyErrors,omitempty"` // files of the watched directory that are refused, with file:line:column
+	Warnings     []string       `json:"warnings,omitempty"`     // reasons for reduced protection, one sentence each
+	PolicyErrors []string       `json:"policyErrors,omitempty"` // rejected files and stored policies, with their errors
 	Generation   uint64         `json:"generation"`             // of policies and modes
-	Shadows      int            `json:"shadows,omitempty"`      // policies that are only judged beside what is active
+	Shadows      int            `json:"shadows,omitempty"`      // policies that are evaluated but not enforced
 	Pending      *Pending       `json:"pending,omitempty"`      // a change that waits for confirmation
 	Expiring     []string       `json:"expiring,omitempty"`     // rules that end within a week, and quarantines
 	Cluster      *Members       `json:"cluster,omitempty"`      // nil: the node is alone
-	Kubernetes   *Kubernetes    `json:"kubernetes,omitempty"`   // nil: no API server is asked
+	Kubernetes   *Kubernetes    `json:"kubernetes,omitempty"`   // nil: no API server is configured
 	Unchained    string         `json:"unchained,omitempty"`    // why new containers start without rules; also among the warnings
 	CNIConfDir   string         `json:"cniConfDir,omitempty"`   // where the plugin must be chained, if configured
 	CNIBinDirs   []string       `json:"cniBinDirs,omitempty"`   // where the runtime looks for plugins, if it reports that
-	Unprotected  []Unprotected  `json:"unprotected,omitempty"`  // containers that run without rules, as last looked for
-	Role         string         `json:"role,omitempty"`         // what the caller may do: viewer, operator or root
+	Unprotected  []Unprotected  `json:"unprotected,omitempty"`  // containers that ran without rules at the last check
+	Role         string         `json:"role,omitempty"`         // of the caller: viewer, operator or root
 
 	Time                time.Time      `json:"time,omitzero"`                 // by the clock of the node
 	Protection          map[string]int `json:"protection,omitempty"`          // running workloads by Protection.Status
@@ -107,19 +106,19 @@ type Status struct {
 	Degraded            []Workload     `json:"degraded,omitempty"`            // workloads with an error or without a guard; limited for each node
 	ClockUnsynchronized bool           `json:"clockUnsynchronized,omitempty"` // of a cluster member
 	Nodes               []NodeStatus   `json:"nodes,omitempty"`               // in the scope of several nodes: each that answered, by name
-	Missing             []MissingNode  `json:"missing,omitempty"`             // and each that did not
+	Missing             []MissingNode  `json:"missing,omitempty"`             // the nodes that did not answer
 }
 
-// Counters are since the daemon's start.
+// Counters has totals since the daemon started.
 type Counters struct {
 	Records      uint64 `json:"records"`      // flow log messages decoded
 	Lost         uint64 `json:"lost"`         // flow log messages that the kernel could not deliver
 	Malformed    uint64 `json:"malformed"`    // messages that did not decode
-	Forged       uint64 `json:"forged"`       // messages by a rule of the container's own that looked like ours
-	Overflow     uint64 `json:"overflow"`     // births not put in a full seen set
+	Forged       uint64 `json:"forged"`       // messages from the container's own rules that imitate Bulkhead's
+	Overflow     uint64 `json:"overflow"`     // new connections that did not fit into a full seen set
 	Denied       uint64 `json:"denied"`       // connections denied
 	WouldDeny    uint64 `json:"wouldDeny"`    // connections that mode alert let through
-	Alerts       uint64 `json:"alerts"`       // alerts sent, folded ones not counted
+	Alerts       uint64 `json:"alerts"`       // alerts sent, after deduplication
 	Transactions uint64 `json:"transactions"` // nftables transactions committed
 }
 
@@ -143,26 +142,26 @@ type Workload struct {
 
 	NetNS     string    `json:"netns,omitempty"`
 	Guarded   bool      `json:"guarded"`             // every interface has a guard on its host end
-	Unguarded string    `json:"unguarded,omitempty"` // why not, where it could have one
+	Unguarded string    `json:"unguarded,omitempty"` // why it has no guard, if it could have one
 	Isolated  []string  `json:"isolated"`            // "ingress", "egress"
 	Entries   int       `json:"entries"`             // active allowed (peer, protocol, port)
 	Denied    int       `json:"denied,omitempty"`    // active denied (peer, protocol, port)
 	Since     time.Time `json:"since"`
-	StartSeen bool      `json:"startSeen"`       // false: it ran before we saw it
-	Start     *Start    `json:"start,omitempty"` // in a cluster: who knew it when it began
+	StartSeen bool      `json:"startSeen"`       // false: it was already running when the daemon found it
+	Start     *Start    `json:"start,omitempty"` // in a cluster: the nodes that knew it when it started
 	Applied   time.Time `json:"applied"`         // last transaction
 	Error     string    `json:"error,omitempty"`
 }
 
-// Front is a Kubernetes Service, of the namespace of the workloads that it selects.
+// Front is a Kubernetes Service in the namespace of the workloads that it selects.
 type Front struct {
 	Name     string            `json:"name"`
 	Selector map[string]string `json:"selector"`
 	Addrs    []string          `json:"addrs"`
-	Ports    []string          `json:"ports"` // "http=TCP/80 to 8080", "TCP/80 to http": of the Service, and of the workload
+	Ports    []string          `json:"ports"` // Service port and target port: "http=TCP/80 to 8080", "TCP/80 to http"
 }
 
-// Flow is one row of `bulkhead flows`: a connection, or what repeats of it were folded to.
+// Flow is one row of `bulkhead flows`: a connection, or several aggregated ones.
 type Flow struct {
 	Time        time.Time `json:"time"`
 	Direction   string    `json:"direction"`
@@ -176,19 +175,19 @@ type Flow struct {
 	Protocol    string    `json:"protocol"`
 	Port        uint16    `json:"port"`
 	Verdict     string    `json:"verdict"`
-	OnDeny      string    `json:"onDeny,omitempty"` // how a denial was told: "reject" or "drop"
-	Rule        string    `json:"rule,omitempty"`   // which rule said so
+	OnDeny      string    `json:"onDeny,omitempty"` // the action of a denial: "reject" or "drop"
+	Rule        string    `json:"rule,omitempty"`   // the deciding rule
 	Count       uint64    `json:"count"`
 	Event       string    `json:"event"`                 // birth, denied, ended, spoof, raw
-	AppProtocol string    `json:"appProtocol,omitempty"` // that is spoken on such connections, see Edge
-	Process     *Process  `json:"process,omitempty"`     // of the client, where the connection was new, odd or denied
+	AppProtocol string    `json:"appProtocol,omitempty"` // the detected application protocol; see Edge
+	Process     *Process  `json:"process,omitempty"`     // of the client, for new, unusual or denied connections
 }
 
-// FlowQuery narrows flows down. The zero value asks for all that the daemon remembers.
+// FlowQuery filters flows. The zero value selects all recent ones.
 type FlowQuery struct {
 	Service string // flows with this service at either end
 	Verdict string // allow, alert or deny
-	Limit   int    // the newest so many; 0 is the daemon's default. When following: how many past ones come first
+	Limit   int    // the number of newest flows, or of past flows when following; 0 is the daemon's default
 }
 
 // Graph is the service graph.
@@ -196,8 +195,8 @@ type Graph struct {
 	Nodes []GraphNode `json:"nodes"`
 	Edges []Edge      `json:"edges"`
 
-	Generation *uint64  `json:"generation,omitempty"` // of an earlier time: whose policies and modes judge the edges
-	Notes      []string `json:"notes,omitempty"`      // of an earlier time: what is not known of it any more
+	Generation *uint64  `json:"generation,omitempty"` // for an earlier time: the generation against which the edges are evaluated
+	Notes      []string `json:"notes,omitempty"`      // for an earlier time: the history that is no longer available
 
 	Missing []MissingNode `json:"missing,omitempty"` // nodes whose recent connections and active rules are unknown
 }
@@ -218,7 +217,7 @@ type GraphNode struct {
 	Nodes *[]string `json:"nodes,omitempty"` // that such a service runs on, or that an external address now belongs to
 }
 
-// Edge is flows folded to service, service, protocol and port.
+// Edge aggregates the flows with the same client service, server service, protocol and port.
 type Edge struct {
 	Client   string    `json:"client"`
 	Server   string    `json:"server"`
@@ -229,32 +228,32 @@ type Edge struct {
 	Count    uint64    `json:"count"`
 	Bytes    uint64    `json:"bytes"`
 	Denied   uint64    `json:"denied"`
-	Clients  []string  `json:"clients"` // workloads seen, "namespace/name", bounded
+	Clients  []string  `json:"clients"` // observed workloads, as "namespace/name"; limited
 	Servers  []string  `json:"servers"`
-	VIP      string    `json:"vip,omitempty"`     // "10.96.0.7:80" where it was dialled through one
-	Names    []string  `json:"names,omitempty"`   // DNS names under which clients knew an address of the world
-	Process  *Process  `json:"process,omitempty"` // that opened it, the first one known
+	VIP      string    `json:"vip,omitempty"`     // the Service address that was called, if any: "10.96.0.7:80"
+	Names    []string  `json:"names,omitempty"`   // DNS names by which clients resolved an external address
+	Process  *Process  `json:"process,omitempty"` // the first known process that opened it
 
-	AppProtocol string `json:"appProtocol,omitempty"` // that is spoken: TLS, HTTP, HTTP/2, gRPC, DNS, Redis, PostgreSQL, MySQL, MongoDB, Kafka, AMQP or SSH
-	SNI         string `json:"sni,omitempty"`         // of TLS: whom the client asked for
+	AppProtocol string `json:"appProtocol,omitempty"` // detected: TLS, HTTP, HTTP/2, gRPC, DNS, Redis, PostgreSQL, MySQL, MongoDB, Kafka, AMQP or SSH
+	SNI         string `json:"sni,omitempty"`         // the TLS server name that the client requested
 
-	// Verdict is how the edge stands now, in the graph only; a Verdict constant, or empty: too little is known of
-	// one of its ends.
+	// Verdict is the current verdict, as one of the Verdict constants. It is set only in the graph, and is empty if too
+	// little is known about one end.
 	Verdict string `json:"verdict,omitempty"`
 }
 
 // Verdicts of an edge.
 const (
 	VerdictAllow = "allow" // a policy allows it
-	VerdictOpen  = "open"  // it passes; no policy is about it
+	VerdictOpen  = "open"  // it passes, because no policy selects its ends
 	VerdictHeld  = "held"  // it passes, and waits for a decision: see Review
 	VerdictAlert = "alert" // policy denies it, and the modes let it pass
-	VerdictDeny  = "deny"  // it is stopped
+	VerdictDeny  = "deny"  // it is blocked
 )
 
-// Process is who opened a connection, as far as it was found out: others' text.
+// Process describes the process that opened a connection, as far as it is known. Its fields are untrusted text.
 type Process struct {
-	Command string `json:"command,omitempty"` // path of the program's file, in the container; empty: it had ended
+	Command string `json:"command,omitempty"` // path of the executable in the container; empty if the process had exited
 	PID     int    `json:"pid,omitempty"`     // on the node
 	User    string `json:"user,omitempty"`
 	Image   string `json:"image,omitempty"`
@@ -267,7 +266,7 @@ type ServiceMode struct {
 	Isolated  []string `json:"isolated,omitempty"`
 	Workloads int      `json:"workloads,omitempty"`
 	Warnings  []string `json:"warnings,omitempty"`
-	Token     string   `json:"token,omitempty"` // asked for: as in ApplyRequest
+	Token     string   `json:"token,omitempty"` // in a request; see ApplyRequest.Token
 
 	Application string `json:"application,omitempty"` // "namespace/name" from the application label, if that name also selects the service
 	Project     string `json:"project,omitempty"`     // its Compose project, Swarm stack or Nomad job
@@ -279,7 +278,7 @@ type ServiceMode struct {
 	Nodes []NodeForce `json:"nodes,omitempty"` // in the output of bulkhead mode --all learn: whether it is active on the other nodes
 }
 
-// ExplainRequest asks for a verdict. Ends are namespace/service, namespace/workload, "node",
+// ExplainRequest requests the verdict for a connection. Each end is namespace/service, namespace/workload, "node",
 // "dns", or an address.
 type ExplainRequest struct {
 	Client   string `json:"client"`
@@ -292,19 +291,19 @@ type ExplainRequest struct {
 // Explanation is a verdict with its reasons.
 type Explanation struct {
 	Verdict string      `json:"verdict"`          // what happens to the packet: allow, alert or deny
-	Policy  string      `json:"policy"`           // what policy says, whatever the modes: allow or deny
-	OnDeny  string      `json:"onDeny,omitempty"` // how a denial is told: "reject" or "drop"
+	Policy  string      `json:"policy"`           // the verdict of the policies, regardless of modes: allow or deny
+	OnDeny  string      `json:"onDeny,omitempty"` // the action of a denial: "reject" or "drop"
 	Client  string      `json:"client"`
 	Server  string      `json:"server"`
 	Egress  ExplainSide `json:"egress"`
 	Ingress ExplainSide `json:"ingress"`
 	Seen    *Edge       `json:"seen,omitempty"`
-	Notes   []string    `json:"notes,omitempty"` // VIP backends, named ports, what one change would allow it
+	Notes   []string    `json:"notes,omitempty"` // about Service backends, named ports and protection
 
 	Unconfirmed bool `json:"unconfirmed,omitempty"` // a node has not confirmed its rules, so the packet may have another fate; see the notes
 }
 
-// ExplainSide is one end's part.
+// ExplainSide is the decision at one end of a connection.
 type ExplainSide struct {
 	Workload string   `json:"workload,omitempty"`
 	Mode     string   `json:"mode,omitempty"`
@@ -312,16 +311,16 @@ type ExplainSide struct {
 	Verdict  string   `json:"verdict"`
 	Rule     string   `json:"rule,omitempty"`
 	Reason   string   `json:"reason"`
-	OnDeny   string   `json:"onDeny,omitempty"`   // where it is denied: "reject" or "drop"; asked of files, only where a policy says it
+	OnDeny   string   `json:"onDeny,omitempty"`   // the action of a denial: "reject" or "drop"; offline, only if a policy sets it
 	Policies []string `json:"policies,omitempty"` // that select this end in this direction
 
 	Protection Protection `json:"protection,omitzero"` // of the workload
 
 	Rules []ExplainRule `json:"rules,omitempty"` // that decide, match or nearly match
-	Fix   *ExplainFix   `json:"fix,omitempty"`   // one change that would allow what is denied
+	Fix   *ExplainFix   `json:"fix,omitempty"`   // one change that would allow a denied connection
 }
 
-// ExplainRule is how one rule stands to a connection.
+// ExplainRule describes how one rule matches a connection.
 type ExplainRule struct {
 	Rule   string `json:"rule"`             // "shop/cart ingress[0]"
 	Source string `json:"source,omitempty"` // "shop.yaml:14:5"

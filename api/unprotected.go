@@ -19,27 +19,27 @@ type Unprotected struct {
 	Mode        string    `json:"mode,omitempty"` // of its service
 	Runtime     string    `json:"runtime"`
 	Since       time.Time `json:"since"`
-	HostNetwork bool      `json:"hostNetwork,omitempty"` // it shares the node's network, where no rules are
-	Reason      string    `json:"reason"`                // why it has none
-	Waits       string    `json:"waits,omitempty"`       // why it is not adopted by itself
-	Restart     string    `json:"restart,omitempty"`     // a command that starts it anew, with rules from its first packet
-	Open        int       `json:"open,omitempty"`        // TCP connections, those to one port of one peer counted once
-	Ends        []string  `json:"ends,omitempty"`        // of these, what its rules would end
+	HostNetwork bool      `json:"hostNetwork,omitempty"` // it uses the host network, so it cannot have rules
+	Reason      string    `json:"reason"`                // why it has no rules
+	Waits       string    `json:"waits,omitempty"`       // why it is not adopted automatically
+	Restart     string    `json:"restart,omitempty"`     // a command that restarts it, so that it has rules from its first packet
+	Open        int       `json:"open,omitempty"`        // open TCP connections, counted once for each peer and port
+	Ends        []string  `json:"ends,omitempty"`        // the open connections that its rules would close
 	Error       string    `json:"error,omitempty"`       // why it could not be adopted
 }
 
-// AdoptRequest asks for rules in containers that run without.
+// AdoptRequest selects running containers that should get rules.
 type AdoptRequest struct {
-	Containers []string `json:"containers,omitempty"` // ids, beginnings of ids, or namespace/name
+	Containers []string `json:"containers,omitempty"` // IDs, prefixes of IDs, or namespace/name
 	All        bool     `json:"all,omitempty"`        // every one that can be adopted
 }
 
-// Unprotected lists the containers of this node that run without rules, with what adopting each would do.
+// Unprotected lists the containers of this node that run without rules, with the effect of adopting each.
 func (c *Client) Unprotected(ctx context.Context) ([]Unprotected, error) {
 	return get[[]Unprotected](ctx, c, PathUnprotected, nil)
 }
 
-// Adopt puts rules into containers that run without, and returns those that it was asked for.
+// Adopt applies rules to running containers that have none, and returns the result for each.
 func (c *Client) Adopt(ctx context.Context, r AdoptRequest) ([]Unprotected, error) {
 	return send[[]Unprotected](ctx, c, http.MethodPost, PathUnprotected, r)
 }

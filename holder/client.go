@@ -10,21 +10,20 @@ import (
 	"time"
 )
 
-// patience is how long a call may take: the other end does nothing that takes time.
+// patience is the timeout of a call. The holder does no slow work.
 const patience = 5 * time.Second
 
-// Client talks to a holder. It is safe for concurrent use.
+// Client calls a holder. It is safe for concurrent use.
 type Client struct {
 	path string
 	mu   sync.Mutex
-	conn *net.UnixConn // nil: to be dialled again
+	conn *net.UnixConn // nil: not connected
 }
 
-// New is a client of the holder at a path. It connects when it is first asked, and again when a holder
-// was started anew.
+// New returns a client of the holder at a path. It connects on the first call, and again after the holder restarts.
 func New(path string) *Client { return &Client{path: path} }
 
-// Dial connects to the holder at a path. Errors: none runs there.
+// Dial connects to the holder at a path, and fails if none is running.
 func Dial(path string) (*Client, error) {
 	c := New(path)
 	if err := c.dial(); err != nil {
@@ -42,7 +41,7 @@ func (c *Client) dial() error {
 	return nil
 }
 
-// Close ends the connection; what is held stays held.
+// Close closes the connection. The holder keeps its sockets.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -52,22 +51,22 @@ func (c *Client) Close() error {
 	return c.conn.Close()
 }
 
-// Keep hands a copy of a socket over, in the place of one of the same name.
+// Keep gives the holder a copy of a socket, replacing any with the same name.
 func (c *Client) Keep(name string, socket *os.File) error {
 	_, err := c.call("keep "+name, socket)
 	return err
 }
 
-// Drop lets go of a socket. One that is not held does not matter.
+// Drop makes the holder close a socket. An unknown name is not an error.
 func (c *Client) Drop(name string) error {
 	_, err := c.call("drop "+name, nil)
 	return err
 }
 
-// List gives copies of all sockets, by name. The caller closes them.
+// List returns copies of all sockets, by name. The caller closes them.
 func (c *Client) List() (map[string]*os.File, error) { return c.call("list", nil) }
 
-// call asks, once more over a new connection where the old one is dead: a holder that was started anew.
+// call sends a request. It retries once on a new connection, in case the holder has restarted.
 func (c *Client) call(request string, file *os.File) (map[string]*os.File, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -90,7 +89,7 @@ func (c *Client) call(request string, file *os.File) (map[string]*os.File, error
 	}
 }
 
-// refusal is the holder's own error.
+// refusal is an error that the holder returned.
 type refusal string
 
 func (r refusal) Error() string { return "holder: " + string(r) }

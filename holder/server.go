@@ -16,11 +16,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Bounds of what is held.
+// Limits of the held sockets.
 const (
 	maxHeld = 16_384
 	maxName = 64
-	// maxMessage is how long a datagram can be: a verb and a name, or an error.
+	// maxMessage limits a datagram, which is a verb and a name, or an error.
 	maxMessage = 512
 )
 
@@ -33,8 +33,7 @@ type Holder struct {
 	held map[string]*os.File
 }
 
-// Listen takes the socket path, for root only. Errors: another holder answers there, or the path cannot
-// be made.
+// Listen creates the socket, accessible only to its owner. It fails if another holder is listening there.
 func Listen(path string, log *slog.Logger) (*Holder, error) {
 	if c, err := Dial(path); err == nil {
 		_ = c.Close()
@@ -46,7 +45,7 @@ func Listen(path string, log *slog.Logger) (*Holder, error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("holder: %w", err)
 	}
-	// Nobody else may connect, not even before the mode is set.
+	// The umask keeps other users from connecting before the mode could be set.
 	old := unix.Umask(0o177)
 	l, err := net.ListenUnix("unixpacket", &net.UnixAddr{Net: "unixpacket", Name: path})
 	unix.Umask(old)
@@ -93,7 +92,7 @@ func (h *Holder) clear() {
 	clear(h.held)
 }
 
-// serve answers one client until it goes.
+// serve handles the requests of one client until it disconnects.
 func (h *Holder) serve(conn *net.UnixConn) {
 	for {
 		text, file, err := receive(conn)
@@ -155,7 +154,7 @@ func (h *Holder) keep(name string, file *os.File) error {
 	return nil
 }
 
-// send writes one datagram, with a descriptor where there is one.
+// send writes one datagram, with a descriptor if file is not nil.
 func send(conn *net.UnixConn, text string, file *os.File) error {
 	var rights []byte
 	if file != nil {

@@ -12,15 +12,14 @@ import (
 
 // respond starts a response. The time limit for writing it begins now, so that the result of a slow call is not lost.
 func respond(w http.ResponseWriter, status int, contentType string) {
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTimeout)) // not supported: there is no deadline
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTimeout)) // without support, there is no deadline
 	if contentType != "" {
 		w.Header().Set("Content-Type", contentType)
 	}
 	w.WriteHeader(status)
 }
 
-// answer writes v as JSON, or err. It is encoded whole before the first byte goes out, so that an
-// answer is never half of one.
+// answer writes v as JSON, or err. It encodes the whole response first, so that an encoding error cannot truncate it.
 func (s *Server) answer(w http.ResponseWriter, r *http.Request, v any, err error) {
 	var body []byte
 	if err == nil {
@@ -43,7 +42,7 @@ func (s *Server) text(w http.ResponseWriter, r *http.Request, contentType, text 
 	io.WriteString(w, text)
 }
 
-// done answers a call that returns nothing.
+// done responds to a call that has no result.
 func (s *Server) done(w http.ResponseWriter, r *http.Request, err error) {
 	if err != nil {
 		s.fail(w, r, err)
@@ -52,7 +51,7 @@ func (s *Server) done(w http.ResponseWriter, r *http.Request, err error) {
 	respond(w, http.StatusNoContent, "")
 }
 
-// fail writes err as an api.Error. The caller is told everything: whoever may call may know.
+// fail writes err as an api.Error. It hides no details, because the caller is authorized.
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	e := asError(err)
 	body, _ := json.Marshal(e) // strings only
@@ -63,8 +62,8 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	}
 }
 
-// asError keeps an *api.Error that stands alone; one that was wrapped on the way gets the whole
-// sentence with its code, and anything else is internal.
+// asError returns an *api.Error unchanged. A wrapped one keeps its code and gets the full message. Any other error is
+// internal.
 func asError(err error) *api.Error {
 	if e, ok := err.(*api.Error); ok { //nolint:errorlint // wrapped ones follow
 		return e

@@ -7,15 +7,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// Backend is what the server needs of the daemon: the methods of [api.Client], seen from the other
-// end of the socket. All are called concurrently.
+// Backend is the daemon's side of the methods of [api.Client]. They are called concurrently.
 //
-// An *[api.Error] goes to the caller as it is; any other error becomes api.Internal. ctx ends with
-// the caller's connection.
+// An *[api.Error] reaches the caller unchanged, and any other error becomes api.Internal. ctx ends when the caller
+// disconnects.
 //
-// FollowFlows and FollowAlerts send what is past, then each item as it happens, and return when
-// ctx ends. send never blocks: it may be called under a lock. It fails when this reader is too
-// slow or gone; ctx ends then too, so a backend may ignore the error.
+// FollowFlows and FollowAlerts send past items, then each new one, and return when ctx ends. send never blocks, so it
+// may be called under a lock. It fails if the reader is too slow or gone. ctx then ends too, so a backend may ignore
+// the error.
 type Backend interface {
 	Status(ctx context.Context) (api.Status, error)
 	Workloads(ctx context.Context) ([]api.Workload, error)
@@ -46,13 +45,13 @@ type Backend interface {
 	CNI(ctx context.Context, r api.CNIRequest) error
 }
 
-// AlertBackend is what a Backend may have beside: what becomes of alerts.
+// AlertBackend is an optional extension of Backend that acts on alerts.
 type AlertBackend interface {
 	MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMarked, error)
 	AlertChange(ctx context.Context, r api.AlertChangeRequest) (api.AlertChange, error)
 }
 
-// AdoptBackend is what a Backend may have beside: containers that run without rules.
+// AdoptBackend is an optional extension of Backend for containers that run without rules.
 type AdoptBackend interface {
 	Unprotected(ctx context.Context) ([]api.Unprotected, error)
 	Adopt(ctx context.Context, r api.AdoptRequest) ([]api.Unprotected, error)
@@ -60,7 +59,7 @@ type AdoptBackend interface {
 
 var _ AdoptBackend = (*api.Client)(nil)
 
-// AuditBackend is what a Backend may have beside: the log of changes.
+// AuditBackend is an optional extension of Backend that serves the audit log.
 type AuditBackend interface {
 	Audit(ctx context.Context, limit int) ([]api.AuditEntry, error)
 	VerifyAudit(ctx context.Context) (api.AuditReport, error)
@@ -68,7 +67,8 @@ type AuditBackend interface {
 
 var _ AuditBackend = (*api.Client)(nil)
 
-// LearningBackend is what a Backend may have beside: how far learning has come, and what it holds back.
+// LearningBackend is an optional extension of Backend that serves the progress of learning, the review and the learned
+// edges.
 type LearningBackend interface {
 	Learning(ctx context.Context) (api.Learning, error)
 	Review(ctx context.Context) (api.Review, error)
@@ -81,5 +81,5 @@ var _ LearningBackend = (*api.Client)(nil)
 
 var _ AlertBackend = (*api.Client)(nil)
 
-// The client is the server's mirror: one method per path, same arguments.
+// The client has the same methods as a backend.
 var _ Backend = (*api.Client)(nil)

@@ -5,15 +5,14 @@ import (
 	"net/http"
 )
 
-// Caller is who makes a call, as the kernel knows it since connect(2).
+// Caller identifies the caller of a request, by the credentials of its connection.
 type Caller struct {
 	UID   uint32
-	PID   int32 // as this process's namespace numbers it; 0: of another one
+	PID   int32 // in this process's PID namespace; 0 if it is in another
 	Role  Role
-	Agent string // what the program calls itself (User-Agent)
+	Agent string // its User-Agent
 
-	// Person is who calls where it was no process of this machine, as the page of the daemon's own knows them; UID
-	// and PID say nothing then.
+	// Person is the authenticated user of the daemon's web page. If it is set, UID and PID are meaningless.
 	Person string
 
 	// KubernetesUser is the user on whose behalf root calls, from api.HeaderUser.
@@ -22,16 +21,16 @@ type Caller struct {
 
 type callerKey struct{}
 
-// CallerOf gives the caller of the call whose context this is. False: ctx is none of a call's.
+// CallerOf returns the caller of a request, or false if ctx is not the context of one.
 func CallerOf(ctx context.Context) (Caller, bool) {
 	c, ok := ctx.Value(callerKey{}).(Caller)
 	return c, ok
 }
 
-// As gives the context in which [Server.Handler] answers a person's calls. The caller has made sure of who it is.
+// As returns a context in which [Server.Handler] serves the requests of a person whom the caller has authenticated.
 func As(ctx context.Context, person string, role Role) context.Context {
 	return context.WithValue(ctx, callerKey{}, Caller{Person: person, Role: role})
 }
 
-// Handler answers the API for calls that do not come by the socket; see [As].
+// Handler returns the handler for requests that do not arrive on the socket. See [As].
 func (s *Server) Handler() http.Handler { return s.http.Handler }

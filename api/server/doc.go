@@ -1,7 +1,6 @@
-// Package server serves the API on a unix socket, with JSON responses and server-sent events for streams. Its main
+// Package server serves the API on a Unix socket, with JSON responses and server-sent events for streams. Its main
 // types are [Server] and [Backend], which the daemon implements.
 //
-// It decides who may speak (peer credentials), how much (bodies, queues, streams and times are
-// bounded) and in what form (unknown fields and parameters are errors). It knows nothing of what
-// the answers mean.
+// The server authorizes callers by their peer credentials, limits bodies, queues, streams and durations, and rejects
+// unknown fields and parameters. It does not interpret the responses.
 package server

@@ -13,7 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// handler answers whoever may ask.
+// handler authorizes and routes requests.
 func (s *Server) handler() http.Handler {
 	m := s.routes()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -27,7 +27,7 @@ func (s *Server) handler() http.Handler {
 	})
 }
 
-// routes is the map of the API: one line per path and method.
+// routes has one line for each path and method of the API.
 func (s *Server) routes() *http.ServeMux {
 	b, m := s.backend, http.NewServeMux()
 	m.HandleFunc("GET "+api.PathStatus, plain(s, b.Status))
@@ -85,7 +85,7 @@ func (s *Server) routes() *http.ServeMux {
 	return m
 }
 
-// exportEdges answers with what was learned, as a file.
+// exportEdges responds with the learned edges as a file.
 func (s *Server) exportEdges(w http.ResponseWriter, r *http.Request) {
 	_, err := query(r)
 	text := ""
@@ -104,7 +104,7 @@ func (s *Server) audit(w http.ResponseWriter, r *http.Request) {
 	s.answer(w, r, list, err)
 }
 
-// plain answers a GET that takes no parameters.
+// plain serves a GET without parameters.
 func plain[T any](s *Server, call func(context.Context) (T, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if _, err := query(r); err != nil {
@@ -116,7 +116,7 @@ func plain[T any](s *Server, call func(context.Context) (T, error)) http.Handler
 	}
 }
 
-// posted answers a call that takes a JSON body.
+// posted serves a call with a JSON body.
 func posted[Q, A any](s *Server, limit int64, call func(context.Context, Q) (A, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		room, err := s.reserve(r, limit)
@@ -135,12 +135,12 @@ func posted[Q, A any](s *Server, limit int64, call func(context.Context, Q) (A, 
 	}
 }
 
-// smallBody is what a request may always bring, so that large ones keep nobody from a confirmation or a
-// rollback.
+// smallBody is the size up to which a body needs no reservation, so that large requests cannot delay a confirmation or
+// a rollback.
 const smallBody = 64 << 10
 
-// reserve waits until a request's body has room beside those of the others: together they are no more than one
-// may be.
+// reserve waits until there is room for the body of a request. All large bodies together may not exceed the limit of
+// one.
 func (s *Server) reserve(r *http.Request, limit int64) (int64, error) {
 	size := r.ContentLength
 	switch {
@@ -170,8 +170,8 @@ func (s *Server) rules(w http.ResponseWriter, r *http.Request) {
 	s.text(w, r, "text/plain; charset=utf-8", text, err)
 }
 
-// historian is a Backend that knows the graph of earlier times. It is no part of Backend, which other programs
-// may implement.
+// historian is a Backend that can return the graph of an earlier time. It is separate because other programs implement
+// Backend.
 type historian interface {
 	GraphAt(ctx context.Context, at time.Time) (api.Graph, error)
 }
@@ -194,8 +194,8 @@ func (s *Server) graph(w http.ResponseWriter, r *http.Request) {
 	s.answer(w, r, g, err)
 }
 
-// openGenerator is a Backend that can leave open what was silent. It is no part of Backend, which other
-// programs may implement.
+// openGenerator is a Backend that can leave directions without traffic open. It is separate because other programs
+// implement Backend.
 type openGenerator interface {
 	GenerateOpen(ctx context.Context, namespace, service, format string) (string, error)
 }
@@ -352,7 +352,7 @@ next:
 	return params{q}, nil
 }
 
-// The readers of single parameters keep the first error, so that a handler checks once.
+// The methods that read a parameter keep the first error, so that a handler checks only once.
 
 func (p params) flag(name string, err *error) bool {
 	switch p.oneOf(name, err, "true", "false") {

@@ -9,13 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// peer is who is at the other end of a connection, as the kernel knows it since connect(2).
+// peer has the credentials of a connection, as of connect(2).
 type peer struct {
 	uid    uint32
 	gid    uint32
 	pid    int32
 	groups []uint32 // supplementary groups
-	err    error    // when the kernel would not say; such a peer may nothing
+	err    error    // why they could not be read; such a peer has no role
 }
 
 type peerKey struct{}
@@ -54,7 +54,7 @@ func peerOf(c net.Conn) (p peer) {
 // maxGroups is NGROUPS_MAX of linux/limits.h.
 const maxGroups = 65536
 
-// peerGroups reads SO_PEERGROUPS (socket(7), since Linux 4.13), which x/sys/unix has no call for.
+// peerGroups reads SO_PEERGROUPS (socket(7), since Linux 4.13), for which x/sys/unix has no function.
 func peerGroups(fd uintptr) ([]uint32, error) {
 	for n := 64; n <= maxGroups; n *= 32 {
 		groups := make([]uint32, n)
@@ -64,7 +64,7 @@ func peerGroups(fd uintptr) ([]uint32, error) {
 		switch errno {
 		case 0:
 			return groups[:size/4], nil
-		case unix.ERANGE: // more groups than room
+		case unix.ERANGE: // the buffer is too small
 		default:
 			return nil, errno
 		}

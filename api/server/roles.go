@@ -13,14 +13,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// Role is what a caller may do: what its own role may, and what those before it may.
+// Role is a level of permissions. Each includes the lower ones.
 type Role int
 
 const (
 	None     Role = iota
 	Viewer        // members of the viewers' group: read everything
-	Operator      // members of the operators' group: change policies, modes and what was learned
-	Runtime       // root and the daemon's own user: speak for a container runtime, too
+	Operator      // members of the operators' group: change policies, modes and learned edges
+	Runtime       // root and the daemon's own user: also make CNI calls
 )
 
 func (r Role) String() string { return [...]string{"none", "viewer", "operator", "root"}[r] }
@@ -71,7 +71,7 @@ var roles = map[string]Role{
 	"/": Viewer, // no such path
 }
 
-// Needs is the role that a call needs: "GET /v1/status".
+// Needs returns the role that a call such as "GET /v1/status" requires.
 func Needs(call string) Role {
 	if r, listed := roles[call]; listed {
 		return r
@@ -96,7 +96,7 @@ func (s *Server) roleOf(p *peer) Role {
 
 const maxUserName = 512 // bytes
 
-// admit gives the context of a call whose caller has the role that it needs.
+// admit authorizes a request and returns a context with its caller.
 func (s *Server) admit(r *http.Request, pattern string) (context.Context, error) {
 	needs := Needs(pattern)
 	if c, known := CallerOf(r.Context()); known {
@@ -120,7 +120,7 @@ func (s *Server) admit(r *http.Request, pattern string) (context.Context, error)
 	return context.WithValue(r.Context(), callerKey{}, c), nil
 }
 
-// whoHas says how to get a role.
+// whoHas explains how to obtain a role.
 func (s *Server) whoHas(r Role) string {
 	gid, key := s.cfg.GID, "group"
 	if r == Viewer && s.cfg.ViewerGID > 0 {

@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// Config of a Server. Zero values are the defaults.
+// Config configures a Server. Zero values select the defaults.
 type Config struct {
-	Socket string       // absolute path; its directory is made when it is not there
+	Socket string       // absolute path; its directory is created if necessary
 	GID    int          // group of the operators, which owns the socket's file; 0: only root and the daemon's user
 	Log    *slog.Logger // nil: slog.Default()
 
@@ -26,9 +26,9 @@ type Config struct {
 	MaxBody    int64         // bytes of a request's body, default 64 MiB
 	MaxCNIBody int64         // bytes of a CNI request's body, default 1 MiB
 	Queue      int           // items that a stream's reader may be behind, default 1024
-	MaxStreams int           // streams at a time, default 64
+	MaxStreams int           // concurrent streams, default 64
 	Write      time.Duration // how long one write may take, default 10 s
-	Heartbeat  time.Duration // sign of life on an idle stream, default 15 s
+	Heartbeat  time.Duration // interval of keepalives on an idle stream, default 15 s
 }
 
 const (
@@ -37,11 +37,11 @@ const (
 	answerTimeout   = 2 * time.Minute // for writing a response, not for computing it
 	idleTimeout     = time.Minute
 	shutdownTimeout = 5 * time.Second
-	roomTimeout     = 10 * time.Second // for a large body, while others are under way
+	roomTimeout     = 10 * time.Second // how long a large body waits for others
 	maxHeader       = 16 << 10
 )
 
-// Server answers the API on one unix socket.
+// Server serves the API on one Unix socket.
 type Server struct {
 	backend Backend
 	cfg     Config
@@ -51,17 +51,16 @@ type Server struct {
 	listener *net.UnixListener
 	http     *http.Server
 
-	bodies   *semaphore.Weighted // bytes of large bodies that are held at a time
+	bodies   *semaphore.Weighted // bytes of the large bodies in progress
 	streams  chan struct{}       // one token each
-	stopping chan struct{}       // closed when streams are to end
+	stopping chan struct{}       // closed to end all streams
 	stopOnce sync.Once
 }
 
-// Open takes the socket: after it returns no other daemon can, and callers may connect; they are
-// answered from Run on. Call it before touching the kernel, so that a second daemon touches
-// nothing.
+// Open acquires the socket exclusively. Callers can then connect, and are served once Run is called. Call Open before
+// changing the kernel, so that a second daemon changes nothing.
 //
-// Errors: the path is no socket, or a living daemon holds it (its pid is named).
+// It fails if the path is not a socket, or if a running daemon owns it; the error then names its PID.
 func Open(cfg Config, b Backend) (*Server, error) {
 	cfg = cfg.withDefaults()
 	if err := checkPath(cfg.Socket); err != nil {
@@ -80,7 +79,7 @@ func Open(cfg Config, b Backend) (*Server, error) {
 		return nil, err
 	}
 	if cfg.ViewerGID > 0 {
-		if err := admitGroup(cfg.Socket, uint32(cfg.ViewerGID)); err != nil { // no reason for a node without firewall
+		if err := admitGroup(cfg.Socket, uint32(cfg.ViewerGID)); err != nil { // not a reason to leave the node without a firewall
 			cfg.Log.Error("viewers cannot connect; put the socket on a file system that supports ACLs", "err", err)
 		}
 	}
@@ -128,8 +127,8 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Run answers until ctx ends; then streams get their last event, calls under way get 5 s, and the
-// socket is given back. It returns nil after that, or what made it end before.
+// Run serves until ctx ends. It then ends the streams, waits up to 5 s for other calls, and releases the socket. It
+// returns an error only if serving or closing fails.
 func (s *Server) Run(ctx context.Context) error {
 	served := make(chan error, 1)
 	go func() { served <- s.http.Serve(s.listener) }() // ends with Close below
@@ -139,7 +138,7 @@ func (s *Server) Run(ctx context.Context) error {
 	case err = <-served:
 		served = nil
 		if errors.Is(err, http.ErrServerClosed) {
-			err = nil // Close did it
+			err = nil // Close was called
 		} else {
 			err = fmt.Errorf("serve %s: %w", s.cfg.Socket, err)
 		}
@@ -153,11 +152,11 @@ func (s *Server) Run(ctx context.Context) error {
 	return err
 }
 
-// Close ends what Run does, or gives back a socket that Run never served. Closing twice is fine.
+// Close stops the server and releases the socket, even if Run was never called. It may be called more than once.
 func (s *Server) Close() (err error) {
 	s.stopOnce.Do(func() {
 		close(s.stopping)
-		// The name goes first, so that a caller hears "start it", not silence; the lock last.
+		// Remove the socket first, so that new callers fail immediately, and release the lock last.
 		os.Remove(s.cfg.Socket)
 		ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 		defer cancel()

@@ -14,8 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxSocketPath is what sun_path holds without its NUL (unix(7)), less the ending of the temporary
-// name under which the socket is made.
+// maxSocketPath is the size of sun_path without its NUL (unix(7)) and without the suffix of the temporary name.
 const maxSocketPath = 107 - len(socketTemp)
 
 const (
@@ -24,9 +23,8 @@ const (
 	lockSuffix = ".lock"
 )
 
-// Alone keeps every daemon from the socket until end is called: for who works on what a daemon had.
-//
-// Errors: a living daemon holds it (its pid is named).
+// Alone keeps daemons from starting on a socket until end is called, for tools that work on a daemon's state. It fails
+// if a running daemon owns the socket; the error then names its PID.
 func Alone(socket string) (end func(), err error) {
 	if err := os.MkdirAll(filepath.Dir(socket), 0o755); err != nil {
 		return nil, fmt.Errorf("own %s: %w", socket, err)
@@ -38,14 +36,14 @@ func Alone(socket string) (end func(), err error) {
 	return func() { unlock(f) }, nil
 }
 
-// unlock takes the name away first, so that the next daemon finds the place empty.
+// unlock removes the file before releasing the lock, so that the next daemon creates a new one.
 func unlock(f *os.File) {
 	os.Remove(f.Name())
 	f.Close()
 }
 
-// lock takes the lock beside the socket, so that one daemon owns a socket for as long as it lives;
-// the kernel lets go when it dies. The file holds the owner's pid, for the message below.
+// lock takes the lock file next to the socket, which the kernel releases when the owner dies. The file contains the
+// owner's PID, for the error message.
 func lock(socket string) (*os.File, error) {
 	path := socket + lockSuffix
 	for {
@@ -62,10 +60,10 @@ func lock(socket string) (*os.File, error) {
 			}
 			return nil, fmt.Errorf("own %s: lock %s: %w", socket, path, err)
 		}
-		// The former owner removes the file before it lets go: what we locked may be off the disk.
+		// The previous owner removes the file before unlocking it, so the locked file may be unlinked.
 		if ours, err := f.Stat(); err == nil {
 			if now, err := os.Stat(path); err == nil && os.SameFile(ours, now) {
-				// The pid only serves the message above: a full disk must not keep the daemon down.
+				// Errors are ignored, because a full disk must not keep the daemon from starting.
 				f.Truncate(0)
 				fmt.Fprintf(f, "%d\n", os.Getpid())
 				return f, nil
@@ -75,8 +73,8 @@ func lock(socket string) (*os.File, error) {
 	}
 }
 
-// listen makes the socket, with its mode and group set before it has its name, in place of one
-// that a dead daemon left. The caller holds the lock.
+// listen creates the socket, replacing one that a dead daemon left. It sets the mode and group before the socket gets
+// its name. The caller holds the lock.
 func listen(socket string, gid int) (*net.UnixListener, error) {
 	if err := stale(socket); err != nil {
 		return nil, err
@@ -89,7 +87,7 @@ func listen(socket string, gid int) (*net.UnixListener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen on %s: %w", socket, err)
 	}
-	l.SetUnlinkOnClose(false) // it would take away a name that may be another's by then
+	l.SetUnlinkOnClose(false) // the name may belong to another daemon by then
 	err = os.Chmod(temp, socketMode)
 	if err == nil && gid > 0 {
 		err = os.Chown(temp, -1, gid)
@@ -105,8 +103,7 @@ func listen(socket string, gid int) (*net.UnixListener, error) {
 	return l, nil
 }
 
-// admitGroup lets one more group connect: the file's owner and group may as before, and others still not. It
-// writes what setfacl -m g:GID:rw would (acl(5), linux/posix_acl_xattr.h).
+// admitGroup lets one more group connect, as setfacl -m g:GID:rw would (acl(5), linux/posix_acl_xattr.h).
 func admitGroup(socket string, gid uint32) error {
 	const readWrite, nobody = 6, ^uint32(0)
 	acl := binary.LittleEndian.AppendUint32(nil, 2) // version
@@ -117,7 +114,7 @@ func admitGroup(socket string, gid uint32) error {
 		{0x01, readWrite, nobody}, // owner
 		{0x04, readWrite, nobody}, // its group
 		{0x08, readWrite, gid},
-		{0x10, readWrite, nobody}, // the most that groups get
+		{0x10, readWrite, nobody}, // mask
 		{0x20, 0, nobody},         // others
 	} {
 		acl = binary.LittleEndian.AppendUint16(acl, e.tag)
@@ -130,7 +127,7 @@ func admitGroup(socket string, gid uint32) error {
 	return nil
 }
 
-// stale says why the path may not be taken: it is no socket, or somebody without our lock answers.
+// stale returns an error if the path exists and is not a socket, or if another process listens on it.
 func stale(socket string) error {
 	fi, err := os.Lstat(socket)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -153,7 +150,7 @@ func stale(socket string) error {
 	return nil
 }
 
-// checkPath refuses what the kernel would refuse later or cut short.
+// checkPath rejects paths that the kernel would reject or truncate.
 func checkPath(socket string) error {
 	if !filepath.IsAbs(socket) {
 		return fmt.Errorf("socket %q: want an absolute path", socket)

@@ -17,9 +17,8 @@ var (
 	errStopping = errors.New("daemon stops")
 )
 
-// stream answers with server-sent events. What run sends goes to a bounded queue and from there,
-// by this goroutine, to the reader. A full queue ends the stream: the reader is told when it reads
-// again within the write timeout, else the connection is cut.
+// stream responds with server-sent events. Items from run pass through a limited queue to the reader. A full queue ends
+// the stream: the reader gets a last event if it resumes within the write timeout, and is disconnected otherwise.
 func stream[T any](s *Server, w http.ResponseWriter, r *http.Request, run func(context.Context, func(T) error) error) {
 	select {
 	case s.streams <- struct{}{}:
@@ -48,7 +47,7 @@ func stream[T any](s *Server, w http.ResponseWriter, r *http.Request, run func(c
 	var running sync.WaitGroup
 	running.Add(1)
 	done := make(chan error, 1)
-	go func() { // ends with ctx, which Backend promises
+	go func() { // a Backend returns when ctx ends
 		defer running.Done()
 		done <- run(ctx, send)
 	}()
@@ -67,7 +66,7 @@ func follow[T any](s *Server, ctx context.Context, ew *eventWriter, queue <-chan
 	life := time.NewTicker(s.cfg.Heartbeat)
 	defer life.Stop()
 	for {
-		if ctx.Err() != nil { // too slow goes before what is still queued
+		if ctx.Err() != nil { // takes precedence over queued items
 			return context.Cause(ctx)
 		}
 		select {
@@ -85,7 +84,7 @@ func follow[T any](s *Server, ctx context.Context, ew *eventWriter, queue <-chan
 			}
 		case err := <-done:
 			if ctx.Err() != nil {
-				continue // it ended because the reader is slow or gone; the cause says which
+				continue // the reader is slow or gone, as the cause of ctx reports
 			}
 			if err == nil {
 				err = errStopping
@@ -98,7 +97,7 @@ func follow[T any](s *Server, ctx context.Context, ew *eventWriter, queue <-chan
 	}
 }
 
-// drain writes what is queued now, so that the last items before an end are not lost.
+// drain writes the queued items, so that they are not lost when the stream ends.
 func drain[T any](ew *eventWriter, queue <-chan T) error {
 	for n := len(queue); n > 0; n-- {
 		if err := ew.item(<-queue); err != nil {
@@ -108,8 +107,7 @@ func drain[T any](ew *eventWriter, queue <-chan T) error {
 	return nil
 }
 
-// eventWriter writes events, each with a deadline of its own: the server's write timeout is for
-// whole answers.
+// eventWriter gives each event its own deadline, because the server's write timeout covers a whole response.
 type eventWriter struct {
 	w       http.ResponseWriter
 	rc      *http.ResponseController
@@ -119,20 +117,20 @@ type eventWriter struct {
 }
 
 func (ew *eventWriter) start() error {
-	// What notices that the reader hangs up is a read: its deadline was for the request.
+	// net/http detects a disconnect by reading, so the request's read deadline must be cleared.
 	if err := ew.rc.SetReadDeadline(time.Time{}); err != nil {
 		return err
 	}
 	ew.w.Header().Set("Content-Type", "text/event-stream")
 	ew.w.Header().Set("Cache-Control", "no-store")
-	return ew.alive() // the reader knows that it is on before anything happens
+	return ew.alive() // shows the reader that the stream has started
 }
 
 func (ew *eventWriter) alive() error { return ew.write([]byte(":\n\n")) }
 
 func (ew *eventWriter) item(v any) error { return ew.event(api.EventItem, v) }
 
-// end writes the last event, when there is still somebody to read it.
+// end writes the last event, unless the reader is gone.
 func (ew *eventWriter) end(why error) {
 	var e *api.Error
 	switch {
