@@ -162,8 +162,6 @@ func (t *Table) whyUnconfirmed(w *identity.Workload, mode policy.Mode, digest ui
 		return fmt.Sprintf("no answer from its node %s: %s", node, report.Missing)
 	case !has:
 		return fmt.Sprintf("its node %s has not applied its rules yet", node)
-	case (rules.Quarantine != "") != (t.State.isolation(w.ID) != nil):
-		return fmt.Sprintf("its node %s has not applied a change of its quarantine yet", node)
 	case rules.Problem != "":
 		return fmt.Sprintf("on its node %s, %s", node, rules.Problem)
 	case rules.Mode != mode:

@@ -29,6 +29,8 @@ func (dp *Manager) ActiveRules() state.Report {
 			rules.Problem = "its rules are not active yet"
 		case now.UnreadableFor(w.id) != "":
 			rules.Problem = "the daemon cannot read " + now.UnreadableFor(w.id)
+		case active.isolated != (now.SetOf(w.id) != now.Policies.Set): // other nodes cannot know that
+			rules.Problem = "a change of its quarantine is not active yet"
 		case lag > maxLag:
 			rules.Problem = fmt.Sprintf("its rules are %s behind", lag.Round(time.Second))
 		default:
