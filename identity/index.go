@@ -217,7 +217,7 @@ func (ix *Index) normalLocked(w Workload) Workload {
 		ix.refused++
 		addrs = addrs[:maxAddrs]
 	}
-	slices.SortFunc(addrs, netip.Addr.Compare)
+	slices.SortFunc(addrs, compareOwnAddrs)
 	w.Addrs = addrs
 	if strings.HasSuffix(w.ID, w.Name) {
 		w.Name = w.ID[len(w.ID)-len(w.Name):]
@@ -228,6 +228,17 @@ func (ix *Index) normalLocked(w Workload) Workload {
 	w.NamespaceLabels = ix.interned.labelsOf(w.NamespaceLabels)
 	w.Ports, w.HostPorts = ix.interned.portsOf(w.Ports), slices.Clone(w.HostPorts)
 	return w
+}
+
+// compareOwnAddrs puts link-local addresses last, because the first address represents its workload.
+func compareOwnAddrs(a, b netip.Addr) int {
+	switch local := a.IsLinkLocalUnicast(); {
+	case local == b.IsLinkLocalUnicast():
+		return a.Compare(b)
+	case local:
+		return 1
+	}
+	return -1
 }
 
 func (ix *Index) ungroupLocked(r *record) {

@@ -159,3 +159,14 @@ func TestWorld(t *testing.T) {
 }
 
 func newRand(t *testing.T) *rand.Rand { return rand.New(rand.NewPCG(testseed.Get(t), 3)) }
+
+// TestLinkLocalAddressesStayOnTheirNode has two nodes that give their pods the same link-local address.
+func TestLinkLocalAddressesStayOnTheirNode(t *testing.T) {
+	ix := NewIndex("n1")
+	ix.Upsert(Workload{ID: "here", Name: "here", Local: true, Addrs: addrs("169.254.172.2", "2001:db8::1"), Source: SourceCNI})
+	ix.Upsert(Workload{ID: "there", Name: "there", Node: "n2", Addrs: addrs("169.254.172.3", "2001:db8::2"), Source: SourceGossip})
+	v := ix.View()
+	if got := fmt.Sprint(v.Workload("here").Addrs, v.Workload("there").Addrs); got != "[2001:db8::1 169.254.172.2] [2001:db8::2]" {
+		t.Error(got)
+	}
+}

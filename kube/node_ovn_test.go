@@ -20,3 +20,20 @@ func TestOVNAddresses(t *testing.T) {
 		}
 	}
 }
+
+func TestPodAddressInNode(t *testing.T) {
+	inv, err := ParseManifests("aws.yaml", []byte(`
+{apiVersion: v1, kind: Node, metadata: {name: n1}, status: {addresses: [{type: InternalIP, address: 10.0.2.5}, {type: InternalIP, address: 10.0.2.77}]}}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: web}, spec: {nodeName: n1}, status: {podIP: 10.0.2.77}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	v, err := inv.View()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := fmt.Sprint(v.AddrsByNode()["n1"]); got != "[10.0.2.5]" {
+		t.Errorf("addresses of the node: %s", got)
+	}
+}

@@ -20,7 +20,7 @@ func (b *builder) nodePorts(have *lookup, a netip.Addr) {
 		}
 		direct := have.decide(a, key.Protocol, key.Port, byAddress)
 		best := b.backends(have, key, to, direct)
-		if best.allow != direct.allow {
+		if best.allow != direct.allow || !best.allow && best.written && !direct.written { // a DNS name must not open it either
 			b.addPort(key, to.Service, best)
 		}
 	}
