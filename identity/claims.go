@@ -15,8 +15,8 @@ type currentOwner struct {
 	from     time.Time
 }
 
-// claimLocked brings r's claims in line with r.told. Claims that it has made before in the same way
-// stay as they are, lost ones too. It returns the addresses whose owner may have changed.
+// claimLocked updates r's claims from r.told. Unchanged claims keep their state, even if they were lost. It returns the
+// addresses whose owner may have changed.
 func (ix *Index) claimLocked(r *record, before *Workload) []netip.Addr {
 	restated := !r.told.Since.Equal(before.Since) || r.told.HostNetwork != before.HostNetwork || !maps.Equal(r.told.Networks, before.Networks)
 	if restated || !slices.Equal(r.told.Addrs, before.Addrs) {
@@ -48,8 +48,8 @@ func (ix *Index) claimLocked(r *record, before *Workload) []netip.Addr {
 	return touched
 }
 
-// contestLocked marks as lost what r's new claim to an address ends, and the claim itself where
-// somebody at least as strong is known to have had the address since later.
+// contestLocked marks the claims that r's new claim supersedes as lost. The new claim is itself lost if a source that
+// is at least as strong acquired the address later.
 func (ix *Index) contestLocked(r *record, a netip.Addr) {
 	mine := r.claim(a)
 	for _, o := range ix.claims[a] {
@@ -69,10 +69,10 @@ func (ix *Index) contestLocked(r *record, a netip.Addr) {
 	}
 }
 
-// apart says that an address of one network is not that of the other. What comes from elsewhere names none.
+// apart reports whether two networks are isolated from each other. Remote workloads have no network name.
 func apart(a, b string) bool { return a != "" && b != "" && a != b }
 
-// hasLocked says whether a record has an address, be it in its network alone.
+// hasLocked reports whether a record owns an address, possibly only within its network.
 func (ix *Index) hasLocked(r *record, a netip.Addr) bool {
 	owner := ix.owners[a].record
 	if owner == r || owner == nil {
@@ -97,7 +97,7 @@ func (ix *Index) unclaimLocked(r *record, a netip.Addr) {
 	}
 }
 
-// ownerLocked is the record that owns an address: strongest source, then latest.
+// ownerLocked returns the record that owns an address: the strongest source, then the latest claim.
 func (ix *Index) ownerLocked(a netip.Addr) *record {
 	var best *record
 	for _, r := range ix.claims[a] {
@@ -121,8 +121,8 @@ func stronger(r, o *record, a netip.Addr) bool {
 	return r.sequence > o.sequence
 }
 
-// settleLocked decides the owner of each address anew, keeps who had it before, and publishes the
-// workloads whose addresses changed.
+// settleLocked recomputes the owner of each address, records the previous owner, and publishes the workloads whose
+// addresses changed.
 func (ix *Index) settleLocked(addrs []netip.Addr) {
 	slices.SortFunc(addrs, netip.Addr.Compare)
 	stale := map[*record]bool{}
@@ -132,7 +132,7 @@ func (ix *Index) settleLocked(addrs []netip.Addr) {
 		if claims := ix.claims[a]; len(claims) > 1 { // others may have it in their networks
 			for _, r := range claims {
 				stale[r] = true
-				// What the address means to others may differ from now on, though the workload is the same.
+				// The address may resolve differently for other workloads now, although this one is unchanged.
 				r.anew = r.anew || slices.ContainsFunc(claims, func(o *record) bool { return apart(r.network(a), o.network(a)) })
 			}
 		}
@@ -160,8 +160,8 @@ func (ix *Index) settleLocked(addrs []netip.Addr) {
 	}
 }
 
-// mergeLocked works out who describes whom among the records of one namespace/name, publishes them,
-// and returns addresses whose owner may have changed by it.
+// mergeLocked merges the records of one namespace/name that describe the same pod, and publishes them. It returns the
+// addresses whose owner may have changed.
 func (ix *Index) mergeLocked(name spaceName) []netip.Addr {
 	group := ix.groups[name]
 	slices.SortFunc(group, func(a, b *record) int {
@@ -187,7 +187,7 @@ func (ix *Index) mergeLocked(name spaceName) []netip.Addr {
 	return touched
 }
 
-// describes says whether a source speaks of pods by name, rather than of namespaces that exist.
+// describes reports whether a record comes from a pod object rather than from an existing network namespace.
 func describes(r *record) bool {
 	return r.told.Source == SourceInventory || r.told.Source == SourceKube
 }
@@ -204,7 +204,7 @@ func (ix *Index) nodeOf(r *record) string {
 	return r.told.Node
 }
 
-// completeLocked is what was told of a workload, completed by the weaker sources that describe the same pod.
+// completeLocked returns a workload with its missing fields filled in from weaker sources for the same pod.
 func (ix *Index) completeLocked(r *record) Workload {
 	w := *r.told
 	w.NamespaceLabels = r.namespaceLabels
@@ -241,7 +241,7 @@ func (ix *Index) completeLocked(r *record) Workload {
 	return w
 }
 
-// publishLocked makes the workload that views hold: what is known of it, with the addresses that it owns.
+// publishLocked builds the workload that views contain, with only the addresses that it owns.
 func (ix *Index) publishLocked(r *record) {
 	w := ix.completeLocked(r)
 	if !r.hidden {
@@ -258,7 +258,7 @@ func (ix *Index) publishLocked(r *record) {
 	}
 	ix.pending.touch(w.ID)
 	if r.published == nil || r.anew || !w.same(r.published) {
-		published := w // w itself need not outlive this
+		published := w // keeps w on the stack if nothing changed
 		r.published = &published
 	}
 	if w.NamespaceLabels = r.told.NamespaceLabels; w.same(r.told) {
@@ -273,8 +273,8 @@ func (ix *Index) publishLocked(r *record) {
 	}
 }
 
-// namespaceLabels: what SetNamespaceLabels said comes first; kubernetes.io/metadata.name cannot be
-// anything but the name (Kubernetes sets it itself).
+// namespaceLabels returns the labels of a namespace. Those of SetNamespaceLabels take precedence, and
+// kubernetes.io/metadata.name is always the name, as in Kubernetes.
 func (ix *Index) namespaceLabels(space string, own Labels) Labels {
 	l, known := ix.spaces[space]
 	if !known {

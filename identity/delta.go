@@ -7,19 +7,19 @@ import (
 	"sync"
 )
 
-// What a view remembers of how it came to be.
+// Limits of the change log of a view.
 const (
 	maxNews        = 256    // steps from one view to the next
 	maxNewsChanges = 16_384 // workloads, Services and addresses in all of them
 )
 
-// Delta is how two views of one [Index] differ.
+// Delta is the difference between two views of one [Index].
 type Delta struct {
 	Changes []Change // of workloads, sorted by ID
 	// Interim are the single changes of the workloads that changed more than once. A consumer needs them if it may
 	// have seen a view in between.
 	Interim []Change
-	VIPs    []VIPKey // ports of Services behind which there are others now; sorted
+	VIPs    []VIPKey // Service ports whose backends changed, sorted
 	// EmptyPorts are the Service ports that became or stopped being empty, as they were while empty.
 	EmptyPorts []*EmptyPort
 	// Services are the Service objects that were added, modified or deleted. All their old and new ports are in VIPs.
@@ -34,12 +34,12 @@ type Delta struct {
 	OwnNode, World, Cluster bool
 	// Neighbourhoods is set if [View.Neighbourhoods] changed.
 	Neighbourhoods bool
-	// Whole says that something else changed, or too much: resolvers, networks, pod blocks, the API server.
-	// Nothing of the former view can be relied on; the rest of the Delta is empty.
+	// Whole is set if resolvers, networks, pod blocks or the API server changed, or if there were too many changes.
+	// Results for the earlier view are then invalid, and the other fields are empty.
 	Whole bool
 }
 
-// Empty says that the views are the same to whoever looks.
+// Empty reports whether the views are equivalent.
 func (d Delta) Empty() bool { return !d.Whole && !d.World && !d.Cluster && d.size()+len(d.VIPs) == 0 }
 
 func (d Delta) size() int {
@@ -52,13 +52,13 @@ type step struct {
 	Delta
 }
 
-// news is the latest steps up to a view, and what was asked of them.
+// news is the change log that leads to a view.
 type news struct {
 	steps []step // each begins where the one before it ended
 	*memo
 }
 
-// memo keeps the last answer: all workloads of a node ask the same.
+// memo caches the last result of Since, because all workloads of a node request the same one.
 type memo struct {
 	mu    sync.Mutex
 	since uint64
@@ -66,12 +66,12 @@ type memo struct {
 	delta Delta
 }
 
-// follow is the news of the next view.
+// follow returns the change log of the next view.
 func (n news) follow(s step) news {
 	if s.Whole || s.size() > maxNewsChanges {
 		s.Delta = Delta{Whole: true}
 	}
-	steps := append(n.steps, s) // no other view follows this one, so the array behind is ours
+	steps := append(n.steps, s) // only one view follows this one, so the array can be reused
 	total := 0
 	for i := len(steps) - 1; i >= 0; i-- {
 		if total += steps[i].size(); total > maxNewsChanges || len(steps)-i > maxNews {
@@ -82,7 +82,7 @@ func (n news) follow(s step) news {
 	return news{steps, &memo{}}
 }
 
-// Since tells how this view differs from that of an earlier generation of the same index.
+// Since returns the changes since an earlier generation of the same index.
 func (v *View) Since(generation uint64) Delta {
 	if generation == v.Generation {
 		return Delta{}
@@ -99,7 +99,7 @@ func (v *View) Since(generation uint64) Delta {
 	return m.delta
 }
 
-// join makes one delta of all steps that begin at a generation or later.
+// join combines the steps from a generation on into one delta.
 func join(steps []step, from uint64) Delta {
 	i := slices.IndexFunc(steps, func(s step) bool { return s.from == from })
 	if i < 0 {

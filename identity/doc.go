@@ -1,6 +1,6 @@
-// Package identity maps labels to identities, addresses to workloads, and Service addresses to backends. Its main
-// types are [Workload], [Service], [Index] and the immutable [View] that policy and the flow graph read.
+// Package identity maps labels to identities, addresses to workloads, and Service addresses to backends. Its main types
+// are [Workload], [Service], [Index] and the immutable [View] that policy and the flow graph read. [View.Resolve]
+// determines what an address, a protocol and a port lead to.
 //
-// It is a leaf: it imports no other package of this project, does no I/O and knows neither YAML
-// nor nftables.
+// The package does no I/O and imports no other package of this project.
 package identity

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// What the past holds at most: owners of one address, and addresses.
+// Limits of the history: owners of one address, and addresses.
 const (
 	maxFormer = 4
 	maxPast   = 32_768
@@ -20,26 +20,25 @@ type ownership struct {
 	serial      uint64 // history.added after it was added
 }
 
-// history remembers the last owners of addresses, so that a packet is named by who had the address
-// at the packet's time. The oldest addresses are forgotten first.
+// history keeps the previous owners of addresses, so that a packet is attributed to the owner at its time. The oldest
+// addresses are evicted first.
 type history struct {
 	former map[netip.Addr][]ownership // oldest first
-	order  []netip.Addr               // of former's keys, by when they came in; from head on
+	order  []netip.Addr               // the keys of former in order of insertion, starting at head
 	head   int
 	added  uint64
 
-	restored time.Time // when it was brought back; who has an address now may have had it before
+	restored time.Time // when the history was restored; a current owner may have had its address before that
 }
 
-// FormerOwner is who had an address, and when.
+// FormerOwner is a workload that owned an address during a period.
 type FormerOwner struct {
 	Addr        netip.Addr
 	Workload    Workload
 	From, Until time.Time
 }
 
-// FormerOwners lists whose the addresses were that lost their owner since a time, and a number that grows with
-// each that does.
+// FormerOwners lists the ownerships that ended after a time. It also returns a counter of all ended ownerships.
 func (ix *Index) FormerOwners(since time.Time) (list []FormerOwner, added uint64) {
 	return ix.FormerOwnersAfter(0, since)
 }
@@ -61,7 +60,7 @@ func (ix *Index) FormerOwnersAfter(known uint64, since time.Time) (list []Former
 	return list, ix.past.added
 }
 
-// RestoreFormerOwners brings back what FormerOwners gave, the oldest first.
+// RestoreFormerOwners restores a result of FormerOwners, oldest first.
 func (ix *Index) RestoreFormerOwners(list []FormerOwner) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
@@ -72,8 +71,8 @@ func (ix *Index) RestoreFormerOwners(list []FormerOwner) {
 	}
 }
 
-// SetBack is told that the clock was ahead until now: who got an address after that time has it since now at the
-// latest. Packets from now on would be taken for those of its former owners otherwise.
+// SetBack limits all ownership times to now, after the clock was set back. New packets would otherwise be attributed to
+// former owners.
 func (ix *Index) SetBack(now time.Time) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
@@ -125,11 +124,11 @@ func (h *history) add(a netip.Addr, t ownership) {
 	}
 }
 
-// Name names an address as it was at a time, which is the packet's; the zero time is now. The
-// workload that owned it then, if any; else as [View.Peer] without workloads: an address between
-// two owners is nobody's, so a new workload is never taken for its predecessor nor the reverse. A
-// packet from before the first owner that we know of is that owner's: we learned of it late. So is one from between the
-// last former owner and a restart, since other sources than CNI do not tell since when a workload has its address.
+// Name identifies an address as of a packet's time; the zero time means now. If no workload owned it then, the result
+// is that of [View.Peer] without workloads, so a workload is never confused with its predecessor.
+//
+// A packet from before the first known owner is attributed to that owner, because the index learned of it late. So is a
+// packet from between the last former owner and a restart, because only CNI reports when an address was assigned.
 func (ix *Index) Name(addr netip.Addr, at time.Time) Peer {
 	addr = Normal(addr)
 	ix.mu.RLock()
@@ -141,8 +140,8 @@ func (ix *Index) Name(addr netip.Addr, at time.Time) Peer {
 	return ix.View().unowned(addr)
 }
 
-// NameWithin is Name for a packet that came at some time between two. Where the address had several owners in
-// between it is the first one's: who has just got an address does not use it yet.
+// NameWithin is Name for a packet that arrived within a period. If the address had several owners in that period, it
+// returns the first, because a new owner does not use its address immediately.
 func (ix *Index) NameWithin(addr netip.Addr, earliest, latest time.Time) Peer {
 	addr = Normal(addr)
 	ix.mu.RLock()
@@ -162,8 +161,8 @@ func (ix *Index) NameWithin(addr netip.Addr, earliest, latest time.Time) Peer {
 	return ix.View().unowned(addr)
 }
 
-// LastOwner gives the workload that had an address last before a time at which nobody had it; nil: somebody had, or
-// nobody ever did.
+// LastOwner returns the previous owner of an address that had no owner at a time. It returns nil if the address was
+// owned then, or never before.
 func (ix *Index) LastOwner(addr netip.Addr, at time.Time) *Workload {
 	addr = Normal(addr)
 	ix.mu.RLock()

@@ -11,26 +11,25 @@ import (
 	"time"
 )
 
-// What an index holds at most. Beyond it, what comes from elsewhere is refused and counted; what
-// runs here (SourceCNI) is always taken, since the machine itself bounds it.
+// Limits of an index. Objects beyond them are refused and counted, except local workloads (SourceCNI), whose number the
+// machine limits.
 const (
 	maxWorkloads = 200_000
 	maxAddrs     = 64 // of one workload
 	maxServices  = 50_000
 )
 
-// Index knows who owns which address, now and a little earlier. It is safe for concurrent use.
+// Index tracks the current and recent owners of addresses. It is safe for concurrent use.
 //
-// Workloads come in by ID from sources of different strength (see [Source]). Inventory and Kube
-// describe a pod by namespace and name; CNI and gossip know of a namespace that exists. Where both
-// speak of the same namespace/name (and not of different nodes), they are one workload: the
-// stronger keeps its addresses and ID, and takes labels, namespace labels, service, ports and node
-// from the weaker where it has none of its own. The weaker one is hidden then, and its addresses
-// are spent: after the stronger is gone they stay nobody's until the weaker says something new.
+// Workloads are reported by ID, by sources of different strength (see [Source]). The inventory and the Kubernetes API
+// describe a pod by namespace and name; CNI and gossip report an existing network namespace. Records with the same
+// namespace/name are one workload unless they are on different nodes. The stronger one keeps its addresses and ID, and
+// takes missing labels, namespace labels, service, ports and node from the weaker one. The weaker one is hidden and its
+// claims are void: after the stronger one is gone, its addresses have no owner until the weaker source reports a
+// change.
 //
-// An address has one owner: the strongest source that claims it, among equals the one that has had
-// it since later. Whoever loses an address to a later owner has lost it for good, unless it claims
-// it anew with a later Since: so a late DEL, a reordered event or a stale object changes nothing.
+// An address has one owner: the strongest source that claims it, and among equals the latest. A lost claim stays lost
+// unless it is repeated with a later Since, so a late DEL, a reordered event or a stale object changes nothing.
 type Index struct {
 	node string
 	now  func() time.Time
@@ -39,28 +38,28 @@ type Index struct {
 	generation uint64
 	refused    uint64
 	sequence   uint64
-	records    map[string]*record          // by ID
-	counts     map[Source]int              // of records
-	groups     map[spaceName][]*record     // by namespace and name
-	claims     map[netip.Addr][]*record    // who says it has the address, lost claims included
-	owners     map[netip.Addr]currentOwner // who has it
-	past       history                     // who had it
-	interned   interned                    // what workloads have in common
-	memory     *memory                     // services, also those that have ended
-	spaces     map[string]Labels           // namespace labels
-	services   []KubeService               //
-	nodeAddrs  []netip.Addr                //
-	proxyAddrs []netip.Addr                //
-	resolvers  []netip.Addr                //
-	networks   map[string][]netip.Prefix   //
-	podBlocks  []netip.Prefix              //
-	nodes      map[string]NodeInfo         //
-	noBuiltIn  [2]bool                     // node, dns: not allowed by itself
-	view       atomic.Pointer[View]        // nil: something changed since
+	records    map[string]*record       // by ID
+	counts     map[Source]int           // of records
+	groups     map[spaceName][]*record  // by namespace and name
+	claims     map[netip.Addr][]*record // all claims, including lost ones
+	owners     map[netip.Addr]currentOwner
+	past       history
+	interned   interned          // data that workloads share
+	memory     *memory           // services, also those that have ended
+	spaces     map[string]Labels // namespace labels
+	services   []KubeService
+	nodeAddrs  []netip.Addr
+	proxyAddrs []netip.Addr
+	resolvers  []netip.Addr
+	networks   map[string][]netip.Prefix
+	podBlocks  []netip.Prefix
+	nodes      map[string]NodeInfo
+	noBuiltIn  [2]bool              // disables the built-in rules for the node and for DNS
+	view       atomic.Pointer[View] // nil if outdated
 
-	last       *View                // the last view made
-	pending    pending              // what changed since
-	neighbours map[netip.Prefix]int // of the last view: how many owned addresses are in each
+	last       *View                // the latest view that was built
+	pending    pending              // changes since last
+	neighbours map[netip.Prefix]int // owned addresses in each neighbourhood of the last view
 
 	serviceTable     *serviceTable // of the last view
 	podRanges        *podRanges    // of the last view
@@ -69,15 +68,15 @@ type Index struct {
 
 type spaceName struct{ space, name string }
 
-// record is one workload as one source told it.
+// record is a workload as one source reported it.
 type record struct {
-	told      *Workload // never written to
+	told      *Workload // immutable
 	sequence  uint64
 	claims    []held
-	spent     bool      // a stronger source spoke of the same pod; claims are void
-	hidden    bool      // it does now
-	anew      bool      // views must take it for changed
-	published *Workload // told, completed by weaker sources; never written to
+	spent     bool      // a stronger source has reported the same pod, so the claims are void
+	hidden    bool      // a stronger source reports the same pod now
+	anew      bool      // the next view must treat it as changed
+	published *Workload // told, completed by weaker sources; immutable
 
 	// namespaceLabels are those that the source reported. told may have the effective ones instead, so that it can
 	// be the same object as published.
@@ -101,7 +100,7 @@ type held struct {
 // network returns the network of a claimed address, or "" if it is valid everywhere.
 func (r *record) network(a netip.Addr) string { return r.told.Networks[a] }
 
-// claim finds a claim; nil: there is none.
+// claim returns the record's claim to an address, or nil.
 func (r *record) claim(a netip.Addr) *held {
 	for i := range r.claims {
 		if r.claims[i].addr == a {
@@ -111,7 +110,7 @@ func (r *record) claim(a netip.Addr) *held {
 	return nil
 }
 
-// claimed lists the addresses that it claims.
+// claimed lists the addresses that the record claims.
 func (r *record) claimed() []netip.Addr {
 	out := make([]netip.Addr, len(r.claims))
 	for i := range r.claims {
@@ -120,7 +119,7 @@ func (r *record) claimed() []netip.Addr {
 	return out
 }
 
-// NewIndex makes an index for the node of that name. It knows nobody yet.
+// NewIndex returns an empty index for a node.
 func NewIndex(node string) *Index {
 	return &Index{
 		node:     node,
@@ -140,10 +139,9 @@ func NewIndex(node string) *Index {
 	}
 }
 
-// Upsert takes what a source says of a workload, by ID, and keeps a copy. A workload that has ended
-// has no Addrs. A zero Since means now. It returns whether anything changed: a weaker source than
-// the one that last spoke of this ID changes nothing, nor does saying the same again, nor a workload
-// beyond the bounds (see [Index.Refused]).
+// Upsert adds or updates a copy of a workload. A workload that has ended has no Addrs, and a zero Since means now.
+// Upsert reports whether anything changed. It ignores a source that is weaker than the last one for this ID, and
+// workloads beyond the limit (see [Index.Refused]).
 func (ix *Index) Upsert(w Workload) bool {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
@@ -182,8 +180,8 @@ func (ix *Index) Upsert(w Workload) bool {
 	return true
 }
 
-// Withdraw forgets a workload, when src is at least as strong as the source that told of it. Its
-// addresses are free, except those that somebody else owns by now. It returns whether it was known.
+// Withdraw removes a workload and releases the addresses that it still owns, unless a stronger source than src reported
+// it. It reports whether the workload was removed.
 func (ix *Index) Withdraw(id string, src Source) bool {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
@@ -204,7 +202,7 @@ func (ix *Index) Withdraw(id string, src Source) bool {
 	return true
 }
 
-// normalLocked copies a workload and brings it to the one form that is compared.
+// normalLocked returns a copy of a workload in canonical form.
 func (ix *Index) normalLocked(w Workload) Workload {
 	addrs := make([]netip.Addr, 0, len(w.Addrs))
 	for _, a := range w.Addrs {
@@ -257,8 +255,7 @@ func (ix *Index) changedLocked() {
 	ix.view.Store(nil)
 }
 
-// SetNamespaceLabels replaces the labels of all namespaces. They take precedence over what
-// workloads bring along.
+// SetNamespaceLabels replaces the labels of all namespaces. They take precedence over [Workload.NamespaceLabels].
 func (ix *Index) SetNamespaceLabels(spaces map[string]Labels) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
@@ -275,22 +272,21 @@ func (ix *Index) SetNamespaceLabels(spaces map[string]Labels) {
 	}
 }
 
-// SetNode replaces this node's own addresses: all of its interfaces, link-local ones too.
+// SetNode replaces the addresses of this node's interfaces, including link-local ones.
 func (ix *Index) SetNode(addrs []netip.Addr) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
 	ix.pending.nodeAddrs = set(ix, &ix.nodeAddrs, normalAddrs(addrs)) || ix.pending.nodeAddrs
 }
 
-// SetResolvers replaces the resolvers of all workloads that run here.
+// SetResolvers replaces the resolvers of all local workloads.
 func (ix *Index) SetResolvers(addrs []netip.Addr) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
 	ix.tell(set(ix, &ix.resolvers, normalAddrs(addrs)))
 }
 
-// SetNetworks replaces the named networks of the configuration. [MetadataNetwork] is there without
-// being given.
+// SetNetworks replaces the named networks of the configuration. [MetadataNetwork] has a default.
 func (ix *Index) SetNetworks(networks map[string][]netip.Prefix) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
@@ -308,8 +304,8 @@ func (ix *Index) SetPodBlocks(blocks []netip.Prefix) {
 	ix.tell(set(ix, &ix.podBlocks, normalPrefixes(blocks)))
 }
 
-// SetBuiltIns says what is allowed without a policy: that the node talks to its own workloads, and that
-// workloads ask their resolvers. Both are, unless it is said otherwise.
+// SetBuiltIns enables or disables the built-in rules for traffic from the node to its workloads, and for DNS queries.
+// Both are enabled by default.
 func (ix *Index) SetBuiltIns(node, dns bool) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
@@ -328,7 +324,7 @@ func set[T any](ix *Index, field *T, value T) bool {
 	return true
 }
 
-// normalAddrs sorts, unmaps, strips zones and leaves out doubles.
+// normalAddrs returns the addresses in canonical form, sorted and without duplicates.
 func normalAddrs(in []netip.Addr) []netip.Addr {
 	out := make([]netip.Addr, 0, len(in))
 	for _, a := range in {
@@ -384,7 +380,7 @@ func (ix *Index) Fill() float64 {
 	return max(float64(len(ix.records))/maxWorkloads, float64(len(ix.services))/maxServices)
 }
 
-// Refused counts workloads, addresses and services left out because a bound was reached.
+// Refused returns the number of workloads, addresses and Services that exceeded a limit.
 func (ix *Index) Refused() uint64 {
 	ix.mu.RLock()
 	defer ix.mu.RUnlock()

@@ -7,15 +7,14 @@ import (
 	"unique"
 )
 
-// maxInterned bounds how many different sets of each kind are looked for; it is then begun anew.
+// maxInterned limits the entries of each table. A full table is cleared.
 const maxInterned = 16_384
 
-// interned keeps one copy of what many workloads have in common: all replicas of a service have the same
-// labels and ports, all of a namespace its labels. What it gives must not be written to.
+// interned keeps one copy of the labels and ports that replicas and namespaces share. Its results must not be modified.
 type interned struct {
 	labels map[string]Labels
 	ports  map[string][]ContainerPort
-	key    []byte // room to write keys in
+	key    []byte // scratch buffer
 }
 
 func newInterned() interned {
@@ -68,5 +67,5 @@ func keep[T any](known map[string]T, key []byte, clone func() T) T {
 	return v
 }
 
-// textOf gives the one copy of a text that is used often.
+// textOf interns a string.
 func textOf(s string) string { return unique.Make(s).Value() }

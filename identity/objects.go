@@ -71,14 +71,14 @@ func (ix *Index) SetService(name Service, s *KubeService) {
 	}
 }
 
-// normal returns a copy in the form that is compared.
+// normal returns a copy in canonical form.
 func (s KubeService) normal() KubeService {
 	s.Selector, s.Ports = maps.Clone(s.Selector), slices.Clone(s.Ports)
 	s.Addrs, s.ClusterIPs = normalAddrs(s.Addrs), normalAddrs(s.ClusterIPs)
 	return s
 }
 
-// SetNodes replaces what node objects say: labels and addresses, by node name.
+// SetNodes replaces all Node objects, by name.
 func (ix *Index) SetNodes(nodes map[string]NodeInfo) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()

@@ -6,39 +6,38 @@ import (
 	"strings"
 )
 
-// What controllers append to the names of what they make. The alphabet is that of
-// k8s.io/apimachinery/pkg/util/rand: no vowels and no digits that look like one.
+// The suffixes that controllers append to names. The alphabet is that of k8s.io/apimachinery/pkg/util/rand, which has
+// no vowels and no digits that resemble one.
 var (
 	replicaSuffix = regexp.MustCompile(`-[bcdfghjklmnpqrstvwxz2456789]{6,10}-[bcdfghjklmnpqrstvwxz2456789]{5}$`)
 	randomSuffix  = regexp.MustCompile(`-[bcdfghjklmnpqrstvwxz2456789]{5}$`)
 	ordinalSuffix = regexp.MustCompile(`-[0-9]{1,4}$`)
 	memberInfix   = regexp.MustCompile(`^(.+)-[0-9]{1,4}(-[a-z].*)$`)
-	// A CronJob's Jobs have the scheduled minute behind their name; others a number, or a random or hashed end.
+	// The Jobs of a CronJob end in the scheduled minute; others end in a number, a random string or a hash.
 	cronSuffix = regexp.MustCompile(`-[0-9]{8,10}$`)
 	runSuffix  = regexp.MustCompile(`-([0-9]{1,14}|[bcdfghjklmnpqrstvwxz2456789]{5,10}|[0-9a-f]{7,40}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$`)
 )
 
-// words are what people write that looks as if it were random.
+// words are real name parts that look like random suffixes.
 var words = map[string]bool{
 	"-https": true, "-http2": true, "-html5": true, "-mssql": true, "-pgsql": true, "-mqtts": true, "-smtps": true, "-snmpd": true,
 }
 
-// maxGenerated is how much of an owner's name its pods' names keep at most, in bytes
-// (maxGeneratedNameLength of k8s.io/apiserver/pkg/storage/names).
+// maxGenerated is the longest prefix of an owner's name in the names of its pods, in bytes (maxGeneratedNameLength of
+// k8s.io/apiserver/pkg/storage/names).
 const maxGenerated = 58
 
-// templateHashes are the labels in which a controller of ReplicaSets keeps what it puts behind its name.
+// templateHashes are the labels that hold the suffix of a ReplicaSet's name.
 var templateHashes = []string{"pod-template-hash", "rollouts-pod-template-hash"}
 
-// ownerName is the name of what made a pod by its owner reference: the Deployment rather than its
-// ReplicaSet, the CronJob rather than its Job. It is cut as the pod's own name is, so that whoever knows
-// only that finds the same.
+// ownerName returns the name of a pod's top-level owner: the Deployment rather than the ReplicaSet, and the CronJob
+// rather than the Job. It is truncated like the pod's name, so that the pod's name alone gives the same result.
 func ownerName(pod string, o Owner, l Labels) string {
 	name := o.Name
 	switch o.Kind {
 	case "Job":
 		return jobOwner(name, l)
-	case "Node": // a pod of the kubelet's own folder
+	case "Node": // a static pod
 		return strings.TrimSuffix(pod, "-"+o.Name)
 	case "ReplicaSet":
 		for _, key := range templateHashes {
@@ -50,8 +49,7 @@ func ownerName(pod string, o Owner, l Labels) string {
 	return strings.TrimRight(name[:min(len(name), maxGenerated)], "-.")
 }
 
-// madeBy finds the name of what made a workload in the labels that its maker put on it. Empty: no label
-// tells.
+// madeBy returns the owner's name from the labels that its controller sets, or "".
 func madeBy(name string, l Labels) string {
 	for _, key := range templateHashes {
 		if hash := l[key]; hash != "" {
@@ -100,7 +98,7 @@ func projectService(project, service string, l Labels) string {
 	return project + "-" + service
 }
 
-// beforeHash is a Deployment's name out of its pod's. Of a long one the hash is cut, wholly or in part.
+// beforeHash extracts a Deployment's name from its pod's name. In a long name the hash is partly or wholly truncated.
 func beforeHash(pod, hash string) string {
 	hash = "-" + hash
 	if i := strings.LastIndex(pod, hash); i > 0 {
@@ -118,7 +116,7 @@ func beforeHash(pod, hash string) string {
 	return owner
 }
 
-// generated strips what controllers put behind the name of what they make.
+// generated removes the suffix that a controller appended to a name.
 func generated(name string) string {
 	if s := strip(replicaSuffix, name); s != name {
 		return s

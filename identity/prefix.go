@@ -8,8 +8,8 @@ import (
 	"go4.org/netipx"
 )
 
-// MetadataNetwork is the named network of the cloud's metadata servers. The configuration may give
-// it other addresses; without it these hold: 169.254.169.254 and fd00:ec2::254.
+// MetadataNetwork is the named network of the cloud's metadata servers. It defaults to 169.254.169.254 and
+// fd00:ec2::254.
 const MetadataNetwork = "metadata"
 
 var metadataPrefixes = []netip.Prefix{
@@ -17,8 +17,8 @@ var metadataPrefixes = []netip.Prefix{
 	netip.MustParsePrefix("fd00:ec2::254/128"),
 }
 
-// neverWorld are blocks that no host of the world can have (RFC 6890, RFC 4291): this host,
-// loopback, link-local, multicast and reserved; of IPv6 all that starts with 16 zero bits.
+// neverWorld are the blocks that no external host can have (RFC 6890, RFC 4291): this host, loopback, link-local,
+// multicast, reserved, and ::/16.
 var neverWorld = []netip.Prefix{
 	netip.MustParsePrefix("0.0.0.0/8"),
 	netip.MustParsePrefix("127.0.0.0/8"),
@@ -35,12 +35,11 @@ var Everything = []netip.Prefix{
 	netip.PrefixFrom(netip.IPv6Unspecified(), 0),
 }
 
-// Normal unmaps an IPv4-mapped address and strips the zone: the one form that this project compares.
+// Normal returns the canonical form of an address: unmapped and without a zone.
 func Normal(a netip.Addr) netip.Addr { return a.Unmap().WithZone("") }
 
-// Cluster is the blocks that belong to the cluster's workloads as a whole: the pod blocks of the
-// configuration without this node's own addresses. Known workloads outside of them are not in it.
-// Sorted, disjoint.
+// Cluster returns the configured pod blocks without this node's addresses, sorted and disjoint. It does not include
+// known workloads outside them.
 func (v *View) Cluster() []netip.Prefix {
 	return v.cluster
 }
@@ -159,11 +158,10 @@ func blockAround(a netip.Addr, bits4, bits6 int) netip.Prefix {
 	return p
 }
 
-// Single is the prefix of one address.
+// Single returns the prefix of one address.
 func Single(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
 
-// ComparePrefixes orders by address, then the wider first: a prefix comes right before what lies
-// in it.
+// ComparePrefixes orders by address and then by length, so that a prefix precedes those that it contains.
 func ComparePrefixes(a, b netip.Prefix) int {
 	if c := a.Addr().Compare(b.Addr()); c != 0 {
 		return c
@@ -171,7 +169,7 @@ func ComparePrefixes(a, b netip.Prefix) int {
 	return a.Bits() - b.Bits()
 }
 
-// Union sorts masked prefixes and leaves out those that lie in another.
+// Union sorts masked prefixes and removes those that another one contains.
 func Union(prefixes []netip.Prefix) []netip.Prefix {
 	sorted := slices.Clone(prefixes)
 	slices.SortFunc(sorted, ComparePrefixes)

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Protocol is an IANA protocol number (https://www.iana.org/assignments/protocol-numbers).
-// Zero means "every protocol" where a rule may say so, and is never a protocol seen.
+// Protocol is an IANA protocol number (https://www.iana.org/assignments/protocol-numbers). In a rule, zero means all
+// protocols. It never occurs in a flow.
 type Protocol uint8
 
 const (
@@ -19,15 +19,14 @@ const (
 	SCTP        Protocol = 132
 )
 
-// HasPorts says whether the number after the protocol is a transport port. For ICMP and ICMPv6 it
-// is the message type instead.
+// HasPorts reports whether the protocol has transport ports. For ICMP and ICMPv6, the port fields hold the message
+// type.
 func (p Protocol) HasPorts() bool { return p == TCP || p == UDP || p == SCTP }
 
-// IsICMP is true for ICMP of either family.
+// IsICMP reports whether p is ICMP or ICMPv6.
 func (p Protocol) IsICMP() bool { return p == ICMP || p == ICMPv6 }
 
-// String gives the name that policies use (TCP, UDP, SCTP, ICMP, ICMPv6), "any" for zero, or the
-// number.
+// String returns the name that policies use (TCP, UDP, SCTP, ICMP, ICMPv6), "any" for zero, or the number.
 func (p Protocol) String() string {
 	switch p {
 	case AnyProtocol:
@@ -86,7 +85,7 @@ func ParseProtocol(s string) (Protocol, error) {
 	return Protocol(n), nil
 }
 
-// MarshalText makes JSON and YAML carry the name.
+// MarshalText encodes the protocol by name.
 func (p Protocol) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
 
 // UnmarshalText is the reverse of MarshalText.

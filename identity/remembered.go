@@ -9,31 +9,30 @@ import (
 )
 
 const (
-	// maxRemembered bounds the services that are remembered; those without a workload go first, the
-	// longest unseen ones before others.
+	// maxRemembered limits the remembered services. Those without a workload are evicted first, oldest first.
 	maxRemembered = 65_536
-	// rememberEvery is how often a service that goes on is noted anew.
+	// rememberEvery is how often the time of a running service is refreshed.
 	rememberEvery = time.Hour
-	// lately is how long after its end a service may run again: a monthly job does.
+	// lately is how long an ended service is expected to run again. It covers monthly jobs.
 	lately = 40 * 24 * time.Hour
 )
 
-// Remembered is what is known of a service whether or not a workload of it runs now.
+// Remembered describes a service, whether or not it has a running workload.
 type Remembered struct {
 	Namespace string    `json:"namespace"`
 	Name      string    `json:"name"`
-	Labels    Labels    `json:"labels,omitempty"` // that all its workloads had
-	Last      time.Time `json:"last"`             // about when a workload of it was last told of
+	Labels    Labels    `json:"labels,omitempty"` // shared by all its workloads
+	Last      time.Time `json:"last"`             // approximately when a workload was last reported
 }
 
-// Service is which service it is.
+// Service returns the service's name.
 func (r *Remembered) Service() Service { return Service{r.Namespace, r.Name} }
 
-// Application is what the first label of [DefaultLabelOrder] calls it, which it may share with other
-// services: all versions of one program, all parts of one chart. Zero: it has no such label.
+// Application returns the name in the first label of [DefaultLabelOrder], or zero if there is none. The versions of a
+// program and the parts of a chart may share it.
 func (r *Remembered) Application() Service { return application(r.Namespace, r.Labels) }
 
-// Application is that of its service.
+// Application returns the application of the workload's service.
 func (w *Workload) Application() Service { return application(w.Namespace, w.Labels) }
 
 func application(ns string, l Labels) Service {
@@ -45,14 +44,14 @@ func application(ns string, l Labels) Service {
 	return Service{}
 }
 
-// memory is all services that an index was ever told of, within bounds.
+// memory holds the services that an index has seen, up to a limit.
 type memory struct {
 	mu     sync.RWMutex
-	spaces map[string]map[string]*Remembered // by namespace and name; what they point to is never written to
+	spaces map[string]map[string]*Remembered // by namespace and name; the values are immutable
 	owned  sync.Map                          // set of the services that have a controller
 	size   int
-	room   int              // beyond this size some are forgotten
-	dirty  map[Service]bool // changed since Dirty was called
+	room   int              // the size at which eviction starts
+	dirty  map[Service]bool // changed since the last call of Changed
 }
 
 func newMemory() *memory {
@@ -72,10 +71,10 @@ func (m *memory) in(namespace string) []*Remembered {
 	return slices.SortedFunc(maps.Values(m.spaces[namespace]), func(a, b *Remembered) int { return strings.Compare(a.Name, b.Name) })
 }
 
-// note takes what is told of a workload. living lists the services that have one.
+// note records a workload's service. living lists the services that have a workload.
 func (m *memory) note(w *Workload, now time.Time, living func() map[Service]bool) {
 	if w.HostNetwork || w.Service.Name == "" {
-		return // no selector finds it
+		return // no selector matches it
 	}
 	m.noteOwner(w)
 	old := m.of(w.Service)
@@ -89,8 +88,8 @@ func (m *memory) note(w *Workload, now time.Time, living func() map[Service]bool
 	m.put(next, living)
 }
 
-// common is what two workloads of a service share. Labels that are not known yet say nothing; when none is
-// left, the service was given others, and the later ones count.
+// common returns the labels that two workloads of a service share. Unknown labels are ignored. If none are shared, the
+// service was relabeled and the later labels are returned.
 func common(old, now Labels) Labels {
 	if len(now) == 0 {
 		return old
@@ -128,7 +127,7 @@ func (m *memory) put(r *Remembered, living func() map[Service]bool) {
 	}
 }
 
-// forgetLocked makes room: a tenth, so that it is not needed again soon.
+// forgetLocked evicts a tenth of the services, so that eviction is infrequent.
 func (m *memory) forgetLocked(living map[Service]bool) {
 	var gone []*Remembered
 	for _, space := range m.spaces {
@@ -142,11 +141,10 @@ func (m *memory) forgetLocked(living map[Service]bool) {
 	for _, r := range gone[:min(len(gone), maxRemembered/10)] {
 		m.deleteLocked(r.Service())
 	}
-	m.room = max(maxRemembered, m.size+maxRemembered/10) // those with a workload are bounded by these
+	m.room = max(maxRemembered, m.size+maxRemembered/10) // the limit of workloads also limits their services
 }
 
-// Changed gives what changed of what is remembered since it was last called, to be stored: services, and
-// those that are forgotten.
+// Changed returns the remembered services that changed or were forgotten since the last call, for storing.
 func (ix *Index) Changed() (changed []Remembered, forgotten []Service) {
 	m := ix.memory
 	m.mu.Lock()
@@ -174,7 +172,7 @@ func (ix *Index) Redo(changed []Remembered, forgotten []Service) {
 	}
 }
 
-// Remember brings back what was stored.
+// Remember restores stored services.
 func (ix *Index) Remember(list []Remembered) {
 	for i := range list {
 		if r := &list[i]; ix.memory.of(r.Service()) == nil {
@@ -192,7 +190,7 @@ func (ix *Index) Remember(list []Remembered) {
 	clear(ix.memory.dirty)
 }
 
-// Hear takes what another node remembers of a service, unless something is known of it here.
+// Hear adds a service that another node remembers, unless it is known already.
 func (ix *Index) Hear(r Remembered) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
@@ -212,11 +210,10 @@ func (ix *Index) living() map[Service]bool {
 	return out
 }
 
-// Remembered is what is known of a service, also when no workload of it runs; nil: nothing.
+// Remembered returns the description of a service, even if it has no running workload, or nil.
 func (ix *Index) Remembered(s Service) *Remembered { return ix.memory.of(s) }
 
-// Remembered is what is known of a service, also when no workload of it runs; nil: nothing. It is as of
-// now, not of when the view was made.
+// Remembered is [Index.Remembered]. The result is current, not that of the view's generation.
 func (v *View) Remembered(s Service) *Remembered {
 	if v.memory == nil {
 		return nil
@@ -224,7 +221,7 @@ func (v *View) Remembered(s Service) *Remembered {
 	return v.memory.of(s)
 }
 
-// Services lists what is known of all services, also of those without a workload, in no order.
+// Services lists all remembered services, in no order.
 func (ix *Index) Services() []*Remembered {
 	m := ix.memory
 	m.mu.RLock()
@@ -236,7 +233,7 @@ func (ix *Index) Services() []*Remembered {
 	return out
 }
 
-// Past has a stand-in for each service that ran lately and does not now, such as a job between its runs. Sorted.
+// Past returns a stand-in for each service that ran recently but does not now, such as a job between runs. Sorted.
 func (v *View) Past(now time.Time) []*Workload {
 	if v.memory == nil {
 		return nil
@@ -265,8 +262,8 @@ func (v *View) Past(now time.Time) []*Workload {
 	return out
 }
 
-// StandIn is a workload as the service's last ones were, without an address, for a service of which none
-// runs; nil: nothing is known of it.
+// StandIn returns a workload without addresses that resembles the last ones of a service, or nil if the service is
+// unknown.
 func (v *View) StandIn(s Service) *Workload {
 	r := v.Remembered(s)
 	if r == nil {

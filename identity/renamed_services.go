@@ -2,10 +2,10 @@ package identity
 
 import "slices"
 
-// FindHeirs gives a function that says which services now have the workloads of one that had its name from
-// a label alone, as versions before named them: that of a pod of it, which may be gone; or without a pod,
-// each whose workloads have that label's value. port is what was called, or 0: services that declare it are
-// preferred. order is the configured one, by which names go on as they were.
+// FindHeirs returns a function that maps a service that an earlier version named by a label to the current services of
+// its workloads. With a pod, which may have ended, the result is that pod's service. Without one, it is every service
+// whose workloads have the label's value; those that declare port are preferred unless it is 0. Names from the
+// configured label order are unchanged.
 func FindHeirs(v *View, order []string) func(s Service, pod string, port uint16) []Service {
 	pods := map[spaceName]Service{}
 	parts := map[Service][]*Workload{} // one of each service, by application
@@ -44,7 +44,7 @@ func FindHeirs(v *View, order []string) func(s Service, pod string, port uint16)
 	}
 }
 
-// heirOf judges a pod that is gone by its name.
+// heirOf derives the service of an ended pod from its name.
 func (v *View) heirOf(s Service, pod string) Service {
 	if owner := generated(pod); owner != pod {
 		return serviceNamed(s.Namespace, owner)

@@ -10,15 +10,15 @@ import (
 	"unicode"
 )
 
-// DefaultLabelOrder is which labels name an application, the first found wins. All that a chart makes
-// often has the same one, so a service is what its owner makes, see [ServiceOf].
+// DefaultLabelOrder lists the labels that name an application; the first one present wins. The parts of a chart often
+// share that name, so services are named by owner instead (see [ServiceOf]).
 var DefaultLabelOrder = []string{"app.kubernetes.io/name", "app", "k8s-app", "name"}
 
-// String gives "namespace/name".
+// String returns "namespace/name".
 func (s Service) String() string { return s.Namespace + "/" + s.Name }
 
-// ParseService reads what [Service.String] gives. A name may be any text, slashes among it: some come
-// from labels that no cluster has checked.
+// ParseService parses the result of [Service.String]. The name may be any text, including slashes, because some come
+// from unvalidated labels.
 func ParseService(text string) (Service, error) {
 	namespace, name, found := strings.Cut(text, "/")
 	if !found || namespace == "" || name == "" {
@@ -27,12 +27,11 @@ func ParseService(text string) (Service, error) {
 	return Service{Namespace: namespace, Name: name}, nil
 }
 
-// Owner is what made a workload, as an owner reference of Kubernetes says it. The zero value: not known.
+// Owner is the controller in a workload's owner reference. The zero value means unknown.
 type Owner struct{ Kind, Name string }
 
-// ServiceOf names the service of the workloads that an owner makes. name is the owner's, or that of a pod
-// of a controller, which puts its suffix behind it. Where order is given, the first of its labels that is
-// there and not empty names the service instead.
+// ServiceOf names the service of an owner's workloads. name is that of the owner, or of a pod with its controller's
+// suffix. If order is given, the first of its labels with a value names the service instead.
 func ServiceOf(ns, name string, l Labels, order []string) Service {
 	if s, ok := configured(ns, l, order); ok {
 		return s
@@ -49,10 +48,9 @@ func ServiceOf(ns, name string, l Labels, order []string) Service {
 	return serviceNamed(ns, name)
 }
 
-// ServiceOfPod names the service of a workload by all that is known of it: what its owner makes, else
-// the labels that do not change from one workload to the next and from version to version, else its own
-// name. It does not depend on what else runs. The owner may be left out where labels show it, as those of
-// Kubernetes' own controllers, of Compose and of systemd's units do.
+// ServiceOfPod names the service of a workload by its owner, or else by its stable labels, or else by its own name. The
+// result does not depend on other workloads. The owner may be omitted if labels identify it, as those of Kubernetes
+// controllers, Compose and systemd units do.
 func ServiceOfPod(ns, pod string, owner Owner, l Labels, order []string) Service {
 	if s, ok := configured(ns, l, order); ok {
 		return s
@@ -76,11 +74,11 @@ func configured(ns string, l Labels, order []string) (Service, bool) {
 	return Service{}, false
 }
 
-// maxServiceName is in bytes; names of Kubernetes have up to 253.
+// maxServiceName is the limit of Kubernetes names, in bytes.
 const maxServiceName = 253
 
-// serviceNamed keeps names short, and such that they can be printed and told to other nodes. One that had
-// to be changed gets a mark of the original, so that two do not become one.
+// serviceNamed makes a name short and printable. An altered name gets a hash of the original, so that names stay
+// distinct.
 func serviceNamed(ns, name string) Service {
 	if len(name) > maxServiceName || strings.ContainsFunc(name, unicode.IsControl) {
 		h := fnv.New32a()
@@ -96,9 +94,9 @@ func serviceNamed(ns, name string) Service {
 	return Service{Namespace: ns, Name: name}
 }
 
-// labelled is the name that labels give to a workload of which no owner is known: what it is, of which
-// installation, and which part. Where that is not what the workload's own name says, the other labels that
-// last tell it apart as well. Empty: neither labels nor a number show that there may be more like it.
+// labelled names a workload without a known owner by its application, installation and component labels. If the result
+// differs from the workload's own name, its other stable labels are appended. It returns "" if neither labels nor a
+// number suggest that the workload has replicas.
 func labelled(pod string, l Labels) string {
 	name, base := "", series(pod)
 	add := func(key string) {
@@ -141,7 +139,7 @@ func labelled(pod string, l Labels) string {
 	return name
 }
 
-// series is a workload's own name without the number or the random end that tells it from others alike.
+// series returns a workload's name without the number or random suffix of a replica.
 func series(name string) string {
 	if s := generated(name); s != name {
 		return s
@@ -149,7 +147,7 @@ func series(name string) string {
 	return strip(ordinalSuffix, name)
 }
 
-// said is whether a label has this value.
+// said reports whether any label has the value.
 func said(value string, l Labels) bool {
 	for _, v := range l {
 		if v == value {
@@ -159,7 +157,7 @@ func said(value string, l Labels) bool {
 	return false
 }
 
-// strip never leaves an empty name.
+// strip removes a suffix unless that leaves an empty name.
 func strip(suffix *regexp.Regexp, name string) string {
 	if at := suffix.FindStringIndex(name); at != nil && at[0] > 0 {
 		return name[:at[0]]

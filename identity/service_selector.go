@@ -9,12 +9,12 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// SelectorOf gives the labels that select a service's workloads, those to come too (the next version, the
-// next run of a job), and no other service's of the namespace. It needs no workload that runs: what the
-// service's last ones had is remembered. order is which labels are preferred; nil is [DefaultLabelOrder].
+// SelectorOf returns a selector for the current and future workloads of a service that matches no other service in the
+// namespace. It uses remembered labels if no workload runs. order lists the preferred labels; nil means
+// [DefaultLabelOrder].
 //
-// exact is false where no labels do: the selector is then what the workloads have in common, and empty
-// where nothing is known of them.
+// If no such selector exists, exact is false and the selector has the labels that the workloads share. It is empty if
+// the service is unknown.
 func (v *View) SelectorOf(s Service, order []string) (sel metav1.LabelSelector, exact bool) {
 	return v.Selectors(s.Namespace, order).Of(s)
 }
@@ -35,7 +35,7 @@ func (x *Selectors) Of(s Service) (sel metav1.LabelSelector, exact bool) {
 type choice struct {
 	*Selectors
 	service          Service
-	stable, changing map[string]string // shared by its workloads: labels that last, and those of a version, role or member
+	stable, changing map[string]string // shared by its workloads: stable labels, and those of a version, role or member
 	has              map[string]bool   // labels that any of them has
 	withEnded        bool              // services without a running workload must not be selected either
 }
@@ -79,7 +79,7 @@ func (c *choice) ownerLabels() map[string]string {
 	return out
 }
 
-// both are the labels that two have alike.
+// both returns the labels that a and b share.
 func both(a, b Labels) Labels {
 	out := Labels{}
 	for k, v := range a {
@@ -90,11 +90,11 @@ func both(a, b Labels) Labels {
 	return out
 }
 
-// choose tries the plainest first: the label that says the service's name; those by which charts tell
-// their parts apart; the fewest that do; those, less what only others have; the labels of a version.
+// choose tries selectors from simple to complex: the label with the service's name, the component labels of charts, the
+// fewest sufficient labels, those with exclusions, and finally the labels of a version.
 func (c *choice) choose() (metav1.LabelSelector, bool) {
 	name, order, named := c.service.Name, c.order, c.ownerLabels()
-	parts := slices.Concat(installationLabels, partLabels, composeLabels) // say little alone: other charts have parts of that name
+	parts := slices.Concat(installationLabels, partLabels, composeLabels) // insufficient alone, because other charts use the same values
 	for _, key := range append(slices.Clone(order), sortedKeys(c.stable)...) {
 		if c.stable[key] != name || slices.Contains(parts, key) {
 			continue
@@ -108,7 +108,7 @@ func (c *choice) choose() (metav1.LabelSelector, bool) {
 			if val, ok := c.stable[key]; ok {
 				named[key] = val
 				if slices.Equal(keys, order) {
-					break // one says what it is
+					break // one application label is enough
 				}
 			}
 		}
@@ -160,7 +160,7 @@ func (l Labels) hasAll(want map[string]string) bool {
 	return true
 }
 
-// fewest leaves out what is not needed beside the labels that name the service, those of a version first.
+// fewest removes unnecessary labels, those of a version first. It keeps the labels that name the service.
 func (c *choice) fewest(labels, named map[string]string) map[string]string {
 	out := maps.Clone(labels)
 	for _, key := range append(sortedKeys(c.changing), sortedKeys(c.stable)...) {
@@ -175,7 +175,7 @@ func (c *choice) fewest(labels, named map[string]string) map[string]string {
 	return out
 }
 
-// without selects by labels, and leaves out the others that have them by labels that only they have.
+// without selects by labels, and excludes other matching services by labels that only they have.
 func (c *choice) without(labels map[string]string) (metav1.LabelSelector, bool) {
 	sel := metav1.LabelSelector{MatchLabels: labels}
 	if len(labels) == 0 {

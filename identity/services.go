@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// endpointID begins the ID of what stands for an address behind a Service: no workload that anybody knows.
+// endpointID is the ID prefix of the stand-in for an endpoint address.
 const endpointID = "endpoint:"
 
-// endpoints are the addresses behind a port of a Service without selector. Each is named by its address only,
-// as what shares its node's network is.
+// endpoints returns the backends of a port of a Service without a selector. Like host-network pods, they are identified
+// by address only.
 func (s KubeService) endpoints(port servicePort) []Backend {
 	var out []Backend
 	for _, e := range s.Endpoints {
@@ -28,11 +28,11 @@ func (s KubeService) standIn(e Endpoint) *Workload {
 	return &Workload{ID: endpointID + e.Addr.String(), Namespace: s.Namespace, Name: e.Addr.String(), Addrs: []netip.Addr{e.Addr}, HostNetwork: true}
 }
 
-// Known says whether the backend is a workload, and not just an address that somebody put there.
+// Known reports whether the backend is a workload rather than an endpoint address.
 func (b Backend) Known() bool { return !strings.HasPrefix(b.Workload.ID, endpointID) }
 
-// serve puts workloads behind the Services that select them, and takes away those that they select no
-// longer. It lists the ports whose backends changed, sorted. Changes are sorted by ID.
+// serve updates the backends of Services for changed workloads, which are sorted by ID. It returns the ports whose
+// backends changed, sorted.
 func (t *serviceTable) serve(into *snapshot, changes []Change) (out []VIPKey) {
 	touched := map[*service]bool{}
 	by := listChanges{}
@@ -68,7 +68,7 @@ func (t *serviceTable) backends(in *snapshot, s *service, port servicePort) []Ba
 	return port.backends(selected, port.key.Addr.Is4())
 }
 
-// back sets who is behind a port and says whether that is another than before.
+// back sets the backends of a port and reports whether they changed.
 func (p *snapshot) back(key VIPKey, backends []Backend) bool {
 	old, _ := p.vips.Get(backing{key: key})
 	if slices.Equal(old.backends, backends) {
@@ -97,7 +97,7 @@ func (p *snapshot) back(key VIPKey, backends []Backend) bool {
 	return true
 }
 
-// missing calls do with what is in a and not in b; both are sorted by workload ID.
+// missing calls do for each backend that is in a but not in b. Both are sorted by workload ID.
 func missing(a, b []Backend, do func(Backend)) {
 	for _, x := range a {
 		for len(b) > 0 && b[0].Workload.ID < x.Workload.ID {
@@ -109,8 +109,7 @@ func missing(a, b []Backend, do func(Backend)) {
 	}
 }
 
-// Selects says whether a workload of the Service's namespace carries its labels. A Service without
-// selector selects nobody: its endpoints are somebody else's to say.
+// Selects reports whether the Service's selector matches a workload. A Service without a selector matches none.
 func (s KubeService) Selects(w *Workload) bool {
 	for k, val := range s.Selector {
 		if have, ok := w.Labels[k]; !ok || have != val {
@@ -124,8 +123,8 @@ func (p ServicePort) protocol() Protocol {
 	return cmp.Or(p.Protocol, TCP) // the API's default
 }
 
-// backends of a port for a family. A workload that has no address of the Service address's family, or
-// does not declare the port's name, is left out.
+// backends returns the backends of a port in one address family. It omits workloads that have no address of that family
+// or do not declare the named port.
 func (p ServicePort) backends(selected []*Workload, is4 bool) []Backend {
 	var out []Backend
 	for _, w := range selected {
@@ -146,7 +145,7 @@ func (p ServicePort) backends(selected []*Workload, is4 bool) []Backend {
 	return out
 }
 
-// PortNamed gives the number of the container port of that name and protocol; 0: there is none.
+// PortNamed returns the number of a named container port, or 0.
 func (w *Workload) PortNamed(name string, p Protocol) uint16 {
 	for _, c := range w.Ports {
 		if c.Name == name && (c.Protocol == p || c.Protocol == AnyProtocol && p == TCP) {

@@ -7,16 +7,16 @@ import (
 	"github.com/google/btree"
 )
 
-// degree of the trees: what one change copies is a node of at most twice as many items a level.
+// degree is that of the B-trees. A change copies one node of up to twice as many items on each level.
 const degree = 16
 
-// snapshot is the part of a view that follows from its workloads. Its trees and lists are never written
-// to once a view has them: the next view's share all nodes that did not change.
+// snapshot is the part of a view that is derived from workloads. It is immutable once a view has it, and the next one
+// shares all unchanged tree nodes.
 type snapshot struct {
 	atHosts []*Workload // in the node's network namespace, sorted by ID
 	owners  *btree.BTreeG[owning]
-	local   *btree.BTreeG[owning]       // those with a network, by address and ID: several may have one
-	shared  int                         // how many of them have an address that another has, too
+	local   *btree.BTreeG[owning]       // addresses that belong to a network, by address and ID
+	shared  int                         // the number of duplicate addresses in local
 	spaces  *btree.BTreeG[workloadList] // by namespace
 	labels  *btree.BTreeG[workloadList] // by label and value
 	served  *btree.BTreeG[workloadList] // by namespace and name of a Service: the workloads that it selects
@@ -39,7 +39,7 @@ type backing struct {
 	backends []Backend // sorted by workload ID
 }
 
-// front says that an address is a Service's, or of a workload behind it.
+// front links a Service port to its own address or to that of a backend.
 type front struct {
 	addr netip.Addr
 	key  VIPKey
@@ -83,7 +83,7 @@ func eachFront(tree *btree.BTreeG[front], p netip.Prefix, do func(VIPKey)) {
 	})
 }
 
-// clone gives a snapshot that may be written to; the old one stays as it is.
+// clone returns a copy-on-write copy.
 func (p snapshot) clone() snapshot {
 	return snapshot{
 		atHosts: p.atHosts, owners: p.owners.Clone(), local: p.local.Clone(), shared: p.shared, spaces: p.spaces.Clone(), labels: p.labels.Clone(),
@@ -92,12 +92,12 @@ func (p snapshot) clone() snapshot {
 	}
 }
 
-// Change is one workload as it was and as it is; nil where it was not there, or is gone.
+// Change is a workload before and after a change. Before is nil if it was added, and After if it was removed.
 type Change struct{ Before, After *Workload }
 
 func (c Change) id() string { return c.workload().ID }
 
-// workload is the latest that is known of it.
+// workload returns the latest version.
 func (c Change) workload() *Workload {
 	if c.After != nil {
 		return c.After
@@ -105,7 +105,7 @@ func (c Change) workload() *Workload {
 	return c.Before
 }
 
-// own gives addresses to their new owners, and counts: one more that is owned, or one less.
+// own updates the owners of addresses. It calls count with 1 for each acquired address and -1 for each released one.
 func (p *snapshot) own(changes []Change, count func(a netip.Addr, by int)) {
 	for _, c := range changes {
 		after := c.After.own()
@@ -132,7 +132,7 @@ func (p *snapshot) own(changes []Change, count func(a netip.Addr, by int)) {
 	}
 }
 
-// disown takes an address from a workload. Another that has it in another network keeps it.
+// disown releases an address. A workload that has it in another network keeps it.
 func (p *snapshot) disown(a netip.Addr, w *Workload) {
 	if _, known := p.local.Delete(owning{a, w}); known && len(p.sharing(a)) > 0 {
 		p.shared--
@@ -153,7 +153,7 @@ func (p *snapshot) sharing(a netip.Addr) (out []*Workload) {
 	return out
 }
 
-// own lists the addresses that are the workload's and not its node's.
+// own returns the workload's addresses, or nil if it uses its node's.
 func (w *Workload) own() []netip.Addr {
 	if w == nil || w.HostNetwork {
 		return nil
@@ -161,7 +161,7 @@ func (w *Workload) own() []netip.Addr {
 	return w.Addrs
 }
 
-// updateLists brings the lists of workloads up to date. Changes are sorted by ID.
+// updateLists applies changes, sorted by ID, to the lists of workloads.
 func (p *snapshot) updateLists(changes []Change) {
 	spaces, labels, hosts := listChanges{}, listChanges{}, listChanges{}
 	for _, c := range changes {

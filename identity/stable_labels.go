@@ -9,14 +9,13 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// Labels that tell apart what charts and people make under one name: one installation from another, and
-// its parts.
+// Labels that distinguish the installations of an application, and its components.
 var (
 	installationLabels = []string{"app.kubernetes.io/instance", "release"}
 	partLabels         = []string{"app.kubernetes.io/component", "component", "role"}
 )
 
-// perWorkload are labels that controllers and tools put on each workload, or on each version, anew.
+// perWorkload are the labels that differ for each workload or version.
 var perWorkload = map[string]bool{
 	"pod-template-hash": true, "rollouts-pod-template-hash": true, "controller-revision-hash": true, "pod-template-generation": true,
 	"statefulset.kubernetes.io/pod-name": true, "apps.kubernetes.io/pod-index": true,
@@ -27,21 +26,20 @@ var perWorkload = map[string]bool{
 	"io.podman.compose.config-hash": true, "io.podman.compose.version": true,
 }
 
-// Labels of images say what a container is made of, not what it is for. Two services of one image have
-// the same.
+// Image labels describe a container's contents, not its purpose. Services with the same image share them.
 var (
 	imagePrefixes = []string{"org.opencontainers.image.", "org.label-schema.", "com.redhat.", "io.k8s.", "io.openshift."}
 	imageKeys     = map[string]bool{"architecture": true, "build-date": true, "description": true, "distribution-scope": true, "license": true,
 		"maintainer": true, "summary": true, "url": true, "usage": true, "vcs-ref": true, "vcs-type": true, "vendor": true}
 )
 
-// Labels whose key or value says that the next version has another.
+// Patterns of keys and values that change with each version.
 var (
 	changingKey   = regexp.MustCompile(`(?i)(^|[^a-z])(version|build|revision|commit|sha|hash|checksum|digest|date|time|timestamp|chart|tag|image|uid|id|generation|index|number)$`)
 	changingValue = regexp.MustCompile(`^([0-9][0-9._-]*|[vV][0-9][0-9A-Za-z._-]*|[0-9]+\.[0-9]+[0-9A-Za-z._-]*|[0-9a-f]{7,64}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$`)
 )
 
-// changing says whether a label is likely to have another value in the next version.
+// changing reports whether a label is likely to change in the next version.
 func changing(key, value string) bool {
 	return perWorkload[key] || changingKey.MatchString(key) || changingValue.MatchString(value) && strings.ContainsAny(value, "0123456789")
 }
@@ -66,18 +64,18 @@ func trackLabel(key, value string) bool {
 	return trackKey.MatchString(key) || trackValue.MatchString(value) && !slices.Contains(DefaultLabelOrder, key)
 }
 
-// ofImage says whether a container has a label from its image: a plain "name" beside a vendor's, too.
+// ofImage reports whether a label comes from the image. That includes "name" if there is a vendor label.
 func ofImage(key string, l Labels) bool {
 	return imageKeys[key] || key == "name" && l["vendor"] != "" ||
 		slices.ContainsFunc(imagePrefixes, func(p string) bool { return strings.HasPrefix(key, p) })
 }
 
-// selectable says whether a selector can say a value; it can say an empty one, too, which names nothing.
+// selectable reports whether a value is valid in a selector and not empty.
 func selectable(value string) bool {
 	return value != "" && len(validation.IsValidLabelValue(value)) == 0
 }
 
-// lasts says whether a label tells services apart for good, and a selector can say it.
+// lasts reports whether a label is stable and can be used in a selector.
 func lasts(key string, l Labels) bool {
 	return selectable(l[key]) && len(validation.IsQualifiedName(key)) == 0 && !changing(key, l[key]) && !ofImage(key, l)
 }

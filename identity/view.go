@@ -23,9 +23,8 @@ type VIPKey struct {
 	Port     uint16
 }
 
-// View is an immutable snapshot of who is who, taken from an [Index]. Everything in it is shared
-// and must not be written to. Policy and the compiler work on a View, so that one computation sees
-// one world. One view shares with the next all that did not change.
+// View is an immutable snapshot of an [Index], so that one computation sees consistent data. Its contents are shared
+// with other views and must not be modified.
 type View struct {
 	Generation uint64
 	Node       string                    // this node's name
@@ -37,8 +36,8 @@ type View struct {
 	PodBlocks  []netip.Prefix            // the cluster's pod ranges, may be empty
 	Services   []KubeService             // all Services, in the order given
 	Nodes      map[string]NodeInfo       // nodes as their objects describe them, by name
-	NoNode     bool                      // the node's own traffic to its workloads is not allowed by itself
-	NoDNS      bool                      // asking resolvers is not allowed by itself
+	NoNode     bool                      // the built-in rule for traffic from the node is disabled
+	NoDNS      bool                      // the built-in rule for DNS queries is disabled
 
 	snapshot
 	keys    []VIPKey                // see VIPKeys
@@ -46,7 +45,7 @@ type View struct {
 	cluster []netip.Prefix          // see Cluster
 	world   []netip.Prefix          // see World
 	nets    []namedPrefix           // of Networks, the longest first
-	hosts   map[string][]netip.Addr // node: its addresses
+	hosts   map[string][]netip.Addr // addresses by node
 	proxied []netip.Addr            // Service addresses on this node's interfaces, sorted
 	nodes   nodeTable
 	news    news
@@ -68,10 +67,10 @@ type namedPrefix struct {
 	name   string
 }
 
-// Peer names an address as it is now, regardless of the port; for a server, pass the result to [View.Resolve]. The
-// first that fits: a workload with a namespace of its own, this node, another node, a resolver unless it is a metadata
-// server, a Service's address, the API server, the named network with the longest prefix, the world.
-// IPv4-mapped addresses are unmapped and zones stripped.
+// Peer identifies an address regardless of the port; for a server, pass the result to [View.Resolve]. The first match
+// wins: a workload with its own network namespace, this node, another node, a resolver unless it is a metadata server,
+// a Service address, the API server, the named network with the longest prefix, the world. IPv4-mapped addresses are
+// unmapped and zones removed.
 func (v *View) Peer(addr netip.Addr) Peer {
 	addr = Normal(addr)
 	if w := v.Owner(addr); w != nil {
@@ -127,15 +126,15 @@ func (v *View) KubeService(name Service) *KubeService {
 	return &v.Services[i]
 }
 
-// Owner is the workload with a namespace of its own that has an address, in the form of [Normal]; nil:
-// none that is known.
+// Owner returns the workload that owns an address, or nil. The address must be [Normal]. Host-network workloads own
+// none.
 func (v *View) Owner(a netip.Addr) *Workload {
 	x, _ := v.owners.Get(owning{addr: a})
 	return x.workload
 }
 
-// OwnerFor is who has an address as a workload sees it. Where several have it, in networks that are isolated from
-// one another, it is the one in a network of the workload's own; nil: none, or it is in several of them.
+// OwnerFor is Owner as seen from a workload. If isolated networks share the address, it returns the owner in the
+// subject's network, and nil if there is none or more than one.
 func (v *View) OwnerFor(subject *Workload, a netip.Addr) *Workload {
 	if v.shared == 0 || subject == nil {
 		return v.Owner(a)
@@ -157,7 +156,7 @@ func (v *View) OwnerFor(subject *Workload, a netip.Addr) *Workload {
 	return found
 }
 
-// isOn says whether one of its addresses is of a network.
+// isOn reports whether the workload has an address in a network.
 func (w *Workload) isOn(network string) bool {
 	for _, n := range w.Networks {
 		if n == network {
@@ -167,7 +166,7 @@ func (w *Workload) isOn(network string) bool {
 	return false
 }
 
-// PeerFor is Peer as a workload sees it.
+// PeerFor corrects a peer for the networks of a workload; see [View.OwnerFor].
 func (v *View) PeerFor(subject *Workload, p Peer) Peer {
 	if v.shared == 0 || subject == nil || p.Workload == nil || p.Workload == subject {
 		return p
@@ -180,7 +179,7 @@ func (v *View) PeerFor(subject *Workload, p Peer) Peer {
 	return p
 }
 
-// Owned goes through all addresses that workloads own, sorted.
+// Owned iterates in order over all addresses that workloads own.
 func (v *View) Owned() iter.Seq2[netip.Addr, *Workload] {
 	return func(yield func(netip.Addr, *Workload) bool) {
 		v.owners.Ascend(func(x owning) bool { return yield(x.addr, x.workload) })
@@ -218,7 +217,7 @@ func (v *View) Labelled(key, value string) []*Workload {
 	return x.workloads()
 }
 
-// Workload finds a workload by its ID; nil: not known.
+// Workload returns the workload with an ID, or nil.
 func (v *View) Workload(id string) *Workload { return byID(v.Workloads, id) }
 
 func byID(sorted []*Workload, id string) *Workload {
@@ -231,8 +230,8 @@ func byID(sorted []*Workload, id string) *Workload {
 
 func compareID(w *Workload, id string) int { return strings.Compare(w.ID, id) }
 
-// Find finds a workload by namespace and name. Where several carry them, the one that runs here
-// comes first, then the one that came last; nil: not known.
+// Find returns the workload with a namespace and name, or nil. It prefers a local one, then the strongest source, then
+// the latest.
 func (v *View) Find(namespace, name string) *Workload {
 	var best *Workload
 	for _, w := range v.In(namespace) {
@@ -253,7 +252,7 @@ func better(a, b *Workload) bool {
 	return a.Since.After(b.Since)
 }
 
-// On is the same snapshot as another node has it, whose addresses are given, sorted.
+// On returns the view from another node, which has the given sorted addresses.
 func (v *View) On(node string, addrs []netip.Addr) *View {
 	out := *v
 	out.Node, out.NodeAddrs, out.news = node, addrs, news{}
@@ -280,11 +279,10 @@ func contains(sorted []netip.Addr, a netip.Addr) bool {
 	return ok
 }
 
-// IsHere says whether a workload runs on the node that this view was made on, as far as is known.
+// IsHere reports whether a workload runs on the view's node. One without a known node does.
 func (v *View) IsHere(w *Workload) bool { return w.Local || w.Node == "" || w.Node == v.Node }
 
-// NodeOf lists the addresses of the node that a workload runs on, as far as they are known: this
-// node's own, and those of workloads in that node's network namespace. Sorted.
+// NodeOf returns the known addresses of a workload's node, including those of its host-network workloads. Sorted.
 func (v *View) NodeOf(w *Workload) []netip.Addr {
 	node := w.Node
 	if v.IsHere(w) {
@@ -293,8 +291,7 @@ func (v *View) NodeOf(w *Workload) []netip.Addr {
 	return v.hosts[node]
 }
 
-// NodesWith lists the addresses of all known nodes whose labels fit, sorted. A node without an object
-// has no labels.
+// NodesWith returns the sorted addresses of the nodes whose labels match. A node without an object has no labels.
 func (v *View) NodesWith(fits func(Labels) bool) []netip.Addr {
 	var out []netip.Addr
 	for name, addrs := range v.hosts {
@@ -306,18 +303,18 @@ func (v *View) NodesWith(fits func(Labels) bool) []netip.Addr {
 	return slices.Compact(out)
 }
 
-// Fronts calls do with every Service port that has to do with addresses of a block: its own address lies
-// there, or that of a workload behind it. One port may come several times.
+// Fronts calls do for each Service port whose address, or the address of one of whose backends, is in a block. A port
+// may repeat.
 func (v *View) Fronts(p netip.Prefix, do func(VIPKey)) { eachFront(v.fronts, p, do) }
 
-// Behind lists the workloads that a Service selects, those that have ended left out, sorted by ID. Nil:
-// no such Service, or one without selector, or nobody.
+// Behind lists the running workloads that a Service selects, sorted by ID. It is nil if the Service is unknown or has
+// no selector.
 func (v *View) Behind(namespace, service string) []*Workload {
 	x, _ := v.served.Get(workloadList{listKey: listKey{namespace, service}})
 	return x.workloads()
 }
 
-// IsBehind says whether a workload is one of those behind a Service.
+// IsBehind reports whether a Service selects a workload.
 func (v *View) IsBehind(namespace, service string, w *Workload) bool {
 	return byID(v.Behind(namespace, service), w.ID) == w
 }

@@ -6,9 +6,8 @@ import (
 	"slices"
 )
 
-// View gives the present snapshot. It is made once per generation and shared; nothing in it may be
-// written to. What it costs grows with what changed since the last one, and only little with what there
-// is.
+// View returns the current snapshot, which is built once per generation and must not be modified. Its cost depends
+// mostly on the changes since the last one.
 func (ix *Index) View() *View {
 	if v := ix.view.Load(); v != nil {
 		return v
@@ -24,7 +23,7 @@ func (ix *Index) View() *View {
 	return v
 }
 
-// pending is what may not be as in the last view.
+// pending is the set of changes since the last view.
 type pending struct {
 	workloads map[string]bool // by ID
 	services  map[Service]bool
@@ -37,7 +36,7 @@ type pending struct {
 
 func (p *pending) touch(id string) { mark(&p.workloads, id) }
 
-// emptyView is what the first view follows.
+// emptyView returns the predecessor of the first view.
 func emptyView() *View {
 	return &View{
 		snapshot: newSnapshot(), VIPNames: map[netip.Addr]string{}, endpoints: map[Service][]Endpoint{}, hosts: map[string][]netip.Addr{},
@@ -45,7 +44,7 @@ func emptyView() *View {
 	}
 }
 
-// snapshotLocked makes the view that follows another, or the first one (nil).
+// snapshotLocked builds the successor of last, which is nil for the first view.
 func (ix *Index) snapshotLocked(last *View, p pending) *View {
 	before := last
 	if last == nil {
@@ -90,7 +89,7 @@ func (ix *Index) snapshotLocked(last *View, p pending) *View {
 	return v
 }
 
-// changesLocked finds out what became of the workloads that were touched.
+// changesLocked returns the changes of the touched workloads.
 func (ix *Index) changesLocked(before *View, touched map[string]bool) []Change {
 	out := make([]Change, 0, len(touched))
 	for id := range touched {
@@ -106,13 +105,13 @@ func (ix *Index) changesLocked(before *View, touched map[string]bool) []Change {
 	return out
 }
 
-// echoesLocked says that another node told of a pod whose addresses the Kubernetes API tells of by now.
+// echoesLocked reports whether a gossiped record duplicates a pod whose addresses now come from the Kubernetes API.
 func (ix *Index) echoesLocked(r *record) bool {
 	return r.told.Source == SourceGossip && len(r.published.Addrs) == 0 &&
 		slices.ContainsFunc(ix.groups[spaceName{r.told.Namespace, r.told.Name}], func(o *record) bool { return o.told.Source == SourceKube && ix.samePod(o, r) })
 }
 
-// ownLocked brings the owners of addresses up to date, and gives the neighbourhoods of all of them.
+// ownLocked updates the owners of addresses, and returns the neighbourhoods of all owned addresses.
 func (ix *Index) ownLocked(v, before *View, changes []Change) []netip.Prefix {
 	moved := false
 	v.own(changes, func(a netip.Addr, by int) {

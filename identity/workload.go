@@ -10,22 +10,21 @@ import (
 // Labels are the key/value pairs of a workload or of its namespace.
 type Labels map[string]string
 
-// Service is what one owner makes: its namespace, and a name that stays (see [ServiceOfPod]). The zero
-// value is "no service".
+// Service is the stable name of the workloads of one owner (see [ServiceOfPod]). The zero value means none.
 type Service struct {
 	Namespace string
 	Name      string // any text, see [ParseService]
 }
 
-// Source says where a workload's data came from. A weaker source never overwrites a stronger one;
-// the order of the constants is the order of strength.
+// Source is the origin of a workload's data, in ascending order of strength. A weaker source never overwrites a
+// stronger one.
 type Source uint8
 
 const (
 	SourceInventory Source = iota + 1 // a manifest in the inventory folder
-	SourceGossip                      // another node said so
-	SourceKube                        // a Kubernetes API said so
-	SourceCNI                         // the runtime asked us to attach it: it runs here
+	SourceGossip                      // another node
+	SourceKube                        // the Kubernetes API
+	SourceCNI                         // the container runtime of this node
 )
 
 // ContainerPort is a port that a workload declares, so that policies can use its name.
@@ -37,31 +36,31 @@ type ContainerPort struct {
 
 // Workload is one container network namespace, on this node or another, as policy sees it.
 type Workload struct {
-	ID              string // unique in the cluster: the container id that CNI gave, or "inventory:ns/name"
+	ID              string // unique in the cluster: the container ID, or "inventory:ns/name"
 	Namespace       string // Kubernetes namespace; "default" where the runtime has none
 	Name            string // pod or container name
-	Node            string // node it runs on; empty: not known
+	Node            string // empty if unknown
 	Labels          Labels
 	NamespaceLabels Labels // always holds kubernetes.io/metadata.name
 	Service         Service
 	Addrs           []netip.Addr // unmapped, without zone; empty once it has ended
 	Ports           []ContainerPort
 	HostPorts       []HostPort `json:",omitempty"`
-	HostNetwork     bool       // shares the node's namespace: cannot be told apart by address
-	Local           bool       // it runs on this node and we hold its namespace
+	HostNetwork     bool       // uses the node's network namespace and addresses
+	Local           bool       // attached on this node
 	Adopted         bool       // it was running before Since, so its start was not observed
 	Operated        bool       // a custom controller owns the pod directly; see IsStateful
 	Ownership       Ownership
-	Unready         bool // its Pod object says that it is not ready, so Services normally send it no connections
+	Unready         bool // its Pod object is not ready, so Services normally send it no connections
 	Source          Source
-	Since           time.Time // from when on its addresses are its own
+	Since           time.Time // when it acquired its addresses
 
-	// Networks names the network that an address means something in, where that is known: two that are isolated
-	// from one another may use the same. One without is meant everywhere.
+	// Networks has the network of each address, if known. Isolated networks may use the same address. An address
+	// without a network is valid everywhere.
 	Networks map[netip.Addr]string
 }
 
-// NodeInfo is what a node's object says of it.
+// NodeInfo is the relevant part of a Node object.
 type NodeInfo struct {
 	Labels Labels
 	Addrs  []netip.Addr // a workload that owns one takes precedence, because some clouds list those of pods
@@ -72,7 +71,7 @@ type NodeInfo struct {
 	PodRanges []netip.Prefix
 }
 
-// same says whether two workloads are alike in all that is known of them.
+// same reports whether two workloads are equal in all fields.
 func (w *Workload) same(o *Workload) bool {
 	return w.ID == o.ID && w.Namespace == o.Namespace && w.Name == o.Name && w.Node == o.Node && w.Service == o.Service &&
 		w.HostNetwork == o.HostNetwork && w.Local == o.Local && w.Source == o.Source && w.Since.Equal(o.Since) &&
@@ -80,15 +79,15 @@ func (w *Workload) same(o *Workload) bool {
 		slices.Equal(w.HostPorts, o.HostPorts) && maps.Equal(w.Networks, o.Networks) && maps.Equal(w.Labels, o.Labels) && maps.Equal(w.NamespaceLabels, o.NamespaceLabels)
 }
 
-// PeerKind tells what the other end of a flow is. The zero value is the least trusted.
+// PeerKind classifies the other end of a flow. The zero value is the least trusted.
 type PeerKind uint8
 
 const (
-	World    PeerKind = iota // an address nobody claims
+	World    PeerKind = iota // an unknown address
 	Pod                      // a workload
 	Node                     // this node itself
-	Resolver                 // a resolver of the container's resolv.conf that is no known workload
-	VIP                      // a Service address whose backends are not known
+	Resolver                 // a resolver that is not a known workload
+	VIP                      // a Service address, or a port of a node that its backends decide
 	Network                  // a configured network, another node or the API server; see View.Network
 )
 
@@ -96,15 +95,15 @@ func (k PeerKind) String() string {
 	return [...]string{"world", "workload", "node", "dns", "vip", "network"}[k]
 }
 
-// Peer is an address with its name.
+// Peer is an identified address.
 type Peer struct {
 	Kind     PeerKind
 	Addr     netip.Addr
-	Workload *Workload // for Pod; never written to after it was published
+	Workload *Workload // for Pod; immutable
 	Network  string    // for Network: its name; for VIP: namespace/name of the Service
 }
 
-// String names the peer for people: the service, "node", "dns", the network, or the address.
+// String returns the service, "node", "dns", the network, or the address.
 func (p Peer) String() string {
 	switch p.Kind {
 	case Pod:
@@ -124,17 +123,17 @@ type KubeService struct {
 	Selector  Labels
 	Addrs     []netip.Addr // clusterIPs, externalIPs, load balancer addresses
 	Ports     []ServicePort
-	Endpoints []Endpoint // who is behind a Service without selector
+	Endpoints []Endpoint // of a Service without a selector
 
 	ClusterIPs []netip.Addr // the Addrs that the cluster allocated, which no host can own
 	// LocalTraffic is externalTrafficPolicy Local: a node port leads only to the backends of that node.
 	LocalTraffic bool `json:",omitempty"`
 }
 
-// Endpoint is one port of one address that somebody put behind a Service.
+// Endpoint is an address and port in an EndpointSlice or Endpoints object.
 type Endpoint struct {
 	Addr     netip.Addr
-	PortName string // the Service's port of that name; empty where it has one port only
+	PortName string // the name of the Service's port; may be empty if it has only one
 	Protocol Protocol
 	Port     uint16
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/google/btree"
 )
 
-// workloadList is the workloads that have a name in common, sorted by ID.
+// workloadList is the workloads with one key, sorted by ID.
 type workloadList struct {
 	listKey
 	base    []*Workload
@@ -58,11 +58,10 @@ func (l workloadList) with(changes []Change) workloadList {
 	return workloadList{l.listKey, l.base, &pendingChanges{changes: changes}}
 }
 
-// listChanges is what changes in each list, sorted by ID.
+// listChanges are the changes of each list, sorted by ID.
 type listChanges map[listKey][]Change
 
-// note adds half a change: a workload that leaves a list, or comes to it. One that stays comes with both
-// halves, one right after the other.
+// note records that a workload leaves or joins a list. For one that stays, call it for both halves in succession.
 func (r listChanges) note(key listKey, half Change) {
 	list := r[key]
 	if n := len(list); n > 0 && list[n-1].id() == half.id() {
@@ -84,7 +83,7 @@ func (r listChanges) revise(lists *btree.BTreeG[workloadList]) {
 	}
 }
 
-// merge makes a list with the changes made, which are sorted by ID as the list is.
+// merge returns a copy of a list with the changes applied. Both are sorted by ID.
 func merge(list []*Workload, changes []Change) []*Workload {
 	if len(changes) == 0 {
 		return list
