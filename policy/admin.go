@@ -56,10 +56,10 @@ type adminPortRange struct {
 	End      int32   `json:"end"`
 }
 
-// Bounds of the older API.
+// maxAdminItems is the limit of lists in the older API.
 const maxAdminItems = 100
 
-// baselineName is the only one that the API allows: there is one such object in a cluster.
+// baselineName is the only name that the API allows for a BaselineAdminNetworkPolicy.
 const baselineName = "default"
 
 var (
@@ -67,7 +67,7 @@ var (
 	baselineActions = []actionName{{"Allow", ActionAllow}, {"Deny", ActionDeny}}
 )
 
-// fromAdmin brings one of the two older kinds to the one form, which is ClusterNetworkPolicy's.
+// fromAdmin converts one of the two older kinds to a Policy of kind ClusterNetworkPolicy.
 func fromAdmin(d *adminDocument) (Policy, *converter) {
 	c := &converter{places: map[string]string{}}
 	p := c.clusterPolicy(d.Kind, &d.Metadata)

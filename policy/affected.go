@@ -8,32 +8,32 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// Affected says whose sides a change of identities can touch. It may name a workload whose sides stay
-// as they are, and never leaves out one whose sides change.
+// Affected is the set of workloads whose sides an identity change can alter. It may include unchanged workloads, but
+// never omits a changed one.
 type Affected struct {
 	all     bool
-	egress  bool                    // everybody whom rules of egress are about
+	egress  bool                    // all workloads with egress rules
 	nodes   bool                    // the addresses of another node changed
-	ids     map[string]bool         // workloads that changed, or are behind a Service where others changed
-	spaces  map[string][]selectedBy // policies of a namespace that are about the change
+	ids     map[string]bool         // workloads that changed, or that share a Service with one that did
+	spaces  map[string][]selectedBy // affected policies, by namespace
 	cluster []selectedBy
-	open    map[selectedBy]bool // those that are in spaces or cluster
+	open    map[selectedBy]bool // the contents of spaces and cluster
 
 	set   *Set
 	view  *identity.View
 	empty []*identity.EmptyPort // that became or stopped being empty
 }
 
-// selectedBy is a policy with the direction in which it is about the change.
+// selectedBy is an affected direction of a policy.
 type selectedBy struct {
 	*compiled
 	dir       Direction
 	namespace string // of the affected workloads; empty: all
 }
 
-// Affected finds whose sides differ between an earlier view of the same index and this one, given how
-// they differ ([identity.View.Since]), or any view between them. What it costs depends on what changed and on the rules about
-// that, not on the number of workloads or policies. The set must be the same for both views.
+// Affected finds the workloads whose sides differ between v and an earlier view of the same index, or any view between
+// them. d comes from [identity.View.Since], and the set must be the same for both views. The cost depends on the change
+// and the rules that match it, not on the number of workloads or policies.
 func (s *Set) Affected(v *identity.View, d identity.Delta) *Affected {
 	a := &Affected{all: d.Whole || d.OwnNode, ids: map[string]bool{}, spaces: map[string][]selectedBy{}, open: map[selectedBy]bool{}}
 	if a.all {
@@ -45,7 +45,7 @@ func (s *Set) Affected(v *identity.View, d identity.Delta) *Affected {
 		f.change(c)
 		f.hostPorts(c.Before)
 		f.hostPorts(c.After)
-		if len(d.VIPs) > 0 { // it may be the one that has left
+		if len(d.VIPs) > 0 { // the workload may have left a Service
 			f.behind(c.Before)
 			f.behind(c.After)
 		}
@@ -98,7 +98,7 @@ func (f *finder) hitAll(list []link) {
 	}
 }
 
-// Includes says whether the sides of a workload may have changed.
+// Includes reports whether the sides of a workload may have changed.
 func (a *Affected) Includes(w *identity.Workload) bool {
 	if a.all || a.ids[w.ID] {
 		return true
@@ -113,7 +113,7 @@ func (a *Affected) Includes(w *identity.Workload) bool {
 	return slices.ContainsFunc(a.spaces[w.Namespace], about) || slices.ContainsFunc(a.cluster, about) || a.reachesEmpty(w)
 }
 
-// finder is at work on one Affected.
+// finder builds an Affected.
 type finder struct {
 	*Affected
 	*links
@@ -158,7 +158,7 @@ func (f *finder) endpointsAt(a netip.Addr) []link {
 	return f.endpoints[a]
 }
 
-// change finds who is told of one workload's change: those with rules that meant it, or mean it now.
+// change finds the rules that matched a changed workload before or match it now.
 func (f *finder) change(c identity.Change) {
 	for _, w := range []*identity.Workload{c.Before, c.After} {
 		if w != nil {
@@ -167,7 +167,7 @@ func (f *finder) change(c identity.Change) {
 	}
 	same := c.Before != nil && c.After != nil && sameReach(c.Before, c.After)
 	if same && maps.Equal(c.Before.Labels, c.After.Labels) && maps.Equal(c.Before.NamespaceLabels, c.After.NamespaceLabels) {
-		return // another node, source or service: nothing that a rule asks for
+		return // no field that rules depend on has changed
 	}
 	for _, w := range []*identity.Workload{c.Before, c.After} {
 		if w == nil {
@@ -176,7 +176,7 @@ func (f *finder) change(c identity.Change) {
 		covered := !slices.ContainsFunc(w.Addrs, func(a netip.Addr) bool { return !inPodRange(f.view, a) })
 		f.selectable(w, func(x link) {
 			if covered && x.peer.isCluster() && !x.byPortName() {
-				return // a block stands for it
+				return // a block covers it
 			}
 			if !same && x.peer.means(w) || same && x.peer.means(c.Before) != x.peer.means(c.After) {
 				f.hitBy(x, w)
@@ -193,12 +193,12 @@ func (f *finder) change(c identity.Change) {
 	}
 }
 
-// sameReach says that a workload is reached in the same way as before.
+// sameReach reports whether two versions of a workload have the same namespace, addresses and ports.
 func sameReach(a, b *identity.Workload) bool {
 	return a.Namespace == b.Namespace && a.HostNetwork == b.HostNetwork && slices.Equal(a.Addrs, b.Addrs) && slices.Equal(a.Ports, b.Ports)
 }
 
-// means says whether a peer by labels, or the network "cluster", is that workload.
+// means reports whether a selector or the network "cluster" matches a workload.
 func (p *peer) means(w *identity.Workload) bool {
 	if w.HostNetwork || len(w.Addrs) == 0 {
 		return false
@@ -206,7 +206,7 @@ func (p *peer) means(w *identity.Workload) bool {
 	return !p.selects || p.selected(w, w)
 }
 
-// serves says whether a Service selects a workload, as it was or is.
+// serves reports whether a Service selects a workload.
 func (f *finder) serves(ref *ServiceRef, w *identity.Workload) bool {
 	s := f.view.KubeService(identity.Service{Namespace: ref.Namespace, Name: ref.Name})
 	return s != nil && s.Selects(w)
@@ -241,7 +241,7 @@ func (f *finder) addresses(w *identity.Workload) {
 		if len(f.view.NodePortsAt(a)) > 0 { // a workload's address has no node ports
 			f.egress = true
 		}
-		if _, virtual := f.view.VIPNames[a]; virtual { // a workload's address is no Service's
+		if _, virtual := f.view.VIPNames[a]; virtual { // a workload's address hides a Service's
 			for _, key := range f.view.PortsOf(a) {
 				f.port(key)
 				if e := f.view.EmptyPort(key); e != nil {
@@ -252,8 +252,8 @@ func (f *finder) addresses(w *identity.Workload) {
 	}
 }
 
-// port finds who is told that others are behind a Service's port now: a client's right to it hangs on
-// all workloads there, and on rules about the address itself where there are none.
+// port finds the rules that depend on the backends of a Service port, and those for its address, which apply if it has
+// none.
 func (f *finder) port(key identity.VIPKey) {
 	f.addressBehind(key.Addr)
 	if slices.Contains(f.view.NodePortsAt(key.Addr), key) { // the Service port may hide or reveal a port of the node
@@ -266,31 +266,31 @@ func (f *finder) port(key identity.VIPKey) {
 		f.ids[w.ID] = true
 		if alike := last != nil && !w.HostNetwork && last.Namespace == w.Namespace && maps.Equal(last.Labels, w.Labels); alike {
 			f.addressesBehind(w)
-			continue // most are
+			continue // replicas match the same selectors
 		}
 		f.behind(w)
 		last = w
 	}
 }
 
-// behind finds who may talk with a workload that is, or was, behind a Service.
+// behind finds the egress rules that match a current or former backend.
 func (f *finder) behind(w *identity.Workload) {
 	if w == nil {
 		return
 	}
 	f.addressesBehind(w)
 	f.meant(w)
-	if w.HostNetwork { // it is judged by its address, which is another's perhaps
+	if w.HostNetwork { // it is matched by its address, which another workload may own
 		for _, a := range w.Addrs {
 			if owner := f.view.Owner(a); owner != nil {
-				f.ids[owner.ID] = true // the Service is itself to it
+				f.ids[owner.ID] = true // the Service leads the owner to itself
 				f.meant(owner)
 			}
 		}
 	}
 }
 
-// meant finds the egress rules that mean a workload.
+// meant finds the egress rules that select a workload.
 func (f *finder) meant(w *identity.Workload) {
 	f.selectable(w, func(x link) {
 		if x.dir == Egress && x.peer.means(w) {
@@ -310,13 +310,13 @@ func (f *finder) addressesBehind(w *identity.Workload) {
 	}
 }
 
-// addressBehind finds who may talk with a Service's address, or one behind it, by address.
+// addressBehind finds the egress rules that match the address of a Service or backend.
 func (f *finder) addressBehind(a netip.Addr) {
 	f.around(f.view, a, f.hit)
 	for _, x := range f.endpointsAt(a) {
 		f.hit(x)
 	}
 	if !f.view.NoDNS && slices.Contains(f.view.Resolvers, a) {
-		f.egress = true // whoever is isolated may ask it
+		f.egress = true // the built-in rule for DNS applies to all isolated workloads
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 )
 
-// refusedByServer is what the API server refuses of a policy and [check] does not. It is asked of the files
-// that people bring only: what was stored before it was known must be read.
+// refusedByServer returns the errors that the API server reports and [check] does not. It applies only to user files,
+// because policies that earlier versions stored must stay readable.
 func refusedByServer(apiVersion string, p *Policy) []problem {
 	c := &checker{}
 	if !isCluster(p.Kind) {

@@ -15,7 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// checker collects what is wrong in a policy's one form, with the path in that form.
+// checker collects the errors of a [Policy], with their paths in it.
 type checker struct {
 	kind string
 	bad  []problem
@@ -49,8 +49,7 @@ func priorityRange(kind string) (low, high int32) {
 	return 0, maxPriority
 }
 
-// check finds everything that an API server would refuse in the policy, and what has no meaning
-// here. What passes compiles.
+// check finds everything that an API server would refuse or that is meaningless here. A policy that passes compiles.
 func check(p *Policy) []problem {
 	c := &checker{kind: p.Kind}
 	if !slices.Contains(kinds, p.Kind) {
@@ -83,7 +82,7 @@ func check(p *Policy) []problem {
 	return c.bad
 }
 
-// spec checks what a policy says beside its rules.
+// spec checks the fields other than rules.
 func (c *checker) spec(p *Policy) {
 	s := &p.Spec
 	c.selector("spec.podSelector", &s.PodSelector)
@@ -116,14 +115,14 @@ func (c *checker) spec(p *Policy) {
 	}
 }
 
-// word checks one of a few words; none is one of them.
+// word checks that a value is empty or one of the known ones.
 func (c *checker) word(path, what, word string, known []string) {
 	if word != "" && !slices.Contains(known, word) {
 		c.add(path, "%s %q: want %s%s", what, shorten(word), list(known), didYouMean(word, known))
 	}
 }
 
-// brief is the first message of k8s.io/apimachinery's checks, without the regular expression.
+// brief returns the first message of a k8s.io/apimachinery check, without its regular expression.
 func brief(messages []string) string {
 	text, _, _ := strings.Cut(messages[0], " (e.g.")
 	return text
@@ -135,7 +134,7 @@ func (c *checker) name(path, name string, messages []string) {
 	}
 }
 
-// maxRuleName is the API's bound of a rule's name, in letters.
+// maxRuleName is the API's limit for a rule's name, in characters.
 const maxRuleName = 100
 
 func (c *checker) rule(path string, d Direction, r Rule) {
@@ -179,8 +178,8 @@ func (c *checker) block(path string, b *networkingv1.IPBlock) {
 	}
 }
 
-// parseCIDR reads a block. Bits behind the prefix are accepted and mean its network, as API servers
-// did before they refused them in new objects.
+// parseCIDR parses a block. Host bits are accepted and cleared, as API servers did before they refused them in new
+// objects.
 func parseCIDR(text string) (netip.Prefix, error) {
 	p, err := netip.ParsePrefix(text)
 	single, notSingle := netip.ParseAddr(text)
@@ -245,8 +244,7 @@ func (c *checker) port(path string, p Port) {
 	}
 }
 
-// selector holds label selectors to what the API server accepts
-// (k8s.io/apimachinery/pkg/apis/meta/v1/validation).
+// selector validates a label selector as the API server does (k8s.io/apimachinery/pkg/apis/meta/v1/validation).
 func (c *checker) selector(path string, s *metav1.LabelSelector) {
 	for _, key := range sortedKeys(s.MatchLabels) {
 		if isSimpleKey(key) && isSimpleName(s.MatchLabels[key]) {

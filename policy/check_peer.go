@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// forms lists the kinds of peer that each kind of policy has in a direction.
+// forms lists the kinds of peer that the policy's kind supports in a direction.
 func (c *checker) forms(d Direction) []string {
 	switch {
 	case c.native() && d == Egress:
@@ -24,10 +24,10 @@ func (c *checker) forms(d Direction) []string {
 	return []string{"podSelector", "namespaceSelector", "ipBlock"}
 }
 
-// peer: "ipBlock defines policy on a particular IPBlock. If this field is set then neither of the
-// other fields can be." The other forms keep to the same rule.
+// peer checks one peer. "ipBlock defines policy on a particular IPBlock. If this field is set then neither of the other
+// fields can be." The same applies to the other forms.
 func (c *checker) peer(path string, d Direction, r Rule, p Peer) {
-	var set []string // the forms that are there, the selectors as one
+	var set []string // the forms that are set; both selectors count as one
 	for _, form := range []struct {
 		name  string
 		is    bool
@@ -121,12 +121,12 @@ func (c *checker) service(path string, s *ServiceRef) {
 	}
 }
 
-// dnsNamePattern is ClusterNetworkPolicy's for a DomainName.
+// dnsNamePattern is the pattern of DomainName in ClusterNetworkPolicy.
 var dnsNamePattern = regexp.MustCompile(`^(\*\.)?([a-zA-Z0-9]([-a-zA-Z0-9_]*[a-zA-Z0-9])?\.)+[a-zA-Z0-9]([-a-zA-Z0-9_]*[a-zA-Z0-9])?\.?$`)
 
 var wildcardsAsLetters = strings.NewReplacer("*", "x", "?", "x")
 
-// Bounds of RFC 1035, 2.3.4, in octets.
+// Limits of RFC 1035, 2.3.4, in octets.
 const (
 	maxDNSName  = 253
 	maxDNSLabel = 63
@@ -144,8 +144,7 @@ func (c *checker) dnsName(path string, r Rule, name string) {
 	case glob && !dnsNamePattern.MatchString(wildcardsAsLetters.Replace(name)), !glob && !dnsNamePattern.MatchString(name):
 		c.add(path, "DNS name %q: want for example api.example.com or *.example.com", shorten(name))
 	case r.Action != ActionAllow:
-		// "DomainNames is only supported for Accept rules." What has the name shares its address with
-		// others, which a denial would hit.
+		// "DomainNames is only supported for Accept rules." A denial would also hit other hosts that share the address.
 		c.add(path, "DNS name %q in a rule that does not allow: names can only be allowed, since others share their addresses", shorten(name))
 	}
 	for _, label := range strings.Split(name, ".") {
@@ -156,7 +155,7 @@ func (c *checker) dnsName(path string, r Rule, name string) {
 	}
 }
 
-// hostBits lists the blocks of a policy that say more than their network, as warnings.
+// hostBits returns a warning for each CIDR that has host bits set.
 func hostBits(p *Policy) []string {
 	var out []string
 	see := func(path, text string) {

@@ -10,9 +10,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// clusterDocument is ClusterNetworkPolicy as policy.networking.k8s.io/v1alpha2 and v1beta1 have it,
-// which are the same. The types are our own since upstream's module (sigs.k8s.io/network-policy-api)
-// needs a newer Go and newer Kubernetes modules than this program.
+// clusterDocument is a ClusterNetworkPolicy of policy.networking.k8s.io/v1alpha2 or v1beta1, which are identical. The
+// types are declared here because upstream's module (sigs.k8s.io/network-policy-api) needs newer versions of Go and of
+// the Kubernetes modules.
 type clusterDocument struct {
 	APIVersion string            `json:"apiVersion"`
 	Kind       string            `json:"kind"`
@@ -86,7 +86,7 @@ type clusterPortRange struct {
 	End   int32 `json:"end"`
 }
 
-// Bounds of the API: how many rules a direction has, and how many items each list of a rule.
+// maxClusterItems is the API's limit for the rules of a direction and for each list in a rule.
 const maxClusterItems = 25
 
 var (
@@ -94,7 +94,7 @@ var (
 	clusterActions = []actionName{{"Accept", ActionAllow}, {"Deny", ActionDeny}, {"Pass", ActionPass}}
 )
 
-// fromCluster brings a decoded ClusterNetworkPolicy to the one form.
+// fromCluster converts a decoded ClusterNetworkPolicy to a Policy.
 func fromCluster(d *clusterDocument) (Policy, *converter) {
 	c := &converter{places: map[string]string{}}
 	p := c.clusterPolicy(KindClusterNetworkPolicy, &d.Metadata)
@@ -135,7 +135,7 @@ func fromCluster(d *clusterDocument) (Policy, *converter) {
 	return p, c
 }
 
-// clusterPolicy fills what all cluster-wide kinds have in common.
+// clusterPolicy fills in the fields that all cluster-wide kinds share.
 func (c *converter) clusterPolicy(kind string, meta *metav1.ObjectMeta) Policy {
 	return Policy{
 		Kind: kind, Namespace: meta.Namespace, Name: meta.Name, Labels: meta.Labels, Annotations: meta.Annotations,
@@ -173,7 +173,7 @@ func (c *converter) items(path, what string, n, low, high int) {
 	}
 }
 
-// put adds a peer to the rule and remembers where it stands.
+// put adds a peer to the rule and records its path in the document.
 func (c *converter) put(rule *Rule, at, list string, item string, x Peer, field, place string) {
 	one := fmt.Sprintf("%s.%s[%d]", at, list, len(rule.Peers))
 	rule.Peers = append(rule.Peers, x)
@@ -252,14 +252,14 @@ func (c *converter) protocols(rule *Rule, at string, in []clusterProtocol) {
 	}
 }
 
-// namedPorts: a port's name is not about a protocol: it is that of each.
+// namedPorts adds a named port once for each protocol, because the name does not specify one.
 func (c *converter) namedPorts(rule *Rule, at, item, name, field string) {
 	for _, protocol := range kubernetesProtocols {
 		c.putPort(rule, at, item, PortName(protocol, name), field, field)
 	}
 }
 
-// clusterProtocolField is how the API spells a protocol as a field.
+// clusterProtocolField has the API's field name for each protocol.
 var clusterProtocolField = map[identity.Protocol]string{identity.TCP: "tcp", identity.UDP: "udp", identity.SCTP: "sctp"}
 
 // numbered: "You must specify either Port or Range." "Start port must be less than End port"

@@ -6,10 +6,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// Compiler compiles one workload again and again, as the cluster changes. It gives what [Set.Entries]
-// gives, and does only the work that a change calls for: where a peer comes, goes or changes, the
-// addresses concerned are looked at and all else stays. It is not safe for concurrent use. The zero
-// value is ready; one from [Pool.Compiler] also shares its work with those of other workloads.
+// Compiler compiles one workload incrementally as the cluster changes. Its result equals that of [Set.Entries], but
+// only the addresses of changed peers are compiled again. It is not safe for concurrent use. The zero value is ready to
+// use; one from [Pool.Compiler] also shares its work with other workloads.
 type Compiler struct {
 	pool    *Pool // may be nil
 	set     *Set
@@ -20,7 +19,7 @@ type Compiler struct {
 	splices *[2][2]splices   // how the sides were last derived from their classes; a pointer keeps Compiler comparable
 }
 
-// compiledSide is a side with what is needed to change it in place of making it anew.
+// compiledSide is a side with the state needed to update it incrementally.
 type compiledSide struct {
 	Side
 	orderedRules orderedRules
@@ -28,7 +27,7 @@ type compiledSide struct {
 	blocks       *lookup // without matches of single addresses
 }
 
-// compileSide makes a side from nothing. For admitted, see [Set.EgressAdmitting].
+// compileSide compiles a side in full. For admitted, see [Set.EgressAdmitting].
 func compileSide(v *identity.View, w *identity.Workload, l *orderedRules, admitted ...identity.VIPKey) *compiledSide {
 	if l.silent {
 		return &compiledSide{orderedRules: *l}
@@ -48,8 +47,8 @@ func compileSide(v *identity.View, w *identity.Workload, l *orderedRules, admitt
 	return out
 }
 
-// Sides is what the workload's namespace must hold now, and whether that is not what was given before.
-// Neither that nor this is ever written to.
+// Sides returns the current sides of the workload, and reports whether they differ from the last result. Results are
+// immutable.
 func (c *Compiler) Sides(s *Set, v *identity.View, w *identity.Workload) (sides Sides, changed bool) {
 	for i, dir := range []Direction{Egress, Ingress} {
 		old, next := c.sides[i], c.side(i, dir, s, v, w)
@@ -71,8 +70,7 @@ func (s *compiledSide) with(side Side) *compiledSide {
 	return &out
 }
 
-// Skip tells of a view that differs from the last one in nothing that concerns the workload (see
-// [Set.Affected]).
+// Skip advances to a view whose changes do not affect the workload (see [Set.Affected]).
 func (c *Compiler) Skip(v *identity.View) {
 	for _, class := range c.classes {
 		if class != nil {
@@ -126,7 +124,7 @@ func (c *Compiler) side(i int, dir Direction, s *Set, v *identity.View, w *ident
 	return c.pool.compile(v, w, &l)
 }
 
-// same says whether the same rules have a say in the same order.
+// same reports whether the same rules apply in the same order.
 func (l *orderedRules) same(o *orderedRules) bool {
 	return slices.Equal(l.isolators, o.isolators) && slices.Equal(l.admin, o.admin) && slices.Equal(l.spaces, o.spaces) &&
 		slices.Equal(l.baseline, o.baseline)

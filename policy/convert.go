@@ -9,17 +9,17 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// problem is what is wrong at a path of a document: "spec.ingress[0].ports[1].endPort".
+// problem is an error at a path of a document, such as "spec.ingress[0].ports[1].endPort".
 type problem struct {
 	path string
 	what string
 }
 
-// converter brings one document to the one form, and collects what its words say wrongly.
+// converter converts one document to a Policy and collects its invalid values.
 type converter struct {
 	bad []problem
-	// Cluster-wide kinds pack several peers or ports into one list item: where a path of the one form
-	// stands in the document.
+	// places maps paths of the Policy to paths of the document. They differ because cluster-wide kinds pack several
+	// peers or ports into one list item.
 	places map[string]string
 }
 
@@ -27,7 +27,7 @@ func (c *converter) add(path, format string, args ...any) {
 	c.bad = append(c.bad, problem{path, fmt.Sprintf(format, args...)})
 }
 
-// mode reads enforce or shadow; nothing is enforce.
+// mode parses enforce or shadow. The default is enforce.
 func (c *converter) mode(path, word string) (shadow bool) {
 	switch word {
 	case "", ModeEnforce:
@@ -51,10 +51,10 @@ func (c *converter) action(path, word string, known []actionName) Action {
 	return ActionAllow
 }
 
-// sameActions are the words that engines have for one action.
+// sameActions are the synonyms that engines use for each action.
 var sameActions = [][]string{{"Allow", "Accept", "Permit"}, {"Deny", "Drop", "Reject", "Block"}}
 
-// wantOneOf says what stands where one of a few words is wanted.
+// wantOneOf returns the error text for a value that is not one of the known ones.
 func wantOneOf(what, word string, known []string) string {
 	if word == "" {
 		return fmt.Sprintf("%s is missing; want %s", what, list(known))
@@ -70,7 +70,7 @@ func wantOneOf(what, word string, known []string) string {
 	return fmt.Sprintf("%s %q: want %s%s", what, shorten(word), list(known), hint)
 }
 
-// fromKubernetes brings a decoded NetworkPolicy to the one form.
+// fromKubernetes converts a decoded NetworkPolicy to a Policy.
 func fromKubernetes(d *networkingv1.NetworkPolicy) (Policy, []problem) {
 	c := &converter{}
 	p := Policy{

@@ -2,7 +2,7 @@ package policy
 
 import "fmt"
 
-// explain writes down what decided, and the stations on the way.
+// explain records the decision and the steps that led to it.
 func (s *side) explain(q *ask, f found) {
 	if f.allow {
 		s.Verdict = Allow
@@ -46,7 +46,7 @@ func (s *side) explain(q *ask, f found) {
 	}
 }
 
-// ruled is the decision of a written rule.
+// ruled records the decision of a written rule.
 func (s *side) ruled(q *ask, r *rule) {
 	s.Rule, s.Severity, s.Note = r.name, r.severity, r.note
 	s.By, s.Index = r.policy.Key(), r.index
@@ -64,8 +64,8 @@ func (s *side) ruled(q *ask, r *rule) {
 	s.step(r.policy.Spec.Tier.String(), r, outcome, s.Reason)
 }
 
-// ofIsolators is what the policies say that an alert about a denial by default should carry: the first
-// that says anything.
+// ofIsolators returns the first severity and reason that the isolating policies set, for an alert about a default
+// denial.
 func (s *side) ofIsolators() (severity, note string) {
 	for _, c := range s.isolators {
 		if c.Spec.Severity != "" || c.Spec.Reason != "" {

@@ -14,20 +14,18 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 )
 
-// decoder fills Go values from YAML nodes by their json tags, strictly, and remembers where each
-// path stands, so that whatever is found wrong later can be placed.
-//
-// It decodes from nodes because the strict decoders at hand work on JSON, where lines are gone.
+// decoder strictly decodes YAML nodes into Go values by their json tags. It records the position of each path, so that
+// later errors have a line. The available strict decoders work on JSON, which has lost the lines.
 type decoder struct {
 	nodes   map[string]*yaml.Node
 	bad     []misplaced
 	visited int
-	blank   []string // paths of keys of the spec with nothing behind them
-	levels  []level  // the structs around what is being read
-	plain   bool     // "yes" without quotes is text, as in what was stored; to Kubernetes it is a truth value
+	blank   []string // paths of keys in the spec that have no value
+	levels  []level  // the enclosing structs
+	plain   bool     // an unquoted "yes" is a string, as in stored policies; Kubernetes reads it as a boolean
 }
 
-// tag is a scalar's type.
+// tag returns a scalar's type.
 func (d *decoder) tag(n *yaml.Node) string {
 	tag := manifest.Tag(n)
 	if d.plain && tag == "!!bool" {
@@ -46,7 +44,7 @@ func (d *decoder) add(n *yaml.Node, format string, args ...any) {
 	d.bad = append(d.bad, misplaced{n, fmt.Sprintf(format, args...)})
 }
 
-// node is where a path stands, or the nearest part of it that is there.
+// node returns the node at a path, or its nearest existing ancestor.
 func (d *decoder) node(path string) *yaml.Node {
 	for {
 		if n := d.nodes[path]; n != nil || path == "" {
@@ -81,7 +79,7 @@ func (d *decoder) value(n *yaml.Node, v reflect.Value, path string) {
 		if strings.HasPrefix(path, "spec.") && path != "spec.ingress" && path != "spec.egress" { // without rules nothing is allowed
 			d.blank = append(d.blank, path)
 		}
-		return // as if it were left out
+		return // as if it were omitted
 	}
 	if v.Kind() == reflect.Pointer {
 		v.Set(reflect.New(v.Type().Elem()))
@@ -155,7 +153,7 @@ func (d *decoder) number(n *yaml.Node, v *intstr.IntOrString) {
 	d.add(n, "want a port's number or name, got %s", describe(n))
 }
 
-// foreign hands a value to a type with a decoder of its own (times and the like in metadata).
+// foreign passes a value to a type with its own decoder, such as a time in the metadata.
 func (d *decoder) foreign(n *yaml.Node, v json.Unmarshaler) {
 	var plain any
 	err := n.Decode(&plain)
@@ -259,10 +257,10 @@ func jsonFields(v reflect.Value, out map[string]reflect.Value) {
 	}
 }
 
-// unrendered is how {{ .Values.x }} is told of, which is YAML: a key that is a mapping.
+// unrendered describes {{ .Values.x }}, which YAML reads as a mapping with a mapping as its key.
 const unrendered = "a template, which must be rendered first; for a Helm chart, run: helm template"
 
-// describe says what a node is, for people.
+// describe describes a node for an error message.
 func describe(n *yaml.Node) string {
 	switch n.Kind {
 	case yaml.MappingNode:
@@ -296,7 +294,7 @@ func kindOf(v reflect.Value) string {
 	return "a number"
 }
 
-// shorten keeps messages readable whatever the file holds.
+// shorten truncates a value for an error message.
 func shorten(s string) string {
 	if r := []rune(s); len(r) > 40 {
 		return string(slices.Concat(r[:37], []rune("...")))

@@ -11,8 +11,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// why says in a sentence why nothing allowed it, and names the rule that came nearest: one that
-// admits the peer on other ports, else one that opens the port to other peers.
+// why explains a default denial and names the nearest rule: one that allows the peer on other ports, or else one that
+// allows the port for other peers.
 func (s side) why(q *ask) (reason, nearest string) {
 	end := fmt.Sprintf("%s/%s", q.subject.Namespace, q.subject.Name)
 	var peerFits, portFits *rule
@@ -58,10 +58,10 @@ func (s side) why(q *ask) (reason, nearest string) {
 	return fmt.Sprintf("%s, and no rule allows %s %s %s", isolated, portName(q), to, otherName(q)), ""
 }
 
-// maxNamed is how many of a list a sentence names.
+// maxNamed is the number of list items that a sentence names.
 const maxNamed = 4
 
-// some joins names, the first few of them.
+// some joins the first few names.
 func some(names []string) string {
 	if len(names) > maxNamed {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), len(names)-maxNamed)
@@ -92,7 +92,7 @@ func portName(q *ask) string {
 	return fmt.Sprintf("%s/%d", q.protocol, q.port)
 }
 
-// describeAll names a rule's peers or ports for people.
+// describeAll describes a rule's peers or ports.
 func describeAll[T fmt.Stringer](list []T) string {
 	out := make([]string, 0, min(len(list), maxNamed+1))
 	for i, x := range list {
@@ -104,7 +104,7 @@ func describeAll[T fmt.Stringer](list []T) string {
 	return strings.Join(out, ", ")
 }
 
-// String gives "TCP/80", "TCP/8000-8999", "UDP/dns", "SCTP (every port)".
+// String returns, for example, "TCP/80", "TCP/8000-8999", "UDP/dns" or "SCTP (every port)".
 func (p Port) String() string {
 	protocol := p.Protocol
 	if protocol == identity.AnyProtocol {
@@ -123,7 +123,7 @@ func (p Port) String() string {
 	return protocol.String() + "/" + p.Port.String()
 }
 
-// String names the peer for people: "pods app=cart", "namespaces team=web", "10.0.0.0/8", "world".
+// String returns, for example, "pods app=cart", "namespaces team=web", "10.0.0.0/8" or "world".
 func (p Peer) String() string {
 	switch {
 	case p.External:

@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Strings names keys for people: "NetworkPolicy shop/cart".
+// Strings formats keys as in "NetworkPolicy shop/cart".
 //
 // Deprecated: use Key.String.
 func Strings(keys []Key) []string {
@@ -20,10 +20,9 @@ func Strings(keys []Key) []string {
 	return out
 }
 
-// Difference is what a change of the set does to single policies, by "Kind namespace/name", sorted
-// by namespace and name.
+// Difference lists the policies that differ between two sets as "Kind namespace/name", sorted by namespace and name.
 //
-// Deprecated: a preview tells what a change does (api.Preview).
+// Deprecated: use a preview (api.Preview).
 type Difference struct {
 	Created   []Key
 	Changed   []Key
@@ -31,11 +30,10 @@ type Difference struct {
 	Removed   []Key
 }
 
-// Compare tells how to get from one set to another. What a policy means counts, not how it is
-// written: comments, order of keys, empty lists for absent ones, a default spelled out. Labels and
-// annotations count as written.
+// Compare returns the difference between two sets. It ignores comments, the order of keys, empty lists and explicit
+// defaults. Labels and annotations are compared as written.
 //
-// Deprecated: a preview tells what a change does (api.Preview).
+// Deprecated: use a preview (api.Preview).
 func Compare(from, to *Set) Difference {
 	var d Difference
 	for _, c := range to.policies {
@@ -56,7 +54,7 @@ func Compare(from, to *Set) Difference {
 	return d
 }
 
-// Empty says whether nothing changes.
+// Empty reports whether nothing changes.
 func (d Difference) Empty() bool { return len(d.Created)+len(d.Changed)+len(d.Removed) == 0 }
 
 func same(a, b *Policy) bool {
@@ -81,7 +79,7 @@ func sameRule(a, b Rule) bool {
 		slices.EqualFunc(a.Ports, b.Ports, func(x, y Port) bool { return compilePort(x) == compilePort(y) })
 }
 
-// plainPeer is a peer in the one form that is compared. Text forms of one block are the same.
+// plainPeer returns a peer in canonical form.
 func plainPeer(p Peer) any {
 	var block []any
 	if p.IPBlock != nil {
@@ -103,7 +101,7 @@ func plainPeer(p Peer) any {
 		p.Network, block, service, p.DNSName, plainSelector(p.PodSelector), plainSelector(p.NamespaceSelector), plainSelector(p.NodeSelector)}
 }
 
-// plainSelector is a selector's terms, sorted; nil stays apart from empty.
+// plainSelector returns a selector's sorted terms. A nil selector differs from an empty one.
 func plainSelector(s *metav1.LabelSelector) []string {
 	if s == nil {
 		return nil

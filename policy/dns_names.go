@@ -9,11 +9,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// DNS names have no addresses when a side is compiled: the kernel's set of them is filled as answers
-// come. It allows what Denied does not deny. So what a rule denies that comes before a name is denied
-// for it too, and what one denies that comes after is not written as denied, but as not allowed.
+// DNS names have no addresses at compile time; the kernel's set is filled as responses arrive. That set allows whatever
+// Denied does not list. A Deny rule that precedes a name therefore goes into Denied, while one that follows it is only
+// left out of Entries.
 
-// before says whether one is asked before the other.
+// before reports whether s is evaluated before o.
 func (s standing) before(o standing) bool {
 	if s.admin != o.admin {
 		return s.admin
@@ -21,7 +21,7 @@ func (s standing) before(o standing) bool {
 	return s.rank < o.rank
 }
 
-// aliveNames leaves out names that can never decide: a match about everything comes before.
+// aliveNames removes the names that can never decide, because a match for all addresses precedes them.
 func (f *resolution) aliveNames(raw []ruleMatch) {
 	passes := slices.ContainsFunc(raw, func(p ruleMatch) bool { return p.action == ActionPass })
 	f.names = slices.DeleteFunc(f.names, func(n nameMatch) bool {
@@ -29,7 +29,7 @@ func (f *resolution) aliveNames(raw []ruleMatch) {
 			return true
 		}
 		if passes {
-			return false // what everything else is denied may be passed on
+			return false // a Pass rule may exempt some addresses from the denial
 		}
 		dead := 0
 		for _, everything := range identity.Everything {
@@ -49,12 +49,12 @@ func (f *resolution) aliveNames(raw []ruleMatch) {
 	}
 }
 
-// place is a standing without what it does.
+// place returns the standing without its action.
 func (s standing) place() standing { return standing{rank: s.rank, admin: s.admin} }
 
-// nameable says whether the kernel would let a denied port range through by a name that the evaluator does not
-// come to there, or only after what denies it. Where one name of several is such, it holds for all: names
-// share a set, and rather too much is denied.
+// nameable reports whether a name would open a denied port range in the kernel although the evaluator does not reach
+// that name before the denial. Names share one set, so this holds for all of them if it holds for one; the error is
+// toward denying.
 func (f *resolution) nameable(c *portRange) bool {
 	for _, n := range f.places {
 		switch {
@@ -67,19 +67,19 @@ func (f *resolution) nameable(c *portRange) bool {
 	return false
 }
 
-// nameAgain says whether anything that is newly denied here is denied by a rule that comes after all
-// names: then an address in the block may be allowed again by its name, and Denied must not have it.
+// nameAgain reports whether a newly denied range is denied by a rule that follows all names. A name may then allow an
+// address in the block, so Denied must not contain it.
 func (f *resolution) nameAgain(portRanges []portRange) bool {
 	return len(f.names) > 0 && slices.ContainsFunc(portRanges, func(c portRange) bool { return f.toDeny(c) && !f.nameable(&c) })
 }
 
-// namesOpen says whether anything denied here may be allowed again by its name.
+// namesOpen reports whether a name may allow any of the denied ranges.
 func (f *resolution) namesOpen(portRanges []portRange) bool {
 	return len(f.names) > 0 && slices.ContainsFunc(portRanges, func(c portRange) bool { return !c.allowed() && !f.nameable(&c) })
 }
 
-// blockedNames denies to names what rules before them deny, where the surroundings do not allow it and
-// something inside may be allowed again: that makes a hole.
+// blockedNames denies to names the ranges that earlier rules deny, in a block that the enclosing one does not allow.
+// Addresses inside it that are allowed again become holes.
 func (f *resolution) blockedNames(p netip.Prefix, portRanges []portRange) {
 	runs(p, portRanges, f.toDeny, func(e Entry, part []portRange) {
 		x := &element{Entry: e}
@@ -90,7 +90,7 @@ func (f *resolution) blockedNames(p netip.Prefix, portRanges []portRange) {
 	})
 }
 
-// reopen makes holes in what is shut to names around a block that differs.
+// reopen makes a hole for a block in the enclosing elements that are denied to names.
 func (f *resolution) reopen(p netip.Prefix, portRanges []portRange) {
 	for i := range portRanges {
 		e := portRanges[i].blocked

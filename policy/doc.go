@@ -1,27 +1,21 @@
-// Package policy parses and evaluates policies and compiles them to a sorted list of [Entry], without any I/O.
+// Package policy parses and evaluates policies, and compiles them to sorted lists of [Entry]. It does no I/O and does
+// not depend on nftables.
 //
-// [Parse] reads [Policy] documents, [NewSet] makes an immutable [Set] of them, [Set.Evaluate] judges
-// a [Connection] with reasons, and [Set.Entries] says what one workload's namespace must hold. The
-// two agree for every address, protocol and port; a test holds them to it on random input.
-// [Marshal] writes a policy. What is probably not meant is said by package lint below this one.
+// [Parse] reads [Policy] documents, and [NewSet] combines them into an immutable [Set]. [Set.Evaluate] decides a
+// [Connection] and gives the reasons. [Set.Entries] returns the rules for one workload's namespace. The two agree for
+// every address, protocol and port, which a test checks on random input. [Marshal] writes a policy, and package lint
+// reports likely mistakes.
 //
-// Semantics are those of networking.k8s.io/v1 NetworkPolicy; the API's sentence stands above the
-// branch that obeys it, and in sentences_test.go beside a policy and connections. Where the API
-// leaves it open, or engines differ:
+// The semantics are those of networking.k8s.io/v1 NetworkPolicy. The API's sentences are quoted above the code that
+// implements them, and tested in sentences_test.go. Where the API leaves room, or engines differ:
 //
-//   - A rule without ports admits every protocol, ICMP included; a rule with ports only these.
-//   - An ipBlock is about addresses: it admits a pod in the block as well.
-//   - Workloads in their node's network namespace are never selected by labels, as subject or peer;
-//     they are known by the node's address.
-//   - A workload's traffic with its own addresses is never judged; the node that it runs on may
-//     always connect to it; it may ask its resolvers, UDP and TCP port 53, unless a rule denies it.
-//   - A Service's address is allowed on a port exactly when all workloads behind it are, and it is not denied by name (vip.go).
-//   - A port's name is looked up at the server: at ingress the selected workload, at egress each
-//     known peer, also where the peer is a block.
-//   - A peer that selects every pod of every namespace means the cluster's pod blocks, where the
-//     configuration gives them, without this node's own addresses.
-//   - The world is what [identity.View.World] lists.
-//
-// It knows identities, never nftables. One evaluator answers the compiler, explain, simulation and
-// tests.
+//   - A rule without ports matches every protocol, including ICMP.
+//   - An ipBlock also matches the pods in it.
+//   - Labels never select host-network workloads, which have their node's address.
+//   - A workload's traffic with itself is not filtered, and its node may always connect to it.
+//   - A workload may query its resolvers on port 53 unless a rule denies it.
+//   - A Service port is decided by each backend, and so are the ports of the client's node (vip.go).
+//   - A named port is resolved at the server, even if the peer is a block.
+//   - A peer for all pods of all namespaces includes the cluster's pod ranges.
+//   - The world is defined by [identity.View.InWorld].
 package policy

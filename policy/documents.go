@@ -9,7 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 )
 
-// document is one document of a file, with the lines of its text once they are asked for.
+// document is one document of a file. Its lines are split on demand.
 type document struct {
 	manifest.Document
 	lines []string

@@ -9,10 +9,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// Entries compiles what policies say of one workload to what its namespace must hold, against the
-// workloads, Services and blocks of the view. It agrees with [Set.Evaluate] for every address,
-// protocol and port; the built-in rules are part of it, but for a workload's traffic with itself,
-// which no namespace judges.
+// Entries compiles the policies of one workload against a view. The result agrees with [Set.Evaluate] for every
+// address, protocol and port. It includes the built-in rules, except that for a workload's traffic with its own
+// addresses, which is never filtered.
 func (s *Set) Entries(v *identity.View, w *identity.Workload) Sides {
 	return Sides{Egress: s.entries(v, w, Egress), Ingress: s.entries(v, w, Ingress)}
 }
@@ -42,17 +41,17 @@ func (b *builder) gather(l *orderedRules) {
 	}
 }
 
-// standing is where a match stands among those that meet it, and what it does.
+// standing is the precedence and action of a match.
 type standing struct {
-	rank   int32 // lower is asked first
-	admin  bool  // in the admin tier, which is asked before all others
+	rank   int32 // lower is evaluated first
+	admin  bool  // in the admin tier, which precedes all others
 	action Action
 	scope  scope
 	role   rangeRole
 	rule   string
 }
 
-// ruleMatch is what a rule says of a block and a range of ports.
+// ruleMatch is a rule's effect on one block and range of ports.
 type ruleMatch struct {
 	peer      netip.Prefix
 	protocol  identity.Protocol // AnyProtocol: every protocol and port
@@ -71,8 +70,8 @@ type builder struct {
 	subject      *identity.Workload
 	dir          Direction
 	orderedRules *orderedRules
-	only         netip.Addr // where valid: matches of this address alone, and no names
-	at           standing   // of the rule at hand
+	only         netip.Addr // if valid, only this address is compiled, without names
+	at           standing   // of the current rule
 	raw          []ruleMatch
 	names        []nameMatch
 
@@ -80,7 +79,7 @@ type builder struct {
 	external       []*peer // the external peers seen so far
 }
 
-// nameMatch is what a rule says of a DNS name.
+// nameMatch is a rule's effect on a DNS name.
 type nameMatch struct {
 	NameEntry
 	standing
@@ -95,7 +94,7 @@ func (b *builder) add(p netip.Prefix, ports ports, how manner) {
 	}
 }
 
-// everyPort is what a rule without ports is about.
+// everyPort stands for a rule without ports.
 var everyPort = ports{protocol: identity.AnyProtocol, high: 65535}
 
 func (b *builder) builtIn(l *orderedRules) {
@@ -118,7 +117,7 @@ func (b *builder) builtIn(l *orderedRules) {
 	}
 }
 
-// rule adds what one rule says: of its peers, each with its ports.
+// rule adds the matches for each peer and port of a rule.
 func (b *builder) rule(r *rule, at standing) {
 	b.at = at
 	if len(r.peers) == 0 {
@@ -172,7 +171,7 @@ func (b *builder) network(name string, r *rule) {
 	}
 }
 
-// name adds a DNS name. A port's name has no number there: nobody declares it.
+// name adds a DNS name. Named ports do not apply, because an external host declares none.
 func (b *builder) name(pattern string, r *rule) {
 	if b.only.IsValid() {
 		return
@@ -211,13 +210,13 @@ func (b *builder) service(s *ServiceRef, r *rule) {
 
 func (b *builder) workload(w *identity.Workload, r *rule) {
 	for _, a := range w.Addrs {
-		if b.view.OwnerFor(b.subject, a) == w { // not somebody else's in the subject's own network
+		if b.view.OwnerFor(b.subject, a) == w { // another workload may have it in the subject's network
 			b.single(a, w, r, byName)
 		}
 	}
 }
 
-// owner lists the workload that has the one address that is asked for.
+// owner returns the owner of the address b.only, if any.
 func (b *builder) owner() []*identity.Workload {
 	if w := b.view.OwnerFor(b.subject, b.only); w != nil {
 		return []*identity.Workload{w}
@@ -232,7 +231,7 @@ func (b *builder) candidates(p *peer) []*identity.Workload {
 	return p.candidates(b.view, b.subject)
 }
 
-// candidates is a short list of workloads with all that the peer selects in it.
+// candidates returns a short list that includes all workloads that the peer selects.
 func (p *peer) candidates(v *identity.View, subject *identity.Workload) []*identity.Workload {
 	best := v.Workloads
 	if p.spaces == nil {
@@ -251,8 +250,7 @@ func (p *peer) candidates(v *identity.View, subject *identity.Workload) []*ident
 	return best
 }
 
-// addresses adds addresses that are named rather than written; a workload that owns one counts for
-// named ports.
+// addresses adds the addresses of a named peer. Named ports are resolved at their owners.
 func (b *builder) addresses(addrs []netip.Addr, r *rule) {
 	for _, a := range addrs {
 		if b.only.IsValid() && a != b.only {
@@ -262,7 +260,7 @@ func (b *builder) addresses(addrs []netip.Addr, r *rule) {
 	}
 }
 
-// single adds one address with the rule's ports; w owns it, or nobody known (nil).
+// single adds one address with the rule's ports. w is its owner, or nil.
 func (b *builder) single(a netip.Addr, w *identity.Workload, r *rule, how manner) {
 	p := identity.Single(a)
 	if len(r.ports) == 0 {

@@ -30,7 +30,7 @@ type Verdict uint8
 
 const (
 	Deny  Verdict = iota
-	Alert         // let through, would have been denied
+	Alert         // passes, but enforce would deny it
 	Allow
 )
 
@@ -48,8 +48,8 @@ func (v *Verdict) UnmarshalText(b []byte) error {
 	return fmt.Errorf("verdict %q: want allow, alert or deny", b)
 }
 
-// Mode is how far a service has come: learn (allow all, record), alert (allow all, alert on what
-// policy would deny), enforce (deny and alert). The zero value is learn.
+// Mode is the rollout stage of a service: learn (allow and record), alert (allow, and alert on what policy denies) or
+// enforce (deny and alert). The zero value is learn.
 type Mode uint8
 
 const (
@@ -78,21 +78,20 @@ func (m *Mode) UnmarshalText(b []byte) error {
 	return err
 }
 
-// Entry is one thing that a side of a workload allows: a peer address or block, a protocol, a port
-// range. Entries of one side are sorted, free of duplicates, and disjoint where they are blocks or
-// ranges; an exact entry that a block of the same side covers is left out.
+// Entry is a peer address or block with a protocol and a port range. The entries of one side are sorted and unique, and
+// their blocks and ranges are disjoint. An exact entry that a block covers is omitted.
 type Entry struct {
 	Peer     netip.Prefix      // masked; a /32 or /128 is one address. Never IPv4-mapped
 	Protocol identity.Protocol // AnyProtocol: every protocol and port; Port and EndPort are then 0
-	// EndProtocol makes a range of protocols, with all their ports, from Protocol (which may be 0) to
-	// here: what is left of every protocol where some are treated otherwise. 0: one protocol, or every.
+	// EndProtocol, if not 0, makes the entry a range of protocols with all their ports, starting at Protocol, which may
+	// be 0. Such ranges remain when some protocols are treated differently from the rest.
 	EndProtocol identity.Protocol
 	Port        uint16 // first port; the type for ICMP and ICMPv6
 	EndPort     uint16 // last port, equal to Port for one; 0 and 65535 for every port of the protocol
-	Rule        string // which rule says so: "namespace/policy ingress[0]", or "built-in node" and the like
+	Rule        string // the deciding rule, such as "namespace/policy ingress[0]" or "built-in node"
 }
 
-// Covers says whether the entry is about a packet of that protocol and port (0 without ports).
+// Covers reports whether the entry matches a protocol and port. The port is 0 for protocols without ports.
 func (e Entry) Covers(p identity.Protocol, port uint16) bool {
 	switch {
 	case e.EndProtocol != 0:
@@ -103,50 +102,47 @@ func (e Entry) Covers(p identity.Protocol, port uint16) bool {
 	return e.Protocol == p && e.Port <= port && port <= e.EndPort
 }
 
-// Exact says that the entry is one address with one port, or one address with everything: what
-// fits in a hash set.
+// Exact reports whether the entry fits in a hash set: one address with one port or with all protocols.
 func (e Entry) Exact() bool {
 	return e.Peer.IsSingleIP() && e.EndProtocol == 0 && (e.Protocol == identity.AnyProtocol || e.Protocol.HasPorts() && e.Port == e.EndPort)
 }
 
-// NameEntry allows a DNS name instead of an address: what answers from the workload's own resolvers
-// say of it, for as long as they hold.
+// NameEntry allows the addresses that the workload's resolvers return for a DNS name, while they are valid.
 type NameEntry struct {
 	Name     string            // lower case, without the last dot: "api.example.com", "*.example.com"
-	Protocol identity.Protocol // as of [Entry]
+	Protocol identity.Protocol // as in [Entry]
 	Port     uint16
 	EndPort  uint16
 	Rule     string
 }
 
-// Side is one direction of one workload, compiled. What Denied lists is denied, whatever Entries
-// and Names say; else a side that is not isolated allows everything (its Entries and Names are
-// empty), and an isolated one what Entries and Names list.
+// Side is one compiled direction of a workload. Denied takes precedence. Otherwise an isolated side allows Entries and
+// Names, and one that is not isolated allows everything and has neither.
 type Side struct {
 	Isolated bool
 	Entries  List
-	Denied   List        // sorted and disjoint as Entries are; where isolated, only what Entries or Names would let through
-	Names    []NameEntry // egress only; sorted, free of doubles
-	OnDeny   OnDeny      // how its denials are told
+	Denied   List        // sorted and disjoint; if isolated, only exceptions to Entries or Names
+	Names    []NameEntry // egress only; sorted and unique
+	OnDeny   OnDeny
 
 	// DeniedBackends are the denied backends of the Service ports that an egress side allows, sorted. The node filters
 	// them after address translation.
 	DeniedBackends []DeniedBackend
 }
 
-// Equal says whether two sides allow and deny the same in the same words.
+// Equal reports whether two sides are identical, including the names of their rules.
 func (s Side) Equal(o Side) bool {
 	return s.Isolated == o.Isolated && s.OnDeny == o.OnDeny && s.Entries.Equal(o.Entries) && s.Denied.Equal(o.Denied) && slices.Equal(s.Names, o.Names) &&
 		slices.Equal(s.DeniedBackends, o.DeniedBackends)
 }
 
-// Equal says whether both sides are.
+// Equal reports whether both sides are equal.
 func (s Sides) Equal(o Sides) bool { return s.Egress.Equal(o.Egress) && s.Ingress.Equal(o.Ingress) }
 
-// Judged says that the side denies anything: its packets must be looked at.
+// Judged reports whether the side denies anything, so that its packets must be filtered.
 func (s Side) Judged() bool { return s.Isolated || s.Denied.Len() > 0 }
 
-// Sides is what a workload's namespace must hold.
+// Sides is the compiled policy of a workload.
 type Sides struct {
 	Egress  Side
 	Ingress Side

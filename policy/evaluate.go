@@ -7,8 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// Connection is what is judged: who opened it, to whom, on which server port. For ICMP the port is
-// the message type.
+// Connection is the input of an evaluation. Port is the server's port, or the message type for ICMP.
 type Connection struct {
 	Client   identity.Peer
 	Server   identity.Peer // a Service address is allowed if any backend of that port is
@@ -17,14 +16,14 @@ type Connection struct {
 	Names    []string // DNS names under which the client knows the server's address, lower case
 }
 
-// Decision is what policy says of a connection, whatever the modes. The zero value denies.
+// Decision is the result of policy for a connection, regardless of modes. The zero value denies.
 type Decision struct {
 	Verdict Verdict // Allow exactly when both sides allow; never Alert
 	Egress  SideDecision
 	Ingress SideDecision
 }
 
-// Side is what was decided at the end that a direction is of: the server's for Ingress, else the client's.
+// Side returns the server's decision for Ingress, and the client's otherwise.
 func (d Decision) Side(at Direction) SideDecision {
 	if at == Ingress {
 		return d.Ingress
@@ -32,21 +31,21 @@ func (d Decision) Side(at Direction) SideDecision {
 	return d.Egress
 }
 
-// SideDecision is one end's part, with why.
+// SideDecision is the decision at one end, with its reasons.
 type SideDecision struct {
 	Isolated bool     // a policy selects this end in this direction
 	Verdict  Verdict  // Allow or Deny
-	Rule     string   // what allowed it: "shop/cart ingress[0]", or a built-in; empty when open or denied
-	Nearest  string   // when denied: the rule that came nearest, if any did
+	Rule     string   // the allowing rule, such as "shop/cart ingress[0]" or a built-in; empty if open or denied
+	Nearest  string   // if denied: the rule that came closest to matching, if any
 	Reason   string   // a sentence
 	Policies []string // that select this end in this direction, "shop/cart"
-	Narrow   string   // the first of them that selects by labels, not every pod; empty: none does
-	Steps    []Step   // the stations on the way to the verdict, in order
-	Severity string   // of an alert about a denial, where a policy says so
+	Narrow   string   // the first of them that selects by labels, if any
+	Steps    []Step   // the steps that led to the verdict, in order
+	Severity string   // of an alert about a denial, if a policy sets it
 	Note     string   // the free-text reason of the rule or policy that decided, where it has one
-	OnDeny   OnDeny   // when denied: how that is told
+	OnDeny   OnDeny   // if denied: Drop or Reject
 
-	By        Key   // the policy whose rule decided; zero: a built-in one, or none
+	By        Key   // the policy whose rule decided; zero for a built-in rule or the default
 	Index     int   // of that rule among the policy's rules of this direction
 	Isolators []Key // when denied without a rule: the policies that isolate this end in this direction
 
@@ -54,7 +53,7 @@ type SideDecision struct {
 	Backends, AllowedBackends int
 }
 
-// Under is what becomes of the connection at this end in the mode that the end has.
+// Under returns the outcome at this end in a mode.
 func (s SideDecision) Under(m Mode) Verdict {
 	switch {
 	case s.Verdict == Allow || m == Learn:
@@ -65,8 +64,7 @@ func (s SideDecision) Under(m Mode) Verdict {
 	return Deny
 }
 
-// Step is one station on the way to a verdict: a tier that had no say, a rule that passed on, the one
-// that decided, or what nearly did.
+// Step is one step of an evaluation: a tier without a match, a Pass rule, the deciding rule or a near miss.
 type Step struct {
 	Tier    string `json:"tier"`             // "built-in", "admin", "namespace", "baseline", "default"
 	Policy  string `json:"policy,omitempty"` // "shop/cart"; a cluster-wide one without namespace
@@ -76,7 +74,7 @@ type Step struct {
 	Text    string `json:"text"`             // a sentence
 }
 
-// Reasons tells the whole way to the verdict, one sentence each.
+// Reasons returns one sentence for each step to the verdict.
 func (d Decision) Reasons() []string {
 	var out []string
 	for _, s := range []struct {
@@ -96,12 +94,12 @@ func (d Decision) Reasons() []string {
 	return out
 }
 
-// Evaluate judges a connection at both ends: egress at the client, ingress at the server; both must
-// allow. It agrees with [Set.Entries] for every address, protocol and port.
+// Evaluate decides a connection at the client's egress and the server's ingress. It agrees with [Set.Entries] for every
+// address, protocol and port.
 //
-// "For a connection from a source pod to a destination pod to be allowed, both the egress policy on
-// the source pod and the ingress policy on the destination pod need to allow the connection. If
-// either side does not allow the connection, it will not happen." (Kubernetes, Network Policies)
+// "For a connection from a source pod to a destination pod to be allowed, both the egress policy on the source pod and
+// the ingress policy on the destination pod need to allow the connection. If either side does not allow the connection,
+// it will not happen." (Kubernetes, Network Policies)
 func (s *Set) Evaluate(v *identity.View, c Connection) Decision {
 	c.Client, c.Server = complete(c.Client), complete(c.Server)
 	d := Decision{Egress: s.egress(v, c), Ingress: s.ingress(v, c)}
@@ -120,7 +118,7 @@ func (s *Set) EvaluateSide(v *identity.View, c Connection, d Direction) SideDeci
 	return s.ingress(v, c)
 }
 
-// complete normalises a peer's address; a workload asked for without one stands for its first.
+// complete normalizes a peer's address. A workload without one gets its first.
 func complete(p identity.Peer) identity.Peer {
 	switch {
 	case p.Addr.IsValid():
@@ -173,16 +171,15 @@ func (s *Set) ingressOf(v *identity.View, c Connection, service bool) SideDecisi
 	return side.judge(q.hairpin())
 }
 
-// side is one end with all that has a say about it.
+// side is the decision at one end, with the rules that apply there.
 type side struct {
 	SideDecision
 	orderedRules
 }
 
-// newSide finds out who has a say. Where nobody has, it is open:
+// newSide collects the rules of one end. If there are none, it is open.
 //
-// "By default, a pod is non-isolated for egress; all outbound connections are allowed." (and the
-// same for ingress)
+// "By default, a pod is non-isolated for egress; all outbound connections are allowed." The same applies to ingress.
 func (s *Set) newSide(q *ask, end identity.Peer) (out side, isOpen bool) {
 	open := func(format string, args ...any) (side, bool) {
 		out.Verdict, out.Reason = Allow, fmt.Sprintf(format, args...)
@@ -209,7 +206,7 @@ func (s *Set) newSide(q *ask, end identity.Peer) (out side, isOpen bool) {
 	return out, false
 }
 
-// step notes a station.
+// step records a step.
 func (d *SideDecision) step(tier string, r *rule, outcome, text string) {
 	x := Step{Tier: tier, Outcome: outcome, Text: text}
 	if r != nil {
@@ -218,19 +215,19 @@ func (d *SideDecision) step(tier string, r *rule, outcome, text string) {
 	d.Steps = append(d.Steps, x)
 }
 
-// found is what decides: a written rule, a built-in one, or nothing.
+// found is the result of decide: a written rule, a built-in one, or the default.
 type found struct {
 	allow   bool
 	rule    *rule
 	builtIn string
-	passed  *rule // the admin tier's rule that passed on
+	passed  *rule // the Pass rule of the admin tier, if one matched
 }
 
-// decide asks everybody in order; the first that matches, at least in that manner, decides.
+// decide returns the first rule that matches at least in the given manner.
 //
-// "Network policies do not conflict; they are additive. If any policy or policies apply to a given
-// pod for a given direction, the connections allowed in that direction from that pod is the union
-// of what the applicable policies allow."
+// "Network policies do not conflict; they are additive. If any policy or policies apply to a given pod for a given
+// direction, the connections allowed in that direction from that pod is the union of what the applicable policies
+// allow."
 func (l *orderedRules) decide(q *ask, least manner) found {
 	switch rule := alwaysAllowed(q); {
 	case rule == BuiltInSelf && q.service:
@@ -260,11 +257,11 @@ func (l *orderedRules) decide(q *ask, least manner) found {
 		f.allow, f.rule = r.action != ActionDeny, r
 		return f
 	}
-	f.allow = least == byAddress // nobody has anything against it
+	f.allow = least == byAddress // the default allows
 	return f
 }
 
-// itself decides about a workload that reaches itself through a Service. NetworkPolicies let it.
+// itself decides a workload's connection to itself through a Service. NetworkPolicies do not apply.
 //
 // "A Pod connecting to its own Pod IP is not subject to CNP. A Pod connecting to a Service IP that the service proxy
 // load-balances back to the same Pod is subject to ClusterNetworkPolicy." (Network Policy API, api-overview)
@@ -289,7 +286,7 @@ func first(rules []*rule, q *ask, least manner) *rule {
 	return nil
 }
 
-// judge decides, and says why.
+// judge decides a query and records the reasons.
 func (s side) judge(q *ask) SideDecision {
 	f := s.decide(q, byAddress)
 	s.explain(q, f)

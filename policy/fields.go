@@ -8,8 +8,8 @@ import (
 
 type field struct{ key, value *yaml.Node }
 
-// fields lists a mapping's keys and values, with what merge keys ("<<") bring in. A key of its own
-// wins over a merged one; the same key twice is an error.
+// fields lists a mapping's keys and values, including merged ones ("<<"). An explicit key overrides a merged one, and a
+// repeated key is an error.
 func (d *decoder) fields(n *yaml.Node) []field {
 	var out []field
 	var merged []*yaml.Node
@@ -42,8 +42,8 @@ func (d *decoder) fields(n *yaml.Node) []field {
 	return out
 }
 
-// key is a key's text. A word that is a truth value to Kubernetes is none: the API server makes "true" of
-// "on", which nobody means.
+// key returns a key's text. It refuses words that Kubernetes reads as booleans, because the API server would turn "on"
+// into "true".
 func (d *decoder) key(n *yaml.Node) (string, bool) {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
@@ -54,7 +54,7 @@ func (d *decoder) key(n *yaml.Node) (string, bool) {
 	return manifest.Key(n)
 }
 
-// keyAt is a key where it stands, with its text also where it is an alias or no string.
+// keyAt returns a string node at the position of a key, which may be an alias or another type.
 func keyAt(at *yaml.Node, text string) *yaml.Node {
 	if at.Kind != yaml.AliasNode && at.Value == text {
 		return at
@@ -62,7 +62,7 @@ func keyAt(at *yaml.Node, text string) *yaml.Node {
 	return &yaml.Node{Kind: yaml.ScalarNode, Value: text, Line: at.Line, Column: at.Column}
 }
 
-// maxMerges bounds merge keys within merge keys; people use one level.
+// maxMerges limits the nesting of merge keys.
 const maxMerges = 8
 
 func (d *decoder) merge(m *yaml.Node, seen map[string]bool, out *[]field, depth int) {

@@ -7,8 +7,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// follow turns the side in one view into that in another, which may be older. It returns s itself if nothing is
-// different; false: the side must be compiled from nothing.
+// follow updates the side from one view to another, which may be older. It returns s itself if nothing differs, and
+// false if a full compilation is needed.
 func (s *compiledSide) follow(from, to *identity.View, subject *identity.Workload) (*compiledSide, bool) {
 	if s.orderedRules.silent || from.Generation == to.Generation {
 		return s, true
@@ -84,8 +84,8 @@ func sortedAddrs(addrs []netip.Addr) []netip.Addr {
 	return slices.Compact(addrs)
 }
 
-// patched returns the side with the entries of some sorted addresses compiled again, or s itself if they are the
-// same; false: the side must be compiled from nothing. last has the splices of entries and denials.
+// patched returns the side with some sorted addresses compiled again, or s itself if their entries are unchanged. It
+// returns false if a full compilation is needed. last has the splices of entries and denials.
 func (s *compiledSide) patched(v *identity.View, subject *identity.Workload, addrs []netip.Addr, last *[2]splices) (*compiledSide, bool) {
 	if s.flat.namesVary && len(addrs) > 0 {
 		return nil, false
@@ -111,7 +111,7 @@ func (s *compiledSide) patched(v *identity.View, subject *identity.Workload, add
 	return &out, true
 }
 
-// patcher works out single addresses of a side.
+// patcher compiles single addresses of a side.
 type patcher struct {
 	side    *compiledSide
 	view    *identity.View
@@ -122,7 +122,7 @@ type patcher struct {
 	deniedBackends []DeniedBackend // of the addresses processed so far
 }
 
-// singles gives the matches of one address, those of Service ports aside.
+// singles returns the matches of one address, without those of Service ports.
 func (p *patcher) singles(a netip.Addr) []ruleMatch {
 	if have, known := p.known[a]; known {
 		return have
@@ -133,8 +133,7 @@ func (p *patcher) singles(a netip.Addr) []ruleMatch {
 	return b.raw
 }
 
-// single gives what the kernel must hold for one address now; false: blocks around it would have to be
-// written in another way, too.
+// single returns the entries of one address. ok is false if the enclosing blocks must change too.
 func (p *patcher) single(a netip.Addr) (allowed, denied []Entry, ok bool) {
 	raw := slices.Clone(p.singles(a))
 	if p.side.orderedRules.dir == Egress {
@@ -177,7 +176,7 @@ func (p *patcher) single(a netip.Addr) (allowed, denied []Entry, ok bool) {
 	if one.single(identity.Single(a), raw, around); len(one.holed) > 0 {
 		return nil, nil, false
 	}
-	if p.side.Isolated { // what is open needs no list
+	if p.side.Isolated { // an open side lists no allowed entries
 		for _, e := range one.allowed {
 			allowed = append(allowed, e.Entry)
 		}

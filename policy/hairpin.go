@@ -7,8 +7,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// DeniedToItself lists what a workload may not ask itself through a Service, at its ingress. [Set.Entries] cannot
-// say it: in the workload's namespace such traffic comes from the node, which passes it on.
+// DeniedToItself lists the ports at which a workload's ingress denies its own connections through a Service or host
+// port. [Set.Entries] cannot express them, because in the namespace such traffic comes from the node.
 func (s *Set) DeniedToItself(v *identity.View, w *identity.Workload) []Entry {
 	if w == nil || w.HostNetwork {
 		return nil

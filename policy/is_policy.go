@@ -12,17 +12,17 @@ const nativeGroup = "bulkhead.dev"
 // kindTests is the kind of that group that package policy/suite reads.
 const kindTests = "PolicyTest"
 
-// ourGroups are the API groups whose policies are read.
+// ourGroups are the API groups of the supported policies.
 var ourGroups = []string{nativeGroup, "networking.k8s.io", ClusterGroup}
 
-// IsPolicy says whether an object is for [Parse] to read, or to refuse as a mistyped one. The group tells
-// first: other engines have a NetworkPolicy, a ClusterNetworkPolicy and a Policy of their own.
+// IsPolicy reports whether [Parse] reads an object, or refuses it as a mistyped policy. The group decides first,
+// because other engines also have kinds named NetworkPolicy, ClusterNetworkPolicy and Policy.
 func IsPolicy(apiVersion, kind string) bool {
 	group, _, hasGroup := strings.Cut(apiVersion, "/")
-	// Nobody's kinds have other letters: an input method was on.
+	// No real kind has non-ASCII letters, so they are a typo.
 	foreign := strings.ContainsFunc(kind, func(r rune) bool { return r > unicode.MaxASCII })
 	switch near := foreign || Nearest(kind, kinds) != ""; {
-	case !hasGroup: // the core group, or forgotten
+	case !hasGroup: // the core group, or a missing one
 		return near
 	case group == nativeGroup:
 		return kind != kindTests
@@ -33,8 +33,8 @@ func IsPolicy(apiVersion, kind string) bool {
 	}
 }
 
-// mistyped says whether a group that we do not know can be nobody else's: those without a dot and those of
-// k8s.io belong to Kubernetes, which has no such policies elsewhere.
+// mistyped reports whether an unknown group cannot be another engine's. Groups without a dot and those under k8s.io
+// belong to Kubernetes, which has no other policies of these kinds.
 func mistyped(group string) bool {
 	return !strings.Contains(group, ".") || strings.HasSuffix(group, ".k8s.io") || strings.HasSuffix(strings.ToLower(group), ".kubernetes.io") ||
 		slices.ContainsFunc(ourGroups, func(g string) bool { return editDistance(group, g) <= 2 })

@@ -12,7 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// The kinds that are read.
+// The supported kinds.
 const (
 	KindPolicy        = "Policy"        // bulkhead.dev/v1alpha1
 	KindGlobalPolicy  = "GlobalPolicy"  // bulkhead.dev/v1alpha1; a Policy for several namespaces
@@ -28,9 +28,8 @@ const (
 	ClusterGroup      = "policy.networking.k8s.io"
 )
 
-// Tier says when a policy is asked: the admin tier before the namespaced policies, the baseline tier
-// only for workloads and directions that no namespaced policy isolates. The zero value is the tier
-// of namespaced policies.
+// Tier determines when a policy is evaluated. The admin tier precedes the namespaced policies, and the baseline tier
+// applies only where none of them isolates. The zero value is the tier of namespaced policies.
 type Tier uint8
 
 const (
@@ -41,7 +40,7 @@ const (
 
 func (t Tier) String() string { return [...]string{"namespace", "admin", "baseline"}[t] }
 
-// Action is what a rule does with what it matches. The zero value allows.
+// Action is the effect of a matching rule. The zero value allows.
 type Action uint8
 
 const (
@@ -52,9 +51,8 @@ const (
 
 func (a Action) String() string { return [...]string{"allow", "deny", "pass"}[a] }
 
-// Policy is one document of any kind, in one form. It says what the workloads that it selects
-// may do; what no policy that selects a workload allows, in a direction that one of them isolates,
-// is denied. It is not changed after it was put in a [Set].
+// Policy is the common form of all kinds of document. In a direction that a policy isolates, a selected workload may do
+// only what some policy allows. A Policy must not be modified once it is in a [Set].
 type Policy struct {
 	Kind        string // one of the Kind constants
 	Namespace   string // empty for cluster-wide kinds
@@ -63,26 +61,25 @@ type Policy struct {
 	Annotations map[string]string
 	Spec        Spec
 
-	Shadow   bool     // judged beside what is active, never enforced: see Set.Shadows
-	Blank    []string // paths of what is not given: podSelector, and keys with nothing behind them
-	Warnings []string // what reading it had to settle: a kind that was converted, a CIDR with host bits
+	Shadow   bool     // evaluated but never enforced; see Set.Shadows
+	Blank    []string // paths of a missing podSelector and of keys without a value
+	Warnings []string // from parsing, such as a converted kind or a CIDR with host bits
 
 	Comment []string // lines that Marshal writes above the document, without "# "
-	Source  string   // where it was read: "shop.yaml:14"; empty: made by a program
+	Source  string   // such as "shop.yaml:14"; empty if generated
 	Text    string   // the document as it was read
 
-	twin bool // in its set a policy of another kind has the same name
+	twin bool // a policy of another kind in its set has the same name
 }
 
 // Spec has the shape of NetworkPolicySpec, with the peers and ports of both kinds.
 type Spec struct {
 	PodSelector       metav1.LabelSelector  // empty: every workload of the policy's namespaces
-	NamespaceSelector *metav1.LabelSelector // cluster-wide kinds: the namespaces it is about; empty: all
+	NamespaceSelector *metav1.LabelSelector // cluster-wide kinds: the selected namespaces; empty selects all
 	Tier              Tier
-	// Priority orders policies of one tier: the lower number is asked first. Admin and baseline:
-	// 0 to 1000. Policy: 1 to 1000. GlobalPolicy: 1 to 10000. In both, 0 stands for 1000,
-	// which is also every NetworkPolicy's; at
-	// the same priority a denying rule wins over an allowing one.
+	// Priority orders the policies of one tier, lowest first. It ranges from 0 to 1000 in the admin and baseline tiers,
+	// from 1 to 1000 for Policy, and from 1 to 10000 for GlobalPolicy. For the last two, 0 means 1000, which is also
+	// the priority of NetworkPolicy. At equal priority, Deny precedes Allow.
 	Priority    int32
 	PolicyTypes []networkingv1.PolicyType
 	Ingress     []Rule
@@ -91,27 +88,26 @@ type Spec struct {
 	NoIsolation bool     // native kinds: the rules apply, but unmatched connections are not denied
 	CIDRs       []string // the members of an AddressGroup
 
-	Severity string // native kind: of alerts about what the policy denies: low, medium, high, critical; empty: the judge's
-	Reason   string // native kind: why the policy is there, told in explanations and alerts
-	OnDeny   OnDeny // how denials are told; in other kinds the annotation OnDenyAnnotation
+	Severity string // native kinds: of alerts about denials (low, medium, high, critical); empty for the default
+	Reason   string // native kinds: shown in explanations and alerts
+	OnDeny   OnDeny // set by OnDenyAnnotation in other kinds
 }
 
-// Rule allows, denies or passes on what comes from (ingress) or goes to (egress) one of the peers on
-// one of the ports.
+// Rule allows, denies or passes traffic from (ingress) or to (egress) any of its peers on any of its ports.
 type Rule struct {
-	Name    string // for people; empty: by its index
+	Name    string // optional; shown in explanations
 	Action  Action
-	Peers   []Peer    // from or to; empty: everybody
+	Peers   []Peer    // from or to; empty matches all
 	Ports   []Port    // empty: every protocol and port, ICMP included
-	Expires time.Time // native kind: the rule means nothing from then on; zero: never
+	Expires time.Time // native kinds: the rule is ignored from then on; zero means never
 
-	Severity string // native kind: as of the policy, for this rule
-	Reason   string // native kind: as of the policy, for this rule
+	Severity string // native kinds: overrides the policy's
+	Reason   string // native kinds: overrides the policy's
 
 	Comment []string // lines that Marshal writes above the rule, without "# "
 }
 
-// Peer is one kind of other end: selectors, or one of the rest.
+// Peer is the other end of a rule. Either the selectors or one of the other forms is set.
 type Peer struct {
 	PodSelector       *metav1.LabelSelector
 	NamespaceSelector *metav1.LabelSelector // nil: the namespace of the selected workload
@@ -134,9 +130,9 @@ type ServiceRef struct {
 	Namespace string `json:"namespace,omitempty"` // empty: the policy's own
 }
 
-// The networks that are there without being configured.
+// The predefined networks.
 const (
-	NetworkWorld    = "world"                  // see [identity.View.World]
+	NetworkWorld    = "world"                  // see [identity.View.InWorld]
 	NetworkCluster  = "cluster"                // the pod blocks, and every known workload outside of them
 	NetworkNode     = "node"                   // the node that the workload runs on
 	NetworkDNS      = "dns"                    // the workload's resolvers
@@ -145,8 +141,8 @@ const (
 
 var builtInNetworks = []string{NetworkWorld, NetworkCluster, NetworkNode, NetworkDNS, NetworkMetadata}
 
-// Port is a protocol with a port, a range of ports, a port's name, or none of them: all ports of
-// the protocol. For ICMP and ICMPv6 (native kind only) the number is the message type.
+// Port is a protocol with one port, a range, a port name, or all ports. For ICMP and ICMPv6, which only the native
+// kinds support, the number is the message type.
 type Port struct {
 	Protocol identity.Protocol // zero: TCP, as in NetworkPolicy
 	Port     *intstr.IntOrString
@@ -173,10 +169,10 @@ func PortName(protocol identity.Protocol, name string) Port {
 	return Port{Protocol: protocol, Port: &n}
 }
 
-// Key is what tells policies apart.
+// Key identifies a policy.
 type Key struct{ Kind, Namespace, Name string }
 
-// String gives "NetworkPolicy shop/cart", "ClusterNetworkPolicy deny-world".
+// String returns, for example, "NetworkPolicy shop/cart" or "ClusterNetworkPolicy deny-world".
 func (k Key) String() string {
 	if k.Namespace == "" {
 		return k.Kind + " " + k.Name
@@ -184,10 +180,10 @@ func (k Key) String() string {
 	return k.Kind + " " + k.Namespace + "/" + k.Name
 }
 
-// Key of the policy.
+// Key returns the policy's key.
 func (p *Policy) Key() Key { return Key{p.Kind, p.Namespace, p.Name} }
 
-// String gives "shop/cart", or the name alone of a cluster-wide one.
+// String returns "shop/cart", or only the name of a cluster-wide policy.
 func (p *Policy) String() string {
 	if p.twin {
 		return p.Key().String()
@@ -214,15 +210,14 @@ func (p *Policy) neverIsolates() bool {
 		len(p.Spec.PolicyTypes) == 0 && p.onlyDenies()
 }
 
-// Isolates says whether the policy isolates what it selects in that direction.
+// Isolates reports whether the policy isolates its workloads in a direction.
 //
-// "If this field is not specified, it will default based on the existence of ingress or egress
-// rules; policies that contain an egress section are assumed to affect egress, and all policies
-// (whether or not they contain an ingress section) are assumed to affect ingress." An egress
-// section without a rule in it counts as none (SetDefaults_NetworkPolicy).
+// "If this field is not specified, it will default based on the existence of ingress or egress rules; policies that
+// contain an egress section are assumed to affect egress, and all policies (whether or not they contain an ingress
+// section) are assumed to affect ingress." An empty egress section counts as none (SetDefaults_NetworkPolicy).
 //
-// The admin and baseline tiers isolate nothing. Neither does a native policy with NoIsolation, or one
-// that has only Deny rules and no policyTypes.
+// The admin and baseline tiers isolate nothing. Neither does a native policy with NoIsolation, or one that has only
+// Deny rules and no policyTypes.
 func (p *Policy) Isolates(d Direction) bool {
 	switch {
 	case p.neverIsolates():
@@ -238,7 +233,7 @@ func (p *Policy) Isolates(d Direction) bool {
 	return false
 }
 
-// onlyDenies says that there are rules, and all of them deny.
+// onlyDenies reports whether the policy has rules and all of them deny.
 func (p *Policy) onlyDenies() bool {
 	for _, r := range slices.Concat(p.Spec.Ingress, p.Spec.Egress) {
 		if r.Action != ActionDeny {
@@ -248,14 +243,12 @@ func (p *Policy) onlyDenies() bool {
 	return len(p.Spec.Ingress)+len(p.Spec.Egress) > 0
 }
 
-// Denies says whether the policy can deny anything in that direction: it isolates, or has a denying
-// rule.
+// Denies reports whether the policy isolates a direction or has a Deny rule for it.
 func (p *Policy) Denies(d Direction) bool {
 	return p.Isolates(d) || slices.ContainsFunc(p.Rules(d), func(r Rule) bool { return r.Action == ActionDeny })
 }
 
-// speaks says whether the policy has a say in that direction at all: it isolates, or has rules there
-// that hold without isolating.
+// speaks reports whether the policy isolates a direction, or has rules for it that apply without isolation.
 func (p *Policy) speaks(d Direction) bool {
 	if p.Isolates(d) {
 		return true
@@ -263,7 +256,7 @@ func (p *Policy) speaks(d Direction) bool {
 	return len(p.Rules(d)) > 0 && p.neverIsolates()
 }
 
-// Rules of one direction.
+// Rules returns the rules of one direction.
 func (p *Policy) Rules(d Direction) []Rule {
 	if d == Ingress {
 		return p.Spec.Ingress
@@ -271,7 +264,7 @@ func (p *Policy) Rules(d Direction) []Rule {
 	return p.Spec.Egress
 }
 
-// ruleName is how people are told of a rule: "shop/cart ingress[0]".
+// ruleName returns a name such as "shop/cart ingress[0]".
 func (p *Policy) ruleName(d Direction, i int) string {
 	return fmt.Sprintf("%s %s[%d]", p, d, i)
 }

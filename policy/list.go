@@ -10,9 +10,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// List is entries in their order, never written to. It is kept in parts, which the list that a change
-// makes of it shares but for those that the change is about: making it, and telling what differs, costs
-// what differs and not what is listed. The zero value is empty.
+// List is an immutable sorted list of entries. It consists of parts, and a modified list shares all unchanged parts, so
+// that updates and comparisons cost in proportion to the difference. The zero value is empty.
 type List struct {
 	parts   []*part
 	n       int
@@ -20,7 +19,7 @@ type List struct {
 	lengths lengths // of its blocks
 }
 
-// part is a run of entries of a list. All entries of one peer are in the same.
+// part is a run of entries. All entries of one peer are in the same part.
 type part struct {
 	entries []Entry // at least one
 	forms   forms
@@ -30,19 +29,19 @@ type part struct {
 // forms counts entries by family of the peer (IPv4, IPv6) and form.
 type forms [2][formsEnd]int
 
-// A part is cut where it has partMost entries, into some of about partSize; what falls below partLeast
-// joins its neighbour. Copying one, or looking at each entry of it, takes about a microsecond.
+// A part with partMost entries is split into parts of about partSize, and one with fewer than partLeast is joined to
+// its neighbor. Copying or scanning a part takes about a microsecond.
 const (
 	partLeast = 32
 	partSize  = 128
 	partMost  = 256
 )
 
-// Form says what sort of thing an entry is about, each of which takes another kind of set.
+// Form classifies entries by the kind of kernel set that they need.
 type Form uint8
 
 const (
-	FormNothing Form = iota // messages of the other family's ICMP: no packet has them
+	FormNothing Form = iota // ICMP of the other address family, which no packet matches
 	FormPort                // one address, one port
 	FormPeer                // one address, every protocol and port
 	FormBlock               // a block, every protocol and port
@@ -51,7 +50,7 @@ const (
 	formsEnd
 )
 
-// Form tells the entry's.
+// Form returns the entry's form.
 func (e Entry) Form() Form {
 	every := e.Protocol == identity.AnyProtocol && e.EndProtocol == 0
 	switch {
@@ -79,7 +78,7 @@ func (f *forms) add(o *forms) {
 	}
 }
 
-// ListOf makes a list. It takes the slice over if that is in order.
+// ListOf returns a list of entries. It takes ownership of the slice if that is sorted.
 func ListOf(entries ...Entry) List {
 	if !slices.IsSortedFunc(entries, compareEntries) {
 		entries = slices.Clone(entries)
@@ -117,13 +116,13 @@ func appendParts(out []*part, entries []Entry) []*part {
 	return out
 }
 
-// Len is how many there are.
+// Len returns the number of entries.
 func (l List) Len() int { return l.n }
 
-// Has says how many there are of a family and form.
+// Has returns the number of entries of a family and form.
 func (l List) Has(v6 bool, f Form) int { return l.forms[familyIndex(v6)][f] }
 
-// familyIndex is the place of a family wherever something is kept for each.
+// familyIndex returns the index of a family in arrays that have an element for each.
 func familyIndex(v6 bool) int {
 	if v6 {
 		return 1
@@ -131,7 +130,7 @@ func familyIndex(v6 bool) int {
 	return 0
 }
 
-// All lists them, in order.
+// All iterates over the entries in order.
 func (l List) All() iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
 		for _, p := range l.parts {
@@ -144,7 +143,7 @@ func (l List) All() iter.Seq[Entry] {
 	}
 }
 
-// Of lists those of a family and forms, in order. It looks only where some are.
+// Of iterates in order over the entries of a family and some forms. It skips parts that have none.
 func (l List) Of(v6 bool, which ...Form) iter.Seq[Entry] {
 	family := familyIndex(v6)
 	return func(yield func(Entry) bool) {
@@ -161,12 +160,12 @@ func (l List) Of(v6 bool, which ...Form) iter.Seq[Entry] {
 	}
 }
 
-// Slice copies them.
+// Slice returns a copy of the entries.
 func (l List) Slice() []Entry { return slices.AppendSeq(make([]Entry, 0, l.n), l.All()) }
 
 func (l List) String() string { return fmt.Sprint(l.Slice()) }
 
-// At is the part of the list that is about exactly one address. It must not be written to.
+// At returns the entries of exactly one address. The caller must not modify them.
 func (l List) At(a netip.Addr) []Entry { return l.of(identity.Single(a)) }
 
 func (l List) of(p netip.Prefix) []Entry {
@@ -177,7 +176,7 @@ func (l List) of(p netip.Prefix) []Entry {
 	return nil
 }
 
-// Within lists what is about a block, or about what lies in it.
+// Within iterates over the entries of a block and of the prefixes in it.
 func (l List) Within(block netip.Prefix) iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
 		for _, p := range l.parts[min(l.where(block), len(l.parts)):] {
@@ -191,7 +190,7 @@ func (l List) Within(block netip.Prefix) iter.Seq[Entry] {
 	}
 }
 
-// where is the first part that ends at a peer or after it.
+// where returns the index of the first part that ends at or after a peer.
 func (l List) where(p netip.Prefix) int {
 	return sort.Search(len(l.parts), func(i int) bool {
 		return identity.ComparePrefixes(l.parts[i].last(), p) >= 0
@@ -200,7 +199,7 @@ func (l List) where(p netip.Prefix) int {
 
 func (p *part) last() netip.Prefix { return p.entries[len(p.entries)-1].Peer }
 
-// rangeOf is where sorted entries are about exactly one peer.
+// rangeOf returns the range of sorted entries that have exactly this peer.
 func rangeOf(entries []Entry, p netip.Prefix) (from, to int) {
 	from, _ = slices.BinarySearchFunc(entries, p, func(e Entry, p netip.Prefix) int { return identity.ComparePrefixes(e.Peer, p) })
 	for to = from; to < len(entries) && entries[to].Peer == p; to++ {
@@ -208,12 +207,12 @@ func rangeOf(entries []Entry, p netip.Prefix) (from, to int) {
 	return from, to
 }
 
-// Same says whether two lists are one list twice.
+// Same reports whether two lists share their storage.
 func (l List) Same(o List) bool {
 	return l.n == o.n && (l.n == 0 || &l.parts[0] == &o.parts[0])
 }
 
-// Equal says whether two lists are the same in the same words.
+// Equal reports whether two lists have the same entries, including the names of their rules.
 func (l List) Equal(o List) bool {
 	same := l.n == o.n
 	if same && !l.Same(o) {
@@ -229,14 +228,14 @@ func (l List) DiffersByMore(o List, n int) bool {
 	return n < 0
 }
 
-// Diff tells what is only in this list and what is only in the other.
+// Diff returns the entries that are only in l, and those that are only in o.
 func (l List) Diff(o List) (gone, come []Entry) {
 	differ(l, o, func(e Entry) bool { gone = append(gone, e); return true }, func(e Entry) bool { come = append(come, e); return true })
 	return gone, come
 }
 
-// differ walks two lists where they differ, in order, until told to stop. Where both come to the same
-// part at once it is passed over; and since both are in order, they come to it at once.
+// differ visits the differing entries of two lists in order, until a callback returns false. It skips shared parts,
+// which both lists reach at the same step because they are sorted.
 func differ(a, b List, onlyA, onlyB func(Entry) bool) {
 	x, y := a.parts, b.parts
 	i, j := 0, 0 // in the first parts

@@ -17,14 +17,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// Marshal writes a policy as a YAML document of its kind, always in the same way, comments above
-// the document and its rules. Reading it again gives the same policy (without comments). Errors:
-// what the kind cannot say, such as a network in a NetworkPolicy; the older cluster-wide kinds are not
-// written, ClusterNetworkPolicy is.
+// Marshal deterministically writes a policy as a YAML document of its kind, with comments above the document and its
+// rules. Parsing the result gives the same policy without comments. It fails for what the kind cannot express, such as
+// a network in a NetworkPolicy, and for the predecessors of ClusterNetworkPolicy.
 func Marshal(p Policy) ([]byte, error) { return marshal(&p, false) }
 
-// MarshalShort is Marshal with small maps and lists on one line, as people write them:
-// "podSelector: {matchLabels: {app: web}}".
+// MarshalShort is Marshal with small maps and lists on one line, as in "podSelector: {matchLabels: {app: web}}".
 func MarshalShort(p Policy) ([]byte, error) { return marshal(&p, true) }
 
 func marshal(p *Policy, short bool) ([]byte, error) {
@@ -60,7 +58,7 @@ func marshal(p *Policy, short bool) ([]byte, error) {
 	return render(doc.Node, p.Comment)
 }
 
-// unwritable finds what the policy says and its kind has no field for.
+// unwritable finds the settings for which the policy's kind has no field.
 func unwritable(p *Policy) []problem {
 	c := &checker{kind: p.Kind}
 	s := &p.Spec
@@ -85,7 +83,7 @@ func unwritable(p *Policy) []problem {
 	return c.bad
 }
 
-// annotated is the policy's annotations with mode and onDeny in kinds that have no field for them.
+// annotated returns the policy's annotations, with mode and onDeny for kinds that have no field for them.
 func annotated(p *Policy) map[string]string {
 	if p.Native() {
 		return p.Annotations
@@ -145,7 +143,7 @@ func namespacedNode(p *Policy) mappingNode {
 	return spec
 }
 
-// statedPriority is a policy's priority, the default where it states none.
+// statedPriority returns a policy's priority, or the default.
 func statedPriority(p *Policy) int32 {
 	if !isCluster(p.Kind) && p.Spec.Priority == 0 {
 		return defaultPriority
@@ -194,8 +192,7 @@ func libraryYAML(doc *yaml.Node) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// commentOf writes lines as a YAML comment. Line breaks within one make more lines, so that no
-// text can leave its comment.
+// commentOf formats lines as a YAML comment. Embedded line breaks start new comment lines, so that no text can escape.
 func commentOf(lines []string) string {
 	var out []string
 	for _, l := range lines {
@@ -206,12 +203,12 @@ func commentOf(lines []string) string {
 	return strings.Join(out, "\n")
 }
 
-// isBreak: YAML's line breaks, 1.1's too, and other control characters that YAML refuses.
+// isBreak reports whether r is a line break in any YAML version, or a control character that YAML refuses.
 func isBreak(r rune) bool {
 	return r < ' ' && r != '\t' || r >= 0x7f && r <= 0x9f || r == 0x2028 || r == 0x2029 || r == 0xfeff || r >= 0xfffe && r <= 0xffff
 }
 
-// mappingNode is a YAML mapping while it is filled.
+// mappingNode is a YAML mapping under construction.
 type mappingNode struct{ *yaml.Node }
 
 func mapping() mappingNode { return mappingNode{&yaml.Node{Kind: yaml.MappingNode, Tag: "!!map"}} }
@@ -221,7 +218,7 @@ func (m mappingNode) put(key string, value *yaml.Node) {
 	m.Content = append(m.Content, str(key), value)
 }
 
-// putWord leaves an empty one out.
+// putWord adds a string unless it is empty.
 func (m mappingNode) putWord(key, word string) {
 	if word != "" {
 		m.put(key, str(word))
@@ -239,7 +236,7 @@ func (m mappingNode) putMap(key string, values map[string]string) {
 	m.put(key, inner.Node)
 }
 
-// putRules writes a list of rules; a list that is there and empty is left out, which means the same.
+// putRules adds a list of rules. An empty list is omitted, which means the same.
 func (m mappingNode) putRules(kind, key, peers string, rules []Rule) {
 	if len(rules) == 0 {
 		return
@@ -271,7 +268,7 @@ func (m mappingNode) putRules(kind, key, peers string, rules []Rule) {
 			n.put("ports", list)
 		}
 		if len(n.Content) == 0 {
-			n.Style = yaml.FlowStyle // {}: everybody, every port
+			n.Style = yaml.FlowStyle // {} matches all peers and ports
 		}
 		n.HeadComment = commentOf(r.Comment)
 		out.Content = append(out.Content, n.Node)
@@ -381,8 +378,7 @@ func selectorNode(s *metav1.LabelSelector) *yaml.Node {
 // yamlKeywords are the words that YAML 1.1 does not read as strings.
 var yamlKeywords = []string{"y", "n", "yes", "no", "on", "off", "true", "false", "null"}
 
-// str makes a string node, in quotes where it would be read as something else, by YAML 1.1 readers
-// too.
+// str returns a string node, quoted if any YAML version would read it as another type.
 func str(s string) *yaml.Node {
 	isKeyword := func(word string) bool { return len(word) == len(s) && strings.EqualFold(word, s) }
 	if isPlain(s) && s[0] > '9' && !slices.ContainsFunc(yamlKeywords, isKeyword) { // Encode runs an emitter and a parser

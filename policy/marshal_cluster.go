@@ -9,7 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// clusterRule finds what a rule of a cluster-wide kind says that the API has no words for.
+// clusterRule finds the parts of a rule that ClusterNetworkPolicy cannot express.
 func (c *checker) clusterRule(path string, r Rule) {
 	if len(r.Peers) == 0 {
 		c.add(path, "no peers: a rule of a %s names at least one", c.kind)
@@ -97,7 +97,7 @@ func (m mappingNode) putClusterRules(key, peers string, rules []Rule) {
 	m.put(key, out)
 }
 
-// groupPeers puts neighbours that share a list in the document together: blocks, and DNS names.
+// groupPeers groups adjacent blocks, and adjacent DNS names, which share a list in the document.
 func groupPeers(in []Peer) [][]Peer {
 	var out [][]Peer
 	for _, x := range in {
@@ -143,8 +143,8 @@ func clusterPeerNode(group []Peer) *yaml.Node {
 	return n.Node
 }
 
-// groupNames folds a port's name under each protocol, as it is read, to one item again: a Port with the
-// name and no protocol. lone is a name that is not under each, -1 if there is none.
+// groupNames merges the copies of a named port for each protocol into one Port without a protocol. lone is the index of
+// a name that lacks a protocol, or -1.
 func groupNames(in []Port) (out []Port, lone int) {
 	lone = -1
 	for i := 0; i < len(in); i++ {

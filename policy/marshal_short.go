@@ -2,11 +2,11 @@ package policy
 
 import "go.yaml.in/yaml/v3"
 
-// lineWidth is how long a line may be that stands for several.
+// lineWidth is the longest line in flow style.
 const lineWidth = 110
 
-// compact puts the maps and lists of a document on one line where they fit: all but the document, its spec
-// and lists of rules; lists of several peers are read line by line.
+// compact puts the maps and lists of a document on one line where they fit. The document, its spec, lists of rules and
+// lists of several peers stay in block style.
 func compact(n *yaml.Node, indent int) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, value := n.Content[i].Value, n.Content[i+1]
@@ -46,7 +46,7 @@ func compactRule(rule *yaml.Node, indent int) {
 	}
 }
 
-// oneLine says whether a node fits on a line, and makes it one.
+// oneLine switches a node to flow style if it fits on a line, and reports whether it did.
 func oneLine(n *yaml.Node, indent int) bool {
 	if n.Kind == yaml.ScalarNode || indent+width(n) > lineWidth {
 		return false
@@ -55,12 +55,12 @@ func oneLine(n *yaml.Node, indent int) bool {
 	return true
 }
 
-// width is how many characters a node takes on one line, quotes left out.
+// width returns the length of a node in flow style, without quotes.
 func width(n *yaml.Node) int {
 	if n.Kind == yaml.ScalarNode {
 		return len(n.Value)
 	}
-	w := 2 // brackets; each item has ": " or ", " behind it, the last one nothing
+	w := 2 // brackets; each item but the last is followed by ": " or ", "
 	for _, c := range n.Content {
 		w += width(c) + 2
 	}

@@ -10,16 +10,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// manner is how a peer matched: it decides what a Service's address means (see vip.go).
+// manner is how a peer matched. It determines whether the match applies to a Service address (see vip.go).
 type manner uint8
 
 const (
 	no        manner = iota
-	byAddress        // by a block, as part of the world, or since everybody is meant
+	byAddress        // by a block, as part of the world, or by a rule without peers
 	byName           // as a known workload, the node, or a resolver
 )
 
-// ask is one question to the rules: may subject, whose side is judged, talk with other.
+// ask is a query to the rules of one side of subject, about a connection with other.
 type ask struct {
 	view     *identity.View
 	dir      Direction
@@ -28,12 +28,12 @@ type ask struct {
 	protocol identity.Protocol
 	port     uint16
 	names    []string // DNS names of the other end
-	service  bool     // the other end is behind the address of a Service that is asked for
+	service  bool     // the other end is a backend of the called Service
 
 	emptyService *identity.KubeService // set if the other end is a stand-in for the pods of this Service
 }
 
-// match says whether and how the rule allows it. "The traffic must match both ports and from."
+// match returns how the rule matches. "The traffic must match both ports and from."
 func (r *rule) match(q *ask) manner {
 	if !r.matchPorts(q) {
 		return no
@@ -81,7 +81,7 @@ func (p *ports) match(q *ask) bool {
 	return named(server, p.name, p.protocol, q.port)
 }
 
-// named says whether a workload declares the port under that name.
+// named reports whether a workload declares a port under a name.
 func named(w *identity.Workload, name string, protocol identity.Protocol, port uint16) bool {
 	if w == nil || w.HostNetwork {
 		return false
@@ -91,7 +91,7 @@ func named(w *identity.Workload, name string, protocol identity.Protocol, port u
 	})
 }
 
-// sameFamily: ICMP is IPv4's, ICMPv6 is IPv6's; an address that is not known fits both.
+// sameFamily reports whether a protocol exists in an address's family. An invalid address fits both.
 func sameFamily(p identity.Protocol, a netip.Addr) bool {
 	switch {
 	case !a.IsValid():
@@ -124,8 +124,8 @@ func (p *peer) match(q *ask) manner {
 	return p.matchBlock(q.other.Addr)
 }
 
-// matchName holds a DNS name, or "*.domain", against the names under which the client knows the server.
-// "Wildcards … match one or more subdomains (labels)" and not the domain itself.
+// matchName matches a DNS name or pattern against the names by which the client knows the server. "Wildcards … match
+// one or more subdomains (labels)" and not the domain itself.
 func (p *peer) matchName(q *ask) manner {
 	if slices.ContainsFunc(q.names, func(name string) bool { return MatchesName(p.dnsName, name) }) {
 		return byAddress
@@ -146,7 +146,7 @@ func MatchesName(pattern, name string) bool {
 	return name != ""
 }
 
-// matchService: the workloads behind the Service, by whatever address they are reached.
+// matchService matches the workloads behind a Service, at any of their addresses.
 func (p *peer) matchService(q *ask) manner {
 	if p.matchEndpoint(q) {
 		return byName
@@ -196,15 +196,14 @@ func (p *peer) selected(subject, w *identity.Workload) bool {
 	return p.spaces.matches(w.NamespaceLabels)
 }
 
-// wholeCluster: the peer is every pod of every namespace. It then means the cluster's pod blocks,
-// where the configuration gives them: a pod that comes later would be admitted too, and one block
-// takes the place of an element for each.
+// wholeCluster reports whether the peer selects all pods of all namespaces. It then includes the pod ranges, because
+// any future pod would match too, and one block replaces an element for each pod.
 func (p *peer) wholeCluster() bool {
 	return p.wholeNamespaces() && p.spaces.empty()
 }
 
-// matchBlock: an address in the block is admitted, whoever has it, a pod too: the block says so.
-// (Engines differ there; this is the reading that the words have.)
+// matchBlock matches any address in the block, including that of a pod. Engines differ here; this is the literal
+// reading of the API.
 func (p *peer) matchBlock(a netip.Addr) manner {
 	if inSorted(p.prefixes, a) {
 		return byAddress
@@ -212,7 +211,7 @@ func (p *peer) matchBlock(a netip.Addr) manner {
 	return no
 }
 
-// matchNetwork is the native kind's peer by name.
+// matchNetwork matches a named network.
 func matchNetwork(q *ask, name string) manner {
 	a := q.other.Addr
 	switch name {
@@ -243,8 +242,7 @@ func matchNetwork(q *ask, name string) manner {
 	return no
 }
 
-// fromNode says whether the other end is the node that the subject runs on, by one of its addresses
-// or through a workload in its network namespace.
+// fromNode reports whether the other end is the subject's node or one of its host-network workloads.
 func fromNode(q *ask) bool {
 	if q.other.Kind == identity.Node && !q.other.Addr.IsValid() {
 		return q.view.IsHere(q.subject)
@@ -264,16 +262,16 @@ func inBlocks(blocks []netip.Prefix, a netip.Addr) bool {
 	return slices.ContainsFunc(blocks, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-// Rules that hold without being written, in [SideDecision] and [Entry].
+// The names of the built-in rules, in [SideDecision] and [Entry].
 const (
-	BuiltInNode = "built-in node" // the node may talk to its own workloads
-	BuiltInDNS  = "built-in dns"  // workloads may ask their resolvers, UDP and TCP port 53
-	BuiltInSelf = "built-in self" // a workload may talk to its own addresses
+	BuiltInNode = "built-in node" // the node may connect to its workloads
+	BuiltInDNS  = "built-in dns"  // workloads may query their resolvers on UDP and TCP port 53
+	BuiltInSelf = "built-in self" // a workload may connect to its own addresses
 )
 
 const dnsPort = identity.DNSPort
 
-// alwaysAllowed gives the built-in rule that nothing written can change, or "".
+// alwaysAllowed returns the matching built-in rule that no policy can override, or "".
 //
 // "Traffic is allowed to a pod if … OR if the traffic source is the pod's local node".
 func alwaysAllowed(q *ask) string {
@@ -287,22 +285,21 @@ func alwaysAllowed(q *ask) string {
 	return ""
 }
 
-// isDNS says whether an isolated workload asks one of its resolvers, which it may where nothing written
-// denies it.
+// isDNS reports whether the built-in rule for DNS matches.
 func isDNS(q *ask) bool {
 	return q.dir == Egress && !q.view.NoDNS && (q.protocol == identity.UDP || q.protocol == identity.TCP) &&
 		(q.port == dnsPort && isResolver(q) || behindResolver(q))
 }
 
-// behindResolver says whether the other end is a workload behind a resolver's Service, at its own port: so
-// it is called where Services are translated before the packet is made (socket load balancers).
+// behindResolver reports whether the other end is a backend of a resolver's Service, at its target port. Socket load
+// balancers send queries directly there.
 func behindResolver(q *ask) bool {
 	return q.other.Workload != nil && slices.ContainsFunc(resolverPorts(q.view, q.protocol), func(r resolverPort) bool {
 		return r.addr == q.other.Addr && r.port == q.port
 	})
 }
 
-// resolverPort is where a workload behind a resolver's Service answers.
+// resolverPort is the address and port of a backend of a resolver's Service.
 type resolverPort struct {
 	addr netip.Addr
 	port uint16

@@ -16,17 +16,17 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// bookkeeping are the fields that an API server writes into what it hands out. They are read over.
+// bookkeeping are the metadata fields that an API server adds. They are ignored.
 var bookkeeping = []string{"creationTimestamp", "deletionGracePeriodSeconds", "deletionTimestamp", "finalizers", "generation",
 	"managedFields", "ownerReferences", "resourceVersion", "selfLink", "uid"}
 
-// level is a struct on the way from the document to the field being read, and the key that leads on.
+// level is an enclosing struct of the field being decoded, with the key that leads to that field.
 type level struct {
 	fields reflect.Type
 	key    string
 }
 
-// braced is a value with the field that is most likely meant by it: {port: 80}.
+// braced suggests the most likely mapping for a bare value, such as {port: 80}.
 func braced(n *yaml.Node, known []string) string {
 	if n.Kind == yaml.ScalarNode && slices.Contains(known, "ipBlock") {
 		if a, err := netip.ParseAddr(n.Value); err == nil {
@@ -45,7 +45,7 @@ func braced(n *yaml.Node, known []string) string {
 	return ""
 }
 
-// instead says what to write where something else than fields stands.
+// instead suggests a correction for a value that should be a mapping.
 func instead(n *yaml.Node, t reflect.Type, path string, known []string) string {
 	if hint := unspaced(n); hint != "" {
 		return hint
@@ -63,7 +63,7 @@ func instead(n *yaml.Node, t reflect.Type, path string, known []string) string {
 
 var noSpace = regexp.MustCompile(`^[a-zA-Z][\w./-]*:[^\s/]`)
 
-// unspaced tells a key and its value that are one word, as "port:80".
+// unspaced suggests a correction for a key and value without a space, such as "port:80".
 func unspaced(n *yaml.Node) string {
 	if n.Kind != yaml.ScalarNode || n.Style != 0 || !noSpace.MatchString(n.Value) {
 		return ""
@@ -71,8 +71,7 @@ func unspaced(n *yaml.Node) string {
 	return "; a space is missing after the colon"
 }
 
-// unknown says what to do about a field that its struct does not have: it is mistyped, stands at the wrong
-// level, or is another kind's.
+// unknown suggests a correction for an unknown field, which may be mistyped, at the wrong level or from another kind.
 func (d *decoder) unknown(f field, t reflect.Type, path string, known []string) string {
 	if hint := didYouMean(f.key.Value, known); hint != "" {
 		return hint
@@ -107,7 +106,7 @@ func (d *decoder) unknown(f field, t reflect.Type, path string, known []string) 
 	return ""
 }
 
-// below lists the fields of a struct under which a name is known, from the highest level that has it.
+// below lists the fields of a struct that contain a field with this name, at the highest level that has one.
 func below(t reflect.Type, name string) []string {
 	for level := []reflect.Type{t}; len(level) > 0; {
 		var next []reflect.Type
@@ -132,7 +131,7 @@ func below(t reflect.Type, name string) []string {
 	return nil
 }
 
-// at is the struct that a type has at a path such as "spec.ingress[0].from[1]"; nil: it has none there.
+// at returns the struct type at a path such as "spec.ingress[0].from[1]", or nil.
 func at(t reflect.Type, path string) reflect.Type {
 	for part := range strings.SplitSeq(path, ".") {
 		name, _, _ := strings.Cut(part, "[")
@@ -159,7 +158,8 @@ func fieldTypes(t reflect.Type) map[string]reflect.Type {
 	return out
 }
 
-// plainStruct is the struct behind pointers and lists; nil: there is none, or it has a decoder of its own.
+// plainStruct returns the struct type behind pointers and lists. It returns nil if there is none or it has its own
+// decoder.
 func plainStruct(t reflect.Type) reflect.Type {
 	for t != nil && (t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice) {
 		t = t.Elem()
@@ -170,10 +170,10 @@ func plainStruct(t reflect.Type) reflect.Type {
 	return t
 }
 
-// placeholder is what envsubst, templates and examples leave in a text for others to fill in.
+// placeholder matches the unfilled variables of envsubst, templates and examples.
 var placeholder = regexp.MustCompile(`\$\{?\w|\{\{|<[^<>]+>|\$\(`)
 
-// unfilled says what to do where a value is none yet.
+// unfilled returns advice for a value that is a placeholder.
 func unfilled(n *yaml.Node) string {
 	if n.Kind != yaml.ScalarNode || !placeholder.MatchString(n.Value) {
 		return ""
@@ -183,7 +183,7 @@ func unfilled(n *yaml.Node) string {
 
 var twoPorts = regexp.MustCompile(`^(\d+) *[-:] *(\d+)$`)
 
-// portInstead says how the API writes what a port's name was to say.
+// portInstead suggests the API's syntax for an invalid port name.
 func portInstead(name string) string {
 	number, protocol, _ := strings.Cut(name, "/")
 	switch m := twoPorts.FindStringSubmatch(name); {

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// didYouMean gives `; did you mean "podSelector"?` where one of the known words is near.
+// didYouMean returns a suffix such as `; did you mean "podSelector"?` if a known word is similar.
 func didYouMean(word string, known []string) string {
 	best := Nearest(word, known)
 	if best == "" {
@@ -14,13 +14,12 @@ func didYouMean(word string, known []string) string {
 	return fmt.Sprintf("; did you mean %q?", best)
 }
 
-// Nearest gives the known word that a mistyped one most likely stands for, or "". Capitals do not
-// count.
+// Nearest returns the known word that a mistyped one most likely stands for, or "". It ignores case.
 func Nearest(word string, known []string) string {
 	best, distance := "", 4
 	for _, k := range known {
 		if gap := len(word) - len(k); gap >= distance || -gap >= distance {
-			continue // at least so many letters are missing
+			continue // the lengths alone differ too much
 		}
 		d := editDistance(strings.ToLower(word), strings.ToLower(k))
 		if d < distance && d <= max(1, len(k)/3) {
@@ -30,8 +29,8 @@ func Nearest(word string, known []string) string {
 	return best
 }
 
-// editDistance counts letters put in, left out, changed, or swapped with their neighbour (optimal
-// string alignment). Words longer than any field name are far from all of them.
+// editDistance returns the optimal string alignment distance. Words that are longer than any field name count as
+// distant.
 func editDistance(a, b string) int {
 	if len(a) > 40 || len(b) > 40 {
 		return 40
@@ -56,7 +55,7 @@ func editDistance(a, b string) int {
 	return rows[len(a)][len(b)]
 }
 
-// list joins words for people: "A, B or C".
+// list joins words as in "A, B or C".
 func list(words []string) string {
 	if len(words) < 2 {
 		return strings.Join(words, "")

@@ -5,21 +5,19 @@ import (
 	"strings"
 )
 
-// OnDeny is how a denial reaches who asked. The zero value leaves it to the daemon's configuration.
+// OnDeny is the response to a denied connection. The zero value defers to the daemon's configuration.
 type OnDeny uint8
 
 const (
 	OnDenyDefault OnDeny = iota
-	// Reject answers: TCP with a reset, everything else with an ICMP error that says
-	// "administratively prohibited" (RFC 792, RFC 1812 5.2.7.1; RFC 4443 3.1). Applications fail at
-	// once.
+	// Reject responds with a TCP reset, or for other protocols with an ICMP "administratively prohibited" error (RFC
+	// 792, RFC 1812 5.2.7.1; RFC 4443 3.1). Applications fail immediately.
 	Reject
-	// Drop answers nothing: applications wait until they give up.
+	// Drop sends no response, so applications time out.
 	Drop
 )
 
-// The words of spec.onDeny, of the annotation that stands for it in other kinds, and of the
-// configuration.
+// The values of spec.onDeny, of its annotation in other kinds, and of the configuration.
 const (
 	OnDenyAnnotation = "bulkhead.dev/on-deny"
 	wordDrop         = "Drop"
@@ -30,12 +28,12 @@ var onDenyWords = []string{wordDrop, wordReject}
 
 func (o OnDeny) String() string { return [...]string{"", wordReject, wordDrop}[o] }
 
-// Verb is the manner as verdicts tell it: "reject" or "drop".
+// Verb returns "reject" or "drop", as in verdicts.
 func (o OnDeny) Verb() string { return strings.ToLower(o.String()) }
 
 func (o OnDeny) MarshalText() ([]byte, error) { return []byte(o.String()), nil }
 
-// UnmarshalText reads Drop or Reject; nothing leaves it to the default.
+// UnmarshalText parses Drop or Reject. Empty text means the default.
 func (o *OnDeny) UnmarshalText(b []byte) error {
 	switch string(b) {
 	case "":
@@ -50,7 +48,7 @@ func (o *OnDeny) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// Or is what is said, else the default.
+// Or returns o, or the default if o is not set.
 func (o OnDeny) Or(byDefault OnDeny) OnDeny {
 	if o == OnDenyDefault {
 		return byDefault
@@ -58,8 +56,8 @@ func (o OnDeny) Or(byDefault OnDeny) OnDeny {
 	return o
 }
 
-// OnDeny is how a denied connection is told so, where a policy says it: "reject" or "drop". Where the
-// client's end denies, nothing reaches the server's.
+// OnDeny returns "reject" or "drop" for a denied connection, if a policy sets it. A denial at the client takes
+// precedence, because nothing then reaches the server.
 func (d Decision) OnDeny() string {
 	if d.Egress.Verdict == Deny {
 		return d.Egress.OnDeny.Verb()
@@ -79,9 +77,8 @@ func (c *converter) onDenyAnnotation(annotations map[string]string) OnDeny {
 	return c.onDeny("metadata.annotations["+OnDenyAnnotation+"]", annotations[OnDenyAnnotation])
 }
 
-// onDeny is how a side's denials are told. A side has one manner, whoever denies: the policies that
-// isolate it and those with a denying rule have a say, and where they differ the one that tells less
-// holds.
+// onDeny returns the one response of a side to all its denials. It is set by the isolating policies and those with a
+// Deny rule; if they differ, Drop wins.
 func (l *orderedRules) onDeny() OnDeny {
 	out := OnDenyDefault
 	for _, c := range l.isolators {

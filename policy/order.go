@@ -4,23 +4,21 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// orderedRules is every rule that has a say about one end of a connection, in the order in which they are
-// asked; the first that matches decides:
+// orderedRules is the rules of one side in order of evaluation. The first match decides:
 //
-//	admin tier      pass leaves the tier
-//	namespace tier  by priority; at the same one denying rules before allowing ones
-//	                isolated: the built-in dns, then everything else is denied
-//	baseline tier   where nobody isolates
-//	                else everything is allowed
+//	admin tier      Pass skips the rest of the tier
+//	namespace tier  by priority, then Deny before Allow
+//	                if isolated: the built-in rule for DNS, then deny
+//	baseline tier   only if not isolated, then allow
 //
-// Before all of them come a workload's traffic with itself, and its own node's.
+// A workload's traffic with itself and from its node precedes all of them.
 type orderedRules struct {
 	dir       Direction
 	isolators []*compiled // the policies that isolate it
 	admin     []*rule
 	spaces    []*rule
-	baseline  []*rule // empty where isolated
-	silent    bool    // nobody has a say: open
+	baseline  []*rule // empty if isolated
+	silent    bool    // no policy applies
 }
 
 func (s *Set) orderedRules(w *identity.Workload, d Direction) orderedRules {
@@ -54,7 +52,7 @@ func rulesOf(policies []*compiled, d Direction) []*rule {
 	return out
 }
 
-// denyFirst lists the rules of namespaced policies, which come by priority.
+// denyFirst lists the rules of policies that are sorted by priority, with Deny rules first within each priority.
 func denyFirst(policies []*compiled, d Direction) []*rule {
 	var out []*rule
 	for i := 0; i < len(policies); {
@@ -75,7 +73,7 @@ func denyFirst(policies []*compiled, d Direction) []*rule {
 	return out
 }
 
-// Ranks of what is no written rule. Lower is asked first.
+// Ranks of matches that are not written rules. Lower is evaluated first.
 const (
 	rankAdmitted = -4
 	rankVIP      = -3
@@ -84,7 +82,7 @@ const (
 	rankLast     = 1 << 30
 )
 
-// rank is a rule's place. The admin tier has places of its own, since a pass leaves it.
+// each calls do for every rule with its rank. The admin tier has separate ranks, because Pass skips its rest.
 func (l *orderedRules) each(do func(r *rule, admin bool, rank int32)) {
 	for i, r := range l.admin {
 		do(r, true, int32(i))
@@ -97,7 +95,7 @@ func (l *orderedRules) each(do func(r *rule, admin bool, rank int32)) {
 	}
 }
 
-// asksFirst says whether a is asked before b; nil is what holds where no rule decides.
+// asksFirst reports whether a is evaluated before b. nil stands for the default.
 func (l *orderedRules) asksFirst(a, b *rule) bool {
 	for _, tier := range [][]*rule{l.admin, l.spaces, l.baseline} {
 		for _, r := range tier {
@@ -109,5 +107,5 @@ func (l *orderedRules) asksFirst(a, b *rule) bool {
 	return false
 }
 
-// dnsRank is the place of the built-in dns: after all that namespaced policies write.
+// dnsRank returns the rank of the built-in rule for DNS, which follows all namespaced rules.
 func (l *orderedRules) dnsRank() int32 { return int32(len(l.spaces)) }

@@ -12,36 +12,33 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 )
 
-// What one call of Parse takes at most. An API server stores 1.5 MiB of one object (etcd's bound);
-// an exported list of a whole cluster may have tens.
+// Limits of one call of Parse. An API server stores up to 1.5 MiB for one object (the limit of etcd), and the export of
+// a whole cluster may have tens of MiB.
 const (
 	maxFile     = 64 << 20
 	maxPolicies = 100_000
 	maxErrors   = 100
 
-	// How many YAML nodes are visited, those behind aliases counted each time: what an alias bomb
-	// grows.
+	// Limits of visited YAML nodes. Aliased nodes count each time, which stops alias bombs.
 	maxNodes     = 500_000    // of one policy
 	maxFileNodes = 16_000_000 // of all of them
 )
 
-// DefaultNamespace is a policy's namespace where it names none.
+// DefaultNamespace is the namespace of a policy that names none.
 const DefaultNamespace = "default"
 
-// Parse reads the policies of a file: documents parted by "---", of the kinds Policy, GlobalPolicy
-// and AddressGroup (bulkhead.dev/v1alpha1), NetworkPolicy (networking.k8s.io/v1), ClusterNetworkPolicy
-// (policy.networking.k8s.io/v1alpha2 and v1beta1), the older AdminNetworkPolicy and
-// BaselineAdminNetworkPolicy, and lists of them. name is for messages. Empty documents are passed
-// over. Under one key a file may hold an active policy and its shadow.
+// Parse reads the policies in a YAML file. It accepts Policy, GlobalPolicy and AddressGroup (bulkhead.dev/v1alpha1),
+// NetworkPolicy (networking.k8s.io/v1), ClusterNetworkPolicy (policy.networking.k8s.io/v1alpha2 and v1beta1), the older
+// AdminNetworkPolicy and BaselineAdminNetworkPolicy, and lists of them. name is used in errors. Empty documents are
+// skipped. An active policy and its shadow may have the same key.
 //
-// It is strict: an unknown field, a wrong type, a selector, CIDR or port that means nothing, a key or
-// a policy given twice are errors. All of them are returned, joined, in the order of the file, each
-// "name:line:column: what is wrong"; then no policy is.
+// Unknown fields, wrong types, invalid selectors, CIDRs and ports, and repeated keys or policies are errors. Parse then
+// returns no policies and all errors, joined in file order, each as "name:line:column: cause".
 func Parse(name string, data []byte) ([]Policy, error) { return (&file{name: name}).parse(data) }
 
-// ParseAmong is [Parse] for the files that people write, as kubectl takes them: what is none of our
-// policies, nor mistyped for one (see [IsPolicy]), is passed over, and a word without quotes that is a truth
-// value to Kubernetes is no label. Parse takes such a word as text, since what was stored once must be read.
+// ParseAmong is [Parse] for user files, with the behavior of kubectl. It skips objects that are not policies (see
+// [IsPolicy]), and refuses unquoted labels that Kubernetes reads as booleans. Parse accepts those as strings, because
+// stored policies must stay readable.
 func ParseAmong(name string, data []byte) ([]Policy, error) {
 	return (&file{name: name, among: true}).parse(data)
 }
@@ -74,21 +71,21 @@ func (f *file) parse(data []byte) ([]Policy, error) {
 	return f.policies, nil
 }
 
-// fileKey is what one policy of a file may take.
+// fileKey must be unique among the policies of a file.
 type fileKey struct {
 	Key
 	shadow bool
 }
 
-// file is one file while it is read.
+// file is the state of parsing one file.
 type file struct {
 	name       string
 	policies   []Policy
 	seen       map[fileKey]string
-	among      bool // other kinds are passed over
+	among      bool // other kinds are skipped
 	duplicates bool // a repeated key is not an error
 	bad        []placed
-	refused    bool // the bound of policies was reached, and said
+	refused    bool // the limit of policies was reached and reported
 	visited    int  // nodes of all policies so far
 }
 
@@ -130,8 +127,7 @@ func (f *file) object(d *document, n *yaml.Node, text func() (string, error)) {
 	}
 }
 
-// mistyped says what is wrong with an object's kind and apiVersion, and with all else if it is the kind that is most
-// likely meant.
+// mistyped reports an invalid kind or apiVersion, and the object's other errors under the most likely kind.
 func (f *file) mistyped(d *document, n, kind, version *yaml.Node) {
 	meant := kind.Value
 	if !slices.Contains(kinds, meant) {
@@ -151,7 +147,7 @@ func (f *file) mistyped(d *document, n, kind, version *yaml.Node) {
 	f.policy(d, n, "", readingOf(meant))
 }
 
-// hasItems tells a list by what it has: that of a version that we do not know may hold policies, too.
+// hasItems recognizes a list by its items, because a list of an unknown version may contain policies too.
 func hasItems(n *yaml.Node) bool {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		if n.Content[i].Value == "items" {
@@ -161,10 +157,10 @@ func hasItems(n *yaml.Node) bool {
 	return false
 }
 
-// kinds lists the kinds that are read.
+// kinds lists the supported kinds.
 var kinds = []string{KindNetworkPolicy, KindPolicy, KindClusterNetworkPolicy, KindAdminNetworkPolicy, KindBaselineAdminNetworkPolicy, KindGlobalPolicy, KindAddressGroup}
 
-// versionsOf lists the apiVersions of a kind, the first the one that Marshal writes.
+// versionsOf lists the apiVersions of a kind. Marshal writes the first.
 func versionsOf(kind string) []string {
 	switch kind {
 	case KindPolicy, KindGlobalPolicy, KindAddressGroup:
@@ -177,7 +173,7 @@ func versionsOf(kind string) []string {
 	return []string{KubernetesVersion}
 }
 
-// isList says whether the object is a list of policies, or of anything.
+// isList reports whether the object is a list of policies or a generic List.
 func isList(kind string, version *yaml.Node) bool {
 	item, ok := strings.CutSuffix(kind, "List")
 	if !ok || version == nil {
@@ -186,8 +182,8 @@ func isList(kind string, version *yaml.Node) bool {
 	return item == "" && version.Value == "v1" || slices.Contains(kinds, item) && slices.Contains(versionsOf(item), version.Value)
 }
 
-// reading is a document's type while it is read: what it is decoded into, and how that becomes a
-// policy. places tells where paths of the one form stand in a document that has other paths.
+// reading is the decoding target of a document, with its conversion to a Policy. places maps paths of the Policy to
+// those of the document.
 type reading struct {
 	into    any
 	convert func() (p Policy, bad []problem, places map[string]string)
@@ -266,10 +262,9 @@ func (f *file) list(d *document, n *yaml.Node) {
 	}
 }
 
-// inherit writes into an item of a typed list, "NetworkPolicyList", what it may leave out since the list
-// says it.
+// inherit copies the kind and apiVersion of a typed list, such as NetworkPolicyList, into an item that omits them.
 func inherit(item, list *yaml.Node) {
-	kind, _ := strings.CutSuffix(child(list, "kind").Value, "List") // it is one, see isList
+	kind, _ := strings.CutSuffix(child(list, "kind").Value, "List") // checked by isList
 	if item.Kind != yaml.MappingNode || kind == "" {
 		return
 	}
@@ -283,7 +278,7 @@ func inherit(item, list *yaml.Node) {
 	}
 }
 
-// policy decodes, converts, checks and keeps one policy, or says all that is wrong with it.
+// policy decodes, converts, checks and keeps one policy, or records all its errors.
 func (f *file) policy(d *document, n *yaml.Node, text string, r reading) {
 	dec := &decoder{nodes: map[string]*yaml.Node{}, plain: !f.among}
 	dec.value(n, reflect.ValueOf(r.into).Elem(), "")
@@ -309,7 +304,7 @@ func (f *file) policy(d *document, n *yaml.Node, text string, r reading) {
 		}
 		at := dec.node(path)
 		if len(dec.bad) > 0 && misreads(dec.bad, at) {
-			continue // follows from what was said already
+			continue // a consequence of an earlier error
 		}
 		f.add(d.Line+at.Line-1, at.Column, "%s%s", b.what, unfilled(at))
 	}
@@ -340,8 +335,8 @@ func (f *file) keep(d *document, n *yaml.Node, p Policy, dec *decoder) {
 	f.policies = append(f.policies, p)
 }
 
-// misreads says whether a node, or one inside of it, could not be decoded: then its value is not
-// what the file says, and what check finds there follows from that.
+// misreads reports whether a node or one of its descendants failed to decode. Errors that check finds there are only
+// consequences.
 func misreads(bad []misplaced, at *yaml.Node) bool {
 	for _, m := range bad {
 		if within(at, m.node, 0) {

@@ -7,13 +7,11 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// ParseClosed reads one policy that an API server has taken. A newer server may know fields and values that
-// this program does not: what cannot be read then allows nothing. A rule that allows is left out, one that denies
-// denies everybody, unless only peers or ports that match nothing are invalid. With an unknown field of the
-// whole, no rule allows anything.
+// ParseClosed parses one policy that an API server has accepted, and fails closed for fields and values that only a
+// newer server knows. An unreadable Allow rule is omitted. An unreadable Deny or Pass rule denies all peers, unless
+// only peers or ports that match nothing are invalid. If the spec itself has an unknown field, no rule allows anything.
 //
-// wrong is what could not be read, as of [Parse]; nil: nothing. Where not even the workloads are known that it
-// is about, ok is false.
+// wrong is the error of [Parse], or nil. ok is false if even the selected workloads are unknown.
 func ParseClosed(name string, data []byte) (p Policy, wrong error, ok bool) {
 	list, wrong := Parse(name, data)
 	if wrong == nil && len(list) == 1 {
@@ -51,18 +49,18 @@ func ParseClosed(name string, data []byte) (p Policy, wrong error, ok bool) {
 	return c.last, wrong, true
 }
 
-// closing is a policy that is put together of what can be read.
+// closing assembles a policy from the readable parts of a document.
 type closing struct {
 	name    string
 	doc     map[string]any
-	spec    map[string]any // what reads so far
-	last    Policy         // of it
-	unknown bool           // a field of the whole cannot be read
+	spec    map[string]any // the readable part so far
+	last    Policy         // parsed from spec
+	unknown bool           // a field of the spec cannot be read
 
 	deniesAll bool // a rule was replaced with a denial of all peers
 }
 
-// reads says whether a spec can be read, and keeps it then.
+// reads keeps a spec if it can be parsed, and reports whether it can.
 func (c *closing) reads(spec map[string]any) bool {
 	doc := map[string]any{}
 	for _, key := range []string{"apiVersion", "kind", "metadata"} {
@@ -92,7 +90,7 @@ func (c *closing) try(key string, value any) bool {
 	return c.reads(next)
 }
 
-// subject begins with the workloads that it is about, isolated as the whole says.
+// subject starts the spec with the selected workloads and the isolated directions.
 func (c *closing) subject(spec map[string]any) bool {
 	switch c.doc["kind"] {
 	case KindClusterNetworkPolicy:
@@ -119,7 +117,7 @@ func (c *closing) subject(spec map[string]any) bool {
 	return with("policyTypes", types)
 }
 
-// rule adds a rule as far as that opens nothing.
+// rule adds a rule, or a replacement that allows no more.
 func (c *closing) rule(dir string, r any) {
 	fields, _ := r.(map[string]any)
 	allows := slices.Contains([]any{nil, "Allow", "Accept"}, fields["action"])
@@ -133,7 +131,7 @@ func (c *closing) rule(dir string, r any) {
 	c.deniesAll = c.try(dir, append(slices.Clip(held), c.denial(dir))) || c.deniesAll
 }
 
-// denial is a rule that denies everybody.
+// denial returns a rule that denies all peers.
 func (c *closing) denial(dir string) any {
 	if c.spec["subject"] == nil {
 		return map[string]any{"action": "Deny"}

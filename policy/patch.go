@@ -7,7 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// With is the list with these entries, all of one address, in the place of those that it has of it.
+// With returns a copy of the list in which the entries of one address are replaced.
 func (l List) With(a netip.Addr, entries ...Entry) List {
 	entries = slices.Clone(entries)
 	slices.SortFunc(entries, compareEntries)
@@ -16,13 +16,13 @@ func (l List) With(a netip.Addr, entries ...Entry) List {
 	return p.apply(l, &splices{})
 }
 
-// patch is what takes the place of a list's entries of some addresses.
+// patch replaces the entries of some addresses.
 type patch struct {
 	at  []netip.Addr // sorted
 	put [][]Entry    // each sorted, of that address
 }
 
-// add notes what an address must have now, where that is not what the list has.
+// add records the new entries of an address if they differ from the list's.
 func (p *patch) add(l List, a netip.Addr, now []Entry) {
 	if !slices.Equal(l.At(a), now) {
 		p.at, p.put = append(p.at, a), append(p.put, now)
@@ -49,7 +49,7 @@ func (s splices) find(of *part, p patch) []*part {
 	return nil
 }
 
-// apply makes another list. It reuses the parts of the last application where it can, and records its own there.
+// apply returns the patched list. It reuses the parts in last where it can, and records its own there.
 func (p *patch) apply(l List, last *splices) List {
 	before := *last
 	if *last = nil; len(p.at) == 0 {
@@ -98,7 +98,7 @@ func replaced(entries []Entry, at []netip.Addr, put [][]Entry) []Entry {
 	return append(out, entries...)
 }
 
-// joinParts appends entries as parts; a few join the part before.
+// joinParts appends entries as parts. If they are few, they join the previous part.
 func joinParts(out []*part, entries []Entry) []*part {
 	if n := len(out); n > 0 && len(entries) < partLeast && len(entries) > 0 {
 		return appendParts(out[:n-1], slices.Concat(out[n-1].entries, entries))

@@ -36,7 +36,7 @@ func NewPool() *Pool {
 // Compiler returns a compiler for one workload.
 func (p *Pool) Compiler() *Compiler { return &Compiler{pool: p} }
 
-// compile compiles a side from nothing. p may be nil.
+// compile compiles a side in full. p may be nil.
 func (p *Pool) compile(v *identity.View, w *identity.Workload, l *orderedRules) *compiledSide {
 	if p != nil && !l.silent {
 		p.slots <- struct{}{}
@@ -113,7 +113,7 @@ type class struct {
 
 // version is the side of a class in one view.
 type version struct {
-	view *identity.View // nil: there is none
+	view *identity.View // nil if there is no version
 	side *compiledSide
 }
 
@@ -164,7 +164,8 @@ func (c *class) reset() {
 	c.latest, c.earlier = version{}, version{}
 }
 
-// specialize turns the side of a class into that of one of its workloads; false: it must be compiled separately.
+// specialize derives the side of a workload from that of its class. It returns false if the workload must be compiled
+// separately.
 func (s *compiledSide) specialize(v *identity.View, w *identity.Workload, last *[2]splices) (*compiledSide, bool) {
 	addrs := slices.Clone(w.Addrs)
 	if s.orderedRules.dir == Ingress {

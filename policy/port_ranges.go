@@ -7,23 +7,22 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// portRange is a part of all protocols and ports that is treated alike in a block: a range of protocols with
-// all their ports, or a range of one protocol's ports (types for ICMP).
+// portRange is a range of protocols, or of one protocol's ports or ICMP types, that has one verdict in a block.
 type portRange struct {
 	from, to  uint8 // protocols
 	low, high uint16
-	admin     decider // the first match of the admin tier that is about it
-	rest      decider // the first of all others; at least the default
+	admin     decider // the first match of the admin tier
+	rest      decider // the first match of the other tiers, or the default
 	covered   *element
-	denied    bool     // a block around it is denied in the kernel
-	blocked   *element // what denies it to names
+	denied    bool     // an enclosing block is denied in the kernel
+	blocked   *element // the element that denies it to names
 
 	scope scope // the highest among its matches
 	// While scope is externalOnly: admin and rest as they would be without the external matches.
 	clusterAdmin, clusterRest decider
 }
 
-// decider is who decides.
+// decider is the deciding match.
 type decider struct {
 	rank   int32
 	action Action
@@ -66,7 +65,7 @@ func (c *portRange) deciding() *decider {
 	return &c.rest
 }
 
-// rule names who decides: where it is the default, the rule that passed on to it.
+// rule returns the name of the deciding rule, or of the Pass rule that led to the default.
 func (c *portRange) rule() string {
 	passed := ""
 	if c.admin.rank < rankLast {
@@ -75,10 +74,10 @@ func (c *portRange) rule() string {
 	return cmp.Or(c.deciding().rule, passed, RuleOpen)
 }
 
-// allowed: a pass of the baseline tier leads to the default, which is open there.
+// allowed reports the verdict. A Pass in the baseline tier leads to the default, which allows.
 func (c *portRange) allowed() bool { return c.deciding().action != ActionDeny }
 
-// whole is all protocols and ports, with the default.
+// whole returns one range for all protocols and ports, with the default verdict.
 func whole(open bool, base *element) []portRange {
 	c := portRange{to: 255, high: 65535, admin: decider{rank: rankLast}, rest: decider{rank: rankLast, action: ActionDeny}}
 	if open {
@@ -92,7 +91,7 @@ type cuts []cut
 
 type cut struct {
 	protocol uint8
-	port     uint16 // a part begins here; 0 is none
+	port     uint16 // the start of a range; 0 only separates the protocol
 }
 
 func cutsOf(ruleMatches []ruleMatch) cuts {
@@ -150,7 +149,7 @@ func refine(portRanges []portRange, at cuts, out []portRange) []portRange {
 	return out
 }
 
-// cutAt takes the part before a port off.
+// cutAt moves the part before a port to out.
 func (c *portRange) cutAt(port uint16, out []portRange) []portRange {
 	if port <= c.low || port > c.high {
 		return out
@@ -161,7 +160,7 @@ func (c *portRange) cutAt(port uint16, out []portRange) []portRange {
 	return append(out, before)
 }
 
-// apply lets a match meet the port ranges that it is about. They have been cut at its ends.
+// apply applies a match to the port ranges that it covers, which must have been cut at its ends.
 func apply(portRanges []portRange, p *ruleMatch) {
 	if p.protocol == identity.AnyProtocol {
 		for i := range portRanges {
@@ -178,7 +177,7 @@ func apply(portRanges []portRange, p *ruleMatch) {
 	}
 }
 
-// firstAt is the index of the port range that holds a protocol's port, or would come after it.
+// firstAt returns the index of the first range that contains or follows a port.
 func firstAt(portRanges []portRange, protocol uint8, port uint16) int {
 	i, _ := slices.BinarySearchFunc(portRanges, 0, func(c portRange, _ int) int {
 		if c.to < protocol || c.to == protocol && c.from == protocol && c.high < port {
@@ -189,7 +188,7 @@ func firstAt(portRanges []portRange, protocol uint8, port uint16) int {
 	return i
 }
 
-// touched copies those port ranges that matches are about.
+// touched copies the port ranges that any of the matches covers.
 func touched(portRanges []portRange, ruleMatches []ruleMatch, out []portRange) []portRange {
 	next := 0
 	for i := range ruleMatches { // by protocol and port
@@ -209,8 +208,7 @@ func touched(portRanges []portRange, ruleMatches []ruleMatch, out []portRange) [
 	return out
 }
 
-// ports is the range of protocols and ports as an entry has it; false: nobody's, as protocol 0, or a
-// message type that does not exist.
+// entry converts the range to an Entry. It returns false for protocol 0 and for ICMP types above 255.
 func (c *portRange) entry() (Entry, bool) {
 	switch {
 	case c.from == 0 && c.to == 255:
@@ -222,7 +220,7 @@ func (c *portRange) entry() (Entry, bool) {
 	return Entry{Protocol: p, Port: c.low, EndPort: c.high}, c.from != 0 && (!p.IsICMP() || c.low <= 255)
 }
 
-// follows says whether b continues a, so that one entry says both.
+// follows reports whether b continues a, so that one entry can cover both.
 func (a *portRange) follows(b *portRange) bool {
 	full := a.low == 0 && a.high == 65535 && b.low == 0 && b.high == 65535
 	if full {

@@ -10,18 +10,16 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// anew is the first line of the text of a policy that could not be cut out of the list that it came
-// in: lines in it are not lines of the file.
+// anew marks the text of a policy that could not be cut out of its list. Its lines do not correspond to the file's.
 const anew = "# Printed anew from a list.\n"
 
-// At tells where a field stands in the file that the policy was read from: "shop.yaml:14:9". path is
-// one of the one form, as in messages: "spec.ingress[0].from[1].ipBlock.cidr". A field that the
-// document does not have is where the nearest part of it is that the document has. Empty: the policy
-// was read from no file.
+// At returns the position of a field in the policy's file, such as "shop.yaml:14:9". path refers to the Policy, as in
+// "spec.ingress[0].from[1].ipBlock.cidr". For a missing field, it returns the position of the nearest ancestor. The
+// result is empty if the policy has no file.
 func (p *Policy) At(path string) string { return p.Positions().At(path) }
 
-// Positions tells where many fields of one policy stand. They are found by reading its text again,
-// which an active policy need not carry around.
+// Positions returns the positions of all fields. It parses the policy's text again, so that active policies need not
+// keep them.
 func (p *Policy) Positions() *Positions {
 	ps := &Positions{source: p.Source}
 	file, first, ok := cutSource(p.Source)
@@ -40,16 +38,16 @@ func (p *Policy) Positions() *Positions {
 	return ps
 }
 
-// Positions is where the fields of one policy stand.
+// Positions holds the positions of a policy's fields.
 type Positions struct {
 	source string
 	file   string
-	first  int // what to add to a line of the text
+	first  int // the offset from lines of the text to lines of the file
 	nodes  *decoder
 	places map[string]string
 }
 
-// At is as [Policy.At].
+// At is [Policy.At].
 func (ps *Positions) At(path string) string {
 	if ps.nodes == nil {
 		return ps.source
@@ -61,8 +59,7 @@ func (ps *Positions) At(path string) string {
 	return fmt.Sprintf("%s:%d:%d", ps.file, n.Line+ps.first, max(n.Column, 1))
 }
 
-// inDocument is a path of the one form as a path of the document, by its longest part that stands
-// elsewhere there.
+// inDocument translates a path of the Policy to one of the document, by its longest mapped prefix.
 func inDocument(places map[string]string, path string) string {
 	for head := path; head != ""; {
 		if there, ok := places[head]; ok {
@@ -83,8 +80,8 @@ func cutSource(source string) (file string, line int, ok bool) {
 	return source[:i], line, err == nil
 }
 
-// itemText is the text of one item of a list of objects: its own lines of the file, where they are
-// its own, with their indentation; else printed anew.
+// itemText returns the text of one item of a list: its lines in the file if it has them to itself, and otherwise a new
+// encoding.
 func itemText(d *document, items *yaml.Node, i int) (string, error) {
 	item := items.Content[i]
 	last := -1 // up to the end
@@ -112,8 +109,7 @@ func itemText(d *document, items *yaml.Node, i int) (string, error) {
 	return anew + string(text), err
 }
 
-// cutItem keeps the lines that belong to a block at that column, the first without what stands before
-// it.
+// cutItem keeps the lines of the block at a column, without the prefix of its first line.
 func cutItem(lines []string, column int) string {
 	var out strings.Builder
 	for i, l := range lines {
@@ -129,10 +125,10 @@ func cutItem(lines []string, column int) string {
 	return out.String()
 }
 
-// maxIndent bounds the column of an item that keeps its place: those of a list that is one long line do not.
+// maxIndent limits the column of an item that keeps its position, which excludes lists on one long line.
 const maxIndent = 200
 
-// cutBraces keeps a mapping in braces that begins at that column, and ends its last line.
+// cutBraces keeps the flow mapping that starts at a column.
 func cutBraces(lines []string, column int) string {
 	var out strings.Builder
 	depth, quote := 0, byte(0)
@@ -166,7 +162,7 @@ func cutBraces(lines []string, column int) string {
 	return out.String()
 }
 
-// sameNodes says whether two trees hold the same; anchors from elsewhere make them differ.
+// sameNodes reports whether two trees are equal. Aliases of outside anchors make them differ.
 func sameNodes(a, b *yaml.Node, depth int) bool {
 	if a.Kind != b.Kind || a.Value != b.Value || a.ShortTag() != b.ShortTag() || len(a.Content) != len(b.Content) || depth > 100 {
 		return false

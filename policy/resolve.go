@@ -9,29 +9,28 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// element is one entry for the kernel: what a block allows, without the holes in it.
+// element is an allowed entry for the kernel, with the holes to subtract from it.
 type element struct {
 	Entry
 	holes []netip.Prefix
 }
 
-// resolution turns matches, of which the first that matches decides, into what the kernel holds: entries
-// that allow, and entries that deny, which win.
+// resolution converts ordered matches, of which the first decides, to the kernel's form: allowed entries, and denied
+// entries that override them.
 //
-// Blocks lie in one another or apart, never across, so in sorted order each block comes after those
-// around it, and says only in what it differs from the innermost of them. What a block allows and its
-// surroundings do not, it adds. What it denies and its surroundings allow, it denies, if nothing inside
-// of it is allowed again; else its surroundings get a hole there. So there is never a denied block with
-// an allowed one inside, and a workload among a denied block costs one element. The number of elements
-// grows with what rules write, whatever the nesting.
+// Blocks are either nested or disjoint, so in sorted order each block follows those that enclose it and only needs to
+// express its difference from the innermost one. It adds an allowed entry for what it newly allows. What it newly
+// denies becomes a denied entry if nothing inside it is allowed again, and otherwise a hole in the enclosing element. A
+// denied block therefore never contains an allowed one, and a workload in a denied block costs one element. The number
+// of elements is proportional to the rules, regardless of nesting.
 type resolution struct {
 	open    bool
 	base    [2]*element // of an open side, by family: everything
 	allowed []*element
 	denied  []Entry
-	blocked []*element // denied to names, with holes where it is not
+	blocked []*element // denied to names, except for their holes
 	names   []nameMatch
-	places  []standing // where names stand
+	places  []standing // the standings of the names
 	scratch [2][]portRange
 	blocks  map[netip.Prefix]*block
 
@@ -58,18 +57,18 @@ func (f *resolution) fragments(a netip.Addr) bool {
 	return f.holed[a] || f.holed[a.Next()] || f.holed[a.Prev()]
 }
 
-// RuleOpen is the rule of an entry that allows what no policy has anything against, where the side is
-// written as one that lists what it allows.
+// RuleOpen is the rule of an entry that the default allows, in an open side that is compiled as a list of allowed
+// entries.
 const RuleOpen = "not isolated"
 
-// block is a block around those that come.
+// block is a prefix that may enclose later matches.
 type block struct {
 	prefix     netip.Prefix
 	portRanges []portRange
 	matches    []ruleMatch // of exactly this block
 
-	denies  bool         // it is written down in one way or another, depending on whether anything inside is allowed
-	witness netip.Prefix // one that is, if any is
+	denies  bool         // its entries depend on whether anything inside it is allowed
+	witness netip.Prefix // an allowed prefix inside it, if any
 }
 
 func resolve(raw []ruleMatch, names []nameMatch, isolated bool) (*resolution, Side) {
@@ -115,8 +114,8 @@ func compareMatches(a, b ruleMatch) int {
 	return cmp.Or(identity.ComparePrefixes(a.peer, b.peer), int(a.protocol)-int(b.protocol), int(a.low)-int(b.low), int(b.high)-int(a.high), cmp.Compare(a.rank, b.rank))
 }
 
-// allowsInside tells of each block in which a match for a block or address inside of it could allow
-// anything again where that is, rather a block.
+// allowsInside maps each block to a prefix inside it that a match may allow again. It prefers blocks to single
+// addresses.
 func allowsInside(raw []ruleMatch) map[netip.Prefix]netip.Prefix {
 	out := map[netip.Prefix]netip.Prefix{}
 	var stack []netip.Prefix
@@ -129,7 +128,7 @@ func allowsInside(raw []ruleMatch) map[netip.Prefix]netip.Prefix {
 			for k := len(stack) - 1; k >= 0; k-- {
 				w, known := out[stack[k]]
 				if known && (!w.IsSingleIP() || p.IsSingleIP()) {
-					break // and so those around it have one
+					break // the enclosing blocks have one too
 				}
 				if stack[k] != p {
 					out[stack[k]] = p
@@ -143,7 +142,7 @@ func allowsInside(raw []ruleMatch) map[netip.Prefix]netip.Prefix {
 	return out
 }
 
-// block brings the port ranges around a block to what holds in it.
+// block derives the port ranges of a block from those of the enclosing one.
 func (f *resolution) block(x *block, own []ruleMatch, around []portRange) {
 	p := x.prefix
 	portRanges := refine(around, cutsOf(own), make([]portRange, 0, len(around)+2*len(own)))
@@ -163,7 +162,7 @@ func (f *resolution) block(x *block, own []ruleMatch, around []portRange) {
 	x.portRanges = portRanges
 }
 
-// punch makes holes in what covers port ranges that are denied.
+// punch makes holes in the elements that cover denied port ranges.
 func (f *resolution) punch(p netip.Prefix, portRanges []portRange) {
 	for i := range portRanges {
 		e := portRanges[i].covered
@@ -179,7 +178,7 @@ func (f *resolution) punch(p netip.Prefix, portRanges []portRange) {
 	}
 }
 
-// single says how one address differs from the block around it. Most sides are mostly these.
+// single adds the entries by which an address differs from its enclosing block. Most matches are of this kind.
 func (f *resolution) single(p netip.Prefix, own []ruleMatch, around []portRange) {
 	some := f.scratch[0][:0]
 	if len(f.names) > 0 {
@@ -203,7 +202,7 @@ func (f *resolution) single(p netip.Prefix, own []ruleMatch, around []portRange)
 	if everything := own[0].protocol == identity.AnyProtocol; everything && !f.namesOpen(portRanges) {
 		uncovered := slices.ContainsFunc(portRanges, func(c portRange) bool { return c.allowed() && c.covered == nil })
 		if last.allowed() && uncovered {
-			// One element for the address, less those for what is denied: hashes, not ranges.
+			// One allowed element and a few denied ones fit in hash sets; ranges would not.
 			e := &element{Entry: Entry{Peer: p, Rule: last.rule()}}
 			f.allowed = append(f.allowed, e)
 			for i := range portRanges {
@@ -219,12 +218,12 @@ func (f *resolution) single(p netip.Prefix, own []ruleMatch, around []portRange)
 	f.allow(p, portRanges)
 }
 
-// toDeny says whether the kernel would let a port range through that must not.
+// toDeny reports whether the kernel would pass a denied port range.
 func (f *resolution) toDeny(c portRange) bool {
 	return !c.allowed() && !c.denied && c.blocked == nil && (c.covered != nil || f.nameable(&c))
 }
 
-// deny writes down what is denied although the surroundings are allowed.
+// deny adds entries for the ranges that are denied here but allowed by the enclosing block.
 func (f *resolution) deny(p netip.Prefix, portRanges []portRange) {
 	runs(p, portRanges, f.toDeny, func(e Entry, part []portRange) {
 		f.denied = append(f.denied, e)
@@ -234,7 +233,7 @@ func (f *resolution) deny(p netip.Prefix, portRanges []portRange) {
 	})
 }
 
-// allow writes down what is allowed although the surroundings are not.
+// allow adds entries for the ranges that are allowed here but not by the enclosing block.
 func (f *resolution) allow(p netip.Prefix, portRanges []portRange) {
 	runs(p, portRanges, func(c portRange) bool { return c.allowed() && c.covered == nil }, func(e Entry, part []portRange) {
 		x := &element{Entry: e}
@@ -245,8 +244,8 @@ func (f *resolution) allow(p netip.Prefix, portRanges []portRange) {
 	})
 }
 
-// runs gives entries for the port ranges that are meant, neighbours of the same rule as one. Single ports of a
-// single address stay: each fits in a hash set, which is cheaper than a range.
+// runs emits entries for the selected port ranges, merging adjacent ones of the same rule. Single ports of a single
+// address are not merged, because a hash set is cheaper than a range.
 func runs(p netip.Prefix, portRanges []portRange, meant func(portRange) bool, emit func(Entry, []portRange)) {
 	for i := 0; i < len(portRanges); {
 		if !meant(portRanges[i]) {
@@ -270,7 +269,7 @@ func runs(p netip.Prefix, portRanges []portRange, meant func(portRange) bool, em
 	}
 }
 
-// side puts it together. An open side with a hole in it is one that lists what it allows.
+// side assembles the result. An open side with a hole becomes an isolated one that lists what it allows.
 func (f *resolution) side(isolated bool) Side {
 	out := Side{Isolated: isolated, Names: nameEntries(f.names)}
 	entries := make([]Entry, 0, len(f.allowed))
@@ -297,7 +296,7 @@ func (f *resolution) side(isolated bool) Side {
 		}
 	}
 	if !out.Isolated {
-		// What is open needs no list.
+		// An open side lists no allowed entries.
 		entries, out.Names = nil, nil
 	}
 	out.Entries, out.Denied = ListOf(entries...), ListOf(f.denied...)

@@ -8,10 +8,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// selector is a label selector that has been checked. "A label selector is a label query over a set
-// of resources. The result of matchLabels and matchExpressions are ANDed. An empty label selector
-// matches all objects. A null label selector matches no objects." The null one is a nil pointer
-// here, and means "not asked" where it is beside another selector.
+// selector is a validated label selector. "A label selector is a label query over a set of resources. The result of
+// matchLabels and matchExpressions are ANDed. An empty label selector matches all objects. A null label selector
+// matches no objects." Null is a nil pointer here, and beside another selector it means no restriction.
 type selector struct{ terms []term }
 
 type term struct {
@@ -49,8 +48,8 @@ func (s *selector) matches(l identity.Labels) bool {
 	return true
 }
 
-// matches: a label that is not there fulfils NotIn and DoesNotExist, as labels.Requirement.Matches
-// of k8s.io/apimachinery has it. An operator that is none matches nothing.
+// matches reports whether labels satisfy the term. A missing label satisfies NotIn and DoesNotExist, as in
+// labels.Requirement.Matches of k8s.io/apimachinery. An unknown operator matches nothing.
 func (t *term) matches(l identity.Labels) bool {
 	value, has := l[t.key]
 	switch t.op {

@@ -9,15 +9,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// maxLinkValues is how many values a term of a selector may list to be looked up by each of them.
+// maxLinkValues is the largest number of values by which a selector term is indexed.
 const maxLinkValues = 16
 
-// links finds the rules whose peers a workload or an address could be, without asking all of them. It
-// is made when it is first asked for.
+// links indexes rules by the workloads and addresses that their peers can match. It is built on first use.
 type links struct {
 	once         sync.Once
-	labels       map[labelLink][]link // peers that want a label; without key, all pods of a namespace
-	byNamespace  map[spaceLink][]link // peers that want a label of the namespace
+	labels       map[labelLink][]link // peers that require a label; without a key, all pods of a namespace
+	byNamespace  map[spaceLink][]link // peers that require a namespace label
 	rest         []link               // selecting peers without either
 	served       map[string][]link    // by namespace: peers that are a Service
 	blocks       map[netip.Prefix][]link
@@ -33,7 +32,7 @@ type links struct {
 	wholeCluster []link
 }
 
-// link leads to a rule; peer is nil where the rule is about everybody.
+// link is a rule with one of its peers. peer is nil if the rule has none.
 type link struct {
 	*rule
 	peer *peer
@@ -42,7 +41,7 @@ type link struct {
 type labelLink struct{ namespace, key, value string } // namespace "": any
 type spaceLink struct{ key, value string }
 
-// linked gives the set's links.
+// linked returns the set's links.
 func (s *Set) linked() *links {
 	s.links.once.Do(func() { s.links.build(s.policies) })
 	return &s.links
@@ -51,7 +50,7 @@ func (s *Set) linked() *links {
 func (l *links) build(policies []*compiled) {
 	l.labels, l.byNamespace = map[labelLink][]link{}, map[spaceLink][]link{}
 	l.served, l.blocks = map[string][]link{}, map[netip.Prefix][]link{}
-	uses := map[spaceLink]int{} // of a label, so that the rarest is what a peer is found by
+	uses := map[spaceLink]int{} // a peer is indexed by its rarest label
 	var all []link
 	for _, c := range policies {
 		for _, h := range []*half{c.egress, c.ingress} {
@@ -100,7 +99,7 @@ func (r *rule) links(out []link) []link {
 	return out
 }
 
-// byPortName says that what the rule allows depends on ports that the other end declares.
+// byPortName reports whether the rule depends on the ports that the peer declares.
 func (r *rule) byPortName() bool {
 	for i := range r.ports {
 		if r.ports[i].name != "" {
@@ -157,7 +156,7 @@ func (l *links) add(x link, uses map[spaceLink]int) {
 	}
 }
 
-// block notes a peer by address. At ingress it is what is written, whoever is there.
+// block indexes an egress peer by address. At ingress, a block does not depend on any workload.
 func (l *links) block(x link, blocks []netip.Prefix) {
 	if x.dir != Egress {
 		return
@@ -170,7 +169,7 @@ func (l *links) block(x link, blocks []netip.Prefix) {
 	}
 }
 
-// selecting notes a peer under the term that the fewest share.
+// selecting indexes a peer under its rarest term.
 func (l *links) selecting(x link, uses map[spaceLink]int) {
 	p := x.peer
 	own := ""
@@ -198,7 +197,7 @@ func (l *links) selecting(x link, uses map[spaceLink]int) {
 	l.rest = append(l.rest, x)
 }
 
-// rarest is the term that says which values a label may have, with the fewest uses; nil: there is none.
+// rarest returns the In term with the fewest uses, or nil.
 func rarest(s *selector, uses map[spaceLink]int) *term {
 	if s == nil {
 		return nil
@@ -221,7 +220,7 @@ func rarest(s *selector, uses map[spaceLink]int) *term {
 	return best
 }
 
-// selectable calls do with every selecting peer that a workload could be; one may come several times.
+// selectable calls do for every selector peer that may match a workload. A peer may repeat.
 func (l *links) selectable(w *identity.Workload, do func(link)) {
 	each := func(list []link) {
 		for _, x := range list {
@@ -239,7 +238,7 @@ func (l *links) selectable(w *identity.Workload, do func(link)) {
 	}
 }
 
-// around calls do with every egress rule that is about a block with an address in it.
+// around calls do for every egress rule with a block that contains an address.
 func (l *links) around(v *identity.View, a netip.Addr, do func(link)) {
 	for _, bits := range l.bits[familyOfAddr(a)] {
 		if p, err := a.Prefix(bits); err == nil {

@@ -12,32 +12,32 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// Set is policies that hold together. It never changes: With, Without, At and Promoted make others.
+// Set is an immutable collection of compiled policies. With, Without, At and Promoted return new sets.
 type Set struct {
 	policies []*compiled            // active, by namespace, name, kind
-	spaces   map[string][]*compiled // the namespaced ones of them by namespace, in the order of their tier
-	tiers    [3][]*compiled         // the cluster-wide ones by tier, in its order
-	shadows  []*compiled            // judged beside, by namespace, name, kind
+	spaces   map[string][]*compiled // the namespaced ones by namespace, in order of evaluation
+	tiers    [3][]*compiled         // the cluster-wide ones by tier, in order of evaluation
+	shadows  []*compiled            // by namespace, name, kind
 	grants   []*compiled            // the active ones that grant addresses
 	links    links                  // see linked
 }
 
-// compiled is a policy whose selectors, blocks and ports have been read.
+// compiled is a policy with parsed selectors, blocks and ports.
 type compiled struct {
 	*Policy
 	selects *selector
 	spaces  *selector // of a cluster-wide policy: the namespaces; nil: the policy's own
-	egress  *half     // nil: the policy says nothing of egress
+	egress  *half     // nil if the policy does not apply to egress
 	ingress *half
 	grant   *Grant         // nil: it grants no addresses
 	members []netip.Prefix // of an AddressGroup
 }
 
-// half is what a policy says of one direction.
+// half is one direction of a policy.
 type half struct {
 	isolates bool
 	rules    []rule
-	ended    []rule // that expired, see [Set.At]: by them a denial is explained
+	ended    []rule // expired rules, kept to explain denials; see [Set.At]
 }
 
 type rule struct {
@@ -45,17 +45,17 @@ type rule struct {
 	dir      Direction
 	index    int
 	name     string // "shop/cart ingress[0]"
-	who      string // its peers, for people
-	what     string // its ports, for people
+	who      string // a description of its peers
+	what     string // a description of its ports
 	action   Action
 	expires  time.Time
-	peers    []peer // empty: everybody
+	peers    []peer // empty matches all
 	ports    []ports
 	severity string
 	note     string
 }
 
-// peer is one Peer, read. Exactly one of its forms is set.
+// peer is a compiled Peer. Exactly one of its forms is set.
 type peer struct {
 	selects bool      // by labels; then
 	own     string    // empty in a GlobalPolicy: the subject's namespace
@@ -70,7 +70,7 @@ type peer struct {
 
 	service *ServiceRef // the workloads behind it; its namespace is filled in
 
-	dnsName string // by what resolvers say
+	dnsName string // by DNS responses
 
 	nodes  *selector // nodes by their labels
 	remote bool      // except the subject's node
@@ -78,15 +78,15 @@ type peer struct {
 	apiServer bool
 }
 
-// ports is one Port, read.
+// ports is a compiled Port.
 type ports struct {
 	protocol  identity.Protocol
 	name      string // to be looked up at each server
 	low, high uint16
 }
 
-// NewSet compiles policies. Errors: a policy that means nothing (see [Parse]), or two of the same
-// kind, namespace and name, of which one may be a shadow; all of them, joined.
+// NewSet compiles policies. It returns all errors, joined: invalid policies (see [Parse]), and two with the same key
+// unless one is a shadow.
 func NewSet(policies ...Policy) (*Set, error) {
 	type decider struct {
 		Key
@@ -116,7 +116,7 @@ func NewSet(policies ...Policy) (*Set, error) {
 	return newSet(list), nil
 }
 
-// newSet puts compiled policies in their places.
+// newSet indexes compiled policies.
 func newSet(list []*compiled) *Set {
 	slices.SortFunc(list, func(a, b *compiled) int { return compareKeys(a.Key(), b.Key()) })
 	tellTwins(list)
@@ -147,8 +147,8 @@ func newSet(list []*compiled) *Set {
 	return s
 }
 
-// tellTwins has policies of several kinds that share a name be called with their kind, and so their rules. They are sorted
-// by key.
+// tellTwins adds the kind to the names of policies that share a name, and to the names of their rules. The list is
+// sorted by key.
 func tellTwins(list []*compiled) {
 	same := func(a, b *compiled) bool { return a.Namespace == b.Namespace && a.Name == b.Name }
 	for from := 0; from < len(list); {
@@ -166,7 +166,7 @@ func tellTwins(list []*compiled) {
 	}
 }
 
-// called is a policy that is called with its kind, or is not any more.
+// called returns a copy of the policy whose names include the kind, or do not.
 func (c *compiled) called(twin bool) *compiled {
 	p, copied := *c.Policy, *c
 	p.twin, copied.Policy = twin, &p
@@ -188,10 +188,10 @@ func (c *compiled) called(twin bool) *compiled {
 // precedence." The same priority goes by name, as the list is sorted.
 func comparePriorities(a, b *compiled) int { return cmp.Compare(a.priority(), b.priority()) }
 
-// defaultPriority is every NetworkPolicy's, and a native policy's that states none.
+// defaultPriority is that of a NetworkPolicy, and the default of the native kinds.
 const defaultPriority = 1000
 
-// priority within its tier.
+// priority returns the policy's priority within its tier.
 func (c *compiled) priority() int32 {
 	if c.Spec.Tier == NamespaceTier && (c.Kind == KindNetworkPolicy || c.Spec.Priority == 0) {
 		return defaultPriority
@@ -223,8 +223,8 @@ func compareKeys(a, b Key) int {
 	return strings.Compare(a.Kind, b.Kind)
 }
 
-// With is the set with policies added, or put in the place of those with the same key; a shadow takes
-// a shadow's place. Errors: as [NewSet]; the same key twice in policies too.
+// With returns the set with policies added, replacing those with the same key. A shadow replaces only a shadow. The
+// errors are those of [NewSet].
 func (s *Set) With(policies ...Policy) (*Set, error) {
 	fresh, err := NewSet(policies...)
 	if err != nil {
@@ -234,7 +234,7 @@ func (s *Set) With(policies ...Policy) (*Set, error) {
 		others(s.policies, fresh.policies), others(s.shadows, fresh.shadows))), nil
 }
 
-// others are the policies whose key none of the fresh ones has.
+// others returns the old policies that no fresh one replaces.
 func others(old, fresh []*compiled) []*compiled {
 	taken := make(map[Key]bool, len(fresh))
 	for _, c := range fresh {
@@ -249,8 +249,7 @@ func others(old, fresh []*compiled) []*compiled {
 	return out
 }
 
-// Without is the set without policies of these keys, and their shadows. Keys that it does not hold do
-// not matter.
+// Without returns the set without the policies and shadows of some keys. Unknown keys are ignored.
 func (s *Set) Without(keys ...Key) *Set {
 	gone := make(map[Key]bool, len(keys))
 	for _, k := range keys {
@@ -265,12 +264,12 @@ func (s *Set) Without(keys ...Key) *Set {
 	return newSet(list)
 }
 
-// Shadows lists the policies that are judged beside the active ones, by namespace, name and kind. They
-// must not be written to.
+// Shadows lists the policies that are evaluated but not enforced, by namespace, name and kind. The caller must not
+// modify them.
 func (s *Set) Shadows() []*Policy { return policiesOf(s.shadows) }
 
-// Promoted is the set with the shadows of these keys, or all of them if none is given, active, in the
-// place of what is active under the same key, or under their name without [ShadowSuffix].
+// Promoted returns the set with the shadows of some keys made active, or all shadows if no key is given. Each replaces
+// the active policy with its key, or with its name without [ShadowSuffix].
 func (s *Set) Promoted(keys ...Key) *Set {
 	meant := make(map[Key]bool, len(keys))
 	for _, k := range keys {
@@ -314,8 +313,8 @@ func (c compiled) again() *compiled {
 	return out
 }
 
-// At is the set as it is at a time: without the rules that have expired by then. A policy goes on
-// isolating what it selects. It is the same set where nothing has expired.
+// At returns the set without the rules that have expired by a time, or s itself if there are none. Their policies still
+// isolate.
 func (s *Set) At(t time.Time) *Set {
 	expired := func(r rule) bool { return !r.expires.IsZero() && !t.Before(r.expires) }
 	changed := false
@@ -344,7 +343,7 @@ func (s *Set) At(t time.Time) *Set {
 	return newSet(list)
 }
 
-// Expired says whether a rule of a policy had expired at the set's time, see [Set.At].
+// Expired reports whether a rule had expired at the set's time; see [Set.At].
 func (s *Set) Expired(p *Policy, d Direction, index int) bool {
 	for _, c := range slices.Concat(s.policies, s.shadows) {
 		if c.Policy == p {
@@ -359,7 +358,7 @@ func (c *compiled) hasRule(so func(rule) bool) bool {
 	return c.egress != nil && slices.ContainsFunc(c.egress.rules, so) || c.ingress != nil && slices.ContainsFunc(c.ingress.rules, so)
 }
 
-// NextExpiry is when the next rule expires after a time; false: none does.
+// NextExpiry returns the first expiry of a rule after a time, or false if there is none.
 func (s *Set) NextExpiry(after time.Time) (time.Time, bool) {
 	var next time.Time
 	for _, c := range slices.Concat(s.policies, s.shadows) {
@@ -377,10 +376,10 @@ func (s *Set) NextExpiry(after time.Time) (time.Time, bool) {
 	return next, !next.IsZero()
 }
 
-// Len is how many policies it holds active.
+// Len returns the number of active policies.
 func (s *Set) Len() int { return len(s.policies) }
 
-// Policies lists the active ones, by namespace, name and kind. They must not be written to.
+// Policies lists the active policies by namespace, name and kind. The caller must not modify them.
 func (s *Set) Policies() []*Policy { return policiesOf(s.policies) }
 
 func policiesOf(list []*compiled) []*Policy {
@@ -391,10 +390,10 @@ func policiesOf(list []*compiled) []*Policy {
 	return out
 }
 
-// Find gives the active policy of that key, or nil.
+// Find returns the active policy with a key, or nil.
 func (s *Set) Find(k Key) *Policy { return find(s.policies, k) }
 
-// FindShadow gives the shadow of that key, or nil.
+// FindShadow returns the shadow with a key, or nil.
 func (s *Set) FindShadow(k Key) *Policy { return find(s.shadows, k) }
 
 func find(sorted []*compiled, k Key) *Policy {
@@ -405,12 +404,11 @@ func find(sorted []*compiled, k Key) *Policy {
 	return sorted[i].Policy
 }
 
-// Selecting lists the policies that select a workload and isolate that direction of it, by name.
-// Workloads in the node's own network namespace are never selected: their traffic cannot be told
-// from the node's.
+// Selecting lists by name the policies that select a workload and isolate it in a direction. Host-network workloads are
+// never selected, because their traffic cannot be distinguished from the node's.
 //
-// "The most common case is … hostNetwork pods are ignored when matching podSelector and
-// namespaceSelector" (Kubernetes, Network Policies, "hostNetwork pods").
+// "The most common case is … hostNetwork pods are ignored when matching podSelector and namespaceSelector" (Kubernetes,
+// Network Policies, "hostNetwork pods").
 func (s *Set) Selecting(w *identity.Workload, d Direction) []*Policy {
 	var out []*Policy
 	for _, c := range s.selecting(w, d) {
@@ -421,8 +419,8 @@ func (s *Set) Selecting(w *identity.Workload, d Direction) []*Policy {
 	return out
 }
 
-// About lists all policies that have a say about a workload in that direction, in the order in which
-// they are asked: also those that isolate nothing.
+// About lists the policies that apply to a direction of a workload in order of evaluation, including those that do not
+// isolate.
 func (s *Set) About(w *identity.Workload, d Direction) []*Policy {
 	var out []*Policy
 	for _, tier := range [][]*compiled{s.cluster(AdminTier, w, d), s.selecting(w, d), s.cluster(BaselineTier, w, d)} {
@@ -449,7 +447,7 @@ func (s *Set) selecting(w *identity.Workload, d Direction) []*compiled {
 	return out
 }
 
-// cluster lists a tier's policies about a workload, in its order.
+// cluster lists the policies of a tier that select a workload, in order of evaluation.
 func (s *Set) cluster(tier Tier, w *identity.Workload, d Direction) []*compiled {
 	if w == nil || w.HostNetwork {
 		return nil
@@ -463,7 +461,7 @@ func (s *Set) cluster(tier Tier, w *identity.Workload, d Direction) []*compiled 
 	return out
 }
 
-// selected says whether the policy is about a workload.
+// selected reports whether the policy selects a workload.
 func (c *compiled) selected(w *identity.Workload) bool {
 	if w.HostNetwork || !c.selects.matches(w.Labels) {
 		return false

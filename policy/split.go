@@ -2,7 +2,7 @@ package policy
 
 import "github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 
-// Split parts a file into its documents, as [Parse] does. Together they are the file, byte for byte.
+// Split splits a file into documents as [Parse] does. Concatenated, they equal the file.
 func Split(data []byte) [][]byte {
 	var out [][]byte
 	for _, d := range manifest.Split(data) {

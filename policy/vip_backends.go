@@ -16,8 +16,8 @@ type BackendDecision struct {
 	Decision
 }
 
-// EvaluateBackends decides a connection to a Service address for each backend that it may reach. on returns the view
-// of a backend's node; if it is nil, v is used. The result is empty unless the server is a Service port, node port or host port with backends.
+// EvaluateBackends decides a connection for each backend that it may reach. on returns the view of a backend's node; if
+// it is nil, v is used. The result is empty unless the server is a Service port, node port or host port with backends.
 func (s *Set) EvaluateBackends(v *identity.View, c Connection, on func(node string) *identity.View) []BackendDecision {
 	return s.evaluateBackends(v, c, on, true)
 }

@@ -96,7 +96,7 @@ func (b *builder) admit(keys []identity.VIPKey) {
 	}
 }
 
-// concerns says whether any match has to do with a port of a Service, as [builder.concerned] has it.
+// concerns reports whether [builder.concerned] would list a Service port.
 func (b *builder) concerns(have *lookup, key identity.VIPKey) bool {
 	meets := func(a netip.Addr) bool {
 		return slices.Contains(b.subject.Addrs, a) || len(have.singles(a)) > 0 || have.inBlock(a)
@@ -106,8 +106,8 @@ func (b *builder) concerns(have *lookup, key identity.VIPKey) bool {
 	})
 }
 
-// concerned lists the ports of Services that any match has to do with: for all others the Service's
-// address and the workloads behind it are treated alike, by default.
+// concerned lists the Service ports whose address or backends have a match. For all others, the default applies to
+// both.
 func (b *builder) concerned() []identity.VIPKey {
 	seen := map[identity.VIPKey]bool{}
 	var out []identity.VIPKey
@@ -117,7 +117,7 @@ func (b *builder) concerned() []identity.VIPKey {
 			out = append(out, key)
 		}
 	}
-	for _, a := range b.subject.Addrs { // itself behind a Service
+	for _, a := range b.subject.Addrs { // the subject may be a backend
 		b.view.Fronts(identity.Single(a), note)
 	}
 	last := netip.Prefix{}
@@ -163,7 +163,7 @@ func (f found) decided() decided {
 	return decided{allow: f.allow, rule: f.builtIn}
 }
 
-// lookup answers what many matches say of an address, protocol and port: what [orderedRules.decide] would.
+// lookup indexes matches by address. Its results equal those of [orderedRules.decide].
 type lookup struct {
 	singles func(netip.Addr) []ruleMatch
 	blocks  map[netip.Prefix][]ruleMatch
@@ -173,7 +173,7 @@ type lookup struct {
 
 type decided struct {
 	allow   bool
-	rule    string // empty: by default
+	rule    string // empty for the default
 	written bool
 	place   int32 // in the order of the rules; the admin tier's are negative
 }
@@ -211,7 +211,7 @@ func (l lookup) withSingles(raw []ruleMatch) *lookup {
 	return &l
 }
 
-// inBlock says whether an address lies in any block.
+// inBlock reports whether any block contains an address.
 func (l *lookup) inBlock(a netip.Addr) bool {
 	for _, bits := range l.bits {
 		if p, err := a.Prefix(bits); err == nil && len(l.blocks[p]) > 0 {
