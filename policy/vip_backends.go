@@ -22,7 +22,7 @@ func (s *Set) EvaluateBackends(v *identity.View, c Connection, on func(node stri
 	return s.evaluateBackends(v, c, on, true)
 }
 
-// evaluateBackends gives only the verdict of each egress side unless explainEgress is set.
+// evaluateBackends returns only the verdict of each egress side unless explainEgress is set.
 func (s *Set) evaluateBackends(v *identity.View, c Connection, on func(node string) *identity.View, explainEgress bool) []BackendDecision {
 	c.Client, c.Server = complete(c.Client), complete(c.Server)
 	dest := c.Destination(v)

@@ -1,7 +1,6 @@
-// Package explain lists the rules that match or nearly match a connection and suggests the change that would allow
-// it.
+// Package explain lists the rules that match or nearly match a connection, and suggests a change that would allow it.
 //
-// Nothing here matches by itself. A rule is tried in a set of its own with one thing of it changed at a
-// time (its ports left out, a label not asked for, an except dropped), and policy.Set answers; so it
-// cannot disagree with what is enforced. A change is proposed only if with it the set allows.
+// The package has no matching logic of its own, so it cannot disagree with enforcement. It evaluates each rule in a
+// separate policy.Set with one modification at a time, such as without its ports, a label or an exception. It proposes
+// a change only if the set then allows the connection.
 package explain

@@ -7,49 +7,49 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Explanation is both ends of a connection.
+// Explanation explains both ends of a connection.
 type Explanation struct {
 	Decision policy.Decision
 	Egress   Side
 	Ingress  Side
 }
 
-// Side is one end's part.
+// Side explains one end.
 type Side struct {
 	Rules []Rule // that decide, match or nearly match, in this order
-	Fix   *Fix   // where the side denies: the change that would allow; nil: none of one step was found
+	Fix   *Fix   // a change that would allow a denied connection; nil if no single change does
 }
 
-// How a rule stands to a connection.
+// The relations of a rule to a connection.
 const (
 	Decides = "decides"
 	Matches = "matches" // and another one decides
 	Near    = "near"
 )
 
-// Rule is one rule with how it stands to the connection.
+// Rule is a rule with its relation to the connection.
 type Rule struct {
 	Rule   string // "shop/cart ingress[0]"
 	Source string // "shop.yaml:14:5"
 	Action string // allow, deny or pass
 	Match  string // Decides, Matches or Near
-	Why    string // a sentence; of a near one, what is missing
+	Why    string // a sentence; for a near miss, the missing part
 }
 
 // Fix is one change that would allow what a side denies.
 type Fix struct {
-	Text string // what to do where
-	YAML string // what to write there
+	Text string // the change and its location
+	YAML string // the text to insert
 }
 
-// maxRules is how many rules of one side are told.
+// maxRules limits the rules listed for one side.
 const maxRules = 50
 
-// Judge is what a set says of a connection: policy.Set.Evaluate on a view.
+// Judge evaluates a connection, usually with policy.Set.Evaluate on a view.
 type Judge func(*policy.Set, policy.Connection) policy.Decision
 
-// Explain explains what a set says of a connection between ends of a view. A connection to a Service's
-// address is explained by a backend with the same decision.
+// Explain explains the decision of a set for a connection. A connection to a Service address is explained by a backend
+// with the same decision.
 func Explain(view *identity.View, set *policy.Set, judge Judge, c policy.Connection) Explanation {
 	out := Explanation{Decision: judge(set, c)}
 	c = representative(view, set, c, out.Decision)
@@ -71,7 +71,7 @@ func Explain(view *identity.View, set *policy.Set, judge Judge, c policy.Connect
 	return out
 }
 
-// asker asks about one end.
+// asker evaluates variants of the policies of one end.
 type asker struct {
 	view    *identity.View
 	set     *policy.Set
@@ -81,7 +81,7 @@ type asker struct {
 	subject *identity.Workload
 }
 
-// decision is this end's part of what a set says.
+// decision returns the decision of a set at this end.
 func (a *asker) decision(set *policy.Set, c policy.Connection) policy.SideDecision {
 	d := a.judge(set, c)
 	if a.dir == policy.Egress {
@@ -128,7 +128,7 @@ func opposite(d policy.Direction) policy.Direction {
 	return policy.Egress
 }
 
-// rule says how one rule of a policy that selects this end stands to the connection; false: not at all.
+// rule returns the relation of a rule to the connection, or false if there is none.
 func (a *asker) rule(p *policy.Policy, i int, decides string) (Rule, bool) {
 	r := p.Rules(a.dir)[i]
 	out := Rule{Rule: name(p, a.dir, i), Action: r.Action.String()}

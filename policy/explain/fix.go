@@ -17,10 +17,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// fix finds the smallest change that allows what this end denies, and opens nothing else: a port more in a
-// rule that is about the peer alone, a peer more in a rule that is about the port alone, a rule more. A policy
-// that selects other services as well is left as it is: what it allows more, it would allow to all of them.
-// What a written rule denies needs that rule changed, which is for people to decide.
+// fix finds the smallest change that allows the connection and nothing else: another port in a rule for only this peer,
+// another peer in a rule for only this port, or another rule. It does not extend a policy that also selects other
+// services, and leaves a matching Deny rule to the user.
 func (a *asker) fix(d policy.SideDecision, rules []Rule) *Fix {
 	if d.Rule != "" {
 		return a.undeny(d.Rule)
@@ -38,7 +37,7 @@ func (a *asker) fix(d policy.SideDecision, rules []Rule) *Fix {
 	return a.addPolicy()
 }
 
-// selectsOthers says whether a policy is about more than this end's service.
+// selectsOthers reports whether a policy selects more than this end's service.
 func (a *asker) selectsOthers(p *policy.Policy) bool {
 	s := &p.Spec.PodSelector
 	return len(s.MatchLabels)+len(s.MatchExpressions) == 0 || slices.ContainsFunc(a.view.In(a.subject.Namespace), func(w *identity.Workload) bool {
@@ -46,8 +45,8 @@ func (a *asker) selectsOthers(p *policy.Policy) bool {
 	})
 }
 
-// addPolicy is a policy for this connection alone: where those that are there select other services as well,
-// or their kinds cannot say it, such as ICMP.
+// addPolicy proposes a policy for only this connection. It is used if the existing ones also select other services, or
+// if their kinds cannot express it, as with ICMP.
 func (a *asker) addPolicy() *Fix {
 	selector := a.selecting(a.subject)
 	if a.selectsOthers(&policy.Policy{Spec: policy.Spec{PodSelector: selector}}) { // it would isolate them, too
@@ -67,11 +66,10 @@ func (a *asker) addPolicy() *Fix {
 	return nil
 }
 
-// notInNames is what Kubernetes takes in no name; services of other runtimes may have it.
+// notInNames matches the characters that Kubernetes refuses in names. Services of other runtimes may have them.
 var notInNames = regexp.MustCompile(`[^a-z0-9.-]+`)
 
-// connectionName names a policy for one connection: "cart-from-web-tcp-8080". Another connection has another
-// name, so that neither policy takes the other's place.
+// connectionName returns a policy name that is unique to the connection, such as "cart-from-web-tcp-8080".
 func (a *asker) connectionName() string {
 	o := a.other()
 	name := o.Addr.String()
@@ -84,7 +82,7 @@ func (a *asker) connectionName() string {
 	return strings.TrimLeft(notInNames.ReplaceAllString(strings.ToLower(name), "-"), "-.")
 }
 
-// undeny says where the denying rule is.
+// undeny points to the denying rule.
 func (a *asker) undeny(rule string) *Fix {
 	for _, p := range a.set.Policies() {
 		for i := range p.Rules(a.dir) {
@@ -96,7 +94,7 @@ func (a *asker) undeny(rule string) *Fix {
 				return &Fix{Text: text + " (a rule before it in the " + p.Spec.Tier.String() + " tier)"}
 			}
 			if len(a.set.Selecting(a.subject, a.dir)) == 0 {
-				return &Fix{Text: text} // a policy that allows would isolate it, and deny all else
+				return &Fix{Text: text} // an allowing policy would isolate the workload
 			}
 			out := policy.Policy{Kind: policy.KindPolicy, Namespace: a.subject.Namespace, Name: p.Name + "-exception"}
 			out.Spec = policy.Spec{PodSelector: a.selecting(a.subject), Priority: min(max(priority(p)-1, 1), 1000)}
@@ -125,7 +123,7 @@ func document(p policy.Policy) string {
 	return string(b)
 }
 
-// expired says whether a rule means nothing any more.
+// expired reports whether a rule has expired.
 func (a *asker) expired(p *policy.Policy, i int) bool {
 	return !p.Rules(a.dir)[i].Expires.IsZero() && a.set.Expired(p, a.dir, i)
 }
@@ -140,7 +138,7 @@ func (a *asker) renew(p *policy.Policy) *Fix {
 	return nil
 }
 
-// allows says whether this end allows the connection when a policy is put in the set.
+// allows reports whether this end allows the connection once a policy is added to the set.
 func (a *asker) allows(p policy.Policy) bool {
 	if old := a.set.Find(p.Key()); old != nil {
 		var rules []policy.Rule
@@ -196,7 +194,7 @@ func (a *asker) addPort(p *policy.Policy) *Fix {
 	return nil
 }
 
-// admitsOthers says whether peers, among whom the other end is, are more than its service or address.
+// admitsOthers reports whether peers match more than the other end's service or address.
 func (a *asker) admitsOthers(p *policy.Policy, peers []policy.Peer) bool {
 	if len(peers) != 1 {
 		return true
@@ -213,7 +211,7 @@ func (a *asker) admitsOthers(p *policy.Policy, peers []policy.Peer) bool {
 	return !slices.Contains([]string{"", policy.NetworkNode, policy.NetworkDNS, policy.NetworkMetadata}, peer.Network)
 }
 
-// selectsMore says whether a peer's selectors are about more than the other end's service.
+// selectsMore reports whether a peer's selectors match more than the other end's service.
 func (a *asker) selectsMore(p *policy.Policy, peer policy.Peer) bool {
 	s := peer.PodSelector
 	if s == nil || len(s.MatchLabels)+len(s.MatchExpressions) == 0 {
@@ -275,8 +273,8 @@ func where(p *policy.Policy, field string) string {
 
 func (a *asker) port() policy.Port { return policy.PortNumber(a.c.Protocol, a.c.Port) }
 
-// peerOf selects the other end in the words of a policy's kind: its service, and its namespace where it is
-// not the policy's own; what is no workload by its address.
+// peerOf returns a peer of the policy's kind for the other end: its service, with its namespace if that is not the
+// policy's, or its address if it is not a workload.
 func (a *asker) peerOf(p *policy.Policy) policy.Peer {
 	o := a.other()
 	if w := o.Workload; w != nil && !w.HostNetwork {
@@ -303,7 +301,7 @@ func HostPeer(v *identity.View, a netip.Addr, port uint16) (policy.Peer, bool) {
 	return policy.Peer{NodeSelector: &metav1.LabelSelector{}}, node
 }
 
-// selecting selects a workload's service, and where no labels tell it from others what comes closest.
+// selecting returns the selector of a workload's service, or the closest one if no labels distinguish it.
 func (a *asker) selecting(w *identity.Workload) metav1.LabelSelector {
 	s, _ := a.view.SelectorOf(w.Service, nil)
 	if len(s.MatchLabels) == 0 {

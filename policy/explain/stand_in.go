@@ -9,13 +9,15 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// maxPairs bounds the connections that are compared for one question.
+// maxPairs limits the connections that are compared for one query.
 const maxPairs = 4096
 
-// StandIn picks the connection by which a question between services is answered, of one for each pair of their workloads:
-// one that is denied, if any is, so that what is said to be allowed is so for all. The note says for whom it stands. A
-// workload's connections with itself, and servers that do not listen on the port, are left out where there are others.
-// There is at least one client and one server. An error is one of connect, which makes a pair's connection, and made none.
+// StandIn picks the connection that represents all pairs of workloads of two services. It prefers a denied one, so that
+// "allowed" is true of all pairs, and the note says which pairs it stands for. Connections of a workload with itself,
+// and servers that do not listen on the port, are used only if there are no others.
+//
+// There must be at least one client and one server. connect builds a pair's connection; its error is returned if it
+// built none.
 func StandIn(clients, servers int, connect func(client, server int) (policy.Connection, error), judge func(policy.Connection) policy.Verdict) (policy.Connection, string, error) {
 	var all []policy.Connection
 	var failed error
@@ -61,14 +63,14 @@ func StandIn(clients, servers int, connect func(client, server int) (policy.Conn
 	return all[at], fmt.Sprintf("%s represents %s with the same verdict", pair, compared), nil
 }
 
-// pairs gives all pairs of so many clients and servers, or, where there are too many, some with each of them.
+// pairs yields all pairs of clients and servers. If there are too many, it yields a sample that includes each of them.
 func pairs(clients, servers int) func(yield func(client, server int) bool) {
 	return func(yield func(int, int) bool) {
 		a, b := clients, servers
 		for b > 0 {
 			a, b = b, a%b
 		}
-		round := clients / a * servers // so many steps, each to the next client and the next server, lead back to the first pair
+		round := clients / a * servers // advancing both indexes this many times returns to the first pair
 		for i := range min(clients*servers, maxPairs) {
 			if !yield(i%clients, (i+i/round)%servers) {
 				return
@@ -83,7 +85,7 @@ func listens(c policy.Connection) bool {
 	})
 }
 
-// NameOf is how a connection's end is called in a sentence.
+// NameOf returns the name of a connection's end for use in a sentence.
 func NameOf(p identity.Peer) string {
 	switch {
 	case p.Workload != nil:

@@ -14,8 +14,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// tried says whether a rule, alone in a set of its own that selects this end, matches the connection.
-// It stands there as an allowing rule of the native kind, or of the admin tier if it belongs to a tier.
+// tried reports whether a rule matches the connection. It evaluates the rule alone, as an Allow rule of the native
+// kind, or of the admin tier if it belongs to a tier.
 func (a *asker) tried(p *policy.Policy, r policy.Rule) bool {
 	return a.triedOn(p, a.dir, r, a.c)
 }
@@ -42,7 +42,7 @@ func (a *asker) triedOn(p *policy.Policy, dir policy.Direction, r policy.Rule, c
 	}
 	set, err := policy.NewSet(policies...)
 	if err != nil {
-		return false // what the change makes of the rule cannot be said
+		return false // the modified rule is invalid
 	}
 	d := a.judge(set, c)
 	side := d.Ingress
@@ -62,7 +62,7 @@ func withoutPeers(r policy.Rule) policy.Rule {
 	return r
 }
 
-// peers says which of a rule's peers nearly is the other end, and what keeps it from it; "": none.
+// peers describes the peer of a rule that nearly matches the other end, or returns "".
 func (a *asker) peers(p *policy.Policy, r policy.Rule) string {
 	for _, peer := range r.Peers {
 		if why := a.peer(p, r, peer); why != "" {
@@ -124,7 +124,7 @@ func (a *asker) peer(p *policy.Policy, r policy.Rule, peer policy.Peer) string {
 	return ""
 }
 
-// variant is a selector that asks for one thing less.
+// variant is a selector with one term removed.
 type variant struct {
 	selector *metav1.LabelSelector
 	key      string
@@ -157,7 +157,7 @@ func has(l identity.Labels, key string) string {
 	return "no such label"
 }
 
-// elsewhere finds rules that would allow, of a policy that does not select this end for one label.
+// elsewhere finds allowing rules in a policy that misses this end by one label.
 func (a *asker) elsewhere(p *policy.Policy) []Rule {
 	if p.Spec.Tier != policy.NamespaceTier || p.Namespace != a.subject.Namespace {
 		return nil
@@ -176,8 +176,7 @@ func (a *asker) elsewhere(p *policy.Policy) []Rule {
 	return nil
 }
 
-// turned finds rules that say in the other direction what is missing in this one: who writes ingress
-// means egress now and then.
+// turned finds rules that would allow the connection if they were written for the other direction.
 func (a *asker) turned(p *policy.Policy) []Rule {
 	back := a.c
 	back.Client, back.Server = a.c.Server, a.c.Client

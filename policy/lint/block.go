@@ -39,7 +39,7 @@ func (l *linter) hostBits(r *rule, path, text string) {
 	}
 }
 
-// podBlock tells of blocks that lie in the cluster's own ranges, or are one pod's address.
+// podBlock reports blocks that are in the cluster's ranges, or are a pod's address.
 func (l *linter) podBlock(r *rule, path string, block netip.Prefix, p peer) {
 	if l.view == nil || p.narrowed {
 		return
@@ -63,8 +63,7 @@ func (l *linter) podBlock(r *rule, path string, block netip.Prefix, p peer) {
 	}
 }
 
-// serviceBlock tells of egress to a Service's own address, or to the block that a cluster's Services have theirs
-// from, in which the API server's is the first.
+// serviceBlock reports egress to a Service address or to the Service range, whose first address is the API server's.
 func (l *linter) serviceBlock(r *rule, path string, block netip.Prefix) {
 	if l.view == nil || r.dir != policy.Egress {
 		return
@@ -102,7 +101,7 @@ func (l *linter) serviceBlock(r *rule, path string, block netip.Prefix) {
 	}
 }
 
-// smallBlock is from which prefix length on a block that holds a pod was most likely written for pods.
+// smallBlock returns the shortest prefix length at which a block that contains a pod was probably meant for pods.
 func smallBlock(p netip.Prefix) int {
 	if p.Addr().Is4() {
 		return 16
@@ -110,7 +109,7 @@ func smallBlock(p netip.Prefix) int {
 	return 48
 }
 
-// firstIn gives a pod with an address in the block, the first by namespace and name; nil: there is none.
+// firstIn returns the first pod in a block by namespace and name, or nil.
 func (l *linter) firstIn(block netip.Prefix) *identity.Workload {
 	var first *identity.Workload
 	for _, o := range l.podsIn(block) {
@@ -123,7 +122,7 @@ func (l *linter) firstIn(block netip.Prefix) *identity.Workload {
 
 var metadataServer = netip.MustParseAddr("169.254.169.254")
 
-// metadata tells of egress to every address, the cloud's metadata server included.
+// metadata reports egress to every address, the cloud's metadata server included.
 func (l *linter) metadata(r *rule, path string, block netip.Prefix, p peer) {
 	http := ports{protocol: identity.TCP, low: 80, high: 80}
 	if r.dir != policy.Egress || r.Action != policy.ActionAllow || block.Bits() != 0 || !http.within(r.ports) ||
@@ -138,7 +137,7 @@ func (l *linter) metadata(r *rule, path string, block netip.Prefix, p peer) {
 	}
 }
 
-// noResolver tells of a DNS name that nothing is known to open.
+// noResolver reports a DNS name if no resolver is known.
 func (l *linter) noResolver(r *rule, path, name string) {
 	if l.view == nil || len(l.view.Resolvers) > 0 {
 		return
@@ -147,7 +146,7 @@ func (l *linter) noResolver(r *rule, path, name string) {
 		fix("add the resolver's Service to the inventory, or check that bulkhead status lists the workload's resolvers; if it does not, set resolvers in the daemon's configuration")
 }
 
-// clusterName tells of a Service's own name as a DNS peer.
+// clusterName reports a Service's own name as a DNS peer.
 func (l *linter) clusterName(r *rule, path, name string) {
 	if !strings.HasSuffix(name, ".svc.cluster.local") {
 		return
@@ -160,13 +159,13 @@ func (l *linter) clusterName(r *rule, path, name string) {
 	}
 }
 
-// doubles tells of peers and ports that another of the same rule covers.
+// doubles reports peers and ports that another of the same rule covers.
 func (l *linter) doubles(r *rule) {
 	for i := range r.Peers {
 		if emptyBlock(r.peers[i]) {
 			continue
 		}
-		// Of two that say the same the later one is told of.
+		// Of two equal items, the later one is reported.
 		j := r.covering(r.peers[i], func(j int) bool { return j < i || j > i && !r.peers[j].within(r.peers[i]) })
 		if j >= 0 {
 			l.add(r.of, r.peerPath(i), checkRedundant, "%s is covered by item %d of the same list, %s", r.Peers[i], j, r.Peers[j]).
@@ -177,7 +176,7 @@ func (l *linter) doubles(r *rule) {
 		others := slices.Delete(slices.Clone(r.ports), i, i+1)
 		twin := slices.Index(r.ports, r.ports[i])
 		if r.ports[i].within(others) && twin == i && slices.Contains(r.ports[i+1:], r.ports[i]) {
-			continue // its twin further down is told of
+			continue // the later duplicate is reported
 		}
 		if r.ports[i].within(others) && !l.strayPort(r, i-1) && !l.strayPort(r, i) {
 			l.add(r.of, r.portPath(i), checkRedundant, "%s is covered by other items of the same list", r.Ports[i]).

@@ -10,11 +10,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Kind is one check: what it finds, why that matters, what to do, and how severe it is unless the case is milder.
+// Kind describes one check. A finding may have a lower severity than its check.
 type Kind struct {
 	ID       string   `json:"id"`
 	Severity Severity `json:"severity"`
-	Needs    bool     `json:"needsInventory,omitempty"` // it says nothing without a view
+	Needs    bool     `json:"needsInventory,omitempty"` // the check is skipped without a view
 	Title    string   `json:"title"`
 	Why      string   `json:"why"`
 	Fix      string   `json:"fix"`
@@ -171,7 +171,7 @@ var kinds = []Kind{
 		"Lint one namespace at a time. At most five million pairs of rules are compared."},
 }
 
-// Checks lists everything that can be found.
+// Checks lists all checks.
 func Checks() []Kind { return slices.Clone(kinds) }
 
 func find(id string) (Kind, bool) {
@@ -198,7 +198,7 @@ func checkNames() []string {
 	return out
 }
 
-// didYouMean gives `; did you mean "web"?` where one of the known words is near.
+// didYouMean returns `; did you mean "web"?` where one of the known words is near.
 func didYouMean(word string, known []string) string {
 	if near := policy.Nearest(word, known); near != "" && near != word {
 		return fmt.Sprintf("; did you mean %q?", near)
@@ -206,10 +206,10 @@ func didYouMean(word string, known []string) string {
 	return ""
 }
 
-// syntaxPlace is where a message about a file begins to say what is wrong.
+// syntaxPlace matches the position at the start of a parser's message.
 var syntaxPlace = regexp.MustCompile(`^(\d+)(?::(\d+))?: `)
 
-// Syntax is the finding for what a reader said of a file: "name:line:column: what", or without column.
+// Syntax converts a parser's error, "name:line:column: cause" with an optional column, to a finding.
 func Syntax(file string, err error) Finding {
 	f := Finding{Check: checkSyntax, Severity: Error, File: file, Message: err.Error()}
 	text, ok := strings.CutPrefix(err.Error(), file+":")

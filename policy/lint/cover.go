@@ -5,14 +5,13 @@ import (
 	"slices"
 )
 
-// touches says whether b admits at least one of r's peers on one of r's ports.
+// touches reports whether b admits at least one of r's peers on one of r's ports.
 func (r *rule) touches(b *rule) bool {
 	return slices.ContainsFunc(r.ports, func(p ports) bool { return slices.ContainsFunc(b.ports, func(q ports) bool { return !p.disjoint(q) }) }) &&
 		slices.ContainsFunc(r.peers, b.admits)
 }
 
-// cover finds rules that together match everything that r matches: each of its peers on each of its
-// ports by one of them. Those come first that do most.
+// cover finds rules that together match every peer and port of r. Those that cover most come first.
 func cover(r *rule, by []*rule) (used []*rule, all bool) {
 	type cell struct{ peer, port int }
 	slices.SortStableFunc(by, func(a, b *rule) int {

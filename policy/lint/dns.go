@@ -9,23 +9,23 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// dnsPorts is where clusters' resolvers answer, behind port 53 of their Service: most, OpenShift's, Gardener's.
+// dnsPorts are the target ports of cluster resolvers: the usual one, OpenShift's and Gardener's.
 var dnsPorts = []int32{53, 5353, 8053}
 
-// onlyDNS says that the rule opens ports of resolvers and nothing else.
+// onlyDNS reports whether the rule allows only ports of resolvers.
 func (r *rule) onlyDNS() bool {
 	return !slices.ContainsFunc(r.ports, func(p ports) bool {
 		return p.name != "" || p.every || p.low != p.high || !slices.Contains(dnsPorts, p.low) || p.protocol != identity.UDP && p.protocol != identity.TCP
 	})
 }
 
-// reachDNS says whether a port is among them at which resolvers answer.
+// reachDNS reports whether the ports include one of a resolver.
 func (l *linter) reachDNS(protocol identity.Protocol, in []ports) bool {
 	return slices.ContainsFunc(l.dnsPorts, func(n int32) bool { return ports{protocol: protocol, low: n, high: n}.within(in) })
 }
 
-// opensDNS says whether a rule may be meant to let its workloads ask for names by that protocol: it
-// names the port, or all ports of peers among which a resolver may be.
+// opensDNS reports whether a rule may be meant to allow DNS over a protocol: it names the port, or allows all ports of
+// peers that may include a resolver.
 func (l *linter) opensDNS(r *rule, protocol identity.Protocol) bool {
 	if r.dir != policy.Egress || r.Action != policy.ActionAllow || r.of.Spec.Tier == policy.BaselineTier {
 		return false
@@ -42,7 +42,7 @@ func (l *linter) opensDNS(r *rule, protocol identity.Protocol) bool {
 	return narrow || slices.ContainsFunc(r.peers, l.mayResolve)
 }
 
-// clusterDNS is how the cluster's resolvers are labelled everywhere.
+// clusterDNS has the conventional labels of the cluster's resolvers.
 var clusterDNS = &identity.Workload{
 	Namespace: "kube-system", Labels: identity.Labels{"k8s-app": "kube-dns"}, NamespaceLabels: identity.Labels{nameLabel: "kube-system"},
 }
@@ -66,7 +66,7 @@ func (l *linter) mayResolve(p peer) bool {
 	return false
 }
 
-// asking is the rules that let workloads ask for names.
+// asking is the rules that allow DNS.
 type asking struct {
 	of      map[*policy.Policy][]*rule
 	spaces  map[string][]*rule // by namespace
@@ -105,9 +105,8 @@ func (l *linter) learnDNS() {
 	}
 }
 
-// asks says whether one of the rules that may let the policy's workloads ask for names does; its own
-// are tried first, since they most often do. When the bound of comparisons is reached the answer is
-// yes.
+// asks reports whether any DNS rule that may apply to the policy's workloads satisfies does. It tries the policy's own
+// rules first, and returns true once the limit of comparisons is reached.
 func (l *linter) asks(p *policy.Policy, does func(*rule) bool) bool {
 	for _, list := range [][]*rule{l.asking.of[p], l.asking.cluster, l.asking.spaces[p.Namespace]} {
 		for _, r := range list {
@@ -119,8 +118,7 @@ func (l *linter) asks(p *policy.Policy, does func(*rule) bool) bool {
 	return false
 }
 
-// dns tells of workloads whose egress is isolated, whose peers have names, and that may not ask for
-// them.
+// dns reports workloads with isolated egress that need DNS but may not use it.
 func (l *linter) dns(p *policy.Policy) {
 	if !p.Isolates(policy.Egress) || !slices.ContainsFunc(p.Spec.Egress, needsNames) {
 		return
@@ -147,7 +145,7 @@ func (l *linter) dns(p *policy.Policy) {
 			}
 		} else {
 			f.fix("add an egress rule with ports: [{protocol: UDP, port: %d}, {protocol: TCP, port: %d}]", port, port)
-			if l.view != nil && l.options.Strict && !l.view.NoDNS { // this daemon lets them
+			if l.view != nil && l.options.Strict && !l.view.NoDNS { // the built-in rule allows it
 				f.as(Note)
 			}
 		}
@@ -156,7 +154,7 @@ func (l *linter) dns(p *policy.Policy) {
 	}
 }
 
-// deniesDNS tells of a denial that the cluster's resolvers are among, unless it is of everything.
+// deniesDNS reports a Deny rule that includes the cluster's resolvers, unless it denies everything.
 func (l *linter) deniesDNS(r *rule) {
 	asked := ports{protocol: identity.UDP, low: l.dnsPorts[0], high: l.dnsPorts[0]}
 	if r.dir != policy.Egress || r.Action != policy.ActionDeny || !asked.within(r.ports) || len(r.Peers)+len(r.Ports) == 0 {
@@ -175,7 +173,7 @@ func (l *linter) deniesDNS(r *rule) {
 	}
 }
 
-// needsNames says whether a rule allows peers that are usually called by their names.
+// needsNames reports whether a rule allows peers that are usually called by their names.
 func needsNames(r policy.Rule) bool {
 	if r.Action != policy.ActionAllow {
 		return false
@@ -186,7 +184,7 @@ func needsNames(r policy.Rule) bool {
 	})
 }
 
-// eachAsks says whether every workload that is selected may ask for names by one rule or another.
+// eachAsks reports whether some rule allows DNS for each selected workload.
 func (l *linter) eachAsks(p *policy.Policy, subject pods) bool {
 	found, _ := l.matching(subject)
 	for _, w := range found {

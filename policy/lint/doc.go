@@ -1,14 +1,11 @@
 // Package lint finds likely mistakes in policies, such as ineffective rules, unmatched selectors, overly broad peers
 // and unknown names.
 //
-// [Check] takes a [policy.Set] and, where there is one, an [identity.View] of the workloads and
-// Services that the policies are for; without a view the checks that need one stay silent. What it
-// returns is a list of [Finding], each with the place of the very field, a sentence and a way out.
-// [Checks] lists all that can be found. [Report] is the same list as SARIF 2.1.0.
+// [Check] takes a [policy.Set] and an optional [identity.View]; checks that need a view are skipped without one. Each
+// [Finding] has the position of the field, a message and a fix. [Checks] lists all checks, and [Report] converts
+// findings to SARIF 2.1.0.
 //
-// Findings err towards silence: labels, blocks and ports are compared exactly, and where two things
-// cannot be told apart for certain (a DNS name and a block, say) nothing is said. Nothing found here
-// keeps a policy from taking force.
-//
-// It does no I/O and decides no verdict.
+// The checks avoid false positives. Labels, blocks and ports are compared exactly, and nothing is reported for peers
+// that cannot be compared, such as a DNS name and a block. A finding never prevents a policy from being applied. The
+// package does no I/O.
 package lint

@@ -7,13 +7,13 @@ import (
 	"strings"
 )
 
-// Severity says how sure it is that something is wrong. The zero value is the mildest.
+// Severity is the confidence that a finding is a mistake. The zero value is the lowest.
 type Severity uint8
 
 const (
-	Note    Severity = iota // worth knowing; often meant
-	Warning                 // most likely not meant
-	Error                   // cannot be meant
+	Note    Severity = iota // often intended
+	Warning                 // probably a mistake
+	Error                   // certainly a mistake
 )
 
 var severityNames = []string{"note", "warning", "error"}
@@ -36,22 +36,22 @@ func (s *Severity) UnmarshalText(b []byte) error {
 	return err
 }
 
-// Finding is one thing that a policy writes and that most likely is not meant.
+// Finding is a likely mistake in a policy.
 type Finding struct {
 	Check    string   `json:"check"` // one of [Checks]
 	Severity Severity `json:"severity"`
 	File     string   `json:"file,omitempty"`
-	Line     int      `json:"line,omitempty"`   // from 1; 0: the policy was read from no file
+	Line     int      `json:"line,omitempty"`   // from 1; 0 if the policy has no file
 	Column   int      `json:"column,omitempty"` // from 1
 	Policy   string   `json:"policy,omitempty"` // "NetworkPolicy shop/cart"
 	Path     string   `json:"path,omitempty"`   // "spec.ingress[0].ports[1].port"
 	Message  string   `json:"message"`
 	Fix      string   `json:"fix,omitempty"` // what to do, a sentence
-	Old      string   `json:"old,omitempty"` // the value at the place, where replacing it is the fix
-	New      string   `json:"new,omitempty"` // what to put there
+	Old      string   `json:"old,omitempty"` // the value to replace, if that is the fix
+	New      string   `json:"new,omitempty"` // its replacement
 }
 
-// Place gives "shop.yaml:14:9", or the policy where there is no file.
+// Place returns "shop.yaml:14:9", or the policy where there is no file.
 func (f Finding) Place() string {
 	switch {
 	case f.File == "":
@@ -71,7 +71,7 @@ func (f Finding) String() string {
 	return fmt.Sprintf("%s (%s)", text, f.Check)
 }
 
-// Worst is the highest severity of a list, false when it is empty.
+// Worst returns the highest severity in a list, or false if the list is empty.
 func Worst(findings []Finding) (Severity, bool) {
 	if len(findings) == 0 {
 		return 0, false
@@ -79,7 +79,7 @@ func Worst(findings []Finding) (Severity, bool) {
 	return slices.MaxFunc(findings, func(a, b Finding) int { return int(a.Severity) - int(b.Severity) }).Severity, true
 }
 
-// sortFindings orders by place, the worse first, and drops doubles.
+// sortFindings orders by position and then by descending severity, and removes duplicates.
 func sortFindings(list []Finding) []Finding {
 	slices.SortStableFunc(list, func(a, b Finding) int {
 		return cmp.Or(strings.Compare(a.File, b.File), a.Line-b.Line, a.Column-b.Column, int(b.Severity)-int(a.Severity),

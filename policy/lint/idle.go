@@ -6,15 +6,15 @@ import (
 
 // Use is when a rule was last used.
 type Use struct {
-	Counted time.Time // since when somebody counts; zero: nobody does
+	Counted time.Time // when counting began; zero if the rule is not counted
 	Last    time.Time // zero: never since then
 	Node    string    // if only this node of a cluster was asked
 }
 
-// defaultIdle is how long a rule may be without use: a month's business has been seen then.
+// defaultIdle is how long a rule may be unused. It covers monthly jobs.
 const defaultIdle = 30 * 24 * time.Hour
 
-// unused: rules that nothing uses any more.
+// unused reports rules that have not been used recently.
 func (l *linter) unused(r *rule) {
 	if l.options.Used == nil || l.options.Now.IsZero() || r.of.Shadow {
 		return

@@ -9,11 +9,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// index finds those peers of a rule that a block may lie in, so that comparing long lists takes time that
-// grows as they do, and not as their square.
+// index finds the peers of a rule that may contain a block, so that comparing long lists takes linear time.
 type index struct {
-	ranges map[netip.Prefix][]int // of blocks: which peers have the piece, in their order
-	others []int                  // peers that are no blocks
+	ranges map[netip.Prefix][]int // the indexes of the peers that have each prefix
+	others []int                  // peers that are not blocks
 }
 
 func newIndex(peers []peer) *index {
@@ -29,7 +28,7 @@ func newIndex(peers []peer) *index {
 	return ix
 }
 
-// covering gives the first peer of the rule that admits everybody whom p admits, and that fits; -1: none.
+// covering returns the index of the first peer that contains p and satisfies fits, or -1.
 func (r *rule) covering(p peer, fits func(int) bool) int {
 	if r.byBlock == nil {
 		r.byBlock = newIndex(r.peers)
@@ -48,7 +47,7 @@ func (r *rule) covering(p peer, fits func(int) bool) int {
 	}
 	try(r.byBlock.others)
 	if p.kind == byBlock && len(p.ranges) > 0 {
-		// Pieces of a block are as wide as can be: what a block holds lies in one of them.
+		// The prefixes of a block are maximal, so a contained prefix lies within one of them.
 		x := p.ranges[0]
 		for bits := x.Bits(); bits >= 0; bits-- {
 			wider, err := x.Addr().Prefix(bits)
@@ -61,7 +60,7 @@ func (r *rule) covering(p peer, fits func(int) bool) int {
 	return first
 }
 
-// admits says whether one of the rule's peers admits everybody whom p admits.
+// admits reports whether one of the rule's peers contains p.
 func (r *rule) admits(p peer) bool { return r.covering(p, func(int) bool { return true }) >= 0 }
 
 // owned is an address with the pod that has it.

@@ -12,13 +12,12 @@ import (
 // nameLabel is set on every namespace, to its name.
 const nameLabel = "kubernetes.io/metadata.name"
 
-// choice is which values of one label a selector admits, its absence counted as a value. Since a
-// selector's terms are ANDed and speak of one key each, a selector is a choice for every key, and
-// inclusion and overlap of selectors are those of their choices.
+// choice is the set of values of one label that a selector admits; absence counts as a value. A selector's terms are
+// ANDed and each has one key, so selectors can be compared by their choices for each key.
 type choice struct {
 	absent bool     // a workload without the label is admitted
-	but    bool     // values lists what is not admitted, and all others are
-	values []string // sorted, free of doubles
+	but    bool     // values lists the excluded values instead
+	values []string // sorted and unique
 }
 
 var anything = choice{absent: true, but: true}
@@ -32,7 +31,7 @@ func (c choice) admits(value string, has bool) bool {
 
 func (c choice) empty() bool { return !c.absent && !c.but && len(c.values) == 0 }
 
-// single says that one value only is admitted.
+// single reports whether one value only is admitted.
 func (c choice) single() bool { return !c.absent && !c.but && len(c.values) == 1 }
 
 func (c choice) and(d choice) choice {
@@ -50,7 +49,7 @@ func (c choice) and(d choice) choice {
 	return out
 }
 
-// within says whether everything that c admits, d admits too.
+// within reports whether everything that c admits, d admits too.
 func (c choice) within(d choice) bool {
 	if c.absent && !d.absent {
 		return false
@@ -130,7 +129,7 @@ func (l labels) matches(have identity.Labels) bool {
 	return true
 }
 
-// contradiction gives a key for which no value is left, and absence neither; "" if there is none.
+// contradiction returns a key for which the selector admits neither a value nor absence, or "".
 func (l labels) contradiction() string {
 	for _, k := range slices.Sorted(maps.Keys(l)) {
 		if l[k].empty() {
@@ -140,7 +139,7 @@ func (l labels) contradiction() string {
 	return ""
 }
 
-// within says whether every workload that l admits, m admits too.
+// within reports whether every workload that l admits, m admits too.
 func (l labels) within(m labels) bool {
 	for k, c := range m {
 		if !l.of(k).within(c) {
@@ -150,7 +149,7 @@ func (l labels) within(m labels) bool {
 	return true
 }
 
-// disjoint says that no workload can be admitted by both.
+// disjoint reports whether no workload can be admitted by both.
 func (l labels) disjoint(m labels) bool {
 	for k, c := range m {
 		if l.of(k).and(c).empty() {
@@ -160,7 +159,7 @@ func (l labels) disjoint(m labels) bool {
 	return l.contradiction() != "" // also where m is free
 }
 
-// free says that the selector admits everything.
+// free reports whether the selector admits everything.
 func (l labels) free() bool {
 	for _, c := range l {
 		if !c.absent || !c.but || len(c.values) > 0 {
@@ -170,7 +169,7 @@ func (l labels) free() bool {
 	return true
 }
 
-// pods is which workloads are meant: labels of their namespaces and their own.
+// pods selects workloads by their labels and those of their namespaces.
 type pods struct {
 	spaces labels
 	own    labels
@@ -185,7 +184,7 @@ func (p pods) match(w *identity.Workload) bool {
 	return !w.HostNetwork && p.matchWherever(w)
 }
 
-// matchWherever is match, without asking whether the workload has a network of its own.
+// matchWherever is match, including host-network workloads.
 func (p pods) matchWherever(w *identity.Workload) bool {
 	return p.spaces.matches(spaceLabels(w)) && p.own.matches(w.Labels)
 }

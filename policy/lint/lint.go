@@ -11,15 +11,15 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Options are what [Check] has to be told beside policies and workloads.
+// Options configure [Check].
 type Options struct {
-	Now     time.Time                                                // rules that ended before are expired; zero: dates are not looked at
-	Soon    time.Duration                                            // a rule that ends within is noted; zero: 14 days
-	Bound   int                                                      // how many pairs of rules are held against each other; zero: 5,000,000
-	Used    func(p *policy.Policy, d policy.Direction, rule int) Use // when rules were used; nil: not known
-	Idle    time.Duration                                            // how long a rule may be without use; zero: 30 days
-	Partial bool                                                     // the view has some namespaces only: of others nothing is said
-	Strict  bool                                                     // the view has a daemon's configuration: networks that are not in it are nobody, and NoDNS is so
+	Now     time.Time                                                // the time for expiry; zero skips those checks
+	Soon    time.Duration                                            // how early an expiry is noted; default 14 days
+	Bound   int                                                      // the limit of compared pairs of rules; default 5,000,000
+	Used    func(p *policy.Policy, d policy.Direction, rule int) Use // when a rule was used; may be nil
+	Idle    time.Duration                                            // how long a rule may be unused; default 30 days
+	Partial bool                                                     // the view has only some namespaces, and the others are not checked
+	Strict  bool                                                     // the view has a daemon's configuration, so its networks and NoDNS are authoritative
 
 	// Unread names objects or files that may define workloads missing from the view. Findings about
 	// missing workloads are then notes.
@@ -29,13 +29,13 @@ type Options struct {
 
 const defaultSoon = 14 * 24 * time.Hour
 
-// IgnoreAnnotation lists checks, parted by commas, that a policy's author has seen and wants: they
-// are not told of that policy. "all" silences every check but those of this annotation.
+// IgnoreAnnotation is a comma-separated list of checks that are not reported for a policy. "all" disables every check
+// except that of this annotation.
 const IgnoreAnnotation = "bulkhead.dev/lint-ignore"
 
-// Check looks at every policy of a set, shadows too, on its own, beside the others, and, where a view
-// is given, beside the workloads and Services in it. The findings are sorted by place. Its work is
-// bounded: of sets so large that not every rule can be held against the others, a note says so.
+// Check checks every policy and shadow of a set: alone, against the others, and against the workloads and Services of a
+// view, which may be nil. The findings are sorted by position. If the set is too large to compare all rules, a note
+// says so.
 func Check(s *policy.Set, v *identity.View, o Options) []Finding {
 	if o.Soon == 0 {
 		o.Soon = defaultSoon
@@ -83,7 +83,7 @@ func Check(s *policy.Set, v *identity.View, o Options) []Finding {
 
 // linter is one run of Check.
 type linter struct {
-	view     *identity.View // nil: nothing is known
+	view     *identity.View // may be nil
 	options  Options
 	policies []*policy.Policy
 	rules    []*rule
@@ -91,7 +91,7 @@ type linter struct {
 	past     []*identity.Workload // for services of which none runs now, such as jobs
 	known    vocabulary
 	asking   asking
-	pairs    int // of rules that were held against each other
+	pairs    int // of rules compared so far
 	found    []Finding
 
 	dnsPorts  []int32              // at which resolvers answer
@@ -101,11 +101,11 @@ type linter struct {
 	meant     map[[2]string]string // see nearest
 	compared  int                  // values, for meant
 
-	placed *policy.Policy // whose places these are
+	placed *policy.Policy // the policy that places belongs to
 	places *policy.Positions
 }
 
-// add tells of a finding at a path of a policy, unless its author does not want to hear of it.
+// add records a finding at a path of a policy, unless the policy ignores the check.
 func (l *linter) add(p *policy.Policy, path, check, format string, args ...any) *Finding {
 	kind := checkOf(check)
 	f := Finding{Check: check, Severity: kind.Severity, Policy: p.Key().String(), Path: path, Message: fmt.Sprintf(format, args...)}
@@ -117,8 +117,8 @@ func (l *linter) add(p *policy.Policy, path, check, format string, args ...any) 
 	return &l.found[len(l.found)-1]
 }
 
-// at is where a field stands. Positions of the last policy are kept: most findings of one follow each
-// other.
+// at returns the position of a field. It caches the positions of the last policy, because findings are mostly
+// consecutive.
 func (l *linter) at(p *policy.Policy, path string) string {
 	if l.placed != p {
 		l.placed, l.places = p, p.Positions()
@@ -141,13 +141,13 @@ func ignores(p *policy.Policy, check string) bool {
 	return slices.Contains(names, check) || slices.Contains(names, "all")
 }
 
-// fix says what to do.
+// fix sets the advice.
 func (f *Finding) fix(format string, args ...any) *Finding {
 	f.Fix = fmt.Sprintf(format, args...)
 	return f
 }
 
-// replace says which value to put in the place of the one that is there.
+// replace sets the replacement for the current value.
 func (f *Finding) replace(old, with string) *Finding {
 	f.Old, f.New = old, with
 	return f
@@ -200,7 +200,7 @@ func (l *linter) ignoreList(p *policy.Policy) {
 	}
 }
 
-// expiry: rules that have ended or soon will.
+// expiry reports rules that have expired or will soon.
 func (l *linter) expiry(r *rule) {
 	if l.options.Now.IsZero() || r.Expires.IsZero() {
 		return
@@ -226,8 +226,7 @@ func inDays(d time.Duration) string {
 	return fmt.Sprintf("%d days", int(d.Hours()/24))
 }
 
-// converted passes on what reading the document had to settle. CIDRs with host bits are told by a
-// check of their own.
+// converted reports the parser's warnings, except for host bits, which have their own check.
 func (l *linter) converted(p *policy.Policy) {
 	for _, w := range p.Warnings {
 		if !strings.Contains(w, "host bits") {

@@ -7,7 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// mesh tells of workloads in an ambient mesh whose tunnel the policy cuts.
+// mesh reports workloads in an ambient mesh whose tunnel the policy cuts.
 func (l *linter) mesh(p *policy.Policy) {
 	if l.view == nil || !p.Isolates(policy.Ingress) || len(p.Spec.Ingress) == 0 {
 		return

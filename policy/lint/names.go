@@ -9,8 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// maxWords is up to how many different words are compared with each other: more are generated, and
-// comparing them all would take the square of their number.
+// maxWords limits the distinct words that are compared, which takes quadratic time. Larger sets are usually generated.
 const maxWords = 2000
 
 // word is a label's key, or a value of it, as policies use it.
@@ -33,8 +32,8 @@ func (w word) group() word {
 	return word{of: w.of, key: w.key, value: "*"}
 }
 
-// slips holds the labels of policies against each other where there is no inventory: one that is
-// used once, and differs by one letter from one that is used more often, is noted.
+// slips compares the labels of policies when there is no inventory. It notes a label that is used once and differs by
+// one letter from a more frequent one.
 func (l *linter) slips() {
 	if l.view != nil {
 		return

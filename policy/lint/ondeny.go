@@ -4,8 +4,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// manners finds policies that say different things of how one side's denials are told: a side has one
-// manner, and Drop holds.
+// manners reports policies that set different onDeny values for one side, where Drop wins.
 func (l *linter) manners(s *policy.Set) {
 	said := map[policy.OnDeny]bool{}
 	for _, p := range s.Policies() {

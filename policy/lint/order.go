@@ -6,11 +6,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// defaultBound is some seconds of work.
+// defaultBound corresponds to a few seconds of work.
 const defaultBound = 5_000_000
 
-// compares says whether what q says counts where p is looked at: active policies stand beside each
-// other; a shadow is judged with what is active, but for the policy whose place it takes.
+// compares reports whether q is relevant to checking p. Active policies are compared with each other, and a shadow with
+// all active ones except the one that it replaces.
 func compares(q, p *policy.Policy) bool {
 	switch {
 	case q == p:
@@ -23,7 +23,7 @@ func compares(q, p *policy.Policy) bool {
 	return true
 }
 
-// priority of the rule's policy; a policy of a namespace that states none has the default.
+// priority returns the priority of the rule's policy, or the default.
 func (r *rule) priority() int32 {
 	if r.of.Spec.Priority == 0 && !tiered(r.of) {
 		return defaultPriority
@@ -33,11 +33,10 @@ func (r *rule) priority() int32 {
 
 const defaultPriority = 1000
 
-// before says whether b is always asked before a, so that what b decides a never sees.
+// before reports whether b is always evaluated before a.
 //
-// Tiers come in their order. In the admin and baseline tiers priority decides, then the name, then
-// the place in the list; among namespaced policies priority, and at the same priority denies come
-// before the rest.
+// Tiers are evaluated in order. The admin and baseline tiers are ordered by priority, name and position. Namespaced
+// policies are ordered by priority, and then Deny before Allow.
 func (b *rule) before(a *rule) bool {
 	x, y := &b.of.Spec, &a.of.Spec
 	if x.Tier != y.Tier {
@@ -59,16 +58,15 @@ func tierOrder(t policy.Tier) int {
 	return map[policy.Tier]int{policy.AdminTier: 0, policy.NamespaceTier: 1, policy.BaselineTier: 2}[t]
 }
 
-// anchor is what a rule's subject asks for by one value: a namespace's name and a label. A rule can
-// be covered only by those that ask for the same, or for nothing there.
+// anchor is a namespace name and a label that a rule's subject requires. Only rules with the same anchor, or without
+// one, can cover it.
 type anchor struct {
 	dir        policy.Direction
-	space      string // empty: not one by its name
-	key, value string // empty: no label by one value
+	space      string // empty if no single namespace is required
+	key, value string // empty if no single label value is required
 }
 
-// order holds rules against each other: what decides before them, what says the same, what the
-// opposite.
+// order finds shadowed, redundant and contradictory rules.
 func (l *linter) order() {
 	live := slices.DeleteFunc(slices.Clone(l.rules), func(r *rule) bool {
 		return !l.options.Now.IsZero() && r.expired(l.options.Now) || r.subject.never() || l.idle(r)
@@ -94,12 +92,12 @@ func (l *linter) order() {
 	}
 }
 
-// idle says whether policyTypes leaves the rule without effect.
+// idle reports whether policyTypes leaves the rule without effect.
 func (l *linter) idle(r *rule) bool {
 	return !tiered(r.of) && len(r.of.Spec.PolicyTypes) > 0 && !slices.Contains(r.of.Spec.PolicyTypes, typeOf(r.dir))
 }
 
-// anchors lists what rules that cover this one may ask for; the first is what it asks for itself.
+// anchors lists the anchors of the rules that may cover r, starting with its own.
 func (r *rule) anchors() []anchor {
 	spaces := []string{""}
 	if c, ok := r.subject.spaces[nameLabel]; ok && c.single() {
@@ -128,7 +126,7 @@ type ordering struct {
 	live     []*rule
 	byAnchor map[anchor][]*rule
 	byTier   map[policy.Tier]map[policy.Action][]*rule
-	gone     map[*rule]bool // reported as without effect: they cover nothing any more
+	gone     map[*rule]bool // rules reported as ineffective, which no longer cover others
 }
 
 // candidates calls see for every rule that may cover r.
@@ -145,10 +143,10 @@ func (o *ordering) candidates(r *rule, see func(*rule)) {
 	}
 }
 
-// judge finds out whether r ever decides anything, and whether it says what others say.
+// judge checks whether r is shadowed or redundant.
 func (o *ordering) judge(r *rule) {
 	if slices.ContainsFunc(r.peers, emptyBlock) {
-		return // told of already
+		return // reported already
 	}
 	var before, same []*rule
 	o.candidates(r, func(b *rule) {
@@ -173,7 +171,7 @@ func (o *ordering) judge(r *rule) {
 	}
 }
 
-// dead tells of a rule that others always answer before.
+// dead reports a rule that earlier rules shadow.
 func (o *ordering) dead(r *rule, by []*rule) {
 	first := by[0]
 	if !slices.ContainsFunc(by, func(b *rule) bool { return b.Action != r.Action }) {
@@ -219,13 +217,12 @@ func (o *ordering) redundant(r *rule, by []*rule) {
 	}
 }
 
-// passed says whether a rule that is asked before b may hand what r matches to the next tier.
+// passed reports whether a Pass rule before b may send traffic of r to the next tier.
 func (o *ordering) passed(b, r *rule) bool {
 	return o.overlaps(r, o.byTier[policy.AdminTier][policy.ActionPass], func(x *rule) bool { return x.before(b) })
 }
 
-// between says whether a rule of another answer may decide some of what r matches after r and before
-// b: then r is needed although b says the same.
+// between reports whether a rule with another action may decide traffic of r between r and b. r is then not redundant.
 func (o *ordering) between(r, b *rule) bool {
 	if r.of.Spec.Tier == policy.NamespaceTier && r.priority() == b.priority() {
 		return false
@@ -238,8 +235,8 @@ func (o *ordering) between(r, b *rule) bool {
 	return false
 }
 
-// overlaps says whether one of the rules that count may match something that r matches. When the
-// bound of comparisons is reached the answer is yes, with which nothing is told.
+// overlaps reports whether any rule that satisfies counts may overlap r. Once the limit of comparisons is reached it
+// returns true, which suppresses the finding.
 func (o *ordering) overlaps(r *rule, list []*rule, counts func(*rule) bool) bool {
 	for _, x := range list {
 		if o.pairs++; o.pairs > o.options.Bound {
@@ -252,8 +249,7 @@ func (o *ordering) overlaps(r *rule, list []*rule, counts func(*rule) bool) bool
 	return false
 }
 
-// collisions tells of cluster-wide policies of the same tier and priority that answer some
-// connection differently.
+// collisions reports cluster-wide policies of the same tier and priority that disagree about a connection.
 func (o *ordering) collisions() {
 	type level struct {
 		tier     policy.Tier

@@ -12,8 +12,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// servers lists the workloads at which the rule's ports are looked up: the selected ones for ingress,
-// the peers for egress. known says that these are all that count.
+// servers lists the workloads at which the rule's ports are resolved: the selected ones for ingress, and the peers for
+// egress. known reports whether the list is complete.
 func (l *linter) servers(r *rule) (list []*identity.Workload, known bool) {
 	if l.view == nil {
 		return nil, false
@@ -56,7 +56,7 @@ func (l *linter) port(r *rule, i int, servers []*identity.Workload, known bool) 
 	}
 }
 
-// hasNames says whether a peer can be a workload, whose ports have names.
+// hasNames reports whether a peer can be a workload, whose ports have names.
 func hasNames(p peer) bool {
 	switch p.kind {
 	case byName, byNodes, byAPIServer:
@@ -123,8 +123,7 @@ func (l *linter) portName(r *rule, p ports, path string, servers []*identity.Wor
 	}
 }
 
-// servicePort tells of a port that no server declares, and that a Service in front of them shows for
-// another one.
+// servicePort reports a port that no server declares, but that their Service maps to another port.
 func (l *linter) servicePort(r *rule, x policy.Port, p ports, path string, servers []*identity.Workload) {
 	if x.Port == nil || x.Port.Type != intstr.Int || x.EndPort != nil || !p.protocol.HasPorts() {
 		return

@@ -13,7 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// rule is one rule of a set with everything that decides what it matches and when it is asked.
+// rule is a rule with its subject, peers, ports and position in the order of evaluation.
 type rule struct {
 	policy.Rule
 	of      *policy.Policy
@@ -21,9 +21,9 @@ type rule struct {
 	at      int // its index in the policy
 	index   int // its index in the set
 	subject pods
-	peers   []peer // one that is everybody where the rule has none
+	peers   []peer // a rule without peers has one of kind everybody
 	ports   []ports
-	byBlock *index // of peers, once it is asked for
+	byBlock *index // built on first use
 }
 
 // path is the rule's place in its document.
@@ -31,7 +31,7 @@ func (r *rule) path() string { return fmt.Sprintf("spec.%s[%d]", r.dir, r.at) }
 
 func (r *rule) portPath(i int) string { return fmt.Sprintf("%s.ports[%d]", r.path(), i) }
 
-// String names the rule for people: "shop/cart ingress[0]", with its name where it has one.
+// String describes the rule: "shop/cart ingress[0]", with its name where it has one.
 func (r *rule) String() string {
 	where := r.of.Name
 	if r.of.Namespace != "" {
@@ -43,10 +43,10 @@ func (r *rule) String() string {
 	return fmt.Sprintf("%s %s[%d]", where, r.dir, r.at)
 }
 
-// expired says whether the rule means nothing any more.
+// expired reports whether the rule has expired.
 func (r *rule) expired(now time.Time) bool { return !r.Expires.IsZero() && !r.Expires.After(now) }
 
-// outlives says whether r means something at least as long as a does.
+// outlives reports whether r expires no earlier than a.
 func (r *rule) outlives(a *rule) bool {
 	return r.Expires.IsZero() || !a.Expires.IsZero() && !r.Expires.Before(a.Expires)
 }
@@ -65,7 +65,7 @@ const (
 	byGroup
 )
 
-// peer is one end of a rule. Which of its fields count is said by kind.
+// peer is one peer of a rule. kind determines which fields are set.
 type peer struct {
 	kind   peerKind
 	pods   pods
@@ -123,7 +123,7 @@ func readPeer(p *policy.Policy, x policy.Peer) peer {
 	return peer{kind: byPods, pods: pods{readLabels(x.NamespaceSelector), own}}
 }
 
-// ranges of a block without its exceptions; none where nothing is left, or it does not parse.
+// ranges returns a block without its exceptions, or nil if it is invalid.
 func ranges(x policy.Peer) []netip.Prefix {
 	block, err := netip.ParsePrefix(x.IPBlock.CIDR)
 	if err != nil {
@@ -179,7 +179,7 @@ func readRule(p *policy.Policy, d policy.Direction, i int) *rule {
 	return r
 }
 
-// within says whether everybody who is p is q for certain.
+// within reports whether q certainly contains p.
 func (p peer) within(q peer) bool {
 	switch {
 	case q.kind == everybody:
@@ -202,7 +202,7 @@ func (p peer) within(q peer) bool {
 	return p.name == q.name
 }
 
-// covered says whether disjoint blocks hold all of x, one of them or several together.
+// covered reports whether the disjoint blocks together contain x.
 func covered(x netip.Prefix, blocks []netip.Prefix) bool {
 	for _, b := range blocks {
 		if b.Bits() <= x.Bits() && b.Contains(x.Addr()) {
@@ -212,7 +212,7 @@ func covered(x netip.Prefix, blocks []netip.Prefix) bool {
 	return len(identity.Subtract(x, blocks)) == 0
 }
 
-// wildcard says whether a pattern certainly covers a name or another pattern.
+// wildcard reports whether a pattern certainly covers a name or another pattern.
 func wildcard(pattern, name string) bool {
 	if !strings.ContainsAny(name, "*?") {
 		return policy.MatchesName(pattern, name)
@@ -220,7 +220,7 @@ func wildcard(pattern, name string) bool {
 	return strings.HasPrefix(pattern, "*.") && strings.HasSuffix(name, pattern[1:])
 }
 
-// disjoint says that nobody can be both, for certain.
+// disjoint reports whether p and q certainly do not overlap.
 func (p peer) disjoint(q peer) bool {
 	if p.kind != q.kind {
 		return false
@@ -236,7 +236,7 @@ func (p peer) disjoint(q peer) bool {
 	return false
 }
 
-// within says whether list admits everything that p admits.
+// within reports whether list admits everything that p admits.
 func (p ports) within(list []ports) bool {
 	reach := p.low // everything below is admitted already
 	for again := true; again; {
@@ -273,7 +273,7 @@ func (p ports) disjoint(q ports) bool {
 	return p.high < q.low || q.high < p.low
 }
 
-// disjoint says that no connection can match both rules, for certain.
+// disjoint reports whether two rules certainly do not overlap.
 func (r *rule) disjoint(q *rule) bool {
 	if r.dir != q.dir || r.subject.disjoint(q.subject) {
 		return true
@@ -286,7 +286,7 @@ func (r *rule) disjoint(q *rule) bool {
 	})
 }
 
-// coveredBy says whether q matches every connection that r matches, for certain.
+// coveredBy reports whether q certainly matches every connection that r matches.
 func (r *rule) coveredBy(q *rule) bool {
 	if r.dir != q.dir || !q.outlives(r) || !r.subject.within(q.subject) {
 		return false

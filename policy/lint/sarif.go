@@ -10,11 +10,11 @@ import (
 	"strings"
 )
 
-// Log is a SARIF 2.1.0 log with one run, ready for encoding/json: what code hosts show beside the
-// lines of a change. Only the properties that we fill are there.
+// Log is a SARIF 2.1.0 log with one run, for encoding/json. Code hosts show such logs beside the lines of a change. It
+// has only the properties that this package sets.
 //
-// Source: OASIS Standard, Static Analysis Results Interchange Format (SARIF) Version 2.1.0; the
-// section of each object stands beside its type.
+// Source: OASIS Standard, Static Analysis Results Interchange Format (SARIF) Version 2.1.0. Each type is annotated with
+// its section.
 type Log struct {
 	Schema  string     `json:"$schema"`
 	Version string     `json:"version"`
@@ -166,7 +166,7 @@ func uri(file string) string {
 	return u.String()
 }
 
-// fingerprint stays the same when lines above the finding come and go (3.27.17).
+// fingerprint does not depend on line numbers (3.27.17).
 func fingerprint(f Finding) string {
 	sum := sha256.Sum256([]byte(strings.Join([]string{f.Check, f.Policy, f.Path, f.Message}, "\x00")))
 	return hex.EncodeToString(sum[:16])

@@ -12,13 +12,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// clusterWide says that the policy is of no namespace.
+// clusterWide reports whether the policy has no namespace.
 func clusterWide(p *policy.Policy) bool { return p.Namespace == "" }
 
 // tiered reports whether the policy is in the admin or baseline tier.
 func tiered(p *policy.Policy) bool { return p.Spec.Tier != policy.NamespaceTier }
 
-// blank tells of what is not given: a value that was forgotten, or a half-written file.
+// blank reports keys without a value, which suggest an omission or a truncated file.
 func (l *linter) blank(p *policy.Policy) {
 	for _, path := range p.Blank {
 		switch _, label, isLabel := strings.Cut(path, ".matchLabels["); {
@@ -37,10 +37,10 @@ func (l *linter) blank(p *policy.Policy) {
 	}
 }
 
-// withDefault are the keys that mean something where they are left out; all others then limit nothing.
+// withDefault are the keys that have a default. Any other omitted key matches everything.
 var withDefault = []string{"policyTypes", "protocol", "endPort", "action", "mode", "priority", "onDeny", "expires"}
 
-// selected checks whom the policy is about.
+// selected checks the policy's subject.
 func (l *linter) selected(p *policy.Policy) {
 	const path = "spec.podSelector"
 	subject := subjectOf(p)
@@ -78,18 +78,18 @@ func (l *linter) selected(p *policy.Policy) {
 	}
 }
 
-// beyond says that the view knows nothing of the policy's namespace, and need not: no other one has nearly its name.
+// beyond reports whether the policy's namespace is outside a partial view, and no known namespace has a similar name.
 func (l *linter) beyond(p *policy.Policy) bool {
 	return l.options.Partial && !clusterWide(p) && len(l.view.In(p.Namespace)) == 0 && policy.Nearest(p.Namespace, l.known.namespaces) == ""
 }
 
-// written says whether the document has a field that has a default: it then stands elsewhere than what it is in.
-// Where no places are known it is taken for written.
+// written reports whether the document sets a field that has a default, by comparing its position with its parent's.
+// Without positions it returns true.
 func (l *linter) written(p *policy.Policy, in, field string) bool {
 	return l.at(p, in) == l.at(p, "") || l.at(p, in+"."+field) != l.at(p, in)
 }
 
-// orJob is what else may be meant by labels that nobody has. A daemon remembers jobs, files do not.
+// orJob returns a hint that unknown labels may be a job's. A daemon remembers jobs, but files do not.
 func (l *linter) orJob() string {
 	if l.options.Strict {
 		return ""
@@ -130,8 +130,7 @@ func (l *linter) servicesOf(p *policy.Policy) string {
 	return "existing services are " + some(names)
 }
 
-// matching lists the workloads that are meant, and counts those that would be if they had a network
-// of their own.
+// matching lists the selected workloads, and counts the host-network ones that the labels match.
 func (l *linter) matching(p pods) (found []*identity.Workload, hosts int) {
 	for _, w := range l.candidates(p) {
 		switch {
@@ -152,7 +151,7 @@ func (l *linter) matching(p pods) (found []*identity.Workload, hosts int) {
 	return found, hosts
 }
 
-// candidates narrows down by one namespace or one label who can be meant.
+// candidates narrows the workloads by one namespace or label.
 func (l *linter) candidates(p pods) []*identity.Workload {
 	var fewest []*identity.Workload
 	known := false
@@ -184,7 +183,7 @@ func (l *linter) candidates(p pods) []*identity.Workload {
 	return out
 }
 
-// contradicts tells of a selector that nothing can fulfil.
+// contradicts reports an unsatisfiable selector.
 func (l *linter) contradicts(p *policy.Policy, path string, s *metav1.LabelSelector) bool {
 	key := readLabels(s).contradiction()
 	if key == "" {
@@ -201,7 +200,7 @@ func (l *linter) contradicts(p *policy.Policy, path string, s *metav1.LabelSelec
 	return true
 }
 
-// noNamespace tells of a namespace selector that selects no known namespace.
+// noNamespace reports a namespace selector that selects no known namespace.
 func (l *linter) noNamespace(p *policy.Policy, path string, s *metav1.LabelSelector, want labels) bool {
 	if s == nil || slices.ContainsFunc(l.known.namespaces, func(name string) bool { return want.matches(spaceLabels(l.view.In(name)[0])) }) {
 		return false
@@ -255,7 +254,7 @@ func (l *linter) nodes(r *rule, path string, s *metav1.LabelSelector, want label
 	l.add(r.of, path, checkNobody, "%s matches no known node", show(s)).fix("correct the labels, or remove the peer")
 }
 
-// peerPath is where a peer stands: "spec.ingress[0].from[1]".
+// peerPath returns a path such as "spec.ingress[0].from[1]".
 func (r *rule) peerPath(i int) string {
 	list := "from"
 	if r.dir == policy.Egress {
@@ -295,7 +294,7 @@ func (l *linter) podPeer(r *rule, path string, x policy.Peer, p peer) {
 	}
 }
 
-// elsewhere says that another namespace has what a podSelector alone looks for in its own.
+// elsewhere returns a hint if a podSelector without namespaceSelector would match in another namespace.
 func (l *linter) elsewhere(x policy.Peer, p *policy.Policy) string {
 	if x.NamespaceSelector != nil || x.PodSelector == nil || clusterWide(p) {
 		return ""
@@ -351,7 +350,7 @@ func (l *linter) service(r *rule, path, name string) {
 	}
 }
 
-// show names a selector for people.
+// show describes a selector.
 func show(s *metav1.LabelSelector) string {
 	if s == nil || len(s.MatchLabels) == 0 && len(s.MatchExpressions) == 0 {
 		return "the selector {}"

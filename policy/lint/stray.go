@@ -6,10 +6,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// A "- " too many makes two list items of one, and each opens more than both together would.
+// An extra "- " splits one list item into two, each of which allows more than the intended one.
 
-// strayRule tells of an ingress rule with only ports beside one with only peers, and says whether it did. Egress
-// to some peers, and to everybody on port 443, is usual; so is a namespace that is open to itself.
+// strayRule reports an ingress rule with only ports beside one with only peers, and returns whether it did. It ignores
+// egress and whole namespaces, where that pattern is common.
 func (l *linter) strayRule(r *rule) bool {
 	rules := r.of.Rules(r.dir)
 	for _, i := range []int{r.at - 1, r.at + 1} {
@@ -27,7 +27,7 @@ func (l *linter) strayRule(r *rule) bool {
 	return false
 }
 
-// halves says whether one rule has only peers, not whole namespaces, and the other only ports, and neither more.
+// halves reports whether one rule has only peers other than whole namespaces, and the other only ports.
 func halves(peers, ports policy.Rule) bool {
 	bare := func(r policy.Rule) bool {
 		return r.Action == policy.ActionAllow && r.Name == "" && r.Reason == "" && r.Expires.IsZero()
@@ -40,7 +40,7 @@ func halves(peers, ports policy.Rule) bool {
 		!slices.ContainsFunc(peers.Peers, whole)
 }
 
-// strayPort says whether the port i and the one after it are a protocol and a number that belong together.
+// strayPort reports whether port i and the next one are a protocol and a number that belong together.
 func (l *linter) strayPort(r *rule, i int) bool {
 	if i < 0 || i+1 >= len(r.Ports) || (r.Ports[i].Port == nil) == (r.Ports[i+1].Port == nil) {
 		return false

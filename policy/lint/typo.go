@@ -11,7 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// vocabulary is which labels, namespaces and Services the inventory has.
+// vocabulary is the labels, namespaces and Services of the inventory.
 type vocabulary struct {
 	pods       map[string][]string // label of workloads: its values
 	spaces     map[string][]string // label of namespaces: its values
@@ -90,7 +90,7 @@ func uses(path string, s *metav1.LabelSelector) []use {
 	return out
 }
 
-// typos tells of labels that nobody carries while a nearly equal one is in use, and whether it did.
+// typos reports unused labels that resemble one in use, and returns whether it did.
 func (l *linter) typos(p *policy.Policy, path string, s *metav1.LabelSelector, known map[string][]string) bool {
 	found := false
 	for _, u := range uses(path, s) {
@@ -120,8 +120,7 @@ func (l *linter) typo(p *policy.Policy, u use, known map[string][]string) bool {
 	return true
 }
 
-// maxNear is how many values in all are looked at for one that was meant. Who mistypes more has another
-// problem.
+// maxNear limits the total number of values that are searched for suggestions.
 const maxNear = 10_000_000
 
 // nearest is the value that a mistyped one most likely stands for.
@@ -140,7 +139,7 @@ func (l *linter) nearest(u use, values []string) string {
 	return near
 }
 
-// negatives looks at what a selector that does match excludes: a mistyped exclusion excludes nobody.
+// negatives checks the exclusions of a matching selector, because a mistyped one excludes nothing.
 func (l *linter) negatives(p *policy.Policy, path string, s *metav1.LabelSelector) {
 	known := l.known.pods
 	if strings.HasSuffix(path, "namespaceSelector") {

@@ -11,7 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// types checks what policyTypes makes of the rules that are there.
+// types checks policyTypes against the rules.
 func (l *linter) types(p *policy.Policy) {
 	if tiered(p) || p.Spec.NoIsolation {
 		return
@@ -44,8 +44,7 @@ func typeOf(d policy.Direction) networkingv1.PolicyType {
 	return networkingv1.PolicyTypeEgress
 }
 
-// writesEgress says whether the document has an egress field, which is then empty. The one form
-// does not tell an empty list from none, since they mean the same.
+// writesEgress reports whether the document has an empty egress field, which a Policy does not distinguish from none.
 func writesEgress(p *policy.Policy) bool {
 	if !strings.Contains(p.Text, "egress") {
 		return false
@@ -60,12 +59,12 @@ func writesEgress(p *policy.Policy) bool {
 	return has && n.Kind == yaml.SequenceNode
 }
 
-// allPorts says that no port is left out of what the rule allows, of TCP at least.
+// allPorts reports whether the rule allows at least all TCP ports.
 func (r *rule) allPorts() bool {
 	return ports{protocol: identity.TCP, low: 1, high: 65535}.within(r.ports)
 }
 
-// width tells of rules that allow more than anybody needs.
+// width reports overly broad rules.
 func (l *linter) width(r *rule) {
 	if r.Action != policy.ActionAllow {
 		return
@@ -110,7 +109,7 @@ func (l *linter) overridesEgress(r *rule) bool {
 	})
 }
 
-// isWorld says that the peer is every address of a family, exceptions apart, or the world.
+// isWorld reports whether the peer is the world, or a whole address family apart from exceptions.
 func (p peer) isWorld() bool {
 	switch p.kind {
 	case byNetwork:
@@ -133,7 +132,7 @@ func (r *rule) portsName() string {
 	return some(names)
 }
 
-// eitherOr tells of a namespaceSelector and a podSelector that are two list items where one is usual.
+// eitherOr reports a namespaceSelector and a podSelector that are two list items where one is usual.
 func (l *linter) eitherOr(r *rule) {
 	for i := 1; i < len(r.Peers); i++ {
 		a, b := r.Peers[i-1], r.Peers[i]

@@ -6,7 +6,7 @@ import (
 	"unicode"
 )
 
-// some joins names, the first few of them.
+// some joins the first few names.
 func some(names []string) string {
 	const most = 4
 	if len(names) > most {
@@ -15,9 +15,8 @@ func some(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// oneLetter says whether two words differ by one letter that was changed, left out, put in or
-// swapped with its neighbour, as a slip of the hand does. Words that differ in a digit, or by an s at
-// their end, are names of different things.
+// oneLetter reports whether two words differ by one changed, omitted, inserted or swapped letter. A different digit or
+// a final s does not count, because such words usually name different things.
 func oneLetter(a, b string) bool {
 	if len(a) > len(b) {
 		a, b = b, a

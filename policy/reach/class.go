@@ -11,25 +11,25 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Names of ends that are no service.
+// Names of ends that are not services.
 const (
 	World       = "world"
 	OwnNode     = "node"         // the node of the other end
-	AnotherNode = "another node" // any but that
+	AnotherNode = "another node" // any other node
 	DNS         = "dns"
 )
 
-// class is workloads that no policy of the sets can tell apart, or an end that is no workload.
+// class is a group of workloads that no policy of the sets distinguishes, or an end that is not a workload.
 type class struct {
 	name    string               // the service, or one of the names above, or a block
-	members []*identity.Workload // empty for what is no workload
+	members []*identity.Workload // empty if it is not a workload
 	addrs   []netip.Addr         // of the first member; one of each family at most counts
 	node    string               // of a node
-	sides   [2]*sides            // in either set; nil for what no policy selects
+	sides   [2]*sides            // in each set; nil if no policy selects it
 	changed [2]bool              // egress, ingress: they differ between the sets
 }
 
-// sides is what a set says of a class's first member.
+// sides is the compiled policy of a class's first member.
 type sides struct {
 	policy.Sides
 	egress, ingress *table
@@ -61,7 +61,7 @@ func (v *vocabulary) workloads() []*class {
 	return out
 }
 
-// behindOf lists for each workload the Services, of those that policies name, that it is behind.
+// behindOf maps each workload to the Services that select it, among those that policies name.
 func behindOf(view *identity.View, services map[policy.ServiceRef]bool) map[*identity.Workload][]string {
 	out := map[*identity.Workload][]string{}
 	for ref := range services {
@@ -75,8 +75,8 @@ func behindOf(view *identity.View, services map[policy.ServiceRef]bool) map[*ide
 	return out
 }
 
-// signature is all that policies can ask of a workload. Its service is part of it, since that is how
-// people are told.
+// signature encodes everything about a workload that policies depend on. It includes the service, by which changes are
+// reported.
 func (v *vocabulary) signature(w *identity.Workload, behind map[*identity.Workload][]string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%q %q", w.Namespace, w.Service.Name)
@@ -104,8 +104,7 @@ func (v *vocabulary) signature(w *identity.Workload, behind map[*identity.Worklo
 	return b.String()
 }
 
-// others lists the ends that are no workload with a namespace of its own: nodes, resolvers, and each
-// cell of addresses that nobody has.
+// others lists the ends that are not pods: nodes, resolvers, and each cell of unowned addresses.
 func (v *vocabulary) others() []*class {
 	var out []*class
 	nodes := map[string][]netip.Addr{}
@@ -133,8 +132,7 @@ func (v *vocabulary) others() []*class {
 	return append(out, v.cells()...)
 }
 
-// cells gives each block one address that nobody has and that lies in no smaller block; a block without
-// one has nobody to be told of.
+// cells picks for each block an unowned address that is in no smaller block. It omits blocks without one.
 func (v *vocabulary) cells() []*class {
 	owned := make([]netip.Prefix, 0, len(v.view.Workloads)+len(v.view.VIPNames))
 	for a := range v.view.Owned() {
@@ -182,7 +180,7 @@ func (v *vocabulary) cells() []*class {
 			c.name += " (the rest)"
 		}
 		if p.Bits() == 0 && len(out) > 0 && out[0].name == c.name {
-			out[0].addrs = append(out[0].addrs, c.addrs...) // both families of whoever is in no block
+			out[0].addrs = append(out[0].addrs, c.addrs...) // both families of the addresses outside all blocks
 			continue
 		}
 		out = append(out, c)
@@ -200,10 +198,10 @@ func within(owned []netip.Prefix, p netip.Prefix) []netip.Prefix {
 	return slices.Clone(owned[from:to])
 }
 
-// examples are addresses for documentation (RFC 5737, RFC 3849): nobody's, whatever the cluster.
+// examples are documentation addresses (RFC 5737, RFC 3849), which no cluster uses.
 var examples = []netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("2001:db8::1")}
 
-// hostIn is an example's address if it lies in one of the blocks, else one of the largest.
+// hostIn returns an example address in the blocks, or else an address of the largest block.
 func hostIn(blocks []netip.Prefix) netip.Addr {
 	for _, a := range examples {
 		if slices.ContainsFunc(blocks, func(p netip.Prefix) bool { return p.Contains(a) }) {

@@ -11,35 +11,33 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Change is a difference in who may reach whom: between two services, or a service and an end that is
-// none.
+// Change is a difference in connectivity between two services, or between a service and another end.
 type Change struct {
 	Client, Server string
-	Allowed        bool             // newly allowed; else newly denied
-	What           string           // "TCP/80, UDP/53", "everything but TCP/22", "everything"
-	Family         string           // "IPv4" or "IPv6" where it holds in one of two families only
-	Rule           string           // the rule of the second set that makes the difference; empty: the default does
-	Reason         string           // a sentence
-	Side           policy.Direction // whose end makes the difference
-	Pairs, Of      int              // workload pairs (or workloads, where the other end is none) it holds for, of those that there are
+	Allowed        bool   // newly allowed; else newly denied
+	What           string // "TCP/80, UDP/53", "everything but TCP/22", "everything"
+	Family         string // "IPv4" or "IPv6" where it holds in one of two families only
+	Rule           string // the rule of the second set that makes the difference; empty: the default does
+	Reason         string
+	Side           policy.Direction // the side that causes the difference
+	Pairs, Of      int              // the affected pairs of workloads, and all pairs; single workloads if the other end is not one
 
-	Example policy.Connection // one of what changed
+	Example policy.Connection // an affected connection
 }
 
-// Difference is all of it.
+// Difference is the result of a comparison.
 type Difference struct {
 	Changes []Change
-	Classes int  // kinds of workloads that the sets can tell apart
-	Cut     bool // there are more changes than fit
+	Classes int  // groups of workloads that the sets distinguish
+	Cut     bool // the changes were truncated
 }
 
-// maxChanges bounds what is told.
+// maxChanges limits the reported changes.
 const maxChanges = 100_000
 
-// DiffViews tells how two sets differ in what they allow among workloads, their nodes, and everybody else. before
-// and after have the same workloads, by ID and addresses, with the labels, ports and Services that each set meets.
-// Judge is what a set says of a connection, and gives reasons only. Changes are sorted: by client, server, and denied
-// before allowed.
+// DiffViews compares the connectivity that two sets allow among workloads, nodes and other addresses. before and after
+// must have the same workloads by ID and address; labels, ports and Services may differ. judge only supplies the
+// reasons. Changes are sorted by client and server, with denials first.
 func DiffViews(before, after *identity.View, from, to *policy.Set, judge func(*policy.Set, policy.Connection) policy.Decision) Difference {
 	v := newVocabulary(after, from, to)
 	v.before = before
@@ -60,7 +58,7 @@ type differ struct {
 	workloads []*class
 	others    []*class
 	rows      map[rowKey]*Change
-	totals    map[[2]string]int // by names of client and server: how many pairs there are
+	totals    map[[2]string]int // the number of pairs, by names of client and server
 	onNodes   map[viewKey]*identity.View
 	cut       bool
 }
@@ -82,7 +80,7 @@ func (d *differ) compile(c *class) {
 	}
 }
 
-// onNodeOf is a view as the node of a workload has it, to which its own addresses are no others.
+// onNodeOf returns the view from a workload's node.
 func (d *differ) onNodeOf(view *identity.View, w *identity.Workload) *identity.View {
 	addrs := view.NodeOf(w)
 	if w.Node == "" || len(addrs) == 0 {
@@ -116,8 +114,8 @@ func (d *differ) pairs() {
 	}
 }
 
-// among compares what two classes of workloads may do. Within a class it is two of its members that
-// count: a workload's traffic with itself is never judged.
+// among compares the connectivity between two classes of workloads. Within one class it uses two members, because a
+// workload's traffic with itself is not filtered.
 func (d *differ) among(c, s *class) {
 	server, pairs := s.members[0], len(c.members)*len(s.members)
 	if c == s {
@@ -137,9 +135,8 @@ func (d *differ) among(c, s *class) {
 	})
 }
 
-// between is what a set allows from c's first member to an address of s. Both sides are compiled for the
-// first members: within one class the second, which has the address to, is whom its ingress is asked
-// about.
+// between returns what a set allows from c's first member to an address of s. Both sides are compiled for the first
+// members, so within one class the ingress is queried for the second member, which has the address to.
 func between(c, s *class, set int, from, to netip.Addr) region {
 	if c == s {
 		from = to
@@ -151,7 +148,7 @@ func podAt(w *identity.Workload, a netip.Addr) identity.Peer {
 	return identity.Peer{Kind: identity.Pod, Addr: a, Workload: w}
 }
 
-// outwards compares what a class may reach of an end that no policy selects.
+// outwards compares a class's egress to an end that no policy selects.
 func (d *differ) outwards(c, o *class) {
 	name := o.nameFor(c.members[0])
 	d.totals[[2]string{c.name, name}] += len(c.members)
@@ -167,7 +164,7 @@ func (d *differ) outwards(c, o *class) {
 	})
 }
 
-// inwards compares who that no policy selects may reach a class. A resolver opens no connections.
+// inwards compares a class's ingress from an end that no policy selects. Resolvers open no connections.
 func (d *differ) inwards(o, c *class) {
 	if o.name == DNS {
 		return
@@ -186,7 +183,7 @@ func (d *differ) inwards(o, c *class) {
 	})
 }
 
-// nameFor tells a workload's own node from others.
+// nameFor distinguishes a workload's own node from others.
 func (c *class) nameFor(w *identity.Workload) string {
 	if c.node != "" && c.node == w.Node {
 		return OwnNode
@@ -230,7 +227,7 @@ func (d *differ) compare(client, server string, pairs int, from, to [2]netip.Add
 	}
 }
 
-// alike says whether both families have the same, but for ICMP, which each has its own of.
+// alike reports whether both families have the same region, apart from ICMP.
 func alike(r [2]region) bool {
 	return r[0].without(icmp4).equal(r[1].without(icmp6)) && len(r[0].and(icmp4)) == len(r[1].and(icmp6))
 }
@@ -254,7 +251,7 @@ func (d *differ) add(key rowKey, pairs int, r region, f int, ask func(int) polic
 	d.rows[key] = c
 }
 
-// reason is the sentence of the side whose verdict changed, as the second set has it.
+// reason returns the second set's reason at the side whose verdict changed.
 func (d *differ) reason(q policy.Connection, allowed bool) (side policy.Direction, rule, reason string) {
 	old := q
 	for _, p := range []*identity.Peer{&old.Client, &old.Server} {
@@ -272,8 +269,7 @@ func (d *differ) reason(q policy.Connection, allowed bool) (side policy.Directio
 	return policy.Egress, "", ""
 }
 
-// asResolver says whether the second set lets a workload's questions pass that go to the server through the address of a
-// resolver.
+// asResolver reports whether the second set allows queries that reach the server through a resolver's address.
 func (d *differ) asResolver(q policy.Connection) (passes bool) {
 	d.view.Fronts(identity.Single(q.Server.Addr), func(k identity.VIPKey) {
 		answers := func(b identity.Backend) bool { return b.Workload == q.Server.Workload && b.Port == q.Port }

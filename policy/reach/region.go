@@ -10,7 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// point is a protocol and a port (a type for ICMP) on the one line of all of them.
+// point is a protocol and a port or ICMP type, as one number.
 type point uint32
 
 func at(p identity.Protocol, port uint16) point { return point(p)<<16 | point(port) }
@@ -20,15 +20,15 @@ func (x point) port() uint16                { return uint16(x) }
 
 const last = point(255)<<16 | 0xffff
 
-// span is a range of points, both ends in it.
+// span is an inclusive range of points.
 type span struct{ low, high point }
 
-// region is points: sorted spans that neither meet nor touch.
+// region is a sorted list of spans that neither overlap nor touch.
 type region []span
 
 var everything = region{{0, last}}
 
-// spanOf is what an entry is about.
+// spanOf returns the span of an entry.
 func spanOf(e policy.Entry) span {
 	switch {
 	case e.EndProtocol != 0:
@@ -39,7 +39,7 @@ func spanOf(e policy.Entry) span {
 	return span{at(e.Protocol, e.Port), at(e.Protocol, e.EndPort)}
 }
 
-// union sorts spans and joins those that meet or touch. It writes to what it is given.
+// union sorts and merges spans in place.
 func union(spans []span) region {
 	if len(spans) < 2 {
 		return spans
@@ -56,7 +56,7 @@ func union(spans []span) region {
 	return out
 }
 
-// and is what lies in both.
+// and returns the intersection.
 func (r region) and(o region) region {
 	var out region
 	for i, j := 0, 0; i < len(r) && j < len(o); {
@@ -73,7 +73,7 @@ func (r region) and(o region) region {
 	return out
 }
 
-// without is what lies in r and not in o.
+// without returns the difference.
 func (r region) without(o region) region {
 	var out region
 	j := 0
@@ -105,16 +105,16 @@ func (r region) contains(x point) bool {
 	return slices.ContainsFunc(r, func(s span) bool { return s.low <= x && x <= s.high })
 }
 
-// What the other family's ICMP covers: no packet of a family carries it.
+// The spans of each family's ICMP, which no packet of the other family matches.
 var (
 	icmp4 = region{{at(identity.ICMP, 0), at(identity.ICMP, 65535)}}
 	icmp6 = region{{at(identity.ICMPv6, 0), at(identity.ICMPv6, 65535)}}
 )
 
-// protocols are those that people name, in the order in which they are told.
+// protocols are the named protocols, in order of output.
 var protocols = []identity.Protocol{identity.TCP, identity.UDP, identity.SCTP, identity.ICMP, identity.ICMPv6}
 
-// sample is a connection that lies in the region: of a protocol that people know, if there is one.
+// sample returns a point in the region, of a named protocol if possible.
 func (r region) sample() (identity.Protocol, uint16) {
 	for _, p := range protocols {
 		low := uint16(1)
@@ -136,7 +136,7 @@ func (r region) sample() (identity.Protocol, uint16) {
 // maxRanges is how many ranges one sentence names.
 const maxRanges = 8
 
-// String names the region for people: "TCP/80, UDP/53-54", "everything", "everything but TCP/80".
+// String describes the region: "TCP/80, UDP/53-54", "everything", "everything but TCP/80".
 func (r region) String() string {
 	if len(r) == 0 {
 		return "nothing"
@@ -169,7 +169,7 @@ func (r region) list() string {
 	return strings.Join(names, ", ")
 }
 
-// names lists the ranges by protocol: those that people know, then all others as one.
+// names lists the ranges of each named protocol, and then all others as one item.
 func (r region) names() []string {
 	var out []string
 	rest := r
@@ -202,7 +202,7 @@ func (r region) names() []string {
 	return out
 }
 
-// rangeName: no connection has port 0, so 1 to 65535 is every port.
+// rangeName formats a range. No connection has port 0, so 1 to 65535 means every port.
 func rangeName(p identity.Protocol, low, high uint16) string {
 	switch {
 	case p.IsICMP() && low == 0 && high >= 255:

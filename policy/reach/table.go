@@ -7,14 +7,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// table answers which points one side allows for an address.
+// table finds the points that one side allows for an address.
 type table struct {
 	open  bool // not isolated: everything but what is denied
 	allow lookup
 	deny  lookup
 }
 
-// lookup finds the entries that are about an address, one question per length of prefix that occurs.
+// lookup finds the entries for an address, with one search for each prefix length.
 type lookup struct {
 	spans map[netip.Prefix][]span
 	bits  [2][]int // by family
@@ -70,7 +70,7 @@ func (t *table) at(a netip.Addr) region {
 	return out.without(icmp4)
 }
 
-// same says whether two sides allow and deny the same, whatever their rules are called.
+// same reports whether two sides allow and deny the same, whatever their rules are called.
 func same(a, b policy.Side) bool {
 	entry := func(x, y policy.Entry) bool {
 		x.Rule, y.Rule = "", ""

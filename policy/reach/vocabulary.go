@@ -12,8 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// vocabulary is all by which sets of policies can tell ends apart: labels that selectors ask for, names
-// of ports, Services, and blocks of addresses.
+// vocabulary is everything by which the sets distinguish ends: selected labels, port names, Services and blocks.
 type vocabulary struct {
 	view      *identity.View
 	before    *identity.View // in which the same workloads may have other labels
@@ -127,8 +126,8 @@ func (v *vocabulary) selector(s *metav1.LabelSelector, keys map[string]bool) {
 	}
 }
 
-// innermost is the smallest block that holds an address. Blocks lie in one another or apart, so it
-// tells all blocks that do.
+// innermost returns the smallest block that contains an address. Blocks are nested or disjoint, so it determines all
+// others.
 func (v *vocabulary) innermost(a netip.Addr) netip.Prefix {
 	for _, b := range v.bits[family(a)] {
 		if p, err := a.Prefix(b); err == nil && v.blocks[p] {
@@ -138,7 +137,7 @@ func (v *vocabulary) innermost(a netip.Addr) netip.Prefix {
 	return netip.Prefix{}
 }
 
-// sortedBlocks lists the blocks: each comes right before those in it.
+// sortedBlocks lists the blocks, each before those that it contains.
 func (v *vocabulary) sortedBlocks() []netip.Prefix {
 	return slices.SortedFunc(maps.Keys(v.blocks), identity.ComparePrefixes)
 }

@@ -1,10 +1,8 @@
 // Package schema provides the JSON Schemas (draft-07) of the native policy kinds for editors and external validators.
-// It is generated from the types of package policy and the comments of their fields by this package's test: go test
-// ./policy/schema -update.
+// They are generated from the types and field comments of package policy: go test ./policy/schema -update.
 //
-// The schema says what a document looks like; [policy.Parse] says more, such as that an exception lies
-// within its block. What the parser takes, the schema takes, but for a spec that is left out and for
-// keys without a value.
+// [policy.Parse] checks more than the schemas do, such as that an exception lies within its block. The schemas accept
+// everything that the parser accepts, except a missing spec and keys without a value.
 package schema
 
 import "embed"

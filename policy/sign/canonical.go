@@ -24,7 +24,7 @@ const (
 	ClusterAnnotation = "bulkhead.dev/cluster"
 )
 
-// What an API server or kubectl writes into a document. It says nothing of what the policy means.
+// The fields and annotations that an API server or kubectl adds. They do not affect a policy's meaning.
 var (
 	notSignedMeta        = []string{"uid", "resourceVersion", "generation", "creationTimestamp", "managedFields", "selfLink"}
 	notSignedAnnotations = []string{Annotation, "kubectl.kubernetes.io/last-applied-configuration"}
@@ -33,26 +33,26 @@ var (
 // namespaced are the kinds that are in [policy.DefaultNamespace] where they name none.
 var namespaced = []string{policy.KindPolicy, policy.KindNetworkPolicy}
 
-// maxDocument bounds a document, in bytes: it is read before it is known who sent it.
+// maxDocument limits the bytes of a document, which is parsed before it is authenticated.
 const maxDocument = 1 << 20
 
-// maxDepth bounds how deep values are nested; a policy's are some ten deep.
+// maxDepth limits the nesting of values. A policy has about ten levels.
 const maxDepth = 64
 
-// Document is one that is read: its nodes, and what it says.
+// Document is a parsed document.
 type Document struct {
 	text    []byte
 	root    *yaml.Node
-	content map[string]any // without what is not signed
+	content map[string]any // without the unsigned parts
 	kind    string
 	notes   map[string]any // annotations, all of them
 }
 
-// ErrEmpty says that there is nothing in a document.
+// ErrEmpty is returned for an empty document.
 var ErrEmpty = errors.New("the document is empty")
 
-// Open takes in one document. Errors: it is not one YAML mapping, or says things in a way that two
-// readers might read differently: aliases, merge keys, keys given twice, numbers with a point. [ErrEmpty].
+// Open parses one document, which must be a YAML mapping. It refuses constructs that parsers may read differently:
+// aliases, merge keys, repeated keys and floating-point numbers. An empty document gives [ErrEmpty].
 func Open(text []byte) (*Document, error) {
 	if len(text) > maxDocument {
 		return nil, fmt.Errorf("document of %d bytes exceeds the limit of %d", len(text), maxDocument)
@@ -83,7 +83,7 @@ func Open(text []byte) (*Document, error) {
 	return d, d.strip()
 }
 
-// strip takes out what is not signed.
+// strip removes the unsigned parts.
 func (d *Document) strip() error {
 	delete(d.content, "status")
 	meta, ok := d.content["metadata"].(map[string]any)
@@ -119,7 +119,7 @@ func (d *Document) note(key string) string {
 	return text
 }
 
-// canonical is what the document says, always in the same bytes: JSON with sorted keys, without spaces.
+// canonical returns the content as JSON with sorted keys and without spaces.
 func (d *Document) canonical() ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -130,7 +130,7 @@ func (d *Document) canonical() ([]byte, error) {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), nil
 }
 
-// plain turns a node into values of JSON. What is null is left out, as [policy.Parse] does.
+// plain converts a node to JSON values. It omits nulls, as [policy.Parse] does.
 func plain(n *yaml.Node, depth int) (any, error) {
 	bad := func(format string, args ...any) (any, error) {
 		return nil, fmt.Errorf("line %d: %s", n.Line, fmt.Sprintf(format, args...))
@@ -196,7 +196,7 @@ func mapping(n *yaml.Node, depth int) (any, error) {
 	return out, nil
 }
 
-// Subject says which policy the document is, and whether as a shadow, without judging what it says.
+// Subject returns the document's policy key and whether it is a shadow, without validating it.
 func (d *Document) Subject() (policy.Key, bool) {
 	meta, _ := d.content["metadata"].(map[string]any)
 	spec, _ := d.content["spec"].(map[string]any)

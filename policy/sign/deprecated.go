@@ -1,7 +1,6 @@
 package sign
 
-// Read tells of a document's signature without judging it. Errors: [ErrUnsigned], or the document or
-// its annotation cannot be read.
+// Read returns a document's signature without verifying it. It returns [ErrUnsigned] if there is none.
 //
 // Deprecated: use Open.
 func Read(text []byte) (Signature, error) {

@@ -14,8 +14,8 @@ const (
 	KindMode    = "Mode"
 )
 
-// Order is a document that is no policy and changes what holds: it takes a policy away, or sets a mode.
-// Where signatures are asked for they are asked of these too, and what is gone stays gone.
+// Order is a document that removes a policy or sets a mode. If signatures are required, orders need them too, and a
+// removal cannot be undone by replaying the policy.
 type Order struct {
 	Kind      string // KindRemoval or KindMode
 	Namespace string // of the policy or the service; empty: a cluster-wide policy, or with "*" every service
@@ -25,7 +25,7 @@ type Order struct {
 	Mode      string // Mode: learn, alert, enforce, or [DefaultMode]
 }
 
-// DefaultMode is what takes a service's own mode away.
+// DefaultMode removes a service's own mode.
 const DefaultMode = "default"
 
 // Text writes the order as a document.
@@ -47,7 +47,7 @@ func (o Order) Text() []byte {
 	return []byte(b.String())
 }
 
-// ReadOrder reads an order; nil: the document is none.
+// ReadOrder parses an order. It returns nil if the document is of another kind.
 func ReadOrder(text []byte) (*Order, error) {
 	d, err := Open(text)
 	if err != nil {
@@ -56,14 +56,14 @@ func ReadOrder(text []byte) (*Order, error) {
 	return d.Order()
 }
 
-// Written is an order with the document that says it.
+// Written is an order with its document.
 type Written struct {
 	Order
 	Text []byte
 }
 
-// Orders takes the orders out of a file. Lines of the rest stay where they are. What cannot be read is left
-// in it for the parser of policies, which says where it is wrong. Errors: an order with a mistake.
+// Orders extracts the orders from a file, and fails if one is invalid. The rest keeps its line numbers and includes
+// unreadable documents, so that the policy parser reports them.
 func Orders(text []byte) (rest []byte, orders []Written, err error) {
 	has := func(word string) bool { return bytes.Contains(text, []byte(word)) }
 	if !has(policy.NativeVersion) || !has(KindRemoval) && !has(KindMode) {
@@ -86,8 +86,7 @@ func Orders(text []byte) (rest []byte, orders []Written, err error) {
 	return rest, orders, nil
 }
 
-// Order reads the document as an order; nil: it is none. It is strict: a field that it does not know is
-// an error.
+// Order returns the document as an order, or nil if it is of another kind. Unknown fields are errors.
 func (d *Document) Order() (*Order, error) {
 	if d.content["apiVersion"] != policy.NativeVersion || d.kind != KindRemoval && d.kind != KindMode {
 		return nil, nil

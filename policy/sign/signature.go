@@ -13,8 +13,8 @@ import (
 // Signature is what the annotation holds: "v1,KEY,TIME,SIGNATURE".
 type Signature struct {
 	Key     string    // fingerprint of the signer's key
-	At      time.Time // when it was signed, to the millisecond: the later of two versions holds
-	Cluster string    // the only cluster that it is for; empty: any
+	At      time.Time // when it was signed, to the millisecond; the later version wins
+	Cluster string    // the only cluster for which it is valid; empty for any
 	bytes   []byte
 }
 
@@ -23,7 +23,7 @@ const (
 	timeShape = "2006-01-02T15:04:05.000Z07:00"
 )
 
-// Errors of a document whose signature is wanted.
+// Errors of verification.
 var (
 	ErrUnsigned  = errors.New("not signed")
 	ErrUntrusted = errors.New("signed with a key that is not trusted")
@@ -37,7 +37,7 @@ func (s Signature) String() string {
 	return strings.Join([]string{format, s.Key, s.At.UTC().Format(timeShape), base64.RawURLEncoding.EncodeToString(s.bytes)}, ",")
 }
 
-// Signature reads the document's annotation, and judges nothing. Errors: [ErrUnsigned], [ErrForged].
+// Signature parses the document's annotation without verifying it. Errors: [ErrUnsigned], [ErrForged].
 func (d *Document) Signature() (Signature, error) {
 	text := d.note(Annotation)
 	if text == "" {
@@ -48,7 +48,7 @@ func (d *Document) Signature() (Signature, error) {
 		return Signature{}, fmt.Errorf("annotation %s: want %s,KEY,TIME,SIGNATURE: %w", Annotation, format, ErrForged)
 	}
 	at, err := time.Parse(timeShape, parts[2])
-	// Another way to write the same time would be another serial for what was signed once.
+	// A second spelling of the same time would give one signature another serial.
 	if err != nil || at.UTC().Format(timeShape) != parts[2] {
 		return Signature{}, fmt.Errorf("annotation %s: time %q: want %s: %w", Annotation, parts[2], timeShape, ErrForged)
 	}
@@ -59,7 +59,7 @@ func (d *Document) Signature() (Signature, error) {
 	return Signature{Key: parts[1], At: at.UTC(), Cluster: d.note(ClusterAnnotation), bytes: raw}, nil
 }
 
-// signed is what the signature is over.
+// signed returns the bytes that the signature covers.
 func (d *Document) signed(at time.Time) ([]byte, error) {
 	text, err := d.canonical()
 	if err != nil {

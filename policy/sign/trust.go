@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// Trust is whose signatures are believed. The zero value believes nobody's.
+// Trust is a set of trusted public keys. The zero value trusts none.
 type Trust struct{ keys map[string]ed25519.PublicKey } // by fingerprint
 
 // NewTrust reads public keys, base64 of 32 bytes each, as `bulkhead policy keygen` prints them. Errors
@@ -28,7 +28,7 @@ func NewTrust(list []string) (Trust, error) {
 	return TrustIn(keys...), nil
 }
 
-// TrustIn believes the holders of these keys.
+// TrustIn trusts the given keys.
 func TrustIn(keys ...ed25519.PublicKey) Trust {
 	t := Trust{keys: map[string]ed25519.PublicKey{}}
 	for _, key := range keys {
@@ -49,16 +49,16 @@ func ParsePublic(text string) (ed25519.PublicKey, error) {
 // FormatPublic writes a public key.
 func FormatPublic(key ed25519.PublicKey) string { return base64.StdEncoding.EncodeToString(key) }
 
-// Fingerprint names a key in 16 letters: the first eight bytes of its SHA-256, in hex.
+// Fingerprint returns the first eight bytes of a key's SHA-256, in hex.
 func Fingerprint(key ed25519.PublicKey) string {
 	h := sha256.Sum256(key)
 	return hex.EncodeToString(h[:8])
 }
 
-// Empty says that nobody is trusted: nothing is verified then.
+// Empty reports whether there are no keys, in which case nothing is verified.
 func (t Trust) Empty() bool { return len(t.keys) == 0 }
 
-// Hash is of all keys; nodes whose hashes differ judge differently.
+// Hash returns a hash of all keys, by which nodes detect different configurations.
 func (t Trust) Hash() []byte {
 	h := sha256.New()
 	for _, name := range slices.Sorted(maps.Keys(t.keys)) {
@@ -67,8 +67,8 @@ func (t Trust) Hash() []byte {
 	return h.Sum(nil)[:8]
 }
 
-// Verify says who signed a document, and when. Errors: [ErrUnsigned], [ErrUntrusted], [ErrForged], or
-// it cannot be read.
+// Verify verifies a document and returns its signature. Errors: [ErrUnsigned], [ErrUntrusted], [ErrForged], or a parse
+// error.
 func (t Trust) Verify(text []byte) (Signature, error) {
 	d, err := Open(text)
 	if err != nil {
@@ -77,7 +77,7 @@ func (t Trust) Verify(text []byte) (Signature, error) {
 	return t.VerifyDocument(d)
 }
 
-// VerifyDocument is Verify for a document that is read already.
+// VerifyDocument is Verify for a parsed document.
 func (t Trust) VerifyDocument(d *Document) (Signature, error) {
 	s, err := d.Signature()
 	if err != nil {

@@ -14,9 +14,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// File signs the documents of a file, and says how many. Comments and layout stay. Those that hold a
-// good signature of the key already are left as they are, unless renew asks for a new one. Errors: a
-// document that cannot be signed, by its number; nothing is given then.
+// File signs the documents of a file and returns how many it signed. It preserves comments and layout. Documents with a
+// valid signature of the key are unchanged unless renew is set. An error names the document by its number, and nothing
+// is returned with it.
 func File(text []byte, key ed25519.PrivateKey, now time.Time, renew bool) ([]byte, int, error) {
 	var out []byte
 	n := 0
@@ -35,7 +35,7 @@ func File(text []byte, key ed25519.PrivateKey, now time.Time, renew bool) ([]byt
 	return out, n, nil
 }
 
-// Text signs one document. False: it was signed by that key already.
+// Text signs one document. It returns false if the key has already signed it.
 func Text(text []byte, key ed25519.PrivateKey, now time.Time, renew bool) ([]byte, bool, error) {
 	d, err := Open(text)
 	if err != nil {
@@ -50,7 +50,7 @@ func Text(text []byte, key ed25519.PrivateKey, now time.Time, renew bool) ([]byt
 		if !renew && old.Key == s.Key && d.verify(old, public) == nil {
 			return text, false, nil
 		}
-		// Later than what it takes the place of, whatever the clock says.
+		// The time must follow that of the old signature, even if the clock is behind.
 		if !s.At.After(old.At) {
 			s.At = old.At.Add(time.Millisecond)
 		}
@@ -79,7 +79,7 @@ func (d *Document) isList() error {
 
 var errLayout = errors.New("the YAML layout does not allow adding lines")
 
-// insert writes the annotation as a line of its own, and leaves all others as they are.
+// insert adds the annotation as one line, without changing the others.
 func (d *Document) insert(s Signature) ([]byte, error) {
 	line := fmt.Sprintf("%s: %q", Annotation, s)
 	lines := strings.SplitAfter(string(d.text), "\n")
@@ -106,7 +106,7 @@ func (d *Document) insert(s Signature) ([]byte, error) {
 	return splice(lines, notesKey.Line, 0, at+line), nil
 }
 
-// splice puts lines in after the first n, in the place of some.
+// splice replaces some lines after the first n.
 func splice(lines []string, n, replaced int, fresh ...string) []byte {
 	end := "\n"
 	if strings.HasSuffix(lines[0], "\r\n") {
@@ -121,7 +121,7 @@ func splice(lines []string, n, replaced int, fresh ...string) []byte {
 	return []byte(strings.Join(slices.Concat(lines[:n], fresh, lines[n+replaced:]), ""))
 }
 
-// rewrite prints the document anew, with its comments: JSON, and mappings in braces.
+// rewrite encodes the document again with its comments. It is used for JSON and flow mappings.
 func (d *Document) rewrite(s Signature) ([]byte, error) {
 	_, meta := pair(d.root, "metadata")
 	if meta == nil {

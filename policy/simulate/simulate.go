@@ -10,14 +10,14 @@ import (
 // maxPairs is the number of (client, server) pairs of an edge up to which all are evaluated.
 const maxPairs = 64
 
-// Edge is connections that were seen, folded to who and where to.
+// Edge is the observed connections between two ends on one port.
 type Edge struct {
-	Client, Server   string          // for people: services, "node", an address
-	Clients, Servers []identity.Peer // who stands for each end: workloads that were seen there, or an address
+	Client, Server   string          // display names: services, "node" or an address
+	Clients, Servers []identity.Peer // the workloads that were observed at each end, or an address
 	Protocol         identity.Protocol
 	Port             uint16
 	Names            []string // DNS names by which clients knew the server
-	Count            uint64   // connections that got through, whatever policy said; 0: it was only ever denied
+	Count            uint64   // connections that passed, regardless of policy; 0 if all were denied
 	Denied           uint64
 	First, Last      time.Time
 
@@ -44,23 +44,23 @@ func (e *Edge) pairs(yield func(policy.Connection) bool) {
 // World is one state of policies and modes.
 type World struct {
 	Set *policy.Set
-	// Judge is what Set says of a connection: usually Set.Evaluate on a View.
+	// Judge evaluates a connection against Set, usually with Set.Evaluate on a View.
 	Judge func(policy.Connection) policy.Decision
-	// Outcome is what happens to the packets, which modes decide too. Nil: what policy says.
+	// Outcome applies modes to a decision. If it is nil, the decision is the outcome.
 	Outcome func(policy.Decision, policy.Connection) policy.Verdict
 }
 
-// Change is an edge whose verdict is another in the new world, or that its policies deny.
+// Change is an edge whose verdict differs in the new world, or that its policies deny.
 type Change struct {
 	Edge
-	Before policy.Verdict    // what the old world's policies say, whatever the modes
-	Who    policy.Connection // the pair of workloads that decides: the strictest of those that were seen
-	Side   policy.Direction  // which end's policy decides it
+	Before policy.Verdict    // the verdict of the old policies, regardless of modes
+	Who    policy.Connection // the observed pair of workloads with the strictest verdict
+	Side   policy.Direction  // the deciding end
 	Rule   string            // the rule that denies or allows; empty: the default does
-	Reason string            // a sentence
+	Reason string
 }
 
-// Use is how far what was seen needs a rule.
+// Use counts the observed traffic that a rule decides.
 type Use struct {
 	Policy      policy.Key
 	Rule        string // "shop/cart ingress[0]"
@@ -71,14 +71,14 @@ type Use struct {
 	Connections uint64 // of them
 }
 
-// Report is what the new world makes of what was seen.
+// Report is the effect of the new world on observed edges.
 type Report struct {
 	Breaks  []Change // seen, passes now, and is denied in the new world
-	Denies  []Change // seen, and passes in the new world, too, but only by its modes: its policies deny it
+	Denies  []Change // passes in the new world only because of its modes
 	Opens   []Change // denied until now, allowed in the new world
 	Allowed int      // edges that stay allowed
 	Denied  int      // edges that stay denied
-	Unknown []Edge   // nobody stands for one of their ends any more: not judged
+	Unknown []Edge   // not evaluated, because an end has no known peer
 	Rules   []Use    // every rule of the new set, in the order of the set
 }
 
@@ -93,7 +93,7 @@ func (r *Report) Unused() []Use {
 	return out
 }
 
-// fate is what a change of worlds does to an edge. Of its pairs of workloads the first in this order counts.
+// fate is the effect of a change on an edge. Among its pairs of workloads, the first in this order wins.
 type fate uint8
 
 const (
@@ -104,12 +104,11 @@ const (
 	allowed
 )
 
-// Compare judges edges in two worlds. from may be nil: then evidence is what they are compared with, an
-// edge that was let through counting as allowed.
+// Compare evaluates edges in two worlds and preserves their order. If from is nil, an edge counts as allowed before if
+// it has ever passed.
 //
-// An edge breaks when it got through once, is not denied now, and would be, for any two of its workloads.
-// What only the modes of the new world let through is listed apart: it breaks once they enforce. The order
-// of edges is kept.
+// An edge breaks if it has passed, is not denied now, and would be denied for any pair of its workloads. Edges that
+// pass only because of the new world's modes are listed separately, since they break in enforce.
 func Compare(from *World, to World, edges []Edge) Report {
 	var out Report
 	uses := usesOf(to.Set)
@@ -144,8 +143,7 @@ func Compare(from *World, to World, edges []Edge) Report {
 	return out
 }
 
-// compare judges the pairs of workloads at an edge's ends, and notes the rules of the new world that had a
-// part in it.
+// compare evaluates the pairs of workloads of an edge, and records the rules of the new world that took part.
 func compare(from, to *World, e *Edge, rules map[string]bool) (worst fate, out Change) {
 	worst = allowed + 1
 	for q := range e.pairs {
@@ -154,7 +152,7 @@ func compare(from, to *World, e *Edge, rules map[string]bool) (worst fate, out C
 		switch {
 		case from != nil:
 			was = from.judge(q)
-		case e.Count > 0: // the evidence
+		case e.Count > 0: // it was observed to pass
 			was.Verdict, was.outcome = policy.Allow, policy.Allow
 		}
 		if f := fateOf(&was, &will, e.Count > 0); f < worst {
@@ -163,7 +161,7 @@ func compare(from, to *World, e *Edge, rules map[string]bool) (worst fate, out C
 			if f == breaks || f == denies {
 				out.Reason += to.otherBackends(e, q)
 			}
-			if f == opens && will.Verdict == policy.Allow { // the end that denied it says why it does so no more
+			if f == opens && will.Verdict == policy.Allow { // report the reason of the end that used to deny it
 				switch e, i := was.Egress.Verdict, was.Ingress.Verdict; {
 				case e != policy.Allow && i == policy.Allow:
 					out.Side, out.Rule, out.Reason = policy.Egress, will.Egress.Rule, will.Egress.Reason
@@ -197,10 +195,10 @@ func fateOf(was, will *judged, passed bool) fate {
 	return allowed
 }
 
-// judged is what a world makes of a connection.
+// judged is the result of a connection in one world.
 type judged struct {
-	policy.Decision                // whatever the modes
-	outcome         policy.Verdict // of the packets
+	policy.Decision                // regardless of modes
+	outcome         policy.Verdict // with modes
 }
 
 func (w *World) judge(q policy.Connection) judged {
@@ -232,7 +230,7 @@ func decider(d policy.Decision) (policy.Direction, string, string) {
 	return policy.Ingress, i.Rule, i.Reason
 }
 
-// note writes down the rules that decided a side, or passed it on.
+// note records the deciding and Pass rules of both sides.
 func (j *judged) note(rules map[string]bool) {
 	for _, s := range []policy.SideDecision{j.Egress, j.Ingress} {
 		if s.Rule != "" {
@@ -246,8 +244,8 @@ func (j *judged) note(rules map[string]bool) {
 	}
 }
 
-// Strictest is what the world makes of an edge: the decision for that pair of its workloads which it treats
-// worst, and what happens to the packets. False: nobody stands for one of its ends any more.
+// Strictest returns the decision and outcome for the pair of an edge's workloads with the worst outcome. ok is false if
+// an end has no known peer.
 func (w *World) Strictest(e *Edge) (d policy.Decision, outcome policy.Verdict, ok bool) {
 	for q := range e.pairs {
 		j := w.judge(q)

@@ -9,14 +9,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Cluster is who is who, seen from every node. A connection's egress is judged on the client's node
-// and its ingress on the server's, as the daemons there do: what is "the node", and what is the world,
-// differs from one to the next. It is not safe for concurrent use.
+// Cluster holds the view of every node. As in the daemons, egress is evaluated on the client's node and ingress on the
+// server's, because "node" and "world" differ between nodes. It is not safe for concurrent use.
 type Cluster struct {
 	view  *identity.View
 	nodes map[string][]netip.Addr
 
-	views    map[string]*identity.View // by node, made when first asked for
+	views    map[string]*identity.View // by node; built on first use
 	nodeOf   map[netip.Addr]string
 	pods     map[string]*identity.Workload // by namespace/name
 	bare     map[string]*identity.Workload // by name alone
@@ -24,8 +23,8 @@ type Cluster struct {
 	vips     map[string][]netip.Addr // by namespace/name of the Service
 }
 
-// NewCluster takes a snapshot of workloads, Services and nodes (View.Nodes). What it says of its own
-// node counts for workloads without one, and for outsiders.
+// NewCluster returns the cluster of a view. The view's own node is used for external ends and for workloads without a
+// node.
 func NewCluster(view *identity.View) *Cluster {
 	c := &Cluster{
 		view: view, nodes: map[string][]netip.Addr{},
@@ -60,10 +59,10 @@ func NewCluster(view *identity.View) *Cluster {
 	return c
 }
 
-// View is the snapshot as it was given.
+// View returns the original view.
 func (c *Cluster) View() *identity.View { return c.view }
 
-// on is the snapshot that a node's daemon has.
+// on returns the view of a node.
 func (c *Cluster) on(node string) *identity.View {
 	addrs := c.nodes[node]
 	if len(addrs) == 0 || node == c.view.Node {
@@ -80,12 +79,12 @@ func (c *Cluster) on(node string) *identity.View {
 // Member is one end of a connection: a workload, a node or an address.
 type Member struct {
 	Workload *identity.Workload // nil for others
-	Node     string             // where it runs, or which it is; empty: not known
+	Node     string             // its node, or the node that it is; empty if unknown
 	Addrs    []netip.Addr       // that it may use; never empty
 	VIP      bool               // a Service's address
 }
 
-// String names the member for people.
+// String describes the member.
 func (m Member) String() string {
 	switch {
 	case m.Workload != nil:
@@ -104,8 +103,7 @@ func (m Member) peer(v *identity.View, a netip.Addr) identity.Peer {
 	return v.Peer(a)
 }
 
-// Judge says what a set makes of a connection between two members. from and to are the addresses
-// used, one of each member's (see [Family]).
+// Judge evaluates a connection between two members. from and to are their addresses (see [Family]).
 func (c *Cluster) Judge(set *policy.Set, client, server Member, from, to netip.Addr, protocol identity.Protocol, port uint16) policy.Decision {
 	here, there := c.on(client.Node), c.on(server.Node)
 	if server.Workload == nil && server.Node == "" {
@@ -119,7 +117,7 @@ func (c *Cluster) Judge(set *policy.Set, client, server Member, from, to netip.A
 	})
 }
 
-// Family finds a pair of addresses of one family. Where both ends speak both, it is IPv4.
+// Family finds a pair of addresses of one family, preferring IPv4.
 func Family(client, server Member) (from, to netip.Addr, ok bool) {
 	for _, v4 := range []bool{true, false} {
 		for _, a := range client.Addrs {
@@ -136,7 +134,7 @@ func Family(client, server Member) (from, to netip.Addr, ok bool) {
 // Nodes lists the names of all nodes, sorted.
 func (c *Cluster) Nodes() []string { return slices.Sorted(maps.Keys(c.nodes)) }
 
-// Evaluate is policy.Set's on the views of the nodes that both ends are on.
+// Evaluate is [policy.Set.Evaluate] on the views of both ends' nodes.
 func (c *Cluster) Evaluate(set *policy.Set, q policy.Connection) policy.Decision {
 	return c.judge(set, c.on(c.nodeOfPeer(q.Client)), c.on(c.nodeOfPeer(q.Server)), func(*identity.View) policy.Connection { return q })
 }
@@ -146,7 +144,7 @@ func (c *Cluster) EvaluateBackends(set *policy.Set, q policy.Connection) []polic
 	return set.EvaluateBackends(c.on(c.nodeOfPeer(q.Client)), q, c.on)
 }
 
-// judge asks each end's policy with the view of its node; q is the connection as a view sees it.
+// judge evaluates each end with the view of its node. q returns the connection in a view.
 func (c *Cluster) judge(set *policy.Set, here, there *identity.View, q func(*identity.View) policy.Connection) policy.Decision {
 	ingress, known := set.BehindService(here, q(here), c.on)
 	if !known {
@@ -167,7 +165,7 @@ func (c *Cluster) nodeOfPeer(p identity.Peer) string {
 // Service lists the workloads of a service that own an address.
 func (c *Cluster) Service(s identity.Service) []Member { return members(c.services[s]) }
 
-// Pod is a workload by "namespace/name"; false: not known, or it owns no address.
+// Pod returns the workload "namespace/name", or false if it is unknown or has no address.
 func (c *Cluster) Pod(name string) (Member, bool) {
 	w := c.pods[name]
 	if w == nil || len(w.Addrs) == 0 {

@@ -1,6 +1,6 @@
-// Package suite runs probes and policy tests without a daemon. [Cluster] says who the names in a question mean and
-// judges a connection as the nodes of both ends would; [ParseProbes] and [Answer] are the lab's probes.json; [Parse]
-// and [File.Run] are test files that a repository keeps beside its policies.
+// Package suite runs probes and policy tests without a daemon. [Cluster] resolves names and evaluates a connection as
+// the nodes of both ends would. [ParseProbes] and [Answer] handle the lab's probes.json, and [Parse] and [File.Run] the
+// test files that a repository keeps beside its policies.
 //
-// It does no I/O and decides nothing itself: every verdict is policy.Set's.
+// The package does no I/O, and all verdicts come from policy.Set.
 package suite

@@ -14,10 +14,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// ErrUnknown is what errors of names that mean nobody are.
+// ErrUnknown matches the errors for unknown names.
 var ErrUnknown = errors.New("unknown name")
 
-// unknown is such an error, in a sentence of its own.
+// unknown is an ErrUnknown with its own message.
 type unknown string
 
 func (u unknown) Error() string        { return string(u) }
@@ -25,10 +25,9 @@ func (u unknown) Is(target error) bool { return target == ErrUnknown }
 
 func nobody(format string, args ...any) error { return unknown(fmt.Sprintf(format, args...)) }
 
-// probeEnd finds an end of a probe as the lab does: "namespace/pod", an address, a node, a Service
-// (its first address) where it has the port that the probe asks its server for, a service (its first
-// workload), a pod's bare name. Errors: ErrUnknown, or a name that is known and can have no part in a
-// connection.
+// probeEnd resolves an end of a probe as the lab does: "namespace/pod", an address, a node, the first address of a
+// Service that has the probe's port, the first workload of a service, or a pod's bare name. It returns ErrUnknown, or
+// another error if the name cannot be an end of a connection.
 func (c *Cluster) probeEnd(name string, p *Probe) (Member, error) {
 	if w := c.pods[name]; w != nil {
 		return c.workload(w)
@@ -56,7 +55,7 @@ func (c *Cluster) probeEnd(name string, p *Probe) (Member, error) {
 	return Member{}, nobody("%s: not an address, or a pod, node or Service in the inventory", name)
 }
 
-// hasPort says whether a Service has the port that a probe asks for.
+// hasPort reports whether a Service has the port that a probe asks for.
 func (c *Cluster) hasPort(vip netip.Addr, p *Probe) bool {
 	port := p.Port
 	if p.PortName != "" {
@@ -79,7 +78,7 @@ func (c *Cluster) node(name string, addrs []netip.Addr) (Member, error) {
 	return Member{Node: name, Addrs: addrs}, nil
 }
 
-// address is whoever has it: a workload, a node, a Service, or the world.
+// address resolves an address to a workload, a node, a Service or the world.
 func (c *Cluster) address(a netip.Addr) (Member, error) {
 	a = identity.Normal(a)
 	if err := host(a); err != nil {
@@ -92,7 +91,7 @@ func (c *Cluster) address(a netip.Addr) (Member, error) {
 	return Member{Node: c.nodeOf[a], Addrs: []netip.Addr{a}, VIP: vip && c.nodeOf[a] == ""}, nil
 }
 
-// host refuses what cannot be the address of a host.
+// host refuses addresses that no host can have.
 func host(a netip.Addr) error {
 	switch {
 	case a.IsUnspecified(), a.IsLoopback(), a.IsMulticast(), a == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
@@ -103,21 +102,24 @@ func host(a netip.Addr) error {
 	return nil
 }
 
-// Names that mean an end without being anybody's.
+// Reserved names of ends.
 const (
-	NameWorld = "world" // an address that nobody in the cluster has
+	NameWorld = "world" // an address outside the cluster
 	NameNode  = "node"  // the node that the other end runs on
 )
 
-// someWorld are addresses that nobody has (RFC 5737, RFC 3849).
+// someWorld are documentation addresses (RFC 5737, RFC 3849).
 var someWorld = []netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("2001:db8::1")}
 
-// Find lists everybody that a name of a test or a question means: an address; "world"; "kube-apiserver";
-// a node's name, optionally prefixed with "node:";
-// "namespace/pod"; "namespace/service", all workloads of it; "namespace/key=value,…", all workloads
-// with these labels; "namespace/name" of a Kubernetes Service that no service is called as; and with
-// "vip:" before it, of any Kubernetes Service. other is for "node": it means the nodes that other's
-// members run on. Errors: ErrUnknown with the nearest name that is known.
+// Find resolves a name in a test or query:
+//
+//   - an address, "world" or "kube-apiserver"
+//   - a node's name, optionally after "node:"; "node" alone means the nodes of other
+//   - "namespace/pod"
+//   - "namespace/service" or "namespace/key=value,…", for all such workloads
+//   - "namespace/name" of a Kubernetes Service, after "vip:" if a service has the same name
+//
+// For an unknown name it returns ErrUnknown, with the nearest known one.
 func (c *Cluster) Find(name string, other []Member) ([]Member, error) {
 	if a, err := netip.ParseAddr(name); err == nil {
 		return one(c.address(a))

@@ -13,7 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Seen is an edge that policies were made of. Ends are services, or addresses.
+// Seen is an observed edge from which policies were generated. Its ends are services or addresses.
 type Seen struct {
 	Client, Server string
 	Protocol       identity.Protocol
@@ -21,7 +21,7 @@ type Seen struct {
 	Because        string // what was seen; empty: "it was seen"
 }
 
-// Why the tests of evidence are there.
+// The reasons of generated tests.
 const (
 	becauseSeen   = "it was seen"
 	becausePeer   = "it was never seen from there"
@@ -32,10 +32,10 @@ const (
 // chunk is how many names one test lists.
 const chunk = 64
 
-// FromEvidence makes tests of what was seen: each edge is allowed; and where the set isolates a service,
-// what no evidence covers is denied: its ports to services that were never seen there, another port to
-// those that were, and the world. Only tests that hold are kept; leftOut says of the others why, such as
-// a rule that selects more than was seen. The result depends on the edges, not on their order.
+// FromEvidence generates tests from observed edges. Each edge must be allowed. For an isolated service, unobserved
+// traffic must be denied: its ports from other services, another port from its clients, and the world. Only passing
+// tests are kept, and leftOut explains the others, such as a rule that selects more than was observed. The result does
+// not depend on the order of the edges.
 func FromEvidence(name string, seen []Seen, c *Cluster, set *policy.Set) (f File, leftOut []string) {
 	e := &evidence{c: c, set: set, ports: map[string]map[Port]bool{}, from: map[string]map[Port]map[string]bool{}, to: map[string]map[string]map[Port]bool{}, because: map[[2]string]string{}}
 	f.Name = name
@@ -82,7 +82,7 @@ func put[K, L comparable, V any](m map[K]map[L]V, k K) map[L]V {
 	return m[k]
 }
 
-// allowed tests that each edge is.
+// allowed adds a test for each edge.
 func (e *evidence) allowed() {
 	for _, client := range slices.Sorted(maps.Keys(e.to)) {
 		for _, server := range slices.Sorted(maps.Keys(e.to[client])) {
@@ -97,7 +97,7 @@ func sortedPorts(m map[Port]bool) []Port {
 	})
 }
 
-// isolated says whether the set isolates every workload of a service in a direction.
+// isolated reports whether the set isolates every workload of a service in a direction.
 func (e *evidence) isolated(service string, d policy.Direction) bool {
 	namespace, name, _ := strings.Cut(service, "/")
 	list := e.c.services[identity.Service{Namespace: namespace, Name: name}]
@@ -109,7 +109,7 @@ func (e *evidence) isolated(service string, d policy.Direction) bool {
 	return len(list) > 0
 }
 
-// ingress tests what was never seen to come to a service.
+// ingress adds tests for the unobserved ingress of a service.
 func (e *evidence) ingress(service string) {
 	if !e.isolated(service, policy.Ingress) {
 		return
@@ -137,7 +137,7 @@ func (e *evidence) ingress(service string) {
 	}
 }
 
-// hasAddress says whether somebody outside of the cluster is among the ends.
+// hasAddress reports whether any end is outside the cluster.
 func hasAddress(ends map[string]bool) bool {
 	for s := range ends {
 		if !strings.Contains(s, "/") {
@@ -147,7 +147,7 @@ func hasAddress(ends map[string]bool) bool {
 	return false
 }
 
-// unusedPort is the first TCP port behind the ones that were seen.
+// unusedPort returns the first TCP port above the observed ones.
 func (e *evidence) unusedPort(service string) Port {
 	p := Port{Protocol: identity.TCP, Number: 1}
 	for seen := range e.ports[service] {
@@ -158,7 +158,7 @@ func (e *evidence) unusedPort(service string) Port {
 	return p
 }
 
-// egress tests where a service was never seen to go.
+// egress adds tests for the unobserved egress of a service.
 func (e *evidence) egress(service string) {
 	if !e.isolated(service, policy.Egress) {
 		return
@@ -173,13 +173,13 @@ func (e *evidence) egress(service string) {
 	}
 	for _, server := range e.services {
 		if seen[server] || server == service || len(e.ports[server]) == 0 || e.isolated(server, policy.Ingress) {
-			continue // who isolates its ingress has tests of its own
+			continue // a server with isolated ingress has its own tests
 		}
 		e.add(policy.Deny, []string{service}, server, sortedPorts(e.ports[server]), becauseEgress)
 	}
 }
 
-// add keeps a test if it holds; of one that does not, what of it does.
+// add keeps the passing part of a test.
 func (e *evidence) add(expect policy.Verdict, clients []string, server string, ports []Port, because string) {
 	t := Test{Clients: clients, Servers: []string{server}, Ports: ports, Expect: expect, Because: because}
 	r := Result{Test: &t}
@@ -218,7 +218,7 @@ func (e *evidence) leave(expect policy.Verdict, client, server string, ports []P
 	e.leftOut = append(e.leftOut, fmt.Sprintf("%s: %s", r.Test, r.Headline()))
 }
 
-// Marshal writes the file as YAML, always in the same way; comment stands above it, line by line.
+// Marshal deterministically writes the file as YAML, below the lines of comment.
 func (f *File) Marshal(comment []string) []byte {
 	var b bytes.Buffer
 	for _, line := range comment {
@@ -264,7 +264,7 @@ func listed(list []string) string {
 	return "[" + strings.Join(out, ", ") + "]"
 }
 
-// quoted leaves plain what YAML reads as the same string.
+// quoted quotes a string unless YAML reads it back unchanged.
 func quoted(s string) string {
 	for _, r := range s {
 		if !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/-._ ", r)) {
@@ -272,7 +272,7 @@ func quoted(s string) string {
 		}
 	}
 	if !strings.Contains(s, "/") && !strings.Contains(s, " ") && s != NameWorld && s != NameNode || strings.TrimSpace(s) != s || strings.HasPrefix(s, "-") {
-		return strconv.Quote(s) // it could be a number, a date or a word of YAML's own
+		return strconv.Quote(s) // it could be a number, a date or a keyword
 	}
 	return s
 }

@@ -31,7 +31,7 @@ const (
 	Version = policy.NativeVersion
 )
 
-// What one file holds at most.
+// Limits of one file.
 const (
 	maxTests  = 100_000
 	maxErrors = 100
@@ -45,9 +45,9 @@ type File struct {
 	Tests []Test
 }
 
-// Test is one expectation: for every client, server and port of it.
+// Test is an expected verdict for every combination of its clients, servers and ports.
 type Test struct {
-	Name    string // for people; empty: what it says
+	Name    string // optional
 	Clients []string
 	Servers []string
 	Ports   []Port
@@ -63,7 +63,7 @@ type Port struct {
 	Name     string // of a container port or of a Service's port, instead of Number
 }
 
-// String gives "TCP/80", "TCP/http", "ICMP/8".
+// String returns "TCP/80", "TCP/http", "ICMP/8".
 func (p Port) String() string {
 	if portless(p.Protocol) {
 		return p.Protocol.Name() + "/0"
@@ -74,7 +74,7 @@ func (p Port) String() string {
 	return fmt.Sprintf("%s/%d", p.Protocol, p.Number)
 }
 
-// String says what is expected.
+// String describes the expectation.
 func (t *Test) String() string {
 	if t.Name != "" {
 		return t.Name
@@ -116,9 +116,8 @@ func ParsePort(s string) (Port, error) {
 	return Port{Protocol: p, Number: uint16(n)}, nil
 }
 
-// Parse reads the tests of a file of YAML documents; documents of other kinds are passed over. It is
-// strict: an unknown field, a wrong type, a missing field are errors, all of them joined, each
-// "name:line:column: what"; then there are no tests.
+// Parse reads the tests in a YAML file and skips documents of other kinds. Unknown or missing fields and wrong types
+// are errors. Parse then returns no tests and all errors, joined, each as "name:line:column: cause".
 func Parse(name string, data []byte) ([]File, error) {
 	text, err := manifest.Text(name, data)
 	if err != nil {
@@ -160,7 +159,7 @@ func value(n *yaml.Node, key string) *yaml.Node {
 	return nil
 }
 
-// reader collects what is wrong with a file.
+// reader collects the errors of a file.
 type reader struct {
 	name   string
 	before int // lines before the document

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// What JUnit readers of CI systems agree on: suites of cases with failures and errors.
+// junitSuites is the subset of JUnit XML that CI systems agree on.
 type junitSuites struct {
 	XMLName  xml.Name     `xml:"testsuites"`
 	Tests    int          `xml:"tests,attr"`
@@ -84,7 +84,7 @@ func caseOf(suite string, r *Result) junitCase {
 	return c
 }
 
-// plain leaves out what XML 1.0 cannot hold.
+// plain removes the characters that XML 1.0 cannot represent.
 func plain(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < 0x20 && r != '\n' && r != '\t' || r == 0xfffe || r == 0xffff {
@@ -94,7 +94,7 @@ func plain(s string) string {
 	}, s)
 }
 
-// Headline says in a sentence what is wrong with a test that failed.
+// Headline summarizes a failed test in a sentence.
 func (r *Result) Headline() string {
 	if r.Err != nil {
 		return r.Err.Error()
@@ -113,7 +113,7 @@ func (r *Result) Headline() string {
 	return text
 }
 
-// Lines tells of each failure who it was, and the chain of reasons.
+// Lines describes the ends and reasons of each failure.
 func (r *Result) Lines() []string {
 	var out []string
 	for _, f := range r.Failures {

@@ -15,8 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Probe is one question of probes.json: may Client connect to Server? Ends are "namespace/pod", an
-// address, a node's name or a Service.
+// Probe is one connection in probes.json. Its ends are "namespace/pod", an address, a node's name or a Service.
 type Probe struct {
 	Client   string
 	Server   string
@@ -25,7 +24,7 @@ type Probe struct {
 	PortName string            // instead of Port: one of the server's container ports, or of the Service's ports
 
 	place  string  // "probes.json:14"
-	fields []field // as they came, those that an answer has left out
+	fields []field // in their original order, without those of an answer
 }
 
 type field struct {
@@ -33,10 +32,10 @@ type field struct {
 	value json.RawMessage
 }
 
-// maxProbeErrors is how many mistakes of one file are told.
+// maxProbeErrors limits the errors reported for one file.
 const maxProbeErrors = 20
 
-// answerKeys are what an answer adds; a question that is an old answer loses them.
+// answerKeys are the fields of an answer. They are removed from the input.
 var answerKeys = []string{"ingress", "egress", "verdict", "onDeny", "reasons", "latency_ms", "error"}
 
 // ParseProbes reads probes.json: an array of objects
@@ -88,7 +87,7 @@ func ParseProbes(name string, data []byte) ([]Probe, error) {
 	return out, nil
 }
 
-// probeReader knows the line of what it reads.
+// probeReader tracks the current line.
 type probeReader struct {
 	name string
 	data []byte
@@ -97,7 +96,7 @@ type probeReader struct {
 	at   int64 // how far lines were counted
 }
 
-// place is asked for ever higher offsets.
+// place must be called with ascending offsets.
 func (r *probeReader) place(offset int64) string {
 	offset = min(max(offset, r.at), int64(len(r.data)))
 	r.line += bytes.Count(r.data[r.at:offset], []byte{'\n'})
@@ -135,7 +134,7 @@ func parseProbe(raw json.RawMessage) (Probe, error) {
 		if err != nil {
 			return p, err
 		}
-		key, _ := t.(string) // keys are strings, or the decoder says so
+		key, _ := t.(string) // the decoder refuses other keys
 		var value json.RawMessage
 		if err := dec.Decode(&value); err != nil {
 			return p, err
@@ -198,7 +197,7 @@ func (p *Probe) readProtocol(value json.RawMessage) error {
 	case err != nil:
 		return fmt.Errorf("%q: want TCP, UDP, SCTP or ICMP", s)
 	case protocol == identity.ICMPv6:
-		protocol = identity.ICMP // which of the two it is, the addresses say
+		protocol = identity.ICMP // the addresses determine the family
 	}
 	p.Protocol = protocol
 	return nil
@@ -233,7 +232,7 @@ func (p *Probe) readPort(value json.RawMessage) error {
 		}
 	}
 	if before, rest, both := strings.Cut(s, "/"); both && before != "" {
-		quoted, _ := json.Marshal(before) // a string can be
+		quoted, _ := json.Marshal(before) // cannot fail for a string
 		given := slices.ContainsFunc(p.fields, func(f field) bool { return f.key == `"protocol"` })
 		if was := p.Protocol; p.readProtocol(quoted) == nil {
 			if s = rest; given && was != p.Protocol {
@@ -259,15 +258,15 @@ func (p *Probe) readPort(value json.RawMessage) error {
 	return nil
 }
 
-// Answer is what policy says to a probe.
+// Answer is the result of a probe.
 type Answer struct {
 	Decision policy.Decision
-	// Err says why there can be no verdict: nobody of that name (ErrUnknown), no family in common, a
-	// port's name that the server has not.
+	// Err is set if there is no verdict: a name is unknown (ErrUnknown), the ends share no address family, or the
+	// server lacks the named port.
 	Err error
 }
 
-// Ask puts a probe to a set.
+// Ask evaluates a probe.
 func (c *Cluster) Ask(set *policy.Set, p *Probe) Answer {
 	d, err := c.ask(set, p)
 	return Answer{d, err}
@@ -284,7 +283,7 @@ func (c *Cluster) ask(set *policy.Set, p *Probe) (policy.Decision, error) {
 	}
 	server, err := c.probeEnd(p.Server, p)
 	if a, bad := netip.ParseAddr(p.Server); bad == nil && a.Unmap().IsLoopback() && !client.VIP {
-		server, err = client, nil // whoever calls it talks to itself
+		server, err = client, nil // a loopback address is the client itself
 	}
 	if err != nil {
 		return none, fmt.Errorf("server: %w", err)
@@ -320,7 +319,7 @@ func onWire(protocol identity.Protocol, port uint16, to netip.Addr) (identity.Pr
 	return identity.ICMPv6, port
 }
 
-// portNamed looks a port's name up at the server; 0: it has none.
+// portNamed resolves a named port at the server, or returns 0.
 func (c *Cluster) portNamed(server Member, to netip.Addr, name string, protocol identity.Protocol) uint16 {
 	if w := server.Workload; w != nil {
 		return w.PortNamed(name, protocol)
@@ -340,9 +339,8 @@ func (c *Cluster) portNamed(server Member, to netip.Addr, name string, protocol 
 	return 0
 }
 
-// AppendJSON writes the probe as it came with its answer behind it: egress, ingress and verdict
-// ("allow" or "deny"), onDeny where a policy says how a denial is told ("reject" or "drop"), and the
-// reasons, or error.
+// AppendJSON writes the probe followed by its answer: egress, ingress and verdict ("allow" or "deny"), onDeny if a
+// policy sets it ("reject" or "drop"), and the reasons or an error.
 func (a Answer) AppendJSON(b []byte, p *Probe) ([]byte, error) {
 	b = append(b, '{')
 	for _, f := range p.fields {

@@ -11,20 +11,20 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// maxPairs bounds the connections that one test stands for.
+// maxPairs limits the connections of one test.
 const maxPairs = 100_000
 
-// Result is what became of one test.
+// Result is the outcome of one test.
 type Result struct {
 	*Test
 	Tried    int       // connections that the test stands for: workloads × workloads × ports × families
-	Failures []Failure // the first of those that got another verdict
-	Failed   int       // all of those
-	Err      error     // it could not be run: nobody of that name, no port of that name
-	Unserved string    // a port that its Service does not have, where no policy of a workload behind it is asked
+	Failures []Failure // the first few connections with an unexpected verdict
+	Failed   int       // the number of such connections
+	Err      error     // the test could not run, because a name or port is unknown
+	Unserved string    // set if the Service lacks the port, so that no backend was evaluated
 }
 
-// OK says that every connection got the verdict expected.
+// OK reports whether every connection got the verdict expected.
 func (r *Result) OK() bool { return r.Err == nil && r.Failed == 0 }
 
 // Failure is one connection that got another verdict than expected.
@@ -35,11 +35,11 @@ type Failure struct {
 	Decision       policy.Decision
 }
 
-// maxFailures is how many connections of one test are told.
+// maxFailures limits the failures reported for one test.
 const maxFailures = 3
 
-// Run puts every test of a file to a set. A test whose names mean several workloads, or which have
-// addresses of both families, holds when all of the connections get the verdict.
+// Run runs every test of a file. A test passes if all its pairs of workloads get the expected verdict, in all address
+// families.
 func (f *File) Run(c *Cluster, set *policy.Set) []Result {
 	out := make([]Result, len(f.Tests))
 	for i := range f.Tests {
@@ -67,8 +67,7 @@ func (r *Result) run(c *Cluster, set *policy.Set) error {
 	return nil
 }
 
-// Ends finds everybody that the names of both ends mean (see [Cluster.Find]); "node" at one of them
-// needs the other.
+// Ends resolves the names of both ends (see [Cluster.Find]).
 func (c *Cluster) Ends(client, server string) (from, to []Member, err error) {
 	if client == NameNode {
 		if to, err = c.Find(server, nil); err != nil {
@@ -105,7 +104,7 @@ func (r *Result) port(c *Cluster, set *policy.Set, from, to []Member, port Port)
 		for j := range to {
 			s := &to[j]
 			if s.Workload != nil && s.Workload == from[i].Workload && len(from)+len(to) > 2 {
-				continue // one of several talking to itself is not what a test of services is about
+				continue // a test between services does not cover a replica's traffic with itself
 			}
 			n, err := r.pair(c, set, &from[i], s, port)
 			if err != nil {
@@ -153,7 +152,7 @@ func (r *Result) pair(c *Cluster, set *policy.Set, client, server *Member, port 
 	return n, nil
 }
 
-// unserved says that a Service's address has other ports than this one.
+// unserved returns a message if a Service address lacks a port.
 func (c *Cluster) unserved(a netip.Addr, protocol identity.Protocol, port uint16) string {
 	var has []string
 	for _, key := range c.view.PortsOf(a) {
@@ -179,8 +178,8 @@ func ofFamily(m *Member, v4 bool) Member {
 	return out
 }
 
-// Connection is one between two members, in the first family that both have. Errors: none in common; a
-// port's name that the server has not.
+// Connection returns the connection between two members, in the first family that they share. It fails if there is
+// none, or if the server lacks the named port.
 func (c *Cluster) Connection(client, server Member, port Port) (policy.Connection, error) {
 	from, to, ok := Family(client, server)
 	if !ok {

@@ -13,12 +13,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Bounds of ClusterNetworkPolicy (v1alpha2): rules of a direction, and peers and protocols of a rule.
+// maxItems is the limit of ClusterNetworkPolicy (v1alpha2) for the rules of a direction, and the peers and protocols of
+// a rule.
 const maxItems = 25
 
-// cluster writes a policy of a namespace as a ClusterNetworkPolicy. One that only denies becomes a
-// policy of the Admin tier; one that isolates becomes a policy of the Baseline tier that accepts
-// what it allows and denies the rest. Both change when it is asked, which is told.
+// cluster converts a namespaced policy to a ClusterNetworkPolicy. One that only denies goes into the Admin tier. One
+// that isolates goes into the Baseline tier, with a final rule that denies the rest. Both change the order of
+// evaluation, which is reported.
 func (c *conversion) cluster() {
 	p := c.of
 	out := c.renamed(policy.KindClusterNetworkPolicy, "")
@@ -62,8 +63,8 @@ func byName(namespace string) *metav1.LabelSelector {
 	return &metav1.LabelSelector{MatchLabels: map[string]string{nameLabel: namespace}}
 }
 
-// ordered lists a direction's rules as they are asked: denials first, then what is allowed, then,
-// where the direction is isolated, a denial of the rest.
+// ordered lists a direction's rules in order of evaluation: Deny, Allow, and a final denial if the direction is
+// isolated.
 func (c *conversion) ordered(d policy.Direction) []policy.Rule {
 	var denied, allowed []policy.Rule
 	for i, r := range c.of.Rules(d) {
@@ -128,8 +129,7 @@ func (c *conversion) clusterRule(path string, d policy.Direction, r policy.Rule)
 	return out, ok && fits
 }
 
-// everyProtocol writes a port's name under each protocol, since a ClusterNetworkPolicy's name is of
-// none.
+// everyProtocol repeats a named port for each protocol, because ClusterNetworkPolicy names ports without one.
 func (c *conversion) everyProtocol(path string, in []policy.Port) []policy.Port {
 	var out []policy.Port
 	for i, x := range in {
@@ -145,7 +145,7 @@ func (c *conversion) everyProtocol(path string, in []policy.Port) []policy.Port 
 	return out
 }
 
-// split parts a rule with more peers or ports than the API takes into several that say the same.
+// split splits a rule that has more peers or ports than the API allows into equivalent rules.
 func split(r policy.Rule) []policy.Rule {
 	// Twice the bound of blocks fit in one item each, but not every item is a block.
 	var out []policy.Rule
@@ -166,7 +166,7 @@ func split(r policy.Rule) []policy.Rule {
 	return out
 }
 
-// clusterPeer is a peer of a namespace's policy in the words of a cluster-wide one.
+// clusterPeer converts a peer of a namespaced policy to cluster-wide peers.
 func (c *conversion) clusterPeer(path string, d policy.Direction, x policy.Peer) []policy.Peer {
 	switch {
 	case x.APIServer, x.AddressGroup != "", x.External, x.Remote, x.NodeSelector != nil && d == policy.Ingress,
@@ -194,7 +194,7 @@ func (c *conversion) clusterPeer(path string, d policy.Direction, x policy.Peer)
 	return nil
 }
 
-// piecesOf writes a block with exceptions as the blocks that are left, which is the same.
+// piecesOf converts a block with exceptions to the remaining blocks.
 func piecesOf(x policy.Peer) []policy.Peer {
 	block, err := netip.ParsePrefix(x.IPBlock.CIDR)
 	if err != nil {

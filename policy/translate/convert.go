@@ -11,9 +11,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Loss is one thing that a policy says and the other kind cannot.
+// Loss is a part of a policy that the target kind cannot express.
 type Loss struct {
-	Place   string `json:"place,omitempty"`  // "shop.yaml:14:9"; empty: the policy was read from no file
+	Place   string `json:"place,omitempty"`  // such as "shop.yaml:14:9"; empty if the policy has no file
 	Policy  string `json:"policy,omitempty"` // "Policy shop/cart"
 	Path    string `json:"field"`            // "spec.egress[0].to[1].dnsName"
 	Why     string `json:"why"`
@@ -39,15 +39,14 @@ type Result struct {
 	Losses   []Loss
 }
 
-// Targets are the kinds that [Convert] writes, by the names that people give them.
+// Targets maps user-facing names to the kinds that [Convert] writes.
 var Targets = map[string]string{
 	"native":               policy.KindPolicy,
 	"networkpolicy":        policy.KindNetworkPolicy,
 	"clusternetworkpolicy": policy.KindClusterNetworkPolicy,
 }
 
-// Convert writes a policy as another kind, one of the values of [Targets]. Of the same kind it comes
-// back as it is.
+// Convert converts a policy to one of the kinds in [Targets]. A policy of that kind is returned unchanged.
 func Convert(p *policy.Policy, kind string) Result {
 	c := &conversion{of: p, comments: readComments(p.Text)}
 	nativeOnly := p.Kind == policy.KindGlobalPolicy || p.Kind == policy.KindAddressGroup
@@ -90,7 +89,7 @@ func (c *conversion) lose(path, why, nearest string) {
 	c.losses = append(c.losses, Loss{Place: c.places.At(path), Policy: c.of.Key().String(), Path: path, Why: why, Nearest: nearest})
 }
 
-// renamed is the policy with another kind and namespace, without what it was read from.
+// renamed returns a copy of the policy with another kind and namespace, and without its source.
 func (c *conversion) renamed(kind, namespace string) policy.Policy {
 	out := *c.of
 	out.Kind, out.Namespace = kind, namespace
@@ -100,7 +99,7 @@ func (c *conversion) renamed(kind, namespace string) policy.Policy {
 	return out
 }
 
-// explicit writes policyTypes down, so that rules that go do not change what is isolated.
+// explicit returns explicit policyTypes, so that removing rules does not change the isolation.
 func explicit(p *policy.Policy) []networkingv1.PolicyType {
 	var out []networkingv1.PolicyType
 	if p.Isolates(policy.Ingress) {
@@ -121,7 +120,7 @@ func eachRule(p *policy.Policy, see func(d policy.Direction, i int, path string,
 	}
 }
 
-// peerPath is where a peer stands: "spec.ingress[0].from[1]".
+// peerPath returns a path such as "spec.ingress[0].from[1]".
 func peerPath(rule string, d policy.Direction, i int) string {
 	if d == policy.Ingress {
 		return fmt.Sprintf("%s.from[%d]", rule, i)
@@ -129,13 +128,13 @@ func peerPath(rule string, d policy.Direction, i int) string {
 	return fmt.Sprintf("%s.to[%d]", rule, i)
 }
 
-// comments are what people wrote above a document and its rules.
+// comments are the comments above a document and its rules.
 type comments struct {
 	head  []string
 	rules map[string][]string // by path
 }
 
-// readComments takes comments from a document's text; what it cannot read has none.
+// readComments extracts the comments from a document's text. An invalid document has none.
 func readComments(text string) comments {
 	out := comments{rules: map[string][]string{}}
 	var doc yaml.Node
@@ -189,8 +188,7 @@ func lines(comment string) []string {
 	return out
 }
 
-// withComments puts the document's comment above it, and the rules' above those that have none yet
-// and stand where they stood.
+// withComments restores the comment of the document, and of each rule that has none and kept its position.
 func (c *conversion) withComments(p policy.Policy) policy.Policy {
 	p.Comment = append(slices.Clone(c.comments.head), p.Comment...)
 	eachRule(&p, func(d policy.Direction, i int, path string, r policy.Rule) {

@@ -1,14 +1,12 @@
 // Package translate converts policies between kinds and reports the fields that cannot be converted.
 //
-// [Convert] brings one [policy.Policy] to the native kind, to NetworkPolicy or to
-// ClusterNetworkPolicy. What the other kind cannot say is left out, never so that a list of peers or
-// ports becomes empty, which would mean all of them; each piece of it is a [Loss] with its place, the
-// reason and the nearest thing that can be said. A conversion without a loss means the same,
-// connection for connection.
+// [Convert] converts a [policy.Policy] to the native kind, NetworkPolicy or ClusterNetworkPolicy. It omits what the
+// target kind cannot express, but never leaves an empty list of peers or ports, which would match everything. Each
+// omission is a [Loss] with its position, the reason and the closest alternative. A conversion without losses gives the
+// same verdict for every connection.
 //
-// [Uses] lists the fields of a policy that engines are known to differ in, and [Engines] what is
-// known of each engine, with the source of every statement (engines.yaml). What is not known is not
-// guessed.
+// [Uses] lists the fields of a policy that engines handle differently. [Engines] has the known behavior of each engine,
+// with a source for every statement (engines.yaml).
 //
-// It does no I/O and evaluates nothing.
+// The package does no I/O and evaluates no policy.
 package translate

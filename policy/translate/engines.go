@@ -19,11 +19,11 @@ type State string
 const (
 	Supported State = "supported"
 	Partial   State = "partial" // see the note
-	Ignored   State = "ignored" // taken in silence and not done
-	Refused   State = "refused" // not done, and said so
+	Ignored   State = "ignored" // accepted silently but not enforced
+	Refused   State = "refused" // refused with an error
 )
 
-// Engine is one of the programs that enforce NetworkPolicies, with what is known of it.
+// Engine is a NetworkPolicy implementation with its known behavior.
 type Engine struct {
 	Name   string              `yaml:"name"`
 	Title  string              `yaml:"title"`
@@ -33,15 +33,15 @@ type Engine struct {
 // Statement is what is known of one engine and one field.
 type Statement struct {
 	State  State  `yaml:"state" json:"state"`
-	Since  string `yaml:"since" json:"since,omitempty"` // release; empty: not said
-	Until  string `yaml:"until" json:"until,omitempty"` // the last release of which it holds
+	Since  string `yaml:"since" json:"since,omitempty"` // the first release; empty if unknown
+	Until  string `yaml:"until" json:"until,omitempty"` // the last release to which it applies
 	Note   string `yaml:"note" json:"note"`
 	Source string `yaml:"source" json:"source"` // URL
 	Title  string `yaml:"title" json:"title"`   // of the document or thread
 	AsOf   string `yaml:"asOf" json:"asOf"`     // year and month
 }
 
-// Versions says of which releases the statement holds, "" when of all.
+// Versions describes the releases to which the statement applies, or returns "" for all.
 func (s Statement) Versions() string {
 	switch {
 	case s.Since != "" && s.Until != "":
@@ -79,7 +79,7 @@ func readEngines(data []byte) ([]Engine, error) {
 	return doc.Engines, nil
 }
 
-// FindEngine gives an engine by name; false: there is none of that name.
+// FindEngine returns the engine with a name, or false.
 func FindEngine(name string) (Engine, bool) {
 	i := slices.IndexFunc(Engines(), func(e Engine) bool { return e.Name == name })
 	if i < 0 {
@@ -88,17 +88,15 @@ func FindEngine(name string) (Engine, bool) {
 	return Engines()[i], true
 }
 
-// Verdict is what one engine makes of one use of a field.
+// Verdict is an engine's behavior for one use of a field.
 type Verdict struct {
 	Engine string `json:"engine"`
 	Use
 	Statement
 }
 
-// Ask says what an engine is known to do with uses: what it ignores, refuses or does in part; and
-// which fields nothing is known of. A field that the engine is known to support is in neither.
-//
-// An engine that ignores NetworkPolicy as such ignores each of its fields; that is said once.
+// Ask returns the uses that an engine ignores, refuses or supports only in part, and the fields for which its behavior
+// is unknown. An engine that ignores NetworkPolicy altogether is reported once, not for each field.
 func (e Engine) Ask(uses []Use) (trouble []Verdict, unknown []Field) {
 	seen := map[Field]bool{}
 	for _, u := range uses {

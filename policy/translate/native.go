@@ -9,16 +9,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy/sign"
 )
 
-// native: everything that a NetworkPolicy says, the native kind says with the same words.
+// native converts a NetworkPolicy to the native kind, which has all its fields.
 func (c *conversion) native() {
 	p := c.renamed(policy.KindPolicy, c.of.Namespace)
 	c.out = append(c.out, c.withComments(p))
 }
 
-// notCarried are annotations that spec.mode and spec.onDeny take the place of, or that are about the former text.
+// notCarried are the annotations that spec.mode and spec.onDeny replace, or that refer to the original text.
 var notCarried = []string{policy.ModeAnnotation, policy.OnDenyAnnotation, sign.Annotation, "kubectl.kubernetes.io/last-applied-configuration"}
 
-// carried are the annotations that hold for another kind, too.
+// carried returns the annotations that remain valid in another kind.
 func carried(in map[string]string) map[string]string {
 	out := maps.Clone(in)
 	for _, k := range notCarried {
@@ -32,9 +32,8 @@ func carried(in map[string]string) map[string]string {
 
 const nameLabel = "kubernetes.io/metadata.name"
 
-// namespaces writes a cluster-wide policy as policies of the namespaces that it names. What has an
-// equivalent there is a denial: it isolates nothing. Accepting rules would isolate, and passing
-// ones have no meaning where there is no next tier.
+// namespaces converts a cluster-wide policy to policies in the namespaces that it names. Only Deny rules have an
+// equivalent there: Accept rules would isolate, and Pass has no next tier.
 func (c *conversion) namespaces(kind string) {
 	p := c.of
 	names := namesOf(p)
@@ -70,7 +69,7 @@ func (c *conversion) namespaces(kind string) {
 	}
 }
 
-// namesOf lists the namespaces of a subject that gives them by name; nil: by other labels.
+// namesOf lists the namespaces that a subject selects by name, or nil if it uses other labels.
 func namesOf(p *policy.Policy) []string {
 	s := p.Spec.NamespaceSelector
 	if s == nil {
@@ -85,8 +84,8 @@ func namesOf(p *policy.Policy) []string {
 	return nil
 }
 
-// denials are the denying rules of a cluster-wide policy as native ones. Those that stand behind a
-// rule that accepts or passes on may deny more than they did; that is told.
+// denials converts the Deny rules of a cluster-wide policy to native ones. It reports those that follow an Accept or
+// Pass rule, because they may deny more than before.
 func (c *conversion) denials(d policy.Direction) []policy.Rule {
 	var out []policy.Rule
 	for i, r := range c.of.Rules(d) {

@@ -11,8 +11,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// networkPolicy writes a native policy as a NetworkPolicy. What cannot be said is left out, never so
-// that a list becomes empty: an empty list of peers or ports would mean all of them.
+// networkPolicy converts a native policy to a NetworkPolicy. It omits what cannot be expressed, but never leaves an
+// empty list of peers or ports, which would match everything.
 func (c *conversion) networkPolicy() {
 	p := c.of
 	types := explicit(p)
@@ -27,7 +27,7 @@ func (c *conversion) networkPolicy() {
 	c.out = append(c.out, c.withComments(out))
 }
 
-// plain takes away what a NetworkPolicy has no field for, outside of its rules.
+// plain removes the settings outside the rules that NetworkPolicy lacks.
 func (c *conversion) plain(out *policy.Policy) {
 	s := &out.Spec
 	if s.Priority != 0 && s.Priority != networkPolicyPriority {
@@ -83,7 +83,7 @@ func (c *conversion) allowing(d policy.Direction) []policy.Rule {
 	return out
 }
 
-// peers brings each peer to another kind. ok is false when peers were given and none is left.
+// peers converts each peer. ok is false if there were peers and none is left.
 func (c *conversion) peers(path string, d policy.Direction, in []policy.Peer, one func(string, policy.Direction, policy.Peer) []policy.Peer) (out []policy.Peer, ok bool) {
 	for i, x := range in {
 		out = append(out, one(peerPath(path, d, i), d, x)...)
@@ -142,7 +142,7 @@ func blocks(cidrs ...string) []policy.Peer {
 	return out
 }
 
-// ports keeps what has ports. ok is false when ports were given and none is left.
+// ports keeps the protocols that have ports. ok is false if there were ports and none is left.
 func (c *conversion) ports(path string, in []policy.Port) (out []policy.Port, ok bool) {
 	for i, x := range in {
 		if x.Protocol != 0 && !x.Protocol.HasPorts() {

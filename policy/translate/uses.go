@@ -10,27 +10,27 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Field is something in a policy that engines are known to differ in.
+// Field is a feature of policies that engines handle differently.
 type Field string
 
 const (
-	FieldNetworkPolicy    Field = "networkPolicy"           // the kind as such
-	FieldNative           Field = "native"                  // bulkhead.dev's Policy
-	FieldClusterPolicy    Field = "clusterNetworkPolicy"    // v1alpha2 and later
-	FieldAdminPolicy      Field = "adminNetworkPolicy"      // AdminNetworkPolicy, BaselineAdminNetworkPolicy
-	FieldPodSelector      Field = "podSelector"             // of the subject
-	FieldEndPort          Field = "endPort"                 // a range of ports
-	FieldNamedPort        Field = "namedPort"               // a port by name
-	FieldManyPorts        Field = "manyPorts"               // more than 24 ports in one rule
-	FieldSCTP             Field = "sctp"                    //
-	FieldIPBlock          Field = "ipBlock"                 //
+	FieldNetworkPolicy    Field = "networkPolicy"        // the kind as such
+	FieldNative           Field = "native"               // bulkhead.dev's Policy
+	FieldClusterPolicy    Field = "clusterNetworkPolicy" // v1alpha2 and later
+	FieldAdminPolicy      Field = "adminNetworkPolicy"   // AdminNetworkPolicy, BaselineAdminNetworkPolicy
+	FieldPodSelector      Field = "podSelector"          // of the subject
+	FieldEndPort          Field = "endPort"              // a range of ports
+	FieldNamedPort        Field = "namedPort"            // a port by name
+	FieldManyPorts        Field = "manyPorts"            // more than 24 ports in one rule
+	FieldSCTP             Field = "sctp"
+	FieldIPBlock          Field = "ipBlock"
 	FieldExcept           Field = "except"                  // of an ipBlock
 	FieldIPv6             Field = "ipv6"                    // an IPv6 block
 	FieldDualStack        Field = "dualStack"               // blocks of both families in one policy
 	FieldNegativeSelector Field = "negativeSelector"        // NotIn, DoesNotExist
 	FieldCombinedSelector Field = "namespaceAndPodSelector" // both in one peer
-	FieldEgress           Field = "egress"                  //
-	FieldPriorityAbove99  Field = "priorityAbove99"         // of cluster-wide kinds
+	FieldEgress           Field = "egress"
+	FieldPriorityAbove99  Field = "priorityAbove99" // of cluster-wide kinds
 	FieldDomainNames      Field = "clusterNetworkPolicy.domainNames"
 	FieldNodes            Field = "clusterNetworkPolicy.nodes"
 )
@@ -42,7 +42,7 @@ var Fields = []Field{
 	FieldPriorityAbove99, FieldDomainNames, FieldNodes,
 }
 
-// basic fields are what makes an engine one: that nothing is said of them is no news.
+// basic fields are assumed to be supported unless a statement says otherwise.
 var basic = map[Field]bool{FieldNetworkPolicy: true, FieldPodSelector: true, FieldEgress: true}
 
 // Use is one place where a policy uses a field.
@@ -53,7 +53,7 @@ type Use struct {
 	Path   string `json:"path"`
 }
 
-// manyPorts is the bound of FieldManyPorts.
+// manyPorts is the threshold of FieldManyPorts.
 const manyPorts = 24
 
 // Uses lists the fields that a policy uses, each once, at its first place.
