@@ -12,8 +12,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // shop has a server that gives back what it gets, a friend that keeps one connection to it, and one that policy
@@ -62,11 +60,11 @@ func TestLife(t *testing.T) {
 			t.Fatal(out)
 		}
 	}
-	wait.Until(t, "an installation that is taken back at once leaves nothing on the nodes", func() bool {
+	eventually(t, "an installation that is taken back at once leaves nothing on the nodes", func() bool {
 		return !strings.Contains(kubectl("", "-n", Namespace, "get", "pod", "-o", "name"), "pod/") && nodes(t, onNode) == clean
 	})
 	installOnDifficultNodes(t, chart)
-	wait.Until(t, "bulkhead-cni in both chains", func() bool {
+	eventually(t, "bulkhead-cni in both chains", func() bool {
 		return strings.Count(nodes(t, "cat /etc/cni/net.d/*.conflist"), "bulkhead-cni") == 2
 	})
 
@@ -87,13 +85,13 @@ func TestLife(t *testing.T) {
 	lives := func(when string) {
 		t.Helper()
 		got := lines("friend", "got")
-		wait.Until(t, when+", the friend's connection goes on", func() bool { return lines("friend", "got") > got })
+		eventually(t, when+", the friend's connection goes on", func() bool { return lines("friend", "got") > got })
 	}
 	works := func(when string) {
 		t.Helper()
 		lives(when)
 		tries := lines("bad", "tries")
-		wait.Until(t, when+", the other one tries", func() bool { return lines("bad", "tries") > tries })
+		eventually(t, when+", the other one tries", func() bool { return lines("bad", "tries") > tries })
 		if n := lines("bad", "got"); n > 0 {
 			t.Errorf("%s, %d denied connections came through", when, n)
 		}
@@ -115,7 +113,7 @@ func TestLife(t *testing.T) {
 	if image := kubectl("", "-n", Namespace, "get", "pod", "-l", "app.kubernetes.io/component=daemon", "-o", "jsonpath={..image}"); !strings.Contains(image, ":v0.0.2") {
 		t.Errorf("after the upgrade the daemon is %s", image)
 	}
-	wait.Until(t, "an edge of the second node in every daemon's graph", func() bool {
+	eventually(t, "an edge of the second node in every daemon's graph", func() bool {
 		daemons := strings.Fields(kubectl("", "-n", Namespace, "get", "pod", "-l", "app.kubernetes.io/component=daemon", "-o", "name"))
 		return len(daemons) == 2 && !slices.ContainsFunc(daemons, func(daemon string) bool {
 			graph := kubectl("", "-n", Namespace, "exec", "-i", daemon, "-c", "bulkheadd", "--", "bulkhead", "graph")
@@ -137,7 +135,7 @@ func TestLife(t *testing.T) {
 	if out, err := cluster("helm", "upgrade", "bulkhead", chart, "--namespace", Namespace, "--reuse-values", "--set", "image.tag=none,image.pullPolicy=Never"); err != nil {
 		t.Error(out)
 	}
-	wait.Until(t, "a daemon without its image", func() bool {
+	eventually(t, "a daemon without its image", func() bool {
 		return strings.Contains(kubectl("", "-n", Namespace, "get", "pod", "-l", "app.kubernetes.io/component=daemon"), "ErrImageNeverPull")
 	})
 	for _, args := range []string{"helm uninstall bulkhead -n " + Namespace, "kubectl delete crd policies.bulkhead.dev globalpolicies.bulkhead.dev addressgroups.bulkhead.dev", "kubectl delete namespace " + Namespace} {
@@ -146,7 +144,7 @@ func TestLife(t *testing.T) {
 			t.Errorf("%s: %s", args, out)
 		}
 	}
-	wait.Until(t, "the policy's end", func() bool { return lines("bad", "got") > 0 })
+	eventually(t, "the policy's end", func() bool { return lines("bad", "got") > 0 })
 	lives("after the removal")
 	if os.Getenv("KUBE_RUNTIME") == "crio" { // its DEL names the plugin until the last pod has ended that was made with it
 		kubectl("", "-n", "shop", "delete", "pod", "--all")
@@ -219,4 +217,15 @@ func nodes(t *testing.T, script string) (all string) {
 		all += string(out)
 	}
 	return all
+}
+
+func eventually(t *testing.T, what string, is func() bool) {
+	t.Helper()
+	for range 450 {
+		if is() {
+			return
+		}
+		time.Sleep(200 * time.Millisecond)
+	}
+	t.Fatalf("%s: not there after 90 s", what)
 }

@@ -14,8 +14,6 @@ import (
 	"time"
 
 	"helm.sh/helm/v3/pkg/chart/loader"
-
-	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
 // kubectl runs it against the real API server of test/kube/cluster, which must be up.
@@ -111,7 +109,7 @@ func TestWebhookPermissions(t *testing.T) {
 		{"clientConfig/service/name", `"other"`, "may change only the certificate"},
 		{"clientConfig/service/path", `"/preview/a"`, "patched"},
 	} {
-		wait.Until(t, row.field+": "+row.want, func() bool {
+		eventually(t, row.field+": "+row.want, func() bool {
 			return strings.Contains(kubectl("", "patch", "validatingwebhookconfiguration", "bulkhead-webhook", "--dry-run=server", "--type=json",
 				"--as=system:serviceaccount:"+Namespace+":bulkhead", `--patch=[{"op": "add", "path": "/webhooks/0/`+row.field+`", "value": `+row.value+`}]`), row.want)
 		})
@@ -124,7 +122,7 @@ func define(t *testing.T) {
 		file := "../helm/bulkhead/files/" + name
 		kubectl("", "apply", "-f", file)
 		t.Cleanup(func() { kubectl("", "delete", "-f", file) })
-		wait.Until(t, "the definition, established", func() bool { // kubectl does not wait for one that has no conditions yet
+		eventually(t, "the definition, established", func() bool { // kubectl does not wait for one that has no conditions yet
 			return strings.Contains(kubectl("", "wait", "--for=condition=Established", "-f", file), "condition met")
 		})
 	}
