@@ -14,7 +14,7 @@ import (
 
 // components lists the packages under internal/node. Each may import only those before it.
 var components = []string{
-	"health", "routine", "telemetry", "version", "heaplimit", "feed", "lastgood", "fanout",
+	"health", "routine", "telemetry", "heaplimit", "feed", "lastgood", "fanout",
 	"config", "store", "auditing", "procinfo", "hostnet", "delivery",
 	"desired",
 	"netsetup",

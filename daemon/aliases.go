@@ -7,7 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/uninstall"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/version"
+	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
 
 // This file is the public interface to types and functions of internal/node.
@@ -127,7 +127,7 @@ func Release(cfg Config, paths []string, out io.Writer) error {
 }
 
 // Version returns the module version or the VCS revision of the program.
-func Version() string { return version.Program() }
+func Version() string { return version.Release() }
 
 // OpenStore opens or creates the store in the folder. Errors: ErrStoreHeld, ErrStoreDamaged, a schema from the
 // future, or the file system's.

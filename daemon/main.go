@@ -18,7 +18,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/delivery"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/heaplimit"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/uninstall"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/version"
+	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
 
 // DefaultConfigFile is read where no --config is given. It need not be there.
@@ -62,7 +62,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 		return code
 	}
 	if *showVersion {
-		fmt.Fprintln(stdout, "bulkheadd", version.Program())
+		fmt.Fprintln(stdout, "bulkheadd", version.Release())
 		return 0
 	}
 	cfg, err := configOf(flags, *file, *level)

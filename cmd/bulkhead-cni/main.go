@@ -5,13 +5,13 @@ package main
 
 import (
 	"os"
-	"runtime/debug"
 
 	"github.com/containernetworking/cni/pkg/skel"
 
 	"github.com/bulkhead-firewall/bulkhead/cni"
 	"github.com/bulkhead-firewall/bulkhead/cni/install"
 	"github.com/bulkhead-firewall/bulkhead/internal/holdercmd"
+	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
 
 func main() {
@@ -27,12 +27,5 @@ func main() {
 	if _, called := os.LookupEnv("CNI_COMMAND"); !called && len(os.Args) > 1 {
 		os.Exit(install.Main(os.Args[1:], os.Stdout, os.Stderr))
 	}
-	skel.PluginMainFuncs(install.Funcs(), cni.Versions, "CNI plugin bulkhead-cni "+version())
-}
-
-func version() string {
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
-		return info.Main.Version
-	}
-	return "(unknown)"
+	skel.PluginMainFuncs(install.Funcs(), cni.Versions, "CNI plugin bulkhead-cni "+version.Release())
 }

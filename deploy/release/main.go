@@ -21,7 +21,7 @@ import (
 
 // release is what is released.
 type release struct {
-	version string    // v1.2.0, or a pseudo-version
+	version string    // such as v1.2.0
 	date    time.Time // of the commit; every file in every archive has it
 }
 
@@ -67,7 +67,7 @@ func run(root, out, only string) error {
 	if err != nil {
 		return err
 	}
-	r, err := stamped(plugins[targets[0]])
+	r, err := stamped(root, plugins[targets[0]])
 	if err != nil {
 		return err
 	}

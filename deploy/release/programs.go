@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"strings"
 	"time"
 )
 
@@ -36,13 +38,17 @@ func goTool(root string, p platform, args ...string) error {
 	return nil
 }
 
-// stamped reads version and time of the commit from a program.
-func stamped(program string) (release, error) {
+// stamped returns the version of a checkout, and the time of the commit that a program was built from.
+func stamped(root, program string) (release, error) {
 	info, err := buildinfo.ReadFile(program)
 	if err != nil {
 		return release{}, err
 	}
-	r := release{version: info.Main.Version}
+	version, err := os.ReadFile(filepath.Join(root, "internal/version/VERSION"))
+	if err != nil {
+		return release{}, err
+	}
+	r := release{version: strings.TrimSpace(string(version))}
 	for _, s := range info.Settings {
 		if s.Key == "vcs.time" {
 			r.date, err = time.Parse(time.RFC3339, s.Value)

@@ -4,9 +4,11 @@ import (
 	"runtime/debug"
 	"strings"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
 
-// Build is the version information recorded by the Go linker.
+// Build is the release, with the commit that the Go linker recorded.
 type Build struct {
 	Version  string    `json:"version"`
 	Commit   string    `json:"commit,omitempty"`
@@ -19,16 +21,13 @@ type Build struct {
 func ReadBuild() Build {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
-		return Build{Version: "unknown"}
+		return Build{Version: version.Release()}
 	}
 	return buildOf(info)
 }
 
 func buildOf(info *debug.BuildInfo) Build {
-	b := Build{Version: info.Main.Version, Go: info.GoVersion}
-	if b.Version == "" {
-		b.Version = "(devel)"
-	}
+	b := Build{Version: version.Release(), Go: info.GoVersion}
 	for _, s := range info.Settings {
 		switch s.Key {
 		case "vcs.revision":

@@ -27,7 +27,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/version"
+	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
 
 // Member is this node as a member of a cluster.
@@ -198,7 +198,7 @@ func (c *Member) answers(h gossip.Handler) gossip.Handler {
 func (c *Member) gossipConfig() (gossip.Config, error) {
 	conf := gossip.Config{
 		Node: c.cfg.Node, Label: c.settings.Name, Bind: c.settings.Bind, Advertise: c.settings.Advertise, Seeds: c.settings.Seeds, Blocks: c.settings.NodePodBlocks,
-		Version: version.Program(), Log: c.log, Now: c.now,
+		Version: version.Release(), Log: c.log, Now: c.now,
 		Handlers: map[string]gossip.Handler{},
 		Check:    c.desired.Signing.CheckRecord, Trust: c.desired.Signing.Hash(), Alarm: c.onAlarm, Orphaned: c.departures.add,
 	}

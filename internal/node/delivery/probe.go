@@ -11,7 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/alert/sink"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/version"
+	"github.com/bulkhead-firewall/bulkhead/internal/version"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -44,7 +44,7 @@ func probe(ctx context.Context, c sink.Config, node string) error {
 	}
 	defer s.Close()
 	now := time.Now()
-	return s.Deliver(ctx, &sink.Message{ID: fmt.Sprintf("%s-test-%x", node, now.UnixMilli()), Version: version.Program(), Alert: alert.Alert{
+	return s.Deliver(ctx, &sink.Message{ID: fmt.Sprintf("%s-test-%x", node, now.UnixMilli()), Version: version.Release(), Alert: alert.Alert{
 		ID: "test", Kind: "test", Severity: c.Severity, Verdict: policy.Allow, Time: now, First: now, Last: now, Count: 1, Node: node,
 		Client: alert.Party{Service: "node"}, Title: "Bulkhead test alert", Reason: "bulkheadd test-sinks sent this alert; no action is needed",
 	}})

@@ -10,7 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/alert/sink"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/version"
+	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
 
 const (
@@ -140,7 +140,7 @@ func (x *sender) sendNext(ctx context.Context, after uint64) (uint64, error) {
 		x.lose(err)
 	case a.Severity.AtLeast(x.cfg.Severity):
 		id, f := fmt.Sprintf("%s-%d-%x", x.d.cfg.Node, n, a.Time.UnixMilli()), finding{a.ID, a.Kind}
-		switch err := x.Deliver(ctx, &sink.Message{ID: id, Version: version.Program(), Alert: *a, Update: x.sent[f]}); {
+		switch err := x.Deliver(ctx, &sink.Message{ID: id, Version: version.Release(), Alert: *a, Update: x.sent[f]}); {
 		case errors.Is(err, sink.ErrRejected):
 			x.lose(fmt.Errorf("alert %s: %w", a.ID, err))
 		case err != nil:

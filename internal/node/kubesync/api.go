@@ -17,7 +17,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/kubesync/leader"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/version"
+	"github.com/bulkhead-firewall/bulkhead/internal/version"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 )
 
@@ -126,7 +126,7 @@ func (k *API) Open() (err error) {
 		return nil
 	}
 	c := k.cfg.Kubernetes
-	k.source, err = live.New(live.Config{Kubeconfig: c.Kubeconfig, InCluster: c.InCluster, LabelOrder: k.cfg.LabelOrder, Agent: "bulkheadd/" + version.Program()}, k, k.log)
+	k.source, err = live.New(live.Config{Kubeconfig: c.Kubeconfig, InCluster: c.InCluster, LabelOrder: k.cfg.LabelOrder, Agent: "bulkheadd/" + version.Release()}, k, k.log)
 	if err == nil {
 		k.recorder = k.source.Recorder(k.cfg.Node)
 		k.elector = k.newElector()

@@ -3,11 +3,11 @@ package observe
 import (
 	"context"
 	"fmt"
-	"runtime/debug"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
 
 // ExportEdges returns the learned edges of the cluster as a file for another cluster.
@@ -15,11 +15,7 @@ func (ob *Observer) ExportEdges(ctx context.Context) (string, error) {
 	ob.hooks.Cluster.Survey(ctx)
 	ob.ReviewNow()
 	var out strings.Builder
-	program := ""
-	if info, ok := debug.ReadBuildInfo(); ok {
-		program = info.Main.Version
-	}
-	err := flow.Export(&out, flow.ExportHeader{Program: program, Node: ob.cfg.Node, Exported: ob.now().UTC()}, ob.AllEdges().Edges())
+	err := flow.Export(&out, flow.ExportHeader{Program: version.Release(), Node: ob.cfg.Node, Exported: ob.now().UTC()}, ob.AllEdges().Edges())
 	return out.String(), err
 }
 

@@ -3,15 +3,16 @@ package query
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/telemetry"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/version"
+	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
 
 // Collectors returns the metrics of the component.
 func (q *Service) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		telemetry.Gauge("bulkhead_build_info", "Always 1, with the versions of the daemon and the kernel.",
-			func(out telemetry.Emit) { out(1, version.Program(), version.Kernel()) }, "version", "kernel"),
+			func(out telemetry.Emit) { out(1, version.Release(), health.KernelRelease()) }, "version", "kernel"),
 		telemetry.Gauge("bulkhead_policy_errors", "Errors in files of policyDir and inventoryDir, and Kubernetes policies that are not active as written.",
 			telemetry.Single(q.countErrors)),
 		telemetry.Gauge("bulkhead_protection_warnings", "Current reasons for reduced protection, as listed by bulkhead status.",

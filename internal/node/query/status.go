@@ -11,9 +11,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/version"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
 
 // maxDegraded limits the degraded workloads in the status of a node.
@@ -28,7 +29,7 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 		services[w.Service] = true
 	}
 	s := api.Status{
-		Version: version.Program(), Node: q.cfg.Node, PID: os.Getpid(), Started: q.health.StartTime(), Kernel: version.Kernel(), Time: q.now(),
+		Version: version.Release(), Node: q.cfg.Node, PID: os.Getpid(), Started: q.health.StartTime(), Kernel: health.KernelRelease(), Time: q.now(),
 		Workloads: q.dataplane.Count(), Services: len(services), Policies: snap.Set.Len(),
 		Edges: q.observer.Graph.Stats().Edges, Modes: map[string]int{}, Counters: q.dataplane.Counters(),
 		Generation: state.Generation, Pending: q.desired.PendingRow(), Shadows: len(snap.Full.Shadows()),

@@ -25,7 +25,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/health"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/version"
+	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
 
 // Exporter queues traces and sends them to the configured collector.
@@ -138,7 +138,7 @@ func (ex *Exporter) Export(p *desired.Plan, begin time.Time, held int) {
 		t.add(rules, "workload", u.took[0], u.took[1], "bulkhead.workload", u.name)
 	}
 	r := &collector.ExportTraceServiceRequest{ResourceSpans: []*tracepb.ResourceSpans{{
-		Resource:   &resource.Resource{Attributes: textAttributes("service.name", "bulkheadd", "service.version", version.Program(), "host.name", ex.cfg.Node)},
+		Resource:   &resource.Resource{Attributes: textAttributes("service.name", "bulkheadd", "service.version", version.Release(), "host.name", ex.cfg.Node)},
 		ScopeSpans: []*tracepb.ScopeSpans{{Scope: &common.InstrumentationScope{Name: "github.com/bulkhead-firewall/bulkhead/daemon"}, Spans: t.spans}},
 	}}}
 	select {

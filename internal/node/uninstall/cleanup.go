@@ -19,7 +19,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/idle"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/version"
+	"github.com/bulkhead-firewall/bulkhead/internal/version"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 )
 
@@ -59,7 +59,7 @@ func Cleanup(c config.Config, ctx context.Context, gossipSecret string, out io.W
 		return errors.New("kubernetes.daemonSet is not configured: cannot determine when to clean up this node")
 	}
 	namespace, name, _ := strings.Cut(c.Kubernetes.DaemonSet, "/")
-	r, err := live.NewRemoval(live.Config{Kubeconfig: c.Kubernetes.Kubeconfig, InCluster: c.Kubernetes.InCluster, Agent: "bulkheadd/" + version.Program()}, namespace, name, slog.New(slog.NewTextHandler(out, nil)))
+	r, err := live.NewRemoval(live.Config{Kubeconfig: c.Kubernetes.Kubeconfig, InCluster: c.Kubernetes.InCluster, Agent: "bulkheadd/" + version.Release()}, namespace, name, slog.New(slog.NewTextHandler(out, nil)))
 	if err != nil {
 		return err
 	}
