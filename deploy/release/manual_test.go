@@ -19,6 +19,7 @@ func TestManual(t *testing.T) {
 	awaitRollout(t)
 
 	t.Run("probe", func(t *testing.T) { probeInstallation(admin.in(t)) })
+	t.Run("quick start", func(t *testing.T) { followQuickStart(admin.in(t)) })
 	t.Run("cluster admin", func(t *testing.T) { asClusterAdmin(admin.in(t)) })
 	t.Run("namespace admin", func(t *testing.T) { asNamespaceAdmin(admin.in(t)) })
 }
