@@ -14,10 +14,10 @@ import (
 
 // This file is the public interface to the packages under internal/firewall and internal/kernel.
 
-// Op is what a change does.
+// Op is the kind of a [Change].
 type Op = nft.Op
 
-// See package nft.
+// The kinds of changes, in the order in which they are applied to a table.
 const (
 	DeleteTable    = nft.DeleteTable
 	CreateTable    = nft.CreateTable
@@ -34,13 +34,13 @@ const (
 	DeleteCounter  = nft.DeleteCounter
 )
 
-// Change is one step from what is there to what is wanted.
+// Change is one operation on a table, set or chain.
 type Change = nft.Change
 
 // Part is one part of a set's key.
 type Part = nft.Part
 
-// See package nft.
+// The types of key parts.
 const (
 	IPv4Addr    = nft.IPv4Addr
 	IPv6Addr    = nft.IPv6Addr
@@ -54,31 +54,31 @@ const (
 // Key is the type of a set's key: one part, or several that are looked up together.
 type Key = nft.Key
 
-// ReaderConfig says which flow log to read.
+// ReaderConfig selects a flow log.
 type ReaderConfig = flowlog.ReaderConfig
 
-// ReaderStats counts what came out of a flow log.
+// ReaderStats counts the messages of a flow log.
 type ReaderStats = flowlog.ReaderStats
 
 // Reader reads the flow log of one namespace.
 type Reader = flowlog.Reader
 
-// NewReader takes the log group of a namespace.
+// NewReader binds the log group of a namespace.
 func NewReader(cfg ReaderConfig) (*Reader, error) { return flowlog.NewReader(cfg) }
 
-// LogDelay is how much later than its packet a message is read, where nothing holds us up.
+// LogDelay is the usual time from a packet until its log message is read.
 const LogDelay = flowlog.LogDelay
 
 // Readers reads the flow logs of many namespaces with one goroutine, in turns.
 type Readers = flowlog.Readers
 
-// NewReaders makes an empty one.
+// NewReaders returns a Readers without any flow log.
 func NewReaders() (*Readers, error) { return flowlog.NewReaders() }
 
-// Place says in which network namespace a table lives.
+// Place is the network namespace of a table.
 type Place = nft.Place
 
-// See package nft.
+// The places of tables.
 const (
 	InWorkload = nft.InWorkload
 	AtNode     = nft.AtNode
@@ -87,7 +87,7 @@ const (
 // Family is nftables' address family of a table (NFPROTO_*).
 type Family = nft.Family
 
-// See package nft.
+// The families of tables.
 const (
 	FamilyINet   = nft.FamilyINet
 	FamilyNetdev = nft.FamilyNetdev
@@ -104,37 +104,35 @@ type Set = nft.Set
 // four bytes.
 type Element = nft.Element
 
-// Chain is a base chain where Hook is set.
+// Chain is a chain of rules. It is a base chain if Hook is set.
 type Chain = nft.Chain
 
-// Hook is where packets meet a base chain.
+// Hook is the attachment point of a base chain.
 type Hook = nft.Hook
 
-// Rule is one rule.
+// Rule is an nftables rule, in text and wire form.
 type Rule = nft.Rule
 
-// ErrOwned says that another process holds a table of ours: another daemon, or somebody who took it while no daemon
-// was running.
+// ErrOwned means that another process owns one of our tables: a second daemon, or a process that took it while no
+// daemon was running.
 var ErrOwned = nft.ErrOwned
 
-// ClientPorts is where the ports begin that the kernel gives to clients in the namespace at path
-// (net.ipv4.ip_local_port_range).
+// ClientPorts returns the first ephemeral port of the namespace at path (net.ipv4.ip_local_port_range).
 func ClientPorts(path string) (uint16, error) { return flowlog.ClientPorts(path) }
 
-// Meter reads back what packets did to the seen and denied sets of one namespace: how often known peers were met
-// again, and how full the sets are.
+// Meter reads the counters and fill levels of the seen and denied sets of one namespace.
 type Meter = flowlog.Meter
 
-// Usage is what one Read found.
+// Usage is the result of one reading of a [Meter].
 type Usage = flowlog.Usage
 
-// SetFill is how full a set is that packets fill.
+// SetFill is the fill level of a dynamic set.
 type SetFill = flowlog.SetFill
 
-// EventKind says what a Watch noticed.
+// EventKind is the kind of an [Event].
 type EventKind = nswatch.EventKind
 
-// See package nswatch.
+// The kinds of events.
 const (
 	EventNftables = nswatch.EventNftables
 	EventLink     = nswatch.EventLink
@@ -145,17 +143,17 @@ const (
 	EventBlind    = nswatch.EventBlind
 )
 
-// Event is something that happened in a workload's namespace and that we did not do.
+// Event is a change that another process made in a workload's namespace.
 type Event = nswatch.Event
 
-// Watch notices what others change in one namespace.
+// Watch reports the changes that other processes make in one namespace.
 type Watch = nswatch.Watch
 
-// CanaryTable is an empty inet table without an owner, so that a flush of the ruleset deletes it and thereby tells
-// of itself.
+// CanaryTable is an empty inet table without an owner. Its deletion reveals a flush of the ruleset, which skips owned
+// tables.
 const CanaryTable = nswatch.CanaryTable
 
-// See package nftnames.
+// The names of tables, and the parameters of the flow log.
 const (
 	TableName   = nftnames.TableName
 	GuardPrefix = nftnames.GuardPrefix
@@ -163,7 +161,7 @@ const (
 	LogSnapLen  = nftnames.LogSnapLen
 )
 
-// See package nftnames.
+// The prefixes of log messages.
 const (
 	PrefixOutAllow = nftnames.PrefixOutAllow
 	PrefixOutAlert = nftnames.PrefixOutAlert
@@ -175,7 +173,7 @@ const (
 	PrefixRaw      = nftnames.PrefixRaw
 )
 
-// See package nftnames.
+// The names of counters.
 const (
 	CounterOverflow = nftnames.CounterOverflow
 	CounterStray    = nftnames.CounterStray
@@ -184,7 +182,7 @@ const (
 	CounterLate     = nftnames.CounterLate
 )
 
-// See package nftnames.
+// The sizes of dynamic sets, and their timeouts in seconds.
 const (
 	SeenSize         = nftnames.SeenSize
 	DeniedSize       = nftnames.DeniedSize
@@ -197,11 +195,12 @@ const (
 	UDPTimeout       = nftnames.UDPTimeout
 )
 
-// SeenSet names the dynamic set of connections seen in one direction and family (4 or 6): address of the peer .
+// SeenSet returns the name of the dynamic set of allowed connections in one direction and family (4 or 6). Its key is
+// peer . protocol . server port.
 func SeenSet(dir policy.Direction, family int) string { return nftnames.SeenSet(dir, family) }
 
-// DeniedSet names the dynamic set of connections denied or, in alert mode, alerted: the same key as [SeenSet], with
-// a counter of the packets it stands for.
+// DeniedSet returns the name of the dynamic set of denied connections, or of alerted ones in alert mode. It has the key
+// of [SeenSet], and counts packets.
 func DeniedSet(dir policy.Direction, family int) string { return nftnames.DeniedSet(dir, family) }
 
 // Types of the rules of one workload.

@@ -14,16 +14,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Apply brings the kernel from what is active to what is wanted and says how many changes that
-// took, zero where nothing differs and nothing was written.
+// Apply makes a ruleset active and returns the number of changes, which is zero if nothing was written.
 //
-// A table is made in one transaction with its rules. Later changes are up to three, see [ruleset.Phases].
-// Where rights shrink, the order is: what may answer is remembered; new connections stop in the namespace;
-// connections that lost their right are cut, while their reset can still leave; then their frames
-// stop at the guard. Where the guard gets looser, it goes first. Connections that are allowed before
-// and after lose no packet.
+// A new table is created in one transaction, and later changes take several. Connections that are allowed before and
+// after lose no packet. If permissions are revoked, Apply first records the requests that may still get responses and
+// stops new connections in the namespace. It then closes revoked connections, while their resets can still leave, and
+// restricts the guards last. A guard that stops filtering is changed first.
 //
-// After an error, Apply may be called again: it reads what is active first.
+// After an error Apply may be called again. It then reads the active rules first.
 func (ns *Namespace) Apply(want *Ruleset) (int, error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -62,7 +60,7 @@ func (ns *Namespace) Apply(want *Ruleset) (int, error) {
 	}
 }
 
-// explain adds what to do about errors that say little.
+// explain adds a remedy to unspecific errors.
 func explain(err error) error {
 	switch {
 	case errors.Is(err, unix.EPERM):
@@ -73,7 +71,7 @@ func explain(err error) error {
 	return err
 }
 
-// applySteps gets there directly, or by way of rulesets in between.
+// applySteps applies want, through intermediate rulesets if necessary.
 func (ns *Namespace) applySteps(want *Ruleset) (int, error) {
 	total := 0
 	if ns.dirty {
@@ -123,7 +121,7 @@ func (ns *Namespace) applyOnce(want *Ruleset) (int, error) {
 	default:
 		err = ns.commitAll(guards.More, rules.More, rules.Rules, rules.Less, guards.Rules, guards.Less)
 		if err == nil && ruleset.SpecOf(want).Mode == policy.AlertMode {
-			// Nothing is stopped, but what would be is told at once.
+			// Flush the cache so that newly denied flows alert immediately.
 			err = ns.commit(clearUDPCache(want.Tables[:1], gone))
 		}
 	}
@@ -134,8 +132,7 @@ func (ns *Namespace) applyOnce(want *Ruleset) (int, error) {
 	return len(changes), nil
 }
 
-// tighten lets the guards remember and stops new connections in the namespace, revokes, and then closes the
-// guards, which are told of the connections that were there before them.
+// tighten applies a change that revokes permissions; see [Namespace.Apply] for the order.
 func (ns *Namespace) tighten(want *Ruleset, rules, guards ruleset.Phases, gone ruleset.Revocation) error {
 	spec := ruleset.SpecOf(want)
 	ingress := sync.OnceValue(func() *ruleset.SidePermissions { return ruleset.NewSidePermissions(spec.Sides.Ingress) })
@@ -147,7 +144,7 @@ func (ns *Namespace) tighten(want *Ruleset, rules, guards ruleset.Phases, gone r
 	if err != nil {
 		return err
 	}
-	// Without a guard the namespace itself stops the resets of what loses its right.
+	// Without a guard, the new rules in the namespace would drop the resets of revoked connections.
 	if !ruleset.IsGuarded(spec) {
 		if _, err := ns.cut(context.Background(), spec, gone); err != nil {
 			return err
@@ -168,7 +165,7 @@ func (ns *Namespace) tighten(want *Ruleset, rules, guards ruleset.Phases, gone r
 	return ns.forget(want.Tables[1:], spec, gone)
 }
 
-// revoke ends what lost its right: connections, and the memory of what may be answered.
+// revoke closes revoked connections and deletes their records from the reply sets.
 func (ns *Namespace) revoke(spec Spec, tables []*Table, gone ruleset.Revocation) error {
 	if _, err := ns.cut(context.Background(), spec, gone); err != nil {
 		return err
@@ -186,8 +183,8 @@ func (ns *Namespace) commitAll(steps ...[]Change) error {
 	return nil
 }
 
-// commitSeeded commits changes with what sets must hold from then on, and then the rest. Packets may have filled
-// those sets: then the ports of the seeds are recorded instead.
+// commitSeeded commits changes together with the initial elements of reply sets, and then the rest. If packets have
+// filled those sets, only the ports of the seeds are recorded.
 func (ns *Namespace) commitSeeded(changes, seeds, rest []Change) error {
 	err := ns.commit(slices.Concat(changes, seeds))
 	if errors.Is(err, unix.ENFILE) {
@@ -199,7 +196,7 @@ func (ns *Namespace) commitSeeded(changes, seeds, rest []Change) error {
 	return ns.commit(rest)
 }
 
-// union is want together with the tables that are active and no longer wanted.
+// union returns the tables of want and the active tables that want lacks.
 func (ns *Namespace) union(want *Ruleset) *Ruleset {
 	out := &Ruleset{Tables: want.Tables[:len(want.Tables):len(want.Tables)]}
 	if ns.have == nil {
@@ -213,7 +210,8 @@ func (ns *Namespace) union(want *Ruleset) *Ruleset {
 	return out
 }
 
-// commit carries out changes, those of one network namespace as one transaction.
+// commit applies changes, in one transaction for each network namespace. Large deletions from interval sets follow
+// separately.
 func (ns *Namespace) commit(changes []Change) error {
 	if len(changes) == 0 {
 		return nil
@@ -253,8 +251,8 @@ func (ns *Namespace) commitAt(p Place, changes []Change) error {
 	return nil
 }
 
-// commitMade commits the first tables of a workload without connections: no order is better than another, so
-// the kernel makes the guards while it makes the rules in the namespace.
+// commitMade creates the first tables of a workload that has no connections. Their order does not matter, so both
+// namespaces are written concurrently.
 func (ns *Namespace) commitMade(changes []Change) error {
 	inside, guards := ns.transaction(InWorkload, changes), ns.transaction(AtNode, changes)
 	defer inside.Empty()
@@ -265,7 +263,7 @@ func (ns *Namespace) commitMade(changes []Change) error {
 	return errors.Join(err, <-done)
 }
 
-// transaction has those of the changes that are of one place. There is one at a time, to be emptied when it was carried out.
+// transaction encodes the changes of one place. The batch is reused, and the caller must empty it after the commit.
 func (ns *Namespace) transaction(p Place, changes []Change) *nft.Batch {
 	if ns.batches[p] == nil {
 		ns.batches[p] = ns.features.batch()
@@ -279,7 +277,7 @@ func (ns *Namespace) transaction(p Place, changes []Change) *nft.Batch {
 	return b
 }
 
-// Compile is the function of that name for what is to be applied next, which mostly differs little from what was.
+// Compile is like the function [Compile], but reuses the ruleset that was applied last. ns may be nil.
 func (ns *Namespace) Compile(spec Spec) *Ruleset {
 	if ns == nil {
 		return Compile(spec)
@@ -289,9 +287,8 @@ func (ns *Namespace) Compile(spec Spec) *Ruleset {
 	return ruleset.Next(ns.applied, spec)
 }
 
-// readSpec works out what the rules that were read from the kernel were made from, as far as [ruleset.StepsTo]
-// must know: after a restart nobody else knows. It needs to only where something is denied, before or
-// after; then it is the spec whose chains are the very ones that are there, or none.
+// readSpec recovers the spec of rules that were read from the kernel after a restart, which [ruleset.StepsTo] needs to
+// order changes of denials.
 func (ns *Namespace) readSpec(want *Ruleset) {
 	have := ns.have
 	if have == nil || ruleset.SpecOf(have).Mode != 0 || ruleset.SpecOf(want).Mode != policy.Enforce {

@@ -9,7 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// Drift says that what is active is not what was applied: somebody else changed it.
+// Drift is an error that lists how the active rules differ from the applied ones.
 type Drift struct {
 	Where string    // path of the workload's namespace
 	What  []string  // each difference, as the change that repairs it
@@ -27,27 +27,26 @@ func (d *Drift) Error() string {
 		d.Where, strings.Join(list, ", "), more)
 }
 
-// Check compares what is active with what was last applied, or with nothing before the first
-// Apply: owner and flags of the tables, chains and their rules, sets and their elements. A difference
-// is a [*Drift]; the next Apply repairs it.
+// Check compares the active tables with the last applied ruleset, including their owners, flags and elements. It
+// returns a [*Drift] if they differ, which the next Apply repairs. Before the first Apply it finds no difference.
 func (ns *Namespace) Check() error { return ns.check(0) }
 
-// sweepTrust is how long tables that were found right are taken to be so, if nobody wrote since.
+// sweepTrust is how long verified tables are trusted if no other process has written to nftables.
 const sweepTrust = 30 * time.Minute
 
-// Sweep is Check for who comes by now and then. Where nobody else wrote to nftables since the tables
-// there were last read and found right, they are not read again for a while: the kernel numbers its
-// transactions, and what it answered to ours is believed. It cannot find that a chain lost its interface, which rtnetlink tells.
+// Sweep is a cheaper [Namespace.Check] for periodic use. It skips recently verified tables if the kernel's transaction
+// counter shows no write by another process. It may therefore miss a chain that lost its interface, which rtnetlink
+// reports.
 func (ns *Namespace) Sweep() error { return ns.check(sweepTrust) }
 
-// verified is when the tables of a place were found as they should be.
+// verified records when the tables of a place last matched a ruleset.
 type verified struct {
 	applied *Ruleset
-	others  uint32 // see [socket.others]
+	others  uint32 // see [nft.Socket.ForeignChanges]
 	at      time.Time
 }
 
-// verifying is what will be verified if what is read next is as it should be.
+// verifying returns the state to record if the following read finds no difference.
 func (ns *Namespace) verifying(applied *Ruleset) (now [2]verified, err error) {
 	for _, p := range []Place{InWorkload, AtNode} {
 		others := ns.socket(p).ForeignChanges
@@ -63,7 +62,7 @@ func (ns *Namespace) verifying(applied *Ruleset) (now [2]verified, err error) {
 	return now, nil
 }
 
-// stillVerified says that what was verified is so still, after a change that the kernel carried out.
+// stillVerified carries a verification over to the result of a successful change.
 func (ns *Namespace) stillVerified(before, now *Ruleset) {
 	for p := range ns.verified {
 		if s := &ns.verified[p]; s.applied != nil && (s.applied == before || before == nil) {
@@ -115,7 +114,7 @@ func (ns *Namespace) check(trust time.Duration) error {
 	return &Drift{Where: ns.path, What: what, Since: ns.intactAt}
 }
 
-// freeAgain names our tables that stand under another name because somebody had taken theirs, and need not any more.
+// freeAgain describes the tables that use a fallback name although their own name is available again.
 func (ns *Namespace) freeAgain() (what []string) {
 	for name := range ns.fallback {
 		for _, t := range ns.applied.Tables {
@@ -127,8 +126,8 @@ func (ns *Namespace) freeAgain() (what []string) {
 	return what
 }
 
-// readDoubted reads the tables that were not found right lately, or that somebody may have written to since; the
-// others are taken to be as they were applied. have is nil where that are all. lost names tables that somebody else owns.
+// readDoubted reads the tables that were not verified recently or may have been written since, and assumes that the
+// others are as applied. have is nil if no table was read. lost describes the tables that another process owns.
 func (ns *Namespace) readDoubted(applied *Ruleset, now *[2]verified, trust time.Duration) (have *Ruleset, lost []string, err error) {
 	have, trusted := &Ruleset{}, true
 	for _, t := range applied.Tables {

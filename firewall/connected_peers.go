@@ -15,28 +15,29 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// connectedPeers is with whom a workload may have TCP connections open. To list them the kernel walks those of the whole
-// machine, for milliseconds, and most peers that go never were in touch with most workloads that allowed them.
+// connectedPeers is a superset of the peers with which a workload has open TCP connections. It avoids listing sockets,
+// for which the kernel takes milliseconds to walk those of the whole machine. Most revoked peers were never connected
+// to most of the workloads that allowed them.
 //
-// It is the peers of the last list, and who was met since: an element of the seen sets stays for a minute, and a
-// [Meter] reads them several times in one.
+// It combines the latest list of sockets with the seen sets. Their elements last a minute, and a [Meter] reads them
+// several times in that period.
 type connectedPeers struct {
 	known bool
-	with  map[netip.Addr]time.Time // when the latest reading or list had them
+	with  map[netip.Addr]time.Time // when each was last read or listed
 	read  time.Time                // the latest reading
 	seen  int                      // elements of the seen sets at that reading
 }
 
 const (
-	// connectedPeersGap is how old a reading may be: what came after it is still in the sets.
+	// connectedPeersGap is the maximum age of a reading, so that newer peers are still in the seen sets.
 	connectedPeersGap = nftnames.SeenTime / 2
-	// connectedPeersSize bounds how many peers are remembered. Who has more is looked at each time.
+	// connectedPeersSize limits the recorded peers. With more, sockets are listed each time.
 	connectedPeersSize = 4096
 	// connectedPeersScan is the size up to which reading the seen sets costs less than listing sockets.
 	connectedPeersScan = 1024
 )
 
-// met is called by a Meter with who is in the seen sets; whole: and nobody found no room there.
+// met receives the contents of the seen sets from a Meter. whole is false if a set has overflowed.
 func (ns *Namespace) met(seen map[flowlog.UsageKey]flowlog.UsageCount, whole bool) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -61,7 +62,7 @@ func (c *connectedPeers) met(seen map[flowlog.UsageKey]flowlog.UsageCount, whole
 	c.known = c.known && len(c.with) <= connectedPeersSize
 }
 
-// listed is told what is open.
+// listed records the peers of a list of sockets.
 func (c *connectedPeers) listed(open []sockdiag.Socket) {
 	now := time.Now()
 	if c.known = now.Sub(c.read) < connectedPeersGap; !c.known {
@@ -76,8 +77,7 @@ func (c *connectedPeers) listed(open []sockdiag.Socket) {
 	c.known = len(c.with) <= connectedPeersSize
 }
 
-// noneConnected says that no connection stands on what was revoked: with none of those peers was one open, and none
-// has begun since.
+// noneConnected reports whether it is certain that no open connection depends on a revoked permission.
 func (ns *Namespace) noneConnected(spec Spec, gone ruleset.Revocation) bool {
 	c := &ns.connectedPeers
 	if gone.All || spec.Redirected || !c.known || time.Since(c.read) >= connectedPeersGap {

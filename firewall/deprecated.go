@@ -32,7 +32,7 @@ type Seizure = Takeover
 
 // OpenNamespace opens a network namespace by path.
 //
-// Deprecated: open the file, and see with the ioctl NS_GET_NSTYPE that it is a network namespace.
+// Deprecated: open the file, and verify its type with the ioctl NS_GET_NSTYPE.
 func OpenNamespace(path string) (*os.File, error) { return netns.Open(path) }
 
 // Enter runs f on a thread that is inside the network namespace at path.
@@ -45,7 +45,7 @@ func Enter(path string, f func() error) error { return netns.Enter(path, f) }
 // Deprecated: use the package github.com/vishvananda/netns.
 func EnterFile(target *os.File, f func() error) error { return netns.EnterFile(target, f) }
 
-// SameNamespace says whether two paths are the same network namespace now.
+// SameNamespace reports whether two paths are the same network namespace now.
 //
 // Deprecated: compare the files with os.SameFile.
 func SameNamespace(a, b string) (bool, error) {
@@ -62,12 +62,12 @@ func SameNamespace(a, b string) (bool, error) {
 	return netns.Same(fa, fb)
 }
 
-// IsOwnNamespace says whether path is the network namespace that this process itself runs in.
+// IsOwnNamespace reports whether path is the network namespace that this process itself runs in.
 //
 // Deprecated: compare the file with that of /proc/thread-self/ns/net.
 func IsOwnNamespace(path string) (bool, error) { return netns.IsOwn(path) }
 
-// Cookie returns the number that the kernel gives to a network namespace once.
+// Cookie returns the kernel's unique number for a network namespace.
 //
 // Deprecated: use the socket option SO_NETNS_COOKIE.
 func Cookie(path string) (uint64, error) { return netns.Cookie(path) }

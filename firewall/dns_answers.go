@@ -9,24 +9,22 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 )
 
-// AnswersConfig says whose DNS answers to read.
+// AnswersConfig selects the workload whose DNS responses are read.
 type AnswersConfig struct {
 	Namespace string // path of the network namespace
-	Node      string // path of the node's; empty: the process's own
-	// Interfaces of the workload. Where each has a guard, answers are believed as the guards saw them, so
-	// that nothing in the namespace can forge one.
+	Node      string // path of the node's namespace; if empty, the caller's
+	// Interfaces are the workload's. If each has a guard, only responses that a guard logged are trusted, so the
+	// container cannot forge one.
 	Interfaces []Interface
-	Closed     bool // drop an answer that could not be applied; as Spec.AnswersClosed
-	Hear       bool // only hear what the guards tell; nothing waits
+	Closed     bool // drop a response whose addresses could not be allowed; see Spec.AnswersClosed
+	Hear       bool // read only the guards' log, and delay no response
 	// Of is the namespace's ruleset. If it is set, Run resets the watchdog (see [Spec.AnswersWatchdog]) and also learns
 	// from answers that bypassed the queue.
 	Of *Namespace
 }
 
-// OpenAnswers takes the queue of a namespace. From then on answers wait for Run.
-//
-// Errors: EPERM when somebody else reads the queue.
-// Source: net/netfilter/nfnetlink_queue.c.
+// OpenAnswers binds the queue of a namespace. From then on, responses wait for [Answers.Run]. It fails with EPERM if
+// another process reads the queue.
 func OpenAnswers(cfg AnswersConfig) (*Answers, error) {
 	gate := dnsgate.Config{Namespace: cfg.Namespace, Node: cfg.Node, Interfaces: cfg.Interfaces, Closed: cfg.Closed, LogOnly: cfg.Hear}
 	if cfg.Of != nil {

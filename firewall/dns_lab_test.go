@@ -322,7 +322,7 @@ func (l *dnsLab) learn(a flow.Answer) error {
 	return l.open(l.names.Learn(a, nil, time.Now()))
 }
 
-// name gives the workload other names.
+// name returns the workload other names.
 func (l *dnsLab) name(names []policy.NameEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -28,7 +28,7 @@ func threeNames() func(string, dnsmessage.Type) []dnsmessage.Resource {
 	})
 }
 
-// answered says whether a question is answered within a patience.
+// answered reports whether a question is answered within a patience.
 func (l *dnsLab) answered(name string, want bool) bool {
 	c := l.dialDNS("udp", false)
 	defer c.Close()

@@ -14,8 +14,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// InUse says with which addresses the workload has to do now: TCP connections that are there, in whatever
-// state but closed, and peers to which a datagram was sent within [UDPTimeout].
+// InUse returns the peers of the workload's TCP connections in any state but closed, and those of its UDP requests that
+// were active within [UDPTimeout].
 func (ns *Namespace) InUse() (map[netip.Addr]bool, error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -51,11 +51,10 @@ func (ns *Namespace) InUse() (map[netip.Addr]bool, error) {
 	return out, nil
 }
 
-// Learn applies what is learned, or takes it back where an address has no entries: in the guards
-// first and then in the namespace, the other way around for what is taken back, whose connections end.
-// When it returns, the first packet passes. What the kernel holds long enough already is not written.
+// Learn allows addresses because of their DNS names, and revokes those without entries, whose connections it closes.
+// When it returns, packets to the new addresses pass. Elements that already last long enough are not written again.
 //
-// Before the first Apply, and while policy allows nothing by name, it is only remembered.
+// Before the first Apply, and while policy has no DNS names, the addresses are only recorded.
 func (ns *Namespace) Learn(list []Learned) error {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -76,7 +75,7 @@ func (ns *Namespace) Learn(list []Learned) error {
 	}
 	err := ns.changeNames(c)
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENFILE) || nft.Retry(err) {
-		// An element ended before its time, old and new elements do not fit together, or the reply was lost.
+		// An element expired early, the set has no room for both old and new elements, or the kernel's reply was lost.
 		return ns.refillNames()
 	}
 	if err != nil {
@@ -85,14 +84,14 @@ func (ns *Namespace) Learn(list []Learned) error {
 	return err
 }
 
-// Learned lists the addresses that Learn holds open, sorted.
+// Learned returns the addresses that Learn has allowed, sorted.
 func (ns *Namespace) Learned() []netip.Addr {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	return ns.names.Addrs()
 }
 
-// nameTables are the tables that have sets of names, guards first.
+// nameTables returns the active tables that have sets of names.
 func (ns *Namespace) nameTables() (guards, inside []*Table) {
 	for _, t := range ns.have.Tables {
 		switch {
@@ -123,7 +122,7 @@ func (ns *Namespace) changeNames(c dnsgate.Changes) error {
 	return ns.forget(guards, ruleset.SpecOf(ns.applied), ruleset.Revocation{All: true})
 }
 
-// refillNames makes the sets hold what is remembered and nothing else, in one transaction a place.
+// refillNames replaces the contents of the sets of names, in one transaction for each place.
 func (ns *Namespace) refillNames() error {
 	guards, inside := ns.nameTables()
 	err := ns.commitAll(ns.names.Fill(guards, true), ns.names.Fill(inside, true))
@@ -138,7 +137,7 @@ func (ns *Namespace) refillNames() error {
 	return nil
 }
 
-// withNames adds to changes what sets of names that come to be must hold from the first packet on.
+// withNames appends the initial elements for the sets of names that changes create.
 func (ns *Namespace) withNames(changes []Change) []Change {
 	var made []*Table
 	for _, c := range changes {
@@ -149,7 +148,7 @@ func (ns *Namespace) withNames(changes []Change) []Change {
 	return append(changes, ns.names.Fill(made, false)...)
 }
 
-// rights are those of a spec with what is learned by name.
+// rights returns the permissions of a spec, including those by DNS name.
 func (ns *Namespace) rights(spec Spec) *ruleset.Permissions {
 	return ruleset.NewPermissions(spec, ns.names.Entries)
 }

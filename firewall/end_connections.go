@@ -10,13 +10,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Cut ends the TCP connections in the namespace that the sides no longer allow, and says how many.
-// The kernel sends a reset to the peer and gives the program ECONNABORTED. Apply calls it by itself
-// where rights shrink; nothing is cut in learn and alert mode.
+// Cut closes the TCP connections that spec does not allow, and returns their number. The peer gets a reset and the
+// local program ECONNABORTED. Apply does this itself when it revokes permissions. Nothing is closed in learn and alert
+// mode.
 //
-// A connection whose own port has a listener was opened by the peer and needs the right of ingress;
-// every other one was opened from here and needs that of egress. Where the listener is gone, either
-// right that is written down will do.
+// A connection whose local port has a listener counts as ingress, and any other as egress. Because a listener may have
+// been closed or opened since, an explicit permission of the opposite direction also keeps the connection.
 func (ns *Namespace) Cut(ctx context.Context, spec Spec) (int, error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -30,7 +29,7 @@ func (ns *Namespace) cut(ctx context.Context, spec Spec, gone ruleset.Revocation
 	if ns.features.noCut || !gone.Affects(identity.TCP) || spec.Mode != policy.Enforce || !spec.Sides.Egress.Judged() && !spec.Sides.Ingress.Judged() {
 		return 0, nil
 	}
-	// Where there is a guard it stops what was revoked in any case.
+	// This shortcut needs a guard, which drops revoked connections even if one is missed.
 	if ruleset.IsGuarded(spec) && ns.noneConnected(spec, gone) {
 		return 0, nil
 	}

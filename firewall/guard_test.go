@@ -148,7 +148,7 @@ func (w *testWorkload) openSniffer(t testing.TB) int {
 	return fd
 }
 
-// heard says whether a frame with the marker comes in time, or one of those given.
+// heard reports whether a frame with the marker comes in time, or one of those given.
 func heard(fd int, patience time.Duration, frames ...[]byte) bool {
 	buf := make([]byte, 9000)
 	for end := time.Now().Add(patience); ; {

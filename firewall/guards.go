@@ -16,15 +16,15 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nswatch"
 )
 
-// Guards owns what many Namespaces have in the node's network namespace, by one socket. With each transaction the
-// kernel goes through the chains of all workloads there, so that what several want to change at the same time is one.
+// Guards owns the tables of many workloads in the node's network namespace through one socket. It merges concurrent
+// changes into one transaction, because the kernel visits the chains of all workloads for each.
 //
-// Its methods may be called from several goroutines.
+// It is safe for concurrent use.
 type Guards struct {
 	sock *nft.Socket
 
 	mu      sync.Mutex
-	busy    bool // somebody commits what waits
+	busy    bool // a goroutine is committing the waiting changes
 	waiting []*guardChange
 	// inUse has the names of the tables that were created or taken over through these Guards, and whose Namespace is
 	// still open. Sweep spares them. The kernel's owner cannot be used for that: some kernels' guards have none.
@@ -32,7 +32,7 @@ type Guards struct {
 	// completeAt is the count of foreign writes at which Deleted last found all of those tables.
 	completeAt uint32
 
-	kernel sync.Mutex // of sock
+	kernel sync.Mutex // protects sock
 }
 
 // guardChange is a transaction that waits to be part of the next one.
@@ -41,7 +41,7 @@ type guardChange struct {
 	done chan error
 }
 
-// NewGuards makes one for the caller's network namespace. Close it after its Namespaces.
+// NewGuards returns a Guards for the caller's network namespace. Close it after its Namespaces.
 func NewGuards() (*Guards, error) {
 	node, err := nft.OpenNode(netns.OwnPath)
 	if err != nil {
@@ -63,29 +63,28 @@ func newGuards(node *os.File) (*Guards, error) {
 	return &Guards{sock: s, inUse: map[string]bool{}}, nil
 }
 
-// Untouched says that a generation, see [Generation], was the latest when the Guards were made.
+// Untouched reports whether no other process has written to the node's ruleset since a [Generation].
 func (g *Guards) Untouched(generation uint32) bool {
 	g.kernel.Lock()
 	defer g.kernel.Unlock()
 	return g.sock.Foreign == 0 && g.sock.Known == generation
 }
 
-// Close lets go of the guards. They stay active.
+// Close releases the guards. They stay active.
 func (g *Guards) Close() error {
 	g.kernel.Lock()
 	defer g.kernel.Unlock()
 	return g.sock.Close()
 }
 
-// others counts what somebody else wrote on the node.
+// others returns a counter that changes when another process writes to the node's ruleset.
 func (g *Guards) others() (uint32, error) {
 	g.kernel.Lock()
 	defer g.kernel.Unlock()
 	return g.sock.ForeignChanges()
 }
 
-// commit carries out a transaction, together with those of others that come at the same time. Who comes first does it
-// for all, once everybody who is about to commit has come.
+// commit applies a batch together with those that arrive concurrently. The first caller commits for all.
 func (g *Guards) commit(b *nft.Batch) error {
 	mine := &guardChange{b, make(chan error, 1)}
 	g.mu.Lock()
@@ -120,7 +119,7 @@ func (g *Guards) commit(b *nft.Batch) error {
 	return <-mine.done
 }
 
-// together commits several transactions as one. Where the kernel refuses that, each is tried alone.
+// together commits several batches as one transaction, or separately if the kernel rejects that.
 func (g *Guards) together(all []*guardChange) {
 	g.kernel.Lock()
 	defer g.kernel.Unlock()
@@ -132,7 +131,7 @@ func (g *Guards) together(all []*guardChange) {
 			b.Writes = b.Writes || c.Writes
 		}
 		err := g.sock.Commit(b)
-		if err == nil || errors.Is(err, nft.ErrAgain) { // if its answer was lost, nobody knows: all read what is there
+		if err == nil || errors.Is(err, nft.ErrAgain) { // after a lost reply, every caller must read the kernel's state
 			for _, c := range all {
 				c.done <- err
 			}
@@ -162,9 +161,9 @@ func (g *Guards) take(rs *Ruleset, left bool) {
 	}
 }
 
-// Sweep is [SweepGuards], and deletes the guards of workloads that were let go as well.
+// Sweep is like [SweepGuards], but also deletes the guards of Namespaces that were closed.
 func (g *Guards) Sweep(keep map[string]bool) ([]string, error) {
-	g.mu.Lock() // nobody takes one of them again meanwhile
+	g.mu.Lock() // prevents a workload from taking one of them meanwhile
 	defer g.mu.Unlock()
 	g.kernel.Lock()
 	defer g.kernel.Unlock()
@@ -176,8 +175,8 @@ func (g *Guards) Sweep(keep map[string]bool) ([]string, error) {
 	return removeOrphans(list, g.sock.Commit)
 }
 
-// HearRules signals when somebody else than the guards' owner writes to nftables in the caller's namespace, until stop
-// is called. It never waits.
+// HearRules signals on written, without blocking, when a process other than the guards' owner writes to nftables in the
+// caller's namespace. It continues until stop is called.
 func HearRules(written chan<- struct{}, own *Guards) (stop func(), err error) {
 	s, err := netlink.Listen("", unix.NETLINK_NETFILTER, nswatch.WatchBuffer)
 	if err != nil {
@@ -200,7 +199,7 @@ func HearRules(written chan<- struct{}, own *Guards) (stop func(), err error) {
 	go func() { // ends with stop
 		defer close(done)
 		for s.Run(context.Background(), make([]byte, netlink.ReadSize), signal) != nil {
-			signal(nil, nil) // what could not be read
+			signal(nil, nil) // a write may have been missed
 		}
 	}()
 	return func() {

@@ -10,12 +10,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
-// ErrNoInterface says that an interface that a guard must stand on is not there. Recent kernels take
-// a chain for an interface that does not exist and wait for one of that name, so we look ourselves.
+// ErrNoInterface means that the interface of a guard does not exist. Recent kernels accept a chain for a missing
+// interface and wait for one of that name, so Apply checks this itself.
 var ErrNoInterface = errors.New("no such interface")
 
-// interfacesThere looks whether each guard that is not active yet has an interface to stand on, the
-// very one that the spec means.
+// interfacesThere verifies that the interface of each new guard exists and has the expected index.
 func (ns *Namespace) interfacesThere(want *Ruleset) error {
 	if want == ns.applied && !ns.dirty {
 		return nil
@@ -47,7 +46,7 @@ func (ns *Namespace) interfacesThere(want *Ruleset) error {
 	return nil
 }
 
-// interfaceIndex asks for an interface's index in the namespace of the calling thread.
+// interfaceIndex returns an interface's index in the namespace of the calling thread.
 func interfaceIndex(name string) (uint32, error) {
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {

@@ -240,7 +240,7 @@ func (w *testWorkload) dial(network string, to netip.AddrPort, patience time.Dur
 	return c, err
 }
 
-// talks says whether what is sent comes back.
+// talks reports whether what is sent comes back.
 func (w *testWorkload) talks(network string, to netip.AddrPort, patience time.Duration) bool {
 	c, err := w.dial(network, to, patience)
 	if err != nil {
@@ -266,7 +266,7 @@ func exchange(c net.Conn, what []byte, patience time.Duration) bool {
 	return string(buf) == string(what)
 }
 
-// pings says whether an echo request is answered.
+// pings reports whether an echo request is answered.
 func (w *testWorkload) pings(to netip.Addr, patience time.Duration) bool {
 	return w.pingsWith(to, 0, patience)
 }

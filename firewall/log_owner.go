@@ -12,7 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nflog"
 )
 
-// LogTo tells the reader of the namespace's flow log where our sets are, now and whenever they move.
+// LogTo keeps the reader of the namespace's flow log informed of the name of the workload's table.
 func (ns *Namespace) LogTo(r *Reader) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -20,17 +20,17 @@ func (ns *Namespace) LogTo(r *Reader) {
 	flowlog.UseTable(r, cmp.Or(ns.fallback[TableName], TableName))
 }
 
-// log is who reads the namespace's flow log; nil: nobody.
+// log returns the reader of the flow log, or nil.
 func (ns *Namespace) log() *Reader {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	return ns.reader
 }
 
-// FreeLog ends somebody's hold on the namespace's flow log, which he could take while nobody read it:
-// [NewReader] works again, unless he is faster. It says who it was, where that is known.
+// FreeLog unbinds the flow log from a process that bound it while no daemon was reading, so that [NewReader] can
+// succeed. It returns that process if it is known.
 //
-// The log belongs to a socket, as a table does, and is freed in the same way, see [Namespace.reclaim].
+// Like a table, the log belongs to a socket, and is freed through a copy of that socket.
 func (ns *Namespace) FreeLog() (process string, pid int, err error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -46,7 +46,7 @@ func (ns *Namespace) FreeLog() (process string, pid int, err error) {
 	return who.name, who.pid, socket.Send(nflog.Release(LogGroup))
 }
 
-// logPort is the port of the socket that reads the flow log; zero: none does. Source: seq_show in
+// logPort returns the port of the socket that reads the flow log, or zero. Source: seq_show in
 // net/netfilter/nfnetlink_log.c.
 func (ns *Namespace) logPort() (port uint32, err error) {
 	var list []byte

@@ -20,27 +20,26 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// ErrGone says that the path of a workload's namespace leads elsewhere or nowhere: the container has
-// ended.
+// ErrGone means that the path of a workload's namespace no longer refers to it, because the container has ended.
 var ErrGone = errors.New("the network namespace is gone")
 
-// Config says what to open.
+// Config describes the workload that [Open] opens.
 type Config struct {
 	NetNS      string      // path of the workload's network namespace
-	Node       string      // path of the node's network namespace; empty: the caller's own
-	Interfaces []Interface // whose guards a former daemon may have left
-	Socket     *os.File    // from [Namespace.Hold] of a former daemon, that owns the tables; nil: none
-	Want       *Ruleset    // what will be applied first, so that it is looked for; nil: not known
-	// Left is what [Namespace.Left] said when the former daemon let go; empty: it owed something, or nobody knows.
-	// That counts where its socket was kept: otherwise the rules were nobody's meanwhile.
+	Node       string      // path of the node's network namespace; if empty, the caller's
+	Interfaces []Interface // those that may have guards from a previous daemon
+	Socket     *os.File    // a previous daemon's socket from [Namespace.Hold], or nil
+	Want       *Ruleset    // the ruleset that will be applied first, or nil if unknown
+	// Left is the result of [Namespace.Left] when the previous daemon stopped, or empty. It is trusted only together
+	// with Socket, because the tables had no owner otherwise.
 	Left string
-	// Untouched says that nobody wrote to nftables on the node since.
+	// Untouched means that nothing has written to the node's ruleset since the previous daemon stopped.
 	Untouched bool
-	Guards    *Guards // owns what is at the host's ends, for many workloads; of the caller's namespace. nil: a socket for this one
+	Guards    *Guards // owns the tables in the caller's namespace; if nil, the workload uses a socket of its own
 }
 
-// Namespace is one workload's rules in the kernel: it holds the namespace and owns the tables.
-// Its methods may be called from several goroutines; one at a time does its work.
+// Namespace owns the tables of one workload and keeps its network namespace open. It is safe for concurrent use;
+// operations run one at a time.
 type Namespace struct {
 	guards *Guards // commits the tables on the node; nil if the namespace does so itself
 
@@ -58,31 +57,31 @@ type Namespace struct {
 	features       features
 	standby        *standby      // nil on kernels that need none
 	batches        [2]*nft.Batch // by place, see [Namespace.transaction]
-	have           *Ruleset      // what is active, as far as we know
-	dirty          bool          // something failed: read before the next change
-	applied        *Ruleset      // what was last asked for, nil before the first Apply
+	have           *Ruleset      // the active rules
+	dirty          bool          // have is unreliable and must be read before the next change
+	applied        *Ruleset      // the argument of the latest Apply, or nil
 	verified       [2]verified   // by place
 	intactAt       time.Time     // of Open, or of the last check that found no drift
 	closed         bool
 	names          dnsgate.Names
 	namesCurrent   bool // the sets of names have exactly the elements of names
 	connectedPeers connectedPeers
-	fallback       map[string]string // names of tables that somebody holds, and those of ours beside them
-	takeovers      []Takeover        // not told yet
-	reader         *Reader           // see LogTo; nil: none
+	fallback       map[string]string // our substitutes for tables that another process owns, by the original name
+	takeovers      []Takeover        // not reported yet
+	reader         *Reader           // see LogTo; may be nil
 	rewriting      rewriting
 	onEnded        func(flow.Record) // nil: ended connections are not reported
 
-	kept    bool    // the socket is a former daemon's: what is in the tables is ours and nobody else's
-	trusted [2]bool // by place, while the namespace is opened: what is wanted is there, and need not be read
+	kept    bool    // the socket is a previous daemon's, so the tables were never without an owner
+	trusted [2]bool // by place, during Open: the tables are known to match Config.Want
 
-	// pendingRevocation says that rights were taken away and connections may still be there that stood on them:
-	// something failed, or the daemon before us may have ended in the middle.
+	// pendingRevocation means that revoked connections may still be open, because a change failed or the previous
+	// daemon stopped during one.
 	pendingRevocation bool
 }
 
-// Open opens a namespace and takes over the tables that a former daemon left there and at the host's
-// ends of the interfaces. It changes no rule: the first Apply does, where there is a difference.
+// Open opens a workload's namespace and takes over the tables that a previous daemon left there and on the node. It
+// changes no rule.
 func Open(cfg Config) (*Namespace, error) {
 	ns := &Namespace{path: cfg.NetNS, pendingRevocation: true, intactAt: time.Now()}
 	if err := ns.open(cfg); err != nil {
@@ -134,7 +133,7 @@ func (ns *Namespace) open(cfg Config) (err error) {
 	return ns.takeTables(cfg)
 }
 
-// takeTables takes over what a former daemon left, and reads it unless it is trusted.
+// takeTables takes over the previous daemon's tables, and reads them unless they are trusted.
 func (ns *Namespace) takeTables(cfg Config) error {
 	// Other workloads' guards are in the same namespace of the node, and may change meanwhile.
 	for try := 1; ; try++ {
@@ -146,7 +145,7 @@ func (ns *Namespace) takeTables(cfg Config) error {
 		if err == nil {
 			ns.verified, err = ns.verifying(like)
 		}
-		for p := range ns.verified { // not all workloads are to be read at the same time
+		for p := range ns.verified { // spreads the sweeps of the workloads over time
 			ns.verified[p].at = ns.verified[p].at.Add(-rand.N(sweepTrust / 2))
 		}
 		switch {
@@ -154,7 +153,7 @@ func (ns *Namespace) takeTables(cfg Config) error {
 		case cfg.Guards != nil:
 			ns.verified[AtNode].others = 0 // since the Guards were made
 		default:
-			ns.verified[AtNode] = verified{} // somebody may write there while we start: the first sweep reads it
+			ns.verified[AtNode] = verified{} // other processes may write during the start, so the first sweep reads it
 		}
 		cfg.Guards.take(like, false)
 		if err == nil {
@@ -170,7 +169,7 @@ func (ns *Namespace) takeTables(cfg Config) error {
 	}
 }
 
-// read finds out what is active, of the tables that like has.
+// read takes over and reads the active versions of the tables of like.
 func (ns *Namespace) read(like *Ruleset) error {
 	have := &Ruleset{}
 	for _, t := range like.Tables {
@@ -201,8 +200,8 @@ func (ns *Namespace) socket(p Place) *nft.Socket {
 	return ns.in
 }
 
-// gone is nil while the path still leads to the namespace that was opened. We hold the namespace, so
-// that the kernel would go on obeying us after everybody else has left it.
+// gone returns an error if the path no longer refers to the opened namespace. The open file keeps the namespace alive,
+// so the kernel would still accept changes after the container has ended.
 func (ns *Namespace) gone() error {
 	var now unix.Stat_t
 	err := unix.Stat(ns.path, &now)
@@ -215,7 +214,7 @@ func (ns *Namespace) gone() error {
 	return fmt.Errorf("network namespace %s: %w; close it", ns.path, ErrGone)
 }
 
-// ready is called with the lock held before anything is done.
+// ready returns an error if the namespace is closed or gone. The caller holds the lock.
 func (ns *Namespace) ready() error {
 	if ns.closed {
 		return fmt.Errorf("network namespace %s: %w", ns.path, os.ErrClosed)
@@ -223,7 +222,7 @@ func (ns *Namespace) ready() error {
 	return ns.gone()
 }
 
-// Warnings says what this kernel or this workload's interfaces cannot do.
+// Warnings describes the protections that this kernel or the workload's interfaces lack.
 func (ns *Namespace) Warnings() []string {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -252,7 +251,7 @@ func (ns *Namespace) Warnings() []string {
 	return out
 }
 
-// Close lets go of the namespace. The rules stay active, without an owner, until the next Open.
+// Close releases the namespace. The rules stay active, without an owner, until the next Open.
 func (ns *Namespace) Close() error {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -273,8 +272,8 @@ func (ns *Namespace) Close() error {
 	return err
 }
 
-// Remove deletes the workload's tables, its guards included, and closes. It works as well when the
-// namespace's path is gone: the guards on the node are removed all the same.
+// Remove deletes the workload's tables, including its guards, and closes the Namespace. It also works if the
+// namespace's path is gone.
 func (ns *Namespace) Remove() error {
 	ns.mu.Lock()
 	if ns.closed {
@@ -290,7 +289,7 @@ func (ns *Namespace) Remove() error {
 		for _, t := range ns.have.Tables {
 			changes = append(changes, Change{Op: DeleteTable, Table: t})
 		}
-		// The guard first: what the namespace lets out in between must not end there.
+		// The guards are deleted first, so that they do not drop packets that the namespace no longer filters.
 		if err = ns.commit(changes); err == nil {
 			ns.have = nil
 		}
@@ -300,7 +299,7 @@ func (ns *Namespace) Remove() error {
 	return errors.Join(err, ns.Close())
 }
 
-// locked runs f while nobody else works on the namespace.
+// locked runs f under the lock, unless the namespace is closed.
 func (ns *Namespace) locked(f func() error) error {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()

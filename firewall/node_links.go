@@ -14,12 +14,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/watch"
 )
 
-// NodeLink is what the kernel says of an interface of the node.
+// NodeLink describes an interface of the node.
 type NodeLink struct {
 	Name     string
-	Received uint64 // bytes; of a container's end those that the container sent
+	Received uint64 // bytes; for the host's end of a veth, those that the container sent
 	Sent     uint64
-	XDP      bool // a program sees what comes in before nftables does
+	XDP      bool // an XDP program sees incoming frames before nftables does
 	Port     bool // of a bridge or bond
 }
 
@@ -54,7 +54,7 @@ func NodeAddrs() ([]NodeAddr, error) {
 	return out, err
 }
 
-// nodeList asks for a list until nothing changed meanwhile; on a node where containers come and go that is no error.
+// nodeList dumps an rtnetlink list. It retries if the list changes meanwhile, which is normal on a busy node.
 func nodeList(kind uint16, body []byte, begin func(), each func(netlink.Message)) error {
 	const tries = 50
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_ROUTE)
@@ -91,5 +91,5 @@ func nodeLink(attributes []byte) (l NodeLink) {
 	return l
 }
 
-// IngressPrograms counts the BPF programs that see what comes in by an interface of the node before nftables does.
+// IngressPrograms counts the BPF programs that see an interface's incoming frames before nftables does.
 func IngressPrograms(index int) (int, error) { return watch.IngressPrograms(index) }

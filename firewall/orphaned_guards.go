@@ -12,9 +12,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// SweepGuards deletes guards that nobody owns and whose interface is not in keep, in the node's
-// namespace, which is the caller's own. It returns their interfaces, sorted. Call it only while no daemon
-// runs: on kernels without persistent tables, its guards have no owner either.
+// SweepGuards deletes the guards in the caller's namespace that have no owner and whose interface is not in keep. It
+// returns their interfaces, sorted. Call it only while no daemon runs: on kernels without persistent tables, a daemon's
+// guards have no owner either.
 func SweepGuards(keep map[string]bool) ([]string, error) {
 	node, err := nft.OpenNode(netns.OwnPath)
 	if err != nil {
@@ -59,7 +59,7 @@ func removeOrphans(list []orphan, commit func(*nft.Batch) error) ([]string, erro
 	for _, o := range list {
 		b := nft.NewBatch()
 		nft.EncodeChange(Change{Op: DeleteTable, Table: o.table}, b, 0)
-		// One transaction each: somebody may have taken or deleted one since.
+		// Each gets its own transaction, because another process may have taken or deleted one since.
 		if err := commit(b); err == nil {
 			removed = append(removed, o.host)
 		} else if !errors.Is(err, unix.ENOENT) {

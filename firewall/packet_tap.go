@@ -16,16 +16,15 @@ import (
 )
 
 const (
-	// tapPackets bounds how many packets of a connection are read, tapBytes how much of each.
+	// tapPackets limits the packets that Tap reads, and tapBytes the bytes of each.
 	tapPackets = 64
 	tapBytes   = 4096
 )
 
-// Tap reads what is said on the connections of one workload to one port of a server: of each packet the bytes
-// behind its headers, and whether the client sent it. It ends when f says so, with ctx, and after tapPackets.
+// Tap passes f the payloads of the packets between the client and the server port of a record. It returns when f
+// reports done, when ctx ends, or after 64 packets.
 //
-// It stands on the host's end of the workload's veth and costs each packet there 100 to 200 ns while it is open,
-// so it is not left there.
+// It reads from the host's end of the workload's veth, and costs every packet there 100 to 200 ns while it runs.
 func Tap(ctx context.Context, host int, r *flow.Record, f func(payload []byte, byClient bool) (done bool)) error {
 	filter, err := bpf.Assemble(tapFilter(uint32(r.Protocol), uint32(r.Port)))
 	if err != nil {
@@ -55,9 +54,9 @@ func Tap(ctx context.Context, host int, r *flow.Record, f func(payload []byte, b
 	return nil
 }
 
-// tapFilter passes whole packets of a transport protocol from or to a port, that carry something.
+// tapFilter matches unfragmented packets of a protocol from or to a port. TCP segments must have a payload.
 func tapFilter(protocol, port uint32) []bpf.Instruction {
-	const drop = 255 // where a jump goes, set right below
+	const drop = 255 // placeholder for the jump target, resolved below
 	p := []bpf.Instruction{
 		bpf.LoadExtension{Num: bpf.ExtProto},
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.ETH_P_IP, SkipTrue: 6},

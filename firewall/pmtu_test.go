@@ -144,7 +144,7 @@ func TestNeighbours(t *testing.T) {
 	}
 }
 
-// hears says whether an ICMPv6 message of a type comes from a MAC, multicast reports behind a hop-by-hop
+// hears reports whether an ICMPv6 message of a type comes from a MAC, multicast reports behind a hop-by-hop
 // header included.
 func hears(fd int, mac net.HardwareAddr, kind byte) bool {
 	buf := make([]byte, 2000)

@@ -8,24 +8,24 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nswatch"
 )
 
-// MeterConfig says whose counters to read.
+// MeterConfig selects the workload whose counters are read.
 type MeterConfig struct {
 	Namespace string       // path of the network namespace
-	Workload  string       // goes into every record
-	Addrs     []netip.Addr // the workload's own: the first of each family is its end of a record
-	// Of is asked for the name of the table, and whether somebody else may have written to it before it
-	// was opened; nil: TableName, and no.
+	Workload  string       // copied to every record
+	Addrs     []netip.Addr // the workload's addresses; records use the first of each family
+	// Of provides the name of the table, and whether another process may have written to it before Open. If it is nil,
+	// the table is TableName and is trusted.
 	Of *Namespace
 }
 
-// WatchConfig says what to watch.
+// WatchConfig selects the namespace to watch.
 type WatchConfig struct {
-	Namespace string      // path of the network namespace; empty: the process's own
-	Own       *Namespace  // whose changes are ours; to be closed after the Watch. nil: see own
-	Adopted   bool        // a former Watch left its canary table here: its absence is an event
-	Tell      func(Event) // called for every event, one at a time; must not block, nor call the Watch
-	// LayoutChanged is called like Tell when an interface, an address or a qdisc is added, changed or removed,
-	// also where that is no event. It may be nil.
+	Namespace string      // path of the network namespace; if empty, the caller's
+	Own       *Namespace  // its changes are not reported; close it after the Watch; may be nil
+	Adopted   bool        // a previous Watch left its canary table, so a missing one is an event
+	Tell      func(Event) // called for one event at a time; must not block or call the Watch
+	// LayoutChanged is called like Tell when an interface, an address or a qdisc is added, changed or removed, even if
+	// that raises no event. It may be nil.
 	LayoutChanged func()
 }
 

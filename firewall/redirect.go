@@ -15,18 +15,18 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// rewriting is what is known of who rewrites what comes into the namespace.
+// rewriting caches whether the namespace has NAT rules.
 type rewriting struct {
-	generation uint32 // of nftables, when its chains were listed last
-	nat        bool   // one of them does
+	generation uint32 // of the ruleset when its chains were last listed
+	nat        bool   // a chain translates addresses
 
-	mu     sync.Mutex // of the following fields, so that LegacyNAT never waits for a transaction
+	mu     sync.Mutex // protects the following fields, so that LegacyNAT never waits for a transaction
 	closed bool
 	legacy []*os.File // the namespace's lists of iptables' tables
 }
 
-// legacyTables are iptables' older backend's, of the calling thread's namespace. nftables does not show them, and
-// nobody tells of them.
+// legacyTables list the iptables-legacy tables of the calling thread's namespace. nftables does not show those tables,
+// and their creation raises no event.
 var legacyTables = []string{"/proc/thread-self/net/ip_tables_names", "/proc/thread-self/net/ip6_tables_names"}
 
 // Redirects reports whether the namespace has NAT rules that may rewrite packets on its interfaces, which requires
@@ -106,7 +106,7 @@ func (ns *Namespace) LegacyNAT() (bool, error) {
 	}
 	if len(r.legacy) < there {
 		there = 0
-		for _, name := range legacyTables { // every namespace of the machine has them, or none
+		for _, name := range legacyTables { // they exist in all namespaces or in none
 			if _, err := os.Stat(name); err == nil {
 				there++
 			}

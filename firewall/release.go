@@ -10,11 +10,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// Release deletes every table of ours in a workload's namespace, whatever is in it, and says how many there
-// were: for an operator whose daemon does not run. owner is the socket that the tables belong to, from
-// [Namespace.Hold] of a former daemon; nil: they are nobody's.
+// Release deletes all of our tables in a workload's namespace and returns their number. It is for use while no daemon
+// runs. owner is the previous daemon's socket from [Namespace.Hold], or nil if the tables have no owner.
 //
-// Errors: EPERM where a table belongs to somebody who runs; nothing is deleted then.
+// If a running process owns a table, Release fails with EPERM and deletes nothing.
 func Release(ns, owner *os.File) (tables int, err error) {
 	s, _, err := insideSocket(owner, ns, ns.Name())
 	if err != nil {

@@ -78,7 +78,7 @@ func (l *crowdLab) wholeCrowd() []policy.Entry {
 	return []policy.Entry{testEntry(l.block(), identity.AnyProtocol, 0, 0), testEntry(l.crowd.addr(l.v6).String(), identity.AnyProtocol, 0, 0)}
 }
 
-// shrinkSets gives the sets whose names have one of the prefixes the size smallSet.
+// shrinkSets returns the sets whose names have one of the prefixes the size smallSet.
 func shrinkSets(rs *Ruleset, prefixes ...string) *Ruleset {
 	for _, t := range rs.Tables {
 		for _, s := range t.Sets {

@@ -8,8 +8,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// Left names what a daemon leaves active in a workload's namespace and at its guards, for [Config] of the
-// next one. It is empty where something failed, or where connections that lost their right may be there.
+// Left returns a digest of the active rules, for [Config.Left] of the next daemon. It is empty if a change failed or
+// revoked connections may still be open.
 func (ns *Namespace) Left() string {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -19,7 +19,7 @@ func (ns *Namespace) Left() string {
 	return ns.digest(ns.have)
 }
 
-// digest is that of the transaction which would make a ruleset from nothing.
+// digest hashes the transaction that would create a ruleset.
 func (ns *Namespace) digest(rs *Ruleset) string {
 	b, sum := ns.features.batch(), sha256.New()
 	for _, c := range Diff(nil, rs) {
@@ -30,7 +30,7 @@ func (ns *Namespace) digest(rs *Ruleset) string {
 	return string(sum.Sum(nil))
 }
 
-// Generation is the number of the latest transaction of nftables in the node's network namespace.
+// Generation returns the number of the latest nftables transaction in the caller's network namespace.
 func Generation() (uint32, error) {
 	node, err := nft.OpenNode(netns.OwnPath)
 	if err != nil {

@@ -11,9 +11,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// Hold gives a copy of the socket that owns the tables in the workload's namespace. While any copy is
-// open the tables stay owned, so that nobody in the container can change them, whether this process runs
-// or not. The next one hands it to [Config.Socket].
+// Hold returns a copy of the socket that owns the tables in the workload's namespace. While a copy is open, the
+// container cannot change the tables, even after this process ends. The next daemon passes it as [Config.Socket].
 func (ns *Namespace) Hold() (*os.File, error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -27,8 +26,7 @@ func (ns *Namespace) Hold() (*os.File, error) {
 	return os.NewFile(uintptr(fd), "nftables socket of "+ns.path), nil
 }
 
-// insideSocket gives the socket for the workload's namespace: the one that was kept, if it belongs
-// there, else a new one.
+// insideSocket returns the held socket if it belongs to the namespace, and otherwise opens a new one.
 func insideSocket(held, ns *os.File, where string) (s *nft.Socket, kept bool, err error) {
 	if held != nil {
 		if s, err = takeUp(held, ns, where); s != nil || err != nil {
@@ -39,7 +37,7 @@ func insideSocket(held, ns *os.File, where string) (s *nft.Socket, kept bool, er
 	return s, false, err
 }
 
-// takeUp makes a socket of a copy of one that a former daemon had; nil: it belongs to another namespace.
+// takeUp returns a copy of a previous daemon's socket, or nil if it belongs to another namespace.
 func takeUp(held, ns *os.File, where string) (*nft.Socket, error) {
 	cookie, err := netns.CookieFile(ns)
 	if err != nil {
@@ -60,7 +58,7 @@ func takeUp(held, ns *os.File, where string) (*nft.Socket, error) {
 	if err := unix.SetNonblock(fd, true); err != nil { // os.File.Fd makes it block
 		return nil, errors.Join(fmt.Errorf("set up the held socket of %s: %w", where, err), s.Close())
 	}
-	// Answers to what the former daemon asked may lie there still.
+	// Discard the replies to the previous daemon's requests.
 	s.Drain()
 	if err := s.Prepare(); err != nil {
 		return nil, errors.Join(fmt.Errorf("set up the held socket of %s: %w", where, err), s.Close())

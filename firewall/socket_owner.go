@@ -9,10 +9,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
 )
 
-// SocketOf asks for the client's socket of a record, in the client's namespace at path: its inode, as /proc/PID/fd
-// has it, and the user who made it.
-//
-// Errors: ENOENT when it is closed already.
+// SocketOf returns the inode and the user of the client's socket for a record. path is the client's namespace. It fails
+// with ENOENT if the socket is already closed.
 func SocketOf(path string, r *flow.Record) (inode, uid uint32, err error) {
 	ns, err := netns.Open(path)
 	if err != nil {

@@ -22,17 +22,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// Takeover tells of a table of ours that somebody in the workload's namespace had made his own. That
-// takes a moment in which neither a daemon nor a holder had it.
+// Takeover describes a table of ours that a process in the container took while neither a daemon nor a holder owned it.
 type Takeover struct {
 	Table   string // "inet bulkhead"
-	Process string // who held it, by the name that it gives itself; empty: not found
+	Process string // the name that the process gives itself; empty if it was not found
 	PID     int
-	Beside  string // where our rules stand instead; empty: the table is ours again
-	Reason  string // why it could not be taken back
+	Beside  string // the table that has our rules instead; empty if the original was recovered
+	Reason  string // why it could not be recovered
 }
 
-// String says it in a sentence without a full stop.
+// String describes the takeover in a sentence without a period.
 func (s Takeover) String() string {
 	text := fmt.Sprintf("while it was unprotected, table %s was taken over", s.Table)
 	if s.Beside == "" {
@@ -41,7 +40,7 @@ func (s Takeover) String() string {
 	return fmt.Sprintf("%s and cannot be taken back (%s); the same rules are active in table %s beside it", text, s.Reason, s.Beside)
 }
 
-// Seizures gives what was found since the last call.
+// Seizures returns the takeovers that were found since the last call.
 func (ns *Namespace) Seizures() []Takeover {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -50,11 +49,11 @@ func (ns *Namespace) Seizures() []Takeover {
 	return out
 }
 
-// reclaimTries bounds a race with somebody who takes the table again and again.
+// reclaimTries limits the race with a process that keeps taking the table.
 const reclaimTries = 20
 
-// take is TakeOver, which does not stop at somebody who holds the table: from a process of the
-// container it is taken back, and where that does not succeed our rules go to a table beside.
+// take takes over and reads a table. If a process in the container owns it, take recovers it, or else uses a table with
+// a fallback name.
 func (ns *Namespace) take(like *Table) (*Table, error) {
 	s := ns.socket(like.Place)
 	got, err := s.TakeOver(like, ns.features.flags(like.Place), ns.trusted[like.Place])
@@ -68,7 +67,7 @@ func (ns *Namespace) take(like *Table) (*Table, error) {
 	ns.pendingRevocation = true
 	foreignOwner, reclaimErr := ns.reclaim(like, owned.Port)
 	if errors.Is(reclaimErr, errOnNode) {
-		return nil, err // another daemon, or what keeps sockets for one
+		return nil, err // another daemon or its holder
 	}
 	told := Takeover{Table: like.Family.String() + " " + like.Name, Process: foreignOwner.name, PID: foreignOwner.pid}
 	if reclaimErr == nil {
@@ -86,7 +85,7 @@ func (ns *Namespace) take(like *Table) (*Table, error) {
 	return s.TakeOver(&other, ns.features.tableFlags, false)
 }
 
-// noteTableName notes where a table's rules are: under its own name, or under another beside it.
+// noteTableName records the fallback name of a table. An empty one means that it has its own name.
 func (ns *Namespace) noteTableName(like *Table, fallback string) {
 	if fallback == "" {
 		delete(ns.fallback, like.Name)
@@ -100,14 +99,14 @@ func (ns *Namespace) noteTableName(like *Table, fallback string) {
 	}
 }
 
-// Table names the workload's own table: [TableName], unless somebody holds that one.
+// Table returns the name of the workload's own table, which is [TableName] unless another process owns that one.
 func (ns *Namespace) Table() string {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	return cmp.Or(ns.fallback[TableName], TableName)
 }
 
-// randomName is the end of a name that nobody can have taken before us.
+// randomName returns a suffix that the container cannot predict.
 func randomName() string {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // never fails
@@ -134,7 +133,7 @@ func (ns *Namespace) placed(rs *Ruleset) *Ruleset {
 // strays returns tables that a former daemon may have left and that are no longer needed, such as the substitute
 // for a table that was taken over.
 func (ns *Namespace) strays(like *Ruleset) (out []*Table, err error) {
-	ns.in.IgnoreInterrupted = true // of a stray that comes meanwhile the next Open takes care
+	ns.in.IgnoreInterrupted = true // the next Open finds a table that is created meanwhile
 	defer func() { ns.in.IgnoreInterrupted = false }()
 	for _, t := range like.Tables {
 		if t.Place != InWorkload {
@@ -166,16 +165,15 @@ type foreignOwner struct {
 	name string
 }
 
-// Why a table could not be taken back.
+// Reasons why a table could not be recovered.
 var (
 	errOnNode   = errors.New("its holder is on the node")
 	errNoHolder = errors.New("its owning process was not found")
 )
 
-// reclaim ends somebody's hold on a table. A table belongs to a socket, and the kernel lets nobody else
-// change it, not even root on the host. But root on the host can have a copy of the socket
-// (pidfd_getfd, Linux 5.6), and who has the socket may delete the table. Ours is made in its place at
-// once; whose it is is looked at afterwards, since the holder can read our answers away.
+// reclaim takes a table back from another process. Only the owning socket can change a table, but root on the host can
+// copy that socket (pidfd_getfd, Linux 5.6) and delete the table through it. reclaim then creates ours. It checks the
+// owner afterward instead of relying on replies, which the other process can consume.
 func (ns *Namespace) reclaim(t *Table, port uint32) (foreignOwner, error) {
 	var who foreignOwner
 	for range reclaimTries {
@@ -201,14 +199,14 @@ func (ns *Namespace) reclaim(t *Table, port uint32) (foreignOwner, error) {
 	return who, fmt.Errorf("it is taken again and again by %s (pid %d)", who.name, who.pid)
 }
 
-// ownerOf asks for the port of a table's owner; zero: none, or there is no such table.
+// ownerOf returns the port of a table's owner, or zero if it has none or does not exist.
 func ownerOf(s *nft.Socket, t *Table) (port uint32, err error) {
 	_, err = s.Get(unix.NFT_MSG_GETTABLE, t.Family, "table "+t.Name, func(a *nft.Attrs) { a.Name(unix.NFTA_TABLE_NAME, t.Name) },
 		func(_ Family, at []byte) { port = nft.BE32(nft.Find(at, nft.NftaTableOwner)) })
 	return port, err
 }
 
-// socketOf gives a copy of the netfilter socket with a port in the workload's namespace, and who has it.
+// socketOf returns a copy of the netfilter socket with a port in the workload's namespace, and its process.
 func (ns *Namespace) socketOf(port uint32) (*nft.Socket, foreignOwner, error) {
 	var inode string
 	err := netns.EnterFile(ns.file, func() (err error) {
@@ -268,8 +266,7 @@ func netlinkInode(list string, protocol int, port uint32) (string, error) {
 	return "", errNoHolder
 }
 
-// copySocket copies a descriptor of another process. It is looked at before it is used: the process
-// may have put something else in its place.
+// copySocket copies a descriptor of another process, and verifies that it is still the expected socket.
 func (ns *Namespace) copySocket(pid, fd int, port uint32) (*nft.Socket, error) {
 	process, err := unix.PidfdOpen(pid, 0)
 	if err != nil {

@@ -7,14 +7,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
 )
 
-// Sending is a TCP connection with what the other end has of it.
+// Sending is a TCP connection with the number of bytes that its peer has acknowledged.
 type Sending struct {
 	Local, Remote netip.AddrPort
 	Bytes         uint64
 }
 
-// SentMost is the connection of a network namespace that sent most, of those that are open now; false: there is
-// none.
+// SentMost returns the open connection of a network namespace that has sent the most bytes, if there is one.
 func SentMost(path string) (most Sending, found bool, err error) {
 	file, err := netns.Open(path)
 	if err != nil {

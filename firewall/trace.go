@@ -8,8 +8,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// OpenTrace prepares to send a probe from one workload to another; to is nil where the server is no
-// workload of this node. Close it.
+// OpenTrace prepares a probe from one workload to another. to is nil if the server is not a workload of this node. The
+// caller closes the Trace.
 func OpenTrace(from, to *Namespace, p Probe) (*Trace, error) {
 	client := from.traceEnd()
 	if from == to {

@@ -40,14 +40,14 @@ func (ns *Namespace) addAccepted(sockets *sockdiag.Sockets) error {
 	return nil
 }
 
-// rightIn is a right's element of a set, which may be there or not.
+// rightIn identifies the element for an access in a set.
 type rightIn struct {
 	table *Table
 	set   *Set
 	right ruleset.Access
 }
 
-// hasElements gives those of one namespace that are there. All are asked for at once.
+// hasElements returns those of the elements that exist. It sends all requests at once.
 func hasElements(s *nft.Socket, list []rightIn) ([]rightIn, error) {
 	if len(list) == 0 {
 		return nil, nil
@@ -100,15 +100,15 @@ func hasElements(s *nft.Socket, list []rightIn) ([]rightIn, error) {
 	return found, nil
 }
 
-// What the sets served and clients remember decides over answers, and the recent ones spare a datagram
-// its judgement. When rights shrink, what no longer has one is forgotten; when a guard begins to judge,
-// it is told what was asked before.
+// The reply sets served and clients decide which responses pass, and the recent sets cache UDP verdicts. When
+// permissions are revoked, the records that depend on them are deleted. When a guard begins to filter, it is seeded
+// with the earlier requests.
 
-// forgetTries bounds how often what is remembered is read and deleted, before the sets are rebuilt.
+// forgetTries limits how often records are read and deleted before the sets are rebuilt.
 const forgetTries = 3
 
-// forget deletes from the tables what may no longer be answered, or may no longer answer, until nothing of it is
-// left to be read: a list can lack some, see [nft.Socket.ReadElements].
+// forget deletes the records of revoked permissions from the reply sets. It repeats until it finds none, because a
+// listing can miss elements; see [nft.Socket.ReadElements].
 func (ns *Namespace) forget(tables []*Table, spec Spec, gone ruleset.Revocation) error {
 	r := sync.OnceValue(func() *ruleset.Permissions { return ns.rights(spec) })
 	judged := clearUDPCache(tables, gone)
@@ -130,8 +130,8 @@ func (ns *Namespace) forget(tables []*Table, spec Spec, gone ruleset.Revocation)
 	}
 }
 
-// clearUDPCache empty the sets of datagrams that were judged a moment ago, by rules that are no longer active.
-// Whoever still may puts himself there again.
+// clearUDPCache returns the changes that flush the caches of UDP verdicts. Flows that are still allowed are cached
+// again.
 func clearUDPCache(tables []*Table, gone ruleset.Revocation) (out []Change) {
 	if !gone.Affects(identity.UDP) {
 		return nil
@@ -146,13 +146,14 @@ func clearUDPCache(tables []*Table, gone ruleset.Revocation) (out []Change) {
 	return out
 }
 
-// stale finds what the tables remember and the rights do not cover.
+// stale returns the deletions of the records that policy no longer allows.
 //
-// An element of served stands on the ingress key of the same parts; an echo request, on no key with a port. Where exact
-// keys go, it is looked for; where a whole peer goes, all are read. One of clients stands on a key of egress whatever port of ours it has, so that all are read.
+// An element of served has the key of an ingress permission, so it is looked up directly if that permission is revoked.
+// If a whole peer is revoked, which also affects echo requests, the set is listed. The key of clients includes the
+// local port, so that set is always listed.
 func (ns *Namespace) stale(tables []*Table, r func() *ruleset.Permissions, gone ruleset.Revocation) ([]Change, error) {
 	var out []Change
-	var some [2][]rightIn // by place: of served
+	var some [2][]rightIn // elements of served, by place
 	for _, t := range tables {
 		for _, s := range t.Sets {
 			client, v6 := strings.HasPrefix(s.Name, "clients"), strings.HasSuffix(s.Name, "6")
@@ -198,15 +199,15 @@ func (ns *Namespace) stale(tables []*Table, r func() *ruleset.Permissions, gone 
 	return out, nil
 }
 
-// remembered reads what packets put in a dynamic set.
+// remembered returns the elements of a dynamic set.
 func (ns *Namespace) remembered(t *Table, s *Set) ([]Element, error) {
 	got := &Set{Name: s.Name, Key: s.Key, Dynamic: true}
 	err := ns.socket(t.Place).ReadElements(t, got, "table "+t.Name)
 	return got.Members, err
 }
 
-// widens says whether a change takes exact keys from ingress whose peers stay allowed by a right that
-// names no port. What those asked was not remembered, and must be from now on to be answered.
+// widens reports whether a change deletes exact ingress permissions of peers that a wider permission still allows.
+// Their requests were not recorded so far, but need records from now on.
 func widens(c Change, ingress func() *ruleset.SidePermissions) bool {
 	for k := range ruleset.RemovedKeys(c, policy.Ingress) {
 		if ingress().AllowsWidely(k) {
@@ -216,15 +217,15 @@ func widens(c Change, ingress func() *ruleset.SidePermissions) bool {
 	return false
 }
 
-// deniesAsking says whether a change takes rights of egress away that answers may have passed by, so
-// that what they answered was not remembered.
+// deniesAsking reports whether a change adds egress denials. Responses may have passed by an egress permission, so
+// their requests were not recorded.
 func deniesAsking(c Change) bool {
 	return c.Op == AddElements && ruleset.IsDenySet(c.Name) && strings.HasPrefix(c.Name, policy.Egress.String())
 }
 
-// removesEgress says whether a change takes exact keys of egress away. Segments from such a peer and port
-// passed as answers of a server, so that what came in from there was not remembered; it must be, where
-// the peer may come in by a right that names no port.
+// removesEgress reports whether a change deletes an exact egress permission for a peer that also has a wide ingress
+// permission. Segments from that peer and port counted as a server's responses and were not recorded, but may belong to
+// an incoming connection.
 func removesEgress(c Change, ingress func() *ruleset.SidePermissions) bool {
 	for k := range ruleset.RemovedKeys(c, policy.Egress) {
 		if ingress().Admits(k.Peer) {
@@ -234,8 +235,8 @@ func removesEgress(c Change, ingress func() *ruleset.SidePermissions) bool {
 	return false
 }
 
-// rememberAsked lets guards remember what is asked by exact keys, before those are taken away, and no
-// longer than that.
+// rememberAsked returns the changes that make guards record the requests of exact permissions before those are deleted,
+// and the changes that end this.
 func rememberAsked(ingress func() *ruleset.SidePermissions, changes []Change) (before, after []Change) {
 	for _, c := range changes {
 		if !widens(c, ingress) {
@@ -254,9 +255,8 @@ func rememberAsked(ingress func() *ruleset.SidePermissions, changes []Change) (b
 	return before, after
 }
 
-// seeds are what a set of what may be answered must hold from the first packet on, for every such set
-// that comes to be with the changes, or that more rights stand on than before: TCP connections that
-// are there, and in a guard what the namespace itself remembers.
+// seeds returns the initial elements for the reply sets that changes create or newly rely on: the open TCP connections,
+// and for a guard also the records of the namespace.
 func (ns *Namespace) seeds(spec Spec, ingress func() *ruleset.SidePermissions, changes []Change) ([]Change, error) {
 	tables, answers := seeded(ingress, changes)
 	if len(tables) == 0 {
@@ -292,7 +292,7 @@ func (ns *Namespace) seeds(spec Spec, ingress func() *ruleset.SidePermissions, c
 	return slices.DeleteFunc(out, func(c Change) bool { return len(c.Elements) == 0 }), nil
 }
 
-// seeded are the tables with such sets, and which TCP connections they must know.
+// seeded returns the tables that need seeds, and a filter for the TCP connections to record.
 func seeded(ingress func() *ruleset.SidePermissions, changes []Change) (tables []*Table, answers func(sockdiag.Socket) bool) {
 	unasked, all := map[ruleset.Access]bool{}, false
 	for _, c := range changes {
@@ -315,8 +315,7 @@ func seeded(ingress func() *ruleset.SidePermissions, changes []Change) (tables [
 	}
 }
 
-// answering are the keys of those TCP connections that the workload answers by a right that names no
-// port, IPv4 and IPv6.
+// answering returns, by family, the keys of the incoming TCP connections that have no exact permission.
 func answering(spec Spec, sockets sockdiag.Sockets, those func(sockdiag.Socket) bool) [2][]Element {
 	ingress := ruleset.NewSidePermissions(spec.Sides.Ingress)
 	var p [2]ruleset.KeyBuilder

@@ -8,14 +8,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
-// unconnected says that the namespace has no TCP socket at all, as before its first program. The kernel counts
-// them; to list them it walks the connections of the whole machine.
+// unconnected reports whether the namespace has no TCP socket, as before its first process starts. It reads the
+// kernel's counters, because listing sockets walks those of the whole machine.
 func (ns *Namespace) unconnected() bool {
 	none := true
 	err := netns.EnterFile(ns.file, func() error {
 		for _, file := range []string{"sockstat", "sockstat6"} {
 			text, err := os.ReadFile("/proc/thread-self/net/" + file)
-			if err != nil && !errors.Is(err, os.ErrNotExist) { // without IPv6 there is one of them
+			if err != nil && !errors.Is(err, os.ErrNotExist) { // sockstat6 is missing without IPv6
 				return err
 			}
 			for line := range strings.Lines(string(text)) {

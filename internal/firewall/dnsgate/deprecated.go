@@ -1,6 +1,6 @@
 package dnsgate
 
-// Guarded says whether answers are believed as the guards saw them.
+// Guarded reports whether responses are verified against the guards' log.
 //
 // Deprecated: nothing depends on it.
 func (a *Answers) Guarded() bool { return a.guards != nil }

@@ -18,25 +18,23 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/protocol/packet"
 )
 
-// Bounds of what guards told that nobody has asked for yet.
+// Limits of the logged responses that have not been matched with a queued packet yet.
 const (
 	guardAnswersKept  = 4096
 	guardAnswersBytes = 2 << 20
 	guardStreamsKept  = 64 // messages of one DNS over TCP connection
 	guardBuffer       = 2 << 20
 
-	// hearSnapLen is how much of a packet is read where nothing waits for it: many workloads are only
-	// heard, so that their buffers should be small. guardHeaders is what else a message holds.
+	// hearSnapLen is the number of bytes copied from each packet if responses are only logged. That is the case for
+	// most workloads, so the buffers should be small. guardHeaders is the room for the rest of a log message.
 	hearSnapLen  = 4096
 	guardHeaders = 4096
 )
 
-// guardAnswers is what the guards of one workload logged of DNS answers on their way in. A guard logs a
-// packet before the namespace has it, so that it is there by the time the same packet waits in the
-// queue: nothing ever waits here.
+// guardAnswers has the DNS responses that the guards of one workload logged. A guard logs a packet before it enters the
+// namespace, so the log always has a genuine packet by the time it is queued.
 //
-// Who can inject packets inside of the namespace (root there, through a tunnel device) can put anything
-// in the queue, and nothing here.
+// Root in the container can inject packets into the queue through a tunnel device, but not into this log.
 type guardAnswers struct {
 	sock      *netlink.Listener
 	buf       []byte          // of one read
@@ -44,7 +42,7 @@ type guardAnswers struct {
 	bytes     int             // of their payloads
 	streams   dnspacket.Streams
 	fragments dnspacket.Fragments
-	waiting   map[netip.AddrPort][][]byte // whole messages of connections, until the queue asks
+	waiting   map[netip.AddrPort][][]byte // complete messages by TCP connection, until their packet is queued
 }
 
 type guardDatagram struct {
@@ -54,7 +52,7 @@ type guardDatagram struct {
 	checked, learned bool // by learnBypassed
 }
 
-// openGuards takes the groups to which the guards log, where all interfaces have one.
+// openGuards binds the log groups of the guards, if every interface has a guard on the node.
 func (a *Answers) openGuards() error {
 	for _, ifc := range a.cfg.Interfaces {
 		if !ruleset.GuardedOnNode(ifc) {
@@ -82,8 +80,7 @@ func (a *Answers) openGuards() error {
 	return nil
 }
 
-// messages are the DNS messages that are whole with a packet that waits in the queue. seen is false
-// where no guard knows of it.
+// messages returns the DNS messages that a queued packet completes. seen is false if no guard logged the packet.
 func (g *guardAnswers) messages(p packet.Packet) (list [][]byte, seen bool) {
 	g.drain()
 	if p.Protocol != identity.TCP {
@@ -105,7 +102,7 @@ func (g *guardAnswers) messages(p packet.Packet) (list [][]byte, seen bool) {
 	return list, seen || g.streams.Follows(p) || len(p.Payload) == 0
 }
 
-// all are the messages that are whole, whoever they are for.
+// all removes and returns all complete messages.
 func (g *guardAnswers) all() (list [][]byte) {
 	for _, d := range g.dgrams {
 		list = append(list, d.payload)
@@ -118,11 +115,11 @@ func (g *guardAnswers) all() (list [][]byte) {
 	return list
 }
 
-// drain reads all that the guards have logged until now.
+// drain reads everything that the guards have logged so far.
 func (g *guardAnswers) drain() {
 	for {
 		b, err := g.sock.Poll(g.buf)
-		if err != nil && !errors.Is(err, unix.ENOBUFS) { // lost ones are never seen
+		if err != nil && !errors.Is(err, unix.ENOBUFS) { // a lost response counts as unseen
 			return
 		}
 		g.batch(b)

@@ -12,11 +12,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Learned is what a workload may do with one address because of the names that it has.
+// Learned is the permissions that one address has because of its DNS names.
 type Learned struct {
 	Addr    netip.Addr
-	Entries []policy.Entry // whose peer is Addr; none: nothing any more
-	Until   time.Time      // the kernel removes the address ruleset.NameSpare later; zero: it stays until it is revoked
+	Entries []policy.Entry // their peer is Addr; an empty list revokes the address
+	Until   time.Time      // the kernel removes the address ruleset.NameSpare later; if zero, it stays until it is revoked
 }
 
 // Names has the addresses that DNS names allow for one workload, and computes the changes to its sets of names.
@@ -38,14 +38,14 @@ func (n *Names) Entries(a netip.Addr) []policy.Entry {
 	return nil
 }
 
-// address is one address in the sets.
+// address is the state of one allowed address.
 type address struct {
 	entries  []policy.Entry
 	elements map[string][]nft.Element // by set
-	ends     time.Time                // in the kernel
+	ends     time.Time                // when its elements expire
 }
 
-// Change is a change of the sets of names, in whatever table.
+// Change is a change to one set of names, independent of the table.
 type Change struct {
 	op      nft.Op
 	set     string
@@ -53,13 +53,13 @@ type Change struct {
 	timeout time.Duration
 }
 
-// Changes are what comes or lasts longer, and what goes.
+// Changes has the additions and extensions in More, and the deletions in Less.
 type Changes struct {
 	More, Less []Change
-	Shrinks    bool // some right goes
+	Shrinks    bool // a permission is revoked
 }
 
-// Update works out what changes.
+// Update records addresses and returns the changes to the sets.
 func (n *Names) Update(list []Learned, now time.Time) (c Changes) {
 	if n.byAddr == nil {
 		n.byAddr = map[netip.Addr]*address{}
@@ -86,8 +86,8 @@ func (n *Names) Update(list []Learned, now time.Time) (c Changes) {
 	return c
 }
 
-// add tells apart what one address has in the sets before and after. Elements that stay, but longer,
-// are taken out and put in again, which packets do not notice: it is one transaction.
+// add appends the changes for one address. To extend the timeout of an element, it is deleted and added in the same
+// transaction.
 func (c *Changes) add(old, now *address, longer bool, timeout time.Duration) {
 	sets := slices.Collect(maps.Keys(old.elements))
 	sets = append(sets, slices.Collect(maps.Keys(now.elements))...)
@@ -102,7 +102,7 @@ func (c *Changes) add(old, now *address, longer bool, timeout time.Duration) {
 		}
 		switch {
 		case strings.Contains(set, "_nets") || strings.Contains(set, "_icmp"):
-			del(&c.More, gone) // what comes may overlap with it
+			del(&c.More, gone) // new intervals may overlap these
 		default:
 			del(&c.Less, gone)
 		}
@@ -130,8 +130,8 @@ func InTables(tables []*nft.Table, list []Change) []nft.Change {
 	return out
 }
 
-// Fill returns the changes that fill the sets of names of tables, of which only those are touched
-// that have some. flush empties them first.
+// Fill returns the changes that add all addresses to the sets of names in some tables. If flush is set, the sets are
+// emptied first.
 func (n *Names) Fill(tables []*nft.Table, flush bool) []nft.Change {
 	var out []nft.Change
 	now := time.Now()
@@ -152,5 +152,5 @@ func (n *Names) Fill(tables []*nft.Table, flush bool) []nft.Change {
 	return out
 }
 
-// nameSet says whether Learn fills a set.
+// nameSet reports whether a set has addresses that were learned from DNS responses.
 func nameSet(name string) bool { return strings.Contains(name, ruleset.NamesSuffix) }

@@ -21,7 +21,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/protocol/packet"
 )
 
-// What the kernel fixes. Source: uapi/linux/netfilter/nfnetlink_queue.h.
+// Constants from uapi/linux/netfilter/nfnetlink_queue.h.
 const (
 	nfqPacket  = unix.NFNL_SUBSYS_QUEUE << 8
 	nfqVerdict = unix.NFNL_SUBSYS_QUEUE<<8 | 1
@@ -37,8 +37,8 @@ const (
 	nfqConfigMask    = 4 // __be32 of the flags that are set
 	nfqConfigFlags   = 5 // __be32
 
-	nfqFailOpen = 1 << 0 // what finds no room passes
-	nfqGSO      = 1 << 2 // large packets come whole
+	nfqFailOpen = 1 << 0 // packets pass if the queue is full
+	nfqGSO      = 1 << 2 // large packets are not segmented first
 
 	nfDrop, nfAccept = 0, 1
 )
@@ -48,31 +48,31 @@ const (
 	AnswersWaiting = 1024
 	// answersBuffer is the kernel's receive buffer.
 	answersBuffer = 1 << 20
-	// answerBytes is the largest message of the kernel: an IP packet and what it says of it.
+	// answerBytes is the size of the largest queue message: an IP packet and its metadata.
 	answerBytes = 1<<16 + 4096
 )
 
-// AnswersStats counts DNS answers. All figures only grow.
+// AnswersStats has cumulative counts of DNS responses.
 type AnswersStats struct {
-	Packets    uint64 // that waited in the queue
+	Packets    uint64 // queued packets
 	Messages   uint64 // DNS messages among them
-	Malformed  uint64 // that could not be read, or only in part
-	Unseen     uint64 // packets that no guard has seen: forged inside the namespace, or the log was full
-	Failed     uint64 // that could not be applied
-	Overruns   uint64 // how often the kernel had no room for us
-	Unanswered uint64 // verdicts that the kernel did not take
+	Malformed  uint64 // packets and messages that could not be parsed completely
+	Unseen     uint64 // packets that no guard logged: they were forged in the namespace, or the log was full
+	Failed     uint64 // responses whose addresses could not be allowed
+	Overruns   uint64 // overflows of the receive buffer
+	Unanswered uint64 // verdicts that could not be sent
 }
 
-// Answers reads the DNS answers that wait in a workload's namespace. One socket may hold the queue in a
-// namespace. While it is open the namespace lives on.
+// Answers reads the DNS responses that are queued in a workload's namespace. Only one socket can bind the queue. An
+// open Answers keeps the namespace alive.
 type Answers struct {
-	// Asked, where it is set before Run, is told of each name that was asked for, also where there is none.
+	// Asked, if set before Run, is called with each queried name, even one that does not exist.
 	Asked func(name string)
 
 	cfg       Config
 	sock      *netlink.Listener
 	buf       []byte        // of one read
-	guards    *guardAnswers // nil: the namespace's word is taken
+	guards    *guardAnswers // if nil, queued packets are trusted
 	streams   dnspacket.Streams
 	fragments dnspacket.Fragments
 	verdict   []byte
@@ -131,7 +131,7 @@ func (a *Answers) openQueue() (err error) {
 	return nil
 }
 
-// nfqBind is the body of the one message that takes the queue and configures it.
+// nfqBind returns the body of the message that binds and configures the queue.
 func nfqBind() []byte {
 	a := nft.Attrs{unix.AF_UNSPEC, 0, ruleset.AnswerQueue >> 8, ruleset.AnswerQueue & 0xff}
 	a.Bytes(nfqConfigCommand, []byte{1, 0, 0, 0})
@@ -142,8 +142,8 @@ func nfqBind() []byte {
 	return a
 }
 
-// Run hands each answer that waits to learn, and lets it go when learn returns: what is then active,
-// the first packet after the answer meets. It ends with the context or Close, and then returns nil.
+// Run passes each queued response to learn and releases it when learn returns, so that the workload's next packet is
+// already allowed. Run returns nil when ctx ends or Close is called.
 func (a *Answers) Run(ctx context.Context, learn func(flow.Answer) error) error {
 	sock, buf, take := a.sock, a.buf, a.batch
 	if a.cfg.LogOnly {
@@ -194,7 +194,7 @@ func (a *Answers) batch(b []byte, learn func(flow.Answer) error) {
 	}
 }
 
-// read learns from one packet that waits.
+// read learns from one queued packet.
 func (a *Answers) read(b []byte, learn func(flow.Answer) error) (err error) {
 	p, ok, pending := a.fragments.Read(b, time.Now())
 	if pending {
@@ -224,7 +224,7 @@ func (a *Answers) learn(messages [][]byte, learn func(flow.Answer) error) (err e
 	return err
 }
 
-// heard learns from what guards tell, when nothing waits for it.
+// heard learns from the guards' log if responses are not queued.
 func (a *Answers) heard(b []byte, learn func(flow.Answer) error) {
 	a.guards.batch(b)
 	if err := a.learn(a.guards.all(), learn); err != nil {
@@ -232,7 +232,7 @@ func (a *Answers) heard(b []byte, learn func(flow.Answer) error) {
 	}
 }
 
-// messagesOf are the DNS messages that are whole with this packet.
+// messagesOf returns the DNS messages that a packet completes.
 func (a *Answers) messagesOf(p packet.Packet) [][]byte {
 	if a.guards == nil {
 		if p.Protocol == identity.TCP {
@@ -247,7 +247,7 @@ func (a *Answers) messagesOf(p packet.Packet) [][]byte {
 	return messages
 }
 
-// answer gives the kernel a verdict on a packet.
+// answer sends the verdict for a queued packet.
 func (a *Answers) answer(id, verdict uint32) {
 	at := len(a.verdict) - 8
 	binary.BigEndian.PutUint32(a.verdict[at:], verdict)
@@ -257,7 +257,7 @@ func (a *Answers) answer(id, verdict uint32) {
 	}
 }
 
-// Stats may be called from any goroutine, also after Close.
+// Stats returns the counters. It may be called from any goroutine, also after Close.
 func (a *Answers) Stats() AnswersStats {
 	return AnswersStats{
 		Packets: a.packets.Load(), Messages: a.messages.Load(), Malformed: a.malformed.Load(), Unseen: a.unseen.Load(),
@@ -273,8 +273,7 @@ func (a *Answers) Load() float64 {
 	return float64(a.loadPackets-before) / max(a.loadAt.Sub(since).Seconds(), 1) / ruleset.AnswersPerSecond
 }
 
-// Close gives the queue back and ends Run. What waits is dropped by the kernel, and asked for again by
-// whoever asked.
+// Close unbinds the queue and ends Run. The kernel drops queued responses, and their clients retry.
 func (a *Answers) Close() error {
 	var err error
 	if a.sock != nil {

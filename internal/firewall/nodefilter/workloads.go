@@ -66,7 +66,7 @@ func newestFirst(a, b *workload) int {
 	return cmp.Or(b.ingress.Since.Compare(a.ingress.Since), cmp.Compare(b.serial, a.serial))
 }
 
-// workloads gives each address one owner. Two workloads claim an address if a sandbox was left behind and its address
+// workloads returns each address one owner. Two workloads claim an address if a sandbox was left behind and its address
 // was allocated again.
 type workloads struct {
 	byID    map[string]*workload

@@ -14,8 +14,8 @@ import (
 // Families are both address families, in an inet table.
 var Families = []Family{{V6: false}, {V6: true}}
 
-// Compile makes a workload's ruleset: the table in its namespace, and a guard for each interface.
-// It is pure, and equal specs give equal rulesets.
+// Compile returns a workload's ruleset: the table in its namespace, and a guard for each interface. Equal specs compile
+// to equal rulesets.
 func Compile(spec Spec) *Ruleset {
 	peers := TakeCensus(spec.judgedSides())
 	spec.groups = peers.Groups()
@@ -24,10 +24,10 @@ func Compile(spec Spec) *Ruleset {
 	return rs
 }
 
-// CompileGrouped is Compile with the groups of spec, whatever their sizes are.
+// CompileGrouped is like Compile, but keeps the peer groups of spec regardless of their sizes.
 func CompileGrouped(spec Spec) *Ruleset {
 	spec.Interfaces = slices.Clone(spec.Interfaces)
-	// Both places hold the same sets, which nobody writes to.
+	// The namespace and the guards share these immutable sets.
 	sides := spec.judgedSides()
 	sets := GroupSides(sides, spec.groups).sets()
 	for _, s := range Families {
@@ -48,11 +48,11 @@ func CompileGrouped(spec Spec) *Ruleset {
 	return rs
 }
 
-// IsGuarded says that every interface has a guard out of the workload's reach, so that the namespace
-// need only judge new connections.
+// IsGuarded reports whether every interface has a guard on the node. The namespace then needs to evaluate only new
+// connections.
 func IsGuarded(spec Spec) bool {
 	if spec.machine {
-		return false // its connections cannot be cut
+		return false // a guest's connections cannot be closed
 	}
 	for _, ifc := range spec.Interfaces {
 		if !GuardedOnNode(ifc) {
@@ -62,14 +62,14 @@ func IsGuarded(spec Spec) bool {
 	return len(spec.Interfaces) > 0
 }
 
-// Filters says whether packets of a direction are held against what the side says: in alert and enforce
-// mode, where a policy isolates the side or denies something.
+// Filters reports whether policy is evaluated for a direction. That is so in alert and enforce mode if the side is
+// isolated or has denials.
 func Filters(spec Spec, d policy.Direction) bool {
 	return spec.Mode != policy.Learn && spec.side(d).Judged()
 }
 
-// Isolates says whether a direction is judged and allows only what entries list. One that is judged and
-// lists nothing is open but for what it denies.
+// Isolates reports whether a direction is filtered and allows only its entries. A filtered direction that is not
+// isolated allows everything except its denials.
 func Isolates(spec Spec, d policy.Direction) bool { return Filters(spec, d) && spec.side(d).Isolated }
 
 func (spec Spec) side(d policy.Direction) policy.Side {
@@ -79,7 +79,7 @@ func (spec Spec) side(d policy.Direction) policy.Side {
 	return spec.Sides.Ingress
 }
 
-// Side is what the sets of a direction are made from.
+// Side has the entries from which the sets of a direction are generated.
 type Side struct {
 	Dir             policy.Direction
 	Allowed, Denied *Entries
@@ -89,8 +89,8 @@ func (spec Spec) judgedSides() []Side {
 	return []Side{SideOf(spec, policy.Egress), SideOf(spec, policy.Ingress)}
 }
 
-// SideOf is what the kernel must hold of a direction: nothing where it is not judged, no entries where
-// it is open.
+// SideOf returns the entries that the kernel needs for a direction: none if it is not filtered, and only denials if it
+// is not isolated.
 func SideOf(spec Spec, d policy.Direction) Side {
 	out, side := Side{d, &Entries{Dir: d}, &Entries{Dir: d}}, spec.side(d)
 	if Filters(spec, d) {
@@ -102,7 +102,7 @@ func SideOf(spec Spec, d policy.Direction) Side {
 	return out
 }
 
-// namespaceTable is the inet table in the workload's namespace.
+// namespaceTable returns the inet table in the workload's namespace.
 func namespaceTable(spec Spec, sets []*nft.Set) *nft.Table {
 	t := &nft.Table{Place: nft.InWorkload, Family: nft.FamilyINet, Name: nftnames.TableName, Counters: []string{nftnames.CounterOverflow, nftnames.CounterStray}}
 	t.Sets = slices.Clone(sets)
@@ -120,8 +120,8 @@ func namespaceTable(spec Spec, sets []*nft.Set) *nft.Table {
 	return t
 }
 
-// shape is all of a spec that chains depend on. There are few shapes and many workloads, so chains
-// are made once; nobody writes to them.
+// shape has the properties of a spec that chains depend on. Many workloads have the same shape, so chains are built
+// once for each and never modified.
 type shape struct {
 	mode             policy.Mode
 	egress, ingress  sideShape
@@ -130,19 +130,19 @@ type shape struct {
 	atBoundary       bool
 	tracksAccepted   bool
 	names            bool
-	reads, closed    bool // DNS answers
+	reads, closed    bool // DNS responses are queued; they are dropped without a reader
 	noQueue          bool
 	watchdog         bool
 	ipv6Later        bool
-	groups           string // their names
+	groups           string // concatenated names
 }
 
-// sideShape is what of a side chains depend on.
+// sideShape has the properties of a side that chains depend on.
 type sideShape struct {
 	isolates        bool
 	denies, denies6 denies
 	rejects         bool
-	blocks, blocks6 bool // the interval set holds something
+	blocks, blocks6 bool // the interval set is not empty
 }
 
 func (spec Spec) shape() shape {
@@ -162,7 +162,7 @@ func (spec Spec) shape() shape {
 		names: AllowsNames(spec), reads: spec.reads(), closed: spec.AnswersClosed, noQueue: spec.NoQueue, watchdog: spec.AnswersWatchdog, ipv6Later: spec.IPv6Later}
 }
 
-// shapes bounds how many shapes are remembered; the chains of others are made each time.
+// shapes limits the cache of chains. Those of further shapes are built each time.
 const shapes = 512
 
 var chains struct {
@@ -186,7 +186,7 @@ func (s shape) chains(build func() []*nft.Chain) []*nft.Chain {
 	return c
 }
 
-// namespaceChains are the chains of the inet table.
+// namespaceChains returns the chains of the inet table.
 func namespaceChains(spec Spec) []*nft.Chain {
 	return spec.shape().chains(func() []*nft.Chain { return buildNamespaceChains(spec) })
 }
@@ -209,9 +209,8 @@ func buildNamespaceChains(spec Spec) []*nft.Chain {
 	return out
 }
 
-// baseChain is where packets of a direction enter. Most of all packets are segments of TCP
-// connections that were judged when they were opened, so that question comes first, and then whether a
-// datagram was judged a moment ago.
+// baseChain returns the chain in which the packets of a direction start. Its rules are ordered by frequency: first the
+// segments of established TCP connections, then recently allowed UDP flows.
 func baseChain(spec Spec, d policy.Direction) *nft.Chain {
 	c := spec.entryChain(d)
 	if d == policy.Ingress && spec.reads() {
@@ -234,7 +233,8 @@ func baseChain(spec Spec, d policy.Direction) *nft.Chain {
 			c.Rules = append(c.Rules, nft.NewRule("", OnLoopback(d == policy.Egress), Accept()))
 		}
 		if d == policy.Egress && local {
-			// A mesh redirects to its proxy: the address is loopback's already, the interface not yet.
+			// After a mesh has redirected a packet to its proxy, the address is a loopback one but the interface is not
+			// yet.
 			c.Rules = append(c.Rules, nft.NewRule("", s.loopback(), Accept()))
 		}
 		if d == policy.Ingress && s.V6 || !local {
@@ -254,23 +254,22 @@ func baseChain(spec Spec, d policy.Direction) *nft.Chain {
 	return c
 }
 
-// newConnectionsOnly says whether segments of TCP connections pass without a question in a direction. Only
-// where there is no guard does the namespace look at them, and only where they could belong to a
-// connection that no side allows.
+// newConnectionsOnly reports whether TCP segments other than SYN pass without evaluation. The namespace evaluates them
+// only if it has no guard and they could belong to a connection that neither side allows.
 func (spec Spec) newConnectionsOnly(d policy.Direction) bool {
 	if IsGuarded(spec) || spec.Mode != policy.Enforce {
 		return true
 	}
-	// With an open egress that denies nothing every pair is allowed. What comes in for another egress is
-	// remembered, so that it can be answered, even where ingress is open.
+	// Unfiltered egress allows every pair. Otherwise incoming connections must be recorded for their responses, even if
+	// ingress is open.
 	return !Filters(spec, policy.Egress)
 }
 
-// recordsTCP says that the namespace must remember which TCP connections came in, because it judges
-// every segment of the answers.
+// recordsTCP reports whether the namespace must record incoming TCP connections, because it evaluates every segment of
+// the responses.
 func (spec Spec) recordsTCP() bool { return !spec.newConnectionsOnly(policy.Ingress) }
 
-// keepUsedSets leaves out the sets that no rule asks or fills: the kernel takes as long for one as for three rules.
+// keepUsedSets removes the sets that no rule uses. Creating a set takes the kernel as long as three rules.
 func keepUsedSets(t *nft.Table) {
 	asked := map[string]bool{}
 	for _, c := range t.Chains {

@@ -8,13 +8,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// What a side denies is in sets of its own, of the same four kinds as what it allows. They are made and
-// looked up only where they hold something, and never on the way of an exact key: what is denied of
-// those is left out when the sets are made. A wide right (an address, a block, an open side) holds only
-// where none of them has the packet. The rules ask for absence, so that a packet whose ports cannot be
-// read, a first fragment cut short for instance, has no wide right where ports are denied.
+// Denials have sets of their own, of the same four kinds as permissions. Such a set exists only if it has elements.
+// Exact permissions need no lookup in them, because denied ones are omitted when the sets are generated. A wide
+// permission (an address, a block or an open side) applies only if no deny set has the packet. The rules test for
+// absence, so a packet whose ports cannot be read, such as a truncated first fragment, matches no wide permission if
+// any ports are denied.
 
-// denies says what kinds of things one side and family denies.
+// denies is a bit mask of the kinds of denials that one side has in one family.
 type denies uint8
 
 const (
@@ -24,7 +24,7 @@ const (
 	DeniesTypes                    // ICMP
 )
 
-// Suffixes of the sets of denied things: egress4_deny and so on.
+// Suffixes of deny sets, as in egress4_deny.
 const (
 	DenySuffix     = "_deny"
 	denyPeerSuffix = DenySuffix + "_any"
@@ -32,10 +32,10 @@ const (
 	denyTypeSuffix = DenySuffix + "_icmp"
 )
 
-// IsDenySet says whether a set's elements take rights away.
+// IsDenySet reports whether a set has denials.
 func IsDenySet(name string) bool { return strings.Contains(name, DenySuffix) }
 
-// denies tells it for a direction and family, nothing where the direction is not judged.
+// denies returns the kinds of denials of a direction and family, or zero if the direction is not filtered.
 func (spec Spec) denies(d policy.Direction, v6 bool) denies {
 	if !Filters(spec, d) {
 		return 0
@@ -54,7 +54,7 @@ func (spec Spec) denies(d policy.Direction, v6 bool) denies {
 	return out
 }
 
-// DenySets gives the sets of what a direction denies, those that the kinds name.
+// DenySets returns the deny sets of a direction for the given kinds.
 func (s Family) DenySets(d policy.Direction, has denies, w *Entries) []*nft.Set {
 	n := d.String() + s.Digit()
 	var out []*nft.Set
@@ -70,18 +70,18 @@ func (s Family) DenySets(d policy.Direction, has denies, w *Entries) []*nft.Set 
 	return out
 }
 
-// PairAt says where in a packet its pair stands: the peer, the protocol and the server's port.
+// PairAt locates the peer, the protocol and the server's port in a packet.
 type PairAt struct{ peer, Protocol, Port Field }
 
-// pairAt is where packets have it that come from the peer or go to it, and from server to client if they
-// are answers; proto is as of port.
+// pairAt returns the fields of packets from or to the peer. answers selects packets from server to client. See [Port]
+// for proto.
 func (s Family) pairAt(fromPeer, answers bool, proto string) PairAt {
 	return PairAt{s.Addr(fromPeer), ProtocolField(), Port(answers, proto)}
 }
 
 func (s Family) pair(at PairAt) Lookup { return s.Key(at.peer, at.Protocol, at.Port) }
 
-// undenied are clauses that match what a direction denies nothing of.
+// undenied returns the clauses that match a packet unless the direction denies it.
 func (s Family) undenied(spec Spec, d policy.Direction, at PairAt) []nft.Clause {
 	has, n := spec.denies(d, s.V6), d.String()+s.Digit()
 	pair := s.pair(at)
@@ -108,14 +108,14 @@ func (s Family) undeniedICMP(spec Spec, d policy.Direction, fromPeer bool) []nft
 	if has&DeniesPeer != 0 {
 		out = append(out, s.Key(s.Addr(fromPeer)).NotIn(n+denyPeerSuffix))
 	}
-	// Last: nft has other names for the ports of what is known to be ICMP.
+	// This comes last, because nft prints ports differently once the protocol is known to be ICMP.
 	if has&DeniesTypes != 0 {
 		out = append(out, L4(s.ICMP(), ""), s.Key(s.Addr(fromPeer), s.TypeField()).NotIn(n+denyTypeSuffix))
 	}
 	return out
 }
 
-// wide are the rights of a direction that no exact key writes down, each as the clauses of one rule.
+// wide returns the clauses of one rule for each permission of a direction that is not an exact key.
 func (s Family) wide(spec Spec, d policy.Direction, at PairAt) [][]nft.Clause {
 	undenied := s.undenied(spec, d, at)
 	if !Isolates(spec, d) {
@@ -128,7 +128,7 @@ func (s Family) wide(spec Spec, d policy.Direction, at PairAt) [][]nft.Clause {
 	return out
 }
 
-// wideICMP is wide for ICMP. What names types is in typesICMP.
+// wideICMP is wide for ICMP. Permissions for specific types are in typesICMP.
 func (s Family) wideICMP(spec Spec, d policy.Direction, fromPeer bool) [][]nft.Clause {
 	undenied := s.undeniedICMP(spec, d, fromPeer)
 	if !Isolates(spec, d) {
@@ -155,7 +155,7 @@ func (s Family) typesICMP(spec Spec, d policy.Direction, fromPeer bool) [][]nft.
 	return out
 }
 
-// addEach ends each of the rules with the same clause.
+// addEach adds each of the rules, with end as its last clause.
 func addEach(rules [][]nft.Clause, end nft.Clause, add func(string, ...nft.Clause)) {
 	for _, r := range rules {
 		add("", append(slices.Clip(r), end)...)

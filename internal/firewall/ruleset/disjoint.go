@@ -19,12 +19,11 @@ type interval struct {
 	portLo, portHi   uint16
 }
 
-// disjoint turns intervals that may overlap into intervals that cover the same and do not. An interval set
-// with overlapping elements is refused by the kernel, or worse, taken and then impossible to delete
-// from. What covers more swallows what covers less, so the result grows with the number of blocks
-// and not with how they are nested.
+// disjoint returns non-overlapping intervals with the same coverage. The kernel rejects overlapping elements, or
+// accepts them and then cannot delete them. Wider intervals absorb narrower ones, so the size of the result depends on
+// the number of blocks and not on their nesting.
 //
-// An interval has every port, or it has one protocol.
+// Each interval must cover either every port or a single protocol.
 func disjoint(intervals []interval) []interval {
 	var every []span
 	var full []interval // every port of some protocols
@@ -72,7 +71,7 @@ type segment struct {
 	spans  []span
 }
 
-// segments cuts wherever an interval begins or ends, and joins neighbours that cover the same addresses.
+// segments splits at the bounds of all intervals, and merges adjacent segments that cover the same addresses.
 func segments(intervals []interval, bounds func(interval) (lo, hi int)) []segment {
 	sort.Slice(intervals, func(i, j int) bool {
 		a, _ := bounds(intervals[i])
@@ -123,7 +122,7 @@ func union(spans []span) []span {
 	for _, s := range spans {
 		if n := len(out); n > 0 {
 			last := &out[n-1]
-			// Next of the highest address is no address, and nothing is above it.
+			// Next is invalid for the highest address.
 			if next := last.hi.Next(); !next.IsValid() || s.lo.Compare(next) <= 0 {
 				if s.hi.Compare(last.hi) > 0 {
 					last.hi = s.hi
@@ -136,7 +135,7 @@ func union(spans []span) []span {
 	return out
 }
 
-// subtract takes the spans of b away from those of a; both are unions.
+// subtract returns the parts of a that are not in b. Both must be results of union.
 func subtract(a, b []span) []span {
 	var out []span
 	for _, s := range a {
@@ -164,7 +163,7 @@ func subtract(a, b []span) []span {
 	return out
 }
 
-// intervalOf is what an entry that is no ICMP covers.
+// intervalOf returns the interval of an entry for a protocol other than ICMP.
 func intervalOf(p netip.Prefix, proto identity.Protocol, from, to uint16) interval {
 	b := interval{span: span{p.Masked().Addr(), nft.LastOf(p)}, portLo: from, portHi: to}
 	if proto == identity.AnyProtocol {

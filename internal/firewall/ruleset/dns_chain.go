@@ -13,36 +13,35 @@ import (
 )
 
 const (
-	// AnswerQueue is the kernel queue in which DNS answers wait, in every workload's own namespace.
+	// AnswerQueue is the kernel queue in which DNS responses wait, in each workload's namespace.
 	AnswerQueue = 4711
 	// AnswersPerSecond limits the DNS answers that are read for a workload whose policy allows names, and with them
 	// the load that it can cause. The rest passes unread.
 	AnswersPerSecond = 10000
 	// labelsPerSecond is the same for other workloads, whose answers only label flows.
 	labelsPerSecond = 1000
-	// PrefixAnswer begins what guards log of DNS answers, see answerLogChain.
+	// PrefixAnswer is the log prefix of the DNS responses that a guard sees.
 	PrefixAnswer = "bh dns"
 )
 
-// reads says that DNS answers wait until they are read: some policy names names, whatever the mode, so
-// that they are known when the mode changes.
+// reads reports whether DNS responses are queued. That is so in every mode if policy has DNS names, so that their
+// addresses are known when the mode changes.
 func (spec Spec) reads() bool {
 	return len(spec.Sides.Egress.Names) > 0 && len(spec.Resolvers) > 0 && !spec.NoQueue
 }
 
-// Hears says that DNS answers are read at all, in the queue or from what the guards tell.
+// Hears reports whether DNS responses are read, from the queue or from the guards' log.
 func (spec Spec) Hears() bool { return spec.reads() || spec.HearsOnly() }
 
-// HearsOnly says that answers are read, and do not wait for it.
+// HearsOnly reports whether DNS responses are read from the guards' log without being delayed.
 func (spec Spec) HearsOnly() bool {
 	wanted := spec.Hear || len(spec.Sides.Egress.Names) > 0
 	return wanted && !spec.reads() && len(spec.Resolvers) > 0 && IsGuarded(spec)
 }
 
-// answersChain gives answers of the workload's resolvers to the queue. That is a verdict: what comes
-// back from the queue is accepted. So only what the other chains would accept goes there: datagrams
-// that answer what was sent, segments of connections that were judged when it was opened, and where segments are
-// judged, those whose pair an exact key allows.
+// answersChain queues the responses of the workload's resolvers. A packet that returns from the queue is accepted, so
+// only packets that the other chains would accept are queued: datagrams that match a request, and segments of
+// established connections. If every segment is evaluated, those need an exact permission.
 func answersChain(spec Spec) *nft.Chain {
 	c := &nft.Chain{Name: "answers"}
 	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
@@ -63,13 +62,12 @@ func answersChain(spec Spec) *nft.Chain {
 	return c
 }
 
-// fromPort53 matches TCP and UDP that come from port 53, and little else.
+// fromPort53 matches the source port 53 without checking the protocol.
 func fromPort53() nft.Clause {
 	return nft.Clause{Text: "th sport 53", Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 2), Equal(0, 53)}}
 }
 
-// Queue hands a packet to the daemon. With nobody there to read, it passes, or where answers are to be
-// closed it is dropped.
+// Queue passes a packet to the daemon. Without a reader the packet is accepted, or dropped if AnswersClosed is set.
 func Queue(spec Spec) nft.Clause {
 	if spec.AnswersClosed {
 		return nft.Clause{Text: fmt.Sprintf("queue to %d", AnswerQueue), Exprs: []expr.Any{&expr.Queue{Num: AnswerQueue, Total: 1}}}
@@ -78,8 +76,8 @@ func Queue(spec Spec) nft.Clause {
 		Exprs: []expr.Any{&expr.Queue{Num: AnswerQueue, Total: 1, Flag: expr.QueueFlagBypass}}}
 }
 
-// answerLogChain tells us of answers outside of the namespace, where nobody in it can forge one: the
-// queue says when an answer arrives, this what it says. It is on the way to the workload.
+// answerLogChain logs responses on their way to the workload, where the container cannot forge them. The queue provides
+// the timing of a response, and this log its trusted contents.
 func (g guard) answerLogChain() *nft.Chain {
 	c := &nft.Chain{Name: "answers", Records: true}
 	for _, s := range g.ruleFamilies() {
@@ -124,10 +122,10 @@ func (g guard) logAnswer() nft.Clause {
 		}}}
 }
 
-// AnswerSnapLen is how much of an answer is logged: all of it.
+// AnswerSnapLen is large enough to log any response completely.
 const AnswerSnapLen = 65535
 
-// AnswerGroup is the NFLOG group in the node's namespace to which the guard of an interface logs DNS
-// answers. Two interfaces of one node share one only where the numbers of their host's ends are 32,768
-// apart; the second is then read without its guard's word, which says so in a warning.
+// AnswerGroup returns the NFLOG group in the node's namespace to which the guard of an interface logs DNS responses.
+// Two interfaces share a group only if their host indexes differ by a multiple of 32,768. The second one then cannot be
+// verified against its guard, which causes a warning.
 func AnswerGroup(ifc Interface) uint16 { return 1<<15 + uint16(ifc.HostIndex)&0x7fff }

@@ -9,32 +9,32 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// What a side allows by DNS name is in sets of its own, of the same four kinds as what it allows by
-// address. They are made where a side names names, filled by firewall.Namespace.Learn as answers come, and
-// looked up as wide rights are. Their elements end by themselves.
+// Permissions by DNS name have sets of their own, of the same four kinds as permissions by address. They exist only if
+// the egress side has names, and are looked up like wide permissions. firewall.Namespace.Learn fills them as responses
+// arrive, with elements that expire.
 
-// NamesSuffix begins the suffixes of those sets: egress4_names and so on.
+// NamesSuffix marks the sets of names, as in egress4_names.
 const NamesSuffix = "_names"
 
-// NamesSet4 is a set that every table has which has sets of names.
+// NamesSet4 is present in every table that has sets of names.
 const NamesSet4 = "egress4" + NamesSuffix
 
-// NameSpare is how much longer than needed an element is written for. While the daemon runs it takes
-// elements out itself, on time; the spare is for when it does not: connections go on for that long.
+// NameSpare is added to the timeout of each element. The daemon removes elements on time itself; while it is down,
+// addresses stay allowed for this much longer.
 const NameSpare = 10 * time.Minute
 
 // NameForever is the timeout of elements that must not expire. Before Linux 6.12, all elements of these sets need one.
 const NameForever = 10 * 365 * 24 * time.Hour
 
-// namesSize bounds a set of names in the kernel, whatever the daemon thinks.
+// namesSize limits each set of names in the kernel, independently of the daemon's limits.
 const namesSize = 65535
 
-// AllowsNames says that the egress side is judged and allows something by name.
+// AllowsNames reports whether egress is isolated and has permissions by DNS name.
 func AllowsNames(spec Spec) bool {
 	return Isolates(spec, policy.Egress) && len(spec.Sides.Egress.Names) > 0
 }
 
-// nameSets gives the sets of a family, empty.
+// nameSets returns the empty sets of names for a family.
 func (s Family) nameSets() []*nft.Set {
 	n := policy.Egress.String() + s.Digit() + NamesSuffix
 	set := func(name string, k nft.Key, interval bool, comment string) *nft.Set {
@@ -48,7 +48,7 @@ func (s Family) nameSets() []*nft.Set {
 	}
 }
 
-// wideNames is the part of wide that names give.
+// wideNames returns the rules of wide for permissions by DNS name.
 func (s Family) wideNames(at PairAt, undenied []nft.Clause) [][]nft.Clause {
 	n := policy.Egress.String() + s.Digit() + NamesSuffix
 	return [][]nft.Clause{
@@ -68,7 +68,7 @@ func (s Family) wideNamesICMP(spec Spec, fromPeer bool) [][]nft.Clause {
 	}
 }
 
-// NameElements are what one address needs in the sets of its family, by the set's name.
+// NameElements returns the elements for one address, by the name of their set.
 func NameElements(a netip.Addr, entries []policy.Entry) map[string][]nft.Element {
 	s := Family{V6: a.Is6()}
 	w, n := &Entries{List: policy.ListOf(entries...)}, policy.Egress.String()+s.Digit()+NamesSuffix
@@ -81,8 +81,8 @@ func NameElements(a netip.Addr, entries []policy.Entry) map[string][]nft.Element
 	return out
 }
 
-// resolverSet gives the set of the workload's resolvers of a family, by which answers are known.
-// Loopback is left out: whatever runs in the namespace can answer there.
+// resolverSet returns the set of the workload's resolvers. It omits loopback addresses, from which any process in the
+// namespace can respond.
 func (s Family) resolverSet(spec Spec) *nft.Set {
 	var p KeyBuilder
 	for _, a := range spec.Resolvers {

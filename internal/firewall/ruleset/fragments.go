@@ -9,25 +9,25 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// Later fragments carry no ports, so what lets one pass is a first one, which was judged by its own.
+// Later fragments have no ports, so they pass only if the first fragment of their packet does.
 //
-// In the namespace nothing needs to be remembered. Both families come to output whole, but for what a raw
-// socket makes up, which the guard looks at; IPv4 comes to input whole. IPv6 comes there in fragments, and
-// is put together only where the first one came through. They are let through before anything else: the
-// kernel's shortest way to read ports (nft_payload_fast_eval) takes the bytes of a later one for ports.
+// The namespace needs no state for this. Packets reach the output hook unfragmented, except those from raw sockets,
+// which the guard filters. IPv4 is reassembled before the input hook. IPv6 is reassembled after it, which succeeds only
+// if the first fragment was accepted. Later fragments are accepted before the policy rules, because the kernel's fast
+// path for reading ports (nft_payload_fast_eval) would interpret their data as ports.
 //
-// At the guard real fragments pass, first ones first, because the sender's kernel makes them in one go.
-// Each first one that is allowed opens the way for the rest of its packet, for a moment.
+// The guard sees real fragments, in order, because the sender's kernel creates them together. An allowed first fragment
+// admits the rest of its packet for a short time.
 
 const (
-	// fragmentsSize and FragmentsTime bound how many packets in fragments are remembered. A second is enough
-	// for 64 KiB at half a megabit per second, and no longer than a right may last that was taken away.
+	// fragmentsSize and FragmentsTime limit the records of fragmented packets. One second is enough for 64 KiB at half
+	// a megabit per second, and is short enough for a revoked permission.
 	fragmentsSize = 65535
 	FragmentsTime = time.Second
 )
 
-// fragments are packets that have begun to leave in fragments. IPv6 has an identification that does not
-// depend on the protocol (RFC 8200, 4.5; RFC 791, 3.2).
+// fragments returns the set of packets whose first fragment has left. In IPv6 the identification does not depend on the
+// protocol (RFC 8200, 4.5; RFC 791, 3.2).
 func (s Family) fragments() *nft.Set {
 	k := s.FlowKey()
 	if s.V6 {
@@ -43,9 +43,9 @@ func (s Family) fragmentPeers() *nft.Set {
 		Comment: "peers of packets that did not fit in pieces" + s.Digit()}
 }
 
-// packet is the key by which fragments of one packet know each other.
+// packet returns the key that the fragments of one packet share.
 func (s Family) packet() Lookup {
-	s.familyKnown = false // else nft has no name for the identification
+	s.familyKnown = false // otherwise nft cannot name the identification field
 	if s.V6 {
 		return s.Key(s.Addr(false), fragmentField("frag id", 4, 4))
 	}
@@ -59,8 +59,7 @@ func fragmentField(text string, offset, length uint32) Field {
 	}}
 }
 
-// inFragments matches every fragment of IPv4: more follow, or it is not the first. It is met by every
-// frame, see [Family.known].
+// inFragments matches every IPv4 fragment. It omits the family check because every frame is tested; see [Family.known].
 func inFragments() nft.Clause {
 	return nft.Clause{Text: "@nh,48,16 & 0x3fff != 0x0", Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 2),
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 2, Mask: []byte{0x3f, 0xff}, Xor: []byte{0, 0}},
@@ -87,8 +86,8 @@ func moreFragments() nft.Clause {
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 1, Mask: []byte{1}, Xor: []byte{0}}, Equal(1)}}
 }
 
-// fragmentChains judge fragments that leave: later ones by what is remembered, first ones as pairChain and
-// messageChain judge whole packets.
+// fragmentChains filter outgoing fragments: later ones by the recorded packets, and first ones by the rules of
+// pairChain and messageChain.
 func (g guard) fragmentChains(s Family) []*nft.Chain {
 	name := "pieces" + s.Digit()
 	judge, icmp, first := &nft.Chain{Name: name}, &nft.Chain{Name: name + "_icmp"}, &nft.Chain{Name: name + "_first"}

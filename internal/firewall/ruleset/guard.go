@@ -17,26 +17,26 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// frameFamilies are both address families, as frames.
+// frameFamilies are both address families in a table that sees frames.
 var frameFamilies = []Family{{Netdev: true}, {V6: true, Netdev: true}}
 
-// guardLogs bounds what a guard tells, in frames a second; all are counted.
+// guardLogs limits the frames that a guard logs per second. All are counted.
 const guardLogs = 10
 
-// guard builds the table that stands outside of a workload's rules:
+// guard builds the table that filters an interface independently of the rules in the namespace:
 //
 //	sender → pair4, pair6 → pair4_icmp …     frames that the workload sends
-//	served → served4, served6                frames to the workload, remembered for the answers
+//	served → served4, served6                frames to the workload, recorded for their responses
 //
-// It is on the host's end of the veth, where nothing in the namespace can reach or go around it. An
-// interface without a host's end has it inside, on netdev egress: AF_XDP goes around that one.
+// The table is on the host's end of the veth, where the container can neither change nor bypass it. For an interface
+// without a host end it is on the netdev egress hook inside the namespace, which AF_XDP bypasses.
 type guard struct {
 	spec   Spec
 	ifc    Interface
 	inside bool
 }
 
-// guardTable makes the guard of one interface.
+// guardTable returns the guard of one interface.
 func guardTable(spec Spec, ifc Interface, sets []*nft.Set) *nft.Table {
 	g := guard{spec, ifc, ifc.Host == ""}
 	t := &nft.Table{Place: nft.AtNode, Family: GuardFamily(ifc), Name: nftnames.GuardPrefix + ifc.Host,
@@ -89,20 +89,20 @@ func (g guard) buildChains() []*nft.Chain {
 	return g.ifc.moveHook(out)
 }
 
-// ruleFamilies are the families that it judges.
+// ruleFamilies returns the families that the guard has rules for.
 func (g guard) ruleFamilies() []Family { return g.spec.judged(frameFamilies) }
 
-// hears says that the guard tells of DNS answers.
+// hears reports whether the guard logs DNS responses.
 func (g guard) hears() bool { return g.spec.Hears() && !g.inside }
 
-// judgeChains are the chains that are the same for every interface.
+// judgeChains returns the chains that evaluate policy, which do not depend on the interface.
 func (g guard) judgeChains() []*nft.Chain {
 	shape := g.spec.shape()
 	shape.atGuard = true
 	return shape.chains(func() []*nft.Chain {
 		out := []*nft.Chain{rawChain()}
 		for _, s := range g.ruleFamilies() {
-			s = s.known() // each of these chains is reached by one family alone
+			s = s.known() // only one family reaches each of these chains
 			out = append(out, g.pairChain(s), g.messageChain(s), g.quotedChain(s), g.callersChain(s), g.rememberChain(s), g.pingedChain(s))
 			out = append(out, g.fallback(s, "pair"+s.Digit(), Accept()).chains()...)
 			out = append(out, g.fragmentChains(s)...)
@@ -114,13 +114,13 @@ func (g guard) judgeChains() []*nft.Chain {
 	})
 }
 
-// judges says whether frames are held against entries. In learn and alert mode, and where egress is
-// open, only the sender is checked.
+// judges reports whether the guard evaluates egress policy. In learn and alert mode, and if egress is open, it checks
+// only source addresses.
 func (g guard) judges() bool {
 	return g.spec.Mode == policy.Enforce && Filters(g.spec, policy.Egress)
 }
 
-// device is the interface that the guard's chains hang on, and the hook for what the workload sends.
+// hook returns the hook for the frames that the workload sends, or for those that it receives.
 func (g guard) hook(sent bool) *nft.Hook {
 	h := g.ifc.hook(sent)
 	if g.inside {
@@ -156,7 +156,7 @@ func (g guard) senders(v6 bool) []netip.Addr {
 	return out
 }
 
-// senderChain lets only frames through that carry the workload's own addresses, and no VLAN tag.
+// senderChain passes only untagged frames with the workload's own source addresses.
 func (g guard) senderChain() *nft.Chain {
 	c := &nft.Chain{Name: "sender", Hook: g.hook(true)}
 	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
@@ -165,7 +165,7 @@ func (g guard) senderChain() *nft.Chain {
 		next = GoTo("pair4")
 	}
 	g.tagRules(add)
-	// Nearly every frame is IP from an address of its own, so that is asked first, in few words.
+	// Nearly every frame is an IP packet from the workload's address, so these short rules come first.
 	for _, a := range g.senders(false) {
 		add(g.from(a), g.ownFrame(0x0800, a), next)
 	}
@@ -195,7 +195,7 @@ func (g guard) senderChain() *nft.Chain {
 	return c
 }
 
-// unaddressedRules let through what is sent over IPv6 before there is an address.
+// unaddressedRules accept the IPv6 packets that are sent before an address is assigned.
 func (g guard) unaddressedRules(add func(string, ...nft.Clause)) {
 	s, nobody := Family{V6: true, Netdev: true}, saddrIs(netip.IPv6Unspecified())
 	for _, a := range g.addrs(true) {
@@ -210,7 +210,7 @@ func (g guard) unaddressedRules(add func(string, ...nft.Clause)) {
 func (g guard) otherMAC() nft.Clause {
 	mac := []expr.Any{payload(expr.PayloadBaseLLHeader, 6, 6), Unequal(g.ifc.MAC...)}
 	if g.inside {
-		// nft knows Ethernet on netdev only by the interface a frame came in by, and here is none.
+		// In the netdev family, nft recognizes Ethernet only by the input interface, and this hook has none.
 		return nft.Clause{Text: fmt.Sprintf("@ll,48,48 != %#x", hexNumber(g.ifc.MAC)), Exprs: mac}
 	}
 	return nft.Clause{Text: "ether saddr != " + g.ifc.MAC.String(), Exprs: append(isEthernet(), mac...)}
@@ -218,7 +218,7 @@ func (g guard) otherMAC() nft.Clause {
 
 func isEthernet() []expr.Any { return []expr.Any{load(expr.MetaKeyIIFTYPE), Equal(1, 0)} }
 
-// hexText is how nft prints a field without a name that has a value.
+// hexText formats the comparison of an unnamed field as nft does.
 func hexText(field string, value []byte) string {
 	return field + " 0x" + strings.TrimLeft(hex.EncodeToString(value), "0")
 }
@@ -231,8 +231,8 @@ func hexNumber(number []byte) uint64 {
 	return n
 }
 
-// etherType matches the frame's own type. That is what stands in the frame, where a VLAN tag cannot
-// be overlooked and a sender inside cannot say one thing and send another.
+// etherType matches the EtherType in the frame itself. The kernel's protocol field would hide a VLAN tag, and a raw
+// socket can set it to a different value.
 func (g guard) etherType(n uint16) nft.Clause {
 	typ := []expr.Any{payload(expr.PayloadBaseLLHeader, 12, 2), Equal(byte(n>>8), byte(n))}
 	if g.inside {
@@ -242,7 +242,7 @@ func (g guard) etherType(n uint16) nft.Clause {
 	return nft.Clause{Text: "", Exprs: append(isEthernet(), typ...)}
 }
 
-// from says in a comment what ownFrame compares by its place.
+// from returns a rule comment with the address that ownFrame prints as a number.
 func (g guard) from(a netip.Addr) string {
 	if g.inside || g.ifc.Detour == ToBridge {
 		return ""
@@ -250,28 +250,28 @@ func (g guard) from(a netip.Addr) string {
 	return "from " + a.String()
 }
 
-// ownFrame matches frames of a type with the interface's own MAC, which stand side by side and are one load,
-// and with a source address. See etherType for what the type is.
+// ownFrame matches the interface's MAC, an EtherType and a source address. The first two are adjacent and take one
+// load. See also etherType.
 func (g guard) ownFrame(n uint16, a netip.Addr) nft.Clause {
 	want := append(slices.Clone([]byte(g.ifc.MAC)), byte(n>>8), byte(n))
 	c := nft.Clause{Text: fmt.Sprintf("@ll,48,64 %#x", hexNumber(want)), Exprs: []expr.Any{payload(expr.PayloadBaseLLHeader, 6, 8), Equal(want...)}}
 	from := saddrIs(a)
 	if g.ifc.Detour == ToBridge {
-		// There nft knows Ethernet, and takes the type for a word that need not be said.
+		// In the bridge family, nft knows the Ethernet header and omits the implied type.
 		return nft.Clause{Text: "ether saddr " + g.ifc.MAC.String() + " " + from.Text, Exprs: append(c.Exprs, from.Exprs...)}
 	}
 	if g.inside {
-		// A sender inside can say one type to the kernel and write another.
+		// A raw socket can declare one protocol to the kernel and write another into the frame.
 		c.Exprs = append(c.Exprs, load(expr.MetaKeyPROTOCOL), Equal(byte(n>>8), byte(n)))
 	} else {
-		// Without the type in a rule of its own nft does not know that these are addresses, see [Family.known].
+		// Without a separate match of the protocol, nft prints the address by its offset; see [Family.known].
 		s := Family{V6: a.Is6()}
 		from.Text = hexText(s.known().Addr(true).Text, a.AsSlice())
 	}
 	return nft.Clause{Text: c.Text + " " + from.Text, Exprs: append(c.Exprs, from.Exprs...)}
 }
 
-// saddrIs matches one source address; its family was matched before.
+// saddrIs matches one source address. The family must have been matched before.
 func saddrIs(a netip.Addr) nft.Clause {
 	if a.Is4() {
 		return nft.Clause{Text: "ip saddr " + a.String(), Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 12, 4), Equal(a.AsSlice()...)}}
@@ -287,8 +287,8 @@ func arpFrom(mac net.HardwareAddr, a netip.Addr) nft.Clause {
 			at(8, 6), Equal(mac...), at(14, 4), Equal(a.AsSlice()...)}}
 }
 
-// rawChain is where frames end that the namespace's own rules never let out. The kernel answers
-// stray segments with resets by itself: that is nobody's doing.
+// rawChain handles the frames that bypassed the rules in the namespace. Resets are only counted, because the kernel
+// sends them by itself in response to stray segments.
 func rawChain() *nft.Chain {
 	c := &nft.Chain{Name: "raw"}
 	renewalRules(c.Add)

@@ -13,9 +13,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// addressingRules let through what a workload sends before it uses an address: ARP probes (RFC 5227) for its
-// own, and DHCP (RFC 2131). A probe for another's address would keep its owner from taking it. IPv6's like
-// stands in senderChain.
+// addressingRules accept the IPv4 packets that a workload sends before it uses an address: DHCP (RFC 2131), and ARP
+// probes (RFC 5227) for its own addresses. A probe for another address would keep its owner from using it. See
+// unaddressedRules for IPv6.
 func (g guard) addressingRules(add func(string, ...nft.Clause)) {
 	nobody := netip.IPv4Unspecified()
 	for _, a := range g.addrs(false) {
@@ -24,12 +24,12 @@ func (g guard) addressingRules(add func(string, ...nft.Clause)) {
 	add("DHCP", g.etherType(0x0800), saddrIs(nobody), toDHCP(false), Accept())
 }
 
-// arpTarget matches ARP about an address.
+// arpTarget matches the target address of an ARP packet.
 func arpTarget(a netip.Addr) nft.Clause {
 	return nft.Clause{Text: "arp daddr ip " + a.String(), Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 24, 4), Equal(a.AsSlice()...)}}
 }
 
-// renewalRules let a workload keep its address: a client that its server did not answer asks everybody.
+// renewalRules accept the DHCP broadcasts that a client sends if its server does not respond to a renewal.
 func renewalRules(add func(string, ...nft.Clause)) {
 	add("DHCP", Family{Netdev: true}.family(""), toDHCP(false), Accept())
 	add("DHCPv6", Family{V6: true, Netdev: true}.family(""), toDHCP(true), Accept())
@@ -54,8 +54,8 @@ func toDHCP(v6 bool) nft.Clause {
 	return c
 }
 
-// OverlooksTags says that this kernel passes over a VLAN tag where one load covers the sender's MAC and the
-// type (Linux 6.5.0 to 6.5.6): the tag is asked for by itself there.
+// OverlooksTags reports whether the kernel skips a VLAN tag if one load covers both the source MAC and the EtherType,
+// as Linux 6.5.0 to 6.5.6 do. Tags then need rules of their own.
 var OverlooksTags = sync.OnceValue(func() bool {
 	var u unix.Utsname
 	return unix.Uname(&u) == nil && overlooked(unix.ByteSliceToString(u.Release[:]))
@@ -68,7 +68,7 @@ func overlooked(release string) bool {
 	return of65 && err == nil && n <= 6
 }
 
-// tagRules end frames with a VLAN tag where ownFrame would take them for others.
+// tagRules catch tagged frames on kernels where ownFrame would match them.
 func (g guard) tagRules(add func(string, ...nft.Clause)) {
 	if !OverlooksTags() {
 		return

@@ -7,7 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// guardShape is all that the chains of one interface's guard depend on.
+// guardShape has everything that the chains of one interface's guard depend on.
 type guardShape struct {
 	shape
 	hears     bool
@@ -23,8 +23,8 @@ type guardShape struct {
 	asks      string // anyPortPeers
 }
 
-// guardChains are the chains of one interface's guard. A guard is made anew with every change of who may
-// talk to whom, and hardly ever differs in these, which cost most of making it.
+// guardChains caches the chains of one interface's guard. They are the expensive part of a guard, and rarely differ
+// when it is compiled again for a change of peers.
 type guardChains struct{ list []*nft.Chain }
 
 var guards nft.Interner[guardShape, guardChains]
@@ -48,7 +48,7 @@ func (g guard) shape() guardShape {
 	return out
 }
 
-// chains are all chains of the guard, which nobody writes to.
+// chains returns all chains of the guard. They must not be modified.
 func (g guard) chains() *guardChains {
 	return guards.Get(g.shape(), func() *guardChains { return &guardChains{nft.SortChains(g.buildChains())} })
 }

@@ -31,13 +31,13 @@ const (
 	afterAll  = 200  // after source NAT (100) and the filter for masqueraded clients
 )
 
-// MachineSuffix ends the name of a table that judges for a virtual machine.
+// MachineSuffix ends the name of the table that filters for a virtual machine.
 const MachineSuffix = "-vm"
 
-// GuardFamilies are those of all tables that may judge frames on the node.
+// GuardFamilies are the table families that a guard on the node can have.
 var GuardFamilies = []nft.Family{nft.FamilyNetdev, nft.FamilyBridge, nft.FamilyINet}
 
-// GuardFamily is that of the tables that judge the interface's frames on the node.
+// GuardFamily returns the table family of an interface's guard.
 func GuardFamily(ifc Interface) nft.Family {
 	switch {
 	case ifc.Host == "" || ifc.Detour == NoDetour:
@@ -48,7 +48,7 @@ func GuardFamily(ifc Interface) nft.Family {
 	return nft.FamilyINet
 }
 
-// hook is where the interface's frames are seen on the node: those that the workload sends, or gets.
+// hook returns the netdev hook on the node for the frames that the workload sends, or for those that it receives.
 func (ifc Interface) hook(sent bool) *nft.Hook {
 	if sent {
 		return &nft.Hook{Device: ifc.Host, Number: nft.HookIngress, Drop: true}
@@ -56,8 +56,8 @@ func (ifc Interface) hook(sent bool) *nft.Hook {
 	return &nft.Hook{Device: ifc.Host, Number: nft.HookEgress}
 }
 
-// moveHook hangs chains elsewhere that would hang on the interface, and do not see its frames there. The hooks of
-// bridge and inet have no device, so that a base chain of its own picks them out of all frames.
+// moveHook moves base chains from the netdev hooks to those of the interface's detour. Bridge and inet hooks have no
+// device, so an additional base chain selects the interface's frames.
 func (ifc Interface) moveHook(chains []*nft.Chain) []*nft.Chain {
 	if GuardFamily(ifc) == nft.FamilyNetdev {
 		return chains
@@ -100,16 +100,16 @@ func SharedHook(ifc Interface, netdev *nft.Hook) (*nft.Hook, nft.Clause) {
 		Exprs: []expr.Any{load(key), Equal(binary.NativeEndian.AppendUint32(nil, uint32(ifc.HostIndex))...)}}
 }
 
-// machineSpec is a spec for frames that the namespace's own hooks never see: a virtual machine gets them from
-// traffic control, as with Kata. They are judged at the host's end, every one in both directions, since there is
-// no socket that could be cut.
+// machineSpec adapts a spec to a virtual machine, which receives frames from traffic control (as with Kata) and
+// bypasses the hooks of its namespace. Every frame is evaluated at the host's end in both directions, because there are
+// no sockets to close.
 func (spec Spec) machineSpec() Spec {
 	spec.machine, spec.Redirected, spec.NoQueue = true, false, true
-	spec.Sides.Egress.OnDeny, spec.Sides.Ingress.OnDeny = policy.OnDenyDefault, policy.OnDenyDefault // netdev can answer one way only
+	spec.Sides.Egress.OnDeny, spec.Sides.Ingress.OnDeny = policy.OnDenyDefault, policy.OnDenyDefault // netdev can reject in only one direction
 	return spec
 }
 
-// machineTable judges for a virtual machine what its namespace's table does for others.
+// machineTable returns the equivalent of the namespace's table for a virtual machine.
 func machineTable(spec Spec, ifc Interface, sets []*nft.Set) *nft.Table {
 	spec = spec.machineSpec()
 	t := namespaceTable(spec, sets)
@@ -118,7 +118,7 @@ func machineTable(spec Spec, ifc Interface, sets []*nft.Set) *nft.Table {
 		if c.Hook != nil {
 			at := *c
 			at.Hook = ifc.hook(c.Name == "output")
-			at.Hook.Drop, at.Hook.Priority = true, -1 // before the guard, to which what is denied would be a raw frame
+			at.Hook.Drop, at.Hook.Priority = true, -1 // before the guard, which would report denied packets as raw frames
 			t.Chains[i] = &at
 		}
 	}
@@ -127,7 +127,7 @@ func machineTable(spec Spec, ifc Interface, sets []*nft.Set) *nft.Table {
 	return t
 }
 
-// ruleFamilies are the families that are judged, as the spec's packets are met: whole, or as frames.
+// ruleFamilies returns the families that the workload's own table has rules for.
 func (spec Spec) ruleFamilies() []Family {
 	if spec.machine {
 		return spec.judged(frameFamilies)
@@ -135,7 +135,7 @@ func (spec Spec) ruleFamilies() []Family {
 	return spec.judged(Families)
 }
 
-// judged are those of both families of which there are packets.
+// judged returns both families, or only IPv4 while IPv6Later is set.
 func (spec Spec) judged(both []Family) []Family {
 	if spec.IPv6Later {
 		return both[:1]
@@ -143,7 +143,7 @@ func (spec Spec) judged(both []Family) []Family {
 	return both
 }
 
-// IsGuardTable says that a table is none of those in which the workload's own packets are judged: it holds up frames.
+// IsGuardTable reports whether a table filters frames, as opposed to being the workload's own inet table.
 func IsGuardTable(t *nft.Table) bool { return t.Place == nft.AtNode || t.Family == nft.FamilyNetdev }
 
 // KernelSupports answers [Detour.Supported]. Package firewall sets it, because this package does not probe the kernel.

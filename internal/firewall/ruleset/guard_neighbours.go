@@ -31,8 +31,8 @@ const (
 	targetLinkLayer = 2
 )
 
-// neighbourChain looks at IPv6 frames whose source is the workload's. Neighbours must be told its own
-// addresses and its own MAC, and nothing beside that; it is no router and asks no path.
+// neighbourChain filters IPv6 frames with the workload's source address. Neighbor discovery may announce only its own
+// addresses and MAC. Router messages and routing headers count as foreign.
 func (g guard) neighbourChain() *nft.Chain {
 	c := &nft.Chain{Name: "sent6"}
 	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
@@ -41,7 +41,7 @@ func (g guard) neighbourChain() *nft.Chain {
 	if g.judges() {
 		next = GoTo("pair6")
 	}
-	// Nearly all packets have the transport right behind, so that no other header can be there.
+	// In nearly all packets the transport header comes first, which rules out extension headers.
 	add("next header tcp", nextHeader(identity.TCP), next)
 	add("next header udp", nextHeader(identity.UDP), next)
 	add("", routingHeader(), GoTo("spoof"))
@@ -61,7 +61,7 @@ func (g guard) neighbourChain() *nft.Chain {
 	add("", s.ICMPType(mldQuery, redirectMessage), GoTo("spoof"))
 	add("", s.ICMPType(mld2Report, mld2Report), GoTo("spoof"))
 	if g.judges() {
-		add("", next) // what no transport is found in ends there too
+		add("", next) // this also handles packets without a transport header
 		return c
 	}
 	add("", IsL4(identity.ICMPv6), Accept())
@@ -69,14 +69,14 @@ func (g guard) neighbourChain() *nft.Chain {
 	return c
 }
 
-// nextHeader matches packets whose transport follows the IPv6 header at once. Every frame meets it:
-// nft would print "ip6 nexthdr" only where the family was asked for once more.
+// nextHeader matches packets whose transport header immediately follows the IPv6 header. It omits the family check
+// because every frame is tested, so nft prints an offset instead of "ip6 nexthdr".
 func nextHeader(p identity.Protocol) nft.Clause {
 	return nft.Clause{Text: fmt.Sprintf("@nh,48,8 %#x", byte(p)), Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 1), Equal(byte(p))}}
 }
 
-// routingHeader matches packets that ask for a path (RFC 8200, 4.4): they reach others than whom they
-// are addressed to.
+// routingHeader matches packets with a routing header (RFC 8200, 4.4), which can reach hosts other than their
+// destination.
 func routingHeader() nft.Clause {
 	return nft.Clause{Text: "exthdr rt exists", Exprs: []expr.Any{
 		&expr.Exthdr{DestRegister: 1, Type: unix.IPPROTO_ROUTING, Offset: 0, Len: 1, Flags: unix.NFT_EXTHDR_F_PRESENT, Op: expr.ExthdrOpIpv6},
@@ -87,8 +87,8 @@ func notL4(p identity.Protocol) nft.Clause {
 	return nft.Clause{Text: "meta l4proto != " + nft.ProtocolNames[int(p)], Exprs: []expr.Any{load(expr.MetaKeyL4PROTO), Unequal(byte(p))}}
 }
 
-// bare matches packets of so many bytes behind the IPv6 header: a message without options has 24, one
-// with a link-layer address 32 (RFC 4861, 4.3, 4.4). What is longer could say two things at once.
+// bare matches an IPv6 payload length. A neighbor discovery message has 24 bytes without options and 32 with a
+// link-layer address (RFC 4861, 4.3, 4.4). A longer one could carry a second, conflicting option.
 func (s Family) bare(n uint16) nft.Clause {
 	return nft.Clause{Text: fmt.Sprintf("ip6 length %d", n),
 		Exprs: append(s.family("").Exprs, payload(expr.PayloadBaseNetworkHeader, 4, 2), Equal(byte(n>>8), byte(n)))}
@@ -96,12 +96,11 @@ func (s Family) bare(n uint16) nft.Clause {
 
 // linkLayer matches a first option of the given type that holds the MAC.
 func linkLayer(option byte, mac net.HardwareAddr) nft.Clause {
-	// Of eight bytes also where the MAC is none of Ethernet, which is refused when it is applied.
 	want := append(append([]byte{option, 1}, mac...), make([]byte, 6)...)[:8]
 	return nft.Clause{Text: fmt.Sprintf("@th,192,64 %#x", binary.BigEndian.Uint64(want)), Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 24, 8), Equal(want...)}}
 }
 
-// toMulticast matches packets to a group: what routers and snooping switches listen to.
+// toMulticast matches packets to a multicast address.
 func (s Family) toMulticast() nft.Clause {
 	return nft.Clause{Text: "ip6 daddr ff00::/8", Exprs: append(s.family("").Exprs, payload(expr.PayloadBaseNetworkHeader, 24, 1), Equal(0xff))}
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// pairChain judges every frame that a workload sends: its pair must be allowed as client or as
-// server.
+// pairChain evaluates every frame that a workload sends. Policy must allow its peer and port with the workload as
+// either client or server.
 func (g guard) pairChain(s Family) *nft.Chain {
 	c := &nft.Chain{Name: "pair" + s.Digit()}
-	if !s.V6 { // neighbourChain sorts those of IPv6 out
+	if !s.V6 { // neighbourChain separates IPv6 fragments
 		c.Add("in fragments", inFragments(), GoTo("pieces4"))
 	}
 	g.likelyResponseRules(s, c)
@@ -73,7 +73,7 @@ func recordedResponseRules(s Family, kinds []response, end nft.Clause, add func(
 	}
 }
 
-// pairRules end a packet that is allowed. ICMP has a chain of its own beside c.
+// pairRules add the rules that end an allowed packet with end. ICMP continues in a separate chain.
 func (g guard) pairRules(s Family, c *nft.Chain, end nft.Clause) {
 	addEach(s.exact(g.spec, policy.Egress, s.pairAt(false, false, "th")), end, c.Add)
 	g.exactResponseRules(s, responses(), end, c.Add)
@@ -104,7 +104,7 @@ func (g guard) messageRules(s Family, c *nft.Chain, end nft.Clause) {
 	addEach(s.wideICMP(g.spec, policy.Egress, false), end, c.Add)
 }
 
-// replyAllowedChain sees frames to the workload, and only remembers and tells.
+// replyAllowedChain sees the frames to the workload. It records requests and logs DNS responses, but drops nothing.
 func (g guard) replyAllowedChain() *nft.Chain {
 	c := &nft.Chain{Name: "served", Hook: g.hook(false), Records: true}
 	if g.judges() {
@@ -125,11 +125,11 @@ func (g guard) replyAllowedChain() *nft.Chain {
 	return c
 }
 
-// callersChain remembers who calls the workload, so that it can answer, and passes over what an exact key lets answer anyway. Its remembering form does not: for the moment
-// in which exact keys go and a block takes their place.
+// callersChain records the workload's clients so that it can respond. It skips clients with an exact permission, which
+// need no record. The Remembering variant records those too, and is active while a block replaces exact permissions.
 //
-// Where only single addresses may ask for every port, the node for instance, few frames are from one, and
-// the others pass after one look. Where blocks may ask, that look costs more than the exact keys.
+// If only single addresses, such as the node's, are allowed on every port, one lookup dismisses most frames. With
+// blocks, that lookup would cost more than those of the exact keys.
 func (g guard) callersChain(s Family) *nft.Chain {
 	c := g.callerRules(s, Accept())
 	if g.onlyHostsAnyPort(s) {
@@ -141,23 +141,24 @@ func (g guard) callersChain(s Family) *nft.Chain {
 	return c
 }
 
-// onlyHostsAnyPort says that ingress lists whom it allows, and no blocks.
+// onlyHostsAnyPort reports whether ingress is isolated and has no blocks or ranges, and no resets are expected.
 func (g guard) onlyHostsAnyPort(s Family) bool {
 	return Isolates(g.spec, policy.Ingress) && !g.expectsResets() && !s.hasBlocks(g.spec.Sides.Ingress.Entries)
 }
 
-// anyPortChain is for frames of those who may ask for every port.
+// anyPortChain handles frames from peers that are allowed on every port.
 func (g guard) anyPortChain(s Family) *nft.Chain {
 	c := g.callerRules(s, Accept())
 	c.Name = "asked" + s.Digit()
 	return c
 }
 
-// MaxInlinePeers is how many addresses a rule names one by one. Each costs less than a tenth of asking a set.
+// MaxInlinePeers limits the addresses that a rule compares directly. A comparison costs less than a tenth of a set
+// lookup.
 const MaxInlinePeers = 3
 
-// anyPortPeers are those who may ask for every port, where nobody else need be remembered, and few enough for a
-// rule.
+// anyPortPeers returns the peers that are allowed on every port. few is false if they do not fit in a rule, or if other
+// peers need records too.
 func (g guard) anyPortPeers(s Family) (peers []netip.Addr, few bool) {
 	list := g.spec.Sides.Ingress.Entries
 	if !g.judges() || !g.onlyHostsAnyPort(s) || list.Has(s.V6, policy.FormPeer) > MaxInlinePeers {
@@ -169,8 +170,7 @@ func (g guard) anyPortPeers(s Family) (peers []netip.Addr, few bool) {
 	return slices.Compact(peers), true
 }
 
-// passOthersRules pass most of all frames: they are from nobody whom the chains below would remember, are no
-// ICMP, and no DNS answer that is listened to.
+// passOthersRules accept the frames that need neither a record nor a log message, which are the majority.
 func (g guard) passOthersRules(s Family) []*nft.Rule {
 	peers, few := g.anyPortPeers(s)
 	if !few {
@@ -178,7 +178,7 @@ func (g guard) passOthersRules(s Family) []*nft.Rule {
 	}
 	clauses := []nft.Clause{s.IsFamily()}
 	if len(peers) > 0 || g.hears() {
-		clauses[0].Text = "" // the address says so
+		clauses[0].Text = "" // nft omits a family that a later field implies
 	}
 	for _, a := range peers {
 		clauses = append(clauses, s.known().Key(s.Addr(true)).IsNot(a.String(), a.AsSlice()))
@@ -212,10 +212,10 @@ func (g guard) callerRules(s Family, exact nft.Clause) *nft.Chain {
 	addEach(s.exact(g.spec, policy.Egress, s.pairAt(true, true, "th")), Accept(), commented("answers of servers", add))
 	c.Rules = append(c.Rules, g.rememberPing(s))
 	if !Isolates(g.spec, policy.Egress) {
-		// Who may be asked on that port anyway need not have asked.
+		// No record is needed if egress policy allows the peer's port anyway.
 		dgram := L4(identity.UDP, "")
 		if g.spec.denies(policy.Egress, s.V6)&(DeniesPort|DeniesNets) == 0 {
-			dgram = IsL4(identity.UDP) // no port follows that says so
+			dgram = IsL4(identity.UDP) // no later clause implies the protocol
 		}
 		r := append([]nft.Clause{dgram}, s.undenied(g.spec, policy.Egress, s.pairAt(true, true, "udp"))...)
 		add("answers of servers", append(r, Accept())...)

@@ -7,13 +7,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// An error of ICMP quotes the packet that it is about: its IP header and eight bytes (RFC 792; RFC 4443,
-// 2.4). A workload may tell its peers of errors about what they sent to it on an allowed pair. That is
-// all that their kernels would believe; an error that a raw socket makes up can end or slow the
-// connections of who believes it. A workload is on no path, so that nobody else has sent it what could
-// go wrong.
+// An ICMP error quotes the IP header and eight more bytes of the packet that caused it (RFC 792; RFC 4443, 2.4). A
+// forged error can end or slow a connection. A workload is not a router, so the guard passes only errors about packets
+// that the peer was allowed to send to it.
 
-// quote says where in an error the quoted packet is.
+// quote returns the fields of the packet that an error quotes.
 func (s Family) quote() (version, daddr, protocol, sport, dport Field) {
 	at := func(offset, length int) Field {
 		offset += 8
@@ -22,12 +20,11 @@ func (s Family) quote() (version, daddr, protocol, sport, dport Field) {
 	if s.V6 {
 		return at(0, 1), at(24, 16), at(6, 1), at(40, 2), at(42, 2)
 	}
-	// Without options in it: version 4, header of five words.
+	// These offsets assume an IPv4 header without options.
 	return at(0, 1), at(16, 4), at(9, 1), at(20, 2), at(22, 2)
 }
 
-// errorChain lets a workload tell of errors about packets to its own addresses, and who was refused
-// that it was.
+// errorChain passes errors about packets to the workload's own addresses, including its rejections.
 func (g guard) errorChain(s Family) *nft.Chain {
 	c := &nft.Chain{Name: "pair" + s.Digit() + "_errors"}
 	_, daddr, _, _, _ := s.quote()
@@ -41,7 +38,7 @@ func (g guard) errorChain(s Family) *nft.Chain {
 	return c
 }
 
-// quotedChain judges the pair of the quoted packet: the peer asked, or it answered.
+// quotedChain accepts an error if the quoted packet is an allowed request or response.
 func (g guard) quotedChain(s Family) *nft.Chain {
 	c := &nft.Chain{Name: "pair" + s.Digit() + "_quoted"}
 	version, _, protocol, sport, dport := s.quote()
@@ -59,7 +56,7 @@ func (g guard) quotedChain(s Family) *nft.Chain {
 	return c
 }
 
-// errorTypes are the messages that tell of errors.
+// errorTypes matches the ICMP types that report errors.
 func (s Family) errorTypes() []nft.Clause {
 	if s.V6 {
 		return []nft.Clause{s.ICMPType(1, 4)}

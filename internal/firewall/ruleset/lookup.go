@@ -73,7 +73,7 @@ func ProtocolField() Field {
 	}}
 }
 
-// Lookup is several fields looked up together, in the registers where a set expects them.
+// Lookup loads the fields of a key into consecutive registers.
 type Lookup struct {
 	text  string
 	exprs []expr.Any
@@ -97,21 +97,20 @@ func (s Family) Key(fields ...Field) Lookup {
 	return k
 }
 
-// known is the family of a rule where it was matched before. nft, which looks at one rule at a time, then prints
-// the address by its place in the header. Two expressions less are worth that on the way that most frames take, and
-// in chains that only remember.
+// known returns the family for rules that only its packets reach, whose keys omit the family check. This saves two
+// expressions on frequent paths, but nft then prints addresses by their offset.
 func (s Family) known() Family {
 	s.familyKnown = true
 	return s
 }
 
-// bits is how nft prints a field that it has no name for.
+// bits formats an unnamed field as nft does.
 func bits(base string, offset, length int) string {
 	return fmt.Sprintf("@%s,%d,%d", base, 8*offset, 8*length)
 }
 
-// register numbers the register that starts at a byte of the key, in the form in which the kernel
-// gives it back: 1 to 4 for the wide ones, 8 onward for the others.
+// register returns the register for a byte offset in a key, numbered as the kernel reports it: 1 to 4 for 16-byte
+// registers, and from 8 for 4-byte ones.
 func register(at int) uint32 {
 	if at%16 == 0 {
 		return unix.NFT_REG_1 + uint32(at/16)
@@ -119,14 +118,13 @@ func register(at int) uint32 {
 	return unix.NFT_REG32_00 + uint32(at/4)
 }
 
-// In matches packets whose key is in the set, NotIn the others. A counted element counts what in
-// matches; NotIn leaves it alone.
+// In matches packets whose key is in the set, and increments the element's counter if it has one.
 func (k Lookup) In(set string) nft.Clause {
 	return nft.Clause{Text: k.text + " @" + set, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)],
 		&expr.Lookup{SourceRegister: 1, SetName: set})}
 }
 
-// NotIn matches packets whose key is not in the set.
+// NotIn matches packets whose key is not in the set. It changes no counter.
 func (k Lookup) NotIn(set string) nft.Clause {
 	return nft.Clause{Text: k.text + " != @" + set, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)],
 		&expr.Lookup{SourceRegister: 1, SetName: set, Invert: true})}
@@ -138,8 +136,8 @@ func (k Lookup) Dispatch(set string) nft.Clause {
 		&expr.Lookup{SourceRegister: 1, DestRegister: unix.NFT_REG_VERDICT, IsDestRegSet: true, SetName: set})}
 }
 
-// addTo puts the key in a dynamic set, or leaves it there as it is; refresh starts its time anew.
-// Both count the packet, and both end the rule where the set is full.
+// addTo adds the key to a dynamic set without restarting the timeout of an existing element. Like Refresh, it counts
+// the packet, and ends the rule if the set is full.
 func (k Lookup) addTo(set string, timeout time.Duration) nft.Clause {
 	return k.dynamic("add", unix.NFT_DYNSET_OP_ADD, set, timeout)
 }
@@ -175,7 +173,7 @@ func (k Lookup) IsNot(text string, value []byte) nft.Clause {
 	return nft.Clause{Text: k.text + " != " + text, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)], Unequal(value...))}
 }
 
-// Is matches one value of a field, with the family before it.
+// Is matches one value of a field.
 func (k Lookup) Is(text string, value []byte) nft.Clause {
 	return nft.Clause{Text: k.text + " " + text, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)], Equal(value...))}
 }

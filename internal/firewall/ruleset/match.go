@@ -13,12 +13,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 )
 
-// Family is where a rule stands: the address family it judges, and whether its table is netdev, which
-// sees frames.
+// Family is the context of a rule: its address family, and whether its table sees frames.
 type Family struct {
 	V6          bool
 	Netdev      bool
-	familyKnown bool // only packets of the family get there: keys need not ask for it
+	familyKnown bool // only packets of this family reach the rule
 }
 
 // Digit returns "4" or "6", the suffix of sets and chains.
@@ -73,7 +72,7 @@ func (s Family) family(text string) nft.Clause {
 	return nft.Clause{Text: text, Exprs: []expr.Any{load(expr.MetaKeyNFPROTO), Equal(proto)}}
 }
 
-// IsFamily is family where nothing follows that implies it.
+// IsFamily matches the family in a rule where no later field implies it.
 func (s Family) IsFamily() nft.Clause {
 	switch {
 	case s.Netdev:
@@ -84,17 +83,17 @@ func (s Family) IsFamily() nft.Clause {
 	return s.family("meta nfproto ipv4")
 }
 
-// L4 matches a transport protocol; text is empty where what follows implies it.
+// L4 matches a transport protocol. text is empty if a later field implies the protocol.
 func L4(p identity.Protocol, text string) nft.Clause {
 	return nft.Clause{Text: text, Exprs: []expr.Any{load(expr.MetaKeyL4PROTO), Equal(byte(p))}}
 }
 
-// IsL4 is l4 where nothing follows that implies it.
+// IsL4 matches a transport protocol in a rule where no later field implies it.
 func IsL4(p identity.Protocol) nft.Clause {
 	return L4(p, "meta l4proto "+nft.ProtocolNames[int(p)])
 }
 
-// toClient matches datagrams to a port that Linux gives to clients.
+// toClient matches datagrams to an ephemeral port.
 func toClient() nft.Clause {
 	c := L4(identity.UDP, fmt.Sprintf("udp dport >= %d", clientPorts))
 	c.Exprs = append(c.Exprs, payload(expr.PayloadBaseTransportHeader, 2, 2),
@@ -121,8 +120,8 @@ func tcpFlags(text string, mask, value byte, op expr.CmpOp) nft.Clause {
 		&expr.Cmp{Op: op, Register: 1, Data: []byte{value}}}}
 }
 
-// TCPOpens matches the first segment of a connection, tcpLater every other one. Neither matches
-// what does not carry the flags: a later fragment, or a first one cut short.
+// TCPOpens matches the first segment of a connection, and tcpLater all others. Neither matches a later fragment or a
+// truncated header.
 func TCPOpens() nft.Clause {
 	return tcpFlags("tcp flags syn / syn,ack", tcpSYN|tcpACK, tcpSYN, expr.CmpOpEq)
 }
@@ -134,8 +133,8 @@ func tcpLater() nft.Clause {
 // TCPReset matches segments with the RST flag.
 func TCPReset() nft.Clause { return tcpFlags("tcp flags rst", tcpRST, 0, expr.CmpOpNeq) }
 
-// sctpLater matches every SCTP packet whose first chunk is not INIT (1): INIT travels alone
-// (RFC 9260, 6.10). Text follows what comes after it.
+// sctpLater matches SCTP packets whose first chunk is not INIT, which is never bundled with others (RFC 9260, 6.10).
+// The text depends on the following clauses.
 func sctpLater(text string) nft.Clause {
 	return nft.Clause{Text: text, Exprs: []expr.Any{load(expr.MetaKeyL4PROTO), Equal(byte(identity.SCTP)),
 		payload(expr.PayloadBaseTransportHeader, 12, 1), Unequal(1)}}
@@ -157,8 +156,7 @@ func (s Family) ICMPType(a, b byte) nft.Clause {
 	return c
 }
 
-// adminProhibited matches the error that a rejected packet is answered with (RFC 1812, 5.2.7.1;
-// RFC 4443, 3.1).
+// adminProhibited matches the ICMP error for a rejected packet (RFC 1812, 5.2.7.1; RFC 4443, 3.1).
 func (s Family) adminProhibited() nft.Clause {
 	c, code, text := s.ICMPType(3, 3), byte(13), "icmp code admin-prohibited"
 	if s.V6 {
@@ -176,11 +174,11 @@ func ndTarget(a netip.Addr) nft.Clause {
 		Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 8, 16), Equal(b[:]...)}}
 }
 
-// LoopbackIndex is the index of lo in every network namespace (LOOPBACK_IFINDEX, include/net/flow.h). Names
-// can be given away.
+// LoopbackIndex is the index of lo in every network namespace (LOOPBACK_IFINDEX in include/net/flow.h). Rules use the
+// index because the interface can be renamed.
 const LoopbackIndex = 1
 
-// OnLoopback matches packets that come in by lo or go out by it.
+// OnLoopback matches packets whose output interface, or input interface, is lo.
 func OnLoopback(out bool) nft.Clause {
 	key, text := expr.MetaKeyIIF, `iif "lo"`
 	if out {
@@ -220,7 +218,7 @@ func Count(counter string) nft.Clause {
 		Exprs: []expr.Any{&expr.Objref{Type: unix.NFT_OBJECT_COUNTER, Name: counter}}}
 }
 
-// AtMost bounds what follows to a number of packets a second, bursts of twice as many.
+// AtMost matches up to a number of packets per second, with bursts of twice as many.
 func AtMost(perSecond uint64) nft.Clause {
 	return nft.Clause{Text: fmt.Sprintf("limit rate %d/second burst %d packets", perSecond, 2*perSecond),
 		Exprs: []expr.Any{&expr.Limit{Type: expr.LimitTypePkts, Rate: perSecond, Unit: expr.LimitTimeSecond, Burst: uint32(2 * perSecond)}}}

@@ -7,14 +7,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// chainBuilder builds the chains of one direction and family in a namespace: OUT4, OUT6, IN4 or IN6 below.
+// chainBuilder builds the chains of one direction and family in a namespace, for example:
 //
-//	output → out4 ──allowed──→ out4_seen → out4_udp, out4_ping …  remembered, logged once, accepted
+//	output → out4 ──allowed──→ out4_seen → out4_udp, out4_ping …  recorded, logged once, accepted
 //	              ──ICMP─────→ out4_icmp ──allowed→ out4_ping
-//	              ──denied:    remembered, logged once, dropped (alert: out4_alert, accepted)
+//	              ──denied:    recorded, logged once, dropped (alert: out4_alert, accepted)
 //
-// A direction that is not judged starts at out4_seen. An unguarded workload's segments turn off to
-// out4_pair, and in4_wide remembers what came in.
+// An unfiltered direction starts at out4_seen. Without a guard, later TCP segments go to out4_pair, and in4_wide
+// records incoming connections.
 type chainBuilder struct {
 	Family
 	spec Spec
@@ -71,7 +71,7 @@ func (w chainBuilder) asks(proto string) Lookup {
 	return w.Key(w.peer(), ProtocolField(), Port(false, proto))
 }
 
-// answers is the key of a packet from server to client, which is what asks was on the way there.
+// answers is the key of a packet from server to client. It equals the key of the request.
 func (w chainBuilder) answers(proto string) Lookup {
 	return w.Key(w.peer(), ProtocolField(), Port(true, proto))
 }
@@ -79,10 +79,10 @@ func (w chainBuilder) answers(proto string) Lookup {
 // message is the key of an ICMP message: its first two bytes, type and code, stand for the port.
 func (w chainBuilder) message() Lookup { return w.Key(w.peer(), ProtocolField(), Port(true, "th")) }
 
-// echo is the key by which a reply knows its request.
+// echo is the key that an echo request and its reply share.
 func (w chainBuilder) echo() Lookup { return w.Key(w.peer(), ProtocolField(), w.EchoID()) }
 
-// flow is the key of a datagram between client and server, whose ports are both looked up.
+// flow is the key of a datagram: peer . peer's port . own port.
 func (w chainBuilder) flow(proto string) Lookup {
 	return w.Key(w.peer(), Port(!w.out(), proto), Port(w.out(), proto))
 }
@@ -91,7 +91,7 @@ func tcp() nft.Clause { return L4(identity.TCP, "") }
 
 func udp() nft.Clause { return L4(identity.UDP, "") }
 
-// first is the chain that the base chain leads to.
+// first returns the name of the chain that follows the base chain.
 func (w chainBuilder) first() string {
 	switch {
 	case w.judges():
@@ -127,7 +127,7 @@ func (w chainBuilder) chains() []*nft.Chain {
 	return out
 }
 
-// judgeChain holds new connections and datagrams against the sets of the side, exact keys first.
+// judgeChain evaluates new connections and datagrams against the sets of the side, exact keys first.
 func (w chainBuilder) judgeChain() *nft.Chain {
 	c := &nft.Chain{Name: w.name("")}
 	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
@@ -147,7 +147,7 @@ func (w chainBuilder) judgeChain() *nft.Chain {
 	return c
 }
 
-// denyRules end a chain of packets that nothing allowed.
+// denyRules handle the packets that no permission matched.
 func (w chainBuilder) denyRules(add func(string, ...nft.Clause)) {
 	w.multicastRules(add)
 	if w.discards() {
@@ -178,7 +178,7 @@ func (w chainBuilder) alertPrefix() string {
 	return nftnames.PrefixInAlert
 }
 
-// alertChain remembers and logs what enforce would deny. An answer to it is no second alert.
+// alertChain records, logs and accepts the packets that enforce mode would deny. Their responses cause no second alert.
 func (w chainBuilder) alertChain() *nft.Chain {
 	c := &nft.Chain{Name: w.name("_alert")}
 	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
@@ -194,7 +194,7 @@ func (w chainBuilder) alertChain() *nft.Chain {
 	return c
 }
 
-// icmpChain holds ICMP against the side's types; a reply passes when its request did.
+// icmpChain evaluates ICMP messages. An echo reply passes if its request did.
 func (w chainBuilder) icmpChain() *nft.Chain {
 	c := &nft.Chain{Name: w.name("_icmp")}
 	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
@@ -224,8 +224,8 @@ func (w chainBuilder) icmpChain() *nft.Chain {
 	return c
 }
 
-// AlwaysRules pass errors that belong to a transport; for IPv6 also neighbour discovery and multicast
-// listener discovery, without which there is no IPv6. The guard looks closer at those.
+// AlwaysRules accept ICMP errors, and the neighbor and multicast listener discovery that IPv6 needs. The guard checks
+// these messages in more detail.
 func (s Family) AlwaysRules(add func(string, ...nft.Clause)) {
 	if s.V6 {
 		add("errors", s.ICMPType(1, 4), Accept())
@@ -245,8 +245,8 @@ func (s Family) EchoTypes() (request, reply byte) {
 	return 8, 0
 }
 
-// pairChain judges every later segment of an unguarded workload: its pair must be allowed in either
-// direction.
+// pairChain evaluates the later TCP segments of a workload without a guard. Policy must allow the connection in one of
+// the two directions.
 func (w chainBuilder) pairChain() *nft.Chain {
 	c := &nft.Chain{Name: w.name("_pair")}
 	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }

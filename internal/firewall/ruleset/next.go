@@ -81,12 +81,12 @@ func (out *Ruleset) regenerated(rs *Ruleset, s *nft.Set, grouped *grouping) *nft
 	return &copied
 }
 
-// same says that both make the same sets.
+// same reports whether both sides generate the same sets.
 func (s Side) same(o Side) bool {
 	return s.Allowed.List.Same(o.Allowed.List) && s.Allowed.Except.Same(o.Allowed.Except) && s.Denied.List.Same(o.Denied.List)
 }
 
-// SameChains says that two specs compile to tables that differ in nothing but the elements of sets.
+// sameChains reports whether two specs compile to tables that differ only in the elements of sets.
 func (spec Spec) sameChains(o Spec) bool {
 	but := o
 	but.Sides = spec.Sides
@@ -98,7 +98,7 @@ func (spec Spec) sameChains(o Spec) bool {
 			return false
 		}
 		was, is := guard{spec, ifc, ifc.Host == ""}, guard{o, ifc, ifc.Host == ""}
-		for _, s := range Families { // a guard knows a few peers by rules
+		for _, s := range Families { // a guard's rules name a few peers directly
 			before, few := was.anyPortPeers(s)
 			now, fewNow := is.anyPortPeers(s)
 			if few != fewNow || !slices.Equal(before, now) {

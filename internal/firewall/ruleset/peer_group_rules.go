@@ -23,7 +23,7 @@ func (g PeerGroup) permissionSet(d policy.Direction, form policy.Form) *nft.Set 
 	return s
 }
 
-// PermissionSets returns the sets of what the members of a group may do.
+// PermissionSets returns the sets of a group's protocols and ports.
 func (g PeerGroup) PermissionSets() (out []*nft.Set) {
 	for _, d := range Directions {
 		for _, form := range peerForms {

@@ -48,7 +48,7 @@ func (g *grouping) sameGroups(o *grouping) bool {
 	return g == o || g != nil && o != nil && slices.Equal(g.groups, o.groups)
 }
 
-// changedPeers is the function of that name, computed once for each diff.
+// changedPeers caches the result of the function changedPeers during one diff.
 func (g *grouping) changedPeers(to *grouping, memo map[any]any) []netip.Addr {
 	key := [2]*grouping{g, to}
 	peers, known := memo[key].([]netip.Addr)

@@ -12,8 +12,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// AllowsPeer says whether the side lets the peer connect on any TCP port: what is known of a connection
-// whose port was rewritten. The guard knows the port, and lets no frame of a revoked one out.
+// AllowsPeer reports whether the side allows a peer on any TCP port. It is for connections whose original port is
+// unknown because of NAT. The guard sees that port, and still drops the frames of a revoked connection.
 func (s *SidePermissions) AllowsPeer(peer netip.Addr) bool {
 	return s.open || s.any(peer, func(e policy.Entry) bool {
 		return e.Protocol == identity.AnyProtocol || e.Protocol == identity.TCP || e.EndProtocol >= identity.TCP
@@ -28,7 +28,7 @@ func (r *Permissions) Covers(s *nft.Set, e nft.Element) bool {
 	return r.AllowReply(ReadAccess(s, e))
 }
 
-// Permissions answers for single connections what the sets answer for packets.
+// Permissions evaluates open connections as the sets evaluate packets.
 type Permissions struct {
 	egress, Ingress *SidePermissions
 	own             map[netip.Addr]bool
@@ -41,7 +41,7 @@ type SidePermissions struct {
 	denied named
 }
 
-// named is what a list of entries names.
+// named looks up peers in a list of entries.
 type named struct {
 	list policy.List
 	more func(netip.Addr) []policy.Entry // entries by DNS name; may be nil
@@ -75,19 +75,18 @@ func NewSidePermissions(side policy.Side) *SidePermissions {
 
 func newNamed(list policy.List) named { return named{list: list} }
 
-// Allows says whether the side lets the connection be: it is open or an entry names it, and nothing
-// denies it.
+// Allows reports whether the side is open or has a matching entry, and has no matching denial.
 func (s *SidePermissions) Allows(r Access) bool { return (s.open || s.names(r)) && !s.denied.names(r) }
 
-// lists says whether the side is not open and allows it all the same.
+// lists reports whether the side is isolated and allows the access.
 func (s *SidePermissions) lists(r Access) bool { return !s.open && s.Allows(r) }
 
-// AllowsWidely says whether the side allows it by a right that names no port.
+// AllowsWidely reports whether the side allows the access without an exact permission.
 func (s *SidePermissions) AllowsWidely(r Access) bool {
 	return (s.open || s.wide(r)) && !s.denied.names(r)
 }
 
-// Admits says whether the side lets a peer be by a right that names no port, on some port.
+// Admits reports whether the side is open or has a permission for the peer that is not exact.
 func (s *SidePermissions) Admits(peer netip.Addr) bool {
 	return s.open || s.any(peer, func(e policy.Entry) bool { return e.Form() != policy.FormPort })
 }
@@ -96,12 +95,12 @@ func (n *named) names(r Access) bool {
 	return n.any(r.Peer, func(e policy.Entry) bool { return e.Covers(r.Proto, r.Port) })
 }
 
-// wide is names without the exact entries of ports.
+// wide is like names, but ignores exact entries.
 func (n *named) wide(r Access) bool {
 	return n.any(r.Peer, func(e policy.Entry) bool { return e.Form() != policy.FormPort && e.Covers(r.Proto, r.Port) })
 }
 
-// any says whether one of the entries about a peer is so.
+// any reports whether an entry for the peer satisfies a condition.
 func (n *named) any(peer netip.Addr, so func(policy.Entry) bool) bool {
 	if slices.ContainsFunc(n.list.At(peer), so) {
 		return true
@@ -117,7 +116,7 @@ func (n *named) any(peer netip.Addr, so func(policy.Entry) bool) bool {
 	return false
 }
 
-// AllowSocket judges a TCP connection. listening says that something still listens on its own port.
+// AllowSocket evaluates a TCP connection. listening is true if its local port has a listener.
 func (r *Permissions) AllowSocket(s sockdiag.Socket, listening bool) bool {
 	peer := s.Remote.Addr()
 	if peer.IsLoopback() || peer == s.Local.Addr() || r.own[peer] {
@@ -130,8 +129,8 @@ func (r *Permissions) AllowSocket(s sockdiag.Socket, listening bool) bool {
 	return r.egress.Allows(ask) || r.Ingress.lists(answer)
 }
 
-// AllowReply judges what a set of what may be answered remembers: peer, protocol, own port. For
-// ICMP it is an echo request of either direction, and the port its identifier.
+// AllowReply evaluates an element of served: peer, protocol and own port. For ICMP the element is an echo request of
+// either direction, and the port is its identifier.
 func (r *Permissions) AllowReply(k Access) bool {
 	switch k.Proto {
 	case identity.ICMP:
@@ -144,10 +143,10 @@ func (r *Permissions) AllowReply(k Access) bool {
 	return r.Ingress.Allows(k) || r.egress.Allows(k)
 }
 
-// ReadAccess reads an element of served (peer . protocol . own port) or of clients (peer . peer's
-// port . own port) as the right that it stands on.
+// ReadAccess returns the access that an element of served (peer . protocol . own port) or of clients (peer . peer's
+// port . own port) depends on.
 func ReadAccess(s *nft.Set, e nft.Element) Access {
-	if e == nft.Catchall { // somebody else's
+	if e == nft.Catchall { // added by another program
 		return Access{}
 	}
 	n := s.Key[0].Padded()

@@ -12,7 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// RecoverSpec gives have, which was read from the kernel, the spec that compiles to the chains of its table inside. It
+// RecoverSpec returns have, which was read from the kernel, the spec that compiles to the chains of its table inside. It
 // does nothing if neither have nor want denies anything, or if no variant of want's spec matches.
 func RecoverSpec(have *Ruleset, inside *nft.Table, want *Ruleset) {
 	if inside == nil || inside.Foreign != "" || !tableDenies(inside) && want.spec.Sides.Egress.Denied.Len()+want.spec.Sides.Ingress.Denied.Len() == 0 {
@@ -27,7 +27,7 @@ func RecoverSpec(have *Ruleset, inside *nft.Table, want *Ruleset) {
 	}
 }
 
-// tableDenies says whether one of the table's sets is of what is denied and holds something.
+// tableDenies reports whether a deny set of the table has elements.
 func tableDenies(t *nft.Table) bool {
 	for _, s := range t.Sets {
 		if IsDenySet(s.Name) && len(s.Elements()) > 0 {
@@ -37,8 +37,7 @@ func tableDenies(t *nft.Table) bool {
 	return false
 }
 
-// ReadSide reads a side back from the sets it was made to; like is how it is wanted now, for what no set
-// tells.
+// ReadSide reconstructs a side from the sets of a table. Properties that the sets do not show are copied from like.
 func ReadSide(t *nft.Table, d policy.Direction, like policy.Side) policy.Side {
 	var entries, denied []policy.Entry
 	for _, s := range Families {
@@ -60,13 +59,13 @@ func ReadSide(t *nft.Table, d policy.Direction, like policy.Side) policy.Side {
 		}
 	}
 	return policy.Side{
-		Isolated: t.Set(d.String()+"4") != nil, // an open side has no set of what it allows
+		Isolated: t.Set(d.String()+"4") != nil, // an open side has no sets of permissions
 		Entries:  policy.ListOf(entries...), Denied: policy.ListOf(denied...), Names: like.Names, OnDeny: like.OnDeny,
 	}
 }
 
-// entries are a set's elements as what they were made from. The container may have replaced the set while it had no
-// owner, so one of another type counts as empty.
+// entries converts the elements of a set to entries. The container may have replaced the set while it had no owner, so
+// a set of another type counts as empty.
 func (s Family) entries(set *nft.Set) (out []policy.Entry) {
 	if set == nil || set.Dynamic || !slices.ContainsFunc([]nft.Key{{s.AddrPart()}, s.FlowKey(), s.icmpKey()}, func(k nft.Key) bool { return slices.Equal(k, set.Key) }) {
 		return nil
@@ -86,7 +85,7 @@ func (s Family) entries(set *nft.Set) (out []policy.Entry) {
 		from, okFrom := netip.AddrFromSlice([]byte(e.Key[:min(size, len(e.Key))]))
 		to, okTo := netip.AddrFromSlice([]byte(end[:min(size, len(end))]))
 		if !okFrom || !okTo {
-			continue // an element that is not ours
+			continue // added by another program
 		}
 		lo, hi := e.Key[size:], end[size:]
 		switch {

@@ -10,17 +10,18 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Revocation is which rights changes take away: mostly exact keys or all ports, of one peer. What may stand on them is
-// then looked for, and not everything that there is: the kernel walks all of its tables for that.
+// Revocation lists the permissions that a change removes, usually a few ports or peers. Only the connections that
+// depend on them are then looked up, because listing all of them makes the kernel walk its global tables.
 type Revocation struct {
-	All             bool // something else goes, or nobody knows what
+	All             bool // any permission may be affected
 	Egress, Ingress []Access
 }
 
-// fewRights is how many elements of a set are looked for one by one.
+// fewRights limits the elements of a set that are looked up individually.
 const fewRights = 32
 
-// RevokedBy tells what changes take away: anything but new elements, unless of what is denied.
+// RevokedBy returns the permissions that changes may remove. Only new sets, new permissions and deleted denials are
+// known to remove none.
 func RevokedBy(changes []nft.Change) (r Revocation) {
 	for _, c := range changes {
 		switch {
@@ -43,7 +44,7 @@ func (r *Revocation) take(c nft.Change) {
 	known := false
 	for i, into := range []*[]Access{&r.Egress, &r.Ingress} {
 		for k := range changedRights(c, Directions[i]) {
-			if known = true; !slices.Contains(*into, k) { // the guards hold the same
+			if known = true; !slices.Contains(*into, k) { // the guards have the same elements
 				*into = append(*into, k)
 			}
 		}
@@ -51,8 +52,8 @@ func (r *Revocation) take(c nft.Change) {
 	r.All = r.All || !known || len(r.Egress)+len(r.Ingress) > 4*fewRights
 }
 
-// changedRights iterates over the rights of a direction that the elements of a change stand for, if its set has
-// single peers. A right without a protocol stands for all of its peer.
+// changedRights iterates over the accesses of a direction that the elements of a change stand for, if its set has
+// single peers. An access without a protocol covers all ports of its peer.
 func changedRights(c nft.Change, d policy.Direction) iter.Seq[Access] {
 	return func(yield func(Access) bool) {
 		if len(c.Elements) == 0 || c.Set.Interval || nft.FilledAtRuntime(c.Set) {
@@ -76,7 +77,7 @@ func changedRights(c nft.Change, d policy.Direction) iter.Seq[Access] {
 	}
 }
 
-// RemovedKeys iterates over the exact keys of a direction that a change removes from what is allowed.
+// RemovedKeys iterates over the exact permissions of a direction that a change deletes.
 func RemovedKeys(c nft.Change, d policy.Direction) iter.Seq[Access] {
 	return func(yield func(Access) bool) {
 		if c.Op != nft.DeleteElements || IsDenySet(c.Name) {
@@ -93,19 +94,19 @@ func RemovedKeys(c nft.Change, d policy.Direction) iter.Seq[Access] {
 // WholePeer reports whether the access covers every protocol and port.
 func (k Access) WholePeer() bool { return k.Proto == identity.AnyProtocol }
 
-// Includes reports whether the right is about a protocol.
+// Includes reports whether the access covers a protocol.
 func (k Access) Includes(proto identity.Protocol) bool { return k.Proto == proto || k.WholePeer() }
 
 // Any reports whether any permission is revoked.
 func (r Revocation) Any() bool { return r.All || len(r.Egress)+len(r.Ingress) > 0 }
 
-// Affects says whether a right of some protocol goes, in either direction.
+// Affects reports whether a permission for the protocol is revoked in either direction.
 func (r Revocation) Affects(proto identity.Protocol) bool {
 	is := func(k Access) bool { return k.Includes(proto) }
 	return r.All || slices.ContainsFunc(r.Egress, is) || slices.ContainsFunc(r.Ingress, is)
 }
 
-// Element is a right as a key of peer . protocol . port.
+// Element returns the access as the key peer . protocol . port.
 func (k Access) Element() nft.Element {
 	var p KeyBuilder
 	p.Addr(k.Peer)

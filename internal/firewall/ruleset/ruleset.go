@@ -8,18 +8,17 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 )
 
-// Ruleset is everything that one workload holds in the kernel: the inet table in its namespace
-// first, then one guard for each interface. [Compile] makes what is wanted, firewall.Open reads what is
-// there, [Diff] tells the difference. A Ruleset is never written to after it was made.
+// Ruleset is the tables of one workload: the inet table in its namespace, followed by the guards of its interfaces. It
+// is immutable.
 type Ruleset struct {
 	Tables []*nft.Table
 
-	spec   Spec   // what it was compiled from; zero for what was read from the kernel
+	spec   Spec   // zero if the ruleset was read from the kernel
 	sides  []Side // likewise
 	census census // likewise
 }
 
-// FindTable finds the table of the same place, family and name.
+// FindTable returns the table with the same place, family and name, or nil.
 func FindTable(rs *Ruleset, like *nft.Table) *nft.Table {
 	if rs == nil {
 		return nil
@@ -27,8 +26,8 @@ func FindTable(rs *Ruleset, like *nft.Table) *nft.Table {
 	return nft.FindTable(rs.Tables, like)
 }
 
-// String prints the ruleset as nft does, counters' values left out. The tables of the node come
-// after a line that says where they are.
+// String formats the ruleset as nft does, without the values of counters. A comment before each table names its
+// namespace.
 func (rs *Ruleset) String() string {
 	var b strings.Builder
 	for i, t := range rs.Tables {
@@ -41,13 +40,11 @@ func (rs *Ruleset) String() string {
 	return b.String()
 }
 
-// Diff tells how to get from one ruleset to the other, in the order in which it must be done. It is
-// pure; no change means nothing to do. have may be nil.
+// Diff returns the changes that turn have, which may be nil, into want, in the order in which they must be applied.
 //
-// Only elements are touched where only elements differ. A chain whose rules differ has them replaced
-// in the same transaction; its hook stays registered. A table that cannot be brought there by
-// increments (a set of another type, a hook or policy that is not ours) is deleted and made anew,
-// also in one transaction.
+// Sets change by their elements. A chain whose rules differ gets all of them replaced, and its hook stays registered. A
+// table that cannot be changed in place, because a set has another type or a chain has another hook or policy, is
+// deleted and created again in one transaction.
 func Diff(have, want *Ruleset) []nft.Change {
 	var tables []*nft.Table
 	if have != nil {

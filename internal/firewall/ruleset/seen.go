@@ -6,18 +6,18 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 )
 
-// bookkeeping are the chains that remember and log what was let through.
+// bookkeeping returns the chains that record and log allowed packets.
 func (w chainBuilder) bookkeeping() []*nft.Chain {
 	w.Family = w.known()
 	return append(w.fallback().chains(), w.seenChain(), w.udpChain(), w.replyChain(), w.spillChain(), w.newChain(), w.pingChain())
 }
 
-// seenChain accepts what is known, and sorts the rest.
+// seenChain accepts known TCP connections and dispatches other packets by protocol.
 func (w chainBuilder) seenChain() *nft.Chain {
 	c := &nft.Chain{Name: w.name("_seen")}
 	c.Add("", tcp(), w.asks("tcp").In(w.seen()), Accept())
 	c.Add("", IsL4(identity.UDP), GoTo(w.name("_udp")))
-	if !w.judges() { // else it was sorted out before
+	if !w.judges() { // otherwise judgeChain has already separated ICMP
 		c.Add("", IsL4(w.ICMP()), GoTo(w.name("_ping")))
 	}
 	c.Add("", sctpLater("meta l4proto sctp @th,96,8 != 0x1"), Accept())
@@ -25,7 +25,7 @@ func (w chainBuilder) seenChain() *nft.Chain {
 	return c
 }
 
-// newChain remembers new connections and first datagrams, and logs each (peer, protocol, port) when it is new.
+// newChain records and logs each new combination of peer, protocol and port.
 func (w chainBuilder) newChain() *nft.Chain {
 	c := &nft.Chain{Name: w.name("_new")}
 	w.multicastRules(c.Add)
@@ -41,21 +41,21 @@ func (w chainBuilder) allowPrefix() string {
 	return nftnames.PrefixInAllow
 }
 
-// firstSight accepts what is known, remembers and logs what is not.
+// firstSight accepts a packet, and records and logs it if its key is new.
 func (w chainBuilder) firstSight(add func(string, ...nft.Clause), k Lookup, given ...nft.Clause) {
 	add("", append(given[:len(given):len(given)], k.In(w.seen()), Accept())...)
 	add("", append(given[:len(given):len(given)], k.addTo(w.seen(), 0), LogTo(w.allowPrefix()), Accept())...)
 }
 
-// udpChain keeps in memory what is asked again: a client's question for the server's answer, and at the
-// server that it may answer. What is not known yet is a first question, or an answer.
+// udpChain refreshes the records of a known UDP flow, so that its responses pass. A datagram with an unknown key is
+// either a first request or a response.
 func (w chainBuilder) udpChain() *nft.Chain {
 	c := &nft.Chain{Name: w.name("_udp")}
 	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
 	k := w.asks("th")
 	add("", k.NotIn(w.seen()), GoTo(w.name("_reply")))
 	if w.out() {
-		// Not for a socket that asks once, as resolvers do.
+		// Cache a flow only from its second datagram: resolvers send one per socket.
 		add("", w.flow("th").In("clients"+w.Digit()), w.flow("th").Refresh(w.udpCache(), 0))
 	} else {
 		// Cached datagrams refresh nothing, and a fallback record would expire with the cache.
@@ -83,7 +83,7 @@ func (w chainBuilder) pingChain() *nft.Chain {
 	return c
 }
 
-// wideChain remembers what comes in for a port that no exact key names, so that it may be answered.
+// wideChain records incoming connections without an exact permission, so that their responses pass.
 func (w chainBuilder) wideChain() *nft.Chain {
 	c := &nft.Chain{Name: w.name("_wide")}
 	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }

@@ -10,27 +10,27 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Entries is what one direction's sets are made from, when somebody asks: a ruleset that takes the place
-// of another asks only for what differs, and lists that share most of what they hold tell that at once.
+// Entries is the input from which the sets of one direction are generated on demand. An update generates only the
+// elements that differ, which is cheap for lists that share most of their structure.
 type Entries struct {
 	List   policy.List
-	Except policy.List // denied: what is exact in list and lies in here is left out
+	Except policy.List // exact entries of List that these denials cover are omitted
 
 	Dir      policy.Direction
-	grouping *grouping // what its groups stand for is left out too
+	grouping *grouping // members of its groups are omitted too
 }
 
-// source says which part of it a set holds.
+// source generates the elements of one set from the entries of some forms.
 type source struct {
 	*Entries
 	site  Family
 	forms []policy.Form
 
 	once   sync.Once
-	ranges []nft.Element // of an interval set, once somebody has asked
+	ranges []nft.Element // cached elements of an interval set
 }
 
-// What each of the four sets of a direction holds.
+// The forms of entries in each of the four sets of a direction.
 var (
 	holdsPorts  = []policy.Form{policy.FormPort}
 	holdsPeers  = []policy.Form{policy.FormPeer}
@@ -42,7 +42,7 @@ func (s Family) from(w *Entries, forms []policy.Form) *source {
 	return &source{Entries: w, site: s, forms: forms}
 }
 
-// exact says that each entry is one element, whatever the others are.
+// exact reports whether each entry becomes one element, independently of the others.
 func (f *source) exact() bool { return f.forms[0] == policy.FormPort || f.forms[0] == policy.FormPeer }
 
 func (f *source) Elements() []nft.Element {
@@ -53,7 +53,7 @@ func (f *source) Elements() []nft.Element {
 	return f.ranges
 }
 
-// keys makes all elements of a set of exact keys.
+// keys returns all elements of a set of exact keys.
 func (f *source) keys() []nft.Element {
 	var p KeyBuilder
 	if n := f.List.Has(f.site.V6, f.forms[0]); f.grouping == nil { // otherwise most entries are omitted
@@ -80,7 +80,7 @@ func (f *source) omitted() func(policy.Entry) bool {
 	}
 }
 
-// Entry packs the key of an exact one.
+// Entry appends the key of an exact entry.
 func (p *KeyBuilder) Entry(e policy.Entry) {
 	p.Addr(e.Peer.Addr())
 	if e.Protocol != identity.AnyProtocol {
@@ -90,7 +90,7 @@ func (p *KeyBuilder) Entry(e policy.Entry) {
 	p.Done()
 }
 
-// intervals makes all elements of an interval set.
+// intervals returns all elements of an interval set.
 func (f *source) intervals() []nft.Element {
 	var intervals []interval
 	types, grouped := f.forms[0] == policy.FormTypes, f.omitted()
@@ -119,7 +119,7 @@ func (f *source) intervals() []nft.Element {
 	return p.Keys(true)
 }
 
-// appendInterval appends what an entry that is not exact covers.
+// appendInterval appends the interval of an entry that is not exact.
 func appendInterval(list []interval, e policy.Entry) []interval {
 	switch types := e.Form() == policy.FormTypes; {
 	case types && e.Port <= 255:
@@ -134,7 +134,7 @@ func appendInterval(list []interval, e policy.Entry) []interval {
 	return append(list, intervalOf(e.Peer, e.Protocol, e.Port, e.EndPort))
 }
 
-// difference is in what two of them differ.
+// difference has the entries that only one of two Entries has.
 type difference struct {
 	list, but []policy.Entry
 }
@@ -171,7 +171,7 @@ func (f *source) about(e policy.Entry) bool {
 	return e.Peer.Addr().Is6() == f.site.V6 && slices.Contains(f.forms, e.Form())
 }
 
-// diff tells what to take out of a set of exact keys and what to put in, given the entries that may be in only one.
+// diff returns the elements to delete from and to add to a set of exact keys, given the entries that may differ.
 func (f *source) diff(want *source, some []policy.Entry) (del, add []nft.Element) {
 	if !slices.ContainsFunc(some, f.about) {
 		return nil, nil
@@ -192,7 +192,7 @@ func (f *source) diff(want *source, some []policy.Entry) (del, add []nft.Element
 	return gone.Keys(false), come.Keys(false)
 }
 
-// has says whether the key of an exact entry is an element, whatever its rule is called.
+// has reports whether the set has the key of an exact entry, regardless of the entry's rule name.
 func (f *source) has(e policy.Entry, omitted func(policy.Entry) bool) bool {
 	return slices.ContainsFunc(f.List.At(e.Peer.Addr()), func(o policy.Entry) bool {
 		o.Rule = e.Rule

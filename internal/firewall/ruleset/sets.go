@@ -39,7 +39,7 @@ func (p *KeyBuilder) Port(n uint16) { p.Buf = append(p.Buf, byte(n>>8), byte(n),
 // Done ends the current key.
 func (p *KeyBuilder) Done() { p.ends = append(p.ends, len(p.Buf)) }
 
-// Keys cuts the buffer and sorts: exact keys, or pairs of first and last for intervals.
+// Keys returns the sorted elements. For an interval set, consecutive keys are the first and last of an interval.
 func (p *KeyBuilder) Keys(interval bool) []nft.Element {
 	all, at := string(p.Buf), 0
 	if len(p.ends) == 0 {
@@ -56,19 +56,19 @@ func (p *KeyBuilder) Keys(interval bool) []nft.Element {
 		}
 		out = append(out, e)
 	}
-	// Entries come sorted, so that there is mostly nothing to do.
+	// Entries are usually sorted already.
 	if !slices.IsSortedFunc(out, nft.Element.Compare) {
 		nft.SortElements(out)
 	}
 	return slices.Compact(out)
 }
 
-// hasBlocks says whether a list puts anything in the interval set of a family.
+// hasBlocks reports whether a list has entries for the interval set of this family.
 func (s Family) hasBlocks(l policy.List) bool {
 	return l.Has(s.V6, policy.FormBlock)+l.Has(s.V6, policy.FormRange) > 0
 }
 
-// icmpInterval is an ICMP entry as an interval: its types are the ports, 0 to 65535 for all of them.
+// icmpInterval returns the interval of an ICMP entry, with types as ports. All types are 0 to 65535.
 func icmpInterval(e policy.Entry) interval {
 	b := interval{span: span{e.Peer.Masked().Addr(), nft.LastOf(e.Peer)}, protoLo: 1, protoHi: 1, portLo: e.Port, portHi: e.EndPort}
 	if b.portLo == 0 && b.portHi >= 255 {
@@ -77,13 +77,13 @@ func icmpInterval(e policy.Entry) interval {
 	return b
 }
 
-// Timeouts of what the sets remember.
+// Timeouts of dynamic sets.
 const (
 	deniedTime   = nftnames.DeniedTimeout * time.Second
 	answerTime   = nftnames.UDPTimeout * time.Second
 	udpCacheTime = nftnames.UDPCacheTimeout * time.Second
-	// SynTime bounds how long a TCP SYN is remembered that no other segment follows, ReplyAllowedTime how
-	// long a connection may be silent and still be answered by a server that may open none itself.
+	// SynTime is how long a SYN is recorded if no other segment follows. ReplyAllowedTime is how long a client may be
+	// silent before a server with isolated egress can no longer send to it.
 	SynTime          = time.Minute
 	ReplyAllowedTime = 24 * time.Hour
 )
@@ -106,7 +106,7 @@ func (s Family) icmpKey() nft.Key {
 	return nft.Key{nft.IPv4Addr, nft.ICMPType}
 }
 
-// judged gives the static sets of a family: what both sides allow and deny.
+// judged returns the sets of permissions and denials of both sides.
 func (s Family) judged(spec Spec, sides []Side) []*nft.Set {
 	var out []*nft.Set
 	for _, side := range sides {
@@ -121,7 +121,7 @@ func (s Family) judged(spec Spec, sides []Side) []*nft.Set {
 	return out
 }
 
-// AllowSets gives the sets of what a direction allows.
+// AllowSets returns the sets of a direction's permissions.
 func (s Family) AllowSets(d policy.Direction, w *Entries) []*nft.Set {
 	n := d.String() + s.Digit()
 	return []*nft.Set{
@@ -132,13 +132,13 @@ func (s Family) AllowSets(d policy.Direction, w *Entries) []*nft.Set {
 	}
 }
 
-// replyAllowed remembers (peer, protocol, own port) of what came in, for the answers to it.
+// replyAllowed returns the set that records incoming requests for their responses.
 func (s Family) replyAllowed() *nft.Set {
 	return &nft.Set{Name: "served" + s.Digit(), Key: s.FlowKey(), Dynamic: true, Size: nftnames.ReplyAllowedSize, Timeout: answerTime,
 		Comment: "peer . protocol . own port: may be answered"}
 }
 
-// DynamicSets gives the dynamic sets of a namespace and family.
+// DynamicSets returns the dynamic sets of a namespace and family.
 func (s Family) DynamicSets() []*nft.Set {
 	var out []*nft.Set
 	for _, d := range []policy.Direction{policy.Egress, policy.Ingress} {

@@ -21,15 +21,15 @@ func SocketsComplete(spec Spec) bool {
 // Interface is one interface of a workload's namespace.
 type Interface struct {
 	Name      string           // in the namespace: eth0
-	Host      string           // the host's end of the veth; empty where there is none (macvlan, ipvlan, host-device)
-	HostIndex int              // ifindex of Host in the daemon's namespace; 0 where there is none
+	Host      string           // the host's end of the veth; empty if there is none (macvlan, ipvlan, host-device)
+	HostIndex int              // ifindex of Host in the node's namespace, or 0
 	MAC       net.HardwareAddr // of Name; an interface without an Ethernet address gets no guard
 	Addrs     []netip.Addr     // of Name, as CNI assigned them; link-local IPv6 is added from the MAC
-	Others    []netip.Addr     // of the workload's other interfaces: with two ways out, Linux takes either for any of them
-	Detour    Detour           // who takes frames at Host before a chain there
+	Others    []netip.Addr     // addresses of the workload's other interfaces, which Linux may use as a source on this one
+	Detour    Detour           // the hooks of the guard
 	Gateways  []netip.Addr     // addresses of the bridge, for Detour ToBridge
-	Unseen    string           // why nothing on the node sees its frames, where that is so though it has a host's end; Host is empty then
-	Machine   bool             // a virtual machine gets its frames, past the namespace's own hooks
+	Unseen    string           // why the node does not see the frames of a veth; Host is empty then
+	Machine   bool             // a virtual machine receives the frames, which bypass the namespace's hooks
 }
 
 // Spec is everything that decides a workload's ruleset. Equal specs compile to equal rulesets.
@@ -38,8 +38,8 @@ type Spec struct {
 	Sides      policy.Sides
 	Interfaces []Interface
 
-	// Redirected says that somebody rewrites what comes in, see firewall.Namespace.Redirects: ingress is judged
-	// before that.
+	// Redirected means that the namespace has NAT rules (see firewall.Namespace.Redirects), so ingress must be
+	// evaluated before them.
 	Redirected bool
 	// Boundary lists the indexes of the interfaces that lead out of a workload that forwards packets or has
 	// interfaces of its own. Packets on other interfaces are not filtered. If it is empty, all interfaces but
@@ -52,30 +52,30 @@ type Spec struct {
 	// Protected limits the frames with a foreign source that are dropped in learn and alert mode. If it is
 	// nil, all of them are dropped, as in enforce mode.
 	Protected *Protected
-	// Resolvers are the DNS servers that the workload was configured with. Where its egress side names
-	// names, their answers wait until they are read; no others teach anything.
+	// Resolvers are the workload's configured DNS servers. Only their responses are read. They are queued if the egress
+	// side has DNS names.
 	Resolvers []netip.Addr
-	// Hear has the guards tell of answers also where nothing waits for them: names of what is seen, for
-	// people, for suggestions and for policies that are only tried.
+	// Hear makes the guards log DNS responses even if none are queued. The names label flows, and are used for
+	// generated and shadow policies.
 	Hear bool
-	// NoQueue says that answers cannot wait on this kernel, see NoAnswerQueue: names are learned from what
-	// the guards tell, and the first packet may come too early. Sending a denied datagram then fails with EPERM.
+	// NoQueue means that the kernel has no packet queue; see firewall.NoAnswerQueue. Names are then learned from the
+	// guards' log, possibly after the first packet, and sending a denied datagram fails with EPERM.
 	NoQueue bool
-	// IPv6Later leaves out the rules for IPv6, which is dropped if anything enforces: for the moment in which a new workload cannot have an address of
-	// that family yet. Half of the rules wait then until nobody waits for them.
+	// IPv6Later omits the IPv6 rules, and drops IPv6 if any workload enforces. It shortens the start of a new workload
+	// that cannot have an IPv6 address yet.
 	IPv6Later bool
 	machine   bool        // see machineSpec
 	groups    []PeerGroup // chosen by Compile
 
-	// AnswersClosed drops answers that nobody reads: the daemon is away. Otherwise they pass unread, and
-	// names that are known stay open until their elements end.
+	// AnswersClosed drops DNS responses while the daemon is down. Otherwise they pass unread, and known addresses stay
+	// allowed until their elements expire.
 	AnswersClosed bool
 	// AnswersWatchdog lets answers bypass a reader that has stopped responding, unless AnswersClosed is set. The
 	// reader must be opened with firewall.AnswersConfig.Of.
 	AnswersWatchdog bool
 }
 
-// Equal says whether two specs compile to equal rulesets, as far as their words tell.
+// Equal reports whether two specs have equal fields, and thus compile to equal rulesets.
 func (spec Spec) Equal(o Spec) bool {
 	return spec.Mode == o.Mode && spec.Redirected == o.Redirected && spec.Hear == o.Hear && spec.NoQueue == o.NoQueue &&
 		spec.IPv6Later == o.IPv6Later && spec.machine == o.machine && spec.AnswersClosed == o.AnswersClosed &&
@@ -85,7 +85,7 @@ func (spec Spec) Equal(o Spec) bool {
 		spec.Protected.Equal(o.Protected) && spec.Sides.Equal(o.Sides)
 }
 
-// Equal says whether two interfaces are described in the same way.
+// Equal reports whether two interfaces have equal fields.
 func (i Interface) Equal(o Interface) bool {
 	return i.Name == o.Name && i.Host == o.Host && i.HostIndex == o.HostIndex && i.Detour == o.Detour && i.Unseen == o.Unseen &&
 		i.Machine == o.Machine && slices.Equal(i.MAC, o.MAC) && slices.Equal(i.Addrs, o.Addrs) && slices.Equal(i.Others, o.Others) &&

@@ -4,9 +4,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// answerRules lets answers through. A server's answer needs no memory where the set that allows the
-// question names its port; where it allows every port, the question must have been seen. A client
-// gets answers to what it sent.
+// answerRules accept UDP and SCTP responses. A server's response needs no record if an exact permission allows the
+// request; otherwise the request must have been recorded. A client receives responses only to its own requests.
 func (w chainBuilder) answerRules(add func(string, ...nft.Clause)) {
 	later := sctpLater("")
 	if w.out() {
@@ -27,7 +26,7 @@ func (w chainBuilder) answerRules(add func(string, ...nft.Clause)) {
 	}
 }
 
-// Names of the sets of datagrams that were let through a moment ago, without the family.
+// Names of the sets that cache recently allowed UDP flows, without the family.
 const (
 	UDPCacheOut = "recent_out"
 	UDPCacheIn  = "recent_in"
@@ -40,13 +39,12 @@ func (w chainBuilder) udpCache() string {
 	return UDPCacheIn + w.Digit()
 }
 
-// clientPorts is where the ports begin that Linux gives to clients (net.ipv4.ip_local_port_range).
+// clientPorts is the first ephemeral port by default (net.ipv4.ip_local_port_range).
 const clientPorts = 1 << 15
 
-// udpCacheRules let datagrams through that were judged a moment ago, and answers to them, after one look.
-// They are on the way of most datagrams, and stand first: what is in these sets was let through by
-// the present rules, see firewall.Namespace.forget. The port only tells which set to ask first. What is in
-// none is judged, and puts itself there.
+// udpCacheRules accept recently allowed UDP flows and their responses, usually after one lookup. They come before the
+// policy rules, which is safe because the caches are flushed when a permission is revoked. The port decides only which
+// set is tried first. Other datagrams are evaluated and then cached.
 func (w chainBuilder) udpCacheRules(add func(string, ...nft.Clause)) {
 	if w.out() {
 		add("answer", toClient(), w.Key(w.peer(), Port(true, "udp")).In(w.opposite().udpCache()), Accept())

@@ -12,8 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/watch"
 )
 
-// What the kernel tells of a packet that is traced.
-// Source: enum nft_trace_attributes and nft_trace_types in uapi/linux/netfilter/nf_tables.h.
+// Constants from nft_trace_attributes and nft_trace_types in uapi/linux/netfilter/nf_tables.h.
 const (
 	nftMsgTrace = 17
 
@@ -30,19 +29,18 @@ const (
 	traceByRule   = 3
 )
 
-// traceEvent is one rule, or a chain's policy, that the probe met.
+// traceEvent is a rule that the probe matched, or a chain's policy.
 type traceEvent struct {
 	stage Stage
 	table string // family and name
 	chain string
-	rule  nft.Rule // zero for a policy, and for rules of others
-	ours  bool     // a table that we judge by
+	rule  nft.Rule // zero for a policy and for other programs' rules
+	ours  bool     // the table is a workload's or its guard
 	drop  bool
 	dest  netip.Addr // of the packet; only the first event of a base chain has it
 }
 
-// read takes what was told since the last time. Packets that are not the probe are left out: others may
-// trace as well.
+// read returns the probe's events since the last call. It skips those of packets that other programs trace.
 func (p *tracePart) read() ([]traceEvent, error) {
 	var out []traceEvent
 	err := p.capture.Receive(func(m netlink.Message) bool {
@@ -56,7 +54,7 @@ func (p *tracePart) read() ([]traceEvent, error) {
 	return out, err
 }
 
-// event reads one message. In a foreign table the packet is where it was last.
+// event decodes one message. An event in another program's table keeps the packet's previous stage.
 func (p *tracePart) event(family nft.Family, body []byte) (e traceEvent, ok bool) {
 	var kind, id uint32
 	var handle uint64
@@ -119,7 +117,7 @@ func destination(header []byte) netip.Addr {
 	return netip.Addr{}
 }
 
-// rule finds a rule of ours by its number.
+// rule returns one of our rules by its handle, or the zero value.
 func (p *tracePart) rule(table, chain string, handle uint64) nft.Rule {
 	for i, h := range p.handles[table+" "+chain] {
 		if h != handle {

@@ -9,7 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// decided says whether the probe's fate is known, and how long to go on listening.
+// decided reports whether the probe's fate is known, and how long to wait for further events.
 func (t *Trace) decided(events []traceEvent) (time.Duration, bool) {
 	got := t.tell(events)
 	for _, s := range append(got.Steps[:], got.Node) {
@@ -26,7 +26,7 @@ func (t *Trace) decided(events []traceEvent) (time.Duration, bool) {
 	return 0, false
 }
 
-// tell makes steps of events.
+// tell summarizes events as steps.
 func (t *Trace) tell(events []traceEvent) Traced {
 	var out Traced
 	if t.to == nil {
@@ -53,7 +53,7 @@ func (t *Trace) tell(events []traceEvent) Traced {
 	return out
 }
 
-// stepOf reads the rules that a packet met in one place, that which turned tracing on among them.
+// stepOf summarizes the events of one place, which include the rule that turned tracing on.
 func stepOf(path []traceEvent) Step {
 	step := Step{Fate: Passed}
 	use := func(e traceEvent) {
@@ -73,7 +73,7 @@ func stepOf(path []traceEvent) Step {
 	return step
 }
 
-// bookkeeping says whether a chain only remembers and logs what another let through.
+// bookkeeping reports whether a chain only records and logs packets that another chain allowed.
 func bookkeeping(chain string) bool {
 	for _, suffix := range []string{"_seen", "_udp", "_reply", "_new", "_ping", "_alert", "_wide"} {
 		if strings.HasSuffix(chain, suffix) {
@@ -83,7 +83,7 @@ func bookkeeping(chain string) bool {
 	return false
 }
 
-// alerted says whether a rule lets through what enforce would deny.
+// alerted reports whether a rule accepts packets that enforce mode would deny.
 func alerted(r nft.Rule) bool {
 	return strings.HasSuffix(r.Text, "_alert") || strings.Contains(r.Text, "@denied_") && strings.HasSuffix(r.Text, " accept")
 }

@@ -15,14 +15,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
-// traceSender is the socket that a probe leaves by.
+// traceSender is the socket that sends a probe.
 type traceSender struct {
 	fd    int
 	port  uint16
 	probe Probe
 }
 
-// openTraceSender opens it in the client's namespace and takes a port.
+// openTraceSender opens a socket in the client's namespace and binds a port.
 func openTraceSender(ns *os.File, p Probe) (*traceSender, error) {
 	s := &traceSender{fd: -1, probe: p}
 	err := netns.EnterFile(ns, func() error {
@@ -72,7 +72,7 @@ func sockaddr(a netip.Addr, port uint16) unix.Sockaddr {
 	return &unix.SockaddrInet6{Addr: a.As16(), Port: int(port)}
 }
 
-// send lets the packet go. A connection is closed by a reset, so that nobody waits for it.
+// send sends the probe. A TCP connection is later closed with a reset, so that it does not linger.
 func (s *traceSender) send() error {
 	p := s.probe
 	var err error
@@ -93,7 +93,7 @@ func (s *traceSender) send() error {
 	return nil
 }
 
-// echoRequest is RFC 792's, or RFC 4443's, whose checksum the kernel makes.
+// echoRequest builds an echo request (RFC 792, RFC 4443). The kernel computes the checksum for IPv6.
 func echoRequest(v6 bool, id uint16) []byte {
 	request, _ := ruleset.Family{V6: v6}.EchoTypes()
 	b := []byte{request, 0, 0, 0, byte(id >> 8), byte(id), 0, 1}

@@ -14,9 +14,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// rememberSets notes what the sets of seen and denied connections hold of the probe's pair. restore takes out
-// what the probe alone put there, so that the next connection of the pair is told as if the probe had
-// never been.
+// rememberSets notes whether the sets of seen and denied connections already have the probe's key. restore deletes the
+// elements that the probe added, so that the next real connection is logged.
 func (t *Trace) rememberSets() (restore func() error, err error) {
 	var undo []func() error
 	for i, w := range []*Workload{t.from, t.to} {
@@ -29,7 +28,7 @@ func (t *Trace) rememberSets() (restore func() error, err error) {
 		}
 		at := ruleset.Family{V6: peer.Is6()}
 		if t.probe.Protocol == identity.UDP && d == policy.Ingress {
-			// The probe is to be judged, not taken for one more of those that were.
+			// Remove the flow from the cache, so that the probe is evaluated.
 			var p ruleset.KeyBuilder
 			p.Addr(peer)
 			p.Port(t.probe.Port)
@@ -58,7 +57,7 @@ func (t *Trace) rememberSets() (restore func() error, err error) {
 	}, nil
 }
 
-// probeSets are the sets that decide what is news: see SeenSet.
+// probeSets returns the sets that deduplicate log messages.
 func probeSets(s ruleset.Family, d policy.Direction) []*nft.Set {
 	family := 4
 	if s.V6 {
@@ -67,7 +66,7 @@ func probeSets(s ruleset.Family, d policy.Direction) []*nft.Set {
 	return []*nft.Set{{Name: nftnames.SeenSet(d, family), Key: s.FlowKey()}, {Name: nftnames.DeniedSet(d, family), Key: s.FlowKey()}}
 }
 
-// probeElement is the probe as an element of them.
+// probeElement returns the probe's key in those sets.
 func (t *Trace) probeElement(peer netip.Addr) nft.Element {
 	var p ruleset.KeyBuilder
 	p.Addr(peer)
@@ -82,7 +81,7 @@ func (t *Trace) probeElement(peer netip.Addr) nft.Element {
 	return p.Keys(false)[0]
 }
 
-// holds says whether a set of the namespace's own table has an element.
+// holds reports whether a set of the namespace's own table has an element.
 func (w *Workload) holds(s *nft.Set, e nft.Element) (there bool, err error) {
 	err = w.Use(nft.InWorkload, func(sock *nft.Socket, _ *os.File) (err error) {
 		there, err = sock.HasElement(w.Own, s.Name, e)
@@ -91,7 +90,7 @@ func (w *Workload) holds(s *nft.Set, e nft.Element) (there bool, err error) {
 	return there, err
 }
 
-// drop takes an element out of a set of the namespace's own table, if it is there.
+// drop deletes an element from a set of the workload's own table, if it is present.
 func (w *Workload) drop(s *nft.Set, e nft.Element) error {
 	err := w.Use(nft.InWorkload, func(sock *nft.Socket, _ *os.File) error {
 		b := nft.NewBatch()

@@ -20,25 +20,24 @@ import (
 const (
 	// TraceTable is the table of a trace, in each place.
 	TraceTable = "bulkhead_trace"
-	// traceFirst puts its chains before what others do to the packet, redirections too.
+	// traceFirst is a priority before all other chains, including those for NAT.
 	traceFirst = -500
 )
 
-// tracePart is the trace in one network namespace: its tables, which belong to one socket, and the capture
-// that hears of the rules that the packet meets.
+// tracePart is the part of a trace in one network namespace: its tables, and the socket that receives its events.
 type tracePart struct {
 	place   *Workload
 	at      nft.Place
-	stages  map[string]Stage // of a table or chain, by what events say of it
+	stages  map[string]Stage // by the names of tables and chains in events
 	created bool             // the tables exist
 	capture *nft.Socket
 	tables  []*nft.Table
-	judging []*nft.Table        // whose rules the packet is to meet
+	judging []*nft.Table        // the tables that filter the probe
 	handles map[string][]uint64 // of our tables' rules, by table and chain
-	known   map[uint32]Stage    // packets that our own rule turned tracing on for, and where they were last
+	known   map[uint32]Stage    // the latest stage of each packet that our rule marked, by trace ID
 }
 
-// listen makes the tables and opens the captures: client's namespace, node, server's namespace.
+// listen creates the tables and subscribes to events in the namespaces of the client, the server and the node.
 func (t *Trace) listen() error {
 	m := t.match()
 	inside := func(w *Workload, chain string, hook uint32, stage, guard Stage) *tracePart {
@@ -88,7 +87,7 @@ func (t *Trace) listen() error {
 	return nil
 }
 
-// match gives the clauses that match the probe and nothing else.
+// match returns a function that builds the clauses that match only the probe.
 func (t *Trace) match() func(ruleset.Family) []nft.Clause {
 	p := t.probe
 	return func(s ruleset.Family) []nft.Clause {
@@ -108,7 +107,7 @@ func (t *Trace) match() func(ruleset.Family) []nft.Clause {
 		if p.Protocol == identity.UDP {
 			return append(out, number(ruleset.Port(true, "udp"), t.ClientPort), number(ruleset.Port(false, "udp"), p.Port))
 		}
-		// What follows on a connection that came about was not judged anew.
+		// Only the SYN is evaluated by policy.
 		return append(out, number(ruleset.Port(true, "tcp"), t.ClientPort), number(ruleset.Port(false, "tcp"), p.Port), ruleset.TCPOpens())
 	}
 }
@@ -133,7 +132,7 @@ func (p *tracePart) add(t *nft.Table, chain string, hook nft.Hook, stage Stage, 
 	}
 }
 
-// guard adds a chain before the guard of an interface: what the client sends, what the server gets.
+// guard adds a chain before an interface's guard, for frames that the client sends or the server receives.
 func (p *tracePart) guard(ifc ruleset.Interface, stage Stage, m func(ruleset.Family) []nft.Clause) {
 	hook := ruleset.GuardHook(ifc, stage == AtClientGuard)
 	hook.Priority, hook.Drop = traceFirst, false
@@ -174,8 +173,8 @@ func (t *Trace) followTranslation(node *tracePart) {
 	node.add(node.table(nft.FamilyINet), "translated_in", nft.Hook{Number: nft.HookInput, Priority: nodefilter.AfterIPVS - 1}, onNode, match)
 }
 
-// open makes the tables. They belong to the socket by which the namespace's own rules are written, so
-// that a Watch knows them for ours, and do not outlive it.
+// open creates the tables. They use the socket of the workload's own rules, so that a Watch does not report them, and
+// they end with that socket.
 func (p *tracePart) open() error {
 	p.known = map[uint32]Stage{}
 	return p.place.Use(p.at, func(own *nft.Socket, file *os.File) error {
@@ -205,16 +204,16 @@ func (p *tracePart) open() error {
 	})
 }
 
-// sweep deletes what a trace left whose daemon died, on a kernel where tables have no owner to go with.
+// sweep deletes tables that a crashed daemon left, on kernels without table ownership.
 func (p *tracePart) sweep(own *nft.Socket) {
 	for _, t := range p.tables {
 		b := nft.NewBatch()
 		nft.EncodeChange(nft.Change{Op: nft.DeleteTable, Table: t}, b, 0)
-		_ = own.Commit(b) // mostly there is none
+		_ = own.Commit(b) // usually there is none
 	}
 }
 
-// hear opens the capture: the multicast group to which the kernel tells what rules a traced packet meets.
+// hear joins the multicast group for trace events.
 func (p *tracePart) hear(file *os.File, where string) (err error) {
 	if p.capture, err = nft.OpenSocket(file, where); err != nil {
 		return err
@@ -226,7 +225,7 @@ func (p *tracePart) hear(file *os.File, where string) (err error) {
 	return nil
 }
 
-// readHandles asks for the numbers by which the kernel will name our rules.
+// readHandles reads the handles by which events refer to our rules.
 func (p *tracePart) readHandles(own *nft.Socket) error {
 	p.handles = map[string][]uint64{}
 	for _, t := range p.judging {
@@ -245,7 +244,7 @@ func (p *tracePart) readHandles(own *nft.Socket) error {
 	return nil
 }
 
-// close takes the tables away, also where the namespace was closed meanwhile: then they went with it.
+// close deletes the tables. If the namespace was closed meanwhile, they are already gone.
 func (p *tracePart) close() error {
 	err := p.capture.Close()
 	if !p.created {

@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// traceWait is how long a probe may be under way: a neighbour's address may have to be found first.
+	// traceWait is the timeout of a probe, which may have to wait for neighbor resolution.
 	traceWait = time.Second
-	// traceGrace is how long is listened for what others do with a packet that our rules let through,
-	// traceNode for what the node does with one whose destination is not here.
+	// After our rules have passed the probe, traceGrace is the time to wait for other programs' rules. traceNode is
+	// that time if the server is not on this node.
 	traceGrace = 10 * time.Millisecond
 	traceNode  = 100 * time.Millisecond
 )
@@ -29,25 +29,25 @@ const (
 type Probe struct {
 	Client, Server netip.Addr
 	Protocol       identity.Protocol // TCP: a SYN; UDP: an empty datagram; ICMP and ICMPv6: an echo request
-	Port           uint16            // nothing for ICMP
+	Port           uint16            // unused for ICMP
 }
 
-// Stage is one of the four places where a packet between two workloads is judged.
+// Stage is one of the four places that filter a packet between two workloads.
 type Stage uint8
 
 const (
 	AtClient      Stage = iota // leaving the client's namespace
-	AtClientGuard              // on the client's interface, out of its reach
-	AtServerGuard              // on the server's interface, where its guard remembers what comes in
+	AtClientGuard              // the guard of the client's interface
+	AtServerGuard              // the guard of the server's interface, which records requests
 	AtServer                   // entering the server's namespace
-	onNode                     // in tables of others between the guards
+	onNode                     // other tables between the guards
 )
 
 func (s Stage) String() string {
 	return [...]string{"client's namespace", "client's guard", "server's guard", "server's namespace", "node"}[s]
 }
 
-// Fate is what became of the probe in a place.
+// Fate is the outcome of a probe in one place.
 type Fate uint8
 
 const (
@@ -59,35 +59,32 @@ const (
 
 func (f Fate) String() string { return [...]string{"not reached", "pass", "drop", "not here"}[f] }
 
-// Step is what happened in one place, and the rule that decided it. All but Fate is empty where no rule
-// looked at the packet.
+// Step is the outcome in one place, with the deciding rule. If no rule saw the packet, only Fate is set.
 type Step struct {
 	Fate    Fate
-	Table   string // "inet bulkhead", or somebody else's
+	Table   string // family and name, such as "inet bulkhead"
 	Chain   string
-	Rule    string // as nft prints it; empty for a chain's policy, and for rules of others
+	Rule    string // in nft syntax; empty for a chain's policy and for other programs' rules
 	Comment string
-	Alerted bool // passed, and enforce would have dropped it
+	Alerted bool // passed, but enforce mode would drop it
 
-	Rejected bool // dropped, and who asked was told so
+	Rejected bool // dropped with a response to the client
 }
 
-// Traced is what became of a probe.
+// Traced is the result of a Trace.
 type Traced struct {
 	Steps  [4]Step // by Stage
-	Node   Step    // what others' tables on the node did between the guards; NotReached where none saw it
-	Unsent error   // why the packet could not even be sent, no route for instance
+	Node   Step    // the outcome in the node's other tables; NotReached if none saw the probe
+	Unsent error   // why the packet could not be sent, such as a missing route
 
 	Backend       netip.Addr // to which the node translated the destination, if any chain saw that
 	BackendDenied bool       // the filter for Service backends dropped the packet
 }
 
-// Trace sends one packet and hears from the kernel which rules it met. It asks by a table of its own in
-// each place, with one rule that matches the packet's addresses and ports exactly and turns on nftables'
-// tracing for it. The tables belong to a socket and do not persist: they end with the Trace, or with the
-// process.
+// Trace sends one packet and reports the rules that it matched. In each place it creates a table that turns on nftables
+// tracing for exactly that packet. The tables end with the Trace or with the process.
 type Trace struct {
-	// ClientPort is the port that the probe comes from, the identifier of an echo request.
+	// ClientPort is the probe's source port, or the identifier of an echo request.
 	ClientPort uint16
 
 	probe    Probe
@@ -153,7 +150,7 @@ func (t *Trace) check() error {
 	return nil
 }
 
-// Run sends the packet and says what became of it. A packet that rules drop is no error.
+// Run sends the packet and returns its fate. A dropped packet is not an error.
 func (t *Trace) Run(ctx context.Context) (Traced, error) {
 	restore, err := t.rememberSets()
 	if err != nil {
@@ -164,7 +161,7 @@ func (t *Trace) Run(ctx context.Context) (Traced, error) {
 	err = errors.Join(err, restore())
 	out := t.tell(events)
 	if out.Steps[AtClient].Fate == NotReached {
-		out.Unsent = unsent // else it is what the kernel tells a program whose packet was dropped
+		out.Unsent = unsent // otherwise the error only reflects the drop
 	}
 	if err != nil {
 		err = fmt.Errorf("trace: %w", err)
@@ -172,7 +169,7 @@ func (t *Trace) Run(ctx context.Context) (Traced, error) {
 	return out, err
 }
 
-// Close ends the probe and takes the tables away.
+// Close ends the probe and deletes the tables.
 func (t *Trace) Close() error {
 	var err error
 	for _, p := range t.parts {
@@ -184,7 +181,7 @@ func (t *Trace) Close() error {
 	return err
 }
 
-// collect gathers what the kernel tells until the probe's fate is known.
+// collect gathers events until the probe's fate is known.
 func (t *Trace) collect(ctx context.Context) ([]traceEvent, error) {
 	var events []traceEvent
 	end := time.Now().Add(traceWait)

@@ -13,11 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxFrame is the longest frame that is written whole: offloading hands over up to 64 KiB.
+// maxFrame is the longest frame that is written completely. With offloading, frames have up to 64 KiB.
 const maxFrame = 65_600
 
-// ToFile writes what passes an interface in both directions to a new file, until ctx ends or the file has so many bytes.
-// It returns how many frames it has.
+// ToFile writes an interface's frames in both directions to a new file, until ctx ends or the size limit is reached. It
+// returns the number of frames.
 func ToFile(ctx context.Context, index int, path, comment string, bytes int64) (frames int, err error) {
 	link, err := net.InterfaceByIndex(index)
 	if err != nil {
@@ -49,7 +49,7 @@ func ToFile(ctx context.Context, index int, path, comment string, bytes int64) (
 		if _, err := f.Write(packetBlock(time.Now(), buf[:n])); err != nil { // unbuffered, so a crash loses no packet
 			return frames, fmt.Errorf("capture: write %s: %w", path, err)
 		}
-		written += int64(n) + 32 // the block's own
+		written += int64(n) + 32 // the block's header and trailer
 	}
 	return frames, nil
 }

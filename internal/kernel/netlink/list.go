@@ -10,14 +10,14 @@ import (
 // only those of IPv6; newer ones omit the byte counters too.
 var Links = AppendAttribute(make([]byte, unix.SizeofIfInfomsg), unix.IFLA_EXT_MASK, binary.NativeEndian.AppendUint32(nil, 1<<3)) // RTEXT_FILTER_SKIP_STATS
 
-// List asks rtnetlink for a list, through a socket of its own: body is the request's. The kernel makes it while it is
-// being read: nothing waits. EINTR says that it changed meanwhile.
+// List sends an rtnetlink dump request on a dedicated socket and reads the result. It never blocks, because the kernel
+// produces the list as it is read. It returns EINTR if the list changed meanwhile.
 func List(fd int, kind uint16, body []byte, seq uint32, f func(Message)) error {
 	req := AppendMessage(nil, kind, unix.NLM_F_REQUEST|unix.NLM_F_DUMP, seq, body)
 	if err := Send(fd, req); err != nil {
 		return err
 	}
-	changed, end := false, unix.EINTR // where its end was lost
+	changed, end := false, unix.EINTR // the result if the end of the list is lost
 	err := Receive(fd, func(m Message) bool {
 		if m.Seq != seq {
 			return true

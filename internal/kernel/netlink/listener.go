@@ -17,30 +17,28 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
-// ReadSize is room enough for one read, in bytes: of a batch of a log, or the largest notification (an
-// interface with virtual functions, some 16 KiB).
+// ReadSize is the buffer size for one read. It fits a batch of log messages, or the largest notification (about 16 KiB,
+// for an interface with virtual functions).
 const ReadSize = 32 << 10
 
-// Listener is a netlink socket inside a namespace that hears the kernel and nobody else: a
-// process in the container with CAP_NET_ADMIN may send to any netlink socket of its namespace, and
-// would otherwise tell us of packets and changes that never were.
+// Listener is a netlink socket in a namespace that accepts messages only from the kernel. A process in the container
+// with CAP_NET_ADMIN can send to any netlink socket there, and could otherwise forge events.
 //
-// It reads what the kernel sends on its own account without allocating, and reports every loss
-// (ENOBUFS). Reading is for one goroutine, Close for any.
+// It reads without allocating, and reports every loss as ENOBUFS. Only one goroutine may read; any may call Close.
 type Listener struct {
 	conn   *netlink.Conn
 	raw    syscall.RawConn
 	closed atomic.Bool
 
-	into []byte // what the next read fills
+	into []byte // the buffer for the next read
 	got  []byte
 	err  error
-	once func(fd uintptr)           // reads into the three above
-	done func(fd uintptr) (ok bool) // does, and says whether there was something to read
+	once func(fd uintptr)           // reads once, into the fields above
+	done func(fd uintptr) (ok bool) // calls once and reports whether a message was available
 }
 
-// Listen opens a netlink socket of a protocol (NETLINK_NETFILTER, NETLINK_ROUTE) in the
-// namespace at path; empty: the process's own. buffer is the kernel's receive buffer in bytes.
+// Listen opens a netlink socket for a protocol (NETLINK_NETFILTER, NETLINK_ROUTE) in the namespace at path, or in the
+// caller's if path is empty. buffer is the size of the kernel's receive buffer in bytes.
 func Listen(path string, protocol, buffer int) (*Listener, error) {
 	conn, err := dial(path, protocol)
 	if err != nil {
@@ -50,8 +48,8 @@ func Listen(path string, protocol, buffer int) (*Listener, error) {
 	s.once = func(fd uintptr) { s.got, s.err = read(int(fd), s.into) }
 	s.done = func(fd uintptr) bool { s.once(fd); return s.err != unix.EAGAIN }
 	if s.raw, err = conn.SyscallConn(); err == nil {
-		// The kernel is our only peer: unicast from other sockets is refused at their send, so that it
-		// cannot even fill our buffer. (netlink_getsockbyportid in net/netlink/af_netlink.c.)
+		// Connecting to the kernel makes unicast from other sockets fail, so they cannot fill the buffer
+		// (netlink_getsockbyportid in net/netlink/af_netlink.c).
 		err = s.Control(func(fd int) error { return unix.Connect(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}) })
 	}
 	if err == nil {
@@ -64,7 +62,7 @@ func Listen(path string, protocol, buffer int) (*Listener, error) {
 	return s, nil
 }
 
-// dial opens a netlink connection in the namespace at path; empty: the process's own.
+// dial opens a netlink connection in the namespace at path, or in the caller's if path is empty.
 func dial(path string, protocol int) (conn *netlink.Conn, err error) {
 	dial := func() error {
 		conn, err = netlink.Dial(protocol, nil)
@@ -89,8 +87,8 @@ func (s *Listener) Control(f func(fd int) error) (err error) {
 	return err
 }
 
-// Execute has the kernel do what a message asks for, and gives its refusal. What comes meanwhile is lost: it is for
-// a socket that hears nothing yet.
+// Execute sends a request and returns the kernel's error. It discards other messages, so call it before the socket
+// receives events.
 func (s *Listener) Execute(kind uint16, body []byte) error {
 	_, err := s.conn.Execute(netlink.Message{
 		Header: netlink.Header{Type: netlink.HeaderType(kind), Flags: netlink.Request | netlink.Acknowledge},
@@ -99,7 +97,7 @@ func (s *Listener) Execute(kind uint16, body []byte) error {
 	return err
 }
 
-// Send hands the kernel a whole message.
+// Send sends a complete message to the kernel.
 func (s *Listener) Send(message []byte) error {
 	return s.Control(func(fd int) error {
 		_, err := unix.Write(fd, message)
@@ -107,8 +105,8 @@ func (s *Listener) Send(message []byte) error {
 	})
 }
 
-// Run hands f what each read gives, until the context ends or Close is called, and then returns nil. Where messages
-// were lost, f is told of ENOBUFS.
+// Run calls f with the result of each read, or with ENOBUFS if messages were lost. It returns nil when the context ends
+// or Close is called.
 func (s *Listener) Run(ctx context.Context, buf []byte, f func(b []byte, lost error)) error {
 	resume := func() { _ = s.conn.SetReadDeadline(time.Time{}) }
 	resume()
@@ -128,8 +126,8 @@ func (s *Listener) Run(ctx context.Context, buf []byte, f func(b []byte, lost er
 	}
 }
 
-// Receive waits for what the kernel sends next: one or more netlink messages, which refer to buf. ENOBUFS says that
-// messages were lost; the socket goes on working.
+// Receive waits for one or more messages from the kernel and returns them in buf. ENOBUFS means that messages were
+// lost; the socket remains usable.
 func (s *Listener) Receive(buf []byte) ([]byte, error) {
 	s.into = buf
 	for {
@@ -142,8 +140,7 @@ func (s *Listener) Receive(buf []byte) ([]byte, error) {
 	}
 }
 
-// Poll reads once, without waiting, into a buffer that others use, too: EAGAIN says that there is
-// nothing. Like Receive it is for one goroutine.
+// Poll is like Receive, but returns EAGAIN instead of waiting.
 func (s *Listener) Poll(buf []byte) ([]byte, error) {
 	s.into = buf
 	if err := s.raw.Control(s.once); err != nil {
@@ -159,7 +156,7 @@ func (s *Listener) end(err error) error {
 	return err
 }
 
-// Close ends whatever waits for the socket.
+// Close closes the socket and interrupts any read.
 func (s *Listener) Close() error {
 	if s.closed.Swap(true) {
 		return nil

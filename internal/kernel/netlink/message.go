@@ -21,7 +21,7 @@ type Message struct {
 	Body  []byte
 }
 
-// Errno reads NLMSG_ERROR: zero is an acknowledgement. The text is the kernel's own, often empty.
+// Errno decodes an NLMSG_ERROR message. Zero is an acknowledgment. The kernel's text is often empty.
 func (m Message) Errno() (errno unix.Errno, text string) {
 	if len(m.Body) < 4+unix.NLMSG_HDRLEN {
 		return unix.EPROTO, ""
@@ -36,7 +36,7 @@ func (m Message) Errno() (errno unix.Errno, text string) {
 	return unix.Errno(-int32(binary.NativeEndian.Uint32(m.Body))), text
 }
 
-// Messages walks the messages of one read. It ends at the first that does not fit.
+// Messages iterates over the messages of one read. It stops at a truncated one.
 func Messages(b []byte) iter.Seq[Message] {
 	return func(yield func(Message) bool) {
 		for len(b) >= unix.NLMSG_HDRLEN {
@@ -59,8 +59,8 @@ func Messages(b []byte) iter.Seq[Message] {
 	}
 }
 
-// Attributes walks netlink attributes without copying: type, value. It ends at the first that
-// does not fit, after which nothing more can be told from padding.
+// Attributes iterates over the types and values of netlink attributes without copying them. It stops at a truncated
+// one.
 func Attributes(b []byte) iter.Seq2[uint16, []byte] {
 	return func(yield func(uint16, []byte) bool) {
 		for len(b) >= unix.SizeofNlAttr {
@@ -78,7 +78,7 @@ func Attributes(b []byte) iter.Seq2[uint16, []byte] {
 	}
 }
 
-// Address is the address in the attributes behind a struct ifaddrmsg; of a point-to-point link our end.
+// Address returns the local address in the attributes that follow a struct ifaddrmsg.
 func Address(attributes []byte) netip.Addr {
 	var local, other netip.Addr
 	for kind, v := range Attributes(attributes) {
@@ -95,11 +95,11 @@ func Address(attributes []byte) netip.Addr {
 	return other
 }
 
-// read reads what the kernel sent, once: one or more netlink messages. It gives nothing where a
-// signal or a process's message came: multicast by a process is not kept out by connect. EAGAIN says
-// that there is nothing to read, ENOBUFS that messages were lost; the socket goes on working.
+// read reads one or more messages from the kernel. It returns nothing after a signal or a multicast message from a
+// process, which connect does not block. EAGAIN means that no message is waiting, and ENOBUFS that some were lost; the
+// socket remains usable.
 //
-// It calls recvfrom itself, since unix.Recvfrom allocates the sender's address.
+// It calls recvfrom directly, because unix.Recvfrom allocates the sender's address.
 func read(fd int, buf []byte) ([]byte, error) {
 	var from unix.RawSockaddrNetlink
 	size := uint32(unix.SizeofSockaddrNetlink)
@@ -116,7 +116,8 @@ func read(fd int, buf []byte) ([]byte, error) {
 	return buf[:n], nil
 }
 
-// Send sends messages to the kernel, which works on them meanwhile: all of its answers are there when this returns.
+// Send sends messages to the kernel. The kernel processes them synchronously, so its replies can be read as soon as
+// Send returns.
 func Send(fd int, b []byte) error {
 	for {
 		if err := unix.Sendto(fd, b, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != unix.EINTR {
@@ -125,11 +126,11 @@ func Send(fd int, b []byte) error {
 	}
 }
 
-// readRoom lends what is read into, the largest message of a list: too much to keep one for each socket.
+// readRoom pools read buffers, which are too large to keep one for each socket.
 var readRoom = sync.Pool{New: func() any { b := make([]byte, 1<<16); return &b }}
 
-// Receive hands over every message that the kernel has sent to a socket, until f says false. EAGAIN says that
-// all were handed over, ENOBUFS that some were lost.
+// Receive calls f for each waiting message until f returns false. It returns EAGAIN after the last one, and ENOBUFS if
+// some were lost.
 func Receive(fd int, f func(Message) bool) error {
 	room := readRoom.Get().(*[]byte)
 	defer readRoom.Put(room)

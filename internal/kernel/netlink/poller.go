@@ -14,30 +14,30 @@ import (
 )
 
 const (
-	// pollHold is how long a socket waits that had its share. What comes meanwhile fills the kernel's
-	// buffer; beyond it messages are lost, which the socket is told of.
+	// pollHold is how long a socket is paused after it has used up its share. If its buffer overflows meanwhile, the
+	// loss is reported.
 	pollHold = 100 * time.Millisecond
-	// pollTurn is how many sockets are looked at with one question to the kernel. Each has one read in
-	// its turn, and who was read comes last in the next round.
+	// pollTurn is the number of sockets that one epoll call returns. Each is read once and then goes to the end of the
+	// queue.
 	pollTurn = 64
 	// pollIdle is the interval at which an idle poller confirms that no message is waiting.
 	pollIdle = 10 * time.Second
 )
 
-// Poller reads the sockets of many namespaces with one goroutine, in turns. A socket costs no goroutine
-// and no buffer. One that floods gets its share and no more: the others wait for one read of it at most.
+// Poller reads the sockets of many namespaces in turns, with one goroutine and one buffer. A flooded socket is limited
+// to its share, and delays the others by at most one read.
 type Poller struct {
-	file *os.File // the epoll set, waited for like any file, so that no thread blocks in it
+	file *os.File // the epoll set; the runtime polls it, so no thread blocks
 	raw  syscall.RawConn
-	rate float64 // what one socket may cost a second for long
-	most float64 // what it may cost at once
+	rate float64 // the sustained cost per second that one socket may cause
+	most float64 // its burst
 
 	began   time.Time
 	drained atomic.Int64 // when no socket had a message, in nanoseconds since began
 
 	mu    sync.Mutex
 	last  int32
-	socks map[int32]*Polled // by the number under which epoll tells of them
+	socks map[int32]*Polled // by their ID in epoll
 }
 
 // Polled is one socket of a [Poller]. Its mutex is held while take runs.
@@ -46,17 +46,17 @@ type Polled struct {
 	number   int32
 	Listener *Listener
 	take     Take
-	held     *atomic.Uint64 // counts how often it had used up its share; may be nil
+	held     *atomic.Uint64 // counts how often it has used up its share; may be nil
 
 	mu     sync.Mutex
 	left   bool
-	share  float64 // what it may cost now; below zero it waits
+	share  float64 // the remaining budget; the socket is paused if it is negative
 	since  time.Time
 	paused *time.Timer
 }
 
-// Take is given what one read gave, which may be nothing, or why there was nothing: ENOBUFS says
-// that messages were lost. It says what that cost, at least one, and whether to read on.
+// Take processes the result of one read, which may be empty. ENOBUFS means that messages were lost. It returns the cost
+// of the work, at least one, and whether to continue reading.
 type Take func(b []byte, err error) (cost int, on bool)
 
 func NewPoller(rate, most float64) (*Poller, error) {
@@ -74,7 +74,7 @@ func NewPoller(rate, most float64) (*Poller, error) {
 	return p, nil
 }
 
-// Add has take called by Run for what comes through sock. held may be nil.
+// Add makes Run call take for the messages of sock. held may be nil.
 func (p *Poller) Add(sock *Listener, held *atomic.Uint64, take Take) (*Polled, error) {
 	s := &Polled{of: p, Listener: sock, take: take, held: held, share: p.most, since: time.Now()}
 	p.mu.Lock()
@@ -97,7 +97,7 @@ func (p *Poller) Lag() time.Duration { return time.Since(p.began) - time.Duratio
 func (p *Poller) Run(ctx context.Context) error {
 	_ = p.file.SetReadDeadline(time.Now().Add(pollIdle))
 	defer context.AfterFunc(ctx, func() { _ = p.file.SetReadDeadline(time.Unix(1, 0)) })()
-	buf := make([]byte, ReadSize) // lent to one socket at a time
+	buf := make([]byte, ReadSize) // shared by all sockets
 	var events [pollTurn]unix.EpollEvent
 	for ctx.Err() == nil {
 		n, err := 0, error(nil)
@@ -106,7 +106,7 @@ func (p *Poller) Run(ctx context.Context) error {
 			if n, err = unix.EpollWait(int(fd), events[:], 0); n == 0 {
 				p.drained.Store(int64(at))
 			}
-			return n != 0 // also of an error
+			return n != 0 // also true after an error
 		})
 		switch err = errors.Join(waited, err); {
 		case err == nil, errors.Is(err, unix.EINTR):
@@ -129,11 +129,11 @@ func (p *Poller) Run(ctx context.Context) error {
 	return nil
 }
 
-// Close ends Run; sockets are closed by who added them.
+// Close ends Run. It does not close the sockets.
 func (p *Poller) Close() error { return p.file.Close() }
 
-// arm changes what epoll knows of the socket. It tells of one for as long as there is something to
-// read; and of an error in any case, so that a socket that waits is taken out.
+// arm changes the socket's registration. epoll is level-triggered and always reports errors, so a paused socket must be
+// removed from it.
 func (s *Polled) arm(op int) error {
 	var err error
 	e := s.of.raw.Control(func(set uintptr) {
@@ -144,7 +144,7 @@ func (s *Polled) arm(op int) error {
 	return errors.Join(err, e)
 }
 
-// turn reads once, and lets the socket wait when it has had its share.
+// turn reads once, and pauses the socket if it has used up its share.
 func (s *Polled) turn(buf []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -172,7 +172,7 @@ func (s *Polled) turn(buf []byte) {
 	}
 }
 
-// resume has a socket that waited read on.
+// resume continues to read a paused socket.
 func (s *Polled) resume() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -185,8 +185,8 @@ func (s *Polled) resume() {
 	}
 }
 
-// Leave takes the socket out: take does not run any more when it returns. It says whether the socket
-// was in.
+// Leave removes the socket from the poller and reports whether it was registered. After it returns, take no longer
+// runs.
 func (s *Polled) Leave() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -204,7 +204,7 @@ func (s *Polled) leaveLocked() bool {
 	if s.paused != nil {
 		s.paused.Stop()
 	} else {
-		_ = s.arm(unix.EPOLL_CTL_DEL) // a socket that is closed is out already
+		_ = s.arm(unix.EPOLL_CTL_DEL) // a closed socket is already removed
 	}
 	return true
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Text is a name that somebody else chose, safe for logs and terminals, and short.
+// Text shortens an untrusted name and makes it safe for logs and terminals.
 func Text(b []byte) string {
 	const longest = 64
 	b, _, _ = bytes.Cut(b, []byte{0})

@@ -19,7 +19,7 @@ func AppendMessage(b []byte, kind, flags uint16, seq uint32, body []byte) []byte
 	b = binary.NativeEndian.AppendUint16(b, kind)
 	b = binary.NativeEndian.AppendUint16(b, flags)
 	b = binary.NativeEndian.AppendUint32(b, seq)
-	b = binary.NativeEndian.AppendUint32(b, 0) // the port is the kernel's to fill in
+	b = binary.NativeEndian.AppendUint32(b, 0) // the kernel fills in the port
 	return pad(append(b, body...))
 }
 

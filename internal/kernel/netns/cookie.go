@@ -8,11 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Cookie returns the number that the kernel gives to a network namespace once and never again
-// while the machine is up. Two workloads that got the same path, or the same inode, one after the
-// other have different cookies; after a reboot all are new.
+// Cookie returns the kernel's number for a network namespace. Unlike a path or an inode, it is not reused until the
+// next boot.
 //
-// Source: SO_NETNS_COOKIE, socket(7), kernel 5.14.
+// Source: SO_NETNS_COOKIE in socket(7), Linux 5.14.
 func Cookie(path string) (uint64, error) {
 	f, err := Open(path)
 	if err != nil {
@@ -26,7 +25,7 @@ func Cookie(path string) (uint64, error) {
 func CookieFile(f *os.File) (uint64, error) {
 	var cookie uint64
 	err := EnterFile(f, func() error {
-		// A unix socket: the one family that every kernel and every sandbox has.
+		// Unix sockets are available on every kernel and in every sandbox.
 		fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 		if err != nil {
 			return fmt.Errorf("open socket: %w", err)

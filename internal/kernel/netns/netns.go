@@ -12,15 +12,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OwnPath is the namespace of the thread that opens it. Not /proc/self/ns/net: that is the
-// main thread's, and the main thread may be inside a workload's namespace at that very moment.
+// OwnPath is the namespace of the thread that opens it. /proc/self/ns/net is the main thread's, which may be in a
+// workload's namespace at that moment.
 const OwnPath = "/proc/thread-self/ns/net"
 
-// Open opens a network namespace by path, for example /run/netns/cart or
-// /proc/4121/ns/net. Whoever holds the file holds the namespace: close it.
+// Open opens a network namespace by path, such as /run/netns/cart or /proc/4121/ns/net. The file keeps the namespace
+// alive until it is closed.
 //
-// Anything that is no namespace file (a pipe, a regular file left behind after an unmount) is an
-// error at once; opening never blocks.
+// Open never blocks. Any other kind of file, such as a pipe or the regular file that remains after an unmount, is an
+// error.
 func Open(path string) (*os.File, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NONBLOCK|unix.O_NOCTTY, 0)
 	if err != nil {
@@ -34,8 +34,8 @@ func Open(path string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), path), nil
 }
 
-// Enter runs f on a thread that is inside the network namespace at path and returns f's error.
-// Sockets that f opens belong to that namespace for ever and may be used from anywhere.
+// Enter runs f on a thread in the network namespace at path and returns its error. Sockets that f opens stay in that
+// namespace and may be used from any thread.
 //
 // f must not start goroutines that expect the namespace, and must not unlock its thread.
 func Enter(path string, f func() error) error {
@@ -50,20 +50,20 @@ func Enter(path string, f func() error) error {
 // EnterFile is [Enter] for a namespace that is open already.
 func EnterFile(target *os.File, f func() error) error {
 	done := make(chan error, 1)
-	// A fresh goroutine: the caller's own thread stays out of this, and can be locked by it.
+	// A new goroutine leaves the caller's thread unchanged, even if it is locked.
 	go enterOn(target, f, done)
 	return <-done
 }
 
-// ownNamespace is a descriptor of the process's own namespace, in which every thread is that nobody locked.
+// ownNamespace is a descriptor of the process's own namespace, which all unlocked threads are in.
 var ownNamespace = sync.OnceValues(func() (int, error) { return unix.Open(OwnPath, unix.O_RDONLY|unix.O_CLOEXEC, 0) })
 
 // enterOn does the work of EnterFile on its own goroutine.
 func enterOn(target *os.File, f func() error, done chan<- error) {
 	runtime.LockOSThread()
 	if unix.Gettid() == unix.Getpid() {
-		// Not on the main thread: /proc/PID/ns/net is its namespace, and if the way back failed it
-		// would stand in a workload's for ever. While we hold it, another goroutine gets another.
+		// Avoid the main thread: /proc/PID/ns/net shows its namespace, and it cannot be discarded if the return fails.
+		// While it is locked here, the next goroutine gets another thread.
 		defer runtime.UnlockOSThread()
 		other := make(chan error, 1)
 		go enterOn(target, f, other)
@@ -95,8 +95,7 @@ func enterOn(target *os.File, f func() error, done chan<- error) {
 	err = f()
 }
 
-// IsOwn says whether path is the network namespace that this process itself runs in: a
-// workload on the host's network, which has no rules of its own and must not get any.
+// IsOwn reports whether path is this process's network namespace. A workload on the host's network must get no rules.
 func IsOwn(path string) (bool, error) {
 	f, err := Open(path)
 	if err != nil {
@@ -108,7 +107,7 @@ func IsOwn(path string) (bool, error) {
 		err  error
 	}
 	done := make(chan answer, 1)
-	// A fresh goroutine is never on a thread that a caller moved to another namespace.
+	// A new goroutine never runs on a thread that a caller moved to another namespace.
 	go func() {
 		own, err := os.Open(OwnPath)
 		if err != nil {
@@ -123,8 +122,8 @@ func IsOwn(path string) (bool, error) {
 	return a.same, a.err
 }
 
-// Same says whether two open files are the same network namespace. To tell whether a path is still the
-// namespace that it was earlier, keep its [Cookie]: device and inode are reused.
+// Same reports whether two open files are the same network namespace. To compare with an earlier namespace, use its
+// [Cookie], because inodes are reused.
 func Same(a, b *os.File) (bool, error) {
 	ia, err := a.Stat()
 	if err != nil {
@@ -137,8 +136,8 @@ func Same(a, b *os.File) (bool, error) {
 	return os.SameFile(ia, ib), nil
 }
 
-// Stay moves the calling thread into the network namespace at path for good. The thread must be locked, and
-// its goroutine must end without unlocking it.
+// Stay permanently moves the calling thread into the network namespace at path. The thread must be locked, and its
+// goroutine must end without unlocking it.
 func Stay(path string) error {
 	f, err := Open(path)
 	if err != nil {
@@ -151,8 +150,8 @@ func Stay(path string) error {
 	return nil
 }
 
-// Make makes a network namespace, calls setUp inside it (nil: nothing to do) and mounts it at path, as
-// ip-netns(8) does. Nothing may be at path. To end it, unmount and remove the file.
+// Make creates a network namespace, calls setUp in it unless that is nil, and mounts it at path, as ip-netns(8) does.
+// path must not exist. To delete the namespace, unmount and remove the file.
 func Make(path string, setUp func() error) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_RDONLY, 0o444)
 	if err != nil {
@@ -177,5 +176,5 @@ func Make(path string, setUp func() error) error {
 	return nil
 }
 
-// Name is how errors call the namespace at path; empty: the process's own.
+// Name returns the name of the namespace at path for error messages. An empty path is the process's own.
 func Name(path string) string { return cmp.Or(path, "own network namespace") }

@@ -23,18 +23,18 @@ const (
 	commandBind, commandUnbind = 1, 2
 )
 
-// Group says how one group is logged.
+// Group is the configuration of an NFLOG group.
 type Group struct {
 	Number uint16
 	Snap   uint32 // bytes of a packet
-	// The kernel tells of packets when it has gathered so many messages, or so many bytes, or waited so long, in
-	// hundredths of a second. Zero: as the kernel has it.
+	// The kernel sends a batch when it has this many messages or bytes, or after Wait hundredths of a second. Zero
+	// keeps the kernel's default.
 	Messages, Bytes, Wait uint32
 }
 
-// Take has the kernel log the group to a socket, and number its messages.
+// Take binds the group to a socket and turns on sequence numbers. It fails with EPERM if another process reads the
+// group in this namespace, or without CAP_NET_ADMIN.
 //
-// Errors: EPERM when somebody else reads this group in this namespace, or without CAP_NET_ADMIN.
 // Source: net/netfilter/nfnetlink_log.c.
 func (g Group) Take(s *netlink.Listener) error {
 	be := func(n uint32) []byte { return binary.BigEndian.AppendUint32(nil, n) }
@@ -48,8 +48,7 @@ func (g Group) Take(s *netlink.Listener) error {
 	return s.Execute(configKind, netlink.AppendAttribute(b, configFlags, []byte{0, 1}))
 }
 
-// Release is the message by which the kernel hands over what it gathered for a group, and then logs nothing more to the
-// socket that has it.
+// Release returns the message that flushes a group's pending batch and unbinds it.
 func Release(group uint16) []byte {
 	return netlink.AppendMessage(nil, configKind, unix.NLM_F_REQUEST, 0, Group{Number: group}.config(configCommand, []byte{commandUnbind}))
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
 
-// PacketKind is the kind of netlink message that tells of a packet.
+// PacketKind is the netlink message type of a logged packet.
 const PacketKind = unix.NFNL_SUBSYS_ULOG << 8
 
 // Attributes of an NFLOG message that are read here.
@@ -20,15 +20,15 @@ const (
 	attrTimestamp    = 3 // __be64 seconds, __be64 microseconds: of packets that come in, since Linux 5.18
 	attrInDev        = 4 // __be32 ifindex
 	attrOutDev       = 5 // __be32 ifindex
-	attrPortIn       = 6 // __be32 ifindex: of the bridge's port that it came by; indev is the bridge then
+	attrPortIn       = 6 // __be32 ifindex of the bridge port; indev is the bridge then
 	attrPortOut      = 7
 	attrHardwareAddr = 8  // __be16 length, padding, __u8 address[8]: the frame's sender
 	attrPayload      = 9  // from the network header on; netdev egress: from the Ethernet header on
-	attrPrefix       = 10 // string with its zero
-	attrSequence     = 12 // __be32, one more with every packet the kernel logged to this group
+	attrPrefix       = 10 // NUL-terminated string
+	attrSequence     = 12 // __be32, incremented for each packet of the group
 )
 
-// Message is one NFLOG message, cut in its parts. Everything refers to the receive buffer.
+// Message is a decoded NFLOG message. Its slices refer to the receive buffer.
 type Message struct {
 	Family    byte // of the chain: 2 IPv4, 10 IPv6, 5 netdev
 	EtherType uint16
@@ -39,11 +39,11 @@ type Message struct {
 	Prefix    []byte
 	Sequence  uint32
 	Numbered  bool
-	Time      time.Time // zero: the kernel does not say
+	Time      time.Time // zero if the kernel sent none
 }
 
-// Parse cuts the body of a netlink message (struct nfgenmsg and attributes) in its parts. It
-// is false where a part is missing that every message has.
+// Parse decodes the body of a netlink message: struct nfgenmsg and attributes. It returns false if a mandatory
+// attribute is missing.
 func Parse(body []byte) (m Message, ok bool) {
 	if len(body) < headerBytes {
 		return m, false
@@ -81,7 +81,7 @@ func Parse(body []byte) (m Message, ok bool) {
 		m.InDev, m.OutDev = cmp.Or(port, m.InDev), cmp.Or(portOut, m.OutDev)
 	}
 	if m.Family == familyNetdev && m.InDev == 0 && m.OutDev != 0 && len(m.Payload) >= ethernetHeader {
-		// A guard inside the namespace, on its way out: the frame is whole.
+		// A guard on the egress hook inside the namespace logs the frame with its Ethernet header.
 		m.MAC, m.EtherType = m.Payload[6:12], binary.BigEndian.Uint16(m.Payload[12:])
 		m.Payload = m.Payload[ethernetHeader:]
 	}

@@ -8,11 +8,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// What the rules write and the flow log reads. Both sides of this package stand on these names.
+// Names and parameters that the rules and the readers of their log share.
 const (
 	// TableName is the inet table in a workload's namespace.
 	TableName = "bulkhead"
-	// GuardPrefix and the name of the host's veth make the name of the guard's netdev table.
+	// GuardPrefix is followed by the host's interface in the name of a guard's table.
 	GuardPrefix = "bulkhead-"
 
 	// LogGroup is the NFLOG group of every log rule, in the workloads' namespaces and the node's.
@@ -22,12 +22,10 @@ const (
 	LogSnapLen = 128
 )
 
-// Log prefixes: the event, as the kernel tells it. "allow", "alert" and "deny" are logged in the
-// namespace, on first sight of (peer, protocol, server port); the packet is the connection's first packet.
-// "spoof" and "raw" are logged by the guard, with indev the host's end of the veth; the payload
-// starts at the network header there. An interface without a host's end has its guard inside the
-// namespace on netdev egress: the message comes from the namespace's own group, has outdev instead
-// of indev, and its payload starts at the Ethernet header.
+// Log prefixes. The namespace logs "allow", "alert" and "deny" for the first packet of each peer, protocol and server
+// port. The guard logs "spoof" and "raw", with the host's end of the veth as indev and a payload that starts at the
+// network header. A guard inside the namespace logs to the namespace's group instead, with outdev and a payload that
+// starts at the Ethernet header.
 const (
 	PrefixOutAllow = "bh out allow"
 	PrefixOutAlert = "bh out alert"
@@ -41,10 +39,9 @@ const (
 	PrefixForeign = "bh foreign" // as PrefixSpoof, for a frame that passed
 )
 
-// Named counters. Overflow counts packets that were judged but not remembered, because a dynamic set
-// was full. Stray counts segments of an unguarded workload that belong to no allowed connection.
-// The guard's: Spoofed and Raw count every such frame, also those that the log's rate limit kept
-// quiet; Late counts resets of connections that lost their right, which the kernel sends by itself.
+// Named counters. Overflow counts packets that were not recorded because a dynamic set was full. Stray counts segments
+// of a workload without a guard that belong to no allowed connection. Spoofed and Raw count all such frames, including
+// those beyond the log's rate limit. Late counts the resets that the kernel sends for revoked connections.
 const (
 	CounterOverflow = "overflow" // table TableName
 	CounterStray    = "stray"    // table TableName
@@ -61,23 +58,23 @@ const (
 	UDPPendingSize   = 65535
 	ReplyAllowedSize = 65535
 	UDPCacheSize     = 65535
-	SeenTimeout      = 60  // seconds; how often a living edge is told again
+	SeenTimeout      = 60  // seconds after which an edge is logged again
 	DeniedTimeout    = 60  // seconds
-	UDPCacheTimeout  = 30  // seconds; how often a datagram that is let through is judged anew
-	UDPTimeout       = 180 // seconds; how long an answer may take, UDPCacheTimeout less where the question was not judged
+	UDPCacheTimeout  = 30  // seconds after which an allowed UDP flow is evaluated again
+	UDPTimeout       = 180 // seconds that a response may take; up to UDPCacheTimeout less after a cached request
 )
 
-// SeenSet names the dynamic set of connections seen in one direction and family (4 or 6):
-// address of the peer . protocol . server port, each part padded to four bytes, with a counter of
-// new connections (TCP, SCTP INIT) and of echo requests; of datagrams from client to server those that were judged, which is
-// the first two and then one in [UDPCacheTimeout]. The set lives in table [TableName].
+// SeenSet returns the name of the dynamic set of allowed connections in one direction and family (4 or 6), in the table
+// [TableName]. The key is peer . protocol . server port, each part padded to four bytes. Elements count new connections
+// (TCP SYN, SCTP INIT), echo requests, and evaluated UDP requests: the first two of a flow, and then one per
+// [UDPCacheTimeout].
 //
-// For ICMP and ICMPv6 the third part is type × 256 + code. For protocols other than TCP, UDP, SCTP
-// and ICMP it is bytes 2 and 3 after the IP header, whatever they are: it says nothing.
+// For ICMP and ICMPv6 the third part is type × 256 + code. For protocols without ports it is bytes 2 and 3 of the
+// payload, and has no meaning.
 func SeenSet(dir policy.Direction, family int) string { return dirSet("seen", dir, family) }
 
-// DeniedSet names the dynamic set of connections denied or, in alert mode, alerted: the same key as
-// [SeenSet], with a counter of the packets it stands for.
+// DeniedSet returns the name of the dynamic set of denied connections, or of alerted ones in alert mode. It has the key
+// of [SeenSet], and counts packets.
 func DeniedSet(dir policy.Direction, family int) string { return dirSet("denied", dir, family) }
 
 func dirSet(what string, dir policy.Direction, family int) string {

@@ -14,14 +14,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
-// Conn asks about the sockets of one namespace. It is for one goroutine.
+// Conn queries the sockets of one namespace. It is not safe for concurrent use.
 type Conn struct {
 	fd    int
 	where string // for errors: the namespace
 	seq   uint32 // of the latest request
 }
 
-// Open opens one in a namespace.
+// Open returns a Conn for a namespace.
 func Open(ns *os.File, where string) (*Conn, error) {
 	d := &Conn{where: where}
 	err := netns.EnterFile(ns, func() (err error) {
@@ -43,7 +43,7 @@ type Socket struct {
 	id            [48]byte // struct inet_diag_sockid
 }
 
-// Sockets are the TCP connections of a namespace, and the ports that somebody listens on.
+// Sockets are the TCP connections and the listening ports of a namespace.
 type Sockets struct {
 	Open      []Socket
 	Listening map[uint16]bool
@@ -62,14 +62,15 @@ const (
 	diagMessage = 72 // struct inet_diag_msg
 )
 
-// request is struct inet_diag_req_v2 (uapi/linux/inet_diag.h) behind a netlink header. more asks for attributes.
+// request encodes a netlink header and struct inet_diag_req_v2 (uapi/linux/inet_diag.h). more selects additional
+// attributes.
 func (d *Conn) request(kind, flags uint16, family, protocol, more uint8, states uint32, id []byte) []byte {
 	d.seq++
 	b := binary.NativeEndian.AppendUint32([]byte{family, protocol, more, 0}, states)
 	return netlink.AppendMessage(nil, kind, flags|unix.NLM_F_REQUEST, d.seq, append(b, id...))
 }
 
-// ask sends one request, and hands over each struct inet_diag_msg that answers it, with what follows. EINTR says that
+// ask sends a request and passes on each struct inet_diag_msg of the reply, with its attributes. It returns EINTR if
 // the end of a list was lost.
 func (d *Conn) ask(request []byte, f func(body []byte)) error {
 	if err := netlink.Send(d.fd, request); err != nil {
@@ -95,7 +96,7 @@ func (d *Conn) ask(request []byte, f func(body []byte)) error {
 	switch {
 	case refused != 0:
 		return refused
-	case err != unix.EAGAIN: // the end of what waits
+	case err != unix.EAGAIN: // EAGAIN follows the last message
 		return err
 	case !complete:
 		return unix.EINTR
@@ -103,8 +104,8 @@ func (d *Conn) ask(request []byte, f func(body []byte)) error {
 	return nil
 }
 
-// TCP lists what is connected, being connected or listening. It asks in the older form, struct inet_diag_req, which is
-// of both families: for each list the kernel walks its table of all connections of the machine.
+// TCP lists the connected, connecting and listening sockets. It uses the older struct inet_diag_req, which covers both
+// families in one request, because the kernel walks the connections of the whole machine for each.
 func (d *Conn) TCP() (Sockets, error) {
 	d.seq++
 	b := binary.NativeEndian.AppendUint32(make([]byte, 4+48, 60), allStates)
@@ -139,14 +140,12 @@ func readSocket(b []byte) Socket {
 	return s
 }
 
-// AtOnce is how many connections one send ends: the answers must fit the socket's buffer, should
-// all of them be refused.
+// AtOnce limits the sockets of one call of Destroy, so that an error for each fits in the receive buffer.
 const AtOnce = 64
 
-// Destroy ends connections, AtOnce at most, and says how many (CONFIG_INET_DIAG_DESTROY). The
-// kernel is done with all of them when send returns, and answers only for those that it did not end. One
-// that had ended already is none.
-// It moves the n sockets that it destroyed to the front of list.
+// Destroy closes up to AtOnce connections (CONFIG_INET_DIAG_DESTROY), moves those that it closed to the front of list,
+// and returns their number. Connections that had already ended are not counted. The kernel works synchronously and
+// replies only for failures.
 func (d *Conn) Destroy(list []Socket) (n int, err error) {
 	var b []byte
 	first := d.seq + 1
@@ -170,7 +169,7 @@ func (d *Conn) Destroy(list []Socket) (n int, err error) {
 		}
 		return true
 	})
-	if lost != unix.EAGAIN { // the end of what waits
+	if lost != unix.EAGAIN { // EAGAIN follows the last message
 		err = errors.Join(err, lost)
 	}
 	for i := range list {
@@ -182,8 +181,8 @@ func (d *Conn) Destroy(list []Socket) (n int, err error) {
 	return n, err
 }
 
-// Waiting hands over the sockets that wait for clients: listening ones of TCP, and those of UDP that are not connected.
-// It costs a list of these, not one of all connections of the machine.
+// Waiting reports the listening TCP sockets and the unconnected UDP sockets. The kernel does not walk established
+// connections for this.
 func (d *Conn) Waiting(f func(protocol uint8, local netip.AddrPort)) error {
 	for _, protocol := range []uint8{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {
 		state := uint32(1 << tcpListen)
@@ -200,10 +199,9 @@ func (d *Conn) Waiting(f func(protocol uint8, local netip.AddrPort)) error {
 	return nil
 }
 
-// Owner gives the inode of a socket, as /proc/PID/fd has it, and the user who made it. That of a datagram is looked up
-// as the receiver of what the peer sends.
+// Owner returns the inode and the user of a socket. A UDP socket is looked up as the receiver of the peer's datagrams.
+// Owner fails with ENOENT if the socket is already closed.
 //
-// Errors: ENOENT when it is closed already.
 // Source: inet_diag_get_exact in net/ipv4/inet_diag.c, udp_dump_one in net/ipv4/udp_diag.c.
 func (d *Conn) Owner(protocol uint8, own, peer netip.AddrPort) (inode, uid uint32, err error) {
 	if protocol == unix.IPPROTO_UDP {
@@ -218,7 +216,7 @@ func (d *Conn) Owner(protocol uint8, own, peer netip.AddrPort) (inode, uid uint3
 	binary.BigEndian.PutUint16(id[2:], peer.Port())
 	copy(id[4:20], own.Addr().AsSlice())
 	copy(id[20:36], peer.Addr().AsSlice())
-	binary.NativeEndian.PutUint64(id[40:], ^uint64(0)) // whatever its cookie
+	binary.NativeEndian.PutUint64(id[40:], ^uint64(0)) // matches any cookie
 	err = unix.ENOENT
 	refused := d.ask(d.request(unix.SOCK_DIAG_BY_FAMILY, 0, family, protocol, 0, allStates, id[:]), func(b []byte) {
 		uid, inode, err = binary.NativeEndian.Uint32(b[64:]), binary.NativeEndian.Uint32(b[68:]), nil
