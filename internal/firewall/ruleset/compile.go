@@ -221,7 +221,7 @@ func baseChain(spec Spec, d policy.Direction) *nft.Chain {
 	}
 	local := !spec.machine && !spec.atBoundary() // the chain sees loopback traffic
 	if spec.newConnectionsOnly(d) {
-		c.Rules = append(c.Rules, nft.NewRule("judged when opened", tcpLater(), Accept()))
+		c.Rules = append(c.Rules, nft.NewRule("evaluated at SYN", tcpLater(), Accept()))
 	}
 	if spec.machine {
 		c.Add("", nft.Clause{Text: "meta protocol arp", Exprs: []expr.Any{load(expr.MetaKeyPROTOCOL), Equal(0x08, 0x06)}}, Accept())
@@ -241,7 +241,7 @@ func baseChain(spec Spec, d policy.Direction) *nft.Chain {
 			if d == policy.Ingress && spec.reads() { // the fragment that arrives last completes the response
 				c.Add("", append(s.answerFragment(), JumpTo(queueChainName))...)
 			}
-			c.Add("nobody can use it without the first", s.laterFragment(), Accept())
+			c.Add("decided by the first fragment", s.laterFragment(), Accept())
 		}
 		c.Rules = append(c.Rules, nft.NewRule("", s.IsFamily(), GoTo(w.first())))
 	}

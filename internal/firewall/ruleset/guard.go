@@ -176,7 +176,7 @@ func (g guard) senderChain() *nft.Chain {
 		if g.spec.foreignAction() == passForeign {
 			verdict = Accept()
 		}
-		add("IPv6 is judged later", ipv6, verdict)
+		add("IPv6 rules follow later", ipv6, verdict)
 	} else {
 		for _, a := range g.senders(true) {
 			add(g.from(a), g.ownFrame(0x86dd, a), GoTo("sent6"))
@@ -199,7 +199,7 @@ func (g guard) senderChain() *nft.Chain {
 func (g guard) unaddressedRules(add func(string, ...nft.Clause)) {
 	s, nobody := Family{V6: true, Netdev: true}, saddrIs(netip.IPv6Unspecified())
 	for _, a := range g.addrs(true) {
-		add("is the address free?", g.etherType(0x86dd), nobody, s.ICMPType(neighbourAsk, neighbourAsk), ndTarget(a), s.toMulticast(), Accept())
+		add("duplicate address detection", g.etherType(0x86dd), nobody, s.ICMPType(neighbourAsk, neighbourAsk), ndTarget(a), s.toMulticast(), Accept())
 	}
 	add("", g.etherType(0x86dd), nobody, s.ICMPType(mldReport, mldReport), s.toMulticast(), Accept())
 	add("", g.etherType(0x86dd), nobody, s.ICMPType(mld2Report, mld2Report), s.toMulticast(), Accept())

@@ -187,7 +187,7 @@ func (g guard) passOthersRules(s Family) []*nft.Rule {
 	if g.hears() {
 		clauses = append(clauses, nft.Clause{Text: "th sport != 53", Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 2), Unequal(0, 53)}}, s.noLaterFragment())
 	}
-	return []*nft.Rule{nft.NewRule("nothing to remember", append(clauses, Accept())...)}
+	return []*nft.Rule{nft.NewRule("needs no record", append(clauses, Accept())...)}
 }
 
 // rememberPing sends echo requests to pingedChain.
@@ -209,7 +209,7 @@ func (g guard) callerRules(s Family, exact nft.Clause) *nft.Chain {
 	c := &nft.Chain{Name: "served" + s.Digit(), Records: true}
 	add := c.Add
 	addEach(s.exact(g.spec, policy.Ingress, s.pairAt(true, false, "th")), exact, add)
-	addEach(s.exact(g.spec, policy.Egress, s.pairAt(true, true, "th")), Accept(), commented("answers of servers", add))
+	addEach(s.exact(g.spec, policy.Egress, s.pairAt(true, true, "th")), Accept(), commented("response from a server", add))
 	c.Rules = append(c.Rules, g.rememberPing(s))
 	if !Isolates(g.spec, policy.Egress) {
 		// No record is needed if egress policy allows the peer's port anyway.
@@ -218,7 +218,7 @@ func (g guard) callerRules(s Family, exact nft.Clause) *nft.Chain {
 			dgram = IsL4(identity.UDP) // no later clause implies the protocol
 		}
 		r := append([]nft.Clause{dgram}, s.undenied(g.spec, policy.Egress, s.pairAt(true, true, "udp"))...)
-		add("answers of servers", append(r, Accept())...)
+		add("response from a server", append(r, Accept())...)
 	}
 	addEach(s.wide(g.spec, policy.Ingress, s.pairAt(true, false, "th")), GoTo("remember"+s.Digit()), add)
 	g.refusedRule(s, add)

@@ -87,7 +87,7 @@ func (w chainBuilder) pingChain() *nft.Chain {
 func (w chainBuilder) wideChain() *nft.Chain {
 	c := &nft.Chain{Name: w.name("_wide")}
 	add := func(comment string, cl ...nft.Clause) { c.Rules = append(c.Rules, nft.NewRule(comment, cl...)) }
-	addEach(w.exactResponses("tcp", tcpLater()), Accept(), commented("answers of servers", add))
+	addEach(w.exactResponses("tcp", tcpLater()), Accept(), commented("response from a server", add))
 	w.rememberTCP(add, w.asks("tcp"))
 	w.rememberSCTP(add, w.asks("sctp"))
 	add("", sctpLater("meta l4proto sctp @th,96,8 != 0x1"), Accept())

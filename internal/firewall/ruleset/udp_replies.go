@@ -15,7 +15,7 @@ func (w chainBuilder) answerRules(add func(string, ...nft.Clause)) {
 		add("", udp(), w.flow("udp").renew("clients"+w.Digit()), Accept())
 	}
 	if w.spec.newConnectionsOnly(w.dir) {
-		add("not INIT: judged when opened", sctpLater("meta l4proto sctp @th,96,8 != 0x1"), Accept())
+		add("evaluated at INIT", sctpLater("meta l4proto sctp @th,96,8 != 0x1"), Accept())
 		return
 	}
 	later.Text = "@th,96,8 != 0x1"
@@ -47,14 +47,14 @@ const clientPorts = 1 << 15
 // set is tried first. Other datagrams are evaluated and then cached.
 func (w chainBuilder) udpCacheRules(add func(string, ...nft.Clause)) {
 	if w.out() {
-		add("answer", toClient(), w.Key(w.peer(), Port(true, "udp")).In(w.opposite().udpCache()), Accept())
-		add("asked before", udp(), w.flow("udp").In(w.udpCache()), Accept())
+		add("response", toClient(), w.Key(w.peer(), Port(true, "udp")).In(w.opposite().udpCache()), Accept())
+		add("cached request", udp(), w.flow("udp").In(w.udpCache()), Accept())
 		return
 	}
 	// A client that keeps sending renews its own record. Otherwise the responses do, so that a stream lasts.
-	add("answer", toClient(), w.flow("udp").In(w.opposite().udpCache()), Accept())
-	add("answer", toClient(), w.flow("udp").renew("clients"+w.Digit()), Accept())
-	add("asked before", udp(), w.Key(w.peer(), Port(false, "udp")).In(w.udpCache()), Accept())
+	add("response", toClient(), w.flow("udp").In(w.opposite().udpCache()), Accept())
+	add("response", toClient(), w.flow("udp").renew("clients"+w.Digit()), Accept())
+	add("cached request", udp(), w.Key(w.peer(), Port(false, "udp")).In(w.udpCache()), Accept())
 }
 
 // requestKey returns the key and the reply set that record a UDP request of this direction.
@@ -84,7 +84,7 @@ func (w chainBuilder) expectAnswer(proto string) nft.Clause {
 func (w chainBuilder) replyChain() *nft.Chain {
 	c := &nft.Chain{Name: w.name("_reply")}
 	k, set := w.responseKey("th")
-	c.Add("answers open no connection", k.renew(set), Accept())
+	c.Add("response, not a new flow", k.renew(set), Accept())
 	w.udpFallbackRules(c.Add)
 	c.Add("", w.expectAnswer("th"), GoTo(w.name("_new")))
 	c.Add("", JumpTo(w.name("_spill")))
