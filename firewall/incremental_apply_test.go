@@ -89,12 +89,11 @@ func TestIncrementsAreWhole(t *testing.T) {
 		whole.Sides = policy.Sides{Egress: anew(spec.Sides.Egress), Ingress: anew(spec.Sides.Ingress)}
 		changes := Diff(have, want)
 		held = carry(held, changes)
-		for _, w := range Compile(whole).Tables {
-			if got := ruleset.FindTable(held, w).String(); got != w.String() {
-				t.Fatalf("round %d: table %s (- want, + got):\n%s", round, w.Name, cmp.Diff(w.String(), got))
-			}
+		fresh := Compile(whole)
+		if len(Diff(held, fresh)) > 0 { // held has plain elements, so this compares all of them
+			t.Fatalf("round %d (- want, + got):\n%s", round, cmp.Diff(fresh.String(), held.String()))
 		}
-		if n := len(Diff(have, Compile(whole))); n != len(changes) {
+		if n := len(Diff(have, fresh)); n != len(changes) {
 			t.Fatalf("round %d: %d changes, %d from lists that share nothing", round, len(changes), n)
 		}
 		have = want
