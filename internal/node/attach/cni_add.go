@@ -84,6 +84,7 @@ func (h *Handler) prepare(ctx context.Context, a attachment) (p *plan, err error
 	if a.ContainerID == "" || a.NetNS == "" {
 		return nil, apirow.Errorf(api.BadRequest, "ADD wants containerID and netns")
 	}
+	sent := a.CNIRequest // its lack of interfaces identifies the OCI hook
 	if err := a.complete(); err != nil {
 		return nil, apirow.Errorf(api.BadRequest, "container %s: %w", a.ContainerID, err)
 	}
@@ -100,7 +101,7 @@ func (h *Handler) prepare(ctx context.Context, a attachment) (p *plan, err error
 	}
 	p.record.StartSeen, p.record.JustStarted = a.startSeen, a.justStarted
 	if a.container.Source == "" {
-		p.late = h.identify(ctx, req, &p.record)
+		p.late = h.identify(ctx, sent, &p.record)
 	} else {
 		h.nameByRuntime(&p.record, req, a.container.Found)
 	}
