@@ -15,11 +15,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// What this plugin chose.
 const (
 	defaultTimeout = 10 * time.Second
-	maxTimeout     = 5 * time.Minute  // a kubelet gives up on a pod's network after about four
-	maxStatusWait  = 15 * time.Second // a kubelet gives up on its runtime after 30
+	maxTimeout     = 5 * time.Minute  // a kubelet abandons a pod's network setup after about four minutes
+	maxStatusWait  = 15 * time.Second // a kubelet's call to its runtime times out after 30 s
 	againEvery     = 100 * time.Millisecond
 	maxSocketPath  = 107 // bytes; sun_path of unix(7) without its NUL
 )
@@ -37,7 +36,7 @@ const (
 // A key that is neither ours nor the specification's is an error, for a misspelt key would
 // silently mean its default.
 type Config struct {
-	Version    string // of the request; the result must be in it
+	Version    string // of the request; the result must have the same
 	Network    string
 	Socket     string
 	Open       bool // failurePolicy
@@ -45,16 +44,15 @@ type Config struct {
 	PendingDir string
 
 	RuntimeConfig json.RawMessage   // capability arguments, as the runtime sent them
-	Resolvers     []string          // of the dns capability
-	Labels        map[string]string // of args.cni.labels, as CNI's CONVENTIONS.md has them
+	Resolvers     []string          // from the dns capability
+	Labels        map[string]string // from args.cni.labels; see CONVENTIONS.md of CNI
 	PrevResult    json.RawMessage   // nil when there is none
 
-	Valid    []types.GCAttachment // GC: attachments that live
-	ValidSet bool                 // GC: the list was there; without it nothing may be concluded
+	Valid    []types.GCAttachment // GC: the attachments that are still in use
+	ValidSet bool                 // GC: the request had that list; without it, nothing may be removed
 }
 
-// foreignKeys may stand in our section without being ours: the specification's, what libcni adds,
-// and what Multus adds to every plugin it delegates to.
+// foreignKeys are valid in the plugin's section but belong to the specification, libcni or Multus.
 var foreignKeys = []string{
 	"cniVersion", "name", "type", "args", "capabilities", "dns", "ipam", "ipMasq", "prevResult", "runtimeConfig",
 	"deviceID", "pciBusID",
@@ -62,14 +60,14 @@ var foreignKeys = []string{
 
 var ownKeys = []string{"socket", "failurePolicy", "timeout", "pendingDir"}
 
-// DefaultConfig is what holds where nothing is said.
+// DefaultConfig returns the default configuration.
 func DefaultConfig() *Config {
 	return &Config{Socket: api.DefaultSocket, Timeout: defaultTimeout, PendingDir: PendingDir(api.DefaultSocket)}
 }
 
-// ParseConfig reads the section. The Config is usable, with the default where a key is wrong,
-// whenever it is not nil: DEL goes on with it. The error is code 7 (invalid network config) and
-// names all wrong keys, or code 6 when the text is no JSON object.
+// ParseConfig parses the plugin's section. A non-nil Config is usable even with an error, because invalid keys keep
+// their defaults; DEL relies on that. The error has code 7 (invalid network config) and names all invalid keys, or code
+// 6 if the text is not a JSON object.
 func ParseConfig(stdin []byte) (*Config, *types.Error) {
 	var keys map[string]json.RawMessage
 	if err := json.Unmarshal(stdin, &keys); err != nil {
@@ -100,7 +98,7 @@ func ParseConfig(stdin []byte) (*Config, *types.Error) {
 	return c, fail(types.ErrInvalidNetworkConfig, nil, "network %q: %s", c.Network, strings.Join(msgs, "; "))
 }
 
-// keyParser reads one key after another and keeps what is wrong with each.
+// keyParser parses keys one by one and collects their errors.
 type keyParser struct {
 	keys map[string]json.RawMessage
 	errs []error
@@ -112,7 +110,7 @@ func (p *keyParser) errorf(format string, args ...any) {
 
 func absent(raw json.RawMessage) bool { return len(raw) == 0 || bytes.Equal(raw, []byte("null")) }
 
-// str leaves *v alone when the key is absent or wrong, and says whether it was set.
+// str sets *v and returns true, unless the key is absent or invalid.
 func (p *keyParser) str(key string, v *string) bool {
 	raw := p.keys[key]
 	if absent(raw) {
@@ -127,7 +125,7 @@ func (p *keyParser) str(key string, v *string) bool {
 	return true
 }
 
-// set reads a string and hands it on; the error of that is about the key.
+// set passes the string value of a key to a setter and records its error.
 func (p *keyParser) set(key string, to func(string) error) {
 	var s string
 	if !p.str(key, &s) {
@@ -138,7 +136,7 @@ func (p *keyParser) set(key string, to func(string) error) {
 	}
 }
 
-// SetSocket refuses what cannot be one.
+// SetSocket sets the daemon's socket, which must be an absolute path that fits in sun_path.
 func (c *Config) SetSocket(s string) error {
 	switch {
 	case !filepath.IsAbs(s):
@@ -150,7 +148,7 @@ func (c *Config) SetSocket(s string) error {
 	return nil
 }
 
-// SetFailurePolicy takes "closed" or "open".
+// SetFailurePolicy accepts "closed" or "open".
 func (c *Config) SetFailurePolicy(s string) error {
 	if c.Open = s == "open"; !c.Open && s != "closed" {
 		return fmt.Errorf("%q: want closed or open", s)
@@ -158,7 +156,7 @@ func (c *Config) SetFailurePolicy(s string) error {
 	return nil
 }
 
-// SetTimeout takes a Go duration.
+// SetTimeout accepts a Go duration.
 func (c *Config) SetTimeout(s string) error {
 	switch d, err := time.ParseDuration(s); {
 	case err != nil:
@@ -186,8 +184,7 @@ func (p *keyParser) runtimeConfig(c *Config) {
 		return
 	}
 	var rc struct {
-		// The convention says "servers"; containerd's library writes its Go field's name, which
-		// matches as well, since encoding/json does not mind case.
+		// The convention is "servers", but containerd writes "Servers". encoding/json matches both.
 		DNS struct{ Servers []string } `json:"dns"`
 	}
 	if err := json.Unmarshal(raw, &rc); err != nil {
@@ -226,7 +223,7 @@ func (p *keyParser) labels(c *Config) {
 func (p *keyParser) attachments(c *Config) {
 	raw := p.keys["cni.dev/valid-attachments"]
 	if absent(raw) {
-		return // null too: a runtime that forgot its list must not lose all it has
+		return // also for null: a missing list must not remove every attachment
 	}
 	if err := json.Unmarshal(raw, &c.Valid); err != nil {
 		p.errs = append(p.errs, misfit("cni.dev/valid-attachments", err))
@@ -241,7 +238,7 @@ func (p *keyParser) attachments(c *Config) {
 	c.ValidSet = true
 }
 
-// unknown finds keys that nobody reads.
+// unknown reports unknown keys.
 func (p *keyParser) unknown() {
 	var names []string
 	for k := range p.keys {
@@ -255,7 +252,7 @@ func (p *keyParser) unknown() {
 	}
 }
 
-// misfit says in the words of the configuration, not of our types, what does not fit where.
+// misfit describes a JSON type error in terms of the configuration rather than of Go types.
 func misfit(key string, err error) error {
 	var e *json.UnmarshalTypeError
 	if !errors.As(err, &e) {
@@ -267,7 +264,7 @@ func misfit(key string, err error) error {
 	return fmt.Errorf("%s: a JSON %s is not valid here", key, e.Value)
 }
 
-// short cuts what is quoted in an error.
+// short truncates a value for an error message.
 func short(raw json.RawMessage) string {
 	if len(raw) > 40 {
 		return string(raw[:40]) + "…"
@@ -275,9 +272,8 @@ func short(raw json.RawMessage) string {
 	return string(raw)
 }
 
-// ParseArgs reads CNI_ARGS, "K1=V1;K2=V2". Every key is taken: what is known to whom is the
-// daemon's affair. Of a key that is given twice the last one counts, as with the CNI library: runtimes
-// append theirs to what the user gave.
+// ParseArgs parses CNI_ARGS, "K1=V1;K2=V2", and accepts any key. As in the CNI library, the last value of a repeated
+// key wins, because runtimes append their arguments to the user's.
 func ParseArgs(s string) (map[string]string, error) {
 	if s == "" {
 		return nil, nil
@@ -285,7 +281,7 @@ func ParseArgs(s string) (map[string]string, error) {
 	args := map[string]string{}
 	for _, pair := range strings.Split(s, ";") {
 		if pair == "" {
-			continue // a semicolon at the end
+			continue // a trailing semicolon
 		}
 		k, v, ok := strings.Cut(pair, "=")
 		if !ok || k == "" {

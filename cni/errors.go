@@ -11,16 +11,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// Codes of the specification that the types package does not name.
+// codeUnavailable is a code of the specification that the types package lacks.
 const codeUnavailable uint = 50 // STATUS: the plugin cannot service ADD requests
 
-// Codes of ours; the specification leaves 100 and up to plugins.
+// The specification reserves codes from 100 for plugins.
 const (
-	codeRefused uint = 100 // the daemon was reached and refuses; trying again will not help
-	codeDiffers uint = 101 // CHECK: what the kernel holds is not what should be there
+	codeRefused uint = 100 // the daemon refused; a retry will not help
+	codeDiffers uint = 101 // CHECK: the rules in the kernel differ from the desired ones
 )
 
-// fail makes the error that the runtime sees: msg is a sentence, the cause goes in details.
+// fail returns the error for the runtime, with a sentence as msg and the cause as details.
 func fail(code uint, cause error, format string, args ...any) *types.Error {
 	e := types.NewError(code, fmt.Sprintf(format, args...), "")
 	if cause != nil {
@@ -29,8 +29,7 @@ func fail(code uint, cause error, format string, args ...any) *types.Error {
 	return e
 }
 
-// away says that the daemon could not be asked, or says itself that it cannot answer yet: nobody
-// listens, the connection broke, the time is over. What it refuses is something else.
+// away reports whether the daemon is unreachable, timed out, or is not ready. A refusal does not count.
 func away(err error) bool {
 	var e *api.Error
 	if errors.As(err, &e) {
@@ -39,7 +38,7 @@ func away(err error) bool {
 	return err != nil
 }
 
-// awaySentence says in which way the daemon is away.
+// awaySentence describes why the daemon is unavailable.
 func awaySentence(err error, timeout time.Duration) string {
 	var dial *api.DialError
 	var e *api.Error
@@ -54,7 +53,7 @@ func awaySentence(err error, timeout time.Duration) string {
 	return "bulkheadd closed the connection"
 }
 
-// addError is what an ADD fails with. In Kubernetes it stands in the pod's events, and the daemon is a pod, too.
+// addError returns the error of a failed ADD. In Kubernetes it appears in the pod's events, so its advice uses kubectl.
 func addError(err error, c *Config, pod bool) *types.Error {
 	e := daemonError("ADD", err, c)
 	var dial *api.DialError
@@ -64,7 +63,7 @@ func addError(err error, c *Config, pod bool) *types.Error {
 	return e
 }
 
-// daemonError turns what the daemon, or the way to it, answered into the specification's codes.
+// daemonError maps an error of the daemon or of the connection to a code of the specification.
 func daemonError(command string, err error, c *Config) *types.Error {
 	if away(err) {
 		code := types.ErrTryAgainLater
@@ -74,14 +73,14 @@ func daemonError(command string, err error, c *Config) *types.Error {
 		return fail(code, err, "%s: %s", awaySentence(err, c.Timeout), consequence[command])
 	}
 	var e *api.Error
-	errors.As(err, &e) // always: what is not an api.Error is away
+	errors.As(err, &e) // always succeeds, because away covers all other errors
 	code := codeRefused
 	switch {
 	case command == "STATUS":
 		code = codeUnavailable
 	case command == "CHECK" && (e.Code == api.Conflict || e.Code == api.NotFound):
-		// Not the specification's code for an unknown container: it says that no DEL is needed, and the
-		// plugins before us have something to remove.
+		// The specification's code for an unknown container would mean that no DEL is needed, but earlier plugins have
+		// state to remove.
 		code = codeDiffers
 	case e.Code == api.Internal:
 		code = types.ErrInternal
@@ -90,7 +89,7 @@ func daemonError(command string, err error, c *Config) *types.Error {
 	return r
 }
 
-// consequence is the second half of the sentence when the daemon is away.
+// consequence completes the error message when the daemon is unavailable.
 var consequence = map[string]string{
 	"ADD":    "the container would start without its rules; try again later",
 	"CHECK":  "the active rules cannot be checked; try again later",

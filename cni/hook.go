@@ -15,7 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// maxHookInput bounds what a hook reads of a runtime's state and of a container's config.json, in bytes.
+// maxHookInput limits the size of the runtime's state and of config.json, in bytes.
 const maxHookInput = 16 << 20
 
 // hookState is the state that a runtime writes to a hook's stdin.
@@ -27,15 +27,15 @@ type hookState struct {
 	Bundle string
 }
 
-// hookConfig is what a hook reads of a container's config.json.
+// hookConfig is the relevant part of a container's config.json.
 type hookConfig struct {
 	Linux struct {
 		Namespaces []struct{ Type, Path string }
 	}
 }
 
-// network is where the container's network namespace is, and whether that is the container's own: not the
-// host's, none at all, or that of another container, which Podman names by its process.
+// network returns the path of the container's network namespace. own is false if the container has no network, or uses
+// that of the host or of another container, which Podman names by its process.
 func (s hookState) network() (path string, own bool, err error) {
 	file, err := os.Open(filepath.Join(s.Bundle, "config.json"))
 	if err != nil {
@@ -48,15 +48,15 @@ func (s hookState) network() (path string, own bool, err error) {
 	}
 	path, private := c.namespace("network")
 	if private && path == "" {
-		// Podman makes networks before the container, or leaves it without. Only where the container has a user
-		// namespace, which must own the network's, it does so between this hook and the first process.
+		// Podman creates the network before the container, unless the container has a user namespace. That must own the
+		// network namespace, so the network is created between this hook and the first process.
 		_, late := c.namespace("user")
 		return fmt.Sprintf("/proc/%d/ns/net", s.PID), late, nil
 	}
 	return path, private && !strings.HasPrefix(path, "/proc/"), nil
 }
 
-// namespace gives the path of a namespace that is not the host's; an empty path: the runtime makes it.
+// namespace reports whether the container has a namespace of a kind. An empty path means that the runtime creates it.
 func (c hookConfig) namespace(kind string) (path string, private bool) {
 	for _, ns := range c.Linux.Namespaces {
 		if ns.Type == kind {
@@ -66,9 +66,9 @@ func (c hookConfig) namespace(kind string) (path string, private bool) {
 	return "", false
 }
 
-// Hook does what ADD and DEL do, as an OCI hook of the stages createRuntime and poststop, for engines that call
-// no plugin: Podman with netavark. At createRuntime the container's network is up and its first process has
-// not started; an error keeps it from starting. The end of a container never fails.
+// Hook performs ADD and DEL as an OCI hook of the stages createRuntime and poststop, for Podman with netavark. At
+// createRuntime the network is up and the first process has not started; an error prevents the start. poststop never
+// fails.
 func Hook(stdin io.Reader, c *Config) error {
 	var state hookState
 	if err := json.NewDecoder(io.LimitReader(stdin, maxHookInput)).Decode(&state); err != nil {
@@ -76,7 +76,7 @@ func Hook(stdin io.Reader, c *Config) error {
 	}
 	path, own, err := state.network()
 	if state.PID == 0 {
-		// A namespace that somebody else made may outlive the container, and its rules with it.
+		// A namespace that another program created may outlive the container, and then keeps its rules.
 		if _, gone := namespaceAt(path); own && gone != nil {
 			HookEnd(c, state.ID)
 		}
@@ -88,7 +88,7 @@ func Hook(stdin io.Reader, c *Config) error {
 	return HookStart(c, api.CNIRequest{ContainerID: state.ID, NetNS: path})
 }
 
-// hookInterface stands for all interfaces of a container: the daemon looks for them in its namespace.
+// hookInterface stands for all interfaces of a container, which the daemon finds in its namespace.
 const hookInterface = "all"
 
 // HookStart attaches all interfaces of a container that has not started yet, and returns when its rules are active. The
@@ -119,7 +119,7 @@ const (
 	unseenAdvice = "run the container as root, or let this user's containers start without rules: hooks_dir = [] below [engine] in ~/.config/containers/containers.conf"
 )
 
-// rootless says that a user's engine calls, in a user namespace where the node's root is nobody.
+// rootless reports whether the caller runs in a user namespace in which the node's root is not mapped.
 func rootless() bool {
 	var st unix.Stat_t
 	return unix.Stat("/proc/1", &st) != nil || st.Uid != 0

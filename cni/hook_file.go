@@ -18,25 +18,25 @@ import (
 // HooksDir is where Podman looks for hooks unless its configuration has hooks_dir.
 const HooksDir = "/usr/share/containers/oci/hooks.d"
 
-// HookFile is the name of ours there.
+// HookFile is the name of Bulkhead's file in that directory.
 const HookFile = "bulkhead.json"
 
-// ContainerdSockets are containerd's own and those of K3s and RKE2, of k0s, and of MicroK8s. Where one of them is,
-// containerd calls CNI plugins.
+// ContainerdSockets are the sockets of containerd, K3s and RKE2, k0s, and MicroK8s. If one exists, containerd may call
+// CNI plugins.
 var ContainerdSockets = []string{"/run/containerd/containerd.sock", "/run/k3s/containerd/containerd.sock", "/run/k0s/containerd.sock",
 	"/var/snap/microk8s/common/run/containerd.sock"}
 
-// PodmanBackend asks Podman what makes its networks: "cni" calls our plugin, "netavark" needs our hook. It is empty where
-// there is no Podman.
+// PodmanBackend returns Podman's network backend: "cni" calls the plugin, and "netavark" needs the hook. It is empty
+// without Podman.
 func PodmanBackend(ctx context.Context) string {
 	out, err := exec.CommandContext(ctx, "podman", "info", "--format", "{{.Host.NetworkBackend}}").Output()
 	if err != nil {
-		return "" // not there, or older than 4.0, which has CNI alone
+		return "" // not installed, or older than 4.0, which has only CNI
 	}
 	return strings.TrimSpace(string(out))
 }
 
-// podmanContainers are those that Podman runs. CRI-O reads the same folder, and calls CNI plugins.
+// podmanContainers limits the hook to Podman. CRI-O reads the same directory but calls CNI plugins.
 var podmanContainers = map[string]string{`^io\.container\.manager$`: `^libpod$`}
 
 // hookEntry is a file of a folder of hooks.
@@ -54,8 +54,8 @@ type hookEntry struct {
 	Stages []string `json:"stages"`
 }
 
-// InstallHook has Podman call program, an absolute path, for each container that it starts from now on. dir is
-// a folder of hooks. It returns the file that it wrote.
+// InstallHook makes Podman call program, an absolute path, for each container that it starts from now on. It returns
+// the file that it wrote in the hooks directory dir.
 func InstallHook(dir, program string, c *Config) (string, error) {
 	if info, err := os.Stat(program); err != nil {
 		return "", fmt.Errorf("the hook's program: %w; containers would start without rules", err)
@@ -76,7 +76,7 @@ func InstallHook(dir, program string, c *Config) (string, error) {
 	return file, atomicfile.Write(file, append(data, '\n'), 0o644)
 }
 
-// RemoveHook undoes InstallHook, and says whether there was anything. Containers that run end without the hook.
+// RemoveHook undoes InstallHook and reports whether the hook was installed. Running containers end without calling it.
 func RemoveHook(dir string) (bool, error) {
 	err := os.Remove(filepath.Join(dir, HookFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -85,7 +85,7 @@ func RemoveHook(dir string) (bool, error) {
 	return err == nil, err
 }
 
-// hookFlags are those that say the same as c.
+// hookFlags returns the command-line flags that are equivalent to c.
 func (c *Config) hookFlags() []string {
 	policy := "closed"
 	if c.Open {

@@ -20,35 +20,34 @@ import (
 
 const (
 	maxPending     = 1024    // attachments in a journal
-	maxPendingFile = 1 << 20 // bytes of one, as of a request on the socket
-	maxIDInName    = 200     // bytes; with "@", an interface's name and ".json" below NAME_MAX (255)
+	maxPendingFile = 1 << 20 // bytes of one entry; the same limit as for a request on the socket
+	maxIDInName    = 200     // bytes; keeps the file name below NAME_MAX (255)
 	pendingSuffix  = ".json"
 )
 
-// Journal holds the attachments that were let through while the daemon was away (failurePolicy
-// open): one file each, for the daemon to adopt, alert on, and remove. The directory is on the
-// socket's file system, which a reboot empties as it ends the namespaces.
+// Journal records the attachments that started while the daemon was unavailable (failurePolicy open), one file each.
+// The daemon adopts them, raises an alert and removes the file. The directory is on the socket's file system, so a
+// reboot removes it together with the namespaces.
 type Journal struct{ Dir string }
 
 // Pending is one journalled attachment.
 type Pending struct {
 	Time    time.Time      `json:"time"`
-	Cause   string         `json:"cause"` // why the daemon could not be asked
+	Cause   string         `json:"cause"` // why the daemon was unavailable
 	Request api.CNIRequest `json:"request"`
 }
 
-// PendingDir is where the journal lies unless the conflist says otherwise.
+// PendingDir returns the default directory of the journal.
 func PendingDir(socket string) string { return filepath.Join(filepath.Dir(socket), "pending") }
 
-// elsewhereSuffix ends the name of a link, where the daemon looks by itself, to a journal in another directory.
+// elsewhereSuffix marks a link from the default directory to a journal in another directory.
 const elsewhereSuffix = ".journal"
 
-// Journals are those that the daemon at a socket has to adopt from: the one beside the socket, and every other
-// that a plugin has announced there.
+// Journals returns the journal beside a daemon's socket, and all others that were announced there.
 func Journals(socket string) []Journal {
 	dir := PendingDir(socket)
 	out := []Journal{{dir}}
-	links, _ := filepath.Glob(filepath.Join(dir, "*"+elsewhereSuffix)) // the pattern is right
+	links, _ := filepath.Glob(filepath.Join(dir, "*"+elsewhereSuffix)) // the pattern is valid
 	for _, link := range links {
 		if to, err := os.Readlink(link); err == nil && filepath.IsAbs(to) {
 			out = append(out, Journal{to})
@@ -57,8 +56,7 @@ func Journals(socket string) []Journal {
 	return out
 }
 
-// Announce leaves word of a journal that is not beside the socket. Whoever writes a pendingDir in a conflist
-// need not tell the daemon.
+// Announce links a journal from the default directory, so that the daemon finds it without being configured.
 func (j Journal) Announce(socket string) error {
 	dir := PendingDir(socket)
 	if j.Dir == dir {
@@ -75,8 +73,8 @@ func (j Journal) Announce(socket string) error {
 	return err
 }
 
-// path is the file of an attachment. A container id has no '@' (the specification's grammar), so
-// two attachments never share a name; what would not be one plain name is refused.
+// path returns the file of an attachment. The specification allows no '@' in a container ID, so names are unique.
+// Invalid IDs and interface names are rejected.
 func (j Journal) path(containerID, ifName string) (string, error) {
 	if err := utils.ValidateContainerID(containerID); err != nil {
 		return "", err
@@ -90,8 +88,8 @@ func (j Journal) path(containerID, ifName string) (string, error) {
 	return filepath.Join(j.Dir, containerID+"@"+ifName+pendingSuffix), nil
 }
 
-// Add writes one attachment, whole or not at all, in place of an older one of the same id and
-// interface. Errors: the journal is full, or the disk's.
+// Add atomically writes an attachment, replacing an older one with the same ID and interface. It fails if the journal
+// is full.
 func (j Journal) Add(p Pending) error {
 	path, err := j.path(p.Request.ContainerID, p.Request.IfName)
 	if err != nil {
@@ -113,8 +111,7 @@ func (j Journal) Add(p Pending) error {
 	return atomicfile.Write(path, append(data, '\n'), 0o600)
 }
 
-// Room says whether one more attachment may be added. Parallel calls may pass the bound together;
-// it is there against thousands, not against one.
+// Room returns an error if the journal is full. Concurrent calls may exceed the limit slightly.
 func (j Journal) Room() error {
 	files, err := os.ReadDir(j.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -126,7 +123,7 @@ func (j Journal) Room() error {
 	return nil
 }
 
-// Remove forgets one attachment; one that is not there is no error.
+// Remove deletes an attachment. A missing one is not an error.
 func (j Journal) Remove(containerID, ifName string) error {
 	path, err := j.path(containerID, ifName)
 	if err != nil {
@@ -138,8 +135,8 @@ func (j Journal) Remove(containerID, ifName string) error {
 	return nil
 }
 
-// List reads the journal, by container id and interface. What cannot be read is left out and named
-// in the error, beside which the list holds.
+// List returns the entries, sorted by container ID and interface. Unreadable ones are skipped and reported in the
+// error.
 func (j Journal) List() ([]Pending, error) {
 	list, damaged, err := j.list()
 	return list, errors.Join(append(damaged, err)...)
@@ -159,7 +156,7 @@ func (j Journal) list() (list []Pending, damaged []error, err error) {
 		}
 		p, err := j.read(filepath.Join(j.Dir, f.Name()))
 		switch {
-		case errors.Is(err, fs.ErrNotExist): // a DEL came between
+		case errors.Is(err, fs.ErrNotExist): // removed by a concurrent DEL
 		case err != nil:
 			damaged = append(damaged, err)
 		default:
@@ -194,8 +191,8 @@ func (j Journal) read(path string) (p Pending, err error) {
 	return p, nil
 }
 
-// Keep removes the attachments of a network that are not in valid, which is GC's list. What cannot be read
-// stays, and keeps nothing else from being removed: its DEL removes it by its name.
+// Keep removes the attachments of a network that are not in valid. Unreadable entries stay until their DEL removes them
+// by name.
 func (j Journal) Keep(network string, valid []api.CNIAttachment) error {
 	live := map[api.CNIAttachment]bool{}
 	for _, a := range valid {

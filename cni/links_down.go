@@ -12,10 +12,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// linksDown takes the host's ends of all veths in a container's namespace down, out of its reach, when ADD
-// fails: until the runtime's DEL nothing leaves there without rules, also where a process runs already or
-// the runtime does not mind the error. Another ADD begins with new interfaces. The kernel knows these ends,
-// whatever prevResult lists; what it lists counts where the namespace cannot be looked at.
+// linksDown disables the host ends of all veths of a container after a failed ADD. No unfiltered packet can then leave
+// before the runtime's DEL, even if a process is running or the runtime ignores the error. A later ADD has new
+// interfaces. The ends are read from the kernel, or from prevResult if the namespace cannot be inspected.
 func linksDown(netns string, interfaces []api.CNIInterface) error {
 	ends, err := hostEnds(netns)
 	var errs []error
@@ -47,7 +46,7 @@ func linksDown(netns string, interfaces []api.CNIInterface) error {
 	return errors.Join(errs...)
 }
 
-// hostEnds names the links of this namespace whose other ends are in the one at path.
+// hostEnds returns the links of this namespace whose peers are in the namespace at path.
 func hostEnds(path string) ([]string, error) {
 	id, err := namespaceNumber(path)
 	if err != nil || id < 0 { // no link leads there
@@ -86,7 +85,8 @@ func hostEnds(path string) ([]string, error) {
 	return out, nil
 }
 
-// namespaceNumber is what links of this namespace call the one at path; -1: no link leads there.
+// namespaceNumber returns the ID by which links of this namespace refer to the one at path, or -1 if none does.
+//
 // Source: rtnl_net_getid in net/core/net_namespace.c.
 func namespaceNumber(path string) (int32, error) {
 	ns, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)

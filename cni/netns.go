@@ -10,13 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// namespaceID tells two living namespaces apart. The kernel uses the numbers again after one is
-// gone: it is for comparing now, not for remembering.
+// namespaceID distinguishes existing namespaces. The kernel reuses the numbers, so it must not be stored.
 type namespaceID struct{ dev, ino uint64 }
 
-// namespaceAt opens a path and makes sure that it is a network namespace.
+// namespaceAt identifies the network namespace at a path.
 func namespaceAt(path string) (namespaceID, error) {
-	// Not to be caught by a FIFO somebody put there.
+	// O_NONBLOCK, because the path could be a FIFO.
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return namespaceID{}, &fs.PathError{Op: "open", Path: path, Err: err}
@@ -40,8 +39,8 @@ func namespaceAt(path string) (namespaceID, error) {
 	return namespaceID{dev: uint64(st.Dev), ino: st.Ino}, nil
 }
 
-// isHost says whether the namespace is this plugin's own, which is the runtime's and so the
-// node's, or that of process 1. Rules for one container must never come to lie in those.
+// isHost reports whether the namespace is that of the plugin, and thus of the node, or that of process 1. Neither may
+// get a container's rules.
 func isHost(id namespaceID) bool {
 	for _, path := range []string{"/proc/thread-self/ns/net", "/proc/1/ns/net"} {
 		if host, err := namespaceAt(path); err == nil && host == id {
@@ -51,8 +50,7 @@ func isHost(id namespaceID) bool {
 	return false
 }
 
-// checkNetNS makes sure that ADD and CHECK speak of a container's namespace which the daemon finds
-// at the same path.
+// checkNetNS verifies that a path is a container's namespace, and that it has the same meaning for the daemon.
 func checkNetNS(path string) *types.Error {
 	if !filepath.IsAbs(path) {
 		return fail(types.ErrInvalidNetNS, nil, "CNI_NETNS %q: want an absolute path", path)

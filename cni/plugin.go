@@ -15,20 +15,20 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// Versions are the protocol versions that the plugin speaks.
+// Versions are the supported versions of the CNI specification.
 var Versions = version.PluginSupports("0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0")
 
-// Funcs are the plugin's verbs for skel.
+// Funcs returns the plugin's commands for skel.
 func Funcs() skel.CNIFuncs {
 	return skel.CNIFuncs{Add: Add, Check: Check, Del: Del, GC: GC, Status: Status}
 }
 
-// Add returns when the container's rules are active, and prints prevResult as it came. Where it
-// fails, the host's ends of the container's interfaces are down: see [linksDown].
+// Add returns when the container's rules are active, and prints prevResult unchanged. If it fails, the host ends of the
+// container's interfaces are down; see [linksDown].
 //
-// Errors: code 7 for a wrong configuration or no prevResult, 8 for what is no container's
-// namespace, 11 when the daemon is away or not ready (with failurePolicy open the attachment is
-// journalled instead and ADD succeeds), 100 when the daemon refuses, 999 when it could not.
+// Errors: code 7 for an invalid configuration or a missing prevResult, 8 for an invalid namespace, 11 if the daemon is
+// unavailable (with failurePolicy open the attachment is journalled instead), 100 if the daemon refuses, and 999 if it
+// fails.
 func Add(args *skel.CmdArgs) error {
 	c, req, e := attachment("ADD", args)
 	if e != nil {
@@ -52,7 +52,8 @@ func Add(args *skel.CmdArgs) error {
 	return err
 }
 
-// add asks for an attachment until a daemon answers, for as long as is worth while, or lets it through.
+// add requests an attachment. While the daemon is unavailable, it retries for a limited time or, with failurePolicy
+// open, journals the attachment.
 func add(c *Config, req api.CNIRequest) error {
 	if c.Open {
 		ctx, cancel := context.WithTimeout(context.Background(), c.Timeout)
@@ -66,7 +67,7 @@ func add(c *Config, req api.CNIRequest) error {
 	wait := restartWait
 	if req.Args["K8S_POD_NAME"] != "" {
 		if wait = kubeletWait; c.Timeout == defaultTimeout {
-			c.Timeout = wait // a daemon that starts answers when it is ready
+			c.Timeout = wait // a starting daemon responds once it is ready
 		}
 	}
 	for last := time.Now().Add(wait); ; time.Sleep(againEvery) {
@@ -78,16 +79,15 @@ func add(c *Config, req api.CNIRequest) error {
 	}
 }
 
-// A new container waits for a daemon that is being replaced. A host's service is back within a second, and a person
-// waits for the error. A DaemonSet's pod takes longer, and a kubelet tries again only ten seconds after an error.
+// A new container waits for a daemon that is restarting. A systemd service returns within a second, and a user may be
+// waiting. A DaemonSet's pod takes longer, and a kubelet retries only ten seconds after an error.
 const (
 	restartWait = 2 * time.Second
 	kubeletWait = 20 * time.Second
 )
 
-// letThrough journals an attachment that the daemon could not take. The daemon reads the journal
-// after it listens; so that it cannot miss what is written in that moment, it is asked once more
-// afterwards.
+// letThrough journals an attachment and then calls the daemon once more. A starting daemon reads the journal after it
+// listens, so it sees either the entry or the second call.
 func letThrough(ctx context.Context, c *Config, req api.CNIRequest, cause error) error {
 	j := Journal{Dir: c.PendingDir}
 	err := j.Add(Pending{Time: time.Now().UTC(), Cause: cause.Error(), Request: req})
@@ -108,8 +108,8 @@ func letThrough(ctx context.Context, c *Config, req api.CNIRequest, cause error)
 	return errors.Join(err, j.Remove(req.ContainerID, req.IfName))
 }
 
-// Check compares the kernel with what should be there; the daemon does it. Errors: 101 with what differs,
-// also where the daemon does not know the container; else as Add.
+// Check has the daemon compare the rules in the kernel with the desired ones. It returns code 101 if they differ or the
+// container is unknown, and otherwise the errors of [Add].
 func Check(args *skel.CmdArgs) error {
 	c, req, e := attachment("CHECK", args)
 	if e != nil {
@@ -121,9 +121,8 @@ func Check(args *skel.CmdArgs) error {
 	return nil
 }
 
-// Del tells the daemon that the attachment is gone. It never fails: the runtime would not run the
-// plugins before us, and the address would leak. What it could not say now, the daemon's own sweep
-// for dead namespaces finds.
+// Del notifies the daemon that an attachment is gone. It never fails, because the runtime would then skip the earlier
+// plugins and leak the address. If the daemon misses the call, its sweep finds the deleted namespace.
 func Del(args *skel.CmdArgs) error {
 	note := func(err error) {
 		if err != nil {
@@ -138,8 +137,8 @@ func Del(args *skel.CmdArgs) error {
 		return nil
 	}
 	if id, err := namespaceAt(args.Netns); err == nil && isHost(id) {
-		// A runtime may tear down a pod that shares the host's namespace. The path goes no
-		// further; the skeleton, which would fail the call for it afterwards, is told to let be.
+		// A runtime may tear down a pod in the host's namespace. Do not pass that path on, and disable the check with
+		// which skel would fail the call.
 		args.Netns, args.NetnsOverride = "", "1"
 	}
 	req := request("DEL", args, c)
@@ -149,8 +148,7 @@ func Del(args *skel.CmdArgs) error {
 	return nil
 }
 
-// GC removes what belongs to no attachment of the list. A call without the list proves nothing
-// about what lives and is an error.
+// GC removes the attachments that are not in the runtime's list. A call without the list is an error.
 func GC(args *skel.CmdArgs) error {
 	c, e := ParseConfig(args.StdinData)
 	if e != nil {
@@ -174,9 +172,8 @@ func GC(args *skel.CmdArgs) error {
 	return nil
 }
 
-// Status says whether an ADD would succeed: code 50 when the daemon cannot take one, and a restart of it
-// is waited for, since a Kubernetes node whose network is not ready is drained. With failurePolicy open
-// the daemon need not be there, as long as the journal has room.
+// Status returns code 50 if an ADD would fail. It waits for a restarting daemon, because a Kubernetes node whose
+// network is not ready is drained. With failurePolicy open it succeeds without the daemon, unless the journal is full.
 func Status(args *skel.CmdArgs) error {
 	c, e := ParseConfig(args.StdinData)
 	if e != nil {
@@ -195,8 +192,7 @@ func Status(args *skel.CmdArgs) error {
 	return nil
 }
 
-// attachment is what ADD and CHECK need: a right configuration, a container's namespace, and the
-// whole request.
+// attachment validates the configuration and namespace of an ADD or CHECK, and builds its request.
 func attachment(command string, args *skel.CmdArgs) (*Config, api.CNIRequest, *types.Error) {
 	c, e := ParseConfig(args.StdinData)
 	if e != nil {
@@ -218,16 +214,16 @@ func attachment(command string, args *skel.CmdArgs) (*Config, api.CNIRequest, *t
 	return c, req, nil
 }
 
-// request carries what needs no result of an earlier plugin.
+// request builds the part of a request that does not depend on prevResult.
 func request(command string, args *skel.CmdArgs, c *Config) api.CNIRequest {
-	cniArgs, _ := ParseArgs(args.Args) // attachment refuses what does not parse; DEL goes on without
+	cniArgs, _ := ParseArgs(args.Args) // attachment rejects invalid arguments; DEL continues without them
 	return api.CNIRequest{
 		Command: command, ContainerID: args.ContainerID, NetNS: args.Netns, IfName: args.IfName,
 		Args: cniArgs, Network: c.Network, RuntimeConfig: c.RuntimeConfig, Labels: c.Labels, Resolvers: c.Resolvers,
 	}
 }
 
-// describe adds what prevResult says; a DEL may come without.
+// describe adds the interfaces and resolvers of prevResult, which a DEL may lack.
 func describe(req *api.CNIRequest, args *skel.CmdArgs, c *Config) error {
 	if c.PrevResult == nil {
 		return nil
@@ -249,7 +245,7 @@ func describe(req *api.CNIRequest, args *skel.CmdArgs, c *Config) error {
 	return nil
 }
 
-// askStatus asks again until a daemon answers, as long as one call may take.
+// askStatus retries until the daemon responds or the timeout of one call expires.
 func askStatus(c *Config, req api.CNIRequest) error {
 	ctx, cancel := context.WithTimeout(context.Background(), min(c.Timeout, maxStatusWait))
 	defer cancel()

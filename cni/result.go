@@ -14,9 +14,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// resultIn is prevResult as the request's version has it. It is passed on as the bytes that came,
-// so that fields nobody here knows go through; only a result of another version, which no libcni
-// sends, goes through the library's converters.
+// resultIn returns prevResult in the request's version. The original bytes are kept, with any unknown fields, unless
+// the result has another version, which libcni never sends.
 func resultIn(raw json.RawMessage, version string) (json.RawMessage, error) {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(raw, &fields); err != nil {
@@ -45,8 +44,8 @@ func resultIn(raw json.RawMessage, version string) (json.RawMessage, error) {
 	return json.Marshal(r)
 }
 
-// parse reads a result of a version. It refuses null among interfaces and addresses, which the
-// library's converters (containernetworking/cni v1.3.0) follow into a panic.
+// parse decodes a result. It rejects null interfaces and addresses, on which the converters of containernetworking/cni
+// v1.3.0 panic.
 func parse(raw json.RawMessage, version string) (types.Result, error) {
 	r, err := create.Create(version, raw)
 	if err != nil {
@@ -65,13 +64,12 @@ func parse(raw json.RawMessage, version string) (types.Result, error) {
 	return r, nil
 }
 
-// interfaces finds in a result of resultIn what lies in the container's namespace at netns.
+// interfaces returns the interfaces of a result that are in the container's namespace at netns.
 //
-// An interface is the container's when it has a sandbox, unless that is another namespace than
-// netns; paths are compared by what they lead to, since runtimes spell them differently. Addresses
-// without an interface, and all of them where a plugin lists no interface of the container, belong
-// to ifName. Host is the nearest interface without a sandbox, those before it first: bridge lists
-// bridge, veth, eth0; ptp lists veth, eth0. It is a hint, which the daemon verifies in the kernel.
+// An interface belongs to the container if it has a sandbox that is not another namespace. Addresses without an
+// interface belong to ifName, as do all addresses if the result lists no interface of the container. Host is the
+// nearest interface without a sandbox, preferably an earlier one: bridge lists bridge, veth, eth0, and ptp lists veth,
+// eth0. The daemon verifies that hint in the kernel.
 func interfaces(raw json.RawMessage, version, netns, ifName string) ([]api.CNIInterface, []string, error) {
 	r, err := parse(raw, version)
 	if err != nil {
@@ -126,7 +124,7 @@ func assignAddrs(result *types100.Result, at map[int]int, found []api.CNIInterfa
 	return nil
 }
 
-// named is the index of an interface, the first when none has the name.
+// named returns the index of the interface with a name, or 0 if there is none.
 func named(found []api.CNIInterface, name string) int {
 	for i, f := range found {
 		if f.Name == name {
@@ -136,7 +134,7 @@ func named(found []api.CNIInterface, name string) int {
 	return 0
 }
 
-// assignHosts gives each interface of the container the nearest one of the host that no other has.
+// assignHosts pairs each interface of the container with the nearest unpaired interface of the host.
 func assignHosts(all []*types100.Interface, at map[int]int, found []api.CNIInterface) {
 	taken := map[int]bool{}
 	free := func(i int) bool {
@@ -164,7 +162,7 @@ func assignHosts(all []*types100.Interface, at map[int]int, found []api.CNIInter
 	}
 }
 
-// onlyHost is the host's end where a plugin lists nothing else, as Calico does.
+// onlyHost returns the host end if it is the only interface that a plugin lists, as with Calico.
 func onlyHost(all []*types100.Interface) string {
 	if len(all) == 1 && all[0].Sandbox == "" {
 		return all[0].Name
@@ -172,9 +170,9 @@ func onlyHost(all []*types100.Interface) string {
 	return ""
 }
 
-// sameNamespace compares two paths by what they lead to. A sandbox that leads nowhere is not the container's:
-// a virtual machine's name, or the number that the AWS VPC CNI puts there. Where the container's own is gone,
-// as at a late DEL, the plugin before us is believed.
+// sameNamespace compares the targets of two paths, which runtimes spell differently. A sandbox that is not a valid
+// path, such as the name of a virtual machine or the number that the AWS VPC CNI sets, is not the container's. If the
+// container's namespace is gone, as in a late DEL, the previous plugin is trusted.
 func sameNamespace(sandbox, netns string) bool {
 	if sandbox == netns || netns == "" {
 		return true

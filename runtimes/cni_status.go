@@ -9,8 +9,8 @@ import (
 
 // LoadedCNI is the CNI configuration that a runtime uses for new pods.
 type LoadedCNI struct {
-	Dir     string   // that the runtime reads
-	BinDirs []string // in which it looks for plugins
+	Dir     string   // the configuration directory
+	BinDirs []string // the plugin directories
 	Plugins []string // types, in order; empty if no network is loaded
 }
 

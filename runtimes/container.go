@@ -13,32 +13,32 @@ import (
 	cri "k8s.io/cri-api/pkg/apis/runtime/v1"
 )
 
-// Container is one that runs, with the network that it has already.
+// Container is a running container.
 type Container struct {
 	Found
-	ID          string // as its runtime tells CNI: a pod's is that of its sandbox
+	ID          string // as passed to CNI plugins; for a pod, that of its sandbox
 	NetNS       string // a path to its network namespace; "" with HostNetwork
-	HostNetwork bool   // it shares the node's
+	HostNetwork bool   // it uses the node's network namespace
 	Interfaces  []string
 	Addrs       []netip.Addr // that Docker or Podman assigned; they identify interfaces on overlay networks
-	Resolvers   []string     // addresses; nil: as the runtime has written them down
-	Since       time.Time    // when it was made; zero: not known
+	Resolvers   []string     // addresses; if nil, see [Resolvers]
+	Since       time.Time    // when it was created or started; zero if unknown
 
 	Published      []PublishedPort // by Docker or Podman
 	ResolvesOnHost bool            // Docker forwards its DNS queries from the host's network namespace
 }
 
 const (
-	// maxAnswer is what a list of pods may take, in bytes; a kubelet allows as much.
+	// maxAnswer limits the size of a list of pods, in bytes, as the kubelet does.
 	maxAnswer = 16 << 20
-	// listWait bounds one look at a runtime's pods.
+	// listWait limits one listing of a runtime's pods.
 	listWait = 10 * time.Second
 )
 
-// Pods lists what runs, but those whose id is known: pods of the runtimes with a CRI, containers of nerdctl,
-// Podman and Docker, and allocations of Nomad. During an ADD the pod that it is for is not among them.
+// Pods lists the running pods of CRI runtimes, containers of nerdctl, Podman and Docker, and allocations of Nomad,
+// except those whose ID is known. A pod is not listed during its ADD.
 //
-// Errors: of the runtimes that could not tell, beside what the others did.
+// If some runtimes fail, it returns their errors together with the results of the others.
 func (s *Sources) Pods(ctx context.Context, known func(id string) bool) ([]Container, error) {
 	out := nomadAllocations(known)
 	var errs []error
@@ -59,7 +59,7 @@ func (s *Sources) Pods(ctx context.Context, known func(id string) bool) ([]Conta
 	return append(out, list...), errors.Join(append(errs, err)...)
 }
 
-// podRuntime is a runtime that speaks the Container Runtime Interface.
+// podRuntime is a runtime that implements the Container Runtime Interface.
 type podRuntime struct{ name, socket string }
 
 func (r podRuntime) pods(ctx context.Context, known func(id string) bool) ([]Container, error) {
@@ -74,7 +74,7 @@ func (r podRuntime) pods(ctx context.Context, known func(id string) bool) ([]Con
 	list, err := client.ListPodSandbox(ctx, &cri.ListPodSandboxRequest{Filter: &cri.PodSandboxFilter{
 		State: &cri.PodSandboxStateValue{State: cri.PodSandboxState_SANDBOX_READY}}})
 	switch {
-	case status.Code(err) == codes.Unimplemented: // a containerd that serves Docker alone
+	case status.Code(err) == codes.Unimplemented: // a containerd that only serves Docker
 		return nil, nil
 	case err != nil:
 		return nil, err
@@ -106,8 +106,7 @@ func (r podRuntime) pods(ctx context.Context, known func(id string) bool) ([]Con
 	return out, errors.Join(errs...)
 }
 
-// namespaceOfPod reads where a pod's network namespace is, from what containerd and CRI-O tell when they are
-// asked for more than CRI has fields for.
+// namespaceOfPod returns the path of a pod's network namespace from the verbose status of containerd or CRI-O.
 func namespaceOfPod(info string) (string, error) {
 	var more struct {
 		PID         int `json:"pid"`

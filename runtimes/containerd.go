@@ -21,26 +21,26 @@ import (
 )
 
 const (
-	// kubernetes is containerd's namespace of all that comes through CRI.
+	// kubernetes is the containerd namespace that CRI uses.
 	kubernetes = "k8s.io"
-	// maxNamespaces bounds how many namespaces of containerd are looked through.
+	// maxNamespaces limits how many containerd namespaces are searched.
 	maxNamespaces = 32
 )
 
-// Where CRI keeps a pod's configuration: an extension of the sandbox's record in 2.x, of the
-// container's in 1.x.
+// The extensions that hold a pod's configuration: of the sandbox record in containerd 2.x, and of the container record
+// in 1.x.
 const (
 	sandboxExtension   = "metadata"
 	containerExtension = "io.cri-containerd.sandbox.metadata"
 )
 
-// containerd is its own API on a socket.
+// containerd is a client of containerd's native API.
 type containerd struct {
 	socket string
 }
 
-// ask looks the container up by its record. The connection is made anew for each question: that is
-// 3 ms of an ADD's 100, and leaves no state that a restart of containerd could spoil.
+// ask looks up the record of a container. Each query opens a new connection, which costs 3 ms of an ADD's 100 and is
+// unaffected by restarts of containerd.
 func (c containerd) ask(ctx context.Context, id string) (Found, bool, error) {
 	cc, err := dial(ctx, c.socket)
 	if err != nil || cc == nil {
@@ -50,7 +50,7 @@ func (c containerd) ask(ctx context.Context, id string) (Found, bool, error) {
 	if f, known, err := inNamespace(ctx, cc, kubernetes, id); known || err != nil {
 		return f, known, err
 	}
-	// Not of a pod: nerdctl and ctr have namespaces of their own.
+	// It is not a pod. nerdctl and ctr use other namespaces.
 	list, err := namespaces.NewNamespacesClient(cc).List(ctx, &namespaces.ListNamespacesRequest{})
 	if err != nil {
 		return Found{}, false, fmt.Errorf("namespaces: %w", err)
@@ -62,7 +62,7 @@ func (c containerd) ask(ctx context.Context, id string) (Found, bool, error) {
 		}
 		ids := []string{id}
 		if bare, ok := strings.CutPrefix(id, ns.GetName()+"-"); ok && bare != "" {
-			ids = append(ids, bare) // nerdctl and ctr tell CNI "namespace-id"
+			ids = append(ids, bare) // nerdctl and ctr pass "namespace-id" to CNI plugins
 		}
 		for _, id := range ids {
 			if f, known, err := inNamespace(ctx, cc, ns.GetName(), id); known || err != nil {
@@ -73,7 +73,7 @@ func (c containerd) ask(ctx context.Context, id string) (Found, bool, error) {
 	return Found{}, false, nil
 }
 
-// dial connects to a runtime; nil: nobody listens there, that runtime is not in use.
+// dial connects to a runtime. It returns nil if nothing listens on the socket.
 func dial(ctx context.Context, socket string) (*grpc.ClientConn, error) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", socket)
 	if err != nil {
@@ -82,13 +82,12 @@ func dial(ctx context.Context, socket string) (*grpc.ClientConn, error) {
 		}
 		return nil, err
 	}
-	_ = conn.Close() // gRPC would hide what kept it from dialling
+	_ = conn.Close() // this connection only checks the socket, because gRPC hides dial errors
 	return grpc.NewClient("unix://"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxAnswer)))
 }
 
-// inNamespace asks for the sandbox's record (2.x), then for the container's (1.x, and everything that
-// is no pod).
+// inNamespace looks up the sandbox record (2.x), and then the container record (1.x, and containers outside pods).
 func inNamespace(ctx context.Context, cc grpc.ClientConnInterface, namespace, id string) (Found, bool, error) {
 	ctx = metadata.AppendToOutgoingContext(ctx, "containerd-namespace", namespace)
 	sandbox, err := sandboxes.NewStoreClient(cc).Get(ctx, &sandboxes.StoreGetRequest{SandboxID: id})
@@ -112,14 +111,14 @@ func inNamespace(ctx context.Context, cc grpc.ClientConnInterface, namespace, id
 	return Found{}, false, nil
 }
 
-// unknown says that containerd has no such record, or no such service at all: 1.6 has no store of
-// sandboxes. Ids that it would never give out are as unknown.
+// unknown reports whether containerd lacks the record or the service (1.6 has no sandbox store), or rejects the ID.
 func unknown(err error) bool {
 	return slices.Contains([]codes.Code{codes.NotFound, codes.Unimplemented, codes.InvalidArgument}, status.Code(err))
 }
 
-// podConfig is what we read of CRI's record of a pod. Source: internal/cri/store/sandbox/metadata.go
-// of containerd 2, pkg/cri/store/sandbox/metadata.go of 1.6.
+// podConfig is the relevant part of CRI's record of a pod.
+//
+// Source: internal/cri/store/sandbox/metadata.go of containerd 2, pkg/cri/store/sandbox/metadata.go of 1.6.
 type podConfig struct {
 	Metadata struct {
 		Config struct {
@@ -129,8 +128,8 @@ type podConfig struct {
 	}
 }
 
-// describe makes a record into Found. Where it holds a pod's configuration, that alone counts: the
-// record's own labels have those of the pause image among them.
+// describe converts a record. A pod's configuration takes precedence, because the record's own labels include those of
+// the pause image.
 func describe(labels map[string]string, extension *anypb.Any) (Found, error) {
 	if extension == nil {
 		return Found{Labels: ofContainer(labels), Namespace: labels[podNamespace], Name: cmp.Or(labels[podName], labels[nerdctlName])}, nil

@@ -1,18 +1,16 @@
-// Package runtimes queries the node's container runtimes for containers and their labels. Its main types are
-// [Sources], [Found] and [Container].
+// Package runtimes queries the node's container runtimes for containers and their labels. Its main types are [Sources],
+// [Found] and [Container].
 //
-// A CNI ADD brings a name at most, never labels, and while it lasts the runtime is busy with that
-// very container: Podman holds its lock, so that inspect and ps wait for ADD to return, and
-// containerd's CRI does not know the pod yet. Whoever asks there from within ADD waits for himself.
-// Asked here is only what answers meanwhile:
+// A CNI ADD carries at most a name, and no labels. During the ADD, Podman holds the container's lock, so inspect and ps
+// block, and containerd's CRI does not know the pod yet. Labels therefore come from sources that respond at that time:
 //
-//	containerd 1.x   its own API: the container's record (containers.v1)
-//	containerd 2.x   its own API: the sandbox's record (sandbox.v1)
-//	Podman 4, 5      the event log, where "create" comes before ADD with all labels
+//	containerd 1.x   the native API: the container record (containers.v1)
+//	containerd 2.x   the native API: the sandbox record (sandbox.v1)
+//	Podman 4, 5      the event log, whose "create" event precedes the ADD and has all labels
+//	Docker, Nomad    the request itself: [DockerStart], [NomadAllocation]
 //
-// Pods that run already are listed by CRI, which containerd and CRI-O speak: [Sources.Pods].
+// [Sources.Pods] lists the containers that are already running.
 //
-// Nothing is changed in a runtime, no image is read, and a runtime that is not there is no error.
-// Labels of the image are among those of Podman and nerdctl, as these tools have it: who does not
-// trust an image sets the labels that matter when running it.
+// The package changes nothing in a runtime and reads no images. A missing runtime is not an error. Docker, Podman and
+// nerdctl include the labels of the image, so users of an untrusted image should set the relevant labels explicitly.
 package runtimes

@@ -16,12 +16,12 @@ import (
 type dockerd struct {
 	engine
 	socket string
-	podman string      // its socket
-	pid    atomic.Bool // dockerd had a pidfile when it answered last
+	podman string      // Podman's socket
+	pid    atomic.Bool // dockerd had a pidfile when it last responded
 }
 
-// Docker tells of the containers of Docker that run, calls ready, and tells then of each that starts or ends, as
-// long as dockerd answers. It returns at once where there is none.
+// Docker reports the running containers of Docker, calls ready, and then reports each container that starts or ends,
+// until dockerd stops. It returns immediately if there is no dockerd.
 func (s *Sources) Docker(ctx context.Context, ready func(), tell func(id string, c Change)) error {
 	d := s.docker
 	if d == nil || d.absent() {
@@ -37,20 +37,20 @@ func (s *Sources) Docker(ctx context.Context, ready func(), tell func(id string,
 	return err
 }
 
-// absent says that there is no dockerd. A stopped one is left in peace: to dial its socket would have systemd start
-// it again.
+// absent reports whether dockerd is missing or stopped. It does not connect, because systemd would start a stopped
+// dockerd.
 func (d *dockerd) absent() bool {
 	_, err := os.Stat(d.socket)
 	return err != nil || sameSocket(d.socket, d.podman) || d.pid.Load() && !d.hasPidfile()
 }
 
-// hasPidfile looks where dockerd writes its pidfile by default: beside its socket.
+// hasPidfile checks the default location of the pidfile, beside the socket.
 func (d *dockerd) hasPidfile() bool {
 	_, err := os.Stat(strings.TrimSuffix(d.socket, ".sock") + ".pid")
 	return err == nil
 }
 
-// DockerContainer gives a container of Docker that runs and has a network of its own; false: it has not.
+// DockerContainer returns a container of Docker, and whether it is running with a network namespace of its own.
 func (s *Sources) DockerContainer(ctx context.Context, id string) (Container, bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerWait)
 	defer cancel()
@@ -68,7 +68,7 @@ func DockerStart(runtimeConfig []byte) (c Container, ok bool) {
 	return sent.Docker.describe("docker", sent.Docker.HostConfig.PortBindings), true
 }
 
-// Addresses are those that Podman or Docker gave a container; false: neither knows it.
+// Addresses returns the addresses that Podman or Docker assigned to a container, and whether either knows it.
 func (s *Sources) Addresses(ctx context.Context, id string) ([]netip.Addr, bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerWait)
 	defer cancel()
@@ -85,7 +85,7 @@ func (s *Sources) Addresses(ctx context.Context, id string) ([]netip.Addr, bool,
 	return nil, false, errors.Join(errs...)
 }
 
-// sameSocket says whether Docker's socket leads to Podman, as the package podman-docker has it.
+// sameSocket reports whether Docker's socket is a link to Podman's, as with the package podman-docker.
 func sameSocket(docker, podman string) bool {
 	a, err := filepath.EvalSymlinks(docker)
 	b, other := filepath.EvalSymlinks(podman)

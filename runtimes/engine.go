@@ -16,10 +16,10 @@ import (
 	"time"
 )
 
-// maxInspect bounds what is read of an engine's answer about containers, in bytes; one has some ten kilobytes.
+// maxInspect limits the size of an engine's response, in bytes. One container takes tens of kilobytes.
 const maxInspect = 64 << 20
 
-// engine speaks Docker's API, which Podman's service speaks as well.
+// engine is a client of Docker's API, which Podman implements too.
 //
 // Source: https://docs.docker.com/reference/api/engine/version/v1.41/.
 type engine struct {
@@ -27,10 +27,10 @@ type engine struct {
 	client *http.Client
 }
 
-// inspected is what we read of GET /containers/ID/json.
+// inspected is the relevant part of the response to GET /containers/ID/json.
 type inspected struct {
 	ID     string `json:"Id"`
-	Name   string // with a slash before it
+	Name   string // with a leading slash
 	Config struct{ Labels map[string]string }
 	State  struct {
 		Running   bool
@@ -50,7 +50,7 @@ type inspected struct {
 	}
 }
 
-// get asks for a JSON value. An answer of 404 is no error, and leaves the value alone.
+// get decodes a JSON response. For status 404 it returns false and leaves the value unchanged.
 func (e engine) get(ctx context.Context, path string, into any) (found bool, err error) {
 	body, err := e.open(ctx, path)
 	if body == nil || err != nil {
@@ -63,7 +63,7 @@ func (e engine) get(ctx context.Context, path string, into any) (found bool, err
 	return true, nil
 }
 
-// open gives the body of an answer; nil: 404.
+// open returns the body of a response, or nil for status 404.
 func (e engine) open(ctx context.Context, path string) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+e.name+path, nil)
 	if err != nil {
@@ -81,11 +81,11 @@ func (e engine) open(ctx context.Context, path string) (io.ReadCloser, error) {
 	}
 	defer resp.Body.Close()
 	path, _, _ = strings.Cut(path, "?")
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, 512)) // only to be shown
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, 512)) // only for the error message
 	return nil, fmt.Errorf("%s: %s: %s: %s", e.name, path, resp.Status, strings.TrimSpace(string(text)))
 }
 
-// noAnswer names who does not answer, and leaves out of the error the long question that it repeats.
+// noAnswer names the engine that does not respond, and removes the long URL from the error.
 func noAnswer(name string, err error) error {
 	var outer *url.Error
 	if errors.As(err, &outer) {
@@ -122,7 +122,7 @@ func (i *inspected) describe(engine string, ports portMap) Container {
 	return c
 }
 
-// others lists the containers that run, but those whose id is known.
+// others lists the running containers whose ID is not known.
 func (e engine) others(ctx context.Context, known func(id string) bool) ([]Container, error) {
 	ids, err := e.running(ctx)
 	if err != nil {
@@ -143,7 +143,7 @@ func (e engine) others(ctx context.Context, known func(id string) bool) ([]Conta
 	return out, errors.Join(errs...)
 }
 
-// addresses are those that the engine gave a container.
+// addresses returns the addresses that the engine assigned to a container.
 func (e engine) addresses(ctx context.Context, id string) (addrs []netip.Addr, known bool, err error) {
 	var i inspected
 	if known, err = e.get(ctx, "/containers/"+url.PathEscape(id)+"/json", &i); !known || err != nil {
@@ -155,7 +155,7 @@ func (e engine) addresses(ctx context.Context, id string) (addrs []netip.Addr, k
 func (i *inspected) addrs() (addrs []netip.Addr) {
 	for _, n := range i.NetworkSettings.Networks {
 		for _, s := range []string{n.IPAddress, n.GlobalIPv6Address} {
-			if a, err := netip.ParseAddr(s); err == nil { // there may be none
+			if a, err := netip.ParseAddr(s); err == nil { // it may be empty
 				addrs = append(addrs, a.Unmap())
 			}
 		}
@@ -163,7 +163,7 @@ func (i *inspected) addrs() (addrs []netip.Addr) {
 	return addrs
 }
 
-// running lists the ids of containers that run.
+// running lists the IDs of the running containers.
 func (e engine) running(ctx context.Context) ([]string, error) {
 	var list []struct {
 		ID string `json:"Id"`
@@ -176,24 +176,24 @@ func (e engine) running(ctx context.Context) ([]string, error) {
 	return ids, err
 }
 
-// Change is what [Sources.Docker] tells of a container.
+// Change is an event in the life of a container.
 type Change int
 
 const (
-	Runs   Change = iota // already
-	Starts               // now
+	Runs   Change = iota // it was already running
+	Starts               // it has just started
 	Ends
 )
 
-// follow tells of containers that run already, calls ready, and tells then of each that starts or ends. It returns
-// when ctx or the engine ends.
+// follow reports the running containers, calls ready, and then reports each container that starts or ends. It returns
+// when ctx ends or the engine stops.
 func (e engine) follow(ctx context.Context, ready func(), tell func(id string, c Change)) error {
 	changes := map[string]Change{"start": Starts, "die": Ends}
 	filters, err := json.Marshal(map[string][]string{"type": {"container"}, "event": slices.Collect(maps.Keys(changes))})
 	if err != nil {
 		return err
 	}
-	events, err := e.open(ctx, "/events?"+url.Values{"filters": {string(filters)}}.Encode()) // from now on
+	events, err := e.open(ctx, "/events?"+url.Values{"filters": {string(filters)}}.Encode()) // subscribe first, so that no start is missed
 	if events == nil || err != nil {
 		return err
 	}

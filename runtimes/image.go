@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// maxRecord bounds what is read of a container's record, in bytes.
+// maxRecord limits the size of a container's record, in bytes.
 const maxRecord = 4 << 20
 
-// imageRecords are where runtimes keep what they know of a container, with * for a namespace or a storage driver,
-// and how each names its image.
+// imageRecords lists the files in which runtimes describe a container, and how to find the image in each. * stands for
+// a namespace or storage driver.
 var imageRecords = []struct {
 	file string
 	read func(data []byte, id string) string
@@ -24,13 +24,13 @@ var imageRecords = []struct {
 	{"/var/lib/docker/containers/ID/config.v2.json", docker},
 }
 
-// Image is the name of the image that a container was made of, as its runtime wrote it down; empty: not known.
+// Image returns the name of a container's image, or "" if it is unknown.
 func Image(id string) string {
 	if id == "" || strings.ContainsAny(id, `/*?[]\.`) {
 		return ""
 	}
 	for _, place := range imageRecords {
-		files, _ := filepath.Glob(strings.Replace(place.file, "ID", id, 1)) // the pattern is good
+		files, _ := filepath.Glob(strings.Replace(place.file, "ID", id, 1)) // the pattern is valid
 		for _, file := range files {
 			if data, err := readPlain(file, maxRecord); err == nil {
 				if name := place.read(data, id); name != "" {
@@ -47,7 +47,7 @@ func annotated(data []byte, _ string) string {
 	var spec struct {
 		Annotations map[string]string `json:"annotations"`
 	}
-	_ = json.Unmarshal(data, &spec) // else nothing is known
+	_ = json.Unmarshal(data, &spec) // an invalid file names no image
 	for _, key := range []string{"io.kubernetes.cri.image-name", "io.kubernetes.cri-o.ImageName"} {
 		if name := spec.Annotations[key]; name != "" {
 			return name

@@ -5,28 +5,27 @@ import (
 	"strings"
 )
 
-// What this room chose: who runs a container chooses its labels, and each costs memory in every
-// index.
+// Labels are limited because users choose them, and each takes memory in every index.
 const (
 	maxLabels     = 256  // of one container
 	maxLabelKey   = 317  // bytes; a Kubernetes key: 253 of prefix, a slash, 63 of name
 	maxLabelValue = 1024 // bytes; selectors match 63
 )
 
-// Labels that Kubernetes and nerdctl put on every container to say where it belongs.
+// Labels with which Kubernetes and nerdctl name a container.
 const (
 	podName      = "io.kubernetes.pod.name"
 	podNamespace = "io.kubernetes.pod.namespace"
 	nerdctlName  = "nerdctl/name"
 )
 
-// bookkeeping are the prefixes of labels by which runtimes keep their own books. They hold paths,
-// ids and digests: an identity made of them would be another one for each container.
+// bookkeeping lists the prefixes of labels that runtimes use internally. Their paths, IDs and digests would give each
+// container a different identity.
 var bookkeeping = []string{"io.cri-containerd.", "io.kubernetes.", "io.containerd.", "containerd.io/", "nerdctl/", "io.buildah.",
 	"com.docker.swarm.task", "com.docker.swarm.node.id", "com.docker.swarm.service.id"}
 
-// ofContainer is labels without bookkeeping and within bounds. What is too long for a selector
-// is left out, and of too many labels the first in order stay, so that asking again gives the same.
+// ofContainer removes internal and oversized labels. If there are too many, it keeps the first in key order, so the
+// result is deterministic.
 func ofContainer(labels map[string]string) map[string]string {
 	var kept []string
 	for key, value := range labels {

@@ -18,13 +18,13 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// nerdctlNetworks is the label by which nerdctl remembers a container's networks, as JSON.
+// nerdctlNetworks is the label in which nerdctl stores a container's networks, as JSON.
 const nerdctlNetworks = "nerdctl/networks"
 
 // nerdctlRoot has a folder for each containerd that nerdctl was used with.
 var nerdctlRoot = "/var/lib/nerdctl"
 
-// nerdctl lists the containers of nerdctl that run, but those whose id is known. CRI does not know them.
+// nerdctl lists the running containers of nerdctl whose ID is not known. CRI does not list them.
 func (c containerd) nerdctl(ctx context.Context, known func(id string) bool) ([]Container, error) {
 	ctx, cancel := context.WithTimeout(ctx, listWait)
 	defer cancel()
@@ -86,13 +86,13 @@ func nerdctlIn(ctx context.Context, cc grpc.ClientConnInterface, namespace strin
 	return out, nil
 }
 
-// nerdctlResolvConf lists where the resolv.conf of a container may be that nerdctl calls "namespace-id".
+// nerdctlResolvConf returns the possible paths of the resolv.conf of a container with the ID "namespace-id".
 func nerdctlResolvConf(id string) (places []string) {
 	at := strings.LastIndexByte(id, '-')
 	if at < 0 {
 		return nil
 	}
-	roots, _ := os.ReadDir(nerdctlRoot) // mostly there is none
+	roots, _ := os.ReadDir(nerdctlRoot) // most hosts have no such directory
 	for _, r := range roots {
 		places = append(places, filepath.Join(nerdctlRoot, r.Name(), "containers", id[:at], id[at+1:], "resolv.conf"))
 	}

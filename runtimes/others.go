@@ -9,22 +9,22 @@ import (
 	"time"
 )
 
-// netnsDir is where Podman mounts the network namespaces that it makes.
+// netnsDir is where Podman mounts its network namespaces.
 const netnsDir = "/run/netns"
 
-// startWait is how long after its network is there a container of Podman runs for sure.
+// startWait is the longest expected delay between the creation of a Podman container's network and its start.
 const startWait = 20 * time.Second
 
-// podmanList is what Podman told last of its containers. Each question starts its service for five seconds, so it is
-// asked when network namespaces came or went, and once more after startWait.
+// podmanList caches Podman's containers. Each query starts Podman's service for five seconds, so it is repeated only
+// when network namespaces change, and once more after startWait.
 type podmanList struct {
 	mu    sync.Mutex
-	stamp time.Time // of netnsDir, when it was asked
+	stamp time.Time // modification time of netnsDir at the last query
 	asked time.Time
 	list  []Container
 }
 
-// engineContainers lists the containers of Podman and Docker that run, but those whose id is known.
+// engineContainers lists the running containers of Podman and Docker whose ID is not known.
 func (s *Sources) engineContainers(ctx context.Context, known func(id string) bool) ([]Container, error) {
 	var out []Container
 	var errs []error
@@ -53,7 +53,7 @@ func (p *podmanList) others(ctx context.Context, e engine, known func(id string)
 	defer p.mu.Unlock()
 	info, err := os.Stat(netnsDir)
 	if err != nil {
-		return nil, nil // Podman has not made a network since the node's start
+		return nil, nil // Podman has not created a network since the node booted
 	}
 	due := info.ModTime().Add(startWait)
 	if !info.ModTime().Equal(p.stamp) || p.asked.Before(due) && time.Now().After(due) {
@@ -61,7 +61,7 @@ func (p *podmanList) others(ctx context.Context, e engine, known func(id string)
 		if err != nil {
 			return nil, err
 		}
-		for i, c := range list { // a pod is called by its name
+		for i, c := range list { // the event log has the name of a pod
 			if found, known, err := (podman{e.client}).ask(ctx, c.ID); err == nil && known {
 				found.Source = e.name
 				list[i].Found = found

@@ -13,32 +13,30 @@ import (
 	"time"
 )
 
-// maxEvents bounds what is read of Podman's answer, in bytes; an event has about one kilobyte, and
-// the first one is enough.
+// maxEvents limits the size of Podman's response, in bytes. An event takes about one kilobyte, and only the first is
+// needed.
 const maxEvents = 4 << 20
 
 // eventsPath works with Podman 4 and 5.
 const eventsPath = "http://podman/v4.0.0/libpod/events"
 
-// podmanEvents all carry the container's labels. "create" is the first of a container's life and
-// comes before ADD; the others help where the log was cut since.
+// podmanEvents all carry the container's labels. "create" precedes the ADD; the others remain if the log was truncated.
 var podmanEvents = []string{"create", "start", "died"}
 
-// podmanOwn are the attributes of an event that Podman adds to the container's labels. A label of
-// the same name cannot be told from them.
+// podmanOwn lists the attributes that Podman adds to the labels in an event. Labels with these names are lost.
 var podmanOwn = []string{"image", "name", "containerExitCode", "podId", "health_status", "error"}
 
-// podman is the REST service on a socket.
+// podman is a client of Podman's REST service.
 type podman struct {
 	client *http.Client
 }
 
 func newPodman(socket string) podman { return podman{dialer(socket)} }
 
-// dialer is a client for the service on a socket.
+// dialer returns an HTTP client for a Unix socket.
 func dialer(socket string) *http.Client {
 	return &http.Client{Transport: &http.Transport{
-		// One question a container: a connection that is kept would only keep the service awake.
+		// There is one query per container, and an idle connection would keep the service running.
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return (&net.Dialer{}).DialContext(ctx, "unix", socket)
@@ -48,11 +46,10 @@ func dialer(socket string) *http.Client {
 	}}
 }
 
-// infraSuffix ends the name of the container that holds a pod's namespaces, behind the beginning of the pod's id.
+// infraSuffix follows a prefix of the pod's ID in the name of the container that holds the pod's namespaces.
 const infraSuffix = "-infra"
 
-// ask looks for what a container was created with. That of a pod's namespaces has the pod's labels, and is called
-// as the pod is.
+// ask returns the name and labels that a container was created with. An infra container gets those of its pod.
 func (p podman) ask(ctx context.Context, id string) (Found, bool, error) {
 	about, known, err := p.first(ctx, "container", id)
 	if !known || err != nil {
@@ -70,8 +67,8 @@ func (p podman) ask(ctx context.Context, id string) (Found, bool, error) {
 	return Found{Labels: ofContainer(about), Name: name}, true, nil
 }
 
-// first reads the event log as it is, without a window: a container may be started again long after
-// it was created. Neither the question nor its answer touches the container's lock.
+// first returns the attributes of the first event of a container or pod. It searches the whole log, because a container
+// may be restarted long after its creation. The query does not take the container's lock.
 //
 // Source: https://docs.podman.io/en/v4.3/_static/api.html#tag/system/operation/SystemEventsLibpod.
 func (p podman) first(ctx context.Context, kind, id string) (attributes map[string]string, known bool, err error) {
@@ -93,13 +90,13 @@ func (p podman) first(ctx context.Context, kind, id string) (attributes map[stri
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, 512)) // only to be shown
+		text, _ := io.ReadAll(io.LimitReader(resp.Body, 512)) // only for the error message
 		return nil, false, fmt.Errorf("events: %s: %s", resp.Status, strings.TrimSpace(string(text)))
 	}
 	return readEvents(resp.Body, kind, id)
 }
 
-// event is what we read of an event; the API follows Docker's.
+// event is the relevant part of an event of Podman or Docker.
 type event struct {
 	Type  string
 	Actor struct {
@@ -108,8 +105,8 @@ type event struct {
 	}
 }
 
-// readEvents finds the first event of a container or pod. Podman's filter also takes names and beginnings
-// of ids, so that the id is compared once more.
+// readEvents finds the first event of a container or pod. It compares the ID, because Podman's filter also matches
+// names and prefixes.
 func readEvents(r io.Reader, kind, id string) (attributes map[string]string, known bool, err error) {
 	for dec := json.NewDecoder(io.LimitReader(r, maxEvents)); ; {
 		var e event

@@ -10,19 +10,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxResolvConf bounds what is read of a resolv.conf, in bytes; resolvers read three servers of it.
+// maxResolvConf limits what is read of a resolv.conf, in bytes.
 const maxResolvConf = 64 << 10
 
-// Where runtimes keep the resolv.conf that they make for a container: containerd by the container's id, CRI-O and Podman
-// below a folder of their storage driver.
+// The directories in which containerd, CRI-O and Podman keep the resolv.conf of a container.
 var (
 	containerdRoots = []string{"/var/lib/containerd", "/var/lib/rancher/k3s/agent/containerd", "/var/lib/rancher/rke2/agent/containerd",
 		"/var/lib/k0s/containerd", "/var/snap/microk8s/common/var/lib/containerd"}
 	containersStorage = "/run/containers/storage"
 )
 
-// Resolvers gives the name servers that a container's runtime wrote down for it; false: nothing was written
-// yet, or nobody knows. The container may write to the same file once it runs, so it is asked early and once.
+// Resolvers returns the name servers in the resolv.conf that the runtime wrote for a container, and whether that file
+// exists. Call it early and only once, because the running container can change the file.
 func Resolvers(id string) ([]netip.Addr, bool) {
 	if id == "" || strings.Contains(id, "/") || strings.HasPrefix(id, ".") {
 		return nil, false
@@ -31,7 +30,7 @@ func Resolvers(id string) ([]netip.Addr, bool) {
 	for _, root := range containerdRoots {
 		places = append(places, filepath.Join(root, "io.containerd.grpc.v1.cri/sandboxes", id, "resolv.conf"))
 	}
-	drivers, _ := os.ReadDir(containersStorage) // mostly there is none
+	drivers, _ := os.ReadDir(containersStorage) // most hosts have no such directory
 	for _, d := range drivers {
 		if strings.HasSuffix(d.Name(), "-containers") {
 			places = append(places, filepath.Join(containersStorage, d.Name(), id, "userdata/resolv.conf"))
@@ -45,7 +44,7 @@ func Resolvers(id string) ([]netip.Addr, bool) {
 	return nil, false
 }
 
-// readPlain reads a file that is no link and no pipe, whoever made it, up to a bound in bytes.
+// readPlain reads a limited number of bytes from a regular file. It rejects links and pipes.
 func readPlain(file string, most int64) ([]byte, error) {
 	f, err := os.OpenFile(file, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -58,7 +57,7 @@ func readPlain(file string, most int64) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, most))
 }
 
-// nameServers reads resolv.conf(5). Those in the container itself are nobody's to allow.
+// nameServers returns the first three servers of a resolv.conf(5), without those on loopback, which need no rule.
 func nameServers(text string) []netip.Addr {
 	var out []netip.Addr
 	for line := range strings.Lines(text) {

@@ -11,18 +11,18 @@ import (
 	"time"
 )
 
-// answerWait bounds how long a runtime may take for its answer. It takes 2 to 80 ms; a loaded
-// machine or a Podman service that systemd starts for us needs more. Giving up early would put
-// a container into the wrong service, and ADD has ten seconds. Tests set it.
+// answerWait limits one query of a runtime. It normally takes 2 to 80 ms, but longer on a loaded machine or when
+// systemd first starts Podman's service. A short limit would assign containers to the wrong service, and an ADD has ten
+// seconds. Tests change it.
 var answerWait = 2 * time.Second
 
-// maxID is how long an id may be, in bytes; runtimes use 64 hex digits, nerdctl some more.
+// maxID limits the length of an ID, in bytes. Runtimes use 64 hex digits, and nerdctl adds a prefix.
 const maxID = 256
 
-// latePauses lie between the tries of [Sources.Await].
+// latePauses are the delays between the attempts of [Sources.Await].
 var latePauses = []time.Duration{250 * time.Millisecond, time.Second, 4 * time.Second, 15 * time.Second, time.Minute}
 
-// Config names the runtimes' sockets. Empty is a runtime that is never asked.
+// Config names the sockets of the runtimes. An empty path disables a runtime.
 type Config struct {
 	Containerd string // gRPC; usually /run/containerd/containerd.sock
 	Podman     string // REST of `podman system service`; usually /run/podman/podman.sock
@@ -30,24 +30,24 @@ type Config struct {
 	CRIO       string // gRPC; usually /run/crio/crio.sock
 }
 
-// Found is what a runtime knows of a container.
+// Found is a runtime's description of a container.
 type Found struct {
-	Labels    map[string]string // without the runtime's own bookkeeping; nil when it has none
-	Namespace string            // of the pod; "" where the runtime has no such thing
+	Labels    map[string]string // without the runtime's internal labels; nil if there are none
+	Namespace string            // of the pod; empty if the runtime has no namespaces
 	Name      string            // of the pod or container; "" when it has none
-	Source    string            // "containerd" or "podman"; "" when no runtime knows the container
+	Source    string            // the runtime, such as "containerd"; empty if none knows the container
 }
 
 // Sources are the runtimes of a node.
 type Sources struct {
 	sources []source
-	cri     []podRuntime // of pods that run
-	engines []engine     // that can be asked for a container's networks
-	docker  *dockerd     // nil: not followed
+	cri     []podRuntime // list the running pods
+	engines []engine     // report the networks of a container
+	docker  *dockerd     // nil if disabled
 	podman  podmanList
 }
 
-// source is one runtime: a name and a question. known is false when it does not know the id.
+// source is a runtime that can be queried for labels. known is false if it does not know the ID.
 type source struct {
 	name, socket string
 	ask          func(ctx context.Context, id string) (found Found, known bool, err error)
@@ -58,7 +58,7 @@ func (s source) present() bool {
 	return err == nil
 }
 
-// New makes Sources; nothing is dialled before the first question.
+// New creates Sources. It connects only when queried.
 func New(cfg Config) *Sources {
 	s := &Sources{}
 	if cfg.Containerd != "" {
@@ -78,7 +78,7 @@ func New(cfg Config) *Sources {
 	return s
 }
 
-// AddContainerds names the sockets of others that there may be beside the one of [Config], before the first question.
+// AddContainerds adds sockets of containerd to the one in [Config]. Call it before the first query.
 func (s *Sources) AddContainerds(sockets ...string) {
 	for _, socket := range sockets {
 		s.sources = append(s.sources, source{"containerd", socket, containerd{socket}.ask})
@@ -86,11 +86,10 @@ func (s *Sources) AddContainerds(sockets ...string) {
 	}
 }
 
-// Labels asks all runtimes at once and returns what the first one knows that knows the container.
-// It is safe to call during a CNI ADD, and takes no longer than 2 s. A Found without Source says
-// that none knows it.
+// Labels queries all runtimes concurrently and returns the first description of a container. It is safe to call during
+// a CNI ADD, and takes at most 2 s. Source is empty if no runtime knows the container.
 //
-// Errors: none knows it, and one of them could not be asked, so that it may be worth to ask again.
+// It fails if no runtime knows the container and at least one did not respond, so a retry may succeed.
 func (s *Sources) Labels(ctx context.Context, containerID string) (Found, error) {
 	if len(s.sources) == 0 {
 		return Found{}, nil
@@ -99,13 +98,13 @@ func (s *Sources) Labels(ctx context.Context, containerID string) (Found, error)
 		return Found{}, fmt.Errorf("container id of %d bytes: want 1 to %d", len(containerID), maxID)
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerWait)
-	defer cancel() // the slower ones are not waited for
+	defer cancel() // cancels the slower queries
 	type answer struct {
 		found Found
 		known bool
 		err   error
 	}
-	answers := make(chan answer, len(s.sources)) // all can answer without a reader
+	answers := make(chan answer, len(s.sources)) // no sender blocks
 	for _, src := range s.sources {
 		go func() {
 			f, known, err := src.ask(ctx, containerID)
@@ -118,7 +117,7 @@ func (s *Sources) Labels(ctx context.Context, containerID string) (Found, error)
 	}
 	var errs []error
 	for range s.sources {
-		a := <-answers // each ends with ctx
+		a := <-answers // each query ends with ctx
 		if a.known {
 			return a.found, nil
 		}
@@ -147,15 +146,13 @@ func (s *Sources) LabelsOfStarted(ctx context.Context, containerID string) (Foun
 	return Found{}, err
 }
 
-// Await asks again for a container that no runtime knew, with growing pauses over 80 s: the service
-// was restarted, the machine overloaded, the event not written yet. After that it asks each minute as
-// long as a runtime fails to answer. It returns false when ctx ended, nobody knows, or no runtime has a
-// socket here.
+// Await retries the query for a container that no runtime knew, with growing pauses over 80 s, and then once a minute
+// while a runtime fails. It returns false if ctx ends, no runtime knows the container, or no runtime has a socket.
 func (s *Sources) Await(ctx context.Context, containerID string) (Found, bool) {
 	if !slices.ContainsFunc(s.sources, source.present) {
 		return Found{}, false
 	}
-	var err error // was told when the first try failed; here only the next try helps
+	var err error // the caller has already reported the first failure
 	for n := 0; n < len(latePauses) || err != nil; n++ {
 		select {
 		case <-ctx.Done():
@@ -170,8 +167,7 @@ func (s *Sources) Await(ctx context.Context, containerID string) (Found, bool) {
 	return Found{}, false
 }
 
-// notThere says that nobody listens on a socket: that runtime is not in use on this node, and did
-// not send the container in question.
+// notThere reports whether nothing listens on a socket, which means that the runtime is not in use on this node.
 func notThere(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)
 }
