@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"slices"
 	"fmt"
 	"strings"
 	"testing"
@@ -30,8 +31,13 @@ func TestClusterDockerHosts(t *testing.T) {
 	a.cni(web.dockerRequest(""))
 	a.cni(other.dockerRequest(""))
 	b.cni(db.dockerRequest(`"5432/tcp":[{"HostPort":"15432"}]`))
-	b.knows("web-1")
-	if w := a.knows("db-1"); len(w.Addrs) > 0 {
+	for d, name := range map[*process]string{a: "db", b: "web"} {
+		first.soon("the other host knows "+name, func() bool {
+			modes, err := d.client.Modes(ctx)
+			return err == nil && slices.ContainsFunc(modes, func(m api.ServiceMode) bool { return m.Service == "default/"+name })
+		})
+	}
+	if w := a.remote("db-1"); w != nil {
 		t.Errorf("the addresses of a bridge are shared: %v", w.Addrs)
 	}
 
