@@ -195,10 +195,10 @@ func (s *suggester) wants(end End) bool {
 func (s *suggester) suggest(svc identity.Service) (p *policy.Policy, why string) {
 	running, here := 0, 0 // both stay zero for a job that has ended
 	for _, w := range s.members[svc] {
-		if w.Local || len(w.Addrs) > 0 {
+		if w.IsRunning() {
 			running++
 		}
-		if w.Local || len(w.Addrs) > 0 && s.Nodes[w.Node] {
+		if w.Local || w.IsRunning() && s.Nodes[w.Node] {
 			here++
 		}
 	}

@@ -210,7 +210,7 @@ func (c *podRuntime) talk(t *testing.T, from, to string) func() (time.Duration, 
 		t.Fatal(err)
 	}
 	in, err := l.Accept()
-	if err = errors.Join(err, l.Close()); err != nil {
+	if err != nil {
 		t.Fatal(err)
 	}
 	served, spoken, stop := make(chan struct{}), make(chan time.Duration, 1), make(chan struct{})
@@ -243,7 +243,7 @@ func (c *podRuntime) talk(t *testing.T, from, to string) func() (time.Duration, 
 		return <-spoken, tcptest.SentAgain(conn.(*net.TCPConn)) + tcptest.SentAgain(in.(*net.TCPConn))
 	})
 	t.Cleanup(func() { // closing both ends unblocks the goroutines, also if packets are dropped
-		_, _ = conn.Close(), in.Close()
+		_, _, _ = conn.Close(), in.Close(), l.Close()
 		<-served
 		end()
 	})

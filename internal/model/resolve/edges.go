@@ -74,7 +74,7 @@ func PodPeer(w *identity.Workload) identity.Peer {
 func servicePeers(view *identity.View, s identity.Service) []identity.Peer {
 	var out []identity.Peer
 	for _, w := range view.In(s.Namespace) {
-		if w.Service == s && (len(w.Addrs) > 0 || w.Local) {
+		if w.Service == s && w.IsRunning() {
 			out = append(out, PodPeer(w))
 		}
 	}

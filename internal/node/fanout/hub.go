@@ -95,7 +95,7 @@ func (h *Hub) nonMembers(members []string) []api.MissingNode {
 		return nil
 	}
 	for _, w := range view.Workloads {
-		if idle[w.Node] && !w.HostNetwork && len(w.Addrs) > 0 {
+		if idle[w.Node] && !w.HostNetwork && w.IsRunning() {
 			idle[w.Node] = false
 		}
 	}

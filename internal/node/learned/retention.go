@@ -77,7 +77,7 @@ func (s *Store) LongGone(edges []flow.Edge) map[identity.Service]bool {
 		}
 	}
 	for _, w := range s.o.Index.View().Workloads {
-		if len(w.Addrs) > 0 || w.Local {
+		if w.IsRunning() {
 			delete(gone, w.Service)
 		}
 	}

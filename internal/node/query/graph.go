@@ -36,7 +36,7 @@ func (q *Service) graphOf(edges []flow.Edge, s *desired.Snapshot) api.Graph {
 	view := q.observer.ClusterView()
 	running := map[identity.Service]int{}
 	for _, w := range view.Workloads {
-		if len(w.Addrs) > 0 && !sources.IsSharedAddress(w) || w.Local {
+		if w.IsRunning() && !sources.IsSharedAddress(w) || w.Local {
 			running[w.Service]++
 		}
 	}
