@@ -1,8 +1,8 @@
 package daemon
 
 import (
-	"slices"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 

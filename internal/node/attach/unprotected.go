@@ -200,7 +200,7 @@ func (h *Handler) predictEnds(list []candidate) {
 // startedAfterInstallation reports whether a container should have had rules from its start. An older workload that came
 // with an ADD proves it too, and for Docker any older workload does.
 func (h *Handler) startedAfterInstallation(c runtimes.Container, installed func() time.Time) bool {
-	if c.Source == fromDocker && c.Since.After(h.dockerSince()) {
+	if (c.Source == fromDocker || c.Source == fromNomad) && c.Since.After(h.dockerSince()) { // neither needs the installer
 		return true
 	}
 	return slices.ContainsFunc(h.dataplane.Workloads(), func(w dataplane.Workload) bool {
