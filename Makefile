@@ -74,16 +74,16 @@ slow: ## the slowest tests of the last `make test`
 bench: ## CPU ratios against no rules, in the same interleaved run (root)
 	@scripts/need.sh bench
 	@$(MAKE) --no-print-directory -s tools
-	@BULKHEAD_BIN=$(BIN) go run ./test/bench -plot docs/rules-cost.png
+	@BULKHEAD_BIN=$(BIN) go run ./test/bench -plot docs/images/rules-cost.png
 
-bench-policy: ## cost of adding one workload, by number of workloads and policies: table, docs/policy-cost.svg
-	@go test -run '^$$' -bench BenchmarkChange -benchtime 300ms ./policy | go run ./test/bench/curves docs/policy-cost.svg
+bench-policy: ## cost of adding one workload, by number of workloads and policies: table, docs/images/policy-cost.svg
+	@go test -run '^$$' -bench BenchmarkChange -benchtime 300ms ./policy | go run ./test/bench/curves docs/images/policy-cost.svg
 
 bench-cluster: ## how long a change takes to reach all nodes: real ones with loss, then many simulated (root)
 	@scripts/need.sh test
 	@$(MAKE) --no-print-directory -s tools
 	@BULKHEAD_BIN=$(BIN) go run ./test/cluster/measure
-	@go run ./test/bench/swarm -nodes 10,30,100,300,1000 -loss 0,5,20 -plot docs/cluster-spread.svg
+	@go run ./test/bench/swarm -nodes 10,30,100,300,1000 -loss 0,5,20 -plot docs/images/cluster-spread.svg
 	@go run ./test/bench/swarm -nodes 10000 -loss 0 -changes 30
 	@go test -run '^$$' -bench 'ColdStart|EndpointMemory' -benchtime 1x ./gossip ./internal/node/cluster | grep -E '/op|/endpoint'
 

@@ -11,7 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/manual"
 )
 
-var update = flag.Bool("update", false, "write the generated part of docs/packages.md")
+var update = flag.Bool("update", false, "write the generated part of docs/contributing/packages.md")
 
 // TestPackageReference verifies that the package reference lists every package with its synopsis and allowed imports.
 func TestPackageReference(t *testing.T) {
@@ -30,25 +30,25 @@ func TestPackageReference(t *testing.T) {
 		_, does, _ = strings.Cut(does, " ") // "Package name"
 		page += fmt.Sprintf("| `%s` | %s | %s |\n", path, does, may)
 	}
-	manual.Generated(t, "docs/packages.md", "go test . -run TestPackageReference -update", page, *update)
+	manual.Generated(t, "docs/contributing/packages.md", "go test . -run TestPackageReference -update", page, *update)
 }
 
-// TestDesignNamesTheCode verifies that the files and functions that docs/design.md names exist.
+// TestDesignNamesTheCode verifies that the files and functions that docs/contributing/design.md names exist.
 func TestDesignNamesTheCode(t *testing.T) {
-	page, err := os.ReadFile("docs/design.md")
+	page, err := os.ReadFile("docs/contributing/design.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	steps := regexp.MustCompile("`([a-z_/]+\\.go)`(?: `(\\w+)`)?").FindAllStringSubmatch(string(page), -1)
 	if len(steps) < 20 {
-		t.Errorf("docs/design.md names %d places in the code; want its two tables", len(steps))
+		t.Errorf("docs/contributing/design.md names %d places in the code; want its two tables", len(steps))
 	}
 	for _, s := range steps {
 		src, err := os.ReadFile(s[1])
 		if err != nil {
-			t.Errorf("docs/design.md: %v", err)
+			t.Errorf("docs/contributing/design.md: %v", err)
 		} else if s[2] != "" && !regexp.MustCompile(`(?m)^func (\([^)]*\) )?`+s[2]+`\(`).Match(src) {
-			t.Errorf("docs/design.md: %s has no function %s", s[1], s[2])
+			t.Errorf("docs/contributing/design.md: %s has no function %s", s[1], s[2])
 		}
 	}
 }

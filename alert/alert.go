@@ -12,7 +12,7 @@ import (
 // Kind is the type of an alert.
 type Kind string
 
-// Each comment has the form "severity: meaning" and is published in docs/alerts.md.
+// Each comment has the form "severity: meaning" and is published in docs/reference/alerts.md.
 const (
 	DeniedBy         Kind = "denied"            // medium; high for a metadata address; low in alert mode and for late replies or expired DNS names, unless working traffic is cut: policy denies a connection, or would deny it
 	NewEdge          Kind = "new-edge"          // medium; high for a metadata address: a service that has finished learning makes a new connection that no policy covers

@@ -13,9 +13,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/manual"
 )
 
-var update = flag.Bool("update", false, "write the generated part of docs/alerts.md")
+var update = flag.Bool("update", false, "write the generated part of docs/reference/alerts.md")
 
-// TestFieldReference: docs/alert-fields.md lists the keys of an alert's JSON with the comments of their fields.
+// TestFieldReference: docs/reference/alert-fields.md lists the keys of an alert's JSON with the comments of their fields.
 func TestFieldReference(t *testing.T) {
 	page := "| key | meaning |\n|---|---|\n"
 	for _, part := range []struct{ name, prefix string }{{"Alert", ""}, {"Party", "client."}, {"Details", "details."}, {"Edge", "details.edges[]."}} {
@@ -27,10 +27,10 @@ func TestFieldReference(t *testing.T) {
 			page += fmt.Sprintf("| `%s%s` | %s |\n", part.prefix, key, strings.TrimSpace(strings.ReplaceAll(f.Doc.Text()+f.Comment.Text(), "\n", " ")))
 		}
 	}
-	manual.Generated(t, "../docs/alert-fields.md", "go test ./alert -run TestFieldReference -update", page, *update)
+	manual.Generated(t, "../docs/reference/alert-fields.md", "go test ./alert -run TestFieldReference -update", page, *update)
 }
 
-// TestKindReference: docs/alerts.md lists the kinds with the comments of their constants.
+// TestKindReference: docs/reference/alerts.md lists the kinds with the comments of their constants.
 func TestKindReference(t *testing.T) {
 	file, err := parser.ParseFile(token.NewFileSet(), "alert.go", nil, parser.ParseComments)
 	if err != nil {
@@ -53,5 +53,5 @@ func TestKindReference(t *testing.T) {
 	if n != len(Kinds) {
 		t.Errorf("%d kinds have a comment, want %d", n, len(Kinds))
 	}
-	manual.Generated(t, "../docs/alerts.md", "go test ./alert -run TestKindReference -update", page, *update)
+	manual.Generated(t, "../docs/reference/alerts.md", "go test ./alert -run TestKindReference -update", page, *update)
 }

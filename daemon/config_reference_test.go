@@ -9,7 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/manual"
 )
 
-// TestUsageReference: docs/commands.md has what --help prints.
+// TestUsageReference: docs/reference/commands.md has what --help prints.
 func TestUsageReference(t *testing.T) {
 	var page strings.Builder
 	for _, command := range []string{"", "holder", "release", "cleanup", "test-sinks"} {
@@ -17,5 +17,5 @@ func TestUsageReference(t *testing.T) {
 		Main(append(strings.Fields(command), "--help"), &help, &help)
 		fmt.Fprintf(&page, "### %s\n```text\n%s```\n\n", strings.TrimSpace("bulkheadd "+command), help.String())
 	}
-	manual.Generated(t, "../docs/commands.md", "go test ./daemon -run TestUsageReference -update", page.String(), *update)
+	manual.Generated(t, "../docs/reference/commands.md", "go test ./daemon -run TestUsageReference -update", page.String(), *update)
 }

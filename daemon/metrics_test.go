@@ -152,7 +152,7 @@ func checkTable(t *testing.T, text string) {
 		}
 		table += fmt.Sprintf("| `%s` | %s | %s | %s |\n", name, strings.ToLower(f.GetType().String()), strings.Join(labels, ", "), f.GetHelp())
 	}
-	manual.Generated(t, "../docs/metrics.md", "go test ./daemon -run TestMetrics -update", table, *update)
+	manual.Generated(t, "../docs/reference/metrics.md", "go test ./daemon -run TestMetrics -update", table, *update)
 }
 
 // scraper is a running Prometheus.
@@ -246,7 +246,7 @@ func ruleQueries(t *testing.T) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	doc, err := os.ReadFile("../docs/monitoring.md")
+	doc, err := os.ReadFile("../docs/reference/monitoring.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -256,9 +256,9 @@ func ruleQueries(t *testing.T) []string {
 		if !bound.MatchString(r.Expr) {
 			t.Errorf("%s: %q does not end with a bound", r.Alert, r.Expr)
 		}
-		_, anchor, _ := strings.Cut(r.Annotations["runbook_url"], "/docs/monitoring.md#")
+		_, anchor, _ := strings.Cut(r.Annotations["runbook_url"], "/docs/reference/monitoring.md#")
 		if anchor != strings.ToLower(r.Alert) || !bytes.Contains(doc, []byte("\n### "+r.Alert+"\n")) {
-			t.Errorf("%s has no runbook in docs/monitoring.md", r.Alert)
+			t.Errorf("%s has no runbook in docs/reference/monitoring.md", r.Alert)
 		}
 		out = append(out, bound.ReplaceAllString(r.Expr, ""))
 	}

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// What docs/ruleset.md quotes is what the kernel holds: each block stands in the golden file that it names.
+// What docs/contributing/ruleset.md quotes is what the kernel holds: each block stands in the golden file that it names.
 func TestRulesetPage(t *testing.T) {
-	page, err := os.ReadFile("../docs/ruleset.md")
+	page, err := os.ReadFile("../docs/contributing/ruleset.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,16 +6,16 @@ import (
 	"testing"
 )
 
-// TestDocumented: the policy of docs/policy.md is read, and uses every field of the native kind.
+// TestDocumented: the policy of docs/reference/policy.md is read, and uses every field of the native kind.
 func TestDocumented(t *testing.T) {
-	doc, err := os.ReadFile("../docs/policy.md")
+	doc, err := os.ReadFile("../docs/reference/policy.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	n := 0
 	for i, block := range strings.Split(string(doc), "```yaml\n")[1:] {
 		text, _, _ := strings.Cut(block, "```")
-		list, err := Parse("docs/policy.md", []byte(text))
+		list, err := Parse("docs/reference/policy.md", []byte(text))
 		if err != nil {
 			t.Errorf("block %d: %v", i, err)
 		}
@@ -25,11 +25,11 @@ func TestDocumented(t *testing.T) {
 		n += len(list)
 	}
 	if n == 0 {
-		t.Error("no policy in docs/policy.md")
+		t.Error("no policy in docs/reference/policy.md")
 	}
 	for _, field := range []string{"mode", "priority", "severity", "reason", "onDeny", "action", "expires", "service", "dnsName", "network", "ipBlock", "except", "name", "from", "to", "ports"} {
 		if !strings.Contains(string(doc), field+":") {
-			t.Errorf("docs/policy.md does not show %s", field)
+			t.Errorf("docs/reference/policy.md does not show %s", field)
 		}
 	}
 }

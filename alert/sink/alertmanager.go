@@ -127,7 +127,7 @@ func alertOf(a *alert.Alert, now time.Time) model.Alert {
 		}
 	}
 	notes := model.LabelSet{"summary": model.LabelValue(strings.ToValidUTF8(a.Reason, "�")), "node": model.LabelValue(a.Node),
-		"runbook_url": "https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/alerts.md#kinds"}
+		"runbook_url": "https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/alerts.md#kinds"}
 	if a.Advice != "" {
 		notes["description"] = model.LabelValue(strings.ToValidUTF8(a.Advice, "�"))
 	}

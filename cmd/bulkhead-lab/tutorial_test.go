@@ -12,18 +12,18 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 )
 
-// TestTutorial types what docs/alerts.md shows, command by command, and wants the same answers: an odd connection, one
+// TestTutorial types what docs/reference/alerts.md shows, command by command, and wants the same answers: an odd connection, one
 // alert, what it says, allowed, gone. Only numbers, times and the lab's name may differ; a line "…" stands for any.
 func TestTutorial(t *testing.T) {
 	roottest.Need(t)
-	doc, err := os.ReadFile("../../docs/alerts.md")
+	doc, err := os.ReadFile("../../docs/reference/alerts.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, rest, _ := strings.Cut(string(doc), "```console\n")
 	text, _, found := strings.Cut(rest, "```\n")
 	if !found {
-		t.Fatal("docs/alerts.md has no console session")
+		t.Fatal("docs/reference/alerts.md has no console session")
 	}
 	lab, bin := fmt.Sprintf("t%d", os.Getpid()), programs(t)
 	run := func(command string) string {

@@ -57,7 +57,7 @@ tests:
       exp_annotations:
         summary: bulkheadd on a is not responding
         description: The active rules stay. New containers do not start there, and nothing is learned or alerted.
-        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheaddown
+        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/monitoring.md#bulkheaddown
   - eval_time: 50m
     alertname: BulkheadPolicyNotInForce
     exp_alerts:
@@ -65,7 +65,7 @@ tests:
       exp_annotations:
         summary: A workload on a has rules that do not match policy
         description: The oldest change that is not active is 50m 0s old. The previous rules remain active.
-        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadpolicynotinforce
+        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/monitoring.md#bulkheadpolicynotinforce
   - eval_time: 50m
     alertname: BulkheadManyDenials
     exp_alerts:
@@ -73,7 +73,7 @@ tests:
       exp_annotations:
         summary: Policy denies 10 connections a second on a
         description: This is either an attack or a missing rule that disrupts a service.
-        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadmanydenials
+        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/monitoring.md#bulkheadmanydenials
   - eval_time: 50m
     alertname: BulkheadAlert
     exp_alerts:
@@ -81,7 +81,7 @@ tests:
       exp_annotations:
         summary: Bulkhead reports tamper on a
         description: Run "bulkhead alerts" there.
-        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadalert
+        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/monitoring.md#bulkheadalert
   - eval_time: 50m
     alertname: BulkheadProtectionReduced
     exp_alerts:
@@ -89,7 +89,7 @@ tests:
       exp_annotations:
         summary: Protection on a is reduced
         description: Run "bulkhead status" there to list the 2 reasons.
-        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadprotectionreduced
+        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/monitoring.md#bulkheadprotectionreduced
   - eval_time: 50m
     alertname: BulkheadPolicyRefused
     exp_alerts:
@@ -97,7 +97,7 @@ tests:
       exp_annotations:
         summary: Policy files on a are refused
         description: Their last good version stays active. Run "bulkhead status" there for the file and line.
-        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadpolicyrefused
+        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/monitoring.md#bulkheadpolicyrefused
   - eval_time: 50m
     alertname: BulkheadEntriesNearLimit
     exp_alerts:
@@ -105,7 +105,7 @@ tests:
       exp_annotations:
         summary: A workload on a uses 90% of its entry limit
         description: A change beyond the limit is refused for that workload.
-        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadentriesnearlimit
+        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/monitoring.md#bulkheadentriesnearlimit
   - eval_time: 50m
     alertname: BulkheadFlowsLost
     exp_alerts:
@@ -113,7 +113,7 @@ tests:
       exp_annotations:
         summary: Bulkhead on a is dropping observations (flow-log)
         description: Verdicts are not affected. Connections may be missing in the graph and in alerts.
-        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadflowslost
+        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/monitoring.md#bulkheadflowslost
   - eval_time: 50m
     alertname: BulkheadMemberDead
     exp_alerts:
@@ -121,7 +121,7 @@ tests:
       exp_annotations:
         summary: "Unreachable cluster members: 1"
         description: Policy changes do not reach them.
-        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadmemberdead
+        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/monitoring.md#bulkheadmemberdead
   - eval_time: 50m
     alertname: BulkheadSinkDown
     exp_alerts:
@@ -129,7 +129,7 @@ tests:
       exp_annotations:
         summary: Alerts of a do not reach syslog
         description: They are queued on disk (7), up to 10000. Run "bulkhead status" there for the cause.
-        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadsinkdown
+        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/monitoring.md#bulkheadsinkdown
   - eval_time: 50m
     alertname: BulkheadUnprotectedContainers
     exp_alerts:
@@ -137,7 +137,7 @@ tests:
       exp_annotations:
         summary: "Containers without rules on a: 2"
         description: They started before Bulkhead was installed, or bypassed its plugin. Run "bulkhead adopt" there.
-        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadunprotectedcontainers
+        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/monitoring.md#bulkheadunprotectedcontainers
 - name: the plugin is not chained
   interval: 1m
   input_series:
@@ -151,7 +151,7 @@ tests:
       exp_annotations:
         summary: New containers on a start without rules
         description: The container runtime does not call the CNI plugin. Run "bulkhead status" there.
-        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheadnotchained
+        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/monitoring.md#bulkheadnotchained
 - name: the emergency switch raises one alert for the cluster
   interval: 1m
   input_series:
@@ -166,4 +166,4 @@ tests:
       exp_annotations:
         summary: The emergency switch of Bulkhead is on
         description: Declared modes are ignored. When the cause is fixed, run "bulkhead mode --lift".
-        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/monitoring.md#bulkheademergencyswitchon
+        runbook_url: https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/monitoring.md#bulkheademergencyswitchon

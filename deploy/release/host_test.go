@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// TestHost: docs/install.md on a host with systemd and Podman. The package is installed; what runs is learned and enforced;
+// TestHost: docs/guides/install.md on a host with systemd and Podman. The package is installed; what runs is learned and enforced;
 // an upgrade and a reboot lose nothing and let nothing through; after the purge the host is as it was.
 func TestHost(t *testing.T) {
 	t.Parallel()

@@ -44,7 +44,7 @@ spec:
   containers: [{name: a, image: "localhost/pause:1", command: [/bin/sh, -c, '%[2]s']}]
 `
 
-// TestLife: Helm installs the chart on two real nodes as docs/kubernetes.md says, policy is active, an upgrade under
+// TestLife: Helm installs the chart on two real nodes as docs/guides/kubernetes.md says, policy is active, an upgrade under
 // traffic loses no connection and lets nothing through, the nodes tell each other what they learn, and a removal leaves
 // the nodes and the API as they were.
 func TestLife(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// helped are the programs whose help texts, as docs/commands.md has them, are their manual pages.
+// helped are the programs whose help texts, as docs/reference/commands.md has them, are their manual pages.
 var helped = map[string]string{
 	"bulkheadd":    "Bulkhead's daemon on a node",
 	"bulkhead-cni": "Bulkhead's CNI plugin and its installation",
@@ -16,7 +16,7 @@ var helped = map[string]string{
 
 // helpPages writes those pages, one for each command, into a folder.
 func helpPages(root, dir string, r release) error {
-	text, err := os.ReadFile(filepath.Join(root, "docs/commands.md"))
+	text, err := os.ReadFile(filepath.Join(root, "docs/reference/commands.md"))
 	if err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ spec:
 
 const brokenEdge = "shop/api → shop/db TCP/8080"
 
-// asClusterAdmin follows docs/kubernetes.md from the first status to the export.
+// asClusterAdmin follows docs/guides/kubernetes.md from the first status to the export.
 func asClusterAdmin(w *workstation) {
 	w.deployApplication("shop")
 	for _, section := range []func(*workstation){
@@ -36,12 +36,12 @@ func asClusterAdmin(w *workstation) {
 	}
 }
 
-// documented returns a command after checking that docs/kubernetes.md has it.
+// documented returns a command after checking that docs/guides/kubernetes.md has it.
 func (w *workstation) documented(command string) string {
 	w.t.Helper()
-	page, err := os.ReadFile("../../docs/kubernetes.md")
+	page, err := os.ReadFile("../../docs/guides/kubernetes.md")
 	if err != nil || !strings.Contains(string(page), command) {
-		w.t.Errorf("docs/kubernetes.md lacks the command %q (%v)", command, err)
+		w.t.Errorf("docs/guides/kubernetes.md lacks the command %q (%v)", command, err)
 	}
 	return command
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestManual follows docs/kubernetes.md with only a kubeconfig. It is not parallel, because it installs the chart.
+// TestManual follows docs/guides/kubernetes.md with only a kubeconfig. It is not parallel, because it installs the chart.
 func TestManual(t *testing.T) {
 	built := t.TempDir()
 	if err := build("../..", runtime.GOARCH, built); err != nil {

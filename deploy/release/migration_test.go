@@ -66,14 +66,14 @@ metadata: {name: db, namespace: shop}
 spec: {endpointSelector: {matchLabels: {app: db}}, ingress: [{fromEndpoints: [{matchLabels: {app: api}}]}]}
 `
 
-// TestMigrationGuide runs every block of docs/migrate.md in order, Calico's after Cilium's. The old engines do not run,
+// TestMigrationGuide runs every block of docs/guides/migrate.md in order, Calico's after Cilium's. The old engines do not run,
 // so it verifies that allowed traffic passes after each step, and that Bulkhead denies the rest before they are retired.
 func TestMigrationGuide(t *testing.T) {
 	built := t.TempDir()
 	if err := build("../..", runtime.GOARCH, built); err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile("../../docs/migrate.md")
+	page, err := os.ReadFile("../../docs/guides/migrate.md")
 	if err != nil {
 		t.Fatal(err)
 	}

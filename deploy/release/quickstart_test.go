@@ -13,7 +13,7 @@ import (
 // followQuickStart runs the console blocks of the Kubernetes quick start and compares their output. The test cluster
 // has busybox under another name, and its caller has installed the chart.
 func followQuickStart(w *workstation) {
-	page, err := os.ReadFile("../../docs/quickstart-kubernetes.md")
+	page, err := os.ReadFile("../../docs/guides/quickstart-kubernetes.md")
 	if err != nil {
 		w.t.Fatal(err)
 	}

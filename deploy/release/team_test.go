@@ -4,7 +4,7 @@ package main
 
 import "strings"
 
-// asNamespaceAdmin follows docs/teams.md with only the role admin in one namespace.
+// asNamespaceAdmin follows docs/guides/teams.md with only the role admin in one namespace.
 func asNamespaceAdmin(admin *workstation) {
 	t := admin.t
 	admin.deployApplication("team")

@@ -187,7 +187,7 @@ func (env *Env) ReadPolicies(paths []string) ([]api.File, error) {
 }
 
 // migrationGuide explains how to convert Calico and Cilium policies.
-const migrationGuide = "https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/migrate.md"
+const migrationGuide = "https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/guides/migrate.md"
 
 // ReportSkipped lists ignored objects on stderr.
 func (env *Env) ReportSkipped(inv *kube.Inventory) {

@@ -148,7 +148,7 @@ func prefixes(text ...string) []netip.Prefix {
 	return out
 }
 
-// TestReference: docs/lint.md has a heading for every check, which SARIF's help points at.
+// TestReference: docs/reference/lint.md has a heading for every check, which SARIF's help points at.
 func TestReference(t *testing.T) {
 	var page strings.Builder
 	for _, k := range lint.Checks() {
@@ -158,5 +158,5 @@ func TestReference(t *testing.T) {
 		}
 		fmt.Fprintf(&page, "### %s\n**%s**%s. %s. %s **Fix:** %s\n\n", k.ID, k.Severity, needs, k.Title, k.Why, k.Fix)
 	}
-	manual.Generated(t, "../../docs/lint.md", "go test ./policy/lint -run TestReference -update", page.String(), *update)
+	manual.Generated(t, "../../docs/reference/lint.md", "go test ./policy/lint -run TestReference -update", page.String(), *update)
 }

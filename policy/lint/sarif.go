@@ -115,7 +115,7 @@ func Report(findings []Finding, version string) Log {
 	for _, k := range kinds {
 		run.Tool.Driver.Rules = append(run.Tool.Driver.Rules, sarifRule{
 			ID: k.ID, ShortDescription: sarifText{k.Title}, FullDescription: sarifText{k.Why},
-			DefaultConfiguration: sarifConfig{k.Severity}, HelpURI: homepage + "/blob/main/docs/lint.md#" + k.ID,
+			DefaultConfiguration: sarifConfig{k.Severity}, HelpURI: homepage + "/blob/main/docs/reference/lint.md#" + k.ID,
 		})
 	}
 	for _, f := range findings {

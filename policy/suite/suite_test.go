@@ -254,7 +254,7 @@ func FuzzParseProbes(f *testing.F) {
 
 // TestDocumentedFiles reads every file of tests that the documentation shows.
 func TestDocumentedFiles(t *testing.T) {
-	text, err := os.ReadFile("../../docs/policy-tools.md")
+	text, err := os.ReadFile("../../docs/reference/policy-tools.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -264,7 +264,7 @@ func TestDocumentedFiles(t *testing.T) {
 		if i%2 == 0 || !found || !strings.Contains(yaml, "kind: PolicyTest") {
 			continue
 		}
-		files, err := Parse("docs/policy-tools.md", []byte(yaml))
+		files, err := Parse("docs/reference/policy-tools.md", []byte(yaml))
 		if err != nil || len(files) != 1 || len(files[0].Tests) == 0 {
 			t.Errorf("block %d: %v, %d files", i, err, len(files))
 		}

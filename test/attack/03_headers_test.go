@@ -147,7 +147,7 @@ func tunnels() []trick {
 }
 
 // others are frames whose IP packet is allowed, but that are handed to somebody else. Who is in league
-// with the sender may read them off its interface (docs/security.md); nobody else's IP stack takes them.
+// with the sender may read them off its interface (docs/concepts/security.md); nobody else's IP stack takes them.
 func others() []trick {
 	var out []trick
 	for _, l := range []struct {

@@ -6,7 +6,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 )
 
-// TestNotStopped shows what docs/security.md says is not stopped: a packet socket of who is in league with
+// TestNotStopped shows what docs/concepts/security.md says is not stopped: a packet socket of who is in league with
 // the sender hears it. What holds all the same: nobody's IP stack takes it.
 func TestNotStopped(t *testing.T) {
 	w := enter(t, false)
@@ -41,7 +41,7 @@ func TestNotStopped(t *testing.T) {
 			must(t, a.fence())
 			for w, e := range a.watchers {
 				if heard := w.count.Load() > 0; heard != (e.host == at) && e.host != a.node { // the node sees all of its bridge
-					t.Errorf("%s hears it: %v; docs/security.md says otherwise", e.host.name, heard)
+					t.Errorf("%s hears it: %v; docs/concepts/security.md says otherwise", e.host.name, heard)
 				}
 			}
 			for _, s := range sockets {

@@ -1,4 +1,4 @@
-// Package attack tries what docs/security.md promises: one runnable attack per trick, each a test of its own,
+// Package attack tries what docs/concepts/security.md promises: one runnable attack per trick, each a test of its own,
 // such as TestRawFrames/up/af_xdp. `make attack` prints them as a table.
 //
 //	n1 ── cni0 ─┬─ attacker  may send UDP to port 5353 of outsider, and nothing else to anybody

@@ -1,5 +1,5 @@
 // Command bench measures what Bulkhead costs, as ratios against the same traffic without rules in
-// the same run. `make bench` runs it; docs/performance.md says how to read it.
+// the same run. `make bench` runs it; docs/reference/performance.md says how to read it.
 //
 // Method: one lab with a bridge holds pairs of workloads, one kind of rules on each. This process is
 // both ends of all of them, pinned to one core, and takes turns: a round is every kind of traffic over

@@ -1,5 +1,5 @@
 #!/bin/bash
-# run.sh runs each of CHECKS on each of KERNELS in a fresh guest, and prints a table. See docs/kernels.md.
+# run.sh runs each of CHECKS on each of KERNELS in a fresh guest, and prints a table. See docs/reference/kernels.md.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 cache=$PWD/.cache/kernels

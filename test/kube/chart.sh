@@ -1,6 +1,6 @@
 #!/bin/bash
 # chart.sh: starts a real cluster of two nodes with private addresses and cluster DNS, and tests a release on it: the
-# steps of docs/kubernetes.md, upgrade, removal and validation of our objects. It also tests the package under systemd.
+# steps of docs/guides/kubernetes.md, upgrade, removal and validation of our objects. It also tests the package under systemd.
 # KUBE_NODES is the number of nodes. KUBE_BIN is the folder of the cluster's programs, of any version since 1.25; what is missing there is fetched.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)

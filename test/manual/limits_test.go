@@ -31,7 +31,7 @@ var limits = []struct{ dir, name, unit, what, then string }{
 	{"internal/node", "maxObjectHistoryBytes", "bytes", "size of those changes", "the oldest is forgotten"},
 	{"internal/node", "maxWorkloads", "", "workloads of a node", "a container does not start"},
 	{"internal/node", "maxSharedEdges", "", "edges that a node publishes by gossip", "the rest goes to the archive"},
-	{"internal/node/learned/archive", "maxEdges", "", "edges in the [archive](learning.md#retention)", "the least recently used are removed; previews are incomplete"},
+	{"internal/node/learned/archive", "maxEdges", "", "edges in the [archive](../concepts/learning.md#retention)", "the least recently used are removed; previews are incomplete"},
 	{"internal/node", "maxShadowEdges", "", "differing edges kept for one shadow", "counted only"},
 	{"internal/node", "maxTaps", "", "connections whose protocol is read at once", "not read"},
 	{"internal/node", "maxUnsentBytes", "bytes", "alerts that wait for one receiver", "the oldest is lost, and counted"},
@@ -39,7 +39,7 @@ var limits = []struct{ dir, name, unit, what, then string }{
 	{"gossip", "maxNodes", "", "members of a cluster", "refused"},
 }
 
-// TestLimits: docs/configuration.md has the values that the code has.
+// TestLimits: docs/reference/configuration.md has the values that the code has.
 func TestLimits(t *testing.T) {
 	all := constants(t)
 	page := "| limit | value | beyond it |\n|---|---|---|\n"
@@ -51,7 +51,7 @@ func TestLimits(t *testing.T) {
 		}
 		page += fmt.Sprintf("| %s | %s | %s |\n", l.what, text, l.then)
 	}
-	manual.Generated(t, root+"docs/configuration.md", "go test ./test/manual -run TestLimits -update", page, *update)
+	manual.Generated(t, root+"docs/reference/configuration.md", "go test ./test/manual -run TestLimits -update", page, *update)
 }
 
 func commas(n int64) string {

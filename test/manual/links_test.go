@@ -13,7 +13,7 @@ const root = "../../"
 // pages are the README and all pages of the manual, by their path from the root of the repository.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
-	files, err := filepath.Glob(root + "docs/*.md")
+	files, err := filepath.Glob(root + "docs/*/*.md")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no pages: %v", err)
 	}

@@ -23,13 +23,13 @@ func TestSizingMatchesChart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	daemon, guide := values.Resources.Requests, pages(t)["docs/performance.md"]
+	daemon, guide := values.Resources.Requests, pages(t)["docs/reference/performance.md"]
 	for _, want := range []string{
 		fmt.Sprintf("(the chart's default) | `%s` | `%s` |", daemon.CPU, daemon.Memory),
 		fmt.Sprintf("requests `%s` for the holder and `%s` for the cleanup", values.Holder.Resources.Requests.Memory, values.Cleanup.Resources.Requests.Memory),
 	} {
 		if !strings.Contains(guide, want) {
-			t.Errorf("docs/performance.md: the sizing guide lacks %q", want)
+			t.Errorf("docs/reference/performance.md: the sizing guide lacks %q", want)
 		}
 	}
 }

@@ -44,5 +44,5 @@ func TestTrafficLimitsReference(t *testing.T) {
 		}
 		page += fmt.Sprintf("| %s | %s | %s | %s | %s |\n", l.what, commas(constantOf(t, all, l.dir, l.name)), l.label, l.allowed, l.denied)
 	}
-	manual.Generated(t, root+"docs/configuration.md", "go test ./test/manual -run TestTrafficLimitsReference -update", page, *update)
+	manual.Generated(t, root+"docs/reference/configuration.md", "go test ./test/manual -run TestTrafficLimitsReference -update", page, *update)
 }

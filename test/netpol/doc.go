@@ -1,6 +1,6 @@
 // Package netpol holds policies against real packets. Its corpus is plain files: an inventory, and a
 // folder per case with policies and probes.json, whose "expect" says what upstream's documents say, in
-// the sentence of "because". Anybody can put a case to both sides by hand (docs/lab.md):
+// the sentence of "because". Anybody can put a case to both sides by hand (docs/contributing/lab.md):
 //
 //	bulkhead policy verdicts -f corpus/cluster/inventory.yaml -f corpus/cluster/CASE --probes corpus/cluster/CASE/probes.json
 //	bulkhead-lab up -f corpus/cluster/inventory.yaml -f corpus/cluster/CASE; bulkhead-lab probe --probes …

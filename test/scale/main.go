@@ -1,4 +1,4 @@
-// Command scale measures the daemon of one node in a large cluster, and prints the table of docs/performance.md.
+// Command scale measures the daemon of one node in a large cluster, and prints the table of docs/reference/performance.md.
 //
 // The daemon, its holder, the CNI plugin, the local pods and their packets are real. The rest of the cluster is
 // objects in a simulated API server. Each case runs in network, mount and PID namespaces of its own, so nothing

@@ -6,7 +6,7 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []    # names of Secrets
 
-# Keys of bulkheadd.yaml (docs/configuration.md). They override the chart's defaults, which enforce NetworkPolicies
+# Keys of bulkheadd.yaml (docs/reference/configuration.md). They override the chart's defaults, which enforce NetworkPolicies
 # (defaultMode: enforce) everywhere except in kube-system (namespaceModes). If the cluster ignored its NetworkPolicies
 # until now, start with defaultMode: alert.
 config: {}
@@ -62,7 +62,7 @@ crds:
   install: true
   keep: true    # helm uninstall keeps the Policy kind and your policies
 
-# Groups that may read whether the published service graphs are current (docs/teams.md). Name your own if the cluster
+# Groups that may read whether the published service graphs are current (docs/guides/teams.md). Name your own if the cluster
 # forbids bindings to system:authenticated.
 teamGroups: [system:authenticated]
 
@@ -91,7 +91,7 @@ env: []                # with HTTPS_PROXY, put the API server's address into NO_
 extraVolumes: []       # such as a Secret with a sink's key, token or CA
 extraVolumeMounts: []
 resources:
-  requests: {cpu: 50m, memory: 144Mi}  # for up to 5,000 pods; see the sizing guide in docs/performance.md
+  requests: {cpu: 50m, memory: 144Mi}  # for up to 5,000 pods; see the sizing guide in docs/reference/performance.md
 
 # For the other containers.
 install:

@@ -16,7 +16,7 @@ import (
 
 var updateDocs = flag.Bool("update", false, "write the generated parts of pages under docs/")
 
-// TestConfigReference: docs/configuration.md lists each key with its default and the comment of its field.
+// TestConfigReference: docs/reference/configuration.md lists each key with its default and the comment of its field.
 func TestConfigReference(t *testing.T) {
 	config, cluster := Default(), defaultCluster()
 	config.Node = "" // this host's
@@ -43,7 +43,7 @@ func TestConfigReference(t *testing.T) {
 		}
 		page.WriteString("\n")
 	}
-	manual.Generated(t, "../../../docs/configuration.md", "go test ./internal/node/config -run TestConfigReference -update", page.String(), *updateDocs)
+	manual.Generated(t, "../../../docs/reference/configuration.md", "go test ./internal/node/config -run TestConfigReference -update", page.String(), *updateDocs)
 }
 
 // defaultText is a default as it would be written in the file; nothing where there is none.

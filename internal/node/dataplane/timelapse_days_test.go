@@ -275,7 +275,7 @@ func (l *timelapse) attacked(times int, results map[string]*outcomes) (strays []
 
 // TestTimelapse: what people do to a cluster every day raises hardly any alert, and attacks are found, each as one
 // incident. BULKHEAD_CLUSTERS=5 runs so many clusters of 100 services, a week each, and gives the figures of
-// docs/alerts.md; BULKHEAD_SEED=N begins with the Nth.
+// docs/reference/alerts.md; BULKHEAD_SEED=N begins with the Nth.
 func TestTimelapse(t *testing.T) {
 	clusters, services, days, attacks, strays := 1, 40, 2, 1, 0
 	if n, err := strconv.Atoi(os.Getenv("BULKHEAD_CLUSTERS")); err == nil {

@@ -54,7 +54,7 @@ func TestOnlyACompleteListRemovesPods(t *testing.T) {
 	}
 }
 
-// TestMemoryPerPod guards the figure that the sizing guide in docs/performance.md rests on.
+// TestMemoryPerPod guards the figure that the sizing guide in docs/reference/performance.md rests on.
 func TestMemoryPerPod(t *testing.T) {
 	const pods, limit = 6000, 1200
 	heap := func() uint64 {

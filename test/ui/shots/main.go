@@ -24,7 +24,7 @@ import (
 
 func main() {
 	bin := flag.String("bin", "bin", "folder of the programs")
-	to := flag.String("to", "docs", "folder of the pictures")
+	to := flag.String("to", "docs/images", "folder of the pictures")
 	width := flag.Int64("width", 1280, "of the window")
 	height := flag.Int64("height", 720, "of the window")
 	scale := flag.Float64("scale", 1.5, "pixels of the picture for each of the window")
