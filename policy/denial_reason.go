@@ -2,7 +2,6 @@ package policy
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
@@ -46,9 +45,6 @@ func (s side) why(q *ask) (reason, nearest string) {
 	case peerFits != nil:
 		return fmt.Sprintf("%s, and no rule allows %s %s %s; nearest: %s allows %s only",
 			isolated, portName(q), to, otherName(q), peerFits.name, peerFits.what), peerFits.name
-	case q.dir == Egress && (q.other.Kind == identity.Pod || q.other.Kind == identity.VIP) && portFits != nil && slices.ContainsFunc(portFits.peers, func(p peer) bool { return p.dnsName != "" }):
-		return fmt.Sprintf("%s, and no rule allows %s to %s; nearest: %s allows it to %s only, and a dnsName never allows the address of a pod or Service",
-			isolated, portName(q), otherName(q), portFits.name, portFits.who), portFits.name
 	case portFits != nil:
 		return fmt.Sprintf("%s, and no rule allows %s %s %s; nearest: %s allows it %s %s only",
 			isolated, portName(q), to, otherName(q), portFits.name, to, portFits.who), portFits.name

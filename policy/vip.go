@@ -60,7 +60,7 @@ func (s side) evaluateVIP(q *ask, to identity.Destination) SideDecision {
 	s.explain(&best.ask, best.found)
 	switch service := to.Service; {
 	case allowed == 0:
-		s.Reason = fmt.Sprintf("service %s: a workload behind it is not allowed: %s", service, s.Reason)
+		s.Reason = fmt.Sprintf("service %s: a workload behind it is not allowed: %s%s", service, s.Reason, s.nameHint(q))
 	case allowed < len(results):
 		s.Reason = fmt.Sprintf("service %s, %d of %d backends allowed: %s", service, allowed, len(results), s.Reason)
 	case best.service: // otherwise a rule by name allows the address itself
@@ -151,4 +151,17 @@ func familyOf(w *identity.Workload, a netip.Addr) []netip.Addr {
 		}
 	}
 	return out
+}
+
+// nameHint explains why a rule by DNS name for the called port does not apply. A public name often resolves to the
+// cluster's own load balancer.
+func (s side) nameHint(q *ask) string {
+	for _, r := range s.spaces {
+		for _, p := range r.peers {
+			if p.dnsName != "" && r.action == ActionAllow && r.matchPorts(q) {
+				return fmt.Sprintf("; a dnsName, such as %s in %s, never allows the address of a Service", p.dnsName, r.name)
+			}
+		}
+	}
+	return ""
 }
