@@ -28,7 +28,7 @@ spec:
       - name: holder
         image: {{ include "bulkhead.image" . }}
         imagePullPolicy: {{ .Values.image.pullPolicy }}
-        command: [bulkheadd, holder, --take-over, --socket, /run/bulkhead-holder/holder.sock]
+        command: [bulkhead-cni, holder, --take-over, --socket, /run/bulkhead-holder/holder.sock]
         # Leaves time to copy the sockets. With minReadySeconds instead, a surge rollout can stall.
         startupProbe: {exec: {command: [bulkheadd, --version]}, initialDelaySeconds: 5, periodSeconds: 2, timeoutSeconds: 10, failureThreshold: 30}
         securityContext:
