@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -128,8 +129,24 @@ func (o Options) clean(h host, f folders) {
 	}
 }
 
-// holds reports whether a file of the node has this content.
+// holds reports whether a file of the node has this content. It reads in pieces, because the file may be a program.
 func (h host) holds(path string, data []byte) bool {
-	has, err := h.read(path)
-	return err == nil && bytes.Equal(has, data)
+	at, err := h.at(path)
+	if err != nil {
+		return false
+	}
+	f, err := os.Open(at)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	for piece := make([]byte, 32<<10); ; {
+		n, err := f.Read(piece)
+		if !bytes.HasPrefix(data, piece[:n]) {
+			return false
+		}
+		if data = data[n:]; err != nil {
+			return err == io.EOF && len(data) == 0
+		}
+	}
 }

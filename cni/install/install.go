@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -161,7 +160,7 @@ func (o Options) installNetwork(ctx context.Context, h host, n network) (bool, e
 
 // chain puts the plugin into one list, and reports whether that changed it.
 func (o Options) chain(ctx context.Context, h host, n network) (bool, error) {
-	program, err := os.ReadFile("/proc/self/exe")
+	program, err := ownProgram()
 	if err != nil {
 		return false, err
 	}

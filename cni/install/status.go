@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -82,7 +81,7 @@ func (o Options) Status(ctx context.Context) (good bool, err error) {
 
 // statusOfProgram prints whether the runtime finds the plugin, and whether that is this version.
 func (o Options) statusOfProgram(h host, bins []string, say func(bool, string, string, ...any)) {
-	program, err := os.ReadFile("/proc/self/exe")
+	program, err := ownProgram()
 	for _, dir := range bins {
 		file := filepath.Join(dir, pluginName)
 		if len(h.glob(file)) == 0 {

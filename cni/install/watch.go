@@ -69,7 +69,7 @@ func (o Options) Watch(ctx context.Context) error {
 			next = watchSoon
 		}
 		report(err)
-		debug.FreeOSMemory() // a pass reads this program and its installed copy
+		debug.FreeOSMemory() // otherwise garbage accumulates up to the smallest heap, 4 MiB
 		select {
 		case <-ctx.Done():
 			return nil
