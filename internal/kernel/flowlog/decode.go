@@ -11,7 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// decodeOrigin is what a log prefix says of a packet.
+// decodeOrigin is the meaning of a log prefix.
 type decodeOrigin struct {
 	sensor    flow.Sensor
 	event     flow.Event
@@ -43,32 +43,29 @@ func decodePrefix(prefix []byte) (o decodeOrigin, known bool) {
 	return decodeOrigin{}, false
 }
 
-// decodeOutcome says what became of a log message.
+// decodeOutcome is the result of decoding a log message.
 type decodeOutcome uint8
 
 const (
-	decodeForeign   decodeOutcome = iota // not logged by a rule of ours
-	decodeMalformed                      // no record can be made of it
-	decodePartial                        // a record, though the packet is not as it should be
+	decodeForeign   decodeOutcome = iota // not logged by one of Bulkhead's rules
+	decodeMalformed                      // no record
+	decodePartial                        // a record of a malformed packet
 	decodeWhole
 )
 
-// decodeRecord makes a record of a log message: who sent what to whom, as the packet itself says.
+// decodeRecord fills r from a log message, except for Time and Workload, and returns the key of the set element that
+// the rules added for the packet. It retains nothing of m.
 //
-// It comes with the key under which our rules remember the packet. The Time and Workload of r are the caller's and stay;
-// nothing of m is kept.
-//
-// A packet that shows by its own flags that its sender is the server (SYN with ACK, INIT ACK) gives
-// a record with the ends changed over. A TCP or SCTP packet from the middle of a connection gives
-// one with Direction zero: it does not say who opened. What the guard stopped is always told with
-// the frame's sender as client.
+// If the flags of a packet show that the server sent it (SYN with ACK, INIT ACK), the ends are swapped. A TCP or SCTP
+// packet from the middle of a connection does not identify the client, so its Direction is zero. In a record from a
+// guard, the client is always the sender of the frame.
 func decodeRecord(m *nflog.Message, r *flow.Record) (LogKey, decodeOutcome) {
 	o, known := decodePrefix(m.Prefix)
 	if !known {
 		return LogKey{}, decodeForeign
 	}
 	etherType := m.EtherType
-	switch m.Family { // in the inet family the packet header may be unset on the way out
+	switch m.Family { // in the inet family, outgoing packets may have no EtherType
 	case unix.AF_INET:
 		etherType = unix.ETH_P_IP
 	case unix.AF_INET6:
@@ -77,7 +74,7 @@ func decodeRecord(m *nflog.Message, r *flow.Record) (LogKey, decodeOutcome) {
 	p := packet.Read(etherType, m.Payload)
 	key := o.key(&p)
 	if o.event == flow.NewConnection && (!p.Whole || !p.Src.IsValid()) {
-		return key, decodeMalformed // nothing may be learned from it
+		return key, decodeMalformed // it must not be learned
 	}
 	*r = flow.Record{
 		Time: r.Time, Workload: r.Workload,
@@ -97,7 +94,7 @@ func decodeRecord(m *nflog.Message, r *flow.Record) (LogKey, decodeOutcome) {
 	return key, decodeWhole
 }
 
-// decodeSides corrects client and server by what a packet says of its own place in a connection.
+// decodeSides corrects the client and server by the flags of a TCP or SCTP packet.
 func decodeSides(r *flow.Record, flags byte) {
 	const ( // RFC 9293, 3.1 and RFC 9260, 3.2
 		syn, ack      = 0x02, 0x10

@@ -4,8 +4,9 @@ import (
 	"net/netip"
 )
 
-// heavyHitters finds who has most of the elements of a set, in bounded memory and one pass: whoever has more
-// than one in heavyHittersKept is in it, with a count that is too low at most.
+// heavyHitters finds the addresses with the most elements of a set, in one pass and constant memory. It contains every
+// address that has more than 1/heavyHittersKept of them, with a lower bound of its count.
+//
 // Source: J. Misra, D. Gries, Finding repeated elements (1982).
 type heavyHitters map[netip.Addr]int
 
@@ -23,7 +24,7 @@ func (h heavyHitters) add(a netip.Addr) {
 	}
 }
 
-// most is the first of them, and at least how many elements it has.
+// most returns the address with the highest count, and that count.
 func (h heavyHitters) most() (who netip.Addr, n int) {
 	for a, m := range h {
 		if m > n || m == n && a.Less(who) {

@@ -25,7 +25,7 @@ type MeterOptions struct {
 	Namespace string       // path of the network namespace
 	Workload  string       // copied into every record
 	Addrs     []netip.Addr // of the workload; the first of each family is its end of a record
-	Of        *TableOwner  // nil: the table has its default name and was never changed by others
+	Of        *TableOwner  // nil if the table has its default name and no other program changed it
 }
 
 // TableOwner connects a meter to the owner of the rules.
@@ -38,46 +38,46 @@ type TableOwner struct {
 }
 
 const (
-	// meterElements bounds how many elements a Meter remembers, some 100 bytes each. An honest
-	// workload has hundreds; what a scan adds beyond is counted as Untracked.
+	// meterElements limits the elements that a Meter tracks, at about 100 bytes each. A typical workload has hundreds;
+	// the excess of a scan is counted as Untracked.
 	meterElements = 16384
-	// meterTries is how often a read begins again that a change of the ruleset interrupted.
+	// meterTries limits the attempts of a read that changes of the ruleset interrupt.
 	meterTries = 4
 )
 
-// Meter reads back what packets did to the seen and denied sets of one namespace: how often known
-// peers were met again, and how full the sets are. It changes nothing and needs no ownership.
-// It is for one goroutine.
+// Meter reads the sets of seen and denied peers in one namespace: how often each peer recurred, and how full the sets
+// are. It changes nothing and needs no ownership. It is not safe for concurrent use.
 type Meter struct {
 	cfg  MeterOptions
 	file *os.File
 	sock *nft.Socket
 	sets []usageSet
-	// table is where they are. While somebody holds the one of our name, another.
+	// table has the sets. It has a fallback name while another program owns the default one.
 	table string
 	last  map[UsageKey]UsageCount
-	read  bool // last is the baseline: the figures of a former Read, or none for a fresh table
+	read  bool // last is valid: it is from an earlier Read, or empty for a new table
 
-	overflow uint64 // packets of which the sets had no room to take note
+	overflow uint64 // packets that found a set full
 	quiet    quiet
 
-	// Passed is how many bytes had come to the workload and left it a few seconds ago; zero: not known.
+	// Passed is the number of bytes that the workload had sent and received a few seconds ago, or zero if unknown.
 	Passed uint64
-	// Unheard says that nobody read the flow log since the last Read: what is new is told as Met, too.
+	// Unheard is set if flow log messages may have been missed since the last Read. New elements are then reported in
+	// Met.
 	Unheard bool
 }
 
-// quiet is a Read that found no element. What comes into a set is logged by the same rule, so that while the log is
-// silent there is nothing to read; and while nothing passes at all, no message can have been lost.
+// quiet caches a Read that found no element. The rule that adds an element also logs it, so the sets stay empty while
+// the log is silent. While no traffic passes, no message can have been lost either.
 type quiet struct {
-	at     time.Time // zero: it found some
+	at     time.Time // zero if the Read found elements
 	usage  Usage
 	reader *Reader
-	log    ReaderStats // before
+	log    ReaderStats // before the Read
 	passed uint64
 }
 
-// quietTime is how long a silent log is believed: less than the life of an element whose message was lost.
+// quietTime is how long a silent log is trusted. It is shorter than the lifetime of an element whose message was lost.
 const quietTime = nftnames.SeenTime - 15*time.Second
 
 func (q *quiet) lasts(now *quiet) bool {
@@ -94,7 +94,7 @@ type usageSet struct {
 	denied bool
 }
 
-// UsageKey is an element's key with the set it is in.
+// UsageKey identifies an element and its set.
 type UsageKey struct {
 	Addr     netip.Addr
 	port     uint16
@@ -107,43 +107,41 @@ type UsageCount struct {
 	ends           int64 // Unix nanoseconds
 }
 
-// Usage is what one Read found.
+// Usage is the result of one Read.
 type Usage struct {
-	// Seen are the allowed peers that were met again since the last Read, Event Usage. Count is the
-	// increment in connections for TCP and SCTP, in packets from client to server for all others, of
-	// datagrams those that were judged, see SeenSet; Bytes is theirs. The new connection that the flow log told is not counted a second time.
+	// Seen has a Usage record for each allowed peer that recurred since the last Read. Count is the increase in
+	// connections for TCP and SCTP, and otherwise in packets from client to server; of datagrams, only those that the
+	// rules evaluated count (see [nftnames.SeenSet]). Bytes is the size of those packets. The first connection, which
+	// the flow log reported, is not counted again.
 	Seen []flow.Record
-	// Denied are the same for what was denied. In mode alert it was let through; the set does not
-	// know, its reader does.
+	// Denied has the same for denied peers. In alert mode that traffic passed, which the caller must take into account.
 	Denied []flow.Record
-	// Met is what the sets held at the first Read, or what came to be in them Unheard, as the flow log
-	// tells it and Late: who read the log before, if anybody did, may have missed it. Its time is when the element came, for datagrams when
-	// one was last judged. Nothing, where the table was nobody's for a while: what is in it proves nothing
-	// then.
+	// Met has Late records for the elements that the flow log may have missed: those present at the first Read, and new
+	// ones while Unheard is set. Their time is when the element was added or, for datagrams, last refreshed. The first
+	// Read reports none if the table was without an owner, because its elements may be forged.
 	Met []flow.Record
-	// Sets says how full each set is.
+	// Sets has the fill level of each set.
 	Sets []SetFill
-	// Counters are the packets of the table's named counters, since the table was made.
+	// Counters has the packets of each named counter since the table was created.
 	Counters map[string]uint64
-	// Untracked is how many elements found no room in the Meter's memory: their increments are
-	// missing.
+	// Untracked is the number of elements beyond the Meter's limit, whose increases are missing.
 	Untracked int
 }
 
-// SetFill is how full a set is that packets fill.
+// SetFill is the fill level of a set that packets fill.
 type SetFill struct {
 	Set      string
 	Elements int
 	Size     int
-	Most     netip.Addr // the peer that has most of them; invalid where none has many
-	OfMost   int        // at least so many
+	Most     netip.Addr // the peer with the most elements; invalid if none has many
+	OfMost   int        // a lower bound of its elements
 }
 
-// Full says that a set has no room, or as good as none: what comes next is judged, but neither
-// told nor counted. An element too many may be under way, hence the one percent.
+// Full reports whether a set is within one percent of its limit, which allows for concurrent changes. New peers are
+// then filtered, but neither reported nor counted.
 func (f SetFill) Full() bool { return f.Size > 0 && f.Elements >= f.Size-f.Size/100 }
 
-// OpenMeter opens a meter. Close it: while it is open the namespace lives on.
+// OpenMeter opens a meter, which keeps the namespace alive until it is closed.
 func OpenMeter(cfg MeterOptions) (*Meter, error) {
 	file, err := netns.Open(cfg.Namespace)
 	if err != nil {
@@ -168,14 +166,13 @@ func OpenMeter(cfg MeterOptions) (*Meter, error) {
 	return m, nil
 }
 
-// Close lets go of the namespace.
+// Close releases the namespace.
 func (m *Meter) Close() error { return errors.Join(m.sock.Close(), m.file.Close()) }
 
-// Read gives what changed since the last Read. Unless the table is fresh, the first call only takes the figures and
-// reports the peers, so that a restarted daemon counts nothing twice. Read it at least twice per SeenTimeout: what an element
-// counted after the last Read goes with it when it expires. A set that does not exist is left out.
+// Read returns the changes since the last successful Read. Unless the table is new, the first call only records the
+// counts and reports the peers, so that a restarted daemon counts nothing twice. Missing sets are omitted.
 //
-// Errors: after one, the next Read counts from the last that succeeded.
+// Call it at least twice in the lifetime of an element, whose unread counts are lost when it expires.
 func (m *Meter) Read() (Usage, error) {
 	m.table = nftnames.TableName
 	now := quiet{at: time.Now(), passed: m.Passed}
@@ -206,7 +203,7 @@ func (m *Meter) Read() (Usage, error) {
 	}
 }
 
-// tell lets the namespace know whom it has met.
+// tell passes the seen peers to the owner of the table.
 func (m *Meter) tell(u Usage, seen map[UsageKey]UsageCount) {
 	if m.cfg.Of == nil {
 		return
@@ -231,7 +228,7 @@ func (m *Meter) readOnce() (Usage, map[UsageKey]UsageCount, error) {
 		}
 		fill, peers := SetFill{Set: set.name, Size: size.most}, heavyHitters{}
 		list := m.elements
-		if size.empty { // mostly, where nothing happens
+		if size.empty { // the usual case for an idle workload
 			list = func(usageSet, func(UsageKey, UsageCount, time.Duration)) error { return nil }
 		}
 		err = list(set, func(k UsageKey, c UsageCount, left time.Duration) {
@@ -256,8 +253,8 @@ func (m *Meter) readOnce() (Usage, map[UsageKey]UsageCount, error) {
 	return u, seen, m.counters(u.Counters)
 }
 
-// keep carries over what has not ended and what the list left out all the same, see [socket.readFilled]: it would
-// be counted again when the next one has it. To read this one again is no help, packets go on to fill the set.
+// keep carries over the unexpired elements that the dump omitted (see [nft.Socket.ReadElements]), which would otherwise
+// be counted again at the next Read. Repeating the dump would not help, because packets keep changing the set.
 func (m *Meter) keep(seen map[UsageKey]UsageCount, set usageSet, now time.Time) {
 	for k, c := range m.last {
 		if _, told := seen[k]; !told && k.set == set.index && c.ends > now.UnixNano() && len(seen) < meterElements {
@@ -266,7 +263,7 @@ func (m *Meter) keep(seen map[UsageKey]UsageCount, set usageSet, now time.Time) 
 	}
 }
 
-// unheard says whether a new element may be one that nobody was told of.
+// unheard reports whether a new element may not have been reported by the flow log.
 func (m *Meter) unheard() bool {
 	if m.read {
 		return m.Unheard
@@ -274,7 +271,7 @@ func (m *Meter) unheard() bool {
 	return m.cfg.Of == nil || m.cfg.Of.Kept
 }
 
-// account turns one element, which has some time left, into an increment.
+// account adds the increase of an element to u. left is its remaining lifetime.
 func (m *Meter) account(u *Usage, seen map[UsageKey]UsageCount, set usageSet, k UsageKey, c UsageCount, now time.Time, left time.Duration) {
 	before, known := m.last[k]
 	if !known && len(seen) >= meterElements {
@@ -291,9 +288,9 @@ func (m *Meter) account(u *Usage, seen map[UsageKey]UsageCount, set usageSet, k 
 	}
 	n, bytes := c.Packets-before.Packets, c.bytes-before.bytes
 	if !known || c.Packets < before.Packets {
-		// A new element, or the old one expired and came again. Its first packet is the new connection that
-		// the flow log told. One that came again and overtook the old figure is taken for the old
-		// one: the count is then too low, never too high.
+		// The element is new, or has expired and returned. Its first packet is the connection that the flow log
+		// reported. A returned element that exceeds its old count is mistaken for the old one, so the result may be too
+		// low but never too high.
 		if c.Packets < 2 {
 			return
 		}
@@ -312,23 +309,23 @@ func (m *Meter) account(u *Usage, seen map[UsageKey]UsageCount, set usageSet, k 
 	u.Seen = append(u.Seen, r)
 }
 
-// usageTick is how exactly the kernel says when an element ends: a hundredth of a second at worst.
+// usageTick is the coarsest resolution of the kernel's expiration times.
 const usageTick = 10 * time.Millisecond
 
-// met is an element as the flow log told it, or would have, and no later.
+// met returns the record that the flow log would have produced for an element, with a time no later than its packet.
 func (m *Meter) met(set usageSet, k UsageKey, c UsageCount, at time.Time) flow.Record {
 	r := m.record(set, k, at.Add(-usageTick))
 	r.Event, r.Late, r.Count = flow.NewConnection, true, 1
 	if set.denied {
 		r.Event = flow.Denied
 	}
-	if r.Protocol != identity.UDP { // an element of datagrams lives on, with what was told before
+	if r.Protocol != identity.UDP { // a UDP element is refreshed, so its counts may have been reported before
 		r.Count, r.Bytes = c.Packets, c.bytes
 	}
 	return r
 }
 
-// record is about the peer of an element.
+// record returns a record for the peer of an element.
 func (m *Meter) record(set usageSet, k UsageKey, at time.Time) flow.Record {
 	r := flow.Record{
 		Time: at, Workload: m.cfg.Workload, Sensor: flow.InNamespace, Direction: set.dir, Verdict: policy.Allow,
@@ -343,7 +340,7 @@ func (m *Meter) record(set usageSet, k UsageKey, at time.Time) flow.Record {
 	return r
 }
 
-// usagePort is the third part of a key as a record has it: see SeenSet.
+// usagePort converts the third part of a key to the port of a record; see [nftnames.SeenSet].
 func usagePort(k UsageKey) uint16 {
 	switch p := identity.Protocol(k.Protocol); {
 	case p.IsICMP():
@@ -354,7 +351,7 @@ func usagePort(k UsageKey) uint16 {
 	return 0
 }
 
-// own is the workload's own end, unspecified where it has no address of the family.
+// own returns the address of the workload in a family, or the unspecified address.
 func (m *Meter) own(family int) netip.Addr {
 	for _, a := range m.cfg.Addrs {
 		if a.Is4() == (family == 4) {
@@ -379,13 +376,13 @@ func usageOrder(a, b flow.Record) int {
 	return int(a.Port) - int(b.Port)
 }
 
-// usageSize says how many elements a set may have, and whether it surely has none (Linux 6.16 counts them).
+// usageSize has the limit of a set, and whether it is known to be empty. Linux reports element counts since 6.16.
 type usageSize struct {
 	most         int
 	empty, found bool
 }
 
-// sizes asks for those of all sets, in their order.
+// sizes reads the sizes of all sets, in the order of m.sets.
 func (m *Meter) sizes() ([]usageSize, error) {
 	out := make([]usageSize, len(m.sets))
 	err := m.sock.Dump(unix.NFT_MSG_GETSET, nft.FamilyINet, "sets", func(a *nft.Attrs) { a.Name(unix.NFTA_SET_TABLE, m.table) },
@@ -404,7 +401,7 @@ func (m *Meter) sizes() ([]usageSize, error) {
 	return out, err
 }
 
-// elements hands over every element of a set.
+// elements calls f for each element of a set.
 func (m *Meter) elements(set usageSet, f func(k UsageKey, c UsageCount, left time.Duration)) error {
 	return m.sock.Dump(unix.NFT_MSG_GETSETELEM, nft.FamilyINet, "elements of set "+set.name, func(a *nft.Attrs) {
 		a.Name(unix.NFTA_SET_ELEM_LIST_TABLE, m.table)

@@ -10,12 +10,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// usageElement reads an element: address . protocol . port, each padded to four bytes, with the
-// counter that belongs to it. ok is false for one that is none of ours.
+// usageElement decodes an element with its counter. The key is address, protocol and port, each padded to four bytes.
+// ok is false for an element of any other form.
 //
 // Source: nf_tables_fill_setelem in net/netfilter/nf_tables_api.c.
 func usageElement(b []byte, family int) (k UsageKey, c UsageCount, ok bool) {
-	const expressions = 11 // NFTA_SET_ELEM_EXPRESSIONS: a list, where the set has several
+	const expressions = 11 // NFTA_SET_ELEM_EXPRESSIONS, used if the set has several
 	counted := false
 	for kind, v := range netlink.Attributes(b) {
 		switch kind {
@@ -54,7 +54,7 @@ func usageParseKey(b []byte, family int) (k UsageKey, ok bool) {
 	return k, ok
 }
 
-// ParseExpression reads one expression of an element; it is false for all but a counter.
+// ParseExpression decodes an expression of an element and reports whether it is a counter.
 func ParseExpression(b []byte) (c UsageCount, counter bool) {
 	for kind, v := range netlink.Attributes(b) {
 		switch kind {

@@ -18,65 +18,62 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 )
 
-// What we chose.
+// Batching and buffering of the log.
 const (
-	// logBatch is what the kernel gathers before it wakes us, in bytes: some 60 messages.
+	// logBatch is the number of bytes that the kernel collects before it wakes the reader: about 60 messages.
 	logBatch = 16 << 10
-	// logBatchMessages ends a batch by number, so that no message ever waits for room.
+	// logBatchMessages ends a batch before logBatch is full.
 	logBatchMessages = 48
-	// logWait is how long a message may wait for company, in hundredths of a second. With it an
-	// operator sees a connection after 10 ms at most, while the process that opened it is mostly there, and
-	// a flood wakes us 100 times a second or once a batch.
+	// logWait is the longest delay of a message, in hundredths of a second. A connection is thus seen within 10 ms,
+	// while its process usually still exists, and a flood causes 100 wakeups a second or one for each batch.
 	logWait = 1
-	// readerBuffer is the kernel's receive buffer: what may come while we are busy, some 5,000
-	// messages. It bounds what a flood costs; beyond it messages are lost and counted.
+	// readerBuffer is the size of the receive buffer: about 5,000 messages. It limits the cost of a flood; further
+	// messages are lost and counted.
 	readerBuffer = 1 << 20
 )
 
-// ReaderConfig says which flow log to read.
+// ReaderConfig selects the flow log to read.
 type ReaderConfig struct {
-	Namespace string // path of the network namespace; empty: the process's own, where guards log
-	Workload  string // goes into every record; empty for guards, whose ifindex tells the workload
+	Namespace string // path of the network namespace; empty for that of the process, where guards log
+	Workload  string // copied into every record; empty for guards, whose ifindex identifies the workload
 	Group     uint16 // NFLOG group; 0: LogGroup
 	Buffer    int    // receive buffer in bytes; 0: 1 MiB
-	// Confirm holds every record against the sets of the namespace's own table: what our rules did not
-	// remember they did not log. For a namespace with somebody else in it.
+	// Confirm drops records that have no element in the sets of Bulkhead's table, because its rules did not log them.
+	// Set it for namespaces with untrusted processes.
 	Confirm bool
-	// Probe says that a record is of a packet that we sent for a [Trace], whose element is taken out again,
-	// perhaps before the record is read; nil: there is none.
+	// Probe reports whether a record belongs to a trace, whose element may be removed before the record is read. It may
+	// be nil.
 	Probe func(*flow.Record) bool
 }
 
-// ReaderStats counts what came out of a flow log. All figures only grow.
+// ReaderStats has the cumulative counters of a flow log.
 type ReaderStats struct {
-	Records   uint64 // handed on
-	Lost      uint64 // log messages that the kernel could not deliver to us; exact, known with the next one
-	Overruns  uint64 // how often the kernel said that the receive buffer was full
-	Malformed uint64 // packets that could not be read, or only in part
-	Foreign   uint64 // messages to our group by a rule that is not ours
-	Forged    uint64 // messages that look like ours, of packets that our rules never saw; not handed on
-	Doubtful  uint64 // messages that could not be confirmed, since the kernel did not answer; not handed on
-	Held      uint64 // how often this log had used up its share of Readers and was left to wait
+	Records   uint64 // records delivered
+	Lost      uint64 // messages that the kernel dropped; exact once the next one arrives
+	Overruns  uint64 // times that the receive buffer was full
+	Malformed uint64 // packets that could not be decoded, or only in part
+	Foreign   uint64 // messages that another program's rule sent to the group
+	Forged    uint64 // dropped messages with Bulkhead's prefix, of packets that its rules never saw
+	Doubtful  uint64 // dropped messages that could not be confirmed or disproved
+	Held      uint64 // times that the log exceeded its rate in Readers and had to wait
 }
 
-// Reader reads the flow log of one namespace. One socket may hold a group in a namespace: a second
-// Reader, or another program, gets EPERM.
-//
-// While it is open the namespace lives on.
+// Reader reads the flow log of one namespace, which it keeps alive until it is closed. Only one socket can bind a group
+// in a namespace; any other gets EPERM.
 type Reader struct {
 	cfg     ReaderConfig
 	sock    *netlink.Listener
-	confirm *confirmer // nil: not needed
-	next    uint32     // sequence number of the message to come
+	confirm *confirmer // nil without ReaderConfig.Confirm
+	next    uint32     // the expected sequence number
 
 	records, lost, overruns, malformed, foreign, forged, doubtful, held atomic.Uint64
 
 	emptied atomic.Int64 // see Emptied; Unix nanoseconds
 }
 
-// NewReader takes the log group of a namespace. From then on the kernel keeps records for Run.
+// NewReader binds the log group of a namespace. From then on the kernel queues records for Run. It fails with EPERM if
+// another socket has bound the group.
 //
-// Errors: EPERM when somebody else reads this group in this namespace.
 // Source: net/netfilter/nfnetlink_log.c.
 func NewReader(cfg ReaderConfig) (*Reader, error) {
 	if cfg.Group == 0 {
@@ -93,7 +90,7 @@ func NewReader(cfg ReaderConfig) (*Reader, error) {
 	if err = group.Take(sock); err != nil {
 		_ = sock.Close()
 		hint := ""
-		if errors.Is(err, unix.EPERM) { // the kernel's answer to both
+		if errors.Is(err, unix.EPERM) { // the kernel returns it for both causes
 			hint = "; another program reads it, or CAP_NET_ADMIN is missing"
 		}
 		return nil, fmt.Errorf("flow log: take NFLOG group %d in %s: %w%s", cfg.Group, netns.Name(cfg.Namespace), err, hint)
@@ -107,20 +104,19 @@ func NewReader(cfg ReaderConfig) (*Reader, error) {
 	return r, nil
 }
 
-// Run hands every record to f until the context ends or Close is called, and then returns nil. Any
-// other error is the socket's. f is called by one goroutine and must not block for long: while it
-// does, the kernel's buffer fills.
+// Run calls f for each record until ctx ends or Close is called, and then returns nil. It returns early if the socket
+// fails. f runs on one goroutine and must not block for long, because the receive buffer fills meanwhile.
 func (r *Reader) Run(ctx context.Context, f func(flow.Record)) error {
 	return r.RunGuards(ctx, func(rec flow.Record, _ int) { f(rec) })
 }
 
-// RunGuards is Run for a log that guards write to: ifindex is the host's end of the workload's veth,
-// zero for what was logged on the way out.
+// RunGuards is like Run, for the log of the guards. ifindex is the host end of the workload's veth, or zero for an
+// outgoing packet.
 func (r *Reader) RunGuards(ctx context.Context, f func(rec flow.Record, ifindex int)) error {
 	buffer := &decodeBuffer{}
 	err := r.sock.Run(ctx, make([]byte, netlink.ReadSize), func(b []byte, lost error) {
 		if lost != nil {
-			r.overruns.Add(1) // how many went is told by the next sequence number
+			r.overruns.Add(1) // the next sequence number shows how many were lost
 			return
 		}
 		r.batch(buffer, b, time.Now(), f)
@@ -131,7 +127,7 @@ func (r *Reader) RunGuards(ctx context.Context, f func(rec flow.Record, ifindex 
 	return nil
 }
 
-// Stats may be called from any goroutine, also after Close.
+// Stats returns the counters. It is safe for concurrent use, also after Close.
 func (r *Reader) Stats() ReaderStats {
 	return ReaderStats{
 		Records: r.records.Load(), Lost: r.lost.Load(), Overruns: r.overruns.Load(),
@@ -140,7 +136,7 @@ func (r *Reader) Stats() ReaderStats {
 	}
 }
 
-// Close gives the group back and ends Run. Records that wait in the kernel are gone.
+// Close unbinds the group and ends Run. Records that are queued in the kernel are lost.
 func (r *Reader) Close() error {
 	if r == nil {
 		return nil

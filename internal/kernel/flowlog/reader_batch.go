@@ -10,13 +10,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// decodeBuffer is what reading needs and nobody keeps: one serves all logs that one goroutine reads.
+// decodeBuffer is scratch space, shared by all logs that one goroutine reads.
 type decodeBuffer struct {
 	entries []logEntry    // of one read
 	lag     time.Duration // how long they may have waited to be read
 }
 
-// logEntry is one record on its way.
+// logEntry is a decoded record with the state of its confirmation.
 type logEntry struct {
 	record    flow.Record
 	indev     int
@@ -24,7 +24,7 @@ type logEntry struct {
 	confirmed bool
 }
 
-// batch reads the messages of one read, and hands on what is confirmed. It says how many there were.
+// batch decodes the messages of one read, calls f for the confirmed records, and returns the number of messages.
 func (r *Reader) batch(buffer *decodeBuffer, b []byte, now time.Time, f func(flow.Record, int)) (messages int) {
 	buffer.entries = buffer.entries[:0]
 	for msg := range netlink.Messages(b) {
@@ -66,18 +66,18 @@ func (r *Reader) admitUnconfirmed(e *logEntry, now time.Time, lag time.Duration)
 // lateAfter is the lag from which a missing set element proves nothing. Elements live for a minute.
 const lateAfter = 45 * time.Second
 
-// emptiedWait is how long after the sets of denials were emptied a message from before may still be read.
+// emptiedWait is how long after a flush of the denied sets an earlier message may still be read.
 const emptiedWait = time.Second
 
-// Emptied says that rules have changed, by which the sets of denials are emptied: what was logged just before cannot
-// be confirmed any more, and is no forgery. The next packet is logged anew.
+// Emptied notes that a change of rules flushes the denied sets. Messages from just before can no longer be confirmed,
+// and do not count as forged. The next packet is logged again.
 func (r *Reader) Emptied() {
 	if r != nil {
 		r.emptied.Store(time.Now().UnixNano())
 	}
 }
 
-// confirmEntries holds the entries against the sets; false says that nothing is known of any.
+// confirmEntries looks the entries up in the sets. It returns false if the kernel did not respond.
 func (r *Reader) confirmEntries(entries []logEntry) bool {
 	for try := 1; ; try++ {
 		err := r.confirm.confirm(entries)
@@ -91,14 +91,14 @@ func (r *Reader) confirmEntries(entries []logEntry) bool {
 	}
 }
 
-// LogDelay is how much later than its packet a message is read, where nothing holds us up.
+// LogDelay is the time from a packet to the reading of its message on an idle node.
 const LogDelay = logWait*10*time.Millisecond + 10*time.Millisecond
 
-// logAge bounds how long one waits that we are held up by.
+// logAge is the greatest plausible age of a message.
 const logAge = time.Minute
 
-// packetTime is when a packet came, or now where the kernel does not say, or says what cannot be: somebody may have
-// set the clock.
+// packetTime returns the kernel's timestamp of a packet, or now if it is missing or implausible, as after a clock
+// change.
 func packetTime(said, now time.Time) time.Time {
 	if said.After(now) || said.Before(now.Add(-logAge)) {
 		return now
@@ -106,11 +106,11 @@ func packetTime(said, now time.Time) time.Time {
 	return said
 }
 
-// message adds one message to the buffer's entries, unless no record can be made of it.
+// message decodes a message and appends its record, if any, to the buffer.
 func (r *Reader) message(buffer *decodeBuffer, body []byte, now time.Time) {
 	m, ok := nflog.Parse(body)
 	if m.Numbered {
-		r.lost.Add(uint64(m.Sequence - r.next)) // in 32 bits, so that it may wrap
+		r.lost.Add(uint64(m.Sequence - r.next)) // subtracted in 32 bits, because the number wraps
 		r.next = m.Sequence + 1
 	}
 	if !ok {
@@ -131,7 +131,7 @@ func (r *Reader) message(buffer *decodeBuffer, body []byte, now time.Time) {
 		r.malformed.Add(1)
 	}
 	if e.record.Sensor == flow.InNamespace {
-		e.indev = cmp.Or(m.InDev, m.OutDev) // of a virtual machine, whose rules are on the node
+		e.indev = cmp.Or(m.InDev, m.OutDev) // for a virtual machine, whose rules are on the node
 	}
 	buffer.entries = append(buffer.entries, e)
 }

@@ -18,24 +18,23 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Root in a container may write a rule of its own that logs to our group with our prefixes, and read
-// ours, so that no secret in them would help. What it cannot do is write to our sets: the table is
-// owned. Our rules put (peer, protocol, port) in a set in the same breath in which they log it, and
-// there it stays for a minute. So a message is confirmed by its element: one that has none was not
-// written by our rules. One that has teaches what a packet did that passed our rules, and no more.
+// Root in a container can add a rule that logs to Bulkhead's group with its prefixes, and can read Bulkhead's rules, so
+// a secret prefix would not help. But it cannot write to the sets, because the table has an owner. The rule that logs a
+// packet also adds (peer, protocol, port) to a set, where it stays for a minute. A message without such an element is
+// therefore forged, and one with an element describes only traffic that really passed the rules.
 
-// LogKey is the element under which our rules remember a packet that they logged. The zero value is
-// for what needs no confirmation: it teaches nothing.
+// LogKey is the set element that the rules add for a logged packet. The zero value marks a record that needs no
+// confirmation, because nothing is learned from it.
 type LogKey struct {
 	Peer     netip.Addr
-	Dir      policy.Direction // as the hook saw it, whoever opened the connection
-	denied   bool             // in the denied set, else the seen one
+	Dir      policy.Direction // of the packet, regardless of which end opened the connection
+	denied   bool             // in the denied set instead of the seen set
 	protocol uint8
-	part     uint16 // see SeenSet
+	part     uint16 // see [nftnames.SeenSet]
 }
 
-// key is where a packet with this origin must be remembered. What is not whole teaches nothing, and
-// its key cannot be told for sure.
+// key returns the element that must exist for a packet. It is zero for an incomplete packet, whose key is uncertain and
+// which is never learned.
 func (o decodeOrigin) key(p *packet.Packet) LogKey {
 	if o.sensor == flow.AtGuard || !p.Whole {
 		return LogKey{}
@@ -58,14 +57,14 @@ func (k LogKey) Set() string {
 	return nftnames.SeenSet(k.Dir, family)
 }
 
-// confirmer asks a namespace's sets for elements. It is for one goroutine.
+// confirmer looks up elements in the sets of a namespace. It is not safe for concurrent use.
 type confirmer struct {
 	sock    *nft.Socket
 	request nft.Attrs
-	table   atomic.Pointer[string] // where our sets are; nil: TableName
+	table   atomic.Pointer[string] // has the sets; nil for the default name
 }
 
-// openConfirmer opens one in the namespace at path; close it.
+// openConfirmer opens a confirmer in the namespace at path. The caller must close it.
 func openConfirmer(path string) (*confirmer, error) {
 	ns, err := netns.Open(path)
 	if err != nil {
@@ -75,8 +74,8 @@ func openConfirmer(path string) (*confirmer, error) {
 	return &confirmer{sock: sock}, errors.Join(err, ns.Close())
 }
 
-// UseTable says in which table the sets are: somebody may hold the one of our name, and could put into
-// it what he likes. It may be called from any goroutine.
+// UseTable sets the table in which records are confirmed. Another program may own the table with the default name and
+// forge its elements. UseTable is safe for concurrent use.
 func UseTable(r *Reader, table string) {
 	if r != nil && r.confirm != nil {
 		r.confirm.table.Store(&table)
@@ -90,10 +89,9 @@ func (c *confirmer) close() error {
 	return c.sock.Close()
 }
 
-// confirm marks those of the entries whose element is in its set. All are asked for with one send,
-// whose answers are there when it returns.
+// confirm marks the entries whose element exists. It sends all requests at once, and returns an error if any response
+// is lost.
 //
-// Errors: the answers were lost, or the kernel does not answer; then nothing is marked.
 // Source: nf_tables_getsetelem in net/netfilter/nf_tables_api.c.
 func (c *confirmer) confirm(entries []logEntry) error {
 	c.request = c.request[:0]
@@ -123,7 +121,7 @@ func (c *confirmer) confirm(entries []logEntry) error {
 		case unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_NEWSETELEM:
 			entries[i].confirmed = true
 			answered++
-		case unix.NLMSG_ERROR: // no such element, or set
+		case unix.NLMSG_ERROR: // no such element or set
 			answered++
 		}
 		return true

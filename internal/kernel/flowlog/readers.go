@@ -17,30 +17,29 @@ import (
 )
 
 const (
-	// readersRate is how many messages a second of one log are read for long: what one workload may
-	// cost. The sets that fold repeats let an honest ruleset write no more than about that
-	// (2 × SeenSize a minute and family); root in the container may write more, by rules of its own.
+	// readersRate limits the sustained messages per second of one log, and so the cost of one workload. Bulkhead's
+	// rules deduplicate with sets and log about this much at most (2 × SeenSize a minute for each family), but root in
+	// a container can add rules that log more.
 	readersRate = 5000
-	// readersBurst is how many come through at once: a start, a scan that is to be recognized.
+	// readersBurst allows for a start, or for a scan that must be detected.
 	readersBurst = 25000
-	// readersLast bounds the reads of what waits in a log that is let go.
+	// readersLast limits the reads that drain a log when it is removed.
 	readersLast = 128
 )
 
-// Readers reads the flow logs of many namespaces with one goroutine, in turns. A workload costs no
-// goroutine, thread or buffer of ours, only its socket. A container that floods gets its share and no
-// more: the others' messages wait for one read of its log at most. A Watcher has a goroutine of its
-// own, so that what drifts is told at once, whatever is logged.
+// Readers reads the flow logs of many namespaces in turn on one goroutine, so a workload costs only its socket. A
+// container that floods its log delays the others by one read at most. Namespace events are read by another goroutine,
+// so that no flood delays the detection of drift.
 type Readers struct {
 	poll   *netlink.Poller
-	buffer *decodeBuffer // Run's
+	buffer *decodeBuffer // used only by Run
 
 	mu      sync.Mutex
 	members map[*Reader]*member
 	closed  bool
 }
 
-// member is a log with who hears of it.
+// member is a log with its callbacks.
 type member struct {
 	*netlink.Polled
 	reader *Reader
@@ -48,7 +47,7 @@ type member struct {
 	ended  func(error)
 }
 
-// NewReaders makes an empty one. Run reads.
+// NewReaders returns a Readers without logs.
 func NewReaders() (*Readers, error) {
 	poll, err := netlink.NewPoller(readersRate, readersBurst)
 	if err != nil {
@@ -57,8 +56,8 @@ func NewReaders() (*Readers, error) {
 	return &Readers{poll: poll, buffer: &decodeBuffer{}, members: map[*Reader]*member{}}, nil
 }
 
-// Add has f called for every record of r from now on, by Run's goroutine, and ended once if its socket
-// fails. r must not be read by its own Run. f must not block for long: while it does, all logs wait.
+// Add makes Run call f for each record of r, and ended once if its socket fails. The caller must not call r.Run. f must
+// not block for long, because all logs wait meanwhile.
 func (p *Readers) Add(r *Reader, f func(flow.Record), ended func(error)) (err error) {
 	m := &member{reader: r, f: f, ended: ended}
 	p.mu.Lock()
@@ -74,7 +73,7 @@ func (p *Readers) Add(r *Reader, f func(flow.Record), ended func(error)) (err er
 	return nil
 }
 
-// take hands on what one read gave.
+// take processes the result of one read.
 func (p *Readers) take(m *member, b []byte, err error) (messages int, on bool) {
 	if messages, err = p.read(m, p.buffer, b, err); err == nil {
 		return messages, true
@@ -87,7 +86,7 @@ func (p *Readers) take(m *member, b []byte, err error) (messages int, on bool) {
 
 func (p *Readers) read(m *member, buffer *decodeBuffer, b []byte, err error) (messages int, _ error) {
 	if errors.Is(err, unix.ENOBUFS) {
-		m.reader.overruns.Add(1) // how many went is told by the next sequence number
+		m.reader.overruns.Add(1) // the next sequence number shows how many were lost
 		return 0, nil
 	}
 	if err != nil || len(b) == 0 {
@@ -97,15 +96,15 @@ func (p *Readers) read(m *member, buffer *decodeBuffer, b []byte, err error) (me
 	return m.reader.batch(buffer, b, time.Now(), func(r flow.Record, _ int) { m.f(r) }), nil
 }
 
-// Remove takes a log out, having read what waits in it. When it returns, f is not called any more.
-// The reader is the caller's to close.
+// Remove drains a log and stops reading it. Its callbacks are not called after Remove returns. The caller closes the
+// reader.
 func (p *Readers) Remove(r *Reader) {
 	m := p.forget(r)
 	if m == nil {
 		return
 	}
 	m.Leave()
-	_ = r.sock.Send(nflog.Release(r.cfg.Group)) // where it fails the rest is gone, as by closing
+	_ = r.sock.Send(nflog.Release(r.cfg.Group)) // if this fails, the last batch is lost
 	buffer, buf := &decodeBuffer{}, make([]byte, netlink.ReadSize)
 	for range readersLast {
 		b, err := r.sock.Poll(buf)
@@ -123,7 +122,7 @@ func (p *Readers) forget(r *Reader) *member {
 	return m
 }
 
-// Run reads until the context ends or Close is called, and then returns nil.
+// Run reads until ctx ends or Close is called, and then returns nil.
 func (p *Readers) Run(ctx context.Context) error {
 	if err := p.poll.Run(ctx); err != nil {
 		return fmt.Errorf("flow logs: %w", err)
@@ -131,7 +130,7 @@ func (p *Readers) Run(ctx context.Context) error {
 	return nil
 }
 
-// Close ends Run. It closes no reader.
+// Close ends Run. It does not close the readers.
 func (p *Readers) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -15,8 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 )
 
-// ClientPorts is where the ports begin that the kernel gives to clients in the namespace at path
-// (net.ipv4.ip_local_port_range).
+// ClientPorts returns the first ephemeral port of the namespace at path (net.ipv4.ip_local_port_range).
 func ClientPorts(path string) (uint16, error) {
 	var text []byte
 	err := netns.Enter(path, func() (err error) {
@@ -31,8 +30,8 @@ func ClientPorts(path string) (uint16, error) {
 	return uint16(n), nil
 }
 
-// Asking lists the ports from which programs of the namespace asked somebody by datagrams within UDPTimeout, as
-// its rules remember it, whoever it was that they asked.
+// Asking returns the source ports of the UDP requests that the namespace has sent to any peer, for as long as its rules
+// accept replies to them.
 func (r *Reader) Asking() (map[uint16]bool, error) {
 	table := nftnames.TableName
 	if r.confirm != nil && r.confirm.table.Load() != nil {
@@ -51,7 +50,7 @@ func (r *Reader) Asking() (map[uint16]bool, error) {
 		}
 		own := addr.Padded() + nft.InetService.Padded()
 		for _, e := range set.Members {
-			if len(e.Key) >= own+2 { // else somebody else's
+			if len(e.Key) >= own+2 { // otherwise the element is foreign
 				out[binary.BigEndian.Uint16([]byte(e.Key[own:]))] = true
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
 
-// Attrs builds netlink attributes in place. Every number is big-endian, as nf_tables wants.
+// Attrs builds netlink attributes in place. Numbers are big-endian, as nf_tables requires.
 type Attrs []byte
 
 const Nested = 0x8000
@@ -16,7 +16,7 @@ func (a *Attrs) Bytes(kind uint16, v []byte) { *a = netlink.AppendAttribute(*a, 
 
 func (a *Attrs) text(kind uint16, v string) { *a = netlink.AppendAttribute(*a, kind, v) }
 
-// Name is a text with the zero byte that names need.
+// Name appends a null-terminated string.
 func (a *Attrs) Name(kind uint16, v string) { a.text(kind, v+"\x00") }
 
 func (a *Attrs) U32(kind uint16, v uint32) {
@@ -31,7 +31,7 @@ func (a *Attrs) u64(kind uint16, v uint64) {
 	*a = binary.BigEndian.AppendUint64(*a, v)
 }
 
-// Nest encloses what f writes.
+// Nest appends an attribute that contains the attributes that f appends.
 func (a *Attrs) Nest(kind uint16, f func()) {
 	at := len(*a)
 	*a = binary.NativeEndian.AppendUint16(*a, 0)
@@ -40,8 +40,7 @@ func (a *Attrs) Nest(kind uint16, f func()) {
 	binary.NativeEndian.PutUint16((*a)[at:], uint16(len(*a)-at))
 }
 
-// Find gives the data of the first attribute of a kind, nil where there is none. What does not parse
-// ends the list.
+// Find returns the data of the first attribute of a kind, or nil. A malformed attribute ends the list.
 func Find(list []byte, kind uint16) []byte {
 	for k, data := range netlink.Attributes(list) {
 		if k == kind {
@@ -65,10 +64,10 @@ func BE64(b []byte) uint64 {
 	return binary.BigEndian.Uint64(b)
 }
 
-// CString is text up to the zero byte.
+// CString returns the text before the first null byte.
 func CString(b []byte) string { return string(CText(b)) }
 
-// CText is the same, for comparing, where nothing needs to be kept.
+// CText is like [CString], but does not copy.
 func CText(b []byte) []byte {
 	if i := bytes.IndexByte(b, 0); i >= 0 {
 		return b[:i]

@@ -8,21 +8,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Batch is one transaction: messages that the kernel carries out together, or none of them.
+// Batch is one transaction: the kernel applies all of its messages or none.
 type Batch struct {
 	Buf    Attrs
-	Labels []any    // what each message is, as a text or a [fmt.Stringer]: only errors need it
-	Tables []Change // that create, take over or delete a table
-	Compat bool     // write rules in the form for older kernels
+	Labels []any    // describe each message in errors, as a string or a [fmt.Stringer]
+	Tables []Change // the changes that create, take over or delete a table
+	Compat bool     // encode rules for older kernels
 
-	Destroys bool // delete elements that end by themselves whether they are there or not
-	Resizes  bool // the bound of a set can be changed
+	Destroys bool // deleting an expiring element succeeds even if it is gone
+	Resizes  bool // the kernel can change the size limit of a set
 	ended    bool
-	Writes   bool // it changes something for certain
+	Writes   bool // the batch certainly changes something
 }
 
 func NewBatch() *Batch {
-	b := &Batch{Buf: make(Attrs, 0, 512), Labels: make([]any, 0, 8)} // room for a few elements
+	b := &Batch{Buf: make(Attrs, 0, 512), Labels: make([]any, 0, 8)} // enough for a few elements
 	b.begin()
 	return b
 }
@@ -31,17 +31,18 @@ func (b *Batch) begin() {
 	b.message(unix.NFNL_MSG_BATCH_BEGIN, 0, 0, "begin", func(a *Attrs) { a.U32(batchGeneration, 0) })
 }
 
-// Sizes of buffers, in bytes.
+// Buffer sizes, in bytes.
 const (
 	messageRoom = 256     // enough for a message with a few elements
 	keptRoom    = 2048    // a batch keeps this much for its next transaction
 	pooledRoom  = 1 << 20 // larger buffers are left to the garbage collector
 )
 
-// buffers has those of large transactions, which every start of a workload needs.
+// buffers pools the buffers of large transactions, which every workload needs at its start.
 var buffers sync.Pool
 
-// reserve makes room for n more bytes. It doubles the buffer, because append would copy a large one five times in all.
+// reserve grows the buffer for n more bytes. It doubles the capacity, because append would copy a large buffer five
+// times in all.
 func (b *Batch) reserve(n int) {
 	need := len(b.Buf) + n
 	if need <= cap(b.Buf) {
@@ -56,7 +57,7 @@ func (b *Batch) reserve(n int) {
 	b.Buf = slices.Grow(b.Buf, max(n, len(b.Buf)))
 }
 
-// Empty makes a new batch of one that was carried out, and keeps nothing but its room.
+// Empty resets a committed batch for reuse.
 func (b *Batch) Empty() {
 	clear(b.Labels)
 	b.Tables = nil
@@ -71,14 +72,14 @@ func (b *Batch) Empty() {
 	b.begin()
 }
 
-// batchGeneration is NFNL_BATCH_GENID: the kernel refuses the batch with ERESTART where its latest transaction has
-// another number. Zero: it does not look.
+// batchGeneration is NFNL_BATCH_GENID: unless its value is zero or the number of the latest transaction, the kernel
+// rejects the batch with ERESTART.
 const (
 	batchGeneration = 1
 	BeginSize       = HeaderSize + GenSize + 8
 )
 
-// after has the batch carried out only if nothing was written since the transaction of that number.
+// after makes the batch fail if there has been a transaction since the given generation.
 func (b *Batch) after(generation uint32) {
 	binary.BigEndian.PutUint32(b.Buf[BeginSize-4:], generation)
 }
@@ -99,7 +100,7 @@ func (b *Batch) message(kind, flags uint16, family Family, label any, fill func(
 	b.Labels = append(b.Labels, label)
 }
 
-// AppendHeader writes struct nlmsghdr and struct nfgenmsg; length and sequence are filled in later.
+// AppendHeader appends struct nlmsghdr and struct nfgenmsg. The caller fills in the length and sequence number.
 func AppendHeader(b []byte, kind, flags uint16, family uint8) []byte {
 	b = binary.NativeEndian.AppendUint32(b, 0)
 	b = binary.NativeEndian.AppendUint16(b, kind)
@@ -116,11 +117,11 @@ func AppendHeader(b []byte, kind, flags uint16, family uint8) []byte {
 
 const (
 	HeaderSize = unix.SizeofNlMsghdr
-	GenSize    = 4 // struct nfgenmsg: family, version, and two bytes whose meaning is the subsystem's
+	GenSize    = 4 // struct nfgenmsg: family, version, and two bytes defined by the subsystem
 )
 
-// finish ends the batch, numbers its messages, and asks for an answer to the last one that counts,
-// whose place it returns.
+// finish ends the batch and numbers its messages. It requests an acknowledgment for the last message before the end
+// marker, and returns the index of that message.
 func (b *Batch) finish(seq uint32) uint32 {
 	if !b.ended {
 		b.message(unix.NFNL_MSG_BATCH_END, 0, 0, "end", nil)

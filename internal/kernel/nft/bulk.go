@@ -27,8 +27,8 @@ type BulkChange struct {
 	del, add []Element
 }
 
-// SplitBulk takes the changes of one place for [Socket.CommitBulk] out of a transaction. They must be committed after the rest, so
-// the transaction must not rely on being atomic across sets.
+// SplitBulk separates the changes in one place that [Socket.CommitBulk] should apply. They must be committed after the
+// rest, so the transaction must not rely on being atomic across sets.
 func SplitBulk(place Place, changes []Change) (rest []Change, bulk []BulkChange) {
 	for _, c := range changes {
 		if c.Op == DeleteElements && c.Table.Place == place && len(c.Elements) >= minBulkDeletion && c.Set.Interval && !FilledAtRuntime(c.Set) &&
@@ -56,8 +56,8 @@ func SplitBulk(place Place, changes []Change) (rest []Change, bulk []BulkChange)
 
 func (b BulkChange) concerns(c Change) bool { return c.Name == b.set.Name && c.Table.SameAs(b.table) }
 
-// CommitBulk applies each change at one moment, by the cheaper of two ways. After an error, the table must be read
-// again, because its rules may use a temporary set.
+// CommitBulk applies each change atomically, by deleting elements or by replacing the set, whichever is cheaper. After
+// an error, the table must be read again, because its rules may use a temporary set.
 func (s *Socket) CommitBulk(changes []BulkChange) error {
 	for _, c := range changes {
 		if err := s.commitBulk(c); err != nil {

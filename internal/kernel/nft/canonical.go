@@ -13,8 +13,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
 
-// forms says of an expression which attributes hold attributes; which hold a name, with or without a
-// zero at its end; which are gone once the kernel has the rule.
+// forms lists, for each expression, the attributes that are nested, those that are names with an optional null byte,
+// and those that the kernel does not return.
 var forms = map[string]struct{ nested, names, passing []uint16 }{
 	"immediate": {nested: []uint16{unix.NFTA_IMMEDIATE_DATA}},
 	"cmp":       {nested: []uint16{unix.NFTA_CMP_DATA}},
@@ -25,9 +25,9 @@ var forms = map[string]struct{ nested, names, passing []uint16 }{
 	"log":       {names: []uint16{unix.NFTA_LOG_PREFIX}},
 }
 
-// Canonical brings a rule's expressions to a form that is the same for what is sent and for what
-// the kernel gives back: attributes sorted, zeros that are defaults left out. What is not known to
-// be harmless stays in: a rule with an expression of somebody else's never equals one of ours.
+// Canonical returns a form of a rule's expressions that is equal for the rule as sent and as the kernel returns it:
+// attributes are sorted, and zero defaults are omitted. Unknown attributes are kept, so a rule with a foreign
+// expression never equals one of Bulkhead's.
 func (c *CanonScratch) Canonical(exprs []byte) []byte {
 	out := c.out[:0]
 	for _, elem := range netlink.Attributes(exprs) {
@@ -63,11 +63,11 @@ func (c *CanonScratch) Canonical(exprs []byte) []byte {
 	return out
 }
 
-// ruleSeed keeps what a rule is known by from who would make another one of the same.
+// ruleSeed is random so that an attacker cannot construct a rule with the ID of another.
 var ruleSeed = maphash.MakeSeed()
 
-// Identify tells a rule from every other: it is the same number for what is sent and for what the kernel gives
-// back. Thousands of rules are held, and read in a row.
+// Identify returns the ID of a rule, which is the same for the rule as sent and as the kernel returns it. It reuses its
+// buffers, because thousands of rules are read in a row.
 func Identify(exprs, comment []byte) uint64 {
 	room := canonRoom.Get().(*CanonScratch)
 	defer canonRoom.Put(room)
@@ -75,15 +75,15 @@ func Identify(exprs, comment []byte) uint64 {
 	return maphash.Bytes(ruleSeed, room.out)
 }
 
-// CanonScratch is what canonical works in.
+// CanonScratch has the reusable buffers of Canonical.
 type CanonScratch struct {
 	out, sorted []byte
-	parts       [][2]int // of out: the parts of one expression
+	parts       [][2]int // the ranges of out that hold the attributes of one expression
 }
 
 var canonRoom = sync.Pool{New: func() any { return new(CanonScratch) }}
 
-// sort puts the parts that stand in out, from from on, in order.
+// sort orders the parts of out that start at from.
 func (c *CanonScratch) sort(out []byte, from int, parts [][2]int) []byte {
 	less := func(a, b [2]int) int { return bytes.Compare(out[a[0]:a[1]], out[b[0]:b[1]]) }
 	if slices.IsSortedFunc(parts, less) {
@@ -97,7 +97,7 @@ func (c *CanonScratch) sort(out []byte, from int, parts [][2]int) []byte {
 	return append(out[:from], c.sorted...)
 }
 
-// canonicalData is canonical for NFTA_DATA_*: bytes, or a verdict with the chain it leads to.
+// canonicalData appends the canonical form of an NFTA_DATA_* attribute: a value, or a verdict with its target chain.
 func canonicalData(out, data []byte) []byte {
 	if v := Find(data, unix.NFTA_DATA_VERDICT); v != nil {
 		out = hex.AppendEncode(append(out, "verdict "...), Find(v, unix.NFTA_VERDICT_CODE))

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Op is what a change does. The order of the constants is the order in which the changes of a table
-// are carried out: what is referred to comes before what refers to it.
+// Op is the operation of a change. The changes of a table are applied in the order of these constants, so that an
+// object exists while another refers to it.
 type Op uint8
 
 const (
@@ -26,7 +26,7 @@ const (
 	DeleteCounter
 )
 
-// Change is one step from what is there to what is wanted.
+// Change is one step from the current state to the desired one.
 type Change struct {
 	Op       Op
 	Table    *Table
@@ -38,7 +38,7 @@ type Change struct {
 	Timeout time.Duration // of the elements, for a dynamic set
 }
 
-// String says it in a line.
+// String describes the change in one line.
 func (c Change) String() string {
 	t := fmt.Sprintf("table %s %s", c.Table.Family, c.Table.Name)
 	switch c.Op {
@@ -83,11 +83,11 @@ func (c Change) elementText() string {
 	return first
 }
 
-// Catchall stands for the element that matches every key. We never write one; somebody else may.
+// Catchall is the element that matches every key. Bulkhead never writes one, but another program may.
 var Catchall = Element{Key: "*"}
 
-// differences remembers what two sets differ in: the namespace's table and its guards hold the same ones, and
-// each may have tens of thousands of elements.
+// differences caches the differences between sets, because the table of a namespace and its guards share sets that may
+// have tens of thousands of elements.
 type differences struct {
 	sets  []setDifference
 	memo  map[any]any
@@ -140,7 +140,7 @@ func (d *differences) diffTable(have, want *Table) []Change {
 	return out
 }
 
-// mismatch says what of a table cannot be changed in place.
+// mismatch returns why a table cannot be changed in place, or "".
 func (t *Table) mismatch(want *Table) string {
 	if t.Foreign != "" {
 		return t.Foreign
@@ -191,7 +191,7 @@ func (d *differences) diffSets(have, want *Table) []Change {
 	return out
 }
 
-// DiffElements walks two sorted lists. The results may share their memory.
+// DiffElements compares two sorted lists. The results may share memory with them.
 func DiffElements(have, want []Element) (del, add []Element) {
 	if len(have) > 0 && len(have) == len(want) && &have[0] == &want[0] {
 		return nil, nil
@@ -218,17 +218,17 @@ func DiffElements(have, want []Element) (del, add []Element) {
 
 func (d *differences) diffChains(have, want *Table) []Change {
 	var out []Change
-	judges := false // the rules of a chain that was there differ
+	rulesChange := false // the rules of an existing chain change
 	for i, c := range want.Chains {
 		h := have.chainNear(i, c.Name)
-		if h == c { // specs of one shape share them
+		if h == c { // specs of the same shape share their chains
 			continue
 		}
 		if h == nil {
 			out = append(out, Change{Op: AddChain, Table: want, Name: c.Name, Chain: c})
 			h = &Chain{}
 		} else {
-			judges = judges || !slices.EqualFunc(h.Rules, c.Rules, (*Rule).Same)
+			rulesChange = rulesChange || !slices.EqualFunc(h.Rules, c.Rules, (*Rule).Same)
 		}
 		if slices.EqualFunc(h.Rules, c.Rules, (*Rule).Same) {
 			continue
@@ -242,20 +242,19 @@ func (d *differences) diffChains(have, want *Table) []Change {
 	}
 	for i, c := range have.Chains {
 		if want.chainNear(i, c.Name) == nil {
-			// Its rules must go before the chains and sets they refer to.
+			// Its rules must be deleted before the chains and sets that they refer to.
 			out = append(out, Change{Op: FlushChain, Table: want, Name: c.Name, Chain: c},
 				Change{Op: DeleteChain, Table: want, Name: c.Name, Chain: c})
-			judges = true
+			rulesChange = true
 		}
 	}
-	if judges {
+	if rulesChange {
 		out = append(out, d.flushSets(have, want)...)
 	}
 	return out
 }
 
 // flushSets empties the sets that must not outlast a change of rules.
-// dropped.
 func (d *differences) flushSets(have, want *Table) []Change {
 	var out []Change
 	for _, s := range want.Sets {

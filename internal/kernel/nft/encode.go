@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Attributes and values that the syscall package does not know (uapi/linux/netfilter/nf_tables.h).
+// Attributes and values that package unix lacks (uapi/linux/netfilter/nf_tables.h).
 const (
 	TableOwner   = 0x2 // NFT_TABLE_F_OWNER, kernel 5.12
 	TablePersist = 0x4 // NFT_TABLE_F_PERSIST, kernel 6.9
@@ -23,22 +23,22 @@ const (
 
 	elemCatchall = 2 // NFT_SET_ELEM_CATCHALL
 
-	msgDestroyElements = 30 // NFT_MSG_DESTROYSETELEM, kernel 6.3: to delete what is gone is no error
+	msgDestroyElements = 30 // NFT_MSG_DESTROYSETELEM, kernel 6.3: deleting a missing element is no error
 
 	UdataRuleComment = 0 // libnftnl/include/libnftnl/udata.h
 	udataSetComment  = 7
 )
 
-// An attribute list is limited to 64 KiB, and what is longer is cut without an error.
+// An attribute list is limited to 64 KiB, and a longer one is truncated without an error.
 const (
 	chunkElements = 1000
 	chunkBytes    = 48 << 10
 )
 
-// elementOverhead is the headers of the three attributes around a key, and a byte for those of its message.
+// elementOverhead is the size of the three attribute headers around a key, plus one byte for its share of the message.
 const elementOverhead = 3*unix.SizeofNlAttr + 1
 
-// EncodeChange appends the change to a batch. create tells table flags for a table that is made.
+// EncodeChange appends a change to a batch. If it creates a table, the table gets the given flags.
 func EncodeChange(c Change, b *Batch, flags uint32) {
 	t := c.Table
 	var label any = c
@@ -82,7 +82,7 @@ func EncodeChange(c Change, b *Batch, flags uint32) {
 		b.elements(t, c.Set, unix.NFT_MSG_NEWSETELEM, unix.NLM_F_CREATE, c.Elements, c.Timeout, label)
 	case DeleteElements:
 		kind := unix.NFT_MSG_DELSETELEM
-		if b.Destroys && FilledAtRuntime(c.Set) { // some may have ended by themselves since they were read
+		if b.Destroys && FilledAtRuntime(c.Set) { // some may have expired since they were read
 			kind = msgDestroyElements
 		}
 		b.elements(t, c.Set, kind, 0, c.Elements, 0, label)
@@ -105,7 +105,7 @@ func EncodeChange(c Change, b *Batch, flags uint32) {
 	}
 }
 
-// writes says that a transaction with the change has a number: what it adds was not there, or what it deletes was.
+// writes reports whether the change certainly modifies the ruleset, so that its transaction gets a new generation.
 func (c Change) writes() bool {
 	switch c.Op {
 	case AddElements, DeleteElements:
@@ -116,8 +116,8 @@ func (c Change) writes() bool {
 	return false
 }
 
-// makeSet makes a set with few buckets. The kernel gives one with a bound at once the buckets for all that
-// it may hold, 2 MiB for 65,535 elements, some 30 MiB for a workload. So the bound comes after the set.
+// makeSet creates a set with few hash buckets. The kernel allocates all buckets of a set with a size limit immediately:
+// 2 MiB for 65,535 elements, or about 30 MiB for a workload. The limit is therefore added afterward.
 func (b *Batch) makeSet(t *Table, s *Set, label any) {
 	create, id := uint16(unix.NLM_F_CREATE|unix.NLM_F_EXCL), uint32(len(b.Labels))
 	switch {
@@ -134,15 +134,15 @@ func (b *Batch) makeSet(t *Table, s *Set, label any) {
 	}
 }
 
-// shrink takes an element into a new set and out again: the kernel looks whether there are too many
-// buckets when an element goes (lib/rhashtable.c, automatic_shrinking), in a set that nothing ever enters never.
+// shrink adds an element to a new set and deletes it, because the kernel shrinks a hash table only when an element is
+// removed (automatic_shrinking in lib/rhashtable.c).
 func (b *Batch) shrink(t *Table, s *Set, label any) {
 	one := []Element{{Key: string(make([]byte, s.Key.Size()))}}
 	b.elements(t, s, unix.NFT_MSG_NEWSETELEM, unix.NLM_F_CREATE, one, 0, label)
 	b.elements(t, s, unix.NFT_MSG_DELSETELEM, 0, one, 0, label)
 }
 
-// NewTable makes the table, or takes over one that is there and has no owner.
+// NewTable creates a table, or takes over an existing one that has no owner.
 func (b *Batch) NewTable(t *Table, flags uint32) {
 	label := fmt.Sprintf("table %s %s", t.Family, t.Name)
 	b.Tables = append(b.Tables, Change{Op: CreateTable, Table: t})
@@ -201,7 +201,7 @@ func (b *Batch) NewSet(t *Table, s *Set, flags uint16, id uint32, label any) {
 	})
 }
 
-// describe writes the set's bound and the length of each part of its key.
+// describe appends the size limit of the set and the length of each part of its key.
 func (s *Set) describe(a *Attrs) {
 	if s.Size > 0 {
 		a.U32(unix.NFTA_SET_DESC_SIZE, s.Size)
@@ -217,12 +217,12 @@ func (s *Set) describe(a *Attrs) {
 	})
 }
 
-// Comment is how nft keeps a comment: type, length, text with a zero.
+// Comment encodes a comment as nft does: type, length and null-terminated text.
 func Comment(kind byte, text string) []byte {
 	return append(append([]byte{kind, byte(len(text) + 1)}, text...), 0)
 }
 
-// elements writes elements in messages that the kernel takes whole.
+// elements appends elements, split into messages within the kernel's limits.
 func (b *Batch) elements(t *Table, s *Set, kind int, flags uint16, list []Element, timeout time.Duration, label any) {
 	b.reserve(len(list) * (elementOverhead + s.Key.Size()))
 	for len(list) > 0 {
@@ -306,7 +306,7 @@ func (b *Batch) newChain(t *Table, c *Chain, label any) {
 	})
 }
 
-// ruleLabel says which rule a message adds.
+// ruleLabel identifies the rule that a message adds.
 type ruleLabel struct {
 	table *Table
 	chain *Chain

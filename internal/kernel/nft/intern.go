@@ -5,15 +5,14 @@ import (
 	"weak"
 )
 
-// Interner makes things once that are the same in many rulesets, and remembers them for as long as one holds them.
-// Nobody writes to them.
+// Interner shares immutable values between rulesets, and keeps each for as long as it is referenced.
 type Interner[K comparable, V any] struct {
 	Mu      sync.Mutex
 	Of      map[K]weak.Pointer[V]
 	sweepAt int
 }
 
-// find is what was made under a key and is still held by somebody, or nil.
+// find returns the value for a key, or nil if there is none or it has been collected.
 func (s *Interner[K, V]) find(k K) *V {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()

@@ -13,7 +13,7 @@ import (
 // Part is one part of a set's key.
 type Part uint8
 
-// The parts, by nft's name. Their order says nothing.
+// The parts, named as in nft.
 const (
 	IPv4Addr Part = iota + 1
 	IPv6Addr
@@ -21,12 +21,12 @@ const (
 	InetService
 	ICMPType
 	ICMPv6Type
-	FragmentID // IPv6's; nft has no name for it, a mark is as long
+	FragmentID // of IPv6; nft has no such type, so the mark type of the same length is used
 	EtherAddr  // only as the single part of a key
 )
 
-// parts says for each part: nft's name and number of the type (nftables, include/datatype.h), and
-// how many bytes of its place in the key are used.
+// parts has nft's name and number for the type of each part (include/datatype.h in nftables), and its size in bytes
+// without padding.
 var parts = [...]struct {
 	name string
 	kind uint32
@@ -52,7 +52,7 @@ func (p Part) Padded() int {
 	return (parts[p].size + 3) &^ 3
 }
 
-// Size is how long a key is in bytes, padding included.
+// Size returns the length of a key in bytes, including padding.
 func (k Key) Size() int {
 	n := 0
 	for _, p := range k {
@@ -61,7 +61,7 @@ func (k Key) Size() int {
 	return n
 }
 
-// number is how nft writes the type of the whole key: six bits a part.
+// number returns the type of the whole key as nft encodes it, with six bits for each part.
 func (k Key) number() uint32 {
 	var n uint32
 	for _, p := range k {
@@ -149,7 +149,7 @@ func NumberRange(a, b int, names map[int]string) string {
 	return strconv.Itoa(a)
 }
 
-// The names that nft prints; protocols come from /etc/protocols there.
+// The names that nft prints. It takes those of protocols from /etc/protocols.
 var (
 	ProtocolNames = map[int]string{1: "icmp", 2: "igmp", 6: "tcp", 17: "udp", 33: "dccp", 47: "gre",
 		50: "esp", 51: "ah", 58: "ipv6-icmp", 132: "sctp", 136: "udplite"}

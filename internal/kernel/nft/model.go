@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// Place says in which network namespace a table lives.
+// Place is the network namespace of a table.
 type Place uint8
 
 const (
 	InWorkload Place = iota // the workload's own namespace
-	AtNode                  // the node's namespace, on the host's end of a veth
+	AtNode                  // the node's namespace, on the host end of a veth
 )
 
 func (p Place) String() string {
@@ -51,9 +51,9 @@ type Table struct {
 	Sets     []*Set
 	Chains   []*Chain
 
-	Shared  any    // where Chains come from, kept as long as the table is
-	Foreign string // why it cannot be brought to the wanted state by increments; empty for what we wrote
-	Stray   bool   // it is only to be deleted, and what is in it is not read: that may be anything
+	Shared  any    // keeps the shared origin of Chains alive
+	Foreign string // why the table cannot be updated incrementally; empty if Bulkhead wrote it
+	Stray   bool   // the table is only deleted; its contents are untrusted and not read
 }
 
 // Set is a named set. A dynamic set is filled by packets and has no elements here.
@@ -62,57 +62,56 @@ type Set struct {
 	Key      Key
 	Interval bool
 	Dynamic  bool
-	Size     uint32        // elements at most; 0: no bound of its own
+	Size     uint32        // maximum number of elements; 0 for no limit
 	Timeout  time.Duration // of an element; 0: none
 	Counted  bool          // each element counts packets and bytes
 	Verdicts bool          // it is a map whose elements go to a chain; such a set is only written, never read back
 	Comment  string
 
-	// One of the two, see [Set.Elements].
-	Members []Element     // as read from the kernel, or where there are few
-	Source  ElementSource // what they are made from when somebody asks
+	// Only one of these is set; see [Set.Elements].
+	Members []Element     // for small sets and those read from the kernel
+	Source  ElementSource // generates the elements on demand
 }
 
-// Element is one member of a set as the kernel has it: the parts of its key in network byte order,
-// each padded to four bytes. End is the last member of an interval and empty otherwise.
+// Element is a member of a set in the kernel's format: the parts of its key in network byte order, each padded to four
+// bytes. End is the last member of an interval, and empty otherwise.
 type Element struct {
 	Key string
 	End string
 }
 
-// Chain is a base chain where Hook is set.
+// Chain is a chain of rules. It is a base chain if Hook is set.
 type Chain struct {
 	Name  string
 	Hook  *Hook
 	Rules []*Rule
 
-	// Records says that packets pass here to be remembered and never to be judged, so that the chain
-	// can be active before the chains that rely on what it remembers.
+	// Records is set if the chain only records packets and never filters them, so it can be activated before the chains
+	// that rely on its records.
 	Records     bool
-	Remembering *Chain // the same chain, remembering more; see callersChain
+	Remembering *Chain // a variant of the chain that records more
 }
 
 func (c *Chain) Add(comment string, cl ...Clause) { c.Rules = append(c.Rules, NewRule(comment, cl...)) }
 
-// Hook is where packets meet a base chain.
+// Hook is where a base chain is attached.
 type Hook struct {
 	Number   uint32 // NF_INET_* or NF_NETDEV_*
 	Priority int32
 	Device   string // for netdev: the interface's name
-	Drop     bool   // policy
+	Drop     bool   // the policy is drop instead of accept
 }
 
-// Rule is one rule. Text is what nft prints of it, for people; the rest is what the kernel holds. One that was
-// read from there and is none of those we made is only its id.
+// Rule is one rule. Text is how nft prints it. A foreign rule that was read from the kernel has only an ID.
 type Rule struct {
 	Text    string
 	Comment string
 
-	Sets []string // that it asks or fills
+	Sets []string // the sets that it looks up or updates
 	Wire []byte   // NFTA_RULE_EXPRESSIONS
-	ID   uint64   // see identify
+	ID   uint64   // see [Identify]
 
-	// The same for kernels without an expression that wire has, empty where it has none of those.
+	// The encoding for kernels that lack an expression of Wire; nil if Wire works everywhere.
 	compat   []byte
 	compatID uint64
 }
@@ -137,7 +136,7 @@ func (t *Table) Set(name string) *Set {
 	return nil
 }
 
-// setNear is set where the set is likely to be the i-th.
+// setNear is like Set, but tries index i first.
 func (t *Table) setNear(i int, name string) *Set {
 	if i < len(t.Sets) && t.Sets[i].Name == name {
 		return t.Sets[i]
@@ -145,7 +144,7 @@ func (t *Table) setNear(i int, name string) *Set {
 	return t.Set(name)
 }
 
-// chainNear is chain where the chain is likely to be the i-th.
+// chainNear is like Chain, but tries index i first.
 func (t *Table) chainNear(i int, name string) *Chain {
 	if i < len(t.Chains) && t.Chains[i].Name == name {
 		return t.Chains[i]
@@ -166,7 +165,7 @@ func (t *Table) SameAs(o *Table) bool {
 	return t.Place == o.Place && t.Family == o.Family && t.Name == o.Name
 }
 
-// Elements are the set's members, sorted and disjoint.
+// Elements returns the members of the set, sorted and disjoint.
 func (s *Set) Elements() []Element {
 	if s.Source == nil {
 		return s.Members
@@ -174,7 +173,7 @@ func (s *Set) Elements() []Element {
 	return s.Source.Elements()
 }
 
-// FilledAtRuntime says that a set's elements come from elsewhere than the ruleset: from packets, or by Learn.
+// FilledAtRuntime reports whether the elements of a set come from packets or DNS responses instead of the ruleset.
 func FilledAtRuntime(s *Set) bool { return s.Dynamic || s.Timeout > 0 }
 
 func (t *Table) Sort() {

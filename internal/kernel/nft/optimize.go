@@ -7,11 +7,11 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// widestCompare is how many bytes one comparison takes (struct nft_data).
+// widestCompare is the most bytes that one expression can compare (struct nft_data).
 const widestCompare = 16
 
-// optimize says the same in fewer expressions, of which the kernel needs some 3 µs each to make a rule: what was asked
-// once is not asked again, and fields that stand side by side are compared at once. nft prints them one by one.
+// optimize reduces the number of expressions, because the kernel needs about 3 µs to create each. It drops repeated
+// meta comparisons and merges comparisons of adjacent fields, which nft still prints separately.
 func optimize(exprs []expr.Any) []expr.Any {
 	var out []expr.Any
 	for i := 0; i < len(exprs); i++ {
@@ -25,7 +25,7 @@ func optimize(exprs []expr.Any) []expr.Any {
 		}
 		switch load := exprs[i].(type) {
 		case *expr.Meta:
-			if !asked(out, load, want) {
+			if !hasComparison(out, load, want) {
 				out = append(out, load, want)
 			}
 		case *expr.Payload:
@@ -38,8 +38,8 @@ func optimize(exprs []expr.Any) []expr.Any {
 	return out
 }
 
-// asked says whether expressions have this question already.
-func asked(exprs []expr.Any, load *expr.Meta, want *expr.Cmp) bool {
+// hasComparison reports whether exprs already contains the comparison.
+func hasComparison(exprs []expr.Any, load *expr.Meta, want *expr.Cmp) bool {
 	for i := range exprs[min(1, len(exprs)):] {
 		if reflect.DeepEqual(exprs[i], load) && reflect.DeepEqual(exprs[i+1], want) {
 			return true
@@ -48,7 +48,7 @@ func asked(exprs []expr.Any, load *expr.Meta, want *expr.Cmp) bool {
 	return false
 }
 
-// compare adds the comparison of a field, or makes the one before it longer.
+// compare appends the comparison of a field, or merges it into the previous one.
 func compare(exprs []expr.Any, load *expr.Payload, want *expr.Cmp) []expr.Any {
 	if n := len(exprs); n >= 2 {
 		before, ok := exprs[n-2].(*expr.Payload)

@@ -9,21 +9,22 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
 
-// tableState is a table as the kernel has it, with who owns it.
+// tableState is a table as read from the kernel, with its flags and owner.
 type tableState struct {
 	Table *Table
 	Flags uint32
 	Owner uint32 // port of the owning socket, 0 for none
 }
 
-// Generation is the number of the namespace's latest transaction. Source: nf_tables_getgen in
-// net/netfilter/nf_tables_api.c.
+// Generation returns the number of the latest transaction in the namespace.
+//
+// Source: nf_tables_getgen in net/netfilter/nf_tables_api.c.
 func (s *Socket) Generation() (n uint32, err error) {
 	_, err = s.Get(unix.NFT_MSG_GETGEN, 0, "generation", nil, func(_ Family, at []byte) { n = BE32(Find(at, unix.NFTA_GEN_ID)) })
 	return n, err
 }
 
-// ReadHead reads flags and owner of a table; nil where there is none.
+// ReadHead reads the flags and owner of a table. It returns nil if the table does not exist.
 func (s *Socket) ReadHead(like *Table) (*tableState, error) {
 	st := &tableState{Table: &Table{Place: like.Place, Family: like.Family, Name: like.Name}}
 	found, err := s.Get(unix.NFT_MSG_GETTABLE, like.Family, fmt.Sprintf("table %s %s", like.Family, like.Name),
@@ -38,8 +39,8 @@ func (s *Socket) ReadHead(like *Table) (*tableState, error) {
 	return st, nil
 }
 
-// ReadTable reads a table of ours with all that is in it, except what packets put there. It returns
-// nil where there is no such table.
+// ReadTable reads a table with its contents, except the elements of sets that are filled at runtime. It returns nil if
+// the table does not exist.
 func (s *Socket) ReadTable(like *Table) (*tableState, error) {
 	st, err := s.ReadHead(like)
 	if err != nil || st == nil {
@@ -48,7 +49,7 @@ func (s *Socket) ReadTable(like *Table) (*tableState, error) {
 	return st, s.readBody(st, like)
 }
 
-// readBody reads what is in a table whose head was read.
+// readBody reads the contents of a table after ReadHead.
 func (s *Socket) readBody(st *tableState, like *Table) error {
 	t := st.Table
 	what := fmt.Sprintf("table %s %s", t.Family, t.Name)
@@ -106,7 +107,7 @@ func (s *Socket) readSets(t *Table, what string) error {
 	return nil
 }
 
-// ReadSet reads a set's definition; ok is false where we never make such a set.
+// ReadSet decodes the definition of a set. ok is false if Bulkhead never creates such a set.
 func ReadSet(at []byte) (set *Set, ok bool) {
 	flags := BE32(Find(at, unix.NFTA_SET_FLAGS))
 	set = &Set{
@@ -127,7 +128,7 @@ func ReadSet(at []byte) (set *Set, ok bool) {
 	return set, ok && flags == set.flags() && int(BE32(Find(at, unix.NFTA_SET_KEY_LEN))) == set.Key.Size()
 }
 
-// ReadComment finds a comment in user data: type, length and text of each.
+// ReadComment finds a comment in user data, which is a list of type, length and value.
 func ReadComment(data []byte, kind byte) []byte {
 	for len(data) >= 2 && len(data) >= 2+int(data[1]) {
 		if data[0] == kind {
@@ -147,9 +148,9 @@ func (s *Socket) readChains(t *Table, what string) error {
 		})
 }
 
-// readChainsOf asks for those chains of a table that have rules, which were read before, and those that
-// like has, one by one: listing them, the kernel goes through the chains of every table that there is,
-// and on a node each workload has one. An empty chain of somebody else's is not seen.
+// readChainsOf reads, one by one, the chains of the rules already read and the chains of like. To list chains, the
+// kernel would walk those of all tables, and a node has a table for each workload. An empty foreign chain is therefore
+// not detected.
 func (s *Socket) readChainsOf(t, like *Table, what string) error {
 	for _, c := range like.Chains {
 		if t.Chain(c.Name) == nil {
@@ -170,7 +171,7 @@ func (s *Socket) readChainsOf(t, like *Table, what string) error {
 	return nil
 }
 
-// ReadHook asks where a chain hangs, of which the name is known; found is false where there is none.
+// readHook reads the hook of a named chain. found is false if the chain does not exist.
 func (s *Socket) readHook(t *Table, c *Chain, what string) (found bool, err error) {
 	return s.Get(unix.NFT_MSG_GETCHAIN, t.Family, what+": chain "+c.Name, func(a *Attrs) {
 		a.Name(unix.NFTA_CHAIN_TABLE, t.Name)
@@ -191,8 +192,8 @@ func (t *Table) readChain(at []byte) *Chain {
 	return c
 }
 
-// ReadHook reads where a base chain hangs. More than one device is never ours; neither is none, which
-// a chain has whose device is gone.
+// ReadHook decodes the hook of a base chain. Device is empty if the chain has several devices or its device is gone, so
+// that it equals none of Bulkhead's.
 func ReadHook(at []byte) *Hook {
 	h := &Hook{Number: BE32(Find(at, unix.NFTA_HOOK_HOOKNUM)), Priority: int32(BE32(Find(at, unix.NFTA_HOOK_PRIORITY)))}
 	const nftaHookDevs = 4
@@ -221,7 +222,7 @@ func (s *Socket) readRules(t *Table, what string) error {
 			if c == nil && t.crowded(len(t.Chains)) || c != nil && t.crowded(len(c.Rules)) {
 				return
 			}
-			if c == nil { // the chains come later, or this one came since
+			if c == nil { // the chains are read later, or this one is new
 				c = &Chain{Name: string(name)}
 				t.Chains = append(t.Chains, c)
 			}

@@ -10,21 +10,23 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
 
-// roomTries bounds how often a list is read again that the kernel shuffled meanwhile, a millisecond after
-// the first time and twice as long after each: two seconds in all.
-const roomTries = 11
+// resizeTries limits the readings of a set that the kernel is resizing. The pauses double from one millisecond, to two
+// seconds in all.
+const resizeTries = 11
 
-// ReadElements reads what a set holds. After many elements came the kernel goes on for a while to give its
-// hash table more room. A list that is read meanwhile, in several parts, names some elements twice and
-// leaves out at most as many, since each part goes on behind as many as were told before. So a list that
-// names none twice is whole, and another one is read again, until the same comes twice. Source:
-// nft_rhash_walk in net/netfilter/nft_set_hash.c.
+// ReadElements reads the elements of a set.
+//
+// After many insertions the kernel keeps resizing the hash table for a while. A dump in several messages then repeats
+// some elements and omits at most as many, because each message resumes at a count. A dump without duplicates is
+// therefore complete; any other is repeated until two are equal.
+//
+// Source: nft_rhash_walk in net/netfilter/nft_set_hash.c.
 func (s *Socket) ReadElements(t *Table, set *Set, what string) error {
 	if FilledAtRuntime(set) {
 		return s.readFilled(t, set, what)
 	}
 	var before []Element
-	for try := range roomTries {
+	for try := range resizeTries {
 		if _, err := s.ListElements(t, set, what); err != nil {
 			return err
 		}
@@ -37,12 +39,12 @@ func (s *Socket) ReadElements(t *Table, set *Set, what string) error {
 	return fmt.Errorf("%s: read %s: elements of set %s: %w", s.Where, what, set.Name, ErrAgain)
 }
 
-// filledTries bounds how often a set is read that packets fill, and that somebody may keep from ever standing still.
+// filledTries limits the readings of a set that packets fill, because an attacker can keep it changing.
 const filledTries = 6
 
-// readFilled reads a set whose elements end by themselves. Once a second the kernel takes those out, and a list that
-// is read meanwhile leaves out as many others, of which nothing tells. So what comes in several parts is read until a
-// list names nothing new, and what any of them named is there.
+// readFilled reads a set whose elements expire. The kernel removes expired elements once a second, and a concurrent
+// dump silently omits as many others. A dump in several messages is therefore repeated until it has nothing new, and
+// the result is the union of all.
 func (s *Socket) readFilled(t *Table, set *Set, what string) error {
 	var all []Element
 	for try := range filledTries {
@@ -64,7 +66,7 @@ func (s *Socket) readFilled(t *Table, set *Set, what string) error {
 	return nil
 }
 
-// HasDuplicates says whether a sorted list names an element twice.
+// HasDuplicates reports whether a sorted list has an element twice.
 func HasDuplicates(list []Element) bool {
 	for i := range list[min(1, len(list)):] {
 		if list[i] == list[i+1] {
@@ -74,14 +76,14 @@ func HasDuplicates(list []Element) bool {
 	return false
 }
 
-// What is read of a table at most: of its sets, of its chains, of the rules of one, and of the elements of a
-// set. More is none of ours, but of somebody who had the table while it was nobody's, and wants us to choke on
-// it. A variable for tests.
+// MostParts limits the sets, chains and rules per chain that are read from a table, and MostElements the elements of a
+// set. A larger table was filled by another program while it had no owner, possibly to exhaust the daemon's memory.
+// MostElements is a variable for tests.
 const MostParts = 1000
 
 var MostElements = 4 << 20
 
-// crowded says that a table has so much of something that it is none of ours.
+// crowded reports whether a count has reached MostParts, and if so marks the table as foreign.
 func (t *Table) crowded(parts int) bool {
 	if parts < MostParts {
 		return false
@@ -90,7 +92,7 @@ func (t *Table) crowded(parts int) bool {
 	return true
 }
 
-// ListElements reads a set's elements once, sorted, and says in how many parts they came.
+// ListElements reads the elements of a set once, sorts them, and returns the number of messages.
 func (s *Socket) ListElements(t *Table, set *Set, what string) (parts int, err error) {
 	set.Members = nil
 	err = s.Dump(unix.NFT_MSG_GETSETELEM, t.Family, what+": elements of set "+set.Name,

@@ -12,23 +12,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Clause is one part of a rule: what nft prints of it, and what the kernel runs.
+// Clause is one part of a rule: its text in nft, and its expressions.
 //
-// nft leaves out what a later part implies ("meta nfproto ipv4" before "ip daddr"), so a clause may
-// have no text. It needs those parts all the same: without them it prints "@nh,128,32" for an
-// address.
+// nft omits a clause that a later one implies, such as "meta nfproto ipv4" before "ip daddr", so Text may be empty.
+// Such clauses are still needed: without them, nft prints "@nh,128,32" for an address.
 type Clause struct {
 	Text  string
 	Exprs []expr.Any
 }
 
-// rules are all rules that were made, by their id. Every workload has hundreds, of which few say who it is.
+// rules has all rules by ID. Every workload has hundreds, and few of them are specific to it.
 var rules Interner[uint64, Rule]
 
-// NewRule joins clauses. They come from this file and always encode.
+// NewRule joins clauses into a rule. It panics if an expression cannot be encoded.
 func NewRule(comment string, clauses ...Clause) *Rule {
 	var text, sets []string
-	var wire, compat Attrs // compat only where it differs
+	var wire, compat Attrs // compat stays nil unless it differs
 	var exprs []expr.Any
 	for _, c := range clauses {
 		if c.Text != "" {
@@ -56,7 +55,7 @@ func NewRule(comment string, clauses ...Clause) *Rule {
 	}
 	id := Identify(wire, []byte(comment))
 	return rules.Get(id, func() *Rule {
-		// It is held for long: without the room that it grew in.
+		// The rule is long-lived, so its buffers are cloned to drop their spare capacity.
 		r := &Rule{Text: strings.Join(text, " "), Comment: comment, Sets: sets, Wire: bytes.Clone(wire), ID: id}
 		if compat != nil {
 			r.compat, r.compatID = bytes.Clone(compat), Identify(compat, []byte(comment))
@@ -76,8 +75,9 @@ func marshal(e expr.Any, text []string) []byte {
 	return data
 }
 
-// target is the same for kernels without nft's queue: the iptables target, which nft's compatibility
-// layer loads.
+// target returns the iptables NFQUEUE target, which the compatibility layer of nftables loads on kernels without the
+// queue expression.
+//
 // Source: struct xt_NFQ_info_v3 in uapi/linux/netfilter/xt_NFQUEUE.h.
 func target(q *expr.Queue) *expr.Target {
 	info := binary.NativeEndian.AppendUint16(nil, q.Num)
@@ -87,7 +87,7 @@ func target(q *expr.Queue) *expr.Target {
 	return &expr.Target{Name: "NFQUEUE", Rev: 3, Info: (*xt.Unknown)(&info)}
 }
 
-// marshalClient writes an address of a tracked connection, whose direction the library leaves out.
+// marshalClient encodes a ct expression with its direction, which the library omits.
 func marshalClient(e *expr.Ct) []byte {
 	var a Attrs
 	a.Name(unix.NFTA_EXPR_NAME, "ct")
@@ -99,7 +99,7 @@ func marshalClient(e *expr.Ct) []byte {
 	return a
 }
 
-// Keys that the library does not know (uapi/linux/netfilter/nf_tables.h).
+// Keys that the library lacks (uapi/linux/netfilter/nf_tables.h).
 const (
 	CtSourceIP  expr.CtKey = 19 // NFT_CT_SRC_IP
 	CtDestIP    expr.CtKey = 20 // NFT_CT_DST_IP

@@ -13,37 +13,35 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
-// Socket is a netfilter netlink socket in one namespace. Tables that were made through it with the
-// owner flag belong to it until it is closed.
+// Socket is a netfilter netlink socket in one namespace. It owns the tables that it creates with the owner flag until
+// it is closed.
 //
-// The kernel works on a request while it is being sent: all of the answer is there when sending
-// returns, so that nothing here ever waits.
+// The kernel processes a request during the send call, so the response is ready when that returns and no method blocks
+// on a receive.
 type Socket struct {
 	FD    int
-	Port  uint32 // the number by which the kernel knows the owner of a table
-	Where string // for errors: the namespace
+	Port  uint32 // identifies the socket as the owner of a table
+	Where string // names the namespace in errors
 	Seq   uint32
 	Room  int // largest message that fits in the send buffer
 
-	Question []byte // the latest one: its room is used again
+	Question []byte // the latest request, whose buffer is reused
 
-	// Asked says that something was sent and what came back was not read to its end. The kernel is the
-	// only one that sends to this socket, and nothing unasked.
+	// Asked is set while a response has not been read to its end. Only the kernel sends to this socket, and only in
+	// response to a request.
 	Asked bool
 
-	// Known is the number of the namespace's latest transaction as far as this socket knows, zero: it does not, and
-	// foreign counts how often others had written.
+	// Known is the latest generation of the namespace that this socket has seen, or zero. Foreign counts how often
+	// other writers were detected.
 	Known, Foreign uint32
 
 	delegate func(*Batch) error // commits through another socket, which owns the tables; may be nil
 
-	// calm takes lists that the kernel says were interrupted: what is listed is of a table that belongs
-	// to this socket, so that it was something else that changed. Somebody in the container who changes
-	// his own tables in a loop would keep us from ever reading ours.
+	// IgnoreInterrupted accepts dumps that the kernel marks as interrupted. Set it for tables that only this socket can
+	// change; otherwise a container that changes its own tables in a loop could prevent every read.
 	IgnoreInterrupted bool
 
-	// Fault is what the kernel answers instead, for tests: before or after it did what was asked. nil:
-	// nothing, as ever.
+	// Fault injects errors for tests, before a request is sent and after it is done. It may be nil.
 	Fault func(done bool) error
 }
 
@@ -54,8 +52,8 @@ func (s *Socket) fail(done bool) error {
 	return s.Fault(done)
 }
 
-// ErrAgain says that the kernel's answer was lost or that something changed in between: what is
-// active must be read again.
+// ErrAgain means that the kernel's response was lost or the ruleset changed concurrently, so the active rules must be
+// read again.
 var ErrAgain = errors.New("the ruleset changed, or the kernel's answer was lost; read it again")
 
 // OpenSocket opens a socket in the namespace.
@@ -82,19 +80,19 @@ func (s *Socket) setUp() error {
 	return s.Prepare()
 }
 
-// Prepare learns the socket's port and sets its options.
+// Prepare reads the port of the socket and sets its options.
 func (s *Socket) Prepare() error {
 	name, err := unix.Getsockname(s.FD)
 	if err != nil {
 		return err
 	}
 	s.Port = name.(*unix.SockaddrNetlink).Pid
-	// The kernel is our only peer: what somebody in the container sends us is refused, so that it cannot
-	// fill our buffer and have answers lost. (netlink_getsockbyportid in net/netlink/af_netlink.c.)
+	// Connecting to the kernel rejects messages from the container, which could otherwise fill the buffer and cause
+	// responses to be lost (netlink_getsockbyportid in net/netlink/af_netlink.c).
 	if err := unix.Connect(s.FD, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
 		return err
 	}
-	// Extended errors name the attribute that the kernel did not like; without the request itself.
+	// Errors name the rejected attribute and do not echo the request.
 	for _, opt := range []int{unix.NETLINK_EXT_ACK, unix.NETLINK_CAP_ACK} {
 		if err := unix.SetsockoptInt(s.FD, unix.SOL_NETLINK, opt, 1); err != nil {
 			return err
@@ -106,13 +104,12 @@ func (s *Socket) Prepare() error {
 	return s.makeRoom(4 << 20)
 }
 
-// makeRoom sees to it that a batch of n bytes can be sent at once: a batch in two parts would be two
-// transactions.
+// makeRoom grows the send buffer for a batch of n bytes, because a batch sent in two parts would be two transactions.
 func (s *Socket) makeRoom(n int) error {
 	if n <= s.Room {
 		return nil
 	}
-	// The kernel doubles the number, for its own use.
+	// The kernel doubles the value to allow for its overhead.
 	if err := unix.SetsockoptInt(s.FD, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, n); err != nil {
 		return fmt.Errorf("send buffer of %d bytes: %w", n, err)
 	}
@@ -129,8 +126,7 @@ func (s *Socket) Close() error {
 	return unix.Close(fd)
 }
 
-// ForeignChanges says how often somebody else has written to the namespace, as far as that can be told: the figure is
-// another one whenever it happened since the last call.
+// ForeignChanges returns a counter that increases if another socket has changed the ruleset since the last call.
 func (s *Socket) ForeignChanges() (uint32, error) {
 	now, err := s.Generation()
 	if err == nil && now != s.Known {
@@ -140,8 +136,7 @@ func (s *Socket) ForeignChanges() (uint32, error) {
 	return s.Foreign, err
 }
 
-// Commit sends the batch as one transaction. The error names the message that the kernel refused;
-// then nothing of the batch is active.
+// Commit sends a batch as one transaction. If the kernel rejects a message, the error names it and nothing is applied.
 func (s *Socket) Commit(b *Batch) error {
 	if len(b.Labels) < 2 {
 		return nil
@@ -160,15 +155,15 @@ func (s *Socket) Commit(b *Batch) error {
 	switch {
 	case s.Known == 0:
 	case err == nil && b.Writes:
-		s.Known = max(s.Known+1, 1) // the kernel leaves zero out, too
+		s.Known = max(s.Known+1, 1) // the kernel skips zero too
 	default:
 		s.Known = s.following(s.Known)
 	}
 	return err
 }
 
-// following asks for the number of the latest transaction after one of ours, which has none where it changed nothing;
-// zero: somebody else has written, or nobody knows.
+// following returns the generation after a transaction of this socket, which is unchanged if the transaction had no
+// effect. It returns zero after an error or if another socket has written.
 func (s *Socket) following(before uint32) uint32 {
 	now, err := s.Generation()
 	if err != nil || now-before > 1 {
@@ -193,7 +188,7 @@ func (s *Socket) transact(b *Batch) error {
 	}
 	done := false
 	var refused error
-	var at uint32 // the message that was refused
+	var at uint32 // the rejected message
 	err := s.Receive(func(m netlink.Message) bool {
 		if m.Kind != unix.NLMSG_ERROR || m.Seq < first || m.Seq > first+last+1 {
 			return true
@@ -203,8 +198,8 @@ func (s *Socket) transact(b *Batch) error {
 		case errno == 0:
 			done = done || m.Seq == first+last
 		case refused == nil || at == first:
-			// The kernel may name the batch as a whole first, and then the message. What it refuses after
-			// that mostly follows from it.
+			// The kernel may reject the whole batch first, and then the message. Later errors usually follow from that
+			// one.
 			refused, at = s.Refusal(b.Labels[m.Seq-first], errno, text), m.Seq
 		}
 		return true
@@ -238,7 +233,7 @@ func (s *Socket) Send(b []byte) error {
 	return s.fail(true)
 }
 
-// Drain throws away answers that nobody waits for any more.
+// Drain discards unread responses.
 func (s *Socket) Drain() {
 	if !s.Asked {
 		return
@@ -246,7 +241,7 @@ func (s *Socket) Drain() {
 	_ = s.Receive(func(netlink.Message) bool { return true })
 }
 
-// Receive hands over every message that is waiting, until f says false.
+// Receive calls f for each waiting message until f returns false.
 func (s *Socket) Receive(f func(netlink.Message) bool) error {
 	err := netlink.Receive(s.FD, f)
 	switch err {
@@ -261,12 +256,12 @@ func (s *Socket) Receive(f func(netlink.Message) bool) error {
 	return fmt.Errorf("%s: receive from nftables: %w", s.Where, err)
 }
 
-// Dump asks for a list and hands over each entry's attributes. What f keeps it must copy.
+// Dump requests a list and calls f with the attributes of each entry, which are valid only during the call.
 func (s *Socket) Dump(kind int, family Family, what string, fill func(*Attrs), f func(Family, []byte)) error {
 	return s.ask(kind, unix.NLM_F_DUMP, family, what, fill, f)
 }
 
-// Get asks for one thing; found is false where it does not exist.
+// Get requests one object and reports whether it exists.
 func (s *Socket) Get(kind int, family Family, what string, fill func(*Attrs), f func(Family, []byte)) (bool, error) {
 	err := s.ask(kind, unix.NLM_F_ACK, family, what, fill, f)
 	if errors.Is(err, unix.ENOENT) {
@@ -302,7 +297,7 @@ func (s *Socket) ask(kind int, flags uint16, family Family, what string, fill fu
 		case m.Kind == unix.NLMSG_ERROR:
 			switch errno, text := m.Errno(); {
 			case errno == unix.ENOENT && flags == unix.NLM_F_ACK:
-				failed = errno // get only wants to know, and mostly there is none
+				failed = errno // not formatted, because this is the common result of Get
 			case errno != 0:
 				failed = s.Refusal("read "+what, errno, text)
 			}
@@ -312,7 +307,7 @@ func (s *Socket) ask(kind int, flags uint16, family Family, what string, fill fu
 		}
 		return !complete
 	})
-	s.Asked = s.Asked && !complete // nothing comes after the end
+	s.Asked = s.Asked && !complete // nothing follows the last message
 	switch {
 	case err != nil:
 		return err
@@ -327,8 +322,8 @@ func (s *Socket) ask(kind int, flags uint16, family Family, what string, fill fu
 	return nil
 }
 
-// OpenNode opens the node's namespace. The caller's own is that of its thread, which is asked on a
-// goroutine that no one has moved elsewhere.
+// OpenNode opens the namespace of the node. It opens [netns.OwnPath] on a new goroutine, because the caller's thread
+// may have entered another namespace.
 func OpenNode(path string) (f *os.File, err error) {
 	if path != netns.OwnPath {
 		return netns.Open(path)

@@ -7,11 +7,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrOwned says that another process holds a table of ours: another daemon, or somebody who took it
-// while no daemon was running.
+// ErrOwned means that another process owns one of Bulkhead's tables: a second daemon, or a program that took it while
+// no daemon was running.
 var ErrOwned = errors.New("owned by another process")
 
-// OwnedError is ErrOwned with who owns what.
+// OwnedError wraps [ErrOwned] with the table and its owner.
 type OwnedError struct {
 	where string
 	table *Table
@@ -25,14 +25,13 @@ func (e *OwnedError) Error() string {
 
 func (e *OwnedError) Unwrap() error { return ErrOwned }
 
-// TakeOver reads a table and makes it this socket's own, so that nobody else can change it. A table
-// that is not there stays so: the first Apply makes it together with its rules. nil says that.
+// TakeOver reads a table and makes this socket its owner, so that no other can change it. It returns nil if the table
+// does not exist; the first transaction then creates it together with its rules.
 //
-// A table belongs to a socket while it is open, and with persist it stays, without an owner, when the
-// socket is closed; whoever asks first gets it then. One that was made without persist cannot be
-// taken, only replaced.
+// A table with the persist flag outlives its owner's socket, and the first socket to request it becomes the new owner.
+// A table without that flag can only be replaced.
 //
-// trusted says that the table is as like has it, if it is there: then it is not read.
+// If trusted is set, an existing table is assumed to equal like and is not read.
 func (s *Socket) TakeOver(like *Table, flags uint32, trusted bool) (*Table, error) {
 	st, err := s.ReadHead(like)
 	switch {
@@ -49,7 +48,7 @@ func (s *Socket) TakeOver(like *Table, flags uint32, trusted bool) (*Table, erro
 		st.Table.Foreign = fmt.Sprintf("its flags are %#x, not %#x", st.Flags, flags)
 		return st.Table, nil
 	case flags&TableOwner != 0 && st.Owner == 0:
-		// Before it is read: nobody else can change it from then on.
+		// Take it before reading, so that it cannot change afterward.
 		b := NewBatch()
 		b.NewTable(like, flags)
 		if err := s.Commit(b); err != nil {
@@ -67,7 +66,7 @@ func (s *Socket) TakeOver(like *Table, flags uint32, trusted bool) (*Table, erro
 	return st.Checked(flags), nil
 }
 
-// Checked marks a table that has not the flags it should have, a dormant one for instance.
+// Checked returns the table, marked as foreign if it has other flags, such as dormant.
 func (st *tableState) Checked(flags uint32) *Table {
 	if st.Flags != flags {
 		st.Table.Foreign = fmt.Sprintf("its flags are %#x, not %#x", st.Flags, flags)
@@ -75,7 +74,7 @@ func (st *tableState) Checked(flags uint32) *Table {
 	return st.Table
 }
 
-// Retry says whether an error is about the moment and not about the request.
+// Retry reports whether an error is transient.
 func Retry(err error) bool {
 	for _, e := range []error{ErrAgain, unix.ENOBUFS, unix.EINTR, unix.EBUSY, unix.ERESTART, unix.EAGAIN} {
 		if errors.Is(err, e) {
@@ -85,7 +84,7 @@ func Retry(err error) bool {
 	return false
 }
 
-// Stale says whether an error can come from a snapshot of the kernel that is no longer true.
+// Stale reports whether an error may result from an outdated copy of the kernel's state.
 func Stale(err error) bool { return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EEXIST) }
 
 // Lost reports whether another program deleted a table that was created with these flags, for example with
@@ -98,8 +97,8 @@ func (s *Socket) Lost(t *Table, flags uint32) bool {
 	return err == nil && st == nil
 }
 
-// hooksAttached says whether the chains of a table that nobody wrote to are still where frames pass: with an interface
-// the kernel takes its chains away, and counts that as no transaction.
+// hooksAttached reports whether the chains of a table are still attached to their devices. When an interface is
+// deleted, the kernel detaches its chains without a transaction.
 func (s *Socket) hooksAttached(t *Table) (bool, error) {
 	for _, c := range t.Chains {
 		if c.Hook == nil || c.Hook.Device == "" {
@@ -114,6 +113,6 @@ func (s *Socket) hooksAttached(t *Table) (bool, error) {
 	return true, nil
 }
 
-// ApplyTries bounds how often a change is worked out anew because the kernel's state was not what we
-// thought, or its answer was lost.
+// ApplyTries limits how often a change is recomputed because the kernel's state was unexpected or its response was
+// lost.
 const ApplyTries = 5

@@ -80,7 +80,7 @@ func (s *Set) flagNames() []string {
 	if s.Dynamic {
 		f = append(f, "dynamic")
 	}
-	if s.Timeout > 0 && len(f) > 0 { // alone, the timeout itself says it
+	if s.Timeout > 0 && len(f) > 0 { // nft omits this flag if it is the only one
 		f = append(f, "timeout")
 	}
 	return f
@@ -101,7 +101,7 @@ func (c *Chain) print(b *strings.Builder) {
 	b.WriteString("\t}\n")
 }
 
-// String prints the hook as nft does; on netdev the numbers are ingress and egress.
+// String prints the hook as nft does.
 func (h *Hook) String() string {
 	names := map[uint32]string{HookPrerouting: "prerouting", HookInput: "input", HookForward: "forward", HookOutput: "output", HookPostrouting: "postrouting"}
 	dev := ""
@@ -122,7 +122,7 @@ func (h *Hook) String() string {
 	return fmt.Sprintf("type filter hook %s%s priority %s; policy %s;", names[h.Number], dev, prio, policy)
 }
 
-// SpanText prints a time as nft does: 3m, 1d, 1m30s.
+// SpanText prints a duration as nft does: 3m, 1d, 1m30s.
 func SpanText(d time.Duration) string {
 	var b strings.Builder
 	for _, u := range []struct {

@@ -11,8 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// CanaryTable is an empty inet table without an owner, so that a flush of the ruleset deletes it
-// and thereby tells of itself.
+// CanaryTable is an empty inet table without an owner. A flush of the ruleset deletes it, which raises an event.
 const CanaryTable = "bulkhead-tripwire"
 
 const (
@@ -24,15 +23,14 @@ const (
 	canaryUserdata = 6 // NFTA_TABLE_USERDATA
 )
 
-// canary lays and removes the table through a socket of its own, whose port says that a change of
-// it is ours.
+// canary creates and removes the table through its own socket, whose port identifies those changes as Bulkhead's.
 type canary struct {
 	mu      sync.Mutex
 	sock    *nft.Socket
-	removed bool // for good: one that is due comes too late
+	removed bool // a pending recreation must do nothing
 }
 
-// openCanary opens the socket in a namespace; where is for errors.
+// openCanary opens the socket in a namespace. where names the namespace in errors.
 func openCanary(file *os.File, where string) (*canary, error) {
 	sock, err := nft.OpenSocket(file, where)
 	if err != nil {
@@ -41,7 +39,7 @@ func openCanary(file *os.File, where string) (*canary, error) {
 	return &canary{sock: sock}, nil
 }
 
-// there says whether the table exists.
+// there reports whether the table exists.
 func (t *canary) there() (bool, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -49,7 +47,7 @@ func (t *canary) there() (bool, error) {
 		func(a *nft.Attrs) { a.Name(unix.NFTA_TABLE_NAME, CanaryTable) }, func(nft.Family, []byte) {})
 }
 
-// create makes the table, or finds it there.
+// create creates the table if it does not exist.
 func (t *canary) create() error {
 	b := nft.NewBatch()
 	b.Add(unix.NFT_MSG_NEWTABLE, unix.NLM_F_CREATE, nft.FamilyINet, "table "+canaryName, func(a *nft.Attrs) {
@@ -59,7 +57,7 @@ func (t *canary) create() error {
 	return t.commit("create", b, func() bool { return !t.removed })
 }
 
-// remove deletes the table; one that is gone is no error.
+// remove deletes the table if it exists.
 func (t *canary) remove() error {
 	b := nft.NewBatch()
 	b.Add(unix.NFT_MSG_DELTABLE, 0, nft.FamilyINet, "table "+canaryName,

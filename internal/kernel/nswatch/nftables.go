@@ -12,11 +12,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
 
-// canaryPause is how long a canary table that was cut again and again lies cut: each cut in the
-// meantime is an event less, not a fight.
+// canaryPause is the shortest interval between creations of the canary table. It limits the events from a container
+// that deletes the table in a loop.
 const canaryPause = time.Second
 
-// readNftables tells of transactions that are not ours.
+// readNftables reports the transactions of other programs.
 func (w *Watch) readNftables(b []byte) error {
 	for m := range netlink.Messages(b) {
 		if c, foreign := w.ruleset.Read(m); foreign {
@@ -29,10 +29,10 @@ func (w *Watch) readNftables(b []byte) error {
 	return nil
 }
 
-// recreateCanary lays the canary table, now or when it has lain cut for a while.
+// recreateCanary creates the canary table now, or after canaryPause.
 func (w *Watch) recreateCanary(now time.Time) {
 	if w.recreate != nil {
-		return // it is due already
+		return // already scheduled
 	}
 	if wait := w.canaryMade.Add(canaryPause).Sub(now); wait > 0 {
 		w.recreate = time.AfterFunc(wait, func() {
@@ -58,7 +58,8 @@ func (w *Watch) createCanary(now time.Time) {
 	w.refused = err != nil
 }
 
-// ownPorts are the sockets whose changes are ours. Nobody else can have such a port while we hold it.
+// ownPorts returns the ports of the sockets whose changes are Bulkhead's. No other socket can have such a port while
+// they are open.
 func (w *Watch) ownPorts() []uint32 {
 	ports := []uint32{w.canary.sock.Port}
 	if w.cfg.OwnPort != 0 {
@@ -67,41 +68,40 @@ func (w *Watch) ownPorts() []uint32 {
 	return ports
 }
 
-// own says whether a transaction is this process's: by the socket's port, or by the thread. The
-// name that the kernel tells with it proves nothing. What comes through ownPorts is filtered out by
-// the kernel already; this is for the process's other sockets, and works in the machine's first PID
-// namespace only.
+// own reports whether this process made a transaction, judging by its port or thread; the process name can be forged.
+// The kernel already filters out ownPorts. The thread identifies the other sockets of the process, but only in the
+// initial PID namespace.
 func (w *Watch) own(port uint32, thread int) bool {
 	if slices.Contains(w.ownPorts(), port) {
 		return true
 	}
 	if !watchSeesAllThreads() {
-		return false // the number means another thread here, if any
+		return false // the ID is from another PID namespace
 	}
 	_, err := os.Stat(fmt.Sprintf("/proc/self/task/%d", thread))
 	return err == nil
 }
 
-// watchSeesAllThreads is true in the machine's first PID namespace, whose inode is fixed
-// (PROC_PID_INIT_INO in linux/proc_ns.h): only there do our numbers of threads match the kernel's.
+// watchSeesAllThreads reports whether the process is in the initial PID namespace, whose inode is fixed
+// (PROC_PID_INIT_INO in linux/proc_ns.h). Only there do its thread IDs match those in events.
 func watchSeesAllThreads() bool {
 	link, err := os.Readlink("/proc/self/ns/pid")
 	return err == nil && link == "pid:[4026531836]"
 }
 
-// IgnorePorts has the kernel drop what the sockets with these ports caused, before it takes room in
-// the buffer. All messages of one read have the same cause, so the first is looked at.
+// IgnorePorts attaches a filter that drops the events caused by the given ports before they use buffer space. All
+// messages of one datagram have the same cause, so the filter checks only the first.
 func IgnorePorts(fd int, ports []uint32) error {
 	const portAt = 12 // nlmsg_pid in struct nlmsghdr
 	code := []unix.SockFilter{{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: portAt}}
 	for _, p := range ports {
-		// The program loads big-endian; the header is in the machine's order.
+		// The filter loads big-endian values, but the header is in host order.
 		k := binary.BigEndian.Uint32(binary.NativeEndian.AppendUint32(nil, p))
 		code = append(code,
 			unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jf: 1, K: k},
 			unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 0})
 	}
-	code = append(code, unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 1 << 31}) // whole
+	code = append(code, unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 1 << 31}) // accept the whole datagram
 	return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER,
 		&unix.SockFprog{Len: uint16(len(code)), Filter: &code[0]})
 }

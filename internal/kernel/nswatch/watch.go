@@ -24,68 +24,67 @@ type Options struct {
 	Namespace     string      // path of the network namespace; empty for that of the process
 	Adopted       bool        // an earlier watch left its canary table, whose absence is an event
 	Report        func(Event) // receives events one at a time; must not block or call the Watch
-	LayoutChanged func()      // is called like Tell when an interface, address or qdisc changes; may be nil
+	LayoutChanged func()      // is called like Report when an interface, address or qdisc changes; may be nil
 
 	OwnPort   uint32         // netlink port whose changes are ignored; 0 for none
 	Exclusive func(f func()) // runs f while that port has no transaction in progress; may be nil
 }
 
-// EventKind says what a Watch noticed.
+// EventKind is the kind of change that a Watch detected.
 type EventKind string
 
 const (
-	EventNftables EventKind = watch.Nftables // somebody else changed the namespace's ruleset
-	EventLink     EventKind = watch.Link     // an interface came, went, or got another name, MAC, master or XDP program
-	EventAddress  EventKind = watch.Address  // an interface got an address
-	EventRoute    EventKind = watch.Route    // a route or a rule of routing came
-	EventTraffic  EventKind = watch.Traffic  // a qdisc or a filter of traffic control came
-	EventSysctl   EventKind = watch.Sysctl   // a sysctl of the network changed
-	EventBlind    EventKind = "blind"        // messages were lost: what changed is not known, sweep
+	EventNftables EventKind = watch.Nftables // another program changed the ruleset
+	EventLink     EventKind = watch.Link     // an interface was added or removed, or its name, MAC, master or XDP program changed
+	EventAddress  EventKind = watch.Address  // an address was added
+	EventRoute    EventKind = watch.Route    // a route or routing rule was added
+	EventTraffic  EventKind = watch.Traffic  // a qdisc or traffic control filter was added
+	EventSysctl   EventKind = watch.Sysctl   // a network sysctl changed
+	EventBlind    EventKind = "blind"        // messages were lost, so anything may have changed
 )
 
-// Event is something that happened in a workload's namespace and that we did not do. Text that the
-// container chose (names of tables, interfaces, processes) has its unprintable characters replaced.
+// Event is a change in a namespace that Bulkhead did not make. Unprintable characters are replaced in the names of
+// tables, interfaces and processes, which the container chooses.
 type Event struct {
 	Time    time.Time
 	Kind    EventKind
 	What    string     // a sentence without a full stop: "table ip evil was added"
-	Table   string     // for nftables: family and name of the first table concerned, "inet evil"
-	Tables  string     // for nftables: all tables concerned, one on each line; empty if there are too many
-	Chain   string     // for nftables: the first chain concerned
-	Process string     // for nftables: the name of the thread that did it, as it calls itself
-	PID     int        // for nftables: of that thread, as the machine's first PID namespace numbers it
-	Flushed bool       // for nftables: the canary table went; a flush of the ruleset does that
-	Index   int        // for links and addresses: the interface's
-	Came    bool       // for links: it is new in the namespace
+	Table   string     // for nftables: family and name of the first affected table, "inet evil"
+	Tables  string     // for nftables: all affected tables, one on each line; empty if there are too many
+	Chain   string     // for nftables: the first affected chain
+	Process string     // for nftables: the name of the thread, which it can choose
+	PID     int        // for nftables: the ID of that thread in the initial PID namespace
+	Flushed bool       // for nftables: the canary table was deleted, as by a flush of the ruleset
+	Index   int        // for links and addresses: the interface index
+	Came    bool       // for links: the interface is new in the namespace
 	Addr    netip.Addr // for addresses
-	MAC     string     // for links: the new one, where it was changed
-	Port    uint32     // for all but nftables: the netlink port that asked for it, by default the process's PID as its own PID namespace numbers it; 0: the kernel, or not known
+	MAC     string     // for links: the new MAC address, if it changed
+	Port    uint32     // except for nftables: the netlink port of the request, by default the PID in the sender's namespace; 0 for the kernel or if unknown
 }
 
-// WatchBuffer is the kernel's receive buffer of each of the two sockets, in bytes. It is a bound, not
-// taken before it is needed.
+// WatchBuffer limits the receive buffer of each of the two sockets, in bytes. The kernel allocates it on demand.
 const WatchBuffer = 1 << 20
 
 const (
-	// watchRate is how many reads a second a socket has for long, and watchBurst how many at once.
-	// Whoever causes more is made to wait.
+	// watchRate limits the sustained reads per second of one socket, and watchBurst those in a burst. Further events
+	// wait.
 	watchRate  = 640
 	watchBurst = 64
 )
 
-// WatchGroupNftables is the group of nftables' notifications (uapi/linux/netfilter/nfnetlink.h).
+// WatchGroupNftables is the multicast group of nftables events (uapi/linux/netfilter/nfnetlink.h).
 const WatchGroupNftables = 7
 
-// watchGroupsRoute are those of rtnetlink (uapi/linux/rtnetlink.h): interfaces, addresses, routes and
-// rules of routing, traffic control, and of the sysctls those that the kernel tells of.
+// watchGroupsRoute are the rtnetlink groups (uapi/linux/rtnetlink.h) for interfaces, addresses, routes, routing rules,
+// traffic control and the sysctls that raise events.
 var watchGroupsRoute = []int{unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR,
 	unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV6_ROUTE, unix.RTNLGRP_IPV4_RULE, unix.RTNLGRP_IPV6_RULE,
 	unix.RTNLGRP_TC, unix.RTNLGRP_IPV4_NETCONF, unix.RTNLGRP_IPV6_NETCONF}
 
-// Watcher hears the kernel of many namespaces with one goroutine, its Run.
+// Watcher receives the events of many namespaces on the goroutine of Run.
 type Watcher struct{ poll *netlink.Poller }
 
-// NewWatcher makes one. Close it after its Watches.
+// NewWatcher returns a Watcher. Close it after its watches.
 func NewWatcher() (*Watcher, error) {
 	p, err := netlink.NewPoller(watchRate, watchBurst)
 	if err != nil {
@@ -94,18 +93,17 @@ func NewWatcher() (*Watcher, error) {
 	return &Watcher{p}, nil
 }
 
-// Run hears until the context ends or Close is called, and then returns nil.
+// Run receives events until ctx ends or Close is called, and then returns nil.
 func (o *Watcher) Run(ctx context.Context) error { return o.poll.Run(ctx) }
 
 // Close ends Run.
 func (o *Watcher) Close() error { return o.poll.Close() }
 
-// Watch notices what others change in one namespace. Our own tables are owned, so that nobody can
-// change them, and a flush by somebody else skips them without a word. Therefore the Watch lays a
-// canary table, an empty table that anybody can delete and that a flush deletes, and lays it again after
-// it told.
+// Watch reports the changes that other programs make in one namespace; it does not repair them. It keeps the namespace
+// alive until it is closed.
 //
-// It tells, it does not repair. While it is open the namespace lives on.
+// A flush of the ruleset silently skips Bulkhead's tables, because they have an owner. To detect the attempt, a Watch
+// creates an empty canary table that a flush deletes, and recreates it after each event.
 type Watch struct {
 	cfg    Options
 	file   *os.File // the namespace
@@ -113,17 +111,16 @@ type Watch struct {
 	route  *netlink.Polled
 	canary *canary
 
-	mu         sync.Mutex // of what follows, and held while Tell is called
+	mu         sync.Mutex // guards the following, and is held while Report is called
 	closed     bool
 	ruleset    watch.Transactions
-	canaryMade time.Time   // the canary table, last
-	recreate   *time.Timer // the canary table lies cut until then
-	refused    bool        // it cannot be made, and that was told
+	canaryMade time.Time   // when the canary table was last created
+	recreate   *time.Timer // the pending recreation, or nil
+	refused    bool        // creating the table failed, and that was reported
 	snapshot   *watch.Snapshot
 }
 
-// Watch begins to watch: whatever happens after it returned is told while Run runs. What is there
-// already is taken as it is.
+// Watch starts watching a namespace. Changes after it returns are reported while Run runs; the existing state is not.
 func (o *Watcher) Watch(cfg Options) (*Watch, error) {
 	w := &Watch{cfg: cfg, snapshot: watch.NewSnapshot()}
 	w.ruleset = watch.Transactions{Canary: canaryName, Own: w.own}
@@ -145,12 +142,12 @@ func (w *Watch) open(p *netlink.Poller) (err error) {
 	if w.canary, err = openCanary(w.file, netns.Name(w.cfg.Namespace)); err != nil {
 		return err
 	}
-	w.mu.Lock() // nothing is told before the snapshot is drawn
+	w.mu.Lock() // no event is reported before the first snapshot
 	defer w.mu.Unlock()
-	if w.nft, err = w.hear(p, unix.NETLINK_NETFILTER, []int{WatchGroupNftables}, w.readNftables); err != nil {
+	if w.nft, err = w.subscribe(p, unix.NETLINK_NETFILTER, []int{WatchGroupNftables}, w.readNftables); err != nil {
 		return err
 	}
-	if w.route, err = w.hear(p, unix.NETLINK_ROUTE, watchGroupsRoute, w.readRoute); err != nil {
+	if w.route, err = w.subscribe(p, unix.NETLINK_ROUTE, watchGroupsRoute, w.readRoute); err != nil {
 		return err
 	}
 	if _, err = w.snapshot.Look(w.file); err != nil {
@@ -165,7 +162,7 @@ func (w *Watch) open(p *netlink.Poller) (err error) {
 			What: "the ruleset was flushed, or " + canaryName + " deleted while the daemon was not watching"})
 	}
 	if w.cfg.Exclusive != nil {
-		// While a transaction waits for another one in its namespace, the kernel lets nobody begin one anywhere.
+		// While a transaction waits for another in its namespace, the kernel starts none in any namespace.
 		w.cfg.Exclusive(func() { w.createCanary(time.Now()) })
 		return nil
 	}
@@ -173,9 +170,9 @@ func (w *Watch) open(p *netlink.Poller) (err error) {
 	return nil
 }
 
-// hear opens a socket for notifications and hands it to the poller.
-func (w *Watch) hear(p *netlink.Poller, protocol int, groups []int, read func([]byte) error) (*netlink.Polled, error) {
-	// By the open file: the path may be another namespace's by now.
+// subscribe opens a socket for events and adds it to the poller.
+func (w *Watch) subscribe(p *netlink.Poller, protocol int, groups []int, read func([]byte) error) (*netlink.Polled, error) {
+	// Use the open file, because the path may refer to another namespace by now.
 	sock, err := netlink.Listen(fmt.Sprintf("/proc/self/fd/%d", w.file.Fd()), protocol, WatchBuffer)
 	if err != nil {
 		return nil, err
@@ -214,7 +211,7 @@ func (w *Watch) hear(p *netlink.Poller, protocol int, groups []int, read func([]
 	return s, nil
 }
 
-// lost is told where messages were lost, or could not be read.
+// lost recovers from a full receive buffer, and returns any other error.
 func (w *Watch) lost(protocol int, cause error) error {
 	if !errors.Is(cause, unix.ENOBUFS) {
 		return cause
@@ -222,15 +219,15 @@ func (w *Watch) lost(protocol int, cause error) error {
 	if protocol == unix.NETLINK_NETFILTER {
 		w.ruleset.Forget()
 		w.blind("the ruleset")
-		w.recreateCanary(time.Now()) // its end may be among what was lost
+		w.recreateCanary(time.Now()) // its deletion may be among the lost events
 		return nil
 	}
 	w.blind("interfaces, addresses and routes")
 	return w.lookAgain()
 }
 
-// Look compares interfaces, their programs and sysctls with what they were, and tells what is new. It is for
-// what the kernel tells nobody; addresses and routes are told, and listed again when messages were lost.
+// Look reports the changes of interfaces, their BPF programs and sysctls that raise no event. Addresses and routes do
+// raise events, and are listed again only after a loss.
 func (w *Watch) Look() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -240,12 +237,12 @@ func (w *Watch) Look() error {
 	if w.refused {
 		w.createCanary(time.Now())
 	}
-	return w.tellNews(w.snapshot.Glance(w.file))
+	return w.emitResult(w.snapshot.Glance(w.file))
 }
 
-func (w *Watch) lookAgain() error { return w.tellNews(w.snapshot.Look(w.file)) }
+func (w *Watch) lookAgain() error { return w.emitResult(w.snapshot.Look(w.file)) }
 
-func (w *Watch) tellNews(list []watch.Change, err error) error {
+func (w *Watch) emitResult(list []watch.Change, err error) error {
 	w.emitChanges(0, list...)
 	if err != nil {
 		return fmt.Errorf("watch %s: %w", netns.Name(w.cfg.Namespace), err)
@@ -279,17 +276,16 @@ func (w *Watch) emit(e Event) {
 	}
 }
 
-// blind is the event of a loss.
+// blind reports that events were lost.
 func (w *Watch) blind(of string) {
 	w.emit(Event{Time: time.Now(), Kind: EventBlind,
 		What: "changes of " + of + " came faster than they could be read; some are not known"})
 }
 
-// Remove takes the canary table away, for a workload that is to be left as it was found.
+// Remove deletes the canary table, to leave the namespace as it was found.
 func (w *Watch) Remove() error { return w.canary.remove() }
 
-// Close ends the Watch: nothing is told any more. The canary table stays, so that the next Watch sees what
-// happened in between.
+// Close ends the Watch and its events. The canary table stays, so that the next Watch detects a flush in between.
 func (w *Watch) Close() error {
 	w.mu.Lock()
 	w.closed = true

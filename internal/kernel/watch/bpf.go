@@ -14,11 +14,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
-// Programs that are attached to an interface without traffic control: tcx (Linux 6.6) and netkit (6.7).
-// The kernel tells nobody when one comes; it is asked. XDP is told by rtnetlink, and programs of a
-// cgroup are the host's to attach.
+// BPF programs attached with tcx (Linux 6.6) or netkit (6.7) raise no event, so they are polled. XDP programs are
+// reported by rtnetlink, and only the host can attach cgroup programs.
 
-// Fixed by uapi/linux/bpf.h: enum bpf_cmd, enum bpf_attach_type, include/linux/bpf_mprog.h.
+// Source: enum bpf_attach_type in uapi/linux/bpf.h, and include/linux/bpf_mprog.h.
 const (
 	bpfMprogMax = 64
 
@@ -28,11 +27,11 @@ const (
 	netkitPeer    = 55
 )
 
-// programHooks are where programs can be, by how people call it.
+// programHooks are the attachment points, with their usual names.
 var programHooks = []struct {
 	name   string
 	attach uint32
-	kind   string // of interfaces that have it; empty: all
+	kind   string // of the interfaces that have the hook; empty for all
 }{{"tcx ingress", tcxIngress, ""}, {"tcx egress", tcxEgress, ""}, {"netkit primary", netkitPrimary, "netkit"}, {"netkit peer", netkitPeer, "netkit"}}
 
 // programHook is one hook of one interface.
@@ -41,8 +40,8 @@ type programHook struct {
 	attach uint32
 }
 
-// programsIn asks for the programs at the hooks of the interfaces that are known, and gives those that
-// are new. Programs stay where they are: they can be a mesh's, and the guard judges what they send.
+// programsIn returns the programs that are new on the known interfaces. They are not removed: they may belong to a
+// service mesh, and the guard filters what they send.
 func (p *Snapshot) programsIn(ns *os.File) (out []Change, err error) {
 	if p.noPrograms || len(p.links) == 0 {
 		return nil, nil
@@ -60,7 +59,7 @@ func (p *Snapshot) programsIn(ns *os.File) (out []Change, err error) {
 				}
 				ids, err := attachedPrograms(index, h.attach)
 				switch {
-				case errors.Is(err, unix.ENODEV): // gone meanwhile
+				case errors.Is(err, unix.ENODEV): // the interface was just deleted
 				case err != nil:
 					return err
 				case len(ids) > 0:
@@ -77,7 +76,7 @@ func (p *Snapshot) programsIn(ns *os.File) (out []Change, err error) {
 		return nil
 	})
 	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOSYS) {
-		p.noPrograms = true // this kernel knows no such hooks
+		p.noPrograms = true // this kernel has no such hooks
 		return nil, nil
 	}
 	if err != nil {
@@ -87,7 +86,7 @@ func (p *Snapshot) programsIn(ns *os.File) (out []Change, err error) {
 	return out, nil
 }
 
-// IngressPrograms counts the BPF programs that see what comes in by an interface of the node before nftables does.
+// IngressPrograms counts the BPF programs that process the incoming packets of a node interface before nftables.
 func IngressPrograms(index int) (int, error) {
 	if !machine.any() {
 		return 0, nil
@@ -99,18 +98,18 @@ func IngressPrograms(index int) (int, error) {
 	return len(ids), err
 }
 
-// machine knows whether the machine has any program that these hooks take. Mostly it has none, and to ask for one number
-// costs less than to enter a namespace and ask for each interface.
+// machine caches whether any program on the machine could be attached to these hooks. Usually none can, and that check
+// is cheaper than entering a namespace and querying each interface.
 var machine programs
 
 type programs struct {
 	mu    sync.Mutex
-	last  uint32 // the highest number that was looked at
+	last  uint32 // the highest program ID checked
 	found bool
-	anew  time.Time // when all are looked at again: some may have gone
+	anew  time.Time // when to check all programs again, because some may be gone
 }
 
-// any says so; also where nobody can tell.
+// any reports whether such a program exists. It returns true if that is unknown.
 func (p *programs) any() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -128,12 +127,12 @@ func (p *programs) any() bool {
 	return true
 }
 
-// takenByHooks says whether a program is of the type that is put on tcx and netkit, or may be.
+// takenByHooks reports whether a program has, or may have, the type that tcx and netkit accept.
 func takenByHooks(number uint32) bool {
 	open := struct{ number, _, flags uint32 }{number: number}
 	fd, _, errno := unix.Syscall(unix.SYS_BPF, unix.BPF_PROG_GET_FD_BY_ID, uintptr(unsafe.Pointer(&open)), unsafe.Sizeof(open))
 	if errno != 0 {
-		return errno != unix.ENOENT // it has just gone
+		return errno != unix.ENOENT // ENOENT: it was just unloaded
 	}
 	defer unix.Close(int(fd))
 	var info struct{ kind, number uint32 }
@@ -145,8 +144,9 @@ func takenByHooks(number uint32) bool {
 	return errno != 0 || info.kind == unix.BPF_PROG_TYPE_SCHED_CLS
 }
 
-// attachedPrograms asks for the numbers of the programs at a hook, in the calling thread's namespace.
-// Source: union bpf_attr in uapi/linux/bpf.h, bpf_mprog_query in kernel/bpf/mprog.c.
+// attachedPrograms returns the IDs of the programs at a hook, in the namespace of the calling thread.
+//
+// Source: union bpf_attr in uapi/linux/bpf.h, and bpf_mprog_query in kernel/bpf/mprog.c.
 func attachedPrograms(link int32, attach uint32) ([]uint32, error) {
 	var ids [bpfMprogMax]uint32
 	query := struct {

@@ -18,7 +18,7 @@ type linkState struct {
 	loopback   bool
 	master     int32 // the bridge or bond that it is a port of
 	program    uint32
-	listed     uint64 // hash of the message that listed it last; zero: something was noted since
+	listed     uint64 // hash of its message in the last dump; zero after an event
 }
 
 type linkAddress struct {
@@ -26,13 +26,15 @@ type linkAddress struct {
 	prefix netip.Prefix
 }
 
-// XDP finds the program in IFLA_XDP; zero: none. Source: uapi/linux/if_link.h.
+// XDP returns the program ID in an IFLA_XDP attribute, or zero.
+//
+// Source: uapi/linux/if_link.h.
 func XDP(nested []byte) (id uint32) {
 	const attached, anyProgram, driver, generic, hardware = 2, 4, 5, 6, 7
 	for kind, v := range netlink.Attributes(nested) {
 		switch {
 		case kind == attached && len(v) > 0 && v[0] != 0 && id == 0:
-			id = 1 // some program
+			id = 1 // attached, but the ID is not known
 		case (kind == anyProgram || kind == driver || kind == generic || kind == hardware) && len(v) == 4:
 			id = binary.NativeEndian.Uint32(v)
 		}
@@ -102,7 +104,7 @@ func (p *Snapshot) link(gone bool, body []byte) (out []Change) {
 	return append(out, p.sysctls.link(index, now.name, conf)...)
 }
 
-// forget drops what is known of an interface that is gone: its index may come again.
+// forget removes the state of a deleted interface, because its index may be reused.
 func (p *Snapshot) forget(index int32) {
 	delete(p.links, index)
 	p.sysctls.forget(index)
@@ -123,7 +125,7 @@ func (p *Snapshot) forget(index int32) {
 	}
 }
 
-// name is an interface's name, or its number where it is not known.
+// name returns the name of an interface, or its index if the name is unknown.
 func (p *Snapshot) name(index int32) string {
 	if l, known := p.links[index]; known {
 		return l.name
@@ -153,11 +155,11 @@ func (p *Snapshot) address(gone bool, body []byte) (Change, bool) {
 		p.addresses[a] = struct{}{}
 	}
 	link, known := p.links[a.link]
-	if !known { // one of more than are kept
+	if !known { // the interface is beyond maxLinks
 		link.name = fmt.Sprintf("number %d", a.link)
 	}
 	if link.loopback && addr.IsLoopback() || addr == subnet.LinkLocal(net.HardwareAddr(link.mac)) {
-		return Change{}, false // the kernel gives these by itself
+		return Change{}, false // the kernel adds these automatically
 	}
 	return Change{Kind: Address, Index: int(a.link), Addr: addr.Unmap(),
 		What: fmt.Sprintf("address %s was added to interface %s", a.prefix, link)}, true

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxPhrases bounds how much of one transaction is told.
+	// maxPhrases limits the description of one transaction.
 	maxPhrases = 6
 	// maxTables limits the tables listed for one transaction.
 	maxTables = 16
@@ -25,34 +25,35 @@ const (
 	genProcName = 3
 )
 
-// Transactions tells what others change in the ruleset: it gathers each transaction until the kernel says whose it was.
+// Transactions reports the changes that other programs make to the ruleset. It collects the messages of a transaction
+// until the last one identifies its author.
 type Transactions struct {
-	Canary string                             // family and name of a table that only others delete
-	Own    func(port uint32, thread int) bool // whether a transaction is ours
+	Canary string                             // family and name of a table that only other programs delete
+	Own    func(port uint32, thread int) bool // reports whether a transaction is Bulkhead's
 
 	now transaction
 }
 
-// transaction is what one did until now.
+// transaction has the messages of one transaction so far.
 type transaction struct {
-	generation uint16 // of the ruleset that it made; zero before its first message
+	generation uint16 // of the resulting ruleset; zero before the first message
 	change     Change
 	phrases    []string
 	tables     []string // at most maxTables+1
 	last       phrase
-	count      int // how many of it
-	more       int // phrases beyond the bound
+	count      int // repetitions of last
+	more       int // phrases beyond maxPhrases
 }
 
-// Forget drops what is gathered, since messages were lost.
+// Forget discards the current transaction after messages were lost.
 func (t *Transactions) Forget() { t.now = transaction{} }
 
-// Read reads a message of nftables. It gives the change that ends with it, if it is not ours.
+// Read processes an nftables event. If it ends a transaction of another program, Read returns the change and true.
 func (t *Transactions) Read(m netlink.Message) (c Change, foreign bool) {
 	if m.Kind>>8 != unix.NFNL_SUBSYS_NFTABLES || len(m.Body) < headerSize {
 		return c, false
 	}
-	// What is gathered of another generation never ends: its end was lost.
+	// The last message of an earlier generation was lost.
 	if g := binary.BigEndian.Uint16(m.Body[2:]); t.now.generation != g {
 		t.now = transaction{generation: g}
 	}
@@ -64,7 +65,7 @@ func (t *Transactions) Read(m netlink.Message) (c Change, foreign bool) {
 	return t.end(m)
 }
 
-// verbs says which messages tell of a change, and of what.
+// verbs describes the messages that report a change.
 var verbs = map[uint16]struct{ noun, verb string }{
 	unix.NFT_MSG_NEWTABLE: {"table", "added"}, unix.NFT_MSG_DELTABLE: {"table", "deleted"},
 	unix.NFT_MSG_NEWCHAIN: {"chain", "added"}, unix.NFT_MSG_DELCHAIN: {"chain", "deleted"},
@@ -75,7 +76,7 @@ var verbs = map[uint16]struct{ noun, verb string }{
 	unix.NFT_MSG_NEWFLOWTABLE: {"flowtable", "added"}, unix.NFT_MSG_DELFLOWTABLE: {"flowtable", "deleted"},
 }
 
-// FamilyName is how nft calls a family of tables.
+// FamilyName returns nft's name for a table family.
 func FamilyName(family byte) string {
 	return map[byte]string{1: "inet", 2: "ip", 3: "arp", 5: "netdev", 7: "bridge", 10: "ip6"}[family]
 }
@@ -127,7 +128,7 @@ func (c *transaction) note(m netlink.Message, canary string) {
 	c.say(p)
 }
 
-// phrase is what happened to one thing, or to several of one place.
+// phrase describes a change of one object, or of several in the same chain or set.
 type phrase struct{ noun, of, verb string }
 
 func (p phrase) text(n int) string {
@@ -142,7 +143,7 @@ func (p phrase) text(n int) string {
 	return fmt.Sprintf("a rule of %s was %s", p.of, p.verb)
 }
 
-// say adds a phrase, or counts the one before.
+// say adds a phrase, or counts a repetition of the previous one.
 func (c *transaction) say(p phrase) {
 	if p != c.last {
 		c.flush()
@@ -163,7 +164,7 @@ func (c *transaction) flush() {
 	c.count = 0
 }
 
-// end closes a transaction; foreign is false for one of ours.
+// end completes a transaction. foreign is false for one of Bulkhead's.
 func (t *Transactions) end(gen netlink.Message) (c Change, foreign bool) {
 	c = t.now.change
 	c.Kind = Nftables
@@ -193,14 +194,15 @@ func (t *Transactions) end(gen netlink.Message) (c Change, foreign bool) {
 	return c, true
 }
 
-// hooks are the hooks of the families that see IP packets, then those of netdev.
+// The hook names of the IP families and of netdev.
+//
 // Source: enum nf_inet_hooks and nf_dev_hooks in uapi/linux/netfilter.h.
 var (
 	hooks       = [...]string{"prerouting", "input", "forward", "output", "postrouting", "ingress"}
 	netdevHooks = [...]string{"ingress", "egress"}
 )
 
-// hookText says where a base chain hangs: " (hook output, priority -300)".
+// hookText describes the hook of a base chain: " (hook output, priority -300)".
 func hookText(family byte, nested []byte) string {
 	if nested == nil {
 		return ""

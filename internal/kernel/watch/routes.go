@@ -10,21 +10,21 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
 
-// routeKey is what matters of a route: where it leads.
+// routeKey has the parts of a route that determine where it leads.
 type routeKey struct {
 	table uint32
 	to    netip.Prefix
-	via   netip.Addr // not valid: none, or several
+	via   netip.Addr // invalid if there is no gateway, or several
 	link  int32
 }
 
-// route reads struct rtmsg and its attributes. What follows from an address by itself is no news: the
-// address is told.
+// route reads struct rtmsg and its attributes. It omits routes that result from an address, because the address is
+// reported.
 func (p *Snapshot) route(gone bool, body []byte) (Change, bool) {
 	if body[0] != unix.AF_INET && body[0] != unix.AF_INET6 {
 		return Change{}, false
 	}
-	const flagsAt, cloned = 8, 0x200 // RTM_F_CLONED: a cache's entry
+	const flagsAt, cloned = 8, 0x200 // RTM_F_CLONED: a cache entry
 	if binary.NativeEndian.Uint32(body[flagsAt:])&cloned != 0 {
 		return Change{}, false
 	}
@@ -76,8 +76,8 @@ func (p *Snapshot) route(gone bool, body []byte) (Change, bool) {
 	return e, true
 }
 
-// follows says whether a route is none of anybody's making: to an address of the namespace's own, to
-// the network of one, to multicast and link-local destinations, or a router's own advertisement.
+// follows reports whether a route is automatic: to a local address or its network, to multicast or link-local
+// destinations, or from a router advertisement.
 func (p *Snapshot) follows(r routeKey, kind, protocol byte) bool {
 	switch kind {
 	case unix.RTN_LOCAL, unix.RTN_BROADCAST, unix.RTN_ANYCAST, unix.RTN_MULTICAST:
@@ -87,7 +87,7 @@ func (p *Snapshot) follows(r routeKey, kind, protocol byte) bool {
 		return protocol == unix.RTPROT_RA && r.via.IsLinkLocalUnicast()
 	}
 	if protocol == unix.RTPROT_KERNEL && r.to.Bits() > 0 {
-		return true // of an address that is told right after it
+		return true // its address is reported next
 	}
 	if r.to.Addr().IsMulticast() || r.to.Addr().IsLinkLocalUnicast() && r.to.Addr().Is6() {
 		return true

@@ -16,8 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
-// What a Snapshot remembers of a namespace, at most. Beyond that a change is told, perhaps more than
-// once, but not remembered.
+// The limits of a Snapshot. Changes beyond them are reported, possibly more than once, but not remembered.
 const (
 	maxLinks     = 1024
 	maxAddresses = 4096
@@ -25,7 +24,7 @@ const (
 	maxQdiscs    = 1024
 )
 
-// What kind of thing changed.
+// The kinds of changes.
 const (
 	Link    = "link"
 	Address = "address"
@@ -36,29 +35,29 @@ const (
 	Nftables = "nftables"
 )
 
-// Change is something that changed in a namespace. Text that the container chose has its unprintable characters replaced.
+// Change is a change in a namespace. Unprintable characters are replaced in text that the container chose.
 type Change struct {
 	Kind  string
 	What  string     // a sentence without a full stop: "interface br0 (bridge) was added"
 	Index int        // of the interface
-	Came  bool       // for links: it is new in the namespace
+	Came  bool       // for links: the interface is new in the namespace
 	Addr  netip.Addr // for addresses
-	MAC   string     // for links: the new one, where it was changed
+	MAC   string     // for links: the new MAC address, if it changed
 
 	// For nftables:
-	Table   string // family and name of the first table concerned, "inet evil"
-	Tables  string // all tables concerned, one on each line; empty if there are too many
-	Chain   string // the first chain concerned
-	Process string // the name of the thread that did it, as it calls itself
-	PID     int    // of that thread, as the machine's first PID namespace numbers it
-	Flushed bool   // the canary table went; a flush of the ruleset does that
+	Table   string // family and name of the first affected table, "inet evil"
+	Tables  string // all affected tables, one on each line; empty if there are too many
+	Chain   string // the first affected chain
+	Process string // the name of the thread, which it can choose
+	PID     int    // the ID of that thread in the initial PID namespace
+	Flushed bool   // the canary table was deleted, as by a flush of the ruleset
 }
 
-// tries bounds how often a list is asked for that changed meanwhile.
+// tries limits the attempts of a dump that changes interrupt.
 const tries = 5
 
-// Snapshot is what is known of a namespace's interfaces, addresses, routes, traffic control and
-// sysctls, so that only what is new is told.
+// Snapshot has the known interfaces, addresses, routes, traffic control and sysctls of a namespace, so that only
+// changes are reported.
 type Snapshot struct {
 	links     map[int32]linkState
 	addresses map[linkAddress]struct{}
@@ -68,12 +67,12 @@ type Snapshot struct {
 	sysctls   sysctls
 	programs  map[programHook][]uint32
 
-	noPrograms bool // this kernel has none that are not told of
+	noPrograms bool // this kernel has neither tcx nor netkit
 
-	drawn bool // once; until then nothing is news
+	drawn bool // the first snapshot is complete; nothing is reported before
 
-	lists int    // rtnetlink socket in the namespace, for lists; -1: not open yet
-	asked uint32 // number of the latest request
+	lists int    // rtnetlink socket in the namespace, for dumps; -1 until it is open
+	asked uint32 // sequence number of the latest request
 }
 
 func NewSnapshot() *Snapshot {
@@ -81,8 +80,7 @@ func NewSnapshot() *Snapshot {
 		rules: map[string]struct{}{}, qdiscs: map[qdisc]struct{}{}, sysctls: newSysctls(), lists: -1}
 }
 
-// snapshotLists are the lists that make a snapshot, as they are asked for. Their order is that in which one relies on
-// another.
+// snapshotLists are the dump requests of a snapshot. Later ones rely on the results of earlier ones.
 var snapshotLists = []struct {
 	kind uint16
 	body []byte
@@ -98,20 +96,20 @@ var snapshotLists = []struct {
 	{unix.RTM_GETNETCONF, family(unix.AF_INET6, 4)},
 }
 
-// family is a header that asks for one.
+// family returns a request header for an address family.
 func family(f byte, size int) []byte {
 	header := make([]byte, size)
 	header[0] = f
 	return header
 }
 
-// Look asks the kernel for what is there now and returns what is new since the last time.
+// Look reads the whole state from the kernel and returns the changes since the last reading.
 func (p *Snapshot) Look(ns *os.File) ([]Change, error) { return p.ask(ns, len(snapshotLists)) }
 
-// Glance does the same for what the kernel tells nobody of: most sysctls, and some programs on interfaces.
+// Glance is like Look, but reads only the state that raises no events: most sysctls, and BPF programs on interfaces.
 func (p *Snapshot) Glance(ns *os.File) ([]Change, error) { return p.ask(ns, 1) }
 
-// ask asks for the first n of snapshotLists.
+// ask runs the first n of snapshotLists.
 func (p *Snapshot) ask(ns *os.File, n int) (events []Change, err error) {
 	if p.lists < 0 {
 		err = netns.EnterFile(ns, func() (err error) {
@@ -150,8 +148,8 @@ func (p *Snapshot) ask(ns *os.File, n int) (events []Change, err error) {
 	return events, nil
 }
 
-// noteListed is Note for a message of a list: an interface that is listed as it was, with nothing noted of it since, is
-// not read again.
+// noteListed is like Note, for a message of a dump. It skips an interface whose message is unchanged and that has had
+// no event since.
 func (p *Snapshot) noteListed(m netlink.Message) []Change {
 	if m.Kind != unix.RTM_NEWLINK || len(m.Body) < unix.SizeofIfInfomsg {
 		return p.Note(m.Kind, m.Body)
@@ -178,7 +176,7 @@ func (p *Snapshot) Close() {
 	p.sysctls.close()
 }
 
-// Note reads one notification and gives what is worth an event: mostly nothing.
+// Note processes one rtnetlink message and returns the changes to report, usually none.
 func (p *Snapshot) Note(kind uint16, body []byte) []Change {
 	one := func(e Change, tell bool) []Change {
 		if !tell {

@@ -11,19 +11,19 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
 
-// Sysctls that change where packets may come from or go to. Of most the kernel tells nobody: it tells
-// of forwarding, reverse path filters and proxies (RTM_NEWNETCONF); what interfaces have comes with
-// every list of interfaces; what holds for all of a namespace is read from /proc.
+// The sysctls that affect where packets may come from or go to. Only forwarding, reverse path filtering and proxying
+// raise an event (RTM_NEWNETCONF). The other values of an interface are part of every link dump, and those of the whole
+// namespace are read from /proc.
 var (
-	// The place in IFLA_INET_CONF is the number less one (uapi/linux/ip.h).
+	// The index in IFLA_INET_CONF is the number minus one (uapi/linux/ip.h).
 	linkSysctls4 = map[int]string{3: "proxy_arp", 4: "accept_redirects", 5: "secure_redirects", 6: "send_redirects",
 		8: "rp_filter", 9: "accept_source_route", 13: "arp_filter", 18: "arp_announce", 19: "arp_ignore", 21: "arp_accept",
 		23: "accept_local", 25: "proxy_arp_pvlan", 26: "route_localnet"}
-	// The place in IFLA_INET6_CONF is the number (uapi/linux/ipv6.h).
+	// The index in IFLA_INET6_CONF is the number (uapi/linux/ipv6.h).
 	linkSysctls6 = map[int]string{3: "accept_ra", 4: "accept_redirects", 5: "autoconf", 17: "accept_ra_defrtr", 18: "accept_ra_pinfo",
 		24: "accept_source_route", 44: "seg6_enabled", 51: "rpl_seg_enabled"}
-	// The kernel tells of these. Source: uapi/linux/netconf.h.
-	toldSysctls = map[uint16]string{2: "forwarding", 3: "rp_filter", 4: "mc_forwarding", 5: "proxy", 8: "bc_forwarding"}
+	// These raise events (uapi/linux/netconf.h).
+	notifiedSysctls = map[uint16]string{2: "forwarding", 3: "rp_filter", 4: "mc_forwarding", 5: "proxy", 8: "bc_forwarding"}
 
 	sysctlFiles = []string{
 		"ipv4/conf/all/accept_redirects", "ipv4/conf/all/secure_redirects", "ipv4/conf/all/send_redirects",
@@ -34,16 +34,16 @@ var (
 	}
 )
 
-// sysctls is what they were.
+// sysctls has the last known values.
 type sysctls struct {
-	told  map[toldKey]int32
+	told  map[notifiedKey]int32
 	links map[int32]*[2]linkSysctls
 	all   []sysctlText // of sysctlFiles
-	files []int        // descriptors of sysctlFiles, -1 where this kernel has none; nil: not open yet
+	files []int        // descriptors of sysctlFiles, -1 for those that this kernel lacks; nil until they are open
 }
 
-// toldKey names a value that the kernel tells of: a family, an interface (or all, or default), which.
-type toldKey struct {
+// notifiedKey identifies a value that raises events, by family, interface (or all, or default) and attribute.
+type notifiedKey struct {
 	family byte
 	link   int32
 	which  uint16
@@ -53,7 +53,7 @@ type toldKey struct {
 type linkSysctls [64]int32
 
 func newSysctls() sysctls {
-	return sysctls{told: map[toldKey]int32{}, links: map[int32]*[2]linkSysctls{}}
+	return sysctls{told: map[notifiedKey]int32{}, links: map[int32]*[2]linkSysctls{}}
 }
 
 func sysctlChange(index int32, name string, was, now any) Change {
@@ -61,7 +61,7 @@ func sysctlChange(index int32, name string, was, now any) Change {
 		What: fmt.Sprintf("sysctl net.%s was changed from %v to %v", name, was, now)}
 }
 
-// netconf reads struct netconfmsg and its attributes: what the kernel tells of.
+// netconf reads struct netconfmsg and its attributes.
 func (s *sysctls) netconf(body []byte, links map[int32]linkState) (out []Change) {
 	const all, byDefault = -1, -2
 	family, index := "ipv4", int32(byDefault)
@@ -75,11 +75,11 @@ func (s *sysctls) netconf(body []byte, links map[int32]linkState) (out []Change)
 		}
 		if n := int32(binary.NativeEndian.Uint32(v)); kind == 1 {
 			index = n
-		} else if toldSysctls[kind] != "" {
+		} else if notifiedSysctls[kind] != "" {
 			values[kind] = n
 		}
 	}
-	if index == byDefault { // of interfaces to come, which are told of
+	if index == byDefault { // it affects only future interfaces, which are reported
 		return nil
 	}
 	link, known := links[index]
@@ -88,13 +88,13 @@ func (s *sysctls) netconf(body []byte, links map[int32]linkState) (out []Change)
 		name, known = "all", true
 	}
 	for kind, n := range values {
-		key := toldKey{body[0], index, kind}
+		key := notifiedKey{body[0], index, kind}
 		was, had := s.told[key]
 		if known || had {
 			s.told[key] = n
 		}
 		if had && was != n {
-			what := toldSysctls[kind]
+			what := notifiedSysctls[kind]
 			if what == "proxy" {
 				what = map[string]string{"ipv4": "proxy_arp", "ipv6": "proxy_ndp"}[family]
 			}
@@ -122,7 +122,7 @@ func (s *sysctls) link(index int32, name string, spec []byte) (out []Change) {
 			for i := 0; i < len(now[at]) && len(v) >= 4; i, v = i+1, v[4:] {
 				now[at][i] = int32(binary.NativeEndian.Uint32(v))
 				what := names[i+shift]
-				_, told := s.told[toldKey{byte(family), index, 3}]
+				_, told := s.told[notifiedKey{byte(family), index, 3}]
 				if what == "" || had == nil || had[at][i] == now[at][i] || told && (what == "rp_filter" || what == "proxy_arp") {
 					continue
 				}
@@ -136,8 +136,8 @@ func (s *sysctls) link(index int32, name string, spec []byte) (out []Change) {
 	return out
 }
 
-// open opens what holds for all of the namespace, whose thread this must be. The files are kept: to find one
-// by its name costs the more the more namespaces the machine has.
+// open opens sysctlFiles in the namespace of the calling thread. They stay open, because the cost of a lookup by name
+// grows with the number of namespaces.
 func (s *sysctls) open() {
 	for _, name := range sysctlFiles {
 		s.files = append(s.files, openSysctl(name))
@@ -153,7 +153,7 @@ func (s *sysctls) close() {
 	s.files = nil
 }
 
-// lookAll reads what holds for all of the namespace.
+// lookAll reads the sysctls of the whole namespace.
 func (s *sysctls) lookAll() (out []Change) {
 	drawn := s.all != nil
 	if !drawn {
@@ -169,8 +169,8 @@ func (s *sysctls) lookAll() (out []Change) {
 	return out
 }
 
-// openSysctl gives a descriptor, -1 where this kernel has none of that name. It is read often, so that the
-// runtime's own poller is left out of it.
+// openSysctl returns a descriptor, or -1 if this kernel lacks the sysctl. It avoids os.File, because the file is read
+// often and needs no poller.
 func openSysctl(name string) int {
 	fd, err := unix.Open("/proc/sys/net/"+name, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -179,7 +179,7 @@ func openSysctl(name string) int {
 	return fd
 }
 
-// sysctlText is a number as /proc has it, with room for the longest; empty where it could not be read.
+// sysctlText is a number as /proc prints it. It is empty if the read failed.
 type sysctlText [12]byte
 
 func (t sysctlText) String() string { return string(bytes.TrimRight(t[:], "\n\x00")) }
@@ -191,7 +191,7 @@ func readSysctl(fd int) (t sysctlText) {
 	return t
 }
 
-// forget drops an interface that is gone.
+// forget removes the values of a deleted interface.
 func (s *sysctls) forget(index int32) {
 	delete(s.links, index)
 	for k := range s.told {

@@ -18,8 +18,8 @@ type qdisc struct {
 	kind   string
 }
 
-// traffic reads struct tcmsg and its attributes: a qdisc or a filter of traffic control. Filters of
-// clsact stand behind our own chain on egress.
+// traffic reads struct tcmsg and its attributes, which describe a qdisc or a filter. On egress, clsact filters run
+// after Bulkhead's chain.
 func (p *Snapshot) traffic(message uint16, body []byte) (Change, bool) {
 	const tcaKind = 1
 	q := qdisc{link: int32(binary.NativeEndian.Uint32(body[4:])), handle: binary.NativeEndian.Uint32(body[8:])}
@@ -44,7 +44,7 @@ func (p *Snapshot) traffic(message uint16, body []byte) (Change, bool) {
 		p.qdiscs[q] = struct{}{}
 	}
 	if q.handle == 0 {
-		return e, false // the one that an interface has by itself
+		return e, false // the default qdisc of the interface
 	}
 	e.What = fmt.Sprintf("the qdisc %s was added to interface %s", q.kind, p.name(q.link))
 	return e, true
