@@ -46,7 +46,7 @@ func TestClusterDockerHosts(t *testing.T) {
 	first.soon("both ends of the call in the generated policies", func() bool {
 		var err error
 		text, err = a.client.Generate(ctx, "", "", "native")
-		return err == nil && strings.Contains(text, "{to: [{podSelector: {matchLabels: {app: db}}}]") && strings.Contains(text, "nodeSelector")
+		return err == nil && strings.Contains(text, "to: [{podSelector: {matchLabels: {app: db}}}]") && strings.Contains(text, "{nodes: ")
 	})
 	closed := "\n---\napiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: closed, namespace: default}\nspec: {podSelector: {}, policyTypes: [Ingress, Egress]}\n"
 	_, err := a.client.Apply(ctx, api.ApplyRequest{Files: []api.File{{Name: "all.yaml", Data: text + closed}}, Mode: "enforce", Services: []string{"*"}})
