@@ -38,11 +38,15 @@ func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "bulkhead",
 		Short: "Control the local Bulkhead daemon",
-		Long: `Bulkhead learns which services connect to each other, generates network policies and enforces them. Most
-commands use the daemon on this machine. As "kubectl bulkhead", or with --context or --kubeconfig, they use
-a Kubernetes cluster.
+		Long: `Bulkhead learns which services connect to each other, generates network policies and enforces them.
 
-The learn and alert modes block nothing. To allow all traffic immediately, run: bulkhead mode --all learn
+  bulkhead protect -n NAME     take a namespace or Compose project from learning to enforcement
+  bulkhead ui                  open the service map
+  bulkhead alerts              see what was denied, and why
+  bulkhead mode --all learn    allow all traffic immediately
+
+Commands use the daemon on this machine. As "kubectl bulkhead", or with --context or --kubeconfig, they use
+a Kubernetes cluster.
 
 Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied, 4 protect has steps left.`,
 		Version:       cli.ReadBuild().String(),
@@ -70,9 +74,10 @@ Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied, 4 protect 
 		return cli.Usage(cmd, "%v", err)
 	})
 	a.GlobalFlags(root)
-	cli.Group(root, "Roll out policy:", a.protect(), a.learn(), a.review(), a.policy(), a.mode(), a.export())
-	cli.Group(root, "Inspect traffic and verdicts:", a.status(), a.workloads(), a.graph(), a.flows(), a.top(), a.names(), a.alerts(), a.explain(), a.trace(), a.rules(), a.ui())
-	cli.Group(root, "Manage the installation:", a.doctor(), a.adopt(), a.cluster(), a.audit(), a.supportBundle())
+	cli.Group(root, "Main commands:", a.protect(), a.status(), a.graph(), a.ui(), a.alerts(), a.explain(), a.mode(), a.doctor())
+	cli.Group(root, "Roll out policy step by step:", a.learn(), a.review(), a.policy(), a.export())
+	cli.Group(root, "Inspect traffic and rules:", a.workloads(), a.flows(), a.top(), a.names(), a.trace(), a.rules())
+	cli.Group(root, "Manage the installation:", a.adopt(), a.cluster(), a.audit(), a.supportBundle())
 	root.AddCommand(a.version(), a.dialStdio(), a.probeAgent())
 	cli.Namespaced(root, "workloads", "graph", "flows", "top", "names", "alerts", "learn", "review", "mode", "protect",
 		"policy get", "policy shadow", "policy delete", "policy promote")
