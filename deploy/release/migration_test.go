@@ -78,7 +78,7 @@ func TestMigrationGuide(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := newWorkstation(t, built)
-	placeholders := strings.NewReplacer("dist/bulkhead-chart-VERSION.tgz", load(t, built, "v0.0.1"), "REGISTRY/bulkhead", repository)
+	placeholders := strings.NewReplacer("dist/bulkhead-chart-*.tgz", load(t, built, "v0.0.1"), "REGISTRY/bulkhead", repository)
 	w.deployApplication("shop")
 	w.write("kinds.yaml", engineKinds())
 	w.write("before.yaml", oldPolicies+fmt.Sprintf(tier, "kube-system", "console", "node1", "sleep 1200"))

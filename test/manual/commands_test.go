@@ -25,9 +25,13 @@ var elsewhere = []struct{ command, file, says string }{
 	{"bulkhead-cni hook", "test/runtime/netavark_test.go", `"hook", "install"`},
 	{"bulkhead-cni install --watch", "cni/install/watch_test.go", "Watch"},
 	{"bulkhead-lab", "cmd/bulkhead-lab/testdata/life.txtar", "bulkhead-lab up"},
+	{"bulkhead alerts -n quickstart", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
+	{"bulkhead graph -n quickstart", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
+	{"bulkhead protect -n quickstart", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
 	{"bulkhead top", "cmd/bulkhead/testdata/top.txtar", "bulkhead top"},
 	{"bulkhead ui", "test/ui/ui_test.go", "package ui"},
 	{"bulkheadd release", "daemon/release_test.go", `"release"`},
+	{"cd examples/quickstart", "test/runtime/quickstart_test.go", "examples/quickstart"},
 	{"ctr ", "test/kube/cluster", "images import"},
 	{"docker ", "deploy/release/host_docker_test.go", "up -d --force-recreate"},
 	{"helm ", "deploy/release/life_test.go", "helm"},
@@ -46,12 +50,13 @@ var placeholders = map[string]string{
 }
 
 // named are commands that the text only names; their help is asked for.
-var named = []string{"bulkhead alerts allow", "bulkhead policy apply", "bulkhead policy delete", "bulkhead policy convert --to clusternetworkpolicy",
+var named = []string{"bulkhead protect", "bulkhead alerts allow", "bulkhead policy apply", "bulkhead policy delete", "bulkhead policy convert --to clusternetworkpolicy",
 	"bulkhead policy lint", "bulkhead policy verdicts", "bulkheadd cleanup", "bulkheadd holder"}
 
 // codes are exit codes beside 0 that a command may have here. 3 is for what is denied, or asks where nobody answers.
 var codes = map[string]string{
 	"bulkhead doctor": "1", "bulkhead policy diff": "1", "bulkhead policy simulate": "1", "bulkhead policy test": "1", "bulkhead policy engines": "1",
+	"bulkhead protect": "4",
 }
 
 var (
