@@ -111,10 +111,7 @@ func TestSwitchModel(t *testing.T) {
 			t.Parallel()
 			w := &switchWorld{t: t, dice: rand.New(rand.NewPCG(seed, 35)), now: time.Now(), model: switchModel{modes: map[string]string{}, later: map[string]bool{}}}
 			for _, name := range []string{"a", "b", "c"} {
-				n := &modelNode{name: name, dir: t.TempDir(), keys: gossip.NewState(gossip.StateConfig{Node: name,
-					Key: ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), Now: func() time.Time { return w.now }, Broadcast: func(string, []byte, []byte) {}})}
-				n.start(t, &w.now)
-				w.nodes = append(w.nodes, n)
+				w.nodes = append(w.nodes, newModelNode(t, name, &w.now))
 			}
 			for range 6 {
 				for range 10 {
@@ -243,5 +240,41 @@ func TestSwitchOvertakesChange(t *testing.T) {
 	}
 	if _, err := n.Query.Apply(t.Context(), api.ApplyRequest{Do: api.DoLift}); err != nil || n.Desired.Snapshot().Modes.Of(cart) != policy.Enforce {
 		t.Errorf("after lifting: %s, %v", n.Desired.Snapshot().Modes.Of(cart), err)
+	}
+}
+
+func newModelNode(t *testing.T, name string, now *time.Time) *modelNode {
+	n := &modelNode{name: name, dir: t.TempDir(), keys: gossip.NewState(gossip.StateConfig{Node: name,
+		Key: ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), Now: func() time.Time { return *now }, Broadcast: func(string, []byte, []byte) {}})}
+	n.start(t, now)
+	return n
+}
+
+func applyRequest(t *testing.T, n *node.Node, r api.ApplyRequest) {
+	t.Helper()
+	if _, _, err := n.Desired.Apply(t.Context(), r, func(*desired.Plan) error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A host that joins with its switch on does not end enforcement in the cluster.
+func TestJoinWithSwitch(t *testing.T) {
+	t.Parallel()
+	for _, key := range []string{"*", "shop/a"} {
+		now := time.Now()
+		member, host := newModelNode(t, "a", &now), nodetest.New(t, t.TempDir(), &now)
+		applyRequest(t, member.Node, api.ApplyRequest{Mode: "enforce", Services: []string{key}})
+		now = now.Add(time.Hour)
+		applyRequest(t, host, api.ApplyRequest{Mode: "learn", Services: []string{"*"}})
+		for _, rec := range host.Desired.SeedModes(member.keys, 1<<16) {
+			rec.Node = "b"
+			if err := member.keys.Put(rec); err != nil {
+				t.Fatal(err)
+			}
+		}
+		member.follow(t)
+		if got := member.Desired.Snapshot().Modes.Of(identity.Service{Namespace: "shop", Name: "a"}); got != policy.Enforce {
+			t.Errorf("%s was set to enforce, but shop/a is in %s", key, got)
+		}
 	}
 }

@@ -238,8 +238,8 @@ func (st *State) Reflects(rec gossip.Record) bool {
 	return rec.Class == ClassMode && err == nil && bad == nil && state.EqualModes(st.current.Load().Modes.Underlying(s), mode)
 }
 
-// SeedModes returns records for the modes and the switch from before the node joined, where the cluster has none. Modes
-// have no stored time, so they get first, or a time after the switch if they override it.
+// SeedModes returns records for the modes and the switch from before the node joined, where the cluster has none. They
+// get the time first, so that they change no mode that was set in the cluster. Modes that override the switch get the next.
 func (st *State) SeedModes(keys *gossip.State, first gossip.Timestamp) (out []gossip.Record) {
 	m := st.current.Load().Modes
 	add := func(id gossip.ID, t gossip.Timestamp, value []byte) {
@@ -249,8 +249,8 @@ func (st *State) SeedModes(keys *gossip.State, first gossip.Timestamp) (out []go
 	}
 	later := first
 	if m.Switch != nil {
-		later = gossip.Timestamp(max(m.Switch.Since.UnixMilli(), 1))<<16 + 1
-		add(SwitchID, later-1, encodeSwitch(m.Switch))
+		later++
+		add(SwitchID, first, encodeSwitch(m.Switch))
 	}
 	for _, s := range state.Keys(m) {
 		switch mode := m.Underlying(s); {
