@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/auditing"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // SyncTimeout limits how long a change waits for all workloads to apply it.
@@ -202,6 +203,12 @@ func (st *State) draft(p *Plan) ([]gossip.Record, error) {
 		before, after = st.underSwitch(p, before), st.underSwitch(p, after)
 	}
 	p.modeWrites = st.replicated().modeWrites(before, after)
+	enforce := policy.Enforce
+	for i, w := range p.modeWrites {
+		if p.Automatic && string(w.Value) == enforce.String() {
+			p.modeWrites[i].Value = modeRecord{mode: &enforce, automatic: true}.encode(w.ID.Key)
+		}
+	}
 	return st.hooks.Replicator.Prepare(p)
 }
 

@@ -37,6 +37,8 @@ type Plan struct {
 	Remote  bool          // other nodes wrote it
 	who     string        // of them
 
+	Automatic bool // a response to an alert, which never overrides the emergency switch
+
 	AutoPromote map[store.PolicyRef]uint64 // shadows that are to be applied by themselves on so many connections
 	Orders      map[gossip.ID][]byte       // documents that say a removal or a mode, by the replicated key that keeps them
 

@@ -278,3 +278,24 @@ func TestJoinWithSwitch(t *testing.T) {
 		}
 	}
 }
+
+// The switch covers a later automatic response of a node that was cut off, and lifting it uncovers the response.
+func TestSwitchCoversLaterResponse(t *testing.T) {
+	t.Parallel()
+	w := &switchWorld{t: t, now: time.Now(), model: switchModel{modes: map[string]string{"shop/a": "enforce"}, on: true}}
+	a, b := newModelNode(t, "a", &w.now), newModelNode(t, "b", &w.now)
+	w.nodes = []*modelNode{a, b}
+	applyRequest(t, a.Node, api.ApplyRequest{Mode: "learn", Services: []string{"*"}})
+	w.now = w.now.Add(time.Second)
+	automatic := func(p *desired.Plan) error { p.Automatic = true; return nil }
+	if _, _, err := b.Desired.Apply(t.Context(), api.ApplyRequest{Mode: "enforce", Services: []string{"shop/a"}}, automatic); err != nil {
+		t.Fatal(err)
+	}
+	if got := earlierRelease(t, b.keys, "shop/a"); got != "enforce" {
+		t.Errorf("an earlier release reads the response as %s", got)
+	}
+	w.healAndCheck()
+	w.now, w.model.on = w.now.Add(time.Second), false
+	applyRequest(t, a.Node, api.ApplyRequest{Do: api.DoLift})
+	w.healAndCheck()
+}

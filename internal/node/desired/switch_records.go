@@ -50,17 +50,27 @@ func decodeSwitch(rec gossip.Record) (v switchValue, on bool) {
 const (
 	maskPrefix   = "# covered by the emergency switch "
 	liftedPrefix = "# restored after the emergency switch\n"
+
+	// automaticPrefix precedes a Mode document with the mode enforce.
+	automaticPrefix = "# set by an automatic response\n"
 )
 
 // modeRecord is a replicated mode that needs no signature.
 type modeRecord struct {
 	mode   *policy.Mode     // nil: none is set
 	masked gossip.Timestamp // of the switch that covers it; 0: it is not a mask
+
+	// automatic means that a response to an alert set it. The switch covers it even if it is later, because its node
+	// cannot have known of the switch.
+	automatic bool
 }
 
 // decodeMode returns false for a signed document or an invalid value.
 func decodeMode(value []byte) (r modeRecord, ok bool) {
 	word := string(value)
+	if r.automatic = strings.HasPrefix(word, automaticPrefix); r.automatic {
+		word = policy.Enforce.String()
+	}
 	if rest, mask := strings.CutPrefix(word, maskPrefix); mask {
 		if _, err := fmt.Sscanf(rest, "%d: %s", &r.masked, &word); err != nil {
 			return r, false
@@ -86,6 +96,9 @@ func (r modeRecord) encode(key string) []byte {
 		order.Namespace, order.Name = "", key
 	}
 	switch {
+	case r.masked == 0 && r.automatic:
+		order.Mode = word
+		return append([]byte(automaticPrefix), order.Text()...)
 	case r.masked == 0 && r.mode != nil:
 		return []byte(word)
 	case r.masked == 0: // not a deletion, which would expire immediately because of its old timestamp
@@ -136,7 +149,7 @@ func (r replicated) overlay(m *Modes) (*Modes, bool) {
 	}
 	return m.SwitchedOn(v.Since, v.Who, func(s identity.Service, mode policy.Mode) bool {
 		rec, _ := r.look(modeID(s))
-		if is, _ := decodeMode(rec.Value); rec.Time <= sw.Time || is.masked != 0 {
+		if is, _ := decodeMode(rec.Value); rec.Time <= sw.Time || is.masked != 0 || is.automatic {
 			return false
 		}
 		is, err := keyOfMode(rec)
@@ -170,7 +183,7 @@ func Masks(keys *gossip.State, drafts []gossip.Record) (out []gossip.Record) {
 		switch {
 		case !unsigned:
 			continue
-		case on && m.masked == 0 && rec.Time <= sw.Time && (m.mode != nil || rec.Key == AllServices):
+		case on && m.masked == 0 && (rec.Time <= sw.Time || m.automatic) && (m.mode != nil || rec.Key == AllServices):
 			m.masked = sw.Time
 		case on && m.masked != 0 && m.masked < sw.Time: // masks for two switches can have the same time, and would never converge
 			m.masked = sw.Time
