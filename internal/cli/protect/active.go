@@ -21,6 +21,14 @@ func inactive(m api.ServiceMode) []Blocker {
 	return []Blocker{{Reason: "it is " + m.Protection.Status + ": " + m.Protection.Reason, Commands: []string{"bulkhead doctor"}}}
 }
 
+// overridden returns a blocker if a service is not in mode enforce after a step that should have put it there.
+func overridden(m api.ServiceMode) []Blocker {
+	if m.Mode == enforceMode {
+		return nil
+	}
+	return []Blocker{{Reason: "its mode is still " + m.Mode + "; another setting may override the step", Commands: []string{"bulkhead mode"}}}
+}
+
 // awaitActive waits until the nodes report a step as active, so that the next run or a script sees its result. A
 // service whose rules remain unconfirmed gets a blocker.
 func (r *run) awaitActive(ctx context.Context, step *Step) error {
@@ -37,11 +45,13 @@ func (r *run) awaitActive(ctx context.Context, step *Step) error {
 		})
 		for _, s := range r.report.Services {
 			i := slices.IndexFunc(now.modes, func(m api.ServiceMode) bool { return m.Service == s.Name })
-			if i < 0 || !slices.Contains(step.Services, s.Name) {
+			if i < 0 || step.Action != Close && !slices.Contains(step.Services, s.Name) {
 				continue
 			}
 			if s.Stage == Enforced {
-				s.Blockers = inactive(now.modes[i])
+				if s.Blockers = overridden(now.modes[i]); s.Blockers == nil && step.Action != Close {
+					s.Blockers = inactive(now.modes[i])
+				}
 			}
 			pending = pending || now.modes[i].Mode != s.Mode || len(s.Blockers) > 0
 		}
