@@ -1,6 +1,7 @@
 package desired_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
 )
 
 // TestPolicyFolderByHand: a folder that is edited while the daemon runs. Each step writes files ("" removes one,
@@ -108,5 +110,31 @@ func TestSlipsOfFolder(t *testing.T) {
 		if tt.want == "" && got != "" || !strings.Contains(got, tt.want) {
 			t.Errorf("%q for %q: status says %q, want %q", tt.new, tt.old, got, tt.want)
 		}
+	}
+}
+
+// A stored file that only a later release can read is reported for the workloads that it selects, until it is replaced.
+func TestUnreadableStoredFile(t *testing.T) {
+	t.Parallel()
+	now, dir := time.Now(), t.TempDir()
+	path := filepath.Join(dir, "policies", "cart.yaml")
+	text := []byte("apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: cart, namespace: shop}\n" +
+		"spec:\n  podSelector: {matchLabels: {app: cart}}\n  laterField: true\n")
+	d := nodetest.New(t, dir, &now)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, text, 0o644),
+		d.Store.PutFiles(store.FolderPolicies, map[string][]byte{path: text}), d.Store.Close()); err != nil {
+		t.Fatal(err)
+	}
+	d = nodetest.New(t, dir, &now)
+	desired.ReloadPolicies(d.Desired)
+	if s := d.Desired.Snapshot(); s.UnreadableFor("cart-1") != path || s.UnreadableFor("web-1") != "" {
+		t.Fatalf("unreadable: %+v, want %s for cart only", s.Unreadable, path)
+	}
+	if err := os.WriteFile(path, []byte(fixture.Allowing("cart", "web").Data+"\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	desired.ReloadPolicies(d.Desired)
+	if s := d.Desired.Snapshot(); len(s.Unreadable) != 0 || len(s.Policies.ByRef) != 1 {
+		t.Errorf("after replacing it: %d policies, unreadable: %+v", len(s.Policies.ByRef), s.Unreadable)
 	}
 }
