@@ -165,7 +165,8 @@ func (s signing) checkMode(service string, value []byte) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if d == nil {
+	// A signature does not cover comments, and decodeMode takes the mode from one.
+	if _, unsigned := decodeMode(value); d == nil || unsigned {
 		return 0, s.checkUnsigned(fmt.Sprintf("mode %s of %s: not signed", mode, service))
 	}
 	return s.verify(d)

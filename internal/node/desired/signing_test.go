@@ -64,6 +64,8 @@ func TestCheckRecord(t *testing.T) {
 
 		{"signed mode", mode, team.Order(t, 5, enforce), 0, hour(5), hour(5)},
 		{"mode of all", all, team.Order(t, 5, sign.Order{Kind: sign.KindMode, Name: AllServices, Mode: "learn"}), 0, hour(5), hour(5)},
+		{"signed mode with the comment of a mask", mode, maskPrefix + "0: learn\n" + team.Order(t, 5, enforce), 0, 0, no},
+		{"signed mode with the comment of a lifted mask", mode, liftedPrefix + team.Order(t, 5, enforce), 0, 0, no},
 		{"unsigned mode", mode, "learn", 0, 0, no},
 		{"mode taken back", mode, "", 0, 0, no},
 		{"another service's mode", mode, team.Order(t, 5, sign.Order{Kind: sign.KindMode, Namespace: "shop", Name: "web", Mode: "learn"}), no, no, no},
