@@ -24,6 +24,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/backend/team"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // settleTime limits the wait until the daemon has seen a change.
@@ -149,7 +150,7 @@ func (b *Cluster) checkRequest(ctx context.Context, r api.ApplyRequest, p *plan)
 }
 
 // edits reads the live objects. Deletions follow the other policies, so that no allowed connection is denied in
-// between, and modes come last.
+// between. For the same reason modes come last, unless they all block nothing.
 func (b *Cluster) edits(ctx context.Context, p *plan) ([]edit, error) {
 	var edits []edit
 	for _, d := range p.puts {
@@ -163,6 +164,10 @@ func (b *Cluster) edits(ctx context.Context, p *plan) ([]edit, error) {
 		edits = append(edits, edit{live, nil})
 	}
 	namespaces, err := b.namespaceEdits(ctx, p.labels)
+	mayEnforce := func(l api.ModeLabel) bool { return l.Mode == "" || l.Mode == policy.Enforce.String() }
+	if !slices.ContainsFunc(p.labels, mayEnforce) {
+		return append(namespaces, edits...), err
+	}
 	return append(edits, namespaces...), err
 }
 

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"sigs.k8s.io/yaml"
@@ -292,6 +293,24 @@ func TestOnlyIgnoresEarlierPolicies(t *testing.T) {
 		p, err := c.client.Preview(api.WithNamespace(t.Context(), namespace), api.ApplyRequest{Kubernetes: true, Prune: true, Files: files(dbPolicy("db", "a", ""))})
 		if err != nil || fmt.Sprint(p.Removed) != want || len(p.Denies) != 2 {
 			t.Errorf("namespace %q: removed %v, want %s; denies %v, error %v", namespace, p.Removed, want, p.Denies, err)
+		}
+	}
+}
+
+// A policy that is meant for mode alert must not be enforced until the Namespace is patched.
+func TestOrderOfModeAndPolicy(t *testing.T) {
+	for mode, want := range map[string]string{"alert": http.MethodPatch, "enforce": http.MethodPost} {
+		c := newCluster(t)
+		var first atomic.Value
+		c.setFailure(func(r *http.Request) int {
+			if q := r.URL.Query(); q.Get("fieldManager") == fieldManager && !q.Has("dryRun") {
+				first.CompareAndSwap(nil, r.Method)
+			}
+			return 0
+		})
+		c.apply(api.ApplyRequest{Files: files(dbPolicy("db", "a", "")), Mode: mode, Services: []string{"shop/db"}})
+		if got := first.Load(); got != want {
+			t.Errorf("mode %s: the first write is %v, want %s", mode, got, want)
 		}
 	}
 }
