@@ -120,3 +120,14 @@ func TestUninstallWhileStopped(t *testing.T) {
 		}
 	}
 }
+
+// A plugin has a network namespace unless it asks for the host's, but no files among Docker's containers.
+func TestPluginsStartWithoutRules(t *testing.T) {
+	for namespace, starts := range map[string]bool{"plugins.moby": true, "plugins.moby-1000.1000": true, "moby": false} {
+		bundle := filepath.Join(t.TempDir(), namespace, "id")
+		write(t, filepath.Join(bundle, "config.json"), `{"linux": {"namespaces": [{"type": "network"}]}}`)
+		if _, own, err := readBundle(bundle, "id", t.TempDir()); own || (err == nil) != starts {
+			t.Errorf("%s: own network %v, error %v", namespace, own, err)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -18,6 +19,9 @@ const (
 	runtimeWait = 30 * time.Second
 	// killWait limits the wait for a refused container to end.
 	killWait = 2 * time.Second
+	// pluginNamespace is containerd's namespace for Docker's plugins, and the folder of their bundles. With
+	// userns-remap it has a suffix.
+	pluginNamespace = "plugins.moby"
 )
 
 // Wrap notifies the daemon of a call of the OCI runtime. argv is the whole command line of the real runtime, which the
@@ -115,6 +119,9 @@ func (rt ociRuntime) attach(c *cni.Config, dataRoot string) error {
 
 // readBundle describes the container of an OCI bundle. own is false if it has no network of its own.
 func readBundle(bundle, id, dataRoot string) (c container, own bool, err error) {
+	if strings.HasPrefix(filepath.Base(filepath.Dir(bundle)), pluginNamespace) {
+		return c, false, nil // a managed plugin uses the default runtime, but is no container of Docker
+	}
 	type namespace struct{ Type, Path string }
 	var spec struct {
 		Mounts []struct{ Destination, Source string }
@@ -124,7 +131,7 @@ func readBundle(bundle, id, dataRoot string) (c container, own bool, err error) 
 		return c, false, err
 	}
 	if !slices.ContainsFunc(spec.Linux.Namespaces, func(ns namespace) bool { return ns.Type == "network" }) {
-		return c, false, nil // on the host network, such as a plugin of Docker
+		return c, false, nil // on the host network
 	}
 	dir, resolvConf := filepath.Join(dataRoot, "containers", id), ""
 	for _, m := range spec.Mounts {
