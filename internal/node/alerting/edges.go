@@ -80,6 +80,7 @@ func edgeOfAlert(known []flow.Edge, a *alert.Alert, e alert.Edge) (found *flow.E
 		}
 		switch {
 		case client != a.Client.Service || x.Protocol != e.Protocol || x.Port != e.Port:
+		case x.Client.Addr.IsValid() && a.Client.Addr.IsValid() && x.Client.Addr != a.Client.Addr: // another outside client
 		case server == e.Server, e.Name != "" && server == e.Name:
 			return x
 		case x.Server.Kind == identity.World && slices.ContainsFunc(x.Addrs.Items, func(s flow.Seen[netip.Addr]) bool { return s.What.String() == e.Server }):
