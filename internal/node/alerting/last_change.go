@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
@@ -22,8 +23,9 @@ const changeRemembered = time.Hour
 type lastChange struct {
 	before     evaluated
 	at         time.Time
-	generation uint64 // 0: of the Kubernetes API
-	name       string // and what undoes it
+	generation uint64                 // 0: of the Kubernetes API
+	name       string                 // and what undoes it
+	alertIDs   func() map[string]bool // as of its first use
 }
 
 // RememberChange records a plan that has just become current.
@@ -35,7 +37,7 @@ func (am *Manager) RememberChange(p *desired.Plan) {
 	if p.Change.Generation == nil && last != nil && last.generation == 0 && now.Sub(last.at) < oneChange {
 		return
 	}
-	c := &lastChange{before: evaluated{p.Before, p.ModesBefore}, at: now}
+	c := &lastChange{before: evaluated{p.Before, p.ModesBefore}, at: now, alertIDs: sync.OnceValue(am.alertIDs)}
 	at := now.Local().Format("Jan _2 15:04")
 	if g := p.Change.Generation; g == nil {
 		c.name = "a change of policies in the Kubernetes API, " + at + alert.ToUndo + ": kubectl bulkhead policy rollback, with a number from kubectl bulkhead policy history)"
@@ -62,7 +64,7 @@ func (am *Manager) forgetChange() {
 // passedUntil names the latest change if that denies an edge that was seen working before.
 func (am *Manager) passedUntil(c *alert.Case, conn policy.Connection) string {
 	change, is := am.lastChange.Load(), desired.Outcome(c.Decision, c.ClientMode, c.ServerMode)
-	if change == nil || is == policy.Allow || c.Worked.IsZero() || c.Worked.After(change.at) || blocked(c.Decision) {
+	if change == nil || is == policy.Allow || c.Worked.IsZero() || c.Worked.After(change.at) || change.blocked(c.Decision) {
 		return ""
 	}
 	state := am.desired.Snapshot()
@@ -74,8 +76,19 @@ func (am *Manager) passedUntil(c *alert.Case, conn policy.Connection) string {
 }
 
 // blocked reports whether "alerts block" denies a connection. Rolling that back would readmit an attacker.
-func blocked(d policy.Decision) bool {
+// Users name their own policies "block-..." too, so the rest of the name must be the ID of an alert.
+func (c *lastChange) blocked(d policy.Decision) bool {
 	return slices.ContainsFunc([]policy.SideDecision{d.Egress, d.Ingress}, func(side policy.SideDecision) bool {
-		return side.Verdict != policy.Allow && side.Rule != "" && strings.HasPrefix(side.By.Name, BlockPrefix)
+		id, prefixed := strings.CutPrefix(side.By.Name, BlockPrefix)
+		return side.Verdict != policy.Allow && side.Rule != "" && prefixed && c.alertIDs()[id]
 	})
+}
+
+// alertIDs returns the IDs that [Manager.Select] accepts.
+func (am *Manager) alertIDs() map[string]bool {
+	ids := map[string]bool{}
+	for _, a := range am.alerts.List.List() {
+		ids[a.ID], ids[a.Details.ClientID] = true, true
+	}
+	return ids
 }
