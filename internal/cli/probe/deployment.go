@@ -101,7 +101,7 @@ func (d *deployment) create(ctx context.Context, resource string, body, out any)
 func (d *deployment) createNamespace(ctx context.Context) error {
 	var created corev1.Namespace
 	body := object{"apiVersion": "v1", "kind": "Namespace", "metadata": object{
-		"generateName": "bulkhead-probe-", "labels": object{resolve.ProbeLabel: "true", kube.ModeLabel: control.mode},
+		"generateName": resolve.ProbePrefix, "labels": object{resolve.ProbeLabel: "true", kube.ModeLabel: control.mode},
 	}}
 	err := d.Cluster.Do(context.WithoutCancel(ctx), kuberest.Request{Method: http.MethodPost, Path: "/api/v1/namespaces", Body: body}, &created)
 	d.namespace = created.Name

@@ -9,8 +9,9 @@ import (
 )
 
 func TestOnlyCallsWithinAProbeAreSilent(t *testing.T) {
-	probe := identity.Peer{Kind: identity.Pod, Workload: &identity.Workload{Namespace: "probe", NamespaceLabels: identity.Labels{resolve.ProbeLabel: "true"}}}
+	probe := identity.Peer{Kind: identity.Pod, Workload: &identity.Workload{Namespace: resolve.ProbePrefix + "x7k2p", NamespaceLabels: identity.Labels{resolve.ProbeLabel: "true"}}}
 	other := identity.Peer{Kind: identity.Pod, Workload: &identity.Workload{Namespace: "shop"}}
+	labeled := identity.Peer{Kind: identity.Pod, Workload: &identity.Workload{Namespace: "shop", NamespaceLabels: probe.Workload.NamespaceLabels}}
 	world, node, service := identity.Peer{}, identity.Peer{Kind: identity.Network}, identity.Peer{Kind: identity.VIP}
 	for name, tt := range map[string]struct {
 		c      alert.Case
@@ -23,6 +24,7 @@ func TestOnlyCallsWithinAProbeAreSilent(t *testing.T) {
 		"to another namespace":   {alert.Case{Client: probe, Server: other}, false},
 		"from another namespace": {alert.Case{Client: other, Server: probe}, false},
 		"to a node":              {alert.Case{Client: probe, Server: node}, false},
+		"with only the label":    {alert.Case{Client: labeled, Server: labeled}, false},
 		"from outside":           {alert.Case{Client: world, Server: probe}, false},
 	} {
 		if got := isProbeCall(&tt.c); got != tt.silent {
