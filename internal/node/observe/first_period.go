@@ -19,6 +19,8 @@ const (
 	firstPeriod = 24 * time.Hour
 	// startPeriod is how long after its start a pod opens its start-only connections.
 	startPeriod = 2 * time.Minute
+	// advisedPeriod is how long after its start the manual run of a CronJob raises no alert. Any pod can claim to be one.
+	advisedPeriod = 15 * time.Minute
 )
 
 // history is the baseline of services that were never in mode learn. It is derived from the edges of the cluster, so
@@ -98,10 +100,15 @@ func (h *history) isFirstStart(w *identity.Workload, at time.Time) bool {
 }
 
 // isAdvisedRun reports whether a connection that passed belongs to the manual first run of a CronJob that review asks
-// for. Its edges are offered in review, and raise no alert. Refused connections and metadata addresses still do.
+// for. Its edges are offered in review, and raise no alert. Refused connections, Deny rules and metadata addresses
+// still do.
 func (ob *Observer) isAdvisedRun(c *alert.Case) bool {
 	w := c.Client.Workload
 	if w == nil || c.Record.Event != flow.NewConnection || c.Outcome() == policy.Deny || !declared.IsManualRun(w) {
+		return false
+	}
+	byRule := func(s policy.SideDecision) bool { return s.Verdict != policy.Allow && s.Rule != "" }
+	if c.Record.Time.Sub(w.Since) > advisedPeriod || byRule(c.Decision.Egress) || byRule(c.Decision.Ingress) {
 		return false
 	}
 	since := ob.history.Load().services[w.Service].since

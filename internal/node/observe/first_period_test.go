@@ -137,3 +137,15 @@ func TestAdvisedRunIsOffered(t *testing.T) {
 		}
 	}
 }
+
+// TestAdvisedRunEnds verifies that the name of a Job does not silence a pod for its whole life.
+func TestAdvisedRunEnds(t *testing.T) {
+	s := newScene(t)
+	w := *s.Index.View().Workload("web-1")
+	w.Labels = identity.Labels{"app": "web", "job-name": "web-manual"}
+	s.Index.Upsert(w)
+	s.now = s.now.Add(time.Hour)
+	if alerted := s.call("198.51.100.7", 443, policy.Alert); alerted != 1 {
+		t.Errorf("%d edges in alerts, want 1", alerted)
+	}
+}
