@@ -118,9 +118,10 @@ func TestOneOffs(t *testing.T) {
 	const keptRuns = 64
 	recurring := edge("runner-7", 200*day)
 	recurring.First = today.Add(-300 * day)
-	edges := []flow.Edge{edge("yearly-report", 360*day), recurring, edge("runner-8", 300*day), edge("runner-9", 300*day)}
+	edges := []flow.Edge{edge("yearly-report", 360*day), recurring, edge("runner-8", 300*day), edge("runner-9", 300*day), edge("runner-11", 300*day)}
 	remembered := []*identity.Remembered{
 		{Namespace: "jobs", Name: "runner-9", Labels: identity.Labels{"job-name": "runner-9-29000000"}},
+		{Namespace: "jobs", Name: "runner-11", Labels: identity.Labels{"job-name": "runner-11-manual"}},
 		{Namespace: "jobs", Name: "runner-10", Last: today.Add(-100 * day)},
 	}
 	for i := range keptRuns + 2 {

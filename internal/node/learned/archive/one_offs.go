@@ -65,9 +65,10 @@ func OneOffs(edges []flow.Edge, remembered []*identity.Remembered, v *identity.V
 }
 
 // isScheduled reports whether a service has the labels of one run of a CronJob, whose Jobs are named by the minute.
+// The manual run that review advises counts too.
 func isScheduled(r *identity.Remembered) bool {
 	minute, found := strings.CutPrefix(cmp.Or(r.Labels["batch.kubernetes.io/job-name"], r.Labels["job-name"]), r.Name+"-")
-	return found && len(minute) >= 8 && strings.Trim(minute, "0123456789") == ""
+	return found && (minute == "manual" || len(minute) >= 8 && strings.Trim(minute, "0123456789") == "")
 }
 
 // Superseded returns a function that matches the edges of removed nodes for which an existing node has the same
