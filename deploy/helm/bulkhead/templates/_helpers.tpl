@@ -18,12 +18,12 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- $key := "requiredDuringSchedulingIgnoredDuringExecution" }}
 {{- $terms := list }}
 {{- range dig "nodeAffinity" $key "nodeSelectorTerms" (list (dict)) $affinity }}
-{{- $expressions := concat (.matchExpressions | default list) (list
+{{- $expressions := concat (get . "matchExpressions" | default list) (list
   (dict "key" "eks.amazonaws.com/compute-type" "operator" "NotIn" "values" (list "fargate"))
   (dict "key" "type" "operator" "NotIn" "values" (list "virtual-kubelet"))) }}
 {{- $terms = append $terms (set . "matchExpressions" $expressions) }}
 {{- end }}
-{{- $node := set ($affinity.nodeAffinity | default dict) $key (dict "nodeSelectorTerms" $terms) }}
+{{- $node := set (get $affinity "nodeAffinity" | default dict) $key (dict "nodeSelectorTerms" $terms) }}
 {{- toYaml (set $affinity "nodeAffinity" $node) }}
 {{- end }}
 
