@@ -62,7 +62,7 @@ crds:
   install: true
   keep: true    # helm uninstall keeps the Policy kind and your policies
 
-# Groups that may read whether the published service graphs are current (docs/guides/teams.md). Name your own if the cluster
+# Groups that may read whether the published service graphs are current (docs/reference/teams.md). Name your own if the cluster
 # forbids bindings to system:authenticated.
 teamGroups: [system:authenticated]
 
