@@ -1,12 +1,15 @@
 package cli
 
 import (
+	"regexp"
 	"runtime/debug"
 	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
+
+var pseudoVersion = regexp.MustCompile(`\d{14}-([0-9a-f]{12})`)
 
 // Build is the release, with the commit that the Go linker recorded.
 type Build struct {
@@ -28,6 +31,9 @@ func ReadBuild() Build {
 
 func buildOf(info *debug.BuildInfo) Build {
 	b := Build{Version: version.Release(), Go: info.GoVersion}
+	if m := pseudoVersion.FindStringSubmatch(info.Main.Version); m != nil { // go install records the commit only there
+		b.Commit = m[1]
+	}
 	for _, s := range info.Settings {
 		switch s.Key {
 		case "vcs.revision":
