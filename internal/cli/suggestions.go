@@ -32,8 +32,8 @@ func (env *Env) adaptSuggestions(cmd *cobra.Command) {
 	env.commands = map[string]string{}
 	for _, c := range cmd.Root().Commands() {
 		env.commands[c.Name()] = program + " " + c.Name()
-		// A team's queries need the namespace. The mode command would change its meaning with it.
-		if limited := c.Annotations[namespacedAnnotation] != "" || c.Name() == "policy"; limited && env.namespace != "" && c.Name() != "mode" {
+		// A team's queries need the namespace. The mode command would change its meaning with it, and protect names its own.
+		if limited := c.Annotations[namespacedAnnotation] != "" || c.Name() == "policy"; limited && env.namespace != "" && c.Name() != "mode" && c.Name() != "protect" {
 			env.commands[c.Name()] = program + " -n " + shellWord(env.namespace) + " " + c.Name()
 		}
 	}
