@@ -3,20 +3,18 @@ package cli
 import (
 	"io"
 	"regexp"
-	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 // Messages suggest commands in the form "bulkhead status", and the daemon does not know how it was called. This file
 // rewrites them for a user of the kubectl plugin, so that they run as printed and against the same cluster.
 
-var (
-	// suggestion matches the program name and the word after it. A line that starts with # is matched as a whole,
-	// because it is a comment in a document.
-	suggestion = regexp.MustCompile(`(?m)^[-+ ]*#.*$|(^|[ ("\x60])(?:kubectl )?bulkhead ([a-z][a-z-]*)`)
-	plainWord  = regexp.MustCompile(`^[\w./:@=-]+$`)
-)
+// suggestion matches the program name and the word after it. A line that starts with # is matched as a whole,
+// because it is a comment in a document.
+var suggestion = regexp.MustCompile(`(?m)^[-+ ]*#.*$|(^|[ ("\x60])(?:kubectl )?bulkhead ([a-z][a-z-]*)`)
 
 // adaptSuggestions determines how suggested commands must begin.
 func (env *Env) adaptSuggestions(cmd *cobra.Command) {
@@ -26,7 +24,7 @@ func (env *Env) adaptSuggestions(cmd *cobra.Command) {
 	program := cmd.Root().DisplayName()
 	for _, name := range []string{"socket", "kubeconfig", "context", "as", "bulkhead-namespace"} {
 		if f := cmd.Flags().Lookup(name); f != nil && f.Changed {
-			program += " --" + name + "=" + shellWord(f.Value.String())
+			program += " --" + name + "=" + quote.Shell(f.Value.String())
 		}
 	}
 	env.commands = map[string]string{}
@@ -34,17 +32,10 @@ func (env *Env) adaptSuggestions(cmd *cobra.Command) {
 		env.commands[c.Name()] = program + " " + c.Name()
 		// A team's queries need the namespace. The mode command would change its meaning with it, and protect names its own.
 		if limited := c.Annotations[namespacedAnnotation] != "" || c.Name() == "policy"; limited && env.namespace != "" && c.Name() != "mode" && c.Name() != "protect" {
-			env.commands[c.Name()] = program + " -n " + shellWord(env.namespace) + " " + c.Name()
+			env.commands[c.Name()] = program + " -n " + quote.Shell(env.namespace) + " " + c.Name()
 		}
 	}
 	env.Err = suggestionWriter{env.Err, env}
-}
-
-func shellWord(s string) string {
-	if plainWord.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
 // Suggest returns a text in which the suggested commands begin as this invocation did.
