@@ -69,13 +69,13 @@ func NewReader(cfg ReaderConfig) (*Reader, error) { return flowlog.NewReader(cfg
 // LogDelay is the usual time from a packet until its log message is read.
 const LogDelay = flowlog.LogDelay
 
-// Readers reads the flow logs of many namespaces with one goroutine, in turns.
+// Readers reads the flow logs of many namespaces in round-robin order on one goroutine.
 type Readers = flowlog.Readers
 
 // NewReaders returns a Readers without any flow log.
 func NewReaders() (*Readers, error) { return flowlog.NewReaders() }
 
-// Place is the network namespace of a table.
+// Place is the network namespace that contains a table: the workload's or the node's.
 type Place = nft.Place
 
 // The places of tables.

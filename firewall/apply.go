@@ -60,7 +60,7 @@ func (ns *Namespace) Apply(want *Ruleset) (int, error) {
 	}
 }
 
-// explain adds a remedy to unspecific errors.
+// explain adds a suggested fix to errors whose errno does not reveal the cause.
 func explain(err error) error {
 	switch {
 	case errors.Is(err, unix.EPERM):
@@ -183,8 +183,8 @@ func (ns *Namespace) commitAll(steps ...[]Change) error {
 	return nil
 }
 
-// commitSeeded commits changes together with the initial elements of reply sets, and then the rest. If packets have
-// filled those sets, only the ports of the seeds are recorded.
+// commitSeeded commits changes together with seeds, the initial elements of the reply sets, and then commits rest. If
+// traffic has already filled those sets, it records only the ports of the seeds.
 func (ns *Namespace) commitSeeded(changes, seeds, rest []Change) error {
 	err := ns.commit(slices.Concat(changes, seeds))
 	if errors.Is(err, unix.ENFILE) {
@@ -227,7 +227,7 @@ func (ns *Namespace) commit(changes []Change) error {
 	return nil
 }
 
-// commitAt commits the changes of one place, and keeps the standby copies in step.
+// commitAt commits the changes for one network namespace and mirrors them to the standby copies.
 func (ns *Namespace) commitAt(p Place, changes []Change) error {
 	send := func(changes []Change) error {
 		rest, bulk := nft.SplitBulk(p, changes)
@@ -306,7 +306,7 @@ func (ns *Namespace) ActiveSides(mode policy.Mode) policy.Sides {
 		return ruleset.SpecOf(ns.have).Sides
 	}
 	t := ruleset.FindTable(ns.have, ns.ownTable())
-	if t == nil { // older kernels delete it when the daemon and the holder have both stopped
+	if t == nil { // older kernels delete the table when both the daemon and the socket holder have stopped
 		t = ns.standby.copyOf(ns.ownTable())
 	}
 	if t == nil || t.Foreign != "" || (t.Chain("in4_alert") != nil || t.Chain("out4_alert") != nil) != (mode == policy.AlertMode) {

@@ -34,9 +34,9 @@ func (ns *Namespace) crossing(spec Spec, sockets []sockdiag.Socket) []sockdiag.S
 	})
 }
 
-// addTranslated adds the incoming TCP connections that the workload translates, with the ports that they have on
-// the wire. They end at a proxy's port or in a nested namespace, so no socket shows them. Connection tracking
-// is optional: without it the list stays as it is.
+// addTranslated adds the incoming TCP connections to which the workload applies destination NAT, with their original
+// ports. They terminate at a proxy's port or in a nested namespace, so no socket shows those ports. If connection
+// tracking is unavailable, the list is left unchanged.
 func (ns *Namespace) addTranslated(spec Spec, sockets *sockdiag.Sockets) {
 	if !spec.Redirected {
 		return
@@ -51,7 +51,7 @@ func (ns *Namespace) addTranslated(spec Spec, sockets *sockdiag.Sockets) {
 		return netip.AddrPortFrom(a.Unmap(), port)
 	}
 	for _, family := range []netlink.InetFamily{unix.AF_INET, unix.AF_INET6} {
-		flows, _ := h.ConntrackTableList(netlink.ConntrackTable, family) // an interrupted dump returns a part
+		flows, _ := h.ConntrackTableList(netlink.ConntrackTable, family) // an interrupted dump returns partial results
 		for _, f := range flows {
 			local := end(f.Forward.DstIP, f.Forward.DstPort)
 			if f.Forward.Protocol == unix.IPPROTO_TCP && ruleset.OwnsAddr(spec, local.Addr()) && local != end(f.Reverse.SrcIP, f.Reverse.SrcPort) {

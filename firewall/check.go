@@ -46,7 +46,7 @@ type verified struct {
 	at      time.Time
 }
 
-// verifying returns the state to record if the following read finds no difference.
+// verifying returns the verification state to store if the caller's next read of the tables finds no drift.
 func (ns *Namespace) verifying(applied *Ruleset) (now [2]verified, err error) {
 	for _, p := range []Place{InWorkload, AtNode} {
 		others := ns.socket(p).ForeignChanges
@@ -62,7 +62,7 @@ func (ns *Namespace) verifying(applied *Ruleset) (now [2]verified, err error) {
 	return now, nil
 }
 
-// stillVerified carries a verification over to the result of a successful change.
+// stillVerified keeps the tables marked as verified after a successful change from ruleset before to ruleset now.
 func (ns *Namespace) stillVerified(before, now *Ruleset) {
 	for p := range ns.verified {
 		if s := &ns.verified[p]; s.applied != nil && (s.applied == before || before == nil) {

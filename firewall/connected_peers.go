@@ -15,21 +15,22 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// connectedPeers is a superset of the peers with which a workload has open TCP connections. It avoids listing sockets,
-// for which the kernel takes milliseconds to walk those of the whole machine. Most revoked peers were never connected
-// to most of the workloads that allowed them.
+// connectedPeers is a superset of the peers with which a workload has open TCP connections. It lets a revocation skip
+// listing sockets, which takes milliseconds because the kernel walks every socket on the machine. Usually a workload
+// has no connection to the revoked peer.
 //
-// It combines the latest list of sockets with the seen sets. Their elements last a minute, and a [Meter] reads them
+// It combines the latest socket list with the seen sets. Their elements expire after a minute, and a [Meter] reads them
 // several times in that period.
 type connectedPeers struct {
 	known bool
-	with  map[netip.Addr]time.Time // when each was last read or listed
-	read  time.Time                // the latest reading
+	with  map[netip.Addr]time.Time // when each peer last appeared in a seen set or a socket list
+	read  time.Time                // when the seen sets were last read
 	seen  int                      // elements of the seen sets at that reading
 }
 
 const (
-	// connectedPeersGap is the maximum age of a reading, so that newer peers are still in the seen sets.
+	// connectedPeersGap is the maximum age of a reading of the seen sets. Peers that connected since then have not
+	// expired from those sets yet.
 	connectedPeersGap = nftnames.SeenTime / 2
 	// connectedPeersSize limits the recorded peers. With more, sockets are listed each time.
 	connectedPeersSize = 4096
@@ -85,7 +86,7 @@ func (ns *Namespace) noneConnected(spec Spec, gone ruleset.Revocation) bool {
 	}
 	t := ruleset.FindTable(ns.have, &Table{Place: InWorkload, Family: FamilyINet, Name: cmp.Or(ns.fallback[TableName], TableName)})
 	var since []rightIn
-	peers := map[*Set][]netip.Addr{} // that lost every port
+	peers := map[*Set][]netip.Addr{} // peers whose permissions were revoked for all ports, by seen set
 	for i, rights := range [][]ruleset.Access{gone.Egress, gone.Ingress} {
 		for _, k := range rights {
 			if !k.Includes(identity.TCP) {

@@ -18,8 +18,8 @@ type AnswersConfig struct {
 	Interfaces []Interface
 	Closed     bool // drop a response whose addresses could not be allowed; see Spec.AnswersClosed
 	Hear       bool // read only the guards' log, and delay no response
-	// Of is the namespace's ruleset. If it is set, Run resets the watchdog (see [Spec.AnswersWatchdog]) and also learns
-	// from answers that bypassed the queue.
+	// Of is the Namespace that owns the workload's rules. If it is set, Run resets the watchdog (see
+	// [Spec.AnswersWatchdog]) and also learns from responses that bypassed the queue.
 	Of *Namespace
 }
 
@@ -47,7 +47,7 @@ func (ns *Namespace) resetWatchdog() error {
 	return ns.commit([]Change{{Op: FlushSet, Table: t, Name: ruleset.PendingSet, Set: t.Set(ruleset.PendingSet)}})
 }
 
-// queried reports whether the reply sets have a DNS query to a resolver's address from a local port.
+// queried reports whether the reply sets record a DNS query to the resolver q.Addr() from the local port q.Port().
 func (ns *Namespace) queried(q netip.AddrPort) bool {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()

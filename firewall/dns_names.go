@@ -51,8 +51,9 @@ func (ns *Namespace) InUse() (map[netip.Addr]bool, error) {
 	return out, nil
 }
 
-// Learn allows addresses because of their DNS names, and revokes those without entries, whose connections it closes.
-// When it returns, packets to the new addresses pass. Elements that already last long enough are not written again.
+// Learn allows addresses that were resolved from permitted DNS names. An address without entries is revoked, and its
+// connections are closed. When Learn returns, packets to the new addresses pass. Elements whose timeout is already long
+// enough are not rewritten.
 //
 // Before the first Apply, and while policy has no DNS names, the addresses are only recorded.
 func (ns *Namespace) Learn(list []Learned) error {
@@ -91,7 +92,7 @@ func (ns *Namespace) Learned() []netip.Addr {
 	return ns.names.Addrs()
 }
 
-// nameTables returns the active tables that have sets of names.
+// nameTables returns the active tables that have sets for addresses learned from DNS.
 func (ns *Namespace) nameTables() (guards, inside []*Table) {
 	for _, t := range ns.have.Tables {
 		switch {
@@ -122,7 +123,7 @@ func (ns *Namespace) changeNames(c dnsgate.Changes) error {
 	return ns.forget(guards, ruleset.SpecOf(ns.applied), ruleset.Revocation{All: true})
 }
 
-// refillNames replaces the contents of the sets of names, in one transaction for each place.
+// refillNames replaces the contents of the DNS name sets, in one transaction per network namespace.
 func (ns *Namespace) refillNames() error {
 	guards, inside := ns.nameTables()
 	err := ns.commitAll(ns.names.Fill(guards, true), ns.names.Fill(inside, true))
@@ -137,7 +138,7 @@ func (ns *Namespace) refillNames() error {
 	return nil
 }
 
-// withNames appends the initial elements for the sets of names that changes create.
+// withNames appends the initial elements of any DNS name sets that changes create.
 func (ns *Namespace) withNames(changes []Change) []Change {
 	var made []*Table
 	for _, c := range changes {

@@ -40,7 +40,8 @@ func (ns *Namespace) reportEnded(ended []sockdiag.Socket, listening map[uint16]b
 	}
 }
 
-// EndConnections ends the TCP connections that match, whatever the ruleset allows. The caller records them.
+// EndConnections closes the matching TCP connections, even if the ruleset allows them. It does not report them to the
+// OnEnded function; the caller must record them.
 func (ns *Namespace) EndConnections(ctx context.Context, match func(local, remote netip.AddrPort) bool) error {
 	return ns.locked(func() error {
 		if ns.features.noCut {
@@ -59,7 +60,7 @@ func (ns *Namespace) EndConnections(ctx context.Context, match func(local, remot
 	})
 }
 
-// destroy returns the sockets that it destroyed, even after an error.
+// destroy closes the listed sockets and returns those that it closed, even after an error.
 func (ns *Namespace) destroy(ctx context.Context, d *sockdiag.Conn, list []sockdiag.Socket) (ended []sockdiag.Socket, err error) {
 	for some := range slices.Chunk(list, sockdiag.AtOnce) {
 		if ctx.Err() != nil {

@@ -17,7 +17,7 @@ import (
 )
 
 // Guards owns the tables of many workloads in the node's network namespace through one socket. It merges concurrent
-// changes into one transaction, because the kernel visits the chains of all workloads for each.
+// changes into one transaction, because the kernel walks the chains of all workloads on every transaction.
 //
 // It is safe for concurrent use.
 type Guards struct {
@@ -26,16 +26,17 @@ type Guards struct {
 	mu      sync.Mutex
 	busy    bool // a goroutine is committing the waiting changes
 	waiting []*guardChange
-	// inUse has the names of the tables that were created or taken over through these Guards, and whose Namespace is
-	// still open. Sweep spares them. The kernel's owner cannot be used for that: some kernels' guards have none.
+	// inUse is the set of table names that Sweep must not delete: tables created or taken over through g whose
+	// Namespace is still open. Table ownership cannot provide this information, because on some kernels guards have no
+	// owner.
 	inUse map[string]bool
-	// completeAt is the count of foreign writes at which Deleted last found all of those tables.
+	// completeAt is the number of writes by other processes at the time Deleted last found every table in inUse.
 	completeAt uint32
 
 	kernel sync.Mutex // protects sock
 }
 
-// guardChange is a transaction that waits to be part of the next one.
+// guardChange is a batch that is waiting to be merged into the next transaction.
 type guardChange struct {
 	*nft.Batch
 	done chan error
@@ -63,7 +64,7 @@ func newGuards(node *os.File) (*Guards, error) {
 	return &Guards{sock: s, inUse: map[string]bool{}}, nil
 }
 
-// Untouched reports whether no other process has written to the node's ruleset since a [Generation].
+// Untouched reports whether no other process has written to the node's ruleset since [Generation] returned generation.
 func (g *Guards) Untouched(generation uint32) bool {
 	g.kernel.Lock()
 	defer g.kernel.Unlock()
@@ -143,7 +144,7 @@ func (g *Guards) together(all []*guardChange) {
 	}
 }
 
-// take marks the node's tables of a ruleset as in use, or as left behind.
+// take adds the node tables of rs to inUse, or removes them from it if left is true.
 func (g *Guards) take(rs *Ruleset, left bool) {
 	if g == nil || rs == nil {
 		return
@@ -163,7 +164,7 @@ func (g *Guards) take(rs *Ruleset, left bool) {
 
 // Sweep is like [SweepGuards], but also deletes the guards of Namespaces that were closed.
 func (g *Guards) Sweep(keep map[string]bool) ([]string, error) {
-	g.mu.Lock() // prevents a workload from taking one of them meanwhile
+	g.mu.Lock() // prevents a workload from taking over a guard during the sweep
 	defer g.mu.Unlock()
 	g.kernel.Lock()
 	defer g.kernel.Unlock()
@@ -196,7 +197,7 @@ func HearRules(written chan<- struct{}, own *Guards) (stop func(), err error) {
 		default:
 		}
 	}
-	go func() { // ends with stop
+	go func() { // exits when stop is called
 		defer close(done)
 		for s.Run(context.Background(), make([]byte, netlink.ReadSize), signal) != nil {
 			signal(nil, nil) // a write may have been missed

@@ -9,7 +9,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// NoAnswerQueue says that this kernel, as far as it was asked, has no queue for answers.
+// NoAnswerQueue reports whether the kernel lacks the packet queue for DNS responses. It returns false if the kernel has
+// not been probed yet.
 func NoAnswerQueue() bool {
 	kernel.Lock()
 	defer kernel.Unlock()
@@ -25,7 +26,7 @@ type features struct {
 	tableFlags  uint32 // the flags that tables support; see flags
 	warnings    []string
 	compat      bool // there is no queue expression; the NFQUEUE target replaces it
-	noQueue     bool // there is neither
+	noQueue     bool // neither the queue expression nor the target is usable
 	noReject    bool // denied packets can only be dropped
 	destroys    bool // deleting a missing element can succeed
 	resizes     bool // the size limit of a set can be changed
@@ -67,8 +68,8 @@ func kernelFeatures() (features, error) {
 // volatile reports whether the kernel deletes an owned table when its socket is closed.
 func (f *features) volatile() bool { return f.tableFlags == nft.TableOwner }
 
-// flags returns the flags for tables in one place. Containers cannot reach the node's tables, so those do without
-// an owner if having one would tie their lifetime to the daemon's.
+// flags returns the flags for tables in one place. On kernels that delete an owned table when the daemon exits, the
+// node's tables get no owner. That is safe because containers cannot reach them.
 func (f *features) flags(p Place) uint32 {
 	if p == AtNode && f.volatile() {
 		return 0
@@ -114,7 +115,8 @@ func (f *features) batch() *nft.Batch {
 	return b
 }
 
-// NoReject says that this kernel, as far as it was asked, cannot answer what is denied: it is dropped.
+// NoReject reports whether the kernel lacks the reject expression, so that denied packets can only be dropped. It
+// returns false if the kernel has not been probed yet.
 func NoReject() bool {
 	kernel.Lock()
 	defer kernel.Unlock()

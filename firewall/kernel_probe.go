@@ -145,7 +145,7 @@ func (p *prober) probeHooks() {
 	}
 }
 
-// probeSets turns each feature on for its own attempt.
+// probeSets tests the optional set features. It enables each one before the test, so that the batch is encoded with it.
 func (p *prober) probeSets() {
 	set := &Set{Name: "set", Key: Key{IPv4Addr}, Dynamic: true, Timeout: time.Second, Size: 2}
 	t := &Table{Family: FamilyINet, Sets: []*Set{set}}

@@ -12,7 +12,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nflog"
 )
 
-// LogTo keeps the reader of the namespace's flow log informed of the name of the workload's table.
+// LogTo registers r as the reader of the namespace's flow log, and notifies it whenever the workload's table changes
+// its name.
 func (ns *Namespace) LogTo(r *Reader) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()

@@ -27,7 +27,7 @@ var ErrGone = errors.New("the network namespace is gone")
 type Config struct {
 	NetNS      string      // path of the workload's network namespace
 	Node       string      // path of the node's network namespace; if empty, the caller's
-	Interfaces []Interface // those that may have guards from a previous daemon
+	Interfaces []Interface // interfaces that may have guards from a previous daemon
 	Socket     *os.File    // a previous daemon's socket from [Namespace.Hold], or nil
 	Want       *Ruleset    // the ruleset that will be applied first, or nil if unknown
 	// Left is the result of [Namespace.Left] when the previous daemon stopped, or empty. It is trusted only together
@@ -61,10 +61,10 @@ type Namespace struct {
 	dirty          bool          // have is unreliable and must be read before the next change
 	applied        *Ruleset      // the argument of the latest Apply, or nil
 	verified       [2]verified   // by place
-	intactAt       time.Time     // of Open, or of the last check that found no drift
+	intactAt       time.Time     // time of Open, or of the last check that found no drift
 	closed         bool
 	names          dnsgate.Names
-	namesCurrent   bool // the sets of names have exactly the elements of names
+	namesCurrent   bool // the kernel's DNS name sets match names
 	connectedPeers connectedPeers
 	fallback       map[string]string // our substitutes for tables that another process owns, by the original name
 	takeovers      []Takeover        // not reported yet
@@ -151,7 +151,7 @@ func (ns *Namespace) takeTables(cfg Config) error {
 		switch {
 		case !ns.trusted[AtNode]:
 		case cfg.Guards != nil:
-			ns.verified[AtNode].others = 0 // since the Guards were made
+			ns.verified[AtNode].others = 0 // foreign writes are counted from the creation of the Guards
 		default:
 			ns.verified[AtNode] = verified{} // other processes may write during the start, so the first sweep reads it
 		}
@@ -169,7 +169,7 @@ func (ns *Namespace) takeTables(cfg Config) error {
 	}
 }
 
-// read takes over and reads the active versions of the tables of like.
+// read takes ownership of the kernel's tables that correspond to those in like, and reads them into ns.have.
 func (ns *Namespace) read(like *Ruleset) error {
 	have := &Ruleset{}
 	for _, t := range like.Tables {

@@ -20,7 +20,7 @@ type NodeLink struct {
 	Received uint64 // bytes; for the host's end of a veth, those that the container sent
 	Sent     uint64
 	XDP      bool // an XDP program sees incoming frames before nftables does
-	Port     bool // of a bridge or bond
+	Port     bool // the interface is a port of a bridge or bond
 }
 
 // NodeLinks lists the interfaces of the caller's namespace by ifindex.

@@ -22,7 +22,7 @@ type MeterConfig struct {
 type WatchConfig struct {
 	Namespace string      // path of the network namespace; if empty, the caller's
 	Own       *Namespace  // its changes are not reported; close it after the Watch; may be nil
-	Adopted   bool        // a previous Watch left its canary table, so a missing one is an event
+	Adopted   bool        // a previous Watch created the canary table, so its absence is reported as an event
 	Tell      func(Event) // called for one event at a time; must not block or call the Watch
 	// LayoutChanged is called like Tell when an interface, an address or a qdisc is added, changed or removed, even if
 	// that raises no event. It may be nil.

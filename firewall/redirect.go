@@ -17,7 +17,7 @@ import (
 
 // rewriting caches whether the namespace has NAT rules.
 type rewriting struct {
-	generation uint32 // of the ruleset when its chains were last listed
+	generation uint32 // nftables generation at which the chains were last listed
 	nat        bool   // a chain translates addresses
 
 	mu     sync.Mutex // protects the following fields, so that LegacyNAT never waits for a transaction

@@ -16,10 +16,10 @@ import (
 )
 
 // ReclaimReplies removes clients without an open TCP connection from reply sets that overflowed. If the remaining
-// clients fit, the fallback to ports ends a minute later.
+// clients fit, the fallback that matches by port alone ends a minute later.
 //
-// The rules cannot do this when they see a FIN, because one element stands for all connections of a client to a
-// port. Nothing is removed if the namespace's sockets may not show every connection.
+// The rules cannot remove a client on FIN, because one element represents all of its connections to a port. Nothing is
+// removed if some connections may have no socket in the namespace.
 func (ns *Namespace) ReclaimReplies() error {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -40,8 +40,8 @@ func (ns *Namespace) ReclaimReplies() error {
 	return nil
 }
 
-// reclaimPorts rebuilds the elements of overflowed ports from the open sockets. The ports' own records let all responses
-// pass in the meantime, and if a step fails.
+// reclaimPorts rebuilds the reply set's elements for overflowed ports from the open sockets. The per-port fallback
+// elements let all responses pass during the rebuild, and afterward if a step fails.
 func (ns *Namespace) reclaimPorts(t *Table, s ruleset.Family) error {
 	served, fallback := t.Set("served"+s.Digit()), t.Set(s.ServedPorts())
 	ports, _, err := ns.established(t, fallback)
@@ -79,8 +79,8 @@ func (ns *Namespace) reclaimPorts(t *Table, s ruleset.Family) error {
 	})
 }
 
-// established returns the sorted TCP elements of served or its ports set that outlast a handshake, and the number of
-// all elements.
+// established returns the sorted TCP elements of a reply set or its port fallback whose remaining timeout exceeds that
+// of a handshake. total counts all elements of the set.
 func (ns *Namespace) established(t *Table, s *Set) (list []Element, total int, err error) {
 	err = ns.socket(t.Place).EachExpiring(t, s, func(key []byte, left time.Duration) {
 		total++
@@ -92,7 +92,7 @@ func (ns *Namespace) established(t *Table, s *Set) (list []Element, total int, e
 	return slices.Compact(list), total, err
 }
 
-// connectedTo returns the sorted elements of served for the open connections to some ports.
+// connectedTo returns the sorted elements of the served set for the open connections to the given ports.
 func connectedTo(s ruleset.Family, ports []Element, sockets sockdiag.Sockets) (list []Element) {
 	for _, c := range sockets.Open {
 		peer := c.Remote.Addr()

@@ -18,8 +18,8 @@ func (ns *Namespace) ownTable() *Table {
 	return ns.placed(&Ruleset{Tables: []*Table{{Place: InWorkload, Family: FamilyINet, Name: TableName}}}).Tables[0]
 }
 
-// copyRequests returns the changes that copy a reply set and its fallbacks to a guard, from the table of its guest
-// or else from the namespace.
+// copyRequests returns the changes that copy a reply set and its fallbacks to a guard. The source is the table of the
+// interface's virtual machine if there is one, and otherwise the table in the namespace.
 func (ns *Namespace) copyRequests(guard *Table, name string) ([]Change, error) {
 	served, ports := guard.Set(name), guard.Set(nftnames.PortsPrefix+name)
 	from := ns.ownTable()
@@ -66,7 +66,7 @@ func (ns *Namespace) rebuilt(deletions []Change, r *ruleset.Permissions) (out []
 	return out, nil
 }
 
-// byPort turns additions to served into additions to its ports set, which cannot fill.
+// byPort converts additions to the served set into additions to its per-port fallback set, which cannot overflow.
 func byPort(seeds []Change) []Change {
 	out := slices.Clone(seeds)
 	for i := range out {

@@ -32,7 +32,7 @@ func (ns *Namespace) Fill() ([]SetFill, error) {
 }
 
 func readFill(s *nft.Socket, t *Table) (out []SetFill, err error) {
-	s.IgnoreInterrupted = true // by changes to other workloads' guards
+	s.IgnoreInterrupted = true // changes to other workloads' guards interrupt the dump
 	defer func() { s.IgnoreInterrupted = false }()
 	counts := map[string]int{}
 	err = s.Dump(unix.NFT_MSG_GETSET, t.Family, "sets", func(a *nft.Attrs) { a.Name(unix.NFTA_SET_TABLE, t.Name) },

@@ -162,15 +162,15 @@ func (s *standby) mirror(changes []Change) {
 	}
 }
 
-// inherit returns the reply state that the copies hold for originals that the changes create. The container may
-// have changed that state, but Apply then removes every element that policy does not permit.
+// inherit returns the changes that copy reply state from the standby copies to the original tables that changes create.
+// The container may have modified that state, but Apply then removes every element that policy does not permit.
 func (s *standby) inherit(changes []Change) (state []Change) {
 	if s == nil || s.state != standbyUnknown {
 		return nil
 	}
 	for _, c := range changes {
 		if c.Op == CreateTable && s.covers(c.Table) {
-			// Unreadable state costs some replies; it must not keep the rules from being restored.
+			// Ignore errors: losing the state drops some replies, but must not prevent the rules from being restored.
 			some, _ := copyElements(s.sock, standbyName(c.Table), c.Table, func(set *Set) bool { return set.Dynamic && holdsState(set) })
 			state = append(state, some...)
 		}

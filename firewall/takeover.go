@@ -27,7 +27,7 @@ type Takeover struct {
 	Table   string // "inet bulkhead"
 	Process string // the name that the process gives itself; empty if it was not found
 	PID     int
-	Beside  string // the table that has our rules instead; empty if the original was recovered
+	Beside  string // the fallback table that now has our rules; empty if the original was recovered
 	Reason  string // why it could not be recovered
 }
 
@@ -85,7 +85,7 @@ func (ns *Namespace) take(like *Table) (*Table, error) {
 	return s.TakeOver(&other, ns.features.tableFlags, false)
 }
 
-// noteTableName records the fallback name of a table. An empty one means that it has its own name.
+// noteTableName records the fallback name of a table. An empty fallback means that the table uses its regular name.
 func (ns *Namespace) noteTableName(like *Table, fallback string) {
 	if fallback == "" {
 		delete(ns.fallback, like.Name)
@@ -137,7 +137,8 @@ func (ns *Namespace) strays(like *Ruleset) (out []*Table, err error) {
 	defer func() { ns.in.IgnoreInterrupted = false }()
 	for _, t := range like.Tables {
 		if t.Place != InWorkload {
-			// A guest may have stopped while no daemon was running. Its table would keep an old policy active.
+			// A virtual machine may have stopped while no daemon was running. Its table would keep an old policy
+			// active.
 			guest := &Table{Place: AtNode, Family: t.Family, Name: strings.TrimSuffix(t.Name, ruleset.MachineSuffix) + ruleset.MachineSuffix, Stray: true}
 			if ruleset.FindTable(like, guest) == nil {
 				out = append(out, guest)
@@ -206,7 +207,8 @@ func ownerOf(s *nft.Socket, t *Table) (port uint32, err error) {
 	return port, err
 }
 
-// socketOf returns a copy of the netfilter socket with a port in the workload's namespace, and its process.
+// socketOf returns a duplicate of the netfilter socket with the given netlink port ID in the workload's namespace, and
+// the process that holds it.
 func (ns *Namespace) socketOf(port uint32) (*nft.Socket, foreignOwner, error) {
 	var inode string
 	err := netns.EnterFile(ns.file, func() (err error) {

@@ -18,7 +18,7 @@ func OpenTrace(from, to *Namespace, p Probe) (*Trace, error) {
 	return trace.Open(client, to.traceEnd(), p)
 }
 
-// traceEnd returns the active rules as an end of a trace, or nil if ns is nil.
+// traceEnd describes the workload and its active rules as the client or server of a trace. It returns nil if ns is nil.
 func (ns *Namespace) traceEnd() *trace.Workload {
 	if ns == nil {
 		return nil

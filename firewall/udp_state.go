@@ -40,14 +40,14 @@ func (ns *Namespace) addAccepted(sockets *sockdiag.Sockets) error {
 	return nil
 }
 
-// rightIn identifies the element for an access in a set.
+// rightIn identifies the set element that corresponds to an access.
 type rightIn struct {
 	table *Table
 	set   *Set
 	right ruleset.Access
 }
 
-// hasElements returns those of the elements that exist. It sends all requests at once.
+// hasElements returns the elements of list that exist in the kernel. It sends all queries in one write.
 func hasElements(s *nft.Socket, list []rightIn) ([]rightIn, error) {
 	if len(list) == 0 {
 		return nil, nil
@@ -207,7 +207,7 @@ func (ns *Namespace) remembered(t *Table, s *Set) ([]Element, error) {
 }
 
 // widens reports whether a change deletes exact ingress permissions of peers that a wider permission still allows.
-// Their requests were not recorded so far, but need records from now on.
+// Requests from those peers needed no reply set element before, but do from now on.
 func widens(c Change, ingress func() *ruleset.SidePermissions) bool {
 	for k := range ruleset.RemovedKeys(c, policy.Ingress) {
 		if ingress().AllowsWidely(k) {
@@ -217,8 +217,8 @@ func widens(c Change, ingress func() *ruleset.SidePermissions) bool {
 	return false
 }
 
-// deniesAsking reports whether a change adds egress denials. Responses may have passed by an egress permission, so
-// their requests were not recorded.
+// deniesAsking reports whether a change adds egress denials. Until now an egress permission may have let responses
+// pass, in which case their requests were not recorded.
 func deniesAsking(c Change) bool {
 	return c.Op == AddElements && ruleset.IsDenySet(c.Name) && strings.HasPrefix(c.Name, policy.Egress.String())
 }
@@ -235,8 +235,8 @@ func removesEgress(c Change, ingress func() *ruleset.SidePermissions) bool {
 	return false
 }
 
-// rememberAsked returns the changes that make guards record the requests of exact permissions before those are deleted,
-// and the changes that end this.
+// rememberAsked returns two lists of changes. before makes the guards also record requests that match exact
+// permissions, ahead of the deletion of those permissions. after restores the regular rules.
 func rememberAsked(ingress func() *ruleset.SidePermissions, changes []Change) (before, after []Change) {
 	for _, c := range changes {
 		if !widens(c, ingress) {
@@ -292,7 +292,7 @@ func (ns *Namespace) seeds(spec Spec, ingress func() *ruleset.SidePermissions, c
 	return slices.DeleteFunc(out, func(c Change) bool { return len(c.Elements) == 0 }), nil
 }
 
-// seeded returns the tables that need seeds, and a filter for the TCP connections to record.
+// seeded returns the tables whose reply sets need initial elements, and a filter for the TCP connections to record.
 func seeded(ingress func() *ruleset.SidePermissions, changes []Change) (tables []*Table, answers func(sockdiag.Socket) bool) {
 	unasked, all := map[ruleset.Access]bool{}, false
 	for _, c := range changes {

@@ -31,15 +31,15 @@ const (
 	guardHeaders = 4096
 )
 
-// guardAnswers has the DNS responses that the guards of one workload logged. A guard logs a packet before it enters the
-// namespace, so the log always has a genuine packet by the time it is queued.
+// guardAnswers buffers the DNS responses that the guards of one workload logged. A guard logs a packet before it enters
+// the namespace, so a genuine packet is always in the log by the time it is queued.
 //
 // Root in the container can inject packets into the queue through a tunnel device, but not into this log.
 type guardAnswers struct {
 	sock      *netlink.Listener
-	buf       []byte          // of one read
+	buf       []byte          // buffer for one read
 	dgrams    []guardDatagram // oldest first
-	bytes     int             // of their payloads
+	bytes     int             // total payload size of dgrams
 	streams   dnspacket.Streams
 	fragments dnspacket.Fragments
 	waiting   map[netip.AddrPort][][]byte // complete messages by TCP connection, until their packet is queued
@@ -49,7 +49,7 @@ type guardDatagram struct {
 	from    netip.AddrPort // see [dnspacket.Client]
 	payload []byte
 
-	checked, learned bool // by learnBypassed
+	checked, learned bool // set by learnBypassed
 }
 
 // openGuards binds the log groups of the guards, if every interface has a guard on the node.

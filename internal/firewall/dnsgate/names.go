@@ -19,8 +19,8 @@ type Learned struct {
 	Until   time.Time      // the kernel removes the address ruleset.NameSpare later; if zero, it stays until it is revoked
 }
 
-// Names has the addresses that DNS names allow for one workload, and computes the changes to its sets of names.
-// The zero value is empty. It is not safe for concurrent use.
+// Names tracks the addresses that DNS names allow for one workload, and computes the changes to its DNS name sets. The
+// zero value is empty. It is not safe for concurrent use.
 type Names struct {
 	byAddr map[netip.Addr]*address
 }
@@ -45,7 +45,7 @@ type address struct {
 	ends     time.Time                // when its elements expire
 }
 
-// Change is a change to one set of names, independent of the table.
+// Change is a change to one DNS name set, independent of the table.
 type Change struct {
 	op      nft.Op
 	set     string
@@ -53,7 +53,7 @@ type Change struct {
 	timeout time.Duration
 }
 
-// Changes has the additions and extensions in More, and the deletions in Less.
+// Changes is the result of an update. More has the additions and timeout extensions, and Less has the deletions.
 type Changes struct {
 	More, Less []Change
 	Shrinks    bool // a permission is revoked
@@ -130,8 +130,8 @@ func InTables(tables []*nft.Table, list []Change) []nft.Change {
 	return out
 }
 
-// Fill returns the changes that add all addresses to the sets of names in some tables. If flush is set, the sets are
-// emptied first.
+// Fill returns the changes that add all addresses to the DNS name sets of the given tables. If flush is set, the sets
+// are emptied first.
 func (n *Names) Fill(tables []*nft.Table, flush bool) []nft.Change {
 	var out []nft.Change
 	now := time.Now()

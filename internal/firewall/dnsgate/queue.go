@@ -71,14 +71,14 @@ type Answers struct {
 
 	cfg       Config
 	sock      *netlink.Listener
-	buf       []byte        // of one read
+	buf       []byte        // buffer for one read
 	guards    *guardAnswers // if nil, queued packets are trusted
 	streams   dnspacket.Streams
 	fragments dnspacket.Fragments
 	verdict   []byte
 	mu        sync.Mutex // serializes learning, and protects guards, streams and fragments
 
-	loadAt      time.Time // of the last Load
+	loadAt      time.Time // time of the last call to Load
 	loadPackets uint64
 
 	packets, messages, malformed, unseen, failed, overruns, unanswered atomic.Uint64
@@ -90,10 +90,10 @@ type Config struct {
 	// Interfaces are the workload's. If each has a guard, only responses that a guard logged are trusted.
 	Interfaces []ruleset.Interface
 	Closed     bool // drop a response whose addresses could not be allowed
-	LogOnly    bool // read the guards' log and hold nothing
+	LogOnly    bool // only read the guards' log; do not delay responses
 
-	// ResetWatchdog confirms to the rules that the reader is responsive. Queried reports whether the workload sent a
-	// query to a resolver's address from a local port. Either both are set or neither.
+	// ResetWatchdog restarts the watchdog in the rules, to show that the reader is responsive. Queried reports whether
+	// the workload sent a query to the given resolver address from the given local port. Set both or neither.
 	ResetWatchdog func() error
 	Queried       func(netip.AddrPort) bool
 }

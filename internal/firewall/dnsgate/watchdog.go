@@ -12,7 +12,8 @@ import (
 // learned then too, before TCP retransmits a SYN.
 const followUpDelay = 400 * time.Millisecond
 
-// startFollowUp starts the goroutine that resets the watchdog and learns bypassed answers after a call of progress.
+// startFollowUp starts a goroutine that, after each call of progress, resets the watchdog and learns the responses that
+// bypassed the queue.
 func (a *Answers) startFollowUp(ctx context.Context, learn func(flow.Answer) error) (progress, stop func()) {
 	if a.cfg.ResetWatchdog == nil || a.cfg.LogOnly {
 		return func() {}, func() {}
@@ -27,7 +28,7 @@ func (a *Answers) startFollowUp(ctx context.Context, learn func(flow.Answer) err
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
-		for { // the first round ends a bypass that began without a reader
+		for { // the first iteration resets a watchdog that expired while there was no reader
 			if a.cfg.ResetWatchdog() != nil {
 				progress()
 			}

@@ -30,13 +30,14 @@ const (
 	deniedBackendSet  = "denied"
 	alertedBackendSet = "alerted"
 	drainingSet       = "draining"
-	rejectedSet       = "rejected" // the draining ports of clients that get a response
+	rejectedSet       = "rejected" // draining ports for which the client is rejected instead of dropped
 	droppedSet        = "dropped"
 	wouldDropSet      = "would_drop"
 )
 
-// backendTable returns the table without elements. It filters only the first packet of a connection. One to a denied
-// backend is never rejected: a drop leaves no conntrack entry, so the retransmission is balanced again.
+// backendTable returns the table without elements. It filters only the first packet of a connection. A packet to a
+// denied backend is always dropped, never rejected: a drop leaves no conntrack entry, so the retransmission is
+// load-balanced again.
 func backendTable(canReject bool) *nft.Table {
 	t := &nft.Table{Place: nft.AtNode, Family: nft.FamilyINet, Name: BackendTable}
 	post := &nft.Chain{Name: "postrouting", Hook: &nft.Hook{Number: nft.HookPostrouting, Priority: BeforeSourceNAT}}
@@ -50,7 +51,7 @@ func backendTable(canReject bool) *nft.Table {
 		dialed := s.Key(s.Addr(true), dialedAddr(s), ruleset.ProtocolField(), dialedPort())
 		reached := s.Key(s.Addr(true), s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"))
 		via := s.Key(s.Addr(true), s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"), dialedAddr(s))
-		// Recording has rules of its own, because a full set ends the rule.
+		// Recording and dropping are separate rules, because a failed insertion into a full set aborts the rule.
 		c.Add("", via.In(deniedBackendSet+n), reached.Refresh(droppedSet+n, 0))
 		c.Add("", via.In(deniedBackendSet+n), ruleset.Drop())
 		c.Add("", dialed.In(drainingSet+n), dialed.Refresh(droppedSet+n, 0))
@@ -65,7 +66,7 @@ func backendTable(canReject bool) *nft.Table {
 	return t
 }
 
-// drainingRejectChains respond to new connections to draining ports, before their destination is translated.
+// drainingRejectChains returns the chains that reject new connections to draining ports, before destination NAT.
 func drainingRejectChains() []*nft.Chain {
 	pre := &nft.Chain{Name: "prerouting", Hook: &nft.Hook{Number: nft.HookPrerouting, Priority: beforeDestNAT}}
 	c, reject := &nft.Chain{Name: "services"}, rejectChain()

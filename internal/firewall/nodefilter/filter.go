@@ -10,9 +10,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// Filter is the node's tables for all local workloads. It is safe for concurrent use.
+// Filter manages the node's tables for all local workloads. It is safe for concurrent use.
 //
-// After an error the requested rules remain wanted, and [Filter.Start] and [Filter.Read] write them again.
+// After an error the Filter keeps the requested rules, and [Filter.Start] and [Filter.Read] retry writing them.
 type Filter struct {
 	mu         sync.Mutex
 	kernel     kernel
@@ -109,8 +109,8 @@ func (f *Filter) follow(w *workload, changed []netip.Addr) {
 	f.refreshBackends(changed)
 }
 
-// update runs change under the lock and commits the result. Updates that arrive together share their transactions,
-// because the kernel visits the chains of all guards for each one.
+// update runs change under the lock and commits the result. Concurrent updates share transactions, because the kernel
+// walks the chains of all guards on every transaction.
 func (f *Filter) update(change func()) error {
 	f.mu.Lock()
 	change()
@@ -137,8 +137,9 @@ func (f *Filter) DropInheritedEgress(match func(client netip.Addr) bool) error {
 	return f.backends.flush(f.kernel)
 }
 
-// Prune removes the inherited rules of workloads that no longer exist. keep reports whether an address may still
-// belong to a local workload, and keepPorts says the same about published ports. keep must not call the Filter.
+// Prune removes the inherited rules of workloads that no longer exist. keep reports whether an address may still belong
+// to a local workload, and must not call the Filter. If keepPorts is true, the inherited rules for published ports are
+// kept.
 func (f *Filter) Prune(keep func(netip.Addr) bool, keepPorts bool) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

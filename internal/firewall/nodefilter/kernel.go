@@ -15,7 +15,7 @@ import (
 // kernel reads and writes tables in the node's namespace.
 type kernel struct {
 	*nft.Socket
-	flags uint32 // of new tables
+	flags uint32 // flags for new tables
 }
 
 // commit applies changes in one transaction, except for large deletions, which follow it.
@@ -60,8 +60,8 @@ func (k kernel) eachElement(t *nft.Table, set *nft.Set, f func(key string, packe
 	})
 }
 
-// Translates reports whether the node has NAT rules or tracks connections. On other nodes nobody is masqueraded, and
-// [Filter.Start] would only turn connection tracking on.
+// Translates reports whether the node has NAT rules or tracks connections. If it has neither, no client is masqueraded,
+// and [Filter.Start] would only enable connection tracking needlessly.
 func (f *Filter) Translates() (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -73,7 +73,7 @@ func (f *Filter) Translates() (bool, error) {
 		return false, nil
 	}
 	found := false
-	for _, family := range []nft.Family{unix.NFPROTO_IPV4, unix.NFPROTO_IPV6, nft.FamilyINet} { // not the many guards
+	for _, family := range []nft.Family{unix.NFPROTO_IPV4, unix.NFPROTO_IPV6, nft.FamilyINet} { // skips the netdev and bridge families, which have many guards
 		err := f.kernel.Dump(unix.NFT_MSG_GETCHAIN, family, "chains", nil, func(_ nft.Family, at []byte) {
 			found = found || nft.CString(nft.Find(at, unix.NFTA_CHAIN_TYPE)) == "nat"
 		})

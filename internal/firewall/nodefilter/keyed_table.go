@@ -59,7 +59,7 @@ func (t *keyedTable[K]) inherit(k kernel, keyOf func(*nft.Set, nft.Element) K) e
 		}
 	}
 	t.active, t.dirty = true, true
-	_ = t.flush(k) // read retries and reports a failure
+	_ = t.flush(k) // on failure, t.read retries and reports the error
 	return nil
 }
 
@@ -101,7 +101,7 @@ func (t *keyedTable[K]) flush(k kernel) error {
 	return t.repair(k)
 }
 
-// with returns the table with some elements.
+// with returns a copy of the table that contains the given elements.
 func (t *keyedTable[K]) with(elements []element) *nft.Table {
 	slices.SortFunc(elements, element.compare)
 	bySet := map[string][]nft.Element{}
@@ -127,7 +127,7 @@ func (t *keyedTable[K]) repair(k kernel) error {
 	have, err := k.TakeOver(t.table, k.flags, false)
 	if err == nil {
 		var changes []nft.Change
-		if have != nil { // marks a table without an owner as in use, too
+		if have != nil { // CreateTable also marks an existing table without an owner as in use
 			changes = []nft.Change{{Op: nft.CreateTable, Table: have}}
 		}
 		err = k.commit(append(changes, diff(have, want)...)...)

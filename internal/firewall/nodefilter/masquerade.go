@@ -19,13 +19,14 @@ import (
 // collide with a guard. While another table has this name, a new one gets a numeric suffix.
 const MasqueradeTable = nftnames.GuardPrefix + "masqueraded-clients"
 
-// masquerade filters the connections that reach a workload with an address of the node, such as those to a node port.
-// The workload's own rules see the node, which is always allowed, but connection tracking still knows the client.
+// masquerade filters connections whose source address the node replaces with its own, such as those to a node port. The
+// workload's own rules see only the node, which is always allowed, but connection tracking still has the real client.
 //
 // The table is never replaced in place, because the elements of interval sets become visible later than the rules of
-// the same transaction. A new table is filled and activated beside the former ones, which then release their addresses.
+// the same transaction. Instead, a new table is filled and activated alongside the former ones, and the addresses are
+// then removed from those.
 type masquerade struct {
-	layout   *masqueradeLayout // of the active table, including pending; nil if there is none
+	layout   *masqueradeLayout // layout of the active table, including pending changes; nil if there is none
 	pending  *pendingPlans     // may be nil
 	former   []formerTable
 	counters counters
@@ -37,7 +38,8 @@ type pendingPlans struct {
 	err   error
 }
 
-// start activates a new table. All that exist, including one that an error made unreliable, become former tables.
+// start activates a new table. All existing tables, including one left in an unknown state by an error, become former
+// tables.
 func (m *masquerade) start(k kernel, workloads map[string]*workload) (err error) {
 	m.flush(k)
 	m.layout, m.counters = nil, nil
@@ -60,7 +62,7 @@ func (m *masquerade) start(k kernel, workloads map[string]*workload) (err error)
 	return nil
 }
 
-// put plans the update of a workload that owns some addresses.
+// put plans the update of a workload that now owns addrs.
 func (m *masquerade) put(w *workload, addrs []netip.Addr) {
 	have, want := w.spec, ruleset.Spec{}
 	if len(addrs) > 0 {
@@ -95,7 +97,7 @@ func (m *masquerade) flush(k kernel) {
 	}
 }
 
-// release commits the pending plans, and then ends the filtering of the matching addresses by former tables.
+// release commits the pending plans, and then removes the matching addresses from the former tables.
 func (m *masquerade) release(k kernel, match func(netip.Addr) bool) (err error) {
 	if m.flush(k); m.layout == nil {
 		return nil

@@ -14,28 +14,30 @@ const maxClassDifference = 512
 // sharedPrefix follows the prefix of a class in the names of its shared sets.
 const sharedPrefix = "shared_"
 
-// clientClass is workloads with nearly the same clients. Its shared sets have the elements that all members have, once.
-// Its own sets have the other elements of each member, so members can be updated one at a time.
+// clientClass is a group of workloads that allow nearly the same clients. Elements common to all members are stored
+// once, in the shared sets. The remaining elements are stored per member in the own sets, so members can be updated one
+// at a time.
 type clientClass struct {
-	groups []ruleset.PeerGroup // those of the first member
-	// capacity is the size from which members move to a new class, whose groups suit their clients again.
+	groups []ruleset.PeerGroup // peer groups of the first member
+	// capacity is the number of client entries at which a member moves to a new class, with peer groups chosen for its
+	// current clients.
 	capacity int
 
 	shared, own []*nft.Set   // in the order of masqueradedClients.sets
-	permissions []*nft.Set   // of the groups
+	permissions []*nft.Set   // permission sets of the peer groups
 	chains      []*nft.Chain // by family
 	members     []*masqueradedWorkload
-	// partial has the elements that only some members have, with those members.
+	// partial maps each element that is not shared to the members that have it.
 	partial map[clientElement][]*masqueradedWorkload
 }
 
-// clientElement is an element of the set with an index in masqueradedClients.sets.
+// clientElement is a set element together with the index of its set in masqueradedClients.sets.
 type clientElement struct {
 	set int
 	nft.Element
 }
 
-// newClientClass returns a class without members that suits a workload.
+// newClientClass returns an empty class whose peer groups and capacity are derived from like.
 func newClientClass(serial int, like *masqueradedClients) *clientClass {
 	prefix := fmt.Sprintf("class%d_", serial)
 	c := &clientClass{groups: ruleset.TakeCensus(like.sides()).Groups(), capacity: 2 * like.size(), partial: map[clientElement][]*masqueradedWorkload{}}

@@ -9,14 +9,15 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// masqueradedClients is what the masquerade table must have for one workload. It is never modified.
+// masqueradedClients is the desired content of the masquerade table for one workload. It is immutable.
 type masqueradedClients struct {
 	addrs           [2][]string // of the workload, by family, as sorted keys
 	allowed, denied policy.List
 	rejects         bool
 	// properties are the sets that list workloads, such as judgedSet, in the same order for every workload.
 	properties []*nft.Set
-	// sets are the ingress sets as a namespace has them. Workloads with the same groups have them in the same order.
+	// sets are the ingress sets in the form used inside a workload's namespace. Their order is the same for all
+	// workloads with the same peer groups.
 	sets []*nft.Set
 }
 
@@ -55,7 +56,7 @@ func (c *masqueradedClients) sides() []ruleset.Side {
 	return []ruleset.Side{ruleset.SideOf(ruleset.Spec{}, policy.Egress), {Dir: in, Allowed: &ruleset.Entries{Dir: in, List: c.allowed, Except: c.denied}, Denied: &ruleset.Entries{Dir: in, List: c.denied}}}
 }
 
-// withSets returns a copy that has the sets for some groups.
+// withSets returns a copy of c with its sets generated for the given peer groups.
 func (c masqueradedClients) withSets(groups []ruleset.PeerGroup) *masqueradedClients {
 	sides := c.sides()
 	grouping := ruleset.GroupSides(sides, groups)
@@ -104,8 +105,8 @@ func (c *masqueradedClients) resembles(o *masqueradedClients) bool {
 		!c.allowed.DiffersByMore(o.allowed, limit) && !c.denied.DiffersByMore(o.denied, limit)
 }
 
-// rekeyed turns elements of a set into those of a set for several workloads: each of the workload's addresses comes
-// first, and the client's address last.
+// rekeyed converts elements of a single workload's set to the key format of a set shared by several workloads. It
+// returns one element per workload address, with that address first and the client's address last.
 func (c *masqueradedClients) rekeyed(set int, list ...nft.Element) (out []nft.Element) {
 	n := c.sets[set].Key[0].Padded()
 	for _, own := range c.addrsFor(set) {
@@ -131,8 +132,8 @@ func (c *masqueradedClients) addrsFor(set int) []string {
 	return c.addrs[0]
 }
 
-// changes returns the rekeyed elements to delete from a set and to add to it. If the addresses stay the same, its
-// cost follows the number of clients that differ.
+// changes returns the rekeyed elements to delete from a set and to add to it. If the workload's addresses stay the
+// same, the cost is proportional to the number of clients that differ.
 func (c *masqueradedClients) changes(to *masqueradedClients, set int, memo map[any]any) (del, add []nft.Element) {
 	if !c.sameAddrs(to) {
 		return nft.DiffElements(c.all(set), to.all(set))

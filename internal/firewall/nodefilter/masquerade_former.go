@@ -13,8 +13,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// formerTable is a masquerade table that still filters for some addresses, typically that of a previous daemon. Every
-// release selects its addresses by heldSet and classMap, so nothing else of it is read.
+// formerTable is a superseded masquerade table that still filters for some addresses, typically that of a previous
+// daemon. In every Bulkhead version, heldSet and classMap select the addresses that the table filters, so only those
+// sets are read.
 type formerTable struct {
 	table *nft.Table
 	addrs map[netip.Addr][]*nft.Set // the sets that list each address

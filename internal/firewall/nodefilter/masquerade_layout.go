@@ -7,8 +7,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// masqueradeLayout decides which sets of the masquerade table have the clients of each workload. Workloads with many
-// clients are in classes, so the size of the table follows the number of policies and not that of workloads.
+// masqueradeLayout decides which sets of the masquerade table store the clients of each workload. Workloads with many
+// clients are grouped into classes, so the table grows with the number of policies instead of the number of workloads.
 type masqueradeLayout struct {
 	table *nft.Table
 	// The sets of the table in the order of masqueradedClients. own is for workloads without a class.
@@ -16,7 +16,7 @@ type masqueradeLayout struct {
 
 	workloads map[string]*masqueradedWorkload
 	classes   []*clientClass // oldest first
-	rejecting int            // number of workloads that respond to denied clients
+	rejecting int            // number of workloads that reject denied clients
 	serial    int            // of the latest class
 }
 
@@ -73,8 +73,8 @@ func (l *masqueradeLayout) put(id string, next *masqueradedClients) *masqueradeP
 	return p
 }
 
-// countRejecting plans the rejectChains, which exist only while they are needed because every forwarded packet passes
-// their hook.
+// countRejecting counts the workloads that reject, and creates or deletes the rejectChains accordingly. The chains
+// exist only while needed, because every forwarded packet traverses their hook.
 func (l *masqueradeLayout) countRejecting(p *masqueradePlan, before, after bool) {
 	switch {
 	case after && !before:
@@ -118,8 +118,8 @@ func (l *masqueradeLayout) classFor(w *masqueradedWorkload, next *masqueradedCli
 	return l.classes[len(l.classes)-1]
 }
 
-// move takes a workload from its class to another. Either may be nil. Its packets see the new sets from the moment
-// in which classMap changes.
+// move moves a workload from its current class to another. Either may be nil. Its packets use the new sets as soon as
+// classMap changes.
 func (l *masqueradeLayout) move(p *masqueradePlan, w *masqueradedWorkload, next *masqueradedClients, class *clientClass) {
 	l.planOwn(p, w, stepCleanUp, nft.DeleteElements)
 	if w.class != nil {

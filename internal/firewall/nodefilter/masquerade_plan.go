@@ -7,16 +7,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// planStep is one transaction of a masqueradePlan. Only stepApply changes verdicts. The others move elements between
-// the shared sets of a class and its members' own. An element is added to its new set one transaction before it leaves
-// the old one, because a packet may look up the two sets on different sides of a commit.
+// planStep is one transaction of a masqueradePlan. Only stepApply changes verdicts. The other steps move elements
+// between the shared sets of a class and its per-member sets. An element is added to its new set one transaction before
+// it is deleted from the old one, because a packet may look up one set before a commit and the other after it.
 type planStep int
 
 const (
-	stepCopy    planStep = iota // new classes, and copies of elements that are about to leave a class
-	stepUnshare                 // elements leave a class that gets a member without them
+	stepCopy    planStep = iota // create new classes, and copy elements that are about to be unshared
+	stepUnshare                 // unshare the elements that a new member lacks
 	stepApply                   // the workload's own change, which is split into ruleset.Phases
-	stepShare                   // elements enter a class that lost the only member without them
+	stepShare                   // share the elements that only the departing member lacked
 	stepCleanUp                 // redundant copies and empty classes are deleted
 	planSteps
 )
@@ -75,8 +75,8 @@ func (p *masqueradePlan) sorted(step planStep) []nft.Change {
 	return p.steps[step]
 }
 
-// transactionsOf returns the transactions of consecutive plans. Adjacent changes of verdicts share their phases if they
-// concern different addresses.
+// transactionsOf returns the transactions for consecutive plans. Adjacent stepApply steps are merged into the same
+// transactions if they affect different addresses.
 func transactionsOf(plans []*masqueradePlan) (out [][]nft.Change) {
 	var shared ruleset.Phases
 	addrs := map[string]bool{} // of the plans in shared

@@ -23,13 +23,13 @@ import (
 
 // Sets of the addresses of workloads. Each name is followed by 4 or 6.
 const (
-	heldSet   = "workloads" // all
+	heldSet   = "workloads" // all workloads
 	judgedSet = "judged"    // ingress is filtered
 	openSet   = "open"      // everything is allowed that is not denied
 	alertSet  = "alerted"   // nothing is dropped
-	rejectSet = "rejecting" // denied clients get a response
-	itselfSet = "itself"    // each with its own address, to which a denied block does not apply
-	classMap  = "classes"   // members of a class, with its chain
+	rejectSet = "rejecting" // denied clients are rejected
+	itselfSet = "itself"    // each address paired with itself, to exempt it from denied CIDR blocks
+	classMap  = "classes"   // maps the members of a class to its chain
 )
 
 // portsSet records masqueraded connections as the workload's namespace sees them.
@@ -66,23 +66,25 @@ func masqueradeSets(s ruleset.Family) []*nft.Set {
 func postroutingChains() []*nft.Chain {
 	post := &nft.Chain{Name: "postrouting", Hook: &nft.Hook{Number: nft.HookPostrouting, Priority: ruleset.BehindNAT}}
 	c := &nft.Chain{Name: "masqueraded"}
-	post.Add("", ctSourceNAT(), ctOriginal(), ruleset.GoTo(c.Name)) // one rule: an untracked packet has neither, and passes
+	post.Add("", ctSourceNAT(), ctOriginal(), ruleset.GoTo(c.Name)) // both matches are in one rule, so that an untracked packet, which fails both, passes
 	for _, s := range ruleset.Families {
 		c.Add("", s.IsFamily(), ruleset.GoTo(c.Name+s.Digit()))
 	}
 	return []*nft.Chain{c, post}
 }
 
-// rejectChains respond to denied clients. The kernel cannot do that at postrouting, and does not know earlier whether
-// it will masquerade, so they evaluate each new connection with a translated destination.
+// rejectChains returns the chains that reject denied clients. The kernel cannot reject at postrouting, and whether it
+// will masquerade is unknown before that hook, so the chains evaluate every new connection with a translated
+// destination.
 func rejectChains() []*nft.Chain {
 	forward := &nft.Chain{Name: "forward", Hook: &nft.Hook{Number: nft.HookForward, Priority: ruleset.BehindNAT}}
 	out := []*nft.Chain{forward, rejectChain()}
 	for _, s := range ruleset.Families {
 		c := &nft.Chain{Name: "translated" + s.Digit()}
 		forward.Add("", ctStateNew(), ctDestNAT(), s.Key(s.Addr(false)).In(rejectSet+s.Digit()), ruleset.GoTo(c.Name))
-		// With br_netfilter, a reset to a bridge port keeps the translated address and is ignored. A reset from the
-		// workload is not, so such a client gets an ICMP error, and only after postrouting has dropped its first SYN.
+		// With br_netfilter, a reset sent to a bridge port keeps the translated address, so the client ignores it
+		// (unlike a reset from the workload). Such a client gets an ICMP error instead, and only after postrouting has
+		// dropped its first SYN.
 		bridged := []nft.Clause{ruleset.IsL4(identity.TCP), fromBridge()}
 		c.Add("", append(bridged, flowLookup(s).NotIn(refusedSet+s.Digit()), ruleset.Accept())...)
 		c.Add("", ruleset.JumpTo("dispatch"+s.Digit()))
@@ -100,7 +102,7 @@ func fromBridge() nft.Clause {
 	return nft.Clause{Text: `meta iifkind "bridge"`, Exprs: []expr.Any{&expr.Meta{Key: inputKind, Register: 1}, ruleset.Equal(append([]byte("bridge"), make([]byte, unix.IFNAMSIZ-len("bridge"))...)...)}}
 }
 
-// rejectChain responds as a workload's own rules do.
+// rejectChain returns a chain that rejects packets in the same way as a workload's own rules.
 func rejectChain() *nft.Chain { return ruleset.RejectChain(ruleset.Spec{}, policy.Ingress) }
 
 func masqueradeChains(s ruleset.Family) []*nft.Chain {
@@ -149,7 +151,7 @@ func flowLookup(s ruleset.Family) ruleset.Lookup {
 // is empty for the workloads without one, which have no shared sets and no groups.
 func clientChain(s ruleset.Family, class string, groups []ruleset.PeerGroup) *nft.Chain {
 	own, n := s.Addr(false), policy.Ingress.String()+s.Digit()
-	// Each has the key for the workloads' own sets, and that for the shared sets.
+	// Each pair has the key for the per-workload sets, followed by the key for the shared sets.
 	flow := [2]ruleset.Lookup{flowLookup(s), s.Key(originalClient(s), ruleset.ProtocolField(), ruleset.Port(false, "th"))}
 	peer := [2]ruleset.Lookup{s.Key(own, originalClient(s)), s.Key(originalClient(s))}
 	typed := [2]ruleset.Lookup{s.Key(own, s.TypeField(), originalClient(s)), s.Key(originalClient(s), s.TypeField())}

@@ -11,7 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Ingress is a workload as a server.
+// Ingress describes a workload in its role as a server.
 type Ingress struct {
 	Spec ruleset.Spec // only the mode, the ingress side and the addresses of the interfaces are used
 	// Self lists the connections that the workload may not open to itself through a Service.
@@ -40,14 +40,14 @@ func (in Ingress) Allows(client netip.Addr, protocol identity.Protocol, port uin
 	return ruleset.NewSidePermissions(in.Spec.Sides.Ingress).Allows(ruleset.Access{Peer: client, Proto: protocol, Port: port})
 }
 
-// Egress is a workload as a client of Services.
+// Egress describes a workload in its role as a client of Services.
 type Egress struct {
 	Clients   []netip.Addr // the workload's source addresses
 	Denied    []policy.DeniedBackend
 	AlertOnly bool // connections to Denied are recorded but not dropped
 	// Draining are the Service ports that the workload's ruleset allows only for connections that are already open.
 	Draining []identity.VIPKey
-	Reject   bool // new connections to Draining get a response
+	Reject   bool // new connections to Draining are rejected instead of dropped
 }
 
 type workload struct {
@@ -56,7 +56,7 @@ type workload struct {
 	ingress Ingress
 	egress  []Egress
 
-	// addrs and spec are what the masquerade table has of the workload: the addresses that it owns, and its policy.
+	// addrs and spec are the workload's state in the masquerade table: the addresses that it owns, and its policy.
 	addrs []netip.Addr
 	spec  ruleset.Spec
 }
@@ -66,8 +66,8 @@ func newestFirst(a, b *workload) int {
 	return cmp.Or(b.ingress.Since.Compare(a.ingress.Since), cmp.Compare(b.serial, a.serial))
 }
 
-// workloads returns each address one owner. Two workloads claim an address if a sandbox was left behind and its address
-// was allocated again.
+// workloads tracks the local workloads and assigns each address one owner. Two workloads can claim the same address if
+// a sandbox was left behind and its address was allocated again.
 type workloads struct {
 	byID    map[string]*workload
 	claims  map[netip.Addr][]*workload // by interface address, the owner first
@@ -88,7 +88,7 @@ func (ws *workloads) get(id string) *workload {
 	return ws.byID[id]
 }
 
-// setIngress returns the addresses whose owner may have changed.
+// setIngress stores the ingress of w and returns the addresses whose owner may have changed.
 func (ws *workloads) setIngress(w *workload, in Ingress) []netip.Addr {
 	before, since, now := w.ingress.Addrs(), w.ingress.Since, in.Addrs()
 	if w.ingress = in; slices.Equal(before, now) && since.Equal(in.Since) {
@@ -101,7 +101,7 @@ func (ws *workloads) setIngress(w *workload, in Ingress) []netip.Addr {
 	return append(before, now...)
 }
 
-// setEgress returns the client addresses whose rules may have changed.
+// setEgress stores the egress rules of w and returns the client addresses whose rules may have changed.
 func (ws *workloads) setEgress(w *workload, rules []Egress) []netip.Addr {
 	clients := func() (out []netip.Addr) {
 		for _, r := range w.egress {
@@ -116,7 +116,7 @@ func (ws *workloads) setEgress(w *workload, rules []Egress) []netip.Addr {
 	return append(before, now...)
 }
 
-// relist moves a workload from the lists of some addresses to those of others.
+// relist removes w from the lists of the addresses in from and adds it to the lists of those in to.
 func relist(lists map[netip.Addr][]*workload, w *workload, from, to []netip.Addr) {
 	for _, a := range from {
 		if lists[a] = slices.DeleteFunc(lists[a], func(o *workload) bool { return o == w }); len(lists[a]) == 0 {

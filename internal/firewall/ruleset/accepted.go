@@ -8,9 +8,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// The TCP connections of a guest or a nested container have no socket in the workload's namespace, so the daemon
-// can neither list nor close them. Instead, the rules record in every mode which client was accepted on which port.
-// Ingress policy then applies to every segment of these connections, and the allowed ones seed the reply sets.
+// The TCP connections of a virtual machine or a nested container have no socket in the workload's namespace, so the
+// daemon can neither list nor close them. Instead, the rules record in every mode which client was accepted on which
+// port. Ingress policy then applies to every segment of these connections, and the allowed ones seed the reply sets.
 //
 // A connection that is not recorded, because the set is full, is filtered only when it opens.
 

@@ -52,7 +52,7 @@ func CompileGrouped(spec Spec) *Ruleset {
 // connections.
 func IsGuarded(spec Spec) bool {
 	if spec.machine {
-		return false // a guest's connections cannot be closed
+		return false // a virtual machine's connections cannot be closed
 	}
 	for _, ifc := range spec.Interfaces {
 		if !GuardedOnNode(ifc) {
@@ -120,8 +120,8 @@ func namespaceTable(spec Spec, sets []*nft.Set) *nft.Table {
 	return t
 }
 
-// shape has the properties of a spec that chains depend on. Many workloads have the same shape, so chains are built
-// once for each and never modified.
+// shape is the subset of a spec that determines its chains. Many workloads have the same shape, so chains are built
+// once per shape and never modified.
 type shape struct {
 	mode             policy.Mode
 	egress, ingress  sideShape
@@ -162,7 +162,7 @@ func (spec Spec) shape() shape {
 		names: AllowsNames(spec), reads: spec.reads(), closed: spec.AnswersClosed, noQueue: spec.NoQueue, watchdog: spec.AnswersWatchdog, ipv6Later: spec.IPv6Later}
 }
 
-// shapes limits the cache of chains. Those of further shapes are built each time.
+// shapes is the maximum number of shapes whose chains are cached. Chains for other shapes are rebuilt each time.
 const shapes = 512
 
 var chains struct {
@@ -233,8 +233,8 @@ func baseChain(spec Spec, d policy.Direction) *nft.Chain {
 			c.Rules = append(c.Rules, nft.NewRule("", OnLoopback(d == policy.Egress), Accept()))
 		}
 		if d == policy.Egress && local {
-			// After a mesh has redirected a packet to its proxy, the address is a loopback one but the interface is not
-			// yet.
+			// When a service mesh redirects a packet to its proxy, the destination is already a loopback address here,
+			// but the output interface is not lo yet.
 			c.Rules = append(c.Rules, nft.NewRule("", s.loopback(), Accept()))
 		}
 		if d == policy.Ingress && s.V6 || !local {
@@ -260,8 +260,8 @@ func (spec Spec) newConnectionsOnly(d policy.Direction) bool {
 	if IsGuarded(spec) || spec.Mode != policy.Enforce {
 		return true
 	}
-	// Unfiltered egress allows every pair. Otherwise incoming connections must be recorded for their responses, even if
-	// ingress is open.
+	// Unfiltered egress allows every peer and port. With filtered egress, incoming connections must be recorded so that
+	// their responses pass, even if ingress is open.
 	return !Filters(spec, policy.Egress)
 }
 

@@ -115,7 +115,8 @@ func (s Family) undeniedICMP(spec Spec, d policy.Direction, fromPeer bool) []nft
 	return out
 }
 
-// wide returns the clauses of one rule for each permission of a direction that is not an exact key.
+// wide returns the rules, each as a list of clauses, that match the non-exact permissions of a direction: whole
+// addresses, CIDR blocks, ranges, DNS names, or an open side.
 func (s Family) wide(spec Spec, d policy.Direction, at PairAt) [][]nft.Clause {
 	undenied := s.undenied(spec, d, at)
 	if !Isolates(spec, d) {

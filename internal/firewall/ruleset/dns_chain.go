@@ -15,8 +15,8 @@ import (
 const (
 	// AnswerQueue is the kernel queue in which DNS responses wait, in each workload's namespace.
 	AnswerQueue = 4711
-	// AnswersPerSecond limits the DNS answers that are read for a workload whose policy allows names, and with them
-	// the load that it can cause. The rest passes unread.
+	// AnswersPerSecond limits the DNS responses that are read for a workload whose policy allows names, and thus the
+	// load that it can cause. Responses above the limit pass unread.
 	AnswersPerSecond = 10000
 	// labelsPerSecond is the same for other workloads, whose answers only label flows.
 	labelsPerSecond = 1000
@@ -24,8 +24,8 @@ const (
 	PrefixAnswer = "bh dns"
 )
 
-// reads reports whether DNS responses are queued. That is so in every mode if policy has DNS names, so that their
-// addresses are known when the mode changes.
+// reads reports whether DNS responses are queued. If policy has DNS names they are queued in every mode, so that the
+// addresses are already known when the mode changes.
 func (spec Spec) reads() bool {
 	return len(spec.Sides.Egress.Names) > 0 && len(spec.Resolvers) > 0 && !spec.NoQueue
 }
@@ -76,8 +76,8 @@ func Queue(spec Spec) nft.Clause {
 		Exprs: []expr.Any{&expr.Queue{Num: AnswerQueue, Total: 1, Flag: expr.QueueFlagBypass}}}
 }
 
-// answerLogChain logs responses on their way to the workload, where the container cannot forge them. The queue provides
-// the timing of a response, and this log its trusted contents.
+// answerLogChain logs DNS responses on their way to the workload, at a point where the container cannot forge them. The
+// queue only delays a response; its trusted contents come from this log.
 func (g guard) answerLogChain() *nft.Chain {
 	c := &nft.Chain{Name: "answers", Records: true}
 	for _, s := range g.ruleFamilies() {

@@ -13,10 +13,10 @@ import (
 // the egress side has names, and are looked up like wide permissions. firewall.Namespace.Learn fills them as responses
 // arrive, with elements that expire.
 
-// NamesSuffix marks the sets of names, as in egress4_names.
+// NamesSuffix marks the DNS name sets, which hold addresses learned from DNS responses, as in egress4_names.
 const NamesSuffix = "_names"
 
-// NamesSet4 is present in every table that has sets of names.
+// NamesSet4 is present in every table that has DNS name sets.
 const NamesSet4 = "egress4" + NamesSuffix
 
 // NameSpare is added to the timeout of each element. The daemon removes elements on time itself; while it is down,
@@ -26,7 +26,7 @@ const NameSpare = 10 * time.Minute
 // NameForever is the timeout of elements that must not expire. Before Linux 6.12, all elements of these sets need one.
 const NameForever = 10 * 365 * 24 * time.Hour
 
-// namesSize limits each set of names in the kernel, independently of the daemon's limits.
+// namesSize limits the size of each DNS name set in the kernel, independently of the daemon's limits.
 const namesSize = 65535
 
 // AllowsNames reports whether egress is isolated and has permissions by DNS name.
@@ -34,7 +34,7 @@ func AllowsNames(spec Spec) bool {
 	return Isolates(spec, policy.Egress) && len(spec.Sides.Egress.Names) > 0
 }
 
-// nameSets returns the empty sets of names for a family.
+// nameSets returns the empty DNS name sets of a family.
 func (s Family) nameSets() []*nft.Set {
 	n := policy.Egress.String() + s.Digit() + NamesSuffix
 	set := func(name string, k nft.Key, interval bool, comment string) *nft.Set {
@@ -48,7 +48,7 @@ func (s Family) nameSets() []*nft.Set {
 	}
 }
 
-// wideNames returns the rules of wide for permissions by DNS name.
+// wideNames returns the rules that [Family.wide] adds for permissions by DNS name.
 func (s Family) wideNames(at PairAt, undenied []nft.Clause) [][]nft.Clause {
 	n := policy.Egress.String() + s.Digit() + NamesSuffix
 	return [][]nft.Clause{

@@ -21,13 +21,13 @@ import (
 
 const (
 	// fragmentsSize and FragmentsTime limit the records of fragmented packets. One second is enough for 64 KiB at half
-	// a megabit per second, and is short enough for a revoked permission.
+	// a megabit per second, and short enough that a revocation takes effect promptly.
 	fragmentsSize = 65535
 	FragmentsTime = time.Second
 )
 
-// fragments returns the set of packets whose first fragment has left. In IPv6 the identification does not depend on the
-// protocol (RFC 8200, 4.5; RFC 791, 3.2).
+// fragments returns the set of packets whose first fragment was allowed out. The IPv6 key omits the protocol, because
+// the identification does not depend on it (RFC 8200, 4.5; RFC 791, 3.2).
 func (s Family) fragments() *nft.Set {
 	k := s.FlowKey()
 	if s.V6 {
@@ -106,8 +106,8 @@ func (g guard) fragmentChains(s Family) []*nft.Chain {
 	return append(g.fallback(s, name, GoTo(first.Name)).chains(), judge, icmp, first)
 }
 
-// noLaterFragment excludes later fragments at the cost of one comparison. For IPv6 it excludes all packets with an
-// immediate fragment header. The family must have been matched before.
+// noLaterFragment excludes non-first fragments with a single comparison. For IPv6 it excludes all packets in which a
+// fragment header directly follows the IPv6 header. An earlier clause must have matched the family.
 func (s Family) noLaterFragment() nft.Clause {
 	if s.V6 {
 		return nft.Clause{Text: "ip6 nexthdr != ipv6-frag", Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 1), Unequal(unix.IPPROTO_FRAGMENT)}}

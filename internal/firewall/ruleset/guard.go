@@ -242,7 +242,8 @@ func (g guard) etherType(n uint16) nft.Clause {
 	return nft.Clause{Text: "", Exprs: append(isEthernet(), typ...)}
 }
 
-// from returns a rule comment with the address that ownFrame prints as a number.
+// from returns a rule comment that shows the address in readable form, for the cases in which ownFrame prints it in
+// hexadecimal.
 func (g guard) from(a netip.Addr) string {
 	if g.inside || g.ifc.Detour == ToBridge {
 		return ""
@@ -250,8 +251,8 @@ func (g guard) from(a netip.Addr) string {
 	return "from " + a.String()
 }
 
-// ownFrame matches the interface's MAC, an EtherType and a source address. The first two are adjacent and take one
-// load. See also etherType.
+// ownFrame matches the interface's source MAC, an EtherType and a source address. The MAC and the EtherType are
+// adjacent, so one load reads both. See also etherType.
 func (g guard) ownFrame(n uint16, a netip.Addr) nft.Clause {
 	want := append(slices.Clone([]byte(g.ifc.MAC)), byte(n>>8), byte(n))
 	c := nft.Clause{Text: fmt.Sprintf("@ll,48,64 %#x", hexNumber(want)), Exprs: []expr.Any{payload(expr.PayloadBaseLLHeader, 6, 8), Equal(want...)}}

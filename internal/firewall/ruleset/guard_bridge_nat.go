@@ -39,7 +39,7 @@ func (g guard) withBridgeNAT(t *nft.Table) []*nft.Table {
 // machineWithBridgeNAT adapts the table of a virtual machine in the same way.
 func (g guard) machineWithBridgeNAT(t *nft.Table) *nft.Table {
 	if t.Family == nft.FamilyBridge && len(g.ifc.Gateways) > 0 {
-		var hairpin nft.Chain // the filter for masqueraded clients decides about these
+		var hairpin nft.Chain // accepted here because the filter for masqueraded clients evaluates hairpin traffic
 		for _, a := range g.ifc.Addrs {
 			etherType := uint16(unix.ETH_P_IP)
 			if a.Is6() {

@@ -20,7 +20,7 @@ type guardShape struct {
 	mac       string
 	addrs     string
 	others    string
-	asks      string // anyPortPeers
+	asks      string // the result of anyPortPeers, as text
 }
 
 // guardChains caches the chains of one interface's guard. They are the expensive part of a guard, and rarely differ

@@ -161,15 +161,16 @@ func (s Family) dropToNodes(c *nft.Chain) {
 	c.Add("", toNode, GoTo("forged"))
 }
 
-// passUnicast ends a chain. Multicast and broadcast frames reach every workload on the link.
+// passUnicast adds the final rules of a chain, which pass only unicast frames. Multicast and broadcast frames would
+// reach every workload on the link.
 func passUnicast(c *nft.Chain) {
 	c.Add("multicast or broadcast", toGroupMAC(), GoTo("forged"))
 	c.Add("", GoTo("foreign"))
 }
 
-// duplicateAddressRules decide on duplicate address detection for an address that is not the workload's. The
-// kernel probes an address that it forms before the daemon can know it, so nothing is logged. A dropped probe
-// does no harm: without a response the address counts as free.
+// duplicateAddressRules handle IPv6 duplicate address detection for an address that is not known to be the workload's.
+// The kernel probes an autoconfigured address before the daemon can learn of it, so nothing is logged. Dropping a probe
+// is harmless: without a response, the address is considered free.
 func (g guard) duplicateAddressRules(add func(string, ...nft.Clause), probe ...nft.Clause) {
 	if g.spec.foreignAction() == passForeign {
 		add("", append(probe, Accept())...)
@@ -198,7 +199,7 @@ func (g guard) foreignSets() (out []*nft.Set) {
 	}
 	var macs KeyBuilder
 	for _, mac := range p.MACs {
-		if len(mac) == 6 && !bytes.Equal(mac, g.ifc.MAC) { // ipvlan interfaces share one
+		if len(mac) == 6 && !bytes.Equal(mac, g.ifc.MAC) { // ipvlan interfaces share a MAC
 			macs.Buf = append(macs.Buf, mac...)
 			macs.Done()
 		}

@@ -146,7 +146,8 @@ func (spec Spec) judged(both []Family) []Family {
 // IsGuardTable reports whether a table filters frames, as opposed to being the workload's own inet table.
 func IsGuardTable(t *nft.Table) bool { return t.Place == nft.AtNode || t.Family == nft.FamilyNetdev }
 
-// KernelSupports answers [Detour.Supported]. Package firewall sets it, because this package does not probe the kernel.
+// KernelSupports implements [Detour.Supported]. Package firewall sets it, because this package does not probe the
+// kernel.
 var KernelSupports func(Detour) bool
 
 // Supported reports whether the kernel has the hooks that a guard with this detour uses.

@@ -25,14 +25,15 @@ func (g guard) pairChain(s Family) *nft.Chain {
 	return c
 }
 
-// looksLikeResponse matches packets from a port below clientPorts to one from there on.
+// looksLikeResponse matches packets whose source port is below clientPorts and whose destination port is not.
 func looksLikeResponse() nft.Clause {
 	return nft.Clause{Text: "@th,0,32 & 0x80008000 == 0x8000", Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 4),
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: []byte{0x80, 0, 0x80, 0}, Xor: make([]byte, 4)}, Equal(0, 0, 0x80, 0)}}
 }
 
-// likelyResponseRules repeat some of pairRules, so that most responses skip the lookup of egress permissions. The ports
-// decide only the order of the lookups. A jump to a chain of their own would cost more than the rules do.
+// likelyResponseRules duplicate some of pairRules, so that most responses skip the lookup of egress permissions. The
+// port numbers affect only the order of the lookups, not the verdict. The rules are inline because a jump to a separate
+// chain would cost more than they do.
 func (g guard) likelyResponseRules(s Family, c *nft.Chain) {
 	add := func(_ string, cl ...nft.Clause) {
 		c.Add("likely a response", append([]nft.Clause{looksLikeResponse()}, cl...)...)
@@ -65,7 +66,7 @@ func (g guard) exactResponseRules(s Family, kinds []response, end nft.Clause, ad
 func recordedResponseRules(s Family, kinds []response, end nft.Clause, add func(string, ...nft.Clause)) {
 	for _, r := range kinds {
 		k, served := s.pair(s.pairAt(false, true, r.proto)), "served"+s.Digit()
-		if r.proto == "udp" { // the client of a stream may stay silent
+		if r.proto == "udp" { // responses renew the record, because a client that receives a stream may send nothing
 			add("", r.match, k.renew(served), end)
 		} else {
 			add("", r.match, k.In(served), end)
@@ -73,7 +74,7 @@ func recordedResponseRules(s Family, kinds []response, end nft.Clause, add func(
 	}
 }
 
-// pairRules add the rules that end an allowed packet with end. ICMP continues in a separate chain.
+// pairRules add the rules that apply the verdict end to allowed packets. ICMP continues in a separate chain.
 func (g guard) pairRules(s Family, c *nft.Chain, end nft.Clause) {
 	addEach(s.exact(g.spec, policy.Egress, s.pairAt(false, false, "th")), end, c.Add)
 	g.exactResponseRules(s, responses(), end, c.Add)
@@ -125,11 +126,12 @@ func (g guard) replyAllowedChain() *nft.Chain {
 	return c
 }
 
-// callersChain records the workload's clients so that it can respond. It skips clients with an exact permission, which
-// need no record. The Remembering variant records those too, and is active while a block replaces exact permissions.
+// callersChain records the workload's clients so that its responses can pass. It skips clients with an exact
+// permission, which need no record. The Remembering variant records those too, and is active while a CIDR block is
+// replacing exact permissions.
 //
-// If only single addresses, such as the node's, are allowed on every port, one lookup dismisses most frames. With
-// blocks, that lookup would cost more than those of the exact keys.
+// If the only wide permissions are single addresses allowed on every port, such as the node's, one lookup rules out
+// most frames. With CIDR blocks, that lookup would cost more than the exact-key lookups.
 func (g guard) callersChain(s Family) *nft.Chain {
 	c := g.callerRules(s, Accept())
 	if g.onlyHostsAnyPort(s) {

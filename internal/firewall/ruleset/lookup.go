@@ -97,8 +97,8 @@ func (s Family) Key(fields ...Field) Lookup {
 	return k
 }
 
-// known returns the family for rules that only its packets reach, whose keys omit the family check. This saves two
-// expressions on frequent paths, but nft then prints addresses by their offset.
+// known returns a Family for rules that only packets of that family can reach, so that keys omit the family check. This
+// saves two expressions on hot paths, but nft then prints addresses by their offset.
 func (s Family) known() Family {
 	s.familyKnown = true
 	return s
@@ -130,7 +130,8 @@ func (k Lookup) NotIn(set string) nft.Clause {
 		&expr.Lookup{SourceRegister: 1, SetName: set, Invert: true})}
 }
 
-// Dispatch goes to the chain that a verdict map has for the key. Without one, the next rule follows.
+// Dispatch looks up the key in a verdict map and goes to the resulting chain. If the key is absent, evaluation
+// continues with the next rule.
 func (k Lookup) Dispatch(set string) nft.Clause {
 	return nft.Clause{Text: k.text + " vmap @" + set, Exprs: append(k.exprs[:len(k.exprs):len(k.exprs)],
 		&expr.Lookup{SourceRegister: 1, DestRegister: unix.NFT_REG_VERDICT, IsDestRegSet: true, SetName: set})}

@@ -13,7 +13,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 )
 
-// Family is the context of a rule: its address family, and whether its table sees frames.
+// Family is the context of a rule: its address family, and whether its table filters Ethernet frames instead of IP
+// packets.
 type Family struct {
 	V6          bool
 	Netdev      bool

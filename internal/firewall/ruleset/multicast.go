@@ -13,9 +13,9 @@ import (
 // igmpQuery is the type of a membership query (RFC 3376, 4).
 const igmpQuery = 0x11
 
-// multicastRules accept, without a record, group membership messages and the copy of its own multicast or
-// broadcast that the kernel delivers to a sender. They precede only the rules that record or deny a packet,
-// so known peers do not pay for them. MLD is in AlwaysRules.
+// multicastRules accept, without recording them, group membership messages and the looped-back copy of the workload's
+// own multicast or broadcast. They come just before the rules that record or deny a packet, so they add no cost for
+// known peers. MLD is in AlwaysRules.
 func (w chainBuilder) multicastRules(add func(string, ...nft.Clause)) {
 	s := w.Family
 	s.familyKnown = false

@@ -23,11 +23,11 @@ func Next(rs *Ruleset, spec Spec) *Ruleset {
 	out.spec.Interfaces = rs.spec.Interfaces
 	grouped := GroupSides(sides, spec.groups)
 	for i, was := range rs.sides {
-		if grouped == nil && sides[i].same(was) { // membership in a group depends on both sides
+		if grouped == nil && sides[i].same(was) { // with peer groups, sides cannot be reused, because membership depends on both
 			sides[i] = was
 		}
 	}
-	made := make([]madeSet, 0, 8) // the tables hold the same sets
+	made := make([]madeSet, 0, 8) // tables share sets, so each is regenerated only once
 	for i, t := range rs.Tables {
 		n := *t
 		n.Sets = slices.Clone(t.Sets)
@@ -62,7 +62,7 @@ func (out *Ruleset) insteadOf(rs *Ruleset, was *Entries) *Entries {
 
 type madeSet struct{ was, is *nft.Set }
 
-// regenerated returns the set that replaces a set of rs, which is the same one if its entries are.
+// regenerated returns the replacement for set s of rs, or s itself if its entries are unchanged.
 func (out *Ruleset) regenerated(rs *Ruleset, s *nft.Set, grouped *grouping) *nft.Set {
 	var next nft.ElementSource
 	switch from := s.Source.(type) {

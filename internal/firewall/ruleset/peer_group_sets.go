@@ -9,13 +9,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// grouping is the groups of a ruleset with the entries that their members come from. A nil grouping has no groups.
+// grouping pairs the peer groups of a ruleset with the sides from which their members are computed. A nil grouping has
+// no groups.
 type grouping struct {
 	groups []PeerGroup
 	sides  []Side
 }
 
-// GroupSides connects sides with their groups, so that the usual sets leave out the members.
+// GroupSides attaches peer groups to sides, so that the regular permission sets omit the groups' members.
 func GroupSides(sides []Side, groups []PeerGroup) *grouping {
 	if len(groups) == 0 {
 		return nil
@@ -27,7 +28,7 @@ func GroupSides(sides []Side, groups []PeerGroup) *grouping {
 	return g
 }
 
-// holder returns a function that reports whether a group stands for an entry of a direction.
+// holder returns a function that reports whether an entry of direction d is represented by a peer group.
 func (g *grouping) holder(d policy.Direction) func(policy.Entry) bool {
 	if g == nil {
 		return func(policy.Entry) bool { return false }
@@ -112,7 +113,8 @@ func (m *members) Changes(to nft.ElementSource, memo map[any]any) (del, add []nf
 	return gone.Keys(false), come.Keys(false)
 }
 
-// rights returns what a member loses in a direction if it leaves the group. Ranges count as all of the peer.
+// rights returns the accesses that a peer loses in a direction if it leaves the group. Any permission other than an
+// exact port is reported as the whole peer.
 func (g PeerGroup) rights(d policy.Direction, peer netip.Addr) (out []Access) {
 	for p := range g.permissions(d) {
 		if p.form == policy.FormPort {

@@ -16,7 +16,7 @@ import (
 // changes no verdict: each kind of permission of a group is looked up next to the set that it would otherwise be in.
 
 const (
-	// MinGroupSize is the number of peers from which a group is worth its additional lookups.
+	// MinGroupSize is the minimum number of peers for which a group is worth its additional lookups.
 	MinGroupSize = 256
 	// maxGroups limits the groups of a family, and so the lookups of a packet. Other peers stay in the usual sets.
 	maxGroups = 4
@@ -24,10 +24,11 @@ const (
 	GroupPrefix = "group"
 )
 
-// PeerGroup is the peers that have one signature.
+// PeerGroup is the set of peers that have the same [Signature].
 type PeerGroup struct {
 	Signature
-	// Name is that of the set of addresses. It is derived from the signature, so a set never changes its meaning.
+	// Name is the name of the group's address set. It is derived from the signature, so a set never changes its
+	// meaning.
 	Name string
 }
 
@@ -41,8 +42,8 @@ func sortGroups(groups []PeerGroup) []PeerGroup {
 	return slices.Compact(groups)
 }
 
-// census counts the peers of each signature that a group would shorten. It is nil if there are too few entries for
-// any group, and never modified once it is complete.
+// census counts peers by signature, for the signatures where a group would save set elements. It is nil if there are
+// too few entries for any group, and is never modified once it is complete.
 type census map[Signature]int
 
 // TakeCensus counts the peers of both sides by their permissions.
@@ -66,7 +67,8 @@ func (c census) count(s Signature, by int) {
 	}
 }
 
-// next returns the census of other sides. Its cost follows the number of peers that differ.
+// next returns the census after the sides change from was to is. Its cost is proportional to the number of peers that
+// differ.
 func (c census) next(was, is []Side) census {
 	if c == nil {
 		return TakeCensus(is)

@@ -31,8 +31,9 @@ func (p permission) appendTo(b []byte) []byte {
 	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(b, p.portLo), p.portHi)
 }
 
-// Signature is what a peer may do by entries of its own address: the digit of its family, and its encoded permissions
-// in sorted order. Ranges are disjoint, so the signature can be read back from the kernel's sets.
+// Signature encodes the permissions that a peer has from single-address entries: the digit of its family, followed by
+// the encoded permissions in sorted order. Ranges are disjoint, so the signature can be reconstructed from the kernel's
+// sets.
 type Signature string
 
 func newSignature(v6 bool, list []permission) Signature {
@@ -53,7 +54,7 @@ func appendSignature(b []byte, v6 bool, list []permission) []byte {
 
 func (s Signature) v6() bool { return strings.HasPrefix(string(s), "6") }
 
-// permissions iterates over those of one direction.
+// permissions iterates over the signature's permissions in one direction.
 func (s Signature) permissions(d policy.Direction) iter.Seq[permission] {
 	return func(yield func(permission) bool) {
 		for rest := s[1:]; rest != ""; rest = rest[permissionSize:] {

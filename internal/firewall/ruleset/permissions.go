@@ -28,7 +28,7 @@ func (r *Permissions) Covers(s *nft.Set, e nft.Element) bool {
 	return r.AllowReply(ReadAccess(s, e))
 }
 
-// Permissions evaluates open connections as the sets evaluate packets.
+// Permissions evaluates open connections in user space, with the same result as the kernel's sets give for packets.
 type Permissions struct {
 	egress, Ingress *SidePermissions
 	own             map[netip.Addr]bool

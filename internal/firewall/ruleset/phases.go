@@ -60,7 +60,8 @@ func InPhases(changes []nft.Change) (rules, guards Phases) {
 	return PhasesOf(inside, IsDenySet), PhasesOf(outside, IsDenySet)
 }
 
-// Loosens reports whether a guard stops to judge frames: then it goes before the namespace.
+// Loosens reports whether a guard stops filtering frames by policy. Such a guard must be updated before the rules in
+// the namespace.
 func Loosens(have, want *Ruleset) bool {
 	for _, t := range have.Tables {
 		if w := FindTable(want, t); t.Chain("raw") != nil && (w == nil || w.Chain("raw") == nil) {

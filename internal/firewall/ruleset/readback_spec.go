@@ -12,8 +12,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// RecoverSpec returns have, which was read from the kernel, the spec that compiles to the chains of its table inside. It
-// does nothing if neither have nor want denies anything, or if no variant of want's spec matches.
+// RecoverSpec sets the spec of have, which was read from the kernel, to one that compiles to the chains of inside, its
+// table in the workload's namespace. It does nothing if neither have nor want denies anything, or if no variant of
+// want's spec matches.
 func RecoverSpec(have *Ruleset, inside *nft.Table, want *Ruleset) {
 	if inside == nil || inside.Foreign != "" || !tableDenies(inside) && want.spec.Sides.Egress.Denied.Len()+want.spec.Sides.Ingress.Denied.Len() == 0 {
 		return

@@ -16,7 +16,8 @@ const (
 	// workload flood the network. Further packets are dropped silently.
 	RejectsPerSecond = 100
 
-	// refusedSize and refusedTime limit the resets that a guard expects. Each follows its SYN almost immediately.
+	// refusedSize and refusedTime limit the records of denied SYNs for which a guard expects a reset. The reset follows
+	// its SYN almost immediately.
 	refusedSize = 1024
 	refusedTime = 5 * time.Second
 )

@@ -110,12 +110,12 @@ func (w chainBuilder) spillChain() *nft.Chain {
 	return c
 }
 
-// rememberTCP records an incoming connection and accepts every segment but its SYN. A SYN is recorded briefly and
-// a later segment for long, so that scans do not fill the set.
+// rememberTCP records an incoming connection and accepts every segment except its SYN. A SYN is recorded with a short
+// timeout, which later segments extend, so that scans do not fill the set.
 //
-// Only a SYN creates a record. Otherwise a server could keep a revoked outgoing connection alive, if the workload
-// has no socket for it that could be closed. The exception is a port that overflowed: its connections move to the
-// reply set as soon as they fit, so that the port's record can expire.
+// Only a SYN creates a record. Otherwise a server could keep a revoked outgoing connection alive, if the workload has
+// no socket for it that could be closed. The exception is a port that overflowed: its connections move to the reply set
+// as soon as they fit, so that the port's record can expire.
 func (s Family) rememberTCP(add func(string, ...nft.Clause), k Lookup) {
 	served, local := "served"+s.Digit(), portKey(Port(false, "tcp"))
 	add("", tcpLater(), k.In(served), k.Refresh(served, ReplyAllowedTime), Accept())

@@ -52,8 +52,8 @@ func (r *Revocation) take(c nft.Change) {
 	r.All = r.All || !known || len(r.Egress)+len(r.Ingress) > 4*fewRights
 }
 
-// changedRights iterates over the accesses of a direction that the elements of a change stand for, if its set has
-// single peers. An access without a protocol covers all ports of its peer.
+// changedRights iterates over the accesses in direction d that the elements of a change represent. It yields nothing
+// for interval sets and sets filled at run time. An access without a protocol covers all ports of its peer.
 func changedRights(c nft.Change, d policy.Direction) iter.Seq[Access] {
 	return func(yield func(Access) bool) {
 		if len(c.Elements) == 0 || c.Set.Interval || nft.FilledAtRuntime(c.Set) {

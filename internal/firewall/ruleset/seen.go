@@ -58,7 +58,8 @@ func (w chainBuilder) udpChain() *nft.Chain {
 		// Cache a flow only from its second datagram: resolvers send one per socket.
 		add("", w.flow("th").In("clients"+w.Digit()), w.flow("th").Refresh(w.udpCache(), 0))
 	} else {
-		// Cached datagrams refresh nothing, and a fallback record would expire with the cache.
+		// Cache only flows that are in the served set. Cached datagrams refresh no record, so a fallback record would
+		// expire together with the cache entry.
 		add("", k.In("served"+w.Digit()), w.Key(w.peer(), Port(false, "th")).Refresh(w.udpCache(), 0))
 	}
 	add("", k.Refresh(w.seen(), 0), w.expectAnswer("th"), Accept())

@@ -134,7 +134,8 @@ func appendInterval(list []interval, e policy.Entry) []interval {
 	return append(list, intervalOf(e.Peer, e.Protocol, e.Port, e.EndPort))
 }
 
-// difference has the entries that only one of two Entries has.
+// difference lists the entries that are in only one of two Entries: list for their List fields, and but for their
+// Except fields.
 type difference struct {
 	list, but []policy.Entry
 }
@@ -158,7 +159,7 @@ func differenceOf(have, want *Entries, memo map[any]any) *difference {
 	return d
 }
 
-// overlapped returns the entries of both lists that lie within a denial that differs.
+// overlapped returns the entries of both lists whose peer is covered by an added or removed denial.
 func (d *difference) overlapped(have, want *Entries) (out []policy.Entry) {
 	for _, e := range d.but {
 		out = slices.AppendSeq(slices.AppendSeq(out, have.List.Within(e.Peer)), want.List.Within(e.Peer))
@@ -235,7 +236,7 @@ func (f *source) intervalsDiffer(want *source, d *difference, memo map[any]any) 
 	})
 }
 
-// hasPeer reports whether the set stands for an entry of a single address.
+// hasPeer reports whether the set represents a single-address entry for a.
 func (f *source) hasPeer(a netip.Addr) bool {
 	return slices.ContainsFunc(f.List.At(a), func(e policy.Entry) bool { return f.about(e) && !f.omitted()(e) })
 }

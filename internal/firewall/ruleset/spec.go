@@ -49,8 +49,8 @@ type Spec struct {
 	Sources []netip.Prefix
 	// Shared are addresses that the workload may use and announce as its own, such as a floating address.
 	Shared []netip.Addr
-	// Protected limits the frames with a foreign source that are dropped in learn and alert mode. If it is
-	// nil, all of them are dropped, as in enforce mode.
+	// Protected selects which frames with a foreign source are dropped in learn and alert mode. If it is nil, all of
+	// them are dropped, as in enforce mode.
 	Protected *Protected
 	// Resolvers are the workload's configured DNS servers. Only their responses are read. They are queued if the egress
 	// side has DNS names.

@@ -51,9 +51,9 @@ func transition(active, want *Ruleset) (steps []*Ruleset) {
 
 // Transition returns the specs that must be applied between two policies, or nil if [Phases] are enough.
 //
-// A connection may be denied by both policies for different reasons, and would pass between the phases: a new block
-// is allowed before the hole in it is denied. The denials of both policies are therefore applied first. Then the
-// permissions change, and the old denials are removed last.
+// A connection that both policies deny for different reasons could pass between the phases, for example if a new CIDR
+// block is allowed before the denial within it is added. The denials of both policies are therefore applied first. Then
+// the permissions change, and the old denials are removed last.
 func Transition(have, want Spec) []Spec {
 	if !comparablePolicies(have, want) || !mayLeak(have.Sides.Egress, want.Sides.Egress) && !mayLeak(have.Sides.Ingress, want.Sides.Ingress) {
 		return nil
@@ -79,7 +79,8 @@ func mayLeak(a, b policy.Side) bool {
 	if a.Isolated != b.Isolated || !a.Entries.Equal(b.Entries) {
 		return true
 	}
-	// Otherwise only if a new denial replaces an old one of the same peer, possibly in another set.
+	// With unchanged permissions, a leak is possible only if a new denial replaces an old one for the same peer,
+	// possibly in another set.
 	gone, added := a.Denied.Diff(b.Denied)
 	peers, blocks := map[netip.Prefix]bool{}, false
 	for _, e := range gone {

@@ -51,7 +51,8 @@ func (w chainBuilder) udpCacheRules(add func(string, ...nft.Clause)) {
 		add("cached request", udp(), w.flow("udp").In(w.udpCache()), Accept())
 		return
 	}
-	// A client that keeps sending renews its own record. Otherwise the responses do, so that a stream lasts.
+	// A client that keeps sending renews its own record. Otherwise the responses renew it, so that a one-way stream
+	// does not time out.
 	add("response", toClient(), w.flow("udp").In(w.opposite().udpCache()), Accept())
 	add("response", toClient(), w.flow("udp").renew("clients"+w.Digit()), Accept())
 	add("cached request", udp(), w.Key(w.peer(), Port(false, "udp")).In(w.udpCache()), Accept())

@@ -33,7 +33,7 @@ type tracePart struct {
 	capture *nft.Socket
 	tables  []*nft.Table
 	judging []*nft.Table        // the tables that filter the probe
-	handles map[string][]uint64 // of our tables' rules, by table and chain
+	handles map[string][]uint64 // handles of our rules, by table and chain
 	known   map[uint32]Stage    // the latest stage of each packet that our rule marked, by trace ID
 }
 
@@ -173,8 +173,8 @@ func (t *Trace) followTranslation(node *tracePart) {
 	node.add(node.table(nft.FamilyINet), "translated_in", nft.Hook{Number: nft.HookInput, Priority: nodefilter.AfterIPVS - 1}, onNode, match)
 }
 
-// open creates the tables. They use the socket of the workload's own rules, so that a Watch does not report them, and
-// they end with that socket.
+// open creates the tables through the socket that owns the workload's rules, so that a Watch does not report them and
+// the kernel deletes them when that socket is closed.
 func (p *tracePart) open() error {
 	p.known = map[uint32]Stage{}
 	return p.place.Use(p.at, func(own *nft.Socket, file *os.File) error {

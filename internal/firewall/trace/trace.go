@@ -19,8 +19,8 @@ import (
 const (
 	// traceWait is the timeout of a probe, which may have to wait for neighbor resolution.
 	traceWait = time.Second
-	// After our rules have passed the probe, traceGrace is the time to wait for other programs' rules. traceNode is
-	// that time if the server is not on this node.
+	// traceGrace is how long to wait for events from other programs' rules after ours have passed the probe. traceNode
+	// replaces it if the server is not on this node.
 	traceGrace = 10 * time.Millisecond
 	traceNode  = 100 * time.Millisecond
 )
@@ -77,7 +77,7 @@ type Traced struct {
 	Node   Step    // the outcome in the node's other tables; NotReached if none saw the probe
 	Unsent error   // why the packet could not be sent, such as a missing route
 
-	Backend       netip.Addr // to which the node translated the destination, if any chain saw that
+	Backend       netip.Addr // the destination after the node's NAT, if any chain saw it
 	BackendDenied bool       // the filter for Service backends dropped the packet
 }
 
@@ -98,7 +98,7 @@ type Workload struct {
 	Interfaces []ruleset.Interface
 	Tables     []*nft.Table // the active ones, in both places
 	Own        *nft.Table   // identifies the inet table in the workload's namespace
-	TableFlags uint32       // that the kernel supports
+	TableFlags uint32       // the table flags that the kernel supports
 	NoNetdev   bool         // the kernel has no netdev hooks
 	// Use calls f with exclusive access to the socket that owns the tables of a place, and to its network namespace.
 	// It returns os.ErrClosed if the workload was closed.
