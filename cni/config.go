@@ -36,10 +36,10 @@ const (
 // A key that is neither ours nor the specification's is an error, for a misspelt key would
 // silently mean its default.
 type Config struct {
-	Version    string // of the request; the result must have the same
+	Version    string // CNI version of the request, which the result must also use
 	Network    string
 	Socket     string
-	Open       bool // failurePolicy
+	Open       bool // failurePolicy is "open"
 	Timeout    time.Duration
 	PendingDir string
 

@@ -11,7 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// codeUnavailable is a code of the specification that the types package lacks.
+// codeUnavailable is an error code that the CNI specification defines but package types does not.
 const codeUnavailable uint = 50 // STATUS: the plugin cannot service ADD requests
 
 // The specification reserves codes from 100 for plugins.

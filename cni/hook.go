@@ -34,8 +34,8 @@ type hookConfig struct {
 	}
 }
 
-// network returns the path of the container's network namespace. own is false if the container has no network, or uses
-// that of the host or of another container, which Podman names by its process.
+// network returns the path of the container's network namespace. own is false if the container has no network, or
+// shares the namespace of the host or of another container, which Podman specifies as a path under /proc.
 func (s hookState) network() (path string, own bool, err error) {
 	file, err := os.Open(filepath.Join(s.Bundle, "config.json"))
 	if err != nil {
@@ -48,8 +48,9 @@ func (s hookState) network() (path string, own bool, err error) {
 	}
 	path, private := c.namespace("network")
 	if private && path == "" {
-		// Podman creates the network before the container, unless the container has a user namespace. That must own the
-		// network namespace, so the network is created between this hook and the first process.
+		// Podman creates the network before the container, unless the container has a user namespace. The user
+		// namespace must own the network namespace, so the network is then created after this hook and before the first
+		// process.
 		_, late := c.namespace("user")
 		return fmt.Sprintf("/proc/%d/ns/net", s.PID), late, nil
 	}

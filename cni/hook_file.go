@@ -39,7 +39,7 @@ func PodmanBackend(ctx context.Context) string {
 // podmanContainers limits the hook to Podman. CRI-O reads the same directory but calls CNI plugins.
 var podmanContainers = map[string]string{`^io\.container\.manager$`: `^libpod$`}
 
-// hookEntry is a file of a folder of hooks.
+// hookEntry is the content of a file in an OCI hooks directory.
 //
 // Source: https://github.com/containers/common/blob/v0.60.0/pkg/hooks/docs/oci-hooks.5.md.
 type hookEntry struct {

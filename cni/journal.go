@@ -43,7 +43,8 @@ func PendingDir(socket string) string { return filepath.Join(filepath.Dir(socket
 // elsewhereSuffix marks a link from the default directory to a journal in another directory.
 const elsewhereSuffix = ".journal"
 
-// Journals returns the journal beside a daemon's socket, and all others that were announced there.
+// Journals returns the default journal next to a daemon's socket, and all journals that [Journal.Announce] linked
+// there.
 func Journals(socket string) []Journal {
 	dir := PendingDir(socket)
 	out := []Journal{{dir}}
@@ -111,7 +112,7 @@ func (j Journal) Add(p Pending) error {
 	return atomicfile.Write(path, append(data, '\n'), 0o600)
 }
 
-// Room returns an error if the journal is full. Concurrent calls may exceed the limit slightly.
+// Room returns an error if the journal is full. Concurrent writers may exceed the limit slightly.
 func (j Journal) Room() error {
 	files, err := os.ReadDir(j.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

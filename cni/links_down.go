@@ -12,9 +12,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// linksDown disables the host ends of all veths of a container after a failed ADD. No unfiltered packet can then leave
-// before the runtime's DEL, even if a process is running or the runtime ignores the error. A later ADD has new
-// interfaces. The ends are read from the kernel, or from prevResult if the namespace cannot be inspected.
+// linksDown disables the host ends of all veth pairs of a container after a failed ADD. No unfiltered packet can then
+// leave before the runtime's DEL, even if a process is running or the runtime ignores the error. A later ADD uses new
+// interfaces. The host ends are read from both the kernel and prevResult, in case the namespace cannot be inspected.
 func linksDown(netns string, interfaces []api.CNIInterface) error {
 	ends, err := hostEnds(netns)
 	var errs []error
@@ -34,7 +34,7 @@ func linksDown(netns string, interfaces []api.CNIInterface) error {
 	for _, name := range ends {
 		info, err := unix.IoctlGetEthtoolDrvinfo(fd, name)
 		if err == nil && unix.ByteSliceToString(info.Driver[:]) != "veth" {
-			continue // a bridge, say: it is not the container's alone
+			continue // may be shared with other containers, as a bridge is
 		}
 		if err == nil {
 			err = takeDown(fd, name)
@@ -49,7 +49,7 @@ func linksDown(netns string, interfaces []api.CNIInterface) error {
 // hostEnds returns the links of this namespace whose peers are in the namespace at path.
 func hostEnds(path string) ([]string, error) {
 	id, err := namespaceNumber(path)
-	if err != nil || id < 0 { // no link leads there
+	if err != nil || id < 0 { // no link has a peer in that namespace
 		return nil, err
 	}
 	table, err := syscall.NetlinkRIB(unix.RTM_GETLINK, unix.AF_UNSPEC)

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// namespaceID distinguishes existing namespaces. The kernel reuses the numbers, so it must not be stored.
+// namespaceID identifies a namespace while it exists. The kernel reuses the numbers, so it must not be stored.
 type namespaceID struct{ dev, ino uint64 }
 
 // namespaceAt identifies the network namespace at a path.
@@ -39,8 +39,8 @@ func namespaceAt(path string) (namespaceID, error) {
 	return namespaceID{dev: uint64(st.Dev), ino: st.Ino}, nil
 }
 
-// isHost reports whether the namespace is that of the plugin, and thus of the node, or that of process 1. Neither may
-// get a container's rules.
+// isHost reports whether id is the network namespace of the plugin, which is the node's, or that of process 1. A
+// container's rules must not be installed in either.
 func isHost(id namespaceID) bool {
 	for _, path := range []string{"/proc/thread-self/ns/net", "/proc/1/ns/net"} {
 		if host, err := namespaceAt(path); err == nil && host == id {
@@ -50,7 +50,8 @@ func isHost(id namespaceID) bool {
 	return false
 }
 
-// checkNetNS verifies that a path is a container's namespace, and that it has the same meaning for the daemon.
+// checkNetNS verifies that path is a container's network namespace, and that the daemon would resolve it to the same
+// one.
 func checkNetNS(path string) *types.Error {
 	if !filepath.IsAbs(path) {
 		return fail(types.ErrInvalidNetNS, nil, "CNI_NETNS %q: want an absolute path", path)

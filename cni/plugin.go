@@ -79,15 +79,16 @@ func add(c *Config, req api.CNIRequest) error {
 	}
 }
 
-// A new container waits for a daemon that is restarting. A systemd service returns within a second, and a user may be
-// waiting. A DaemonSet's pod takes longer, and a kubelet retries only ten seconds after an error.
+// These limit how long ADD waits for a restarting daemon. restartWait is short, because a systemd service restarts
+// within a second and a user may be waiting. kubeletWait applies to pods: a DaemonSet's pod takes longer to restart,
+// and the kubelet waits ten seconds before it retries after an error.
 const (
 	restartWait = 2 * time.Second
 	kubeletWait = 20 * time.Second
 )
 
-// letThrough journals an attachment and then calls the daemon once more. A starting daemon reads the journal after it
-// listens, so it sees either the entry or the second call.
+// letThrough journals an attachment and then calls the daemon once more. A starting daemon opens its socket before it
+// reads the journal, so it sees either the entry or the second call.
 func letThrough(ctx context.Context, c *Config, req api.CNIRequest, cause error) error {
 	j := Journal{Dir: c.PendingDir}
 	err := j.Add(Pending{Time: time.Now().UTC(), Cause: cause.Error(), Request: req})
@@ -137,8 +138,8 @@ func Del(args *skel.CmdArgs) error {
 		return nil
 	}
 	if id, err := namespaceAt(args.Netns); err == nil && isHost(id) {
-		// A runtime may tear down a pod in the host's namespace. Do not pass that path on, and disable the check with
-		// which skel would fail the call.
+		// A runtime may tear down a pod in the host's namespace. Do not send that path to the daemon, and disable
+		// skel's namespace check, which would fail the call.
 		args.Netns, args.NetnsOverride = "", "1"
 	}
 	req := request("DEL", args, c)

@@ -14,8 +14,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// resultIn returns prevResult in the request's version. The original bytes are kept, with any unknown fields, unless
-// the result has another version, which libcni never sends.
+// resultIn returns prevResult in the CNI version of the request. It preserves unknown fields unless the result must be
+// converted from another version, which libcni never sends.
 func resultIn(raw json.RawMessage, version string) (json.RawMessage, error) {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(raw, &fields); err != nil {
@@ -170,9 +170,9 @@ func onlyHost(all []*types100.Interface) string {
 	return ""
 }
 
-// sameNamespace compares the targets of two paths, which runtimes spell differently. A sandbox that is not a valid
-// path, such as the name of a virtual machine or the number that the AWS VPC CNI sets, is not the container's. If the
-// container's namespace is gone, as in a late DEL, the previous plugin is trusted.
+// sameNamespace reports whether two paths refer to the same namespace; runtimes may spell them differently. A sandbox
+// that is not a valid path, such as the name of a virtual machine or the number that the AWS VPC CNI sets, does not
+// match. If the container's namespace is gone, as in a late DEL, it trusts the previous plugin and returns true.
 func sameNamespace(sandbox, netns string) bool {
 	if sandbox == netns || netns == "" {
 		return true

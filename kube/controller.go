@@ -83,8 +83,8 @@ func (l *loader) controller(o object) error {
 	return nil
 }
 
-// makePods adds the pods of controllers that have none in the files: one for each replica, or for each node of a
-// DaemonSet. A controller without replicas gets one pod that has ended.
+// makePods adds pods for the controllers that have none in the files: one for each replica, or one for each node in the
+// case of a DaemonSet. A controller with zero replicas gets one completed pod.
 func (inv *Inventory) makePods() error {
 	controllers := inv.controllers
 	inv.controllers = nil

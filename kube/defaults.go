@@ -13,7 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/protocol/subnet"
 )
 
-// DefaultNode is the node of pods that name none.
+// DefaultNode is the node assigned to pods that do not specify one.
 const DefaultNode = "node1"
 
 // Missing addresses are assigned from these blocks, or from the next free ones of the same length.
@@ -61,7 +61,7 @@ func (inv *Inventory) Complete() error {
 	return errors.Join(c.giveNodes(), c.givePods(), c.giveServices())
 }
 
-// giveServices assigns an address of each family to the Services that a cluster would assign one to.
+// giveServices assigns an IPv4 and an IPv6 address to each Service that would get a cluster IP in a real cluster.
 func (c *completer) giveServices() error {
 	if len(c.inv.unnamed) == 0 {
 		return nil
@@ -98,7 +98,8 @@ func (c *completer) take(a netip.Addr, owner string) error {
 	return nil
 }
 
-// removePodAddrs removes the addresses of pods from the nodes that list them beside their own, as on AWS.
+// removePodAddrs removes pod addresses from the address lists of nodes, which may include them, as on AWS. A node that
+// would have no address left is unchanged.
 func (c *completer) removePodAddrs() {
 	ofPod := map[netip.Addr]bool{}
 	for _, w := range c.running {

@@ -159,7 +159,7 @@ func (o object) document() (Document, error) {
 }
 
 // whole returns a copy of a tree with its aliases expanded, because their anchors may be in other items of the list. It
-// decrements room for each node and stops when that is negative.
+// decrements *room for each node and stops when *room is negative.
 func whole(n *yaml.Node, room *int) *yaml.Node {
 	if *room--; *room < 0 {
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null"}

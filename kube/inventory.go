@@ -21,7 +21,7 @@ type Inventory struct {
 	Workloads  []identity.Workload
 	Pods       []corev1.Pod
 	Services   []identity.KubeService
-	Namespaces map[string]identity.Labels // all that occur; kubernetes.io/metadata.name is always set
+	Namespaces map[string]identity.Labels // all namespaces that occur; kubernetes.io/metadata.name is always set
 	Nodes      map[string]identity.NodeInfo
 	Endpoints  map[string][]identity.Endpoint // by namespace/name of the Service, which may be in another file
 	Policies   []Document                     // policies of every kind, in the order of the files
@@ -100,8 +100,8 @@ func namespaceLabels(name string, l map[string]string) identity.Labels {
 	return out
 }
 
-// workload returns the identity of a validated pod. A pod that has ended has no address, because another pod may
-// already use the one in its object.
+// workload returns the identity of a validated pod. A terminated pod gets no address, because the address in its status
+// may already belong to another pod.
 func workload(p *corev1.Pod, ns identity.Labels) identity.Workload {
 	w := identity.Workload{
 		ID:              "inventory:" + p.Namespace + "/" + p.Name,

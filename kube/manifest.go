@@ -80,7 +80,7 @@ type loader struct {
 	unnamed  map[string]bool                // Services to which a cluster would assign an address
 	seen     map[string]string              // kind and name → file:line
 	errs     []error
-	holds    Holds // of the file that is being read
+	holds    Holds // document types found in the current file
 	plain    bool  // see [manifest.Settle]
 
 	controllers map[string]controller // by kind, namespace and name
@@ -156,7 +156,7 @@ func (l *loader) take(o object) error {
 		d, err := o.document()
 		l.inv.Policies = append(l.inv.Policies, d)
 		return err
-	case makesPods(o) && l.controller(o) == nil: // if decoding fails, its fields differ from a controller's, and it is skipped
+	case makesPods(o) && l.controller(o) == nil: // an object that does not decode as a controller is skipped
 		return nil
 	}
 	l.unread(o)
@@ -337,7 +337,7 @@ func (l *loader) service(o object) error {
 	return o.refuse(key, wrong)
 }
 
-// misplaced is an invalid field.
+// misplaced is the path of an invalid field and its error.
 type misplaced struct {
 	path string
 	err  error

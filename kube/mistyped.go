@@ -48,7 +48,8 @@ func (o object) mistyped(name string, e *json.UnmarshalTypeError) error {
 	return o.errorf(node, "%s %s: %s: %s where Kubernetes has %s%s", o.kind, name, path, article(e.Value), want, hint)
 }
 
-// find returns the first value of a JSON type at a path without list indexes, and its path with indexes.
+// find returns the first node that matches steps, a field path without list indexes, and has the JSON type named by
+// value. It also returns the node's full path, with indexes.
 func find(n *yaml.Node, steps []string, path, value string) (*yaml.Node, string) {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
@@ -79,7 +80,7 @@ func find(n *yaml.Node, steps []string, path, value string) (*yaml.Node, string)
 	return nil, ""
 }
 
-// isOf reports whether a node has the type that the JSON decoder calls value.
+// isOf reports whether a node has the JSON type named by value, as in json.UnmarshalTypeError.Value.
 func isOf(n *yaml.Node, value string) bool {
 	literal := ""
 	if rest, ok := strings.CutPrefix(value, "number "); ok { // a number that is out of range

@@ -10,8 +10,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// These functions convert single objects of an API server. An error names the invalid fields, and the result has the
-// others.
+// These functions convert single objects from an API server. If some fields are invalid, the error names them and the
+// result contains the valid ones.
 
 // Workload returns the identity of a pod. order lists the labels that name its service; if it is empty, the built-in
 // order applies.

@@ -6,8 +6,8 @@ type Reader struct{ l *loader }
 // NewReader returns an empty Reader.
 func NewReader() *Reader { return &Reader{newLoader()} }
 
-// Holds reports which documents of a file are for other packages. A mistyped kind counts too, so that those packages
-// can reject it.
+// Holds reports whether a file contains documents that other packages parse. A document with a misspelled kind counts
+// too, so that those packages can reject it.
 type Holds struct {
 	Policies bool // for package policy
 	Tests    bool // for package policy/suite

@@ -17,7 +17,7 @@ const resultsDir = "/var/lib/cni/results"
 type Attachment struct {
 	ContainerID string
 	IfName      string
-	Name        string // namespace/name of a pod, else the id
+	Name        string // namespace/name for a pod, otherwise the container ID
 }
 
 // attachments lists the attachments that were created by a chain with this plugin.

@@ -11,8 +11,9 @@ import (
 	"strings"
 )
 
-// A copy is a chained list that sorts directly before the main plugin's file, its source, so that runtimes load it
-// instead. It follows its source and is removed with it. There are two reasons for a copy:
+// A copy is a plugin list that includes this plugin. Its name sorts directly before that of the main plugin's file, its
+// source, so that runtimes load it instead. It is updated and removed with its source. There are two reasons for a
+// copy:
 //
 //   - The source configures a single plugin and cannot contain a chain. It keeps its name, so that its owner can still
 //     update and delete it.
@@ -71,7 +72,7 @@ func (o Options) wantsMirror(h host, n network) bool {
 func (k kept) mirror(source string) error {
 	list, err := k.readList(source)
 	if err != nil || list.ours() < 0 {
-		return nil // it is being rewritten; the previous copy stays in use until the next pass
+		return nil // the source is being rewritten; the previous copy stays in use until the next pass
 	}
 	file := copyOf(source)
 	if !k.holds(file, list.text) || k.isLink(file) {
@@ -148,7 +149,8 @@ func (o Options) removeCopy(h host, f folders, file string) error {
 	return nil
 }
 
-// undoRenames converts lists that replaced the file of a single plugin into copies, and restores that file.
+// undoRenames finds lists that were installed in place of a single plugin's file. It converts each into a copy and
+// restores the original file.
 func (k kept) undoRenames(f folders) error {
 	for _, file := range k.lists() {
 		source, original, err := k.originalOf(file)

@@ -12,7 +12,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/docker"
 )
 
-// dockerd returns the running dockerd, unless the options name the files of another host or of one runtime.
+// dockerd returns the running Docker daemon. It returns nil if there is none, or if the options specify another root or
+// a runtime's directories.
 func (o Options) dockerd() *docker.Daemon {
 	if !o.thisHost() {
 		return nil

@@ -42,7 +42,7 @@ func (h host) read(path string) ([]byte, error) {
 	return text, named(err, path)
 }
 
-// named puts the node's path into an error.
+// named replaces the local path in a PathError with the path as the node sees it.
 func named(err error, path string) error {
 	var e *fs.PathError
 	if errors.As(err, &e) {
@@ -80,10 +80,10 @@ func (h host) lend(like string, f *os.File) error {
 	if err := unix.Stat(at, &st); err != nil {
 		return &fs.PathError{Op: "stat", Path: like, Err: err}
 	}
-	if err := f.Chmod(fs.FileMode(st.Mode & 0o777)); err != nil { // first, because after the chown it would need CAP_FOWNER
+	if err := f.Chmod(fs.FileMode(st.Mode & 0o777)); err != nil { // before Chown, after which Chmod would need CAP_FOWNER
 		return err
 	}
-	if err := f.Chown(int(st.Uid), int(st.Gid)); !errors.Is(err, fs.ErrPermission) { // root without CAP_CHOWN
+	if err := f.Chown(int(st.Uid), int(st.Gid)); !errors.Is(err, fs.ErrPermission) { // tolerate running as root without CAP_CHOWN
 		return err
 	}
 	return nil
@@ -110,7 +110,7 @@ func advice(err error) string {
 		return "; it is mounted read-only: mount it writable, or name another folder (--conf-dir, --bin-dir)"
 	case errors.Is(err, fs.ErrPermission):
 		return "; run it as root, with CAP_DAC_OVERRIDE if another user owns the folder"
-	case errors.Is(err, fs.ErrNotExist): // the plugin directory, since the other one was already read
+	case errors.Is(err, fs.ErrNotExist): // must be the plugin directory, since the configuration directory was already read
 		return "; name the folder of the runtime's plugins: --bin-dir"
 	}
 	return ""

@@ -14,7 +14,7 @@ import (
 // defaultConfDir is where runtimes look for networks by default.
 const defaultConfDir = "/etc/cni/net.d"
 
-// nomadConfDir has the networks of Nomad, which chooses one for each job.
+// nomadConfDir is the directory of Nomad's network configurations. Nomad chooses a network for each job.
 const nomadConfDir = "/opt/cni/config"
 
 // defaultBinDirs are the plugin directories of containerd and of distributions' Podman. The first that exists is used.
@@ -76,7 +76,7 @@ func (h host) findFolders(confDir, binDir string) ([]folders, error) {
 	return out, nil
 }
 
-// configuredFolders returns what the configuration files of containerd and CRI-O set.
+// configuredFolders returns the directories that are set in the configuration files of containerd and CRI-O.
 func (h host) configuredFolders() (found []folders, err error) {
 	for _, file := range containerdFiles {
 		f, err := h.containerdFolders(file)

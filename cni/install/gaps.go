@@ -7,8 +7,8 @@ import (
 	"io/fs"
 )
 
-// Gaps returns a sentence for each previously chained list that now lacks the plugin or cannot be read. Deleted lists
-// are ignored, because their networks no longer exist.
+// Gaps returns a warning for each list that the plugin was added to and that now lacks it or cannot be read. Deleted
+// lists are ignored, because their networks no longer exist.
 func Gaps(stateDir string) []string { return host{}.gaps(stateDir) }
 
 func (h host) gaps(stateDir string) (out []string) {
@@ -34,7 +34,7 @@ func (h host) gaps(stateDir string) (out []string) {
 // Chain is a list of plugins that a runtime of this node calls.
 type Chain struct {
 	File string
-	Ours bool // bulkhead-cni is among them
+	Ours bool // the list includes bulkhead-cni
 }
 
 // Chains lists the chains in use. If confDir is empty, it is taken from the runtimes' configuration. If some files

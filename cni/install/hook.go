@@ -53,7 +53,8 @@ func (o Options) hook(ctx context.Context, h host) (changed int, err error) {
 	return 1, InstallHook(o.Out, cni.HooksDir, "", c)
 }
 
-// InstallHook makes Podman call program for each container that it starts from now on. The default is this program.
+// InstallHook makes Podman call program for each container that it starts from now on. If program is empty, the current
+// executable is used.
 func InstallHook(out io.Writer, dir, program string, c *cni.Config) (err error) {
 	if reason := (&api.DialError{Socket: c.Socket}).Unsupported(); reason != "" {
 		return fmt.Errorf("the hook was not installed because %s", reason)

@@ -21,8 +21,8 @@ import (
 // Options are the settings of the commands. Paths are as the node sees them, without Root.
 type Options struct {
 	Root              string // where the node's file system is mounted; empty: /
-	ConfDir           string // the runtime's networks; empty: from its configuration
-	BinDir            string // the runtime's plugins; empty: from its configuration
+	ConfDir           string // the runtime's CNI configuration directory; if empty, read from its configuration
+	BinDir            string // the runtime's plugin directory; if empty, read from its configuration
 	StateDir          string // for backups of the original lists
 	Socket            string // of the daemon
 	FailurePolicy     string // empty: the previous choice, else closed
@@ -63,7 +63,7 @@ func (o Options) Install(ctx context.Context) error {
 	return err
 }
 
-// missing reports whether an error is about a network or daemon that may still appear.
+// missing reports whether err means that the network or the daemon is not available yet.
 func missing(err error) bool {
 	var daemon *noDaemonError
 	return errors.Is(err, errNoNetwork) || errors.As(err, &daemon)
@@ -104,11 +104,11 @@ func (o Options) installLists(ctx context.Context, h host) (changed int, err err
 		} else {
 			errs = append(errs, err)
 		}
-		// Copies are removed last, when the list that takes over is chained.
+		// Copies are removed last, after the plugin was added to the list that runtimes will load instead.
 		_, err = o.removeCopies(h, f, o.noCopy && err == nil)
 		changed, errs = changed+n, append(errs, err)
 	}
-	if len(absent) == len(places) { // else one of several runtimes is in use
+	if len(absent) == len(places) { // a missing network is an error only if no runtime has one
 		errs = append(errs, absent...)
 	}
 	return changed, errors.Join(errs...)
@@ -165,7 +165,7 @@ func (o Options) chain(ctx context.Context, h host, n network) (bool, error) {
 		return false, err
 	}
 	in := n.list.ours() >= 0
-	if !in && (!h.there(copyOf(n.file)) || h.isLink(copyOf(n.file))) { // else containers wait for the daemon already
+	if !in && (!h.there(copyOf(n.file)) || h.isLink(copyOf(n.file))) { // with a copy in place, containers already depend on the daemon
 		if err := o.daemonAnswers(ctx, h); err != nil {
 			return false, err
 		}
@@ -310,7 +310,7 @@ func (o Options) askDaemon(ctx context.Context, h host) error {
 	return nil
 }
 
-// noDaemonError reports that no daemon would answer the plugin.
+// noDaemonError reports that the daemon is unreachable or does not accept containers.
 type noDaemonError struct{ error }
 
 func (e *noDaemonError) Error() string {

@@ -35,7 +35,7 @@ func (k kept) put(n network, after []byte) error {
 	}
 	if n.list.ours() >= 0 {
 		if _, _, err := k.originalOf(n.to); err != nil {
-			return nil // chained by hand
+			return nil // no backup: the plugin was added manually
 		}
 		return k.write(k.installed(n.to), after)
 	}

@@ -17,8 +17,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/cni"
 )
 
-// leavingMark is a file beside an uninstalled plugin that remains only to answer the DEL of older containers. It has a
-// line for each DEL since then, and is locked while the plugin is installed or removed.
+// leavingMark is the name of a marker file next to an uninstalled plugin that is kept only to handle DEL for existing
+// containers. The file records each DEL since the uninstallation on a line, and is locked while the plugin is being
+// installed or removed.
 const leavingMark = ".bulkhead-cni-leaving"
 
 // lockMark opens and locks the mark in a plugin directory. If there is none, it returns fs.ErrNotExist, unless flags
@@ -53,8 +54,8 @@ func unanswered(of []Attachment, mark *os.File) ([]Attachment, error) {
 }
 
 // removeUnused waits until runtimes have reloaded their lists and running DELs have ended, and then removes the plugin
-// from a directory. If the DEL of some attachments may still call it, it leaves the plugin with a mark and returns
-// them.
+// from a directory. If the DEL of some attachments may still call the plugin, it keeps the plugin, leaves a marker file
+// and returns those attachments.
 func (h host) removeUnused(dir string, wait time.Duration) (left []Attachment, err error) {
 	file := filepath.Join(dir, pluginName)
 	remove := func() error { return errors.Join(h.remove(file), h.remove(filepath.Join(dir, leavingMark))) }

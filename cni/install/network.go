@@ -31,11 +31,11 @@ var endings = []string{".conflist", ".conf", ".json"}
 // nerdctlLists matches nerdctl's networks. Those of one containerd namespace are in a subdirectory of that name.
 const nerdctlLists = "nerdctl-*.conflist"
 
-// networks reads the lists to chain. The pod network is the first file by name, or the network that CRI-O is configured
-// with. Podman and nerdctl choose a network for each container, so all of nerdctl's lists are included, and with All
-// every list. So is every file that has a copy, which must stay current.
+// networks reads the lists to add the plugin to. The pod network is the first file by name, or the network that CRI-O
+// is configured with. Podman and nerdctl choose a network for each container, so all of nerdctl's lists are included,
+// and every list is if o.All is set. Files that have a copy are also included, to keep the copy current.
 //
-// It returns errNoNetwork if there is none, and an error for each file that a runtime could not load either.
+// It returns errNoNetwork if there is no list, and an error for each file that a runtime could not load either.
 func (o Options) networks(h host, f folders) ([]network, error) {
 	var out []network
 	var errs []error
@@ -123,8 +123,8 @@ func (o Options) readNetwork(h host, f folders, file string) (n network, err err
 	return n, err
 }
 
-// listFor returns the path and current content of the list for a single plugin's file: a copy, or else a list that
-// replaces the file.
+// listFor returns the path and current content of the plugin list to use for a file that configures a single plugin.
+// The list is a copy if possible; otherwise it replaces the file.
 func (o Options) listFor(h host, file string, single *conflist) (string, *conflist) {
 	if !o.noCopy && !single.isThinMultus() {
 		if current, err := h.readList(copyOf(file)); err == nil && sameMainPlugin(current, single) {

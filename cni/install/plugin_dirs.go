@@ -10,9 +10,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// checkBinDir verifies that the runtime looks for plugins in the directory of --bin-dir. Otherwise no container could
-// start once the list names the plugin. The best evidence is what the runtime reports, then its configuration files,
-// and then whether the list's other plugins are there.
+// checkBinDir verifies that the runtime looks for plugins in the --bin-dir directory. Otherwise no container could
+// start once the list names the plugin. It uses the directories that the runtime reports. If there are none, it accepts
+// a directory that is in the runtime's configuration files or that contains another plugin of the list.
 func (o Options) checkBinDir(ctx context.Context, h host, n network) error {
 	if o.BinDir == "" {
 		return nil
@@ -52,7 +52,7 @@ func (o Options) reportedBinDirs(ctx context.Context, h host, n network) []strin
 
 // configuredBinDirs returns the plugin directories of the runtimes whose configuration files name confDir.
 func (h host) configuredBinDirs(confDir string) (dirs []string) {
-	found, _ := h.configuredFolders() // an unreadable file is no evidence
+	found, _ := h.configuredFolders() // unreadable files are ignored
 	for _, f := range found {
 		f = folders{conf: defaultConfDir, bins: defaultBinDirs[:1]}.or(f)
 		if filepath.Clean(f.conf) == filepath.Clean(confDir) {

@@ -8,8 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ownProgram returns the file of the running program, read-only. It is mapped instead of read, so that the watcher
-// needs no memory of its own to compare it with the installed copy. The kernel refuses writes to a running program.
+// ownProgram returns the read-only content of the running executable. The file is mapped instead of read, so that the
+// watcher can compare it with the installed copy without allocating memory. The kernel refuses writes to a running
+// executable.
 var ownProgram = sync.OnceValues(func() ([]byte, error) {
 	f, err := os.Open("/proc/self/exe")
 	if err != nil {

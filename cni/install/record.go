@@ -49,8 +49,9 @@ func (o Options) recordSuccess(k kept) error {
 	})
 }
 
-// failurePolicyOf returns the policy to use for a network when no flag sets one: that of its current element, else that
-// of the element it lost, else the latest choice on this node.
+// failurePolicyOf returns the failure policy for a network when no flag sets one. In order of preference, it uses the
+// plugin's element in the current list, its element in the list that was last installed, or the latest choice on this
+// node.
 func (k kept) failurePolicyOf(n network) string {
 	if n.list.ours() >= 0 {
 		return n.list.failurePolicy()

@@ -8,9 +8,9 @@ import (
 )
 
 // Other installers choose their file by its position in the directory, so they can mistake a mirror for the main
-// plugin's list. Cilium in chaining mode, and istio-cni with istioOwnedCNIConfig, derive a list of their own from the
-// first other file, and need theirs to stay first. Otherwise istio-cni edits the first file, and remembers its name
-// until it restarts.
+// plugin's list. Cilium in chaining mode, and istio-cni with istioOwnedCNIConfig, derive their own list from the first
+// other file, and require that list to sort first. Without that option, istio-cni edits the first file and remembers
+// its name until it restarts.
 
 const istioPlugin = "istio-cni"
 
@@ -18,8 +18,8 @@ func (c *conflist) has(kind string) bool {
 	return slices.ContainsFunc(c.plugins, func(p element) bool { return p.kind == kind })
 }
 
-// isDerived reports whether a list extends a later list of the directory, which has the same network and main plugin
-// but lacks one of its plugins.
+// isDerived reports whether a list was derived from another one that sorts after it in the directory. The other list
+// has the same network name and main plugin, but lacks one of this list's plugins.
 func (h host) isDerived(n network) bool {
 	return slices.ContainsFunc(h.networkFiles(n.folders), func(file string) bool {
 		if file <= n.file || isCopy(file) {
@@ -57,8 +57,9 @@ func (h host) isLink(file string) bool {
 	return err == nil && info.Mode()&os.ModeSymlink != 0
 }
 
-// keepName replaces a removed mirror by a link to its source if istio-cni may have chosen the mirror. It would wait
-// for that name forever, and no longer add itself when the main plugin rewrites the list.
+// keepName replaces a removed mirror with a symbolic link to its source if istio-cni may have chosen the mirror.
+// Otherwise istio-cni would wait for that file forever, and would no longer add itself when the main plugin rewrites
+// the list.
 func (o Options) keepName(h host, file, source string) error {
 	if list, err := h.readList(source); err != nil || !list.has(istioPlugin) {
 		return nil

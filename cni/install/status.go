@@ -79,7 +79,8 @@ func (o Options) Status(ctx context.Context) (good bool, err error) {
 	return good, nil
 }
 
-// statusOfProgram prints whether the runtime finds the plugin, and whether that is this version.
+// statusOfProgram prints whether the plugin is in the runtime's plugin directories, and whether it matches the running
+// executable.
 func (o Options) statusOfProgram(h host, bins []string, say func(bool, string, string, ...any)) {
 	program, err := ownProgram()
 	for _, dir := range bins {

@@ -130,7 +130,7 @@ func (o Options) restore(h host, file string, list *conflist) error {
 		fmt.Fprintf(o.Out, "%s", diff.Diff(file, list.text, was, before))
 		return nil
 	}
-	if was == file || !h.there(was) { // else its owner has written a newer one
+	if was == file || !h.there(was) { // do not overwrite a newer file that the main plugin has written
 		if err := h.replace(was, before, 0o644, file, nil); err != nil {
 			return err
 		}
@@ -180,8 +180,8 @@ func names(of []Attachment) string {
 	return strings.Join(slices.Compact(out), ", ")
 }
 
-// rememberers are directories of the runtimes whose DEL uses the list with which a container was created. containerd
-// uses the current list.
+// rememberers are directories that indicate CRI-O or Multus, which run DEL with the plugin list that a container was
+// created with. containerd uses the current list.
 var rememberers = []string{"/run/crio", "/var/lib/cni/multus"}
 
 // there reports whether any of the paths exists.

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// watchEvery is the interval of checks without an event, which find new and replaced directories.
+	// watchEvery is the polling interval. Polling finds new and replaced directories, which raise no event.
 	watchEvery = 30 * time.Second
 	// watchSoon is the delay before a failed installation is retried.
 	watchSoon = time.Second
@@ -69,7 +69,7 @@ func (o Options) Watch(ctx context.Context) error {
 			next = watchSoon
 		}
 		report(err)
-		debug.FreeOSMemory() // otherwise garbage accumulates up to the smallest heap, 4 MiB
+		debug.FreeOSMemory() // otherwise garbage accumulates up to Go's minimum heap size, 4 MiB
 		select {
 		case <-ctx.Done():
 			return nil
@@ -161,7 +161,8 @@ func (o Options) beginWatch() (os.FileInfo, error) {
 	return os.Stat(file)
 }
 
-// again installs unless the watch is over. It records a failure for the daemon to report.
+// again runs one installation pass, or returns errStoodDown if this watch is no longer the active one. It records a
+// failure for the daemon to report.
 func (o Options) again(ctx context.Context, mine os.FileInfo, repairs *conflicts) error {
 	release, err := o.lock()
 	if err != nil {
@@ -179,7 +180,7 @@ func (o Options) again(ctx context.Context, mine os.FileInfo, repairs *conflicts
 	k.forgetGone()
 	before := len(k.lists())
 	changed, err := o.install(ctx)
-	if changed > max(len(k.lists())-before, 0) { // else the networks are new
+	if changed > max(len(k.lists())-before, 0) { // changes to new networks do not count as repairs
 		err = errors.Join(err, repairs.add())
 	}
 	if err != nil && ctx.Err() == nil {

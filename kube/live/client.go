@@ -30,7 +30,7 @@ type Config struct {
 // requestTimeout limits a request that is not a list or a watch.
 const requestTimeout = 10 * time.Second
 
-// connect returns a connection. It sends no request.
+// connect returns a REST client for the API server. It sends no request.
 func (c *Config) connect() (rest.Interface, error) {
 	var to *rest.Config
 	var err error
@@ -69,8 +69,8 @@ func (f *follower) open(ctx context.Context, o metav1.ListOptions, watching bool
 type events struct {
 	f    *follower
 	body io.ReadCloser
-	r    *bufio.Reader // of body
-	dec  *json.Decoder // of r; nil until the response is known to be JSON
+	r    *bufio.Reader // buffers body
+	dec  *json.Decoder // reads from r; nil until the response is known to be JSON
 }
 
 // next reads one event and returns its object as JSON.

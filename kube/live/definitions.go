@@ -17,13 +17,14 @@ import (
 // policyGroup has several kinds, each in its own versions, and a cluster may define any subset of them.
 const policyGroup = "policy.networking.k8s.io"
 
-// version returns the best version in which the server has the follower's kind. It uses discovery, which needs no
-// permission, so that a kind that the cluster does not define is never reported as forbidden.
+// version returns the most preferred API version in which the server serves the follower's kind. It uses discovery,
+// which needs no permission, so that a kind that the cluster does not define is never reported as forbidden.
 //
-// Errors: NotFound if the kind is not defined; NotAcceptable if it is served only in unsupported versions.
+// It returns a NotFound error if the kind is not defined, and NotAcceptable if it is served only in unsupported
+// versions.
 func (f *follower) version(ctx context.Context) (string, error) {
 	known := f.place.versions
-	if !f.place.custom || f.kind == Policies { // every installation may list these
+	if !f.place.custom || f.kind == Policies { // every installation has permission to list Policies
 		return known[0], nil
 	}
 	var group metav1.APIGroup

@@ -81,7 +81,7 @@ func (r *Removal) FillSecret(ctx context.Context, name, key string, value []byte
 	}
 }
 
-// ignoreConflict drops a conflict, because the watch then delivers the newer object.
+// ignoreConflict returns nil for a conflict error, because the watch then delivers the newer object.
 func ignoreConflict(err error) error {
 	if apierrors.IsConflict(err) {
 		return nil

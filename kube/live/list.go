@@ -13,8 +13,8 @@ import (
 // PodStreamer is a [Store] that receives pods while their list is read, so that the list is never in memory as a
 // whole. Replace is then not called for pods.
 type PodStreamer interface {
-	// ReplacePods calls read, which passes each pod to put, and returns its error. The pods that were not passed
-	// are gone only if read succeeds.
+	// ReplacePods calls read, which passes each pod to put, and returns its error. Pods that were not passed to put
+	// count as deleted only if read succeeds.
 	ReplacePods(read func(put func(*Object)) error) error
 }
 
@@ -53,12 +53,13 @@ func (f *follower) list(ctx context.Context, o metav1.ListOptions) (_ runtime.Ob
 			if err != nil || out.Continue == "" {
 				return err
 			}
-			o.Continue, o.ResourceVersion, o.ResourceVersionMatch = out.Continue, "", "" // the token has the version
+			o.Continue, o.ResourceVersion, o.ResourceVersionMatch = out.Continue, "", "" // the continue token includes the resource version
 		}
 	})
 }
 
-// page requests a page and decodes it one object at a time: the pods of a large cluster have hundreds of megabytes.
+// page requests one page of a list and decodes it one object at a time, because the pod list of a large cluster can be
+// hundreds of megabytes.
 func (f *follower) page(ctx context.Context, o metav1.ListOptions, put func(*item)) (metav1.ListMeta, error) {
 	body, err := f.open(ctx, o, false)
 	if err != nil {
@@ -105,7 +106,7 @@ func jsonList(dec *json.Decoder, each itemReader) (meta metav1.ListMeta, err err
 }
 
 func jsonItems(dec *json.Decoder, each itemReader) error {
-	if t, err := dec.Token(); err != nil || t == nil { // null: none
+	if t, err := dec.Token(); err != nil || t == nil { // null is an empty list
 		return err
 	}
 	for dec.More() {

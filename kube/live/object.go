@@ -46,7 +46,7 @@ type Object struct {
 
 	// Data is the encoded object, for [Restore].
 	Data []byte
-	// Wrong describes the invalid fields. The others can be used.
+	// Wrong describes the invalid fields, if any. The remaining fields are still usable.
 	Wrong error
 }
 
@@ -98,7 +98,8 @@ const (
 	initialEnd = "k8s.io/initial-events-end"
 )
 
-// annotations keeps only the annotations that are used, so that other changes are not updates.
+// annotations is a map that drops unused annotations when it is decoded, so that a change to one of them does not count
+// as an update of the object.
 type annotations map[string]string
 
 func (a *annotations) UnmarshalJSON(data []byte) error {
@@ -117,7 +118,7 @@ func (m *meta) object() metav1.ObjectMeta {
 	return out
 }
 
-// trimmed has the fields that are used of all kinds except policies.
+// trimmed is the subset of fields that Bulkhead reads from pods, namespaces, nodes and Services.
 type trimmed struct {
 	Metadata meta `json:"metadata"`
 	Spec     struct {
@@ -150,7 +151,8 @@ type trimmed struct {
 	} `json:"status,omitzero"`
 }
 
-// unready keeps only a Ready condition that is not true, so that changes of other conditions do not change the object.
+// unready is a list of conditions that, when decoded, keeps only a Ready condition whose status is not True. Changes to
+// other conditions therefore do not count as updates of the object.
 type unready []condition
 
 type condition struct {
@@ -191,7 +193,7 @@ type item struct {
 // DeepCopyObject implements runtime.Object. An item is never modified.
 func (i *item) DeepCopyObject() runtime.Object { return i }
 
-// GetObjectKind implements runtime.Object. The kind is empty, because a reflector has only one.
+// GetObjectKind implements runtime.Object. The kind is empty, because each reflector handles a single kind.
 func (i *item) GetObjectKind() schema.ObjectKind { return schema.EmptyObjectKind }
 
 // read decodes one object.
@@ -242,7 +244,8 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 	return out, err
 }
 
-// ownership does not count a pod that its controller has orphaned as ByLabels: its name still shows the service.
+// ownership reports whether a pod's service is determined by its controller or only by its labels. A pod orphaned by
+// its controller is not ByLabels, because its name still identifies the service.
 func ownership(p *corev1.Pod, service identity.Service) identity.Ownership {
 	switch {
 	case metav1.GetControllerOf(p) != nil:

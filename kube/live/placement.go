@@ -21,7 +21,8 @@ type daemonSet struct {
 	} `json:"spec"`
 }
 
-// excludesNode reports whether pods of this specification are known to be removed from the caller's node.
+// excludesNode reports whether the DaemonSet controller would remove a pod with this spec from r.Node. It returns false
+// if the node cannot be read.
 func (r *Removal) excludesNode(ctx context.Context, pod *corev1.PodSpec) bool {
 	var node corev1.Node
 	return r.Node != "" && r.client.Do(ctx, kuberest.Request{Path: "/api/v1/nodes/" + r.Node, NoRetry: true}, &node) == nil && !keepsRunning(pod, &node)
@@ -42,7 +43,8 @@ func keepsRunning(pod *corev1.PodSpec, node *corev1.Node) bool {
 	return true
 }
 
-// evicts reports whether a taint removes a pod for good. Kubernetes' own taints describe conditions that pass.
+// evicts reports whether a taint permanently evicts a pod with these tolerations. Kubernetes' own taints are ignored,
+// because they describe temporary conditions.
 func evicts(taint corev1.Taint, tolerations []corev1.Toleration) bool {
 	return taint.Effect == corev1.TaintEffectNoExecute && !strings.HasPrefix(taint.Key, "node.kubernetes.io/") &&
 		!slices.ContainsFunc(tolerations, func(t corev1.Toleration) bool {
@@ -57,7 +59,8 @@ var nodeOperators = map[corev1.NodeSelectorOperator]selection.Operator{
 	corev1.NodeSelectorOpGt: selection.GreaterThan, corev1.NodeSelectorOpLt: selection.LessThan,
 }
 
-// meetsAll counts an unknown requirement as met, so that it never removes a firewall.
+// meetsAll reports whether set satisfies all requirements. A requirement that cannot be parsed counts as satisfied, so
+// that it never causes a node's firewall to be removed.
 func meetsAll(requirements []corev1.NodeSelectorRequirement, set labels.Set) bool {
 	return !slices.ContainsFunc(requirements, func(r corev1.NodeSelectorRequirement) bool {
 		parsed, err := labels.NewRequirement(r.Key, nodeOperators[r.Operator], r.Values)

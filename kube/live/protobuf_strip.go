@@ -9,8 +9,8 @@ import (
 // fieldTree names fields of a protobuf message by number. A nil subtree stands for the whole field.
 type fieldTree map[protowire.Number]fieldTree
 
-// The bulky fields that nothing reads. They are most of a real object, and decoding them would be most of the CPU time
-// of a list.
+// These trees list large fields that are never read. They make up most of a real object, and decoding them would take
+// most of the CPU time spent on a list.
 //
 // Source: generated.proto of k8s.io/api/core/v1 and of k8s.io/apimachinery/pkg/apis/meta/v1.
 var (

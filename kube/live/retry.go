@@ -8,11 +8,11 @@ import (
 	"k8s.io/utils/clock"
 )
 
-// backSoon is the period within which refused requests are retried after the API server returns, because it responds
-// before it has loaded its roles. The nodes of a cluster spread their retries over it.
+// backSoon is the period within which refused requests are retried once the API server is reachable again. A restarted
+// server may refuse them because it has not loaded its RBAC roles yet. Nodes spread their retries over this period.
 const backSoon = 10 * time.Second
 
-// spreadPerObject is how much each object of a list widens the period over which nodes repeat that list.
+// spreadPerObject is the amount by which each object in a list increases the maximum delay of spreadList.
 const spreadPerObject = 200 * time.Microsecond
 
 // spreadList waits a random time, less than backSoon, before a list of the given size is repeated. A restarted API

@@ -23,10 +23,12 @@ type rights struct {
 	asked   time.Time // when the missing ones were last checked
 }
 
-// rightsEvery is the interval at which missing permissions are checked, because the next write may be far away.
+// rightsEvery is the interval at which missing permissions are checked again, because the next write may not happen for
+// a long time.
 const rightsEvery = 15 * time.Second
 
-// CheckRights checks whether the missing write permissions were granted, if that is due.
+// CheckRights checks whether missing write permissions have since been granted. It does nothing if the last check was
+// less than rightsEvery ago.
 func (s *Source) CheckRights(ctx context.Context) {
 	s.writes.mu.Lock()
 	missing := slices.Sorted(maps.Keys(s.writes.missing))

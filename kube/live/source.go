@@ -112,12 +112,12 @@ type follower struct {
 	client *kuberest.Client
 	store  Store
 	order  []string
-	size   int // of the latest streamed list; used only by the reflector
+	size   int // number of objects in the latest streamed list; used only by the reflector
 
 	mu     sync.Mutex
 	synced bool      // a list was read since the start
 	last   time.Time // of the server's latest response or event
-	err    error     // why it cannot be read now
+	err    error     // error of the latest request, or nil
 }
 
 // noteResult records the result of a request and returns its error.
@@ -147,8 +147,8 @@ func (f *follower) heard() {
 	f.mu.Unlock()
 }
 
-// answered records whether the server is reachable. It is if it refuses a request, but not if it fails or rejects the
-// credentials.
+// answered records whether the server is reachable, given the result of a request. A refused request counts as
+// reachable; a server error or rejected credentials do not.
 func (s *Source) answered(err error) {
 	status, unauthorized := apierrors.APIStatus(nil), apierrors.IsUnauthorized(err)
 	reached := err == nil || asStatus(err, &status) && status.Status().Code < http.StatusInternalServerError && !unauthorized
@@ -215,7 +215,7 @@ func (f *follower) Resync() error { return nil }
 // Status describes the connection to the API server.
 type Status struct {
 	Server  string
-	Asked   bool // a request has ended, successfully or not
+	Asked   bool // at least one request has completed, successfully or not
 	Reached bool
 	Since   time.Time // when Reached last changed
 	Why     string    // why the server is unreachable

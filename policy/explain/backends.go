@@ -40,7 +40,7 @@ func BackendsNote(view *identity.View, c policy.Connection, backends []policy.Ba
 	return fmt.Sprintf("%sbehind service %s: %s", path, service, strings.Join(names, ", "))
 }
 
-// pathNote begins the note for a node port or host port.
+// pathNote returns the prefix of the note for a connection to a node port or host port, or "" for other connections.
 func pathNote(c policy.Connection, to identity.Destination) string {
 	switch {
 	case to.Node == "":

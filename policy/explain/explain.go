@@ -16,14 +16,14 @@ type Explanation struct {
 
 // Side explains one end.
 type Side struct {
-	Rules []Rule // that decide, match or nearly match, in this order
+	Rules []Rule // the deciding rule, then matching rules, then near misses
 	Fix   *Fix   // a change that would allow a denied connection; nil if no single change does
 }
 
 // The relations of a rule to a connection.
 const (
 	Decides = "decides"
-	Matches = "matches" // and another one decides
+	Matches = "matches" // the rule matches, but another one decides
 	Near    = "near"
 )
 
@@ -36,7 +36,7 @@ type Rule struct {
 	Why    string // a sentence; for a near miss, the missing part
 }
 
-// Fix is one change that would allow what a side denies.
+// Fix is a single policy change that would allow a connection that one side denies.
 type Fix struct {
 	Text string // the change and its location
 	YAML string // the text to insert

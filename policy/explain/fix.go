@@ -49,7 +49,7 @@ func (a *asker) selectsOthers(p *policy.Policy) bool {
 // if their kinds cannot express it, as with ICMP.
 func (a *asker) addPolicy() *Fix {
 	selector := a.selecting(a.subject)
-	if a.selectsOthers(&policy.Policy{Spec: policy.Spec{PodSelector: selector}}) { // it would isolate them, too
+	if a.selectsOthers(&policy.Policy{Spec: policy.Spec{PodSelector: selector}}) { // the new policy would also isolate the other services
 		return &Fix{Text: fmt.Sprintf("give %s a label that no other service has, and allow it in a policy that selects that label", a.subject.Service)}
 	}
 	for _, p := range a.set.Selecting(a.subject, a.dir) {
@@ -82,7 +82,7 @@ func (a *asker) connectionName() string {
 	return strings.TrimLeft(notInNames.ReplaceAllString(strings.ToLower(name), "-"), "-.")
 }
 
-// undeny points to the denying rule.
+// undeny returns a fix that names the Deny rule and, if possible, proposes a policy that overrides it.
 func (a *asker) undeny(rule string) *Fix {
 	for _, p := range a.set.Policies() {
 		for i := range p.Rules(a.dir) {
@@ -128,7 +128,7 @@ func (a *asker) expired(p *policy.Policy, i int) bool {
 	return !p.Rules(a.dir)[i].Expires.IsZero() && a.set.Expired(p, a.dir, i)
 }
 
-// renew finds the rule that allowed it until it expired.
+// renew proposes extending an expired rule of p that would allow the connection. It returns nil if there is none.
 func (a *asker) renew(p *policy.Policy) *Fix {
 	for i, r := range p.Rules(a.dir) {
 		if r.Action == policy.ActionAllow && a.expired(p, i) && a.tried(p, r) {
@@ -165,7 +165,7 @@ func (a *asker) put(s *policy.Spec, r policy.Rule) {
 	}
 }
 
-// changed is a copy of a policy with rule i of this direction changed.
+// changed returns a copy of p with change applied to rule i of the asker's direction.
 func (a *asker) changed(p *policy.Policy, i int, change func(*policy.Rule)) policy.Policy {
 	rules := slices.Clone(p.Rules(a.dir))
 	change(&rules[i])
@@ -262,7 +262,7 @@ func fromOrTo(d policy.Direction) string {
 	return "to"
 }
 
-// where names a field of a policy, with its place in the files.
+// where describes a field of a policy, including its file position if known.
 func where(p *policy.Policy, field string) string {
 	text := fmt.Sprintf("%s of %s", field, p.Key())
 	if at := p.At(field); at != "" {

@@ -157,7 +157,8 @@ func has(l identity.Labels, key string) string {
 	return "no such label"
 }
 
-// elsewhere finds allowing rules in a policy that misses this end by one label.
+// elsewhere finds a rule that would allow the connection, in a policy whose podSelector fails to match this end by a
+// single term.
 func (a *asker) elsewhere(p *policy.Policy) []Rule {
 	if p.Spec.Tier != policy.NamespaceTier || p.Namespace != a.subject.Namespace {
 		return nil

@@ -159,7 +159,7 @@ func (l *linter) clusterName(r *rule, path, name string) {
 	}
 }
 
-// doubles reports peers and ports that another of the same rule covers.
+// doubles reports peers and ports that are covered by other items of the same rule.
 func (l *linter) doubles(r *rule) {
 	for i := range r.Peers {
 		if emptyBlock(r.peers[i]) {

@@ -71,7 +71,7 @@ const (
 	checkTooMany       = "too-many-rules"
 )
 
-// kinds in the order of the documentation.
+// kinds lists the checks in the order in which they are documented.
 var kinds = []Kind{
 	{checkSyntax, Error, false, "The file cannot be read", "A file with an error is not applied at all.",
 		"Correct the error at the reported position."},
@@ -198,7 +198,7 @@ func checkNames() []string {
 	return out
 }
 
-// didYouMean returns `; did you mean "web"?` where one of the known words is near.
+// didYouMean returns a suggestion such as `; did you mean "web"?` if a known word is similar to word, or else "".
 func didYouMean(word string, known []string) string {
 	if near := policy.Nearest(word, known); near != "" && near != word {
 		return fmt.Sprintf("; did you mean %q?", near)

@@ -19,7 +19,7 @@ func (r *rule) onlyDNS() bool {
 	})
 }
 
-// reachDNS reports whether the ports include one of a resolver.
+// reachDNS reports whether in includes a resolver port for the protocol.
 func (l *linter) reachDNS(protocol identity.Protocol, in []ports) bool {
 	return slices.ContainsFunc(l.dnsPorts, func(n int32) bool { return ports{protocol: protocol, low: n, high: n}.within(in) })
 }
@@ -66,7 +66,7 @@ func (l *linter) mayResolve(p peer) bool {
 	return false
 }
 
-// asking is the rules that allow DNS.
+// asking indexes the rules that allow DNS queries.
 type asking struct {
 	of      map[*policy.Policy][]*rule
 	spaces  map[string][]*rule // by namespace
@@ -105,8 +105,8 @@ func (l *linter) learnDNS() {
 	}
 }
 
-// asks reports whether any DNS rule that may apply to the policy's workloads satisfies does. It tries the policy's own
-// rules first, and returns true once the limit of comparisons is reached.
+// asks reports whether the predicate does is true for any DNS rule that may apply to the policy's workloads. It tries
+// the policy's own rules first, and returns true once the comparison limit is reached.
 func (l *linter) asks(p *policy.Policy, does func(*rule) bool) bool {
 	for _, list := range [][]*rule{l.asking.of[p], l.asking.cluster, l.asking.spaces[p.Namespace]} {
 		for _, r := range list {
@@ -118,7 +118,7 @@ func (l *linter) asks(p *policy.Policy, does func(*rule) bool) bool {
 	return false
 }
 
-// dns reports workloads with isolated egress that need DNS but may not use it.
+// dns reports workloads with isolated egress that need DNS but are not allowed to use it.
 func (l *linter) dns(p *policy.Policy) {
 	if !p.Isolates(policy.Egress) || !slices.ContainsFunc(p.Spec.Egress, needsNames) {
 		return

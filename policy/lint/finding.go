@@ -88,7 +88,7 @@ func sortFindings(list []Finding) []Finding {
 	return slices.Compact(list)
 }
 
-// splitPlace reads "shop.yaml:14:9" or "shop.yaml:14"; file names may hold colons.
+// splitPlace parses a position such as "shop.yaml:14:9" or "shop.yaml:14". The file name may contain colons.
 func splitPlace(place string) (file string, line, column int) {
 	rest, last, ok := cutLast(place)
 	if !ok {

@@ -4,11 +4,11 @@ import (
 	"time"
 )
 
-// Use is when a rule was last used.
+// Use records when a rule was last used.
 type Use struct {
 	Counted time.Time // when counting began; zero if the rule is not counted
-	Last    time.Time // zero: never since then
-	Node    string    // if only this node of a cluster was asked
+	Last    time.Time // zero if the rule was not used since Counted
+	Node    string    // the node that was queried, if the data covers only one node of a cluster
 }
 
 // defaultIdle is how long a rule may be unused. It covers monthly jobs.

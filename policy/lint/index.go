@@ -63,13 +63,13 @@ func (r *rule) covering(p peer, fits func(int) bool) int {
 // admits reports whether one of the rule's peers contains p.
 func (r *rule) admits(p peer) bool { return r.covering(p, func(int) bool { return true }) >= 0 }
 
-// owned is an address with the pod that has it.
+// owned is an address and the pod that owns it.
 type owned struct {
 	addr netip.Addr
 	pod  *identity.Workload
 }
 
-// podsIn lists the pods with an address in the block, by their addresses.
+// podsIn lists the pods with an address in the block, sorted by address.
 func (l *linter) podsIn(block netip.Prefix) []owned {
 	if l.owned == nil {
 		l.owned = []owned{}

@@ -26,8 +26,8 @@ func findingAt(check, source string, key policy.Key, message, fix string) Findin
 // absenceChecks report that the inventory lacks something.
 var absenceChecks = []string{checkNothing, checkNobody, checkNoNamespace, checkHostNetwork, checkService, checkPortName}
 
-// discountMissing turns findings into notes if an unread object could explain them. A label that differs
-// from a known one by one letter remains a likely typo.
+// discountMissing downgrades findings to notes if an unread object could explain them. A label that differs from a
+// known one by one letter is still reported as a likely typo.
 func (l *linter) discountMissing() {
 	if len(l.options.Unread) == 0 || l.view == nil {
 		return

@@ -31,7 +31,7 @@ func (c choice) admits(value string, has bool) bool {
 
 func (c choice) empty() bool { return !c.absent && !c.but && len(c.values) == 0 }
 
-// single reports whether one value only is admitted.
+// single reports whether exactly one value is admitted.
 func (c choice) single() bool { return !c.absent && !c.but && len(c.values) == 1 }
 
 func (c choice) and(d choice) choice {
@@ -49,7 +49,7 @@ func (c choice) and(d choice) choice {
 	return out
 }
 
-// within reports whether everything that c admits, d admits too.
+// within reports whether c is a subset of d.
 func (c choice) within(d choice) bool {
 	if c.absent && !d.absent {
 		return false
@@ -58,7 +58,7 @@ func (c choice) within(d choice) bool {
 	case c.but && d.but:
 		return len(without(d.values, c.values)) == 0
 	case c.but:
-		return false // infinitely many values against a few
+		return false // an infinite set is not a subset of a finite one
 	}
 	return !slices.ContainsFunc(c.values, func(v string) bool { return !d.admits(v, true) })
 }
@@ -73,10 +73,11 @@ func without(list, drop []string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(v string) bool { return slices.Contains(drop, v) })
 }
 
-// labels is a selector as choices by key. A key that is not there is free. The nil map admits all.
+// labels represents a selector as the admitted values for each key. A missing key is unconstrained, so the nil map
+// matches everything.
 type labels map[string]choice
 
-// readLabels reads a selector; nil admits all.
+// readLabels converts a selector. A nil selector matches everything.
 func readLabels(s *metav1.LabelSelector) labels {
 	out := labels{}
 	if s == nil {
@@ -139,7 +140,7 @@ func (l labels) contradiction() string {
 	return ""
 }
 
-// within reports whether every workload that l admits, m admits too.
+// within reports whether m matches every workload that l matches.
 func (l labels) within(m labels) bool {
 	for k, c := range m {
 		if !l.of(k).within(c) {
@@ -156,7 +157,7 @@ func (l labels) disjoint(m labels) bool {
 			return true
 		}
 	}
-	return l.contradiction() != "" // also where m is free
+	return l.contradiction() != "" // an unsatisfiable l is disjoint from any m
 }
 
 // free reports whether the selector admits everything.
@@ -175,7 +176,7 @@ type pods struct {
 	own    labels
 }
 
-// inNamespace is pods of one namespace.
+// inNamespace returns a selector for the pods in one namespace that match own.
 func inNamespace(name string, own labels) pods {
 	return pods{labels{nameLabel: {values: []string{name}}}, own}
 }
@@ -184,7 +185,7 @@ func (p pods) match(w *identity.Workload) bool {
 	return !w.HostNetwork && p.matchWherever(w)
 }
 
-// matchWherever is match, including host-network workloads.
+// matchWherever is like match, but also matches host-network workloads.
 func (p pods) matchWherever(w *identity.Workload) bool {
 	return p.spaces.matches(spaceLabels(w)) && p.own.matches(w.Labels)
 }

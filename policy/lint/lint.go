@@ -15,7 +15,7 @@ import (
 type Options struct {
 	Now     time.Time                                                // the time for expiry; zero skips those checks
 	Soon    time.Duration                                            // how early an expiry is noted; default 14 days
-	Bound   int                                                      // the limit of compared pairs of rules; default 5,000,000
+	Bound   int                                                      // maximum number of rule pairs to compare; default 5,000,000
 	Used    func(p *policy.Policy, d policy.Direction, rule int) Use // when a rule was used; may be nil
 	Idle    time.Duration                                            // how long a rule may be unused; default 30 days
 	Partial bool                                                     // the view has only some namespaces, and the others are not checked
@@ -88,18 +88,18 @@ type linter struct {
 	policies []*policy.Policy
 	rules    []*rule
 	groups   []string             // names of the AddressGroups
-	past     []*identity.Workload // for services of which none runs now, such as jobs
+	past     []*identity.Workload // past workloads of services that are not running now, such as jobs
 	known    vocabulary
 	asking   asking
-	pairs    int // of rules compared so far
+	pairs    int // number of rule pairs compared so far
 	found    []Finding
 
-	dnsPorts  []int32              // at which resolvers answer
-	resolvers []*identity.Workload // workloads that listen there
+	dnsPorts  []int32              // ports on which resolvers listen
+	resolvers []*identity.Workload // workloads that listen on a resolver port
 	owned     []owned              // see podsIn
 	hints     map[string]string    // see hint
 	meant     map[[2]string]string // see nearest
-	compared  int                  // values, for meant
+	compared  int                  // number of values that nearest has searched
 
 	placed *policy.Policy // the policy that places belongs to
 	places *policy.Positions

@@ -7,7 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// mesh reports workloads in an ambient mesh whose tunnel the policy cuts.
+// mesh reports workloads in an ambient mesh whose tunnel port the policy blocks.
 func (l *linter) mesh(p *policy.Policy) {
 	if l.view == nil || !p.Isolates(policy.Ingress) || len(p.Spec.Ingress) == 0 {
 		return
@@ -26,7 +26,7 @@ func (l *linter) mesh(p *policy.Policy) {
 	}
 }
 
-// meshPort is HBONE's, Istio's tunnel between ambient members.
+// meshPort is the port of HBONE, Istio's tunnel between members of an ambient mesh.
 const meshPort = 15008
 
 func inMesh(w *identity.Workload) bool {

@@ -12,9 +12,9 @@ import (
 // maxWords limits the distinct words that are compared, which takes quadratic time. Larger sets are usually generated.
 const maxWords = 2000
 
-// word is a label's key, or a value of it, as policies use it.
+// word is a label key or label value that occurs in a policy.
 type word struct {
-	of, key, value string // of workloads or namespaces; value empty: the key itself
+	of, key, value string // of is "workloads" or "namespaces"; an empty value stands for the key itself
 }
 
 func (w word) text() string {
@@ -24,7 +24,7 @@ func (w word) text() string {
 	return w.value
 }
 
-// group is the words that w could be mistaken for.
+// group returns a map key shared by all words that w could be confused with.
 func (w word) group() word {
 	if w.value == "" {
 		return word{of: w.of}
@@ -72,7 +72,7 @@ func (w word) name() string {
 	return w.key + "=" + w.value
 }
 
-// slip finds a word that is used more than once and that w misses by one letter.
+// slip returns a word that is used more than once and differs from w by one letter.
 func slip(w word, among []word, count map[word]int) (word, bool) {
 	if len(among) > maxWords {
 		return word{}, false

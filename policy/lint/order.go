@@ -6,7 +6,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// defaultBound corresponds to a few seconds of work.
+// defaultBound is the default limit on rule comparisons. It corresponds to a few seconds of work.
 const defaultBound = 5_000_000
 
 // compares reports whether q is relevant to checking p. Active policies are compared with each other, and a shadow with
@@ -200,7 +200,7 @@ func done(a policy.Action) string {
 	return map[policy.Action]string{policy.ActionAllow: "allowed", policy.ActionDeny: "denied", policy.ActionPass: "passed on"}[a]
 }
 
-// names lists rules for people: "shop/a ingress[0], shop/b ingress[2]".
+// names formats rules for a message, such as "shop/a ingress[0], shop/b ingress[2]".
 func names(list []*rule) string {
 	out := make([]string, len(list))
 	for i, r := range list {
@@ -222,7 +222,8 @@ func (o *ordering) passed(b, r *rule) bool {
 	return o.overlaps(r, o.byTier[policy.AdminTier][policy.ActionPass], func(x *rule) bool { return x.before(b) })
 }
 
-// between reports whether a rule with another action may decide traffic of r between r and b. r is then not redundant.
+// between reports whether a rule with a different action, evaluated between r and b, may match traffic of r. If so, b
+// does not make r redundant.
 func (o *ordering) between(r, b *rule) bool {
 	if r.of.Spec.Tier == policy.NamespaceTier && r.priority() == b.priority() {
 		return false
@@ -235,8 +236,8 @@ func (o *ordering) between(r, b *rule) bool {
 	return false
 }
 
-// overlaps reports whether any rule that satisfies counts may overlap r. Once the limit of comparisons is reached it
-// returns true, which suppresses the finding.
+// overlaps reports whether r may overlap any rule in list for which counts returns true. Once the comparison limit is
+// reached it returns true, which suppresses the finding.
 func (o *ordering) overlaps(r *rule, list []*rule, counts func(*rule) bool) bool {
 	for _, x := range list {
 		if o.pairs++; o.pairs > o.options.Bound {

@@ -26,7 +26,7 @@ type rule struct {
 	byBlock *index // built on first use
 }
 
-// path is the rule's place in its document.
+// path returns the rule's field path, such as "spec.ingress[0]".
 func (r *rule) path() string { return fmt.Sprintf("spec.%s[%d]", r.dir, r.at) }
 
 func (r *rule) portPath(i int) string { return fmt.Sprintf("%s.ports[%d]", r.path(), i) }
@@ -70,7 +70,7 @@ type peer struct {
 	kind   peerKind
 	pods   pods
 	ranges []netip.Prefix // the block without its exceptions, sorted and disjoint
-	name   string         // of the network, the Service, the DNS name
+	name   string         // name of the network, Service, DNS name or AddressGroup
 	nodes  labels
 	// narrowed marks a peer that matches only a part of the above: external addresses, remote nodes, or
 	// in a GlobalPolicy the subject's namespace.
@@ -238,7 +238,7 @@ func (p peer) disjoint(q peer) bool {
 
 // within reports whether list admits everything that p admits.
 func (p ports) within(list []ports) bool {
-	reach := p.low // everything below is admitted already
+	reach := p.low // all ports of p below reach are covered
 	for again := true; again; {
 		again = false
 		for _, q := range list {

@@ -156,7 +156,7 @@ func result(f Finding) sarifResult {
 	return r
 }
 
-// uri is a file's name as a relative reference, or as a file: URI where it is absolute (3.4.3).
+// uri returns a file name as a relative URI reference, or as a file: URI if it is absolute (SARIF 3.4.3).
 func uri(file string) string {
 	file = filepath.ToSlash(filepath.Clean(file))
 	u := url.URL{Path: file}
@@ -166,7 +166,7 @@ func uri(file string) string {
 	return u.String()
 }
 
-// fingerprint does not depend on line numbers (3.27.17).
+// fingerprint returns an identifier for a finding that does not depend on line numbers (SARIF 3.27.17).
 func fingerprint(f Finding) string {
 	sum := sha256.Sum256([]byte(strings.Join([]string{f.Check, f.Policy, f.Path, f.Message}, "\x00")))
 	return hex.EncodeToString(sum[:16])

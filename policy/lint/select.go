@@ -63,7 +63,7 @@ func (l *linter) selected(p *policy.Policy) {
 	case !clusterWide(p) && len(l.view.In(p.Namespace)) == 0:
 		f := l.add(p, "metadata.namespace", checkNothing, "no workload of namespace %s is known%s", p.Namespace, didYouMean(p.Namespace, l.known.namespaces))
 		f.fix("correct the namespace, or deploy the workloads")
-		if !l.written(p, "metadata", "namespace") { // kubectl's and Helm's -n are not in the file
+		if !l.written(p, "metadata", "namespace") { // the namespace may come from the -n flag of kubectl or Helm
 			f.fix("add metadata.namespace: a policy that names none is in namespace %s", p.Namespace)
 			return
 		}
@@ -89,7 +89,8 @@ func (l *linter) written(p *policy.Policy, in, field string) bool {
 	return l.at(p, in) == l.at(p, "") || l.at(p, in+"."+field) != l.at(p, in)
 }
 
-// orJob returns a hint that unknown labels may be a job's. A daemon remembers jobs, but files do not.
+// orJob returns a hint that unknown labels may belong to a job that is not running. A daemon remembers past jobs, so
+// the hint is only given for an inventory from files.
 func (l *linter) orJob() string {
 	if l.options.Strict {
 		return ""
@@ -104,7 +105,7 @@ func inWhich(p *policy.Policy) string {
 	return " of namespace " + p.Namespace
 }
 
-// hint lists a few of the services that are there.
+// hint returns a message that lists a few existing services in the policy's scope. It is cached by namespace.
 func (l *linter) hint(p *policy.Policy) string {
 	if text, known := l.hints[p.Namespace]; known {
 		return text
@@ -151,7 +152,7 @@ func (l *linter) matching(p pods) (found []*identity.Workload, hosts int) {
 	return found, hosts
 }
 
-// candidates narrows the workloads by one namespace or label.
+// candidates returns a superset of the workloads that p matches, narrowed by one namespace or label.
 func (l *linter) candidates(p pods) []*identity.Workload {
 	var fewest []*identity.Workload
 	known := false

@@ -8,8 +8,8 @@ import (
 
 // An extra "- " splits one list item into two, each of which allows more than the intended one.
 
-// strayRule reports an ingress rule with only ports beside one with only peers, and returns whether it did. It ignores
-// egress and whole namespaces, where that pattern is common.
+// strayRule reports an ingress rule that has only ports and is adjacent to one that has only peers. It returns true if
+// it added a finding. It ignores egress rules and peers that select whole namespaces, where that pattern is common.
 func (l *linter) strayRule(r *rule) bool {
 	rules := r.of.Rules(r.dir)
 	for _, i := range []int{r.at - 1, r.at + 1} {

@@ -9,7 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// This file checks rules whose traffic a node translates.
+// This file checks rules for traffic whose destination a node rewrites (DNAT).
 
 // nodePortBypass reports an egress Deny for pods that the selected workloads still reach at a port of another node.
 func (l *linter) nodePortBypass(s *policy.Set) {
@@ -31,13 +31,14 @@ func (l *linter) nodePortBypass(s *policy.Set) {
 	}
 }
 
-// exposure is a port of a node with one of its backends.
+// exposure is a node port or host port together with one of its backends.
 type exposure struct {
 	key     identity.VIPKey
 	backend identity.Backend
 }
 
-// exposures lists each node port and host port on up to two nodes, one of which is not the client's.
+// exposures lists each node port and host port on up to two nodes, so that a port exposed on several nodes is listed on
+// one other than the client's.
 func (l *linter) exposures() []exposure {
 	type port struct {
 		service  identity.Service
@@ -93,8 +94,8 @@ func (l *linter) bypass(s *policy.Set, r *rule, client *identity.Workload, expos
 	}
 }
 
-// GKE's manual allows the address to which the node redirects metadata requests, because its engine filters after
-// that translation.
+// GKE's documentation tells users to allow the address to which the node redirects metadata requests, because GKE's
+// policy engine filters after that translation.
 var (
 	gkeMetadataProxy = netip.MustParsePrefix("169.254.169.252/32")
 	gkeMetadata      = netip.MustParsePrefix("169.254.169.254/32")

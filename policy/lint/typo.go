@@ -13,8 +13,8 @@ import (
 
 // vocabulary is the labels, namespaces and Services of the inventory.
 type vocabulary struct {
-	pods       map[string][]string // label of workloads: its values
-	spaces     map[string][]string // label of namespaces: its values
+	pods       map[string][]string // values of each workload label
+	spaces     map[string][]string // values of each namespace label
 	namespaces []string
 	services   []string // "shop/cart"
 }
@@ -60,9 +60,9 @@ func flat(m map[string]map[string]bool) map[string][]string {
 	return out
 }
 
-// use is one key or value as a selector writes it.
+// use is one occurrence of a label key or value in a selector.
 type use struct {
-	key, value string // value empty: the key alone
+	key, value string // value is empty if the term has only a key
 	path       string
 	keyPath    string
 	excludes   bool // NotIn, DoesNotExist
@@ -90,7 +90,7 @@ func uses(path string, s *metav1.LabelSelector) []use {
 	return out
 }
 
-// typos reports unused labels that resemble one in use, and returns whether it did.
+// typos reports labels that are not in the inventory but resemble one that is. It returns true if it found any.
 func (l *linter) typos(p *policy.Policy, path string, s *metav1.LabelSelector, known map[string][]string) bool {
 	found := false
 	for _, u := range uses(path, s) {
@@ -123,7 +123,7 @@ func (l *linter) typo(p *policy.Policy, u use, known map[string][]string) bool {
 // maxNear limits the total number of values that are searched for suggestions.
 const maxNear = 10_000_000
 
-// nearest is the value that a mistyped one most likely stands for.
+// nearest returns the known value that u.value is most likely a typo of, or "".
 func (l *linter) nearest(u use, values []string) string {
 	if near, known := l.meant[[2]string{u.key, u.value}]; known {
 		return near

@@ -132,7 +132,8 @@ func (r *rule) portsName() string {
 	return some(names)
 }
 
-// eitherOr reports a namespaceSelector and a podSelector that are two list items where one is usual.
+// eitherOr reports a namespaceSelector and a podSelector in consecutive list items, which were probably meant to be one
+// item.
 func (l *linter) eitherOr(r *rule) {
 	for i := 1; i < len(r.Peers); i++ {
 		a, b := r.Peers[i-1], r.Peers[i]

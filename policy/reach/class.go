@@ -21,12 +21,12 @@ const (
 
 // class is a group of workloads that no policy of the sets distinguishes, or an end that is not a workload.
 type class struct {
-	name    string               // the service, or one of the names above, or a block
+	name    string               // a service name, one of the names above, or a CIDR block
 	members []*identity.Workload // empty if it is not a workload
-	addrs   []netip.Addr         // of the first member; one of each family at most counts
-	node    string               // of a node
+	addrs   []netip.Addr         // addresses of the first member; at most one per family is used
+	node    string               // the node name, if the class is a node
 	sides   [2]*sides            // in each set; nil if no policy selects it
-	changed [2]bool              // egress, ingress: they differ between the sets
+	changed [2]bool              // whether egress and ingress, respectively, differ between the sets
 }
 
 // sides is the compiled policy of a class's first member.
@@ -35,7 +35,7 @@ type sides struct {
 	egress, ingress *table
 }
 
-// workloads groups all workloads with a namespace of their own.
+// workloads groups workloads into classes. It skips host-network workloads and those without an address.
 func (v *vocabulary) workloads() []*class {
 	by := map[string]*class{}
 	var order []string
@@ -75,8 +75,8 @@ func behindOf(view *identity.View, services map[policy.ServiceRef]bool) map[*ide
 	return out
 }
 
-// signature encodes everything about a workload that policies depend on. It includes the service, by which changes are
-// reported.
+// signature encodes all attributes of a workload that policies depend on. It includes the service, because changes are
+// reported per service.
 func (v *vocabulary) signature(w *identity.Workload, behind map[*identity.Workload][]string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%q %q", w.Namespace, w.Service.Name)
@@ -132,7 +132,8 @@ func (v *vocabulary) others() []*class {
 	return append(out, v.cells()...)
 }
 
-// cells picks for each block an unowned address that is in no smaller block. It omits blocks without one.
+// cells returns a class for each block, represented by an unowned address that is in no smaller block. Blocks without
+// such an address are omitted.
 func (v *vocabulary) cells() []*class {
 	owned := make([]netip.Prefix, 0, len(v.view.Workloads)+len(v.view.VIPNames))
 	for a := range v.view.Owned() {
@@ -215,7 +216,7 @@ func hostIn(blocks []netip.Prefix) netip.Addr {
 	return best.Addr().Next()
 }
 
-// perFamily is the first address of each family.
+// perFamily returns the first IPv4 and the first IPv6 address.
 func perFamily(addrs []netip.Addr) [2]netip.Addr {
 	var out [2]netip.Addr
 	for _, a := range addrs {

@@ -5,7 +5,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Diff is [DiffViews] of one view.
+// Diff is like [DiffViews], but uses the same view for both sets.
 //
 // Deprecated: use DiffViews.
 func Diff(view *identity.View, from, to *policy.Set, judge func(*policy.Set, policy.Connection) policy.Decision) Difference {

@@ -16,11 +16,11 @@ type Change struct {
 	Client, Server string
 	Allowed        bool   // newly allowed; else newly denied
 	What           string // "TCP/80, UDP/53", "everything but TCP/22", "everything"
-	Family         string // "IPv4" or "IPv6" where it holds in one of two families only
-	Rule           string // the rule of the second set that makes the difference; empty: the default does
+	Family         string // "IPv4" or "IPv6" if the change affects only one of two families
+	Rule           string // the rule of the second set that causes the change; empty for the default verdict
 	Reason         string
 	Side           policy.Direction // the side that causes the difference
-	Pairs, Of      int              // the affected pairs of workloads, and all pairs; single workloads if the other end is not one
+	Pairs, Of      int              // numbers of affected and of all workload pairs, or of workloads if the other end is not a workload
 
 	Example policy.Connection // an affected connection
 }
@@ -52,7 +52,7 @@ func DiffViews(before, after *identity.View, from, to *policy.Set, judge func(*p
 
 type differ struct {
 	view      *identity.View
-	before    *identity.View // that of the first set
+	before    *identity.View // the view for the first set
 	sets      [2]*policy.Set
 	judge     func(*policy.Set, policy.Connection) policy.Decision
 	workloads []*class
@@ -135,8 +135,9 @@ func (d *differ) among(c, s *class) {
 	})
 }
 
-// between returns what a set allows from c's first member to an address of s. Both sides are compiled for the first
-// members, so within one class the ingress is queried for the second member, which has the address to.
+// between returns the region that a set allows from c's first member to an address of s. Both sides are compiled for
+// the first member of their class. If c and s are the same class, the ingress side is therefore queried with to, the
+// address of the second member.
 func between(c, s *class, set int, from, to netip.Addr) region {
 	if c == s {
 		from = to
@@ -183,7 +184,7 @@ func (d *differ) inwards(o, c *class) {
 	})
 }
 
-// nameFor distinguishes a workload's own node from others.
+// nameFor returns the name of c relative to w: OwnNode if c is the node that w runs on.
 func (c *class) nameFor(w *identity.Workload) string {
 	if c.node != "" && c.node == w.Node {
 		return OwnNode
@@ -193,7 +194,8 @@ func (c *class) nameFor(w *identity.Workload) string {
 
 var families = [2]string{"IPv4", "IPv6"}
 
-// compare subtracts what the sets allow, in each family that both ends have.
+// compare records the differences between the traffic that the two sets allow, for each address family that both ends
+// have.
 func (d *differ) compare(client, server string, pairs int, from, to [2]netip.Addr, allows func(set, family int) region, ask func(family int) policy.Connection) {
 	var opened, closed [2]region
 	both := true

@@ -133,7 +133,7 @@ func (r region) sample() (identity.Protocol, uint16) {
 	return identity.TCP, 1
 }
 
-// maxRanges is how many ranges one sentence names.
+// maxRanges limits the number of ranges listed in a description.
 const maxRanges = 8
 
 // String describes the region: "TCP/80, UDP/53-54", "everything", "everything but TCP/80".
@@ -150,8 +150,8 @@ func (r region) String() string {
 	return r.list()
 }
 
-// mirrored adds the other family's ICMP to a region that has all of one: no packet of one family
-// carries that of the other.
+// mirrored adds the other family's ICMP to a region that contains all ICMP of one family, because a packet never
+// carries the ICMP version of the other family.
 func mirrored(r region) region {
 	for _, x := range [][2]region{{icmp4, icmp6}, {icmp6, icmp4}} {
 		if r.and(x[0]).equal(x[0]) {

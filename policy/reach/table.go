@@ -9,7 +9,7 @@ import (
 
 // table finds the points that one side allows for an address.
 type table struct {
-	open  bool // not isolated: everything but what is denied
+	open  bool // not isolated: everything is allowed unless denied
 	allow lookup
 	deny  lookup
 }
@@ -55,7 +55,7 @@ func (l *lookup) at(a netip.Addr) region {
 	return union(out)
 }
 
-// at is what the side allows for a peer's address.
+// at returns the region that the side allows for a peer's address.
 func (t *table) at(a netip.Addr) region {
 	out := everything
 	if !t.open {
@@ -70,7 +70,7 @@ func (t *table) at(a netip.Addr) region {
 	return out.without(icmp4)
 }
 
-// same reports whether two sides allow and deny the same, whatever their rules are called.
+// same reports whether two sides allow and deny the same traffic, ignoring rule names.
 func same(a, b policy.Side) bool {
 	entry := func(x, y policy.Entry) bool {
 		x.Rule, y.Rule = "", ""

@@ -12,17 +12,18 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// vocabulary is everything by which the sets distinguish ends: selected labels, port names, Services and blocks.
+// vocabulary holds the attributes that the policy sets use to distinguish endpoints: label keys, port names, Services
+// and blocks.
 type vocabulary struct {
 	view      *identity.View
-	before    *identity.View // in which the same workloads may have other labels
+	before    *identity.View // the view for the first set, in which workloads may have different labels
 	podKeys   map[string]bool
 	spaceKeys map[string]bool
 	ports     map[string]bool
 	services  map[policy.ServiceRef]bool
 	networks  map[string]bool
 	blocks    map[netip.Prefix]bool
-	world     bool // blocks hold what the network "world" means
+	world     bool // blocks includes the ranges of the network "world"
 	bits      [2][]int
 }
 
@@ -66,7 +67,7 @@ func (v *vocabulary) rule(p *policy.Policy, r policy.Rule) {
 		v.selector(peer.PodSelector, v.podKeys)
 		v.selector(peer.NamespaceSelector, v.spaceKeys)
 		if peer.NamespaceSelector != nil || peer.External {
-			v.add(v.view.Cluster()) // a selector of everything means the pod blocks
+			v.add(v.view.Cluster()) // a selector that matches everything stands for the pod CIDRs
 			v.add(v.view.PodRanges())
 		}
 		if b := peer.IPBlock; b != nil {
@@ -126,8 +127,8 @@ func (v *vocabulary) selector(s *metav1.LabelSelector, keys map[string]bool) {
 	}
 }
 
-// innermost returns the smallest block that contains an address. Blocks are nested or disjoint, so it determines all
-// others.
+// innermost returns the smallest block that contains an address. Blocks are nested or disjoint, so the smallest one
+// determines which other blocks contain the address.
 func (v *vocabulary) innermost(a netip.Addr) netip.Prefix {
 	for _, b := range v.bits[family(a)] {
 		if p, err := a.Prefix(b); err == nil && v.blocks[p] {

@@ -30,7 +30,7 @@ var (
 	notSignedAnnotations = []string{Annotation, "kubectl.kubernetes.io/last-applied-configuration"}
 )
 
-// namespaced are the kinds that are in [policy.DefaultNamespace] where they name none.
+// namespaced lists the kinds whose namespace defaults to [policy.DefaultNamespace].
 var namespaced = []string{policy.KindPolicy, policy.KindNetworkPolicy}
 
 // maxDocument limits the bytes of a document, which is parsed before it is authenticated.
@@ -45,7 +45,7 @@ type Document struct {
 	root    *yaml.Node
 	content map[string]any // without the unsigned parts
 	kind    string
-	notes   map[string]any // annotations, all of them
+	notes   map[string]any // all annotations, including unsigned ones
 }
 
 // ErrEmpty is returned for an empty document.
@@ -113,7 +113,7 @@ func (d *Document) strip() error {
 	return nil
 }
 
-// note is an annotation's text.
+// note returns the value of an annotation, or "".
 func (d *Document) note(key string) string {
 	text, _ := d.notes[key].(string)
 	return text

@@ -14,18 +14,18 @@ const (
 	KindMode    = "Mode"
 )
 
-// Order is a document that removes a policy or sets a mode. If signatures are required, orders need them too, and a
-// removal cannot be undone by replaying the policy.
+// Order is a document that removes a policy or sets a mode. If signatures are required, orders must be signed too, and
+// a removal cannot be undone by replaying the policy.
 type Order struct {
 	Kind      string // KindRemoval or KindMode
-	Namespace string // of the policy or the service; empty: a cluster-wide policy, or with "*" every service
+	Namespace string // of the policy or service; empty for a cluster-wide policy, or for all services if Name is "*"
 	Name      string // of the policy or the service
-	Of        string // Removal: the policy's kind
-	Shadow    bool   // Removal: of the policy's shadow
-	Mode      string // Mode: learn, alert, enforce, or [DefaultMode]
+	Of        string // for a Removal, the kind of the policy
+	Shadow    bool   // for a Removal, whether to remove the policy's shadow
+	Mode      string // for a Mode: learn, alert, enforce, or [DefaultMode]
 }
 
-// DefaultMode removes a service's own mode.
+// DefaultMode is the Mode that clears a service's own mode setting.
 const DefaultMode = "default"
 
 // Text writes the order as a document.
@@ -62,8 +62,8 @@ type Written struct {
 	Text []byte
 }
 
-// Orders extracts the orders from a file, and fails if one is invalid. The rest keeps its line numbers and includes
-// unreadable documents, so that the policy parser reports them.
+// Orders extracts the orders from a file, and fails if one is invalid. rest is the remaining text, with its line
+// numbers preserved. It includes unreadable documents, so that the policy parser reports them.
 func Orders(text []byte) (rest []byte, orders []Written, err error) {
 	has := func(word string) bool { return bytes.Contains(text, []byte(word)) }
 	if !has(policy.NativeVersion) || !has(KindRemoval) && !has(KindMode) {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Signature is what the annotation holds: "v1,KEY,TIME,SIGNATURE".
+// Signature is the parsed value of the signature annotation, "v1,KEY,TIME,SIGNATURE".
 type Signature struct {
 	Key     string    // fingerprint of the signer's key
 	At      time.Time // when it was signed, to the millisecond; the later version wins
@@ -30,7 +30,7 @@ var (
 	ErrForged    = errors.New("signature mismatch: the document was modified, or the signature belongs to another document")
 )
 
-// Serial orders the versions of one document.
+// Serial returns the signing time in Unix milliseconds, which orders the versions of a document.
 func (s Signature) Serial() uint64 { return uint64(max(s.At.UnixMilli(), 0)) }
 
 func (s Signature) String() string {
@@ -48,7 +48,7 @@ func (d *Document) Signature() (Signature, error) {
 		return Signature{}, fmt.Errorf("annotation %s: want %s,KEY,TIME,SIGNATURE: %w", Annotation, format, ErrForged)
 	}
 	at, err := time.Parse(timeShape, parts[2])
-	// A second spelling of the same time would give one signature another serial.
+	// Accept only the canonical time format, so that one signature cannot have two serials.
 	if err != nil || at.UTC().Format(timeShape) != parts[2] {
 		return Signature{}, fmt.Errorf("annotation %s: time %q: want %s: %w", Annotation, parts[2], timeShape, ErrForged)
 	}

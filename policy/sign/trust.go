@@ -14,8 +14,8 @@ import (
 // Trust is a set of trusted public keys. The zero value trusts none.
 type Trust struct{ keys map[string]ed25519.PublicKey } // by fingerprint
 
-// NewTrust reads public keys, base64 of 32 bytes each, as `bulkhead policy keygen` prints them. Errors
-// name the key by its place in the list.
+// NewTrust parses a list of public keys, each 32 bytes in base64, as printed by `bulkhead policy keygen`. An error
+// identifies the key by its position in the list.
 func NewTrust(list []string) (Trust, error) {
 	var keys []ed25519.PublicKey
 	for i, text := range list {
@@ -28,7 +28,7 @@ func NewTrust(list []string) (Trust, error) {
 	return TrustIn(keys...), nil
 }
 
-// TrustIn trusts the given keys.
+// TrustIn returns a Trust that contains the given keys.
 func TrustIn(keys ...ed25519.PublicKey) Trust {
 	t := Trust{keys: map[string]ed25519.PublicKey{}}
 	for _, key := range keys {
@@ -37,7 +37,7 @@ func TrustIn(keys ...ed25519.PublicKey) Trust {
 	return t
 }
 
-// ParsePublic reads a public key.
+// ParsePublic parses a base64-encoded public key.
 func ParsePublic(text string) (ed25519.PublicKey, error) {
 	raw, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text))
 	if err != nil || len(raw) != ed25519.PublicKeySize {
@@ -46,7 +46,7 @@ func ParsePublic(text string) (ed25519.PublicKey, error) {
 	return raw, nil
 }
 
-// FormatPublic writes a public key.
+// FormatPublic encodes a public key as base64.
 func FormatPublic(key ed25519.PublicKey) string { return base64.StdEncoding.EncodeToString(key) }
 
 // Fingerprint returns the first eight bytes of a key's SHA-256, in hex.

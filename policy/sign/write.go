@@ -14,9 +14,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// File signs the documents of a file and returns how many it signed. It preserves comments and layout. Documents with a
-// valid signature of the key are unchanged unless renew is set. An error names the document by its number, and nothing
-// is returned with it.
+// File signs the documents of a file and returns the new text and the number of documents it signed. It preserves
+// comments and layout. Documents that already have a valid signature from key are unchanged unless renew is set. On
+// failure it returns no text, and the error identifies the document by its number.
 func File(text []byte, key ed25519.PrivateKey, now time.Time, renew bool) ([]byte, int, error) {
 	var out []byte
 	n := 0
@@ -106,7 +106,7 @@ func (d *Document) insert(s Signature) ([]byte, error) {
 	return splice(lines, notesKey.Line, 0, at+line), nil
 }
 
-// splice replaces some lines after the first n.
+// splice keeps the first n lines, and replaces the next replaced lines with fresh.
 func splice(lines []string, n, replaced int, fresh ...string) []byte {
 	end := "\n"
 	if strings.HasSuffix(lines[0], "\r\n") {

@@ -7,7 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// maxPairs is the number of (client, server) pairs of an edge up to which all are evaluated.
+// maxPairs is the maximum number of (client, server) pairs for which an edge is evaluated exhaustively.
 const maxPairs = 64
 
 // Edge is the observed connections between two ends on one port.
@@ -56,7 +56,7 @@ type Change struct {
 	Before policy.Verdict    // the verdict of the old policies, regardless of modes
 	Who    policy.Connection // the observed pair of workloads with the strictest verdict
 	Side   policy.Direction  // the deciding end
-	Rule   string            // the rule that denies or allows; empty: the default does
+	Rule   string            // the rule that denies or allows; empty for the default verdict
 	Reason string
 }
 
@@ -67,8 +67,8 @@ type Use struct {
 	Source      string // of the policy: "shop.yaml:14"
 	Action      policy.Action
 	Inferred    bool   // see InferredMark
-	Edges       int    // that it decides
-	Connections uint64 // of them
+	Edges       int    // number of edges that the rule decides
+	Connections uint64 // number of connections on those edges
 }
 
 // Report is the effect of the new world on observed edges.
@@ -93,7 +93,7 @@ func (r *Report) Unused() []Use {
 	return out
 }
 
-// fate is the effect of a change on an edge. Among its pairs of workloads, the first in this order wins.
+// fate is the effect of a change on an edge. If the edge's workload pairs have different fates, the lowest value wins.
 type fate uint8
 
 const (
@@ -209,7 +209,8 @@ func (w *World) judge(q policy.Connection) judged {
 	return judged{d, w.Outcome(d, q)}
 }
 
-// decider is the side that drops the packets, where one does.
+// decider returns the direction, rule and reason of the side that decides a connection. If the packets are dropped, it
+// is the side that drops them, taking modes into account.
 func (w *World) decider(j *judged, q policy.Connection) (policy.Direction, string, string) {
 	d := j.Decision
 	if j.outcome == policy.Deny && w.Outcome != nil {
@@ -221,7 +222,8 @@ func (w *World) decider(j *judged, q policy.Connection) (policy.Direction, strin
 	return decider(d)
 }
 
-// decider is the side that denies, or, where both allow, the one with a rule for it.
+// decider returns the direction, rule and reason of the side that denies. If both sides allow, it prefers a side with a
+// matching rule.
 func decider(d policy.Decision) (policy.Direction, string, string) {
 	e, i := d.Egress, d.Ingress
 	if e.Verdict != policy.Allow || i.Verdict == policy.Allow && i.Rule == "" && e.Rule != "" {

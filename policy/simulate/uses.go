@@ -31,7 +31,7 @@ func usesOf(set *policy.Set) uses {
 	return u
 }
 
-// RuleName is what decisions call a rule: "shop/cart ingress[0]".
+// RuleName returns the name of a rule as it appears in decisions, such as "shop/cart ingress[0]".
 func RuleName(p *policy.Policy, d policy.Direction, i int) string {
 	return fmt.Sprintf("%s %s[%d]", p, d, i)
 }
@@ -44,10 +44,10 @@ func (u uses) list() []Use {
 	return out
 }
 
-// InferredMark begins the comment of a generated rule that goes beyond observation.
+// InferredMark is the prefix of the comment on a generated rule that allows more than was observed.
 const InferredMark = "Inferred: "
 
-// inferredRules returns the names of the rules that have such a comment.
+// inferredRules returns the names of the rules whose comment contains InferredMark.
 func inferredRules(p *policy.Policy) map[string]bool {
 	var doc struct {
 		Spec struct{ Ingress, Egress []yaml.Node }

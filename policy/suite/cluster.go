@@ -78,9 +78,9 @@ func (c *Cluster) on(node string) *identity.View {
 
 // Member is one end of a connection: a workload, a node or an address.
 type Member struct {
-	Workload *identity.Workload // nil for others
-	Node     string             // its node, or the node that it is; empty if unknown
-	Addrs    []netip.Addr       // that it may use; never empty
+	Workload *identity.Workload // nil if the member is not a workload
+	Node     string             // the workload's node, or the node itself; empty if unknown
+	Addrs    []netip.Addr       // addresses that the member may use; never empty
 	VIP      bool               // a Service's address
 }
 
@@ -95,7 +95,7 @@ func (m Member) String() string {
 	return "?"
 }
 
-// peer names the member's address as a view sees it.
+// peer returns the identity of the member's address a in view v.
 func (m Member) peer(v *identity.View, a netip.Addr) identity.Peer {
 	if m.Workload != nil {
 		return identity.Peer{Kind: identity.Pod, Addr: a, Workload: m.Workload}
@@ -174,5 +174,5 @@ func (c *Cluster) Pod(name string) (Member, bool) {
 	return Member{Workload: w, Node: w.Node, Addrs: w.Addrs}, true
 }
 
-// Peer is the member by its first address, as its own node sees it.
+// Peer returns the identity of the member's first address in the view of its own node.
 func (c *Cluster) Peer(m Member) identity.Peer { return m.peer(c.on(m.Node), m.Addrs[0]) }

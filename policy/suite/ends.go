@@ -232,7 +232,7 @@ func (c *Cluster) labelled(namespace, selector string) ([]Member, error) {
 	return nil, nobody("%q: no workload of namespace %s has these labels", namespace+"/"+selector, namespace)
 }
 
-// hint is the nearest name that is known.
+// hint returns a "did you mean" suggestion with the most similar known name, or "".
 func (c *Cluster) hint(name string) string {
 	var known []string
 	for p := range c.pods {

@@ -29,7 +29,7 @@ const (
 	becauseEgress = "it was never seen to go there"
 )
 
-// chunk is how many names one test lists.
+// chunk is the maximum number of names in one test.
 const chunk = 64
 
 // FromEvidence generates tests from observed edges. Each edge must be allowed. For an isolated service, unobserved
@@ -179,7 +179,7 @@ func (e *evidence) egress(service string) {
 	}
 }
 
-// add keeps the passing part of a test.
+// add adds a test with those clients for which it passes, and records the other clients in leftOut.
 func (e *evidence) add(expect policy.Verdict, clients []string, server string, ports []Port, because string) {
 	t := Test{Clients: clients, Servers: []string{server}, Ports: ports, Expect: expect, Because: because}
 	r := Result{Test: &t}
@@ -218,7 +218,7 @@ func (e *evidence) leave(expect policy.Verdict, client, server string, ports []P
 	e.leftOut = append(e.leftOut, fmt.Sprintf("%s: %s", r.Test, r.Headline()))
 }
 
-// Marshal deterministically writes the file as YAML, below the lines of comment.
+// Marshal returns the file as YAML, preceded by the given comment lines. The output is deterministic.
 func (f *File) Marshal(comment []string) []byte {
 	var b bytes.Buffer
 	for _, line := range comment {

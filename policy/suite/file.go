@@ -14,18 +14,18 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Kind and version of a file of tests:
+// The kind and API version of a test file, which has this format:
 //
 //	apiVersion: bulkhead.dev/v1alpha1
 //	kind: PolicyTest
 //	metadata: {name: shop}
 //	tests:
-//	- name: checkout pays            # optional
-//	  client: shop/checkout          # or a list; see Cluster.Find
-//	  server: shop/payment           # or a list
-//	  port: TCP/50051                # or a list; TCP/grpc by name, ICMP/8, ICMP (echo)
-//	  expect: allow                  # or deny
-//	  because: orders are paid       # told when it fails
+//	- name: checkout pays        # optional
+//	  client: shop/checkout      # or a list; see Cluster.Find
+//	  server: shop/payment       # or a list
+//	  port: TCP/50051            # or a list; TCP/grpc by name, ICMP/8, ICMP (echo)
+//	  expect: allow              # or deny
+//	  because: orders are paid   # printed if the test fails
 const (
 	Kind    = "PolicyTest"
 	Version = policy.NativeVersion
@@ -56,7 +56,7 @@ type Test struct {
 	Place   string // "tests.yaml:6:3"
 }
 
-// Port is a server's port as a test writes it.
+// Port is a server port as specified in a test.
 type Port struct {
 	Protocol identity.Protocol
 	Number   uint16 // the type for ICMP
@@ -91,7 +91,7 @@ func ParsePort(s string) (Port, error) {
 	protocol, port, found := strings.Cut(s, "/")
 	p, err := identity.ParseProtocol(protocol)
 	switch {
-	case err == nil && portless(p) && (port == "0" || !found && strings.Trim(s, "0123456789") != ""): // a bare number is a mistaken port
+	case err == nil && portless(p) && (port == "0" || !found && strings.Trim(s, "0123456789") != ""): // a bare number is a port without a protocol, not a protocol number
 		return Port{Protocol: p}, nil
 	case err != nil || portless(p):
 		return Port{}, fmt.Errorf("port %q: want PROTOCOL/PORT with TCP, UDP, SCTP or ICMP, for example TCP/80", s)
@@ -215,7 +215,7 @@ func (r *reader) text(n *yaml.Node, field string) string {
 	return n.Value
 }
 
-// texts takes one string or a list of them.
+// texts reads a string or a list of strings.
 func (r *reader) texts(n *yaml.Node, field string) []string {
 	items := []*yaml.Node{n}
 	if n.Kind == yaml.SequenceNode {

@@ -19,7 +19,7 @@ import (
 type Probe struct {
 	Client   string
 	Server   string
-	Protocol identity.Protocol // for ICMP whatever the family: ICMP
+	Protocol identity.Protocol // ICMP stands for both ICMP and ICMPv6
 	Port     uint16            // the type for ICMP
 	PortName string            // instead of Port: one of the server's container ports, or of the Service's ports
 
@@ -38,13 +38,13 @@ const maxProbeErrors = 20
 // answerKeys are the fields of an answer. They are removed from the input.
 var answerKeys = []string{"ingress", "egress", "verdict", "onDeny", "reasons", "latency_ms", "error"}
 
-// ParseProbes reads probes.json: an array of objects
+// ParseProbes parses probes.json, which is an array of objects of this form:
 //
 //	{"client": "ns/pod or IP", "server": "ns/pod or IP", "protocol": "TCP|UDP|SCTP|ICMP", "port": 80 or "name"}
 //
-// without protocol: TCP; for ICMP the port is the type, without one an echo request. Other keys are
-// kept. Errors read "name:line: probe 3: what", counted from 0 as the lab does; all are joined, and
-// then there are no probes.
+// The protocol defaults to TCP. For ICMP, port is the type and defaults to an echo request. Other keys are preserved.
+// Errors have the form "name:line: probe 3: cause", where probes are numbered from 0, as in the lab. If there are
+// errors, they are joined and no probes are returned.
 func ParseProbes(name string, data []byte) ([]Probe, error) {
 	data, err := manifest.Text(name, data)
 	if err != nil {
@@ -92,11 +92,11 @@ type probeReader struct {
 	name string
 	data []byte
 	dec  *json.Decoder
-	line int   // of the byte at
-	at   int64 // how far lines were counted
+	line int   // line number of the byte at offset at
+	at   int64 // offset up to which lines were counted
 }
 
-// place must be called with ascending offsets.
+// place returns "name:line" for a byte offset. It must be called with ascending offsets.
 func (r *probeReader) place(offset int64) string {
 	offset = min(max(offset, r.at), int64(len(r.data)))
 	r.line += bytes.Count(r.data[r.at:offset], []byte{'\n'})
@@ -209,7 +209,8 @@ const (
 	echo6 = 128
 )
 
-// readPort takes 80, "80", "http", and as tests have them "TCP/80" and "TCP/http". An ICMP probe needs none.
+// readPort accepts 80, "80" and "http", as well as the forms used in test files, "TCP/80" and "TCP/http". The port is
+// optional for an ICMP probe.
 func (p *Probe) readPort(value json.RawMessage) error {
 	given := len(value) > 0 && string(value) != "null"
 	if p.Protocol != identity.AnyProtocol && portless(p.Protocol) {
@@ -272,7 +273,7 @@ func (c *Cluster) Ask(set *policy.Set, p *Probe) Answer {
 	return Answer{d, err}
 }
 
-// Place is where the probe was read: "probes.json:14".
+// Place returns the position of the probe in its file, such as "probes.json:14".
 func (p *Probe) Place() string { return p.place }
 
 func (c *Cluster) ask(set *policy.Set, p *Probe) (policy.Decision, error) {
@@ -304,7 +305,8 @@ func (c *Cluster) ask(set *policy.Set, p *Probe) (policy.Decision, error) {
 	return c.Judge(set, client, server, from, to, protocol, port), nil
 }
 
-// onWire turns ICMP into that of the family; an echo request stays one.
+// onWire converts ICMP to the version for the destination's address family, translating the type of an echo request.
+// Other protocols are unchanged.
 func onWire(protocol identity.Protocol, port uint16, to netip.Addr) (identity.Protocol, uint16) {
 	switch {
 	case !protocol.IsICMP():

@@ -17,7 +17,7 @@ const maxPairs = 100_000
 // Result is the outcome of one test.
 type Result struct {
 	*Test
-	Tried    int       // connections that the test stands for: workloads × workloads × ports × families
+	Tried    int       // number of connections evaluated: clients × servers × ports × families
 	Failures []Failure // the first few connections with an unexpected verdict
 	Failed   int       // the number of such connections
 	Err      error     // the test could not run, because a name or port is unknown
@@ -27,7 +27,7 @@ type Result struct {
 // OK reports whether every connection got the verdict expected.
 func (r *Result) OK() bool { return r.Err == nil && r.Failed == 0 }
 
-// Failure is one connection that got another verdict than expected.
+// Failure is a connection with an unexpected verdict.
 type Failure struct {
 	Client, Server string
 	Addrs          [2]netip.Addr
@@ -121,7 +121,8 @@ func (r *Result) port(c *Cluster, set *policy.Set, from, to []Member, port Port)
 	return nil
 }
 
-// pair judges the connections of two members, one for each family that both have.
+// pair evaluates a connection between two members for each address family that they share, and returns the number of
+// connections.
 func (r *Result) pair(c *Cluster, set *policy.Set, client, server *Member, port Port) (int, error) {
 	n := 0
 	for _, v4 := range []bool{true, false} {

@@ -13,13 +13,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// maxItems is the limit of ClusterNetworkPolicy (v1alpha2) for the rules of a direction, and the peers and protocols of
-// a rule.
+// maxItems is the limit that ClusterNetworkPolicy (v1alpha2) sets on the rules per direction, and on the peers and
+// protocols per rule.
 const maxItems = 25
 
-// cluster converts a namespaced policy to a ClusterNetworkPolicy. One that only denies goes into the Admin tier. One
-// that isolates goes into the Baseline tier, with a final rule that denies the rest. Both change the order of
-// evaluation, which is reported.
+// cluster converts a namespaced policy to a ClusterNetworkPolicy. A policy that only denies goes into the Admin tier.
+// An isolating policy goes into the Baseline tier, with a final rule that denies the rest. Both change the order of
+// evaluation, which is reported as a loss.
 func (c *conversion) cluster() {
 	p := c.of
 	out := c.renamed(policy.KindClusterNetworkPolicy, "")
@@ -94,7 +94,7 @@ func (c *conversion) ordered(d policy.Direction) []policy.Rule {
 	return out
 }
 
-// rest denies what no rule before it decided.
+// rest returns the final rule, which denies all traffic that no earlier rule matched.
 func (c *conversion) rest(d policy.Direction) policy.Rule {
 	rule := policy.Rule{Name: "deny-the-rest", Action: policy.ActionDeny, Peers: everyPod()}
 	if d == policy.Ingress {
@@ -147,7 +147,7 @@ func (c *conversion) everyProtocol(path string, in []policy.Port) []policy.Port 
 
 // split splits a rule that has more peers or ports than the API allows into equivalent rules.
 func split(r policy.Rule) []policy.Rule {
-	// Twice the bound of blocks fit in one item each, but not every item is a block.
+	// Each peer counts as one item, although one item could hold several blocks.
 	var out []policy.Rule
 	ports := slices.Collect(slices.Chunk(r.Ports, maxItems/3*3))
 	if len(ports) == 0 {

@@ -33,7 +33,7 @@ func (l Loss) String() string {
 	return text
 }
 
-// Result is one policy in another kind: none, one, or one for each namespace.
+// Result is the outcome of converting one policy. It has no policy, one policy, or one for each namespace.
 type Result struct {
 	Policies []policy.Policy
 	Losses   []Loss

@@ -30,7 +30,7 @@ type Engine struct {
 	Fields map[Field]Statement `yaml:"fields"`
 }
 
-// Statement is what is known of one engine and one field.
+// Statement describes how one engine handles one field.
 type Statement struct {
 	State  State  `yaml:"state" json:"state"`
 	Since  string `yaml:"since" json:"since,omitempty"` // the first release; empty if unknown
@@ -61,7 +61,7 @@ var enginesYAML []byte
 var Engines = sync.OnceValue(func() []Engine {
 	list, err := readEngines(enginesYAML)
 	if err != nil {
-		panic(fmt.Sprintf("translate: engines.yaml: %v", err)) // a test reads it
+		panic(fmt.Sprintf("translate: engines.yaml: %v", err)) // unreachable: a test parses the embedded file
 	}
 	return list
 })
@@ -122,7 +122,7 @@ func (e Engine) Ask(uses []Use) (trouble []Verdict, unknown []Field) {
 	return trouble, unknown
 }
 
-// nativeStatement is what every other engine does with the native kind.
+// nativeStatement states that all other engines ignore the native kind.
 var nativeStatement = Statement{
 	State: Ignored, Note: "no other engine reads " + policy.NativeVersion + "; convert it first",
 	Source: "https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/policy-tools.md#convert", Title: "Bulkhead documentation, convert", AsOf: "2026-11",

@@ -27,7 +27,7 @@ func (c *conversion) networkPolicy() {
 	c.out = append(c.out, c.withComments(out))
 }
 
-// plain removes the settings outside the rules that NetworkPolicy lacks.
+// plain removes the policy-level settings that NetworkPolicy does not support.
 func (c *conversion) plain(out *policy.Policy) {
 	s := &out.Spec
 	if s.Priority != 0 && s.Priority != networkPolicyPriority {
@@ -48,7 +48,7 @@ func (c *conversion) plain(out *policy.Policy) {
 	s.Priority, s.Severity, s.Reason = 0, "", ""
 }
 
-// networkPolicyPriority is every NetworkPolicy's, and the native kind's default.
+// networkPolicyPriority is the priority of every NetworkPolicy, and the default for the native kind.
 const networkPolicyPriority = 1000
 
 func (c *conversion) allowing(d policy.Direction) []policy.Rule {
@@ -91,7 +91,7 @@ func (c *conversion) peers(path string, d policy.Direction, in []policy.Peer, on
 	return out, len(in) == 0 || len(out) > 0
 }
 
-// plainPeer is a native peer with NetworkPolicy's fields.
+// plainPeer converts a native peer to NetworkPolicy peers, and records a loss if there is no exact equivalent.
 func (c *conversion) plainPeer(path string, d policy.Direction, x policy.Peer) []policy.Peer {
 	switch {
 	case x.NodeSelector != nil, x.APIServer, x.AddressGroup != "", x.External:

@@ -14,7 +14,7 @@ import (
 type Field string
 
 const (
-	FieldNetworkPolicy    Field = "networkPolicy"        // the kind as such
+	FieldNetworkPolicy    Field = "networkPolicy"        // the NetworkPolicy kind itself
 	FieldNative           Field = "native"               // bulkhead.dev's Policy
 	FieldClusterPolicy    Field = "clusterNetworkPolicy" // v1alpha2 and later
 	FieldAdminPolicy      Field = "adminNetworkPolicy"   // AdminNetworkPolicy, BaselineAdminNetworkPolicy
@@ -53,10 +53,10 @@ type Use struct {
 	Path   string `json:"path"`
 }
 
-// manyPorts is the threshold of FieldManyPorts.
+// manyPorts is the number of ports in one rule above which FieldManyPorts applies.
 const manyPorts = 24
 
-// Uses lists the fields that a policy uses, each once, at its first place.
+// Uses lists the fields that a policy uses, each with the position of its first occurrence.
 func Uses(p *policy.Policy) []Use {
 	u := &uses{of: p, seen: map[Field]bool{}, places: p.Positions()}
 	switch p.Kind {
