@@ -29,7 +29,7 @@ func allowAdvice(c *Case, k flow.Key, dir policy.Direction, side policy.SideDeci
 		}
 	}
 	where := "a policy that selects " + svc.String()
-	if side.Narrow != "" { // a policy that selects every pod would allow it for all of them
+	if side.Narrow != "" { // prefer a narrow policy: a rule in one that selects every pod would apply to all of them
 		where = "policy " + side.Narrow
 	}
 	selector := selecting(peer, end, svc.Namespace)
@@ -40,7 +40,7 @@ func allowAdvice(c *Case, k flow.Key, dir policy.Direction, side policy.SideDeci
 		dir, where, word, selector, k.Protocol, k.Port)
 }
 
-// selecting returns the YAML peer that selects an end from a policy in namespace, or "".
+// selecting returns the YAML peer that selects e in a policy of the given namespace, or "" if there is none.
 func selecting(p identity.Peer, e flow.End, namespace string) string {
 	if _, node := identity.NodeName(e.Name); node && e.Kind == identity.Network {
 		return "{nodes: {}}"
@@ -49,7 +49,7 @@ func selecting(p identity.Peer, e flow.End, namespace string) string {
 		return "{apiServer: true}"
 	}
 	switch e.Kind {
-	case identity.Node, identity.Resolver, identity.Network: // only the native kind has these names
+	case identity.Node, identity.Resolver, identity.Network: // only native policies support named networks
 		return fmt.Sprintf("{network: %s}", quote.YAML(e.String()))
 	case identity.World:
 		if e.Addr.IsValid() {
@@ -67,7 +67,7 @@ func selecting(p identity.Peer, e flow.End, namespace string) string {
 	return ""
 }
 
-// serviceLabel returns the label that has the name of a workload's service, such as "app: web".
+// serviceLabel returns the label of w whose value is the service name, such as "app: web", or "".
 func serviceLabel(w *identity.Workload, name string) string {
 	if w == nil {
 		return ""

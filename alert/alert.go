@@ -92,12 +92,12 @@ type Alert struct {
 	Details   *Details `json:"details,omitempty"`   // the aggregated events and the alert's state
 
 	cause  string // deduplication key, if it is not the reason
-	why    string // groups different alerts of one sort for rate limiting
+	why    string // distinguishes alerts of the same kind for rate limiting; see foldSort
 	known  bool   // see Edge
 	until  string // see Edge
-	repeat bool   // counts further occurrences of a reported event, and starts no alert
+	repeat bool   // only adds to the count of an event that was already reported; never starts a new alert
 
-	evidence float64 // that the client is scanning; see ScanTest
+	evidence float64 // evidence that the client is scanning; see ScanTest
 }
 
 // Details has the events that an alert aggregates, and its state.

@@ -27,14 +27,14 @@ func (t *BeaconTest) defaults() {
 }
 
 const (
-	// minInterval is the shortest interval that counts. Counters are read every ten seconds, so more frequent calls
-	// always look regular.
+	// minInterval is the shortest interval that can be reported as a beacon. Counters are read every ten seconds, so
+	// more frequent calls always look regular.
 	minInterval = 20 * time.Second
 	// minSpread is the spread of the intervals below which their symmetry is ignored, as in RITA.
 	minSpread = 10 * time.Second
 )
 
-// Calls has the times at which one workload called one outside host. The zero value is empty.
+// Calls records the times at which one workload called one outside host. The zero value is empty.
 type Calls struct {
 	at []int64 // Unix seconds
 }

@@ -17,25 +17,25 @@ type Case struct {
 	Client     identity.Peer
 	Server     identity.Peer
 	Names      []string           // DNS names under which the client knows the server's address
-	Backends   []identity.Backend // of the server's address, if that is virtual
+	Backends   []identity.Backend // backends of the server's address, if it is virtual
 	Sighting   flow.Sighting      // the result of Graph.Observe; may be zero for Spoof and Raw
 	Decision   policy.Decision
-	ClientMode policy.Mode      // of the client's service
-	ServerMode policy.Mode      // of the server's service
+	ClientMode policy.Mode      // mode of the client's service
+	ServerMode policy.Mode      // mode of the server's service
 	Known      bool             // all locked baselines include the edge; see flow.Baseline.Knows
 	Baseline   identity.Service // if Known is false, the service whose baseline lacks the edge
 
 	Answer     bool          // the datagram is a late reply to a request of its receiver
 	Elsewhere  bool          // the reply comes from a port or address that received no request
 	Expired    string        // recently expired DNS name of the server's address
-	OwnMAC     bool          // of a frame: its MAC is the workload's own
-	Configured bool          // of a frame: its source address is configured on the workload's interface
-	NewHost    bool          // the server is a new outside host of a service that may call any but rarely does
+	OwnMAC     bool          // for frames: the source MAC is the workload's own
+	Configured bool          // for frames: the source address is configured on the workload's interface
+	NewHost    bool          // the server is a new outside host, and the client may call any host but rarely calls a new one
 	Process    *flow.Process // the process that opened the connection; nil if not looked up
 	Until      string        // the change of policies or modes that denied it, and how to undo that
 	Worked     time.Time     // when the edge was first seen, if earlier connections on it were answered; otherwise zero
 	Answered   bool          // the server accepted this connection
-	Repeat     bool          // it counts further occurrences of a reported event, and starts no alert
+	Repeat     bool          // the record only adds to the count of an event that was already reported; it never starts a new alert
 }
 
 // Judge decides which cases raise an alert. It is safe for concurrent use.
@@ -117,8 +117,8 @@ func (c *Case) allowed() bool {
 	return d.Verdict == policy.Allow && (d.Egress.Isolated || d.Egress.Rule != "" || d.Ingress.Isolated || d.Ingress.Rule != "")
 }
 
-// Outcome returns the strictest of the kernel's verdict and those of both ends. Only Allow may teach a baseline,
-// because the reporting end may have let out a connection that the other end stops.
+// Outcome returns the strictest of the kernel's verdict and those of both ends. A baseline may learn the connection
+// only if the outcome is Allow, because the reporting end may have allowed a connection that the other end denies.
 func (c *Case) Outcome() policy.Verdict {
 	return min(c.Record.Verdict, c.Decision.Egress.Under(c.ClientMode), c.Decision.Ingress.Under(c.ServerMode))
 }

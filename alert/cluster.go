@@ -10,7 +10,7 @@ import (
 // Misconduct is a rejected action of a cluster member, or of another holder of the cluster key.
 type Misconduct struct {
 	Time  time.Time
-	Other string // the node that it claims to come from; empty if unknown
+	Other string // the claimed sender; empty if unknown
 	What  string // a description without a final period
 	Count uint64 // occurrences since the last report; 0 means one
 	// Mistaken is set if a misconfigured node may have caused it.

@@ -66,7 +66,8 @@ func sharedStateOf(r *folded) sharedState {
 	return sharedState{a.Count, len(a.Details.Edges), passed, !r.due.IsZero(), a.Severity, a.Last, r.Sent, a.Details.Acked, a.Details.Muted, len(a.Details.Responses), r.With, r.grown, len(a.Details.Frames)}
 }
 
-// worth reports whether an alert has changed enough to be shared again. Small changes of the count are not enough.
+// worth reports whether an alert has changed enough since state t to be shared again. A count that has less than
+// doubled is not enough.
 func (t sharedState) worth(now sharedState) bool {
 	if now.count >= 2*t.count || now.last.Sub(t.last) >= reshareEvery {
 		return true
@@ -75,7 +76,8 @@ func (t sharedState) worth(now sharedState) bool {
 	return now != t
 }
 
-// HasNews returns a channel that signals when News may have changes. The first changes may come without a signal.
+// HasNews returns a channel that is signaled when News may have something to return. The first changes may not be
+// signaled.
 func (f *Folder) HasNews() <-chan struct{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -222,7 +224,8 @@ func (f *Folder) yieldLocked(r *folded, now time.Time) bool {
 	return false
 }
 
-// takeEdgesLocked adds the other nodes' edges that were sent with an alert, so that those nodes do not send them again.
+// takeEdgesLocked copies the edges that other nodes saw into r, with zero counts. They were included in the
+// notification, so those nodes need not send them again.
 func (f *Folder) takeEdgesLocked(r *folded) {
 	if !r.Alert.connection() {
 		return

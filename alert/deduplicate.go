@@ -9,19 +9,19 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Folder deduplicates alerts. The connections of all pods of a service form one alert within the cluster, and one for
-// each port of outside hosts. Connections that a change has cut form a separate alert. Other alerts are grouped by
-// service and cause.
+// Folder deduplicates alerts. The connections of all pods of a service are aggregated into one alert for servers inside
+// the cluster, and one alert per port for outside hosts. Connections that were cut by a change of policies or modes
+// form a separate alert. Other alerts are grouped by service and cause.
 //
 // An alert for a connection is delayed by Settle, and at most twice that, so that the new connections of a rollout
-// arrive in one notification. Repeats are then only counted. It is sent again when its severity rises, when connections
-// were added (after Window, which doubles each time), and when it recurs after Quiet.
+// arrive in one notification. Repeats are then only counted. The alert is sent again when its severity rises, when
+// connections were added (after Window, which doubles each time), and when it recurs after Quiet.
 type Folder struct {
 	Window time.Duration    // delay before further ports of a reported server are sent; a new server waits only seconds; default 5 min
-	Keys   int              // retained alerts; default 4096. The one that has been quiet longest is evicted first
+	Keys   int              // maximum number of retained alerts; default 4096. The one that has been quiet longest is evicted first
 	Now    func() time.Time // default time.Now
 
-	Different int           // distinct alerts of one sort and client per minute, beyond which one alert counts the rest; default 50
+	Different int           // limit on similar alerts per client and minute, beyond which a single alert counts the rest; default 50
 	Settle    time.Duration // default 1 s
 	Quiet     time.Duration // default 25 h: a job that runs once a day stays one alert
 	Node      string        // this node's name; of several nodes with the same alert, the first by name sends it
@@ -34,8 +34,8 @@ type Folder struct {
 
 	heard map[string]map[string]*heard // by key and node
 	told  map[string]sharedState       // the last shared state, by key
-	stale bool                         // told may be outdated
-	news  chan struct{}                // of size 1: see HasNews
+	stale bool                         // the told map may be out of date
+	news  chan struct{}                // buffered with capacity 1; see HasNews
 }
 
 // folded is one alert with its delivery state.
@@ -45,7 +45,7 @@ type folded struct {
 	due   time.Time // when it is sent next; zero if it is not scheduled
 	dirty bool      // changed since the last call of Changes
 
-	evidence map[string]float64 // of scans, by source
+	evidence map[string]float64 // evidence of scans, by source
 	grown    int                // number of times that evidence grew
 	again    time.Time          // when an edge that had been allowed was denied again; zero once that is sent
 }
@@ -70,7 +70,7 @@ type foldSort struct {
 	why      string
 }
 
-// burst counts new alerts of one sort.
+// burst counts the new alerts with the same foldSort.
 type burst struct {
 	began time.Time
 	n     int
@@ -146,7 +146,8 @@ func (f *Folder) beginLocked(key string, now time.Time) *folded {
 	return r
 }
 
-// neededUntil orders alerts for eviction, so that a mute outlasts quieter alerts.
+// neededUntil returns the time by which alerts are ordered for eviction: the last event or the end of the mute,
+// whichever is later.
 func (r *folded) neededUntil() time.Time { return later(r.Alert.Last, r.Alert.Details.Muted) }
 
 func (f *Folder) removeLocked(key string) {
@@ -155,7 +156,7 @@ func (f *Folder) removeLocked(key string) {
 	f.staleLocked()
 }
 
-// burstLocked counts a new alert, and reports whether there are too many of its sort.
+// burstLocked counts a new alert, and reports whether the limit on similar alerts is exceeded.
 func (f *Folder) burstLocked(a *Alert, now time.Time) bool {
 	if a.connection() {
 		return false
@@ -173,7 +174,7 @@ func (f *Folder) burstLocked(a *Alert, now time.Time) bool {
 	return b.n > f.Different
 }
 
-// absorbLocked removes the edges of a scan from the client's alerts about connections.
+// absorbLocked removes the edges that belong to a scan from the client's connection alerts.
 func (f *Folder) absorbLocked(scan *Alert) {
 	for key, r := range f.folded {
 		if r.Alert.ID != scan.ID || !r.Alert.connection() {

@@ -34,7 +34,7 @@ type Ring struct {
 	mu   sync.Mutex
 	max  int
 	buf  []Alert // grows up to max
-	next int     // where the next one goes
+	next int     // index of the next slot to write
 	subs map[*Subscription]struct{}
 }
 

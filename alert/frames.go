@@ -10,10 +10,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// FrameKind is the reason why a frame does not count as its sender's own.
+// FrameKind is the reason why a frame is considered spoofed.
 type FrameKind string
 
-// An operator can grant the source addresses of the first two kinds.
+// An operator can allow the source addresses of the first two kinds.
 const (
 	ForwardedFrame FrameKind = "forwarded" // it has another host's source address
 	SharedFrame    FrameKind = "shared"    // the workload uses an additional address as its own

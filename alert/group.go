@@ -80,7 +80,7 @@ func hashOf(text string, length int) string {
 	return ids.EncodeToString(sum[:])[:length]
 }
 
-// rest returns the alert that counts this event and all further ones of its sort.
+// rest returns the overflow alert that counts this event and all further similar ones.
 func (a Alert) rest(after int) Alert {
 	a.Reason += fmt.Sprintf("; more than %d distinct events of this kind occurred within a minute, so further ones are only counted", after)
 	a.cause, a.Breaks = fmt.Sprintf("the rest, %s: %s", a.Severity, a.why), ""

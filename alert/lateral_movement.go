@@ -43,7 +43,7 @@ const (
 type arrival struct {
 	at   time.Time
 	from Party
-	way  []Edge // the chain that reached it, which began at from
+	way  []Edge // the chain of connections that led to the workload; from is its first client
 }
 
 // Chain returns a lateral-movement alert if the connection of alert a continues from the server of an earlier
@@ -167,7 +167,8 @@ func (a *Alert) incident(origins map[string]origin) string {
 	return id
 }
 
-// coverLocked marks connections as sent if the alert for a chain reports them.
+// coverLocked marks pending connection alerts as sent if the lateral-movement alert already includes all their unsent
+// edges.
 func (f *Folder) coverLocked(chain *Alert, now time.Time) {
 	for _, r := range f.folded {
 		edges := r.Alert.Details.Edges

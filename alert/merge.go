@@ -44,7 +44,7 @@ func preferRunning(first, second *flow.Process) *flow.Process {
 // join merges a related alert, from another node or for another port.
 func (a *Alert) join(o *Alert) {
 	a.gather(o)
-	if a.Count == 0 { // this node had only marked it
+	if a.Count == 0 { // the local copy exists only to record an acknowledgement, mute or response
 		a.Node = o.Node
 	}
 	a.Time = later(a.Time, o.Time)
@@ -105,7 +105,7 @@ func (f *Folder) sendLocked(r *folded, now time.Time) Alert {
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b *folded) int { // an alert that was already sent leads; the key breaks ties equally on all nodes
+	slices.SortFunc(all, func(a, b *folded) int { // the lead is an alert that was already sent; the key breaks ties the same way on all nodes
 		return cmp.Or(compareBool(!a.Sent.IsZero(), !b.Sent.IsZero()), cmp.Compare(a.Key, b.Key))
 	})
 	lead := f.leadLocked(all[0].Key, all[0].With)

@@ -20,7 +20,7 @@ func keyOfCase(c *Case) flow.Key {
 	return flow.Key{Client: flow.EndOf(c.Client), Server: flow.EndOf(c.Server), Protocol: c.Record.Protocol, Port: c.Record.Port}
 }
 
-// partyOf names one end.
+// partyOf returns the Party for one end of a connection.
 func partyOf(p identity.Peer, e flow.End) Party {
 	out := Party{Service: e.String(), Addr: p.Addr}
 	if e.Kind == identity.World {
@@ -72,7 +72,7 @@ func versionOf(w *identity.Workload) string {
 	return cmp.Or(w.Labels["app.kubernetes.io/version"], w.Labels["version"])
 }
 
-// target names what was tried: "shop/db on TCP/22", "203.0.113.7 (api.example.com) on TCP/443".
+// target describes the destination: "shop/db on TCP/22", "203.0.113.7 (api.example.com) on TCP/443".
 func (a *Alert) target(k flow.Key) string {
 	name := ""
 	if a.Server.Name != "" && a.Server.Name != k.Server.String() {
@@ -141,7 +141,7 @@ func denyingSide(c *Case) (policy.Direction, policy.SideDecision) {
 	return 0, policy.SideDecision{}
 }
 
-// policies names at most three: "policy shop/db", "policies shop/db, shop/all and 2 more".
+// policies formats a list of policies, naming at most three: "policy shop/db", "policies shop/db, shop/all".
 func policies(names []string) string {
 	switch n := len(names); {
 	case n == 0:
@@ -173,8 +173,8 @@ func newEdge(c *Case) Alert {
 	return a
 }
 
-// lateAnswer returns the alert for a UDP reply that came too late or from elsewhere. It omits the port, which is an
-// ephemeral one of the client.
+// lateAnswer returns the alert for a UDP reply that came too late, or from a port or address that received no request.
+// It omits the destination port, which is an ephemeral port of the client.
 func lateAnswer(c *Case, a Alert) Alert {
 	a.Severity, a.Protocol, a.Port = Low, 0, 0
 	port := flow.PortName(c.Record.Protocol, c.Record.ClientPort)

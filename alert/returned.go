@@ -8,10 +8,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// countedWithin is the maximum age of the packets that a repeat counts.
+// countedWithin is the maximum age of the packets that are counted in a repeat record.
 const countedWithin = 10 * time.Second
 
-// Reconsider marks each denied edge for which passes reports that policies and modes now allow it. If such an edge is
+// Reconsider calls passes for each denied edge, and marks those that policies and modes now allow. If such an edge is
 // denied again later, its alert is sent again even if it was acknowledged, because a revoked permission may cause an
 // outage.
 func (f *Folder) Reconsider(passes func(*Alert, Edge) bool) {
@@ -36,9 +36,9 @@ func (f *Folder) Reconsider(passes func(*Alert, Edge) bool) {
 	}
 }
 
-// causeLocked returns the change that cut the connection of an alert, if any. Such an outage has an alert and an ID of
-// its own, so that no remedy or mute for other denials of the client applies to it, and vice versa. An edge stays with
-// its outage when that change is no longer the latest.
+// causeLocked returns the change that cut the connection of an alert, if any. Such an outage has its own alert and ID,
+// so that commands and mutes for it and for the client's other denials do not affect each other. An edge remains part
+// of its outage even after later changes.
 func (f *Folder) causeLocked(a *Alert) (cause string) {
 	if a.Kind != DeniedBy || a.Verdict != policy.Deny {
 		return ""

@@ -66,7 +66,7 @@ type suspectKey struct {
 // suspect is a client that has tried a closed port.
 type suspect struct {
 	walk     float64
-	own      float64             // the part of walk that no other node sees
+	own      float64             // the part of walk from attempts that no other node observes
 	met      map[uint64]struct{} // hashes of the targets that it tried
 	absent   []Edge              // the first closed ports
 	ports    int                 // number of closed ports

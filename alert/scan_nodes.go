@@ -69,7 +69,7 @@ func (c *Case) seenElsewhere() bool {
 	return c.Record.Direction == policy.Egress && c.Record.Verdict != policy.Deny && c.Server.Workload != nil && !c.Server.Workload.Local
 }
 
-// noteEvidence records the evidence that a client of the alert is scanning.
+// noteEvidence records the evidence that a's client is scanning, if it exceeds the stored value.
 func (r *folded) noteEvidence(a *Alert) {
 	was, known := r.evidence[a.source()]
 	if a.evidence <= was || !known && len(r.evidence) >= maxWorkloads {

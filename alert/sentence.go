@@ -21,7 +21,7 @@ func (a Alert) copied() Alert {
 	return a
 }
 
-// forDelivery returns the alert as it is sent, with one sentence and one advice for all of its edges.
+// forDelivery returns the alert as it is sent, with a reason and advice that cover all of its edges.
 func (a Alert) forDelivery() Alert {
 	a = a.copied()
 	current := a.Details.current()

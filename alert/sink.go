@@ -43,7 +43,8 @@ const queueLen = 8192
 const (
 	// dueEvery is the interval at which delayed alerts are checked.
 	dueEvery = 200 * time.Millisecond
-	// idleEvery is that interval while none is delayed. Updates from other nodes may still make one due.
+	// idleEvery replaces dueEvery while no alert is delayed. Polling continues because an update from another node may
+	// make an alert due.
 	idleEvery = time.Second
 )
 

@@ -46,7 +46,7 @@ func (f *Folder) Restore(list []Record) {
 // Ack acknowledges all alerts with an ID, so that they are sent again only if they escalate. It returns their number.
 func (f *Folder) Ack(id string) int { return f.AckIf(id, func(*Alert) bool { return true }) }
 
-// AckIf is like Ack, but acknowledges only the alerts for which is reports true.
+// AckIf is like Ack, but acknowledges only the alerts that match the predicate.
 func (f *Folder) AckIf(id string, is func(*Alert) bool) int {
 	return f.mark(id, func(r *folded) {
 		if !is(&r.Alert) {
@@ -117,7 +117,7 @@ func (f *Folder) adoptLocked(id string, origins map[string]origin) {
 	}
 }
 
-// Redo marks what Changes returned as not yet stored.
+// Redo marks the result of Changes as not stored, so that the next call returns it again.
 func (f *Folder) Redo(changed []Record, removed []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

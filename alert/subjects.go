@@ -8,7 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
-// maxPinned is the number of subjects that a command in an advice may list. A sentence names no more.
+// maxPinned limits the subjects that a suggested command lists. It equals the most edges that an alert's reason names.
 const maxPinned = maxNamed + 1
 
 // Subjects names the parts of an alert that "bulkhead alerts allow" can still allow: connections ("shop/db:TCP/5432"),
@@ -73,8 +73,8 @@ func (f Frame) subject() string {
 
 func changeSubject(change string) string { return "change:" + hashOf(change, 6) }
 
-// pinCommands limits the commands in the advice to the present subjects. If there are too many to list, the advice
-// refers to the command that shows them.
+// pinCommands adds the current subjects as arguments to the commands in the advice. If there are too many to list, the
+// advice refers to the command that shows them.
 func (a *Alert) pinCommands() {
 	subjects, args := a.Subjects(), a.ID
 	for _, s := range subjects {

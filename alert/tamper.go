@@ -10,7 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Tampering is a foreign change of a network namespace or of Bulkhead's rules.
+// Tampering is a change that another program made to a network namespace or to Bulkhead's rules.
 type Tampering struct {
 	Time     time.Time
 	Workload *identity.Workload // the owner of the namespace or guard; nil for the node itself

@@ -41,7 +41,7 @@ type Volumes struct {
 // does not count as usual when the second is evaluated.
 const together = 15 * time.Second
 
-// interval has the most that one workload sent in the interval with that end.
+// interval records the most bytes that one workload sent in the interval ending at end.
 type interval struct {
 	end  time.Time
 	most uint64

@@ -34,7 +34,7 @@ func (t *TunnelTest) defaults() {
 // Limits on the remembered queries of one workload.
 const (
 	maxDomains = 128
-	maxNames   = 8192 // of one domain
+	maxNames   = 8192 // per domain
 	tunnelSpan = 24 * time.Hour
 )
 

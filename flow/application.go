@@ -7,7 +7,7 @@ type Application struct {
 	Seen       int    `json:"seen,omitempty"`       // connections on which it was detected; if Name is empty, failed attempts
 }
 
-// applicationSeen limits the count, so that an active edge is not stored again and again.
+// applicationSeen caps Application.Seen, so that an active edge is not rewritten to the store for every connection.
 const applicationSeen = 100
 
 // Speaks records the application protocol of an edge and returns the previous value. same reports whether two names may

@@ -70,7 +70,8 @@ func (b *Baseline) Open(s identity.Service) {
 	b.taught[s] = struct{}{}
 }
 
-// Taught reports whether a service has ever learned. If not, its baseline is meaningless.
+// Taught reports whether a service has ever been in mode learn or has a known edge. If not, its baseline is
+// meaningless.
 func (b *Baseline) Taught(s identity.Service) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

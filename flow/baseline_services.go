@@ -7,8 +7,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// ForgetServices returns the services for which gone reports true to their initial state: open and never taught.
-// Their edges stay; see [Baseline.Forget].
+// ForgetServices resets the services for which gone returns true to their initial state: open and not
+// [Baseline.Taught]. Their edges remain; see [Baseline.Forget].
 func (b *Baseline) ForgetServices(gone func(identity.Service) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -20,7 +20,7 @@ func (b *Baseline) Dirty() []Known {
 	return out
 }
 
-// Redo marks what Dirty returned as not yet stored.
+// Redo marks the result of Dirty as not stored, so that the next call returns it again.
 func (b *Baseline) Redo(list []Known) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -22,8 +22,8 @@ const (
 
 // NameLimits limits a Names. A zero field takes its default.
 type NameLimits struct {
-	Total      int // pairs of name and address, each counted once per entry of policy that matches it: 60,000
-	PerPattern int // pairs of one name or wildcard of policy: 32,768
+	Total      int // maximum pairs of name and address, each counted once per matching policy entry; default 60,000
+	PerPattern int // maximum pairs per name or wildcard in policy; default 32,768
 }
 
 // Names records the addresses that one workload received from its resolvers. It reads no clock, and is safe for
@@ -35,7 +35,7 @@ type Names struct {
 	lim NameLimits
 
 	mu         sync.Mutex
-	patterns   []string       // of policy, sorted; "*.domain" or a name
+	patterns   []string       // the names that policy allows, sorted; "*.domain" or an exact name
 	costs      map[string]int // by pattern, see costLocked
 	pairs      map[namePair]*nameSpan
 	byAddr     map[netip.Addr][]*nameSpan
@@ -67,8 +67,8 @@ type nameSpan struct {
 	ttlEnd  time.Time
 	until   time.Time // ttlEnd, or later if the address was used after it
 	pattern string
-	aliases []string // that the name led to in its last answer; not stored
-	query   string   // whose last answer contains the pair; empty if it was replaced
+	aliases []string // CNAME targets in the name's last answer; not persisted
+	query   string   // the query whose last answer contains the pair; empty if a newer answer replaced it
 	lastUse uint64   // Names.clock at the last answer or use
 	used    bool     // had an open connection at the last Sweep
 }
@@ -118,10 +118,10 @@ func (n *Names) patternLocked(name string) string {
 	return best
 }
 
-// Learn records an answer and returns the addresses that were added, extended or evicted. opens reports whether a
-// name may allow an address; nil allows all.
+// Learn records an answer and returns the addresses that were added, extended or evicted. opens reports whether an
+// address may be allowed by DNS name; if it is nil, all may.
 //
-// It keeps the queried name, and the aliases that match a pattern.
+// Learn keeps the queried name, and the aliases that match a pattern.
 func (n *Names) Learn(a Answer, opens func(netip.Addr) bool, now time.Time) []netip.Addr {
 	if len(a.Names) == 0 {
 		return nil
@@ -212,8 +212,8 @@ func (n *Names) Addrs() []netip.Addr {
 	return out
 }
 
-// Openings returns the entries that name-based entries yield for one address, and the time until which they last at
-// least.
+// Openings converts the name-based entries that match the names of an address into entries for that address. It also
+// returns the earliest time at which all of those names may have expired.
 func (n *Names) Openings(a netip.Addr, entries []policy.NameEntry) (out []policy.Entry, until time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

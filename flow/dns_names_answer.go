@@ -32,7 +32,7 @@ type Answer struct {
 type AnswerAddr struct {
 	Addr  netip.Addr    // unmapped
 	Owner int           // the name is Names[Owner]; the ones before it are aliases of it
-	TTL   time.Duration // the minimum along the chain from the queried name
+	TTL   time.Duration // the minimum TTL along the CNAME chain from the queried name
 }
 
 // ReadAnswer parses a DNS message (RFC 1035, 4.1). It returns the addresses of the queried name and its CNAME targets
@@ -201,7 +201,7 @@ func answerTTL(seconds uint32) time.Duration {
 func (r *answerRecordSet) resolve(asked string) Answer {
 	out := Answer{Names: []string{asked}}
 	at := map[string]int{asked: 0}
-	ttls := []time.Duration{1<<63 - 1} // the minimum up to each name
+	ttls := []time.Duration{1<<63 - 1} // the minimum TTL along the chain up to each name
 	for len(out.Names) <= answerChain {
 		last := len(out.Names) - 1
 		next, ok := r.aliases[out.Names[last]]

@@ -37,7 +37,7 @@ func (n *Names) setQueryLocked(p *nameSpan, query string) {
 	n.version++
 }
 
-// replaceLocked marks the pairs that the answer just learned did not repeat.
+// replaceLocked marks as replaced the pairs of the previous answer that the new answer a does not contain.
 func (n *Names) replaceLocked(a *Answer) {
 	var queries []string
 	for _, x := range a.Addrs {
@@ -64,8 +64,9 @@ func (n *Names) Use(a netip.Addr, now time.Time) {
 	}
 }
 
-// useLocked extends a pair that is used after its TTL, and reports whether it did. The longer a program has cached an
-// address, the longer it may pause: the extension equals the time since the TTL passed.
+// useLocked extends a pair that is used after its TTL, and reports whether it did. The extension equals the time since
+// the TTL passed, clamped like a TTL: the longer a program has cached an address, the longer it may be idle before
+// using it again.
 func (n *Names) useLocked(p *nameSpan, now time.Time) bool {
 	p.lastUse = n.clock
 	pause := clampTTL(now.Sub(p.ttlEnd))

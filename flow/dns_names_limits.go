@@ -15,8 +15,8 @@ const (
 	maxUnmatchedPairs = 2048
 )
 
-// evictionShare is the fraction of a pattern's pairs, one in so many, that is evicted at a time. Each eviction sorts
-// the pairs and makes the firewall list the workload's connections.
+// evictionShare makes one eviction remove 1/evictionShare of a pattern's idle pairs. Evictions are batched because each
+// one sorts the pairs and makes the firewall list the workload's connections.
 const evictionShare = 32
 
 // costLocked returns how many kernel entries a pair of a pattern needs at most.

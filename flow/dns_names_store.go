@@ -78,7 +78,7 @@ func (n *Names) Restore(list []KnownName, now time.Time) {
 	}
 }
 
-// Keep removes the addresses that names may no longer allow, and returns them.
+// Keep removes the addresses for which opens returns false, and returns them. See [Names.Learn] for opens.
 func (n *Names) Keep(opens func(netip.Addr) bool) []netip.Addr {
 	n.mu.Lock()
 	defer n.mu.Unlock()

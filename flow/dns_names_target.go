@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// maxTargets limits the names that are remembered as targets of others.
+// maxTargets limits the remembered SVCB and HTTPS targets.
 const maxTargets = 256
 
 // AnswerTarget is the target of an SVCB or HTTPS record for the queried name or one of its aliases (RFC 9460, 2.4 and

@@ -158,7 +158,7 @@ type Edge struct {
 	Activity uint64               // the highest [Record.Activity] of its long-lived connections
 	Held     string               // the reason why it awaits a decision, or empty; see [Review]
 	Decision Decision             // the user's decision in review
-	Addrs    Earliest[netip.Addr] // the first addresses of another node, or of an outside end that has none of its own
+	Addrs    Earliest[netip.Addr] // the first observed addresses of a remote node, or of an outside end without End.Addr
 	Process  Process              // the first known process that opened it
 
 	Application Application // the detected protocol
@@ -186,7 +186,8 @@ func (e *Edge) acceptedUnseen() bool {
 	return e.Decision.Accepted && e.Count()+e.WouldDeny()+e.Denied() == 0
 }
 
-// habitual reports whether the edge is more than a late act of a single workload.
+// habitual reports whether the edge is routine: it was used at startup, was in use when observation began, or has
+// several client workloads.
 func (e *Edge) habitual() bool {
 	return e.Early || e.Adopted || e.Clients.More || len(e.Clients.Items) > 1
 }

@@ -10,12 +10,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Limits has the size limits of a Graph. A zero field takes the default in its comment.
+// Limits holds the size limits of a Graph. A zero field takes the default at the end of its comment.
 type Limits struct {
 	Edges      int // all edges, about 600 bytes each: 65536
 	PerClient  int // edges of one client, so that a scan leaves room for others: 4096
 	WorldAddrs int // separate outside addresses per (service, direction, protocol, port): 8, as many as a policy lists
-	WorldNames int // separate outside hosts with a name, likewise: 64
+	WorldNames int // like WorldAddrs, for outside hosts with a DNS name: 64
 	Workloads  int // workloads named per end of an edge: 16
 	VIPs       int // virtual addresses named per edge: 4
 	Names      int // DNS names kept per edge, with aliases: 8
@@ -62,7 +62,7 @@ type Graph struct {
 	stats   Stats
 	news    uint64 // see News
 
-	lastFailedEviction map[bool]time.Time // when makeRoomLocked last found nothing: for one client (true), and for all
+	lastFailedEviction map[bool]time.Time // when makeRoomLocked last found nothing to evict, for the per-client limit (true) and the total limit (false)
 }
 
 // node is an edge with its bookkeeping.
@@ -120,8 +120,8 @@ func (g *Graph) ObserveNamed(r Record, client, server identity.Peer, backends []
 	return g.ObserveLookups(r, client, server, backends, lookups)
 }
 
-// ObserveLookups is like ObserveNamed for the result of [Names.Lookups]. The edge of a lookup is that of its first name
-// outside the cluster, and keeps all of its names, because a rule for any of them allows it.
+// ObserveLookups is like ObserveNamed for the result of [Names.Lookups]. Each lookup is recorded under its first name
+// outside the cluster. The edge keeps all names of the lookup, because a rule for any of them allows it.
 func (g *Graph) ObserveLookups(r Record, client, server identity.Peer, backends []identity.Backend, lookups [][]string) (Sighting, bool) {
 	if r.Event != NewConnection && r.Event != Denied && r.Event != Usage {
 		return Sighting{}, false

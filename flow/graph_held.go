@@ -70,8 +70,8 @@ func (g *Graph) Decide(k Key, d Decision) bool {
 	return true
 }
 
-// NameHost moves an edge from an outside address to a name whose DNS response was processed after its first
-// connections.
+// NameHost moves an edge from an outside address to its DNS name. It is for a DNS response that was processed after the
+// first connections to that address.
 func (g *Graph) NameHost(addr Key, name string) {
 	if !isOutsideName(name) {
 		return

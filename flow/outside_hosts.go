@@ -13,7 +13,7 @@ import (
 // edge, so that the result does not depend on their order. Hosts with a name form a separate group with a higher limit,
 // because names are more useful than addresses.
 type group struct {
-	keys   []Key // of edges in the graph; nil once folded
+	keys   []Key // keys of its edges in the graph; nil once they are merged
 	folded bool
 }
 
@@ -58,7 +58,7 @@ func (g *Graph) addLocked(k Key) (n *node, folded bool) {
 		}
 		return n, false
 	}
-	if id.named { // too many names mean the whole internet, including unnamed addresses
+	if id.named { // too many names are treated as the whole internet, so merge the unnamed addresses too
 		g.foldGroupLocked(id.wide, g.groupLocked(groupKey{wide: id.wide}))
 	}
 	return g.foldGroupLocked(id.wide, grp), true
@@ -97,9 +97,9 @@ func (g *Graph) foldGroupLocked(wide Key, grp *group) *node {
 	return sum
 }
 
-// namedLocked returns the keys of an edge to an outside host that the client knows by name. The lookup may not have
-// been read yet, or an earlier workload may have made it, so without lookups it returns a named edge that had the
-// address before.
+// namedLocked returns the keys, by DNS name, of an edge to an outside address. If lookups has no outside name, it falls
+// back to an existing named edge that has used the address, because the DNS response may not have been read yet, or an
+// earlier workload may have made the lookup.
 func (g *Graph) namedLocked(addr Key, lookups [][]string) (out []Key) {
 	if addr.Server.Kind != identity.World {
 		return nil
@@ -170,7 +170,7 @@ func (g *Graph) observeNames(r *Record, addr Key, keys []Key, client, server ide
 	return first, ok
 }
 
-// absorb merges the edge of one host into one of many, and keeps its address.
+// absorb merges o, the edge of a single host, into e, and records o's address in e.Addrs.
 func (e *Edge) absorb(o *Edge, lim Limits) {
 	e.merge(o, lim)
 	for _, end := range []End{o.Client, o.Server} {

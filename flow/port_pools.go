@@ -12,7 +12,8 @@ import (
 const (
 	// minPoolPorts is the minimum number of briefly used ports that form a pool.
 	minPoolPorts = 6
-	// poolGap separates pools below the ephemeral ports, where well-known ports are dense.
+	// poolGap is the largest distance between neighboring ports of one pool. It applies only below the ephemeral range,
+	// where well-known ports are dense.
 	poolGap = 500
 	// poolMargin extends a pool at each end by this many average distances between its samples. For uniform
 	// samples the real end lies further out with a probability of about e^-poolMargin.
@@ -25,7 +26,7 @@ type Pool struct {
 	First, Last uint16
 }
 
-// Pools finds the pools among the edges that match, in no order.
+// Pools returns the pools among the matching edges, in no particular order.
 func Pools(edges []Edge, match func(*Edge) bool) (out []Pool) {
 	var matching []*Edge
 	for i := range edges {
@@ -69,7 +70,7 @@ func dynamicByPair(edges []*Edge) map[Key][]*Edge {
 	return out
 }
 
-// poolsOf finds the pools in a list of dynamicByPair.
+// poolsOf finds the pools in one of the lists that dynamicByPair returns.
 func poolsOf(edges []*Edge) (out []Pool) {
 	brief := slices.DeleteFunc(slices.Clone(edges), func(e *Edge) bool { return e.times() > fewTimes })
 	for len(brief) > 0 {

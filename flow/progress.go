@@ -12,7 +12,7 @@ import (
 const (
 	// enough is the largest share of a ready service's traffic that may use unseen edges.
 	enough = 0.01
-	// fewTimes is the highest frequency at which an edge counts as rare in the estimate.
+	// fewTimes is the most uses that an edge can have and still count as rare in the estimate.
 	fewTimes = 3
 	// minObserved is the minimum observation time, because a service behaves differently while it starts.
 	minObserved = 2 * starting
@@ -33,7 +33,7 @@ type Progress struct {
 	Edges     int
 	Once      int    // edges seen one time only
 	Calls     uint64 // connections, except node probes and DNS, which are always allowed
-	Runs      int    // its workloads that the edges still name
+	Runs      int    // number of its workloads that are recorded in the edges
 	StartSeen bool   // a workload's start was observed, or none runs and it has no outgoing edge
 	Held      int    // edges that wait for a decision
 	// Unseen is an upper bound on the share of traffic that uses edges not seen yet. It is based on the Good-Turing
@@ -93,12 +93,12 @@ type sample struct {
 	fresh []fresh
 	runs  map[Member]bool
 
-	calls, started bool // it has outgoing edges; it used one while starting
-	varies         bool // it serves, or has an edge that fewer than enoughRuns runs used
-	repeats        bool // it is a job between runs, and does not vary
+	calls, started bool // calls: it has outgoing edges; started: it used one while starting
+	varies         bool // it is a server, or has an edge that fewer than enoughRuns runs used
+	repeats        bool // it is a job that is not running now, and varies is false
 }
 
-// weight sums the connections per use of edges, and their squares.
+// weight holds the sum, and the sum of squares, of the edges' connections per use.
 type weight struct{ sum, squares float64 }
 
 func (w *weight) add(calls float64) { w.sum, w.squares = w.sum+calls, w.squares+calls*calls }
@@ -131,7 +131,7 @@ func (s *sample) add(e *Edge, now time.Time, serves bool) {
 	}
 	s.Calls += calls
 	times := e.times()
-	if e.Activity > 0 { // a pool opens its connections once, and uses them all the time
+	if e.Activity > 0 { // a connection pool opens its connections once and keeps using them
 		open := uint64(max(e.Last.Sub(e.First), 0))
 		calls = max(calls, e.Activity, open/uint64(idleUse))
 		times = max(times, min(calls, open/uint64(occasion)))

@@ -6,13 +6,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// Heirs maps a service name of an earlier version, which was taken from one label, to at least one current service. m
+// Heirs maps a legacy service name, which earlier versions took from a single label, to one or more current services. m
 // is a workload of the old service; if it is nil, all candidates are returned. port is the port on which it was called,
 // or 0 for a client.
 type Heirs func(s identity.Service, m *Member, port uint16) []identity.Service
 
-// Rename returns the edges that replace one with the service names of an earlier version. The workloads at its ends
-// determine the current services, and each resulting edge gets the full counts.
+// Rename returns the edges that replace an edge with legacy service names. The workloads at its ends determine the
+// current services, and each resulting edge gets the full counts.
 func (e *Edge) Rename(heirs Heirs) []Edge {
 	var out []Edge
 	for _, client := range partsOf(e.Client, e.Clients, 0, heirs) {
@@ -60,8 +60,7 @@ func partsOf(e End, members Earliest[Member], port uint16, heirs Heirs) []part {
 	return out
 }
 
-// Rename moves the edges with service names of an earlier version to the current services. It returns the new keys of
-// each.
+// Rename moves the edges with legacy service names to the current services. It returns the new keys for each old key.
 func (g *Graph) Rename(heirs Heirs) map[Key][]Key {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -99,8 +98,8 @@ func (g *Graph) Rename(heirs Heirs) map[Key][]Key {
 	return moved
 }
 
-// Rename moves the known edges with service names of an earlier version to the current services. moved is the result of
-// [Graph.Rename], which is more precise because the graph knows the workloads.
+// Rename moves the known edges with legacy service names to the current services. moved is the result of
+// [Graph.Rename], which is preferred to heirs because the graph knows the workloads.
 func (b *Baseline) Rename(moved map[Key][]Key, heirs Heirs) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

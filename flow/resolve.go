@@ -6,9 +6,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// Resolve renames the ends of edges by what is known now: an address that belongs to a workload or node, a Service that
-// has backends, an outside host whose name another replica looked up. The result may contain a key more than
-// once, and shares its lists with edges.
+// Resolve updates the ends of edges with current information: an address may now belong to a workload or node, a
+// Service may have backends, and another replica may have looked up the name of an outside host. The result may contain
+// a key more than once, and shares its slices with edges.
 func Resolve(edges []Edge, v *identity.View) []Edge {
 	names := hostNames(edges)
 	out := make([]Edge, 0, len(edges))

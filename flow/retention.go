@@ -6,12 +6,12 @@ import (
 )
 
 const (
-	// evictAfter is the time without use after which an edge gives way to a new one in a full graph. It covers a
-	// monthly job.
+	// evictAfter is how long an edge must be unused before it can be evicted from a full graph. It covers a monthly
+	// job.
 	evictAfter = 40 * 24 * time.Hour
-	// evictShare is the fraction of a limit that one eviction frees, so that the search is rarely repeated.
+	// evictShare makes one eviction free 1/evictShare of a limit, so that the search is rarely repeated.
 	evictShare = 64
-	// evictPause is the time after a search without result during which none is started.
+	// evictPause is how long to wait before searching again after a search found nothing to evict.
 	evictPause = time.Minute
 )
 

@@ -23,7 +23,8 @@ const (
 	probeLead = time.Minute
 	// starting is how long a workload counts as starting. Its calls in that time are assumed to be intended.
 	starting = 30 * time.Second
-	// settled is the time without a kind of call after which the first such call is suspicious.
+	// settled is how long a client must have been observed before its first call to another namespace or an outside
+	// host is suspicious.
 	settled = 24 * time.Hour
 	// platformClients is the number of client namespaces at which a server counts as shared infrastructure.
 	platformClients = 3
@@ -132,8 +133,8 @@ func (r *reviewer) probing(e *Edge) *Probe {
 	return found
 }
 
-// bareAddress holds a call to a pod's own address, bypassing its Service, by a client that normally uses Services.
-// Programs find such addresses by listing pods or by scanning.
+// bareAddress returns the reason to hold a call that bypasses a Service and goes to a pod's own address, from a client
+// that normally uses Services. Programs find such addresses by listing pods or by scanning.
 func (r *reviewer) bareAddress(e *Edge) string {
 	// Only the client's end sees which address was dialled. Clustered servers redirect their clients to a member.
 	if e.AtClient.Allowed == 0 || r.clustered[e.Server] && r.viaService[pair{e.Client, e.Server}] {
@@ -147,7 +148,8 @@ func (r *reviewer) bareAddress(e *Edge) string {
 	return fmt.Sprintf("one workload of %s called a pod of %s directly by its address, although it normally uses Services", e.Client, e.Server)
 }
 
-// otherNamespace holds the first call into a namespace long after the client was first seen.
+// otherNamespace returns the reason to hold a client's first call into a namespace, if it comes long after the client
+// was first seen.
 func (r *reviewer) otherNamespace(e *Edge) string {
 	from, to := e.Client.Service.Namespace, e.Server.Service.Namespace
 	late := r.late(e)
@@ -159,7 +161,8 @@ func (r *reviewer) otherNamespace(e *Edge) string {
 	return fmt.Sprintf("the first call of %s into namespace %s, after %s without one", e.Client, to, span(late))
 }
 
-// unnamedHost holds a call to an outside address without a DNS lookup by a client that normally resolves names.
+// unnamedHost returns the reason to hold a call to an outside address without a DNS lookup, from a client that normally
+// resolves names.
 func (r *reviewer) unnamedHost(e *Edge) string {
 	h := r.habits[e.Client]
 	if len(e.Names.Items) > 0 || h.unnamed || !r.named || !h.resolves {
@@ -168,7 +171,8 @@ func (r *reviewer) unnamedHost(e *Edge) string {
 	return fmt.Sprintf("one workload of %s called an external host by its address, although it normally resolves names first", e.Client)
 }
 
-// firstOutside holds the first call to an outside host long after the client was first seen.
+// firstOutside returns the reason to hold a client's first call to an outside host, if it comes long after the client
+// was first seen.
 func (r *reviewer) firstOutside(e *Edge) string {
 	late := r.late(e)
 	if late < settled || r.calledBefore(e, func(o *Edge) bool { return o.Server.Kind == identity.World }) {

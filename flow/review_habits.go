@@ -98,7 +98,7 @@ func newReviewer(edges []Edge, v *identity.View) *reviewer {
 // countsAsScan excludes answered calls to ephemeral ports, which are no sign of a scan.
 func countsAsScan(e *Edge) bool { return e.Port < ephemeralFirst || e.AtServer.Allowed == 0 }
 
-// unset precedes the time of any correct clock. A machine without a battery starts in 1970.
+// unset is earlier than the time of any correctly set clock. A machine without a clock battery starts in 1970.
 var unset = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func (r *reviewer) habitsOf(list []*Edge) (h habits) {

@@ -37,9 +37,9 @@ func relationsOf(edges []Edge) relations {
 	return r
 }
 
-// lateral holds the first call to a service that others use, by a client that has called no service before or is
-// unrelated to it: no service calls both, lies between them, or is called by both. TestSideways measures how many
-// malicious and legitimate calls this holds in public demo shops.
+// lateral returns the reason to hold the first call to a service that others use, if the client has called no service
+// before or is unrelated to the server. Two services are related if a third calls both, is called by both, or lies
+// between them. TestSideways measures how many malicious and legitimate calls this rule holds in public demo shops.
 func (r *reviewer) lateral(e *Edge) string {
 	late := r.late(e)
 	if late < minLateralAge || e.Port == 53 {

@@ -99,7 +99,7 @@ type suggester struct {
 	standbyOf map[identity.Service][]identity.Service // the live tracks that an idle one may replace
 
 	begun   time.Time                               // when the first edge was seen
-	denied  map[identity.Service]bool               // those with connections that policy denies, in whatever mode
+	denied  map[identity.Service]bool               // services with connections that policy denies, in any mode
 	closed  map[policy.Direction][]identity.Service // directions without observed traffic
 	without []string                                // services without a policy, and why
 	lost    []string                                // observed traffic that the format cannot express

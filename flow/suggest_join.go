@@ -9,7 +9,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// minJoinedPeers is the number of peers that differ in one label value at which they share one selector.
+// minJoinedPeers is the minimum number of peers that are merged into one selector if they differ only in one label
+// value.
 const minJoinedPeers = 3
 
 // join merges the policies of a namespace that have the same rules, such as those of shards or similar jobs, if one

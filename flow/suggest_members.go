@@ -12,8 +12,8 @@ func (s *suggester) isStateful(svc identity.Service) bool {
 	return slices.ContainsFunc(s.members[svc], (*identity.Workload).IsStateful)
 }
 
-// memberNeeds lets the members of a stateful set reach each other. Elections, rejoining and cloning use ports
-// and directions that a healthy set, or a set of one, never shows.
+// memberNeeds returns the needs that let the members of a stateful set reach each other. Elections, rejoining and
+// cloning use ports and directions that are never observed in a healthy set, or in a set of one.
 func (s *suggester) memberNeeds(svc identity.Service) (out []need) {
 	if s.ObservedOnly || !s.isStateful(svc) {
 		return nil
@@ -75,7 +75,7 @@ func declaredPorts(v *identity.View) map[identity.Service]map[ports]bool {
 	for _, ks := range v.Services {
 		for _, w := range v.Behind(ks.Namespace, ks.Name) {
 			for _, p := range ks.Ports {
-				if p.TargetName == "" { // a named one is a container port
+				if p.TargetName == "" { // a named target port is already among the container ports
 					add(w.Service, p.Protocol, cmp.Or(p.Target, p.Port))
 				}
 			}

@@ -13,12 +13,12 @@ import (
 // everyPod is the end that stands for all workloads of the cluster.
 var everyPod = End{Kind: identity.Pod}
 
-// need is one peer of one direction, with its ports. Rules are made of needs.
+// need is a peer that must be allowed in one direction, with its ports. Rules are generated from needs.
 type need struct {
-	peer     End             // End{}: everybody (ingress) or the internet (egress)
+	peer     End             // End{} means any peer (ingress) or the internet (egress)
 	selector identity.Labels // replaces the peer's own selector
 	written  *policy.Peer    // replaces the peer altogether
-	ports    []ports         // sorted; without ports and span: all
+	ports    []ports         // sorted; if both ports and span are empty, all ports
 	span     portRange       // instead of ports
 	inferred string          // why it is allowed beyond what was observed
 	fragile  bool            // see [Edge.Fragile]
@@ -118,7 +118,7 @@ func (s *suggester) addEdges(set needSet, svc identity.Service, dir policy.Direc
 	}
 }
 
-// covered removes from each need the ports that are open to more than its peer.
+// covered removes from each need the ports that a need for a broader peer already allows.
 func covered(needs []need, dir policy.Direction) []need {
 	wide := slices.DeleteFunc(slices.Clone(needs), func(n need) bool { return n.peer != End{} && n.peer != everyPod || n.span != portRange{} })
 	open := func(n need, p ports) bool {

@@ -22,7 +22,7 @@ var (
 	apiServer    = End{Kind: identity.Network, Name: identity.APIServerName}
 )
 
-// NodeName returns the name of the other node that an end is, if it is one.
+// NodeName reports whether the end is another node, and returns its name.
 func (e End) NodeName() (string, bool) {
 	name, ok := identity.NodeName(e.Name)
 	return name, ok && e.Kind == identity.Network
@@ -39,8 +39,8 @@ func (k Key) AnyNode() Key {
 	return k
 }
 
-// nodeGroups returns, for each port that a service uses with nodes, the control plane if only that was seen, and
-// otherwise all nodes.
+// nodeGroups returns the peer for each port that a service uses with nodes: controlPlane if only control plane nodes
+// were seen, and otherwise anyNode.
 func (s *suggester) nodeGroups(svc identity.Service, dir policy.Direction) map[ports]End {
 	out := map[ports]End{}
 	for _, e := range s.edgesOf(svc, dir) {
@@ -55,7 +55,7 @@ func (s *suggester) nodeGroups(svc identity.Service, dir policy.Direction) map[p
 	return out
 }
 
-// nodePeer writes anyNode, controlPlane or apiServer.
+// nodePeer returns the policy peers for anyNode, controlPlane or apiServer, and a remark as peersOf does.
 func (s *suggester) nodePeer(end End, dir policy.Direction) ([]policy.Peer, string) {
 	peer, name := policy.Peer{NodeSelector: &metav1.LabelSelector{}}, "all nodes"
 	switch end {
@@ -86,7 +86,7 @@ func (s *suggester) nodeAddrs(end End, dir policy.Direction) (out []netip.Addr) 
 	}
 	for name, addrs := range s.view.AddrsByNode() {
 		node, described := s.view.Nodes[name]
-		if described { // the same on every node: this one also knows its local bridges
+		if described { // use the described addresses, which are the same on every node; addrs may include local bridges
 			addrs = slices.Concat(node.Addrs, node.Overlay)
 		}
 		if _, control := node.Labels[controlPlaneLabel]; control || end == anyNode {

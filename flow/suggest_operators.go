@@ -15,8 +15,9 @@ import (
 // managedByLabel names the tool that manages a pod; see the recommended labels of Kubernetes.
 const managedByLabel = "app.kubernetes.io/managed-by"
 
-// operatorNeeds lets an operator reach its next instance on the ports on which it calls the present ones. An operator
-// is a client of the API server that calls stateful pods whose labels name it. The instances' own policies stay apart.
+// operatorNeeds returns the needs that let an operator reach future instances on the ports that it uses for the current
+// ones. An operator is a client of the API server that calls stateful pods whose labels name it. The policies of the
+// instances remain separate.
 func (s *suggester) operatorNeeds(svc identity.Service, dir policy.Direction, observed []need) (out []need) {
 	if s.ObservedOnly || dir != policy.Egress || !slices.ContainsFunc(s.out[svc], func(e *Edge) bool { return e.Server == apiServer }) {
 		return nil

@@ -10,7 +10,8 @@ import (
 // hasTrackedReplies reports whether the firewall allows replies without a rule.
 func (p ports) hasTrackedReplies() bool { return p.protocol.HasPorts() || p.protocol.IsICMP() }
 
-// replyNeeds mirrors the protocols without ports that were observed only in the opposite direction.
+// replyNeeds returns the needs for replies in protocols without ports that were observed only in the opposite
+// direction.
 func (s *suggester) replyNeeds(svc identity.Service, dir policy.Direction, observed []need) (out []need) {
 	opposite := policy.Egress
 	if dir == policy.Egress {

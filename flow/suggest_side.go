@@ -14,8 +14,8 @@ import (
 // minRangePorts is the number of ports above which adjacent ones are merged into a range.
 const minRangePorts = 16
 
-// side makes the rules of one direction of a service. silent reports that no edge led to a rule, and lost that an
-// edge cannot be expressed: a direction with both must not be closed.
+// side returns the rules for one direction of a service. silent reports that no edge led to a rule, and lost that an
+// edge cannot be expressed in the format. If both are true, the direction must be left open.
 func (s *suggester) side(svc identity.Service, dir policy.Direction) (rules []policy.Rule, silent, lost bool) {
 	needs, members := s.needs(svc, dir), s.memberNeeds(svc)
 	others := s.withoutMembers(needs, members)
@@ -25,7 +25,7 @@ func (s *suggester) side(svc identity.Service, dir policy.Direction) (rules []po
 	return append(rules, inferred...), silent, s.noteInexpressible(svc, dir) || lost
 }
 
-// rules makes one rule of the needs that have the same ports and comment.
+// rules converts needs to rules, merging those that have the same ports and comment.
 func (s *suggester) rules(svc identity.Service, dir policy.Direction, needs []need) (rules []policy.Rule, lost bool) {
 	at := map[string]int{}
 	for _, n := range needs {

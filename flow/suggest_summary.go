@@ -111,7 +111,7 @@ func (s *suggester) watched(svc identity.Service) string {
 	return fmt.Sprintf("%dd", d/(24*time.Hour))
 }
 
-// maxExcessPairs limits the policy evaluations for the excess to about a second.
+// maxExcessPairs limits the policy evaluations in excess, so that it takes about a second at most.
 const maxExcessPairs = 100_000
 
 // excess reports how many unobserved (client, server, port) combinations the policies allow. For comparison it gives

@@ -18,7 +18,7 @@ type selector struct {
 	exact bool
 }
 
-// trackGroup is the services behind one Service.
+// trackGroup holds the release tracks behind one Kubernetes Service, such as stable and canary.
 type trackGroup struct {
 	identity.Tracks
 	id string // equal for Services with the same generalized selector
@@ -29,7 +29,7 @@ type selectors struct {
 	namespaces map[string]*identity.Selectors
 	own        map[identity.Service]selector
 	behind     map[string]*trackGroup           // by namespace/name of the Service
-	tracks     map[identity.Service]*trackGroup // the interchangeable services that a service is one of
+	tracks     map[identity.Service]*trackGroup // the group of interchangeable services that each service belongs to
 }
 
 func (s *suggester) selectorsIn(namespace string) *identity.Selectors {
@@ -39,8 +39,8 @@ func (s *suggester) selectorsIn(namespace string) *identity.Selectors {
 	return s.namespaces[namespace]
 }
 
-// selectorOf returns the labels that select a service's workloads. If no labels do, it returns all that
-// they share, and false.
+// selectorOf returns the selector for a service's workloads. If no labels select exactly those, it returns all labels
+// that they share, and false.
 func (s *suggester) selectorOf(svc identity.Service) (metav1.LabelSelector, bool) {
 	sel, known := s.own[svc]
 	if !known {
@@ -83,8 +83,8 @@ func (e *Edge) dialledAs(service string) bool {
 	return slices.ContainsFunc(e.VIPs.Items, func(it Seen[Dialled]) bool { return it.What.Name == service })
 }
 
-// prepareStandbys gives the tracks that a Service does not select now the edges of those that it does. An idle
-// track would otherwise be closed at the moment the Service is switched to it.
+// prepareStandbys makes the tracks that a Service does not currently select inherit the edges of those that it does.
+// Otherwise the policy of an idle track would deny its traffic as soon as the Service is switched to it.
 func (s *suggester) prepareStandbys(ks identity.KubeService, g *trackGroup) {
 	selected := func(svc identity.Service) bool { return slices.ContainsFunc(s.members[svc], ks.Selects) }
 	for _, standby := range g.Services {
@@ -99,7 +99,8 @@ func (s *suggester) prepareStandbys(ks identity.KubeService, g *trackGroup) {
 	}
 }
 
-// isStandby excludes a version that has its own Service and clients, unless it is one half of a blue/green pair.
+// isStandby reports whether a service can be a standby track. A version with its own Service and clients cannot, unless
+// it is one half of a blue/green pair.
 func (s *suggester) isStandby(svc identity.Service) bool {
 	sel, _ := s.selectorOf(svc)
 	for _, v := range sel.MatchLabels {

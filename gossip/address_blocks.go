@@ -5,8 +5,8 @@ import (
 	"net/netip"
 )
 
-// BlocksKey is the key, among a node's endpoints, of the ranges that its workloads' addresses come from. Keys that
-// begin with "@" are not workloads.
+// BlocksKey is the key under which a node publishes its pod address ranges in its Endpoints state. Keys that begin with
+// "@" are not workloads.
 const BlocksKey = "@blocks"
 
 // maxBlocks limits the ranges of one node.

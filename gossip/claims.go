@@ -63,8 +63,8 @@ type block struct {
 	over []*block  // overlapping ranges of other nodes
 }
 
-// blockTie is how much earlier a range must have been known to win against another. Ranges that are restored at a start
-// become known together, so their order means nothing.
+// blockTie is how much earlier a range must have been known to win against an overlapping one. Ranges that are restored
+// at startup become known together, so their order is meaningless.
 const blockTie = time.Minute
 
 // stands reports whether the range wins against all that overlap it.
@@ -89,8 +89,8 @@ type Dispute struct {
 	Key   string // its workload; empty for a range
 	Other string // the owner or the competing node, if any
 	What  string // the address or range, and why it is not granted
-	// Passing is set if the dispute also occurs briefly between correct nodes: a workload has moved, and its former
-	// node has not reported that yet.
+	// Passing is set if the dispute may be transient, as happens between correct nodes when a workload has moved and
+	// its former node has not reported that yet.
 	Passing bool
 }
 
@@ -109,8 +109,9 @@ func (c *Claims) claimant(node string) *claimant {
 	return n
 }
 
-// Set replaces the addresses that a node claims for a workload; no addresses withdraw the claim. The argument is must
-// be equal for equal identities. If the node exceeds its limit, Set returns an error and ignores the excess addresses.
+// Set replaces the addresses that a node claims for a workload; an empty list withdraws the claim. The last argument
+// represents the workload's identity, and must be equal for equal identities. If the node exceeds its limit, Set
+// returns an error and ignores the excess addresses.
 func (c *Claims) Set(node, key string, addrs []netip.Addr, is string) error {
 	n := c.claimant(node)
 	if old := n.claims[key]; old != nil {
@@ -296,8 +297,8 @@ func (c *Claims) Held(r Ref) []netip.Addr {
 	return nil
 }
 
-// held also returns the dispute of the first address that is not granted. If all are, as usual, it returns the claim's
-// own slice.
+// held returns the granted addresses of a claim, and the dispute of the first address that is not granted. In the usual
+// case that all are granted, it returns the claim's own slice.
 func (c *Claims) held(x *claim) (out []netip.Addr, first *Dispute) {
 	for i, a := range x.addrs {
 		switch d := c.judge(x, a); {

@@ -25,7 +25,8 @@ func timestampAt(t time.Time) Timestamp { return Timestamp(max(t.UnixMilli(), 0)
 // a year ahead is an attempt to win permanently.
 const maxAhead = 30 * 24 * time.Hour
 
-// maxSkew is how far ahead of this node's clock a timestamp may be and still delay writes to other keys.
+// maxSkew is how far ahead of this node's clock a received timestamp may be and still advance the timestamps of writes
+// to other keys.
 const maxSkew = 2 * time.Second
 
 // clock issues timestamps. They follow the wall clock, so that a node with a wrong clock affects only the keys that
@@ -36,7 +37,8 @@ type clock struct {
 	last Timestamp
 }
 
-// next returns a timestamp that is later than after, and than those seen from nodes with a correct clock.
+// next returns a timestamp that is later than the given one, and later than any received from a node with a correct
+// clock.
 func (c *clock) next(after Timestamp) Timestamp {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -51,8 +53,9 @@ func (c *clock) next(after Timestamp) Timestamp {
 	case after.Time().Sub(now) < time.Minute:
 		return after + 1
 	}
-	// after is from a wrong clock. Counting up from it would let the node with more writes win instead of the one with
-	// the later write, so the low 32 bits, about a minute, carry the real time.
+	// The given timestamp comes from a clock that is far ahead. Simply incrementing it would let the node with more
+	// writes win instead of the one with the later write, so the low 32 bits, which span about a minute, carry the real
+	// time.
 	const low = 1<<32 - 1
 	t := after&^low | Timestamp(now.UnixMilli())&low
 	if t+1<<16 <= after {

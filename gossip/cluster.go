@@ -26,7 +26,7 @@ type Config struct {
 	Advertise netip.AddrPort      // where other nodes reach this one; zero: detected from the routes
 	Seeds     []string            // "host" or "host:port", meaning all addresses of the name, or "file:PATH" with one seed on each line
 	Nodes     func() []netip.Addr // further addresses to join, called in each round; may be nil
-	Version   string              // of the program
+	Version   string              // version of the program
 	Stored    []byte              // the result of [State.Snapshot] before the restart; may be nil
 	Log       *slog.Logger
 	// Handlers serve the requests of [Cluster.Ask], by name, in addition to those of this package.
@@ -48,7 +48,7 @@ type Config struct {
 
 	protocol uint8                 // 0: protocolMax
 	deadTold time.Duration         // how long memberlist gossips to dead nodes; 0: its default of 30 s
-	since    func(kind byte) uint8 // nil: the package variable since
+	since    func(kind byte) uint8 // nil: use the package-level since map
 }
 
 // deadForgotten is how long the state and the key of a dead node are kept.
@@ -178,8 +178,8 @@ func (g *Cluster) memberlistConfig() (*memberlist.Config, error) {
 	c.AdvertisePort = c.BindPort
 	c.EnableCompression = false // the compression tables cost more than they save on small packets
 	c.GossipInterval, c.GossipNodes, c.RetransmitMult = Interval, Fanout, Full
-	// memberlist requires every node to read the version that another speaks. Each node therefore announces the lowest,
-	// and chooses the actual version by the highest that the receiver reads.
+	// memberlist requires every node to support the protocol version that any other announces. Each node therefore
+	// announces the lowest version, and sends each receiver only messages up to the highest version that it supports.
 	c.DelegateProtocolMin, c.DelegateProtocolMax, c.DelegateProtocolVersion = protocolMin, g.config.protocol, protocolMin
 	c.DeadNodeReclaimTime = 30 * time.Second // a node may return at another address, with the same key
 	c.Delegate, c.Events, c.Alive, c.Conflict = g, g, g, g

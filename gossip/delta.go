@@ -45,12 +45,12 @@ func (b *NodeState) delta(limit int, since time.Time) *Delta {
 			seen[c.key] = true
 			d.Entries = append(d.Entries, Entry{Key: c.key, Value: value})
 		}
-		// From advances only over complete sequence numbers.
+		// Extend the delta back over a sequence number only when all of its changes are included.
 		if i == 0 || b.recent[i-1].seq != c.seq {
 			d.From = c.seq - 1
 		}
 	}
-	// Entries of an incomplete sequence number are harmless, because all values are current.
+	// Entries from a partly included sequence number are harmless, because all values are current.
 	if d.From == b.head.Version.Seq {
 		return nil
 	}
@@ -146,7 +146,7 @@ func (b *NodeState) copyFor(write bucketSet) *NodeState {
 }
 
 // take replaces the state with next and returns the changed entries. If next does not match head, it returns an error
-// that wraps otherwise.
+// that wraps the otherwise argument.
 func (b *NodeState) take(next *NodeState, head *Head, touched bucketSet, otherwise error) ([]Entry, error) {
 	next.rehash(touched)
 	if next.head.Root != head.Root || next.head.Count != head.Count {

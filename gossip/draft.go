@@ -34,8 +34,8 @@ func (s *State) DraftAfter(after Timestamp, class, key string, value []byte) (Re
 	return rec, nil
 }
 
-// Put applies and broadcasts drafted writes with their original timestamps, even after a restart. It skips those that
-// the current records beat. If one fails, it still applies the others.
+// Put applies and broadcasts drafted writes with their original timestamps, even after a restart. It skips writes that
+// the current records supersede. If one fails, it still applies the others.
 func (s *State) Put(list ...Record) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -16,8 +16,8 @@ type increment struct {
 	Expired []ID
 }
 
-// unsaved names the parts of a State that changed since the previous increment or checkpoint. A nil unsaved ignores
-// changes, so a State that is never stored keeps no names.
+// unsaved tracks the parts of a State that changed since the previous increment or checkpoint. Its methods do nothing
+// on a nil receiver, so a State that is never stored tracks nothing.
 type unsaved struct {
 	pins    map[string]bool
 	states  map[stateID]map[string]bool // the keys of changed entries

@@ -99,7 +99,7 @@ func (g *Cluster) RemoveKey(ctx context.Context, fingerprint string) ([]KeyState
 	return g.orderKeys(ctx, keyOrder{Do: "remove", Name: fingerprint})
 }
 
-// orderKeys sends an order to all members concurrently and collects their responses.
+// orderKeys sends a keyring command to all members concurrently and collects their responses.
 func (g *Cluster) orderKeys(ctx context.Context, o keyOrder) ([]KeyState, error) {
 	if g.ring == nil {
 		return nil, fmt.Errorf("gossip: keys: %w", ErrNotEncrypted)
@@ -148,7 +148,7 @@ func (g *Cluster) askKeys(ctx context.Context, s *KeyState, order []byte) error 
 	return nil
 }
 
-// onKeys applies an order to this node's keyring.
+// onKeys applies a keyring command on this node.
 func (g *Cluster) onKeys(_ context.Context, from string, body []byte) ([]byte, error) {
 	var o keyOrder
 	if err := decoder.Unmarshal(body, &o); err != nil {
@@ -171,7 +171,7 @@ func (g *Cluster) onKeys(_ context.Context, from string, body []byte) ([]byte, e
 	return encoder.Marshal(&r)
 }
 
-// changeKeys changes the keyring and stores it. Repeating an order is not an error.
+// changeKeys changes the keyring and stores it. Repeating a command is not an error.
 func (g *Cluster) changeKeys(o *keyOrder) error {
 	g.keys.Lock()
 	defer g.keys.Unlock()

@@ -9,15 +9,15 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// At boot, containers start before the network is up, and they can start only while the daemon runs. It therefore waits
-// for the network in the background.
+// At boot, containers start before the network is up, and they can start only while the daemon runs. Join therefore
+// waits for the network in the background.
 const (
 	// listenFirst limits how long Join waits for the seeds to resolve.
 	listenFirst = time.Second
 	listenEvery = 500 * time.Millisecond
 )
 
-// Waits returns the reason why this node does not listen yet, or nil if it does.
+// Waits returns the reason why this node is not listening yet, or nil if it is.
 func (g *Cluster) Waits() error {
 	if err := g.waits.Load(); err != nil {
 		return *err

@@ -19,7 +19,7 @@ type Status string
 const (
 	Alive Status = "alive"
 	Dead  Status = "dead" // it does not respond; its endpoints are kept for a while
-	Left  Status = "left" // it announced that it leaves
+	Left  Status = "left" // it announced its departure
 )
 
 // Member describes a node of the cluster.

@@ -34,7 +34,7 @@ type summary struct {
 	Keys       uint64
 }
 
-// vector shows which parts of their states differ.
+// vector holds the hash of each part of a node's state, so that two nodes can find the parts that differ.
 type vector struct {
 	_          struct{} `cbor:",toarray"`
 	NodeStates []uint64

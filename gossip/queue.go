@@ -6,8 +6,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Queue holds this node's broadcasts. Each is first sent in full, and then as a brief announcement, upon which a node
-// that lacks it fetches it. A change is thus announced often enough to reach every node, but costs its full size only a
+// Queue holds this node's broadcasts. Each is first sent in full, and then as a brief announcement, which makes nodes
+// that lack it fetch it. A change is thus announced often enough to reach every node, but costs its full size only a
 // few times (lazy push, as in Plumtree: Leitão et al., "Epidemic Broadcast Trees", 2007).
 type Queue struct {
 	full, brief memberlist.TransmitLimitedQueue
@@ -17,7 +17,7 @@ type Queue struct {
 // maxQueue limits each list. The most transmitted messages are dropped first, and anti-entropy repairs the loss.
 const maxQueue = 4096
 
-// NewQueue returns a queue for a cluster whose size nodes returns.
+// NewQueue returns an empty queue. nodes returns the current size of the cluster.
 func NewQueue(nodes func() int) *Queue {
 	q := &Queue{}
 	// memberlist multiplies log10 of the size, rounded up, by RetransmitMult.

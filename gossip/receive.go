@@ -213,7 +213,7 @@ func (s *State) take(r *records) ([]Record, error) {
 	return taken, errors.Join(errs...)
 }
 
-// maxFetching limits the fetches that are forwarded when they complete. Anti-entropy spreads the rest.
+// maxFetching limits the pending fetches whose data is broadcast again when it arrives. Anti-entropy spreads the rest.
 const maxFetching = 4096
 
 // onNews fetches announced data, which is announced again when it arrives.

@@ -13,7 +13,7 @@ import (
 // Broadcasts and probes use UDP. Where a firewall blocks it, memberlist keeps the members alive over TCP, and changes
 // would arrive only with its rare state exchange.
 
-// udpSilence is how long no probe may be answered over UDP before it counts as blocked. A node probes once a second.
+// udpSilence is how long UDP probes must go unanswered before UDP is considered blocked. A node probes once a second.
 const udpSilence = 8 * time.Second
 
 // probes records when UDP last worked. It implements [memberlist.PingDelegate].
@@ -36,7 +36,7 @@ func (g *Cluster) UDPBlocked() bool {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for name, k := range g.nodes { // a member that is merely down has not been heard either
+	for name, k := range g.nodes { // require a recent message: if a member is simply down, TCP is silent too
 		if name != g.config.Node && k.status == Alive && g.config.Now().Sub(k.heard) < time.Since(*last)-udpSilence/2 {
 			return true
 		}

@@ -2,7 +2,7 @@ package gossip
 
 import "github.com/hashicorp/memberlist"
 
-// ticks keeps an idle node asleep. memberlist polls for broadcasts every [Interval], and waking the process costs a
+// ticks avoids waking an idle node. memberlist polls for broadcasts every [Interval], and waking the process costs a
 // hundred times as much as the poll. An empty poll therefore blocks until there may be something to send. The runtime
 // does not wake for a ticker without a receiver, and a missed tick fires immediately, so a new broadcast waits at most
 // one interval, and usually not at all.

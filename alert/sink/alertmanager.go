@@ -15,24 +15,24 @@ import (
 )
 
 const (
-	// firesFor is how long Alertmanager takes an alert for firing when it hears no more of it.
+	// firesFor is how long Alertmanager considers an alert firing after its last update.
 	firesFor = 5 * time.Minute
-	// goesOnFor is how long after it happened last an alert is taken to go on.
+	// goesOnFor is how long an alert is considered active after its last event.
 	goesOnFor = 15 * time.Minute
-	// maxPost is how many alerts one request carries.
+	// maxPost limits the alerts in one request.
 	maxPost = 64
 )
 
-// alertmanagerSink speaks version 2 of Alertmanager's API. That forgets what it does not hear of, and what was
-// firing when it was restarted: so what goes on is told again by Refresh, and what ended is resolved.
+// alertmanagerSink uses version 2 of the Alertmanager API. Alertmanager expires alerts that are not sent again, and
+// loses firing alerts when it restarts. Refresh therefore resends active alerts and resolves those that have ended.
 type alertmanagerSink struct {
 	client poster
-	firing map[string]*firing // by labels; those of the last Refresh and what was delivered since
+	firing map[string]*firing // by labels; the alerts of the last Refresh and those delivered since
 }
 
 type firing struct {
 	model.Alert
-	until time.Time // it fires till then at least, so that people are told of an old one that waited here
+	until time.Time // it fires at least until then, so that an old alert that was queued here still causes a notification
 }
 
 func (s *alertmanagerSink) Deliver(ctx context.Context, m *Message) error {
@@ -48,12 +48,12 @@ func (s *alertmanagerSink) Deliver(ctx context.Context, m *Message) error {
 func (s *alertmanagerSink) Refresh(ctx context.Context, all []alert.Alert) error {
 	now := time.Now()
 	next, ended := map[string]*firing{}, map[string]*firing{}
-	known, became := map[string]bool{}, map[model.LabelValue]bool{} // by labels; by ID, what others may have become
+	known, became := map[string]bool{}, map[model.LabelValue]bool{} // the current label sets and IDs; an alert whose labels changed keeps its ID
 	for i := range all {
 		labels := alertOf(&all[i], now).Labels
 		known[labels.String()], became[labels["id"]] = true, true
 	}
-	for key, f := range s.firing { // until something else is known
+	for key, f := range s.firing { // the default outcome, which the next loop may override
 		f.EndsAt = now.Add(firesFor)
 		if next[key] = f; !f.until.After(now) || !known[key] && became[f.Labels["id"]] {
 			f.EndsAt = now
@@ -67,7 +67,7 @@ func (s *alertmanagerSink) Refresh(ctx context.Context, all []alert.Alert) error
 		key := f.Labels.String()
 		was := s.firing[key]
 		switch {
-		case a.Details != nil && (!a.Details.Acked.IsZero() || a.Details.Muted.After(now)): // somebody has taken care of it
+		case a.Details != nil && (!a.Details.Acked.IsZero() || a.Details.Muted.After(now)): // acknowledged or muted
 			if was != nil {
 				was.EndsAt = now
 				ended[key] = was
@@ -83,7 +83,7 @@ func (s *alertmanagerSink) Refresh(ctx context.Context, all []alert.Alert) error
 	}
 	for part := range slices.Chunk(slices.AppendSeq(slices.Collect(maps.Values(ended)), maps.Values(next)), maxPost) {
 		if err := s.send(ctx, part); err != nil {
-			return err // all of it is told with the next
+			return err // the next Refresh sends everything again
 		}
 	}
 	s.firing = next
@@ -112,7 +112,8 @@ func namespaceOf(a *alert.Alert) string {
 	return ""
 }
 
-// alertOf is an alert with labels that are the same on every node, so that one cause is one alert.
+// alertOf converts an alert. Its labels are the same on every node, so that Alertmanager deduplicates alerts with the
+// same cause.
 func alertOf(a *alert.Alert, now time.Time) model.Alert {
 	name := ""
 	for _, word := range strings.Split(string(a.Kind), "-") {

@@ -9,18 +9,18 @@ import (
 	"github.com/cloudevents/sdk-go/v2/event"
 )
 
-// What syslog and webhook send.
+// Payload formats of the syslog and webhook sinks.
 const (
 	FormatAlert       = "alert"       // as in the alert log
-	FormatCloudEvents = "cloudevents" // the same as data of a CloudEvent
+	FormatCloudEvents = "cloudevents" // the alert as the data of a CloudEvent
 	FormatOCSF        = "ocsf"        // a Detection Finding of the Open Cybersecurity Schema Framework
 	FormatSlack       = "slack"       // a text for Slack's incoming webhooks
 )
 
-// Formats are all of them.
+// Formats lists all payload formats.
 var Formats = []string{FormatAlert, FormatCloudEvents, FormatOCSF, FormatSlack}
 
-// encode writes a message, and says what type of content it is.
+// encode returns the message in the given format, and its content type.
 func (m *Message) encode(format string) (body []byte, contentType string, err error) {
 	switch format {
 	case FormatCloudEvents:

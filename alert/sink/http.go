@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// sendTimeout bounds one delivery.
+	// sendTimeout limits the duration of one delivery.
 	sendTimeout = 15 * time.Second
-	// maxAnswer is what is read of an answer, in bytes.
+	// maxAnswer limits the bytes that are read from a response.
 	maxAnswer = 64 << 10
 )
 
-// tls is the configuration for a new connection.
+// tls returns the TLS configuration for a new connection.
 func (c *Config) tls() (*tls.Config, error) {
 	out := &tls.Config{MinVersion: tls.VersionTLS12}
 	if c.CAFile != "" {
@@ -44,10 +44,10 @@ func (c *Config) tls() (*tls.Config, error) {
 	return out, nil
 }
 
-// poster sends by HTTP. After an error it connects anew, with files read anew.
+// poster sends HTTP POST requests. After a connection error it reconnects and reloads the certificate files.
 type poster struct {
 	cfg    Config
-	path   string       // of the API, to append to the configured URL
+	path   string       // API path, appended to the configured URL
 	client *http.Client // nil: not connected
 }
 
@@ -70,7 +70,7 @@ func (p *poster) target() (string, error) {
 	return to, nil
 }
 
-// post sends a body and gives the answer's.
+// post sends a request and returns the body of the response.
 func (p *poster) post(ctx context.Context, contentType string, body []byte, header http.Header) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
@@ -80,7 +80,7 @@ func (p *poster) post(ctx context.Context, contentType string, body []byte, head
 		if transport.TLSClientConfig, err = p.cfg.tls(); err != nil {
 			return nil, err
 		}
-		// A redirection would turn the request into another one, at a place that nobody configured.
+		// Do not follow redirects: they may change the request, and send it to a URL that was not configured.
 		p.client = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	}
 	to, err := p.target()
@@ -113,7 +113,7 @@ func (p *poster) post(ctx context.Context, contentType string, body []byte, head
 	return text, checkStatus(answer, text)
 }
 
-// withoutURL takes out of an error where the request went: a URL may hold a secret.
+// withoutURL removes the request URL from an error, because the URL may contain a secret.
 func withoutURL(err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("the receiver did not respond within %v", sendTimeout)

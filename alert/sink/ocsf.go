@@ -8,10 +8,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// ocsfVersion is the version of the schema that these fields are of: https://schema.ocsf.io.
+// ocsfVersion is the version of the schema that these types follow; see https://schema.ocsf.io.
 const ocsfVersion = "1.2.0"
 
-// Numbers of OCSF for a Detection Finding.
+// OCSF identifiers for a Detection Finding.
 const (
 	ocsfFindings  = 2
 	ocsfDetection = 2004
@@ -139,7 +139,8 @@ func (m *Message) ocsf() *ocsfFinding {
 	return out
 }
 
-// evidences omits objects that nothing identifies, which the schema forbids.
+// evidences returns the evidence of the finding. It omits objects without an identifying attribute, because the schema
+// forbids them.
 func (m *Message) evidences() []ocsfEvidence {
 	e := ocsfEvidence{Source: endpoint(&m.Client, 0), Destination: endpoint(&m.Server, m.Port)}
 	if name := transport(&m.Alert); name != "" {

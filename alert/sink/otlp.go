@@ -40,7 +40,7 @@ func (s *otlpSink) Deliver(ctx context.Context, m *Message) error {
 	return nil
 }
 
-// otlp is an alert as a log record. Attributes have the names of the semantic conventions where there are some.
+// otlp converts an alert to a log record. Attribute names follow the OpenTelemetry semantic conventions where possible.
 func (m *Message) otlp() *collector.ExportLogsServiceRequest {
 	record := &logs.LogRecord{
 		TimeUnixNano: uint64(m.Last.UnixNano()), ObservedTimeUnixNano: uint64(m.Time.UnixNano()),
@@ -76,7 +76,7 @@ func transport(a *alert.Alert) string {
 	return strings.ToLower(a.Protocol.String())
 }
 
-// text is a value that protobuf takes: valid UTF-8.
+// text returns a string value. It replaces invalid UTF-8, which protobuf rejects.
 func text(s string) *common.AnyValue {
 	return &common.AnyValue{Value: &common.AnyValue_StringValue{StringValue: strings.ToValidUTF8(s, "�")}}
 }
@@ -85,7 +85,7 @@ func number(key string, n int64) *common.KeyValue {
 	return &common.KeyValue{Key: key, Value: &common.AnyValue{Value: &common.AnyValue_IntValue{IntValue: n}}}
 }
 
-// attributes takes keys and values in turns, and leaves out empty values.
+// attributes converts alternating keys and values, omitting empty values.
 func attributes(pairs ...string) (out []*common.KeyValue) {
 	for i := 0; i+1 < len(pairs); i += 2 {
 		if pairs[i+1] != "" {

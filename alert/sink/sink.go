@@ -16,27 +16,27 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 )
 
-// Sink is one receiver. Its methods are called by one goroutine.
+// Sink delivers alerts to one receiver. Its methods are called from a single goroutine.
 type Sink interface {
-	// Deliver returns nil once the receiver has the message. Errors: ErrRejected, or any other where it is
-	// worth to try again.
+	// Deliver returns nil once the receiver has the message. An error that wraps ErrRejected is permanent; after any
+	// other, the caller should retry.
 	Deliver(context.Context, *Message) error
 	Close() error
 }
 
-// Refresher is a sink that wants to hear again and again of alerts that go on.
+// Refresher is a sink to which active alerts must be resent periodically.
 type Refresher interface {
-	// Refresh gives all alerts that are remembered, as they are now.
+	// Refresh receives the current state of all retained alerts.
 	Refresh(ctx context.Context, all []alert.Alert) error
 }
 
-// ErrRejected says that a receiver does not take a message, now or later.
+// ErrRejected reports that the receiver has permanently rejected a message.
 var ErrRejected = errors.New("rejected")
 
-// Message is an alert with what tells it from all others that this node sent.
+// Message is an alert with an ID that is unique among the messages of this node.
 type Message struct {
 	ID      string
-	Version string // of Bulkhead
+	Version string // version of Bulkhead
 	alert.Alert
 
 	Update bool // the receiver already has an earlier state of this alert
@@ -50,7 +50,7 @@ const (
 	OTLP         = "otlp"
 )
 
-// Kinds are all of them.
+// Kinds lists all kinds of sinks.
 var Kinds = []string{Syslog, Webhook, Alertmanager, OTLP}
 
 // Config is one sink. Files are read when they are needed, so that a new secret needs no restart.
@@ -69,17 +69,17 @@ type Config struct {
 	Framing     string // framing: of syslog over TCP and TLS: octet-counting or newline; default: octet-counting
 }
 
-// schemes are the addresses that a kind takes.
+// schemes lists the URL schemes that each kind of sink supports.
 var schemes = map[string][]string{
 	Syslog: {"unix", "udp", "tcp", "tls"}, Webhook: {"http", "https"}, Alertmanager: {"http", "https"}, OTLP: {"http", "https"},
 }
 
-// Check tells of values that cannot work, by key.
+// Check calls bad for each invalid value, with its configuration key.
 func (c *Config) Check(bad func(key, format string, args ...any)) {
 	u, err := url.Parse(c.URL)
 	switch {
 	case err != nil:
-		bad(c.Kind, "not a URL") // the library's message repeats it, with what is secret in it
+		bad(c.Kind, "not a URL") // err is omitted because it quotes the URL, which may contain a secret
 	case u.Scheme == "file" && c.Kind != Syslog:
 		if u.Host != "" || !filepath.IsAbs(u.Path) {
 			bad(c.Kind, "want file:// and an absolute path, such as file:///etc/bulkhead/url")
@@ -134,7 +134,7 @@ func (c *Config) checkEncoding(bad func(key, format string, args ...any)) {
 	}
 }
 
-// Host is where a sink sends, without what may be secret in its URL.
+// Host returns the host or path of the sink's URL, without the parts that may be secret.
 func (c *Config) Host() string {
 	u, err := url.Parse(c.URL)
 	if err != nil {
@@ -146,7 +146,7 @@ func (c *Config) Host() string {
 	return u.Host
 }
 
-// Open makes a sink. It connects when there is something to deliver.
+// Open returns a sink, which connects on its first delivery.
 func Open(c Config) (Sink, error) {
 	switch c.Kind {
 	case Syslog:
@@ -161,7 +161,7 @@ func Open(c Config) (Sink, error) {
 	return nil, fmt.Errorf("sink %q: want %s", c.Kind, strings.Join(Kinds, ", "))
 }
 
-// below adds the path of an API to its server's URL, unless it is there.
+// below appends an API path to a base URL, unless the URL already ends with it.
 func below(base, path string) string {
 	base, _, _ = strings.Cut(base, "#")
 	base, query, hasQuery := strings.Cut(base, "?")

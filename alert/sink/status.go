@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// maxQuoted is how many bytes of a response an error repeats.
+	// maxQuoted limits the bytes of a response body that an error quotes.
 	maxQuoted = 200
 	// maxRetryAfter limits the pause that a receiver can request.
 	maxRetryAfter = time.Hour
@@ -19,7 +19,7 @@ const (
 // StatusError is an unsuccessful HTTP response.
 type StatusError struct {
 	Code       int
-	RetryAfter time.Duration // how long to send nothing; 0 if the receiver requested no pause
+	RetryAfter time.Duration // the pause that the receiver requested; 0 if none
 
 	text string
 }

@@ -14,11 +14,11 @@ import (
 const (
 	// authpriv is the facility of security messages.
 	authpriv = 10
-	// maxSyslog is what receivers take of a message unless told otherwise, in bytes. Longer ones go without details.
+	// maxSyslog is the default message size limit of receivers, in bytes. Longer alerts are sent without their details.
 	maxSyslog = 8 << 10
 )
 
-// syslogSeverities are RFC 5424's: critical, error, warning, notice.
+// syslogSeverities maps to the severities of RFC 5424: critical, error, warning, notice.
 var syslogSeverities = map[alert.Severity]uint8{alert.Critical: 2, alert.High: 3, alert.Medium: 4, alert.Low: 5}
 
 // syslogSink sends messages of RFC 5424: as datagrams to a unix socket or by UDP (RFC 5426), or as a stream by
@@ -59,7 +59,7 @@ func (s *syslogSink) Close() error {
 	return err
 }
 
-// syslog writes a message: the alert as JSON behind RFC 5424's header.
+// syslog formats a message as an RFC 5424 header followed by the alert as JSON.
 func (m *Message) syslog(format string) (string, error) {
 	body, _, err := m.encode(format)
 	if err == nil && len(body) > maxSyslog-512 && m.Details != nil {

@@ -16,16 +16,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// errHungUp says that the receiver ended the connection: what it had not read yet is lost there.
+// errHungUp reports that the receiver closed the connection. Data that it had not read is lost.
 var errHungUp = errors.New("the receiver closed the connection")
 
-// ackEvery is how often it is looked whether the receiver's machine has what was sent.
+// ackEvery is the interval at which send polls for the TCP acknowledgement.
 const ackEvery = 2 * time.Millisecond
 
-// refusedWithin is how long the answer of a machine is waited for on which nobody listens at the UDP port.
+// refusedWithin is how long to wait for the ICMP error that indicates a closed UDP port.
 const refusedWithin = 50 * time.Millisecond
 
-// sessionProbation is how long a receiver has to refuse a new stream.
+// sessionProbation is how long to wait for a receiver to reject a new stream; see writeFrame.
 const sessionProbation = time.Second
 
 // Framings of a stream.
@@ -37,11 +37,11 @@ const (
 // syslogConn is a connection to a syslog server.
 type syslogConn struct {
 	net.Conn
-	tcp     syscall.RawConn // nil: datagrams
-	gone    chan struct{}   // closed when the receiver ended a stream
-	readErr error           // why, if not by an orderly close; valid once gone is closed
+	tcp     syscall.RawConn // nil for datagram sockets
+	gone    chan struct{}   // closed when the receiver closes the stream
+	readErr error           // the read error, or nil after an orderly close; valid once gone is closed
 
-	newline  bool // the framing
+	newline  bool // frame by newline instead of octet counting
 	accepted bool // the stream outlasted sessionProbation
 }
 
@@ -89,18 +89,18 @@ func dialSyslog(ctx context.Context, cfg *Config) (*syslogConn, error) {
 	return c, nil
 }
 
-// ended says whether the receiver ended the connection.
+// ended reports whether the receiver has closed the connection.
 func (c *syslogConn) ended() bool {
 	select {
 	case <-c.gone:
 		return true
-	default: // a nil channel, too
+	default: // also taken for datagram sockets, where gone is nil
 		return false
 	}
 }
 
-// send returns once the receiver's machine has the message: syslog itself acknowledges nothing. Of UDP only a refusal
-// is heard.
+// send returns once the receiving host has acknowledged the message at the TCP level, because syslog has no
+// acknowledgements of its own. Over UDP, only a closed port can be detected.
 func (c *syslogConn) send(ctx context.Context, line string) error {
 	deadline, _ := ctx.Deadline()
 	if err := c.SetWriteDeadline(deadline); err != nil {
@@ -161,7 +161,7 @@ func (c *syslogConn) writeFrame(ctx context.Context, line string) error {
 	return err
 }
 
-// refused waits for an ICMP error about what was sent.
+// refused waits briefly for an ICMP error in response to the last datagram, and returns it.
 func (c *syslogConn) refused() error {
 	if err := c.SetReadDeadline(time.Now().Add(refusedWithin)); err != nil {
 		return err
@@ -172,7 +172,7 @@ func (c *syslogConn) refused() error {
 	return nil
 }
 
-// unacknowledged is how many bytes the receiver's machine has not acknowledged.
+// unacknowledged returns the number of bytes that the receiving host has not acknowledged.
 func (c *syslogConn) unacknowledged() (n int, err error) {
 	if control := c.tcp.Control(func(fd uintptr) { n, err = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) }); control != nil {
 		return 0, control

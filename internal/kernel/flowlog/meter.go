@@ -24,7 +24,7 @@ import (
 type MeterOptions struct {
 	Namespace string       // path of the network namespace
 	Workload  string       // copied into every record
-	Addrs     []netip.Addr // of the workload; the first of each family is its end of a record
+	Addrs     []netip.Addr // the workload's addresses; records use the first of each family
 	Of        *TableOwner  // nil if the table has its default name and no other program changed it
 }
 
@@ -33,7 +33,7 @@ type TableOwner struct {
 	Table func() string                                  // returns the current name of the table
 	Log   func() *Reader                                 // returns the reader of the flow log, or nil
 	Met   func(seen map[UsageKey]UsageCount, whole bool) // receives the peers in the sets
-	Kept  bool                                           // the table has always had an owner
+	Kept  bool                                           // the table has had an owning socket since it was created, so its elements cannot be forged
 	Fresh bool                                           // this owner created the table, so its counters started at zero
 }
 
@@ -52,7 +52,7 @@ type Meter struct {
 	file *os.File
 	sock *nft.Socket
 	sets []usageSet
-	// table has the sets. It has a fallback name while another program owns the default one.
+	// table is the name of the table with the sets. It is a fallback name while another program owns the default one.
 	table string
 	last  map[UsageKey]UsageCount
 	read  bool // last is valid: it is from an earlier Read, or empty for a new table
@@ -67,8 +67,8 @@ type Meter struct {
 	Unheard bool
 }
 
-// quiet caches a Read that found no element. The rule that adds an element also logs it, so the sets stay empty while
-// the log is silent. While no traffic passes, no message can have been lost either.
+// quiet caches the result of a Read that found no elements. The rule that adds an element also logs it, so the sets
+// stay empty as long as nothing is logged. If there was no traffic at all, no log message can have been lost either.
 type quiet struct {
 	at     time.Time // zero if the Read found elements
 	usage  Usage
@@ -77,7 +77,8 @@ type quiet struct {
 	passed uint64
 }
 
-// quietTime is how long a silent log is trusted. It is shorter than the lifetime of an element whose message was lost.
+// quietTime is how long the cached result is used while nothing is logged. It is shorter than the lifetime of an
+// element, so one whose log message was lost is still found.
 const quietTime = nftnames.SeenTime - 15*time.Second
 
 func (q *quiet) lasts(now *quiet) bool {
@@ -134,7 +135,7 @@ type SetFill struct {
 	Elements int
 	Size     int
 	Most     netip.Addr // the peer with the most elements; invalid if none has many
-	OfMost   int        // a lower bound of its elements
+	OfMost   int        // a lower bound on the number of elements of Most
 }
 
 // Full reports whether a set is within one percent of its limit, which allows for concurrent changes. New peers are
@@ -288,8 +289,8 @@ func (m *Meter) account(u *Usage, seen map[UsageKey]UsageCount, set usageSet, k 
 	}
 	n, bytes := c.Packets-before.Packets, c.bytes-before.bytes
 	if !known || c.Packets < before.Packets {
-		// The element is new, or has expired and returned. Its first packet is the connection that the flow log
-		// reported. A returned element that exceeds its old count is mistaken for the old one, so the result may be too
+		// The element is new, or has expired and was added again. Its first packet is the connection that the flow log
+		// reported. A re-added element that exceeds its old count is mistaken for the old one, so the result may be too
 		// low but never too high.
 		if c.Packets < 2 {
 			return
@@ -426,8 +427,8 @@ func (m *Meter) counters(out map[string]uint64) error {
 		})
 }
 
-// ByPort reports whether the set shows that a reply set overflowed, so that some responses are recognized by their
-// local port instead of their peer.
+// ByPort reports whether this is a non-empty fallback set. That means a reply set has overflowed, so some responses are
+// matched by their local port instead of their peer.
 func (f SetFill) ByPort() bool {
 	return f.Elements > 0 && strings.HasPrefix(f.Set, nftnames.PortsPrefix)
 }

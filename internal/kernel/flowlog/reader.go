@@ -41,8 +41,8 @@ type ReaderConfig struct {
 	// Confirm drops records that have no element in the sets of Bulkhead's table, because its rules did not log them.
 	// Set it for namespaces with untrusted processes.
 	Confirm bool
-	// Probe reports whether a record belongs to a trace, whose element may be removed before the record is read. It may
-	// be nil.
+	// Probe reports whether a record belongs to a trace. The set element of a trace may be removed before its record is
+	// read, so such a record is not counted as forged. Probe may be nil.
 	Probe func(*flow.Record) bool
 }
 

@@ -48,8 +48,9 @@ func (r *Reader) batch(buffer *decodeBuffer, b []byte, now time.Time, f func(flo
 	return messages
 }
 
-// admitUnconfirmed decides on a record whose set element is missing, and counts it if it is forged. After a long lag
-// the element may have expired, so the record is accepted unless this log has carried foreign messages before.
+// admitUnconfirmed reports whether to accept a record whose set element is missing, and counts forged records. After a
+// long lag the element may have expired, so the record is accepted unless this log has carried forged or foreign
+// messages before.
 func (r *Reader) admitUnconfirmed(e *logEntry, now time.Time, lag time.Duration) bool {
 	switch {
 	case r.cfg.Probe != nil && r.cfg.Probe(&e.record):
@@ -63,7 +64,7 @@ func (r *Reader) admitUnconfirmed(e *logEntry, now time.Time, lag time.Duration)
 	return false
 }
 
-// lateAfter is the lag from which a missing set element proves nothing. Elements live for a minute.
+// lateAfter is the lag beyond which a missing set element may simply have expired. Elements live for a minute.
 const lateAfter = 45 * time.Second
 
 // emptiedWait is how long after a flush of the denied sets an earlier message may still be read.

@@ -61,7 +61,7 @@ func (k LogKey) Set() string {
 type confirmer struct {
 	sock    *nft.Socket
 	request nft.Attrs
-	table   atomic.Pointer[string] // has the sets; nil for the default name
+	table   atomic.Pointer[string] // name of the table with the sets; nil for the default
 }
 
 // openConfirmer opens a confirmer in the namespace at path. The caller must close it.

@@ -21,7 +21,7 @@ const (
 	// rules deduplicate with sets and log about this much at most (2 × SeenSize a minute for each family), but root in
 	// a container can add rules that log more.
 	readersRate = 5000
-	// readersBurst allows for a start, or for a scan that must be detected.
+	// readersBurst accommodates the start of a workload, or a scan that must be detected.
 	readersBurst = 25000
 	// readersLast limits the reads that drain a log when it is removed.
 	readersLast = 128

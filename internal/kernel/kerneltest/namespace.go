@@ -17,8 +17,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 )
 
-// Namespace makes a network namespace with loopback up and returns its path; it is gone after
-// the test.
+// Namespace creates a network namespace with loopback up and returns its path. It is deleted when the test ends.
 func Namespace(t testing.TB) string {
 	t.Helper()
 	roottest.Need(t)
@@ -66,8 +65,8 @@ func Load(t testing.TB, path, ruleset string) {
 	}
 }
 
-// Counters sums what the rules of the output chain counted, TCP twice: it is logged on its way
-// in as well.
+// Counters returns the sum of the packet counters of [ReaderRules]. TCP is counted twice, because the input chain logs
+// it as well.
 func Counters(t testing.TB, path string) uint64 {
 	t.Helper()
 	var sum uint64
@@ -81,7 +80,7 @@ func Counters(t testing.TB, path string) uint64 {
 	return sum
 }
 
-// ReaderRules log like the real ones, without sets, so that every new connection is told.
+// ReaderRules log like the real rules but use no sets, so that every new connection is logged.
 const ReaderRules = `
 table inet bulkhead {
 	chain output {
@@ -108,8 +107,8 @@ func ProcessTime(t testing.TB) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// Patience is how long a probe waits for an answer: long where there should be one, since the machine
-// may be busy, short where there should be none.
+// Patience returns how long a probe waits for a response: long if one is expected, since the machine may be busy, and
+// short otherwise.
 func Patience(want bool) time.Duration {
 	if want {
 		return 30 * time.Second

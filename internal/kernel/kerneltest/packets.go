@@ -14,7 +14,7 @@ var (
 	MAC              = [6]byte{2, 0, 0, 0, 0, 5}
 )
 
-// Packet serialises layers to what the kernel hands over: a packet from its network header on.
+// Packet serializes layers as the kernel delivers them, starting at the network header.
 func Packet(t testing.TB, l ...gopacket.SerializableLayer) []byte {
 	t.Helper()
 	buf := gopacket.NewSerializeBuffer()

@@ -15,7 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
-// Send sends one datagram from inside a namespace, or tries to.
+// Send sends n datagrams from inside a namespace, ignoring write errors.
 func Send(t testing.TB, path, to string, n int) {
 	t.Helper()
 	err := netns.Enter(path, func() error {
@@ -34,7 +34,7 @@ func Send(t testing.TB, path, to string, n int) {
 	}
 }
 
-// Connect connects from inside a namespace to a port where nobody listens.
+// Connect attempts a TCP connection to a closed port from inside a namespace.
 func Connect(t testing.TB, path, to string) {
 	t.Helper()
 	if err := netns.Enter(path, func() error {
@@ -63,7 +63,7 @@ func Echo(t testing.TB, path string, to netip.Addr) {
 			return err
 		}
 		defer unix.Close(fd)
-		_ = unix.Sendto(fd, []byte{kind, 0, 0, 0, 0, 1, 0, 1}, 0, sa) // EPERM where it is dropped
+		_ = unix.Sendto(fd, []byte{kind, 0, 0, 0, 0, 1, 0, 1}, 0, sa) // fails with EPERM if a rule drops it
 		return nil
 	})
 	if err != nil {
@@ -71,7 +71,7 @@ func Echo(t testing.TB, path string, to netip.Addr) {
 	}
 }
 
-// Forge sends a netlink message from a socket of its own to another socket or a group.
+// Forge sends a netlink message from a new socket to another socket or a multicast group.
 func Forge(path string, protocol int, port, groups uint32, kind uint16, body []byte) error {
 	return netns.Enter(path, func() error {
 		fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW, protocol)
@@ -88,7 +88,7 @@ type Record struct {
 	Ifindex int
 }
 
-// Records runs a reader and gives its records on a channel; it ends with the test.
+// Records runs a reader until the test ends, and returns a channel of its records.
 func Records(t testing.TB, r LogReader) <-chan Record {
 	t.Helper()
 	records := make(chan Record, 65536)

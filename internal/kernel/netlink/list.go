@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Links requests interfaces without statistics, which the kernel adds up over all processors. Older kernels omit
-// only those of IPv6; newer ones omit the byte counters too.
+// Links is the body of a request for interfaces without their statistics, which the kernel would sum over all
+// processors. Older kernels omit only the IPv6 statistics; newer ones omit the byte counters too.
 var Links = AppendAttribute(make([]byte, unix.SizeofIfInfomsg), unix.IFLA_EXT_MASK, binary.NativeEndian.AppendUint32(nil, 1<<3)) // RTEXT_FILTER_SKIP_STATS
 
 // List sends an rtnetlink dump request on a dedicated socket and reads the result. It never blocks, because the kernel

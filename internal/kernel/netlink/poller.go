@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// pollHold is how long a socket is paused after it has used up its share. If its buffer overflows meanwhile, the
-	// loss is reported.
+	// pollHold is how long a socket is paused after it has exceeded its rate limit. If its buffer overflows meanwhile,
+	// the loss is reported.
 	pollHold = 100 * time.Millisecond
 	// pollTurn is the number of sockets that one epoll call returns. Each is read once and then goes to the end of the
 	// queue.
@@ -24,13 +24,13 @@ const (
 	pollIdle = 10 * time.Second
 )
 
-// Poller reads the sockets of many namespaces in turns, with one goroutine and one buffer. A flooded socket is limited
-// to its share, and delays the others by at most one read.
+// Poller reads the sockets of many namespaces in turn, with one goroutine and one buffer. Each socket is rate limited,
+// so a flooded one delays the others by at most one read.
 type Poller struct {
 	file *os.File // the epoll set; the runtime polls it, so no thread blocks
 	raw  syscall.RawConn
 	rate float64 // the sustained cost per second that one socket may cause
-	most float64 // its burst
+	most float64 // the burst limit of that cost
 
 	began   time.Time
 	drained atomic.Int64 // when no socket had a message, in nanoseconds since began
@@ -46,7 +46,7 @@ type Polled struct {
 	number   int32
 	Listener *Listener
 	take     Take
-	held     *atomic.Uint64 // counts how often it has used up its share; may be nil
+	held     *atomic.Uint64 // counts how often the socket was paused; may be nil
 
 	mu     sync.Mutex
 	left   bool
@@ -89,8 +89,8 @@ func (p *Poller) Add(sock *Listener, held *atomic.Uint64, take Take) (*Polled, e
 	return s, nil
 }
 
-// Lag returns how long a message may have waited to be read, unless its socket has exceeded its share. It is large if
-// the process got no CPU or cannot keep up.
+// Lag returns how long a message may have waited to be read, unless its socket was rate limited. It is large if the
+// process got no CPU or cannot keep up.
 func (p *Poller) Lag() time.Duration { return time.Since(p.began) - time.Duration(p.drained.Load()) }
 
 // Run reads until ctx ends or Close is called, and then returns nil.
@@ -144,7 +144,7 @@ func (s *Polled) arm(op int) error {
 	return errors.Join(err, e)
 }
 
-// turn reads once, and pauses the socket if it has used up its share.
+// turn reads once, and pauses the socket if it has exceeded its rate limit.
 func (s *Polled) turn(buf []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -26,7 +26,7 @@ const (
 // Group is the configuration of an NFLOG group.
 type Group struct {
 	Number uint16
-	Snap   uint32 // bytes of a packet
+	Snap   uint32 // bytes to copy from each packet
 	// The kernel sends a batch when it has this many messages or bytes, or after Wait hundredths of a second. Zero
 	// keeps the kernel's default.
 	Messages, Bytes, Wait uint32

@@ -27,8 +27,8 @@ type BulkChange struct {
 	del, add []Element
 }
 
-// SplitBulk separates the changes in one place that [Socket.CommitBulk] should apply. They must be committed after the
-// rest, so the transaction must not rely on being atomic across sets.
+// SplitBulk extracts the changes in the given place that [Socket.CommitBulk] should apply. They must be committed after
+// the rest, so the caller must not rely on atomicity across sets.
 func SplitBulk(place Place, changes []Change) (rest []Change, bulk []BulkChange) {
 	for _, c := range changes {
 		if c.Op == DeleteElements && c.Table.Place == place && len(c.Elements) >= minBulkDeletion && c.Set.Interval && !FilledAtRuntime(c.Set) &&
@@ -91,8 +91,9 @@ func (s *Socket) commitBulk(c BulkChange) error {
 	return s.moveRules(c.table, &temporary, &next)
 }
 
-// moveRules creates the set to, makes it replace from in all rules, and deletes from. Each step is a transaction,
-// because the elements of an interval set become visible after the rules of the same one.
+// moveRules creates a new set (to), switches all rules from the old set (from) to it, and deletes the old set. Each
+// step is a separate transaction, because the elements of an interval set become visible later than rules of the same
+// transaction.
 func (s *Socket) moveRules(t *Table, from, to *Set) error {
 	err := s.commitChanges(Change{Op: AddSet, Table: t, Name: to.Name, Set: to}, Change{Op: AddElements, Table: t, Name: to.Name, Set: to, Elements: to.Members})
 	if err != nil {

@@ -51,7 +51,7 @@ type Table struct {
 	Sets     []*Set
 	Chains   []*Chain
 
-	Shared  any    // keeps the shared origin of Chains alive
+	Shared  any    // prevents garbage collection of the shared value that provided Chains
 	Foreign string // why the table cannot be updated incrementally; empty if Bulkhead wrote it
 	Stray   bool   // the table is only deleted; its contents are untrusted and not read
 }

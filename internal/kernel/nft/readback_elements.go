@@ -16,9 +16,9 @@ const resizeTries = 11
 
 // ReadElements reads the elements of a set.
 //
-// After many insertions the kernel keeps resizing the hash table for a while. A dump in several messages then repeats
-// some elements and omits at most as many, because each message resumes at a count. A dump without duplicates is
-// therefore complete; any other is repeated until two are equal.
+// After many insertions the kernel keeps resizing the hash table for a while. A dump that spans several messages may
+// then repeat some elements and omit at most as many, because each message resumes by skipping a number of elements. A
+// dump without duplicates is therefore complete; otherwise it is repeated until two consecutive dumps are equal.
 //
 // Source: nft_rhash_walk in net/netfilter/nft_set_hash.c.
 func (s *Socket) ReadElements(t *Table, set *Set, what string) error {
@@ -43,8 +43,8 @@ func (s *Socket) ReadElements(t *Table, set *Set, what string) error {
 const filledTries = 6
 
 // readFilled reads a set whose elements expire. The kernel removes expired elements once a second, and a concurrent
-// dump silently omits as many others. A dump in several messages is therefore repeated until it has nothing new, and
-// the result is the union of all.
+// dump silently skips one other element for each that is removed. A dump that spans several messages is therefore
+// repeated until it yields nothing new, and the result is the union of all dumps.
 func (s *Socket) readFilled(t *Table, set *Set, what string) error {
 	var all []Element
 	for try := range filledTries {

@@ -337,7 +337,7 @@ func OpenNode(path string) (f *os.File, err error) {
 	return f, err
 }
 
-// CommitThrough makes commit send the batches of s. The tables then belong to owner.
+// CommitThrough makes s pass its batches to commit instead of sending them itself. The tables then belong to owner.
 func (s *Socket) CommitThrough(owner *Socket, commit func(*Batch) error) {
 	s.delegate, s.Port = commit, owner.Port
 }

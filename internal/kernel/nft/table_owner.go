@@ -25,13 +25,13 @@ func (e *OwnedError) Error() string {
 
 func (e *OwnedError) Unwrap() error { return ErrOwned }
 
-// TakeOver reads a table and makes this socket its owner, so that no other can change it. It returns nil if the table
-// does not exist; the first transaction then creates it together with its rules.
+// TakeOver reads a table and makes this socket its owner, so that no other socket can change it. It returns nil if the
+// table does not exist; the first transaction then creates it together with its rules.
 //
 // A table with the persist flag outlives its owner's socket, and the first socket to request it becomes the new owner.
 // A table without that flag can only be replaced.
 //
-// If trusted is set, an existing table is assumed to equal like and is not read.
+// If trusted is set, an existing table is assumed to match the like argument and is not read.
 func (s *Socket) TakeOver(like *Table, flags uint32, trusted bool) (*Table, error) {
 	st, err := s.ReadHead(like)
 	switch {

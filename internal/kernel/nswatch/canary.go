@@ -27,7 +27,7 @@ const (
 type canary struct {
 	mu      sync.Mutex
 	sock    *nft.Socket
-	removed bool // a pending recreation must do nothing
+	removed bool // set by remove, so that a pending recreation does nothing
 }
 
 // openCanary opens the socket in a namespace. where names the namespace in errors.

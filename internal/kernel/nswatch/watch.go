@@ -22,7 +22,7 @@ import (
 // Options select the namespace to watch and receive its events.
 type Options struct {
 	Namespace     string      // path of the network namespace; empty for that of the process
-	Adopted       bool        // an earlier watch left its canary table, whose absence is an event
+	Adopted       bool        // an earlier watch left a canary table; if it is missing, that is reported as a flush
 	Report        func(Event) // receives events one at a time; must not block or call the Watch
 	LayoutChanged func()      // is called like Report when an interface, address or qdisc changes; may be nil
 
@@ -162,7 +162,8 @@ func (w *Watch) open(p *netlink.Poller) (err error) {
 			What: "the ruleset was flushed, or " + canaryName + " deleted while the daemon was not watching"})
 	}
 	if w.cfg.Exclusive != nil {
-		// While a transaction waits for another in its namespace, the kernel starts none in any namespace.
+		// Avoid overlapping transactions: while one waits for another in its namespace, the kernel starts none in any
+		// namespace.
 		w.cfg.Exclusive(func() { w.createCanary(time.Now()) })
 		return nil
 	}

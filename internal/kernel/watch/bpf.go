@@ -40,8 +40,8 @@ type programHook struct {
 	attach uint32
 }
 
-// programsIn returns the programs that are new on the known interfaces. They are not removed: they may belong to a
-// service mesh, and the guard filters what they send.
+// programsIn reports the programs that were newly attached to known interfaces. Bulkhead does not remove them: they may
+// belong to a service mesh, and the guard filters what they send.
 func (p *Snapshot) programsIn(ns *os.File) (out []Change, err error) {
 	if p.noPrograms || len(p.links) == 0 {
 		return nil, nil

@@ -53,7 +53,7 @@ func (t *Transactions) Read(m netlink.Message) (c Change, foreign bool) {
 	if m.Kind>>8 != unix.NFNL_SUBSYS_NFTABLES || len(m.Body) < headerSize {
 		return c, false
 	}
-	// The last message of an earlier generation was lost.
+	// A new generation starts a new transaction, even if the last message of the previous one was lost.
 	if g := binary.BigEndian.Uint16(m.Body[2:]); t.now.generation != g {
 		t.now = transaction{generation: g}
 	}

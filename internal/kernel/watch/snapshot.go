@@ -53,7 +53,7 @@ type Change struct {
 	Flushed bool   // the canary table was deleted, as by a flush of the ruleset
 }
 
-// tries limits the attempts of a dump that changes interrupt.
+// tries limits the attempts of a dump that is interrupted by concurrent changes.
 const tries = 5
 
 // Snapshot has the known interfaces, addresses, routes, traffic control and sysctls of a namespace, so that only
