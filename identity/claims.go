@@ -69,7 +69,8 @@ func (ix *Index) contestLocked(r *record, a netip.Addr) {
 	}
 }
 
-// apart reports whether two networks are isolated from each other. Remote workloads have no network name.
+// apart reports whether two networks are isolated from each other. An empty name, as remote workloads have, is not
+// isolated from any network.
 func apart(a, b string) bool { return a != "" && b != "" && a != b }
 
 // hasLocked reports whether a record owns an address, possibly only within its network.
@@ -129,7 +130,7 @@ func (ix *Index) settleLocked(addrs []netip.Addr) {
 	for _, a := range slices.Compact(addrs) {
 		old, had := ix.owners[a]
 		next := ix.ownerLocked(a)
-		if claims := ix.claims[a]; len(claims) > 1 { // others may have it in their networks
+		if claims := ix.claims[a]; len(claims) > 1 { // other claimants may own the address within their own networks
 			for _, r := range claims {
 				stale[r] = true
 				// The address may resolve differently for other workloads now, although this one is unchanged.
@@ -241,7 +242,8 @@ func (ix *Index) completeLocked(r *record) Workload {
 	return w
 }
 
-// publishLocked builds the workload that views contain, with only the addresses that it owns.
+// publishLocked builds the version of a workload that appears in views. It has only the addresses that the workload
+// owns.
 func (ix *Index) publishLocked(r *record) {
 	w := ix.completeLocked(r)
 	if !r.hidden {
@@ -273,8 +275,8 @@ func (ix *Index) publishLocked(r *record) {
 	}
 }
 
-// namespaceLabels returns the labels of a namespace. Those of SetNamespaceLabels take precedence, and
-// kubernetes.io/metadata.name is always the name, as in Kubernetes.
+// namespaceLabels returns the labels of a namespace. Labels from SetNamespaceLabels take precedence over own. As in
+// Kubernetes, kubernetes.io/metadata.name is always set to the namespace's name.
 func (ix *Index) namespaceLabels(space string, own Labels) Labels {
 	l, known := ix.spaces[space]
 	if !known {

@@ -10,17 +10,17 @@ import (
 // Limits of the change log of a view.
 const (
 	maxNews        = 256    // steps from one view to the next
-	maxNewsChanges = 16_384 // workloads, Services and addresses in all of them
+	maxNewsChanges = 16_384 // total changed workloads, Services and addresses in those steps
 )
 
 // Delta is the difference between two views of one [Index].
 type Delta struct {
 	Changes []Change // of workloads, sorted by ID
-	// Interim are the single changes of the workloads that changed more than once. A consumer needs them if it may
-	// have seen a view in between.
+	// Interim lists the individual changes of workloads that changed more than once. A consumer needs them if it may
+	// have seen an intermediate view.
 	Interim []Change
 	VIPs    []VIPKey // Service ports whose backends changed, sorted
-	// EmptyPorts are the Service ports that became or stopped being empty, as they were while empty.
+	// EmptyPorts are the Service ports that lost their last ready backend or gained their first, in their empty state.
 	EmptyPorts []*EmptyPort
 	// Services are the Service objects that were added, modified or deleted. All their old and new ports are in VIPs.
 	Services []Service

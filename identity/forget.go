@@ -11,7 +11,8 @@ const (
 	// stop calling an ended pod within minutes.
 	formerKept = time.Hour
 	minFormer  = 1024
-	// spareInterned is the number of shared label sets, beyond one for each workload, at which they are discarded.
+	// spareInterned is how far the number of interned label sets may exceed the number of workloads before Trim clears
+	// the tables.
 	spareInterned = 256
 )
 
@@ -51,7 +52,7 @@ func (m *memory) deleteLocked(s Service) {
 	m.size--
 }
 
-// expire removes the ownerships that ended before a time, except the newest minFormer of all.
+// expire removes the ownerships that ended before the given time, but always keeps the newest minFormer ownerships.
 func (h *history) expire(before time.Time) {
 	if h.added <= minFormer {
 		return

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Limits of the history: owners of one address, and addresses.
+// Limits of the history: former owners per address, and total addresses.
 const (
 	maxFormer = 4
 	maxPast   = 32_768
@@ -43,7 +43,8 @@ func (ix *Index) FormerOwners(since time.Time) (list []FormerOwner, added uint64
 	return ix.FormerOwnersAfter(0, since)
 }
 
-// FormerOwnersAfter is FormerOwners without the entries that existed when an earlier call returned the number known.
+// FormerOwnersAfter is like FormerOwners, but returns only the entries added since an earlier call. known is the
+// counter that call returned.
 func (ix *Index) FormerOwnersAfter(known uint64, since time.Time) (list []FormerOwner, added uint64) {
 	ix.mu.RLock()
 	defer ix.mu.RUnlock()
@@ -124,11 +125,12 @@ func (h *history) add(a netip.Addr, t ownership) {
 	}
 }
 
-// Name identifies an address as of a packet's time; the zero time means now. If no workload owned it then, the result
-// is that of [View.Peer] without workloads, so a workload is never confused with its predecessor.
+// Name identifies an address as of a packet's time; the zero time means now. If no workload owned the address then, it
+// is classified as [View.Peer] classifies an unowned address, so a workload is never confused with its predecessor.
 //
-// A packet from before the first known owner is attributed to that owner, because the index learned of it late. So is a
-// packet from between the last former owner and a restart, because only CNI reports when an address was assigned.
+// A packet that predates the first known owner is attributed to that owner, because the index learned of the owner
+// late. A packet from between the last former owner and a restart is attributed to the current owner, unless that owner
+// comes from CNI, the only source that reports when an address was assigned.
 func (ix *Index) Name(addr netip.Addr, at time.Time) Peer {
 	addr = Normal(addr)
 	ix.mu.RLock()

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// Limits of an index. Objects beyond them are refused and counted, except local workloads (SourceCNI), whose number the
-// machine limits.
+// Limits of an index. Objects that exceed them are rejected and counted. Local workloads (SourceCNI) are exempt,
+// because the machine's capacity limits their number.
 const (
 	maxWorkloads = 200_000
 	maxAddrs     = 64 // of one workload
@@ -63,7 +63,7 @@ type Index struct {
 
 	serviceTable     *serviceTable // of the last view
 	podRanges        *podRanges    // of the last view
-	servicesUnsorted bool          // by name, or a name occurs twice
+	servicesUnsorted bool          // services is not sorted by name, or has a duplicate name
 }
 
 type spaceName struct{ space, name string }
@@ -78,8 +78,8 @@ type record struct {
 	anew      bool      // the next view must treat it as changed
 	published *Workload // told, completed by weaker sources; immutable
 
-	// namespaceLabels are those that the source reported. told may have the effective ones instead, so that it can
-	// be the same object as published.
+	// namespaceLabels are the namespace labels that the source reported. told may hold the effective labels instead, so
+	// that told and published can share one object.
 	namespaceLabels Labels
 }
 
@@ -312,7 +312,8 @@ func (ix *Index) SetBuiltIns(node, dns bool) {
 	ix.tell(set(ix, &ix.noBuiltIn, [2]bool{!node, !dns}))
 }
 
-// tell notes a change of resolvers, networks, pod blocks or built-in rules.
+// tell marks the next view for a full update if changed is true. It is used for resolvers, networks, pod blocks and
+// built-in rules.
 func (ix *Index) tell(changed bool) { ix.pending.told = ix.pending.told || changed }
 
 func set[T any](ix *Index, field *T, value T) bool {
@@ -373,7 +374,7 @@ func (ix *Index) Count(src Source) int {
 	return ix.counts[src]
 }
 
-// Fill returns the usage of the limit of workloads or of Services, whichever is higher, from 0 to 1.
+// Fill returns the used fraction, from 0 to 1, of the workload limit or the Service limit, whichever is higher.
 func (ix *Index) Fill() float64 {
 	ix.mu.RLock()
 	defer ix.mu.RUnlock()

@@ -14,11 +14,12 @@ import (
 
 // HostPort is a port of a node that leads to a port of one of its workloads.
 type HostPort struct {
-	Addr     netip.Addr // of the node; zero or unspecified: all
+	Addr     netip.Addr // node address; zero or unspecified means all addresses
 	Protocol Protocol
 	Port     uint16 // on the node
 	Target   uint16 // in the workload
-	// Published is set outside Kubernetes. The workload then also decides the egress of clients on other nodes.
+	// Published is set for ports published outside Kubernetes. The egress rules of clients on other nodes are then also
+	// evaluated against the workload instead of the node.
 	Published bool
 }
 
@@ -66,7 +67,8 @@ func newNodePortTable(services []KubeService) nodePortTable {
 	return t
 }
 
-// clusterIPs returns all addresses if the source does not distinguish them.
+// clusterIPs returns the Service's cluster IPs. If the source does not list them separately, it returns all of the
+// Service's addresses.
 func (s *KubeService) clusterIPs() []netip.Addr {
 	if len(s.ClusterIPs) == 0 {
 		return s.Addrs
@@ -77,14 +79,14 @@ func (s *KubeService) clusterIPs() []netip.Addr {
 // HasNodePort reports whether a node port leads to a port of a Service address.
 func (v *View) HasNodePort(key VIPKey) bool { return v.nodePorts.targets[key] }
 
-// hostPort is an item of the tree of host ports. The items of published ports occur again under allNodes.
+// hostPort is an item in the tree of host ports. A published port is stored twice: under its node and under allNodes.
 type hostPort struct {
 	node string
 	HostPort
 	workload *Workload
 }
 
-// allNodes is not a valid node name.
+// allNodes is the tree key for the published ports of all nodes. It cannot collide with a node name.
 const allNodes = "\x00"
 
 func newHostPortTree() *btree.BTreeG[hostPort] {
@@ -173,7 +175,7 @@ func (v *View) resolveNodePort(client *Workload, key VIPKey) (d Destination, fou
 	return d, true
 }
 
-// servicePortOf returns the port of a cluster IP that a node port leads to, and any other port unchanged.
+// servicePortOf maps a node port to the corresponding cluster IP and port. It returns any other key unchanged.
 func (v *View) servicePortOf(key VIPKey) VIPKey {
 	if d, _ := v.resolveNodePort(nil, key); d.Path == ViaNodePort && !v.isServicePort(key) {
 		return v.nodePorts.byPort[onAnyNode(key)].target
@@ -201,8 +203,8 @@ func (v *View) NodePortsAt(a netip.Addr) (out []VIPKey) {
 	return sortedVIPs(out)
 }
 
-// PortHosts lists the node addresses at which backends can decide a client's egress: those of its own node, and of
-// the nodes that publish ports. Sorted.
+// PortHosts returns the sorted node addresses at which a client's egress may be evaluated against backends: the
+// addresses of the client's own node and of the nodes that publish ports.
 func (v *View) PortHosts(client *Workload) []netip.Addr {
 	if len(v.nodePorts.byPort) == 0 && v.hostPorts.Len() == 0 {
 		return nil

@@ -22,7 +22,7 @@ func NodeName(peer string) (name string, ok bool) { return strings.CutPrefix(pee
 type nodeTable struct {
 	addrs  map[string][]netip.Addr // by node; overlay addresses come last
 	names  map[netip.Addr][]string // sorted; nodes behind NAT can share an address
-	listed map[netip.Addr][]string // all that Node objects list, including those that a workload owns
+	listed map[netip.Addr][]string // nodes by the addresses in their Node objects, even if a workload owns the address
 }
 
 // changedNodes adds to a set the nodes whose addresses depend on changed workloads: those in a node's network
@@ -69,8 +69,8 @@ func (v *View) hostAddrs(names map[string]bool) map[string][]netip.Addr {
 	return hosts
 }
 
-// updateNodes updates the addresses of some nodes. before are the node objects that the tables reflect. It returns
-// the old and new addresses of the nodes that differ.
+// updateNodes updates the addresses of the named nodes. before holds the Node objects that the tables were built from.
+// It returns the old and new addresses of the nodes that changed.
 func (v *View) updateNodes(names map[string]bool, before map[string]NodeInfo) (changed []netip.Addr) {
 	if len(names) == 0 {
 		return nil

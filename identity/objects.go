@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// SetServices replaces all Services. Beyond 50,000 the rest is left out and counted. If this list and the previous
-// one are sorted by namespace and name, the next view is updated only for those that differ.
+// SetServices replaces all Services. Services beyond the limit of 50,000 are dropped and counted. If this list and the
+// previous one are both sorted by namespace and name, the next view updates only the Services that differ.
 func (ix *Index) SetServices(services []KubeService) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
@@ -107,7 +107,7 @@ func (ix *Index) setNodeLocked(name string, n *NodeInfo) {
 	if n == nil && !known || n != nil && known && reflect.DeepEqual(old, *n) {
 		return
 	}
-	if len(ix.pending.nodes) == 0 { // the last view has this map
+	if len(ix.pending.nodes) == 0 { // copy on write: the last view shares this map
 		ix.nodes = maps.Clone(ix.nodes)
 	}
 	if n == nil {

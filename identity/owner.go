@@ -88,7 +88,8 @@ func madeBy(name string, l Labels) string {
 	return ""
 }
 
-// QualifiedLabel marks a container whose service is named PROJECT.SERVICE, because another project has PROJECT-SERVICE.
+// QualifiedLabel marks a container whose service is named PROJECT.SERVICE because the usual name, PROJECT-SERVICE,
+// collides with a service of another project.
 const QualifiedLabel = "bulkhead.dev/qualified"
 
 func projectService(project, service string, l Labels) string {
@@ -130,8 +131,9 @@ func generated(name string) string {
 	return name
 }
 
-// jobOwner returns the name that the runs of a Job share: that of its CronJob, also for a manual run. An operator
-// numbers its jobs by member, as in "db-2-join"; the number is dropped if a label names the part before it.
+// jobOwner returns the name shared by all runs of a Job, which is the name of its CronJob, even for a manual run.
+// Operators put a member number in job names, as in "db-2-join"; the number is dropped if the part before it ("db") is
+// the value of a label.
 func jobOwner(job string, l Labels) string {
 	if !words[runSuffix.FindString(job)] {
 		job = strings.TrimSuffix(strip(runSuffix, job), "-manual")

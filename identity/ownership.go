@@ -1,6 +1,7 @@
 package identity
 
-// Ownership is how a pod of the Kubernetes API came to belong to its service. The zero value means by its name, or unknown.
+// Ownership records how a Kubernetes pod was assigned to its service. The zero value means that it was assigned by its
+// name, or that the method is unknown.
 type Ownership uint8
 
 const (
@@ -15,7 +16,7 @@ func (m *memory) noteOwner(w *Workload) {
 	}
 }
 
-// IsStray reports whether only its labels put a pod into the service of a controller.
+// IsStray reports whether a pod has no owner but its labels place it in a service that a controller manages.
 func (ix *Index) IsStray(w *Workload) bool {
 	if w.Ownership != ByLabels {
 		return false

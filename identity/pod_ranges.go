@@ -8,12 +8,13 @@ import (
 	"go4.org/netipx"
 )
 
-// The pod ranges of Node objects count as the cluster's, but only with evidence that they are used: many
-// network plugins ignore them, and then other hosts may have those addresses.
+// The pod ranges of Node objects are treated as part of the cluster only if pods are seen to use them. Many network
+// plugins ignore these ranges, and the addresses may then belong to other hosts.
 
 const (
-	// rangesFromPods is the number of pods in used ranges from which the ranges count. With fewer, single addresses
-	// cost little and are faster to look up. They stop counting at half that number, so that rules do not alternate.
+	// rangesFromPods is the number of pods in used ranges at which rules switch from single addresses to ranges. With
+	// fewer pods, single addresses cost little and are faster to look up. Rules switch back below half that number, to
+	// avoid flapping.
 	rangesFromPods = 1024
 
 	// The shortest prefixes that are accepted as the range of one node.
@@ -22,7 +23,7 @@ const (
 
 // podRanges tracks which nodes use their ranges in the latest view. Only the index uses it, to build the next view.
 type podRanges struct {
-	pods    map[string]int       // with an address of their own, by node
+	pods    map[string]int       // number of pods with their own address, by node
 	used    map[string]usedRange // by node
 	covered int                  // pods of the nodes in used
 	trusted bool                 // see overlayIsKnown
@@ -91,8 +92,8 @@ func (r *podRanges) blocks() (used, ifLarge []netip.Prefix) {
 	return used, nil
 }
 
-// PodRanges returns the ranges of Node objects that are in use, if the cluster is large. Unlike [View.Cluster], they
-// do not stand for the addresses of nodes in them. Sorted, disjoint.
+// PodRanges returns the pod ranges of Node objects that are in use, sorted and disjoint, or nil unless the cluster is
+// large. Unlike with [View.Cluster], node addresses within these ranges are not considered part of them.
 func (v *View) PodRanges() []netip.Prefix { return v.podRanges }
 
 // usedBlocks returns the ranges of a node in which each of its pods has an address.
@@ -120,8 +121,9 @@ func (v *View) podsIn(block netip.Prefix, node string) (n int) {
 	return n
 }
 
-// overlayIsKnown reports whether this node's object accounts for all addresses that the node has in its own ranges.
-// If it does not, other nodes probably have unknown addresses in theirs, from which they forward outside clients.
+// overlayIsKnown reports whether this node's Node object lists every address that the node has within its own pod
+// ranges. If not, other nodes probably also have unlisted addresses in their ranges, and use them as the source when
+// forwarding external traffic.
 func (v *View) overlayIsKnown() bool {
 	own := v.Nodes[v.Node]
 	return !slices.ContainsFunc(v.NodeAddrs, func(a netip.Addr) bool {

@@ -57,8 +57,8 @@ func (v *View) World() []netip.Prefix {
 	return v.world
 }
 
-// InWorld reports whether an address belongs to the peer "world". That includes other nodes, also at their addresses
-// in pod ranges, because they forward outside clients from those.
+// InWorld reports whether an address belongs to the peer "world". The world includes other nodes, even their addresses
+// within pod ranges, because nodes use those as the source when forwarding external traffic.
 func (v *View) InWorld(a netip.Addr) bool {
 	if v.Owner(a) != nil {
 		return false
@@ -130,7 +130,7 @@ func worldBlocks(v *View) []netip.Prefix {
 	holes = append(holes, v.PodBlocks...)
 	for _, p := range v.Networks[MetadataNetwork] {
 		if p.Addr().Is6() && p.Bits() > 64 {
-			p = netip.PrefixFrom(p.Addr(), 64).Masked() // the cloud's other services are its neighbours
+			p = netip.PrefixFrom(p.Addr(), 64).Masked() // the cloud's other services are in the same /64
 		}
 		holes = append(holes, p)
 	}
@@ -154,7 +154,7 @@ func blockAround(a netip.Addr, bits4, bits6 int) netip.Prefix {
 	if a.Is6() {
 		bits = bits6
 	}
-	p, _ := a.Prefix(bits) // of a valid address without zone
+	p, _ := a.Prefix(bits) // cannot fail for a valid address without a zone
 	return p
 }
 

@@ -88,8 +88,8 @@ func (m *memory) note(w *Workload, now time.Time, living func() map[Service]bool
 	m.put(next, living)
 }
 
-// common returns the labels that two workloads of a service share. Unknown labels are ignored. If none are shared, the
-// service was relabeled and the later labels are returned.
+// common returns the labels that two workloads of a service share. If now is empty, its labels are unknown and old is
+// returned. If no label is shared, the service was relabeled and now is returned.
 func common(old, now Labels) Labels {
 	if len(now) == 0 {
 		return old
@@ -160,7 +160,7 @@ func (ix *Index) Changed() (changed []Remembered, forgotten []Service) {
 	return changed, forgotten
 }
 
-// Redo marks what Changed returned as not yet stored.
+// Redo marks the results of Changed as unsaved, so that the next call returns them again.
 func (ix *Index) Redo(changed []Remembered, forgotten []Service) {
 	ix.memory.mu.Lock()
 	defer ix.memory.mu.Unlock()
@@ -213,7 +213,7 @@ func (ix *Index) living() map[Service]bool {
 // Remembered returns the description of a service, even if it has no running workload, or nil.
 func (ix *Index) Remembered(s Service) *Remembered { return ix.memory.of(s) }
 
-// Remembered is [Index.Remembered]. The result is current, not that of the view's generation.
+// Remembered is like [Index.Remembered]. It returns the index's current data, which may be newer than the view.
 func (v *View) Remembered(s Service) *Remembered {
 	if v.memory == nil {
 		return nil
@@ -255,7 +255,7 @@ func (v *View) Past(now time.Time) []*Workload {
 	slices.SortFunc(gone, func(a, b Service) int { return strings.Compare(a.String(), b.String()) })
 	var out []*Workload
 	for _, s := range gone {
-		if w := v.StandIn(s); w != nil { // else it was forgotten meanwhile
+		if w := v.StandIn(s); w != nil { // nil if the service was forgotten in the meantime
 			out = append(out, w)
 		}
 	}

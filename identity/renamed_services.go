@@ -2,13 +2,13 @@ package identity
 
 import "slices"
 
-// FindHeirs returns a function that maps a service that an earlier version named by a label to the current services of
-// its workloads. With a pod, which may have ended, the result is that pod's service. Without one, it is every service
-// whose workloads have the label's value; those that declare port are preferred unless it is 0. Names from the
-// configured label order are unchanged.
+// FindHeirs returns a function that maps a label-based service name from an earlier version to the current services of
+// the same workloads. If pod is given, the function returns that pod's service, even if the pod has ended. Otherwise it
+// returns every service whose workloads have the old name as their application label, preferring those that declare
+// port unless port is 0. Names that come from a configured label order are unchanged.
 func FindHeirs(v *View, order []string) func(s Service, pod string, port uint16) []Service {
 	pods := map[spaceName]Service{}
-	parts := map[Service][]*Workload{} // one of each service, by application
+	parts := map[Service][]*Workload{} // one workload per service, by application
 	seen := map[Service]bool{}
 	for _, w := range v.Workloads {
 		pods[spaceName{w.Namespace, w.Name}] = w.Service

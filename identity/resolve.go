@@ -21,18 +21,18 @@ func (p Path) String() string {
 
 // Destination is what an address, a protocol and a port lead to, seen from the client's node.
 type Destination struct {
-	// Peer is of kind [VIP] if the backends decide the client's egress.
+	// Peer is of kind [VIP] if the client's egress rules are evaluated against the backends.
 	Peer
 	Path Path
 	// Service is the namespace/name of the Service, or of the service that has the host port. Empty if Path is Direct.
 	Service  string
 	Backends []Backend
-	// Node has the node port or host port.
+	// Node is the name of the node that has the node port or host port.
 	Node string
-	// Remote is set for a port of another Kubernetes node. The client's node does not translate it, so that node
-	// decides the egress.
+	// Remote is set for a port of another Kubernetes node. The client's node does not translate such a port, so egress
+	// rules are evaluated against the other node instead of the backends.
 	Remote bool
-	// Masquerades is set if backends on other nodes than Node see the connection come from Node.
+	// Masquerades is set if backends on other nodes see Node as the source of the connection.
 	Masquerades bool
 }
 

@@ -14,7 +14,7 @@ type Selectors struct {
 	byLabel   map[listKey][]*labelSet
 }
 
-// labelSet is the labels of running workloads of a service, or those that all of its past workloads shared.
+// labelSet holds either the labels of a service's running workloads or the labels shared by all its past workloads.
 type labelSet struct {
 	service    Service
 	labels     Labels
@@ -86,7 +86,8 @@ func (x *Selectors) shared(s Service) (shared Labels) {
 func (x *Selectors) Cluster(s Service) Labels {
 	out := Labels{}
 	for k, v := range x.shared(s) {
-		// A plain "cluster: prod" may name the Kubernetes cluster, so a prefix of the name is not enough there.
+		// A key without a domain, as in "cluster: prod", may name the Kubernetes cluster, so its value must equal the
+		// whole service name.
 		if clusterKey.MatchString(k) && selectable(v) && (v == s.Name || strings.Contains(k, "/") && strings.HasPrefix(s.Name, v+"-")) {
 			out[k] = v
 		}
@@ -94,11 +95,12 @@ func (x *Selectors) Cluster(s Service) Labels {
 	return out
 }
 
-// Tracks is the services that a Service selects now, or will after the next canary or blue/green release.
+// Tracks describes the services that a Kubernetes Service selects now or will select after the next canary or
+// blue/green release.
 type Tracks struct {
-	Selector Labels    // the Service's, without the labels of a track
-	Services []Service // all of whose workloads it selects, sorted
-	Versions bool      // their labels differ only in track, version and their own names
+	Selector Labels    // the Service's selector without release track labels
+	Services []Service // services whose workloads all match Selector, sorted
+	Versions bool      // the services' labels differ only in track, version and name
 }
 
 // Tracks generalizes the selector of a Service. The result is empty if the selector depends on a role that

@@ -30,8 +30,9 @@ func ParseService(text string) (Service, error) {
 // Owner is the controller in a workload's owner reference. The zero value means unknown.
 type Owner struct{ Kind, Name string }
 
-// ServiceOf names the service of an owner's workloads. name is that of the owner, or of a pod with its controller's
-// suffix. If order is given, the first of its labels with a value names the service instead.
+// ServiceOf returns the service of an owner's workloads. name is the owner's name, or a pod name that includes the
+// suffix added by its controller. If order is given, the first of its labels that has a value names the service
+// instead.
 func ServiceOf(ns, name string, l Labels, order []string) Service {
 	if s, ok := configured(ns, l, order); ok {
 		return s

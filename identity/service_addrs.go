@@ -8,8 +8,9 @@ import (
 // In IPVS mode, kube-proxy assigns every Service address to an interface of the node. These addresses identify the
 // Service, not the node. The opposite also occurs: the external address of a Service may be the node's real address.
 
-// SetProxyAddrs replaces the addresses that exist only on the Service proxy's own interface. They do not count as the
-// node's, even if [Index.SetNode] lists them. Cluster IPs never do, on any interface. It reports whether they changed.
+// SetProxyAddrs replaces the addresses that exist only on the Service proxy's own interface, and reports whether they
+// changed. They are not treated as node addresses, even if [Index.SetNode] lists them. Cluster IPs are never treated as
+// node addresses, on any interface.
 func (ix *Index) SetProxyAddrs(addrs []netip.Addr) bool {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()

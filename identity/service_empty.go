@@ -130,8 +130,8 @@ func (m *memory) selectedBy(s *KubeService) (out []Labels) {
 	return out
 }
 
-// emptyPortsOutdatedLocked reports whether the namespace of an empty port was relabeled. Such a namespace may have no
-// workload whose change would show it.
+// emptyPortsOutdatedLocked reports whether the namespace of an empty port was relabeled. The check is needed because
+// such a namespace may have no workload whose update would reveal the new labels.
 func (ix *Index) emptyPortsOutdatedLocked() bool {
 	if ix.last == nil {
 		return false

@@ -35,8 +35,8 @@ func (x *Selectors) Of(s Service) (sel metav1.LabelSelector, exact bool) {
 type choice struct {
 	*Selectors
 	service          Service
-	stable, changing map[string]string // shared by its workloads: stable labels, and those of a version, role or member
-	has              map[string]bool   // labels that any of them has
+	stable, changing map[string]string // labels shared by all its workloads; changing ones identify a version, role or member
+	has              map[string]bool   // label keys that any of its workloads has
 	withEnded        bool              // services without a running workload must not be selected either
 }
 
@@ -61,8 +61,8 @@ func (x *Selectors) choiceOf(s Service) *choice {
 	return c
 }
 
-// ownerLabels returns the labels that distinguish this installation from a second one of the same software. They
-// are part of the selector even while there is no second one.
+// ownerLabels returns the labels that distinguish this installation from other installations of the same software. They
+// are part of the selector even if no other installation exists yet.
 func (c *choice) ownerLabels() map[string]string {
 	out, operated := map[string]string{}, false
 	for k, val := range c.stable {
@@ -90,8 +90,8 @@ func both(a, b Labels) Labels {
 	return out
 }
 
-// choose tries selectors from simple to complex: the label with the service's name, the component labels of charts, the
-// fewest sufficient labels, those with exclusions, and finally the labels of a version.
+// choose tries selectors from simplest to most complex: the label whose value is the service's name, the component
+// labels of charts, the smallest sufficient set of labels, labels with exclusions, and finally version labels.
 func (c *choice) choose() (metav1.LabelSelector, bool) {
 	name, order, named := c.service.Name, c.order, c.ownerLabels()
 	parts := slices.Concat(installationLabels, partLabels, composeLabels) // insufficient alone, because other charts use the same values
@@ -160,7 +160,7 @@ func (l Labels) hasAll(want map[string]string) bool {
 	return true
 }
 
-// fewest removes unnecessary labels, those of a version first. It keeps the labels that name the service.
+// fewest removes unnecessary labels, starting with version labels. It keeps the labels that name the service.
 func (c *choice) fewest(labels, named map[string]string) map[string]string {
 	out := maps.Clone(labels)
 	for _, key := range append(sortedKeys(c.changing), sortedKeys(c.stable)...) {

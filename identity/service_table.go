@@ -12,7 +12,7 @@ import (
 type serviceTable struct {
 	byName  map[Service][]*service
 	byLabel map[label][]*service      // by one label of the selector
-	byAddr  map[netip.Addr][]*service // the first names the address, and the first that declares a port owns it
+	byAddr  map[netip.Addr][]*service // the first Service names the address; the first to declare a port owns that port
 }
 
 // service is a Service in a serviceTable.
@@ -48,7 +48,8 @@ func (s *service) label() label {
 	return label{s.Namespace, k, s.Selector[k]}
 }
 
-// add enters a Service. It takes its place among those that share an address by name if byName is set, and otherwise last.
+// add inserts a Service. Services that share an address are ordered by name if byName is set, and otherwise by
+// insertion.
 func (t *serviceTable) add(s *service, byName bool) {
 	t.byName[s.name()] = append(t.byName[s.name()], s)
 	if len(s.Selector) > 0 {

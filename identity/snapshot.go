@@ -7,7 +7,7 @@ import (
 	"github.com/google/btree"
 )
 
-// degree is that of the B-trees. A change copies one node of up to twice as many items on each level.
+// degree is the degree of the B-trees. A change copies one node per level, and a node holds up to 2*degree items.
 const degree = 16
 
 // snapshot is the part of a view that is derived from workloads. It is immutable once a view has it, and the next one

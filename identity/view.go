@@ -166,7 +166,7 @@ func (w *Workload) isOn(network string) bool {
 	return false
 }
 
-// PeerFor corrects a peer for the networks of a workload; see [View.OwnerFor].
+// PeerFor resolves a peer again as seen from the subject's networks; see [View.OwnerFor].
 func (v *View) PeerFor(subject *Workload, p Peer) Peer {
 	if v.shared == 0 || subject == nil || p.Workload == nil || p.Workload == subject {
 		return p
@@ -279,7 +279,7 @@ func contains(sorted []netip.Addr, a netip.Addr) bool {
 	return ok
 }
 
-// IsHere reports whether a workload runs on the view's node. One without a known node does.
+// IsHere reports whether a workload runs on the view's node. A workload whose node is unknown is assumed to run here.
 func (v *View) IsHere(w *Workload) bool { return w.Local || w.Node == "" || w.Node == v.Node }
 
 // NodeOf returns the known addresses of a workload's node, including those of its host-network workloads. Sorted.

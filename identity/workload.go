@@ -63,7 +63,7 @@ type Workload struct {
 // NodeInfo is the relevant part of a Node object.
 type NodeInfo struct {
 	Labels Labels
-	Addrs  []netip.Addr // a workload that owns one takes precedence, because some clouds list those of pods
+	Addrs  []netip.Addr // a workload that owns one of these takes precedence, because some clouds list pod addresses here
 	// Overlay lists the node's addresses in the pod network. They may be inferred, so a workload
 	// that owns one takes precedence.
 	Overlay []netip.Addr
@@ -87,7 +87,7 @@ const (
 	Pod                      // a workload
 	Node                     // this node itself
 	Resolver                 // a resolver that is not a known workload
-	VIP                      // a Service address, or a port of a node that its backends decide
+	VIP                      // a Service address, or a node port or host port that is evaluated by its backends
 	Network                  // a configured network, another node or the API server; see View.Network
 )
 

@@ -12,19 +12,20 @@ import (
 type workloadList struct {
 	listKey
 	base    []*Workload
-	pending *pendingChanges // to base; may be nil
+	pending *pendingChanges // changes not yet applied to base; may be nil
 }
 
 type listKey struct{ name, value string }
 
-// pendingChanges are applied to a long list only when it is read. Most pods of a cluster share a few labels that no
-// selector names, and every change of a pod would copy those lists.
+// pendingChanges holds changes that are applied to a long list only when it is read. Most pods of a cluster share a few
+// labels that no selector uses, and applying changes eagerly would copy those lists whenever a pod changes.
 type pendingChanges struct {
 	changes []Change // sorted by ID
 	merged  atomic.Pointer[[]*Workload]
 }
 
-// A list of at least longList workloads has up to maxPending changes, so it cannot be empty.
+// Only lists of at least longList workloads defer changes, and at most maxPending of them, so a list with pending
+// changes is never empty.
 const (
 	longList   = 512
 	maxPending = 64
@@ -61,7 +62,8 @@ func (l workloadList) with(changes []Change) workloadList {
 // listChanges are the changes of each list, sorted by ID.
 type listChanges map[listKey][]Change
 
-// note records that a workload leaves or joins a list. For one that stays, call it for both halves in succession.
+// note records that a workload leaves a list (half.Before) or joins it (half.After). For a workload that stays in the
+// list, call it with Before and then with After.
 func (r listChanges) note(key listKey, half Change) {
 	list := r[key]
 	if n := len(list); n > 0 && list[n-1].id() == half.id() {

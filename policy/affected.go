@@ -21,14 +21,14 @@ type Affected struct {
 
 	set   *Set
 	view  *identity.View
-	empty []*identity.EmptyPort // that became or stopped being empty
+	empty []*identity.EmptyPort // ports that became or stopped being empty
 }
 
-// selectedBy is an affected direction of a policy.
+// selectedBy identifies one direction of an affected policy.
 type selectedBy struct {
 	*compiled
 	dir       Direction
-	namespace string // of the affected workloads; empty: all
+	namespace string // namespace of the affected workloads; empty means all
 }
 
 // Affected finds the workloads whose sides differ between v and an earlier view of the same index, or any view between
@@ -120,10 +120,10 @@ type finder struct {
 	endpoints map[netip.Addr][]link // see endpointsAt
 }
 
-// hit notes that a rule is affected wherever its policy applies.
+// hit marks a rule as affected wherever its policy applies.
 func (f *finder) hit(x link) { f.hitIn(x, x.policy.Namespace) }
 
-// hitBy notes that a rule is affected because its peer selects w.
+// hitBy marks a rule as affected because its peer selects w.
 func (f *finder) hitBy(x link, w *identity.Workload) {
 	if x.peer.followsSubject() {
 		f.hitIn(x, w.Namespace)
@@ -176,7 +176,7 @@ func (f *finder) change(c identity.Change) {
 		covered := !slices.ContainsFunc(w.Addrs, func(a netip.Addr) bool { return !inPodRange(f.view, a) })
 		f.selectable(w, func(x link) {
 			if covered && x.peer.isCluster() && !x.byPortName() {
-				return // a block covers it
+				return // a pod range already covers the workload
 			}
 			if !same && x.peer.means(w) || same && x.peer.means(c.Before) != x.peer.means(c.After) {
 				f.hitBy(x, w)
@@ -252,8 +252,8 @@ func (f *finder) addresses(w *identity.Workload) {
 	}
 }
 
-// port finds the rules that depend on the backends of a Service port, and those for its address, which apply if it has
-// none.
+// port finds the rules that depend on the backends of a Service port. It also finds the rules that match the Service's
+// address, which apply if the port has no backends.
 func (f *finder) port(key identity.VIPKey) {
 	f.addressBehind(key.Addr)
 	if slices.Contains(f.view.NodePortsAt(key.Addr), key) { // the Service port may hide or reveal a port of the node
@@ -283,7 +283,7 @@ func (f *finder) behind(w *identity.Workload) {
 	if w.HostNetwork { // it is matched by its address, which another workload may own
 		for _, a := range w.Addrs {
 			if owner := f.view.Owner(a); owner != nil {
-				f.ids[owner.ID] = true // the Service leads the owner to itself
+				f.ids[owner.ID] = true // the owner can reach itself through the Service
 				f.meant(owner)
 			}
 		}

@@ -49,7 +49,8 @@ func priorityRange(kind string) (low, high int32) {
 	return 0, maxPriority
 }
 
-// check finds everything that an API server would refuse or that is meaningless here. A policy that passes compiles.
+// check returns the errors that an API server would report, and those for settings that Bulkhead cannot apply. A policy
+// without errors always compiles.
 func check(p *Policy) []problem {
 	c := &checker{kind: p.Kind}
 	if !slices.Contains(kinds, p.Kind) {
@@ -280,8 +281,8 @@ func (c *checker) selector(path string, s *metav1.LabelSelector) {
 	}
 }
 
-// isSimpleName reports whether s is valid both as a label and as its value. It spares most selectors the regular
-// expressions of package validation.
+// isSimpleName reports whether s is valid both as a label key and as a label value. It is a fast path that avoids the
+// regular expressions of package validation for most selectors.
 func isSimpleName(s string) bool {
 	return isPlain(s) && len(s) <= validation.LabelValueMaxLength && isAlphanumeric(s[len(s)-1]) && !strings.Contains(s, "/")
 }

@@ -144,7 +144,7 @@ func (c *converter) clusterPolicy(kind string, meta *metav1.ObjectMeta) Policy {
 	}
 }
 
-// subject: "Exactly one field must be set."
+// subject converts the policy's subject. The API requires: "Exactly one field must be set."
 func (c *converter) subject(p *Policy, s clusterSubject) {
 	p.Spec.NamespaceSelector = &metav1.LabelSelector{}
 	c.places["spec.podSelector"] = "spec.subject"
@@ -183,7 +183,7 @@ func (c *converter) put(rule *Rule, at, list string, item string, x Peer, field,
 	}
 }
 
-// peer: "Exactly one of the fields must be set for a given peer".
+// peer converts one peer. The API requires: "Exactly one of the fields must be set for a given peer".
 func (c *converter) peer(rule *Rule, at, list string, j int, x clusterEgressPeer, want string) {
 	item := fmt.Sprintf("%s.%s[%d]", at, list, j)
 	set := 0
@@ -262,7 +262,8 @@ func (c *converter) namedPorts(rule *Rule, at, item, name, field string) {
 // clusterProtocolField has the API's field name for each protocol.
 var clusterProtocolField = map[identity.Protocol]string{identity.TCP: "tcp", identity.UDP: "udp", identity.SCTP: "sctp"}
 
-// numbered: "You must specify either Port or Range." "Start port must be less than End port"
+// numbered converts a port number or range. The API requires: "You must specify either Port or Range" and "Start port
+// must be less than End port".
 func (c *converter) numbered(rule *Rule, at, item string, protocol identity.Protocol, ports *clusterPorts) {
 	field := clusterProtocolField[protocol]
 	path := item + "." + field

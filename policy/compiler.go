@@ -55,7 +55,7 @@ func (c *Compiler) Sides(s *Set, v *identity.View, w *identity.Workload) (sides 
 		if old == nil || !old.Side.Equal(next.Side) {
 			changed = true
 		} else if next != old {
-			next = next.with(old.Side) // callers recognize an unchanged side by its lists
+			next = next.with(old.Side) // reuse the old slices, by which callers detect an unchanged side
 		}
 		c.sides[i] = next
 	}
@@ -63,7 +63,7 @@ func (c *Compiler) Sides(s *Set, v *identity.View, w *identity.Workload) (sides 
 	return Sides{Egress: c.sides[0].Side, Ingress: c.sides[1].Side}, changed
 }
 
-// with returns a copy with other entries.
+// with returns a copy of s with its Side replaced.
 func (s *compiledSide) with(side Side) *compiledSide {
 	out := *s
 	out.Side = side

@@ -46,7 +46,7 @@ func (s *side) explain(q *ask, f found) {
 	}
 }
 
-// ruled records the decision of a written rule.
+// ruled records a decision made by a policy rule, as opposed to a built-in rule or the default.
 func (s *side) ruled(q *ask, r *rule) {
 	s.Rule, s.Severity, s.Note = r.name, r.severity, r.note
 	s.By, s.Index = r.policy.Key(), r.index

@@ -15,7 +15,7 @@ import (
 )
 
 // decoder strictly decodes YAML nodes into Go values by their json tags. It records the position of each path, so that
-// later errors have a line. The available strict decoders work on JSON, which has lost the lines.
+// later errors can report a line number. Existing strict decoders convert to JSON first, which loses line numbers.
 type decoder struct {
 	nodes   map[string]*yaml.Node
 	bad     []misplaced
@@ -76,7 +76,7 @@ func (d *decoder) value(n *yaml.Node, v reflect.Value, path string) {
 		return
 	}
 	if n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" {
-		if strings.HasPrefix(path, "spec.") && path != "spec.ingress" && path != "spec.egress" { // without rules nothing is allowed
+		if strings.HasPrefix(path, "spec.") && path != "spec.ingress" && path != "spec.egress" { // a blank rule list is harmless: it allows nothing
 			d.blank = append(d.blank, path)
 		}
 		return // as if it were omitted

@@ -9,9 +9,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// DNS names have no addresses at compile time; the kernel's set is filled as responses arrive. That set allows whatever
-// Denied does not list. A Deny rule that precedes a name therefore goes into Denied, while one that follows it is only
-// left out of Entries.
+// DNS names have no addresses at compile time; a kernel set is filled as DNS responses arrive. Addresses in that set
+// are allowed unless Denied lists them. A Deny rule that precedes a name rule therefore goes into Denied, while one
+// that follows it is only omitted from Entries.
 
 // before reports whether s is evaluated before o.
 func (s standing) before(o standing) bool {
@@ -21,7 +21,7 @@ func (s standing) before(o standing) bool {
 	return s.rank < o.rank
 }
 
-// aliveNames removes the names that can never decide, because a match for all addresses precedes them.
+// aliveNames removes the names that can never take effect because an earlier rule denies all addresses.
 func (f *resolution) aliveNames(raw []ruleMatch) {
 	passes := slices.ContainsFunc(raw, func(p ruleMatch) bool { return p.action == ActionPass })
 	f.names = slices.DeleteFunc(f.names, func(n nameMatch) bool {
@@ -52,13 +52,12 @@ func (f *resolution) aliveNames(raw []ruleMatch) {
 // place returns the standing without its action.
 func (s standing) place() standing { return standing{rank: s.rank, admin: s.admin} }
 
-// nameable reports whether a name would open a denied port range in the kernel although the evaluator does not reach
-// that name before the denial. Names share one set, so this holds for all of them if it holds for one; the error is
-// toward denying.
+// nameable reports whether the kernel's set of resolved names would allow a denied port range although the denial takes
+// precedence over a name rule. All names share one set, so one such name is enough; this errs toward denying.
 func (f *resolution) nameable(c *portRange) bool {
 	for _, n := range f.places {
 		switch {
-		case n.admin && c.admin.rank < n.rank: // denied, or passed on
+		case n.admin && c.admin.rank < n.rank: // an earlier admin rule denies or passes the range
 			return true
 		case !n.admin && (c.deciding() == &c.admin || c.rest.rank < n.rank):
 			return true
@@ -67,8 +66,8 @@ func (f *resolution) nameable(c *portRange) bool {
 	return false
 }
 
-// nameAgain reports whether a newly denied range is denied by a rule that follows all names. A name may then allow an
-// address in the block, so Denied must not contain it.
+// nameAgain reports whether a newly denied range is denied by a rule that follows all name rules. A name may then allow
+// an address in the block, so the range must not be added to Denied.
 func (f *resolution) nameAgain(portRanges []portRange) bool {
 	return len(f.names) > 0 && slices.ContainsFunc(portRanges, func(c portRange) bool { return f.toDeny(c) && !f.nameable(&c) })
 }
@@ -78,8 +77,9 @@ func (f *resolution) namesOpen(portRanges []portRange) bool {
 	return len(f.names) > 0 && slices.ContainsFunc(portRanges, func(c portRange) bool { return !c.allowed() && !f.nameable(&c) })
 }
 
-// blockedNames denies to names the ranges that earlier rules deny, in a block that the enclosing one does not allow.
-// Addresses inside it that are allowed again become holes.
+// blockedNames records the port ranges of a block that a rule preceding a name rule denies, so that resolved names
+// cannot open them. The enclosing block must not allow these ranges. Addresses in the block that are allowed again
+// become holes; see reopen.
 func (f *resolution) blockedNames(p netip.Prefix, portRanges []portRange) {
 	runs(p, portRanges, f.toDeny, func(e Entry, part []portRange) {
 		x := &element{Entry: e}
@@ -90,7 +90,7 @@ func (f *resolution) blockedNames(p netip.Prefix, portRanges []portRange) {
 	})
 }
 
-// reopen makes a hole for a block in the enclosing elements that are denied to names.
+// reopen removes p from the enclosing elements that blockedNames recorded, where their denial does not apply to p.
 func (f *resolution) reopen(p netip.Prefix, portRanges []portRange) {
 	for i := range portRanges {
 		e := portRanges[i].blocked

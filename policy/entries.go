@@ -10,8 +10,8 @@ import (
 )
 
 // Entries compiles the policies of one workload against a view. The result agrees with [Set.Evaluate] for every
-// address, protocol and port. It includes the built-in rules, except that for a workload's traffic with its own
-// addresses, which is never filtered.
+// address, protocol and port. It includes all built-in rules except [BuiltInSelf], because a workload's traffic with
+// its own addresses is never filtered.
 func (s *Set) Entries(v *identity.View, w *identity.Workload) Sides {
 	return Sides{Egress: s.entries(v, w, Egress), Ingress: s.entries(v, w, Ingress)}
 }
@@ -210,7 +210,7 @@ func (b *builder) service(s *ServiceRef, r *rule) {
 
 func (b *builder) workload(w *identity.Workload, r *rule) {
 	for _, a := range w.Addrs {
-		if b.view.OwnerFor(b.subject, a) == w { // another workload may have it in the subject's network
+		if b.view.OwnerFor(b.subject, a) == w { // the address may belong to another workload in the subject's network
 			b.single(a, w, r, byName)
 		}
 	}
@@ -291,8 +291,8 @@ func (b *builder) namedPort(p netip.Prefix, server *identity.Workload, x ports, 
 	}
 }
 
-// blocks adds sorted, disjoint blocks with the rule's ports. At egress a port's name has a number only where a known
-// workload declares it, so it is resolved for every known workload inside of them.
+// blocks adds sorted, disjoint blocks with the rule's ports. At egress, only the destination workload can map a port
+// name to a number, so named ports are resolved for each known workload in the blocks.
 func (b *builder) blocks(blocks []netip.Prefix, r *rule) {
 	namesAtPeer := false
 	for _, x := range r.ports {

@@ -8,7 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// Direction is seen from the workload.
+// Direction is the direction of traffic relative to a workload.
 type Direction uint8
 
 const (
@@ -30,7 +30,7 @@ type Verdict uint8
 
 const (
 	Deny  Verdict = iota
-	Alert         // passes, but enforce would deny it
+	Alert         // allowed, but would be denied in enforce mode
 	Allow
 )
 
@@ -83,8 +83,8 @@ func (m *Mode) UnmarshalText(b []byte) error {
 type Entry struct {
 	Peer     netip.Prefix      // masked; a /32 or /128 is one address. Never IPv4-mapped
 	Protocol identity.Protocol // AnyProtocol: every protocol and port; Port and EndPort are then 0
-	// EndProtocol, if not 0, makes the entry a range of protocols with all their ports, starting at Protocol, which may
-	// be 0. Such ranges remain when some protocols are treated differently from the rest.
+	// EndProtocol, if not 0, makes the entry cover all ports of the protocols from Protocol (which may be 0) to
+	// EndProtocol. Such ranges arise when a rule for all protocols has exceptions for some of them.
 	EndProtocol identity.Protocol
 	Port        uint16 // first port; the type for ICMP and ICMPv6
 	EndPort     uint16 // last port, equal to Port for one; 0 and 65535 for every port of the protocol
@@ -116,8 +116,8 @@ type NameEntry struct {
 	Rule     string
 }
 
-// Side is one compiled direction of a workload. Denied takes precedence. Otherwise an isolated side allows Entries and
-// Names, and one that is not isolated allows everything and has neither.
+// Side is one compiled direction of a workload. Denied takes precedence. Apart from that, an isolated side allows only
+// Entries and Names. A side that is not isolated allows everything, and its Entries and Names are empty.
 type Side struct {
 	Isolated bool
 	Entries  List

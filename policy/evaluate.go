@@ -38,18 +38,19 @@ type SideDecision struct {
 	Rule     string   // the allowing rule, such as "shop/cart ingress[0]" or a built-in; empty if open or denied
 	Nearest  string   // if denied: the rule that came closest to matching, if any
 	Reason   string   // a sentence
-	Policies []string // that select this end in this direction, "shop/cart"
+	Policies []string // policies that select this end in this direction, such as "shop/cart"
 	Narrow   string   // the first of them that selects by labels, if any
 	Steps    []Step   // the steps that led to the verdict, in order
-	Severity string   // of an alert about a denial, if a policy sets it
+	Severity string   // severity of an alert about a denial, if a policy sets it
 	Note     string   // the free-text reason of the rule or policy that decided, where it has one
 	OnDeny   OnDeny   // if denied: Drop or Reject
 
 	By        Key   // the policy whose rule decided; zero for a built-in rule or the default
-	Index     int   // of that rule among the policy's rules of this direction
+	Index     int   // index of that rule among the policy's rules for this direction
 	Isolators []Key // when denied without a rule: the policies that isolate this end in this direction
 
-	// At the ingress of a Service port: the number of its backends, and of those that both ends allow.
+	// For the ingress of a Service port, Backends is the number of its backends, and AllowedBackends is the number that
+	// both egress and ingress allow.
 	Backends, AllowedBackends int
 }
 
@@ -109,7 +110,7 @@ func (s *Set) Evaluate(v *identity.View, c Connection) Decision {
 	return d
 }
 
-// EvaluateSide is one end's part of Evaluate.
+// EvaluateSide is like Evaluate, but evaluates only the client's egress or the server's ingress.
 func (s *Set) EvaluateSide(v *identity.View, c Connection, d Direction) SideDecision {
 	c.Client, c.Server = complete(c.Client), complete(c.Server)
 	if d == Egress {
@@ -118,7 +119,8 @@ func (s *Set) EvaluateSide(v *identity.View, c Connection, d Direction) SideDeci
 	return s.ingress(v, c)
 }
 
-// complete normalizes a peer's address. A workload without one gets its first.
+// complete normalizes a peer's address. If the peer is a workload and no address is given, it uses the workload's first
+// address.
 func complete(p identity.Peer) identity.Peer {
 	switch {
 	case p.Addr.IsValid():
@@ -215,7 +217,7 @@ func (d *SideDecision) step(tier string, r *rule, outcome, text string) {
 	d.Steps = append(d.Steps, x)
 }
 
-// found is the result of decide: a written rule, a built-in one, or the default.
+// found is the result of decide: a policy rule, a built-in rule, or the default.
 type found struct {
 	allow   bool
 	rule    *rule
@@ -223,7 +225,7 @@ type found struct {
 	passed  *rule // the Pass rule of the admin tier, if one matched
 }
 
-// decide returns the first rule that matches at least in the given manner.
+// decide returns the first rule that matches. Matches weaker than least are ignored; see [manner].
 //
 // "Network policies do not conflict; they are additive. If any policy or policies apply to a given pod for a given
 // direction, the connections allowed in that direction from that pod is the union of what the applicable policies

@@ -29,7 +29,8 @@ func inCluster(v *identity.View, a netip.Addr) bool {
 // inSorted reports whether one of the sorted, disjoint prefixes contains an address.
 func inSorted(prefixes []netip.Prefix, a netip.Addr) bool { return len(containing(prefixes, a)) > 0 }
 
-// containing returns the one of the sorted, disjoint prefixes that contains an address, or none.
+// containing returns the prefix that contains an address as a one-element slice, or nil. The prefixes must be sorted
+// and disjoint.
 func containing(prefixes []netip.Prefix, a netip.Addr) []netip.Prefix {
 	i, found := slices.BinarySearchFunc(prefixes, a, func(p netip.Prefix, a netip.Addr) int { return p.Addr().Compare(a) })
 	if !found {
@@ -67,7 +68,8 @@ func (b *builder) externalPeer(p *peer, r *rule) {
 	b.at.scope = anywhere
 }
 
-// world adds the matches of a world that includes nodes: an external peer, and the nodes that its markers exclude.
+// world adds the matches of a "world" peer that includes nodes. It compiles the peer as an external peer, and then adds
+// back the node addresses that the cluster markers exclude.
 func (b *builder) world(p *peer, r *rule) {
 	b.externalPeer(p, r)
 	add := func(addrs ...netip.Addr) {

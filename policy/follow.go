@@ -84,8 +84,8 @@ func sortedAddrs(addrs []netip.Addr) []netip.Addr {
 	return slices.Compact(addrs)
 }
 
-// patched returns the side with some sorted addresses compiled again, or s itself if their entries are unchanged. It
-// returns false if a full compilation is needed. last has the splices of entries and denials.
+// patched returns the side with the sorted addrs recompiled, or s itself if their entries are unchanged. It returns
+// false if a full compilation is needed. last caches the previous splices of Entries and Denied for reuse.
 func (s *compiledSide) patched(v *identity.View, subject *identity.Workload, addrs []netip.Addr, last *[2]splices) (*compiledSide, bool) {
 	if s.flat.namesVary && len(addrs) > 0 {
 		return nil, false

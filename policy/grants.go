@@ -24,9 +24,9 @@ const maxGranted = 256
 
 // Grant is the addresses that a workload may use in addition to its own.
 type Grant struct {
-	// Sources may be the source of packets that the workload sends. They keep their identity.
+	// Sources are prefixes that the workload may use as source addresses. They are not attributed to the workload.
 	Sources []netip.Prefix
-	// Shared may also be announced to neighbours, and have the workload's identity.
+	// Shared are addresses that the workload may also announce to neighbours. They are attributed to the workload.
 	Shared []netip.Addr
 
 	world bool
@@ -50,8 +50,8 @@ func (s *Set) Grant(v *identity.View, w *identity.Workload) (out Grant) {
 	return Grant{Sources: identity.Union(out.Sources), Shared: slices.Compact(out.Shared)}
 }
 
-// worldWithoutNodes leaves out all known nodes, because workloads trust the address of theirs. It also leaves out the
-// neighbourhoods of workloads, so that the grant never covers one that has just started.
+// worldWithoutNodes returns the world's prefixes without any known node, because workloads trust their node's address.
+// It also excludes the neighbourhoods of workloads, so that a grant never covers a workload that has just started.
 func worldWithoutNodes(v *identity.View) (out []netip.Prefix) {
 	holes := slices.Clone(v.Neighbourhoods())
 	for _, a := range v.NodesWith(func(identity.Labels) bool { return true }) {
@@ -117,7 +117,8 @@ func (g *Grant) parse(annotation string, items []string) error {
 	return nil
 }
 
-// removeGrants deletes the annotations from a decoded document, so that an invalid one does not disable its rules.
+// removeGrants deletes the grant annotations from a decoded document, so that an invalid grant does not disable the
+// policy's rules.
 func removeGrants(document map[string]any) {
 	metadata, _ := document["metadata"].(map[string]any)
 	annotations, _ := metadata["annotations"].(map[string]any)

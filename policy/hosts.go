@@ -19,8 +19,8 @@ func (p *peer) selectsNode(v *identity.View, subject *identity.Workload, node st
 	return (!p.remote || node != own) && p.nodes.matches(v.Nodes[node].Labels)
 }
 
-// selectsHosts reports whether a peer selects the whole namespace that stands for the nodes in OpenShift. As in
-// OVN-Kubernetes, that admits connections from them.
+// selectsHosts reports whether a peer selects the whole namespace that represents the nodes in OpenShift. As in
+// OVN-Kubernetes, such a peer matches connections from nodes.
 func (p *peer) selectsHosts(v *identity.View, d Direction) bool {
 	return d == Ingress && v.HostNamespace() != nil && p.wholeNamespaces() && p.spaces.matches(v.HostNamespace())
 }

@@ -9,14 +9,14 @@ import (
 // nativeGroup is the API group of the native kind.
 const nativeGroup = "bulkhead.dev"
 
-// kindTests is the kind of that group that package policy/suite reads.
+// kindTests is the kind in nativeGroup that package policy/suite reads.
 const kindTests = "PolicyTest"
 
 // ourGroups are the API groups of the supported policies.
 var ourGroups = []string{nativeGroup, "networking.k8s.io", ClusterGroup}
 
-// IsPolicy reports whether [Parse] reads an object, or refuses it as a mistyped policy. The group decides first,
-// because other engines also have kinds named NetworkPolicy, ClusterNetworkPolicy and Policy.
+// IsPolicy reports whether [Parse] would either read an object or reject it as a mistyped policy. The API group is
+// checked first, because other engines also have kinds named NetworkPolicy, ClusterNetworkPolicy and Policy.
 func IsPolicy(apiVersion, kind string) bool {
 	group, _, hasGroup := strings.Cut(apiVersion, "/")
 	// No real kind has non-ASCII letters, so they are a typo.
@@ -27,14 +27,14 @@ func IsPolicy(apiVersion, kind string) bool {
 	case group == nativeGroup:
 		return kind != kindTests
 	case slices.Contains(ourGroups, group):
-		return near // else Ingress, ServiceCIDR, ClusterCIDR, …
+		return near // these groups also have Ingress, ServiceCIDR, ClusterCIDR and others
 	default:
 		return near && kind != KindPolicy && mistyped(group)
 	}
 }
 
-// mistyped reports whether an unknown group cannot be another engine's. Groups without a dot and those under k8s.io
-// belong to Kubernetes, which has no other policies of these kinds.
+// mistyped reports whether an unknown API group is a typo rather than the group of another engine. Groups without a dot
+// and those under k8s.io belong to Kubernetes, which has no other policies of these kinds.
 func mistyped(group string) bool {
 	return !strings.Contains(group, ".") || strings.HasSuffix(group, ".k8s.io") || strings.HasSuffix(strings.ToLower(group), ".kubernetes.io") ||
 		slices.ContainsFunc(ourGroups, func(g string) bool { return editDistance(group, g) <= 2 })

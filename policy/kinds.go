@@ -88,7 +88,7 @@ type Spec struct {
 	NoIsolation bool     // native kinds: the rules apply, but unmatched connections are not denied
 	CIDRs       []string // the members of an AddressGroup
 
-	Severity string // native kinds: of alerts about denials (low, medium, high, critical); empty for the default
+	Severity string // native kinds: severity of denial alerts (low, medium, high, critical); empty for the default
 	Reason   string // native kinds: shown in explanations and alerts
 	OnDeny   OnDeny // set by OnDenyAnnotation in other kinds
 }

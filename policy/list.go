@@ -16,7 +16,7 @@ type List struct {
 	parts   []*part
 	n       int
 	forms   forms
-	lengths lengths // of its blocks
+	lengths lengths // prefix lengths of its blocks
 }
 
 // part is a run of entries. All entries of one peer are in the same part.
@@ -29,8 +29,8 @@ type part struct {
 // forms counts entries by family of the peer (IPv4, IPv6) and form.
 type forms [2][formsEnd]int
 
-// A part with partMost entries is split into parts of about partSize, and one with fewer than partLeast is joined to
-// its neighbor. Copying or scanning a part takes about a microsecond.
+// A part with more than partMost entries is split into parts of about partSize entries. A part with fewer than
+// partLeast entries is merged with its neighbor. Copying or scanning a part takes about a microsecond.
 const (
 	partLeast = 32
 	partSize  = 128
@@ -238,7 +238,7 @@ func (l List) Diff(o List) (gone, come []Entry) {
 // which both lists reach at the same step because they are sorted.
 func differ(a, b List, onlyA, onlyB func(Entry) bool) {
 	x, y := a.parts, b.parts
-	i, j := 0, 0 // in the first parts
+	i, j := 0, 0 // positions in x[0] and y[0]
 	for len(x) > 0 || len(y) > 0 {
 		if i == 0 && j == 0 && len(x) > 0 && len(y) > 0 && x[0] == y[0] {
 			x, y = x[1:], y[1:]

@@ -40,10 +40,10 @@ func (l List) Around(a netip.Addr) iter.Seq[Entry] {
 // Cursor looks up addresses in a list. It needs no search if they come in ascending order and close together.
 type Cursor struct {
 	list List
-	rest []Entry // of a part, from the last address on
+	rest []Entry // remainder of the current part, starting at the last address looked up
 }
 
-// cursorReach is how many entries a Cursor passes before it searches instead.
+// cursorReach is the number of entries that a Cursor scans linearly before it falls back to binary search.
 const cursorReach = 16
 
 // Cursor returns a Cursor for the list.

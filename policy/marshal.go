@@ -381,7 +381,7 @@ var yamlKeywords = []string{"y", "n", "yes", "no", "on", "off", "true", "false",
 // str returns a string node, quoted if any YAML version would read it as another type.
 func str(s string) *yaml.Node {
 	isKeyword := func(word string) bool { return len(word) == len(s) && strings.EqualFold(word, s) }
-	if isPlain(s) && s[0] > '9' && !slices.ContainsFunc(yamlKeywords, isKeyword) { // Encode runs an emitter and a parser
+	if isPlain(s) && s[0] > '9' && !slices.ContainsFunc(yamlKeywords, isKeyword) { // fast path: Encode runs an emitter and a parser
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s}
 	}
 	n := &yaml.Node{}

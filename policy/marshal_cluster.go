@@ -125,7 +125,7 @@ func clusterPeerNode(group []Peer) *yaml.Node {
 	switch {
 	case x.IPBlock != nil:
 		n.put("networks", list(func(y Peer) string {
-			cidr, _ := parseCIDR(y.IPBlock.CIDR) // check has read it; API servers refuse host bits
+			cidr, _ := parseCIDR(y.IPBlock.CIDR) // validated by check; masked because API servers reject host bits
 			return cidr.String()
 		}))
 	case x.DNSName != "":
@@ -143,8 +143,8 @@ func clusterPeerNode(group []Peer) *yaml.Node {
 	return n.Node
 }
 
-// groupNames merges the copies of a named port for each protocol into one Port without a protocol. lone is the index of
-// a name that lacks a protocol, or -1.
+// groupNames merges the per-protocol copies of a named port into one Port without a protocol. lone is the index of the
+// first named port that is not listed for every protocol, or -1.
 func groupNames(in []Port) (out []Port, lone int) {
 	lone = -1
 	for i := 0; i < len(in); i++ {

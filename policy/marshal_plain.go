@@ -9,8 +9,8 @@ import (
 // maxPlainKey is the length above which the YAML library writes a key as "? key".
 const maxPlainKey = 128
 
-// plainWriter writes a document that needs no quoting, byte for byte as the YAML library does. The library allocates
-// about a kilobyte for each word, which was most of the time of generating thousands of policies.
+// plainWriter writes a document that needs no quoting, producing the same bytes as the YAML library. The library
+// allocates about a kilobyte per word, which dominated the time needed to generate thousands of policies.
 type plainWriter struct {
 	out         []byte
 	unsupported bool // the document needs the library

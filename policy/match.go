@@ -10,7 +10,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// manner is how a peer matched. It determines whether the match applies to a Service address (see vip.go).
+// manner describes how a peer matched, from weakest to strongest. It determines whether the match applies to a Service
+// address (see vip.go).
 type manner uint8
 
 const (
@@ -19,7 +20,7 @@ const (
 	byName           // as a known workload, the node, or a resolver
 )
 
-// ask is a query to the rules of one side of subject, about a connection with other.
+// ask is a query against the rules of one direction of subject, for a connection between subject and other.
 type ask struct {
 	view     *identity.View
 	dir      Direction

@@ -16,7 +16,8 @@ func isMetadataResolver(v *identity.View, a netip.Addr) bool {
 	return v.IsMetadata(a) && slices.Contains(v.Resolvers, a)
 }
 
-// hasOtherRole reports whether a peer that matches the address must not match the port.
+// hasOtherRole reports whether a "dns" or "metadata" peer must not match because the queried port belongs to the
+// address's other role.
 func (p *peer) hasOtherRole(q *ask, r *rule) bool {
 	if p.network == "" || q.dir != Egress || !isMetadataResolver(q.view, q.other.Addr) {
 		return false
@@ -36,8 +37,8 @@ func (b *builder) resolvers(r *rule) {
 	b.addresses(list, r)
 }
 
-// metadataLookups decides the DNS port of resolvers that are metadata servers. A match cannot leave out one port of
-// all protocols, so the result overrides the matches of the rules.
+// metadataLookups evaluates the DNS port of resolvers that are also metadata servers. A ruleMatch cannot express "all
+// protocols except one port", so the result is added as an override that precedes the rules.
 func (b *builder) metadataLookups(l *orderedRules) {
 	for _, a := range b.view.Resolvers {
 		if !b.view.IsMetadata(a) {

@@ -14,10 +14,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// The JSON Schema of the kind is made from the types below; the comments of fields are its
-// descriptions, for people who write policies in an editor.
+// The JSON Schema of the native kinds is generated from the types below. Their field comments become the schema's
+// descriptions, which editors show to policy authors.
 
-// NativeType is the type of the YAML of bulkhead.dev/v1alpha1, for what is generated from it.
+// NativeType returns the Go type of a bulkhead.dev/v1alpha1 Policy document, for use by generators.
 func NativeType() reflect.Type { return reflect.TypeFor[nativeDocument]() }
 
 // DocumentType is like [NativeType] for Policy, GlobalPolicy or AddressGroup.
@@ -166,14 +166,14 @@ func (e *expiry) UnmarshalJSON(text []byte) error {
 	return fmt.Errorf("%q: want a date (2026-12-31) or a time (2026-12-31T18:00:00Z)", shorten(s))
 }
 
-// The words of spec.mode and of the annotation that stands for it in other kinds.
+// The values of spec.mode, and the annotation that replaces that field in other kinds.
 const (
 	ModeAnnotation = "bulkhead.dev/mode"
 	ModeEnforce    = "enforce"
 	ModeShadow     = "shadow"
 )
 
-// Severities of alerts, the mildest first.
+// severities lists the alert severities in ascending order.
 var severities = []string{"low", "medium", "high", "critical"}
 
 var nativeActions = []actionName{{"Allow", ActionAllow}, {"Deny", ActionDeny}}
@@ -183,8 +183,8 @@ type actionName struct {
 	action Action
 }
 
-// fromNative brings a decoded document to the one form. What only names can say wrongly is found
-// here, the rest in check.
+// fromNative converts a decoded native document to a Policy. It reports the errors that are visible only in the
+// document, such as an unknown mode or action; check reports the rest.
 func fromNative(kind string, meta *nativeMeta, spec *nativeSpec) (Policy, []problem) {
 	c := &converter{}
 	p := Policy{

@@ -7,8 +7,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// A node port or host port of the client's node is decided like a Service port (see vip.go), with one difference:
-// all rules for the node's address count, not only those by name. Policies from before the backend decided need that.
+// A node port or host port on the client's node is evaluated like a Service port (see vip.go), with one difference: all
+// rules that match the node's address apply, not only byName matches. Policies written before such ports were evaluated
+// by their backends depend on this.
 
 // nodePorts adds the matches for the node ports and host ports at an address.
 func (b *builder) nodePorts(have *lookup, a netip.Addr) {
@@ -20,7 +21,7 @@ func (b *builder) nodePorts(have *lookup, a netip.Addr) {
 		}
 		direct := have.decide(a, key.Protocol, key.Port, byAddress)
 		best := b.backends(have, key, to, direct)
-		if best.allow != direct.allow || !best.allow && best.written && !direct.written { // a DNS name must not open it either
+		if best.allow != direct.allow || !best.allow && best.written && !direct.written { // an explicit denial must also override DNS name rules
 			b.addPort(key, to.Service, best)
 		}
 	}
@@ -46,7 +47,7 @@ func changesNodePorts(d identity.Delta, addrs []netip.Addr, v *identity.View) bo
 		})
 }
 
-// hostPorts notes the clients for which the host ports of a changed workload decide.
+// hostPorts marks the clients whose egress depends on the host ports of a changed workload.
 func (f *finder) hostPorts(w *identity.Workload) {
 	switch {
 	case w == nil || len(w.HostPorts) == 0:

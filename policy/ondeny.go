@@ -77,8 +77,8 @@ func (c *converter) onDenyAnnotation(annotations map[string]string) OnDeny {
 	return c.onDeny("metadata.annotations["+OnDenyAnnotation+"]", annotations[OnDenyAnnotation])
 }
 
-// onDeny returns the one response of a side to all its denials. It is set by the isolating policies and those with a
-// Deny rule; if they differ, Drop wins.
+// onDeny returns the response that a side uses for all its denials. The isolating policies and those with a Deny rule
+// determine it; if they disagree, Drop wins.
 func (l *orderedRules) onDeny() OnDeny {
 	out := OnDenyDefault
 	for _, c := range l.isolators {

@@ -73,16 +73,17 @@ func denyFirst(policies []*compiled, d Direction) []*rule {
 	return out
 }
 
-// Ranks of matches that are not written rules. Lower is evaluated first.
+// Ranks of matches that do not come from policy rules. Lower ranks are evaluated first.
 const (
 	rankAdmitted = -4
 	rankVIP      = -3
-	rankDecided  = -2 // evaluated for one port instead of compiled
+	rankDecided  = -2 // a result from the evaluator for a single port
 	rankNode     = -1
 	rankLast     = 1 << 30
 )
 
-// each calls do for every rule with its rank. The admin tier has separate ranks, because Pass skips its rest.
+// each calls do for every rule with its rank. The admin tier is ranked separately, because a Pass rule skips the rest
+// of that tier.
 func (l *orderedRules) each(do func(r *rule, admin bool, rank int32)) {
 	for i, r := range l.admin {
 		do(r, true, int32(i))

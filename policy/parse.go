@@ -21,7 +21,7 @@ const (
 
 	// Limits of visited YAML nodes. Aliased nodes count each time, which stops alias bombs.
 	maxNodes     = 500_000    // of one policy
-	maxFileNodes = 16_000_000 // of all of them
+	maxFileNodes = 16_000_000 // of all policies in a file
 )
 
 // DefaultNamespace is the namespace of a policy that names none.
@@ -94,7 +94,8 @@ type placed struct {
 	what         string
 }
 
-// object reads one API object: a policy or a list of them. text is that of a policy.
+// object reads one API object: a policy or a list of policies. text returns the object's source text, and is called
+// only for a policy.
 func (f *file) object(d *document, n *yaml.Node, text func() (string, error)) {
 	if n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" {
 		return

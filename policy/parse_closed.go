@@ -7,11 +7,12 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// ParseClosed parses one policy that an API server has accepted, and fails closed for fields and values that only a
-// newer server knows. An unreadable Allow rule is omitted. An unreadable Deny or Pass rule denies all peers, unless
-// only peers or ports that match nothing are invalid. If the spec itself has an unknown field, no rule allows anything.
+// ParseClosed parses one policy that an API server has accepted, and fails closed on fields and values that only a
+// newer server supports. An Allow rule that cannot be parsed is omitted. A Deny or Pass rule that cannot be parsed
+// denies all peers, unless its only invalid parts are peers or ports that match nothing. If the spec itself has an
+// unknown field, all Allow rules are omitted.
 //
-// wrong is the error of [Parse], or nil. ok is false if even the selected workloads are unknown.
+// wrong is the error from [Parse], or nil. ok is false if the selected workloads cannot be determined.
 func ParseClosed(name string, data []byte) (p Policy, wrong error, ok bool) {
 	list, wrong := Parse(name, data)
 	if wrong == nil && len(list) == 1 {
@@ -60,7 +61,7 @@ type closing struct {
 	deniesAll bool // a rule was replaced with a denial of all peers
 }
 
-// reads keeps a spec if it can be parsed, and reports whether it can.
+// reads reports whether spec can be parsed, and if so stores it as the current result.
 func (c *closing) reads(spec map[string]any) bool {
 	doc := map[string]any{}
 	for _, key := range []string{"apiVersion", "kind", "metadata"} {
@@ -117,7 +118,7 @@ func (c *closing) subject(spec map[string]any) bool {
 	return with("policyTypes", types)
 }
 
-// rule adds a rule, or a replacement that allows no more.
+// rule adds a rule. If the rule cannot be parsed, it is omitted or replaced with one that is at least as restrictive.
 func (c *closing) rule(dir string, r any) {
 	fields, _ := r.(map[string]any)
 	allows := slices.Contains([]any{nil, "Allow", "Accept"}, fields["action"])

@@ -7,8 +7,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// The schemas of the API accept some peers and ports that the parser refuses although their meaning is clear: they match
-// nothing. Upstream asks a rule to deny all traffic only if a peer has no known field, so these are left out instead.
+// The API's schemas accept some peers and ports that the parser rejects although their meaning is clear: they match
+// nothing. Upstream requires a rule to deny all traffic only if a peer has no known field, so these peers and ports are
+// omitted instead.
 
 // pruned returns a rule without the peers and ports that match nothing, or nil if the rule then matches nothing.
 func pruned(rule map[string]any, allows bool) map[string]any {

@@ -19,7 +19,7 @@ func (l List) With(a netip.Addr, entries ...Entry) List {
 // patch replaces the entries of some addresses.
 type patch struct {
 	at  []netip.Addr // sorted
-	put [][]Entry    // each sorted, of that address
+	put [][]Entry    // put[i] holds the sorted entries of at[i]
 }
 
 // add records the new entries of an address if they differ from the list's.
@@ -36,7 +36,7 @@ type splice struct {
 	result []*part
 }
 
-// splices are those of one application of a patch.
+// splices records the splices made by one call of [patch.apply].
 type splices []splice
 
 // find returns the result of an equal splice, or nil.
@@ -49,14 +49,15 @@ func (s splices) find(of *part, p patch) []*part {
 	return nil
 }
 
-// apply returns the patched list. It reuses the parts in last where it can, and records its own there.
+// apply returns the patched list. It reuses the results of equal splices in last, and replaces last with the splices of
+// this call.
 func (p *patch) apply(l List, last *splices) List {
 	before := *last
 	if *last = nil; len(p.at) == 0 {
 		return l
 	}
 	out := make([]*part, 0, len(l.parts)+1)
-	done := 0 // parts of the old list
+	done := 0 // number of parts of the old list already processed
 	for k := 0; k < len(p.at); {
 		i := min(l.where(identity.Single(p.at[k])), len(l.parts)-1)
 		of := &part{}

@@ -7,9 +7,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// A peer for all pods matches the pod ranges of Node objects, except for the addresses of nodes in them: a node
-// forwards outside clients from those. Subtracting them would split each range into many blocks, which cost the kernel
-// as much as the pods would. The compiler instead marks each such address, which cancels the matches of the ranges there.
+// A peer that selects all pods matches the pod ranges of Node objects, except for node addresses in those ranges, which
+// nodes use as the source when forwarding external traffic. Subtracting these addresses would split each range into
+// many blocks, which would cost the kernel as much as listing the pods. The compiler instead adds a marker for each
+// such address, which cancels the range's matches at that address.
 
 // rangeRole relates a ruleMatch to [identity.View.PodRanges].
 type rangeRole uint8
@@ -21,12 +22,13 @@ const (
 
 func isNodeMarker(m ruleMatch) bool { return m.role == nodeMarker }
 
-// inPodRange reports whether a peer for all pods matches an address, whoever has it.
+// inPodRange reports whether a peer that selects all pods matches an address by range, regardless of its owner.
 func inPodRange(v *identity.View, a netip.Addr) bool {
 	return inSorted(v.Cluster(), a) || inSorted(v.PodRanges(), a) && len(v.NodesAt(a)) == 0
 }
 
-// cluster adds the cluster's blocks and ranges, and the workloads outside them. It does not visit the others.
+// cluster adds the cluster's blocks and ranges, and the workloads outside them. It does not iterate over the workloads
+// inside them.
 func (b *builder) cluster(r *rule) {
 	v := b.view
 	b.blocks(v.Cluster(), r)
@@ -57,7 +59,8 @@ func (b *builder) cluster(r *rule) {
 	}
 }
 
-// withoutRanges decides the port ranges of a marked address again, by the blocks around it that are not pod ranges.
+// withoutRanges re-evaluates the port ranges of an address that has a nodeMarker, ignoring the matches that come from
+// pod ranges.
 func (f *resolution) withoutRanges(a netip.Addr, portRanges []portRange) {
 	fresh := whole(f.open, nil)[0]
 	for i := range portRanges {

@@ -15,9 +15,10 @@ import (
 // temporary memory for each peer.
 const parallelCompilations = 2
 
-// Pool lets the compilers of a node share their work. Workloads to which the same rules apply in a direction form
-// a class. Its side is compiled and updated once, for a replica without addresses. The side of each workload differs
-// from that only at its own addresses and those of its Services, and shares the memory of all other entries.
+// Pool lets the compilers of a node share their work. Workloads that have the same rules in a direction form a class.
+// The class's side is compiled and updated once, for a representative workload without addresses. Each workload's side
+// differs from it only at the addresses of the workload and of its Services, and shares the memory of all other
+// entries.
 //
 // A Pool is safe for concurrent use. All views must come from one index.
 type Pool struct {
@@ -87,7 +88,8 @@ func (l *orderedRules) replica(v *identity.View, w *identity.Workload) *identity
 	return out
 }
 
-// classKey identifies the rules by their addresses, which cannot be reused while a class refers to them.
+// classKey returns the map key of a class. It identifies rules by their pointers, which cannot be reused while a class
+// refers to them.
 func (l *orderedRules) classKey(replica *identity.Workload) string {
 	var b strings.Builder
 	networks := slices.Compact(slices.Sorted(maps.Values(replica.Networks)))
@@ -107,7 +109,7 @@ type class struct {
 
 	mu     sync.Mutex
 	latest version
-	// earlier is for compilers whose view precedes a change that could not be followed.
+	// earlier serves compilers whose view predates a change that required a full compilation.
 	earlier version
 }
 

@@ -15,10 +15,10 @@ type portRange struct {
 	rest      decider // the first match of the other tiers, or the default
 	covered   *element
 	denied    bool     // an enclosing block is denied in the kernel
-	blocked   *element // the element that denies it to names
+	blocked   *element // the element that keeps resolved DNS names from allowing this range
 
-	scope scope // the highest among its matches
-	// While scope is externalOnly: admin and rest as they would be without the external matches.
+	scope scope // the highest scope among its matches
+	// While scope is externalOnly, these hold the values that admin and rest would have without the external matches.
 	clusterAdmin, clusterRest decider
 }
 

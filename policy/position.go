@@ -10,7 +10,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// anew marks the text of a policy that could not be cut out of its list. Its lines do not correspond to the file's.
+// anew marks the text of a policy that was re-encoded because it could not be extracted from its list. The line numbers
+// of such a text do not correspond to those of the file.
 const anew = "# Printed anew from a list.\n"
 
 // At returns the position of a field in the policy's file, such as "shop.yaml:14:9". path refers to the Policy, as in
@@ -80,8 +81,8 @@ func cutSource(source string) (file string, line int, ok bool) {
 	return source[:i], line, err == nil
 }
 
-// itemText returns the text of one item of a list: its lines in the file if it has them to itself, and otherwise a new
-// encoding.
+// itemText returns the text of one list item. It extracts the original lines from the file if they parse to the same
+// item, and otherwise re-encodes the item.
 func itemText(d *document, items *yaml.Node, i int) (string, error) {
 	item := items.Content[i]
 	last := -1 // up to the end
@@ -94,7 +95,7 @@ func itemText(d *document, items *yaml.Node, i int) (string, error) {
 			last = len(lines)
 		}
 		cut := cutItem
-		if item.Style&yaml.FlowStyle != 0 { // as all items of JSON
+		if item.Style&yaml.FlowStyle != 0 { // all JSON items use flow style
 			cut, last = cutBraces, min(last+1, len(lines)) // the next one may begin on its last line
 		}
 		if item.Line >= 1 && item.Line <= last {
@@ -109,7 +110,8 @@ func itemText(d *document, items *yaml.Node, i int) (string, error) {
 	return anew + string(text), err
 }
 
-// cutItem keeps the lines of the block at a column, without the prefix of its first line.
+// cutItem extracts the block-style item that starts at a column, replacing the text before it on the first line with
+// spaces.
 func cutItem(lines []string, column int) string {
 	var out strings.Builder
 	for i, l := range lines {
@@ -125,10 +127,11 @@ func cutItem(lines []string, column int) string {
 	return out.String()
 }
 
-// maxIndent limits the column of an item that keeps its position, which excludes lists on one long line.
+// maxIndent is the highest starting column at which an item's original text is extracted. It excludes lists written on
+// one long line.
 const maxIndent = 200
 
-// cutBraces keeps the flow mapping that starts at a column.
+// cutBraces extracts the flow mapping that starts at a column.
 func cutBraces(lines []string, column int) string {
 	var out strings.Builder
 	depth, quote := 0, byte(0)

@@ -15,28 +15,28 @@ type element struct {
 	holes []netip.Prefix
 }
 
-// resolution converts ordered matches, of which the first decides, to the kernel's form: allowed entries, and denied
+// resolution converts ordered matches, where the first match wins, to the kernel's form: allowed entries, and denied
 // entries that override them.
 //
-// Blocks are either nested or disjoint, so in sorted order each block follows those that enclose it and only needs to
-// express its difference from the innermost one. It adds an allowed entry for what it newly allows. What it newly
-// denies becomes a denied entry if nothing inside it is allowed again, and otherwise a hole in the enclosing element. A
-// denied block therefore never contains an allowed one, and a workload in a denied block costs one element. The number
-// of elements is proportional to the rules, regardless of nesting.
+// Blocks are either nested or disjoint, so in sorted order each block follows the blocks that enclose it and only needs
+// to express how it differs from the innermost one. A newly allowed port range becomes an allowed entry. A newly denied
+// range becomes a denied entry if nothing inside the block is allowed again, and otherwise a hole in the enclosing
+// element. A denied block therefore never contains an allowed one, and a workload in a denied block costs one element.
+// The number of elements is proportional to the number of rules, regardless of nesting.
 type resolution struct {
 	open    bool
-	base    [2]*element // of an open side, by family: everything
+	base    [2]*element // by family: the allow-all element of an open side
 	allowed []*element
 	denied  []Entry
-	blocked []*element // denied to names, except for their holes
+	blocked []*element // denials that override DNS names, except in their holes
 	names   []nameMatch
 	places  []standing // the standings of the names
 	scratch [2][]portRange
 	blocks  map[netip.Prefix]*block
 
-	holed     map[netip.Addr]bool // single addresses that are holes in an element, which only names cause
+	holed     map[netip.Addr]bool // single addresses that are holes in an element; occurs only with DNS names
 	trial     bool                // elements belong to another resolution and are not modified
-	namesVary bool                // which names can decide depends on single addresses
+	namesVary bool                // the set of effective names depends on matches of single addresses
 }
 
 // hole takes a block or an address out of an element.
@@ -52,13 +52,14 @@ func (f *resolution) hole(e *element, p netip.Prefix) {
 	}
 }
 
-// fragments reports whether an address is a hole, or may be the remainder of a block beside one.
+// fragments reports whether an address is a hole or is adjacent to one. Subtracting a hole may leave the adjacent
+// address as an entry of its own.
 func (f *resolution) fragments(a netip.Addr) bool {
 	return f.holed[a] || f.holed[a.Next()] || f.holed[a.Prev()]
 }
 
-// RuleOpen is the rule of an entry that the default allows, in an open side that is compiled as a list of allowed
-// entries.
+// RuleOpen is the rule name of entries that are allowed by default. It is used when an open side is compiled as a list
+// of allowed entries.
 const RuleOpen = "not isolated"
 
 // block is a prefix that may enclose later matches.
@@ -182,7 +183,7 @@ func (f *resolution) punch(p netip.Prefix, portRanges []portRange) {
 func (f *resolution) single(p netip.Prefix, own []ruleMatch, around []portRange) {
 	some := f.scratch[0][:0]
 	if len(f.names) > 0 {
-		some = append(some, around...) // holes are made for all of them
+		some = append(some, around...) // a hole affects all port ranges
 	} else {
 		some = touched(around, own, some)
 	}
@@ -218,7 +219,7 @@ func (f *resolution) single(p netip.Prefix, own []ruleMatch, around []portRange)
 	f.allow(p, portRanges)
 }
 
-// toDeny reports whether the kernel would pass a denied port range.
+// toDeny reports whether a port range is denied by policy but would still be allowed by the kernel's entries so far.
 func (f *resolution) toDeny(c portRange) bool {
 	return !c.allowed() && !c.denied && c.blocked == nil && (c.covered != nil || f.nameable(&c))
 }

@@ -10,7 +10,8 @@ import (
 
 // selector is a validated label selector. "A label selector is a label query over a set of resources. The result of
 // matchLabels and matchExpressions are ANDed. An empty label selector matches all objects. A null label selector
-// matches no objects." Null is a nil pointer here, and beside another selector it means no restriction.
+// matches no objects." A null selector is a nil pointer here. In a peer that has another selector, it imposes no
+// restriction.
 type selector struct{ terms []term }
 
 type term struct {

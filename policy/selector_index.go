@@ -22,7 +22,7 @@ type links struct {
 	blocks       map[netip.Prefix][]link
 	bits         [2][]int // prefix lengths in blocks, by family
 	nets         []link   // egress to named networks
-	named        []link   // egress by address and a port's name, which is looked up at the workload that owns it
+	named        []link   // egress by address with a named port, resolved at the address's owner
 	loose        []link   // egress to nodes, the API server and resolvers
 	toServices   []link   // egress to a Service, whose endpoints may be any addresses
 	external     []link   // CIDRs that exclude pods

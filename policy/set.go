@@ -26,7 +26,7 @@ type Set struct {
 type compiled struct {
 	*Policy
 	selects *selector
-	spaces  *selector // of a cluster-wide policy: the namespaces; nil: the policy's own
+	spaces  *selector // namespaces of a cluster-wide policy; nil means the policy's own
 	egress  *half     // nil if the policy does not apply to egress
 	ingress *half
 	grant   *Grant         // nil: it grants no addresses
@@ -57,10 +57,10 @@ type rule struct {
 
 // peer is a compiled Peer. Exactly one of its forms is set.
 type peer struct {
-	selects bool      // by labels; then
-	own     string    // empty in a GlobalPolicy: the subject's namespace
+	selects bool      // the peer selects by labels, using the next three fields
+	own     string    // the policy's namespace; empty in a GlobalPolicy, meaning the subject's
 	pods    *selector // nil: every pod
-	spaces  *selector // nil: the namespace own
+	spaces  *selector // nil means the namespace in own
 
 	prefixes []netip.Prefix // by address; sorted and disjoint
 	group    string         // the AddressGroup that prefixes come from
@@ -147,8 +147,8 @@ func newSet(list []*compiled) *Set {
 	return s
 }
 
-// tellTwins adds the kind to the names of policies that share a name, and to the names of their rules. The list is
-// sorted by key.
+// tellTwins disambiguates policies of different kinds that share a name, by adding the kind to their names and to the
+// names of their rules. The list must be sorted by key.
 func tellTwins(list []*compiled) {
 	same := func(a, b *compiled) bool { return a.Namespace == b.Namespace && a.Name == b.Name }
 	for from := 0; from < len(list); {
@@ -166,7 +166,7 @@ func tellTwins(list []*compiled) {
 	}
 }
 
-// called returns a copy of the policy whose names include the kind, or do not.
+// called returns a copy of the policy whose name and rule names include the kind if twin is true.
 func (c *compiled) called(twin bool) *compiled {
 	p, copied := *c.Policy, *c
 	p.twin, copied.Policy = twin, &p
@@ -184,8 +184,8 @@ func (c *compiled) called(twin bool) *compiled {
 	return out
 }
 
-// comparePriorities orders policies of a tier: "Policies with lower priority values have higher
-// precedence." The same priority goes by name, as the list is sorted.
+// comparePriorities orders the policies of a tier: "Policies with lower priority values have higher precedence."
+// Policies with equal priority stay in name order, because callers apply a stable sort to a list sorted by key.
 func comparePriorities(a, b *compiled) int { return cmp.Compare(a.priority(), b.priority()) }
 
 // defaultPriority is that of a NetworkPolicy, and the default of the native kinds.
@@ -295,7 +295,7 @@ func (s *Set) Promoted(keys ...Key) *Set {
 	return newSet(slices.Concat(up, rest, kept))
 }
 
-// again makes the rules of a copied policy point to the copy.
+// again returns a copy of c with its own rules, which point to the copy.
 func (c compiled) again() *compiled {
 	out := &c
 	for _, h := range []**half{&out.egress, &out.ingress} {

@@ -2,8 +2,8 @@ package policy
 
 import "strings"
 
-// ShadowSuffix ends the name of a shadow that is to replace the policy with the rest of that name. It lets both exist
-// where names are unique, as in the Kubernetes API.
+// ShadowSuffix marks a shadow policy named NAME.shadow as the replacement for the policy NAME. It lets both exist where
+// names must be unique, as in the Kubernetes API.
 const ShadowSuffix = ".shadow"
 
 // replaces returns the key of the policy that a shadow is to replace, if its name has ShadowSuffix. Address groups are

@@ -11,15 +11,16 @@ import (
 // The client's namespace sees a Service's address before the node translates it to a backend. At the client's egress:
 //
 //   - Each backend is evaluated on its own address and port. The Service port is allowed if any backend is, and the
-//     node drops connections to the others (see [Side.DeniedBackends]). Address rules for the Service do not apply.
-//   - Rules by name do apply: a resolver is still a resolver behind a Service. A denying one counts if it precedes
-//     the rule that allows a backend, and an allowing one if no rule denies the backend.
-//   - A client that is itself a backend needs a rule like any other if all other backends are denied. Otherwise every
-//     isolated replica would need a node filter for each of its siblings.
-//   - A port without ready backends is also allowed if its pods would be (see vip_empty.go). Address rules apply to a
-//     port without any backend.
+//     node drops connections to the others (see [Side.DeniedBackends]). Rules that match the Service's address
+//     byAddress do not apply.
+//   - Rules that match it byName do apply: a resolver is still a resolver behind a Service. Such a Deny rule applies if
+//     it precedes the rule that allows a backend, and such an Allow rule applies if no rule denies the backend.
+//   - If the client is itself a backend and all other backends are denied, it needs an Allow rule like any other
+//     client. Otherwise every isolated replica would need a node filter for each of its siblings.
+//   - A port without ready backends is also allowed if its pods would be (see vip_empty.go). byAddress matches apply
+//     to a port without any backend.
 //
-// [identity.View.Resolve] determines which connections these are.
+// [identity.View.Resolve] determines which connections are evaluated this way.
 
 func (q *ask) vipKey() identity.VIPKey {
 	return identity.VIPKey{Addr: q.other.Addr, Protocol: q.protocol, Port: q.port}
@@ -27,7 +28,8 @@ func (q *ask) vipKey() identity.VIPKey {
 
 func decidedByBackends(to identity.Destination) bool { return to.Path != identity.Direct && !to.Remote }
 
-// ownRules is the weakest match of the called address itself that counts beside the backends.
+// ownRules returns the weakest manner in which a rule must match the destination address itself to apply in addition to
+// the rules for the backends.
 func ownRules(to identity.Destination) manner {
 	if to.Path == identity.ViaNodePort || to.Path == identity.ViaHostPort {
 		return byAddress
@@ -35,7 +37,7 @@ func ownRules(to identity.Destination) manner {
 	return byName
 }
 
-// evaluateVIP decides the egress to a port that its backends decide.
+// evaluateVIP evaluates the egress to a Service port, node port or host port against its backends.
 func (s side) evaluateVIP(q *ask, to identity.Destination) SideDecision {
 	results := s.backendResults(q, to)
 	if len(results) == 0 {
@@ -99,7 +101,8 @@ func (l *orderedRules) backendResults(q *ask, to identity.Destination) []backend
 	return out
 }
 
-// backendResult decides the egress to one backend. named is the result of the rules by name for the Service address.
+// backendResult decides the egress to one backend. named is the result of the rules for the Service address itself; see
+// [ownRules].
 func (l *orderedRules) backendResult(q *ask, named found, backend identity.Peer, port uint16) backendResult {
 	to := *q
 	to.other, to.port, to.service = backend, port, true

@@ -33,7 +33,7 @@ func (s *Set) evaluateBackends(v *identity.View, c Connection, on func(node stri
 	q.other = dest.Peer
 	client, open := s.newSide(q, c.Client)
 	var results []backendResult
-	if !open && dest.Remote { // the node decides, whichever backend is reached
+	if !open && dest.Remote { // egress is evaluated against the remote node, regardless of the backend
 		client.SideDecision, open = client.judge(q), true
 	} else if !open {
 		results = client.backendResults(q, dest)

@@ -11,9 +11,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// The Service proxy refuses connections to a port without ready backends. A client that may reach the Service's pods must
-// receive that refusal, not a timeout and an alert. Since the pods do not exist, stand-ins are evaluated instead.
-// Guesses about them err toward allowing: the port leads nowhere, and real backends are evaluated when they appear.
+// The Service proxy rejects connections to a port without ready backends. A client that is allowed to reach the
+// Service's pods must receive that rejection, not a timeout and an alert. Since the pods do not exist, hypothetical
+// pods (stand-ins) are evaluated instead. Assumptions about them err toward allowing, which is safe because the port
+// has no ready backends, and real backends are evaluated when they appear.
 
 // allowEmpty allows the egress to a Service port if it has no ready backends and a stand-in is allowed.
 func (s *side) allowEmpty(q *ask, to identity.Destination) bool {
@@ -30,7 +31,7 @@ func (l *orderedRules) allowedStandIn(v *identity.View, subject *identity.Worklo
 	if e == nil {
 		return backendResult{}, false
 	}
-	replica := *subject // a former backend stands for other pods, even if it was the subject
+	replica := *subject // a former backend represents other pods, even if it was the subject itself
 	replica.ID, replica.Addrs = "", nil
 	q := &ask{view: v, dir: Egress, subject: &replica, other: v.Peer(e.Key.Addr), protocol: e.Key.Protocol, port: e.Key.Port, emptyService: e.Service}
 	named := l.decide(q, byName)
@@ -85,7 +86,7 @@ func (l *orderedRules) standInPorts(e *identity.EmptyPort) []identity.ContainerP
 	}
 	l.each(func(r *rule, _ bool, _ int32) {
 		if !slices.ContainsFunc(r.peers, func(p peer) bool { return p.service != nil || p.pods != nil && !p.pods.empty() }) {
-			return // a rule for all pods is no evidence of the ports of these
+			return // a rule for all pods does not indicate which ports these pods use
 		}
 		for _, p := range r.ports {
 			guess := known
@@ -102,7 +103,8 @@ func (l *orderedRules) standInPorts(e *identity.EmptyPort) []identity.ContainerP
 	return out
 }
 
-// narrowing returns example labels for a selector that requires all the given labels and more, and nil for any other.
+// narrowing returns example labels that satisfy s if s requires all the given labels and at least one more term.
+// Otherwise it returns nil.
 func (s *selector) narrowing(labels identity.Labels) identity.Labels {
 	if s == nil || len(s.terms) <= len(labels) {
 		return nil

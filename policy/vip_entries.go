@@ -106,8 +106,8 @@ func (b *builder) concerns(have *lookup, key identity.VIPKey) bool {
 	})
 }
 
-// concerned lists the Service ports whose address or backends have a match. For all others, the default applies to
-// both.
+// concerned lists the Service ports whose address or backends have a match. All other ports need no entry, because the
+// default verdict applies to both their address and their backends.
 func (b *builder) concerned() []identity.VIPKey {
 	seen := map[identity.VIPKey]bool{}
 	var out []identity.VIPKey
@@ -134,7 +134,8 @@ func (b *builder) concerned() []identity.VIPKey {
 // a pass over the rules.
 func (b *builder) behind(have *lookup, key identity.VIPKey, to identity.Destination, list []target) []decided {
 	out := make([]decided, len(list))
-	// The lookup has no matches for the subject itself or without an address, and only the result for a metadata resolver.
+	// The lookup cannot evaluate the subject itself or a target without an address. For a metadata resolver it holds
+	// only the final result, not the individual matches.
 	unlisted := func(t target) bool {
 		return !t.addr.IsValid() || slices.Contains(b.subject.Addrs, t.addr) || isMetadataResolver(b.view, t.addr)
 	}
@@ -175,7 +176,7 @@ type decided struct {
 	allow   bool
 	rule    string // empty for the default
 	written bool
-	place   int32 // in the order of the rules; the admin tier's are negative
+	place   int32 // position in evaluation order; negative in the admin tier
 }
 
 // newLookup indexes the matches of blocks.
