@@ -5,7 +5,7 @@ import (
 	"net/http"
 )
 
-// PathEdges transfers the learned edges as a file: GET text (JSON lines, docs/concepts/learning.md); POST ImportRequest:
+// PathEdges transfers the learned edges as a file: GET text (JSON lines, docs/reference/learning.md); POST ImportRequest:
 // ImportResult.
 const PathEdges = "/v1/edges"
 
