@@ -135,7 +135,10 @@ func TestWebhookValues(t *testing.T) {
 		if row.webhook != nil {
 			values["webhook"] = row.webhook
 		}
-		if text, err := render(loadChart(t), values, row.version); err != nil || !strings.Contains(text, row.has) || strings.Contains(text, row.hasNot) {
+		text, err := render(loadChart(t), values, row.version)
+		// Generated policies need the list of other programs' webhooks, whether or not ours is enabled.
+		text = strings.Replace(text, "resources: [validatingwebhookconfigurations, mutatingwebhookconfigurations]\n  verbs: [list]\n", "", 1)
+		if err != nil || !strings.Contains(text, row.has) || strings.Contains(text, row.hasNot) {
 			t.Errorf("%s with %v: %v; want %q and no %q", row.version, row.webhook, err, row.has, row.hasNot)
 		}
 	}

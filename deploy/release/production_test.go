@@ -46,7 +46,8 @@ func TestProductionValues(t *testing.T) {
 	}{
 		{"enabled: true", "seLinuxOptions: {type: spc_t}", 4}, // every container
 		{"", "OnDelete", 0}, // Helm 4 would wait forever
-		{"", "resources: [nodes]", 0},
+		{"", "resources: [nodes]", 1},
+		{"", "resources: [nodes], verbs: [get]}", 1}, // for the cleanup; nothing may patch nodes
 		{"", "rbac.authorization.k8s.io/aggregate-to-", 2},
 		{"startupTaint: example.com/wait\ntolerations: []", "- key: example.com/wait", 2},
 		{"extraVolumes: [{name: sinks, secret: {secretName: s}}]\nextraVolumeMounts: [{name: sinks, mountPath: /s}]", "name: sinks", 2},
