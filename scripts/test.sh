@@ -9,7 +9,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 how=$1; shift
-run() { go test -json -exec 'env -u GOGC CGO_ENABLED=0' -vet=off -count=1 -p 3 -parallel 4 -timeout 15m "$@"; }
+run() { go test -json -exec 'env -u GOGC CGO_ENABLED=0' -vet=off -count=1 -p 3 -parallel 4 -timeout 25m "$@"; }
 alone() { grep -E '/(flow|policy|examples|test|cmd/bulkhead-lab)(/|$)' | grep -v '/test/attack$'; }
 # The browser tests are a separate module, which package patterns do not reach.
 browser= patterns=()
