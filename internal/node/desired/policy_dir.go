@@ -112,7 +112,7 @@ func addFile(next, before map[store.PolicyRef]Policy, path string, list []policy
 		}
 	}
 	for i := range list {
-		h := Policy{list[i], path, now}
+		h := Policy{Policy: list[i], From: path, Applied: now}
 		if old, was := before[store.PolicyRefOf(&list[i])]; was && old.From == path && old.Text == h.Text {
 			h.Applied = old.Applied
 		}
