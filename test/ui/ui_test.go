@@ -204,17 +204,18 @@ func TestMap(t *testing.T) {
 	act("an alert shows up and allow ends it", func(t *testing.T) {
 		db, err := s.Pod("shop/db-1")
 		must(t, err)
-		must(t, s.Inside("shop/web-1", func() error { // nobody listens: a scan, which has the ID of what else web did
+		must(t, s.Inside("shop/web-1", func() error { // no listener: a scan
 			for port := range uint16(12) {
 				_ = tcptest.Knock(netip.AddrPortFrom(db.Addrs[0], 7000+port))
 			}
 			return nil
 		}))
 		b.click("Alerts")
-		b.until("one line for both", `/ scans .* and 1 more/s.test(document.querySelector("button.alert[data-alert]:only-of-type")?.innerText)`)
+		// The traffic that a change cut is an alert of its own, so allowing it does not cover the scan.
+		b.until("the scan and the outage", `(list => list.length === 2 && / scans /.test(list[0].innerText))(document.querySelectorAll("button.alert[data-alert]"))`)
 		b.until("the change that cut web off", `/^Cut off by generation \d+ of .*: 1 client/.test(document.querySelector(".panel .case")?.innerText)`)
-		b.click("▲ high")
-		b.until("both of them", `/denied.*port-scan|port-scan.*denied/.test(document.querySelector(".panel .kind")?.innerText)`)
+		b.click("△ medium")
+		b.until("only the outage", `/^[^,]* denied$/.test(document.querySelector(".panel .kind")?.innerText)`)
 		b.click("Allow…")
 		b.until("the rule", `document.querySelector(".rules pre")?.innerText.includes("app: web")`)
 		b.until("the preview", `document.querySelector(".rules .opens") !== null`)
@@ -223,6 +224,11 @@ func TestMap(t *testing.T) {
 		if !s.calls("web", "db", 80) {
 			t.Error("allowed, and web does not reach db")
 		}
+		b.click("All alerts")
+		b.until("only the scan", `/ scans /.test(document.querySelector("button.alert[data-alert]:only-of-type")?.innerText)`)
+		b.click("▲ high")
+		b.click("Acknowledge")
+		b.until("its end", `document.querySelector(".content")?.innerText.includes("acknowledged")`)
 		b.click("All alerts")
 		b.until("an empty list", `document.querySelector("button.alert[data-alert]") === null`)
 	})
