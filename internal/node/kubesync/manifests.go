@@ -34,10 +34,27 @@ type manifestCache struct {
 	fetched time.Time
 	result  declarations
 	err     error
+	covered map[identity.Service]bool // the services of this node at the last call of expireFor
+}
+
+// expireFor discards the result if a service has come to the node since the last call.
+func (c *manifestCache) expireFor(v *identity.View, node string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	local := map[identity.Service]bool{}
+	for _, w := range v.Workloads {
+		if w.Node == "" || w.Node == node {
+			if local[w.Service] = true; !c.covered[w.Service] {
+				c.fetched = time.Time{}
+			}
+		}
+	}
+	c.covered = local
 }
 
 // LocalReferences returns the Services that the pods of this node name.
 func (in *Inventory) LocalReferences(ctx context.Context) ([]declared.Reference, error) {
+	in.localPods.expireFor(in.index.View(), in.cfg.Node)
 	d, err := in.declarations(ctx, &in.localPods,
 		func(inv *kube.Inventory) []corev1.Pod {
 			return slices.DeleteFunc(slices.Clone(inv.Pods), func(p corev1.Pod) bool { return p.Spec.NodeName != "" && p.Spec.NodeName != in.cfg.Node })
