@@ -14,6 +14,7 @@ import (
 	"runtime/pprof"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -182,7 +183,7 @@ func (n *ageNode) apply(r api.ApplyRequest) {
 func (n *ageNode) diskUsage() (bytes int64) {
 	err := filepath.Walk(n.dir, func(_ string, info fs.FileInfo, err error) error {
 		if err == nil && !strings.HasPrefix(info.Name(), "audit") { // the audit log grows until it is rotated
-			bytes += info.Size()
+			bytes += 512 * info.Sys().(*syscall.Stat_t).Blocks // bbolt doubles the length of its file ahead of use
 		}
 		return err
 	})
