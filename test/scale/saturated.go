@@ -64,7 +64,10 @@ func (n *node) revoke() time.Duration {
 		probes.Go(func() {
 			n.await("the revocation", func() bool {
 				took[i] = time.Since(begin)
-				return !p.acceptsWithin(peer, probeTimeout) && !p.acceptsWithin(peer, probeTimeout)
+				if p.acceptsWithin(peer, probeTimeout) {
+					return false
+				}
+				return !p.acceptsWithin(peer, probeTimeout) // one timeout may be due to the load
 			})
 		})
 	}
