@@ -12,7 +12,8 @@ import (
 
 // checkBinDir verifies that the runtime looks for plugins in the --bin-dir directory. Otherwise no container could
 // start once the list names the plugin. It uses the directories that the runtime reports. If there are none, it accepts
-// a directory that is in the runtime's configuration files or that contains another plugin of the list.
+// a directory that is in the runtime's configuration files or that contains another plugin of the list, and
+// that of an existing installation.
 func (o Options) checkBinDir(ctx context.Context, h host, n network) error {
 	if o.BinDir == "" {
 		return nil
@@ -28,6 +29,8 @@ func (o Options) checkBinDir(ctx context.Context, h host, n network) error {
 	case len(reported) > 0:
 		cause = "the runtime uses " + strings.Join(reported, " and ")
 	case hasPlugin || slices.ContainsFunc(h.configuredBinDirs(n.conf), isDir):
+		return nil
+	case !h.kept(o.StateDir).record().Since.IsZero(): // an installation that works must keep covering new networks
 		return nil
 	}
 	return fmt.Errorf("the runtime would not find bulkhead-cni in %s: %s; nothing was changed; correct --bin-dir, or the chart value host.cniBin", dir, cause)
