@@ -45,7 +45,7 @@ web: ## type-check, lint and test the map, and build it into web/dist, which is 
 docs: ## regenerate the generated parts of the manual
 	@scripts/need.sh build
 	@go test -count=1 -p 1 -run 'Reference$$|TestLimits$$' . ./alert ./cmd/bulkhead ./cmd/bulkhead-cni ./cmd/bulkhead-lab \
-	  ./daemon ./internal/node/config ./policy/lint ./test/manual -update
+	  ./daemon ./internal/node/platform/config ./policy/lint ./test/manual -update
 
 screenshots: ## regenerate the pictures of `bulkhead ui` in docs/ from the demo's shop; FLAGS="-to DIR -width 1920 -height 1080" (root)
 	@scripts/need.sh test
@@ -90,7 +90,7 @@ bench-cluster: ## how long a change takes to reach all nodes: real ones with los
 	@BULKHEAD_BIN=$(BIN) go run ./test/cluster/measure
 	@go run ./test/bench/swarm -nodes 10,30,100,300,1000 -loss 0,5,20 -plot docs/images/cluster-spread.svg
 	@go run ./test/bench/swarm -nodes 10000 -loss 0 -changes 30
-	@go test -run '^$$' -bench 'ColdStart|EndpointMemory' -benchtime 1x ./gossip ./internal/node/cluster | grep -E '/op|/endpoint'
+	@go test -run '^$$' -bench 'ColdStart|EndpointMemory' -benchtime 1x ./gossip ./internal/node/share/cluster | grep -E '/op|/endpoint'
 
 bench-scale: ## memory, CPU time and disk writes of a node in clusters of up to 50,000 pods; CASES="prod large" (root)
 	@scripts/need.sh demo
@@ -110,7 +110,7 @@ daytwo: ## generated policy under scaling and failover of five real clustered se
 
 timelapse: ## false alerts and attacks found, in simulated weeks of CLUSTERS (5) clusters; SEED=N
 	@scripts/need.sh build
-	@BULKHEAD_CLUSTERS=$(or $(CLUSTERS),5) BULKHEAD_SEED=$(SEED) go test ./internal/node/dataplane -run 'TestTimelapse$$' -count=1 -timeout 0 -v | grep -vE '^ *(=== |--- PASS)'
+	@BULKHEAD_CLUSTERS=$(or $(CLUSTERS),5) BULKHEAD_SEED=$(SEED) go test ./internal/node/enforce/dataplane -run 'TestTimelapse$$' -count=1 -timeout 0 -v | grep -vE '^ *(=== |--- PASS)'
 
 e2e: ## upstream's NetworkPolicy and ClusterNetworkPolicy suites on real clusters; the first run builds them, a quarter of an hour; KINDS="1:ipv4 3:dual" (root)
 	@scripts/need.sh test
@@ -222,7 +222,7 @@ rollback: ## run the release 18300e4, built from the Git history, on the state t
 
 age: ## memory and disk over 100,000 uniquely named jobs, on a simulated clock and kernel; JOBS=N
 	@scripts/need.sh build
-	go test ./internal/node/dataplane -run 'TestAge$$' -count=1 -timeout 0 -v -jobs $(or $(JOBS),100000)
+	go test ./internal/node/enforce/dataplane -run 'TestAge$$' -count=1 -timeout 0 -v -jobs $(or $(JOBS),100000)
 
 release: ## image, packages, chart, manifests and kubectl plugin of the last commit into dist/; PLATFORMS=linux/amd64,darwin/arm64
 	@scripts/need.sh build

@@ -49,7 +49,7 @@ func TestComponentOrder(t *testing.T) {
 			if name != "" && slices.Index(components, component(imp)) > rank {
 				t.Errorf("%s imports the later component %s; use a hook", p.ImportPath, imp)
 			}
-			if strings.HasPrefix(imp, module+"/internal/node/learned/") && name != "learned" {
+			if strings.HasPrefix(imp, module+"/internal/node/learn/learned/") && name != "learned" {
 				t.Errorf("%s imports %s; only package learned may use the archive", p.ImportPath, imp)
 			}
 			if strings.HasPrefix(imp, "go.etcd.io/bbolt") && name != "store" {

@@ -23,7 +23,7 @@ var layers = map[string][]string{
 	"flow":     {"policy", "identity", "internal/servicename"},
 	"alert":    {"flow", "policy", "identity", "internal/aligned"},
 	"firewall": {"internal/firewall", "internal/kernel", "flow", "policy", "identity", "internal/protocol"},
-	"kube":     {"policy", "identity", "internal/protocol", "internal/kuberest"},
+	"kube":     {"policy", "identity", "internal/protocol", "internal/restclient"},
 	"api":      {},
 	"cni":      {"api", "internal/docker"},
 	"web":      {"api", "policy"}, // the schema of policies, for the editor
@@ -31,17 +31,17 @@ var layers = map[string][]string{
 	"holder":   {},
 	"gossip":   {"internal/rpc"},
 
-	"internal/model":    {"api", "flow", "identity", "kube", "policy", "internal/servicename", "internal/servicegraph"},
-	"internal/docker":   {"api", "cni"},
-	"internal/aligned":  {},
-	"internal/kuberest": {},
-	"internal/ordered":  {},
-	"internal/rpc":      {},
-	"internal/text":     {},
-	"internal/files":    {"api"},
-	"internal/protocol": {"identity"},
-	"internal/firewall": {"internal/kernel", "flow", "policy", "identity", "internal/protocol"},
-	"internal/kernel":   {"flow", "policy", "identity", "internal/protocol", "internal/testkit"},
+	"internal/model":      {"api", "flow", "identity", "kube", "policy", "internal/servicename", "internal/servicegraph"},
+	"internal/docker":     {"api", "cni"},
+	"internal/aligned":    {},
+	"internal/restclient": {},
+	"internal/ordered":    {},
+	"internal/rpc":        {},
+	"internal/text":       {},
+	"internal/files":      {"api"},
+	"internal/protocol":   {"identity"},
+	"internal/firewall":   {"internal/kernel", "flow", "policy", "identity", "internal/protocol"},
+	"internal/kernel":     {"flow", "policy", "identity", "internal/protocol", "internal/testkit"},
 }
 
 // shared lists the layers that every package may import.
@@ -51,7 +51,7 @@ var shared = []string{"internal/files", "internal/ordered", "internal/text"}
 var only = map[string][]string{
 	"github.com/google/nftables":      {"internal/kernel", "internal/firewall", "firewall", "test"},
 	"github.com/hashicorp/memberlist": {"gossip"},
-	"k8s.io/client-go":                {"kube", "internal/kuberest", "internal/cli", "internal/node"},
+	"k8s.io/client-go":                {"kube", "internal/restclient", "internal/cli", "internal/node"},
 	"github.com/google/gopacket":      {"internal/kernel", "test", "examples"},
 	"golang.org/x/net/dns":            {"flow", "internal/protocol", "examples", "test"},
 	"github.com/containerd":           {"runtimes", "test"},

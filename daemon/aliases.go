@@ -4,9 +4,9 @@ import (
 	"io"
 	"log/slog"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/uninstall"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/uninstall"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
 
 // TestAudit verifies that each change is logged with its user, origin and states, on its own node and on the others,

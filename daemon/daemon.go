@@ -17,9 +17,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api/server"
 	components "github.com/bulkhead-firewall/bulkhead/internal/node"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/kubesync"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/share/kubesync"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 	"github.com/bulkhead-firewall/bulkhead/policy/lint"
 )

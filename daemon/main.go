@@ -14,10 +14,10 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/holdercmd"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/delivery"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/heaplimit"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/uninstall"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/delivery"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/uninstall"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/heaplimit"
 	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
 

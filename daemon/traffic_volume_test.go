@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
 
 // TestVolumeAfterStart: much that is sent right after the daemon's start is noticed as at any other time, and names

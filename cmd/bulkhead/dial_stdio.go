@@ -8,12 +8,12 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/clusterconn"
 )
 
 func (a *app) dialStdio() *cobra.Command {
 	return &cobra.Command{
-		Use:    kubeclient.TunnelCommand,
+		Use:    clusterconn.TunnelCommand,
 		Short:  "Connect stdin and stdout to the daemon's socket, for kubectl bulkhead",
 		Hidden: true,
 		Args:   cli.NoArgs,
@@ -22,7 +22,7 @@ func (a *app) dialStdio() *cobra.Command {
 			if err != nil {
 				return &api.DialError{Socket: a.SocketPath(), Err: errors.Unwrap(err)}
 			}
-			return kubeclient.ServeTunnel(socket, cli.ReadBuild().Version, a.In, a.Out)
+			return clusterconn.ServeTunnel(socket, cli.ReadBuild().Version, a.In, a.Out)
 		},
 	}
 }

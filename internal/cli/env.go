@@ -17,7 +17,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/backend"
-	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/clusterconn"
 )
 
 // labFolder contains the API socket of each lab, at NAME/api.sock.
@@ -35,10 +35,10 @@ type Env struct {
 	Node   string // of --node; empty: all nodes
 	Output string // table, wide, name, json or yaml
 
-	Plugin        bool               // the program was started as kubectl-bulkhead
-	Kube          *kubeclient.Client // nil if the command uses a local socket
-	Backend       *backend.Cluster   // likewise
-	kubeOptions   kubeclient.Options
+	Plugin        bool                // the program was started as kubectl-bulkhead
+	Kube          *clusterconn.Client // nil if the command uses a local socket
+	Backend       *backend.Cluster    // likewise
+	kubeOptions   clusterconn.Options
 	namespace     string
 	allNamespaces bool
 	only          string // the namespace that responses are filtered by; empty: all

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/backend"
-	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/clusterconn"
 )
 
 // selectCluster decides whether the command uses a Kubernetes cluster or a local socket.
@@ -32,8 +32,8 @@ func (env *Env) selectCluster(cmd *cobra.Command) error {
 		node = f.Value.String()
 	}
 	version := ReadBuild().Version
-	env.Kube = kubeclient.New(env.kubeOptions, "kubectl-bulkhead/"+version)
-	env.Backend = backend.New(env.Kube, kubeclient.NewDaemon(env.Kube, node, version), backend.Options{
+	env.Kube = clusterconn.New(env.kubeOptions, "kubectl-bulkhead/"+version)
+	env.Backend = backend.New(env.Kube, clusterconn.NewDaemon(env.Kube, node, version), backend.Options{
 		DefaultNamespace: env.defaultNamespace, Scope: env.Namespace, OnlyNamespace: env.namespace,
 		DaemonNamespace: env.kubeOptions.DaemonNamespace, Warn: env.Warn, Now: time.Now,
 		Attended: cmd.Name() == "ui" || env.Interactive && env.Output == "table",

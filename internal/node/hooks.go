@@ -2,14 +2,14 @@ package node
 
 import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/alerting"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/attach"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/dataplane"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/delivery"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/desired"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/hostnet"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/netsetup"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/delivery"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/attach"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/netsetup"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
 )
 
 // connect sets up every call that runs against the import order.

@@ -16,7 +16,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/klog/v2"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
 // Config selects an API server: that of a kubeconfig file, or that of the cluster in which the process runs.
@@ -43,7 +43,7 @@ func (c *Config) connect() (rest.Interface, error) {
 		return nil, err
 	}
 	to.UserAgent, to.APIPath, to.QPS, to.Burst = c.Agent, "/", 50, 100
-	return kuberest.Dial(to)
+	return restclient.Dial(to)
 }
 
 // open sends the list or watch request of a reflector and returns the body of the response.
@@ -62,7 +62,7 @@ func (f *follower) open(ctx context.Context, o metav1.ListOptions, watching bool
 	if watching {
 		q["watch"], q["allowWatchBookmarks"], q["timeoutSeconds"] = []string{"true"}, []string{"true"}, []string{strconv.FormatInt(*o.TimeoutSeconds, 10)}
 	}
-	return f.client.Stream(ctx, kuberest.Request{Path: f.resource.path(version) + "/" + string(f.kind), Query: q, Accept: f.kind.accept()})
+	return f.client.Stream(ctx, restclient.Request{Path: f.resource.path(version) + "/" + string(f.kind), Query: q, Accept: f.kind.accept()})
 }
 
 // events decodes the response to a watch request.

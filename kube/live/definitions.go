@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
 // policyGroup is the API group of the upstream cluster-wide policies. Each of its kinds has its own
@@ -62,6 +62,6 @@ var errDefined = errors.New("the kind is defined")
 // awaitDefinition blocks until the CustomResourceDefinition of an absent kind exists. It returns early if the watch
 // times out or is forbidden, and the reflector then polls. The error is never nil, so that the reflector lists again.
 func (f *follower) awaitDefinition(ctx context.Context) error {
-	return kuberest.WatchObject(ctx, f.client, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", f.kind.String(),
+	return restclient.WatchObject(ctx, f.client, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", f.kind.String(),
 		func(*struct{}) error { return errDefined })
 }

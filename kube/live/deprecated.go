@@ -6,7 +6,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
 // Accept replaces the conditions of a policy with [ConditionAccepted]. The condition is true if
@@ -26,5 +26,5 @@ func (s *Source) Accept(o *Object, wrong string) error {
 // WatchObject calls handle with an object as soon as it exists, and after each change. It returns the first error of
 // handle or of the watch, or io.EOF when the server ends the watch. A role limited to that object's name is sufficient.
 func WatchObject[T any](ctx context.Context, client rest.Interface, collection, name string, handle func(*T) error) error {
-	return kuberest.WatchObject(ctx, kuberest.New(client, requestTimeout), collection, name, handle)
+	return restclient.WatchObject(ctx, restclient.New(client, requestTimeout), collection, name, handle)
 }

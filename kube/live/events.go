@@ -16,7 +16,7 @@ import (
 	"k8s.io/client-go/tools/record"
 	"k8s.io/klog/v2"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
 // component is the source of Bulkhead's Events.
@@ -70,7 +70,7 @@ func shorten(message string) string {
 // eventSink implements record.EventSink.
 type eventSink struct{ *Source }
 
-func (s *eventSink) send(r kuberest.Request) (*corev1.Event, error) {
+func (s *eventSink) send(r restclient.Request) (*corev1.Event, error) {
 	out := &corev1.Event{}
 	if err := s.noteWrite("events", "create and patch", s.client.Do(context.Background(), r, out)); err != nil {
 		return nil, err
@@ -80,17 +80,17 @@ func (s *eventSink) send(r kuberest.Request) (*corev1.Event, error) {
 
 // Create implements record.EventSink.
 func (s *eventSink) Create(e *corev1.Event) (*corev1.Event, error) {
-	return s.send(kuberest.Request{Method: http.MethodPost, Path: eventsOf(e), Body: e})
+	return s.send(restclient.Request{Method: http.MethodPost, Path: eventsOf(e), Body: e})
 }
 
 // Update implements record.EventSink.
 func (s *eventSink) Update(e *corev1.Event) (*corev1.Event, error) {
-	return s.send(kuberest.Request{Method: http.MethodPut, Path: eventsOf(e) + "/" + e.Name, Body: e})
+	return s.send(restclient.Request{Method: http.MethodPut, Path: eventsOf(e) + "/" + e.Name, Body: e})
 }
 
 // Patch implements record.EventSink.
 func (s *eventSink) Patch(e *corev1.Event, patch []byte) (*corev1.Event, error) {
-	return s.send(kuberest.Request{Patch: types.StrategicMergePatchType, Path: eventsOf(e) + "/" + e.Name, Body: json.RawMessage(patch)})
+	return s.send(restclient.Request{Patch: types.StrategicMergePatchType, Path: eventsOf(e) + "/" + e.Name, Body: json.RawMessage(patch)})
 }
 
 func eventsOf(e *corev1.Event) string { return "/api/v1/namespaces/" + e.Namespace + "/events" }

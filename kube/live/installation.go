@@ -13,7 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
 // DaemonSetCreated returns the creation time of a DaemonSet.
@@ -38,7 +38,7 @@ func (s *Source) RemoveTaint(ctx context.Context, node, key string, ready func()
 		Metadata metav1.ObjectMeta
 		Spec     corev1.NodeSpec
 	}
-	err := kuberest.WatchObject(ctx, s.client, "/api/v1/nodes", node, func(n *taintedNode) error {
+	err := restclient.WatchObject(ctx, s.client, "/api/v1/nodes", node, func(n *taintedNode) error {
 		rest := slices.DeleteFunc(slices.Clone(n.Spec.Taints), func(t corev1.Taint) bool { return t.Key == key })
 		if len(rest) == len(n.Spec.Taints) {
 			return nil
@@ -64,7 +64,7 @@ func (r *Removal) FillSecret(ctx context.Context, name, key string, value []byte
 	}
 	secrets := "/api/v1/namespaces/" + r.namespace + "/secrets"
 	for logged := ""; ctx.Err() == nil; {
-		err := kuberest.WatchObject(ctx, r.client, secrets, name, func(s *secret) error {
+		err := restclient.WatchObject(ctx, r.client, secrets, name, func(s *secret) error {
 			if len(s.Data[key]) > 0 {
 				value = s.Data[key] // remember the value, to restore it if a deployment tool empties the Secret
 				return nil

@@ -10,7 +10,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
 // NodePods fetches the full Pod objects of one node, including the environment values and arguments
@@ -53,7 +53,7 @@ func (s *Source) CronJobPods(ctx context.Context) (out []corev1.Pod, err error) 
 
 // listOnce lists objects from the API server's cache. A kind that the server does not have is an empty list.
 func (s *Source) listOnce(ctx context.Context, path, fieldSelector string, each itemReader) error {
-	body, err := s.client.Stream(ctx, kuberest.Request{Path: path, Query: url.Values{"resourceVersion": {"0"}, "fieldSelector": {fieldSelector}}})
+	body, err := s.client.Stream(ctx, restclient.Request{Path: path, Query: url.Values{"resourceVersion": {"0"}, "fieldSelector": {fieldSelector}}})
 	if apierrors.IsNotFound(err) {
 		return nil
 	}

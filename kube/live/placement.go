@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/selection"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
 // daemonSet has the fields of a DaemonSet that decide where its pods run.
@@ -25,7 +25,7 @@ type daemonSet struct {
 // if the node cannot be read.
 func (r *Removal) excludesNode(ctx context.Context, pod *corev1.PodSpec) bool {
 	var node corev1.Node
-	return r.Node != "" && r.client.Do(ctx, kuberest.Request{Path: "/api/v1/nodes/" + r.Node, NoRetry: true}, &node) == nil && !keepsRunning(pod, &node)
+	return r.Node != "" && r.client.Do(ctx, restclient.Request{Path: "/api/v1/nodes/" + r.Node, NoRetry: true}, &node) == nil && !keepsRunning(pod, &node)
 }
 
 // keepsRunning reports whether the DaemonSet controller leaves a pod on a node.

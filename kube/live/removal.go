@@ -11,7 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
 // removalPause is the interval between queries, and the delay before a failed watch is retried.
@@ -29,7 +29,7 @@ type Removal struct {
 	// Node, if set, names the caller's node. A DaemonSet that no longer selects it counts as deleted.
 	Node string
 
-	client          *kuberest.Client
+	client          *restclient.Client
 	namespace, name string
 	log             *slog.Logger
 	followed        chan struct{} // closed when the first watch is open
@@ -42,7 +42,7 @@ type Removal struct {
 // NewRemoval returns a Removal for a DaemonSet. It sends no request before Run.
 func NewRemoval(c Config, namespace, name string, log *slog.Logger) (*Removal, error) {
 	connection, err := c.connect()
-	return &Removal{client: kuberest.New(connection, requestTimeout), namespace: namespace, name: name, log: log, followed: make(chan struct{})}, err
+	return &Removal{client: restclient.New(connection, requestTimeout), namespace: namespace, name: name, log: log, followed: make(chan struct{})}, err
 }
 
 // Followed returns a channel that is closed once the DaemonSet is being watched.
@@ -82,7 +82,7 @@ func (r *Removal) follow(ctx context.Context) error {
 		Items    []metav1.PartialObjectMetadata `json:"items"`
 	}
 	query := url.Values{"resourceVersion": {"0"}, "fieldSelector": {"metadata.name=" + r.name}}
-	if err := r.client.Do(ctx, kuberest.Request{Path: r.daemonSets(), Query: query}, &now); err != nil {
+	if err := r.client.Do(ctx, restclient.Request{Path: r.daemonSets(), Query: query}, &now); err != nil {
 		return err
 	}
 	r.setDeleted(len(now.Items) == 0 || now.Items[0].DeletionTimestamp != nil)
@@ -91,7 +91,7 @@ func (r *Removal) follow(ctx context.Context) error {
 		return err
 	}
 	r.once.Do(func() { close(r.followed) })
-	_ = kuberest.Events(stream, func(o *metav1.PartialObjectMetadata, deleted bool) error { // the error only says why the watch ended
+	_ = restclient.Events(stream, func(o *metav1.PartialObjectMetadata, deleted bool) error { // the error only says why the watch ended
 		r.setDeleted(deleted || o.DeletionTimestamp != nil)
 		return nil
 	})
@@ -118,7 +118,7 @@ func (r *Removal) query(ctx context.Context) presence {
 	ctx, cancel := context.WithTimeout(ctx, removalPause)
 	defer cancel()
 	var o daemonSet
-	err := r.client.Do(ctx, kuberest.Request{Path: r.daemonSets() + "/" + r.name, NoRetry: true}, &o)
+	err := r.client.Do(ctx, restclient.Request{Path: r.daemonSets() + "/" + r.name, NoRetry: true}, &o)
 	switch {
 	case apierrors.IsNotFound(err):
 		return gone
@@ -136,7 +136,7 @@ func (r *Removal) query(ctx context.Context) presence {
 // before their DaemonSet.
 func (r *Removal) namespaceDeleted(ctx context.Context) bool {
 	var o metav1.PartialObjectMetadata
-	err := r.client.Do(ctx, kuberest.Request{Path: "/api/v1/namespaces/" + r.namespace, NoRetry: true}, &o)
+	err := r.client.Do(ctx, restclient.Request{Path: "/api/v1/namespaces/" + r.namespace, NoRetry: true}, &o)
 	return err == nil && o.DeletionTimestamp != nil
 }
 

@@ -12,7 +12,7 @@ import (
 
 	"k8s.io/client-go/rest"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 )
 
@@ -96,12 +96,12 @@ func inMemoryRemoval(t *testing.T, server *livetest.Server) *Removal {
 	l := &pipeListener{conns: make(chan net.Conn)}
 	l.closed, l.close = context.WithCancel(context.Background())
 	transport := &http.Transport{DialContext: l.dial}
-	connection, err := kuberest.Dial(&rest.Config{Host: server.Start(t, l), APIPath: "/", Transport: transport})
+	connection, err := restclient.Dial(&rest.Config{Host: server.Start(t, l), APIPath: "/", Transport: transport})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(transport.CloseIdleConnections)
-	return &Removal{client: kuberest.New(connection, requestTimeout), namespace: "bulkhead-system", name: "bulkhead",
+	return &Removal{client: restclient.New(connection, requestTimeout), namespace: "bulkhead-system", name: "bulkhead",
 		log: slog.New(slog.DiscardHandler), followed: make(chan struct{})}
 }
 

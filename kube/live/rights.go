@@ -13,7 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
 // permissions records the write permissions that the API server has refused, by resource.
@@ -52,7 +52,7 @@ func (s *Source) mayWrite(ctx context.Context, of string) bool {
 	review := map[string]any{"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": map[string]any{
 		"resourceAttributes": map[string]string{"group": group, "resource": resource, "subresource": part, "verb": "patch"}}}
 	var response struct{ Status struct{ Allowed bool } }
-	r := kuberest.Request{Method: http.MethodPost, Path: "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", Body: review}
+	r := restclient.Request{Method: http.MethodPost, Path: "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", Body: review}
 	return s.client.Do(ctx, r, &response) == nil && response.Status.Allowed
 }
 

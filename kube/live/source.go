@@ -19,7 +19,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
 // Store receives every change. Calls for one kind are sequential, and calls for different kinds are concurrent.
@@ -35,7 +35,7 @@ type Store interface {
 // Source lists and watches the objects of an API server.
 type Source struct {
 	connection rest.Interface
-	client     *kuberest.Client
+	client     *restclient.Client
 	log        *slog.Logger
 	followers  []*follower
 	server     string
@@ -57,7 +57,7 @@ func New(c Config, store Store, log *slog.Logger) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	client := kuberest.New(connection, requestTimeout)
+	client := restclient.New(connection, requestTimeout)
 	s := &Source{connection: connection, client: client, log: log, since: time.Now(), why: "not asked yet", server: connection.Get().URL().Host, renew: "renew " + c.Kubeconfig + " and restart the daemon"}
 	if c.InCluster {
 		s.renew = "if that lasts for minutes, delete the daemon's pod: the next one gets a new token"
@@ -109,7 +109,7 @@ type follower struct {
 	source   *Source
 	kind     Kind
 	resource resource
-	client   *kuberest.Client
+	client   *restclient.Client
 	store    Store
 	order    []string
 	size     int // number of objects in the latest streamed list; used only by the reflector

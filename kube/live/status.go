@@ -7,7 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
 // ConditionAccepted is the condition that reports whether an object is used as written.
@@ -40,6 +40,6 @@ func (s *Source) patchStatus(ctx context.Context, o Reference, body map[string]a
 	if o.Namespace != "" {
 		scope = "namespaces/" + o.Namespace
 	}
-	err := s.client.Do(ctx, kuberest.Request{Path: path.Join(p.path(p.versions[0]), scope, string(o.Kind), o.Name, "status"), Patch: types.MergePatchType, Body: body}, nil)
+	err := s.client.Do(ctx, restclient.Request{Path: path.Join(p.path(p.versions[0]), scope, string(o.Kind), o.Name, "status"), Patch: types.MergePatchType, Body: body}, nil)
 	return s.noteWrite(o.Kind.String()+"/status", "patch", err)
 }

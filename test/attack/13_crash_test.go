@@ -29,7 +29,7 @@ spec:
 // TestCrashes: the daemon is killed at any instant of one change after the other, over and over. The
 // rules stay active and nothing denied gets through; the state is the last version that was
 // acknowledged or one that was under way, whole; and the kernel holds the same version.
-// Full disk and clock: daemon/restart_test.go and internal/node/desired/expiry_test.go. Faults of netlink:
+// Full disk and clock: daemon/restart_test.go and internal/node/enforce/desired/expiry_test.go. Faults of netlink:
 // firewall/kernel_faults_test.go.
 func TestCrashes(t *testing.T) {
 	w := enter(t, false)

@@ -31,7 +31,7 @@ var limits = []struct{ dir, name, unit, what, then string }{
 	{"internal/node", "maxObjectHistoryBytes", "bytes", "size of those changes", "the oldest is forgotten"},
 	{"internal/node", "maxWorkloads", "", "workloads of a node", "a container does not start"},
 	{"internal/node", "maxSharedEdges", "", "edges that a node publishes by gossip", "the rest goes to the archive"},
-	{"internal/node/learned/archive", "maxEdges", "", "edges in the [archive](../concepts/learning.md#retention)", "the least recently used are removed; previews are incomplete"},
+	{"internal/node/learn/learned/archive", "maxEdges", "", "edges in the [archive](../concepts/learning.md#retention)", "the least recently used are removed; previews are incomplete"},
 	{"internal/node", "maxShadowEdges", "", "differing edges kept for one shadow", "counted only"},
 	{"internal/node", "maxTaps", "", "connections whose protocol is read at once", "not read"},
 	{"internal/node", "maxUnsentBytes", "bytes", "alerts that wait for one receiver", "the oldest is lost, and counted"},

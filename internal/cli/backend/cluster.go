@@ -21,7 +21,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/backend/team"
-	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/clusterconn"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 )
@@ -41,7 +41,7 @@ type Options struct {
 
 // Cluster is an http.RoundTripper for the daemon's API. It is safe for concurrent use.
 type Cluster struct {
-	kube    *kubeclient.Client
+	kube    *clusterconn.Client
 	tunnel  http.RoundTripper           // to a daemon
 	graphs  atomic.Pointer[team.Graphs] // nil until RBAC has denied the tunnel
 	daemon  *api.Client                 // uses the tunnel, or else the graphs
@@ -50,7 +50,7 @@ type Cluster struct {
 }
 
 // New returns a Cluster that reaches a daemon through tunnel. Call Close when done.
-func New(kube *kubeclient.Client, tunnel http.RoundTripper, o Options) *Cluster {
+func New(kube *clusterconn.Client, tunnel http.RoundTripper, o Options) *Cluster {
 	b := &Cluster{kube: kube, tunnel: tunnel, options: o}
 	b.daemon = api.NewClientWithTransport("the cluster", forwarder{b})
 	b.pending.Confirmation = history.NewConfirmation(processClock())

@@ -10,10 +10,10 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/cli/kubeclient"
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/clusterconn"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
 )
@@ -52,7 +52,7 @@ func newCluster(t *testing.T, manifests ...string) *cluster {
 	})
 	c.node.Kubernetes.CatchUp(t.Context())
 	none := func() string { return "" }
-	c.backend = New(kubeclient.New(kubeclient.Options{Kubeconfig: kubeconfig}, pluginAgent), c, Options{DefaultNamespace: none, Scope: none, Attended: true})
+	c.backend = New(clusterconn.New(clusterconn.Options{Kubeconfig: kubeconfig}, pluginAgent), c, Options{DefaultNamespace: none, Scope: none, Attended: true})
 	t.Cleanup(func() { _ = c.backend.Close() })
 	c.client = api.NewClientWithTransport("test", c.backend)
 	return c
@@ -65,7 +65,7 @@ func (c *cluster) put(text string) { c.server.Apply(c.t, text) }
 func (c *cluster) dump() string {
 	var lines []string
 	for _, collection := range []string{"/api/v1/namespaces", "/apis/bulkhead.dev/v1alpha1/policies"} {
-		err := kuberest.List(c.t.Context(), c.backend.kube.Client, collection, func(o *object) {
+		err := restclient.List(c.t.Context(), c.backend.kube.Client, collection, func(o *object) {
 			data, _ := json.Marshal(o.manifest())
 			lines = append(lines, string(data))
 		})

@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -57,7 +57,7 @@ func (b *Cluster) find(ctx context.Context, name api.PolicyName) (*object, error
 
 // list returns the objects with the kind and namespace of o.
 func (b *Cluster) list(ctx context.Context, o *object) (out []*object, err error) {
-	err = kuberest.List(ctx, b.kube.Client, o.collection(), func(item *object) {
+	err = restclient.List(ctx, b.kube.Client, o.collection(), func(item *object) {
 		item.TypeMeta = o.TypeMeta // lists of built-in kinds omit it
 		out = append(out, item)
 	})
@@ -70,7 +70,7 @@ func namespaceObject(name string) *object {
 
 // send performs one edit and returns it with the stored object. It fails if the object has changed since it was read.
 func (b *Cluster) send(ctx context.Context, e edit, dryRun bool) (edit, error) {
-	r := kuberest.Request{Method: http.MethodPut, Path: e.object().path(), Query: url.Values{"fieldManager": {fieldManager}}, Body: e.after}
+	r := restclient.Request{Method: http.MethodPut, Path: e.object().path(), Query: url.Values{"fieldManager": {fieldManager}}, Body: e.after}
 	if dryRun {
 		r.Query.Set("dryRun", metav1.DryRunAll)
 	}
@@ -79,7 +79,7 @@ func (b *Cluster) send(ctx context.Context, e edit, dryRun bool) (edit, error) {
 		r.Method, r.Path = http.MethodPost, e.after.collection()
 	case e.after == nil:
 		options := metav1.DeleteOptions{DryRun: r.Query["dryRun"], Preconditions: &metav1.Preconditions{UID: &e.before.UID}}
-		return e, b.kube.Do(ctx, kuberest.Request{Method: http.MethodDelete, Path: r.Path, Body: options}, nil)
+		return e, b.kube.Do(ctx, restclient.Request{Method: http.MethodDelete, Path: r.Path, Body: options}, nil)
 	case e.after.Kind == "Namespace":
 		patch, err := mergePatch(e.before, e.after)
 		if err != nil {

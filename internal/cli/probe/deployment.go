@@ -17,8 +17,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 )
 
@@ -91,11 +91,11 @@ func (d *deployment) path(resource string) string {
 }
 
 func (d *deployment) get(ctx context.Context, path string, out any) error {
-	return d.Cluster.Do(ctx, kuberest.Request{Path: path}, out)
+	return d.Cluster.Do(ctx, restclient.Request{Path: path}, out)
 }
 
 func (d *deployment) create(ctx context.Context, resource string, body, out any) error {
-	return d.Cluster.Do(ctx, kuberest.Request{Method: http.MethodPost, Path: d.path(resource), Body: body}, out)
+	return d.Cluster.Do(ctx, restclient.Request{Method: http.MethodPost, Path: d.path(resource), Body: body}, out)
 }
 
 // createNamespace is not interrupted, because the namespace could exist without being known.
@@ -104,7 +104,7 @@ func (d *deployment) createNamespace(ctx context.Context) error {
 	body := object{"apiVersion": "v1", "kind": "Namespace", "metadata": object{
 		"generateName": resolve.ProbePrefix, "labels": object{resolve.ProbeLabel: "true", kube.ModeLabel: control.mode},
 	}}
-	err := d.Cluster.Do(context.WithoutCancel(ctx), kuberest.Request{Method: http.MethodPost, Path: "/api/v1/namespaces", Body: body}, &created)
+	err := d.Cluster.Do(context.WithoutCancel(ctx), restclient.Request{Method: http.MethodPost, Path: "/api/v1/namespaces", Body: body}, &created)
 	d.namespace = created.Name
 	return err
 }
@@ -180,7 +180,7 @@ func (d *deployment) whyNotRunning(ctx context.Context, pod *corev1.Pod) string 
 	}
 	var events corev1.EventList
 	query := url.Values{"fieldSelector": {"type=Warning,involvedObject.name=" + pod.Name}}
-	if d.Cluster.Do(ctx, kuberest.Request{Path: d.path("events"), Query: query}, &events) == nil && len(events.Items) > 0 {
+	if d.Cluster.Do(ctx, restclient.Request{Path: d.path("events"), Query: query}, &events) == nil && len(events.Items) > 0 {
 		return events.Items[len(events.Items)-1].Message
 	}
 	return cmp.Or(pod.Status.Message, "still "+string(pod.Status.Phase)+" after "+startTimeout.String())
@@ -201,7 +201,7 @@ func (d *deployment) enter(ctx context.Context, in phase) error {
 		return nil // as created
 	}
 	for name, body := range policies(in) {
-		r := kuberest.Request{
+		r := restclient.Request{
 			Path:  "/apis/bulkhead.dev/v1alpha1/namespaces/" + d.namespace + "/policies/" + name,
 			Patch: types.ApplyPatchType, Query: url.Values{"fieldManager": {"bulkhead-probe"}}, Body: body,
 		}
@@ -210,7 +210,7 @@ func (d *deployment) enter(ctx context.Context, in phase) error {
 		}
 	}
 	body := object{"metadata": object{"labels": object{kube.ModeLabel: in.mode}}}
-	return d.Cluster.Do(ctx, kuberest.Request{Path: "/api/v1/namespaces/" + d.namespace, Patch: types.MergePatchType, Body: body}, nil)
+	return d.Cluster.Do(ctx, restclient.Request{Path: "/api/v1/namespaces/" + d.namespace, Patch: types.MergePatchType, Body: body}, nil)
 }
 
 // remove deletes the namespace and, once its pods have ended, their edges. It also runs after ctx has ended.
@@ -218,8 +218,8 @@ func (d *deployment) remove(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	// The namespace's controller would delete the pods only after several seconds.
-	_ = d.Cluster.Do(ctx, kuberest.Request{Method: http.MethodDelete, Path: d.path("pods")}, nil)
-	if err := d.Cluster.Do(ctx, kuberest.Request{Method: http.MethodDelete, Path: "/api/v1/namespaces/" + d.namespace}, nil); err != nil {
+	_ = d.Cluster.Do(ctx, restclient.Request{Method: http.MethodDelete, Path: d.path("pods")}, nil)
+	if err := d.Cluster.Do(ctx, restclient.Request{Method: http.MethodDelete, Path: "/api/v1/namespaces/" + d.namespace}, nil); err != nil {
 		return fmt.Errorf("%w; run: kubectl delete namespace %s", err, d.namespace)
 	}
 	_ = poll(ctx, cleanupTimeout/2, func() bool { // a pod that outlasts this makes no more calls

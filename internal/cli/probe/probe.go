@@ -18,7 +18,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
 // The paths are retried while a change of Services, policies or the mode spreads: for settleTimeout, and for at least
@@ -33,7 +33,7 @@ const ExitBlocked = 3
 
 // Cluster is the Kubernetes API.
 type Cluster interface {
-	Do(ctx context.Context, r kuberest.Request, out any) error
+	Do(ctx context.Context, r restclient.Request, out any) error
 	// Exec runs a command in a container and returns its output.
 	Exec(ctx context.Context, namespace, pod, container string, command ...string) ([]byte, error)
 	// Installation returns the daemons' image and some of their nodes, at least one.

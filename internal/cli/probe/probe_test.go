@@ -17,7 +17,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
 // installation simulates a cluster of two nodes. Its exported fields break it.
@@ -42,7 +42,7 @@ func (i *installation) DaemonOn(_ context.Context, node string) (runs, ready boo
 	return !i.NoDaemon || node != "n2", !i.Unready, nil
 }
 
-func (i *installation) Do(ctx context.Context, r kuberest.Request, out any) error {
+func (i *installation) Do(ctx context.Context, r restclient.Request, out any) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

@@ -12,8 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
 var trafficPolicies = []corev1.ServiceExternalTrafficPolicy{corev1.ServiceExternalTrafficPolicyCluster, corev1.ServiceExternalTrafficPolicyLocal}
@@ -63,7 +63,7 @@ func (d *deployment) createBalancer(ctx context.Context, policy corev1.ServiceEx
 		}
 	}
 	status := object{"status": object{"loadBalancer": object{"ingress": ingress}}}
-	err := d.Cluster.Do(ctx, kuberest.Request{Path: d.path("services/" + s.Name + "/status"), Patch: types.MergePatchType, Body: status}, nil)
+	err := d.Cluster.Do(ctx, restclient.Request{Path: d.path("services/" + s.Name + "/status"), Patch: types.MergePatchType, Body: status}, nil)
 	if err == nil {
 		d.balancers[policy] = addrs
 	}

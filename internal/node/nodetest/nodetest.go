@@ -14,9 +14,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/config"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/routine"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
 
 // Open returns a node with the default configuration and its state in dir, restored but not running.

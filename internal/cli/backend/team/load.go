@@ -14,8 +14,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -77,7 +77,7 @@ func (g *Graphs) checkHeartbeat(ctx context.Context, name, namespace string) (ga
 }
 
 func (g *Graphs) list(ctx context.Context, path string) (items []json.RawMessage, err error) {
-	err = kuberest.List(ctx, g.Kube, path, func(item json.RawMessage) { items = append(items, item) })
+	err = restclient.List(ctx, g.Kube, path, func(item json.RawMessage) { items = append(items, item) })
 	return items, err
 }
 

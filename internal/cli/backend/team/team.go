@@ -9,15 +9,15 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/kuberest"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
 // Graphs reads the published objects.
 type Graphs struct {
-	Kube            *kuberest.Client // its errors are of type *api.Error
-	Denied          error            // why the daemons are out of reach
-	Namespace       func() string    // that the command is limited to; empty: none
-	DaemonNamespace string           // empty: the chart's usual one
+	Kube            *restclient.Client // its errors are of type *api.Error
+	Denied          error              // why the daemons are out of reach
+	Namespace       func() string      // that the command is limited to; empty: none
+	DaemonNamespace string             // empty: the chart's usual one
 	Warn            func(format string, args ...any)
 	Now             func() time.Time
 }

@@ -1,0 +1,52 @@
+package clusterconn
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"k8s.io/client-go/tools/remotecommand"
+)
+
+// Exec runs a command in a container and returns the beginning of its output, even if it fails.
+func (c *Client) Exec(ctx context.Context, namespace, pod, container string, command ...string) ([]byte, error) {
+	executor, err := c.executor(namespace, pod, url.Values{"container": {container}, "command": command, "stdout": {"true"}, "stderr": {"true"}})
+	if err != nil {
+		return nil, configError(err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, tunnelTimeout)
+	defer cancel()
+	stdout, stderr := firstBytes{limit: maxStdout}, firstBytes{limit: maxStderr}
+	if err = executor.StreamWithContext(ctx, remotecommand.StreamOptions{Stdout: &stdout, Stderr: &stderr}); err != nil && stderr.String() != "" {
+		err = fmt.Errorf("%w: %s", err, strings.TrimSpace(stderr.String()))
+	}
+	return bytes.TrimSpace([]byte(stdout.String())), err
+}
+
+// Installation returns the image of the daemons and some of the nodes on which they run, ready ones first.
+func (c *Client) Installation(ctx context.Context) (image string, nodes []string, err error) {
+	pods, err := c.daemonPods(ctx, "")
+	if err != nil {
+		return "", nil, err
+	}
+	for _, container := range pods[0].Spec.Containers {
+		if container.Name == daemonContainer {
+			image = container.Image
+		}
+	}
+	for _, pod := range pods {
+		nodes = append(nodes, pod.Spec.NodeName)
+	}
+	return image, nodes, nil
+}
+
+// DaemonOn reports whether a daemon runs on a node, and whether its pod is ready.
+func (c *Client) DaemonOn(ctx context.Context, node string) (runs, ready bool, err error) {
+	pods, err := c.daemonPods(ctx, node)
+	if err != nil || pods[0].Spec.NodeName != node {
+		return false, false, err
+	}
+	return true, rank(&pods[0]) == 0, nil
+}

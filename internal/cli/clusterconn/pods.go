@@ -1,0 +1,94 @@
+package clusterconn
+
+import (
+	"cmp"
+	"context"
+	"net/url"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
+)
+
+// Names in the chart.
+const (
+	defaultNamespace = "bulkhead-system"
+	daemonSelector   = "app.kubernetes.io/name=bulkhead,app.kubernetes.io/component=daemon"
+	daemonContainer  = "bulkheadd"
+	daemonBinding    = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/bulkhead"
+)
+
+// maxListed limits the list of daemon pods. Any daemon can answer for the cluster, so a few are enough.
+const maxListed = "50"
+
+// daemonPods returns the pods whose daemon is running, best first. The order is stable, so that consecutive commands
+// use the same node.
+//
+// It never searches all namespaces by label: anyone who can create a pod could then pose as a daemon.
+func (c *Client) daemonPods(ctx context.Context, node string) ([]corev1.Pod, error) {
+	namespace := cmp.Or(c.options.DaemonNamespace, defaultNamespace)
+	pods, err := c.listDaemons(ctx, namespace, "")
+	if c.options.DaemonNamespace == "" && len(pods) == 0 && (err == nil || api.HasCode(err, api.Denied)) {
+		if other := c.boundNamespace(ctx); other != "" && other != namespace {
+			namespace = other
+			pods, err = c.listDaemons(ctx, namespace, "")
+		}
+	}
+	if err != nil {
+		return nil, withRBACHint(err, namespace)
+	}
+	if len(pods) == 0 {
+		return nil, api.Errorf(api.NotReady, "no Bulkhead daemon found in namespace %s; install the chart, or check --context and --bulkhead-namespace", namespace)
+	}
+	slices.SortFunc(pods, func(a, b corev1.Pod) int {
+		return cmp.Or(cmp.Compare(rank(&a), rank(&b)), cmp.Compare(a.Spec.NodeName, b.Spec.NodeName))
+	})
+	if node != "" {
+		preferred, _ := c.listDaemons(ctx, namespace, "spec.nodeName="+node) // another daemon reports an unknown node
+		pods = append(preferred, slices.DeleteFunc(pods, func(p corev1.Pod) bool { return len(preferred) > 0 && p.Spec.NodeName == node })...)
+	}
+	if pods = slices.DeleteFunc(pods, func(p corev1.Pod) bool { return !running(&p) }); len(pods) == 0 {
+		return nil, api.Errorf(api.NotReady, "no Bulkhead daemon is running; see: kubectl -n %s get pods", namespace)
+	}
+	return pods, nil
+}
+
+func (c *Client) listDaemons(ctx context.Context, namespace, fields string) ([]corev1.Pod, error) {
+	var list corev1.PodList
+	query := url.Values{"labelSelector": {daemonSelector}, "fieldSelector": {fields}, "limit": {maxListed}}
+	err := c.Do(ctx, restclient.Request{Path: "/api/v1/namespaces/" + namespace + "/pods", Query: query}, &list)
+	return list.Items, err
+}
+
+// boundNamespace returns the namespace of the daemons' service account, or "" if it cannot be read.
+func (c *Client) boundNamespace(ctx context.Context) string {
+	var binding struct{ Subjects []struct{ Namespace string } }
+	if c.Get(ctx, daemonBinding, &binding) != nil || len(binding.Subjects) == 0 {
+		return ""
+	}
+	return binding.Subjects[0].Namespace
+}
+
+func withRBACHint(err error, namespace string) error {
+	if !api.HasCode(err, api.Denied) {
+		return err
+	}
+	return api.Errorf(api.Denied, "%v; to reach the Bulkhead daemons, ask a cluster administrator for list on pods and for get and create on pods/exec in namespace %s", err, namespace)
+}
+
+// rank is 0 for a pod that is ready and not terminating, and otherwise 1.
+func rank(p *corev1.Pod) int {
+	ready := func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue }
+	if p.DeletionTimestamp == nil && slices.ContainsFunc(p.Status.Conditions, ready) {
+		return 0
+	}
+	return 1
+}
+
+func running(p *corev1.Pod) bool {
+	return slices.ContainsFunc(p.Status.ContainerStatuses, func(s corev1.ContainerStatus) bool {
+		return s.Name == daemonContainer && s.State.Running != nil
+	})
+}

@@ -1,0 +1,121 @@
+package alerting
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// oneChange is the period in which changes from the Kubernetes API count as one, because a chart applies policies
+// one by one.
+const oneChange = time.Minute
+
+const (
+	// changeRemembered is how long the state before a change is kept. It covers a nightly job.
+	changeRemembered = 25 * time.Hour
+	// maxChanges limits the remembered changes, each of which keeps a set of policies in memory.
+	maxChanges = 4
+)
+
+// lastChange is a recent change of policies or modes, which alerts name as the cause of new denials.
+type lastChange struct {
+	before       evaluated
+	began, ended time.Time              // equal, unless several changes in the Kubernetes API count as one
+	objects      string                 // the sort of objects that changed in the Kubernetes API; empty for a generation
+	name         string                 // includes the command that undoes the change
+	alertIDs     func() map[string]bool // as of its first use
+}
+
+// RememberChange records a plan that has just become current.
+func (am *Manager) RememberChange(p *desired.Plan) {
+	if am.health.WhyUnready() != "" {
+		return // loading the state at startup is not a change
+	}
+	now, older := am.now(), am.recentChanges()
+	c := lastChange{before: evaluated{p.Before, p.ModesBefore}, began: now, alertIDs: sync.OnceValue(am.alertIDs)}
+	c.objects, c.name = am.describeChange(p, now)
+	if c.objects != "" && len(older) > 0 && older[0].objects == c.objects && now.Sub(older[0].began) < oneChange {
+		c, older = *older[0], older[1:]
+	}
+	c.ended = now
+	list := append([]*lastChange{&c}, older[:min(len(older), maxChanges-1)]...)
+	am.lastChanges.Store(&list)
+}
+
+// describeChange returns the fields objects and name of a [lastChange].
+func (am *Manager) describeChange(p *desired.Plan, now time.Time) (objects, name string) {
+	at, g := now.Local().Format("Jan _2 15:04"), p.Change.Generation
+	switch node, written := p.Written(); {
+	case g == nil && len(p.Diff) == 0:
+		return "labels", "a change of mode labels in the Kubernetes API, " + at + alert.ToUndo + ", restore the label or annotation)"
+	case g == nil:
+		return "policies", "a change of policies in the Kubernetes API, " + at + alert.ToUndo + ": kubectl bulkhead policy rollback, with a number from kubectl bulkhead policy history)"
+	case p.Cause == desired.CauseFiles: // a rollback does not change files
+		return "", fmt.Sprintf("generation %d of %s, %s, by files of policyDir", g.Number, am.cfg.Node, at)
+	case node != "": // each node numbers its generations separately
+		return "", fmt.Sprintf("a change made on %s, %s%s and what came after, on %s: bulkhead policy rollback %d)", node, written.Local().Format("Jan _2 15:04:05"), alert.ToUndo, am.cfg.Node, g.Number-1)
+	}
+	return "", fmt.Sprintf("generation %d of %s, %s%s and what came after: bulkhead policy rollback %d)", g.Number, am.cfg.Node, at, alert.ToUndo, g.Number-1)
+}
+
+// recentChanges returns the remembered changes, newest first.
+func (am *Manager) recentChanges() []*lastChange {
+	if list := am.lastChanges.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+// forgetChanges frees the policies from before old changes.
+func (am *Manager) forgetChanges() {
+	list := am.lastChanges.Load()
+	if list == nil {
+		return
+	}
+	if i := slices.IndexFunc(*list, func(c *lastChange) bool { return am.now().Sub(c.ended) > changeRemembered }); i >= 0 {
+		rest := slices.Clone((*list)[:i])
+		am.lastChanges.CompareAndSwap(list, &rest)
+	}
+}
+
+// passedUntil names the recent change that began to deny an edge that was seen working before.
+func (am *Manager) passedUntil(c *alert.Case, conn policy.Connection) string {
+	changes, is := am.recentChanges(), desired.Outcome(c.Decision, c.ClientMode, c.ServerMode)
+	if len(changes) == 0 || is == policy.Allow || c.Worked.IsZero() || changes[0].blocked(c.Decision) {
+		return ""
+	}
+	state, view := am.desired.Snapshot(), am.index.View()
+	if (evaluated{state.Policies, state.Modes}).outcome(view, conn) != is { // a quarantine denies it
+		return ""
+	}
+	for _, change := range changes {
+		if !c.Worked.After(change.ended) && change.before.outcome(view, conn) > is {
+			return change.name
+		}
+	}
+	return ""
+}
+
+// blocked reports whether "alerts block" denies a connection. Rolling that back would readmit an attacker.
+// Users name their own policies "block-..." too, so the rest of the name must be the ID of an alert.
+func (c *lastChange) blocked(d policy.Decision) bool {
+	return slices.ContainsFunc([]policy.SideDecision{d.Egress, d.Ingress}, func(side policy.SideDecision) bool {
+		id, prefixed := strings.CutPrefix(side.By.Name, BlockPrefix)
+		return side.Verdict != policy.Allow && side.Rule != "" && prefixed && c.alertIDs()[id]
+	})
+}
+
+// alertIDs returns the IDs that [Manager.Select] accepts.
+func (am *Manager) alertIDs() map[string]bool {
+	ids := map[string]bool{}
+	for _, a := range am.alerts.List.List() {
+		ids[a.ID], ids[a.Details.ClientID] = true, true
+	}
+	return ids
+}

@@ -1,0 +1,82 @@
+package alerting
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/feed"
+)
+
+func ofKind(kind string) func(*alert.Alert) bool {
+	return func(a *alert.Alert) bool { return kind == "" || string(a.Kind) == kind }
+}
+
+// alertsOf lists the newest alerts of a kind. An empty kind matches all, and a zero limit means no limit.
+func (am *Manager) alertsOf(kind string, limit int) []alert.Alert {
+	keep := ofKind(kind)
+	list := slices.DeleteFunc(am.alerts.List.List(), func(a alert.Alert) bool { return !keep(&a) })
+	if limit > 0 && limit < len(list) {
+		list = list[len(list)-limit:]
+	}
+	for _, c := range am.recentChanges() {
+		c.undoHere(list)
+	}
+	return list
+}
+
+// undoHere rewrites rollback advice from other nodes for this node, because each node numbers its own generations.
+func (c *lastChange) undoHere(list []alert.Alert) {
+	change := alert.Edge{Until: c.name}.BeganBy()
+	for i := range list {
+		a := &list[i]
+		for j := range a.Details.Edges {
+			if e := &a.Details.Edges[j]; e.Until != "" && e.BeganBy() == change {
+				a.Advice = strings.ReplaceAll(a.Advice, e.Until, c.name)
+				e.Until = c.name
+			}
+		}
+	}
+}
+
+// Alerts returns the retained alerts as JSON, newest last.
+func (am *Manager) Alerts(_ context.Context, kind string, limit int) ([]json.RawMessage, error) {
+	list := am.alertsOf(kind, limit)
+	out := make([]json.RawMessage, 0, len(list))
+	for _, a := range list {
+		raw, err := json.Marshal(a)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, raw)
+	}
+	return out, nil
+}
+
+// alertFollowers is a sink that streams alerts to API clients.
+type alertFollowers struct{ feed.Followers[alert.Alert] }
+
+func (f *alertFollowers) Send(a alert.Alert) error {
+	f.Notify(a)
+	return nil
+}
+
+// FollowAlerts sends up to limit past alerts and then each new one until ctx ends.
+func (am *Manager) FollowAlerts(ctx context.Context, kind string, limit int, send func(json.RawMessage) error) error {
+	past := func() []alert.Alert {
+		if limit <= 0 {
+			return nil
+		}
+		return am.alertsOf(kind, limit)
+	}
+	keep := ofKind(kind)
+	return am.alertFollowers.Follow(ctx, past, func(a alert.Alert) bool { return keep(&a) }, func(a alert.Alert) error {
+		raw, err := json.Marshal(a)
+		if err != nil {
+			return err
+		}
+		return send(raw)
+	})
+}

@@ -1,0 +1,141 @@
+package alerting_test
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// TestOutageOrIntruder verifies that only the denial of an edge that worked is an outage: it is never of low
+// severity, is no scan, and comes with the advice to roll back.
+func TestOutageOrIntruder(t *testing.T) {
+	for _, worked := range []bool{true, false} {
+		now := time.Now()
+		n := nodetest.New(t, t.TempDir(), &now)
+		n.Alerts.List.Now = func() time.Time { return now }
+		n.Health.SetUnready("")
+		ports := uint16(1)
+		call := func(event flow.Event, verdict policy.Verdict) {
+			now = now.Add(time.Minute)
+			for port := range ports {
+				n.Observer.HandleRecord("web-1", flow.Record{Time: now, Workload: "web-1", Event: event, Direction: policy.Egress, Verdict: verdict, Count: 1,
+					Client: netip.MustParseAddr("10.88.0.2"), Server: netip.MustParseAddr("198.51.100.7"), Protocol: identity.TCP, Port: 8000 + port})
+			}
+		}
+		if worked {
+			ports = 6
+			call(flow.NewConnection, policy.Allow)
+		}
+		const isolate = "apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: web, namespace: shop}\n" +
+			"spec: {podSelector: {}, policyTypes: [Egress], severity: low}\n"
+		if _, err := n.Query.Apply(t.Context(), api.ApplyRequest{Mode: "enforce", Files: []api.File{{Name: "web.yaml", Data: isolate}}}); err != nil {
+			t.Fatal(err)
+		}
+		call(flow.Denied, policy.Deny)
+		if got := sentences(n, &now); len(got) != 1 {
+			t.Fatalf("worked %t: alerts %q", worked, got)
+		}
+		a := n.Alerts.List.List()[0]
+		if a.Kind != alert.DeniedBy || strings.Contains(a.Advice, "policy rollback") != worked || (a.Severity != alert.Low) != worked {
+			t.Errorf("worked %t: %s %s, advice %q", worked, a.Severity, a.Kind, a.Advice)
+		}
+	}
+}
+
+// TestOutageAfterFurtherChanges verifies that an alert names the change that cut an edge, although others followed
+// before its next use, and that it does not advise a rollback for an edge that was refused in review.
+func TestOutageAfterFurtherChanges(t *testing.T) {
+	for _, refused := range []bool{false, true} {
+		now := time.Now()
+		n := nodetest.New(t, t.TempDir(), &now)
+		n.Alerts.List.Now = func() time.Time { return now }
+		n.Health.SetUnready("")
+		r := flow.Record{Time: now, Workload: "web-1", Event: flow.NewConnection, Direction: policy.Egress, Verdict: policy.Allow, Count: 1,
+			Client: netip.MustParseAddr("10.88.0.2"), Server: netip.MustParseAddr("198.51.100.7"), Protocol: identity.TCP, Port: 443}
+		n.Observer.HandleRecord("web-1", r)
+		if refused {
+			n.Observer.Graph.Decide(n.Observer.Edges()[0].Key, flow.Decision{At: now})
+		}
+		for _, app := range []string{"other", "web", "cart"} {
+			now = now.Add(time.Hour)
+			text := "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: " + app + ", namespace: shop},\n" +
+				" spec: {podSelector: {matchLabels: {app: " + app + "}}, policyTypes: [Egress]}}"
+			if _, err := n.Query.Apply(t.Context(), api.ApplyRequest{Mode: "enforce", Files: []api.File{{Name: app + ".yaml", Data: text}}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r.Time, r.Event, r.Verdict = now, flow.Denied, policy.Deny
+		n.Observer.HandleRecord("web-1", r)
+		if got := sentences(n, &now); len(got) != 1 {
+			t.Fatalf("refused %t: alerts %q", refused, got)
+		}
+		if advice := n.Alerts.List.List()[0].Advice; strings.Contains(advice, "policy rollback") == refused || !refused && !strings.Contains(advice, "policy rollback 1") {
+			t.Errorf("refused %t: advice %q", refused, advice)
+		}
+	}
+}
+
+// TestOutageWithinOneChange verifies that an alert names the change in the Kubernetes API that cut an edge, whichever
+// changes preceded it within the period in which they count as one.
+func TestOutageWithinOneChange(t *testing.T) {
+	for _, tt := range []struct{ steps, want string }{
+		{"enforce call web", "a change of policies"},
+		{"enforce other call web", "a change of policies"},
+		{"enforce call web other", "a change of policies"},
+		{"call web enforce", "a change of mode labels"},
+	} {
+		t.Run(tt.steps, func(t *testing.T) {
+			now := time.Now()
+			n := nodetest.New(t, t.TempDir(), &now)
+			n.Alerts.List.Now = func() time.Time { return now }
+			n.Health.SetUnready("")
+			call := func(event flow.Event, verdict policy.Verdict) {
+				n.Observer.HandleRecord("web-1", flow.Record{Time: now, Workload: "web-1", Event: event, Direction: policy.Egress, Verdict: verdict, Count: 1,
+					Client: netip.MustParseAddr("10.88.0.2"), Server: netip.MustParseAddr("198.51.100.7"), Protocol: identity.TCP, Port: 443})
+			}
+			for step := range strings.FieldsSeq(tt.steps) {
+				if step == "call" {
+					call(flow.NewConnection, policy.Allow)
+				} else if _, err := n.Desired.Mirror(func(p *desired.Plan) { mirrorStep(t, p, step, n.Desired.PlanOptions()) }); err != nil {
+					t.Fatal(err)
+				}
+				now = now.Add(5 * time.Second)
+			}
+			call(flow.Denied, policy.Deny)
+			sentences(n, &now)
+			list := n.Alerts.List.List()
+			i := slices.IndexFunc(list, func(a alert.Alert) bool { return a.Kind == alert.DeniedBy })
+			if i < 0 || !strings.HasPrefix(list[i].Details.Cause, tt.want) {
+				t.Errorf("want a denial that was caused by %s, got %+v", tt.want, list)
+			}
+		})
+	}
+}
+
+// mirrorStep labels the namespace shop with "enforce", or isolates the egress of the named app.
+func mirrorStep(t *testing.T, p *desired.Plan, step string, options *change.Options) {
+	if step == "enforce" {
+		if err := p.SetLabels("shop", map[string]string{"": step}, options); err != nil {
+			t.Fatal(err)
+		}
+		return
+	}
+	list, err := policy.Parse("object", []byte("{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: "+step+", namespace: shop},\n"+
+		" spec: {podSelector: {matchLabels: {app: "+step+"}}, policyTypes: [Egress]}}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.Wanted[store.PolicyRefOf(&list[0])] = desired.Policy{Policy: list[0], From: store.SourceKubernetes, Applied: p.At}
+}

@@ -1,0 +1,214 @@
+package alerting
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const (
+	// responsesEvery is the interval at which alerts are matched against response rules.
+	responsesEvery = time.Second
+	// respondWithin is the maximum age of an alert that triggers a response.
+	respondWithin = time.Minute
+	// maxActive limits the responses that are active at the same time.
+	maxActive = 32
+)
+
+// responses is the state of automatic responses. Only their goroutine uses it.
+type responses struct {
+	active []activeResponse
+	seen   map[string]time.Time // when each response ended or was previewed, by key and by target
+	stored string
+}
+
+// activeResponse is the stored form of an active response.
+type activeResponse struct {
+	Alert    string       `json:"alert"` // its ID
+	Kind     alert.Kind   `json:"kind"`
+	Do       string       `json:"do"`
+	Service  string       `json:"service"`
+	Workload string       `json:"workload,omitempty"` // its container's ID
+	Began    time.Time    `json:"began"`
+	Until    time.Time    `json:"until"`
+	Was      *policy.Mode `json:"was,omitempty"` // the service's own mode before; nil: it had none
+
+	stop context.CancelFunc // of a capture
+}
+
+func (r *activeResponse) key() string {
+	return strings.Join([]string{r.Do, r.Alert, r.Service, r.Workload}, "\n")
+}
+
+// target identifies the response whatever its alert.
+func (r *activeResponse) target() string {
+	return strings.Join([]string{r.Do, r.Service, r.Workload}, "\n")
+}
+
+// RunResponses starts and ends automatic responses until ctx ends.
+func (am *Manager) RunResponses(ctx context.Context) error {
+	if len(am.cfg.Responses)+len(am.responses.active) == 0 {
+		return nil
+	}
+	for _, r := range am.cfg.Responses {
+		for _, s := range r.Services {
+			if _, err := identity.ParseService(s); err != nil {
+				am.health.Warn("responses", fmt.Sprintf("responses.services of the configuration: %v; the entry is ignored", err))
+			}
+		}
+	}
+	return routine.Every(ctx, responsesEvery, func() {
+		list := am.alerts.List.List()
+		am.endResponses(ctx, list)
+		for i := range list {
+			for j := range am.cfg.Responses {
+				if am.cfg.Responses[j].Fits(&list[i]) {
+					am.respond(ctx, &am.cfg.Responses[j], &list[i])
+				}
+			}
+		}
+		am.storeResponses()
+	})
+}
+
+// endResponses ends responses that have expired or whose alert was acknowledged.
+func (am *Manager) endResponses(ctx context.Context, list []alert.Alert) {
+	now := am.now()
+	am.responses.active = slices.DeleteFunc(am.responses.active, func(r activeResponse) bool {
+		acked := slices.ContainsFunc(list, func(a alert.Alert) bool {
+			return (a.ID == r.Alert || a.Details.ClientID == r.Alert) && a.Details.Acked.After(r.Began) // the alert may have become part of an incident
+		})
+		if left := r.Until.Sub(now); left > 0 && left <= config.MaxResponse && !acked { // setting the clock back must not extend a response
+			return false
+		}
+		text, err := am.endResponse(ctx, &r)
+		if err != nil {
+			am.log.Error("response not ended", "alert", r.Alert, "response", r.Do, "err", err) // the next round retries
+			return false
+		}
+		am.responses.seen[r.key()], am.responses.seen[r.target()] = now, now
+		am.recordResponse(r.Alert, r.Kind, text)
+		return true
+	})
+}
+
+func (am *Manager) endResponse(ctx context.Context, r *activeResponse) (string, error) {
+	switch r.Do {
+	case config.DoEnforce:
+		return am.lowerMode(ctx, r)
+	case config.DoCapture:
+		if r.stop != nil {
+			r.stop()
+		}
+		return "the capture ended", nil
+	}
+	am.setQuarantine(r.Workload, nil)
+	return "the quarantine ended", nil
+}
+
+// respond applies a rule to each local workload of an alert.
+func (am *Manager) respond(ctx context.Context, rule *config.Response, a *alert.Alert) {
+	now := am.now()
+	if now.Sub(a.Last) > respondWithin || !a.Details.Acked.IsZero() || a.Details.Muted.After(now) || a.Node != am.cfg.Node && am.desired.Signing.Verifies() {
+		return // if changes must be signed, the alerts of other nodes must not trigger any either
+	}
+	service, err := identity.ParseService(a.Client.Service)
+	if err != nil {
+		return // the client is an outside host or the node
+	}
+	r := activeResponse{Alert: a.ID, Kind: a.Kind, Do: rule.Do, Service: service.String(), Began: now, Until: now.Add(rule.For)}
+	if rule.Do == config.DoEnforce {
+		if slices.ContainsFunc(am.dataplane.Workloads(), func(w dataplane.Workload) bool { return am.dataplane.ServiceOf(w) == service }) {
+			am.beginResponse(ctx, rule, r, a, nil)
+		}
+		return
+	}
+	for _, name := range a.Details.Workloads {
+		if w := am.dataplane.Find(name); w != nil && am.dataplane.ServiceOf(w) == service {
+			r.Workload = w.ID()
+			am.beginResponse(ctx, rule, r, a, w)
+		}
+	}
+}
+
+// beginResponse starts a response that is not active yet, or only reports it in preview mode.
+func (am *Manager) beginResponse(ctx context.Context, rule *config.Response, r activeResponse, a *alert.Alert, w dataplane.Workload) {
+	key := r.key()
+	if slices.ContainsFunc(am.responses.active, func(x activeResponse) bool { return x.target() == r.target() }) {
+		return
+	}
+	if ended, before := am.responses.seen[r.target()]; before && !a.Last.After(ended) {
+		return // otherwise the denials that a response causes would start the next one
+	}
+	if ended, before := am.responses.seen[key]; before && (rule.Preview || !a.Last.After(ended)) {
+		return
+	}
+	if len(am.responses.seen) > 1024 {
+		clear(am.responses.seen)
+	}
+	am.responses.seen[key] = r.Began.Add(config.MaxResponse) // report a failed response only once
+	if len(am.responses.active) >= maxActive && !rule.Preview {
+		am.recordResponse(r.Alert, r.Kind, fmt.Sprintf("no response: %d are active already", maxActive))
+		return
+	}
+	text, done, err := "", false, error(nil)
+	switch r.Do {
+	case config.DoEnforce:
+		text, done, err = am.raiseMode(ctx, &r, a, rule.Preview)
+	case config.DoQuarantine:
+		text, done, err = am.quarantineWorkload(&r, w, rule.Preview)
+	case config.DoCapture:
+		text, done, err = am.capture(&r, w, rule.Preview)
+	}
+	if err != nil {
+		text = fmt.Sprintf("response %s failed: %v", r.Do, err)
+	}
+	if rule.Preview {
+		text = "preview: " + text
+	}
+	if done {
+		am.responses.seen[key] = r.Until
+		am.responses.active = append(am.responses.active, r)
+		text += fmt.Sprintf(" until %s; bulkhead alerts ack %s ends it", r.Until.Local().Format("Jan _2 15:04:05"), r.Alert)
+	}
+	am.recordResponse(r.Alert, r.Kind, text)
+}
+
+func (am *Manager) recordResponse(id string, kind alert.Kind, text string) {
+	am.log.Info("response", "alert", id, "what", text)
+	am.alerts.List.Respond(id, kind, alert.Response{Time: am.now(), Text: text})
+}
+
+// quarantineWorkload puts a workload in quarantine.
+func (am *Manager) quarantineWorkload(r *activeResponse, w dataplane.Workload, preview bool) (string, bool, error) {
+	if preview {
+		return fmt.Sprintf("%s would reach its node and resolvers only", w), false, nil
+	}
+	set, err := state.QuarantineSet(w.Record().Namespace, quarantineReason(r.Alert, r.Until))
+	if err != nil {
+		return "", false, err
+	}
+	am.setQuarantine(w.ID(), set)
+	return fmt.Sprintf("%s is in quarantine: it reaches its node and resolvers only", w), true, nil
+}
+
+// quarantineReason returns the text for alerts and explanations.
+func quarantineReason(alert string, until time.Time) string {
+	return fmt.Sprintf("it is in quarantine until %s for alert %s; bulkhead alerts ack %s ends that", until.Local().Format("Jan _2 15:04 MST"), alert, alert)
+}
+
+// setQuarantine replaces the policies of a workload with set, or restores them if set is nil.
+func (am *Manager) setQuarantine(id string, set *policy.Set) {
+	am.desired.Quarantine(id, set)
+	am.dataplane.ReconcileAll("quarantine") // the guards of other workloads must now protect it
+}

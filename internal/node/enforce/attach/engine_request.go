@@ -1,0 +1,75 @@
+package attach
+
+import (
+	"net"
+	"net/netip"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/runtimes"
+)
+
+// complete adds the facts that Docker's wrapper and Nomad put into a request, and finds the interfaces if the request
+// names none.
+func (a *attachment) complete() (err error) {
+	if c, ok := runtimes.DockerStart(a.RuntimeConfig, a.addrs); ok {
+		a.container, a.Resolvers = c, c.Resolvers
+	} else if found, ok := runtimes.NomadAllocation(a.Args); ok {
+		a.container.Found = found
+		if len(a.Resolvers) == 0 {
+			for _, r := range runtimes.HostResolvers() {
+				a.Resolvers = append(a.Resolvers, r.String())
+			}
+		}
+	}
+	if len(a.Interfaces) > 0 {
+		return nil
+	}
+	var assigned []netip.Addr
+	if a.startSeen && a.container.Source == fromDocker {
+		// The container has not run yet, so Docker assigned all of its addresses, including those on overlay networks.
+		if assigned, err = globalAddrs(a.NetNS); err != nil {
+			return err
+		}
+	}
+	a.Interfaces, err = hostnet.EngineInterfaces(a.NetNS, assigned)
+	return err
+}
+
+// addrs returns the addresses of the container, or none if it has ended.
+func (a *attachment) addrs() []netip.Addr {
+	addrs, _ := globalAddrs(a.NetNS)
+	return addrs
+}
+
+func globalAddrs(path string) (out []netip.Addr, err error) {
+	err = netns.Enter(path, func() error {
+		all, err := net.InterfaceAddrs()
+		for _, a := range all {
+			if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr().IsGlobalUnicast() {
+				out = append(out, p.Addr())
+			}
+		}
+		return err
+	})
+	return out, err
+}
+
+// describeByEngine copies the fields that only Docker reports to a record.
+func describeByEngine(r *store.Workload, c runtimes.Container) {
+	if c.Source != fromDocker {
+		return
+	}
+	r.Engine, r.Published = fromDocker, nil
+	if len(r.HostResolvers) == 0 && hasRawSockets() { // only once, because the running container can change its resolv.conf
+		r.HostResolvers = c.HostResolvers
+	}
+	for _, p := range c.Published {
+		if protocol, err := identity.ParseProtocol(strings.ToUpper(p.Protocol)); err == nil {
+			r.Published = append(r.Published, store.PublishedPort{Host: p.Host, Protocol: protocol, Port: p.Port})
+		}
+	}
+}

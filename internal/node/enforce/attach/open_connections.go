@@ -1,0 +1,86 @@
+package attach
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/procinfo"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// adoptionWindow is the time after adoption in which a connection is learned even if its direction is a guess.
+const adoptionWindow = time.Minute
+
+// LearnOpen reports the open connections of all workloads, and describes those that could not be read.
+func (h *Handler) LearnOpen() (gaps []string) {
+	h.sampling.Lock()
+	defer h.sampling.Unlock()
+	for _, w := range h.dataplane.Workloads() {
+		list, err := procinfo.OpenConnections(w.Record().NetNS)
+		h.learnOpen(w.ID(), list)
+		ended := errors.Is(err, os.ErrNotExist) || h.dataplane.Lookup(w.ID()) == nil
+		logged := errors.Is(err, procinfo.ErrTooMany) && w.Record().StartSeen // the flow log has had them all
+		if err != nil && !ended && !logged {
+			gaps = append(gaps, fmt.Sprintf("the open connections of %s were not all read: %v", w, err))
+		}
+	}
+	return gaps
+}
+
+// learnOpen reports open connections. They can last for days, and the flow log has only those that began after
+// adoption. A doubtful one counts as use of a known edge, but adds none.
+func (h *Handler) learnOpen(id string, list []procinfo.OpenConnection) {
+	me, w := h.index.View().Workload(id), h.dataplane.Lookup(id)
+	if me == nil || w == nil {
+		return // ended meanwhile
+	}
+	now, mode := h.now(), h.desired.Snapshot().Modes.Of(me.Service)
+	for _, c := range list {
+		r := flow.Record{Time: now, Workload: id, Event: flow.NewConnection, Direction: c.Direction, Client: c.Client, Server: c.Server,
+			Protocol: identity.TCP, Port: c.Port, Verdict: policy.Allow, Count: 1, Late: true, Activity: max(c.Exchanges, 1)}
+		switch {
+		case h.changedOwner(c.Client, now, c.Idle) || h.changedOwner(c.Server, now, c.Idle):
+			continue // the peer is gone, and the socket has not noticed
+		case c.Guessed && (w.Record().StartSeen || now.Sub(me.Since) > adoptionWindow),
+			c.Direction == policy.Ingress && w.Active().Spec.Redirected: // the local port is the proxy's
+			r.Event, r.Count = flow.Usage, 0
+		case mode == policy.Learn || !h.denies(me, c, nil):
+		case mode == policy.AlertMode:
+			r.Verdict = policy.Alert
+		default:
+			continue // enforcement closes it
+		}
+		h.dataplane.Report(id, r)
+	}
+}
+
+// changedOwner reports whether an address has lost its workload while a connection was idle.
+func (h *Handler) changedOwner(a netip.Addr, now time.Time, idle time.Duration) bool {
+	was, is := h.index.Name(a, now.Add(-idle)).Workload, h.index.Name(a, now).Workload
+	return was != nil && (is == nil || was.Service != is.Service)
+}
+
+// denies reports whether policy denies a connection at the workload's own end. expected holds, by address, the
+// workloads that are not in the index yet.
+func (h *Handler) denies(me *identity.Workload, c procinfo.OpenConnection, expected map[netip.Addr]*identity.Workload) bool {
+	view := h.index.View()
+	peer := func(a netip.Addr) identity.Peer {
+		if w := expected[a]; w != nil {
+			return identity.Peer{Kind: identity.Pod, Addr: a, Workload: w}
+		}
+		return view.PeerFor(me, view.Peer(a))
+	}
+	conn := policy.Connection{Client: peer(c.Client), Server: peer(c.Server), Protocol: identity.TCP, Port: c.Port}
+	own := identity.Peer{Kind: identity.Pod, Addr: c.Client, Workload: me}
+	if c.Direction == policy.Egress {
+		conn.Client, conn.Names = own, h.dataplane.NamesOf(me.ID, c.Server)
+		return h.desired.Snapshot().At(view).DecideSide(conn, policy.Egress).Verdict == policy.Deny
+	}
+	own.Addr, conn.Server = c.Server, own
+	return h.desired.Snapshot().At(view).DecideSide(conn, policy.Ingress).Verdict == policy.Deny
+}

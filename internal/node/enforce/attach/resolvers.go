@@ -1,0 +1,145 @@
+package attach
+
+import (
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/runtimes"
+)
+
+const (
+	// resolversWait is how long a runtime may take to write a new container's resolv.conf: Podman does after
+	// the network is there.
+	resolversWait  = 30 * time.Second
+	resolversEvery = 200 * time.Millisecond
+	// nomadResolversWait is the same for Nomad, which pulls a task's image first. It is its default limit for that.
+	nomadResolversWait = 5 * time.Minute
+)
+
+// findResolvers reads the resolvers from the runtime if the ADD had none. It returns how long to wait for them if they are
+// not written yet.
+func findResolvers(record *store.Workload, source string) (wait time.Duration) {
+	if source == fromDocker || len(record.Resolvers) > 0 && source != fromNomad { // for Nomad, those of the host are assumed
+		return 0
+	}
+	found, known := runtimes.Resolvers(record.ID)
+	record.Resolvers = ordered.Addrs(record.Resolvers, found)
+	switch {
+	case known:
+		return 0
+	case source == fromNomad:
+		return nomadResolversWait
+	}
+	return resolversWait
+}
+
+// unresolved has the workloads whose runtime has not written their resolvers yet, each with the end of its wait.
+type unresolved struct {
+	mu sync.Mutex
+	of map[dataplane.Workload]time.Time
+}
+
+// awaitResolvers polls for the resolvers until they exist, the workload ends or the wait is over. One goroutine
+// serves all.
+func (h *Handler) awaitResolvers(w dataplane.Workload, wait time.Duration) {
+	h.unresolved.mu.Lock()
+	defer h.unresolved.mu.Unlock()
+	first := len(h.unresolved.of) == 0
+	if first {
+		h.unresolved.of = map[dataplane.Workload]time.Time{}
+	}
+	h.unresolved.of[w] = time.Now().Add(wait)
+	if first {
+		h.dataplane.Go(h.routineResolvers)
+	}
+}
+
+// routineResolvers polls until no workload is waiting.
+func (h *Handler) routineResolvers() {
+	tick := time.NewTicker(resolversEvery)
+	defer tick.Stop()
+	for n := 0; ; n++ {
+		<-tick.C
+		h.unresolved.mu.Lock()
+		waiting := maps.Clone(h.unresolved.of)
+		h.unresolved.mu.Unlock()
+		for w, end := range waiting {
+			due := time.Since(w.Attached()) < resolversWait || n%10 == 0 // most allocations never get a file
+			if w.Context().Err() != nil || time.Now().After(end) || due && h.applyResolvers(w) {
+				continue
+			}
+			delete(waiting, w) // keep polling
+		}
+		h.unresolved.mu.Lock()
+		for w := range waiting {
+			delete(h.unresolved.of, w)
+		}
+		done := len(h.unresolved.of) == 0
+		h.unresolved.mu.Unlock()
+		if done {
+			return
+		}
+	}
+}
+
+// applyResolvers gives a workload its resolvers if its runtime has written them.
+func (h *Handler) applyResolvers(w dataplane.Workload) bool {
+	found, known := runtimes.Resolvers(w.ID())
+	if !known {
+		return false
+	}
+	h.dataplane.Update(w, "resolvers", func(r *store.Workload) bool {
+		r.Resolvers = ordered.Addrs(r.Resolvers, found)
+		return true
+	})
+	return true
+}
+
+// hasRawSockets reports whether the daemon can read the DNS responses that dockerd receives.
+var hasRawSockets = sync.OnceValue(func() bool {
+	conn, err := net.ListenIP("ip4:17", nil)
+	return err == nil && conn.Close() == nil
+})
+
+// DockerResolverWarning returns a warning about containers whose DNS responses cannot be seen, or "".
+func (h *Handler) DockerResolverWarning() string {
+	affected := h.nameWorkloads(func(r store.Workload) bool {
+		return r.Engine == fromDocker && len(r.HostResolvers) == 0 && slices.ContainsFunc(r.Resolvers, netip.Addr.IsLoopback)
+	})
+	if affected == "" {
+		return ""
+	}
+	server := "ADDRESS"
+	if known := slices.Concat(runtimes.HostResolvers(), h.cfg.Resolvers); len(known) > 0 {
+		server = known[0].String()
+	}
+	return fmt.Sprintf("Docker resolves names for %s on the host, where bulkheadd cannot read the responses, so dnsName rules match nothing; "+
+		`give it CAP_NET_RAW and the host's /etc/resolv.conf, or set "dns": [%q] in /etc/docker/daemon.json and restart Docker, or set dns: %s in the Compose file`, affected, server, server)
+}
+
+// ResolverWarning returns a warning about workloads with unknown resolvers, or "".
+func (h *Handler) ResolverWarning() string {
+	if text := h.DockerResolverWarning(); text != "" {
+		return text
+	}
+	if !h.cfg.AllowDNS || time.Since(h.health.StartTime()) < resolversWait {
+		return ""
+	}
+	affected := slices.DeleteFunc(h.dataplane.Workloads(), func(w dataplane.Workload) bool {
+		return time.Since(w.Attached()) < resolversWait || len(w.Resolvers()) > 0
+	})
+	if len(affected) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s no known resolver (%s first): allowDNS and DNS name rules have no effect; "+
+		`add "dns": true to the plugin's capabilities, or set resolvers in the configuration`, count.Of(len(affected), "workload has", "workloads have"), affected[0])
+}

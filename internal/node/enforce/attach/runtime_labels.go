@@ -1,0 +1,67 @@
+package attach
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/runtimes"
+)
+
+// identify adds labels from the runtime if neither the request nor the inventory has any. late means that no runtime
+// knows the container yet.
+func (h *Handler) identify(ctx context.Context, req api.CNIRequest, record *store.Workload) (late bool) {
+	if h.hooks.AwaitPod(ctx, resolve.PodKey(record.Namespace, record.Name), req.Args["K8S_POD_UID"]) || len(record.Labels) > 0 || h.hooks.InInventory(resolve.PodKey(record.Namespace, record.Name)) {
+		return false
+	}
+	former := h.dataplane.Lookup(record.ID)
+	if former != nil { // one more interface, or started again: a runtime's labels never change
+		old := former.Record()
+		if record.RuntimeLabels = old.RuntimeLabels; len(old.RuntimeLabels) > 0 {
+			record.Namespace, record.Name = old.Namespace, old.Name
+			return false
+		}
+	}
+	found, err := h.runtimes.Labels(ctx, record.ID)
+	if err != nil {
+		h.log.Warn("labels not known yet", "workload", record.Namespace+"/"+record.Name, "err", err)
+	}
+	if found.Source == "" {
+		record.AwaitsLabels = h.expectedSource(req, err)
+		return true
+	}
+	h.nameByRuntime(record, req, found)
+	return false
+}
+
+// nameByRuntime copies labels and names from the runtime to a record. Names from CNI_ARGS take precedence.
+func (h *Handler) nameByRuntime(record *store.Workload, req api.CNIRequest, found runtimes.Found) {
+	record.RuntimeLabels = found.Labels
+	record.Namespace = cmp.Or(req.Args["K8S_POD_NAMESPACE"], found.Namespace, record.Namespace)
+	record.Name = cmp.Or(req.Args["K8S_POD_NAME"], found.Name, record.Name)
+	if found.Source == "store" || found.Name == "" {
+		return
+	}
+	record.RuntimeLabels = h.withDistinctService(record.Namespace, record.Name, record.RuntimeLabels)
+	if found.Namespace == "" { // not a pod of Kubernetes
+		record.RuntimeLabels = h.withNameLabel(record.Namespace, record.Name, record.RuntimeLabels)
+	}
+}
+
+// awaitLabels polls the runtimes in the background for the labels of a workload.
+func (h *Handler) awaitLabels(w dataplane.Workload, req api.CNIRequest) {
+	h.dataplane.Go(func() {
+		found, ok := h.runtimes.Await(w.Context(), w.ID())
+		if !ok {
+			return
+		}
+		h.dataplane.Update(w, "labels", func(r *store.Workload) bool {
+			h.nameByRuntime(r, req, found)
+			return true
+		})
+		h.log.Info("labels known", "workload", w.String(), "source", found.Source)
+	})
+}

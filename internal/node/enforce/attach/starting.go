@@ -1,0 +1,128 @@
+package attach
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/subnet"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Docker uses an address before the daemon can know it. Its resolver returns that of a container that has not started, so
+// the rules of a client may drop a call that nothing could have answered. It also announces the address of an interface
+// that it adds to a running container, which the guard takes for a foreign one. Neither deserves an alert.
+
+const (
+	// startingWait limits the time from such a packet to the attachment. A booting host is slow.
+	startingWait  = 20 * time.Second
+	startingEvery = 100 * time.Millisecond
+	// maxAwaiting limits the records that wait for an attachment. Others are evaluated immediately.
+	maxAwaiting = 256
+)
+
+// WithoutEarlyPackets returns a function that passes flow records to next, except for those packets.
+func (h *Handler) WithoutEarlyPackets(next func(string, flow.Record)) func(string, flow.Record) {
+	var waiting atomic.Int32
+	return func(id string, r flow.Record) {
+		w := h.suspectOfEarlyPacket(id, &r)
+		if w == nil {
+			next(id, r)
+			return
+		}
+		pending, early := h.callsUnknownNeighbour, h.isEarlyCall
+		if r.Event == flow.Spoof {
+			pending, early = hasUnannouncedInterface, h.isEarlyFrame
+		}
+		pass := func() {
+			if !early(w, r) {
+				next(id, r)
+			}
+		}
+		if waiting.Load() >= maxAwaiting || !pending(w, r) {
+			pass()
+			return
+		}
+		waiting.Add(1)
+		h.dataplane.Go(func() {
+			defer waiting.Add(-1)
+			for end := time.Now().Add(startingWait); time.Now().Before(end) && w.Context().Err() == nil && pending(w, r); {
+				time.Sleep(startingEvery)
+			}
+			pass()
+		})
+	}
+}
+
+// suspectOfEarlyPacket returns the workload of a record if it is Docker's and its packet was denied, and otherwise nil.
+func (h *Handler) suspectOfEarlyPacket(id string, r *flow.Record) dataplane.Workload {
+	if r.Event == flow.Spoof || r.Stopped() && r.Direction == policy.Egress {
+		if w := h.dataplane.Lookup(id); w != nil && w.Record().Engine == fromDocker {
+			return w
+		}
+	}
+	return nil
+}
+
+// callsUnknownNeighbour reports whether the server of a record is on the client's bridge, but is no workload.
+func (h *Handler) callsUnknownNeighbour(_ dataplane.Workload, r flow.Record) bool {
+	return h.index.View().Peer(r.Server).Kind == identity.World && h.subnets.share(r.Client, r.Server)
+}
+
+func hasUnannouncedInterface(w dataplane.Workload, _ flow.Record) bool {
+	return slices.ContainsFunc(w.Record().Interfaces, func(i store.Interface) bool { return i.Found })
+}
+
+// precedesRules reports whether a packet may be older than the rules for the last attachment of a workload.
+func precedesRules(r flow.Record, w dataplane.Workload) bool {
+	return w != nil && r.Time.Sub(w.Attached()) < 2*peersWait
+}
+
+// isEarlyFrame reports whether a frame has the addresses of an interface that was attached later.
+func (h *Handler) isEarlyFrame(w dataplane.Workload, r flow.Record) bool {
+	return precedesRules(r, w) && slices.ContainsFunc(w.Record().Interfaces, func(i store.Interface) bool {
+		own := slices.Contains(i.Addrs, r.Client) || r.Client == subnet.LinkLocal(r.SourceMAC[:]) || r.Client.IsUnspecified()
+		return own && !i.Found && i.MAC == net.HardwareAddr(r.SourceMAC[:]).String()
+	})
+}
+
+// isEarlyCall reports whether policy allows a dropped call, and the client could not know its server yet.
+func (h *Handler) isEarlyCall(w dataplane.Workload, r flow.Record) bool {
+	view := h.index.View()
+	client := view.Workload(w.ID())
+	if client == nil {
+		return false
+	}
+	server := view.PeerFor(client, view.Peer(r.Server))
+	call := policy.Connection{Client: resolve.PodPeer(client), Server: server, Protocol: r.Protocol, Port: r.Port}
+	return precedesRules(r, h.dataplane.OfPeer(server)) && h.desired.Snapshot().At(view).Decide(call).Verdict == policy.Allow
+}
+
+// nodeSubnets caches the subnets of the node's interfaces for a second.
+type nodeSubnets struct {
+	mu   sync.Mutex
+	read time.Time
+	list []net.Addr
+}
+
+// share reports whether two addresses are in one of the subnets.
+func (s *nodeSubnets) share(a, b netip.Addr) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.read) > time.Second {
+		s.list, _ = net.InterfaceAddrs() // without them, no record waits
+		s.read = time.Now()
+	}
+	return slices.ContainsFunc(s.list, func(own net.Addr) bool {
+		n, ok := own.(*net.IPNet)
+		return ok && n.Contains(a.AsSlice()) && n.Contains(b.AsSlice())
+	})
+}

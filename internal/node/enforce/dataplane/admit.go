@@ -1,0 +1,185 @@
+package dataplane
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/tamper"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+)
+
+const (
+	// maxWorkloads limits the workloads of one node; each costs a goroutine and several sockets.
+	maxWorkloads = 4096
+	// MaxInterfaces limits the interfaces of one workload.
+	MaxInterfaces = 16
+)
+
+// Add adds a workload, or more interfaces of a known one.
+func (dp *Manager) Add(record store.Workload) (_ Workload, known bool, err error) {
+	dp.attaching.Lock()
+	defer dp.attaching.Unlock()
+	w, known, err := dp.admit(record)
+	return w.view(), known, err
+}
+
+// Activate waits until the rules of an added workload are active. Its local peers are updated concurrently;
+// awaitPeers waits for them. before is the generation of the identity index before the addition.
+func (dp *Manager) Activate(ctx context.Context, added Workload, before uint64) (awaitPeers func(context.Context), err error) {
+	w := added.internal()
+	applied := w.requestSync("attach")
+	peers := startSync("peer "+w.String(), dp.affectedWorkloads(before))
+	dp.backends.Start()
+	if err = w.await(ctx, applied); errors.Is(err, errDeferred) || errors.Is(err, errUnreadable) {
+		err = nil // the workload is attached, and isolated later
+	}
+	return func(ctx context.Context) { peers(ctx) }, err
+}
+
+// Update edits the record of a workload, stores it and schedules the resulting rule changes. It does nothing
+// if the workload is gone or edit returns false. edit must replace slices and maps rather than modify them.
+func (dp *Manager) Update(of Workload, cause string, edit func(*store.Workload) bool) {
+	w := of.internal()
+	dp.attaching.Lock()
+	defer dp.attaching.Unlock()
+	record := w.Record()
+	if dp.lookup(w.id) != w || !edit(&record) {
+		return
+	}
+	if err := dp.keep(record); err != nil {
+		w.log.Error("workload not stored", "err", err)
+	}
+	w.replace(record)
+	dp.announce(w)
+	w.schedule(cause)
+	dp.ReconcilePeers(cause + " of " + w.String())
+}
+
+// Ready returns an error if no further workload can be added.
+func (dp *Manager) Ready() error {
+	dp.mu.Lock()
+	defer dp.mu.Unlock()
+	if len(dp.workloads) >= maxWorkloads {
+		return apirow.Errorf(api.NotReady, "%d workloads, limit %d", len(dp.workloads), maxWorkloads)
+	}
+	return nil
+}
+
+// admit finds or creates the workload of a record, which is persisted first. known reports whether it existed.
+func (dp *Manager) admit(record store.Workload) (w *workload, known bool, err error) {
+	dp.mu.Lock()
+	w = dp.workloads[record.ID]
+	former := dp.byCookieLocked(record.Cookie)
+	dp.mu.Unlock()
+	if w != nil && w.cookie == record.Cookie {
+		if w.Record().NetNS == record.NetNS {
+			return w, true, dp.extend(w, record)
+		}
+		// If the namespace is the same under another path, keep the path that stays valid.
+		netns := record.NetNS
+		record, _ = w.merged(record)
+		record.NetNS = netns
+	}
+	// Either the ID has a new namespace (a restarted container), or the namespace has a new ID (a missed DEL). The
+	// former workload is gone, but its rules stay until the new ones replace them.
+	if former == w {
+		former = nil
+	}
+	for _, old := range []*workload{w, former} {
+		if old != nil {
+			dp.dropWorkload(old, "replaced by "+record.ID, old.cookie == record.Cookie)
+		}
+	}
+	if err := dp.keep(record); err != nil {
+		return nil, false, apirow.Errorf(api.Internal, "%w", err)
+	}
+	return dp.startWorkload(record), false, nil
+}
+
+// extend adds the interfaces of record that w does not have yet.
+func (dp *Manager) extend(w *workload, record store.Workload) error {
+	now, changed := w.merged(record)
+	if !changed {
+		return nil
+	}
+	if len(now.Interfaces) > MaxInterfaces {
+		return apirow.Errorf(api.BadRequest, "workload %s: %d interfaces, limit %d", w, len(now.Interfaces), MaxInterfaces)
+	}
+	if err := dp.keep(now); err != nil {
+		return apirow.Errorf(api.Internal, "%w", err)
+	}
+	w.mu.Lock()
+	w.attached = time.Now()
+	w.mu.Unlock()
+	w.replace(now)
+	dp.announce(w)
+	return nil
+}
+
+// Remove removes a workload, or one of its interfaces. An unknown container is not an error, because a DEL may be
+// repeated, be late, or arrive after the state was lost.
+func (dp *Manager) Remove(ctx context.Context, id, ifname, cause string) {
+	w := dp.lookup(id)
+	if w == nil {
+		return
+	}
+	w.leaving.Add(1)
+	defer w.leaving.Add(-1)
+	dp.attaching.Lock()
+	defer dp.attaching.Unlock()
+	w = dp.lookup(id)
+	if w == nil {
+		return
+	}
+	if rest, left := w.without(ifname); left {
+		if err := dp.keep(rest); err != nil {
+			dp.log.Error("workload not stored", "workload", w.String(), "err", err)
+		}
+		w.replace(rest)
+		dp.announce(w)
+		if err := w.sync(ctx, cause); err != nil {
+			dp.log.Warn("interface not detached", "workload", w.String(), "err", err)
+		}
+		return
+	}
+	dp.dropWorkload(w, cause, false)
+}
+
+// merged returns the record with the interfaces of another ADD, and whether it changed.
+func (w *workload) merged(more store.Workload) (store.Workload, bool) {
+	r, changed := w.Record(), false
+	r.Interfaces = slices.Clone(r.Interfaces)
+	for _, ifc := range more.Interfaces {
+		at := slices.IndexFunc(r.Interfaces, func(i store.Interface) bool { return i.Name == ifc.Name })
+		switch {
+		case at < 0:
+			r.Interfaces = append(r.Interfaces, ifc)
+		case !tamper.SameInterface(r.Interfaces[at], ifc), r.Interfaces[at].Found: // the runtime recreated the interface under the same name, or it was discovered earlier
+			r.Interfaces[at] = ifc
+		default:
+			continue
+		}
+		changed = true
+	}
+	if !changed {
+		return r, false
+	}
+	r.Gateways = ordered.Addrs(r.Gateways, more.Gateways)
+	r.Resolvers = ordered.Addrs(r.Resolvers, more.Resolvers)
+	return r, true
+}
+
+// without returns the record without one interface, and whether an announced interface remains.
+func (w *workload) without(ifname string) (store.Workload, bool) {
+	r := w.Record()
+	if ifname == "" {
+		return r, false
+	}
+	r.Interfaces = slices.DeleteFunc(slices.Clone(r.Interfaces), func(i store.Interface) bool { return i.Name == ifname })
+	return r, slices.ContainsFunc(r.Interfaces, func(i store.Interface) bool { return !i.Found })
+}

@@ -1,0 +1,137 @@
+package dataplane
+
+import (
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/sources"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// verifyEvery is the shortest interval at which the sides of a workload are compared with a full compilation.
+const verifyEvery = 30 * time.Minute
+
+// basis is the input from which the sides of a workload were last compiled.
+type basis struct {
+	mu         sync.Mutex
+	set        *policy.Set // nil: never
+	generation uint64      // of the view
+	compiler   *policy.Compiler
+	sides      policy.Sides
+	verifyAt   time.Time // zero: not scheduled
+}
+
+// sides returns the compiled policy of the workload. It updates it only if the policies changed or an identity change
+// can affect the workload.
+func (w *workload) sides(g *nsHandle, set *policy.Set, view *identity.View, me *identity.Workload) policy.Sides {
+	b := &g.basis
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.compiler == nil {
+		b.compiler = w.dp.compilers.Compiler()
+		w.basis.Store(b)
+	}
+	if b.skip(w.untouched.Load()); b.set == set && view.Generation < b.generation {
+		return b.sides // the sides are the same in all skipped views
+	}
+	if b.set != set || w.dp.affected.since(set, view, b.generation).Includes(me) {
+		b.sides, _ = b.compiler.Sides(set, view, me)
+	} else {
+		b.compiler.Skip(view)
+	}
+	b.set, b.generation = set, view.Generation
+	return b.sides
+}
+
+// skip advances to a later view with the same sides, which releases the memory of the earlier one. u may be nil.
+func (b *basis) skip(u *untouched) {
+	if u != nil && u.set == b.set && u.from <= b.generation && b.generation < u.until.Generation {
+		b.generation = u.until.Generation
+		b.compiler.Skip(u.until)
+	}
+}
+
+// verifySides occasionally checks that no incremental update was missed. If one was, the next reconcile starts over.
+func (w *workload) verifySides(g *nsHandle, now time.Time) {
+	b := &g.basis
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if now.Before(b.verifyAt) || b.compiler == nil {
+		return
+	}
+	if !b.verifyAt.IsZero() && !b.compiler.Verify() {
+		w.log.Error("rules were out of date", "reason", "an incremental update missed this workload; the periodic check repaired it")
+		b.set = nil
+	}
+	b.verifyAt = now.Add(verifyEvery + rand.N(verifyEvery)) // so that workloads are not due together
+}
+
+// untouched records that no identity change between two views affects a workload, so its goroutine need not wake.
+type untouched struct {
+	set   *policy.Set
+	from  uint64 // generation of a view
+	until *identity.View
+}
+
+// followed is the generation of the index up to which affected workloads have been notified.
+type followed struct {
+	mu         sync.Mutex
+	generation uint64
+}
+
+// affectedWorkloads returns the workloads affected by identity changes since a generation, or since the last call if that is
+// earlier. The others are marked as untouched.
+func (dp *Manager) affectedWorkloads(since uint64) []*workload {
+	dp.syncSharedAddresses()
+	all := dp.all()
+	if len(all) == 0 {
+		return nil
+	}
+	dp.followed.mu.Lock()
+	defer dp.followed.mu.Unlock()
+	state := dp.desired.Snapshot()
+	view, set := dp.index.View(), state.Policies.Set
+	since = min(since, dp.followed.generation)
+	touched := dp.affected.since(set, view, since)
+	guards := dp.protector.Affected(view, state, since)
+	dp.followed.generation = view.Generation
+	return slices.DeleteFunc(all, func(w *workload) bool {
+		me := view.Workload(w.id)
+		if me == nil || state.SetOf(w.id) != set || touched.Includes(me) || guards && !state.Enforces(me) || sources.Shares(set, view, me) ||
+			w.hasOtherMode(state.ModeOf(resolve.PodPeer(me))) {
+			return false
+		}
+		next := &untouched{set, since, view}
+		if u := w.untouched.Load(); u != nil && u.set == set && u.until.Generation >= since {
+			next.from = min(u.from, since)
+		}
+		w.untouched.Store(next)
+		if b := w.basis.Load(); b != nil && b.mu.TryLock() { // otherwise the next change does it
+			b.skip(next)
+			b.mu.Unlock()
+		}
+		return true
+	})
+}
+
+// affected caches the set of workloads that the latest change can affect, because all local workloads need it.
+type affected struct {
+	mu       sync.Mutex
+	set      *policy.Set
+	from, to uint64 // generations of views
+	result   *policy.Affected
+}
+
+func (a *affected) since(set *policy.Set, view *identity.View, from uint64) *policy.Affected {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.result == nil || a.set != set || a.from != from || a.to != view.Generation {
+		a.set, a.from, a.to = set, from, view.Generation
+		a.result = set.Affected(view, view.Since(from))
+	}
+	return a.result
+}

@@ -1,0 +1,213 @@
+package dataplane
+
+import (
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/sources"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/tamper"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet/topology"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const (
+	// startPhase is how long after its start a workload is polled for iptables-legacy: init containers run then.
+	startPhase = 5 * time.Minute
+	// legacyCheckEvery limits the checks that flow records cause. It is shorter than firewall.LogDelay.
+	legacyCheckEvery = 2 * time.Millisecond
+)
+
+// layoutWatch schedules the reading of a workload's layout. Only rest is restricted to its goroutine.
+type layoutWatch struct {
+	changed chan struct{}    // size 1
+	pause   <-chan time.Time // changes are deferred until it fires; nil if they are not
+
+	forwarding atomic.Bool // the workload changed a forwarding sysctl
+}
+
+func (l *layoutWatch) due() <-chan struct{} {
+	if l.pause != nil {
+		return nil
+	}
+	return l.changed
+}
+
+// onLayoutChange reads the layout, and then pauses to limit the cost of a container that changes it in a loop.
+func (w *workload) onLayoutChange(g *nsHandle) {
+	began := time.Now()
+	w.followLayout()
+	g.layout.pause = time.After(tamper.Pause(began))
+}
+
+// followForwarding prepares for a workload that is about to route, so that its first connection is learned.
+func (w *workload) followForwarding(e firewall.Event) {
+	if e.Kind == firewall.EventSysctl && strings.Contains(e.What, ".forwarding ") && !w.handle.layout.forwarding.Swap(true) {
+		w.schedule("forwarding")
+	}
+}
+
+// followLayout finds out how the workload uses its interfaces, and updates the rules if that changed.
+func (w *workload) followLayout() {
+	r, runtime := w.Record(), map[int][]netip.Addr{}
+	w.mu.Lock()
+	for _, i := range r.Interfaces {
+		if index := w.places[i.Name].Index; index != 0 {
+			runtime[index] = i.Addrs
+		}
+	}
+	w.mu.Unlock()
+	ns, err := hostnet.OpenNamespace(r.NetNS)
+	if err != nil {
+		return // the periodic check notices a deleted namespace
+	}
+	defer ns.Close()
+	now, err := topology.Read(ns, runtime)
+	if err != nil {
+		w.log.Warn("interface layout not read", "err", err)
+		return
+	}
+	w.mu.Lock()
+	was := w.layout
+	w.layout = now
+	w.mu.Unlock()
+	if now.Internal != was.Internal || !slices.Equal(now.Bypassed, was.Bypassed) || !slices.Equal(now.External, was.External) ||
+		slices.ContainsFunc(now.Addrs, func(a netip.Addr) bool { return a.IsGlobalUnicast() && !slices.Contains(was.Addrs, a) }) {
+		w.schedule("interface layout")
+	}
+}
+
+func (w *workload) currentLayout() topology.Layout {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.layout
+}
+
+// refreshBoundary reads the layout changes that the next reconcile depends on.
+func (w *workload) refreshBoundary(g *nsHandle) {
+	if w.layoutIsStale(g) {
+		w.inspect(g)
+	}
+	if w.legacy.found.Load() && w.legacy.ns.Load() != nil {
+		w.followRewriting(g)
+	}
+}
+
+// layoutIsStale reports whether rules that are based on the known layout could leave an interface unfiltered or
+// cut a tunnel: the workload was running before the daemon saw it, or it has just joined a network.
+func (w *workload) layoutIsStale(g *nsHandle) bool {
+	r := w.Record()
+	if g.ns == nil {
+		return w.wasRunning()
+	}
+	active := w.Active().Spec
+	return len(active.Boundary) > 0 && len(r.Interfaces) > len(active.Interfaces)+len(w.exemptInterfaces())
+}
+
+// setBoundary adds to a spec where the workload is filtered and which source addresses it may use.
+func (w *workload) setBoundary(spec *firewall.Spec, g *nsHandle, state *desired.Snapshot, view *identity.View, me *identity.Workload) {
+	grant := sources.Granted(state.SetOf(w.id), view, me)
+	layout := w.currentLayout()
+	spec.Sources, spec.Shared = grant.Sources, grant.Shared
+	foreign := g.layout.forwarding.Load() || expectsForeign(layout, spec)
+	spec.Protected = w.dp.protector.For(view, state, me, foreign)
+	g.inputs = &inputs{set: state.SetOf(w.id), me: me, generation: view.Generation, mode: spec.Mode,
+		quarantined: state.SetOf(w.id) != state.Policies.Set, expectsForeign: foreign, protected: spec.Protected}
+
+	// The value of ip_forward does not identify a router with one interface: pods inherit it from the node.
+	forwards := len(grant.Sources) > 0 || spec.Mode != policy.Enforce && (g.layout.forwarding.Load() || w.dp.protector.IsSender(me.Service))
+	// Without rules on the node, the bridge or device that takes the frames must stay filtered.
+	exposed := slices.ContainsFunc(spec.Interfaces, func(i firewall.Interface) bool { return i.Machine && i.Host == "" })
+	if (layout.Internal || forwards) && !exposed && !g.hookFull {
+		spec.Boundary = layout.External
+	}
+	if state.Quarantines[w.id] == nil {
+		w.exempt(spec, g)
+	}
+}
+
+// expectsForeign reports whether a workload is set up like a gateway, a guest or the holder of a floating address.
+func expectsForeign(layout topology.Layout, spec *firewall.Spec) bool {
+	added := func(a netip.Addr) bool {
+		return a.IsGlobalUnicast() && !slices.ContainsFunc(spec.Interfaces, func(i firewall.Interface) bool { return slices.Contains(i.Addrs, a) })
+	}
+	return layout.Internal || len(layout.Bypassed)+len(spec.Sources)+len(spec.Shared) > 0 || slices.ContainsFunc(layout.Addrs, added)
+}
+
+// followRewriting detects NAT in the namespace, usually a mesh's.
+func (w *workload) followRewriting(g *nsHandle) {
+	if g.ns == nil {
+		return
+	}
+	now, err := g.ns.Redirects()
+	if errors.Is(err, firewall.ErrGone) {
+		return // the periodic check notices a deleted namespace
+	}
+	if err != nil {
+		w.log.Warn("NAT rules not read", "err", err)
+		return
+	}
+	if now != g.redirected || g.hookFull {
+		g.redirected, g.hookFull = now, false
+		w.log.Info("NAT changed", "redirected", now)
+		w.schedule("redirect")
+	}
+}
+
+// legacyWatch detects the nat table of iptables-legacy, whose creation raises no event.
+type legacyWatch struct {
+	ns      atomic.Pointer[firewall.Namespace] // nil: the active rules need no change for it
+	checked atomic.Pointer[time.Time]
+	found   atomic.Bool
+}
+
+// applied is called when new rules are active.
+func (l *legacyWatch) applied(g *nsHandle) {
+	if g.redirected || g.hookFull {
+		l.ns.Store(nil)
+	} else {
+		l.ns.Store(g.ns)
+	}
+}
+
+// checkLegacyNAT reports whether there is a nat table that the active rules do not account for, and has them
+// updated. It may be called from any goroutine and does not block.
+func (w *workload) checkLegacyNAT() bool {
+	l := &w.legacy
+	ns := l.ns.Load()
+	if ns == nil {
+		return false
+	}
+	if last := l.checked.Load(); last == nil || time.Since(*last) >= legacyCheckEvery {
+		now := time.Now()
+		l.checked.Store(&now)
+		if found, _ := ns.LegacyNAT(); found { // the sweep reports errors
+			l.found.Store(true)
+			w.schedule("iptables-legacy")
+		}
+	}
+	return l.found.Load()
+}
+
+// applyAtSockets applies rules at the input and output hooks after a move to the boundary failed. A hook has 1,024
+// slots, which a container can fill. The next sweep retries.
+func (w *workload) applyAtSockets(g *nsHandle, spec *firewall.Spec) (changes int, err error) {
+	spec.Redirected, spec.Boundary = false, nil
+	if changes, err = g.ns.Apply(firewall.Compile(*spec)); err != nil {
+		return changes, err
+	}
+	g.redirected, g.hookFull = false, true
+	w.scope.AlertTampering(alert.Tampering{Time: w.dp.now(), Harmless: true,
+		What:   "an nftables hook has so many chains that Bulkhead's finds no place there",
+		Why:    "packets are filtered at the workload's sockets, by their translated ports; forwarded packets are filtered only by the guard",
+		Advice: "find out what creates them (nft list hooks, in the container's namespace), and stop that container"})
+	return changes, nil
+}

@@ -1,0 +1,215 @@
+package dataplane
+
+import (
+	"context"
+	"maps"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/monitor"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+)
+
+// prepare adds a workload to the table without starting its goroutine.
+func (dp *Manager) prepare(record store.Workload) *workload {
+	w := &workload{
+		dp: dp, id: record.ID, cookie: record.Cookie, record: record,
+		log:        dp.log.With("workload", record.Namespace+"/"+record.Name),
+		reconciles: make(chan struct{}, 1),
+		wakes:      make(chan struct{}, 1),
+		calls:      make(chan func()),
+		done:       make(chan struct{}),
+		rounds:     make(chan monitor.Due, 1),
+	}
+	w.handle.layout.changed = make(chan struct{}, 1)
+	w.createMonitors()
+	w.ctx, w.end = context.WithCancelCause(dp.life)
+	dp.mu.Lock()
+	dp.workloads[w.id] = w
+	dp.mu.Unlock()
+	return w
+}
+
+// runWorkload starts the goroutine of a workload.
+func (dp *Manager) runWorkload(w *workload) {
+	dp.tampering.Setup.PodAdded(w.id, dp.ServiceOf(w), w.wasRunning())
+	dp.Go(func() { w.routine(w.ctx) })
+}
+
+// Announce publishes the current record of a workload to the index and the hooks.
+func (dp *Manager) Announce(w Workload) { dp.announce(w.internal()) }
+
+func (dp *Manager) announce(w *workload) {
+	r := w.Record()
+	dp.mu.Lock()
+	maps.DeleteFunc(dp.byHost, func(_ int, other *workload) bool { return other == w })
+	for _, ifc := range r.Interfaces {
+		if ifc.HostIndex != 0 {
+			dp.byHost[ifc.HostIndex] = w
+		}
+	}
+	dp.mu.Unlock()
+	dp.index.Upsert(w.identity(dp.hooks.Listed(resolve.PodKey(r.Namespace, r.Name))))
+	dp.refreshResolvers()
+	dp.hooks.Changed(w.id)
+}
+
+// byCookieLocked finds the workload of a namespace.
+func (dp *Manager) byCookieLocked(cookie uint64) *workload {
+	for _, w := range dp.workloads {
+		if w.cookie == cookie {
+			return w
+		}
+	}
+	return nil
+}
+
+// refreshResolvers publishes the resolvers of the configuration and of all workloads to the index.
+func (dp *Manager) refreshResolvers() {
+	all := slices.Clone(dp.cfg.Resolvers)
+	for _, w := range dp.all() {
+		all = append(all, w.Record().Resolvers...)
+	}
+	dp.index.SetResolvers(all)
+}
+
+// dropWorkload stops and removes a workload. With handOver its rules stay for the next owner of the namespace. The
+// caller holds attaching.
+func (dp *Manager) dropWorkload(w *workload, cause string, handOver bool) {
+	why := errRemoved
+	if handOver {
+		why = errHandedOver
+	}
+	w.end(why)
+	<-w.done
+	dp.forget(w, cause)
+}
+
+// forget removes all state of a workload whose goroutine has ended.
+func (dp *Manager) forget(w *workload, cause string) {
+	dp.mu.Lock()
+	if dp.workloads[w.id] == w {
+		delete(dp.workloads, w.id)
+	}
+	maps.DeleteFunc(dp.byHost, func(_ int, other *workload) bool { return other == w })
+	dp.mu.Unlock()
+	dp.index.Withdraw(w.id, identity.SourceCNI)
+	dp.hooks.Changed(w.id)
+	dp.refreshResolvers()
+	dp.forgetRecord(w)
+	for _, topic := range []string{"workload", "interfaces", "bound", "replies", "sets", "log", "watch", "answers", "names"} {
+		w.scope.Warn(topic, "")
+	}
+	dp.UpdateNodeAddrs()
+	dp.log.Info("workload ended", "workload", w.String(), "reason", cause)
+	dp.ReconcilePeers("workload ended")
+}
+
+// withdraw removes a workload whose namespace is gone. Its own goroutine calls it, so the removal runs on another.
+func (dp *Manager) withdraw(w *workload, cause string) {
+	dp.Go(func() {
+		<-w.done
+		dp.attaching.Lock()
+		defer dp.attaching.Unlock()
+		if dp.lookup(w.id) != w {
+			return // a DEL, or an ADD with the same ID, came first
+		}
+		dp.forget(w, cause)
+		routine.Wake(dp.sweeps)
+	})
+}
+
+// startWorkload creates a workload and starts its goroutine. The caller holds attaching.
+func (dp *Manager) startWorkload(record store.Workload) *workload {
+	w := dp.prepare(record)
+	w.mu.Lock()
+	w.attached = time.Now()
+	w.mu.Unlock()
+	dp.announce(w)
+	dp.UpdateNodeAddrs()
+	dp.runWorkload(w)
+	return w
+}
+
+// freeMemoryEvery is the interval at which unused memory is returned to the system.
+const freeMemoryEvery = 10 * time.Minute
+
+// routineSweep removes leftovers until ctx ends.
+func (dp *Manager) routineSweep(ctx context.Context) error {
+	defer dp.writeHeartbeat()
+	tick := aligned.Tick(sweepEvery)
+	var freed time.Time
+	for {
+		dp.writeHeartbeat()
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick:
+			tick = aligned.Tick(sweepEvery)
+			if time.Since(freed) >= freeMemoryEvery { // a start allocates several times the memory that stays in use
+				freed = time.Now()
+				debug.FreeOSMemory()
+			}
+		case <-dp.sweeps:
+			routine.Sleep(ctx, time.Second) // the kernel deletes a namespace asynchronously
+		}
+		dp.sweepGuards()
+		dp.sweepHolder(ctx)
+	}
+}
+
+// sweepGuards removes the guards in the node's namespace whose veth is gone. A guard whose veth exists stays even if
+// its workload is unknown, because the rules in that namespace may still rely on it.
+func (dp *Manager) sweepGuards() {
+	links, err := firewall.NodeLinks()
+	if err != nil {
+		dp.log.Warn("leftover guards not removed", "err", err)
+		return
+	}
+	keep := map[string]bool{}
+	for _, l := range links {
+		keep[l.Name] = true
+	}
+	for _, w := range dp.all() {
+		for _, ifc := range w.Record().Interfaces {
+			if ifc.Host != "" {
+				keep[ifc.Host] = true
+			}
+		}
+	}
+	removed, err := dp.hostGuards.Sweep(keep)
+	if err != nil {
+		dp.log.Warn("leftover guards not removed", "err", err)
+	}
+	if len(removed) > 0 {
+		dp.log.Info("leftover guards removed", "count", len(removed))
+	}
+}
+
+// UpdateNodeAddrs publishes the addresses of the node to the index, including CNI gateways, which may be on a bridge that
+// is still down.
+func (dp *Manager) UpdateNodeAddrs() {
+	dp.nodeAddrsMu.Lock()
+	defer dp.nodeAddrsMu.Unlock()
+	addrs := dp.host.Addrs()
+	for _, s := range dp.cfg.NodeSources {
+		addrs = append(addrs, s.Addrs()...)
+	}
+	for _, w := range dp.all() {
+		addrs = append(addrs, w.Record().Gateways...)
+	}
+	addrs = ordered.Addrs(addrs)
+	same := !dp.index.SetProxyAddrs(dp.host.ProxyAddrs()) && slices.Equal(addrs, dp.nodeAddrs)
+	dp.nodeAddrs = addrs
+	if !same {
+		dp.index.SetNode(addrs)
+		dp.ReconcilePeers("node addresses")
+	}
+}

@@ -1,0 +1,60 @@
+package dataplane
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// testManager returns a manager that has not opened the kernel, with the given policies active.
+func testManager(t *testing.T, policies ...string) *Manager {
+	t.Helper()
+	dp := NewTestManager(t)
+	for _, text := range policies {
+		applyPolicy(t, dp.desired, text)
+	}
+	return dp
+}
+
+func applyPolicy(t *testing.T, state *desired.State, text string) {
+	t.Helper()
+	list, err := policy.Parse("test.yaml", []byte(text))
+	if err == nil {
+		_, err = state.Mirror(func(p *desired.Plan) {
+			p.Wanted[store.PolicyRefOf(&list[0])] = desired.Policy{Policy: list[0], From: store.SourceKubernetes}
+		})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestSlowDEL verifies that it is not tampering if the runtime removes a container's interfaces while its DEL is still
+// queued.
+func TestSlowDEL(t *testing.T) {
+	d := testManager(t)
+	w := &workload{dp: d, id: "web-1"}
+	d.workloads[w.id] = w
+	leaving := func() bool { return tamperOwner{w}.Attachment().Leaving }
+	if leaving() {
+		t.Error("the workload is leaving without a DEL")
+	}
+	d.attaching.Lock()
+	done := make(chan struct{})
+	go func() { defer close(done); d.Remove(t.Context(), w.id, "eth0", "DEL") }()
+	wait.For(t, "it goes with its DEL", func() error {
+		if !leaving() {
+			return errors.New("no DEL explains that the interface went")
+		}
+		return nil
+	})
+	d.mu.Lock()
+	delete(d.workloads, w.id) // another DEL was first
+	d.mu.Unlock()
+	d.attaching.Unlock()
+	<-done
+}

@@ -1,0 +1,89 @@
+// Package monitor defines how the dataplane runs the components that observe a workload: the flow log, tamper
+// detection, DNS names, usage and probes. Each owns its state and implements [Monitor]; a [Scope] is its only access to
+// the daemon.
+package monitor
+
+import (
+	"log/slog"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// PollEvery is the interval of [Counters] polls: several times in the lifetime of a set element
+// (firewall.SeenTimeout), whose count is lost when it expires.
+const PollEvery = hostnet.PollInterval
+
+// Monitor observes one workload. All calls come from the goroutine of that workload, and those with a namespace only
+// while it is open.
+type Monitor interface {
+	// Applied is called after the rules have changed. No ADD waits for it.
+	Applied(*firewall.Namespace)
+	// Poll does the work that is due.
+	Poll(*firewall.Namespace, Due)
+	// Stop takes the last readings before the namespace is closed. If remove is set, the rules are removed next, and
+	// the monitor removes its own tables.
+	Stop(remove bool)
+	// Close releases descriptors. It follows the removal of all tables, because closing a netfilter socket waits for
+	// the kernel to free those deleted before.
+	Close() error
+}
+
+// Due is a set of reasons for a poll.
+type Due uint8
+
+const (
+	Woken    Due = 1 << iota // a monitor asked for it
+	Second                   // at most once a second, and only while the workload needs attention
+	Counters                 // every PollEvery
+	Sweep                    // the rules are due for verification
+)
+
+// Workload is the read-only view that a monitor has of its workload. It is safe for concurrent use.
+type Workload interface {
+	ID() string
+	String() string
+	Log() *slog.Logger
+	Record() store.Workload
+	Spec() firewall.Spec // of the active rules
+	Adopted() bool       // a previous daemon had the workload
+}
+
+// Scope is one workload on its node.
+type Scope struct {
+	*env.Env
+	Workload
+	Host *hostnet.Monitor
+}
+
+// Log returns a logger that names the workload.
+func (s Scope) Log() *slog.Logger { return s.Workload.Log() }
+
+// Identity returns the workload as the index has it, or nil if it has ended.
+func (s Scope) Identity() *identity.Workload { return s.Index.View().Workload(s.ID()) }
+
+// Warn sets a status warning about the workload, or clears it if text is empty.
+func (s Scope) Warn(topic, text string) { s.Health.Warn(topic+" "+s.ID(), text) }
+
+// WarnIf is [health.Status.WarnIf] for a warning about the workload.
+func (s Scope) WarnIf(topic string, condition bool, format string, args ...any) {
+	s.Health.WarnIf(topic+" "+s.ID(), condition, format, args...)
+}
+
+// AlertTampering raises an alert about a change in the workload.
+func (s Scope) AlertTampering(t alert.Tampering) {
+	t.Workload = s.Identity()
+	s.Alerts.Send(t.Alert(s.Config.Node))
+}
+
+// AlertLimit raises an alert about a limit that the workload has reached because of client.
+func (s Scope) AlertLimit(client alert.Party, severity alert.Severity, verdict policy.Verdict, reason, advice string) {
+	now := s.Now()
+	s.Alerts.Send(alert.Alert{Kind: alert.Bound, Severity: severity, Time: now, First: now, Last: now, Count: 1, Node: s.Config.Node,
+		Client: client, Server: alert.Party{Workload: s.String()}, Reason: reason, Verdict: verdict, Advice: advice})
+}

@@ -1,0 +1,79 @@
+package dataplane
+
+import (
+	"context"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/nodefilter"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/backends"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// nodeRulesEvery is the interval at which the node's ruleset is checked if no change is signaled.
+const nodeRulesEvery = time.Second
+
+// openNodeFilter takes over the node's filter for translated connections.
+func (dp *Manager) openNodeFilter() (err error) {
+	report := func(id string, r flow.Record) {
+		if r.Direction == policy.Ingress {
+			dp.Report(id, r)
+		} else { // the filter has already left out probes
+			dp.hooks.Flow(id, r)
+		}
+	}
+	dp.backends, err = backends.Open(backends.Config{Node: dp.cfg.Node, Guards: dp.hostGuards, Index: dp.index, Lost: dp.lost, Flow: report, Ended: dp.hooks.Ended, Warn: dp.health.Warn})
+	return err
+}
+
+// routineNodeRules reacts to other programs' changes to the node's ruleset until ctx ends: they may have deleted
+// guards, or begun to masquerade.
+func (dp *Manager) routineNodeRules(ctx context.Context) error {
+	tick := aligned.Tick(nodeRulesEvery)
+	written := make(chan struct{}, 1)
+	signal, pause := written, (<-chan time.Time)(nil)
+	stop, err := firewall.HearRules(written, dp.hostGuards)
+	if err != nil {
+		dp.log.Warn("rules that masquerade are noticed a second late", "err", err)
+	}
+	defer stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-signal:
+			signal, pause = nil, time.After(nodeRulesEvery/10) // another program may write constantly
+		case <-pause:
+			signal, pause = written, nil
+			continue
+		case <-tick:
+			tick = aligned.Tick(nodeRulesEvery)
+		}
+		dp.checkGuards()
+		dp.backends.Start()
+	}
+}
+
+// ingress describes the workload to the node filter.
+func (w *workload) ingress(state *desired.Snapshot, view *identity.View, spec firewall.Spec) nodefilter.Ingress {
+	record := w.Record()
+	in := nodefilter.Ingress{Spec: spec, Since: record.Since}
+	for _, p := range record.Published {
+		in.Published = append(in.Published, nodefilter.Port(p))
+	}
+	if spec.Mode != policy.Learn {
+		in.Self = state.Policies.Set.DeniedToItself(view, view.Workload(w.id))
+	}
+	return in
+}
+
+// Masqueraded reports whether a record shows the node in place of a masqueraded or proxied client, which is reported
+// separately.
+func (dp *Manager) Masqueraded(r *flow.Record, client identity.Peer) bool {
+	return client.Kind == identity.Node && r.Direction == policy.Ingress && r.Sensor == flow.InNamespace && r.Event != flow.Usage &&
+		dp.backends != nil && dp.backends.Hides(*r)
+}

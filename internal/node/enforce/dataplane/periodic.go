@@ -1,0 +1,129 @@
+package dataplane
+
+import (
+	"context"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/monitor"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+)
+
+// rounds is the schedule of one workload. Waking a goroutine costs more than most checks, so one goroutine screens all
+// workloads first.
+type rounds struct {
+	seconds int         // age in seconds, offset by group so that workloads are not all due together
+	due     monitor.Due // checks that the workload's goroutine has not started yet
+	busy    bool        // the goroutine was busy when a check was due
+	renamed bool        // the host end of an interface was renamed
+	log     firewall.ReaderStats
+}
+
+// dueTogether is how many workloads are checked at once. Fewer cause more wakeups, more cause longer bursts.
+const dueTogether = 64
+
+// routineRounds screens all workloads every second until ctx ends.
+func (dp *Manager) routineRounds(ctx context.Context) error {
+	known, added, present, links := map[*workload]*rounds{}, 0, folders{}, uint64(0)
+	return routine.Every(ctx, PresenceEvery, func() {
+		all := dp.all()
+		present.last, present.now = present.now, map[string]time.Time{}
+		before := links
+		links = dp.host.LinkVersion()
+		names := links == 0 || links != before
+		for _, w := range all {
+			r := known[w]
+			if r == nil {
+				r = &rounds{seconds: added / dueTogether}
+				added++
+				known[w] = r
+			}
+			r.step(w, &present, names)
+		}
+		if len(known) > len(all) {
+			maps.DeleteFunc(known, func(w *workload, _ *rounds) bool { return w.ctx.Err() != nil })
+		}
+	})
+}
+
+// step advances one workload by a second and wakes it if a check is due.
+func (r *rounds) step(w *workload, present *folders, names bool) {
+	r.seconds++
+	if w.dp.now().Sub(w.Record().Since) < startPhase {
+		w.checkLegacyNAT()
+	}
+	if r.seconds%int(UsageEvery/PresenceEvery) == 0 {
+		r.due |= monitor.Counters
+	}
+	if r.seconds%int(sweepEvery/PresenceEvery) == 0 {
+		r.due |= monitor.Sweep
+	}
+	if r.due == 0 && !r.busy && r.quiet(w, present, names) {
+		return
+	}
+	select {
+	case w.rounds <- r.due:
+		r.due, r.busy = 0, false
+	default: // retry in a second
+		r.busy = true
+	}
+}
+
+// quiet cheaply checks that a workload is unchanged. names is set if interfaces may have been renamed.
+func (r *rounds) quiet(w *workload, present *folders, names bool) bool {
+	if w.needsPolling.Load() {
+		return false
+	}
+	record := w.Record()
+	if !present.same(filepath.Dir(record.NetNS)) {
+		var st unix.Stat_t
+		if unix.Stat(record.NetNS, &st) != nil || st.Ino != w.inode.Load() {
+			return false
+		}
+	}
+	if names || r.renamed {
+		r.renamed = slices.ContainsFunc(record.Interfaces, func(i store.Interface) bool {
+			if i.HostIndex == 0 {
+				return false
+			}
+			name, err := hostnet.InterfaceName(i.HostIndex)
+			return err == nil && name != i.Host
+		})
+		if r.renamed {
+			return false
+		}
+	}
+	reader := w.flowLog.Reader()
+	if reader == nil {
+		return true
+	}
+	now := reader.Stats()
+	same := now.Forged == r.log.Forged && now.Lost == r.log.Lost && now.Doubtful == r.log.Doubtful
+	r.log = now
+	return same
+}
+
+// folders caches the modification times of directories.
+type folders struct{ last, now map[string]time.Time }
+
+// same reports whether a directory is unchanged since the last round. It returns false for /proc, and for recent
+// changes, because timestamps are coarse.
+func (f *folders) same(path string) bool {
+	at, cached := f.now[path]
+	if !cached {
+		var st unix.Stat_t
+		if unix.Stat(path, &st) == nil && !strings.HasPrefix(path, "/proc/") {
+			at = time.Unix(st.Mtim.Unix())
+		}
+		f.now[path] = at
+	}
+	return !at.IsZero() && at.Equal(f.last[path]) && time.Since(at) > PresenceEvery
+}

@@ -1,0 +1,121 @@
+package dataplane
+
+import (
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/partial"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/tamper"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/telemetry"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Describe adds the state of the rules to an API row.
+func (w *workload) Describe(row *api.Workload) {
+	r, active := w.Record(), w.Active()
+	row.NetNS, row.StartSeen, row.Applied = r.NetNS, r.StartSeen, active.applied
+	row.Guarded = len(r.Interfaces) > 0 && tamper.Guarded(r.Interfaces)
+	for _, ifc := range active.Spec.Interfaces {
+		if ifc.Unseen != "" {
+			row.Guarded, row.Unguarded = false, "interface "+ifc.Name+" "+ifc.Unseen
+		}
+	}
+	sides := active.Spec.Sides
+	row.Entries = sides.Ingress.Entries.Len() + sides.Egress.Entries.Len()
+	row.Denied = sides.Ingress.Denied.Len() + sides.Egress.Denied.Len()
+	if active.err != nil {
+		row.Error = active.err.Error()
+	} else if !active.Valid {
+		row.Error = "not active yet"
+	}
+}
+
+// The ways in which a workload is protected.
+const (
+	protectionGuarded   = "guarded"
+	protectionUnguarded = "unguarded"
+	protectionPending   = "pending"
+	protectionFailed    = "failed"
+)
+
+// protection returns the protection state of the workload.
+func (w *workload) protection() string {
+	active := w.Active()
+	switch {
+	case active.err != nil:
+		return protectionFailed
+	case !active.Valid:
+		return protectionPending
+	case !tamper.Guarded(w.Record().Interfaces), slices.ContainsFunc(active.Spec.Interfaces, func(i firewall.Interface) bool { return i.Unseen != "" }):
+		return protectionUnguarded
+	}
+	return protectionGuarded
+}
+
+func (dp *Manager) readWorkloads(out telemetry.Emit) {
+	type state struct{ mode, protection string }
+	n := map[state]int{}
+	for _, mode := range []policy.Mode{policy.Learn, policy.AlertMode, policy.Enforce} {
+		for _, p := range []string{protectionGuarded, protectionUnguarded, protectionPending, protectionFailed} {
+			n[state{mode.String(), p}] = 0
+		}
+	}
+	view, m := dp.index.View(), dp.desired.Snapshot().Modes
+	for _, w := range dp.all() {
+		if me := view.Workload(w.id); me != nil {
+			n[state{m.Of(me.Service).String(), w.protection()}]++
+		}
+	}
+	for s, count := range n {
+		out(float64(count), s.mode, s.protection)
+	}
+}
+
+func (dp *Manager) mostEntries() float64 {
+	most := 0
+	for _, w := range dp.all() {
+		most = max(most, partial.Entries(w.Active().Spec.Sides))
+	}
+	return float64(most)
+}
+
+// policyLag returns the age of the oldest change that a workload has not applied.
+func (dp *Manager) policyLag() float64 {
+	oldest := time.Duration(0)
+	for _, w := range dp.all() {
+		oldest = max(oldest, w.lag())
+	}
+	return oldest.Seconds()
+}
+
+// Collectors returns the metrics of the component.
+func (dp *Manager) Collectors() []prometheus.Collector {
+	return append(dp.fillCollectors(),
+		dp.updates,
+		telemetry.Gauge("bulkhead_workloads", "Workloads of this node, by mode and protection: guarded (rules inside, guards outside), "+
+			"unguarded (an interface has no guard), pending (no rules yet), failed (the rules do not match policy).",
+			dp.readWorkloads, "mode", "protection"),
+		telemetry.Gauge("bulkhead_workload_entries_max", "Highest number of entries (peer, protocol, port) in one workload.",
+			telemetry.Single(dp.mostEntries)),
+		telemetry.Gauge("bulkhead_workload_entries_limit", "Limit of entries for one workload: maxEntries in the configuration.",
+			telemetry.Single(func() int { return dp.cfg.MaxEntries })),
+		telemetry.Gauge("bulkhead_policy_lag_seconds", "Age of the oldest change that a workload has not applied yet; 0 if there is none.",
+			telemetry.Single(dp.policyLag)),
+		telemetry.Counter("bulkhead_nftables_transactions_total", "Committed rule changes.",
+			telemetry.Single(dp.transactions.Load)),
+		telemetry.Counter("bulkhead_flow_log_records_total", "Messages read from the flow log of the kernel.",
+			telemetry.Single(func() uint64 { return dp.Counters().Records })),
+		telemetry.Counter("bulkhead_flow_log_rejected_total", "Flow log messages that were forged or malformed.",
+			dp.readRejected, "reason"),
+	)
+}
+
+func (dp *Manager) readRejected(out telemetry.Emit) {
+	n := dp.Counters()
+	out(float64(n.Forged), "forged")
+	out(float64(n.Malformed), "malformed")
+}

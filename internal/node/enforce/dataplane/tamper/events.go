@@ -1,0 +1,141 @@
+package tamper
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+)
+
+// queue has the events that are not processed yet. The first is due immediately; those that follow soon are batched.
+type queue struct {
+	wake func() // called when the events are due
+
+	mu        sync.Mutex
+	events    []firewall.Event
+	lost      bool      // the queue was full
+	planned   bool      // wake has been or will be called, and finish has not
+	notBefore time.Time // no events are due before
+}
+
+func (q *queue) add(e firewall.Event) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.events) >= queueLimit {
+		q.lost = true
+		return
+	}
+	q.events = append(q.events, e)
+	q.planLocked()
+}
+
+func (q *queue) planLocked() {
+	if q.planned || len(q.events) == 0 {
+		return
+	}
+	at, first := q.notBefore, q.events[0]
+	if due := first.Time.Add(linkWait); first.Came && due.After(at) {
+		at = due
+	}
+	q.planned = true
+	time.AfterFunc(time.Until(at), q.wake)
+}
+
+// take empties the queue. The caller must call finish.
+func (q *queue) take(now time.Time) []firewall.Event {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	events := q.events
+	if q.lost {
+		events = append(events, firewall.Event{Time: now, Kind: firewall.EventBlind, What: "too many events to report"})
+	}
+	q.events, q.lost = nil, false
+	return events
+}
+
+// finish returns events to the front of the queue and schedules the next batch after a pause.
+func (q *queue) finish(deferred []firewall.Event, pause time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.events, q.planned, q.notBefore = append(deferred, q.events...), false, time.Now().Add(pause)
+	if len(q.events) > queueLimit {
+		q.events, q.lost = q.events[:queueLimit], true
+	}
+	q.planLocked()
+}
+
+// processEvents checks and repairs the rules and reports the queued events. Events that may precede an ADD wait.
+func (d *Detector) processEvents() {
+	began := time.Now()
+	events := d.queue.take(began)
+	drift := d.owner.CheckRules(false)
+	d.owner.Inspect(0)
+	var deferred []firewall.Event
+	var reported firewall.Event
+	for _, e := range events {
+		if e.Came && began.Sub(e.Time) < linkWait {
+			deferred = append(deferred, e)
+			continue
+		}
+		at := d.owner.Attachment()
+		byEngine := at.mayBeEngine(e)
+		if byEngine {
+			d.owner.QueryEngine() // even if an earlier change by the engine explains this one
+		}
+		switch {
+		case byEngine && e.Kind == firewall.EventNftables && d.owner.EngineWasStarting(e.Time):
+			continue // Docker renews the rules of its resolver in containers that outlived it
+		case at.explains(e), d.awaitAnnouncement(at, e, byEngine):
+			continue
+		case at.Outdated && (e.Kind == firewall.EventAddress || e.Kind == firewall.EventLink) && began.Sub(e.Time) < UnannouncedWait:
+			deferred = append(deferred, e)
+			continue
+		case e.Kind == firewall.EventBlind:
+			d.scope.Log().Warn("events lost", "reason", e.What)
+			reported = firewall.Event{}
+			if drift == nil {
+				continue
+			}
+		}
+		reported = e
+		d.alertEvent(at, e, drift == nil)
+	}
+	if drift != nil && reported.Kind != firewall.EventNftables { // no event accounts for the difference
+		d.alertDrift(began, drift)
+	}
+	d.queue.finish(deferred, Pause(began))
+}
+
+// unannounced is an event that an ADD or DEL may still explain.
+type unannounced struct {
+	firewall.Event
+	had []store.Interface // the announced interfaces at that time
+}
+
+// awaitAnnouncement defers an event that may precede an ADD or DEL, and reports whether it did.
+func (d *Detector) awaitAnnouncement(at Attachment, e firewall.Event, byEngine bool) bool {
+	if !byEngine &&
+		(e.Kind != firewall.EventLink && e.Kind != firewall.EventAddress && e.Kind != firewall.EventRoute || !at.justCreatedByHost(e.Index)) {
+		return false
+	}
+	if len(d.unannounced) < queueLimit {
+		d.unannounced = append(d.unannounced, unannounced{e, at.Announced})
+	}
+	return true
+}
+
+// alertUnannounced raises alerts for deferred events that no ADD or DEL explained in time.
+func (d *Detector) alertUnannounced() {
+	for len(d.unannounced) > 0 && time.Since(d.unannounced[0].Time) >= UnannouncedWait {
+		n, at := d.unannounced[0], d.owner.Attachment()
+		d.unannounced = d.unannounced[1:]
+		if n.Came && at.gone(n.Event) { // the host has removed the interface again
+			continue
+		}
+		if slices.EqualFunc(n.had, at.Announced, SameInterface) {
+			d.alertEvent(at, n.Event, true)
+		}
+	}
+}

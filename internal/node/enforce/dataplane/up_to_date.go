@@ -1,0 +1,83 @@
+package dataplane
+
+import (
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/sources"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// inputs are the parts of the desired state from which the active rules of a workload were computed.
+type inputs struct {
+	set         *policy.Set
+	me          *identity.Workload
+	generation  uint64 // of the view
+	mode        policy.Mode
+	quarantined bool // set replaces the policies
+
+	expectsForeign bool // the argument of sources.Protector.For
+	protected      *firewall.Protected
+}
+
+// outdated returns the workloads whose rules may differ from the desired state. It errs on the side of including one.
+// The others are recorded as having the current policies.
+func (dp *Manager) outdated(all []*workload) []*workload {
+	c := comparison{dp, dp.desired.Snapshot(), dp.index.View(), map[uint64]*policy.Affected{}}
+	return slices.DeleteFunc(slices.Clone(all), func(w *workload) bool {
+		w.mu.Lock()
+		in := w.inputs
+		w.mu.Unlock()
+		if in == nil || !c.sameState(w, in) || !c.samePeers(w, in) {
+			return false
+		}
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if w.inputs != in || !w.behind.IsZero() {
+			return false
+		}
+		w.state.policies = c.state.Policies.Set
+		return true
+	})
+}
+
+// hasOtherMode reports whether the active rules were computed for another mode. The labels and the owner of any
+// workload of a service can change the mode of the others.
+func (w *workload) hasOtherMode(mode policy.Mode) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.inputs != nil && w.inputs.mode != mode
+}
+
+// comparison compares the inputs of workloads with one desired state.
+type comparison struct {
+	dp            *Manager
+	state         *desired.Snapshot
+	view          *identity.View
+	affectedSince map[uint64]*policy.Affected // by generation
+}
+
+// sameState reports whether the workload has the same identity, policies and mode, and is not in quarantine.
+func (c comparison) sameState(w *workload, in *inputs) bool {
+	me, set := c.view.Workload(w.id), c.state.Policies.Set
+	return me == in.me && !in.quarantined && c.state.SetOf(w.id) == set && set.SameFor(in.set, me) && !sources.Shares(set, c.view, me) &&
+		c.state.ModeOf(resolve.PodPeer(me)) == in.mode && c.dp.protector.For(c.view, c.state, me, in.expectsForeign).Equal(in.protected)
+}
+
+// samePeers reports whether no identity change since can affect the workload.
+func (c comparison) samePeers(w *workload, in *inputs) bool {
+	since, set := in.generation, c.state.Policies.Set
+	if u := w.untouched.Load(); u != nil && u.from <= since && u.set.SameFor(set, in.me) {
+		since = max(since, u.until.Generation)
+	}
+	if since >= c.view.Generation {
+		return true
+	}
+	if c.affectedSince[since] == nil {
+		c.affectedSince[since] = set.Affected(c.view, c.view.Since(since))
+	}
+	return !c.affectedSince[since].Includes(in.me)
+}

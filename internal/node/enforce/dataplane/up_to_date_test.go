@@ -1,0 +1,80 @@
+package dataplane
+
+import (
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+)
+
+// TestChangesWakeSelectedWorkloads applies changes in order, and checks which workloads each makes outdated.
+func TestChangesWakeSelectedWorkloads(t *testing.T) {
+	const head = "apiVersion: bulkhead.dev/v1alpha1\n"
+	group := func(cidr string) string {
+		return head + "kind: AddressGroup\nmetadata: {name: partners}\nspec: {cidrs: [" + cidr + "]}"
+	}
+	dp := testManager(t)
+	for _, app := range []string{"cart", "db", "web"} {
+		dp.index.Upsert(shopWorkload(0, app))
+		dp.workloads[app+"-0"] = &workload{dp: dp, id: app + "-0"}
+	}
+	apply := func(text string) func() { return func() { applyPolicy(t, dp.desired, text) } }
+	for _, step := range []struct {
+		name   string
+		change func()
+		want   string
+	}{
+		{"start", func() {}, "cart-0 db-0 web-0"},
+		{"no change", func() {}, ""},
+		{"new policy", apply(cartFromWeb), "cart-0"},
+		{"policy of another namespace", apply(strings.Replace(cartFromWeb, "namespace: shop", "namespace: other", 1)), ""},
+		{"moved selector", apply(strings.Replace(cartFromWeb, "app: cart", "app: db", 1)), "cart-0 db-0"},
+		{"new peer", func() { dp.index.Upsert(shopWorkload(1, "web")) }, "db-0"},
+		{"unrelated pod", func() { dp.index.Upsert(shopWorkload(0, "log")); dp.affectedWorkloads(math.MaxUint64) }, ""},
+		{"unused group", apply(group("192.0.2.0/24")), ""},
+		{"rule with the group", apply(head + "kind: Policy\nmetadata: {name: web, namespace: shop}\n" +
+			"spec: {podSelector: {matchLabels: {app: web}}, egress: [{to: [{addressGroup: partners}]}]}"), "web-0"},
+		{"changed group", apply(group("198.51.100.0/24")), "web-0"},
+		{"pending request", func() { dp.lookup("cart-0").schedule("test") }, "cart-0"},
+	} {
+		step.change()
+		var got []string
+		for _, w := range dp.outdated(dp.all()) {
+			got = append(got, w.id)
+			if _, err := w.desiredSpec(&w.handle, dp.desired.Snapshot(), dp.index.View()); err != nil {
+				t.Fatal(err)
+			}
+			w.inputs, w.behind = w.handle.inputs, time.Time{}
+		}
+		if got := strings.Join(got, " "); got != step.want {
+			t.Errorf("%s: outdated are %q, want %q", step.name, got, step.want)
+		}
+	}
+}
+
+// A bare pod loses the exception of its service when a controller's pod of that service appears on any node.
+func TestOtherWorkloadChangesMode(t *testing.T) {
+	dp := testManager(t)
+	bare, owned := shopWorkload(0, "cart"), shopWorkload(1, "cart")
+	bare.Ownership, owned.Ownership = identity.ByLabels, identity.ByOwner
+	dp.index.Upsert(bare)
+	w := &workload{dp: dp, id: bare.ID}
+	dp.workloads[w.id] = w
+	if _, err := dp.desired.Mirror(func(p *desired.Plan) {
+		p.ProposeLabels("shop", map[string]string{"": "enforce", "cart": "alert"}, &change.Options{})
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := w.desiredSpec(&w.handle, dp.desired.Snapshot(), dp.index.View()); err != nil {
+		t.Fatal(err)
+	}
+	w.inputs = w.handle.inputs
+	dp.affectedWorkloads(math.MaxUint64)
+	if dp.index.Upsert(owned); len(dp.affectedWorkloads(math.MaxUint64)) != 1 {
+		t.Errorf("the pod stays in mode %s", w.inputs.mode)
+	}
+}

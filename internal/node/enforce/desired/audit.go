@@ -1,0 +1,47 @@
+package desired
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+)
+
+// maxAuditText limits the bytes of policy text in one audit entry. Further texts are replaced by their hashes.
+const maxAuditText = 1 << 20
+
+// auditPlan returns the audit entry of a generation.
+func (st *State) auditPlan(ctx context.Context, p *Plan) *api.AuditEntry {
+	g := p.Change.Generation
+	e := st.audit.Entry(ctx, g.Cause)
+	e.Generation, e.Message = g.Number, g.Message
+	switch {
+	case p.Remote:
+		e.From, e.Who = "gossip", p.who
+	case g.Cause == CauseFiles:
+		e.From = "files"
+	}
+	budget := maxAuditText
+	text := func(h *Policy) string {
+		if h == nil {
+			return ""
+		}
+		if budget -= len(h.Text); budget < 0 {
+			hash := store.HashOf(h.Text)
+			return fmt.Sprintf("sha256:%x", hash[:])
+		}
+		return h.Text
+	}
+	for _, x := range p.Diff {
+		if x = localChange(x); !x.IsOf(store.SourceKubernetes) {
+			e.Changes = append(e.Changes, api.AuditChange{Name: x.String(), Before: text(x.Before), After: text(x.After)})
+		}
+	}
+	for _, m := range g.Modes {
+		name, before, after := history.Describe(m)
+		e.Changes = append(e.Changes, api.AuditChange{Name: name, Before: before, After: after})
+	}
+	return e
+}

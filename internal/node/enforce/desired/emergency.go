@@ -1,0 +1,70 @@
+package desired
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// EmergencyRow describes the emergency switch, or returns nil if it is off.
+func (st *State) EmergencyRow() *api.Emergency {
+	m := st.Snapshot().Modes
+	if !m.Emergency() {
+		return nil
+	}
+	out := &api.Emergency{}
+	for s, mode := range m.Own {
+		if mode != policy.Learn && !state.IsMembership(s) {
+			out.Exceptions++
+		}
+	}
+	if m.Switch != nil {
+		out.Since, out.Who = m.Switch.Since, m.Switch.Who
+	} else if on, _ := st.switchGeneration(); on != nil {
+		out.Since, out.Who = on.Time, on.Who
+	}
+	return out
+}
+
+// switchGeneration returns the generation that turned the emergency switch on, or nil if the history no longer has it.
+func (st *State) switchGeneration() (*store.Generation, error) {
+	return st.history().Latest(func(g *store.Generation) bool {
+		return slices.ContainsFunc(g.Modes, func(m store.ModeChange) bool { return m.Service == AllServices })
+	})
+}
+
+// planLift turns the emergency switch off. Earlier releases removed the modes instead of covering them; their switch is
+// lifted with the history.
+func (st *State) planLift() (*Plan, error) {
+	p := st.newPlan(causeLift)
+	if !p.Modes.Emergency() {
+		p.Result.Warnings = append(p.Result.Warnings, "the emergency switch is not on; nothing was changed")
+		return p, nil
+	}
+	if p.Modes = p.Modes.Lifted(); !p.Modes.Emergency() {
+		return p, nil
+	}
+	modes := map[string]*policy.Mode{AllServices: nil}
+	if on, _ := st.switchGeneration(); on == nil { // a history that cannot be read must not keep the switch on
+		p.Result.Warnings = append(p.Result.Warnings, "the history no longer has the modes that commands set before the emergency switch; only declared modes apply")
+	} else {
+		was, err := st.history().After(on.Number - 1)
+		if err != nil {
+			return nil, err
+		}
+		if modes = was.Modes; on.Cause == CauseCluster {
+			p.Result.Warnings = append(p.Result.Warnings, fmt.Sprintf(
+				"an earlier release turned the switch on, on %s; modes that were set while this node was down are not restored, so check them: bulkhead mode", on.Who))
+		}
+	}
+	for s := range p.Modes.Own {
+		delete(modes, s.String())
+	}
+	_, err := st.history().Restore(&p.Plan, &history.Past{Modes: modes})
+	return p, err
+}

@@ -1,0 +1,116 @@
+package desired
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const (
+	// expiryEvery is the interval at which expiry is checked. Go timers do not follow changes of the clock.
+	expiryEvery = time.Second
+	// expiresSoon is how long before its end status names a rule.
+	expiresSoon = 7 * 24 * time.Hour
+	// clockSlack is how far the clock may be behind the newest generation without a warning.
+	clockSlack = time.Minute
+)
+
+// ExpiryNow returns the time against which rules expire. It is never earlier than the newest generation, so a machine
+// that boots with its clock in the past does not restore expired rules.
+func (st *State) ExpiryNow() time.Time {
+	now := st.now()
+	if newest := time.Unix(0, st.newest.Load()); newest.After(now) {
+		return newest
+	}
+	return now
+}
+
+// routineExpiry ends rules when their time has come, and retries storing the emergency switch, until ctx ends.
+func (st *State) routineExpiry(ctx context.Context) error {
+	return routine.Every(ctx, expiryEvery, func() {
+		_ = st.storeSwitch(0) // the status reports a failure
+		st.expireRules(ctx)
+	})
+}
+
+// expireRules applies the rules that are valid at the current time. Setting the clock back restores expired rules.
+func (st *State) expireRules(ctx context.Context) {
+	now := st.ExpiryNow()
+	behind := now.Sub(st.now())
+	st.health.WarnIf("clock", behind > clockSlack, "the clock is %v behind the newest change of policies: rules expire by the time of that change", behind.Round(time.Second))
+	if snap := st.Snapshot().Policies; snap.Ended(now) == snap.Ended(snap.Time) && snap.Ended(now) == snap.Ended(time.Unix(0, st.expiryChecked.Load())) {
+		return
+	}
+	st.change.Lock()
+	defer st.change.Unlock()
+	snap := st.Snapshot().Policies
+	was, is := snap.Ended(snap.Time), snap.Ended(now)
+	if was != is {
+		next, err := snap.At(now)
+		if err != nil {
+			st.health.Warn("expiry", fmt.Sprintf("expired rules are still active: %v", err))
+			return
+		}
+		st.health.Warn("expiry", "")
+		st.swapSnapshot(func(s *Snapshot) { s.Policies = next })
+		wait, cancel := context.WithTimeout(ctx, SyncTimeout)
+		defer cancel()
+		synced := st.hooks.Dataplane.Sync(wait, "expiry")
+		if is < was {
+			st.log.Warn("the clock was set back, expired rules are active again", "count", was-is)
+		} else {
+			st.log.Info("rules expired", "count", is-was, "workloads", synced)
+		}
+	}
+	st.alertExpired(snap, now)
+}
+
+// alertExpired raises alerts for rules that expired since the last check, including while no daemon was running. The
+// caller holds the change lock.
+func (st *State) alertExpired(snap *Policies, now time.Time) {
+	from, to := snap.Ended(time.Unix(0, st.expiryChecked.Load())), snap.Ended(now)
+	for i := from; i < to; i++ {
+		e := snap.Expiries[i]
+		if e.Shadow {
+			continue
+		}
+		st.alerts.Send(alert.Alert{
+			Kind: alert.Expired, Severity: alert.Low, Verdict: policy.Deny, Count: 1, First: e.At, Last: e.At, Node: st.cfg.Node,
+			Client: alert.Party{Service: "node"},
+			Reason: fmt.Sprintf("rule %s of %s expired at %s: %s", e.Rule, e.PolicyRef, e.At.UTC().Format(time.RFC3339), e.Effect),
+			Breaks: "policy " + e.PolicyRef.String(),
+			Advice: "if it is still needed, extend its expiry and apply it; otherwise remove it",
+		})
+	}
+	st.expiryChecked.Store(now.UnixNano())
+	if from == to {
+		return
+	}
+	if err := st.store.PutLooked(now); err != nil {
+		st.log.Warn("time of the last expiry check not stored", "err", err)
+	}
+}
+
+// Expiring names the active rules that end within expiresSoon.
+func (st *State) Expiring(snap *Policies) []string {
+	now := st.ExpiryNow()
+	var out []string
+	for _, e := range snap.Expiries[snap.Ended(now):] {
+		if left := e.At.Sub(now); !e.Shadow && left <= expiresSoon {
+			out = append(out, fmt.Sprintf("rule %s of %s expires in %s, at %s", e.Rule, e.PolicyRef, days(left), e.At.UTC().Format(time.RFC3339)))
+		}
+	}
+	return out
+}
+
+// days formats a duration, in days if it is long.
+func days(d time.Duration) string {
+	if d < 48*time.Hour {
+		return d.Round(time.Second).String()
+	}
+	return fmt.Sprintf("%d days", int(d/(24*time.Hour)))
+}

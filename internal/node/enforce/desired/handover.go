@@ -1,0 +1,36 @@
+package desired
+
+import (
+	"sync"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+)
+
+// handOver activates the API objects that the removed policies of other sources have overridden. Doing so in the same
+// plan leaves no moment in which neither applies.
+func (p *Plan) handOver() {
+	if p.overridden == nil || p.Cause == store.SourceKubernetes {
+		return
+	}
+	overridden := sync.OnceValue(p.overridden)
+	for s, old := range p.Before.ByRef {
+		if old.From == store.SourceKubernetes {
+			continue
+		}
+		if _, wanted := p.Wanted[s]; wanted {
+			continue
+		}
+		if f, ok := overridden()[s]; ok {
+			p.Wanted[s] = Policy{Policy: f, From: store.SourceKubernetes, Applied: p.At}
+		}
+	}
+}
+
+// localChange returns the change as the node's history has it, where a handover to an API object is a removal.
+func localChange(x state.PolicyChange) state.PolicyChange {
+	if x.Before != nil && x.Before.From != store.SourceKubernetes && x.After != nil && x.After.From == store.SourceKubernetes {
+		x.After = nil
+	}
+	return x
+}

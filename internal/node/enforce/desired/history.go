@@ -1,0 +1,76 @@
+package desired
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+)
+
+func (st *State) history() history.Log { return history.Log{Storage: st.store} }
+
+// History lists the generations that are kept, newest first.
+func (st *State) History(_ context.Context, limit int) ([]api.Generation, error) {
+	return st.history().List(limit)
+}
+
+// Generation returns one generation with its changes.
+func (st *State) Generation(_ context.Context, n uint64) (api.Generation, error) {
+	return st.history().Show(n)
+}
+
+// planRollback restores the state after a generation. Without a number it reverts the pending or the newest
+// generation.
+func (st *State) planRollback(r api.ApplyRequest) (*Plan, error) {
+	pending, err := st.pending.Declined(&r, st.history())
+	if err != nil {
+		return nil, err
+	}
+	if pending != nil {
+		return st.planUndo(pending, history.CauseDeclined)
+	}
+	p := st.newPlan("")
+	was, err := st.history().Rollback(r.Generation)
+	if err != nil {
+		return nil, err
+	}
+	p.Cause = fmt.Sprintf("%s to %d", history.CauseRollback, was.Generation)
+	left, err := st.history().Restore(&p.Plan, was)
+	if len(left) > 0 && !r.KeepFiles {
+		return nil, api.Errorf(api.Conflict, "%s; policies in policyDir are defined by their files: edit the files, or use --keep-files to leave them unchanged",
+			strings.Join(left[:min(3, len(left))], "; "))
+	}
+	return p, err
+}
+
+// StateAt reconstructs the desired state at a time, without quarantines. The notes name what is no longer known.
+func (st *State) StateAt(at time.Time) (then *Snapshot, notes []string, err error) {
+	p := st.newPlan("")
+	was, err := st.history().At(at)
+	if err != nil {
+		return nil, nil, err
+	}
+	if _, err := st.history().Restore(&p.Plan, was); err != nil {
+		return nil, nil, err
+	}
+	notes, later := p.Result.Warnings, 0
+	for _, h := range p.Wanted {
+		if h.From == store.SourceKubernetes && h.Applied.After(at) {
+			later++
+		}
+	}
+	if later > 0 {
+		notes = append(notes, fmt.Sprintf("%d Kubernetes policies were added or changed since then; using their current versions", later))
+	}
+	if err := p.finish(); err != nil {
+		return nil, nil, err
+	}
+	then = p.Base().WithoutQuarantines()
+	then.Modes, then.Generation = p.Modes, was.Generation
+	then.Policies, err = p.After.At(at)
+	return then, notes, err
+}

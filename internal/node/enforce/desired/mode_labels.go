@@ -1,0 +1,13 @@
+package desired
+
+import (
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+)
+
+// storeModeLabels keeps the valid modes for a start without the API server. The cached Namespaces are not enough,
+// because they lack the value that an invalid one has replaced.
+func (st *State) storeModeLabels(labels state.Labels) {
+	err := store.PutValue(st.store, store.ModeLabels, labels)
+	st.health.WarnIf("mode labels", err != nil, "the mode labels are active but not stored, so a restart during an API outage would use older ones: %v", err)
+}

@@ -1,0 +1,220 @@
+package desired
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// ApplyRemote applies records that other nodes wrote and reports whether they could be stored. It calls read while no
+// local change can overtake the records, and report with the outcome of each. An invalid record does not block the others.
+func (st *State) ApplyRemote(ctx context.Context, read func() []gossip.Record, report func(gossip.Record, error)) bool {
+	st.change.Lock()
+	defer st.change.Unlock()
+	records := read()
+	stored, err := st.applyRecords(ctx, records, report)
+	if err == nil {
+		return stored
+	}
+	for _, rec := range records {
+		ok, err := st.applyRecords(ctx, []gossip.Record{rec}, report)
+		stored = stored && ok
+		if err != nil {
+			report(rec, err)
+		}
+	}
+	return stored
+}
+
+// CauseCluster is the cause of a generation that another node wrote.
+const CauseCluster = "cluster"
+
+// CompareIDs orders replicated keys.
+func CompareIDs(a, b gossip.ID) int {
+	return cmp.Or(cmp.Compare(a.Class, b.Class), cmp.Compare(a.Key, b.Key))
+}
+
+// write is one replicated key that a plan changes.
+type write struct {
+	ID    gossip.ID
+	Value []byte // nil: deleted
+}
+
+// writes lists the replicated keys that a plan changes: API policies and modes.
+func (p *Plan) writes() []write {
+	var out []write
+	for _, x := range p.Diff {
+		w := write{ID: gossip.ID{Class: ClassPolicy, Key: x.StoreKey()}}
+		switch {
+		case x.After != nil && x.After.From == store.SourceAPI:
+			w.Value = []byte(x.After.Text)
+		case x.Before != nil && x.Before.From == store.SourceAPI:
+		default:
+			continue // a file of this node
+		}
+		out = append(out, w)
+	}
+	for _, key := range p.Change.Delete {
+		if id := (gossip.ID{Class: ClassPolicy, Key: key}); p.isUnreadable(key) && !slices.ContainsFunc(out, func(w write) bool { return w.ID == id }) {
+			out = append(out, write{ID: id})
+		}
+	}
+	out = append(out, p.modeWrites...)
+	slices.SortFunc(out, func(a, b write) int { return CompareIDs(a.ID, b.ID) })
+	return out
+}
+
+// Draft returns the records that replicate a local plan, without publishing them.
+func (p *Plan) Draft(keys *gossip.State) ([]gossip.Record, error) {
+	var out []gossip.Record
+	var switched gossip.Timestamp // the switch is the first write
+	for _, w := range p.writes() {
+		value := w.Value
+		if order, signed := p.Orders[w.ID]; signed {
+			value = order // replicate the signed document instead
+		}
+		rec, err := keys.DraftAfter(max(switched, notBefore(keys, w.ID)), w.ID.Class, w.ID.Key, value)
+		if errors.Is(err, gossip.ErrNotAllowed) || errors.Is(err, gossip.ErrOutranked) {
+			return nil, Refusal(err)
+		}
+		if err != nil {
+			return nil, api.Errorf(api.BadRequest, "%v; nothing was changed", err)
+		}
+		if s, ok := p.Change.Put[w.ID.Key]; ok && w.ID.Class == ClassPolicy {
+			s.Time, s.Node = uint64(rec.Time), rec.Node
+			p.Change.Put[w.ID.Key] = s
+		}
+		if w.ID == SwitchID {
+			switched = rec.Time
+		}
+		out = append(out, rec)
+	}
+	if switched != 0 {
+		out = append(out, Masks(keys, out)...)
+	}
+	return out, nil
+}
+
+// applyRecords applies records as one change. An error means that they are invalid and nothing was changed. The
+// caller holds the change lock.
+func (st *State) applyRecords(ctx context.Context, records []gossip.Record, report func(gossip.Record, error)) (stored bool, err error) {
+	p := st.newPlan(CauseCluster)
+	p.Remote = true
+	modes := map[identity.Service]*policy.Mode{}
+	for _, rec := range records {
+		var err error
+		switch rec.Class { // other classes are the switch, or those of a later version
+		case ClassPolicy:
+			err = p.applyPolicyRecord(rec)
+		case ClassMode:
+			err = addModeRecord(modes, rec)
+		}
+		report(rec, err)
+		if err == nil {
+			p.Records = append(p.Records, rec)
+		}
+	}
+	if len(modes) > 0 {
+		p.Modes = p.Modes.Rewrite(modes)
+	}
+	p.Modes, _ = st.replicated().overlay(p.Modes)
+	if len(p.Modes.Own) > state.MaxModes {
+		return true, fmt.Errorf("%d services with a mode of their own, limit %d", len(p.Modes.Own), state.MaxModes)
+	}
+	if err := p.finish(); err != nil {
+		return true, err
+	}
+	p.modeWrites = st.replicated().modeWrites(p.ModesBefore, p.Modes)
+	p.stamp()
+	_, err = st.commitAndApply(ctx, p)
+	st.health.WarnIf("cluster follow", err != nil, "a change from another node is not active: %v", err)
+	return err == nil, nil
+}
+
+func (p *Plan) applyPolicyRecord(rec gossip.Record) error {
+	s, err := store.ParsePolicyRef(rec.Key)
+	if err != nil {
+		return err
+	}
+	text, written := policyOfRecord(rec)
+	old, exists := p.Wanted[s]
+	switch {
+	case exists && old.From != store.SourceAPI && written:
+		return fmt.Errorf("%s is managed by %s on this node, which takes precedence; remove it there", s, old.From)
+	case exists && old.From != store.SourceAPI:
+		return nil
+	case !written && !exists && p.isUnreadable(rec.Key):
+		p.Change.Delete = append(p.Change.Delete, rec.Key)
+		return nil
+	case !written:
+		delete(p.Wanted, s)
+		return nil
+	case exists && state.SameText(old.Text, text):
+		return nil
+	}
+	parsed, err := state.ParseStored(s, fmt.Sprintf("%s from %s", s.StoreKey(), rec.Node), text)
+	if err != nil {
+		return fmt.Errorf("%w; the previous version stays active", err)
+	}
+	p.Wanted[s] = Policy{Policy: parsed, From: store.SourceAPI, Applied: p.At}
+	return nil
+}
+
+// addModeRecord adds the mode of a record to modes, unless it is invalid.
+func addModeRecord(modes map[identity.Service]*policy.Mode, rec gossip.Record) error {
+	s, err := state.ParseKey(rec.Key)
+	if err != nil {
+		return err
+	}
+	mode, err := modeOfRecord(rec)
+	if err == nil {
+		modes[s] = mode
+	}
+	return err
+}
+
+// stamp records which nodes wrote the change, and when.
+func (p *Plan) stamp() {
+	writers := map[string]bool{}
+	changed := map[gossip.ID]bool{}
+	for _, w := range p.writes() {
+		changed[w.ID] = true
+	}
+	for _, rec := range p.Records {
+		if !changed[rec.ID()] {
+			continue
+		}
+		writers[rec.Node] = true
+		if s, ok := p.Change.Put[rec.Key]; ok && rec.Class == ClassPolicy {
+			s.Time, s.Node = uint64(rec.Time), rec.Node
+			p.Change.Put[rec.Key] = s
+		}
+	}
+	p.who = strings.Join(slices.Sorted(maps.Keys(writers)), ", ")
+	if len(p.who) > change.MaxMessage {
+		p.who = p.who[:change.MaxMessage]
+	}
+}
+
+// Written returns the node and time of a replicated change. The node is empty for a local change.
+func (p *Plan) Written() (node string, at time.Time) {
+	for _, rec := range p.Records {
+		if (rec.Class == ClassPolicy || rec.Class == ClassMode || rec.Class == ClassSwitch) && (node == "" || rec.Time.Time().Before(at)) {
+			node, at = rec.Node, rec.Time.Time()
+		}
+	}
+	return node, at
+}

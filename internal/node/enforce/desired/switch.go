@@ -1,0 +1,223 @@
+package desired
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/auditing"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// The emergency switch is the one change that takes effect before it is stored and without the change lock. A plan that
+// is in progress meanwhile counts as made before it.
+
+// switchStoreWait is how long a request for the switch waits for another change before it leaves storing to Run.
+const switchStoreWait = time.Second
+
+// unstoredSwitch describes a local change of the switch that is active but not stored.
+type unstoredSwitch struct {
+	caller context.Context // identifies the author
+	plan   *Plan
+}
+
+// isSwitch reports whether a request only turns the emergency switch on. No check can reject such a request.
+func isSwitch(r api.ApplyRequest) bool {
+	return r.Do == api.DoApply && r.Mode == policy.Learn.String() && slices.Contains(r.Services, AllServices) &&
+		len(r.Files) == 0 && !r.Prune && r.ConfirmWithin == ""
+}
+
+// switchOn turns the emergency switch on.
+func (st *State) switchOn(ctx context.Context, r api.ApplyRequest) (api.ApplyResult, []gossip.Record, error) {
+	p, err := st.publishSwitch(ctx, r)
+	if err != nil {
+		return api.ApplyResult{}, nil, err
+	}
+	out := p.Result
+	out.Workloads = st.syncWorkloads(ctx, p)
+	if err := st.storeSwitch(switchStoreWait); err != nil {
+		out.Warnings = append(out.Warnings, notStored(err))
+	}
+	out.Generation, out.Pending = st.current.Load().Generation, st.PendingRow()
+	return out, p.Records, nil
+}
+
+// publishSwitch makes the switch current and sends it to the cluster.
+func (st *State) publishSwitch(ctx context.Context, r api.ApplyRequest) (*Plan, error) {
+	st.publishing.Lock()
+	defer st.publishing.Unlock()
+	p, err := st.planRequest(r, *st.PlanOptions())
+	if err != nil {
+		return nil, err
+	}
+	st.stampSwitch(ctx, p)
+	p.Planned, p.Stored = time.Now(), time.Now()
+	if p.Records, err = st.draft(p); err != nil {
+		return nil, err
+	}
+	st.hooks.Replicator.Publish(p.Records)
+	st.unstored.Store(&unstoredSwitch{context.WithoutCancel(ctx), p})
+	st.current.Store(st.current.Load().With(p.Before, p.Modes))
+	return p, nil
+}
+
+// stampSwitch records the time and the author in a plan that turns the switch on.
+func (st *State) stampSwitch(ctx context.Context, p *Plan) {
+	sw := p.Modes.Switch
+	if sw == nil || !sw.Since.IsZero() {
+		return
+	}
+	var g store.Generation
+	auditing.SetAuthor(ctx, &g)
+	sw.Since, sw.Who = st.now().Round(0), g.Who // the plan owns it
+	if sw.Same(p.ModesBefore.Switch) {
+		sw.Since = sw.Since.Add(time.Nanosecond)
+	}
+}
+
+// FollowSwitch applies the switch as the replicated keys have it.
+func (st *State) FollowSwitch(ctx context.Context) {
+	st.publishing.Lock()
+	p := st.newPlan(CauseCluster)
+	rec, _ := st.replicated().get(SwitchID)
+	p.Modes, _ = st.replicated().overlay(p.Modes)
+	st.current.Store(st.current.Load().With(p.Before, p.Modes))
+	st.publishing.Unlock()
+	if p.Modes == p.ModesBefore {
+		return
+	}
+	p.Remote, p.Records, p.After, p.Planned, p.Stored = true, []gossip.Record{rec}, p.Before, p.Began, p.Began
+	st.syncWorkloads(ctx, p)
+	_ = st.storeSwitch(0) // the status reports it, and Run retries
+}
+
+func (st *State) replicated() replicated {
+	if st.hooks.Replicator == nil {
+		return replicated{}
+	}
+	return replicated{keys: st.hooks.Replicator.ReplicatedKeys()}
+}
+
+// underSwitch returns modes from a plan as they are after a change of the switch that overtook it. The caller holds
+// the publishing lock.
+func (st *State) underSwitch(p *Plan, m *Modes) *Modes {
+	if next, ok := st.replicated().overlay(m); ok {
+		return next
+	}
+	if sw := st.current.Load().Modes.Switch; sw != nil && !sw.Same(p.ModesBefore.Switch) {
+		return m.SwitchedOn(sw.Since, sw.Who, nil)
+	}
+	return m
+}
+
+var errBusy = errors.New("another change is in progress")
+
+func notStored(err error) string {
+	return fmt.Sprintf("the change of the emergency switch is active, but not stored yet and lost if this daemon restarts: %v", err)
+}
+
+// storeSwitch stores the current switch if necessary. It waits at most that long for another change.
+func (st *State) storeSwitch(wait time.Duration) error {
+	if st.isStored(st.current.Load().Modes) {
+		return nil
+	}
+	for end := time.Now().Add(wait); !st.change.TryLock(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(end) {
+			return errBusy
+		}
+	}
+	defer st.change.Unlock()
+	return st.storeModes(st.current.Load().Modes)
+}
+
+func (st *State) isStored(m *Modes) bool {
+	u := st.unstored.Load()
+	return m.Switch.Equal(st.storedModes.Load().Switch) && (u == nil || !u.plan.Modes.Switch.Same(m.Switch))
+}
+
+// storeModes stores the difference from the stored modes to m as a generation. The caller holds the change lock.
+func (st *State) storeModes(m *Modes) error {
+	if st.isStored(m) {
+		return nil
+	}
+	ctx, p, u := context.Background(), st.newPlan(CauseCluster), st.unstored.Load()
+	p.ModesBefore, p.Modes = st.storedModes.Load(), m
+	if u != nil && u.plan.Modes.Switch.Same(m.Switch) {
+		ctx, p.Cause, p.Message, p.Records = u.caller, u.plan.Cause, u.plan.Message, u.plan.Records
+	} else if rec, known := st.replicated().get(SwitchID); known {
+		p.Remote, p.who, p.Records = true, rec.Node, []gossip.Record{rec}
+	}
+	if err := p.finish(); err != nil {
+		return err
+	}
+	p.Change.Said = p.Records // so that the gossip state is not older than the modes after a crash
+	st.numberGeneration(ctx, p)
+	if err := st.storePlan(p); err != nil {
+		st.health.Warn("emergency switch", notStored(err))
+		return err
+	}
+	st.health.Warn("emergency switch", "")
+	if !p.Remote {
+		st.unstored.CompareAndSwap(u, nil)
+	}
+	st.noteStored(p)
+	st.swapSnapshot(func(next *Snapshot) { next.Generation = max(next.Generation, p.committed) })
+	st.notify(p)
+	return nil
+}
+
+// storePlan writes a plan to the store. It writes modes as the difference from the stored ones, which lack a switch
+// that could not be stored.
+func (st *State) storePlan(p *Plan) error {
+	c := &p.Change
+	if len(c.Modes) == 0 && c.DefaultMode == nil && p.Modes.Switch.Equal(p.ModesBefore.Switch) {
+		return st.store.Commit(*c)
+	}
+	c.Modes, c.DefaultMode, c.Switch = map[string]*policy.Mode{}, nil, &store.Switch{}
+	for _, x := range state.DiffModes(st.storedModes.Load(), p.Modes) {
+		if x.Service == state.All {
+			c.DefaultMode = &x.After
+		} else {
+			c.Modes[x.Key()] = x.After
+		}
+	}
+	if sw := p.Modes.Switch; sw != nil {
+		c.Switch = &store.Switch{Since: sw.Since, Who: sw.Who, Covered: map[string]string{}}
+		for s, mode := range sw.Covered {
+			c.Switch.Covered[state.KeyName(s)] = mode.String()
+		}
+	}
+	if err := st.store.Commit(*c); err != nil {
+		return err
+	}
+	if st.storedModes.Store(p.Modes); st.unreadableModes {
+		_, _, err := st.store.Modes()
+		st.reportModes(err)
+	}
+	return nil
+}
+
+// restoreSwitch adds the stored switch to the stored modes, unless an earlier release has turned it off.
+func (st *State) restoreSwitch(m *Modes) error {
+	var stored store.Switch
+	if err := store.ReadValue(st.store, store.EmergencySwitch, &stored); err != nil || stored.Since.IsZero() || !m.Emergency() {
+		return err
+	}
+	m.Switch = &state.Switch{Since: stored.Since, Who: stored.Who, Covered: map[identity.Service]policy.Mode{}}
+	var errs []error
+	for key, word := range stored.Covered {
+		s, badKey := state.ParseKey(key)
+		mode, badMode := store.ParseMode(word)
+		if errs = append(errs, badKey, badMode); badKey == nil {
+			m.Switch.Covered[s] = mode
+		}
+	}
+	return errors.Join(errs...)
+}

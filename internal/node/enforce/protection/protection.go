@@ -1,0 +1,70 @@
+// Package protection asks the nodes which rules are active, and combines their answers with the desired state. Every
+// output that calls a workload protected uses the resulting [state.Table].
+package protection
+
+import (
+	"context"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/telemetry"
+)
+
+// Survey collects the reports of nodes.
+type Survey struct {
+	node    string
+	desired *desired.State
+	hub     *fanout.Hub
+	report  *fanout.Call[struct{}, state.Report]
+	local   func() state.Report
+	silent  silentNodes
+}
+
+// New creates the Survey. Call Connect before using it.
+func New(node string, desired *desired.State, hub *fanout.Hub) *Survey {
+	s := &Survey{node: node, desired: desired, hub: hub}
+	s.report = fanout.Register(hub, "protection", func(context.Context, struct{}) (state.Report, error) { return s.local(), nil })
+	return s
+}
+
+// Connect sets the function that reports the rules of this node.
+func (s *Survey) Connect(local func() state.Report) { s.local = local }
+
+// All asks all nodes. It also returns those that did not answer.
+func (s *Survey) All(ctx context.Context) (*state.Table, []api.MissingNode) {
+	return s.Nodes(ctx, func(string) bool { return true })
+}
+
+// Nodes is like All, but the table is valid only for the workloads of the selected nodes.
+func (s *Survey) Nodes(ctx context.Context, selected func(node string) bool) (*state.Table, []api.MissingNode) {
+	reports, missing := s.gather(ctx, selected)
+	return state.NewTable(s.desired.Snapshot(), reports), missing
+}
+
+// Count returns how many running workloads have each status, on one node or on [api.AllNodes].
+func Count(t *state.Table, node string) map[string]int {
+	out := map[string]int{api.ProtectionEnforced: 0, api.ProtectionOpen: 0, api.ProtectionUnconfirmed: 0, api.ProtectionNone: 0}
+	for _, w := range t.State.View.Workloads {
+		if t.Counts(w) && (node == api.AllNodes || node == state.NodeOf(t.State.View, w)) {
+			out[t.Of(w).Status]++
+		}
+	}
+	return out
+}
+
+// Collectors returns the metrics of the component.
+func (s *Survey) Collectors() []prometheus.Collector {
+	return []prometheus.Collector{
+		telemetry.Gauge("bulkhead_workload_protection", "Workloads of this node, by protection status: enforced, open (no policy selects it, or its mode "+
+			"blocks nothing), unconfirmed (the desired rules are not active yet), unprotected (no rules).", func(out telemetry.Emit) {
+			table := state.NewTable(s.desired.Snapshot(), map[string]state.Report{s.node: s.local()})
+			for status, n := range Count(table, s.node) {
+				out(float64(n), status)
+			}
+		}, "status"),
+	}
+}

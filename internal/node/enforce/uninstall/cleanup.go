@@ -1,0 +1,152 @@
+package uninstall
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api/server"
+	"github.com/bulkhead-firewall/bulkhead/internal/idle"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/version"
+	"github.com/bulkhead-firewall/bulkhead/kube/live"
+)
+
+// daemonEnd limits how long cleanup waits for the daemon, which is terminated at the same time.
+const daemonEnd = 30 * time.Second
+
+// cleanupStart limits how long the first daemon on a node waits for the cleanup process.
+const cleanupStart = 30 * time.Second
+
+// cleanupMark returns the path of the file that exists while a cleanup process watches the DaemonSet.
+func cleanupMark(c config.Config) string { return filepath.Join(filepath.Dir(c.Socket), "cleanup") }
+
+// AwaitCleanup delays the first start on a node until a cleanup process is watching, because Kubernetes may already
+// be deleting the DaemonSet.
+func AwaitCleanup(c config.Config, ctx context.Context, log *slog.Logger) {
+	if c.Kubernetes == nil || c.Kubernetes.DaemonSet == "" {
+		return
+	}
+	for begin := time.Now(); ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+		for _, path := range []string{filepath.Join(c.StateDir, store.FileName), cleanupMark(c)} {
+			if _, err := os.Stat(path); err == nil {
+				return
+			}
+		}
+		if time.Since(begin) > cleanupStart {
+			log.Warn("bulkheadd cleanup does not follow the DaemonSet: if that is deleted, this node keeps its rules; see the log of the holder's pod", "daemonset", c.Kubernetes.DaemonSet)
+			return
+		}
+	}
+}
+
+// Cleanup waits until ctx ends and cleans up the node if the DaemonSet was deleted or no longer selects it. It runs
+// in a pod that upgrades do not replace, because a daemon that is starting or failing could not do it.
+// If gossipSecret is set, it also keeps a gossip key in that Secret.
+func Cleanup(c config.Config, ctx context.Context, gossipSecret string, out io.Writer) error {
+	if c.Kubernetes == nil || c.Kubernetes.DaemonSet == "" {
+		return errors.New("kubernetes.daemonSet is not configured: cannot determine when to clean up this node")
+	}
+	namespace, name, _ := strings.Cut(c.Kubernetes.DaemonSet, "/")
+	r, err := live.NewRemoval(live.Config{Kubeconfig: c.Kubernetes.Kubeconfig, InCluster: c.Kubernetes.InCluster, Agent: "bulkheadd/" + version.Release()}, namespace, name, slog.New(slog.NewTextHandler(out, nil)))
+	if err != nil {
+		return err
+	}
+	r.Node = c.Node
+	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	var watches sync.WaitGroup
+	defer func() { end(); watches.Wait() }()
+	watches.Go(func() { r.Run(life) })
+	if gossipSecret != "" {
+		watches.Go(func() { r.FillSecret(life, gossipSecret, "cluster.keys", newGossipKey()) })
+	}
+	mine := time.Now().String()
+	_ = os.Remove(cleanupMark(c)) // the DaemonSet is not being watched yet
+	select {
+	case <-r.Followed():
+		if err := os.WriteFile(cleanupMark(c), []byte(mine), 0o600); err != nil {
+			return err
+		}
+		idle.Shrink()
+		<-ctx.Done()
+	case <-ctx.Done():
+	}
+	removed, err := r.Removed(life)
+	if err != nil {
+		return fmt.Errorf("%w whether the DaemonSet %s was deleted: rules stay on this node; if it was, run there: bulkhead-cni uninstall", err, c.Kubernetes.DaemonSet)
+	}
+	if !removed {
+		return nil
+	}
+	for begin := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+		if takenOver(c, mine) {
+			fmt.Fprintf(out, "the DaemonSet %s was deleted and recreated: its new pods take over this node\n", c.Kubernetes.DaemonSet)
+			return nil
+		}
+		alone, err := server.Alone(c.Socket)
+		if err == nil {
+			defer alone()
+			return leave(c, mine, out)
+		}
+		if time.Since(begin) > daemonEnd {
+			return fmt.Errorf("%w; nothing was cleaned up", err)
+		}
+	}
+}
+
+// takenOver reports whether the cleanup process of a newer installation has replaced the marker.
+func takenOver(c config.Config, mine string) bool {
+	text, err := os.ReadFile(cleanupMark(c))
+	return err == nil && string(text) != mine
+}
+
+// leave removes Bulkhead from the node: first the plugin, so that new containers start without it, then the rules,
+// then the state. The caller blocks other daemons until the socket directory, which goes last, is empty.
+func leave(c config.Config, mine string, out io.Writer) error {
+	args := []string{"uninstall", "--state-dir", c.StateDir}
+	if c.Kubernetes.CNIConfDir != "" {
+		args = append(args, "--conf-dir", c.Kubernetes.CNIConfDir, "--bin-dir", c.Kubernetes.CNIBinDir)
+	}
+	text, err := exec.Command("bulkhead-cni", args...).CombinedOutput()
+	fmt.Fprintf(out, "the DaemonSet %s is gone from this node: cleaning up this node\n%s", c.Kubernetes.DaemonSet, text)
+	if err != nil {
+		return fmt.Errorf("bulkhead-cni uninstall: %w; run it on the node", err) // the chain still needs a daemon
+	}
+	errs := []error{releaseAll(c, nil, out)}
+	for _, dir := range []string{c.StateDir, filepath.Dir(c.AlertLog), filepath.Dir(c.Socket)} {
+		if filepath.Base(dir) == "bulkhead" { // any other directory may contain files of other programs
+			errs = append(errs, empty(dir, func(path string) bool { return path == cleanupMark(c) && takenOver(c, mine) }))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// empty removes the contents of a directory except the paths to keep. The directory itself is a mount point.
+func empty(dir string, keep func(path string) bool) error {
+	entries, err := os.ReadDir(dir)
+	errs := []error{err}
+	for _, e := range entries {
+		if path := filepath.Join(dir, e.Name()); !keep(path) {
+			errs = append(errs, os.RemoveAll(path))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// newGossipKey returns a key file with one AES-256 key.
+func newGossipKey() []byte {
+	key := make([]byte, 32)
+	rand.Read(key)
+	return base64.StdEncoding.AppendEncode(nil, key)
+}

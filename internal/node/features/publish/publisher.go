@@ -1,0 +1,134 @@
+// Package publish lets the elected daemon write the edges of each service to a ServiceGraph object in the service's
+// namespace. Teams read these objects under ordinary RBAC, and a new leader restores lost edges from them.
+package publish
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/share/cluster"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/share/kubesync"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
+)
+
+const (
+	// minInterval is the time between rounds. It grows if computing a round takes more than 1/idleFactor of it.
+	minInterval = 5 * time.Second
+	maxInterval = 10 * time.Minute
+	idleFactor  = 20
+	// reloadEvery is the interval at which all objects are read, to repair those that were changed or deleted.
+	reloadEvery = time.Hour
+	// retryAfter is the delay after a failed write or list.
+	retryAfter = 30 * time.Second
+
+	// A survey makes every node inspect its workloads. It is repeated sooner than surveyEvery only if the cluster has
+	// changed, and never more often than once in surveyGap or in surveyPerNode for each node.
+	surveyEvery   = 10 * time.Minute
+	surveyPerNode = time.Second
+	surveyGap     = 15 * time.Second
+)
+
+// Options are the dependencies of the [Publisher].
+type Options struct {
+	env.Env
+	Pipeline   *alerting.Pipeline
+	Desired    *desired.State
+	Observer   *observe.Observer
+	Kubernetes *kubesync.API
+	Cluster    *cluster.Member
+}
+
+// Publisher keeps the ServiceGraph objects up to date. Only the goroutine of Run uses its fields.
+type Publisher struct {
+	Options
+	leading func() bool
+	pause   time.Duration // between writes
+
+	owners  []metav1.OwnerReference // of the heartbeat
+	objects map[objectKey]*object   // in the API server; nil until they are loaded
+	loaded  time.Time
+
+	survey   *observe.Evidence // without view and edges
+	surveyed time.Time
+	extent   [3]int // numbers of edges, services and absent nodes before that survey
+}
+
+// New creates the Publisher.
+func New(o Options) *Publisher {
+	return &Publisher{Options: o, leading: o.Kubernetes.Leading, pause: writeEvery}
+}
+
+// Run publishes whenever this daemon is the leader, until ctx ends.
+func (p *Publisher) Run(ctx context.Context) error {
+	for wait := time.Second; p.Kubernetes != nil; {
+		if !routine.Sleep(ctx, wait) {
+			return nil
+		}
+		var err error
+		if wait = minInterval; !p.leading() {
+			p.objects, p.survey = nil, nil
+		} else if p.Kubernetes.Synced() { // otherwise the objects of unknown namespaces would be deleted
+			wait, err = p.round(ctx)
+		}
+		p.Health.WarnIf("service graphs", err != nil && ctx.Err() == nil, "service graphs are not published to namespaces: %v", err)
+	}
+	return nil
+}
+
+// round writes the changed objects and the heartbeat. It returns the time until the next round.
+func (p *Publisher) round(ctx context.Context) (time.Duration, error) {
+	if p.objects == nil || p.Now().Sub(p.loaded) >= reloadEvery {
+		if err := p.load(ctx); err != nil {
+			return retryAfter, err
+		}
+	}
+	absent := len(p.Cluster.AbsentNodes())
+	p.updateSurvey(ctx, absent)
+
+	heartbeat := servicegraph.Heartbeat{At: p.Now(), Incomplete: absent+len(p.survey.Gaps) > 0}
+	s := p.newSnapshot(p.evidence())
+	changes := p.changes(s)
+	interval := min(max(minInterval, idleFactor*p.Now().Sub(heartbeat.At)), maxInterval)
+	p.write(ctx, s, changes, interval)
+
+	var failure error
+	for _, c := range changes {
+		if o := p.objects[c.key]; !c.done && o != nil {
+			failure = cmp.Or(failure, o.err)
+		}
+		if !c.done && c.urgent {
+			heartbeat.AddPending(c.key.namespace)
+		}
+	}
+	heartbeat.ValidFor = time.Minute + 3*interval
+	return min(interval, interval-p.Now().Sub(heartbeat.At)), cmp.Or(p.writeHeartbeat(ctx, &heartbeat), failure)
+}
+
+// updateSurvey queries all nodes for the facts that gossip does not carry, if that is due.
+func (p *Publisher) updateSurvey(ctx context.Context, absent int) {
+	extent := [3]int{len(p.Observer.Edges()), len(p.Index.Services()), absent}
+	age, least := p.Now().Sub(p.surveyed), max(surveyGap, time.Duration(p.Kubernetes.NodeCount())*surveyPerNode)
+	if p.survey != nil && (age < least || age < surveyEvery && extent == p.extent && len(p.survey.Gaps) == 0) {
+		return
+	}
+	p.survey, p.surveyed, p.extent = p.Observer.Evidence(ctx), p.Now(), extent
+	p.survey.View, p.survey.Edges = nil, nil
+}
+
+// evidence combines the last survey with the current edges and workloads.
+func (p *Publisher) evidence() *observe.Evidence {
+	ev := *p.survey
+	ev.View = p.Observer.ClusterView()
+	ev.Edges = slices.DeleteFunc(p.Observer.AllEdges().Edges(), func(e flow.Edge) bool { return e.Unanswered() && e.Decision.At.IsZero() })
+	return &ev
+}

@@ -1,0 +1,168 @@
+package publish
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/learned"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
+)
+
+// snapshot is the state of the cluster in one round, indexed by service.
+type snapshot struct {
+	*observe.Evidence
+	heartbeat string
+	modes     *desired.Modes
+	observers map[string]bool // nodes that report connections
+	active    simulate.World
+	imposed   simulate.World // without the policies that namespaces own
+
+	edges    map[identity.Service][]*edge
+	alerts   map[string][]*alert.Alert // by namespace/name of the service
+	members  map[identity.Service][]*identity.Workload
+	fronts   map[identity.Service][]*identity.KubeService
+	named    map[string]*identity.KubeService
+	profiles map[identity.Service]flow.Profile
+}
+
+// edge is a learned edge or a declared dependency.
+type edge struct {
+	*flow.Edge
+	declared string
+	services []identity.Service // at its ends, also those behind an address
+}
+
+func (p *Publisher) newSnapshot(ev *observe.Evidence) *snapshot {
+	state := p.Desired.Snapshot()
+	var namespaced []policy.Key
+	for ref, h := range state.Policies.ByRef {
+		if h.From == store.SourceKubernetes && ref.Namespace != "" && !ref.Shadow {
+			namespaced = append(namespaced, ref.Key)
+		}
+	}
+	s := &snapshot{
+		Evidence: ev, modes: state.Modes, observers: p.Cluster.Observers(), profiles: flow.Profiles(ev.Edges, ev.View, p.Config.LabelOrder),
+		heartbeat: p.heartbeatName(),
+		active:    state.At(ev.View).World(),
+		imposed:   state.At(ev.View).WithoutQuarantines().WithSet(state.Policies.Set.Without(namespaced...)).World(),
+		edges:     map[identity.Service][]*edge{}, alerts: map[string][]*alert.Alert{}, members: map[identity.Service][]*identity.Workload{},
+		fronts: map[identity.Service][]*identity.KubeService{}, named: map[string]*identity.KubeService{},
+	}
+	s.indexWorkloads()
+	s.indexEdges()
+	s.indexAlerts(p.Pipeline.List.List())
+	return s
+}
+
+func (s *snapshot) indexWorkloads() {
+	for _, w := range s.View.Workloads {
+		if w.Local || len(w.Addrs) > 0 {
+			s.members[w.Service] = append(s.members[w.Service], w)
+		}
+	}
+	for _, list := range s.members {
+		slices.SortFunc(list, func(a, b *identity.Workload) int {
+			return cmp.Or(a.Since.Compare(b.Since), strings.Compare(a.Name, b.Name))
+		})
+	}
+	for i := range s.View.Services {
+		ks := &s.View.Services[i]
+		s.named[ks.Namespace+"/"+ks.Name] = ks
+		for _, w := range s.View.Behind(ks.Namespace, ks.Name) {
+			if !slices.Contains(s.fronts[w.Service], ks) {
+				s.fronts[w.Service] = append(s.fronts[w.Service], ks)
+			}
+		}
+	}
+}
+
+func (s *snapshot) indexEdges() {
+	seen := make(map[flow.Key]bool, len(s.Edges))
+	for i := range s.Edges {
+		seen[s.Edges[i].Key] = true
+		s.addEdge(&edge{Edge: &s.Edges[i]})
+	}
+	for _, d := range s.Unseen {
+		if !seen[d.Key] {
+			s.addEdge(&edge{Edge: &flow.Edge{Key: d.Key}, declared: d.Reason})
+		}
+	}
+}
+
+func (s *snapshot) addEdge(e *edge) {
+	for _, r := range append(flow.Resolve([]flow.Edge{*e.Edge}, s.View), *e.Edge) {
+		for _, end := range []flow.End{r.Client, r.Server} {
+			if end.Kind == identity.Pod && !slices.Contains(e.services, end.Service) {
+				e.services = append(e.services, end.Service)
+				s.edges[end.Service] = append(s.edges[end.Service], e)
+			}
+		}
+	}
+}
+
+func (s *snapshot) indexAlerts(all []alert.Alert) {
+	for i := range all {
+		a := &all[i]
+		services := []string{a.Client.Service, a.Server.Service}
+		for _, e := range cmp.Or(a.Details, &alert.Details{}).Edges {
+			services = append(services, e.Server)
+		}
+		slices.Sort(services)
+		for _, name := range slices.Compact(services) {
+			s.alerts[name] = append(s.alerts[name], a)
+		}
+	}
+}
+
+// publishedEdge returns an edge as a namespace may see it, and the peers that represent its ends.
+func (s *snapshot) publishedEdge(e *edge, namespace string) (servicegraph.Edge, []identity.Peer) {
+	seen := resolve.SeenEdge(s.View, e.Edge)
+	out := servicegraph.Edge{
+		Observed: servicegraph.Observed{Edge: learned.Abridged(*e.Edge)}, Declared: e.declared, Verdict: impact.Verdict(&s.active, s.View, e.Edge),
+		Egress: s.side(&seen, policy.Egress, seen.Clients, namespace), Ingress: s.side(&seen, policy.Ingress, seen.Servers, namespace),
+	}
+	o := &out.Observed
+	o.AtClient.Heard, o.AtServer.Heard = 0, 0 // they only matter on the reporting node
+	if o.Client.Service.Namespace != namespace {
+		o.Process = flow.Process{}
+		if e.declared != "" && o.Client.Kind == identity.Pod {
+			out.Declared = "declared by the client, but never seen"
+		}
+	}
+	return out, slices.Concat(seen.Clients, seen.Servers)
+}
+
+// side evaluates one end of an edge without the namespace's own policies.
+func (s *snapshot) side(e *simulate.Edge, dir policy.Direction, ends []identity.Peer, namespace string) servicegraph.Side {
+	inside := slices.ContainsFunc(ends, func(p identity.Peer) bool { return p.Workload != nil && p.Workload.Namespace == namespace })
+	world := &s.active
+	if inside {
+		world = &s.imposed
+	}
+	oneEnd := simulate.World{Judge: func(c policy.Connection) policy.Decision {
+		d := world.Judge(c)
+		d.Verdict = d.Side(dir).Verdict
+		return d
+	}}
+	both, _, ok := oneEnd.Strictest(e)
+	d := both.Side(dir)
+	switch {
+	case !ok:
+	case inside && d.By != policy.Key{}:
+		return servicegraph.Side{Denied: d.Verdict == policy.Deny, Tier: d.Steps[len(d.Steps)-1].Tier, Rule: d.Rule}
+	case d.Verdict == policy.Deny:
+		return servicegraph.Side{Denied: true, Tier: servicegraph.TierDefault}
+	}
+	return servicegraph.Side{}
+}

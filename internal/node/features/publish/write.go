@@ -1,0 +1,153 @@
+package publish
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
+)
+
+const (
+	// writeEvery limits the rate of writes, and refreshEvery that of the writes that only refresh an object.
+	writeEvery   = 100 * time.Millisecond
+	refreshEvery = time.Second
+)
+
+type objectKey struct{ namespace, name string }
+
+func (k objectKey) path() string { return servicegraph.Collection(k.namespace) + "/" + k.name }
+
+// object is the state of one object in the API server.
+type object struct {
+	version
+	namespaceUID string // the object is gone if its namespace was created again
+	err          error  // of the last write
+	failed       time.Time
+}
+
+// change is an object to write or delete.
+type change struct {
+	key          objectKey
+	service      identity.Service // zero: delete the object
+	namespaceUID string
+	since        time.Time // of the last write
+	turn         int       // among the changes of its namespace
+	urgent, done bool
+}
+
+// changes compares the objects with a snapshot, and returns the changes in the order in which to make them.
+func (p *Publisher) changes(s *snapshot) (out []*change) {
+	namespaces, wanted := p.Kubernetes.Namespaces(), map[objectKey]bool{}
+	for svc, edges := range s.edges {
+		uid, exists := namespaces[svc.Namespace]
+		if !exists || !slices.ContainsFunc(edges, func(e *edge) bool { return e.declared == "" }) {
+			continue
+		}
+		c := &change{key: objectKey{svc.Namespace, servicegraph.ObjectName(svc.Name)}, service: svc, namespaceUID: uid}
+		wanted[c.key] = true
+		g, raw := s.graphOf(svc) // not kept: all graphs together can be large
+		old, next := cmp.Or(p.objects[c.key], &object{}), versionOf(g, raw, p.Now())
+		c.since, c.urgent = old.at, old.shape != next.shape || old.namespaceUID != uid
+		if c.urgent || old.needsRefresh(next) {
+			out = append(out, c)
+		}
+	}
+	for key, o := range p.objects {
+		if !wanted[key] {
+			out = append(out, &change{key: key, since: o.at, urgent: true})
+		}
+	}
+	sortChanges(out)
+	return out
+}
+
+// sortChanges puts urgent changes first, and among them the oldest objects. Namespaces take turns, so that a busy one
+// cannot delay the others.
+func sortChanges(list []*change) {
+	refresh := map[bool]int{false: 1}
+	slices.SortFunc(list, func(a, b *change) int {
+		return cmp.Or(refresh[a.urgent]-refresh[b.urgent], a.since.Compare(b.since), strings.Compare(a.key.name, b.key.name))
+	})
+	queued := map[string]int{}
+	for _, c := range list {
+		c.turn = queued[c.key.namespace]
+		queued[c.key.namespace]++
+	}
+	slices.SortStableFunc(list, func(a, b *change) int { return cmp.Or(refresh[a.urgent]-refresh[b.urgent], a.turn-b.turn) })
+}
+
+// write makes as many changes as the rate limits allow in one interval.
+func (p *Publisher) write(ctx context.Context, s *snapshot, changes []*change, interval time.Duration) {
+	for _, c := range changes {
+		o := cmp.Or(p.objects[c.key], &object{})
+		if o.err != nil && p.Now().Sub(o.failed) < retryAfter {
+			continue
+		}
+		cost := refreshEvery
+		if c.urgent {
+			cost = writeEvery
+		}
+		if interval -= cost; interval < 0 || ctx.Err() != nil || !p.leading() {
+			return
+		}
+		next := time.After(p.pause)
+		if err := p.writeOne(ctx, s, c); err != nil {
+			o.err, o.failed, p.objects[c.key] = fmt.Errorf("%s/%s: %w", c.key.namespace, c.key.name, err), p.Now(), o
+		} else {
+			c.done = true
+		}
+		<-next
+	}
+}
+
+func (p *Publisher) writeOne(ctx context.Context, s *snapshot, c *change) error {
+	if c.service == (identity.Service{}) {
+		err := p.Kubernetes.Client().Do(ctx, restclient.Request{Method: http.MethodDelete, Path: c.key.path()}, nil)
+		if err != nil && !apierrors.IsNotFound(err) {
+			return err
+		}
+		delete(p.objects, c.key)
+		return nil
+	}
+	g, raw := s.graphOf(c.service)
+	o := servicegraph.Object{TypeMeta: metav1.TypeMeta{APIVersion: servicegraph.APIVersion, Kind: servicegraph.Kind},
+		Metadata: metav1.ObjectMeta{Namespace: c.key.namespace, Name: c.key.name}, Graph: *g}
+	o.Graph.Updated = p.Now().UTC()
+	if err := p.apply(ctx, c.key.path(), o); err != nil && !apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause) {
+		return err
+	}
+	p.objects[c.key] = &object{version: versionOf(g, raw, o.Graph.Updated), namespaceUID: c.namespaceUID}
+	return nil
+}
+
+// apply creates or replaces an object with server-side apply.
+func (p *Publisher) apply(ctx context.Context, path string, object any) error {
+	query := url.Values{"fieldManager": {"bulkheadd"}, "force": {"true"}}
+	return p.Kubernetes.Client().Do(ctx, restclient.Request{Patch: types.ApplyPatchType, Path: path, Query: query, Body: object}, nil)
+}
+
+func (p *Publisher) heartbeatName() string {
+	return p.Kubernetes.LeaseName() + servicegraph.HeartbeatSuffix
+}
+
+func (p *Publisher) writeHeartbeat(ctx context.Context, heartbeat *servicegraph.Heartbeat) error {
+	if !p.leading() {
+		return nil
+	}
+	lease := heartbeat.Lease(p.heartbeatName())
+	lease.OwnerReferences = p.owners
+	return p.apply(ctx, servicegraph.LeasePath(p.heartbeatName()), lease)
+}

@@ -1,0 +1,98 @@
+package shadow
+
+import (
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// add merges the counts of another node. The result covers only the time in which all nodes that run a selected
+// workload were counting.
+func (u *use) add(o *use) {
+	if o.Hits != nil {
+		if u.Hits == nil {
+			u.Hits = &store.PolicyHits{}
+		}
+		addHits(u.Hits, o.Hits)
+	}
+	if e := o.Evidence; e != nil {
+		since := e.Since
+		if u.Evidence != nil {
+			if mine, theirs := len(u.Selected) > 0, len(o.Selected) > 0; mine && !theirs || mine == theirs && u.Evidence.Since.After(since) {
+				since = u.Evidence.Since
+			}
+			e = sumEvidence(u.Evidence, e)
+		}
+		u.Evidence, e.Since = e, since
+	}
+	u.Selected, u.Started = union(u.Selected, o.Selected...), union(u.Started, o.Started...)
+}
+
+func addHits(sum, o *store.PolicyHits) {
+	sum.Since = ordered.Later(sum.Since, o.Since)
+	addHit(&sum.Rest, o.Rest)
+	for _, r := range o.Rules {
+		dir := policy.Egress
+		if r.Ingress {
+			dir = policy.Ingress
+		}
+		addHit(hitOfRule(sum, dir, r.Index), r.Hit)
+	}
+}
+
+func addHit(sum *store.Hit, o store.Hit) {
+	sum.Allowed += o.Allowed
+	sum.Denied += o.Denied
+	sum.WouldDeny += o.WouldDeny
+	sum.Last = ordered.Later(sum.Last, o.Last)
+}
+
+func sumEvidence(a, b *store.Evidence) *store.Evidence {
+	sum := newEvidence(*a)
+	sum.Passed += b.Passed
+	sum.Denied += b.Denied
+	sum.Opened += b.Opened
+	sum.Refused += b.Refused
+	sum.Beyond += b.Beyond
+	sum.After = max(sum.After, b.After)
+	for _, x := range b.Edges {
+		sum.addEdge(x)
+	}
+	for _, p := range b.Phases {
+		if known := sum.phases[p.Service]; known != nil {
+			p.Start, p.Early, p.Steady = p.Start || known.Start, p.Early+known.Early, p.Steady+known.Steady
+		}
+		sum.phases[p.Service] = &p
+	}
+	return sum.stored()
+}
+
+func (e *evidence) addEdge(x store.ShadowEdge) {
+	known := e.edges[x.ShadowKey]
+	switch {
+	case known == nil && len(e.edges) >= maxShadowEdges:
+		e.Beyond += x.Count
+	case known == nil:
+		e.edges[x.ShadowKey] = &trackedEdge{ShadowEdge: x}
+	default:
+		known.Count += x.Count
+		known.First = ordered.Earlier(known.First, x.First)
+		if x.Last.After(known.Last) {
+			known.Last, known.Reason = x.Last, x.Reason
+		}
+		known.Examples = union(known.Examples, x.Examples...)
+		known.Examples = known.Examples[:min(len(known.Examples), maxExamples)]
+	}
+}
+
+// union appends the items that list does not have.
+func union[T comparable](list []T, items ...T) []T {
+	for _, item := range items {
+		if !slices.Contains(list, item) {
+			list = append(list, item)
+		}
+	}
+	return list
+}

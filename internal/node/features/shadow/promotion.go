@@ -1,0 +1,225 @@
+package shadow
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
+)
+
+const (
+	// preparedFor is how long the counts of other nodes can justify a promotion.
+	preparedFor = time.Minute
+	// armedPoll is the interval at which other nodes are queried for a shadow that awaits automatic promotion.
+	armedPoll = 10 * time.Second
+)
+
+// PreparePromotion queries all nodes for CheckPromotion, which runs under the lock of changes and must not wait for
+// the network.
+func (tr *Tracker) PreparePromotion(ctx context.Context) {
+	if c, err := tr.Collect(ctx, api.AllNodes); err == nil {
+		tr.prepared.Store(c)
+	}
+}
+
+// CheckPromotion implements the hook of the same name in package desired.
+func (tr *Tracker) CheckPromotion(snap *desired.Policies, of []store.PolicyRef, after uint64) (map[store.PolicyRef]*store.Evidence, []string, error) {
+	missing := tr.missing(snap, of, after)
+	if after == 0 && len(missing) > 0 {
+		return nil, nil, api.Errorf(api.Conflict, "%s stays a shadow: %s; to apply it anyway: --now", of[0].Key, strings.Join(missing, "; "))
+	}
+	seen := map[store.PolicyRef]*store.Evidence{}
+	for _, at := range of {
+		if seen[at] = tr.shadows.of(at); seen[at] == nil {
+			return nil, nil, api.Errorf(api.NotFound, "%s has no evidence yet; try again later", at)
+		}
+	}
+	return seen, missing, nil
+}
+
+// arm schedules shadows for automatic promotion after a number of connections.
+func (s *shadows) arm(of map[store.PolicyRef]uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for at, after := range of {
+		if e := s.seen[at]; e != nil {
+			e.After = after
+		}
+	}
+}
+
+// promoteArmed promotes the scheduled shadows that now have enough evidence.
+func (tr *Tracker) promoteArmed(ctx context.Context) {
+	armed := tr.shadows.armed()
+	if len(armed) == 0 {
+		return
+	}
+	if c := tr.prepared.Load(); c != nil && time.Since(c.at) < armedPoll && !tr.hub.Alone() {
+		return
+	}
+	tr.PreparePromotion(ctx)
+	for _, at := range armed {
+		err := tr.desired.Update(ctx, desired.CauseEvidence, func(p *desired.Plan) error {
+			e := tr.shadows.of(at)
+			if e == nil || e.After == 0 || tr.desired.PendingRow() != nil || len(tr.missing(p.Before, []store.PolicyRef{at}, e.After)) > 0 {
+				return desired.ErrSkip
+			}
+			passed, _, _ := tr.prepared.Load().Totals(at)
+			p.Cause += " of " + count.Of(passed, "connection", "connections")
+			return p.Promote(at.Key)
+		})
+		if errors.Is(err, desired.ErrSkip) {
+			continue
+		}
+		tr.health.WarnIf("promote "+at.StoreKey(), err != nil, "%s has enough evidence but cannot be enforced: %v", at, err)
+	}
+}
+
+// armed lists the shadows that await automatic promotion.
+func (s *shadows) armed() []store.PolicyRef {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var out []store.PolicyRef
+	for at, e := range s.seen {
+		if e.After > 0 {
+			out = append(out, at)
+		}
+	}
+	return out
+}
+
+// missing lists the reasons why shadows cannot be promoted together.
+func (tr *Tracker) missing(snap *desired.Policies, of []store.PolicyRef, need uint64) []string {
+	c := tr.prepared.Load()
+	changed := func(at store.PolicyRef) bool { return c.texts[at.StoreKey()] != store.HashOf(snap.ByRef[at].Text) }
+	if c == nil || time.Since(c.at) > preparedFor || slices.ContainsFunc(of, changed) {
+		return []string{"its evidence has not been collected yet"}
+	}
+	return append(c.unproven(of, need), c.stillDenied(snap, of, tr.observer.Edges())...)
+}
+
+// evidence returns the merged evidence of a shadow, or nil.
+func (c *Counts) evidence(at store.PolicyRef) *store.Evidence {
+	if u := c.used[at.StoreKey()]; u != nil {
+		return u.Evidence
+	}
+	return nil
+}
+
+// unproven lists the evidence that shadows lack: that of a node, connections (need, or the configured number), a life
+// phase, or time.
+func (c *Counts) unproven(of []store.PolicyRef, need uint64) []string {
+	var out []string
+	cfg := c.tr.cfg
+	if c.only != "" {
+		out = append(out, "only node "+c.only+" was asked, and promotion needs the evidence of all nodes")
+	}
+	for _, at := range of {
+		e := c.evidence(at)
+		if e == nil {
+			return append(out, "it has seen nothing yet")
+		}
+		if nodes := c.uncounted(at); len(nodes) > 0 {
+			out = union(out, "there is no evidence from "+apirow.FirstNames(nodes)+" (see bulkhead status)")
+		}
+		if need := cmp.Or(need, e.After, cfg.PromoteConnections); e.Passed < need {
+			out = append(out, fmt.Sprintf("%d of %d connections would pass so far", e.Passed, need))
+		}
+		if age := c.tr.now().Sub(e.Since); age < cfg.PromoteAge {
+			out = append(out, fmt.Sprintf("it has been a shadow for %v of %v", age.Round(time.Second), cfg.PromoteAge))
+		}
+		out = append(out, c.used[at.StoreKey()].unseenPhases()...)
+	}
+	return out
+}
+
+// unseenPhases lists the phases in the life of the selected services that a shadow has not seen.
+func (u *use) unseenPhases() []string {
+	unseen := map[identity.Service]bool{}
+	for _, s := range u.Selected {
+		if !slices.Contains(u.Started, s) {
+			unseen[s] = true
+		}
+	}
+	steady := uint64(0)
+	for _, p := range u.Evidence.Phases {
+		steady += p.Steady
+		if p.Start {
+			delete(unseen, p.Service)
+		}
+	}
+	var out, names []string
+	if steady == 0 {
+		out = append(out, fmt.Sprintf("no connection was seen from a workload older than %v", startPhase))
+	}
+	for _, s := range resolve.SortedServices(unseen) {
+		names = append(names, s.String())
+	}
+	if len(names) > 0 {
+		out = append(out, fmt.Sprintf("no workload of %s has started since it was applied", apirow.FirstNames(names)))
+	}
+	return out
+}
+
+// stillDenied lists the edges seen since the shadows were applied that promoting only these shadows would deny. It
+// evaluates the recorded and the given edges against the current policies.
+func (c *Counts) stillDenied(snap *desired.Policies, of []store.PolicyRef, edges []flow.Edge) []string {
+	tr := c.tr
+	denies := func(at store.PolicyRef) bool { e := c.evidence(at); return e != nil && e.Denied > 0 }
+	if len(edges) == 0 && !slices.ContainsFunc(of, denies) {
+		return nil
+	}
+	view := tr.index.View()
+	var seen []simulate.Edge
+	kept := map[flow.Key]bool{}
+	first := tr.now()
+	var out []string
+	for _, at := range of {
+		e := c.evidence(at)
+		if e == nil {
+			continue
+		}
+		first = ordered.Earlier(first, e.Since)
+		for _, x := range e.Edges {
+			if !x.Opened && !kept[x.Key] {
+				kept[x.Key] = true
+				s := resolve.SeenEdge(view, &flow.Edge{Key: x.Key})
+				s.Count, s.Last = x.Count, x.Last
+				seen = append(seen, s)
+			}
+		}
+		if e.Beyond > 0 {
+			out = append(out, fmt.Sprintf("%d differences were not recorded individually because the limit was reached", e.Beyond))
+		}
+	}
+	for i := range edges {
+		if e := &edges[i]; e.Allowed() && e.Last.After(first) && !kept[e.Key] {
+			seen = append(seen, resolve.SeenEdge(view, e))
+		}
+	}
+	base := tr.desired.Snapshot().At(view).WithoutQuarantines() // a shadow outlasts any quarantine
+	now, then := base.WithSet(snap.Set).World(), base.WithSet(snap.Promoted(of...)).World()
+	report := simulate.Compare(&now, then, seen)
+	for _, c := range slices.Concat(report.Breaks, report.Denies) {
+		if c.Before == policy.Deny {
+			continue // the active policies already deny it
+		}
+		out = append(out, fmt.Sprintf("it would deny %s (x%d, last at %s): %s", apirow.NameOfEdge(&c.Edge), c.Count, c.Last.UTC().Format(time.RFC3339), c.Reason))
+	}
+	return out
+}

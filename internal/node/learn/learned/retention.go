@@ -1,0 +1,137 @@
+package learned
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/learned/archive"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+)
+
+const (
+	// keptRuns is the number of uniquely named jobs that are kept for each pattern of names.
+	keptRuns = 512
+	// crowdedRuns replaces keptRuns while the graph or the archive has crowdedEdges.
+	crowdedRuns  = 64
+	crowdedEdges = 16_384
+	// PruneEvery is the interval at which [Store.Prune] should be called.
+	PruneEvery = 10 * time.Minute
+	// ForgetHint follows a message about a full graph.
+	ForgetHint = "; remove unused services with: bulkhead flows forget"
+	// shownFor is how long a service without workloads stays in the default views. It covers a monthly job.
+	shownFor = 40 * 24 * time.Hour
+)
+
+// Refresh removes the obsolete edges from the local graph, and corrects the ends of the others.
+func (s *Store) Refresh() {
+	s.removeEdges(s.archive.Obsolete)
+	s.attributeLocal()
+}
+
+// CountEdges returns the number of edges in the cluster from or to a "namespace" or "namespace/name".
+func (s *Store) CountEdges(scope string) (n int) {
+	for _, e := range s.AllEdges().Edges() {
+		if slices.Contains(archive.Scopes(e.Key), scope) {
+			n++
+		}
+	}
+	return n
+}
+
+// Forget makes the edges from and to a "namespace" or "namespace/name" obsolete until they are used again.
+func (s *Store) Forget(scope string) { s.archive.Forget(scope) }
+
+// Readmit revokes the Forget calls that would remove imported edges, and reports whether there were any.
+func (s *Store) Readmit(edges []flow.Edge) bool { return s.archive.Readmit(edges) }
+
+// Expire is called after each hour of operation. It removes expired edges from the archive, and the next Refresh
+// removes them from the graph.
+func (s *Store) Expire() {
+	s.archive.AddHour()
+	superseded := archive.Superseded(s.AllEdges().Edges(), s.o.Index.View())
+	s.removeEdges(superseded)
+	s.archive.Remove(func(e *flow.Edge) bool { return superseded(e) || s.archive.Obsolete(e) })
+	s.o.Changed()
+}
+
+// LongGone returns the services that have had no workload, and none of the edges, for 40 days. The default
+// views omit them; generated policies, previews and exports do not.
+func (s *Store) LongGone(edges []flow.Edge) map[identity.Service]bool {
+	gone, before := map[identity.Service]bool{}, s.o.Now().Add(-shownFor)
+	for _, r := range s.o.Index.Services() {
+		gone[r.Service()] = r.Last.Before(before)
+	}
+	for i := range edges {
+		e := &edges[i]
+		for _, end := range []flow.End{e.Client, e.Server} {
+			if old, seen := gone[end.Service]; end.Kind == identity.Pod && !e.Last.IsZero() {
+				gone[end.Service] = (old || !seen) && e.Last.Before(before)
+			}
+		}
+	}
+	for _, w := range s.o.Index.View().Workloads {
+		if w.IsRunning() {
+			delete(gone, w.Service)
+		}
+	}
+	maps.DeleteFunc(gone, func(_ identity.Service, old bool) bool { return !old })
+	return gone
+}
+
+// removeEdges removes edges from the local graph and baseline.
+func (s *Store) removeEdges(match func(*flow.Edge) bool) {
+	if removed := s.Graph.Forget(match); len(removed) > 0 {
+		s.removeKnown(func(k flow.Known) bool { return removed[k.Key] })
+		s.o.Log.Info("edges removed", "count", len(removed))
+		s.o.Changed()
+	}
+}
+
+func (s *Store) removeKnown(match func(flow.Known) bool) {
+	if err := store.DeleteKnown(s.o.Disk, s.Baseline.Forget(match)); err != nil {
+		s.o.Log.Warn("baseline entries not deleted", "err", err)
+	}
+}
+
+// Prune keeps uniquely named jobs from filling the graph, and evicted edges from filling the baseline. It returns
+// the jobs that it has removed, including those without edges.
+func (s *Store) Prune() map[identity.Service]bool {
+	kept, remembered := keptRuns, s.o.Index.Services()
+	if max(s.Graph.Stats().Edges, s.archive.Len()) >= crowdedEdges {
+		kept = crowdedRuns
+	} else if len(remembered) <= keptRuns {
+		return nil
+	}
+	before, all := s.o.Now().Add(-PruneEvery), s.AllEdges()
+	if s.Graph.Saturated() {
+		s.removeKnown(func(k flow.Known) bool {
+			_, found := all.Edge(k.Key)
+			_, fromNode := k.Client.NodeName()
+			_, toNode := k.Server.NodeName()
+			return !found && !fromNode && !toNode && k.At.Before(before)
+		})
+	}
+	jobs := archive.OneOffs(all.Edges(), remembered, s.o.Index.View(), kept)
+	match := func(e *flow.Edge) bool {
+		return e.Decision.At.IsZero() && (jobs[e.Client.Service] || jobs[e.Server.Service])
+	}
+	s.removeEdges(match)
+	s.archive.Remove(match)
+	s.o.Changed()
+	return jobs
+}
+
+// CapacityGaps describes the limits at which this node drops edges.
+func (s *Store) CapacityGaps() (out []string) {
+	if s.Graph.Saturated() || s.archive.Saturated() {
+		out = append(out, "the graph is full, so edges are dropped"+ForgetHint)
+	}
+	if full := s.Graph.Full(); len(full) > 0 {
+		out = append(out, fmt.Sprintf("%s has reached the limit of edges for one client, so its new edges are dropped%s", full[0], ForgetHint))
+	}
+	return out
+}

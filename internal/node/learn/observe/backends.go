@@ -1,0 +1,60 @@
+package observe
+
+import (
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// HandleEnded records connections that Bulkhead ended. They raise no alert, because they were allowed when they began.
+func (ob *Observer) HandleEnded(id string, r flow.Record) {
+	view, state := ob.index.View(), ob.desired.Snapshot()
+	c := alert.Case{Record: r, Workload: view.Workload(id)}
+	c.Client, c.Server = reportingEnd(c.Workload, &r, view.PeerFor(c.Workload, view.Peer(r.Client)), view.PeerFor(c.Workload, view.Peer(r.Server)))
+	c.Decision = state.At(view).Decide(policy.Connection{Client: c.Client, Server: c.Server, Protocol: r.Protocol, Port: r.Port})
+	c.Client, _ = ob.formerOwner(c.Client, &r)
+	c.Server, _ = ob.formerOwner(c.Server, &r)
+	row := flowRow(&c)
+	row.Event = "ended"
+	ob.flows.Add(row)
+	ob.log.Info("connections ended", "workload", row.Workload, "client", row.ClientIP, "server", row.ServerIP, "proto", row.Protocol,
+		"port", r.Port, "count", r.Count, "reason", c.Decision.Side(r.Direction).Reason)
+}
+
+// likelyBackends narrows the backends of a call to a Service to those that are ready and that it can have passed to, so
+// that no edge is learned for the others. A call that reaches a denied backend has a record of its own.
+func (ob *Observer) likelyBackends(view *identity.View, c *alert.Case) []identity.Backend {
+	if !slices.ContainsFunc(c.Backends, func(b identity.Backend) bool {
+		return b.Workload.Service != c.Backends[0].Workload.Service || b.Port != c.Backends[0].Port
+	}) {
+		return c.Backends // they all share one edge
+	}
+	state, denied := ob.desired.Snapshot(), map[*identity.Workload]bool{}
+	for _, b := range state.At(view).DecideBackends(policy.Connection{Client: c.Client, Server: c.Server, Protocol: c.Record.Protocol, Port: c.Record.Port}) {
+		denied[b.Server.Workload] = desired.Outcome(b.Decision, state.ModeOf(c.Client), state.ModeOf(b.Server)) != policy.Allow
+	}
+	ready := exceptUnlessAll(c.Backends, func(b identity.Backend) bool { return b.Workload.Unready })
+	return exceptUnlessAll(ready, func(b identity.Backend) bool { return denied[b.Workload] })
+}
+
+func exceptUnlessAll(list []identity.Backend, drop func(identity.Backend) bool) []identity.Backend {
+	if rest := slices.DeleteFunc(slices.Clone(list), drop); len(rest) > 0 {
+		return rest
+	}
+	return list
+}
+
+// refusedByProxy reports whether an allowed call went to a Service whose pods are gone or not ready. It reached no
+// server, so its unfamiliar edge is no reason for an alert.
+func refusedByProxy(view *identity.View, c *alert.Case) bool {
+	r := &c.Record
+	if c.Server.Kind != identity.VIP || r.Stopped() {
+		return false
+	}
+	e := view.EmptyPort(identity.VIPKey{Addr: r.Server, Protocol: r.Protocol, Port: r.Port})
+	return e != nil && len(e.Former)+len(e.Remembered) > 0
+}

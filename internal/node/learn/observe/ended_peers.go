@@ -1,0 +1,104 @@
+package observe
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const (
+	// formerAlways is how long all former owners of addresses are stored: the kernel sets report peers for that long.
+	formerAlways = 5 * time.Minute
+	// formerOlder limits the stored former owners that are older than that.
+	formerOlder = 1024
+	// lingering is how long a pod may keep sending and answering after it was reported as ended.
+	lingering = 30 * time.Second
+)
+
+// endedEnds recognizes a connection with the address of a pod that has ended. Clients keep calling such addresses for a
+// while, because they cache the members of a headless Service or scrape them. These calls reach no workload, so they
+// are no evidence of any edge.
+//
+// It replaces the peers by the former owners, unless policy denies the connection for them too.
+func (ob *Observer) endedEnds(view *identity.View, r *flow.Record, client, server *identity.Peer) endsState {
+	c, clientEnded := ob.formerOwner(*client, r)
+	s, serverEnded := ob.formerOwner(*server, r)
+	if clientEnded && r.Event != flow.Usage && !r.Repeat && !r.Late && ob.isSilent(r.Client, r.Time) {
+		c, clientEnded = *client, false // a new packet came from there, so the address has another owner
+	}
+	key := flow.Key{Client: flow.EndOf(c), Server: flow.EndOf(s), Protocol: r.Protocol, Port: r.Port}
+	switch {
+	case !clientEnded && !serverEnded || r.Activity > 0 || r.Event == flow.Spoof || r.Event == flow.Raw:
+		return running
+	case r.Stopped():
+		conn := policy.Connection{Client: c, Server: s, Protocol: r.Protocol, Port: r.Port}
+		if ob.desired.Snapshot().At(view).Decide(conn).Verdict == policy.Allow {
+			break
+		}
+		if c != *client || s != *server {
+			return deniedToEnded
+		}
+		// Repeats are counted over an interval, in which the pod ended. They belong to it only if the first packet did.
+		if e, _ := ob.Graph.Edge(key); r.Repeat && e.Denied()+e.WouldDeny() == 0 {
+			break
+		}
+		return running
+	case s != *server:
+	case c != *client: // a packet came from there, so it may have a new owner that is not known yet
+		if _, known := ob.Graph.Edge(key); !known {
+			return running
+		}
+	default: // it passed while both pods ran
+		return running
+	}
+	*client, *server = c, s
+	return retryToEnded
+}
+
+// formerOwner returns the last owner of a peer's address if it had none at the time of a record, and otherwise the peer.
+func (ob *Observer) formerOwner(p identity.Peer, r *flow.Record) (_ identity.Peer, ended bool) {
+	if p.Kind != identity.World && p.Kind != identity.Pod {
+		return p, false
+	}
+	w := ob.index.LastOwner(p.Addr, r.Time)
+	switch {
+	case w == nil:
+		return p, false
+	case p.Kind == identity.Pod:
+		return p, true
+	case !r.Stopped() && ob.index.NameWithin(p.Addr, r.Time.Add(-store.FormerKept), r.Time).Kind != identity.Pod:
+		return p, false // by now it may belong to a host that is no workload
+	}
+	return identity.Peer{Kind: identity.Pod, Addr: p.Addr, Workload: w}, true
+}
+
+// isSilent reports whether the last pod with an address can no longer have used it at a time.
+func (ob *Observer) isSilent(a netip.Addr, at time.Time) bool {
+	w := ob.index.LastOwner(a, at)
+	return w != nil && ob.index.LastOwner(a, at.Add(-lingering)) == w
+}
+
+// formerStored describes the former owners of addresses in the store.
+type formerStored struct {
+	version   uint64 // see [identity.Index.FormerOwnersAfter]
+	remaining int    // how many may be added before the list is rewritten
+}
+
+// next returns the change that brings the store up to date, and the state after it.
+func (f formerStored) next(index *identity.Index, now time.Time) (store.FormerOwnersChange, formerStored) {
+	since := now.Add(-store.FormerKept)
+	added, version := index.FormerOwnersAfter(f.version, since)
+	if len(added) <= f.remaining {
+		return store.FormerOwnersChange{Added: added, Now: now}, formerStored{version, f.remaining - len(added)}
+	}
+	all, version := index.FormerOwners(since)
+	slices.SortStableFunc(all, func(a, b identity.FormerOwner) int { return a.Until.Compare(b.Until) })
+	older, _ := slices.BinarySearchFunc(all, now.Add(-formerAlways), func(o identity.FormerOwner, t time.Time) int { return o.Until.Compare(t) })
+	all = all[max(older-formerOlder, 0):]
+	return store.FormerOwnersChange{Added: all, Now: now, Replace: true}, formerStored{version, max(len(all), formerOlder)}
+}

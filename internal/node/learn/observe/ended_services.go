@@ -1,0 +1,98 @@
+package observe
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/learned"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+)
+
+// pruneAfter is the number of new services after which jobs are removed before the usual interval has passed.
+const pruneAfter = 128
+
+// routinePrune removes the state of ended workloads and of uniquely named jobs until ctx ends.
+func (ob *Observer) routinePrune(ctx context.Context) {
+	last, services := time.Now(), 0
+	_ = routine.Every(ctx, time.Minute, func() {
+		if time.Since(last) < learned.PruneEvery && len(ob.index.Services()) < services+pruneAfter {
+			return
+		}
+		if jobs := ob.Prune(); len(jobs) > 0 {
+			ob.forgetServices(jobs)
+		}
+		ob.index.Trim(ob.now())
+		last, services = time.Now(), len(ob.index.Services())
+	})
+}
+
+// forgetServices removes all state of the jobs that nothing refers to any longer.
+func (ob *Observer) forgetServices(jobs map[identity.Service]bool) {
+	edges, view, used := ob.AllEdges().Edges(), ob.index.View(), map[identity.Service]bool{}
+	for i := range edges {
+		used[edges[i].Client.Service], used[edges[i].Server.Service] = true, true
+	}
+	for s := range ob.desired.Snapshot().Modes.Own {
+		used[s] = true
+	}
+	for _, w := range view.Workloads {
+		used[w.Service] = true
+	}
+	for _, s := range lastBackends(view, jobs) {
+		used[s] = true
+	}
+	gone := slices.DeleteFunc(slices.Collect(maps.Keys(jobs)), func(s identity.Service) bool { return used[s] })
+	ob.index.Forget(gone)
+	ob.setup.Forget(gone)
+
+	// This includes the services that the index has evicted at its limit.
+	unknown := func(s identity.Service) bool { return !used[s] && ob.index.Remembered(s) == nil }
+	ob.Baseline.ForgetServices(unknown)
+	ob.volumes.forget(unknown)
+	ob.markDirty()
+}
+
+// lastBackends returns, for each Kubernetes Service, the most recent of the jobs that it selects. Its labels decide who
+// may call the Service while it has no pods.
+func lastBackends(view *identity.View, jobs map[identity.Service]bool) (out []identity.Service) {
+	byNamespace := map[string][]*identity.Remembered{}
+	for s := range jobs {
+		if r := view.Remembered(s); r != nil {
+			byNamespace[s.Namespace] = append(byNamespace[s.Namespace], r)
+		}
+	}
+	for _, list := range byNamespace {
+		slices.SortFunc(list, func(a, b *identity.Remembered) int { return b.Last.Compare(a.Last) })
+	}
+	for _, front := range view.Services {
+		for _, r := range byNamespace[front.Namespace] {
+			if front.Selects(&identity.Workload{Namespace: r.Namespace, Labels: r.Labels}) {
+				out = append(out, r.Service())
+				break
+			}
+		}
+	}
+	return out
+}
+
+func (v *volumes) forget(gone func(identity.Service) bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for name := range v.of {
+		if s, err := identity.ParseService(name); err == nil && gone(s) {
+			delete(v.of, name)
+			v.dirty = true
+		}
+	}
+}
+
+// forget removes the timings of a workload that has ended.
+func (b *beacons) forget(workload string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	maps.DeleteFunc(b.of, func(k beaconKey, _ *alert.Calls) bool { return k.workload == workload })
+}

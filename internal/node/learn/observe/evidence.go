@@ -1,0 +1,191 @@
+package observe
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/learned"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+)
+
+// Report is the current state of one node's workloads, which edges do not show.
+type Report struct {
+	Services   []ServiceReport
+	References []declared.Reference
+	Resolvers  []netip.Addr
+	Gaps       []string // why the node's edges may be incomplete
+	Unread     string   // why declared dependencies may be missing
+}
+
+// ServiceReport describes the local workloads of a service.
+type ServiceReport struct {
+	Service   identity.Service
+	Since     time.Time
+	StartSeen bool
+	Listening []identity.ContainerPort // sorted
+}
+
+// Evidence is everything that the cluster has observed, as of one moment.
+type Evidence struct {
+	View     *identity.View
+	Edges    []flow.Edge // including decisions on edges without traffic
+	Services map[identity.Service]ServiceReport
+	Unseen   []declared.Dependency
+	Gaps     []string // why edges may be missing, sorted
+	Unread   []string // why Unseen may be incomplete
+}
+
+// Manifests provides pod specifications. Results may be cached, and are partial if there is an error.
+type Manifests interface {
+	// LocalReferences returns the Services that the pods of this node name.
+	LocalReferences(ctx context.Context) ([]declared.Reference, error)
+	// CronJobs returns a workload for each CronJob, and the Services that they name.
+	CronJobs(ctx context.Context) ([]identity.Workload, []declared.Reference, error)
+	// Webhooks returns the Services that the API server is configured to call.
+	Webhooks(ctx context.Context) ([]declared.Reference, error)
+}
+
+// Report adds the open connections and latest counters of local workloads to the graph, queues the graph's changes
+// for the cluster, and describes the workloads.
+func (ob *Observer) Report(ctx context.Context) Report {
+	view := ob.index.View()
+	out := Report{Resolvers: view.Resolvers, Gaps: ob.hooks.LearnOpen()}
+	if err := ob.dataplane.ReadUsage(ctx); err != nil {
+		out.Gaps = append(out.Gaps, err.Error())
+	}
+	ob.ReviewNow()
+	ob.shareNow()
+	out.Gaps = append(out.Gaps, ob.CapacityGaps()...)
+	var err error
+	if out.References, err = ob.hooks.Manifests.LocalReferences(ctx); err != nil {
+		out.Unread = err.Error()
+	}
+	services := map[identity.Service]ServiceReport{}
+	for _, w := range ob.dataplane.Workloads() {
+		me, record := view.Workload(w.ID()), w.Record()
+		if me == nil {
+			continue
+		}
+		r := ServiceReport{Service: me.Service, Since: record.Since, StartSeen: !me.Adopted}
+		ports, _ := w.Listening() // LearnOpen has reported a namespace that cannot be read
+		for _, p := range ports {
+			r.Listening = append(r.Listening, identity.ContainerPort{Protocol: p.Protocol, Port: p.Number})
+		}
+		r.addTo(services)
+	}
+	out.Services = slices.Collect(maps.Values(services))
+	return out
+}
+
+func (r ServiceReport) addTo(services map[identity.Service]ServiceReport) {
+	if o, found := services[r.Service]; found {
+		r.Since = ordered.Earlier(r.Since, o.Since)
+		r.StartSeen, r.Listening = r.StartSeen || o.StartSeen, slices.Concat(r.Listening, o.Listening)
+		slices.SortFunc(r.Listening, func(a, b identity.ContainerPort) int {
+			return cmp.Or(cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Port, b.Port))
+		})
+		r.Listening = slices.Compact(r.Listening)
+	}
+	services[r.Service] = r
+}
+
+// Evidence queries every node. It can take seconds if one does not respond, so the caller must hold no lock.
+func (ob *Observer) Evidence(ctx context.Context) *Evidence {
+	reports := map[string]Report{ob.cfg.Node: ob.Report(ctx)}
+	maps.Copy(reports, ob.hooks.Cluster.Survey(ctx))
+	addNonMembers(reports, ob.index.View())
+	out := &Evidence{Services: map[identity.Service]ServiceReport{}}
+	jobs, refs, err := ob.hooks.Manifests.CronJobs(ctx)
+	if err != nil {
+		out.Unread = append(out.Unread, "CronJobs were not checked: "+err.Error())
+	}
+	webhooks, err := ob.hooks.Manifests.Webhooks(ctx)
+	if err != nil {
+		out.Unread = append(out.Unread, "webhooks were not checked: "+err.Error())
+	}
+	var resolvers []netip.Addr
+	for _, node := range slices.Sorted(maps.Keys(reports)) {
+		r := reports[node]
+		out.add(node, &r)
+		refs, resolvers = append(refs, r.References...), append(resolvers, r.Resolvers...)
+	}
+	out.Gaps, out.Unread = abridged(out.Gaps), abridged(out.Unread)
+	ob.resolvers.Store(&resolvers)
+	ob.ReviewNow()
+	graph := ob.AllEdges()
+	if graph != ob.Graph && (graph.Saturated() || len(graph.Full()) > 0) {
+		out.Gaps = append(out.Gaps, "the cluster has more edges than one node can combine"+learned.ForgetHint)
+	}
+	out.View, out.Edges = ob.ClusterView(), slices.DeleteFunc(graph.Edges(), func(e flow.Edge) bool { return e.Unanswered() && e.Decision.At.IsZero() })
+	out.Unseen = declared.AddAPIServer(declared.Unseen(out.Edges, out.View, refs, jobs), out.Edges, out.View, webhooks)
+	ob.rememberAccepted(out.Edges, jobs)
+	return out
+}
+
+// addNonMembers adds a gap for each Kubernetes node that runs pods and has no report. A node that is not meant to run
+// a daemon is no gap: its pods have no rules, and their connections to other pods are seen at the other end.
+func addNonMembers(reports map[string]Report, view *identity.View) {
+	noDaemon := state.NodesWithoutDaemon(view)
+	for _, w := range view.Workloads {
+		_, reported := reports[w.Node]
+		if _, exists := view.Nodes[w.Node]; exists && !reported && noDaemon[w.Node] == "" && w.Source == identity.SourceKube && !w.HostNetwork && len(w.Addrs) > 0 {
+			reports[w.Node] = Report{Gaps: []string{"it runs pods but is not a gossip member, so its connections are unknown"}}
+		}
+	}
+}
+
+// abridged keeps a list of one line per node readable in a large cluster.
+func abridged(lines []string) []string {
+	const shown = 20
+	if len(lines) <= shown {
+		return lines
+	}
+	return append(lines[:shown], fmt.Sprintf("and %d more", len(lines)-shown))
+}
+
+// rememberAccepted records the labels of CronJobs that have an accepted dependency, so that rules can select them
+// before their first run.
+func (ob *Observer) rememberAccepted(edges []flow.Edge, jobs []identity.Workload) {
+	accepted := map[identity.Service]bool{}
+	for i := range edges {
+		if edges[i].Decision.Accepted {
+			accepted[edges[i].Client.Service] = true
+		}
+	}
+	for _, w := range jobs {
+		if accepted[w.Service] {
+			ob.index.Hear(identity.Remembered{Namespace: w.Namespace, Name: w.Service.Name, Labels: w.Labels, Last: ob.now()})
+		}
+	}
+}
+
+func (ev *Evidence) add(node string, r *Report) {
+	for _, s := range r.Services {
+		s.addTo(ev.Services)
+	}
+	for _, gap := range r.Gaps {
+		ev.Gaps = append(ev.Gaps, "node "+node+": "+gap)
+	}
+	if r.Unread != "" {
+		ev.Unread = append(ev.Unread, "the pods of node "+node+" were not checked for declared dependencies: "+r.Unread)
+	}
+}
+
+// ClusterView returns the identities with the resolvers of all nodes, as of the last call of Evidence. A node
+// knows only those of its own workloads, and would take the DNS traffic of others for ordinary edges.
+func (ob *Observer) ClusterView() *identity.View {
+	view := *ob.index.View()
+	if others := ob.resolvers.Load(); others != nil {
+		view.Resolvers = ordered.Addrs(view.Resolvers, *others)
+	}
+	return &view
+}

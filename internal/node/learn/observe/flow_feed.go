@@ -1,0 +1,65 @@
+package observe
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/feed"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Flows returns the recent flows of this node, newest last. See [feed.Feed.Last] for the cursors.
+func (ob *Observer) Flows(q api.FlowQuery, after *feed.Cursor) ([]api.Flow, feed.Cursor) {
+	flows, end := ob.flows.Last(q.Limit, after, ob.matches(q))
+	return ob.withAppProtocols(flows), end
+}
+
+// FollowFlows streams matching flows until ctx ends.
+func (ob *Observer) FollowFlows(ctx context.Context, q api.FlowQuery, send func(api.Flow) error) error {
+	return ob.flows.Each(ctx, q.Limit, ob.matches(q), send)
+}
+
+func (ob *Observer) matches(q api.FlowQuery) func(api.Flow) bool {
+	view := ob.index.View() // its remembered services stay current
+	return func(f api.Flow) bool {
+		involved := servicename.Matches(view, q.Service, f.Client) || servicename.Matches(view, q.Service, f.Server)
+		return involved && (q.Verdict == "" || f.Verdict == q.Verdict)
+	}
+}
+
+// flowRow converts a case for `bulkhead flows`.
+func flowRow(c *alert.Case) api.Flow {
+	r := &c.Record
+	row := api.Flow{
+		Time: r.Time, Workload: r.Workload,
+		Client: c.Client.String(), ClientIP: addrText(c.Client), Server: c.Server.String(), ServerIP: addrText(c.Server),
+		Protocol: r.Protocol.String(), Port: r.Port, Verdict: r.Verdict.String(), Count: r.Count,
+		Event: [...]string{"", "birth", "denied", "spoof", "raw", "usage"}[r.Event],
+	}
+	if r.Direction == policy.Egress || r.Direction == policy.Ingress {
+		row.Direction = r.Direction.String()
+	}
+	if w := c.Workload; w != nil {
+		row.Workload = w.Namespace + "/" + w.Name
+	}
+	if len(c.Names) > 0 && c.Server.Kind == identity.World {
+		row.Name = c.Names[0]
+	}
+	row.Process = apirow.Process(c.Process)
+	side := c.Decision.Side(c.Record.Direction)
+	row.Rule = cmp.Or(side.Rule, strings.Join(side.Policies, ", "))
+	return row
+}
+
+func addrText(p identity.Peer) string {
+	if !p.Addr.IsValid() {
+		return ""
+	}
+	return p.Addr.String()
+}

@@ -1,0 +1,196 @@
+// Package observe turns flow records into the service graph and the baseline (flow_to_edge.go), and keeps suspicious
+// edges for review. It passes each evaluated record on to shadow policies and to alerting.
+package observe
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/netsetup"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/procinfo"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/learned"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/auditing"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/feed"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Observer feeds the learned edges from flow records, and reviews them.
+type Observer struct {
+	*learned.Store
+
+	cfg       *config.Config
+	log       *slog.Logger
+	now       func() time.Time
+	store     *store.Store
+	index     *identity.Index
+	alerts    health.Alerter
+	health    *health.Status
+	audit     *auditing.Log
+	desired   *desired.State
+	setup     *netsetup.Baseline
+	dataplane *dataplane.Manager
+	hooks     Hooks
+
+	review          review
+	history         atomic.Pointer[history] // as of the last review
+	routineSent     routineSent
+	workedElsewhere workedElsewhere
+	udpRequests     udpRequests
+	retries         retries
+	manualRuns      chan manualRun
+	processes       procinfo.Finder
+	taps            taps
+	beacons         beacons
+	volumes         volumes
+	flows           feed.Feed[api.Flow]
+	counters        flowCounters
+	dirty           routine.Flusher
+	formerStored    formerStored // guarded by review.storing
+	clock           int64        // last reading of the clock in Unix nanoseconds; used only by FollowClock
+
+	sharing   sync.Mutex                   // orders the changes that are passed to the cluster; taken after review.storing
+	resolvers atomic.Pointer[[]netip.Addr] // of all nodes
+}
+
+// Hooks are the calls into components that import this package. All are synchronous.
+type Hooks struct {
+	Cluster   EdgeExchange
+	Manifests Manifests
+	// LearnOpen passes the open connections of local workloads to HandleRecord, and describes any failures.
+	LearnOpen func() []string
+	// Counted receives each record that counts in the graph.
+	Counted func(Observation)
+	// Report receives each new or denied connection as a candidate for an alert.
+	Report func(c alert.Case, conn policy.Connection)
+	// ProtocolDetected receives the application protocol of an edge.
+	ProtocolDetected func(edge flow.Key, protocol string)
+	// Decided is called after held edges of a client were accepted or refused.
+	Decided func(client string)
+}
+
+// Observation is a flow record with the state that it was evaluated in.
+type Observation struct {
+	Policies   *desired.Policies
+	View       *identity.View
+	Workload   *identity.Workload // the reporting end; nil if it is gone
+	Record     flow.Record
+	Connection policy.Connection
+	Edge       flow.Key
+	Decision   policy.SideDecision // at the reporting end
+}
+
+// EdgeExchange exchanges edges with other nodes. It does nothing on a single node.
+type EdgeExchange interface {
+	// ShareEdges shares changes of the local graph.
+	ShareEdges(changed []flow.Edge, removed []flow.Key)
+	// RemoteEdges returns the edges of other nodes. The caller must not modify them.
+	RemoteEdges() []flow.Edge
+	// RemoteEdgesVersion returns a value that changes with those edges.
+	RemoteEdgesVersion() string
+	// Survey fetches the current edges of the other nodes, and returns their reports.
+	Survey(ctx context.Context) map[string]Report
+	// OfferEdges makes the other nodes fetch this node's edges and archive.
+	OfferEdges(ctx context.Context)
+	// Observers returns the other nodes that share edges.
+	Observers() map[string]bool
+}
+
+// New creates the Observer. Call Connect before using it.
+func New(e env.Env, desired *desired.State, setup *netsetup.Baseline, dp *dataplane.Manager) *Observer {
+	ob := &Observer{
+		cfg: e.Config, log: e.Log, now: e.Now, store: e.Store, index: e.Index, alerts: e.Alerts, health: e.Health,
+		audit: e.Audit, desired: desired, setup: setup, dataplane: dp,
+		dirty: routine.NewFlusher(), manualRuns: make(chan manualRun, maxManualRuns),
+	}
+	ob.Store = learned.New(learned.Options{Log: e.Log, Now: e.Now, Disk: e.Store, Index: e.Index, LabelOrder: e.Config.LabelOrder,
+		Remote: func() []flow.Edge { return ob.hooks.Cluster.RemoteEdges() }, Changed: ob.markDirty,
+		Learning: func(s identity.Service) bool { return ob.desired.Snapshot().Modes.Of(s) == policy.Learn }})
+	ob.history.Store(&history{})
+	return ob
+}
+
+// Connect sets the hooks.
+func (ob *Observer) Connect(hooks Hooks) { ob.hooks = hooks }
+
+// Run stores learned state and follows the clock until ctx ends, and then stores it once more.
+func (ob *Observer) Run(ctx context.Context) {
+	defer ob.storeVolumes()
+	routine.All(ctx,
+		func(ctx context.Context) { ob.dirty.Run(ctx, ob.storeLearned) },
+		func(ctx context.Context) { _ = routine.Every(ctx, time.Minute, ob.storeVolumes) },
+		func(ctx context.Context) { _ = routine.Every(ctx, time.Hour, ob.expire) },
+		ob.routinePrune,
+		ob.routineManualRuns,
+		func(ctx context.Context) { _ = routine.Every(ctx, time.Second, ob.FollowClock) })
+}
+
+// WorkloadChanged updates the baseline of a local workload that was added or changed, or stores that it is gone.
+func (ob *Observer) WorkloadChanged(id string) {
+	if me := ob.index.View().Workload(id); me != nil {
+		ob.FollowMode(me.Service)
+	} else {
+		ob.routineSent.swap(id, 0)
+		ob.beacons.forget(id)
+		ob.markDirty()
+	}
+}
+
+// Edges returns the answered edges of the whole cluster. The count at each end is the sum over the nodes of its
+// workloads.
+func (ob *Observer) Edges() []flow.Edge {
+	ob.ReviewNow()
+	return slices.DeleteFunc(ob.AllEdges().Edges(), func(e flow.Edge) bool { return e.Unanswered() || e.Last.IsZero() })
+}
+
+// CurrentEdges is like Edges, without the services that ended long ago.
+func (ob *Observer) CurrentEdges() []flow.Edge {
+	edges := ob.Edges()
+	gone := ob.LongGone(edges)
+	return slices.DeleteFunc(edges, func(e flow.Edge) bool { return gone[e.Client.Service] || gone[e.Server.Service] })
+}
+
+// LockBaselines ends learning for the services that left mode learn, and opens it for those that
+// returned.
+func (ob *Observer) LockBaselines() {
+	m := ob.desired.Snapshot().Modes
+	services := map[identity.Service]bool{}
+	for _, w := range ob.index.View().Workloads {
+		services[w.Service] = true
+	}
+	for s := range m.Own {
+		services[s] = true
+	}
+	for s := range services {
+		ob.FollowMode(s)
+	}
+}
+
+// FollowClock adjusts learned timestamps if the clock was set back since the last call.
+func (ob *Observer) FollowClock() {
+	now := ob.now()
+	if was := time.Unix(0, ob.clock); now.Before(was) {
+		ob.log.Warn("the clock was set back", "from", was, "to", now)
+		ob.index.SetBack(now)
+		ob.Graph.SetBack(now)
+		ob.udpRequests.forget()
+		ob.dataplane.ForgetSockets()
+		ob.markDirty()
+	}
+	ob.clock = now.UnixNano()
+}

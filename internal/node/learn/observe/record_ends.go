@@ -1,0 +1,95 @@
+package observe
+
+import (
+	"net/netip"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// endedNote takes the place of the rule in a flow with the address of an ended pod.
+const endedNote = "(the pod has ended)"
+
+// endsState is the result of naming the ends of a record. Only records of running ends count in the graph.
+type endsState uint8
+
+const (
+	running           endsState = iota
+	reportedElsewhere           // the node reports the flow, with its original client
+	retryToEnded                // a pod has ended, and policy allowed the connection while it ran
+	deniedToEnded               // a pod has ended, and policy denied the connection while it ran
+)
+
+// nameEnds identifies the ends of a record as of the time of its packet. [flow.Naming] applies what becomes known later.
+func (ob *Observer) nameEnds(id string, view *identity.View, c *alert.Case) endsState {
+	r, self := &c.Record, c.Workload
+	client, server := view.ResolveClient(self, ob.nameAt(r.Client, r)), view.PeerFor(self, ob.nameAt(r.Server, r))
+	if ob.dataplane.Masqueraded(r, client) {
+		return reportedElsewhere
+	}
+	c.Client, server = reportingEnd(self, r, client, server)
+	state := ob.endedEnds(view, r, &c.Client, &server)
+	c.Server, c.Backends = resolveServer(view, r, c.Client, server)
+	c.Backends = ob.likelyBackends(view, c)
+	r.Unanswered = ob.unanswered(id, r, c.Client, c.Server)
+	if r.Direction == policy.Egress {
+		c.Names = ob.dataplane.NamesOf(id, r.Server)
+	}
+	return state
+}
+
+// reportingEnd puts the workload that reported a record at its end, whatever address the packet claims.
+func reportingEnd(self *identity.Workload, r *flow.Record, client, server identity.Peer) (identity.Peer, identity.Peer) {
+	if self == nil || r.Sensor != flow.InNamespace {
+		return client, server
+	}
+	switch r.Direction { // zero for a packet from the middle of a connection, whose client is unknown
+	case policy.Egress:
+		client = identity.Peer{Kind: identity.Pod, Addr: r.Client, Workload: self}
+	case policy.Ingress:
+		server = identity.Peer{Kind: identity.Pod, Addr: r.Server, Workload: self}
+	}
+	return client, server
+}
+
+// resolveServer identifies the server of a record, with the workloads behind it if they decide the connection.
+func resolveServer(view *identity.View, r *flow.Record, client, server identity.Peer) (identity.Peer, []identity.Backend) {
+	if server.Workload != nil {
+		return server, nil
+	}
+	to := view.Resolve(client.Workload, server, r.Protocol, r.Port)
+	switch {
+	case to.Kind != identity.VIP:
+		return to.Peer, nil
+	case len(to.Backends) > 0 && !to.Backends[0].Known():
+		return to.Peer, endpointOwners(view, to.Backends)
+	}
+	return to.Peer, to.Backends
+}
+
+// endpointOwners returns the workloads behind a Service without selector, or nil unless all endpoints are workloads.
+func endpointOwners(view *identity.View, endpoints []identity.Backend) (out []identity.Backend) {
+	for _, b := range endpoints {
+		if b.Workload = view.Owner(b.Workload.Addrs[0]); b.Workload == nil {
+			return nil
+		}
+		out = append(out, b)
+	}
+	return out
+}
+
+// nameAt returns the owner of an address at the time of a packet. For outgoing and counted packets only an upper
+// bound of that time is known.
+func (ob *Observer) nameAt(a netip.Addr, r *flow.Record) identity.Peer {
+	switch {
+	case r.Event == flow.Usage || r.Repeat:
+		return ob.index.NameWithin(a, r.Time.Add(-dataplane.UsageEvery), r.Time)
+	case r.Late:
+		return ob.index.Name(a, r.Time)
+	}
+	return ob.index.NameWithin(a, r.Time.Add(-firewall.LogDelay), r.Time)
+}

@@ -1,0 +1,180 @@
+package observe
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/auditing"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+)
+
+// Review lists held edges and earlier decisions.
+func (ob *Observer) Review(ctx context.Context) (api.Review, error) {
+	ev := ob.Evidence(ctx)
+	out := api.Review{Held: []api.HeldEdge{}, Incomplete: slices.Concat(ev.Gaps, ev.Unread)}
+	for _, d := range ev.Unseen {
+		if !d.Inferred() {
+			out.Unseen = append(out.Unseen, dependencyRow(d))
+		}
+	}
+	pools, listed := ev.heldPools(), map[flow.Pool]bool{}
+	for _, e := range ev.Edges {
+		if p, pooled := pools[e.Key]; pooled && e.Waits() { // one entry stands for all of its ports
+			if listed[p] {
+				continue
+			}
+			listed[p] = true
+		}
+		switch {
+		case e.Waits() || !e.Decision.At.IsZero():
+			out.Held = append(out.Held, heldRow(&e))
+		case e.Alerted():
+			out.Alerted = append(out.Alerted, heldRow(&e))
+		}
+	}
+	ob.review.mu.Lock()
+	defer ob.review.mu.Unlock()
+	for _, p := range ob.review.probes {
+		out.Probes = append(out.Probes, api.Probe{Workload: p.Client.String(), Service: p.Service.String(), Server: p.Server.String(),
+			Ports: p.Ports, First: p.First, Last: p.Last})
+	}
+	return out, nil
+}
+
+func dependencyRow(d declared.Dependency) api.Dependency {
+	row := api.Dependency{Reason: d.Reason}
+	if d.Client.Kind == identity.Pod {
+		row.Client = d.Client.String()
+	}
+	if d.Server.Kind == identity.Pod {
+		row.Server, row.Protocol, row.Port = d.Server.String(), d.Protocol.String(), d.Port
+	}
+	return row
+}
+
+// decidable returns the edges that a request decides. An alerted edge or a declared dependency must be named in full.
+func (ev *Evidence) decidable(r api.ReviewRequest) (out []flow.Edge) {
+	named := func(e *flow.Edge) bool {
+		return e.Client.String() == r.Client && e.Protocol.String() == r.Protocol && e.Port == r.Port &&
+			(e.Server.String() == r.Server || apirow.EndText(e, e.Server) == r.Server || slices.Index(e.NameList(), r.Server) == 0)
+	}
+	pools, wanted := ev.heldPools(), map[flow.Pool]bool{}
+	for _, e := range ev.Edges {
+		if p, pooled := pools[e.Key]; pooled && named(&e) {
+			wanted[p] = true
+		}
+	}
+	for _, e := range ev.Edges {
+		if e.Waits() && r.Server == "" && e.Client.String() == r.Client || wanted[pools[e.Key]] || (e.Waits() || e.Alerted() || !e.Decision.At.IsZero()) && named(&e) {
+			out = append(out, e)
+		}
+	}
+	for _, d := range ev.Unseen {
+		if e := (flow.Edge{Key: d.Key, Held: d.Reason}); d.Complete() && named(&e) {
+			out = append(out, e)
+		}
+	}
+	return out
+}
+
+// heldPools returns the pool of each held edge that is decided together with the other ports of that pool.
+func (ev *Evidence) heldPools() map[flow.Key]flow.Pool {
+	out := map[flow.Key]flow.Pool{}
+	for _, p := range flow.Pools(ev.Edges, func(e *flow.Edge) bool { return e.Count() > 0 }) {
+		for i := range ev.Edges {
+			if e := &ev.Edges[i]; p.Contains(e.Key) && e.Held == p.Reason() {
+				out[e.Key] = p
+			}
+		}
+	}
+	return out
+}
+
+func heldRow(e *flow.Edge) api.HeldEdge {
+	out := api.HeldEdge{Edge: apirow.Edge(e), State: "held", Reason: e.Held}
+	if e.Count() == 0 && e.WouldDeny() > 0 {
+		reason := "policy denies it, and mode alert let it pass"
+		if e.Server.Kind == identity.World && e.Server.Name != "" {
+			reason = "policy denies this name; it passed in mode alert, or because an allowed name has the same address"
+		}
+		out.State, out.Reason = "alerted", cmp.Or(e.Held, reason)
+	}
+	if at := e.Decision.At; !at.IsZero() {
+		out.State, out.By, out.Decided = "refused", e.Decision.By, &at
+		if e.Decision.Accepted {
+			out.State, out.Reason = "accepted", cmp.Or(out.Reason, "its alert was allowed")
+		}
+	}
+	return out
+}
+
+// Decide accepts or refuses one held edge, or all of a client. A decision can be reversed and is shared with other
+// nodes.
+func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review, error) {
+	if r.Decision != "accept" && r.Decision != "refuse" {
+		return api.Review{}, api.Errorf(api.BadRequest, "decision %q: want accept or refuse", r.Decision)
+	}
+	if r.Client == "" || r.Server == "" && (r.Protocol != "" || r.Port != 0) {
+		return api.Review{}, api.Errorf(api.BadRequest, "want only a client, to select all of its held edges, or client, server, protocol and port")
+	}
+	decision := ob.decision(ctx, r.Decision == "accept")
+	out := api.Review{Held: []api.HeldEdge{}}
+	var changes []api.AuditChange
+	for _, e := range ob.Evidence(ctx).decidable(r) {
+		if !ob.decide(e.Key, decision) {
+			return out, api.Errorf(api.Internal, "%s: the graph is full; the decision was not recorded", e.Key)
+		}
+		before := heldRow(&e)
+		e.Decision = decision
+		after := heldRow(&e)
+		out.Held = append(out.Held, after)
+		changes = append(changes, api.AuditChange{Name: e.Key.String(), Before: before.State, After: after.State})
+	}
+	if len(out.Held) == 0 {
+		what := "no edge of " + r.Client
+		if r.Server != "" {
+			what = fmt.Sprintf("no edge %s → %s %s/%d", r.Client, r.Server, r.Protocol, r.Port)
+		}
+		return out, api.Errorf(api.NotFound, "%s is held; see: bulkhead review", what)
+	}
+	ob.ReviewNow()
+	ob.hooks.Decided(r.Client)
+	ob.audit.Record(ctx, "review", changes...)
+	if !ob.storeLearned() {
+		return out, api.Errorf(api.Internal, "the decision is active but not stored yet; see bulkhead status")
+	}
+	return out, nil
+}
+
+func (ob *Observer) decision(ctx context.Context, accepted bool) flow.Decision {
+	var author store.Generation
+	auditing.SetAuthor(ctx, &author)
+	return flow.Decision{Accepted: accepted, At: ob.now().UTC(), By: author.Who}
+}
+
+// Accept records that the user has allowed edges.
+func (ob *Observer) Accept(ctx context.Context, keys []flow.Key) {
+	yes := ob.decision(ctx, true)
+	for _, k := range keys {
+		ob.decide(k, yes)
+	}
+	ob.ReviewNow()
+	ob.markDirty()
+}
+
+// decide records a decision and reports whether the graph had room for it.
+func (ob *Observer) decide(k flow.Key, d flow.Decision) bool {
+	// The first entry of a baseline would make all other edges of its service new.
+	untaught := func(end flow.End) bool { return end.Kind == identity.Pod && !ob.Baseline.Taught(end.Service) }
+	if d.Accepted && !untaught(k.Client) && !untaught(k.Server) {
+		ob.Baseline.Accept(k, d.At)
+	}
+	return ob.Graph.Decide(k, d)
+}

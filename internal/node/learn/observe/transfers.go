@@ -1,0 +1,63 @@
+package observe
+
+import (
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// copyPhase is how long after its start a pod may be a backup job, or a replica that copies its data.
+const copyPhase = 15 * time.Minute
+
+// addTransfers adds the payload of connections to their edges. It returns the bytes that the workload has recently
+// sent in routine transfers: within its service, or over an allowed edge to a client that has just started.
+func (ob *Observer) addTransfers(me *identity.Workload, v dataplane.Volume) uint64 {
+	view, routine := ob.index.View(), uint64(0)
+	for _, t := range v.Transfers {
+		// A closed socket does not show which end opened it. Usage counts only for an existing edge, so try both.
+		for _, r := range []flow.Record{
+			{Direction: policy.Ingress, Client: t.Remote.Addr(), Server: t.Local.Addr(), Port: t.Local.Port()},
+			{Direction: policy.Egress, Client: t.Local.Addr(), Server: t.Remote.Addr(), Port: t.Remote.Port()},
+		} {
+			r.Time, r.Workload, r.Event, r.Protocol, r.Verdict, r.Bytes = ob.now(), me.ID, flow.Usage, identity.TCP, policy.Allow, t.Sent+t.Received
+			c := alert.Case{Record: r, Workload: me}
+			if ob.nameEnds(me.ID, view, &c) != running || !ob.observe(me.ID, &c, true) {
+				continue
+			}
+			ob.markDirty()
+			e, _ := ob.Graph.Edge(c.Sighting.Key)
+			newClient := r.Direction == policy.Ingress && c.Client.Workload != nil && r.Time.Sub(c.Client.Workload.Since) < copyPhase
+			if e.Allowed() && (e.Client == e.Server || newClient) {
+				routine += t.Sent
+			}
+			break
+		}
+	}
+	return routine + ob.routineSent.swap(me.ID, routine)
+}
+
+// routineSent has the routine bytes of each local workload in its previous interval. Interface counters are read
+// earlier than sockets, so a transfer can appear in them one interval later.
+type routineSent struct {
+	mu sync.Mutex
+	of map[string]uint64
+}
+
+// swap replaces the value of a workload and returns the previous one. Zero deletes it.
+func (s *routineSent) swap(id string, bytes uint64) uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	previous := s.of[id]
+	if s.of == nil {
+		s.of = map[string]uint64{}
+	}
+	if s.of[id] = bytes; bytes == 0 {
+		delete(s.of, id)
+	}
+	return previous
+}

@@ -1,0 +1,38 @@
+package query
+
+import (
+	"context"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
+)
+
+// calls are the queries that nodes serve for each other. Their names are part of the protocol.
+type calls struct {
+	status   *fanout.Call[struct{}, api.Status]
+	flows    *fanout.Call[flowsRequest, flowsResponse]
+	counters *fanout.Call[struct{}, []edgeCounters]
+	rules    *fanout.Call[rulesRequest, string]
+	audit    *fanout.Call[auditRequest, []api.AuditEntry]
+	verify   *fanout.Call[struct{}, api.AuditReport]
+	trace    *fanout.Call[api.TraceRequest, api.Trace]
+	expect   *fanout.Call[dataplane.Expected, struct{}]
+	arrival  *fanout.Call[dataplane.Expected, [2]api.TraceStep]
+}
+
+func (q *Service) registerCalls() {
+	q.calls = calls{
+		status:   fanout.Register(q.Hub, "status", q.localStatus),
+		flows:    fanout.Register(q.Hub, "flows", q.localFlows),
+		counters: fanout.Register(q.Hub, "edge-counters", q.localCounters),
+		rules:    fanout.Register(q.Hub, "rules", q.localRules),
+		audit:    fanout.Register(q.Hub, "audit", q.localAudit),
+		verify: fanout.Register(q.Hub, "audit-verify", func(ctx context.Context, _ struct{}) (api.AuditReport, error) {
+			return q.Env.Audit.VerifyAudit(ctx)
+		}),
+		trace:   fanout.Register(q.Hub, "trace", q.localTrace),
+		expect:  fanout.Register(q.Hub, "trace-expect", q.expectProbe),
+		arrival: fanout.Register(q.Hub, "trace-arrival", q.probeArrival),
+	}
+}

@@ -1,0 +1,144 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/explain"
+)
+
+// Explain returns the verdict for a connection and the reasons.
+func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explanation, error) {
+	view := q.Index.View()
+	protocol, err := identity.ParseProtocol(r.Protocol)
+	if err != nil {
+		return api.Explanation{}, api.Errorf(api.BadRequest, "%v", err)
+	}
+	x := api.Explanation{}
+	clients, err := resolve.All(view, r.Client)
+	if err != nil {
+		return x, err
+	}
+	servers, err := q.resolveServers(view, clients[0], r, &x.Notes)
+	if err != nil {
+		return x, err
+	}
+	table := q.protectionOf(ctx, view, slices.Concat(clients, servers))
+	state := table.State.At(view)
+	set := state.Policies.Set
+	decide := func(s *policy.Set, c policy.Connection) policy.Decision { return state.WithSet(s).Decide(c) }
+	c, note, err := explain.StandIn(len(clients), len(servers), func(i, j int) (policy.Connection, error) {
+		port, err := portOf(r, protocol, servers[j])
+		return policy.Connection{Client: clients[i], Server: servers[j], Protocol: protocol, Port: port, Names: q.Dataplane.NamesKnown(clients[i], servers[j])}, err
+	}, func(c policy.Connection) policy.Verdict { return decide(set, c).Verdict })
+	if err != nil {
+		return x, err
+	}
+	client, server := c.Client, c.Server
+	if note != "" {
+		x.Notes = append(x.Notes, note)
+	}
+	if r.PortName != "" {
+		x.Notes = append(x.Notes, fmt.Sprintf("port %q of %s is %s", r.PortName, explain.NameOf(server), flow.PortName(protocol, c.Port)))
+	}
+	if len(c.Names) > 0 {
+		x.Notes = append(x.Notes, fmt.Sprintf("%s knows %s as %s", r.Client, server.Addr, strings.Join(c.Names, ", ")))
+	}
+	why := explain.Explain(view, set, decide, c)
+	decision := why.Decision
+	cm, sm := state.ModeOf(client), state.ModeOf(server)
+	x.Verdict, x.Policy = state.Outcome(c).String(), decision.Verdict.String()
+	x.Client, x.Server = client.String(), server.String()
+	x.Egress, x.Ingress = explainSide(decision.Egress, why.Egress, client, cm), explainSide(decision.Ingress, why.Ingress, server, sm)
+	x.Egress.OnDeny, x.Ingress.OnDeny = desired.DenyAction(q.Config.OnDeny, decision.Egress, policy.Egress, cm), desired.DenyAction(q.Config.OnDeny, decision.Ingress, policy.Ingress, sm)
+	x.OnDeny = cmp.Or(x.Egress.OnDeny, x.Ingress.OnDeny)
+	for side, p := range map[*api.ExplainSide]identity.Peer{&x.Egress: client, &x.Ingress: server} {
+		if p.Workload != nil && state.UnreadableFor(p.Workload.ID) != "" {
+			side.Fix = nil // it may name a stand-in
+		}
+	}
+	explainProtection(&x, table, c)
+	explainBackends(&x, state, view, c)
+	x.Seen = q.findEdge(view, c)
+	return x, nil
+}
+
+func explainSide(s policy.SideDecision, why explain.Side, p identity.Peer, m policy.Mode) api.ExplainSide {
+	out := apirow.ExplainSide(s, why, p)
+	if p.Workload != nil {
+		out.Mode = m.String()
+	}
+	return out
+}
+
+// findEdge finds the edge of a connection in the graph.
+func (q *Service) findEdge(view *identity.View, c policy.Connection) *api.Edge {
+	key := flow.Key{Client: flow.EndOf(c.Client), Server: flow.EndOf(c.Server), Protocol: c.Protocol, Port: c.Port}
+	if to := c.Destination(view); to.Kind == identity.VIP && len(to.Backends) > 0 {
+		key.Server, key.Port = flow.EndOf(resolve.PodPeer(to.Backends[0].Workload)), to.Backends[0].Port
+	} else {
+		key.Server = flow.EndOf(to.Peer)
+	}
+	edges := q.Observer.AllEdges()
+	e, found := edges.Edge(key)
+	for _, name := range c.Names { // an edge to an outside host that was looked up is keyed by its DNS name
+		if c.Server.Kind == identity.World && !found {
+			key.Server = flow.End{Kind: identity.World, Name: name}
+			e, found = edges.Edge(key)
+		}
+	}
+	if !found {
+		return nil
+	}
+	row := apirow.Edge(&e)
+	return &row
+}
+
+// portOf returns the port of a request. A port name is resolved at the server.
+func portOf(r api.ExplainRequest, protocol identity.Protocol, server identity.Peer) (uint16, error) {
+	if r.PortName == "" {
+		return r.Port, nil
+	}
+	if server.Workload == nil {
+		return 0, api.Errorf(api.BadRequest, "port %q: %s is not a workload; use a number", r.PortName, r.Server)
+	}
+	port := server.Workload.PortNamed(r.PortName, protocol)
+	if port == 0 {
+		return 0, api.Errorf(api.NotFound, "port %q: %s/%s has no %s port of that name", r.PortName, server.Workload.Namespace, server.Workload.Name, protocol)
+	}
+	return port, nil
+}
+
+// resolveServers resolves the server of a request, which may be a DNS name that the client has resolved.
+func (q *Service) resolveServers(view *identity.View, client identity.Peer, r api.ExplainRequest, notes *[]string) ([]identity.Peer, error) {
+	name := r.Server
+	if a, runs := resolve.NodeResolver(view); runs && name == "node" && r.Port == 53 {
+		return []identity.Peer{a}, nil
+	}
+	var addrs []netip.Addr
+	if w := q.Dataplane.OfPeer(client); w != nil {
+		for _, k := range w.DNSNames().Known(false) {
+			if k.Name == strings.ToLower(strings.TrimSuffix(name, ".")) {
+				addrs = append(addrs, k.Addr)
+			}
+		}
+	}
+	if len(addrs) == 0 {
+		return resolve.Servers(view, name, r.Port)
+	}
+	if len(addrs) > 1 {
+		*notes = append(*notes, fmt.Sprintf("%s has %d addresses; showing %s", name, len(addrs), addrs[0]))
+	}
+	return []identity.Peer{view.Peer(addrs[0])}, nil
+}

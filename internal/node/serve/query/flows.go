@@ -1,0 +1,119 @@
+package query
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/feed"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+)
+
+const (
+	// maxFlows limits the merged flows of several nodes. The newest are kept.
+	maxFlows = 20_000
+	// flowPoll is the pause between two queries for the new flows of other nodes.
+	flowPoll = time.Second
+	// flowBurst flows are streamed before a flowPause, so that the stream's queue can drain.
+	flowBurst = 256
+	flowPause = 20 * time.Millisecond
+)
+
+// flowsRequest asks for the newest flows or, with After, for those that followed an earlier response.
+type flowsRequest struct {
+	Query api.FlowQuery
+	After *feed.Cursor
+}
+
+type flowsResponse struct {
+	Flows []api.Flow
+	End   feed.Cursor
+}
+
+func (q *Service) localFlows(_ context.Context, r flowsRequest) (out flowsResponse, _ error) {
+	out.Flows, out.End = q.Observer.Flows(r.Query, r.After)
+	return out, nil
+}
+
+// mergedFlows keeps the newest flows of several nodes.
+type mergedFlows struct {
+	limit int
+	list  []api.Flow
+}
+
+func (m *mergedFlows) add(node string, flows []api.Flow) {
+	for _, f := range flows {
+		f.Node = node
+		m.list = append(m.list, f)
+	}
+	if len(m.list) == len(flows) {
+		return // the flows of a single node are already in order
+	}
+	slices.SortStableFunc(m.list, func(a, b api.Flow) int { return a.Time.Compare(b.Time) })
+	limit := maxFlows
+	if m.limit > 0 {
+		limit = min(limit, m.limit)
+	}
+	m.list = slices.Delete(m.list, 0, max(0, len(m.list)-limit))
+}
+
+// Flows returns the recent flows of the nodes in scope, newest last.
+func (q *Service) Flows(ctx context.Context, query api.FlowQuery) ([]api.Flow, error) {
+	m := mergedFlows{limit: query.Limit, list: []api.Flow{}}
+	err := q.calls.flows.Scoped(ctx, flowsRequest{Query: query}, func(node string, r flowsResponse) { m.add(node, r.Flows) })
+	return m.list, err
+}
+
+// FollowFlows streams the matching flows of the nodes in scope until ctx ends.
+func (q *Service) FollowFlows(ctx context.Context, query api.FlowQuery, send func(api.Flow) error) error {
+	scope := q.Hub.Scope(ctx)
+	if scope.Node == q.Config.Node || scope.Node == api.AllNodes && q.Cluster == nil && q.Hub.Alone() {
+		return q.Observer.FollowFlows(ctx, query, func(f api.Flow) error {
+			f.Node = q.Config.Node
+			return send(f)
+		})
+	}
+	cursors := map[string]*feed.Cursor{} // limited by the members
+	var reported api.Coverage
+	for past := query.Limit; ctx.Err() == nil; past = 0 {
+		flows, coverage, err := q.pollFlows(ctx, scope.Node, query, past, cursors)
+		if err != nil && ctx.Err() == nil {
+			return err
+		}
+		if !coverage.Equal(reported) {
+			reported = coverage
+			scope.Report(coverage)
+		}
+		for i, f := range flows {
+			if err := send(f); err != nil {
+				return err
+			}
+			if i%flowBurst == flowBurst-1 {
+				routine.Sleep(ctx, flowPause)
+			}
+		}
+		routine.Sleep(ctx, flowPoll)
+	}
+	return nil
+}
+
+// pollFlows returns the flows after the cursors, and advances them. A node without a cursor contributes its newest
+// past flows.
+func (q *Service) pollFlows(ctx context.Context, nodes string, query api.FlowQuery, past int, cursors map[string]*feed.Cursor) ([]api.Flow, api.Coverage, error) {
+	m := mergedFlows{limit: past}
+	request := func(node string) flowsRequest {
+		r := flowsRequest{Query: query, After: cursors[node]}
+		if r.Query.Limit = 0; r.After == nil {
+			r.Query.Limit = max(past, 1) // 0 would be all
+		}
+		return r
+	}
+	coverage, err := q.calls.flows.GatherEach(ctx, nodes, request, func(node string, r flowsResponse) {
+		if cursors[node] != nil || past > 0 {
+			m.add(node, r.Flows)
+		}
+		cursors[node] = &r.End
+	})
+	return m.list, coverage, err
+}

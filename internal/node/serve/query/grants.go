@@ -1,0 +1,58 @@
+package query
+
+import (
+	"context"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/sources"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Review lists held edges, earlier decisions and proposed grants of source addresses.
+func (q *Service) Review(ctx context.Context) (api.Review, error) {
+	out, err := q.Observer.Review(ctx)
+	if err == nil {
+		out.Grants, err = q.proposedGrants()
+	}
+	return out, err
+}
+
+func (q *Service) proposedGrants() ([]api.Grant, error) {
+	return sources.Propose(q.Desired.Snapshot().Policies.Set, q.Index.View(), q.Pipeline.List.List())
+}
+
+// mentionGrants adds a comment to the generated policies of services that also need a grant. The grant itself is
+// never generated, because it needs an operator's decision.
+func (q *Service) mentionGrants(suggestions []flow.Suggestion) error {
+	grants, err := q.proposedGrants()
+	for _, g := range grants {
+		for _, s := range suggestions {
+			if s.Policy != nil && s.Service.String() == g.Service {
+				s.Policy.Comment = append(s.Policy.Comment, "This service sends frames with a foreign source, which mode enforce drops without a grant: see bulkhead review.")
+			}
+		}
+	}
+	return err
+}
+
+// droppedFrames returns the recorded frames with a foreign source that a change would drop.
+func (q *Service) droppedFrames(before, after *state.State) []api.PreviewRow {
+	return sources.Breaks(before.View, sources.State{Set: before.Policies.Set, Modes: before}, sources.State{Set: after.Policies.Set, Modes: after}, q.Pipeline.List.List())
+}
+
+// grant adds the policies that grant the source addresses recorded in spoof alerts.
+func (c *alertChange) grant(alerts []alert.Alert) error {
+	grants, err := sources.Propose(c.set, c.view, alerts)
+	for _, g := range grants {
+		if g.YAML != "" {
+			c.out.Rules = append(c.out.Rules, api.AlertRules{PolicyName: api.PolicyName{Kind: policy.KindClusterNetworkPolicy, Name: g.Policy}, YAML: g.YAML})
+		}
+		for _, note := range g.Notes {
+			c.note("%s: %s", g.Service, note)
+		}
+	}
+	return err
+}

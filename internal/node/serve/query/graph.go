@@ -1,0 +1,107 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/sources"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+)
+
+// Graph returns the learned edges and the running services. With a scope, it returns only the edges that the nodes in
+// it have counted themselves.
+func (q *Service) Graph(ctx context.Context) (_ api.Graph, err error) {
+	var edges []flow.Edge
+	if _, scoped := api.ScopeOf(ctx); scoped {
+		edges, err = q.currentEdges(ctx)
+	} else {
+		edges = q.Observer.CurrentEdges()
+	}
+	table, missing := q.Protection.All(ctx)
+	g := q.graphOf(edges, table.State)
+	markProtection(&g, table, missing)
+	return g, err
+}
+
+// graphOf returns the service graph evaluated against a state.
+func (q *Service) graphOf(edges []flow.Edge, s *desired.Snapshot) api.Graph {
+	view := q.Observer.ClusterView()
+	running := map[identity.Service]int{}
+	for _, w := range view.Workloads {
+		if w.IsRunning() && !sources.IsSharedAddress(w) || w.Local {
+			running[w.Service]++
+		}
+	}
+	world := s.At(view).World()
+	out := impact.Graph(edges, running, s.Modes.Of, func(e *flow.Edge) string { return impact.Verdict(&world, view, e) })
+	markHosts(out.Nodes, view)
+	return out
+}
+
+// markHosts names the cluster nodes behind host-network services, and behind addresses that were recorded before their
+// node was known.
+func markHosts(nodes []api.GraphNode, view *identity.View) {
+	hosts := map[string][]string{}
+	for _, w := range view.Workloads {
+		if w.HostNetwork && len(w.Addrs) > 0 {
+			hosts[w.Service.String()] = append(hosts[w.Service.String()], w.Node)
+		}
+	}
+	for i := range nodes {
+		n := &nodes[i]
+		if on := hosts[n.Name]; len(on) > 0 && len(on) >= n.Workloads {
+			slices.Sort(on)
+			on = slices.Compact(on)
+			n.HostNetwork, n.Nodes = true, &on
+		} else if addr, err := netip.ParseAddr(n.Name); err == nil && addr.IsGlobalUnicast() && view.NodeAt(addr) != "" {
+			n.Nodes = &[]string{view.NodeAt(addr)}
+		}
+	}
+}
+
+// Generate returns policies that allow the learned edges.
+func (q *Service) Generate(ctx context.Context, r api.GenerateRequest) (string, error) {
+	o := flow.Options{Namespace: r.Namespace, Service: r.Service, Format: flow.Format(r.Format), OpenSilent: r.OpenSilent, ObservedOnly: r.ObservedOnly,
+		Listening: map[identity.Service][]identity.ContainerPort{}}
+	ev := q.Observer.Evidence(ctx)
+	o.LabelOrder, o.Nodes, o.Now = q.Config.LabelOrder, q.Cluster.Observers(), q.Now()
+	for s, report := range ev.Services {
+		o.Listening[s] = report.Listening
+	}
+	for _, gap := range ev.Gaps {
+		o.Notes = append(o.Notes, "Incomplete: "+gap+".")
+	}
+	if text := q.Attach.DockerResolverWarning(); text != "" {
+		o.Notes = append(o.Notes, text+".")
+	}
+	if n := len(slices.DeleteFunc(slices.Clone(ev.Unseen), declared.Dependency.Inferred)); n > 0 && o.Service+o.Namespace == "" {
+		o.Notes = append(o.Notes, fmt.Sprintf("Declared but not seen, and not allowed: %d, see bulkhead review.", n))
+	}
+	suggestions := flow.Suggest(declared.WithInferred(ev.Edges, ev.Unseen), ev.View, o)
+	if err := q.mentionGrants(suggestions); err != nil {
+		return "", err
+	}
+	text, err := flow.Render(suggestions)
+	return string(text), err
+}
+
+// GraphAt returns the graph as it was at a time, evaluated against the policies and modes of that time. Its notes
+// name the history that is no longer available.
+func (q *Service) GraphAt(_ context.Context, at time.Time) (api.Graph, error) {
+	then, notes, err := q.Desired.StateAt(at)
+	if err != nil {
+		return api.Graph{}, err
+	}
+	out := q.graphOf(q.Observer.Edges(), then)
+	out.Edges = slices.DeleteFunc(out.Edges, func(e api.Edge) bool { return e.First.After(at) })
+	out.Generation, out.Notes = &then.Generation, notes
+	return out, nil
+}

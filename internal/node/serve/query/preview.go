@@ -1,0 +1,80 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"sync"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/policy/lint"
+)
+
+// Preview reports the effect of a request on the learned edges. It changes nothing, and no change waits for it.
+func (q *Service) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview, error) {
+	q.preparePromotion(ctx, r)
+	p, err := q.Desired.DryRun(r, api.NamespaceOf(ctx))
+	if err != nil {
+		return api.Preview{}, err
+	}
+	out := q.previewPlan(ctx, p)
+	out.Warnings = append(out.Warnings, q.lint(p)...)
+	return out, nil
+}
+
+// previewPlan queries the other nodes only if the plan can deny something, because other changes may be urgent.
+func (q *Service) previewPlan(ctx context.Context, p *desired.Plan) api.Preview {
+	var survey *impact.Evidence
+	if impact.CanDeny(&p.Plan) {
+		survey = q.Survey(ctx)
+	}
+	return impact.Of(&p.Plan, q.Evidence(survey), api.NamespaceOf(ctx))
+}
+
+// Survey queries all nodes for the evidence that gossip does not carry. It can take seconds if one does not respond.
+func (q *Service) Survey(ctx context.Context) *impact.Evidence {
+	var table *state.Table
+	var running sync.WaitGroup
+	running.Go(func() { table, _ = q.Protection.All(ctx) }) // the gaps name the missing nodes
+	ev := q.Observer.Evidence(ctx)
+	running.Wait()
+	return &impact.Evidence{Unseen: ev.Unseen, Gaps: ev.Gaps, Unread: ev.Unread, NotReady: q.Observer.NotReady(ev), Quarantines: table.State.Quarantines}
+}
+
+// Evidence adds this node's current knowledge of the traffic to a copy of a survey, which may be nil.
+func (q *Service) Evidence(survey *impact.Evidence) *impact.Evidence {
+	ev := *cmp.Or(survey, &impact.Evidence{})
+	ev.View, ev.Edges, ev.Frames = q.Observer.ClusterView(), q.Observer.Edges(), q.droppedFrames
+	return &ev
+}
+
+// lint returns the lint findings for the policies of a plan. Notes are omitted, except for ports
+// opened to all clients.
+func (q *Service) lint(p *desired.Plan) (out []string) {
+	if len(p.Wanted) > desired.MaxLinted || len(p.Diff) == 0 {
+		return nil
+	}
+	touched := map[string]bool{}
+	for _, x := range p.Diff {
+		touched[x.Key.String()] = touched[x.Key.String()] || x.After != nil
+	}
+	for _, f := range lint.Check(p.After.Full, q.Index.View(), lint.Options{Now: p.At, Strict: true}) {
+		if f.Check == "unknown-address-group" || p.Cause == desired.CauseApply && (f.Check == "host-bits" || f.Check == "expired") {
+			continue // the finding is among the plan's own warnings
+		}
+		public := touched[f.Policy] && q.opensUnusedPort(p.After.Full, f) // this may be caused by an extra "- "
+		if touched[f.Policy] && (f.Severity != lint.Note || public) && len(out) < change.MaxWarnings {
+			out = append(out, strings.Replace(f.String(), ": "+f.Severity.String()+": ", ": ", 1)) // the finding is reported as a warning
+		}
+	}
+	return out
+}
+
+// ComparePlan previews a plan without querying other nodes.
+func (q *Service) ComparePlan(p *desired.Plan) api.Preview {
+	return impact.Of(&p.Plan, q.Evidence(nil), "")
+}

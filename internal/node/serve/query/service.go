@@ -1,0 +1,48 @@
+// Package query serves the API calls that combine several components: status, explanations, traces, the graph,
+// previews, and changes that are checked against a preview. It has no state of its own.
+package query
+
+import (
+	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/delivery"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/attach"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/protection"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/features/shadow"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/serve/httpserve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/share/cluster"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/share/kubesync"
+)
+
+// Service serves API calls.
+type Service struct {
+	Options
+	calls calls
+}
+
+// Options are the dependencies of the [Service].
+type Options struct {
+	env.Env
+	Pipeline   *alerting.Pipeline
+	Delivery   *delivery.Sinks
+	Desired    *desired.State
+	Dataplane  *dataplane.Manager
+	Attach     *attach.Handler
+	Observer   *observe.Observer
+	Shadows    *shadow.Tracker
+	Alerting   *alerting.Manager
+	Kubernetes *kubesync.API
+	Cluster    *cluster.Member
+	HTTP       *httpserve.Server
+	Protection *protection.Survey
+}
+
+// New creates the Service.
+func New(o Options) *Service {
+	q := &Service{Options: o}
+	q.registerCalls()
+	return q
+}

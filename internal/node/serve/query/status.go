@@ -1,0 +1,108 @@
+package query
+
+import (
+	"context"
+	"maps"
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/internal/version"
+)
+
+// maxDegraded limits the degraded workloads in the status of a node.
+const maxDegraded = 250
+
+// localStatus returns a summary of this node.
+func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, error) {
+	state := q.Desired.Snapshot()
+	snap, view, m := state.Policies, q.Index.View(), state.Modes
+	services := map[identity.Service]bool{}
+	for _, w := range view.Workloads {
+		services[w.Service] = true
+	}
+	s := api.Status{
+		Version: version.Release(), Node: q.Config.Node, PID: os.Getpid(), Started: q.Health.StartTime(), Kernel: health.KernelRelease(), Time: q.Now(),
+		Workloads: q.Dataplane.Count(), Services: len(services), Policies: snap.Set.Len(),
+		Edges: q.Observer.Graph.Stats().Edges, Modes: map[string]int{}, Counters: q.Dataplane.Counters(),
+		Generation: state.Generation, Pending: q.Desired.PendingRow(), Shadows: len(snap.Full.Shadows()),
+		Expiring: append(q.Desired.Expiring(snap), q.quarantineRows(identity.Service{})...),
+		Cluster:  q.Cluster.Summary(), Kubernetes: q.Kubernetes.Status(),
+	}
+	s.Emergency, s.Degraded, s.ClockUnsynchronized = q.Desired.EmergencyRow(), q.degraded(view), q.Cluster != nil && clockUnsynchronized()
+	for service := range services {
+		s.Modes[m.Of(service).String()]++
+	}
+	s.Counters.Denied, s.Counters.WouldDeny = q.Observer.Denials()
+	s.Counters.Alerts = q.Pipeline.Stats().Sent
+	s.Warnings, s.PolicyErrors = q.Health.Problems()
+	if text := q.Attach.ResolverWarning(); text != "" {
+		s.Warnings = append(s.Warnings, text)
+	}
+	s.Warnings = append(s.Warnings, state.CommandWarnings()...)
+	s.Warnings = append(s.Warnings, q.Kubernetes.ModeWarnings()...)
+	s.Warnings = append(s.Warnings, withoutDaemon(view)...)
+	s.Warnings = append(s.Warnings, snap.GroupWarnings()...)
+	s.Warnings = append(s.Warnings, q.Desired.PolicyDirWarnings(snap, view)...)
+	s.Warnings = append(s.Warnings, q.Kubernetes.LintWarnings()...)
+	s.Warnings = append(s.Warnings, q.losses(s.Counters)...)
+	s.Warnings = append(s.Warnings, q.Delivery.Warnings()...)
+	s.Warnings = append(s.Warnings, q.HTTP.CertificateWarnings()...)
+	s.Warnings = append(s.Warnings, store.AuditFailure(q.Store)...)
+	lost := slices.Sorted(maps.Values(m.LostModes(view)))
+	s.Warnings = append(s.Warnings, lost[:min(len(lost), desired.MaxReported)]...)
+	s.Unprotected = q.Attach.LastUnprotected()
+	s.CNIConfDir, s.Unchained = q.Attach.Chain()
+	s.CNIBinDirs = q.Attach.PluginDirs(ctx)
+	return s, nil
+}
+
+// degraded lists the local workloads that have an error or lack a guard.
+func (q *Service) degraded(view *identity.View) (out []api.Workload) {
+	for _, w := range q.Dataplane.Workloads() {
+		me := view.Workload(w.ID())
+		if me == nil || len(out) == maxDegraded {
+			continue
+		}
+		row := api.Workload{ID: me.ID, Namespace: me.Namespace, Name: me.Name, Service: me.Service.String(), Node: q.Config.Node, Local: true}
+		if w.Describe(&row); row.Error != "" || !row.Guarded {
+			out = append(out, row)
+		}
+	}
+	return out
+}
+
+func clockUnsynchronized() bool {
+	state, err := unix.Adjtimex(&unix.Timex{}) // without mode flags, Adjtimex only reads
+	return err == nil && state == unix.TIME_ERROR
+}
+
+// losses returns warnings about dropped observations.
+func (q *Service) losses(c api.Counters) []string {
+	var out []string
+	warn := func(n uint64, one, many string) {
+		if n > 0 {
+			out = append(out, count.Of(n, one, many))
+		}
+	}
+	g, a := q.Observer.Graph.Stats(), q.Pipeline.Stats()
+	if c.Lost > 0 {
+		out = append(out, count.Of(c.Lost, "flow log message was", "flow log messages were")+" lost: the kernel's buffer was full"+q.Dataplane.TopLogLosses())
+	}
+	warn(c.Forged, "flow log message was forged and ignored", "flow log messages were forged and ignored")
+	warn(c.Overflow, "new connection found a workload's set of seen peers full, or no memory for one more",
+		"new connections found a workload's set of seen peers full, or no memory for one more")
+	warn(g.Refused, "record found the service graph full", "records found the service graph full")
+	warn(q.Observer.Baseline.Refused(), "record found the baseline full", "records found the baseline full")
+	warn(q.Index.Refused(), "workload, address or service was left out: a limit was reached", "workloads, addresses or services were left out: a limit was reached")
+	warn(a.Dropped, "alert event was dropped: the queue was full", "alert events were dropped: the queue was full")
+	warn(a.Unsent, "alert could not be written to the alert log", "alerts could not be written to the alert log")
+	return out
+}

@@ -1,0 +1,80 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+)
+
+// Nodes share their alerts (see alert.Shared) next to their endpoints, under keys that older versions ignore.
+
+const (
+	// alertKey is the key prefix of a shared alert.
+	alertKey = "@alert "
+	// sharedAlertsEvery is the interval at which changed alerts are shared: several times before an alert is sent.
+	sharedAlertsEvery = 200 * time.Millisecond
+	// maxSharedAlert limits the bytes of a shared alert.
+	maxSharedAlert = 16 << 10
+)
+
+// routineSharedAlerts shares the alerts of this node until ctx ends.
+func (c *Member) routineSharedAlerts(ctx context.Context) error {
+	former := map[string]bool{} // the alerts that the previous daemon shared
+	for _, e := range c.State.Entries(c.cfg.Node, gossip.Endpoints) {
+		if strings.HasPrefix(e.Key, alertKey) {
+			former[e.Key] = true
+		}
+	}
+	share := func() {
+		changed, gone := c.alerts.List.News()
+		var list []gossip.Entry
+		for _, s := range changed {
+			value, err := json.Marshal(s)
+			if err != nil || len(value) > maxSharedAlert {
+				c.log.Debug("alert not sent to other nodes", "alert", s.Alert.ID, "bytes", len(value), "err", err)
+				continue
+			}
+			delete(former, alertKey+s.Key)
+			list = append(list, gossip.Entry{Key: alertKey + s.Key, Value: value})
+		}
+		for _, key := range gone {
+			list = append(list, gossip.Entry{Key: alertKey + key})
+		}
+		for key := range former {
+			list = append(list, gossip.Entry{Key: key})
+		}
+		clear(former)
+		if len(list) == 0 {
+			return
+		}
+		_, err := c.State.Write(gossip.Endpoints, list...)
+		c.health.WarnIf("cluster alerts", err != nil, "cannot share this node's alerts with other nodes: %v", err)
+		c.markDirty()
+	}
+	for pending := c.alerts.List.HasNews(); routine.Wait(ctx, aligned.Tick(sharedAlertsEvery)); {
+		share()
+		if !routine.Wait(ctx, pending) {
+			break
+		}
+	}
+	return nil
+}
+
+// receiveAlert passes an alert of another node to the dispatcher.
+func (c *Member) receiveAlert(owner, key string) {
+	var s *alert.Shared
+	if value, exists := c.State.Entry(owner, gossip.Endpoints, key); exists {
+		s = &alert.Shared{}
+		if err := json.Unmarshal(value, s); err != nil || len(value) > maxSharedAlert {
+			c.log.Debug("alert refused", "node", owner, "key", key, "bytes", len(value), "err", err)
+			s = nil
+		}
+	}
+	c.alerts.Hear(owner, strings.TrimPrefix(key, alertKey), s)
+}

@@ -1,0 +1,59 @@
+package cluster
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/attach"
+)
+
+// maxEndpointLabels limits the bytes of published labels; a gossip entry has at most 64 KiB.
+const maxEndpointLabels = 40 << 10
+
+// limit makes an endpoint acceptable to every version, since receivers reject one that exceeds a limit. It replaces
+// invalid characters and drops oversized labels, which policies on other nodes then cannot select.
+func (e *endpoint) limit() {
+	e.Namespace, e.Name = cmp.Or(plainText(e.Namespace), "?"), cmp.Or(plainText(e.Name), "?")
+	e.Service = plainText(e.Service)
+	budget := maxEndpointLabels
+	e.Labels, e.Space = limitLabels(e.Labels, &budget), limitLabels(e.Space, &budget)
+	for i := range e.Ports {
+		e.Ports[i].Name = plainText(e.Ports[i].Name)
+	}
+}
+
+// plainText truncates a text to the limit of an endpoint's names and removes control characters.
+func plainText(s string) string {
+	s = strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return '?'
+		}
+		return r
+	}, strings.ToValidUTF8(s, "?"))
+	if len(s) > maxLabelText {
+		s = strings.ToValidUTF8(s[:maxLabelText], "")
+	}
+	return s
+}
+
+// limitLabels returns the labels that fit, in key order.
+func limitLabels(labels map[string]string, budget *int) map[string]string {
+	out := map[string]string{}
+	for _, k := range slices.Sorted(maps.Keys(labels)) {
+		v := labels[k]
+		size := len(k) + len(v)
+		if len(k) > maxLabelText || len(v) > maxLabelText || !utf8.ValidString(k) || !utf8.ValidString(v) || size > *budget || len(out) == attach.MaxLabels {
+			continue
+		}
+		out[k] = v
+		*budget -= size
+	}
+	if len(out) == 0 {
+		return nil
+	}
+	return out
+}

@@ -1,0 +1,134 @@
+package cluster
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/rpc"
+)
+
+// Edges and policy history outlive the node that recorded them. Every node archives the edges of a node that
+// leaves, and a node that joins copies the archive and the history from the others.
+
+const (
+	// archiveSyncEvery is the interval at which the archive is compared with a random node's. After a change of
+	// membership it starts at followEvery and doubles.
+	archiveSyncEvery = 5 * time.Minute
+	// offerEvery limits how often other nodes are notified of edges beyond this node's quota.
+	offerEvery = time.Minute
+)
+
+// departures queues the edges of forgotten nodes. Package gossip reports them under its locks.
+type departures struct {
+	mu      sync.Mutex
+	entries []gossip.Entry // limited by the size of the gossip state, and drained every second
+
+	archiving sync.Mutex
+	archived  map[string]gossip.Version // of nodes that are down
+}
+
+func (d *departures) add(entries []gossip.Entry) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.entries = append(d.entries, entries...)
+}
+
+// archiveDeparted returns when the edges of all nodes forgotten so far are in the archive.
+func (c *Member) archiveDeparted() {
+	d := &c.departures
+	d.archiving.Lock()
+	defer d.archiving.Unlock()
+	d.mu.Lock()
+	entries := d.entries
+	d.entries = nil
+	d.mu.Unlock()
+	c.observer.Merge(c.decodeEdges(entries))
+}
+
+// archiveAbsent archives the edges of nodes that are down, except those that a peer has: a peer that never met
+// a node does not accept its signed state.
+func (c *Member) archiveAbsent(except []string) {
+	d := &c.departures
+	d.archiving.Lock()
+	next := map[string]gossip.Version{}
+	for _, node := range c.absentOwners() {
+		next[node] = d.archived[node]
+		if v := c.State.Version(node, gossip.Edges); v != next[node] && !slices.Contains(except, node) {
+			d.add(c.State.Entries(node, gossip.Edges))
+			next[node] = v
+		}
+	}
+	d.archived = next
+	d.archiving.Unlock()
+	c.archiveDeparted()
+}
+
+// OfferEdges makes all reachable nodes fetch this node's edges and archive now. The others do so later.
+func (c *Member) OfferEdges(ctx context.Context) {
+	if c == nil {
+		return
+	}
+	fanout.Each(ctx, c.others(gossip.Alive), func(ctx context.Context, node string) { _, _ = c.calls.offer.Ask(ctx, node, nil) })
+}
+
+func (c *Member) onOffer(ctx context.Context, from string, _ rpc.Raw) (rpc.Raw, error) {
+	return nil, c.syncWith(ctx, from)
+}
+
+func (c *Member) onArchive(_ context.Context, _ string, request rpc.Raw) (rpc.Raw, error) {
+	return c.observer.ServeArchive(request)
+}
+
+// routineHandover synchronizes with random nodes until ctx ends.
+func (c *Member) routineHandover(ctx context.Context) error {
+	var members []string
+	var next, nextOffer time.Time
+	pause := followEvery
+	return routine.Every(ctx, followEvery, func() {
+		c.archiveDeparted()
+		if now := c.others(gossip.Alive); !slices.Equal(now, members) {
+			members, next, pause = now, time.Time{}, followEvery
+		}
+		if time.Now().After(nextOffer) && c.edges.overflowed.Swap(false) {
+			c.OfferEdges(ctx)
+			nextOffer = time.Now().Add(offerEvery)
+		}
+		if len(members) == 0 || time.Now().Before(next) {
+			return
+		}
+		node := members[rand.IntN(len(members))]
+		if err := c.syncWith(ctx, node); err != nil {
+			c.log.Debug("edges and history not synchronized", "node", node, "err", err)
+		}
+		next, pause = time.Now().Add(pause), min(2*pause, archiveSyncEvery)
+	})
+}
+
+func (c *Member) syncWith(ctx context.Context, node string) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if _, err := c.pullEdges(ctx, node, false); err != nil {
+		return err
+	}
+	request, wanted := c.desired.HistoryWanted()
+	if !wanted {
+		return nil
+	}
+	history, err := c.calls.history.Ask(ctx, node, request)
+	if err != nil {
+		return err
+	}
+	return c.desired.AdoptHistory(request, history)
+}
+
+func (c *Member) onHistory(_ context.Context, _ string, request desired.HistoryRequest) (store.History, error) {
+	return c.desired.ExportHistory(request)
+}

@@ -1,0 +1,63 @@
+package cluster
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+)
+
+// followAll applies all replicated keys, after publishing the policies and modes from before the node joined.
+func (c *Member) followAll(ctx context.Context) {
+	ids := map[gossip.ID]struct{}{}
+	for _, class := range []string{desired.ClassPolicy, desired.ClassMode, desired.ClassSwitch, gossip.ClassForget} {
+		for _, rec := range c.State.List(class) {
+			ids[rec.ID()] = struct{}{}
+		}
+	}
+	now := c.desired.Snapshot()
+	for s, h := range now.Policies.ByRef {
+		if h.From == store.SourceAPI {
+			ids[gossip.ID{Class: desired.ClassPolicy, Key: s.StoreKey()}] = struct{}{}
+		}
+	}
+	for _, s := range state.Keys(now.Modes) {
+		ids[gossip.ID{Class: desired.ClassMode, Key: state.KeyName(s)}] = struct{}{}
+	}
+	list := slices.SortedFunc(maps.Keys(ids), desired.CompareIDs)
+	if err := c.seed(list); err != nil {
+		c.log.Error("existing local state not sent to the cluster", "err", err)
+	}
+	if !c.follow(ctx, list) {
+		c.enqueue(list...)
+	}
+}
+
+// firstWrite is the timestamp of state from before the node joined. Any write in the cluster overrides it.
+const firstWrite = gossip.Timestamp(1) << 16
+
+// seed publishes stored policies and modes that the cluster lacks. Policies keep the time at which they were
+// applied, so the later of two versions wins; modes have no stored time and get the earliest one.
+func (c *Member) seed(ids []gossip.ID) error {
+	stored, err := c.store.Policies()
+	if err != nil {
+		return err
+	}
+	list := c.desired.SeedModes(c.State, firstWrite)
+	for _, id := range ids {
+		p, isStored := stored[id.Key]
+		if _, known := c.State.Look(id.Class, id.Key); !isStored || id.Class != desired.ClassPolicy || known && p.Time != 0 {
+			continue
+		}
+		rec := gossip.Record{Class: id.Class, Key: id.Key, Node: c.cfg.Node, Value: []byte(p.Text), Time: gossip.Timestamp(max(p.Applied.UnixMilli(), 1)) << 16}
+		if p.Time != 0 {
+			rec.Time, rec.Node = gossip.Timestamp(p.Time), p.Node
+		}
+		list = append(list, rec)
+	}
+	return c.State.Put(list...)
+}

@@ -1,0 +1,66 @@
+package cluster
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+)
+
+// Policies, modes and forgotten nodes are replicated keys. A local change is prepared, committed with its records,
+// published and applied; other nodes apply it as a plan of their own (follow.go). Records stay in the store with
+// their timestamps until a stored snapshot contains them, so a crash loses no acknowledged write.
+
+// ReplicatedKeys returns the replicated keys, or nil on a single node.
+func (c *Member) ReplicatedKeys() *gossip.State {
+	if c == nil || c.Cluster == nil {
+		return nil
+	}
+	return c.State
+}
+
+// Prepare returns the records that replicate a plan, or nil if there are none.
+func (c *Member) Prepare(p *desired.Plan) ([]gossip.Record, error) {
+	if c == nil || p.Remote {
+		return nil, nil
+	}
+	out, err := p.Draft(c.State)
+	if err != nil {
+		return nil, err
+	}
+	group, ok, err := c.groupWrites(out)
+	if err != nil {
+		return nil, api.Errorf(api.Internal, "%v; nothing was changed", err)
+	}
+	if ok {
+		out = append([]gossip.Record{group}, out...)
+	}
+	return out, nil
+}
+
+// Publish publishes prepared records.
+func (c *Member) Publish(list []gossip.Record) {
+	if c == nil || len(list) == 0 {
+		return
+	}
+	err := c.State.Put(list...)
+	c.health.WarnIf("cluster registers", err != nil, "cannot send a local change to other nodes: %v", err)
+	c.markDirty()
+	for _, rec := range list {
+		c.refuse(rec, nil) // this node can always apply its own writes
+	}
+	c.reportRefused()
+	c.push(list)
+	c.measure(list, time.Now())
+}
+
+// replay publishes stored records again, in case a crash prevented it.
+func (c *Member) replay() error {
+	list, err := c.store.Said()
+	if err != nil {
+		return fmt.Errorf("changes that were not sent to the cluster yet: %w", err)
+	}
+	return c.State.Put(list...)
+}

@@ -1,0 +1,142 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+)
+
+// rollout tracks which replicated writes are active on this node.
+type rollout struct {
+	mu      sync.Mutex
+	at      map[gossip.ID]gossip.Timestamp // limited by the number of replicated keys
+	settled bool                           // all workloads had applied the writes at the last change
+	moved   chan struct{}                  // closed at the next change
+}
+
+func newRollout() rollout {
+	return rollout{at: map[gossip.ID]gossip.Timestamp{}, moved: make(chan struct{})}
+}
+
+// MarkActive records that writes are active on this node; settled means in all of its workloads.
+func (c *Member) MarkActive(writes []gossip.Record, settled bool) {
+	if c == nil {
+		return
+	}
+	f := &c.rollout
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, rec := range writes {
+		f.at[rec.ID()] = rec.Time
+	}
+	f.settled = settled
+	close(f.moved)
+	f.moved = make(chan struct{})
+}
+
+// activeRequest asks a node whether, and when, writes are active there.
+type activeRequest struct {
+	_    struct{} `cbor:",toarray"`
+	List []writeTime
+	Wait bool // wait until they are active
+}
+
+// writeTime identifies a write without its value.
+type writeTime struct {
+	_     struct{} `cbor:",toarray"`
+	Class string
+	Key   string
+	Time  uint64
+}
+
+// activeResponse is the reply to an activeRequest.
+type activeResponse struct {
+	_          struct{} `cbor:",toarray"`
+	Lack       []uint32 // the indexes of the writes that are not active on the node
+	Refused    []string // the reasons for the writes that the node rejects
+	Workloads  int      // workloads that have applied the node's active writes
+	Of         int      // all workloads of the node
+	Generation uint64
+}
+
+// row converts the response of a node. lacking is the error if writes are neither active nor refused there.
+func (a activeResponse) row(node, lacking string) api.NodeForce {
+	out := api.NodeForce{Node: node, InForce: len(a.Lack) == 0, Workloads: a.Workloads, Of: a.Of}
+	if !out.InForce {
+		out.Error = cmp.Or(strings.Join(a.Refused[:min(3, len(a.Refused))], "; "), lacking)
+	}
+	return out
+}
+
+func writesOf(list []gossip.Record) []writeTime {
+	out := make([]writeTime, 0, len(list))
+	for _, rec := range list {
+		out = append(out, writeTime{Class: rec.Class, Key: rec.Key, Time: uint64(rec.Time)})
+	}
+	return out
+}
+
+// onActive serves an activeRequest.
+func (c *Member) onActive(ctx context.Context, _ string, q activeRequest) (activeResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, desired.SyncTimeout)
+	defer cancel()
+	for {
+		c.rollout.mu.Lock()
+		moved := c.rollout.moved
+		c.rollout.mu.Unlock()
+		a := c.missingWrites(q.List)
+		if !q.Wait || len(a.Lack) == len(a.Refused) {
+			a.Workloads, a.Of = c.upToDate(ctx), c.dataplane.Count()
+			return a, nil
+		}
+		select {
+		case <-moved:
+		case <-time.After(time.Second): // a write may have been refused or superseded meanwhile
+		case <-ctx.Done():
+			a.Of = c.dataplane.Count()
+			return a, nil
+		}
+	}
+}
+
+// missingWrites lists the writes that are not active here. A superseded write counts as active if its successor is.
+func (c *Member) missingWrites(list []writeTime) activeResponse {
+	a := activeResponse{Generation: c.desired.Snapshot().Generation}
+	// The masks of a switch change nothing here, and applying them may have to wait for another change.
+	switched := slices.ContainsFunc(list, func(w writeTime) bool { return w.Class == desired.ClassSwitch })
+	for i, w := range list {
+		id := gossip.ID{Class: w.Class, Key: w.Key}
+		rec, known := c.State.Look(w.Class, w.Key)
+		c.rollout.mu.Lock()
+		at, took := c.rollout.at[id]
+		c.rollout.mu.Unlock()
+		if known && rec.Time >= gossip.Timestamp(w.Time) && (took && at == rec.Time || switched && c.desired.Reflects(rec)) {
+			continue
+		}
+		a.Lack = append(a.Lack, uint32(i))
+		c.mu.Lock()
+		if r, refused := c.refused[id]; refused && r.time == gossip.Timestamp(w.Time) {
+			a.Refused = append(a.Refused, r.err.Error())
+		}
+		c.mu.Unlock()
+	}
+	return a
+}
+
+// upToDate returns how many workloads have applied the active state, and synchronizes them if some had not.
+func (c *Member) upToDate(ctx context.Context) int {
+	c.rollout.mu.Lock()
+	settled := c.rollout.settled
+	c.rollout.mu.Unlock()
+	if settled {
+		return c.dataplane.Count()
+	}
+	return c.dataplane.Sync(ctx, "cluster asks")
+}

@@ -1,0 +1,211 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/rpc"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+)
+
+// positionWait limits how long status waits for other nodes.
+const positionWait = 2 * time.Second
+
+// position is the replication state of a node.
+type position struct {
+	_          struct{} `cbor:",toarray"`
+	Keys       string
+	NodeStates map[string][]uint64 // the epoch and sequence number of the endpoints, by owner
+	Generation uint64
+}
+
+// onPosition returns the position of this node.
+func (c *Member) onPosition(context.Context, string, rpc.Raw) (position, error) {
+	return c.position(), nil
+}
+
+func (c *Member) position() position {
+	p := position{Keys: c.State.RegistersHash(), NodeStates: map[string][]uint64{}, Generation: c.desired.Snapshot().Generation}
+	for _, h := range c.State.Heads() {
+		if h.Kind == gossip.Endpoints {
+			p.NodeStates[h.Owner] = []uint64{h.Version.Epoch, h.Version.Seq}
+		}
+	}
+	return p
+}
+
+// behind returns the number of changes that p has and another position lacks.
+func (p *position) behind(o *position) (n uint64) {
+	for owner, mine := range p.NodeStates {
+		theirs := o.NodeStates[owner]
+		switch {
+		case len(mine) != 2:
+		case len(theirs) != 2, mine[0] > theirs[0]:
+			n += max(mine[1], 1)
+		case mine[0] == theirs[0] && mine[1] > theirs[1]:
+			n += mine[1] - theirs[1]
+		}
+	}
+	return n
+}
+
+// ClusterStatus queries every live member and returns the state of the cluster.
+func (c *Member) ClusterStatus(ctx context.Context) (api.ClusterStatus, error) {
+	if c == nil {
+		return api.ClusterStatus{}, errAlone
+	}
+	ctx, cancel := context.WithTimeout(ctx, positionWait)
+	defer cancel()
+	out := api.ClusterStatus{
+		Name: c.settings.Name, Node: c.cfg.Node, Fingerprint: fingerprint(c.State.KeyOf(c.cfg.Node)), Encrypted: c.EncryptsWith(),
+		Registers: c.State.RegistersHash(), Books: c.nodeStates(), Members: c.members(), Convergence: c.propagation.row(), StartWait: c.starts.spans.row(),
+		Counters: c.counters(),
+	}
+	c.mu.Lock()
+	for _, id := range slices.SortedFunc(maps.Keys(c.refused), desired.CompareIDs) {
+		r := c.refused[id]
+		out.Refused = append(out.Refused, fmt.Sprintf("%s of node %s: %v", id.Key, r.node, r.err))
+	}
+	c.mu.Unlock()
+	c.queryPositions(ctx, out.Members)
+	return out, nil
+}
+
+func fingerprint(key ed25519.PublicKey) string {
+	if key == nil {
+		return ""
+	}
+	return gossip.Fingerprint(key)
+}
+
+// nodeStates lists the node states that this node has, by owner and kind.
+func (c *Member) nodeStates() []api.ClusterBook {
+	out := []api.ClusterBook{}
+	for _, h := range c.State.Heads() {
+		out = append(out, api.ClusterBook{Owner: h.Owner, Kind: h.Kind.String(), Version: fmt.Sprintf("%d.%d", h.Version.Epoch, h.Version.Seq),
+			Entries: int(h.Count), Root: hex.EncodeToString(h.Root[:])})
+	}
+	return out
+}
+
+// members lists the current members and nodes whose endpoints were restored from the store.
+func (c *Member) members() []api.ClusterMember {
+	out := []api.ClusterMember{}
+	seen := map[string]bool{}
+	for _, m := range c.Members() {
+		seen[m.Node] = true
+		address := "" // for a node that was never reached
+		if m.Address.IsValid() {
+			address = m.Address.String()
+		}
+		out = append(out, api.ClusterMember{Node: m.Node, Address: address, State: string(m.Status), Since: m.Since, Heard: m.Heard,
+			Program: m.Program, Protocol: m.Speaks, Fingerprint: fingerprint(c.State.KeyOf(m.Node))})
+	}
+	for _, owner := range c.State.Owners() {
+		if !seen[owner] {
+			out = append(out, api.ClusterMember{Node: owner, State: string(gossip.Dead), Since: c.health.StartTime(), Fingerprint: fingerprint(c.State.KeyOf(owner)),
+				Error: "not seen since this daemon started"})
+			if err := c.Waits(); err != nil && owner == c.cfg.Node {
+				out[len(out)-1].Error = err.Error()
+			}
+		}
+	}
+	entries := map[string]int{}
+	for _, w := range c.index.View().Workloads {
+		if w.Local {
+			entries[c.cfg.Node]++
+		} else {
+			entries[w.Node]++
+		}
+	}
+	for i := range out {
+		out[i].Workloads = entries[out[i].Node]
+	}
+	slices.SortFunc(out, func(a, b api.ClusterMember) int { return cmp.Compare(a.Node, b.Node) })
+	return out
+}
+
+// queryPositions fills in the replication state of live members.
+func (c *Member) queryPositions(ctx context.Context, members []api.ClusterMember) {
+	mine := c.position()
+	rpc.Each(members, func(i int, _ api.ClusterMember) {
+		m := &members[i]
+		switch {
+		case m.Node == c.cfg.Node:
+			m.Agrees, m.Generation, m.Heard = true, mine.Generation, c.now()
+			return
+		case m.State != string(gossip.Alive):
+			return
+		}
+		theirs, err := c.calls.position.Ask(ctx, m.Node, nil)
+		if err != nil {
+			m.Error = fanout.Missing(m.Node, err).Reason
+			return
+		}
+		m.Behind, m.Ahead = mine.behind(&theirs), theirs.behind(&mine)
+		m.Agrees, m.Generation = theirs.Keys == mine.Keys, theirs.Generation
+	})
+}
+
+func (c *Member) counters() api.ClusterCounters {
+	n := c.Counts()
+	return api.ClusterCounters{Refused: n.Refused.Load(), Overflow: n.Overflow.Load(), Unsent: n.Unsent.Load(),
+		Starts: c.starts.total.Load(), Unheard: c.starts.unconfirmed.Load()}
+}
+
+// ClusterForce asks all nodes which of this node's policies are active there.
+func (c *Member) ClusterForce(ctx context.Context) (api.ClusterForce, error) {
+	if c == nil {
+		return api.ClusterForce{}, errAlone
+	}
+	ctx, cancel := context.WithTimeout(ctx, positionWait)
+	defer cancel()
+	var policyRefs []store.PolicyRef
+	var writes []gossip.Record
+	state := c.desired.Snapshot()
+	snap := state.Policies
+	for _, s := range snap.Refs() {
+		if rec, known := c.State.Look(desired.ClassPolicy, s.StoreKey()); known && snap.ByRef[s].From == store.SourceAPI {
+			policyRefs, writes = append(policyRefs, s), append(writes, rec)
+		}
+	}
+	out := api.ClusterForce{Generation: state.Generation, Policies: map[string]api.PolicyForce{}}
+	forces := make([]api.PolicyForce, len(policyRefs))
+	coverage, err := c.calls.active.Gather(ctx, api.AllNodes, activeRequest{List: writesOf(writes)}, func(node string, a activeResponse) {
+		out.Nodes = append(out.Nodes, a.row(node, count.Of(len(a.Lack), "policy is", "policies are")+" not active there yet"))
+		for k := range forces {
+			if !slices.Contains(a.Lack, uint32(k)) {
+				forces[k].Nodes++
+				forces[k].Workloads += a.Workloads
+			}
+		}
+	})
+	for _, m := range coverage.Missing {
+		out.Nodes = append(out.Nodes, api.NodeForce{Node: m.Node, Error: m.Reason})
+	}
+	slices.SortFunc(out.Nodes, func(a, b api.NodeForce) int { return cmp.Compare(a.Node, b.Node) })
+	for k, s := range policyRefs {
+		forces[k].OfNodes = len(out.Nodes)
+		out.Policies[s.String()] = forces[k]
+	}
+	return out, err
+}
+
+// Summary counts the members. It returns nil on a single node.
+func (c *Member) Summary() *api.Members {
+	if c == nil {
+		return nil
+	}
+	return &api.Members{Name: c.settings.Name, Alive: 1 + len(c.others(gossip.Alive)), Dead: c.others(gossip.Dead)}
+}

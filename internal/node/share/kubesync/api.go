@@ -1,0 +1,202 @@
+// Package kubesync feeds Kubernetes objects into the identity index and the desired state. [API] watches an API
+// server, and [Inventory] reads manifests from inventoryDir.
+package kubesync
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/health"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/share/kubesync/leader"
+	"github.com/bulkhead-firewall/bulkhead/internal/version"
+	"github.com/bulkhead-firewall/bulkhead/kube/live"
+)
+
+const (
+	// apiWait limits how long the start waits for the API server, and an ADD for its pod object. Cached objects apply
+	// meanwhile.
+	apiWait = 5 * time.Second
+	// apiStoreEvery is the interval at which objects are cached in the store.
+	apiStoreEvery = time.Second
+	// apiStoreBatch is the number of changed objects that are stored without waiting, which limits the memory of a list.
+	apiStoreBatch = 1000
+)
+
+// API mirrors the objects of an API server. A nil API has no objects.
+type API struct {
+	cfg       *config.Config
+	log       *slog.Logger
+	now       func() time.Time
+	store     *store.Store
+	index     *identity.Index
+	health    *health.Status
+	desired   *desired.State
+	dataplane *dataplane.Manager
+	inventory *Inventory
+
+	source  *live.Source
+	elector *leader.Elector
+
+	partialCache bool // the stored value of store.PartialCache; owned by routineStore
+
+	recorder  *live.Recorder // of Events at pods and this node
+	posted    postedEvents
+	history   history
+	installed atomic.Pointer[time.Time] // see InstalledAt
+
+	mu           sync.Mutex
+	localPods    map[string]string       // UIDs of the pods of this node, by namespace/name
+	objects      map[string]*live.Object // all but pods and policies, by objectKey
+	policies     map[string]*live.Object // and Namespaces that changed and are not active yet, by objectKey; nil: gone
+	cancelSettle func()                  // ends the wait for workloads; nil if there is none
+	applying     bool                    // routinePolicies is applying a batch
+	refused      map[string]*live.Object // policies whose name another source uses
+	problems     map[string]string       // why an object is not active as written, by objectKey
+	verdicts     map[string]verdict      // Events about policies that are not written yet
+	warned       map[string]string       // the last Event written for each policy, by objectKey
+	uids         map[string]string       // of policies, by objectKey
+
+	native       map[string]NativeObject // by objectKey
+	invalidModes map[string]string       // errors in mode labels and annotations, by namespace
+
+	findings         map[string]string // lint findings, by objectKey
+	findingsReported map[string]string // the findings that were written as Events
+	lintDue          time.Time         // zero: nothing has changed since the last lint run
+
+	unstored map[string][]byte // by objectKey; nil: gone
+	updated  chan struct{}     // closed and replaced at every change
+	lag      time.Duration     // the time from receiving the latest policy until it was active
+
+	changed   chan struct{} // size 1: policies is not empty
+	batchFull chan struct{} // size 1: unstored has apiStoreBatch objects
+}
+
+// objectKey returns the store key of an object, such as "pods/shop/web-0".
+func objectKey(kind live.Kind, namespace, name string) string {
+	return string(kind) + "/" + live.Key(namespace, name)
+}
+
+// NewAPI creates the API, or returns nil if none is configured.
+func NewAPI(e env.Env, desired *desired.State, dp *dataplane.Manager, inventory *Inventory) *API {
+	if e.Config.Kubernetes == nil {
+		return nil
+	}
+	k := &API{
+		cfg: e.Config, log: e.Log, now: e.Now, store: e.Store, index: e.Index, health: e.Health, desired: desired,
+		dataplane: dp, inventory: inventory,
+		localPods: map[string]string{}, objects: map[string]*live.Object{}, policies: map[string]*live.Object{},
+		refused: map[string]*live.Object{}, problems: map[string]string{}, verdicts: map[string]verdict{},
+		warned: map[string]string{}, uids: map[string]string{}, unstored: map[string][]byte{},
+		native: map[string]NativeObject{}, invalidModes: map[string]string{},
+		updated: make(chan struct{}), changed: make(chan struct{}, 1), batchFull: make(chan struct{}, 1),
+	}
+	k.inventory.kubernetes = k
+	k.history.since = uint64(k.now().Unix()) - 1
+	if k.gatesNode() {
+		k.health.Block("kubernetes", "pods and policies have not been read from the Kubernetes API yet; see bulkhead status")
+	}
+	return k
+}
+
+// Open loads the credentials for the API server.
+func (k *API) Open() (err error) {
+	if k == nil {
+		return nil
+	}
+	c := k.cfg.Kubernetes
+	k.source, err = live.New(live.Config{Kubeconfig: c.Kubeconfig, InCluster: c.InCluster, LabelOrder: k.cfg.LabelOrder, Agent: "bulkheadd/" + version.Release()}, k, k.log)
+	if err == nil {
+		k.recorder = k.source.Recorder(k.cfg.Node)
+		k.elector = k.newElector()
+	}
+	return err
+}
+
+// Run follows the API server until ctx ends.
+func (k *API) Run(ctx context.Context) {
+	if k == nil {
+		return
+	}
+	routine.All(ctx, k.source.Run, k.elector.Run, k.routinePolicies, k.routineStore, k.routineCoverage, k.routineReport, k.routineNode)
+	k.recorder.Close()
+}
+
+// CatchUp waits a limited time until the objects of the API server are applied.
+func (k *API) CatchUp(ctx context.Context) {
+	if k == nil {
+		return
+	}
+	begin := time.Now()
+	if !k.await(ctx, func() bool { return k.source.Status().Synced }) {
+		k.log.Warn("starting with cached Kubernetes objects", "took", time.Since(begin), "err", k.source.Status().Why)
+	}
+	k.updateCoverage()
+}
+
+// await waits until a condition is true and no policy is queued. It gives up after apiWait or when the API server is
+// unreachable.
+func (k *API) await(ctx context.Context, condition func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, apiWait)
+	defer cancel()
+	for {
+		k.mu.Lock()
+		updated, idle := k.updated, len(k.policies) == 0 && !k.applying
+		k.mu.Unlock()
+		if idle && condition() {
+			return true
+		}
+		select {
+		case <-updated:
+		case <-time.After(50 * time.Millisecond): // the status of the source changes without a notification
+		case <-ctx.Done():
+			return false
+		}
+		if s := k.source.Status(); !s.Reached && s.Asked {
+			return false
+		}
+	}
+}
+
+// NoObject is logged when an ADD continues without the pod object.
+const NoObject = "the Kubernetes API has not reported this pod yet; using the runtime's metadata until then"
+
+// AwaitPod waits for the object of a new pod and reports whether it exists. It does not wait if uid is empty, as it
+// is outside Kubernetes.
+func (k *API) AwaitPod(ctx context.Context, pod, uid string) bool {
+	if k == nil || uid == "" {
+		return k.lists(pod)
+	}
+	is := func() bool {
+		known, _ := k.localPod(pod)
+		return known == uid
+	}
+	if begin := time.Now(); !k.await(ctx, func() bool { return is() || k.source.Refused(live.Pods) }) {
+		k.log.Warn(NoObject, "workload", pod, "took", time.Since(begin))
+	}
+	return is()
+}
+
+// lists reports whether the API server has a pod of this node by that name.
+func (k *API) lists(pod string) bool {
+	if k == nil {
+		return false
+	}
+	_, here := k.localPod(pod)
+	return here
+}
+
+// notifyLocked wakes all waiters.
+func (k *API) notifyLocked() {
+	close(k.updated)
+	k.updated = make(chan struct{})
+}

@@ -1,0 +1,70 @@
+package kubesync
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/kube/live"
+)
+
+// coveragePoll is the interval at which the first lists are checked for completion.
+const coveragePoll = 100 * time.Millisecond
+
+// restoreCoverage reports to the dataplane whether the cached objects were a complete view.
+func (k *API) restoreCoverage() error {
+	err := store.ReadValue(k.store, store.PartialCache, &k.partialCache)
+	if err != nil || k.partialCache || k.index.Count(identity.SourceKube)+len(k.objects) == 0 {
+		k.dataplane.SetCoverage(dataplane.Partial)
+	} else {
+		k.dataplane.SetCoverage(dataplane.Stale)
+	}
+	return err
+}
+
+// routineCoverage ends when the view is complete.
+func (k *API) routineCoverage(ctx context.Context) {
+	for !k.updateCoverage() && routine.Sleep(ctx, coveragePoll) {
+	}
+}
+
+// updateCoverage reports whether the view is complete, and notifies the dataplane if so. A complete cache counts if
+// the API server cannot refresh it.
+func (k *API) updateCoverage() bool {
+	s := k.source.Status()
+	k.mu.Lock()
+	complete := s.Synced && len(k.policies) == 0 && !k.applying
+	k.mu.Unlock()
+	if k.dataplane.Coverage() == dataplane.Partial {
+		complete = complete && !slices.ContainsFunc([]live.Kind{live.Pods, live.Namespaces, live.Services}, func(kind live.Kind) bool {
+			return !k.source.Listed(kind)
+		})
+	} else {
+		complete = complete || s.Asked && !s.Reached
+	}
+	if complete {
+		k.dataplane.SetCoverage(dataplane.Complete)
+	}
+	return complete
+}
+
+// putObjects caches objects. The cache is marked as partial before its first object is written, and until the last
+// one of a complete view is.
+func (k *API) putObjects(objects map[string][]byte, partial bool) (err error) {
+	if partial && !k.partialCache {
+		err = store.PutValue(k.store, store.PartialCache, true)
+		k.partialCache = err == nil
+	}
+	if err == nil && len(objects) > 0 {
+		err = k.store.PutObjects(objects)
+	}
+	if err == nil && !partial && k.partialCache {
+		err = store.PutValue(k.store, store.PartialCache, false)
+		k.partialCache = err != nil
+	}
+	return err
+}

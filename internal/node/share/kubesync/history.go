@@ -1,0 +1,103 @@
+package kubesync
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/kube/live"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const (
+	maxObjectChanges      = 100     // changes
+	maxObjectHistoryBytes = 4 << 20 // of their earlier policy texts
+	editOverhead          = 128     // bytes counted for each edit
+
+	// sameChange is the longest pause between the edits of one change. kubectl writes objects one by one.
+	sameChange = 500 * time.Millisecond
+)
+
+// history keeps the earlier versions of objects in memory, because the API server does not. The plugin uses them to
+// undo a change.
+type history struct {
+	mu      sync.Mutex
+	since   uint64
+	changes []api.ObjectChange // oldest first
+	sizes   []int
+	last    time.Time       // of the latest edit
+	edited  map[string]bool // the objects of the latest change, by objectKey
+}
+
+// History returns the recent changes to policies and mode labels. A change is recorded after it becomes active, so
+// History first waits for the one in progress.
+func (k *API) History(ctx context.Context) api.ObjectHistory {
+	out := api.ObjectHistory{Changes: []api.ObjectChange{}}
+	if k == nil {
+		return out
+	}
+	k.await(ctx, func() bool { return true })
+	k.history.mu.Lock()
+	defer k.history.mu.Unlock()
+	out.Since, out.Changes = k.history.since, append(out.Changes, k.history.changes...)
+	slices.Reverse(out.Changes)
+	return out
+}
+
+// record adds a mirrored plan. A difference that a list reveals has an unknown time and order, so the history restarts.
+func (h *history) record(p *desired.Plan, objects map[string]*live.Object, now time.Time) {
+	policies, modes := p.ObjectEdits()
+	keys, size := map[string]bool{}, editOverhead*(len(policies)+len(modes))
+	for _, e := range policies {
+		keys[policyKey(store.PolicyRef{Key: policy.Key{Kind: e.Kind, Namespace: e.Namespace, Name: e.Name}})] = true
+		size += len(e.Before)
+	}
+	for _, e := range modes {
+		keys[objectKey(live.Namespaces, "", e.Namespace)] = true
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	continues := len(h.changes) > 0 && now.Sub(h.last) < sameChange
+	for key := range keys {
+		if o := objects[key]; o != nil && o.Seen.IsZero() {
+			h.since, h.changes, h.sizes = h.nextNumber(now)-1, nil, nil
+			return
+		}
+		continues = continues && !h.edited[key]
+	}
+	if !continues {
+		h.changes, h.sizes = append(h.changes, api.ObjectChange{Number: h.nextNumber(now), Time: now}), append(h.sizes, 0)
+		h.edited = map[string]bool{}
+	}
+	latest := len(h.changes) - 1
+	c := &h.changes[latest]
+	c.Policies, c.Modes, h.last = append(c.Policies, policies...), append(c.Modes, modes...), now
+	h.sizes[latest] += size
+	for key := range keys {
+		h.edited[key] = true
+	}
+	h.trim()
+}
+
+func (h *history) nextNumber(now time.Time) uint64 {
+	previous := h.since
+	if len(h.changes) > 0 {
+		previous = h.changes[len(h.changes)-1].Number
+	}
+	return max(uint64(now.Unix()), previous+1)
+}
+
+func (h *history) trim() {
+	total := 0
+	for _, size := range h.sizes {
+		total += size
+	}
+	for len(h.changes) > maxObjectChanges || total > maxObjectHistoryBytes {
+		total, h.since = total-h.sizes[0], h.changes[0].Number
+		h.changes, h.sizes = slices.Delete(h.changes, 0, 1), slices.Delete(h.sizes, 0, 1)
+	}
+}

@@ -1,0 +1,108 @@
+package kubesync
+
+import (
+	"maps"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/kube/live"
+)
+
+// podPrefix is followed by namespace/name in the IDs of the pods of the API server. The pods of other nodes are kept
+// in the index only.
+const podPrefix = "pod:"
+
+// viewBatch is the number of changed pods after which a view is built. Building one takes temporary memory for each
+// label of each changed pod.
+const viewBatch = 4096
+
+// ReplacePods implements [live.PodStreamer].
+func (k *API) ReplacePods(read func(put func(*live.Object)) error) error {
+	unlisted := make(map[string]struct{}, k.index.Count(identity.SourceKube))
+	for _, id := range k.index.IDs(identity.SourceKube) {
+		unlisted[id] = struct{}{}
+	}
+	changed := 0
+	err := read(func(o *live.Object) {
+		delete(unlisted, o.Pod.ID)
+		if k.record(o) {
+			if changed++; changed%viewBatch == 0 {
+				k.index.View()
+			}
+		}
+	})
+	if err == nil {
+		for id := range unlisted {
+			k.drop(live.Pods, strings.TrimPrefix(id, podPrefix))
+			changed++
+		}
+	}
+	if changed > 0 {
+		k.use(live.Pods)
+	}
+	return err
+}
+
+// localPod returns the UID of a pod that the API server has on this node.
+func (k *API) localPod(name string) (uid string, here bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	uid, here = k.localPods[name]
+	return uid, here
+}
+
+// recordPod updates a pod in the index and reports whether it changed.
+func (k *API) recordPod(o *live.Object) bool {
+	name, here := o.Key(), o.Pod.Node == k.cfg.Node
+	uid, wasHere := k.localPod(name)
+	if wasHere && !here {
+		k.keepLabels(name)
+	}
+	changed := k.index.Upsert(o.Pod)
+	k.mu.Lock()
+	if here {
+		k.localPods[name] = o.UID
+	} else {
+		delete(k.localPods, name)
+	}
+	k.mu.Unlock()
+	if here && !wasHere {
+		k.announce(name)
+	}
+	return changed || here != wasHere || here && uid != o.UID
+}
+
+// dropPod removes a pod from the index.
+func (k *API) dropPod(name string) {
+	if _, here := k.localPod(name); here {
+		k.keepLabels(name)
+		k.mu.Lock()
+		delete(k.localPods, name)
+		k.mu.Unlock()
+		k.announce(name)
+	}
+	k.index.Withdraw(podPrefix+name, identity.SourceKube)
+}
+
+// keepLabels copies the labels and service of a deleted pod object to its workload, so that policies keep selecting it.
+func (k *API) keepLabels(pod string) {
+	w := k.dataplane.Find(pod)
+	if w == nil {
+		return
+	}
+	k.dataplane.Update(w, "labels", func(r *store.Workload) bool {
+		me := k.index.View().Workload(w.ID())
+		if me != nil {
+			r.Labels, r.RuntimeLabels, r.Service = nil, maps.Clone(me.Labels), me.Service.Name
+		}
+		return me != nil
+	})
+}
+
+// announce updates the identity of a workload whose pod object was added or deleted.
+func (k *API) announce(pod string) {
+	if w := k.dataplane.Find(pod); w != nil {
+		k.dataplane.Announce(w)
+	}
+}
