@@ -9,11 +9,12 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
-	"sync"
 	"syscall"
 	"time"
 
 	"k8s.io/klog/v2"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
 func main() {
@@ -28,9 +29,6 @@ func main() {
 // grace is how long a command has to end after a signal. A request to the daemon is canceled within milliseconds.
 const grace = 500 * time.Millisecond
 
-// closing is locked while a command cleans up. The first signal does not cut that short.
-var closing sync.Mutex
-
 // exitOnSignal calls stop and then ends the process, because a command that waits for input or computes does not notice
 // the cancellation.
 func exitOnSignal(signals <-chan os.Signal, stop func()) {
@@ -38,7 +36,7 @@ func exitOnSignal(signals <-chan os.Signal, stop func()) {
 	signal.Reset() // a second signal ends the process immediately
 	stop()
 	time.Sleep(grace)
-	closing.Lock()
+	cli.Closing.Lock()
 	number := s.(syscall.Signal)
 	if self, err := os.FindProcess(os.Getpid()); err == nil {
 		_ = self.Signal(number) // so that a calling shell script also ends

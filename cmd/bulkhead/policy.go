@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/changecmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/policycmd"
 )
 
@@ -14,8 +15,8 @@ func (a *app) policy() *cobra.Command {
 		Args:  cli.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cli.Group(cmd, "Manage active policies:", a.policyGenerate(), policycmd.Simulate(a.Env), a.policyApply(), a.policyConfirm(), a.policyRollback(),
-		a.policyHistory(), a.policyGet(), a.policyDelete(), a.policyShadow(), a.policyPromote())
+	cli.Group(cmd, "Manage active policies:", changecmd.PolicyGenerate(a.Env), policycmd.Simulate(a.Env), changecmd.PolicyApply(a.Env), changecmd.PolicyConfirm(a.Env), changecmd.PolicyRollback(a.Env),
+		changecmd.PolicyHistory(a.Env), changecmd.PolicyGet(a.Env), changecmd.PolicyDelete(a.Env), changecmd.PolicyShadow(a.Env), changecmd.PolicyPromote(a.Env))
 	policycmd.AddFileCommands(cmd, a.Env)
 	return cmd
 }

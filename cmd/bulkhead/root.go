@@ -10,6 +10,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/alertcmd"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/changecmd"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/clustercmd"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/doctorcmd"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/nodecmd"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/protect"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/trafficcmd"
 )
 
 // app builds the commands, with one method for each.
@@ -26,8 +33,8 @@ func run(ctx context.Context, args []string, in io.Reader, out, err io.Writer) i
 	root.SetOut(out)
 	root.SetErr(err)
 	result := root.ExecuteContext(ctx)
-	closing.Lock()
-	defer closing.Unlock()
+	cli.Closing.Lock()
+	defer cli.Closing.Unlock()
 	if failed := a.Close(); failed != nil {
 		result = failed
 	}
@@ -73,11 +80,11 @@ Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied, 4 protect 
 		return cli.Usage(cmd, "%v", err)
 	})
 	a.GlobalFlags(root)
-	cli.Group(root, "Main commands:", a.protect(), a.status(), a.graph(), a.ui(), a.alerts(), a.explain(), a.mode(), a.doctor())
-	cli.Group(root, "Roll out policy step by step:", a.learn(), a.review(), a.policy(), a.export())
-	cli.Group(root, "Inspect traffic and rules:", a.workloads(), a.flows(), a.top(), a.names(), a.trace(), a.rules())
-	cli.Group(root, "Manage the installation:", a.adopt(), a.cluster(), a.audit(), a.supportBundle())
-	root.AddCommand(a.version(), a.dialStdio(), a.probeAgent())
+	cli.Group(root, "Main commands:", protect.Command(a.Env), nodecmd.Status(a.Env), trafficcmd.Graph(a.Env), nodecmd.UI(a.Env), alertcmd.Alerts(a.Env), trafficcmd.Explain(a.Env), changecmd.Mode(a.Env), doctorcmd.Doctor(a.Env))
+	cli.Group(root, "Roll out policy step by step:", trafficcmd.Learn(a.Env), trafficcmd.Review(a.Env), a.policy(), changecmd.Export(a.Env))
+	cli.Group(root, "Inspect traffic and rules:", trafficcmd.Workloads(a.Env), trafficcmd.Flows(a.Env), trafficcmd.Top(a.Env), trafficcmd.Names(a.Env), trafficcmd.Trace(a.Env), trafficcmd.Rules(a.Env))
+	cli.Group(root, "Manage the installation:", nodecmd.Adopt(a.Env), clustercmd.Cluster(a.Env), nodecmd.Audit(a.Env), doctorcmd.SupportBundle(a.Env))
+	root.AddCommand(nodecmd.Version(a.Env), nodecmd.DialStdio(a.Env), doctorcmd.ProbeAgent(a.Env))
 	cli.Namespaced(root, "workloads", "graph", "flows", "top", "names", "alerts", "learn", "review", "mode", "protect",
 		"policy get", "policy shadow", "policy delete", "policy promote")
 	moveRareFlagsToTopic(root)

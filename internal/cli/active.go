@@ -1,0 +1,95 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+// AddActiveNodes queries on how many nodes each policy is active, and stores that in the policies. It returns false if
+// the daemon is not in a cluster.
+func (env *Env) AddActiveNodes(ctx context.Context, all []api.Policy) (api.ClusterForce, bool, error) {
+	force, err := env.Client().ClusterForce(ctx)
+	if api.HasCode(err, api.NotFound) {
+		return force, false, nil
+	}
+	for i := range all {
+		name := all[i].Kind + " " + PolicyName(all[i])
+		if all[i].Mode == "shadow" {
+			name += " (shadow)"
+		}
+		if f, known := force.Policies[name]; known {
+			all[i].Force = &f
+		}
+	}
+	return force, err == nil, err
+}
+
+// NodesOf returns a text such as "3/3", or "" for a policy that exists only on this node.
+func NodesOf(f *api.PolicyForce) string {
+	if f == nil {
+		return ""
+	}
+	return fmt.Sprintf("%d/%d", f.Nodes, f.OfNodes)
+}
+
+// PrintForce prints on how many nodes and workloads all policies are active, and the exceptions.
+func (env *Env) PrintForce(force api.ClusterForce) {
+	nodes, workloads, of := 0, 0, 0
+	for _, n := range force.Nodes {
+		if n.InForce {
+			nodes++
+			workloads += n.Workloads
+		}
+		of += n.Of
+	}
+	fmt.Fprintf(env.Out, "active on %d of %s, in %d of %s\n", nodes, Plural(len(force.Nodes), "node", "nodes"), workloads, Plural(of, "workload", "workloads"))
+	env.printLaggards(force.Nodes)
+}
+
+// printLaggards names the nodes on which a policy is not active.
+func (env *Env) printLaggards(nodes []api.NodeForce) {
+	for _, n := range nodes {
+		if !n.InForce {
+			fmt.Fprintf(env.Out, "not on     %s: %s\n", n.Node, n.Error)
+		}
+	}
+}
+
+// Laggards returns the nodes on which a change is not active.
+func Laggards(nodes []api.NodeForce) (names []string) {
+	for _, n := range nodes {
+		if !n.InForce {
+			names = append(names, n.Node)
+		}
+	}
+	return names
+}
+
+// CheckActive returns an error unless an awaited change is active on all nodes.
+func CheckActive(r api.ApplyResult) error {
+	if lag := Laggards(r.Nodes); len(lag) > 0 {
+		return Refused("generation %d is not active on %d of %s: %s", r.Generation, len(lag), Plural(len(r.Nodes), "other node", "other nodes"), NodeNames(lag))
+	}
+	return nil
+}
+
+// PrintActive prints on which nodes an awaited change is active.
+func (env *Env) PrintActive(r api.ApplyResult) {
+	if len(r.Nodes) == 0 {
+		return
+	}
+	slowest := slices.MaxFunc(r.Nodes, func(a, b api.NodeForce) int { return cmp.Compare(a.Seconds, b.Seconds) })
+	fmt.Fprintf(env.Out, "active on %d of %s after %s\n", len(r.Nodes)-len(Laggards(r.Nodes)), Plural(len(r.Nodes), "other node", "other nodes"), Millis(slowest.Seconds))
+	env.printLaggards(r.Nodes)
+}
+
+// NodesStatus returns the status of all nodes, or of the one that --node names.
+func (env *Env) NodesStatus(ctx context.Context) (api.Status, error) {
+	s, coverage, err := Gather(ctx, env, env.Client().Status)
+	s.Missing = coverage.Missing
+	return s, err
+}

@@ -1,0 +1,213 @@
+package alertcmd
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+var (
+	severities = []string{string(alert.Low), string(alert.Medium), string(alert.High), string(alert.Critical)}
+	alertKinds = func() (out []string) {
+		for _, k := range alert.Kinds {
+			out = append(out, string(k))
+		}
+		return out
+	}()
+)
+
+// alertFilter selects alerts.
+type alertFilter struct {
+	kind, severity, service, since string
+	limit                          int
+	all                            bool // include acknowledged and muted alerts
+	from                           time.Time
+	selected                       cli.ServiceFilter
+	in                             func(names ...string) bool // see cli.Env.InNamespace
+}
+
+func (f *alertFilter) flags(a *app, cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&f.kind, "kind", "", "only alerts of this kind: "+strings.Join(alertKinds, ", "))
+	flags.StringVar(&f.severity, "severity", "", "minimum severity: "+strings.Join(severities, ", "))
+	flags.StringVar(&f.service, "service", "", "only alerts involving this service")
+	flags.StringVar(&f.since, "since", "", "only alerts since a duration ago (2h), a date (2026-12-18) or a time (2026-12-18T14:00:00Z)")
+	flags.BoolVar(&f.all, "all", false, "include acknowledged and muted alerts")
+	flags.IntVar(&f.limit, "limit", 0, "maximum number of recent alerts (0 for all)")
+	cli.Complete(cmd, "kind", alertKinds...)
+	cli.Complete(cmd, "severity", severities...)
+	a.CompleteServices(cmd, "service")
+}
+
+func (f *alertFilter) check(a *app, cmd *cobra.Command) (err error) {
+	f.in = a.InNamespace
+	if f.kind != "" && !slices.Contains(alertKinds, f.kind) {
+		return cli.Usage(cmd, "kind %q: want %s", f.kind, strings.Join(alertKinds, ", "))
+	}
+	if f.severity != "" && !slices.Contains(severities, f.severity) {
+		return cli.Usage(cmd, "severity %q: want %s", f.severity, strings.Join(severities, ", "))
+	}
+	if f.service != "" {
+		f.service = a.Endpoint(f.service)
+		f.selected = cli.ServiceFilter{f.service}
+	}
+	if f.from, err = parseSince(f.since, time.Now()); err != nil {
+		return cli.Usage(cmd, "%v", err)
+	}
+	if strings.ContainsRune(f.service, '/') {
+		f.selected, err = a.SelectServices(cmd.Context(), f.service)
+	}
+	return err
+}
+
+// parseSince parses a duration before now, a date, or a time.
+func parseSince(text string, now time.Time) (time.Time, error) {
+	if text == "" {
+		return time.Time{}, nil
+	}
+	if d, err := time.ParseDuration(text); err == nil && d >= 0 {
+		return now.Add(-d), nil
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04", "2006-01-02"} {
+		if t, err := time.ParseInLocation(layout, text, time.Local); err == nil {
+			return t, nil
+		}
+	}
+	return time.Time{}, fmt.Errorf("--since %q: want a duration (2h), a date (2026-12-18) or a time (2026-12-18T14:00:00Z)", text)
+}
+
+// matches reports whether an alert passes the filter.
+func (f *alertFilter) matches(al *alert.Alert) bool {
+	if d := al.Details; d != nil && !f.all && (!d.Acked.IsZero() || d.Muted.After(time.Now())) {
+		return false
+	}
+	about := f.selected.Matches(al.Client.Service) || f.selected.Matches(al.Server.Service) ||
+		al.Details != nil && slices.ContainsFunc(al.Details.Edges, func(e alert.Edge) bool { return f.selected.Matches(e.Server) })
+	return about && f.inNamespace(al) && !al.Last.Before(f.from) && rankOf(*al) >= slices.Index(severities, f.severity)
+}
+
+func (f *alertFilter) inNamespace(al *alert.Alert) bool {
+	return f.in(al.Client.Service, al.Client.Workload, al.Server.Service, al.Server.Workload) ||
+		al.Details != nil && slices.ContainsFunc(al.Details.Edges, func(e alert.Edge) bool { return f.in(e.Server) })
+}
+
+func (a *app) alerts() *cobra.Command {
+	var filter alertFilter
+	var follow bool
+	cmd := a.Listing(&cobra.Command{
+		Use:   "alerts",
+		Short: "List alerts",
+		Long: `List alerts, one line for each client and behavior, newest last.
+
+Use -o wide for the full message, and "bulkhead alerts show ID" for the details of one alert.`,
+		Args: cli.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := filter.check(a, cmd); err != nil {
+				return err
+			}
+			if follow {
+				return a.followAlerts(cmd, &filter)
+			}
+			all, err := a.listAlerts(cmd, &filter)
+			if err != nil {
+				return err
+			}
+			return cli.PrintList(a.Env, all, all, alertID, func() { a.printAlerts(all) })
+		},
+	})
+	filter.flags(a, cmd)
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "stream new alerts")
+	cmd.AddCommand(a.alertShow(), a.alertChange(true), a.alertChange(false), a.alertAck(), a.alertMute())
+	return cmd
+}
+
+func (a *app) listAlerts(cmd *cobra.Command, f *alertFilter) ([]alert.Alert, error) {
+	limit := f.limit
+	if f.severity != "" || f.service != "" || f.since != "" || a.Namespace() != "" {
+		limit = 0 // the limit is applied after filtering
+	}
+	all, err := a.fetchAlerts(cmd.Context(), f.kind, limit)
+	all = slices.DeleteFunc(all, func(al alert.Alert) bool { return !f.matches(&al) })
+	if f.limit > 0 && len(all) > f.limit {
+		all = all[len(all)-f.limit:]
+	}
+	return all, err
+}
+
+// fetchAlerts returns the alerts that can be decoded, and the first error.
+func (a *app) fetchAlerts(ctx context.Context, kind string, limit int) ([]alert.Alert, error) {
+	raw, err := a.Client().Alerts(ctx, kind, limit)
+	all := make([]alert.Alert, 0, len(raw))
+	for _, r := range raw {
+		if al, invalid := readAlert(r); invalid == nil {
+			all = append(all, al)
+		} else if err == nil {
+			err = invalid
+		}
+	}
+	return all, err
+}
+
+func alertID(al alert.Alert) string { return al.ID }
+
+func (a *app) followAlerts(cmd *cobra.Command, f *alertFilter) error {
+	return a.Client().FollowAlerts(cmd.Context(), f.kind, f.limit, func(raw json.RawMessage) error {
+		al, err := readAlert(raw)
+		if err != nil || !f.matches(&al) {
+			return err
+		}
+		return a.PrintNext(al, func() string {
+			return fmt.Sprintf("%s  %s  %s  %s  %s", cli.Date(al.Time), al.ID, a.Colorize(string(al.Severity)), al.Kind, quote.Text(al.Reason))
+		})
+	})
+}
+
+// readAlert decodes one alert. The API passes alerts as raw JSON, so that the CNI plugin, which imports package api,
+// does not depend on package alert.
+func readAlert(raw json.RawMessage) (alert.Alert, error) {
+	var al alert.Alert
+	if err := json.Unmarshal(raw, &al); err != nil {
+		return al, fmt.Errorf("decode alert: %w", err)
+	}
+	return al, nil
+}
+
+// nameParty names an end by its workload if it has one, because that is the object to investigate.
+func nameParty(p alert.Party) string {
+	switch {
+	case p.Workload != "":
+		return p.Workload
+	case p.Service != "" && p.Addr.IsValid() && p.Service != p.Addr.String():
+		return p.Service + " " + p.Addr.String()
+	case p.Service != "":
+		return p.Service
+	case p.Addr.IsValid():
+		return p.Addr.String()
+	}
+	return ""
+}
+
+func alertPort(al alert.Alert) string {
+	switch {
+	case al.Kind == alert.PortScan && al.Ports > 0:
+		return cli.Plural(al.Ports, "port", "ports")
+	case al.Protocol == identity.AnyProtocol:
+		return ""
+	}
+	return cli.PortOf(al.Protocol.String(), al.Port)
+}
+
+func (a *app) alertIDs(ctx context.Context) []string {
+	all, _ := a.fetchAlerts(ctx, "", 0)
+	return cli.Names(all, alertID)
+}

@@ -1,0 +1,222 @@
+package alertcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/changecmd"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+func (a *app) alertChange(allow bool) *cobra.Command {
+	word, short := "block", "Add a policy that denies the connections of an alert"
+	if allow {
+		word, short = "allow", "Add the rules that allow the connections of an alert"
+	}
+	var paths []string
+	c := changecmd.Change{}
+	cmd := &cobra.Command{
+		Use:   word + " ID [SERVER[:PROTOCOL/PORT]...]",
+		Short: short,
+		Long: short + `. Name servers, or servers and ports, to limit the change to those connections.
+The command in an alert's advice names them, so it does not affect events that join the alert later.
+
+The command shows the new rules and asks for confirmation. With -f, it also adds them to your policy files,
+preserving comments and layout. With --confirm-within, the change is rolled back unless it is confirmed in time.
+
+If Argo CD or Flux manages a policy, only your files change. Without -f, the command prints a patch to commit.`,
+		Args:              someArgs("an alert ID is required"),
+		ValidArgsFunction: a.completeAlert,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req := api.AlertChangeRequest{ID: args[0], Allow: allow, Servers: args[1:]}
+			if list, err := a.alertsWith(cmd, req.ID); err == nil && len(req.Servers) == 0 {
+				req.Servers = subjectsOf(list) // the final mark must not accept events that arrive meanwhile
+			}
+			plan, err := a.Client().AlertChange(cmd.Context(), req)
+			if len(args) == 1 && len(req.Servers) > 0 && api.HasCode(err, api.NotFound) { // an older daemon knows only servers
+				req.Servers = nil
+				plan, err = a.Client().AlertChange(cmd.Context(), req)
+			}
+			if err != nil {
+				return err
+			}
+			if a.Output == "table" {
+				a.printAdditions(plan)
+			}
+			if c.DryRun {
+				return a.Print(plan, func() {})
+			}
+			if len(plan.Rules)+len(plan.Learn) == 0 {
+				return cli.Refused("nothing to change")
+			}
+			if !c.Yes {
+				if plan, err = a.confirmRules(cmd, req, plan); err != nil {
+					return err
+				}
+			}
+			return a.applyAlertChange(cmd, &c, plan, req, paths)
+		},
+	}
+	cmd.Flags().StringArrayVarP(&paths, "filename", "f", nil, "policy file or directory to update as well; may be repeated")
+	c.Flags(cmd)
+	return cmd
+}
+
+// completeAlert completes an alert ID, and after it the servers of that alert.
+func (a *app) completeAlert(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	if len(args) == 0 {
+		return a.OneOf(a.alertIDs)(cmd, args, typed)
+	}
+	return a.OneOf(func(ctx context.Context) []string { return a.alertServers(ctx, args[0]) })(cmd, args, typed)
+}
+
+func (a *app) alertServers(ctx context.Context, id string) (servers []string) {
+	all, _ := a.fetchAlerts(ctx, "", 0)
+	for _, al := range all {
+		if al.ID == id && al.Details != nil {
+			servers = append(servers, cli.Names(al.Details.Edges, func(e alert.Edge) string { return e.Server })...)
+		}
+	}
+	return servers
+}
+
+// printAdditions prints rules with the policy that they are added to.
+func (a *app) printAdditions(plan api.AlertChange) {
+	for _, r := range plan.Rules {
+		switch {
+		case r.Namespace == "":
+			fmt.Fprintf(a.Out, "a new %s %s:\n", r.Kind, quote.Text(r.Name))
+		case r.Direction == "":
+			fmt.Fprintf(a.Out, "a new %s %s/%s:\n", r.Kind, quote.Text(r.Namespace), quote.Text(r.Name))
+		default:
+			fmt.Fprintf(a.Out, "to %s of %s %s/%s:\n", r.Direction, r.Kind, quote.Text(r.Namespace), quote.Text(r.Name))
+		}
+		for line := range strings.Lines(r.YAML) {
+			fmt.Fprint(a.Out, "+ "+line)
+		}
+	}
+	for _, l := range plan.Learn {
+		fmt.Fprintf(a.Out, "add to the baseline: %s\n", quote.Text(l))
+	}
+	for _, n := range plan.Notes {
+		fmt.Fprintf(a.Out, "note: %s\n", quote.Text(n))
+	}
+}
+
+// confirmRules asks for confirmation and then fetches the policies again, because they may have changed since they were
+// shown.
+func (a *app) confirmRules(cmd *cobra.Command, req api.AlertChangeRequest, shown api.AlertChange) (api.AlertChange, error) {
+	what := "this adds rules to " + cli.Plural(len(shown.Rules), "policy", "policies")
+	if len(shown.Rules) == 0 {
+		what = "this adds the connections to the baseline"
+	}
+	if err := a.Confirm(what); err != nil {
+		return shown, err
+	}
+	plan, err := a.Client().AlertChange(cmd.Context(), req)
+	if err == nil && (!slices.Equal(plan.Rules, shown.Rules) || !slices.Equal(plan.Learn, shown.Learn)) {
+		err = cli.Refused("the policies or the alert changed after the preview; nothing was changed; run the command again")
+	}
+	return plan, err
+}
+
+// applyAlertChange applies the rules, and writes them to the user's files.
+func (a *app) applyAlertChange(cmd *cobra.Command, c *changecmd.Change, plan api.AlertChange, of api.AlertChangeRequest, paths []string) error {
+	files, err := a.ReadFiles(paths)
+	if err != nil {
+		return err
+	}
+	written, err := addRules(files, plan.Rules, a.Kube != nil)
+	if err != nil {
+		return err
+	}
+	live, err := a.applyRules(cmd, c, plan, of.ID, len(files) > 0)
+	if err != nil {
+		return err
+	}
+	for i, f := range written {
+		if f.Data != files[i].Data {
+			if err := os.WriteFile(f.Name, []byte(f.Data), 0o644); err != nil && live {
+				return fmt.Errorf("the rules are active, but your file was not updated: %w", err)
+			} else if err != nil {
+				return err
+			}
+			fmt.Fprintf(a.Err, "written  %s\n", f.Name)
+		}
+	}
+	if !live {
+		fmt.Fprintln(a.Err, "the cluster is unchanged until you commit or apply your files")
+	}
+	_, err = a.Client().MarkAlert(cmd.Context(), api.AlertMark{ID: of.ID, Ack: true, Learn: of.Allow, Servers: of.Servers, Message: c.Request.Message})
+	return err
+}
+
+// applyRules applies the changed policies. live is false if some are Kubernetes objects that only the user's files can
+// change.
+func (a *app) applyRules(cmd *cobra.Command, c *changecmd.Change, plan api.AlertChange, id string, hasFiles bool) (live bool, err error) {
+	if c.Request.Files = plan.Files; len(plan.Files) > 0 {
+		c.Request.Message = cmp.Or(c.Request.Message, "alert "+id)
+		err = c.Run(cmd, a.Env)
+	}
+	if refusal := (*api.Error)(nil); hasFiles && errors.As(err, &refusal) && refusal.Patch != "" {
+		return false, nil
+	}
+	return len(plan.Objects) == 0, err
+}
+
+// addRules returns the user's files with the rules added. A new policy is appended to the last file.
+func addRules(files []api.File, rules []api.AlertRules, writesObjects bool) ([]api.File, error) {
+	out := slices.Clone(files)
+	for _, r := range rules {
+		if r.Direction == "" {
+			if len(out) > 0 {
+				last := &out[len(out)-1]
+				last.Data = strings.TrimRight(last.Data, "\n") + "\n---\n" + r.YAML
+			}
+			continue
+		}
+		found, err := addToFiles(out, r, r.Namespace)
+		if err == nil && !found && r.HeldBy == "kubernetes" { // manifests often leave the namespace to Kustomize or kubectl
+			found, err = addToFiles(out, r, "")
+		}
+		switch {
+		case err != nil:
+			return nil, err
+		case found || r.HeldBy == "" || writesObjects && r.HeldBy == "kubernetes" && len(files) == 0:
+		case r.HeldBy == "kubernetes" && len(files) > 0:
+			return nil, fmt.Errorf("%s %s/%s is in none of the given files; nothing was changed", r.Kind, r.Namespace, r.Name)
+		case strings.HasPrefix(r.HeldBy, "/"):
+			return nil, fmt.Errorf("%s %s/%s is managed by a file; pass it with -f %s", r.Kind, r.Namespace, r.Name, r.HeldBy)
+		default:
+			return nil, fmt.Errorf("%s %s/%s is managed by %s; pass its manifest with -f, or use: kubectl bulkhead alerts allow", r.Kind, r.Namespace, r.Name, r.HeldBy)
+		}
+	}
+	return out, nil
+}
+
+// addToFiles adds rules to the first file that has their policy in a namespace. An empty namespace matches a policy
+// that names none.
+func addToFiles(files []api.File, r api.AlertRules, namespace string) (found bool, err error) {
+	for i, f := range files {
+		text, err := policyedit.Add(f.Data, r.Kind, namespace, r.Name, r.Direction, r.YAML)
+		if errors.Is(err, policyedit.ErrNotFound) {
+			continue
+		} else if err != nil {
+			return false, fmt.Errorf("%s: %w", f.Name, err)
+		}
+		files[i].Data = text
+		return true, nil
+	}
+	return false, nil
+}

@@ -1,0 +1,90 @@
+package alertcmd
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+)
+
+func (a *app) alertAck() *cobra.Command {
+	var why string
+	cmd := &cobra.Command{
+		Use:               "ack ID...",
+		Short:             "Acknowledge alerts, so that they are sent again only if they escalate",
+		Args:              someAlerts,
+		ValidArgsFunction: a.OneOf(a.alertIDs),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.mark(cmd, args, api.AlertMark{Ack: true, Message: why}, "acknowledged")
+		},
+	}
+	cmd.Flags().StringVarP(&why, "message", "m", "", "reason to record in the audit log")
+	return cmd
+}
+
+func (a *app) alertMute() *cobra.Command {
+	var until, why string
+	cmd := &cobra.Command{
+		Use:               "mute ID... --until TIME",
+		Short:             "Mute alerts until a given time",
+		Args:              someAlerts,
+		ValidArgsFunction: a.OneOf(a.alertIDs),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			t, err := parseUntil(until, time.Now())
+			if err != nil {
+				return cli.Usage(cmd, "%v", err)
+			}
+			return a.mark(cmd, args, api.AlertMark{Mute: &t, Message: why}, "muted until "+cli.Date(t))
+		},
+	}
+	cmd.Flags().StringVar(&until, "until", "", "end of the mute: a duration (8h), a date (2026-12-18) or a time (2026-12-18T14:00:00Z)")
+	cmd.Flags().StringVarP(&why, "message", "m", "", "reason to record in the audit log")
+	return cmd
+}
+
+// parseUntil parses a duration from now, a date, or a time.
+func parseUntil(text string, now time.Time) (time.Time, error) {
+	if d, err := time.ParseDuration(text); err == nil && d > 0 {
+		return now.Add(d), nil
+	}
+	t, err := parseSince(text, now)
+	if err != nil || !t.After(now) {
+		return t, fmt.Errorf("--until %q: want a duration (8h), or a future date (2026-12-18) or time", text)
+	}
+	return t, nil
+}
+
+// someArgs requires at least one argument.
+func someArgs(message string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return cli.Usage(cmd, "%s", message)
+		}
+		return nil
+	}
+}
+
+var someAlerts = someArgs("at least one alert ID is required")
+
+// mark applies one action to each of the alerts. An unknown alert does not prevent it for the others.
+func (a *app) mark(cmd *cobra.Command, ids []string, m api.AlertMark, what string) error {
+	var errs []error
+	for _, id := range ids {
+		m.ID = id
+		r, err := a.Client().MarkAlert(cmd.Context(), m)
+		if err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		done := what
+		if r.Alerts > 1 {
+			done += fmt.Sprintf(", all %d alerts with this ID", r.Alerts)
+		}
+		errs = append(errs, a.Print(r, func() { fmt.Fprintf(a.Out, "%s %s\n", id, done) }))
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,123 @@
+package alertcmd
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+)
+
+func (a *app) alertShow() *cobra.Command {
+	return &cobra.Command{
+		Use:               "show ID",
+		Short:             "Show an alert's details, its timeline and the rules that would allow it",
+		Args:              cli.ArgCount("one alert ID", 1),
+		ValidArgsFunction: a.OneOf(a.alertIDs),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			list, err := a.alertsWith(cmd, args[0])
+			if err != nil {
+				return err
+			}
+			return a.Print(list, func() { a.printIncident(cmd, list) })
+		},
+	}
+}
+
+// alertsWith returns the alerts that have an ID.
+func (a *app) alertsWith(cmd *cobra.Command, id string) ([]alert.Alert, error) {
+	all, err := a.listAlerts(cmd, &alertFilter{all: true, in: a.InNamespace})
+	if err != nil {
+		return nil, err
+	}
+	all = slices.DeleteFunc(all, func(al alert.Alert) bool { return al.ID != id && (al.Details == nil || al.Details.ClientID != id) })
+	if len(all) == 0 {
+		return nil, fmt.Errorf("alert %s: not known; list alerts with: bulkhead alerts --all", quote.Text(id))
+	}
+	return all, nil
+}
+
+func (a *app) printIncident(cmd *cobra.Command, list []alert.Alert) {
+	w := a.Out
+	for i, al := range list {
+		if i > 0 {
+			fmt.Fprintln(w)
+		}
+		fmt.Fprintf(w, "%s  %s  %s\n%s\n", al.ID, a.Colorize(string(al.Severity)), al.Kind, quote.Text(al.Reason))
+		if d := al.Details; d != nil {
+			if len(d.Workloads) > 0 {
+				fmt.Fprintf(w, "by         %s\n", quote.Text(strings.Join(d.Workloads, ", ")))
+			}
+			if !d.Acked.IsZero() {
+				fmt.Fprintf(w, "acked      %s\n", cli.Date(d.Acked))
+			}
+			for _, r := range d.Responses {
+				fmt.Fprintf(w, "response   %s  %s\n", cli.Date(r.Time), quote.Text(r.Text))
+			}
+			if d.Muted.After(time.Now()) {
+				fmt.Fprintf(w, "muted      until %s\n", cli.Date(d.Muted))
+			}
+		}
+		fmt.Fprintf(w, "seen       %s, %s to %s, on %s\n", cli.Plural(int(al.Count), "time", "times"), cli.Date(al.First), cli.Date(al.Last), al.Node)
+		for _, p := range processesOf(&al) {
+			fmt.Fprintf(w, "process    %s\n", quote.Text(p))
+		}
+		if al.Technique != "" {
+			fmt.Fprintf(w, "technique  https://attack.mitre.org/techniques/%s\n", strings.ReplaceAll(al.Technique, ".", "/"))
+		}
+		if al.Advice != "" {
+			fmt.Fprintf(w, "do         %s\n", quote.Text(al.Advice))
+		}
+	}
+	a.printTimeline(list)
+	a.printRules(cmd, list[0].ID, subjectsOf(list))
+}
+
+// processesOf returns the distinct processes that opened the connections of an alert.
+func processesOf(al *alert.Alert) (out []string) {
+	add := func(p *flow.Process) {
+		if p != nil && !slices.Contains(out, p.String()) {
+			out = append(out, p.String())
+		}
+	}
+	add(al.Client.Process)
+	if al.Details != nil {
+		for _, e := range al.Details.Edges {
+			add(e.Process)
+		}
+	}
+	return out
+}
+
+// printRules prints the rules that would allow the connections of an alert, if a policy can allow them.
+func (a *app) printRules(cmd *cobra.Command, id string, subjects []string) {
+	change, err := a.Client().AlertChange(cmd.Context(), api.AlertChangeRequest{ID: id, Allow: true, Servers: subjects})
+	if err != nil || len(change.Rules) == 0 {
+		return
+	}
+	for _, s := range subjects {
+		id += " " + quote.Shell(s)
+	}
+	fmt.Fprintf(a.Out, "\nbulkhead alerts allow %s would add\n", quote.Text(id))
+	a.printAdditions(change)
+}
+
+// subjectsOf returns the subjects of alerts, each once.
+func subjectsOf(list []alert.Alert) (out []string) {
+	for i := range list {
+		for _, s := range list[i].Subjects() {
+			if !slices.Contains(out, s) {
+				out = append(out, s)
+			}
+		}
+	}
+	return out
+}

@@ -1,0 +1,40 @@
+package changecmd
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+)
+
+// switchWait is how long a change of the emergency switch waits for other nodes.
+const switchWait = 8 * time.Second
+
+// emergencySwitch sets mode learn for all services without a preview, and fails unless every node has applied it.
+func (a *app) emergencySwitch(cmd *cobra.Command) error {
+	r, err := a.Client().Apply(cmd.Context(), api.ApplyRequest{Mode: "learn", Services: []string{"*"}, Wait: switchWait.String()})
+	if err != nil {
+		return err
+	}
+	is := api.ServiceMode{Service: "*", Mode: "learn", Workloads: r.Workloads, Warnings: r.Warnings, Nodes: r.Nodes}
+	for _, n := range is.Nodes {
+		if n.InForce {
+			is.Workloads += n.Workloads
+		}
+	}
+	err = a.Print(is, func() {
+		a.printMode(is)
+		fmt.Fprintf(a.Out, "the emergency switch overrides all declared modes until you run: %s\n", cli.LiftCommand)
+		a.PrintActive(r)
+	})
+	if err != nil {
+		return err
+	}
+	if missed := cli.Laggards(r.Nodes); len(missed) > 0 {
+		return cli.Refused("the emergency switch did not reach %s, where traffic may still be blocked; run this command there", cli.NodeNames(missed))
+	}
+	return a.reportFailedWorkloads(cmd.Context())
+}

@@ -1,0 +1,53 @@
+package changecmd
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+func (a *app) export() *cobra.Command {
+	var release bool
+	cmd := &cobra.Command{
+		Use:   "export",
+		Short: "Print the policies and modes that were set by command as Kubernetes objects",
+		Long: `Print the policies and modes that were set by command, which the nodes store, as Kubernetes objects. Modes become
+labels and annotations of Namespaces. Commit the output or apply it with kubectl.
+
+The nodes' copies take precedence until you remove them with --release. It first checks that the cluster has
+every exported object, so no verdict changes.`,
+		Example: "  kubectl bulkhead export > objects.yaml\n  kubectl apply -f objects.yaml\n  kubectl bulkhead export --release",
+		Args:    cli.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if a.Backend == nil {
+				return cli.Usage(cmd, "export needs a Kubernetes cluster; run it as: kubectl bulkhead export")
+			}
+			export, err := a.Backend.Export(cmd.Context())
+			if err != nil {
+				return err
+			}
+			a.warn(export.Warnings)
+			if export.Empty() {
+				fmt.Fprintln(a.Err, "no policy or mode is set by command")
+				return nil
+			}
+			if !release {
+				text, err := export.YAML()
+				if err != nil {
+					return err
+				}
+				return a.printPolicies(text)
+			}
+			released, err := a.Backend.Release(cmd.Context(), export)
+			for _, name := range released {
+				fmt.Fprintf(a.Out, "released  %s\n", quote.Text(name))
+			}
+			return err
+		},
+	}
+	cmd.Flags().BoolVar(&release, "release", false, "remove the nodes' copies, once the objects exist")
+	return cmd
+}

@@ -1,0 +1,137 @@
+package changecmd
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/policy/suite"
+)
+
+// besidePolicies is the value of --with-evidence without a file name.
+const besidePolicies = "beside"
+
+// evidence generates tests from the edges that the policies were generated from, and returns the workloads that the
+// tests refer to.
+func (a *app) evidence(ctx context.Context, policies string) (tests, workloads []byte, err error) {
+	g, err := a.Client().Graph(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	list, err := a.Client().Workloads(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	if workloads, err = json.MarshalIndent(stableFields(list), "", "  "); err != nil {
+		return nil, nil, err
+	}
+	off, err := offline.Parse([]api.File{{Name: "generated policies", Data: policies}, {Name: "workloads", Data: string(workloads)}})
+	if err != nil {
+		return nil, nil, err
+	}
+	set := off.Current()
+	f, leftOut := suite.FromEvidence("evidence", seenBy(off, g.Edges), off.Cluster, set)
+	comment := []string{"Generated from observed traffic: observed connections must be allowed, all others denied.", "Run these tests with: bulkhead policy test"}
+	for _, line := range leftOut {
+		comment = append(comment, "Left out: "+line)
+	}
+	return f.Marshal(comment), append(workloads, '\n'), nil
+}
+
+// stableFields returns the workloads without their volatile fields, so that the file changes only when the workloads do.
+func stableFields(list []api.Workload) []api.Workload {
+	out := make([]api.Workload, len(list))
+	for i, w := range list {
+		out[i] = api.Workload{
+			ID: w.ID, Namespace: w.Namespace, Name: w.Name, Service: w.Service, Node: w.Node, Addrs: w.Addrs, Labels: w.Labels,
+			NamespaceLabels: w.NamespaceLabels, Ports: w.Ports, HostNetwork: w.HostNetwork, Fronts: w.Fronts,
+		}
+	}
+	return out
+}
+
+// seenBy lists the allowed edges that the policies were generated from. It omits edges with the node and for DNS, which
+// need no policy, and edges of services that no longer have a workload.
+func seenBy(off *offline.Input, edges []api.Edge) []suite.Seen {
+	type pair struct{ client, server string }
+	sum := map[pair]api.Edge{}
+	for _, e := range edges {
+		p := pair{e.Client, e.Server}
+		x := sum[p]
+		x.Count, x.Clients = x.Count+e.Count, append(x.Clients, e.Clients...)
+		if x.First.IsZero() || !e.First.IsZero() && e.First.Before(x.First) {
+			x.First = e.First
+		}
+		sum[p] = x
+	}
+	var out []suite.Seen
+	for _, e := range edges {
+		protocol, err := identity.ParseProtocol(e.Protocol)
+		if err != nil || e.Count == 0 || e.Port == 53 || !isTestable(off, e.Client) || !isTestable(off, e.Server) {
+			continue
+		}
+		out = append(out, suite.Seen{Client: e.Client, Server: e.Server, Protocol: protocol, Port: e.Port, Because: because(sum[pair{e.Client, e.Server}])})
+	}
+	return out
+}
+
+// because describes the observed traffic of an edge by its order of magnitude, so that more of the same traffic does
+// not change the test file.
+func because(e api.Edge) string {
+	if e.First.IsZero() {
+		return ""
+	}
+	many := uint64(1)
+	for e.Count/many >= 10 {
+		many *= 10
+	}
+	text := fmt.Sprintf("seen %d+ times since %s", many, e.First.UTC().Format(time.DateOnly))
+	if len(e.Clients) > 0 {
+		text += ", first by " + slices.Min(e.Clients)
+	}
+	return text
+}
+
+// isTestable reports whether a test can name an end of an edge.
+func isTestable(off *offline.Input, end string) bool {
+	if end == "node" || end == "dns" {
+		return false
+	}
+	_, err := off.Cluster.Find(end, nil)
+	return err == nil
+}
+
+// writeEvidence writes the tests and, for a directory, the inventory that they need.
+func (a *app) writeEvidence(file, dir string, tests, workloads []byte) error {
+	if file == besidePolicies {
+		file = filepath.Join(dir, "tests", "evidence.yaml")
+	}
+	if err := policyedit.WriteGenerated(a.Out, file, filepath.Base(file), nil, tests); err != nil {
+		return err
+	}
+	inventory := filepath.Join(filepath.Dir(file), "inventory.json") // a snapshot of the running workloads, which is never edited by hand
+	word := "wrote"
+	switch old, err := policyedit.ReadIfExists(inventory); {
+	case err != nil:
+		return fmt.Errorf("write evidence: %w", err)
+	case old != nil && bytes.Equal(old, workloads):
+		word = "unchanged"
+	case old != nil:
+		word = "changed"
+	}
+	if word != "unchanged" {
+		if err := policyedit.WriteFile(inventory, workloads); err != nil {
+			return err
+		}
+	}
+	fmt.Fprintf(a.Out, "%s  %s\n", word, inventory)
+	return nil
+}

@@ -1,0 +1,125 @@
+package changecmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+func (a *app) policyGet() *cobra.Command {
+	var shadow, stats bool
+	cmd := a.Listing(&cobra.Command{
+		Use:               "get [NAME]",
+		Short:             "List active and shadow policies, or print one by name",
+		Args:              cli.ArgCount("at most one: [KIND/][NAMESPACE/]NAME", 0, 1),
+		ValidArgsFunction: a.OneOf(a.PolicyNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			all, err := a.policies(cmd.Context(), stats || len(args) == 0 || !a.PrintsText())
+			if err != nil {
+				return err
+			}
+			if shadow {
+				all = cli.OnlyShadows(all)
+			}
+			force, clustered, err := a.AddActiveNodes(cmd.Context(), all)
+			if err != nil {
+				return err
+			}
+			if len(args) == 1 {
+				p, err := findPolicy(all, args[0])
+				if err != nil {
+					return err
+				}
+				return a.Print(p, func() {
+					if stats {
+						a.printStats([]api.Policy{p})
+						return
+					}
+					fmt.Fprintln(a.Out, strings.TrimSuffix(p.YAML, "\n")) // the file may lack a final newline
+				})
+			}
+			return cli.PrintList(a.Env, all, all, refOf, func() {
+				if stats {
+					a.printStats(all)
+				} else {
+					a.listPolicies(all, force, clustered)
+				}
+			})
+		},
+	})
+	cmd.Flags().BoolVar(&shadow, "shadow", false, "only shadow policies")
+	cmd.Flags().BoolVar(&stats, "stats", false, "show each rule's hit counts and last use")
+	return a.NodeFlag(cmd)
+}
+
+func (a *app) listPolicies(all []api.Policy, force api.ClusterForce, clustered bool) {
+	var rows [][]string
+	for _, p := range all {
+		state := p.Mode
+		if state == "enforce" { // this is the state of the policy; services have their own modes
+			state = "active"
+		}
+		row := []string{p.Kind, cli.PolicyName(p), state, strings.Join(p.Types, ","), strings.Join(p.Selects, ","),
+			p.Source, cli.Until(p.Expires), cli.Age(p.Applied)}
+		if clustered {
+			row = append(row, cli.NodesOf(p.Force))
+		}
+		rows = append(rows, row)
+	}
+	if !clustered {
+		a.Table("KIND NAME STATE TYPES SELECTS SOURCE EXPIRES AGE", rows)
+		return
+	}
+	a.Table("KIND NAME STATE TYPES SELECTS SOURCE EXPIRES AGE NODES", rows)
+	a.PrintForce(force)
+}
+
+// policies lists the policies, with the counts of all nodes if they are shown.
+func (a *app) policies(ctx context.Context, counts bool) ([]api.Policy, error) {
+	if !counts {
+		return a.Client().Policies(ctx)
+	}
+	return cli.FromNodes(ctx, a.Env, a.Client().Policies)
+}
+
+// refOf formats a policy as commands accept it, such as "Policy/shop/cart".
+func refOf(p api.Policy) string { return p.Kind + "/" + cli.PolicyName(p) }
+
+// findPolicy finds [KIND/][NAMESPACE/]NAME. A bare name is searched in all namespaces and must be unique. An active
+// policy is preferred to its shadow.
+func findPolicy(all []api.Policy, name string) (api.Policy, error) {
+	parts := strings.Split(name, "/")
+	var found []api.Policy
+	for _, p := range all {
+		full := strings.Split(refOf(p), "/")
+		if len(parts) > len(full) {
+			continue
+		}
+		if tail := strings.Join(full[len(full)-len(parts):], "/"); !strings.EqualFold(name, tail) && !(p.Mode == "shadow" && strings.EqualFold(name+policy.ShadowSuffix, tail)) {
+			continue
+		}
+		same := slices.IndexFunc(found, func(o api.Policy) bool {
+			return o.Kind == p.Kind && o.Namespace == p.Namespace && strings.TrimSuffix(o.Name, policy.ShadowSuffix) == strings.TrimSuffix(p.Name, policy.ShadowSuffix)
+		})
+		switch {
+		case same < 0:
+			found = append(found, p)
+		case found[same].Mode == "shadow":
+			found[same] = p
+		}
+	}
+	switch len(found) {
+	case 1:
+		return found[0], nil
+	case 0:
+		return api.Policy{}, fmt.Errorf("policy %s: not active; list policies with: bulkhead policy get", name)
+	}
+	return api.Policy{}, fmt.Errorf("policy %s: could be %s; specify KIND/NAMESPACE/NAME", name, strings.Join(cli.Names(found, refOf), " or "))
+}

@@ -1,0 +1,75 @@
+package changecmd
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+)
+
+func (a *app) policyHistory() *cobra.Command {
+	var limit int
+	cmd := a.Listing(&cobra.Command{
+		Use:   "history [GENERATION]",
+		Short: "List policy and mode changes, or show one generation in detail",
+		Args:  cli.ArgCount("at most one: GENERATION", 0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 {
+				n, err := generation(cmd, args[0])
+				if err != nil {
+					return err
+				}
+				g, err := a.Client().Generation(cmd.Context(), n)
+				if err != nil {
+					return err
+				}
+				return a.Print(g, func() { a.printGeneration(g) })
+			}
+			list, err := a.Client().History(cmd.Context(), limit)
+			if err != nil {
+				return err
+			}
+			return cli.PrintList(a.Env, list, list, func(g api.Generation) string { return strconv.FormatUint(g.Number, 10) }, func() {
+				var rows [][]string
+				for _, g := range list {
+					rows = append(rows, []string{strconv.FormatUint(g.Number, 10), cli.Age(g.Time), g.Cause, strconv.Itoa(g.Created), strconv.Itoa(g.Changed),
+						strconv.Itoa(g.Removed), strconv.Itoa(g.Modes), g.State, g.Who, g.Message})
+				}
+				a.Table("GENERATION AGE CAUSE CREATED CHANGED REMOVED MODES STATE WHO MESSAGE", rows)
+			})
+		},
+	})
+	cmd.Flags().IntVar(&limit, "limit", 0, "maximum number of recent changes")
+	return cmd
+}
+
+func (a *app) printGeneration(g api.Generation) {
+	fmt.Fprintf(a.Out, "generation %d  %s by %s at %s\n", g.Number, g.Cause, g.Who, g.Time.Local().Format("2006-01-02 15:04:05"))
+	if g.Message != "" {
+		fmt.Fprintf(a.Out, "message     %s\n", g.Message)
+	}
+	if g.State != "" {
+		fmt.Fprintf(a.Out, "state       %s\n", g.State)
+	}
+	for _, f := range g.Files {
+		fmt.Fprintf(a.Out, "file        %s\n", f)
+	}
+	for _, c := range g.Changes {
+		if c.File == "" {
+			fmt.Fprintf(a.Out, "%s: %s\n", c.Name, c.What)
+			continue
+		}
+		fmt.Fprintf(a.Out, "%-10s  %s  (%s)\n", c.What, c.Name, c.File)
+	}
+}
+
+func generation(cmd *cobra.Command, text string) (uint64, error) {
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		return 0, cli.Usage(cmd, "generation %q: want a number from bulkhead policy history", text)
+	}
+	return n, nil
+}

@@ -1,0 +1,237 @@
+package doctorcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+// The results of a check.
+const (
+	checkOK   = "ok"
+	checkWarn = "warn"
+	checkFail = "fail" // policy is not enforced, or will not be for the next container
+)
+
+// defaultConfDir is where runtimes read their CNI configuration.
+const defaultConfDir = "/etc/cni/net.d"
+
+// finding is the result of one check, with its remedy.
+type finding struct {
+	State string   `json:"state"`
+	Check string   `json:"check"`
+	Text  string   `json:"text"`
+	Do    string   `json:"do,omitempty"`
+	Nodes []string `json:"nodes,omitempty"` // that it applies to, if several were checked
+}
+
+// doctor gathers findings.
+type doctor struct {
+	findings  []finding
+	confDir   string // the CNI directory in the daemon's configuration, if any
+	elsewhere bool   // --node names another node
+	clustered bool   // the daemon is a member of a cluster
+}
+
+func (d *doctor) report(state, check, do, format string, args ...any) {
+	d.findings = append(d.findings, finding{State: state, Check: check, Text: fmt.Sprintf(format, args...), Do: do})
+}
+
+func (a *app) doctor() *cobra.Command {
+	var confDir, hooksDir string
+	var withPackets bool
+	var probeNodes []string
+	cmd := &cobra.Command{
+		Use:   "doctor",
+		Short: "Check the installation on all nodes and suggest a fix for each problem",
+		Long: `Check the installation on all nodes and suggest a fix for each problem. It covers the daemon, kernel, CNI
+configuration, workloads, policies, cluster and clock. Nodes that do not answer are named. Nothing is changed.
+
+With --probe, verify a Kubernetes installation with real packets instead. It starts unprivileged pods from
+Bulkhead's image in a temporary namespace, and tries each path without enforcement, allowed and denied.
+
+Exit codes: 0 no check failed (there may be warnings), 1 a check failed.`,
+		Args: cli.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if withPackets || len(probeNodes) > 0 {
+				return a.probe(cmd, probeNodes)
+			}
+			d := &doctor{}
+			if a.Node != "" {
+				own, err := a.Client().Status(cmd.Context())
+				d.elsewhere = err == nil && own.Node != a.Node
+			}
+			d.daemon(cmd.Context(), a.Client(), a.NodesStatus)
+			if a.Lab == "" && a.Kube == nil && !d.elsewhere { // the runtimes of this machine are irrelevant for a lab, a cluster or another node
+				d.host(cmd.Context(), confDir, hooksDir)
+			}
+			failed := slices.ContainsFunc(d.findings, func(f finding) bool { return f.State == checkFail })
+			return cmp.Or(a.Print(d.findings, func() { a.printChecks(d.findings) }), cli.ExitIf(failed, cli.ExitError))
+		},
+	}
+	cmd.Flags().StringVar(&confDir, "cni-conf-dir", defaultConfDir, "`folder` of the runtime's CNI configuration")
+	cmd.Flags().StringVar(&hooksDir, "hooks-dir", defaultHooksDir, "`folder` of Podman's hooks, hooks_dir of containers.conf")
+	cmd.Flags().BoolVar(&withPackets, "probe", false, "verify a Kubernetes installation with real packets, in a temporary namespace")
+	cmd.Flags().StringSliceVar(&probeNodes, "probe-nodes", nil, "probe these `nodes`; the first gets the server (default: two that run a daemon)")
+	return a.NodeFlag(cmd)
+}
+
+func (a *app) printChecks(list []finding) {
+	for _, f := range list {
+		fmt.Fprintf(a.Out, "%-5s %-10s %s\n", f.State, f.Check, quote.Text(f.Text))
+		if f.Do != "" {
+			fmt.Fprintf(a.Out, "%-16s → %s\n", "", quote.Text(f.Do))
+		}
+	}
+}
+
+// daemon runs all checks that query the daemon.
+func (d *doctor) daemon(ctx context.Context, c *api.Client, status func(context.Context) (api.Status, error)) {
+	s, err := status(ctx)
+	if dial := (*api.DialError)(nil); errors.As(err, &dial) && dial.Unsupported() != "" {
+		d.report(checkFail, "kernel", "if the plugin is already installed, let containers start without it: bulkhead-cni uninstall", "%s", dial.Unsupported())
+		return
+	}
+	if api.HasCode(err, api.NotReady) || api.HasCode(err, api.Denied) || err != nil && d.elsewhere { // the message includes the remedy
+		d.report(checkFail, "daemon", "", "%v", err)
+		return
+	}
+	if err != nil {
+		d.report(checkFail, "daemon", "systemctl status bulkheadd; journalctl -u bulkheadd -n 50", "%v", err)
+		return
+	}
+	d.report(checkOK, "daemon", "", "bulkheadd %s answers on %s", s.Version, s.Node)
+	d.confDir, d.clustered = s.CNIConfDir, s.Cluster != nil
+	switch {
+	case len(s.Nodes) > 0:
+		d.nodes(s.Nodes)
+	case d.elsewhere:
+		d.nodes([]api.NodeStatus{s.OfNode()})
+	default:
+		d.localNode(ctx, c, s)
+	}
+	d.cluster(s.Cluster, s.Missing)
+}
+
+// localNode reads the workloads from the workload list, which daemons of every version provide.
+func (d *doctor) localNode(ctx context.Context, c *api.Client, s api.Status) {
+	list, err := c.Workloads(ctx)
+	list = slices.DeleteFunc(list, func(w api.Workload) bool { return !w.Local })
+	total := len(list)
+	s.Degraded = slices.DeleteFunc(list, func(w api.Workload) bool { return w.Error == "" && w.Guarded })
+	d.node(s.OfNode())
+	d.unguarded(s.Degraded)
+	if err != nil {
+		d.report(checkFail, "workloads", "", "%v", err)
+	} else if len(s.Degraded) == 0 && !lacksRules(s.OfNode()) {
+		d.healthyWorkloads(total)
+	}
+}
+
+// node checks the status of one node.
+func (d *doctor) node(s api.NodeStatus) {
+	if s.Emergency != nil { // without the author, which differs between nodes
+		d.report(checkWarn, "emergency", "when the cause is fixed: "+cli.LiftCommand, "%s", cli.EmergencyText(&api.Emergency{Exceptions: s.Emergency.Exceptions}))
+	}
+	warnings := d.kernel(s)
+	d.workloads(s.Degraded)
+	for _, u := range s.Unprotected {
+		if !u.HostNetwork { // host-network pods cannot have rules
+			d.report(checkFail, "containers", "bulkhead adopt", "%s/%s runs without rules: %s", u.Namespace, u.Name, u.Reason)
+		}
+	}
+	for _, w := range warnings {
+		if w == s.Unchained {
+			d.report(checkFail, "cni", "see bulkhead-cni status, or the log of the container install", "%s", w)
+		} else if !apirow.IsInterfaceWarning(w) || strings.Contains(w, "virtual machine") { // the others are in Degraded
+			d.report(checkWarn, "protection", "", "%s", w)
+		}
+	}
+	for _, e := range s.PolicyErrors {
+		d.report(checkFail, "policies", "fix the file; its last good version is active until then", "%s", e)
+	}
+	if k := s.Kubernetes; k != nil {
+		if !k.Reached {
+			d.report(checkFail, "kubernetes", "the active policies are unchanged; check that this node can reach the API server", "%s does not answer: %s", k.Server, k.Error)
+		}
+		for _, w := range k.Wrong {
+			d.report(checkWarn, "kubernetes", "", "%s", w)
+		}
+	}
+	if s.ClockUnsynchronized {
+		d.unsynchronizedClock()
+	}
+}
+
+func (d *doctor) unsynchronizedClock() {
+	d.report(checkWarn, "clock", "start an NTP client, such as systemd-timesyncd or chrony", "not synchronized: concurrent changes are ordered by their timestamps")
+}
+
+// kernel reports the result of the daemon's feature probes, and returns the warnings that have another cause.
+func (d *doctor) kernel(s api.NodeStatus) (others []string) {
+	for _, w := range s.Warnings {
+		if strings.HasPrefix(w, "this kernel") {
+			d.report(checkWarn, "kernel", "", "%s", w)
+		} else {
+			others = append(others, w)
+		}
+	}
+	if len(others) == len(s.Warnings) {
+		d.report(checkOK, "kernel", "", "%s has the features that Bulkhead needs", s.Kernel)
+	}
+	return others
+}
+
+func (d *doctor) workloads(degraded []api.Workload) {
+	for _, w := range degraded {
+		if w.Error != "" {
+			d.report(checkFail, "workloads", "its previous rules stay active, and the daemon retries automatically", "%s/%s has rules that do not match policy: %s", w.Namespace, w.Name, w.Error)
+		}
+	}
+}
+
+// unguarded reports each cause of a missing guard once.
+func (d *doctor) unguarded(degraded []api.Workload) {
+	byCause := map[string][]string{}
+	for _, w := range degraded {
+		if cause := apirow.Cause(w.Unguarded); w.Error == "" {
+			byCause[cause] = append(byCause[cause], w.Namespace+"/"+w.Name)
+		}
+	}
+	for _, cause := range slices.Sorted(maps.Keys(byCause)) {
+		names := byCause[cause]
+		subject := names[0] + " has"
+		if len(names) > 1 {
+			subject = fmt.Sprintf("%d workloads, such as %s, have", len(names), slices.Min(names))
+		}
+		if cause == "" {
+			d.report(checkWarn, "workloads", "use a network whose interfaces are veth pairs, or drop CAP_NET_RAW and CAP_NET_ADMIN there", "%s an interface without a guard outside of it", subject)
+		} else {
+			d.report(checkWarn, "workloads", "policy is still enforced inside; so that no process can bypass it, drop CAP_NET_RAW and CAP_NET_ADMIN there", "%s no guard: %s", subject, cause)
+		}
+	}
+}
+
+// lacksRules reports whether a container of a node could have rules and has none.
+func lacksRules(s api.NodeStatus) bool {
+	return slices.ContainsFunc(s.Unprotected, func(u api.Unprotected) bool { return !u.HostNetwork })
+}
+
+func (d *doctor) healthyWorkloads(n int) {
+	if n == 0 {
+		d.report(checkOK, "workloads", "", "none yet")
+	} else {
+		d.report(checkOK, "workloads", "", "all have their rules and guards: %d", n)
+	}
+}

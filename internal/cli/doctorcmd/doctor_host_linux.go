@@ -1,0 +1,89 @@
+package doctorcmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/cni"
+	"github.com/bulkhead-firewall/bulkhead/cni/install"
+)
+
+const defaultHooksDir = cni.HooksDir
+
+// podRuntimes are the sockets of containerd and CRI-O, which call CNI plugins even if Podman does not.
+var podRuntimes = append([]string{"/run/crio/crio.sock"}, cni.ContainerdSockets...)
+
+// host checks the machine that the command runs on.
+func (d *doctor) host(ctx context.Context, confDir, hooksDir string) {
+	// The systemd unit does not let the daemon read the state of the clock.
+	if d.clustered && !slices.ContainsFunc(d.findings, func(f finding) bool { return f.Check == "clock" }) {
+		if state, err := unix.Adjtimex(&unix.Timex{}); err == nil && state == unix.TIME_ERROR { // without mode flags, Adjtimex only reads
+			d.unsynchronizedClock()
+		}
+	}
+	hook, docker := d.hook(ctx, hooksDir), d.docker(ctx)
+	d.conflist(ctx, confDir, hook || docker)
+}
+
+// hook checks that Podman calls the plugin as a hook, and reports whether it must, which is the case without CNI.
+func (d *doctor) hook(ctx context.Context, dir string) bool {
+	file := filepath.Join(dir, cni.HookFile)
+	data, err := os.ReadFile(file)
+	if os.IsNotExist(err) {
+		without := cni.PodmanBackend(ctx) == "netavark"
+		if without {
+			d.report(checkFail, "hook", "bulkhead-cni install", "Podman uses no CNI here, and Bulkhead's hook is missing: its containers start without rules")
+		}
+		return without
+	}
+	var entry struct{ Hook struct{ Path string } }
+	if err == nil {
+		err = json.Unmarshal(data, &entry)
+	}
+	if err == nil {
+		_, err = os.Stat(entry.Hook.Path)
+	}
+	if err != nil { // Podman silently ignores a broken hook
+		d.report(checkFail, "hook", "bulkhead-cni hook install", "%s: %v: Podman starts containers without rules", file, err)
+	} else {
+		d.report(checkOK, "hook", "", "Podman calls %s for each container: %s", entry.Hook.Path, file)
+	}
+	return true
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// conflist checks that the runtimes call the plugin. With a hook, Podman reads no plugin list.
+func (d *doctor) conflist(ctx context.Context, dir string, hook bool) {
+	where := dir
+	if dir == defaultConfDir {
+		dir, where = d.confDir, cmp.Or(d.confDir, dir) // if empty, the runtimes' configuration decides
+	}
+	chains, err := install.Chains(ctx, dir)
+	if err != nil {
+		d.report(checkFail, "cni", "fix the file: containers do not start with it", "%v", err)
+	}
+	for _, c := range chains {
+		switch {
+		case c.Ours:
+			d.report(checkOK, "cni", "", "%s chains bulkhead-cni", c.File)
+		case hook && !slices.ContainsFunc(podRuntimes, exists): // Debian's Podman installs a list that no runtime uses
+		case hook:
+			d.report(checkWarn, "cni", "bulkhead-cni install", "%s does not name bulkhead-cni: new containers of containerd and CRI-O get no rules", c.File)
+		default:
+			d.report(checkFail, "cni", "bulkhead-cni install", "%s does not name bulkhead-cni: new containers get no rules", c.File)
+		}
+	}
+	if len(chains) == 0 && err == nil && !hook {
+		d.report(checkWarn, "cni", "start Docker, or set --cni-conf-dir", "no CNI configuration in %s", where)
+	}
+}

@@ -1,0 +1,52 @@
+package doctorcmd
+
+import (
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+)
+
+// nodes checks each node. A finding appears once, with the names of its nodes unless it applies to all.
+func (d *doctor) nodes(nodes []api.NodeStatus) {
+	type key struct{ state, check, text, do string }
+	index, first, total := map[key]int{}, len(d.findings), 0
+	var degraded []api.Workload
+	for _, s := range nodes {
+		degraded = append(degraded, s.Degraded...)
+		var one doctor
+		one.node(s)
+		total += s.Workloads
+		for _, f := range one.findings {
+			k := key{f.State, f.Check, f.Text, f.Do}
+			if _, known := index[k]; !known {
+				index[k] = len(d.findings)
+				d.findings = append(d.findings, f)
+			}
+			merged := &d.findings[index[k]]
+			merged.Nodes = slices.Compact(append(merged.Nodes, s.Node))
+		}
+	}
+	for i := first; i < len(d.findings); i++ {
+		if f := &d.findings[i]; len(f.Nodes) < len(nodes) {
+			f.Text = cli.NodeNames(f.Nodes) + ": " + f.Text
+		}
+	}
+	if d.unguarded(degraded); len(degraded) == 0 && !slices.ContainsFunc(nodes, lacksRules) {
+		d.healthyWorkloads(total)
+	}
+}
+
+func (d *doctor) cluster(m *api.Members, missing []api.MissingNode) {
+	const remedy = "bulkhead cluster status; if they will not return: bulkhead cluster forget NODE"
+	for _, line := range cli.MissingLines(missing) {
+		d.report(checkWarn, "cluster", remedy, "not checked: no answer from %s", line)
+	}
+	switch {
+	case m == nil || len(missing) > 0:
+	case len(m.Dead) > 0:
+		d.report(checkWarn, "cluster", remedy, "%s: no answer from %s", m.Name, cli.NodeNames(m.Dead))
+	default:
+		d.report(checkOK, "cluster", "", "%s: %s alive", m.Name, cli.Plural(m.Alive, "node", "nodes"))
+	}
+}

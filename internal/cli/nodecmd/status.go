@@ -1,0 +1,115 @@
+package nodecmd
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+)
+
+func (a *app) status() *cobra.Command {
+	return a.NodeFlag(&cobra.Command{
+		Use:   "status",
+		Short: "Show the workloads, modes, policies and warnings of all nodes",
+		Args:  cli.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			s, err := a.NodesStatus(cmd.Context())
+			if err != nil {
+				return err
+			}
+			return a.Print(s, func() { a.printStatus(s) })
+		},
+	})
+}
+
+func (a *app) printStatus(s api.Status) {
+	var modes []string
+	for mode, n := range s.Modes {
+		modes = append(modes, fmt.Sprintf("%d %s", n, mode))
+	}
+	slices.Sort(modes)
+	c, where, since := s.Counters, "this node", "its daemon"
+	if len(s.Nodes) > 0 {
+		where, since = cli.Plural(len(s.Nodes), "node", "nodes"), "each daemon"
+	} else if a.Node != "" {
+		where = s.Node
+	}
+	if s.Emergency != nil {
+		fmt.Fprintf(a.Out, "EMERGENCY  %s; to lift it: %s\n", cli.EmergencyText(s.Emergency), cli.LiftCommand)
+	}
+	fmt.Fprintf(a.Out, "daemon     bulkheadd %s on %s, pid %d, up %s, kernel %s\n", s.Version, s.Node, s.PID, cli.Age(s.Started), s.Kernel)
+	if s.Role != "" {
+		fmt.Fprintf(a.Out, "your role  %s\n", s.Role)
+	}
+	shadows := ""
+	if s.Shadows > 0 {
+		shadows = ", " + cli.Plural(s.Shadows, "shadow", "shadows")
+	}
+	fmt.Fprintf(a.Out, "workloads  %d on %s\n", s.Workloads, where)
+	if p := s.Protection; p != nil {
+		fmt.Fprintf(a.Out, "protection %d enforced, %d open, %d unconfirmed, %d unprotected\n",
+			p[api.ProtectionEnforced], p[api.ProtectionOpen], p[api.ProtectionUnconfirmed], p[api.ProtectionNone])
+	}
+	if len(modes) > 0 {
+		fmt.Fprintf(a.Out, "services   %d: %s\n", s.Services, strings.Join(modes, ", "))
+	}
+	fmt.Fprintf(a.Out, "policies   %d active%s, generation %d\n", s.Policies, shadows, s.Generation)
+	fmt.Fprintf(a.Out, "graph      %s seen on %s\n", cli.Plural(s.Edges, "edge", "edges"), where)
+	fmt.Fprintf(a.Out, "verdicts   %d denied, %d would be denied in mode enforce, %s sent; on %s, since %s started\n", c.Denied, c.WouldDeny, count.Of(c.Alerts, "alert", "alerts"), where, since)
+	if m := s.Cluster; m != nil {
+		dead := ""
+		if len(m.Dead) > 0 {
+			dead = ", dead: " + strings.Join(m.Dead, ", ")
+		}
+		fmt.Fprintf(a.Out, "cluster    %s, %s alive%s\n", m.Name, cli.Plural(m.Alive, "node", "nodes"), dead)
+	}
+	a.printNodes(s)
+	a.printKubernetes(s.Kubernetes)
+	if p := s.Pending; p != nil {
+		fmt.Fprintf(a.Out, "pending    generation %d by %s is rolled back in %.0fs unless confirmed: bulkhead policy confirm\n", p.Generation, p.Who, p.Seconds)
+	}
+	for _, e := range s.Expiring {
+		fmt.Fprintf(a.Out, "expires    %s\n", e)
+	}
+	a.printUnprotected(s.Unprotected)
+	for _, w := range s.Warnings {
+		fmt.Fprintf(a.Out, "warning    %s\n", w)
+	}
+	for _, e := range s.PolicyErrors {
+		fmt.Fprintf(a.Out, "refused    %s\n", e)
+	}
+}
+
+// listedNodes is the size of a cluster up to which status lists every node without -o wide.
+const listedNodes = 10
+
+// printNodes lists the nodes, or in a large cluster those that differ from the daemon's.
+func (a *app) printNodes(s api.Status) {
+	for _, n := range s.Nodes {
+		var notes []string
+		if n.Version != s.Version {
+			notes = append(notes, "version "+n.Version)
+		}
+		if len(n.Degraded) > 0 {
+			notes = append(notes, fmt.Sprintf("%d degraded (see bulkhead doctor)", len(n.Degraded)))
+		}
+		if k := n.Kubernetes; k != nil && !k.Reached {
+			notes = append(notes, "Kubernetes API not reached")
+		}
+		if s.Emergency != nil && n.Emergency == nil {
+			notes = append(notes, "emergency switch off")
+		}
+		if len(notes) > 0 || len(s.Nodes) <= listedNodes || a.Output == "wide" {
+			facts := []string{"up " + cli.Age(n.Started), cli.Plural(n.Policies, "policy", "policies"), cli.Plural(n.Workloads, "workload", "workloads")}
+			fmt.Fprintf(a.Out, "node       %s: %s\n", n.Node, strings.Join(append(facts, notes...), ", "))
+		}
+	}
+	for _, line := range cli.MissingLines(s.Missing) {
+		fmt.Fprintf(a.Out, "no answer  %s\n", line)
+	}
+}

@@ -1,0 +1,96 @@
+package protect
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+// Command returns the command "protect".
+func Command(env *cli.Env) *cobra.Command {
+	var o Options
+	cmd := &cobra.Command{
+		Use:   "protect [SERVICE... | --namespace NAMESPACE]",
+		Short: "Take services from learning to enforcement, one safe step at a time",
+		Long: `Take the services of a namespace or Compose project, or the named ones, from learning to enforcement.
+
+Each run shows where every service stands, and takes its next step after confirmation: it applies a generated
+policy in mode alert, adds the connections that you accepted, or enforces. Ready services do not wait for the
+others. Every blocker comes with the command that clears it, and every step with the command that undoes it.
+Without a terminal, the command only prints the plan unless you give --yes, which never decides a review.
+
+--accept proceeds despite a risk, for one service (RISK:SERVICE) or for all:
+
+  traffic     too few connections were seen to expect that none is missing
+  start       no start of the service was seen
+  job         no connection of a CronJob was seen
+  breaks      the step blocks a recorded connection
+  incomplete  the preview lacks the connections of some nodes
+
+The exit code is 0 if every service is enforced, and 4 if steps remain.`,
+		Example: `  bulkhead protect -n shop
+  bulkhead protect shop/web shop/db --accept start:shop/db
+  bulkhead protect -n shop --out policies --yes`,
+		ValidArgsFunction: env.OneOf(env.ServiceNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			for i, name := range o.Accept {
+				risk, service, named := strings.Cut(name, ":")
+				if !slices.Contains(Risks, risk) {
+					return cli.Usage(cmd, "--accept %s: want RISK or RISK:SERVICE, where RISK is one of %s", name, strings.Join(Risks, ", "))
+				}
+				if named {
+					o.Accept[i] = risk + ":" + env.Qualified(service)
+				}
+			}
+			if o.Close && len(args) > 0 {
+				return cli.Usage(cmd, "--close applies to a whole namespace or project; omit the services")
+			}
+			if len(args) == 0 && env.Namespace() == "" {
+				return cli.Usage(cmd, "name services, or a namespace or Compose project with --namespace; list them with: bulkhead mode")
+			}
+			if err := selectScope(cmd.Context(), env, &o, args); err != nil {
+				return err
+			}
+			report, err := Run(cmd.Context(), env, o)
+			if err != nil {
+				return err
+			}
+			return cli.ExitIf(!report.Done, cli.ExitNotYet)
+		},
+	}
+	f := cmd.Flags()
+	f.StringSliceVar(&o.Accept, "accept", nil, "proceed despite these risks: RISK or RISK:SERVICE")
+	f.BoolVar(&o.Close, "close", false, "when all services are enforced, also isolate the namespace's future services")
+	f.StringVar(&o.Out, "out", "", "write the steps to files in this directory instead of applying them")
+	f.BoolVar(&o.Yes, "yes", false, "take the steps without confirmation")
+	cli.Complete(cmd, "accept", Risks...)
+	return cmd
+}
+
+// selectScope selects the named services, or else those of the namespace.
+func selectScope(ctx context.Context, env *cli.Env, o *Options, names []string) error {
+	o.Kubernetes = env.Kube != nil
+	if len(names) == 0 {
+		o.Namespace, o.Scope = env.Namespace(), " -n "+quote.Shell(env.Namespace())
+		o.Selects = func(service string) bool { return env.InNamespace(service) }
+		return nil
+	}
+	var selected cli.ServiceFilter
+	for _, name := range names {
+		filter, err := env.SelectServices(ctx, name)
+		if err != nil {
+			return err
+		}
+		if len(filter) == 1 { // selectServices has printed the nearest known name
+			return cli.ExitWith(cli.ExitError)
+		}
+		selected, o.Scope = append(selected, filter...), o.Scope+" "+quote.Shell(env.Qualified(name))
+	}
+	o.Selects = selected.Matches
+	return nil
+}

@@ -1,0 +1,69 @@
+package trafficcmd
+
+import (
+	"fmt"
+	"io"
+	"math"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+func (a *app) flowsExport() *cobra.Command {
+	var file string
+	cmd := &cobra.Command{
+		Use:   "export",
+		Short: "Export learned edges for use in another cluster",
+		Long: `Export learned edges for use in another cluster, for example to learn in staging and enforce in production.
+
+The file has one JSON object per line. It contains the edges between services and their review state, not
+individual connections.`,
+		Args: cli.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			text, err := cli.FromNodes(cmd.Context(), a.Env, a.Client().ExportEdges)
+			if err != nil {
+				return err
+			}
+			if file == "" {
+				_, err = io.WriteString(a.Out, text)
+				return err
+			}
+			if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+				return fmt.Errorf("export flows: %w", err)
+			}
+			return nil
+		},
+	}
+	cmd.Flags().StringVar(&file, "out", "", "output file (default: stdout)")
+	return cmd
+}
+
+func (a *app) flowsImport() *cobra.Command {
+	return &cobra.Command{
+		Use:     "import FILE",
+		Short:   "Import edges that another cluster learned",
+		Long:    "Import edges that another cluster learned. Use - to read stdin. The import is atomic, and importing the same\nfile again has no effect.",
+		Example: "  bulkhead flows import staging.jsonl && bulkhead policy generate",
+		Args:    cli.ArgCount("FILE", 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			data, err := a.ReadInput(args[0], math.MaxInt64) // the daemon has the limit
+			if err != nil {
+				return fmt.Errorf("import flows: %w", err)
+			}
+			r, err := a.Client().ImportEdges(cmd.Context(), api.ImportRequest{Name: args[0], Data: string(data)})
+			if err != nil {
+				return err
+			}
+			return a.Print(r, func() {
+				fmt.Fprintf(a.Out, "%s from node %s, %d of them new\n", cli.Plural(r.Edges, "edge", "edges"), quote.Text(r.Node), r.New)
+				if r.Refused > 0 {
+					fmt.Fprintf(a.Out, "skipped %s: a service has reached its edge limit\n", cli.Plural(r.Refused, "edge", "edges"))
+				}
+			})
+		},
+	}
+}

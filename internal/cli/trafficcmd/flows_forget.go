@@ -1,0 +1,57 @@
+package trafficcmd
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+)
+
+func (a *app) flowsForget() *cobra.Command {
+	var req api.ForgetRequest
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "forget SERVICE | --namespace NAMESPACE",
+		Short: "Remove the learned edges of a service or namespace",
+		Long: `Remove the learned edges from and to a service or namespace, with their review decisions, on all nodes.
+
+Policies do not change. Edges that are still in use are learned again. To keep a copy, run
+"bulkhead flows export" first.`,
+		Example:           "  bulkhead flows forget shop/old-cart\n  bulkhead flows forget --namespace preview-1234 --yes",
+		Args:              cli.ArgCount("at most one: SERVICE", 0, 1),
+		ValidArgsFunction: a.OneOf(a.ServiceNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch namespace := a.NamespaceFlag(); {
+			case len(args) == 0 && namespace != "":
+				req.Namespace = namespace
+			case len(args) == 0 || namespace != "" && strings.Contains(args[0], "/"):
+				return cli.Usage(cmd, "specify either a service or --namespace")
+			default:
+				req.Service = a.Qualified(args[0])
+			}
+			return a.forgetEdges(cmd.Context(), req, yes)
+		},
+	}
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
+	return cmd
+}
+
+func (a *app) forgetEdges(ctx context.Context, req api.ForgetRequest, yes bool) error {
+	req.DryRun = !yes
+	r, err := a.Client().ForgetEdges(ctx, req)
+	if err != nil {
+		return err
+	}
+	edges := cli.Plural(r.Edges, "learned edge", "learned edges")
+	if req.DryRun {
+		if err := a.Confirm("this removes " + edges); err != nil {
+			return err
+		}
+		return a.forgetEdges(ctx, req, true)
+	}
+	return a.Print(r, func() { fmt.Fprintln(a.Out, "removed", edges) })
+}

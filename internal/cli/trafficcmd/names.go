@@ -1,0 +1,62 @@
+package trafficcmd
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+)
+
+func (a *app) names() *cobra.Command {
+	var workload string
+	cmd := a.Listing(&cobra.Command{
+		Use:   "names",
+		Short: "List resolved DNS names and the addresses that policy allows for them",
+		Args:  cli.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			all, err := a.Client().Names(cmd.Context())
+			if err != nil {
+				return err
+			}
+			kept := slices.DeleteFunc(all, func(n api.Name) bool { return workload != "" && n.Workload != a.Qualified(workload) })
+			if workload != "" && len(kept) == 0 {
+				here, err := a.Client().Workloads(cmd.Context())
+				if err != nil {
+					return err
+				}
+				if !slices.ContainsFunc(here, func(w api.Workload) bool { return w.Local && cli.WorkloadName(w) == a.Qualified(workload) }) {
+					return fmt.Errorf("workload %s: does not run on this node; list workloads with: bulkhead workloads", a.Qualified(workload))
+				}
+			}
+			return cli.PrintList(a.Env, kept, kept, func(n api.Name) string { return n.Name }, func() {
+				var rows [][]string
+				for _, n := range kept {
+					rows = append(rows, []string{n.Workload, n.Name, n.IP, expiry(n), cmp.Or(strings.Join(n.Opens, ","), "-")})
+				}
+				a.Table("WORKLOAD NAME ADDRESS EXPIRES ALLOWS", rows)
+			})
+		},
+	})
+	cmd.Flags().StringVar(&workload, "workload", "", "only names resolved by this workload (namespace/name)")
+	return cmd
+}
+
+// expiry describes how long the address of a name stays allowed.
+func expiry(n api.Name) string {
+	left := time.Until(n.Until).Round(time.Second)
+	switch {
+	case n.InUse:
+		return "in use"
+	case left <= 0 && n.LastAnswer:
+		return "when replaced"
+	case left <= 0:
+		return "ends"
+	}
+	return left.String()
+}

@@ -1,0 +1,150 @@
+package trafficcmd
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+func (a *app) review() *cobra.Command {
+	var service string
+	var all bool
+	cmd := a.Listing(&cobra.Command{
+		Use:   "review",
+		Short: "List suspicious learned connections that need review",
+		Long: `List suspicious learned connections that need review.
+
+An attack during learning must not become policy. Suspicious connections are therefore held for review,
+and "bulkhead policy generate" omits them until you accept them.
+
+Lines that begin with "alerted" are connections that policy denies and that mode alert let pass. Lines that begin with
+"unseen" are dependencies that a manifest declares and that were never observed. To allow one of either, accept it with
+its client, server and port.`,
+		Args: cli.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r, err := a.Client().Review(cmd.Context())
+			if err != nil {
+				return err
+			}
+			selected, err := a.SelectServices(cmd.Context(), service)
+			if err != nil {
+				return err
+			}
+			r.Held = slices.DeleteFunc(r.Held, func(e api.HeldEdge) bool { return !all && e.State != "held" || !selected.Matches(e.Client) })
+			r.Alerted = slices.DeleteFunc(r.Alerted, func(e api.HeldEdge) bool { return !selected.Matches(e.Client) && !selected.Matches(e.Server) })
+			r.Probes = slices.DeleteFunc(r.Probes, func(p api.Probe) bool { return !selected.Matches(p.Service) })
+			r.Grants = slices.DeleteFunc(r.Grants, func(g api.Grant) bool { return !selected.Matches(g.Service) })
+			r.Unseen = slices.DeleteFunc(r.Unseen, func(d api.Dependency) bool { return !selected.Matches(cmp.Or(d.Client, d.Server)) })
+			name := func(e api.HeldEdge) string { return edgeArgs(e.Client, e.Server, e.Protocol, e.Port) }
+			return cli.PrintList(a.Env, r, r.Held, name, func() { a.printReview(r) })
+		},
+	})
+	cmd.Flags().StringVar(&service, "service", "", "only connections from this service")
+	cmd.Flags().BoolVar(&all, "all", false, "include connections that were already accepted or refused")
+	a.CompleteServices(cmd, "service")
+	cmd.AddCommand(a.decide("accept", "Include held connections in generated policies"), a.decide("refuse", "Permanently exclude held connections from generated policies"))
+	return cmd
+}
+
+func (a *app) printReview(r api.Review) {
+	undecided := 0
+	for _, e := range r.Held {
+		fmt.Fprintf(a.Out, "%s → %s  x%d, first %s ago", quote.Text(e.Client), quote.Text(heldServer(e)+" "+cli.PortWithApp(e.Protocol, e.Port, e.AppProtocol)), e.Count, cli.Age(e.First))
+		if len(e.Clients) > 0 {
+			fmt.Fprintf(a.Out, ", by %s", quote.Text(e.Clients[0]))
+		}
+		if e.State == "held" {
+			undecided++
+		} else {
+			fmt.Fprintf(a.Out, ", %s by %s", e.State, quote.Text(e.By))
+		}
+		fmt.Fprintf(a.Out, "\n  %s\n", quote.Text(e.Reason))
+		if e.Process != nil {
+			fmt.Fprintf(a.Out, "  process: %s\n", quote.Text(processText(e.Process)))
+		}
+	}
+	for _, p := range r.Probes {
+		fmt.Fprintf(a.Out, "%s tried %d closed ports, starting with %s, %s ago\n", quote.Text(p.Workload), p.Ports, quote.Text(p.Server), cli.Age(p.First))
+	}
+	cli.PrintCaveats(a.Out, nil, r.Incomplete)
+	others := a.printAlerted(r.Alerted) + a.printUnseen(r.Unseen) + a.printGrants(r.Grants)
+	if undecided > 0 {
+		fmt.Fprintf(a.Out, "%s held for review and excluded from generated policies\nnext: bulkhead review accept|refuse CLIENT [SERVER PROTOCOL/PORT]\n", cli.Plural(undecided, "connection is", "connections are"))
+	} else if others == 0 {
+		fmt.Fprintln(a.Out, "no connections need review")
+	}
+}
+
+// printAlerted prints the connections that only mode alert lets pass, and returns their number.
+func (a *app) printAlerted(list []api.HeldEdge) int {
+	for _, e := range list {
+		fmt.Fprintf(a.Out, "alerted  %s → %s  x%d, first %s ago\n  %s\n", quote.Text(e.Client),
+			quote.Text(heldServer(e)+" "+cli.PortWithApp(e.Protocol, e.Port, e.AppProtocol)), e.Count, cli.Age(e.First), quote.Text(e.Reason))
+	}
+	if len(list) > 0 {
+		fmt.Fprintln(a.Out, "to decide an alerted connection: bulkhead review accept|refuse CLIENT SERVER PROTOCOL/PORT")
+	}
+	return len(list)
+}
+
+// printUnseen prints declared dependencies, and returns how many of them can be accepted.
+func (a *app) printUnseen(list []api.Dependency) (decidable int) {
+	for _, d := range list {
+		subject := cmp.Or(d.Client, d.Server+" "+cli.PortOf(d.Protocol, d.Port))
+		if d.Client != "" && d.Server != "" {
+			subject += " → " + d.Server + " " + cli.PortOf(d.Protocol, d.Port)
+			decidable++
+		}
+		fmt.Fprintf(a.Out, "unseen  %s\n  %s\n", quote.Text(subject), quote.Text(d.Reason))
+	}
+	if decidable > 0 {
+		fmt.Fprintln(a.Out, "to decide an unseen dependency: bulkhead review accept|refuse CLIENT SERVER PROTOCOL/PORT")
+	}
+	return decidable
+}
+
+func heldServer(e api.HeldEdge) string {
+	if len(e.Names) > 0 && e.Names[0] != e.Server {
+		return e.Server + " (" + e.Names[0] + ")"
+	}
+	return e.Server
+}
+
+func (a *app) decide(decision, short string) *cobra.Command {
+	return &cobra.Command{
+		Use:               decision + " CLIENT [SERVER PROTOCOL/PORT]",
+		Short:             short,
+		Long:              short + ". Name one connection, or only a client to select all of its connections.",
+		Example:           fmt.Sprintf("  bulkhead review %s shop/web shop/db TCP/5432\n  bulkhead review %s shop/web", decision, decision),
+		ValidArgsFunction: a.TwoEnds,
+		Args:              cli.ArgCount("CLIENT, or CLIENT SERVER PROTOCOL/PORT", 1, 3),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req := api.ReviewRequest{Decision: decision, Client: a.Endpoint(args[0])}
+			if len(args) == 3 {
+				p, err := parsePort(args[2])
+				if err == nil && p.PortName != "" {
+					err = fmt.Errorf("port %q: want the port number shown by bulkhead review", args[2])
+				}
+				if err != nil {
+					return cli.Usage(cmd, "%v", err)
+				}
+				req.Server, req.Protocol, req.Port = a.Endpoint(args[1]), p.Protocol, p.Port
+			}
+			r, err := a.Client().Decide(cmd.Context(), req)
+			if err != nil {
+				return err
+			}
+			return a.Print(r, func() {
+				for _, e := range r.Held {
+					fmt.Fprintf(a.Out, "%s  %s → %s\n", e.State, quote.Text(e.Client), quote.Text(heldServer(e)+" "+cli.PortOf(e.Protocol, e.Port)))
+				}
+			})
+		},
+	}
+}

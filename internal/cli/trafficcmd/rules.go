@@ -1,0 +1,28 @@
+package trafficcmd
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+)
+
+func (a *app) rules() *cobra.Command {
+	var guard bool
+	cmd := &cobra.Command{
+		Use:               "rules WORKLOAD",
+		Short:             "Print a workload's nftables rules, annotated with peer names",
+		Args:              cli.ArgCount("WORKLOAD", 1),
+		ValidArgsFunction: a.OneOf(a.WorkloadNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			text, err := a.Client().Rules(a.Scope(cmd.Context(), nil), args[0], guard)
+			if err != nil {
+				return err
+			}
+			return a.Print(map[string]string{"workload": args[0], "rules": text}, func() { fmt.Fprint(a.Out, text) })
+		},
+	}
+	cmd.Flags().BoolVar(&guard, "guard", false, "include the guard rules on the host side of the veth pair")
+	return a.NodeFlag(cmd)
+}
