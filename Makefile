@@ -21,7 +21,7 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help build tools web docs screenshots test slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade protect probe docker nomad engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak rollback age release clean
+.PHONY: help quick build tools web docs screenshots test slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade protect probe docker nomad engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak rollback age release clean
 
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 15
@@ -57,6 +57,10 @@ demo: ## a narrated demo on one machine; KEEP=1 leaves it running, KEEP=learn st
 	@scripts/need.sh demo
 	@$(MAKE) --no-print-directory -s tools
 	@KEEP=$(KEEP) $(BIN)/demo
+
+quick: ## vet and test the packages that changed, without root; BASE=COMMIT compares with that commit, PKG= names them
+	@scripts/need.sh build
+	@BASE=$(BASE) scripts/quick.sh $(if $(filter file,$(origin PKG)),,$(PKG))
 
 test: ## every test, kernel and end-to-end parts included (root)
 	@scripts/need.sh test

@@ -12,24 +12,26 @@ import (
 	"testing"
 )
 
-// components lists the packages under internal/node. Each may import only those before it.
-var components = []string{
-	"health", "routine", "telemetry", "heaplimit", "feed", "lastgood", "fanout",
-	"config", "store", "auditing", "env", "procinfo", "hostnet", "delivery",
-	"desired",
-	"netsetup",
-	"dataplane", "protection",
-	"attach",
-	"learned", "observe",
-	"shadow",
-	"alerting",
-	"kubesync",
-	"cluster",
-	"publish", "tracing", "httpserve", "query", "policystatus", "webhook", "uninstall", "nodetest",
+// stage is a folder of internal/node: a group of the daemon's components.
+type stage struct {
+	name    string
+	purpose string
+	uses    []string // the other stages that its components may import
 }
 
-// component returns the component that a package belongs to, or "".
-func component(importPath string) string {
+// stages lists the groups of components. Only serve and the wiring import the optional features.
+var stages = []stage{
+	{"platform", "services that every component needs", nil},
+	{"enforce", "turns policies and containers into rules", []string{"platform"}},
+	{"learn", "turns flow records into edges", []string{"platform", "enforce"}},
+	{"detect", "raises and delivers alerts", []string{"platform", "enforce", "learn"}},
+	{"share", "exchanges state with Kubernetes and other nodes", []string{"platform", "enforce", "learn", "detect"}},
+	{"features", "optional work that the core does not depend on", []string{"platform", "enforce", "learn", "detect", "share"}},
+	{"serve", "answers API and HTTP requests", []string{"platform", "enforce", "learn", "detect", "share", "features"}},
+}
+
+// stageOf returns the folder of internal/node that contains a package, or "".
+func stageOf(importPath string) string {
 	rest, ok := strings.CutPrefix(importPath, module+"/internal/node/")
 	if !ok {
 		return ""
@@ -38,22 +40,35 @@ func component(importPath string) string {
 	return name
 }
 
-func TestComponentOrder(t *testing.T) {
+func TestStageImports(t *testing.T) {
 	for _, p := range packages(t) {
-		name := component(p.ImportPath)
-		rank := slices.Index(components, name)
-		if name != "" && rank < 0 {
-			t.Errorf("%s is not in the list of components", p.ImportPath)
+		name := stageOf(p.ImportPath)
+		if name == "" || name == "nodetest" {
+			continue
+		}
+		i := slices.IndexFunc(stages, func(s stage) bool { return s.name == name })
+		if i < 0 {
+			t.Errorf("%s belongs to no stage; move it into one", p.ImportPath)
+			continue
 		}
 		for _, imp := range p.Imports {
-			if name != "" && slices.Index(components, component(imp)) > rank {
-				t.Errorf("%s imports the later component %s; use a hook", p.ImportPath, imp)
+			if to := stageOf(imp); to != "" && to != name && !slices.Contains(stages[i].uses, to) {
+				t.Errorf("%s imports %s, but %s may use only %v; use a hook", p.ImportPath, imp, name, stages[i].uses)
 			}
-			if strings.HasPrefix(imp, module+"/internal/node/learn/learned/") && name != "learned" {
-				t.Errorf("%s imports %s; only package learned may use the archive", p.ImportPath, imp)
-			}
-			if strings.HasPrefix(imp, "go.etcd.io/bbolt") && name != "store" {
-				t.Errorf("%s imports %s; only the store may", p.ImportPath, imp)
+		}
+	}
+}
+
+// TestExclusiveImports verifies that the archive and the database each have one owner.
+func TestExclusiveImports(t *testing.T) {
+	owners := map[string]string{
+		module + "/internal/node/learn/learned/archive": module + "/internal/node/learn/learned",
+		"go.etcd.io/bbolt": module + "/internal/node/platform/store",
+	}
+	for _, p := range packages(t) {
+		for _, imp := range p.Imports {
+			if owner, owned := owners[imp]; owned && stageOf(p.ImportPath) != "" && p.ImportPath != owner {
+				t.Errorf("%s imports %s; only %s may", p.ImportPath, imp, owner)
 			}
 		}
 	}
@@ -62,7 +77,7 @@ func TestComponentOrder(t *testing.T) {
 // TestComponentLocks verifies that no component exports a mutex, so that only its owner can take it.
 func TestComponentLocks(t *testing.T) {
 	for _, p := range packages(t) {
-		if component(p.ImportPath) == "" {
+		if stageOf(p.ImportPath) == "" {
 			continue
 		}
 		for _, name := range p.GoFiles {

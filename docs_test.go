@@ -1,10 +1,12 @@
 package structure
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,24 +15,54 @@ import (
 
 var update = flag.Bool("update", false, "write the generated part of docs/contributing/packages.md")
 
-// TestPackageReference verifies that the package reference lists every package with its synopsis and allowed imports.
+// TestPackageReference verifies that the package reference has every layer and stage with its allowed imports.
 func TestPackageReference(t *testing.T) {
-	link := regexp.MustCompile(`\[(\w[\w.]*)\]`)
-	page := "| package | what it does | may import |\n|---|---|---|\n"
-	for _, p := range packages(t) {
-		path, ours := strings.CutPrefix(p.ImportPath, module+"/")
-		if !ours || strings.HasPrefix(path, "test/") || strings.HasPrefix(path, "examples/") || len(p.GoFiles) == 0 {
-			continue
+	all := packages(t)
+	page := "## The stages of the daemon\nThese are the folders of `internal/node`.\n\n"
+	page += "| stage | purpose | components | may import |\n|---|---|---|---|\n"
+	for _, s := range stages {
+		components := subpackages(all, "internal/node/"+s.name)
+		page += fmt.Sprintf("| `%s` | %s | %s | %s |\n", s.name, s.purpose, components, listOrNone(s.uses))
+	}
+	for _, g := range groups {
+		page += "\n## " + g.title + "\n| folder | contents | may import |\n|---|---|---|\n"
+		for _, rule := range g.layers {
+			page += fmt.Sprintf("| `%s` | %s | %s |\n", rule.name, contents(all, rule.name), listOrNone(rule.uses))
 		}
-		may := "all"
-		if allowed, ruled := layers[layer(p.ImportPath)]; ruled {
-			may = strings.Join(allowed, ", ")
-		}
-		_, does, _ := strings.Cut(strings.TrimSuffix(link.ReplaceAllString(p.Doc, "$1"), "."), " ")
-		_, does, _ = strings.Cut(does, " ") // "Package name"
-		page += fmt.Sprintf("| `%s` | %s | %s |\n", path, does, may)
 	}
 	manual.Generated(t, "docs/contributing/packages.md", "go test . -run TestPackageReference -update", page, *update)
+}
+
+func listOrNone(names []string) string {
+	return cmp.Or(strings.ReplaceAll(strings.Join(names, ", "), "internal/", ""), "none")
+}
+
+// contents returns the synopsis of the package in a folder, and the names of the packages below it.
+func contents(all []goPackage, folder string) string {
+	below := subpackages(all, folder)
+	i := slices.IndexFunc(all, func(p goPackage) bool { return p.ImportPath == module+"/"+folder })
+	if i < 0 {
+		return below
+	}
+	synopsis := regexp.MustCompile(`\[(\w[\w.]*)\]`).ReplaceAllString(all[i].Doc, "$1")
+	synopsis = strings.SplitN(strings.TrimSuffix(synopsis, "."), " ", 3)[2] // after "Package name"
+	if below == "" {
+		return synopsis
+	}
+	return synopsis + "; also " + below
+}
+
+// subpackages lists the direct subfolders of a folder that contain packages.
+func subpackages(all []goPackage, folder string) string {
+	var names []string
+	for _, p := range all {
+		if rest, below := strings.CutPrefix(p.ImportPath, module+"/"+folder+"/"); below {
+			name, _, _ := strings.Cut(rest, "/")
+			names = append(names, "`"+name+"`")
+		}
+	}
+	slices.Sort(names)
+	return strings.Join(slices.Compact(names), ", ")
 }
 
 // TestDesignNamesTheCode verifies that the files and functions that docs/contributing/design.md names exist.

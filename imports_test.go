@@ -15,37 +15,94 @@ import (
 
 const module = "github.com/bulkhead-firewall/bulkhead"
 
-// layers lists the layers that each layer may import. A layer is a top-level folder or a folder of internal.
-// Unlisted layers, such as the commands, the daemon and the tests, may import everything.
-var layers = map[string][]string{
-	"identity": {},
-	"policy":   {"identity", "internal/servicename"},
-	"flow":     {"policy", "identity", "internal/servicename"},
-	"alert":    {"flow", "policy", "identity", "internal/aligned"},
-	"firewall": {"internal/firewall", "internal/kernel", "flow", "policy", "identity", "internal/protocol"},
-	"kube":     {"policy", "identity", "internal/protocol", "internal/restclient"},
-	"api":      {},
-	"cni":      {"api", "internal/docker"},
-	"web":      {"api", "policy"}, // the schema of policies, for the editor
-	"runtimes": {},
-	"holder":   {},
-	"gossip":   {"internal/rpc"},
+// group is a set of layers with a common purpose. A layer is a top-level folder or a folder of internal.
+type group struct {
+	title  string
+	layers []layerRule
+}
 
-	"internal/model":      {"api", "flow", "identity", "kube", "policy", "internal/servicename", "internal/servicegraph"},
-	"internal/docker":     {"api", "cni"},
-	"internal/aligned":    {},
-	"internal/restclient": {},
-	"internal/ordered":    {},
-	"internal/rpc":        {},
-	"internal/text":       {},
-	"internal/files":      {"api"},
-	"internal/protocol":   {"identity"},
-	"internal/firewall":   {"internal/kernel", "flow", "policy", "identity", "internal/protocol"},
-	"internal/kernel":     {"flow", "policy", "identity", "internal/protocol", "internal/testkit"},
+// layerRule lists the layers that a layer may import, besides the shared ones.
+type layerRule struct {
+	name string
+	uses []string
+}
+
+// model has the layers that describe workloads, policies and traffic.
+var model = []string{"identity", "policy", "flow"}
+
+// with returns the layers of base and more.
+func with(base []string, more ...string) []string { return slices.Concat(base, more) }
+
+// groups has a rule for every layer but test and examples, which may import everything.
+var groups = []group{
+	{"The model", []layerRule{
+		{"identity", nil},
+		{"policy", []string{"identity", "internal/servicename"}},
+		{"flow", []string{"identity", "policy", "internal/servicename"}},
+		{"alert", with(model, "internal/aligned")},
+		{"api", nil},
+		{"internal/model", with(model, "api", "kube", "internal/servicename", "internal/servicegraph")},
+		{"internal/servicegraph", with(model, "alert")},
+		{"internal/servicename", []string{"identity"}},
+		{"internal/policytools", with(model, "api", "kube", "internal/model")},
+	}},
+	{"The kernel", []layerRule{
+		{"firewall", with(model, "internal/firewall", "internal/kernel", "internal/protocol")},
+		{"internal/firewall", with(model, "internal/kernel", "internal/protocol")},
+		{"internal/kernel", with(model, "internal/protocol", "internal/testkit")},
+		{"internal/protocol", []string{"identity"}},
+		{"holder", nil},
+		{"internal/holdercmd", []string{"holder", "internal/idle"}},
+	}},
+	{"Runtimes, Kubernetes and other nodes", []layerRule{
+		{"cni", []string{"api", "internal/docker"}},
+		{"internal/docker", []string{"api", "cni"}},
+		{"runtimes", nil},
+		{"kube", []string{"identity", "policy", "internal/protocol", "internal/restclient"}},
+		{"internal/restclient", nil},
+		{"gossip", []string{"internal/rpc"}},
+		{"internal/rpc", nil},
+	}},
+	{"The daemon", []layerRule{
+		{"daemon", with(model, "alert", "api", "internal/holdercmd", "internal/node", "internal/version")},
+		{"internal/node", with(model, "alert", "api", "cni", "firewall", "gossip", "holder", "kube", "runtimes", "web",
+			"internal/aligned", "internal/docker", "internal/firewall", "internal/holdercmd", "internal/idle", "internal/kernel",
+			"internal/model", "internal/policytools", "internal/protocol", "internal/restclient", "internal/rpc",
+			"internal/servicegraph", "internal/servicename", "internal/testkit", "internal/version")},
+	}},
+	{"The command line and the map", []layerRule{
+		{"cmd", []string{"cni", "daemon", "examples", "internal/cli", "internal/docker", "internal/holdercmd", "internal/lab", "internal/version"}},
+		{"internal/cli", with(model, "alert", "api", "cni", "kube", "web", "internal/docker", "internal/model", "internal/policytools",
+			"internal/redact", "internal/restclient", "internal/servicegraph", "internal/servicename", "internal/version")},
+		{"internal/redact", []string{"alert"}},
+		{"web", []string{"api", "policy"}}, // the schema of policies, for the editor
+	}},
+	{"Support", []layerRule{
+		{"internal/aligned", nil},
+		{"internal/files", []string{"api"}},
+		{"internal/idle", nil},
+		{"internal/ordered", nil},
+		{"internal/text", nil},
+		{"internal/version", nil},
+		{"internal/lab", []string{"api", "identity", "kube", "policy", "internal/kernel", "internal/protocol", "internal/testkit"}},
+		{"internal/testkit", nil},
+	}},
 }
 
 // shared lists the layers that every package may import.
 var shared = []string{"internal/files", "internal/ordered", "internal/text"}
+
+// ruleOf returns the rule of a layer.
+func ruleOf(name string) (layerRule, bool) {
+	for _, g := range groups {
+		for _, rule := range g.layers {
+			if rule.name == name {
+				return rule, true
+			}
+		}
+	}
+	return layerRule{}, false
+}
 
 // only restricts external modules to the listed layers.
 var only = map[string][]string{
@@ -119,14 +176,18 @@ func layer(path string) string {
 
 func TestImportDirection(t *testing.T) {
 	for _, p := range packages(t) {
-		allowed, ruled := layers[layer(p.ImportPath)]
+		from := layer(p.ImportPath)
+		rule, ruled := ruleOf(from)
+		if !ruled && !slices.Contains([]string{"", "test", "examples"}, from) {
+			t.Errorf("%s has no rule; add %s to the groups", p.ImportPath, from)
+		}
+		allowed := slices.Concat(rule.uses, shared, []string{from, ""})
 		for _, imp := range p.Imports {
-			if to := layer(imp); ruled && to != "" && to != layer(p.ImportPath) && !slices.Contains(allowed, to) && !slices.Contains(shared, to) &&
-				p.ImportPath != module+"/api/server" {
-				t.Errorf("%s imports %s; %s may import only %v", p.ImportPath, imp, layer(p.ImportPath), allowed)
+			if ruled && !slices.Contains(allowed, layer(imp)) {
+				t.Errorf("%s imports %s; %s may import only %v", p.ImportPath, imp, from, rule.uses)
 			}
 			for mod, owners := range only {
-				if (imp == mod || strings.HasPrefix(imp, mod+"/")) && !slices.Contains(owners, layer(p.ImportPath)) {
+				if (imp == mod || strings.HasPrefix(imp, mod+"/")) && !slices.Contains(owners, from) {
 					t.Errorf("%s imports %s, which belongs to %v", p.ImportPath, imp, owners)
 				}
 			}

@@ -6,11 +6,13 @@ import (
 	"testing"
 )
 
-// Need skips a test that does not run as root, or fails it where that was promised (BULKHEAD_REQUIRE_ROOT=1): a test
-// that never ran must not look green.
+// Need skips the test without root, and under -short, which `make quick` sets. With BULKHEAD_REQUIRE_ROOT=1 a missing
+// root fails the test instead, so that a full run cannot pass without it.
 func Need(t testing.TB) {
 	t.Helper()
 	switch {
+	case testing.Short():
+		t.Skip("needs root; run: make test")
 	case os.Geteuid() == 0:
 	case os.Getenv("BULKHEAD_REQUIRE_ROOT") == "1":
 		t.Fatal("not root, and BULKHEAD_REQUIRE_ROOT=1")

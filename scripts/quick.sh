@@ -1,0 +1,36 @@
+#!/bin/bash
+# quick.sh [PACKAGE...]: vets and tests packages with -short, which skips the tests that need root, a cluster or a
+# browser. Go's test cache applies. Without arguments, it takes the packages that differ from $BASE (default: HEAD),
+# or those of the last commit if nothing differs.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+# changed_files prints the files that differ from a commit, and the untracked ones.
+changed_files() {
+  git diff --name-only "$1" --
+  git ls-files --others --exclude-standard
+}
+
+# package_of prints the package that contains a file or its test data. It prints nothing for other modules.
+package_of() {
+  local dir
+  dir=$(dirname "${1%%/testdata/*}")
+  [[ $1 != */testdata/* ]] || dir=${1%%/testdata/*}
+  until [ "$dir" = . ] || compgen -G "$dir/*.go" >/dev/null; do dir=$(dirname "$dir"); done
+  [ "$(cd "$dir" && go env GOMOD)" != "$PWD/go.mod" ] || echo "./$dir"
+}
+
+packages=("$@")
+if [ $# = 0 ]; then
+  files=$(changed_files "${BASE:-HEAD}")
+  [ -n "$files" ] || files=$(changed_files HEAD~)
+  mapfile -t packages < <(while read -r file; do package_of "$file"; done <<<"$files" | sort -u)
+  # A package whose files all have build tags of the long evaluations has nothing to build here.
+  [ ${#packages[@]} = 0 ] ||
+    mapfile -t packages < <(go list -e -f '{{if or .GoFiles .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "${packages[@]}")
+fi
+if [ ${#packages[@]} = 0 ]; then
+  echo "no package of this module has changed"
+  exit 0
+fi
+go test -short -vet=all "${packages[@]}"
