@@ -22,7 +22,7 @@ const Namespace = "bulkhead-system"
 // kubeVersion is the oldest that takes the manifests without Helm.
 const kubeVersion = "v1.30.0"
 
-// chartArchive is the chart of a folder as `helm package` makes it, but with the release's version and
+// chartArchive is the chart of a folder as `helm package` makes it, but with the release's version, image and
 // time, so that the same commit gives the same bytes.
 func chartArchive(dir string, r release) ([]byte, error) {
 	var files []file
@@ -38,6 +38,9 @@ func chartArchive(dir string, r release) ([]byte, error) {
 		if inside == "Chart.yaml" {
 			data = bytes.Replace(data, []byte("\nversion: 0.0.0\nappVersion: dev\n"),
 				fmt.Appendf(nil, "\nversion: %s\nappVersion: %s\n", strings.TrimPrefix(r.version, "v"), r.tag()), 1)
+		}
+		if inside == "values.yaml" {
+			data = bytes.Replace(data, []byte(" "+repository+"\n"), []byte(" "+r.imageRepository()+"\n"), 1)
 		}
 		files = append(files, file{path.Join("bulkhead", filepath.ToSlash(inside)), 0o644, data})
 		return err

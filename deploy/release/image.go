@@ -18,12 +18,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
-// repository is the image's name, the chart's default.
-const repository = "ghcr.io/bulkhead-firewall/bulkhead"
-
-// imageArchive is an OCI layout as a tar, with an image for each architecture; builds are the folders
-// of their programs. containerd, Podman, skopeo and crane read it.
-func imageArchive(builds map[string]string, r release) ([]byte, error) {
+// imageIndex returns the image for each architecture. builds has the folders of their programs.
+func imageIndex(builds map[string]string, r release) (v1.ImageIndex, error) {
 	index := mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
 	for _, arch := range slices.Sorted(maps.Keys(builds)) {
 		img, err := image(builds[arch], arch, r)
@@ -31,6 +27,15 @@ func imageArchive(builds map[string]string, r release) ([]byte, error) {
 			return nil, err
 		}
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: img, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}})
+	}
+	return index, nil
+}
+
+// imageArchive returns the images as a tar of an OCI layout, which containerd, Podman, skopeo and crane read.
+func imageArchive(builds map[string]string, r release) ([]byte, error) {
+	index, err := imageIndex(builds, r)
+	if err != nil {
+		return nil, err
 	}
 	dir, err := os.MkdirTemp("", "bulkhead-image-")
 	if err != nil {
@@ -41,7 +46,7 @@ func imageArchive(builds map[string]string, r release) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	names := map[string]string{"org.opencontainers.image.ref.name": r.tag(), "io.containerd.image.name": repository + ":" + r.tag()}
+	names := map[string]string{"org.opencontainers.image.ref.name": r.tag(), "io.containerd.image.name": r.imageRepository() + ":" + r.tag()}
 	if err := p.AppendIndex(index, layout.WithAnnotations(names)); err != nil {
 		return nil, err
 	}
@@ -98,7 +103,7 @@ func image(programs, arch string, r release) (v1.Image, error) {
 		Env: []string{"PATH=/bin"}, Entrypoint: []string{"bulkheadd"},
 		Labels: map[string]string{
 			"org.opencontainers.image.title": "bulkhead", "org.opencontainers.image.version": r.version,
-			"org.opencontainers.image.source": "https://github.com/bulkhead-firewall/bulkhead", "org.opencontainers.image.licenses": "Apache-2.0",
+			"org.opencontainers.image.source": r.homepage(), "org.opencontainers.image.licenses": "Apache-2.0",
 		},
 	}
 	return mutate.ConfigFile(img, config)

@@ -15,19 +15,26 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 )
 
-// TestImage: the archive is a valid image for each architecture, and made twice it has the same bytes.
-func TestImage(t *testing.T) {
+// smallPrograms returns a folder in which the CNI plugin stands in for all programs.
+func smallPrograms(t *testing.T) string {
+	t.Helper()
 	built := t.TempDir()
 	if err := goTool("../..", platform{"linux", runtime.GOARCH}, "build", "-o", built+"/", "./cmd/bulkhead-cni"); err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range programs { // one stands for all: it is small
+	for _, p := range programs {
 		if p != "bulkhead-cni" {
 			if err := os.Link(filepath.Join(built, "bulkhead-cni"), filepath.Join(built, p)); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
+	return built
+}
+
+// TestImage: the archive is a valid image for each architecture, and made twice it has the same bytes.
+func TestImage(t *testing.T) {
+	built := smallPrograms(t)
 	r := release{version: "v1.2.3+meta", date: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
 	builds := map[string]string{"amd64": built, "arm64": built}
 	first, err := imageArchive(builds, r)

@@ -55,6 +55,7 @@ func TestLife(t *testing.T) {
 		t.Fatal(err)
 	}
 	before, clean := traces(t), nodes(t, onNode)
+	installFromRegistry(t, built)
 	chart := load(t, built, "v0.0.1")
 	for _, args := range [][]string{{"install", "bulkhead", chart, "--create-namespace"}, {"uninstall", "bulkhead"}} {
 		if out, err := cluster("helm", append(args, "--namespace", Namespace)...); err != nil {

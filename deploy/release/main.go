@@ -1,6 +1,6 @@
-// Command release makes what people install, in one folder: image, packages, chart,
-// manifests, the kubectl plugin, a list of what is in them, and checksums. It has a module of its own, so that the product's
-// go.mod knows none of the tools.
+// Command release builds the files of a release into one folder: the image, packages, chart, manifests, kubectl plugin,
+// SBOM and checksums. It can also push the image and the chart to a registry. It is a separate module, so that the
+// product does not depend on the packaging tools.
 package main
 
 import (
@@ -19,8 +19,9 @@ import (
 	"helm.sh/helm/v3/pkg/chart/loader"
 )
 
-// release is what is released.
+// release identifies a release.
 type release struct {
+	origin
 	version string    // such as v1.2.0
 	date    time.Time // of the commit; every file in every archive has it
 }
@@ -28,17 +29,33 @@ type release struct {
 // tag is the version as an image's tag, which may have no +.
 func (r release) tag() string { return strings.ReplaceAll(r.version, "+", "-") }
 
+// chartFile is the name of the chart's archive.
+func (r release) chartFile() string { return "bulkhead-chart-" + r.tag() + ".tgz" }
+
+// options are the flags of the command.
+type options struct {
+	origin
+	root      string
+	out       string
+	platforms string
+	publish   string
+}
+
 func main() {
-	out := flag.String("out", "dist", "`folder` to write to")
-	root := flag.String("root", "../..", "git `checkout`; its last commit is released")
+	var o options
+	flag.StringVar(&o.out, "out", "dist", "`folder` to write to")
+	flag.StringVar(&o.root, "root", "../..", "git `checkout`; its last commit is released")
+	flag.StringVar(&o.platforms, "platforms", "", "only these `platforms`, such as linux/amd64,darwin/arm64 (default: all)")
+	flag.StringVar(&o.project, "project", "", "`OWNER/NAME` of the repository that publishes the release (default: "+defaultProject+")")
+	flag.StringVar(&o.registry, "registry", "", "`host` of the registry for the image and the chart (default: "+defaultRegistry+")")
+	flag.StringVar(&o.publish, "publish", "", "push the image and the chart as this `version`, and print their names and digests")
 	deb := flag.String("deb", "", "only pack the programs in bin/ into this .deb `file`, for tests")
-	only := flag.String("platforms", "", "only these `platforms`, such as linux/amd64,darwin/arm64 (default: all)")
 	flag.Parse()
 	var err error
 	if *deb != "" {
-		err = writeTestDeb(*root, *deb)
+		err = writeTestDeb(o.root, *deb)
 	} else {
-		err = run(*root, *out, *only)
+		err = run(o)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "release:", err)
@@ -46,9 +63,9 @@ func main() {
 	}
 }
 
-// run builds the programs, makes everything of them, and writes it with its checksums.
-func run(root, out, only string) error {
-	targets, err := parsePlatforms(only)
+// run builds a release, writes it with its checksums, and publishes it on request.
+func run(o options) error {
+	targets, err := parsePlatforms(o.platforms)
 	if err != nil {
 		return err
 	}
@@ -58,11 +75,13 @@ func run(root, out, only string) error {
 	}
 	defer os.RemoveAll(work)
 	// What is committed is released, and Go stamps the commit into programs of a clone, not of a git worktree.
-	source := filepath.Join(work, "source")
-	if text, err := exec.Command("git", "clone", "-q", "--shared", root, source).CombinedOutput(); err != nil {
-		return fmt.Errorf("git clone %s: %w: %s", root, err, text)
+	root := filepath.Join(work, "source")
+	if text, err := exec.Command("git", "clone", "-q", "--shared", o.root, root).CombinedOutput(); err != nil {
+		return fmt.Errorf("git clone %s: %w: %s", o.root, err, text)
 	}
-	root = source
+	if err := checkVersion(root, o.publish); err != nil {
+		return err
+	}
 	plugins, builds, err := buildAll(root, work, targets)
 	if err != nil {
 		return err
@@ -71,6 +90,7 @@ func run(root, out, only string) error {
 	if err != nil {
 		return err
 	}
+	r.origin = o.origin
 	files := map[string][]byte{}
 	for _, step := range []func() error{
 		func() error { return chartFiles(root, r, files) },
@@ -82,7 +102,10 @@ func run(root, out, only string) error {
 			return err
 		}
 	}
-	return write(out, files)
+	if err := write(o.out, files); err != nil || o.publish == "" {
+		return err
+	}
+	return publish(os.Stdout, builds, files[r.chartFile()], r)
 }
 
 // buildAll builds the programs. It returns the path of the CLI for each platform, and the folder of all programs for
@@ -115,7 +138,7 @@ func chartFiles(root string, r release, files map[string][]byte) error {
 		return err
 	}
 	manifests, err := plain(c)
-	files["bulkhead-chart-"+r.tag()+".tgz"] = tgz
+	files[r.chartFile()] = tgz
 	files["bulkhead-"+r.tag()+".yaml"] = []byte(manifests)
 	return err
 }

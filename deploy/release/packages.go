@@ -108,7 +108,7 @@ func pack(format, arch, root, built, common string, places map[string]string, r 
 	script := func(name string) string { return filepath.Join(root, "deploy/package", name+".sh") }
 	info := nfpm.WithDefaults(&nfpm.Info{
 		Name: "bulkhead", Arch: arch, Platform: "linux", Version: strings.TrimPrefix(r.version, "v"), Release: "1",
-		Section: "net", Maintainer: "The Bulkhead authors <bulkhead@bulkhead.dev>", Homepage: "https://github.com/bulkhead-firewall/bulkhead", License: "Apache-2.0",
+		Section: "net", Maintainer: "The Bulkhead authors <bulkhead@bulkhead.dev>", Homepage: r.homepage(), License: "Apache-2.0",
 		Description: "Micro-segmentation firewall for containers\nLearns which service talks to which, writes it down as policy, and enforces that\nas nftables rules inside each container's network namespace.",
 		MTime:       r.date, DisableGlobbing: true,
 		Overridables: nfpm.Overridables{

@@ -7,15 +7,13 @@ import (
 	"path/filepath"
 )
 
-const homepage = "https://github.com/bulkhead-firewall/bulkhead"
-
 const krewHeader = `apiVersion: krew.googlecontainertools.github.com/v1alpha2
 kind: Plugin
 metadata:
   name: bulkhead
 spec:
   version: %s
-  homepage: ` + homepage + `
+  homepage: %s
   shortDescription: Learn, preview and enforce network policies
   description: |
     Shows which services connect to each other, generates network policies
@@ -27,7 +25,7 @@ spec:
 
 const krewPlatform = `  - selector:
       matchLabels: {os: %s, arch: %s}
-    uri: ` + homepage + `/releases/download/%s/%s
+    uri: %s/releases/download/%s/%s
     sha256: "%x"
     bin: %s
 `
@@ -39,7 +37,7 @@ func pluginFiles(root string, plugins map[platform]string, r release, files map[
 	if err != nil {
 		return err
 	}
-	manifest := fmt.Appendf(nil, krewHeader, r.version)
+	manifest := fmt.Appendf(nil, krewHeader, r.version, r.homepage())
 	for _, p := range platforms {
 		if plugins[p] == "" {
 			continue
@@ -52,7 +50,7 @@ func pluginFiles(root string, plugins map[platform]string, r release, files map[
 		if files[name], err = gzipped(archive([]file{{bin, 0o755, program}, {"LICENSE", 0o644, license}}, r.date)); err != nil {
 			return err
 		}
-		manifest = fmt.Appendf(manifest, krewPlatform, p.os, p.arch, r.tag(), name, sha256.Sum256(files[name]), bin)
+		manifest = fmt.Appendf(manifest, krewPlatform, p.os, p.arch, r.homepage(), r.tag(), name, sha256.Sum256(files[name]), bin)
 	}
 	files["krew-bulkhead.yaml"] = manifest
 	return nil

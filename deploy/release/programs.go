@@ -38,17 +38,25 @@ func goTool(root string, p platform, args ...string) error {
 	return nil
 }
 
+// versionFile has the version of a checkout.
+const versionFile = "internal/version/VERSION"
+
+func readVersion(root string) (string, error) {
+	text, err := os.ReadFile(filepath.Join(root, versionFile))
+	return strings.TrimSpace(string(text)), err
+}
+
 // stamped returns the version of a checkout, and the time of the commit that a program was built from.
 func stamped(root, program string) (release, error) {
 	info, err := buildinfo.ReadFile(program)
 	if err != nil {
 		return release{}, err
 	}
-	version, err := os.ReadFile(filepath.Join(root, "internal/version/VERSION"))
+	version, err := readVersion(root)
 	if err != nil {
 		return release{}, err
 	}
-	r := release{version: strings.TrimSpace(string(version))}
+	r := release{version: version}
 	for _, s := range info.Settings {
 		if s.Key == "vcs.time" {
 			r.date, err = time.Parse(time.RFC3339, s.Value)
