@@ -21,13 +21,19 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help quick build tools web docs screenshots test slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade protect probe docker nomad engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak rollback age release clean
+.PHONY: help quick build tools web docs screenshots test test-system slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade protect probe docker nomad engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak rollback age release clean
+
+# The targets for everyday work. `make help` lists them first, and all others as evaluations and upkeep.
+EVERYDAY := build quick test test-system lint docs web demo release clean
 
 help: ## this list
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 15
+	@awk -F ':.*## ' -v everyday='$(EVERYDAY)' '/^[a-z0-9-]+:.*## / && $$1 != "help" { text[$$1] = $$2; names[++n] = $$1 } \
+	  function show(name) { printf "  %-14s %s\n", name, text[name]; delete text[name] } \
+	  END { print "Everyday work:"; count = split(everyday, first, " "); for (i = 1; i <= count; i++) show(first[i]); \
+	        print "\nEvaluations and upkeep:"; for (i = 1; i <= n; i++) if (names[i] in text) show(names[i]) }' $(MAKEFILE_LIST)
 
 # For the compiler: a sixth less work, for some more memory.
-build lint test: export GOGC := 400
+build lint quick test test-system: export GOGC := 400
 build: ## build the programs into bin/
 	@scripts/need.sh build
 	@mkdir -p $(BIN)
@@ -48,7 +54,7 @@ docs: ## regenerate the generated parts of the manual
 	  ./daemon ./internal/node/platform/config ./policy/lint ./test/manual -update
 
 screenshots: ## regenerate the pictures of `bulkhead ui` in docs/ from the demo's shop; FLAGS="-to DIR -width 1920 -height 1080" (root)
-	@scripts/need.sh test
+	@scripts/need.sh test-system
 	@$(MAKE) --no-print-directory -s tools
 	@go build -C test/ui -o $(BIN)/ ./shots
 	@$(BIN)/shots -bin $(BIN) $(FLAGS)
@@ -62,18 +68,26 @@ quick: ## vet and test the packages that changed, without root; BASE=COMMIT comp
 	@scripts/need.sh build
 	@BASE=$(BASE) scripts/quick.sh $(if $(filter file,$(origin PKG)),,$(PKG))
 
-test: ## every test, kernel and end-to-end parts included (root)
-	@scripts/need.sh test
-	@$(MAKE) --no-print-directory -s tools
-	@scripts/receivers.sh $(BIN)
-	@mkdir -p .cache
-	@test/kube/programs.sh $(KUBE_BIN)
-	@export BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) GORACE=atexit_sleep_ms=0 GOTESTSUM_FORMAT=pkgname-and-test-fails; failed=; \
-	test/kube/chart.sh >.cache/chart.txt 2>&1 & chart=$$!; \
+test test-system: export BULKHEAD_REQUIRE_ROOT := 1
+test test-system: export BULKHEAD_BIN := $(BIN)
+test test-system: export GOTESTSUM_FORMAT := pkgname-and-test-fails
+test: ## all tests but those of test-system, on the real kernel and container engines; PKG=./firewall/... (root)
+	@scripts/prepare-tests.sh $(BIN) $(PKG)
+	@export GORACE=atexit_sleep_ms=0; failed=; \
 	go run $(GOTESTSUM) --jsonfile .cache/test-norace.json --raw-command -- scripts/test.sh norace $(PKG) || failed=1; \
 	go run $(GOTESTSUM) --jsonfile .cache/test.json --raw-command -- scripts/test.sh race $(PKG) || failed=1; \
-	wait $$chart || { failed=1; cat .cache/chart.txt; }; [ -z "$$failed" ]
+	[ -z "$$failed" ]
 	@scripts/noskips.sh .cache/test-norace.json .cache/test.json
+
+test-system: ## the tests that need a Kubernetes cluster, a systemd host or a browser (root)
+	@scripts/need.sh test-system
+	@$(MAKE) --no-print-directory -s tools
+	@mkdir -p .cache
+	@failed=; \
+	go run $(GOTESTSUM) --jsonfile .cache/test-ui.json --raw-command -- scripts/test.sh norace ./test/ui || failed=1; \
+	go run $(GOTESTSUM) --jsonfile .cache/test-cluster.json --raw-command --ignore-non-json-output-lines -- test/kube/chart.sh -json || failed=1; \
+	[ -z "$$failed" ]
+	@scripts/noskips.sh .cache/test-ui.json .cache/test-cluster.json
 
 slow: ## the slowest tests of the last `make test`
 	@scripts/need.sh build
@@ -117,7 +131,7 @@ timelapse: ## false alerts and attacks found, in simulated weeks of CLUSTERS (5)
 	@BULKHEAD_CLUSTERS=$(or $(CLUSTERS),5) BULKHEAD_SEED=$(SEED) go test ./internal/node/enforce/dataplane -run 'TestTimelapse$$' -count=1 -timeout 0 -v | grep -vE '^ *(=== |--- PASS)'
 
 e2e: ## upstream's NetworkPolicy and ClusterNetworkPolicy suites on real clusters; the first run builds them, a quarter of an hour; KINDS="1:ipv4 3:dual" (root)
-	@scripts/need.sh test
+	@scripts/need.sh test-system
 	@scripts/need.sh e2e
 	@$(MAKE) --no-print-directory -s tools
 	@test/kube/build.sh $(KUBE_BIN)
@@ -131,17 +145,17 @@ upgrade: ## an upgrade from release 18300e4 under traffic on every path; OLD_BIN
 	  -old $(abspath $(or $(OLD_BIN),.cache/18300e4))
 
 docker: ## the .deb and a Compose estate on a systemd host: learning, enforcement, redeploy, restarts, reboot, removal (root)
-	@scripts/need.sh test
+	@scripts/need.sh test-system
 	@$(MAKE) --no-print-directory -s tools
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) go test -tags grpcnotrace,docker ./test/runtime -run 'TestDocker|TestCompose' -count=1 -timeout 30m
 	go test -C deploy/release -tags e2e,docker -run TestHostDocker -count=1 -timeout 30m -v .
 protect: ## from installation to an enforced namespace with `protect` on a real cluster of three nodes, then rollouts and an upgrade (root)
-	@scripts/need.sh test
+	@scripts/need.sh test-system
 	@$(MAKE) --no-print-directory -s tools
 	KUBE_NODES=3 test/kube/chart.sh -tags e2e,threenodes -run TestProtect -v
 
 probe: ## break an installation on a real cluster in five ways, which `doctor --probe` must name (root)
-	@scripts/need.sh test
+	@scripts/need.sh test-system
 	@$(MAKE) --no-print-directory -s tools
 	test/kube/chart.sh -tags e2e,faults -run TestProbeFaults -v
 
@@ -154,7 +168,7 @@ nomad: ## allocations of a real Nomad agent: the one in PATH, or conda-forge's i
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) go test -tags nomad ./test/runtime -run TestNomad -count=1
 
 engines: ## containers, and a cluster with our chart, under CRI-O, nerdctl and a newer Podman than the distribution's (root)
-	@scripts/need.sh test
+	@scripts/need.sh test-system
 	@$(MAKE) --no-print-directory -s tools
 	@test/runtime/engines.sh $(KUBE_BIN)
 	PATH=$(KUBE_BIN)/podman/bin:$$PATH BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) \
@@ -230,7 +244,7 @@ age: ## memory and disk over 100,000 uniquely named jobs, on a simulated clock a
 
 release: ## image, packages, chart, manifests and kubectl plugin of the last commit into dist/; PLATFORMS=linux/amd64,darwin/arm64
 	@scripts/need.sh build
-	go run -C deploy/release . -out $(CURDIR)/dist -platforms '$(PLATFORMS)'
+	go run -C deploy/release . -out $(CURDIR)/dist -platforms '$(PLATFORMS)' -project '$(PROJECT)' -publish '$(PUBLISH)'
 
 clean: ## remove what was built
 	rm -rf bin dist .cache coverage.out coverage.html

@@ -1,7 +1,7 @@
 #!/bin/sh
 # need.sh checks the prerequisites of a make target. As root with apt-get it installs the missing Debian or Ubuntu
 # packages; otherwise it lists them.
-# usage: need.sh build | web | test | demo | bench | daytwo | e2e | kernels
+# usage: need.sh build | web | kernel-tests | test | test-system | demo | bench | daytwo | e2e | kernels
 set -eu
 want=1.25
 
@@ -38,8 +38,10 @@ if [ "$1" = web ]; then
   exit 0
 fi
 
-[ "$(id -u)" = 0 ] || die "make $1: needs root (network namespaces, nftables); run: sudo make $1"
-[ "$(uname -s)" = Linux ] || die "make $1: needs Linux; this is $(uname -s)"
+target=$1
+[ "$target" != kernel-tests ] || target=test
+[ "$(id -u)" = 0 ] || die "make $target: needs root (network namespaces, nftables); run: sudo make $target"
+[ "$(uname -s)" = Linux ] || die "make $target: needs Linux; this is $(uname -s)"
 
 packages=""
 need() { command -v "$1" >/dev/null 2>&1 || packages="$packages $2"; }
@@ -48,11 +50,19 @@ need ip iproute2
 need nft nftables
 need nsenter util-linux
 [ -d /proc/sys/net/bridge ] || need modprobe kmod # for br_netfilter
-if [ "$1" = test ] || [ "$1" = daytwo ]; then
+# Each group of tests needs the packages of the smaller ones.
+case $1 in
+  test-system) groups="test-system test kernel-tests" ;;
+  test) groups="test kernel-tests" ;;
+  *) groups=$1 ;;
+esac
+wanted() { for name; do case " $groups " in *" $name "*) return ;; esac; done; return 1; }
+
+if wanted kernel-tests daytwo; then
   need curl curl
   need redis-server redis-server
 fi
-if [ "$1" = daytwo ]; then
+if wanted daytwo; then
   [ -x /usr/bin/etcd ] || packages="$packages etcd-server"
   need etcdctl etcd-client
   need patroni "patroni python3-etcd"
@@ -60,11 +70,11 @@ if [ "$1" = daytwo ]; then
   need nats-server nats-server
   need mariadbd "mariadb-server galera-4 rsync lsof"
 fi
-if [ "$1" = bench ]; then
+if wanted bench; then
   need iptables iptables
   need ipset ipset
 fi
-if [ "$1" = e2e ]; then
+if wanted e2e; then
   need containerd containerd
   need runc runc
   need conntrack conntrack
@@ -74,7 +84,7 @@ if [ "$1" = e2e ]; then
   need ipset ipset
   need busybox busybox-static
 fi
-if [ "$1" = kernels ]; then
+if wanted kernels; then
   [ "$(uname -m)" = x86_64 ] && [ -L /lib ] || die "make kernels: needs x86-64 and a merged /usr, because the guests run this machine's programs"
   need qemu-system-x86_64 qemu-system-x86
   need modprobe kmod
@@ -84,32 +94,35 @@ if [ "$1" = kernels ]; then
   need systemctl systemd
   [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || packages="$packages debian-archive-keyring"
 fi
-if [ "$1" = test ] || [ "$1" = kernels ]; then
-  need podman podman
-  need conmon conmon
-  need runc runc
-  [ -x /usr/lib/podman/netavark ] || [ -x /usr/libexec/podman/netavark ] || packages="$packages netavark aardvark-dns"
+if wanted kernel-tests kernels; then
   need iptables iptables
   # Images contain only busybox, so it must be statically linked.
   bb=$(command -v busybox) && ! ldd "$bb" >/dev/null 2>&1 || packages="$packages busybox-static"
 fi
-if [ "$1" = test ] || [ "$1" = e2e ]; then
-  need pgrep procps # for test/kube/cluster
+if wanted kernel-tests; then
+  need gcc gcc # for the race detector
 fi
-if [ "$1" = test ]; then
-  need gcc gcc
-  # The browser that test/ui looks through.
-  command -v google-chrome >/dev/null 2>&1 || need chromium chromium
-  # Container runtimes, which test/runtime starts with folders and namespaces of their own. A service
-  # that a package may start is not used.
+if wanted test kernels; then
+  need podman podman
+  need conmon conmon
+  need runc runc
+  [ -x /usr/lib/podman/netavark ] || [ -x /usr/libexec/podman/netavark ] || packages="$packages netavark aardvark-dns"
+fi
+if wanted test e2e; then
+  need pgrep procps
+fi
+if wanted test; then
+  # test/runtime starts these in private folders and namespaces. It uses no service that a package may start.
   need containerd containerd
   need dockerd docker.io
   need docker-compose docker-compose
-  # The node of test/kube/chart.sh
   need conntrack conntrack
   need socat socat
   need openssl openssl
+fi
+if wanted test-system; then
+  command -v google-chrome >/dev/null 2>&1 || need chromium chromium
   need systemd-nspawn systemd-container # the host of test/host
   need rpm rpm
 fi
-[ -z "$packages" ] || install_packages "$1"
+[ -z "$packages" ] || install_packages "$target"

@@ -11,11 +11,10 @@ cd "$(dirname "$0")/.."
 how=$1; shift
 run() { go test -json -exec 'env -u GOGC CGO_ENABLED=0' -vet=off -count=1 -p 3 -parallel 4 -timeout 25m "$@"; }
 alone() { grep -E '/(flow|policy|examples|test|cmd/bulkhead-lab)(/|$)' | grep -v '/test/attack$'; }
-# The browser tests are a separate module, which package patterns do not reach.
+# The browser tests are a separate module. They run only if they are named.
 browser= patterns=()
 for p; do
-  case $p in ./... | ./test/... | ./test/ui*) browser=1 ;; esac
-  case $p in ./test/ui*) ;; *) patterns+=("$p") ;; esac
+  case $p in ./test/ui*) browser=1 ;; *) patterns+=("$p") ;; esac
 done
 packages=$([ ${#patterns[@]} = 0 ] || go list "${patterns[@]}")
 without=$(alone <<<"$packages" || true)
