@@ -137,7 +137,7 @@ e2e: ## upstream's NetworkPolicy and ClusterNetworkPolicy suites on real cluster
 	@test/kube/build.sh $(KUBE_BIN)
 	@test/kube/e2e.sh $(KINDS)
 
-upgrade: ## an upgrade from release 18300e4 under traffic on every path; OLD_BIN=DIR has its programs, or Git's history builds them (root)
+upgrade: ## an upgrade from v0.3.0 under traffic on every path; OLD_BIN=DIR has its programs, or Git's history builds them (root)
 	@scripts/need.sh test
 	@$(MAKE) --no-print-directory -s tools
 	@$(if $(OLD_BIN),,scripts/build-release.sh 18300e4 .cache/18300e4)
@@ -233,7 +233,7 @@ soak: ## random attacks and crashes, traffic with and without Bulkhead, and the 
 	  go test -p 1 ./test/attack ./test/traffic -run 'TestDifferential|TestSoak|TestReusedAddresses|TestFlood' -count=1 -timeout 0 -v | grep -vE '^ *=== '
 	BULKHEAD_BIN=$(BIN) BULKHEAD_BUDGET=$(BUDGET) go run ./test/scale age
 
-rollback: ## run the release 18300e4, built from the Git history, on the state that this code stores (root)
+rollback: ## run v0.3.0, built from the Git history, on the state that this code stores (root)
 	@scripts/need.sh test
 	@scripts/build-release.sh 18300e4 .cache/18300e4
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_OLD_BIN=$(CURDIR)/.cache/18300e4 go test -tags rollback ./daemon -run TestRollbackToRelease -count=1
