@@ -12,6 +12,7 @@ PROGRAMS   := bulkhead bulkheadd bulkhead-cni bulkhead-lab
 GOTESTSUM  := gotest.tools/gotestsum@v1.13.0
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.7.0
 DEADCODE   := golang.org/x/tools/cmd/deadcode@v0.48.0
+EXHAUSTIVE := github.com/nishanths/exhaustive/cmd/exhaustive@v0.13.0
 # All build tags, so that the tests of the long evaluations are linted too.
 LINT_TAGS  := grpcnotrace,docker,e2e,faults,man,nomad,rollback,threenodes,upgrade
 FUZZTIME   ?= 20s
@@ -196,12 +197,13 @@ attack: ## every attack that is promised to fail, in every state of the daemon, 
 	@for chain in $(CHAINS); do echo; echo "on the chain $$chain"; BULKHEAD_CHAIN=$$chain BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) \
 	  go test ./test/attack -run 'TestDeniedConnections|TestRawFrames' -count=1 -timeout 30m -v | grep -vE '^ *(=== |--- PASS)'; done
 
-lint: ## gofmt, go.mod, vet, staticcheck, functions that nothing calls
+lint: ## gofmt, go.mod, vet, staticcheck, incomplete switches, functions that nothing calls
 	@scripts/need.sh build
 	@mkdir -p .cache
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); echo "not formatted; run: gofmt -w"; exit 1; }
 	for module in . deploy/release test/ui test/bench/plot; do \
 	  (cd $$module; go mod tidy -diff; go vet -tags $(LINT_TAGS) ./...; go run $(STATICCHECK) -tags $(LINT_TAGS) ./...); done
+	go run $(EXHAUSTIVE) -explicit-exhaustive-switch -test=false $$(git grep -l '^\s*//exhaustive:enforce' -- '*.go' | xargs dirname | sort -u | sed 's|^|./|')
 	@go run $(DEADCODE) -test ./... >.cache/dead.txt
 	@! grep -vE '/(deprecated|config_names|aliases)\.go:' .cache/dead.txt || { echo "nothing calls these: remove them, or move what programs outside may call to deprecated.go"; exit 1; }
 

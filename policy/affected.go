@@ -205,7 +205,7 @@ func (p *peer) matchesWorkload(w *identity.Workload) bool {
 	if w.HostNetwork || len(w.Addrs) == 0 {
 		return false
 	}
-	return !p.selects || p.selected(w, w)
+	return p.kind != PeerPods || p.selected(w, w)
 }
 
 // serves reports whether a Service selects a workload.

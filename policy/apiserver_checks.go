@@ -17,7 +17,7 @@ func refusedByServer(apiVersion string, p *Policy) []problem {
 	}
 	for i, r := range p.Spec.Egress {
 		at := fmt.Sprintf("spec.egress[%d]", i)
-		placeless := slices.ContainsFunc(r.Peers, func(x Peer) bool { return x.IPBlock != nil || x.NodeSelector != nil || x.DNSName != "" })
+		placeless := slices.ContainsFunc(r.Peers, lacksPortNames)
 		for j, port := range r.Ports {
 			if port.Port != nil && port.Port.Type == intstr.String && placeless {
 				c.add(fmt.Sprintf("%s.ports[%d].port", at, j), "port name %q: networks, nodes and domain names have no ports with names; write the number", port.Port.StrVal)
@@ -34,4 +34,10 @@ func refusedByServer(apiVersion string, p *Policy) []problem {
 		}
 	}
 	return c.bad
+}
+
+// lacksPortNames reports whether a peer of a cluster-wide policy selects anything other than pods.
+func lacksPortNames(x Peer) bool {
+	kind := x.Kind()
+	return kind == PeerIPBlock || kind == PeerNodes || kind == PeerDNSName
 }

@@ -46,12 +46,13 @@ type rule struct {
 	note     string
 }
 
-// peer is a compiled Peer. Exactly one of its forms is set.
+// peer is a compiled Peer. Its kind determines which fields are set.
 type peer struct {
-	selects bool      // the peer selects by labels, using the next three fields
-	own     string    // the policy's namespace; empty for a GlobalPolicy, where the subject's namespace applies
-	pods    *selector // nil selects every pod
-	spaces  *selector // nil selects the namespace in own
+	kind PeerKind
+
+	own    string    // the policy's namespace; empty for a GlobalPolicy, where the subject's namespace applies
+	pods   *selector // nil selects every pod
+	spaces *selector // nil selects the namespace in own
 
 	prefixes []netip.Prefix // the peer selects addresses; sorted and disjoint
 	group    string         // the AddressGroup that prefixes come from
@@ -65,8 +66,6 @@ type peer struct {
 
 	nodes  *selector // the peer selects nodes by their labels
 	remote bool      // with nodes: exclude the subject's own node
-
-	apiServer bool
 }
 
 // ports is a compiled Port.
@@ -134,27 +133,30 @@ func compileRule(c *compiled, d Direction, i int, r Rule) rule {
 }
 
 func compilePeer(p *Policy, x Peer) peer {
-	switch {
-	case x.IPBlock != nil:
+	out := peer{kind: x.Kind()}
+	//exhaustive:enforce
+	switch out.kind {
+	case PeerPods:
+		out.own = p.Namespace
+		out.pods = compileSelector(x.PodSelector)
+		out.spaces = compileSelector(x.NamespaceSelector)
+	case PeerIPBlock:
 		block, _ := parseCIDR(x.IPBlock.CIDR) // validated by check
-		return peer{prefixes: identity.Subtract(block, parseCIDRs(x.IPBlock.Except))}
-	case x.Network != "":
-		return peer{network: x.Network}
-	case x.DNSName != "":
-		return peer{dnsName: strings.ToLower(strings.TrimSuffix(x.DNSName, "."))}
-	case x.NodeSelector != nil:
-		return peer{nodes: compileSelector(x.NodeSelector), remote: x.Remote}
-	case x.APIServer:
-		return peer{apiServer: true}
-	case x.AddressGroup != "":
-		return peer{group: x.AddressGroup}
-	case x.Service != nil:
-		return peer{service: &ServiceRef{Name: x.Service.Name, Namespace: cmp.Or(x.Service.Namespace, p.Namespace)}}
+		out.prefixes = identity.Subtract(block, parseCIDRs(x.IPBlock.Except))
+	case PeerNetwork:
+		out.network = x.Network
+	case PeerService:
+		out.service = &ServiceRef{Name: x.Service.Name, Namespace: cmp.Or(x.Service.Namespace, p.Namespace)}
+	case PeerDNSName:
+		out.dnsName = strings.ToLower(strings.TrimSuffix(x.DNSName, "."))
+	case PeerNodes:
+		out.nodes = compileSelector(x.NodeSelector)
+		out.remote = x.Remote
+	case PeerAddressGroup:
+		out.group = x.AddressGroup
+	case PeerAPIServer, PeerNone:
 	}
-	return peer{
-		selects: true, own: p.Namespace,
-		pods: compileSelector(x.PodSelector), spaces: compileSelector(x.NamespaceSelector),
-	}
+	return out
 }
 
 func compilePort(x Port) ports {

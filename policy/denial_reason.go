@@ -111,25 +111,34 @@ func (p Port) String() string {
 
 // String returns, for example, "pods app=cart", "namespaces team=web", "10.0.0.0/8" or "world".
 func (p Peer) String() string {
-	switch {
-	case p.External:
+	if p.External {
 		p.External = false
 		return "external " + p.String()
-	case p.APIServer:
-		return "the API server"
-	case p.AddressGroup != "":
-		return "address group " + p.AddressGroup
-	case p.Network != "":
-		return p.Network
-	case p.IPBlock != nil:
-		return blockName(p.IPBlock)
-	case p.DNSName != "":
-		return "name " + p.DNSName
-	case p.Service != nil:
-		return "service " + strings.TrimPrefix(p.Service.Namespace+"/"+p.Service.Name, "/")
-	case p.NodeSelector != nil:
-		return p.nodesField() + " " + selectorName(p.NodeSelector)
 	}
+	//exhaustive:enforce
+	switch p.Kind() {
+	case PeerPods:
+		return podsName(p)
+	case PeerIPBlock:
+		return blockName(p.IPBlock)
+	case PeerNetwork:
+		return p.Network
+	case PeerService:
+		return "service " + strings.TrimPrefix(p.Service.Namespace+"/"+p.Service.Name, "/")
+	case PeerDNSName:
+		return "name " + p.DNSName
+	case PeerNodes:
+		return p.nodesField() + " " + selectorName(p.NodeSelector)
+	case PeerAPIServer:
+		return "the API server"
+	case PeerAddressGroup:
+		return "address group " + p.AddressGroup
+	case PeerNone:
+	}
+	return ""
+}
+
+func podsName(p Peer) string {
 	var parts []string
 	if p.PodSelector != nil {
 		parts = append(parts, "pods "+selectorName(p.PodSelector))

@@ -131,30 +131,38 @@ func (b *builder) rule(r *rule, at precedence) {
 
 func (b *builder) peer(p *peer, r *rule) {
 	if p.selectsHosts(b.view, b.dir) {
-		b.nodes(&peer{nodes: &selector{}}, r)
+		b.nodes(&peer{kind: PeerNodes, nodes: &selector{}}, r)
 	}
-	switch {
-	case p.external:
+	if p.external {
 		b.externalPeer(p, r)
-	case p.selects && p.wholeCluster():
-		b.cluster(r)
-	case p.selects:
-		b.pods(p, r)
-	case p.isWorld():
-		b.world(p, r)
-	case p.network != "":
-		b.network(p.network, r)
-	case p.dnsName != "":
-		b.name(p.dnsName, r)
-	case p.service != nil:
+		return
+	}
+	//exhaustive:enforce
+	switch p.kind {
+	case PeerPods:
+		if p.wholeCluster() {
+			b.cluster(r)
+		} else {
+			b.pods(p, r)
+		}
+	case PeerIPBlock, PeerAddressGroup:
+		b.blocks(p.prefixes, r)
+	case PeerNetwork:
+		if p.isWorld() {
+			b.world(p, r)
+		} else {
+			b.network(p.network, r)
+		}
+	case PeerService:
 		b.service(p.service, r)
 		b.endpoints(p.service, r)
-	case p.nodes != nil:
+	case PeerDNSName:
+		b.name(p.dnsName, r)
+	case PeerNodes:
 		b.nodes(p, r)
-	case p.apiServer:
+	case PeerAPIServer:
 		b.addresses(apiServerAddrs(b.view, b.dir), r)
-	default:
-		b.blocks(p.prefixes, r)
+	case PeerNone:
 	}
 }
 

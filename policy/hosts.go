@@ -22,7 +22,7 @@ func (p *peer) selectsHosts(v *identity.View, d Direction) bool {
 }
 
 func (p *peer) wholeNamespaces() bool {
-	return p.selects && p.spaces != nil && (p.pods == nil || p.pods.empty())
+	return p.kind == PeerPods && p.spaces != nil && (p.pods == nil || p.pods.empty())
 }
 
 func (p *peer) matchNode(q *query) matchKind {

@@ -109,7 +109,7 @@ type Rule struct {
 	Comment []string // lines that Marshal writes above the rule, without "# "
 }
 
-// Peer is the other end of a rule. Either the selectors or one of the other forms is set.
+// Peer is the other end of a rule. Either the selectors or one of the other forms is set; see [Peer.Kind].
 type Peer struct {
 	PodSelector       *metav1.LabelSelector
 	NamespaceSelector *metav1.LabelSelector // if nil, the namespace of the selected workload

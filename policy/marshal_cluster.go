@@ -84,8 +84,8 @@ func groupPeers(in []Peer) [][]Peer {
 	var out [][]Peer
 	for _, x := range in {
 		if n := len(out); n > 0 && len(out[n-1]) < maxClusterItems {
-			last := out[n-1][0]
-			if last.IPBlock != nil && x.IPBlock != nil || last.DNSName != "" && x.DNSName != "" {
+			kind := out[n-1][0].Kind()
+			if kind == x.Kind() && (kind == PeerIPBlock || kind == PeerDNSName) {
 				out[n-1] = append(out[n-1], x)
 				continue
 			}
@@ -96,24 +96,29 @@ func groupPeers(in []Peer) [][]Peer {
 }
 
 func clusterPeerNode(group []Peer) *yaml.Node {
-	n, x := mapping(), group[0]
-	switch {
-	case x.IPBlock != nil:
+	n := mapping()
+	x := group[0]
+	//exhaustive:enforce
+	switch x.Kind() {
+	case PeerIPBlock:
 		n.put("networks", sequenceOf(group, func(y Peer) *yaml.Node {
 			cidr, _ := parseCIDR(y.IPBlock.CIDR) // validated by check; masked because API servers reject host bits
 			return str(cidr.String())
 		}))
-	case x.DNSName != "":
+	case PeerDNSName:
 		n.put("domainNames", sequenceOf(group, func(y Peer) *yaml.Node { return str(y.DNSName) }))
-	case x.NodeSelector != nil:
+	case PeerNodes:
 		n.put("nodes", selectorNode(x.NodeSelector))
-	case x.PodSelector == nil:
-		n.put("namespaces", selectorNode(x.NamespaceSelector))
-	default:
+	case PeerPods:
+		if x.PodSelector == nil {
+			n.put("namespaces", selectorNode(x.NamespaceSelector))
+			break
+		}
 		pods := mapping()
 		pods.put("namespaceSelector", selectorNode(x.NamespaceSelector))
 		pods.put("podSelector", selectorNode(x.PodSelector))
 		n.put("pods", pods.Node)
+	case PeerNetwork, PeerService, PeerAPIServer, PeerAddressGroup, PeerNone: // rejected by check
 	}
 	return n.Node
 }

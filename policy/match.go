@@ -123,23 +123,28 @@ func sameFamily(p identity.Protocol, a netip.Addr) bool {
 }
 
 func (p *peer) match(q *query) matchKind {
-	switch {
-	case p.external:
+	if p.external {
 		return p.matchExternal(q)
-	case p.apiServer:
-		return matchAPIServer(q)
-	case p.selects:
-		return p.matchPod(q)
-	case p.network != "":
-		return matchNetwork(q, p.network)
-	case p.dnsName != "":
-		return p.matchName(q)
-	case p.service != nil:
-		return p.matchService(q)
-	case p.nodes != nil:
-		return p.matchNode(q)
 	}
-	return p.matchBlock(q.other.Addr)
+	//exhaustive:enforce
+	switch p.kind {
+	case PeerPods:
+		return p.matchPod(q)
+	case PeerIPBlock, PeerAddressGroup:
+		return p.matchBlock(q.other.Addr)
+	case PeerNetwork:
+		return matchNetwork(q, p.network)
+	case PeerService:
+		return p.matchService(q)
+	case PeerDNSName:
+		return p.matchName(q)
+	case PeerNodes:
+		return p.matchNode(q)
+	case PeerAPIServer:
+		return matchAPIServer(q)
+	case PeerNone:
+	}
+	return noMatch
 }
 
 // matchName matches a DNS name or pattern against the names that the client resolved to the server.
@@ -197,7 +202,7 @@ func (p *peer) namespace(subject *identity.Workload) string { return cmp.Or(p.ow
 
 // followsSubject reports whether the peer selects pods in the subject's own namespace, which a
 // GlobalPolicy does not know in advance.
-func (p *peer) followsSubject() bool { return p.selects && p.spaces == nil && p.own == "" }
+func (p *peer) followsSubject() bool { return p.kind == PeerPods && p.spaces == nil && p.own == "" }
 
 func (p *peer) selected(subject, w *identity.Workload) bool {
 	if w == nil || w.HostNetwork || p.pods != nil && !p.pods.matches(w.Labels) {

@@ -60,7 +60,7 @@ func (l *links) build(policies []*compiled) {
 		}
 	}
 	for _, x := range all {
-		if x.peer == nil || !x.peer.selects || x.peer.pods == nil {
+		if x.peer == nil || x.peer.kind != PeerPods || x.peer.pods == nil {
 			continue
 		}
 		for i := range x.peer.pods.terms {
@@ -102,49 +102,65 @@ func (r *rule) byPortName() bool {
 
 func (l *links) add(x link, uses map[spaceLink]int) {
 	p := x.peer
-	if p != nil && (p.nodes != nil || p.apiServer || p.external || p.isWorld()) {
+	if p == nil {
+		l.block(x, identity.Everything)
+		return
+	}
+	if p.kind == PeerNodes || p.kind == PeerAPIServer || p.external || p.isWorld() {
 		l.hosts = append(l.hosts, x)
 	}
-	if p != nil && p.isWorld() {
-		l.world = append(l.world, x)
-		l.external = append(l.external, x)
-	}
-	if p != nil && p.wholeNamespaces() {
+	if p.wholeNamespaces() {
 		l.namespaces = append(l.namespaces, x)
 	}
-	if p != nil && p.isCluster() {
+	if p.isCluster() {
 		l.wholeCluster = append(l.wholeCluster, x)
 	}
-	switch {
-	case p == nil:
-		l.block(x, identity.Everything)
-	case p.selects:
+	//exhaustive:enforce
+	switch p.kind {
+	case PeerPods:
 		l.selecting(x, uses)
-		if x.dir == Egress && p.wholeCluster() {
-			l.nets = append(l.nets, x)
+		if p.wholeCluster() {
+			l.nets = appendEgress(l.nets, x)
 		}
-	case p.network == NetworkCluster:
-		l.rest = append(l.rest, x)
-		l.nets = append(l.nets, x)
-	case p.network == NetworkNode, p.network == NetworkDNS, p.nodes != nil, p.apiServer:
-		if x.dir == Egress {
-			l.toHosts = append(l.toHosts, x)
-		}
-	case p.network != "":
-		if x.dir == Egress {
-			l.nets = append(l.nets, x)
-		}
-	case p.service != nil:
-		l.served[p.service.Namespace] = append(l.served[p.service.Namespace], x)
-		if x.dir == Egress {
-			l.toServices = append(l.toServices, x)
-		}
-	case p.dnsName == "":
+	case PeerIPBlock, PeerAddressGroup:
 		l.block(x, p.prefixes)
 		if p.external {
 			l.external = append(l.external, x)
 		}
+	case PeerNetwork:
+		l.addNetwork(x)
+	case PeerService:
+		l.served[p.service.Namespace] = append(l.served[p.service.Namespace], x)
+		l.toServices = appendEgress(l.toServices, x)
+	case PeerNodes, PeerAPIServer:
+		l.toHosts = appendEgress(l.toHosts, x)
+	case PeerDNSName, PeerNone: // no identity affects these
 	}
+}
+
+// addNetwork adds a link whose peer is a named network.
+func (l *links) addNetwork(x link) {
+	switch x.peer.network {
+	case NetworkCluster:
+		l.rest = append(l.rest, x)
+		l.nets = append(l.nets, x)
+	case NetworkNode, NetworkDNS:
+		l.toHosts = appendEgress(l.toHosts, x)
+	case NetworkWorld:
+		l.world = append(l.world, x)
+		l.external = append(l.external, x)
+		l.nets = appendEgress(l.nets, x)
+	default:
+		l.nets = appendEgress(l.nets, x)
+	}
+}
+
+// appendEgress appends x to list if it belongs to an egress rule.
+func appendEgress(list []link, x link) []link {
+	if x.dir != Egress {
+		return list
+	}
+	return append(list, x)
 }
 
 // block indexes an egress peer by address. At ingress, a block does not depend on any workload.

@@ -194,15 +194,19 @@ func (a *explainer) admitsOthers(p *policy.Policy, peers []policy.Peer) bool {
 		return true
 	}
 	peer := peers[0]
-	switch {
-	case peer.NodeSelector != nil, peer.AddressGroup != "":
+	//exhaustive:enforce
+	switch peer.Kind() {
+	case policy.PeerNodes, policy.PeerAddressGroup:
 		return true
-	case peer.IPBlock != nil:
+	case policy.PeerIPBlock:
 		return peer.IPBlock.CIDR != identity.Single(a.other().Addr).String()
-	case peer.PodSelector != nil || peer.NamespaceSelector != nil:
+	case policy.PeerPods:
 		return a.other().Workload == nil || a.selectsMore(p, peer)
+	case policy.PeerNetwork:
+		return !slices.Contains([]string{policy.NetworkNode, policy.NetworkDNS, policy.NetworkMetadata}, peer.Network)
+	case policy.PeerService, policy.PeerDNSName, policy.PeerAPIServer, policy.PeerNone:
 	}
-	return !slices.Contains([]string{"", policy.NetworkNode, policy.NetworkDNS, policy.NetworkMetadata}, peer.Network)
+	return false
 }
 
 // selectsMore reports whether a peer's selectors match more than the other end's service.

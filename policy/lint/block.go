@@ -187,4 +187,4 @@ func (l *linter) redundantItems(r *rule) {
 	}
 }
 
-func emptyBlock(p peer) bool { return p.kind == byBlock && len(p.ranges) == 0 }
+func emptyBlock(p peer) bool { return p.kind == policy.PeerIPBlock && len(p.ranges) == 0 }

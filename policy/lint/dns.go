@@ -50,13 +50,13 @@ var clusterDNS = &identity.Workload{
 
 func (l *linter) mayResolve(p peer) bool {
 	switch p.kind {
-	case anyPeer, byService:
+	case anyPeer, policy.PeerService:
 		return true
-	case byPods:
+	case policy.PeerPods:
 		return !p.narrowed && (p.pods.match(clusterDNS) || slices.ContainsFunc(l.resolvers, p.pods.match))
-	case byNetwork:
+	case policy.PeerNetwork:
 		return p.name == policy.NetworkDNS || p.name == policy.NetworkCluster || p.name == policy.NetworkWorld
-	case byBlock:
+	case policy.PeerIPBlock:
 		if p.narrowed {
 			return false
 		}
@@ -163,7 +163,7 @@ func (l *linter) deniesDNS(r *rule) {
 		return
 	}
 	if !slices.ContainsFunc(r.peers, func(p peer) bool {
-		return (p.kind != byNetwork || p.name != policy.NetworkWorld) && p.kind != byService && l.mayResolve(p)
+		return (p.kind != policy.PeerNetwork || p.name != policy.NetworkWorld) && p.kind != policy.PeerService && l.mayResolve(p)
 	}) {
 		return
 	}
@@ -180,10 +180,20 @@ func needsNames(r policy.Rule) bool {
 	if r.Action != policy.ActionAllow {
 		return false
 	}
-	return len(r.Peers) == 0 || slices.ContainsFunc(r.Peers, func(x policy.Peer) bool {
-		return x.IPBlock == nil && x.NodeSelector == nil && !x.APIServer && x.AddressGroup == "" &&
-			x.Network != policy.NetworkNode && x.Network != policy.NetworkMetadata
-	})
+	return len(r.Peers) == 0 || slices.ContainsFunc(r.Peers, calledByName)
+}
+
+// calledByName reports whether clients usually find a peer through DNS.
+func calledByName(x policy.Peer) bool {
+	//exhaustive:enforce
+	switch x.Kind() {
+	case policy.PeerPods, policy.PeerService, policy.PeerDNSName:
+		return true
+	case policy.PeerNetwork:
+		return x.Network != policy.NetworkNode && x.Network != policy.NetworkMetadata
+	case policy.PeerIPBlock, policy.PeerNodes, policy.PeerAPIServer, policy.PeerAddressGroup, policy.PeerNone:
+	}
+	return false
 }
 
 // eachMayQuery reports whether some rule allows DNS for each selected workload.

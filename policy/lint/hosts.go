@@ -36,7 +36,7 @@ func (l *linter) serviceEndpoints(r *rule, path, name string) {
 func (l *linter) apiServerPort(r *rule, p ports, path string) bool {
 	const servicePort = 443
 	other := func(x peer) bool {
-		return x.kind != byAPIServer && (x.kind != byService || x.name != "default/kubernetes")
+		return x.kind != policy.PeerAPIServer && (x.kind != policy.PeerService || x.name != "default/kubernetes")
 	}
 	if l.view == nil || r.dir != policy.Egress || p.low != servicePort || slices.ContainsFunc(r.peers, other) {
 		return false

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // index finds the peers of a rule that may contain a block, so that comparing long lists takes linear time.
@@ -18,7 +19,7 @@ type index struct {
 func newIndex(peers []peer) *index {
 	ix := &index{ranges: map[netip.Prefix][]int{}}
 	for i, p := range peers {
-		if p.kind != byBlock {
+		if p.kind != policy.PeerIPBlock {
 			ix.others = append(ix.others, i)
 		}
 		for _, x := range p.ranges {
@@ -47,7 +48,7 @@ func (r *rule) covering(p peer, fits func(int) bool) int {
 		}
 	}
 	try(r.byBlock.others)
-	if p.kind == byBlock && len(p.ranges) > 0 {
+	if p.kind == policy.PeerIPBlock && len(p.ranges) > 0 {
 		// A block's prefixes are maximal, so a prefix that the block contains lies within one of
 		// them.
 		x := p.ranges[0]

@@ -24,10 +24,10 @@ func (l *linter) servers(r *rule) (list []*identity.Workload, known bool) {
 	}
 	for _, p := range r.peers {
 		switch p.kind {
-		case byPods:
+		case policy.PeerPods:
 			found, _ := l.matching(p.pods)
 			list = append(list, found...)
-		case byService:
+		case policy.PeerService:
 			space, name, _ := strings.Cut(p.name, "/")
 			list = append(list, l.view.Behind(space, name)...)
 		default:
@@ -59,9 +59,9 @@ func (l *linter) port(r *rule, i int, servers []*identity.Workload, known bool) 
 // hasNames reports whether a peer can be a workload, whose ports have names.
 func hasNames(p peer) bool {
 	switch p.kind {
-	case byName, byNodes, byAPIServer:
+	case policy.PeerDNSName, policy.PeerNodes, policy.PeerAPIServer:
 		return false
-	case byNetwork:
+	case policy.PeerNetwork:
 		return p.name != policy.NetworkWorld && p.name != policy.NetworkMetadata
 	}
 	return true
@@ -76,7 +76,7 @@ func otherICMP(p identity.Protocol) identity.Protocol {
 
 func (l *linter) otherFamily(r *rule, p identity.Protocol) bool {
 	return !slices.ContainsFunc(r.peers, func(x peer) bool {
-		return x.kind != byBlock || slices.ContainsFunc(x.ranges, func(b netip.Prefix) bool { return b.Addr().Is4() == (p == identity.ICMP) })
+		return x.kind != policy.PeerIPBlock || slices.ContainsFunc(x.ranges, func(b netip.Prefix) bool { return b.Addr().Is4() == (p == identity.ICMP) })
 	})
 }
 

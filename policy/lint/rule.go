@@ -52,23 +52,12 @@ func (r *rule) outlives(a *rule) bool {
 	return r.Expires.IsZero() || !a.Expires.IsZero() && !r.Expires.Before(a.Expires)
 }
 
-type peerKind uint8
-
-const (
-	anyPeer peerKind = iota
-	byPods
-	byBlock
-	byNetwork
-	byService
-	byName
-	byNodes
-	byAPIServer
-	byGroup
-)
+// anyPeer is the kind of the peer that stands for an empty list of peers. No valid peer has it.
+const anyPeer = policy.PeerNone
 
 // peer is one peer of a rule. kind determines which fields are set.
 type peer struct {
-	kind   peerKind
+	kind   policy.PeerKind
 	pods   pods
 	ranges []netip.Prefix // the block without its exceptions, sorted and disjoint
 	name   string         // name of the network, Service, DNS name or AddressGroup
@@ -95,29 +84,39 @@ func subjectOf(p *policy.Policy) pods {
 }
 
 func readPeer(p *policy.Policy, x policy.Peer) peer {
-	switch {
-	case x.IPBlock != nil:
-		return peer{kind: byBlock, ranges: ranges(x), narrowed: x.External}
-	case x.Network != "":
-		return peer{kind: byNetwork, name: x.Network}
-	case x.Service != nil:
-		return peer{kind: byService, name: cmp.Or(x.Service.Namespace, p.Namespace) + "/" + x.Service.Name}
-	case x.DNSName != "":
-		return peer{kind: byName, name: strings.ToLower(strings.TrimSuffix(x.DNSName, "."))}
-	case x.NodeSelector != nil:
-		return peer{kind: byNodes, nodes: readLabels(x.NodeSelector), narrowed: x.Remote}
-	case x.APIServer:
-		return peer{kind: byAPIServer}
-	case x.AddressGroup != "":
-		return peer{kind: byGroup, name: x.AddressGroup, narrowed: x.External}
-	case x.NamespaceSelector == nil && p.Kind == policy.KindGlobalPolicy:
-		return peer{kind: byPods, pods: pods{subjectOf(p).spaces, readLabels(x.PodSelector)}, narrowed: true}
+	out := peer{kind: x.Kind(), narrowed: x.External || x.Remote}
+	//exhaustive:enforce
+	switch out.kind {
+	case policy.PeerPods:
+		out.pods = peerPods(p, x)
+		out.narrowed = x.NamespaceSelector == nil && p.Kind == policy.KindGlobalPolicy
+	case policy.PeerIPBlock:
+		out.ranges = ranges(x)
+	case policy.PeerNetwork:
+		out.name = x.Network
+	case policy.PeerService:
+		out.name = cmp.Or(x.Service.Namespace, p.Namespace) + "/" + x.Service.Name
+	case policy.PeerDNSName:
+		out.name = strings.ToLower(strings.TrimSuffix(x.DNSName, "."))
+	case policy.PeerNodes:
+		out.nodes = readLabels(x.NodeSelector)
+	case policy.PeerAddressGroup:
+		out.name = x.AddressGroup
+	case policy.PeerAPIServer, policy.PeerNone:
 	}
+	return out
+}
+
+// peerPods returns the pods that the selectors of a peer can match.
+func peerPods(p *policy.Policy, x policy.Peer) pods {
 	own := readLabels(x.PodSelector)
-	if x.NamespaceSelector == nil && p.Namespace != "" {
-		return peer{kind: byPods, pods: inNamespace(p.Namespace, own)}
+	switch {
+	case x.NamespaceSelector == nil && p.Kind == policy.KindGlobalPolicy:
+		return pods{subjectOf(p).spaces, own}
+	case x.NamespaceSelector == nil && p.Namespace != "":
+		return inNamespace(p.Namespace, own)
 	}
-	return peer{kind: byPods, pods: pods{readLabels(x.NamespaceSelector), own}}
+	return pods{readLabels(x.NamespaceSelector), own}
 }
 
 // ranges returns the prefixes of an ipBlock without its exceptions, or nil if it is invalid.
@@ -174,20 +173,22 @@ func (p peer) within(q peer) bool {
 	switch {
 	case q.kind == anyPeer:
 		return true
-	case p.kind == byPods && q.kind == byNetwork && q.name == policy.NetworkCluster:
+	case p.kind == policy.PeerPods && q.kind == policy.PeerNetwork && q.name == policy.NetworkCluster:
 		return true
 	case p.kind != q.kind, q.narrowed && !p.narrowed:
 		return false
 	}
+	//exhaustive:enforce
 	switch p.kind {
-	case byPods:
+	case policy.PeerPods:
 		return p.pods.within(q.pods)
-	case byBlock:
+	case policy.PeerIPBlock:
 		return !slices.ContainsFunc(p.ranges, func(x netip.Prefix) bool { return !covered(x, q.ranges) })
-	case byName:
+	case policy.PeerDNSName:
 		return p.name == q.name || wildcard(q.name, p.name)
-	case byNodes:
+	case policy.PeerNodes:
 		return p.nodes.within(q.nodes)
+	case policy.PeerNetwork, policy.PeerService, policy.PeerAPIServer, policy.PeerAddressGroup, policy.PeerNone: // compared by name
 	}
 	return p.name == q.name
 }
@@ -216,11 +217,11 @@ func (p peer) disjoint(q peer) bool {
 		return false
 	}
 	switch p.kind {
-	case byPods:
+	case policy.PeerPods:
 		return p.pods.disjoint(q.pods)
-	case byBlock:
+	case policy.PeerIPBlock:
 		return !slices.ContainsFunc(p.ranges, func(x netip.Prefix) bool { return slices.ContainsFunc(q.ranges, x.Overlaps) })
-	case byNodes:
+	case policy.PeerNodes:
 		return p.nodes.disjoint(q.nodes)
 	}
 	return false

@@ -212,30 +212,33 @@ func (l *linter) noNamespace(p *policy.Policy, path string, s *metav1.LabelSelec
 
 // peer checks one peer of a rule.
 func (l *linter) peer(r *rule, i int) {
-	x, p := r.Peers[i], r.peers[i]
+	x := r.Peers[i]
+	p := r.peers[i]
 	path := r.peerPath(i)
+	//exhaustive:enforce
 	switch p.kind {
-	case byPods:
+	case policy.PeerPods:
 		if !l.selectsHosts(r, p) {
 			l.podPeer(r, path, x, p)
 		}
-	case byBlock:
+	case policy.PeerIPBlock:
 		l.block(r, path, x, p)
-	case byNetwork:
+	case policy.PeerNetwork:
 		l.network(r, path, x.Network)
-	case byService:
+	case policy.PeerService:
 		l.service(r, path, p.name)
-	case byName:
+	case policy.PeerDNSName:
 		l.clusterName(r, path, p.name)
 		l.noResolver(r, path, p.name)
-	case byNodes:
+	case policy.PeerNodes:
 		field := ".nodes"
 		if x.Remote {
 			field = ".remoteNodes"
 		}
 		l.nodes(r, path+field, x.NodeSelector, p.nodes)
-	case byGroup:
+	case policy.PeerAddressGroup:
 		l.addressGroup(r, path, p.name)
+	case policy.PeerAPIServer, policy.PeerNone:
 	}
 }
 

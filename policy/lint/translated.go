@@ -108,7 +108,7 @@ func (l *linter) metadataRedirect(r *rule, path string, block netip.Prefix) {
 	}
 	for _, other := range l.rules {
 		if other.of == r.of && other.dir == r.dir && other.Action == r.Action && slices.ContainsFunc(other.peers, func(p peer) bool {
-			return p.kind == byNetwork && p.name == policy.NetworkMetadata || p.kind == byBlock && covered(gkeMetadata, p.ranges)
+			return p.kind == policy.PeerNetwork && p.name == policy.NetworkMetadata || p.kind == policy.PeerIPBlock && covered(gkeMetadata, p.ranges)
 		}) && (ports{protocol: identity.TCP, low: 80, high: 80}).within(other.ports) {
 			return
 		}

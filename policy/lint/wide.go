@@ -90,7 +90,7 @@ func (l *linter) width(r *rule) {
 		switch {
 		case p.isWorld():
 			l.add(r.of, r.peerPath(i), checkWide, "%s on every port", r.Peers[i]).fix("name the ports, or the blocks that are meant")
-		case p.kind == byPods && !p.narrowed && p.pods.spaces.matchesAll() && p.pods.own.matchesAll():
+		case p.kind == policy.PeerPods && !p.narrowed && p.pods.spaces.matchesAll() && p.pods.own.matchesAll():
 			l.add(r.of, r.peerPath(i), checkWholeCluster, "every workload of every namespace on every port").
 				fix("name the namespaces, or the ports, if not all are meant")
 		}
@@ -109,9 +109,9 @@ func (l *linter) overridesEgress(r *rule) bool {
 // isWorld reports whether the peer is the world, or a whole address family apart from exceptions.
 func (p peer) isWorld() bool {
 	switch p.kind {
-	case byNetwork:
+	case policy.PeerNetwork:
 		return p.name == policy.NetworkWorld
-	case byBlock: // the block covers at least half of its address family
+	case policy.PeerIPBlock: // the block covers at least half of its address family
 		sum := 0.0
 		for _, x := range p.ranges {
 			sum += 1 / float64(uint64(1)<<min(x.Bits(), 62))

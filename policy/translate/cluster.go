@@ -163,29 +163,51 @@ func split(r policy.Rule) []policy.Rule {
 
 // clusterPeer converts a peer of a namespaced policy to cluster-wide peers.
 func (c *conversion) clusterPeer(path string, d policy.Direction, x policy.Peer) []policy.Peer {
-	switch {
-	case x.APIServer, x.AddressGroup != "", x.External, x.Remote, x.NodeSelector != nil && d == policy.Ingress,
-		strings.ContainsAny(strings.TrimPrefix(x.DNSName, "*."), "*?"):
-		c.lose(path, fmt.Sprintf("a ClusterNetworkPolicy's %s cannot select %s", d, x), "the peer is left out")
-	case x.DNSName != "", x.NodeSelector != nil:
+	//exhaustive:enforce
+	switch x.Kind() {
+	case policy.PeerPods:
+		if x.NamespaceSelector == nil {
+			x.NamespaceSelector = byName(c.of.Namespace)
+		}
 		return []policy.Peer{x}
-	case x.Service != nil:
-		c.lose(path+".service", "a ClusterNetworkPolicy selects by labels, not by Service", "the peer is left out; select the pods with the Service's selector instead")
-	case x.Network == policy.NetworkCluster:
-		return everyPod()
-	case x.Network == policy.NetworkMetadata && d == policy.Egress:
-		return blocks("169.254.169.254/32", "fd00:ec2::254/128")
-	case x.Network != "":
-		c.lose(path+".network", fmt.Sprintf("a ClusterNetworkPolicy does not support network %q", x.Network), "the peer is left out")
-	case x.IPBlock != nil && d == policy.Ingress:
+	case policy.PeerIPBlock:
+		if x.External {
+			break
+		}
+		if d == policy.Egress {
+			return remainingBlocks(x)
+		}
 		c.lose(path+".ipBlock", "ClusterNetworkPolicy ingress can match only pods, not addresses", "the peer is left out")
-	case x.IPBlock != nil:
-		return remainingBlocks(x)
-	case x.NamespaceSelector == nil:
-		return []policy.Peer{{NamespaceSelector: byName(c.of.Namespace), PodSelector: x.PodSelector}}
-	default:
-		return []policy.Peer{x}
+		return nil
+	case policy.PeerNetwork:
+		return c.clusterNetwork(path+".network", d, x.Network)
+	case policy.PeerService:
+		c.lose(path+".service", "a ClusterNetworkPolicy selects by labels, not by Service",
+			"the peer is left out; select the pods with the Service's selector instead")
+		return nil
+	case policy.PeerDNSName:
+		if !strings.ContainsAny(strings.TrimPrefix(x.DNSName, "*."), "*?") {
+			return []policy.Peer{x}
+		}
+	case policy.PeerNodes:
+		if d == policy.Egress && !x.Remote {
+			return []policy.Peer{x}
+		}
+	case policy.PeerAPIServer, policy.PeerAddressGroup, policy.PeerNone:
 	}
+	c.lose(path, fmt.Sprintf("a ClusterNetworkPolicy's %s cannot select %s", d, x), "the peer is left out")
+	return nil
+}
+
+// clusterNetwork converts a named network to cluster-wide peers.
+func (c *conversion) clusterNetwork(path string, d policy.Direction, name string) []policy.Peer {
+	switch {
+	case name == policy.NetworkCluster:
+		return everyPod()
+	case name == policy.NetworkMetadata && d == policy.Egress:
+		return blocks("169.254.169.254/32", "fd00:ec2::254/128")
+	}
+	c.lose(path, fmt.Sprintf("a ClusterNetworkPolicy does not support network %q", name), "the peer is left out")
 	return nil
 }
 

@@ -98,18 +98,25 @@ func (c *conversion) peers(path string, d policy.Direction, in []policy.Peer, on
 
 // plainPeer converts a native peer to NetworkPolicy peers, and records a loss if there is no exact equivalent.
 func (c *conversion) plainPeer(path string, d policy.Direction, x policy.Peer) []policy.Peer {
-	switch {
-	case x.NodeSelector != nil, x.APIServer, x.AddressGroup != "", x.External:
-		c.lose(path, "a NetworkPolicy cannot select "+x.String(), "the peer is left out; use an ipBlock")
-	case x.DNSName != "":
-		c.lose(path+".dnsName", "a NetworkPolicy does not support DNS names", "the peer is left out; an ipBlock of the addresses that "+x.DNSName+" currently resolves to is the closest equivalent")
-	case x.Service != nil:
-		c.lose(path+".service", "a NetworkPolicy selects by labels, not by Service", "the peer is left out; a podSelector with the Service's own selector is equivalent")
-	case x.Network != "":
+	//exhaustive:enforce
+	switch x.Kind() {
+	case policy.PeerPods, policy.PeerIPBlock:
+		if !x.External {
+			return []policy.Peer{x}
+		}
+	case policy.PeerNetwork:
 		return c.plainNetwork(path+".network", d, x.Network)
-	default:
-		return []policy.Peer{x}
+	case policy.PeerService:
+		c.lose(path+".service", "a NetworkPolicy selects by labels, not by Service",
+			"the peer is left out; a podSelector with the Service's own selector is equivalent")
+		return nil
+	case policy.PeerDNSName:
+		c.lose(path+".dnsName", "a NetworkPolicy does not support DNS names",
+			"the peer is left out; an ipBlock of the addresses that "+x.DNSName+" currently resolves to is the closest equivalent")
+		return nil
+	case policy.PeerNodes, policy.PeerAPIServer, policy.PeerAddressGroup, policy.PeerNone:
 	}
+	c.lose(path, "a NetworkPolicy cannot select "+x.String(), "the peer is left out; use an ipBlock")
 	return nil
 }
 

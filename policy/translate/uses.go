@@ -121,8 +121,9 @@ func (u *uses) selector(path string, s *metav1.LabelSelector) {
 func (u *uses) peer(path string, x policy.Peer, families map[bool]bool) {
 	u.selector(path+".podSelector", x.PodSelector)
 	u.selector(path+".namespaceSelector", x.NamespaceSelector)
-	switch {
-	case x.IPBlock != nil:
+	//exhaustive:enforce
+	switch x.Kind() {
+	case policy.PeerIPBlock:
 		u.add(FieldIPBlock, path+".ipBlock")
 		if len(x.IPBlock.Except) > 0 {
 			u.add(FieldExcept, path+".ipBlock.except")
@@ -136,12 +137,15 @@ func (u *uses) peer(path string, x policy.Peer, families map[bool]bool) {
 				u.add(FieldDualStack, path+".ipBlock.cidr")
 			}
 		}
-	case x.DNSName != "":
+	case policy.PeerDNSName:
 		u.add(FieldDomainNames, path+".dnsName")
-	case x.NodeSelector != nil:
+	case policy.PeerNodes:
 		u.add(FieldNodes, path+".nodes")
-	case x.PodSelector != nil && x.NamespaceSelector != nil && !clusterWide(u.of):
-		u.add(FieldCombinedSelector, path)
+	case policy.PeerPods:
+		if x.PodSelector != nil && x.NamespaceSelector != nil && !clusterWide(u.of) {
+			u.add(FieldCombinedSelector, path)
+		}
+	case policy.PeerNetwork, policy.PeerService, policy.PeerAPIServer, policy.PeerAddressGroup, policy.PeerNone: // not in upstream kinds
 	}
 }
 
