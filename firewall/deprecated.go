@@ -3,6 +3,7 @@ package firewall
 import (
 	"net/netip"
 	"os"
+	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/nodefilter"
@@ -175,3 +176,12 @@ func (f *BackendFilter) Read() ([]flow.Record, error) { return f.filter.Read() }
 
 // Close releases the filter. The table stays active.
 func (f *BackendFilter) Close() error { return f.filter.Close() }
+
+// Warnings describes the protections that this kernel or the workload's interfaces lack.
+func (ns *Namespace) Warnings() []string {
+	out := slices.Clone(ns.features.warnings)
+	for _, l := range ns.Limitations() {
+		out = append(out, l.Text)
+	}
+	return out
+}

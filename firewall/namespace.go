@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -217,35 +216,6 @@ func (ns *Namespace) ready() error {
 		return fmt.Errorf("network namespace %s: %w", ns.path, os.ErrClosed)
 	}
 	return ns.checkPath()
-}
-
-// Warnings describes the protections that this kernel or the workload's interfaces lack.
-func (ns *Namespace) Warnings() []string {
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
-	out := slices.Concat(ns.features.warnings, ns.standby.warnings())
-	for _, name := range slices.Sorted(maps.Keys(ns.fallback)) {
-		out = append(out, fmt.Sprintf("table %s is owned by another process in the namespace; the rules are active in table %s", name, ns.fallback[name]))
-	}
-	if ns.applied == nil {
-		return out
-	}
-	for _, ifc := range ruleset.SpecOf(ns.applied).Interfaces {
-		if !ruleset.HasGuard(ifc) {
-			out = append(out, fmt.Sprintf("interface %s has no Ethernet address and therefore no guard: a process with CAP_NET_RAW can bypass its policy and forge source addresses", ifc.Name))
-		} else if ifc.Host == "" {
-			why := cmp.Or(ifc.Unseen, "has no end on the host")
-			effect := "frames sent through AF_XDP are not filtered, and its guard is inside the namespace"
-			if ns.features.noNetdev {
-				effect = "it has no guard on this kernel, so a process with CAP_NET_RAW can bypass its policy and forge source addresses"
-			}
-			out = append(out, fmt.Sprintf("interface %s %s: %s", ifc.Name, why, effect))
-			if ifc.Machine {
-				out = append(out, fmt.Sprintf("interface %s belongs to a virtual machine and has no end on the host that sees its frames: ingress policy has no effect", ifc.Name))
-			}
-		}
-	}
-	return out
 }
 
 // Close releases the namespace. The rules stay active, without an owner, until the next Open.

@@ -67,8 +67,8 @@ func (p *Snapshot) programsIn(ns *os.File) (out []Change, err error) {
 				}
 				for _, id := range ids {
 					if !slices.Contains(p.programs[programHook{index, h.attach}], id) {
-						out = append(out, Change{Kind: Traffic, Index: int(index),
-							What: fmt.Sprintf("a BPF program (%s, number %d) was put on interface %s", h.name, id, link)})
+						d := Detail{Action: BPFAttached, Name: h.name, Number: id, Link: link.String()}
+						out = append(out, d.change(Traffic, index))
 					}
 				}
 			}

@@ -68,33 +68,31 @@ func (p *Snapshot) link(deleted bool, body []byte) (out []Change) {
 		}
 	}
 	was, known := p.links[index]
-	addPhrase := func(format string, args ...any) {
-		out = append(out, Change{Kind: Link, Index: int(index), What: fmt.Sprintf(format, args...)})
-	}
+	report := func(d Detail) { out = append(out, d.change(Link, index)) }
 	if deleted {
 		p.forget(index)
 		if known {
-			addPhrase("interface %s is gone: deleted, or moved to another namespace", now)
+			report(Detail{Action: LinkGone, Link: now.String()})
 		}
 		return out
 	}
 	if !known {
-		addPhrase("interface %s was added", now)
+		report(Detail{Action: LinkAdded, Link: now.String()})
 		out[0].Came = true
 	} else {
 		if was.name != now.name {
-			addPhrase("interface %s was renamed to %s", was.name, now.name)
+			report(Detail{Action: LinkRenamed, Link: was.name, To: now.name})
 		}
 		if was.mac != now.mac {
-			addPhrase("the MAC address of interface %s was changed from %s to %s", now.name, net.HardwareAddr(was.mac), net.HardwareAddr(now.mac))
+			report(Detail{Action: MACChanged, Link: now.name, From: net.HardwareAddr(was.mac).String(), To: net.HardwareAddr(now.mac).String()})
 			out[len(out)-1].MAC = net.HardwareAddr(now.mac).String()
 		}
 		if was.master != now.master && now.master != 0 {
-			addPhrase("interface %s was made a port of %s", now.name, p.name(now.master))
+			report(Detail{Action: LinkEnslaved, Link: now.name, To: p.name(now.master)})
 		}
 	}
 	if was.program != now.program && now.program != 0 {
-		addPhrase("an XDP program was put on interface %s", now.name)
+		report(Detail{Action: XDPAttached, Link: now.name})
 	}
 	if known || len(p.links) < maxLinks {
 		p.links[index] = now
@@ -147,6 +145,7 @@ func (p *Snapshot) address(deleted bool, body []byte) (Change, bool) {
 	if link.loopback && addr.IsLoopback() || addr == subnet.LinkLocal(net.HardwareAddr(link.mac)) {
 		return Change{}, false // the kernel adds these automatically
 	}
-	return Change{Kind: Address, Index: int(a.link), Addr: addr.Unmap(),
-		What: fmt.Sprintf("address %s was added to interface %s", a.prefix, link)}, true
+	c := Detail{Action: AddressAdded, Prefix: a.prefix, Link: link.String()}.change(Address, a.link)
+	c.Addr = addr.Unmap()
+	return c, true
 }

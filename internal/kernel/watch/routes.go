@@ -2,7 +2,6 @@ package watch
 
 import (
 	"encoding/binary"
-	"fmt"
 	"net/netip"
 
 	"golang.org/x/sys/unix"
@@ -58,22 +57,14 @@ func (p *Snapshot) route(deleted bool, body []byte) (Change, bool) {
 	if len(p.routes) < maxRoutes {
 		p.routes[r] = struct{}{}
 	}
-	e := Change{Kind: Route, Index: int(r.link)}
-	e.What = fmt.Sprintf("a route to %s", r.to)
-	if r.to.Bits() == 0 {
-		e.What = "a default route"
-	}
-	if r.via.IsValid() {
-		e.What += " via " + r.via.String()
-	}
+	d := Detail{Action: RouteAdded, Prefix: r.to, Via: r.via}
 	if r.link != 0 {
-		e.What += " on interface " + p.name(r.link)
+		d.Link = p.name(r.link)
 	}
 	if r.table != unix.RT_TABLE_MAIN && r.table != unix.RT_TABLE_LOCAL {
-		e.What += fmt.Sprintf(" (table %d)", r.table)
+		d.Table = r.table
 	}
-	e.What += " was added"
-	return e, true
+	return d.change(Route, r.link), true
 }
 
 // isAutomatic reports whether a route is automatic: to a local address or its network, to multicast or link-local
@@ -123,6 +114,5 @@ func (p *Snapshot) rule(deleted bool, body []byte) (Change, bool) {
 	if len(p.rules) < maxRoutes && len(key) <= 256 {
 		p.rules[key] = struct{}{}
 	}
-	return Change{Kind: Route,
-		What: fmt.Sprintf("a rule of routing was added (priority %d, table %d)", priority, table)}, true
+	return Detail{Action: RuleAdded, Number: priority, Table: table}.change(Route, 0), true
 }

@@ -45,6 +45,7 @@ type Change struct {
 	Time    time.Time
 	Kind    Kind
 	What    string     // a sentence without a full stop: "table ip evil was added"
+	Detail  Detail     // what happened, except for nftables and lost events
 	Table   string     // for nftables: family and name of the first affected table, "inet evil"
 	Tables  string     // for nftables: all affected tables, one on each line; empty if there are too many
 	Chain   string     // for nftables: the first affected chain

@@ -12,6 +12,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
 
+// netconfForwarding is NETCONFA_FORWARDING (uapi/linux/netconf.h).
+const netconfForwarding = 2
+
 // The sysctls that affect where packets may come from or go to. Only forwarding, reverse path filtering and proxying
 // raise an event (RTM_NEWNETCONF). The other values of an interface are part of every link dump, and those of the whole
 // namespace are read from /proc.
@@ -24,7 +27,7 @@ var (
 	linkSysctls6 = map[int]string{3: "accept_ra", 4: "accept_redirects", 5: "autoconf", 17: "accept_ra_defrtr", 18: "accept_ra_pinfo",
 		24: "accept_source_route", 44: "seg6_enabled", 51: "rpl_seg_enabled"}
 	// These raise events (uapi/linux/netconf.h).
-	notifiedSysctls = map[uint16]string{2: "forwarding", 3: "rp_filter", 4: "mc_forwarding", 5: "proxy", 8: "bc_forwarding"}
+	notifiedSysctls = map[uint16]string{netconfForwarding: "forwarding", 3: "rp_filter", 4: "mc_forwarding", 5: "proxy", 8: "bc_forwarding"}
 
 	sysctlFiles = []string{
 		"ipv4/conf/all/accept_redirects", "ipv4/conf/all/secure_redirects", "ipv4/conf/all/send_redirects",
@@ -58,8 +61,8 @@ func newSysctls() sysctls {
 }
 
 func sysctlChange(index int32, name string, was, now any) Change {
-	return Change{Kind: Sysctl, Index: int(max(index, 0)),
-		What: fmt.Sprintf("sysctl net.%s was changed from %v to %v", name, was, now)}
+	d := Detail{Action: SysctlChanged, Name: "net." + name, From: fmt.Sprint(was), To: fmt.Sprint(now)}
+	return d.change(Sysctl, max(index, 0))
 }
 
 // netconf reads struct netconfmsg and its attributes.
@@ -99,7 +102,9 @@ func (s *sysctls) netconf(body []byte, links map[int32]linkState) (out []Change)
 			if what == "proxy" {
 				what = map[string]string{"ipv4": "proxy_arp", "ipv6": "proxy_ndp"}[family]
 			}
-			out = append(out, sysctlChange(index, family+".conf."+name+"."+what, was, n))
+			c := sysctlChange(index, family+".conf."+name+"."+what, was, n)
+			c.Detail.Forwarding = kind == netconfForwarding
+			out = append(out, c)
 		}
 	}
 	return out

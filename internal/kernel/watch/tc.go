@@ -2,7 +2,6 @@ package watch
 
 import (
 	"encoding/binary"
-	"fmt"
 
 	"golang.org/x/sys/unix"
 
@@ -25,24 +24,21 @@ func (p *Snapshot) traffic(message uint16, body []byte) (Change, bool) {
 	const tcaKind = 1
 	q := qdisc{link: int32(binary.NativeEndian.Uint32(body[4:])), handle: binary.NativeEndian.Uint32(body[8:])}
 	q.kind = netlink.Text(nft.Find(body[sizeofTcMsg:], tcaKind))
-	e := Change{Kind: Traffic, Index: int(q.link)}
 	if message == unix.RTM_NEWTFILTER {
-		e.What = fmt.Sprintf("a filter of traffic control (%s) was added to interface %s", q.kind, p.name(q.link))
-		return e, true
+		return Detail{Action: FilterAdded, Name: q.kind, Link: p.name(q.link)}.change(Traffic, q.link), true
 	}
 	if message == unix.RTM_DELQDISC {
 		delete(p.qdiscs, q)
-		return e, false
+		return Change{}, false
 	}
 	if _, known := p.qdiscs[q]; known {
-		return e, false
+		return Change{}, false
 	}
 	if len(p.qdiscs) < maxQdiscs {
 		p.qdiscs[q] = struct{}{}
 	}
 	if q.handle == 0 {
-		return e, false // the default qdisc of the interface
+		return Change{}, false // the default qdisc of the interface
 	}
-	e.What = fmt.Sprintf("the qdisc %s was added to interface %s", q.kind, p.name(q.link))
-	return e, true
+	return Detail{Action: QdiscAdded, Name: q.kind, Link: p.name(q.link)}.change(Traffic, q.link), true
 }

@@ -2,12 +2,14 @@ package netsetup
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/watch"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
 )
 
@@ -15,7 +17,42 @@ func nft(tables ...string) firewall.Event {
 	return firewall.Event{Kind: firewall.EventNftables, Tables: strings.Join(tables, "\n")}
 }
 
-func link(what string) firewall.Event { return firewall.Event{Kind: firewall.EventLink, What: what} }
+func link(name string) firewall.Event {
+	return firewall.Event{Kind: firewall.EventLink, Detail: watch.Detail{Action: watch.LinkAdded, Link: name}}
+}
+
+func address(prefix string) firewall.Event {
+	d := watch.Detail{Action: watch.AddressAdded, Prefix: netip.MustParsePrefix(prefix), Link: "tun0"}
+	return firewall.Event{Kind: firewall.EventAddress, Detail: d}
+}
+
+// The expected signatures are those that v0.4.0 stores.
+func TestSignaturesKeepTheirBytes(t *testing.T) {
+	route := netip.MustParsePrefix("2001:db8::/32")
+	for want, d := range map[string]watch.Detail{
+		"interface tun* (tun) was added":                                       {Action: watch.LinkAdded, Link: "tun0 (tun)"},
+		"interface tun* (tun) is gone: deleted, or moved to another namespace": {Action: watch.LinkGone, Link: "tun0 (tun)"},
+		"interface eth* was renamed to uplink":                                 {Action: watch.LinkRenamed, Link: "eth0", To: "uplink"},
+		"interface eth* was made a port of br*":                                {Action: watch.LinkEnslaved, Link: "eth0", To: "br0"},
+		"an XDP program was put on interface eth*":                             {Action: watch.XDPAttached, Link: "eth0"},
+		"address * was added to interface lo":                                  {Action: watch.AddressAdded, Prefix: route, Link: "lo"},
+		"a route to * was added":                                               {Action: watch.RouteAdded, Prefix: route},
+		"a rule of routing was added (priority *, table *)":                    {Action: watch.RuleAdded, Number: 100, Table: 7},
+		"a filter of traffic control (u*) was added to interface eth*":         {Action: watch.FilterAdded, Name: "u32", Link: "eth0"},
+		"the qdisc tbf was added to interface eth*":                            {Action: watch.QdiscAdded, Name: "tbf", Link: "eth0"},
+		"a BPF program (tcx egress, number *) was put on interface lo":         {Action: watch.BPFAttached, Name: "tcx egress", Link: "lo"},
+		"the MAC address of interface eth* was changed from * to *": {
+			Action: watch.MACChanged, Link: "eth0", From: "02:00:00:00:00:01", To: "02:00:00:00:00:02"},
+		"a default route via * on interface eth* (table *) was added": {
+			Action: watch.RouteAdded, Prefix: netip.MustParsePrefix("0.0.0.0/0"), Via: netip.MustParseAddr("192.0.2.1"), Link: "eth0", Table: 7},
+		"sysctl net.ipv*conf.all.forwarding was changed from * to *": {
+			Action: watch.SysctlChanged, Name: "net.ipv4.conf.all.forwarding", From: "0", To: "1"},
+	} {
+		if got := signatures(firewall.Event{What: "reworded", Detail: d}); len(got) != 1 || got[0] != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
 
 func TestCheck(t *testing.T) {
 	start := time.Date(2026, 3, 2, 8, 0, 0, 0, time.UTC)
@@ -35,11 +72,11 @@ func TestCheck(t *testing.T) {
 		{"another service", "api-1", false, 0, nft("ip nat"), Deviation},
 		{"a flush", "web-1", true, 0, firewall.Event{Kind: firewall.EventNftables, Tables: "ip nat", Flushed: true}, Deviation},
 		{"a table of Bulkhead", "web-1", true, 0, nft("ip nat", "inet bulkhead-tripwire"), Deviation},
-		{"a running pod in learn mode", "ci-1", true, time.Hour, link("interface veth1a2b3c4 (veth) was added"), Learned},
-		{"another generated name", "ci-2", false, 0, link("interface vethfedcbad (veth) was added"), Usual},
-		{"another kind of interface", "ci-2", false, time.Hour, link("interface tun0 (tun) was added"), Deviation},
-		{"an address", "ci-1", true, 0, link("address 2001:db8::a/64 was added to interface tun0"), Usual},
-		{"another address", "ci-2", false, 0, link("address 192.0.2.7/24 was added to interface tun0"), Usual},
+		{"a running pod in learn mode", "ci-1", true, time.Hour, link("veth1a2b3c4 (veth)"), Learned},
+		{"another generated name", "ci-2", false, 0, link("vethfedcbad (veth)"), Usual},
+		{"another kind of interface", "ci-2", false, time.Hour, link("tun0 (tun)"), Deviation},
+		{"an address", "ci-1", true, 0, address("2001:db8::a/64"), Usual},
+		{"another address", "ci-2", false, 0, address("192.0.2.7/24"), Usual},
 		{"the first start after adoption", "old-1", false, 0, nft("ip nat"), Usual},
 		{"the second start after adoption", "old-2", false, 0, nft("ip raw"), Deviation},
 	} {

@@ -40,30 +40,19 @@ func (d *Detector) checkSetup(at Attachment, e firewall.Event) (netsetup.Result,
 	return d.node.Setup.Check(netsetup.Pod{ID: me.ID, Service: me.Service, Started: d.scope.Record().Since, Learning: d.owner.Learning(me)}, e)
 }
 
-// Warnings returns the limitations of a namespace, without those of the kernel, which apply to all.
-func Warnings(ns *firewall.Namespace) []string {
-	kernel, _ := firewall.CheckKernel()
-	return slices.DeleteFunc(ns.Warnings(), func(text string) bool { return slices.Contains(kernel, text) })
-}
-
 // alertUnguarded raises one alert for each interface that cannot have a guard, unless the runtime made it.
-func (d *Detector) alertUnguarded(warnings []string) {
-	for _, text := range warnings {
-		if !slices.Contains(d.warned, text) && !d.isOfRuntimeInterface(text) {
-			d.scope.AlertTampering(alert.Tampering{Time: d.scope.Now(), What: text, Harmless: true, Severity: alert.Medium,
+func (d *Detector) alertUnguarded(limitations []firewall.Limitation) {
+	for _, l := range limitations {
+		if !slices.Contains(d.warned, l) && !d.isRuntimeInterface(l.Unguarded) {
+			d.scope.AlertTampering(alert.Tampering{Time: d.scope.Now(), What: l.Text, Harmless: true, Severity: alert.Medium,
 				Advice: "use a network whose interfaces are veth pairs (bridge, ptp), or drop CAP_NET_RAW and CAP_NET_ADMIN in this workload"})
 		}
 	}
-	d.warned = warnings
+	d.warned = limitations
 }
 
-// isOfRuntimeInterface reports whether a warning is only about the missing guard of an interface that the runtime made.
-func (d *Detector) isOfRuntimeInterface(warning string) bool {
-	rest, ok := strings.CutPrefix(warning, "interface ")
-	name, problem, _ := strings.Cut(rest, " ")
-	if !ok || strings.HasPrefix(problem, "belongs to a virtual machine") {
-		return false
-	}
+// isRuntimeInterface reports whether the runtime made an interface.
+func (d *Detector) isRuntimeInterface(name string) bool {
 	at := d.owner.Attachment()
 	return slices.Contains(at.Initial, name) || slices.ContainsFunc(at.Announced, func(i store.Interface) bool { return i.Name == name })
 }

@@ -80,9 +80,9 @@ type Detector struct {
 	node  *Node
 	owner Owner
 
-	watch       *firewall.Watch // nil if it could not be opened
-	unannounced []unannounced   // oldest first
-	warned      []string        // the warnings of the namespace that have raised an alert
+	watch       *firewall.Watch       // nil if it could not be opened
+	unannounced []unannounced         // oldest first
+	warned      []firewall.Limitation // those that have raised an alert
 	queue       queue
 }
 
@@ -118,7 +118,7 @@ func (d *Detector) Waiting() bool { return len(d.unannounced) > 0 }
 // Applied raises alerts for interfaces without a guard, and for tables that another process took while they had no
 // owner.
 func (d *Detector) Applied(ns *firewall.Namespace) {
-	d.alertUnguarded(Warnings(ns))
+	d.alertUnguarded(ns.Limitations())
 	for _, s := range ns.Seizures() {
 		d.scope.AlertTampering(alert.Tampering{Time: d.scope.Now(), What: s.String(), Table: s.Table, Process: s.Process, PID: s.PID,
 			Why:    "that process controlled the namespace's rules until now; the guard on the host stayed active",
