@@ -51,7 +51,7 @@ func (dp *Manager) Update(of Workload, cause string, edit func(*store.Workload) 
 	if dp.lookup(w.id) != w || !edit(&record) {
 		return
 	}
-	if err := dp.keep(record); err != nil {
+	if err := dp.records.keep(record); err != nil {
 		w.log.Error("workload not stored", "err", err)
 	}
 	w.replace(record)
@@ -62,20 +62,16 @@ func (dp *Manager) Update(of Workload, cause string, edit func(*store.Workload) 
 
 // Ready returns an error if no further workload can be added.
 func (dp *Manager) Ready() error {
-	dp.mu.Lock()
-	defer dp.mu.Unlock()
-	if len(dp.workloads) >= maxWorkloads {
-		return apirow.Errorf(api.NotReady, "%d workloads, limit %d", len(dp.workloads), maxWorkloads)
+	if n := dp.Count(); n >= maxWorkloads {
+		return apirow.Errorf(api.NotReady, "%d workloads, limit %d", n, maxWorkloads)
 	}
 	return nil
 }
 
 // admit finds or creates the workload of a record, which is persisted first. known reports whether it existed.
 func (dp *Manager) admit(record store.Workload) (w *workload, known bool, err error) {
-	dp.mu.Lock()
-	w = dp.workloads[record.ID]
-	former := dp.byCookieLocked(record.Cookie)
-	dp.mu.Unlock()
+	w = dp.lookup(record.ID)
+	former := dp.byCookie(record.Cookie)
 	if w != nil && w.cookie == record.Cookie {
 		if w.Record().NetNS == record.NetNS {
 			return w, true, dp.extend(w, record)
@@ -95,7 +91,7 @@ func (dp *Manager) admit(record store.Workload) (w *workload, known bool, err er
 			dp.dropWorkload(old, "replaced by "+record.ID, old.cookie == record.Cookie)
 		}
 	}
-	if err := dp.keep(record); err != nil {
+	if err := dp.records.keep(record); err != nil {
 		return nil, false, apirow.Errorf(api.Internal, "%w", err)
 	}
 	return dp.startWorkload(record), false, nil
@@ -110,7 +106,7 @@ func (dp *Manager) extend(w *workload, record store.Workload) error {
 	if len(now.Interfaces) > MaxInterfaces {
 		return apirow.Errorf(api.BadRequest, "workload %s: %d interfaces, limit %d", w, len(now.Interfaces), MaxInterfaces)
 	}
-	if err := dp.keep(now); err != nil {
+	if err := dp.records.keep(now); err != nil {
 		return apirow.Errorf(api.Internal, "%w", err)
 	}
 	w.mu.Lock()
@@ -137,7 +133,7 @@ func (dp *Manager) Remove(ctx context.Context, id, ifname, cause string) {
 		return
 	}
 	if rest, left := w.without(ifname); left {
-		if err := dp.keep(rest); err != nil {
+		if err := dp.records.keep(rest); err != nil {
 			dp.log.Error("workload not stored", "workload", w.String(), "err", err)
 		}
 		w.replace(rest)

@@ -15,6 +15,13 @@ import (
 // verifyEvery is the shortest interval at which the sides of a workload are compared with a full compilation.
 const verifyEvery = 30 * time.Minute
 
+// changeTracker has the state with which identity changes are applied incrementally.
+type changeTracker struct {
+	compilers *policy.Pool
+	affected  affected
+	followed  followed
+}
+
 // basis is the input from which the sides of a workload were last compiled.
 type basis struct {
 	mu         sync.Mutex
@@ -32,13 +39,13 @@ func (w *workload) sides(g *nsHandle, set *policy.Set, view *identity.View, me *
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.compiler == nil {
-		b.compiler = w.dp.compilers.Compiler()
+		b.compiler = w.dp.changes.compilers.Compiler()
 		w.basis.Store(b)
 	}
 	if b.skip(w.untouched.Load()); b.set == set && view.Generation < b.generation {
 		return b.sides // the sides are the same in all skipped views
 	}
-	if b.set != set || w.dp.affected.since(set, view, b.generation).Includes(me) {
+	if b.set != set || w.dp.changes.affected.since(set, view, b.generation).Includes(me) {
 		b.sides, _ = b.compiler.Sides(set, view, me)
 	} else {
 		b.compiler.Skip(view)
@@ -91,14 +98,14 @@ func (dp *Manager) affectedWorkloads(since uint64) []*workload {
 	if len(all) == 0 {
 		return nil
 	}
-	dp.followed.mu.Lock()
-	defer dp.followed.mu.Unlock()
+	dp.changes.followed.mu.Lock()
+	defer dp.changes.followed.mu.Unlock()
 	state := dp.desired.Snapshot()
 	view, set := dp.index.View(), state.Policies.Set
-	since = min(since, dp.followed.generation)
-	touched := dp.affected.since(set, view, since)
+	since = min(since, dp.changes.followed.generation)
+	touched := dp.changes.affected.since(set, view, since)
 	guards := dp.protector.Affected(view, state, since)
-	dp.followed.generation = view.Generation
+	dp.changes.followed.generation = view.Generation
 	return slices.DeleteFunc(all, func(w *workload) bool {
 		me := view.Workload(w.id)
 		if me == nil || state.SetOf(w.id) != set || touched.Includes(me) || guards && !state.Enforces(me) || sources.Shares(set, view, me) ||

@@ -36,7 +36,7 @@ func TestConcerned(t *testing.T) {
 	d := testManager(t, cartFromWeb)
 	set := d.desired.Snapshot().Policies.Set
 	w := &workload{dp: d, id: "cart-0", log: slog.New(slog.DiscardHandler)}
-	d.workloads[w.id] = w
+	d.insert(w)
 	d.index.Upsert(shopWorkload(0, "cart"))
 	g := &nsHandle{}
 	look := func() policy.Sides { v := d.index.View(); return w.sides(g, set, v, v.Workload(w.id)) }

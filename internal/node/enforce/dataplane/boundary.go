@@ -4,19 +4,13 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
-	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/tamper"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet/topology"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 const (
@@ -50,7 +44,7 @@ func (w *workload) onLayoutChange(g *nsHandle) {
 
 // followForwarding prepares for a workload that is about to route, so that its first connection is learned.
 func (w *workload) followForwarding(e firewall.Event) {
-	if e.Kind == firewall.EventSysctl && strings.Contains(e.What, ".forwarding ") && !w.handle.layout.forwarding.Swap(true) {
+	if e.Detail.Forwarding && !w.handle.layout.forwarding.Swap(true) {
 		w.schedule("forwarding")
 	}
 }
@@ -112,36 +106,6 @@ func (w *workload) layoutIsStale(g *nsHandle) bool {
 	return len(active.Boundary) > 0 && len(r.Interfaces) > len(active.Interfaces)+len(w.exemptInterfaces())
 }
 
-// setBoundary adds to a spec where the workload is filtered and which source addresses it may use.
-func (w *workload) setBoundary(spec *firewall.Spec, g *nsHandle, state *desired.Snapshot, view *identity.View, me *identity.Workload) {
-	grant := sources.Granted(state.SetOf(w.id), view, me)
-	layout := w.currentLayout()
-	spec.Sources, spec.Shared = grant.Sources, grant.Shared
-	foreign := g.layout.forwarding.Load() || expectsForeign(layout, spec)
-	spec.Protected = w.dp.protector.For(view, state, me, foreign)
-	g.inputs = &inputs{set: state.SetOf(w.id), me: me, generation: view.Generation, mode: spec.Mode,
-		quarantined: state.SetOf(w.id) != state.Policies.Set, expectsForeign: foreign, protected: spec.Protected}
-
-	// The value of ip_forward does not identify a router with one interface: pods inherit it from the node.
-	forwards := len(grant.Sources) > 0 || spec.Mode != policy.Enforce && (g.layout.forwarding.Load() || w.dp.protector.IsSender(me.Service))
-	// Without rules on the node, the bridge or device that takes the frames must stay filtered.
-	exposed := slices.ContainsFunc(spec.Interfaces, func(i firewall.Interface) bool { return i.Machine && i.Host == "" })
-	if (layout.Internal || forwards) && !exposed && !g.hookFull {
-		spec.Boundary = layout.External
-	}
-	if state.Quarantines[w.id] == nil {
-		w.exempt(spec, g)
-	}
-}
-
-// expectsForeign reports whether a workload is set up like a gateway, a guest or the holder of a floating address.
-func expectsForeign(layout topology.Layout, spec *firewall.Spec) bool {
-	added := func(a netip.Addr) bool {
-		return a.IsGlobalUnicast() && !slices.ContainsFunc(spec.Interfaces, func(i firewall.Interface) bool { return slices.Contains(i.Addrs, a) })
-	}
-	return layout.Internal || len(layout.Bypassed)+len(spec.Sources)+len(spec.Shared) > 0 || slices.ContainsFunc(layout.Addrs, added)
-}
-
 // followRewriting detects NAT in the namespace, usually a mesh's.
 func (w *workload) followRewriting(g *nsHandle) {
 	if g.ns == nil {
@@ -197,17 +161,19 @@ func (w *workload) checkLegacyNAT() bool {
 	return l.found.Load()
 }
 
-// applyAtSockets applies rules at the input and output hooks after a move to the boundary failed. A hook has 1,024
-// slots, which a container can fill. The next sweep retries.
-func (w *workload) applyAtSockets(g *nsHandle, spec *firewall.Spec) (changes int, err error) {
-	spec.Redirected, spec.Boundary = false, nil
-	if changes, err = g.ns.Apply(firewall.Compile(*spec)); err != nil {
-		return changes, err
+// exemptInterfaces returns the current names, by index, of the workload's interfaces that the configuration exempts
+// from policy. They are chosen by the name that the runtime gave them, and the first interface is never among them.
+func (w *workload) exemptInterfaces() map[int]string {
+	if len(w.dp.cfg.ExemptInterfaces) == 0 {
+		return nil
 	}
-	g.redirected, g.hookFull = false, true
-	w.scope.AlertTampering(alert.Tampering{Time: w.dp.now(), Harmless: true,
-		What:   "an nftables hook has so many chains that Bulkhead's finds no place there",
-		Why:    "packets are filtered at the workload's sockets, by their translated ports; forwarded packets are filtered only by the guard",
-		Advice: "find out what creates them (nft list hooks, in the container's namespace), and stop that container"})
-	return changes, nil
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	out := map[int]string{}
+	for n, i := range w.record.Interfaces {
+		if p := w.places[i.Name]; n > 0 && p.Index != 0 && slices.Contains(w.dp.cfg.ExemptInterfaces, i.Name) {
+			out[p.Index] = p.Name
+		}
+	}
+	return out
 }

@@ -63,7 +63,7 @@ func (dp *Manager) OpenName(of Workload, name string, addr netip.Addr) {
 // delays the next.
 func (dp *Manager) routineNames(ctx context.Context) {
 	const pausePerName, maxPause = time.Millisecond, 10 * time.Second
-	dp.namesDirty.Run(ctx, func() bool {
+	dp.monitoring.namesDirty.Run(ctx, func() bool {
 		written, ok := dp.storeNames()
 		routine.Sleep(ctx, min(time.Duration(written)*pausePerName, maxPause))
 		return ok

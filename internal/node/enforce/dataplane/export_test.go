@@ -23,7 +23,7 @@ func (dp *Manager) AddSimulated(r store.Workload, listening map[procinfo.Port]bo
 	w := dp.prepare(r)
 	w.Assume(listening, until)
 	dp.announce(w)
-	dp.tampering.Setup.PodAdded(w.id, dp.ServiceOf(w), false)
+	dp.monitoring.tampering.Setup.PodAdded(w.id, dp.ServiceOf(w), false)
 	return w
 }
 
@@ -40,9 +40,9 @@ func (w *workload) SimulateQuery(name string) { w.names.Query(name) }
 func (w *workload) SimulateResponse(a flow.Answer) { _ = w.names.Allow(nil, a) }
 
 // Store stores the record of a workload, as an ADD does.
-func (dp *Manager) Store(w *workload) error { return dp.keep(w.Record()) }
+func (dp *Manager) Store(w *workload) error { return dp.records.keep(w.Record()) }
 
 // ServeSimulated is the part of Serve that needs no kernel.
 func (dp *Manager) ServeSimulated(ctx context.Context) {
-	routine.All(ctx, dp.routineStore, dp.routineNames)
+	routine.All(ctx, dp.records.routineStore, dp.routineNames)
 }

@@ -22,7 +22,7 @@ const maxNamedLosses = 5
 
 // routineLogs reads the flow logs of all workloads until ctx ends.
 func (dp *Manager) routineLogs(ctx context.Context) {
-	if err := dp.logs.Readers.Run(ctx); err != nil {
+	if err := dp.monitoring.logs.Readers.Run(ctx); err != nil {
 		dp.log.Error("flow logs ended", "err", err)
 		dp.health.Warn("flow logs", fmt.Sprintf("nothing is learned or alerted: %v; restart the daemon", err))
 	}
@@ -80,7 +80,7 @@ func (dp *Manager) routineGuards(ctx context.Context) error {
 		return fmt.Errorf("guards: %w", err)
 	}
 	dp.health.Warn("guards", "")
-	closed := dp.logs.Count(reader)
+	closed := dp.monitoring.logs.Count(reader)
 	defer closed()
 	defer reader.Close()
 	return reader.RunGuards(ctx, func(r flow.Record, ifindex int) {
@@ -99,9 +99,9 @@ func (dp *Manager) routineGuards(ctx context.Context) error {
 
 // Counters returns the totals since the daemon started.
 func (dp *Manager) Counters() api.Counters {
-	s := dp.logs.Totals()
+	s := dp.monitoring.logs.Totals()
 	return api.Counters{Records: s.Records, Lost: s.Lost, Malformed: s.Malformed, Forged: s.Forged,
-		Overflow: dp.overflow.Load(), Transactions: dp.transactions.Load()}
+		Overflow: dp.metrics.overflow.Load(), Transactions: dp.metrics.transactions.Load()}
 }
 
 // Report passes on a flow record of a workload, unless it belongs to a trace probe.
@@ -111,7 +111,7 @@ func (dp *Manager) Report(id string, r flow.Record) {
 			dp.AddForeignSender(me.Service)
 		}
 	}
-	if dp.probes.IsProbe(&r) {
+	if dp.monitoring.probes.IsProbe(&r) {
 		return
 	}
 	if w := dp.lookup(id); w != nil && r.Direction == policy.Egress {

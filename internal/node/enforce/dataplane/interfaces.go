@@ -43,7 +43,7 @@ func (w *workload) followHostEnds() {
 	if !slices.EqualFunc(w.Record().Interfaces, before.Interfaces, tamper.SameInterface) {
 		return
 	}
-	if err := w.dp.keep(now); err != nil {
+	if err := w.dp.records.keep(now); err != nil {
 		w.log.Warn("interface not stored", "err", err)
 	}
 	w.replace(now)

@@ -18,9 +18,12 @@ const (
 	largeUpdateTurn = 10 * time.Second
 )
 
-// awaitTurn waits if the change between two sides is large and other large updates are running. The caller must call
+// turns limits the large updates that run at once to its capacity.
+type turns chan struct{}
+
+// await waits if the change between two sides is large and other large updates are running. The caller must call
 // done after the update.
-func (dp *Manager) awaitTurn(ctx context.Context, active, next policy.Sides) (done func()) {
+func (t turns) await(ctx context.Context, active, next policy.Sides) (done func()) {
 	large := func(a, b policy.Side) bool {
 		return a.Entries.DiffersByMore(b.Entries, largeUpdate) || a.Denied.DiffersByMore(b.Denied, largeUpdate)
 	}
@@ -28,11 +31,11 @@ func (dp *Manager) awaitTurn(ctx context.Context, active, next policy.Sides) (do
 		return func() {}
 	}
 	select {
-	case dp.largeUpdates <- struct{}{}:
+	case t <- struct{}{}:
 	case <-ctx.Done():
 		return func() {}
 	}
-	release := sync.OnceFunc(func() { <-dp.largeUpdates })
+	release := sync.OnceFunc(func() { <-t })
 	timer := time.AfterFunc(largeUpdateTurn, release)
 	return func() {
 		timer.Stop()

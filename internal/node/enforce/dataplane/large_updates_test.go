@@ -16,13 +16,14 @@ func TestLargeUpdatesTakeTurns(t *testing.T) {
 	}
 	large, similar := policy.Sides{Ingress: policy.Side{Entries: policy.ListOf(entries...)}}, policy.Sides{Ingress: policy.Side{Entries: policy.ListOf(entries[1:]...)}}
 	synctest.Test(t, func(t *testing.T) {
-		dp, started := &Manager{largeUpdates: make(chan struct{}, 1)}, make(chan func(), 1)
+		updates := make(turns, 1)
+		started := make(chan func(), 1)
 		start := func(from policy.Sides) bool {
-			go func() { started <- dp.awaitTurn(t.Context(), from, large) }()
+			go func() { started <- updates.await(t.Context(), from, large) }()
 			synctest.Wait()
 			return len(started) > 0
 		}
-		done := dp.awaitTurn(t.Context(), policy.Sides{}, large)
+		done := updates.await(t.Context(), policy.Sides{}, large)
 		if !start(similar) {
 			t.Error("a small update waits")
 		}

@@ -2,9 +2,10 @@ package dataplane
 
 import (
 	"context"
-	"maps"
+	"net/netip"
 	"runtime/debug"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
@@ -31,15 +32,13 @@ func (dp *Manager) prepare(record store.Workload) *workload {
 	w.handle.layout.changed = make(chan struct{}, 1)
 	w.createMonitors()
 	w.ctx, w.end = context.WithCancelCause(dp.life)
-	dp.mu.Lock()
-	dp.workloads[w.id] = w
-	dp.mu.Unlock()
+	dp.insert(w)
 	return w
 }
 
 // runWorkload starts the goroutine of a workload.
 func (dp *Manager) runWorkload(w *workload) {
-	dp.tampering.Setup.PodAdded(w.id, dp.ServiceOf(w), w.wasRunning())
+	dp.monitoring.tampering.Setup.PodAdded(w.id, dp.ServiceOf(w), w.wasRunning())
 	dp.Go(func() { w.routine(w.ctx) })
 }
 
@@ -48,27 +47,10 @@ func (dp *Manager) Announce(w Workload) { dp.announce(w.internal()) }
 
 func (dp *Manager) announce(w *workload) {
 	r := w.Record()
-	dp.mu.Lock()
-	maps.DeleteFunc(dp.byHost, func(_ int, other *workload) bool { return other == w })
-	for _, ifc := range r.Interfaces {
-		if ifc.HostIndex != 0 {
-			dp.byHost[ifc.HostIndex] = w
-		}
-	}
-	dp.mu.Unlock()
+	dp.setHostEnds(w, r.Interfaces)
 	dp.index.Upsert(w.identity(dp.hooks.Listed(resolve.PodKey(r.Namespace, r.Name))))
 	dp.refreshResolvers()
 	dp.hooks.Changed(w.id)
-}
-
-// byCookieLocked finds the workload of a namespace.
-func (dp *Manager) byCookieLocked(cookie uint64) *workload {
-	for _, w := range dp.workloads {
-		if w.cookie == cookie {
-			return w
-		}
-	}
-	return nil
 }
 
 // refreshResolvers publishes the resolvers of the configuration and of all workloads to the index.
@@ -94,19 +76,12 @@ func (dp *Manager) dropWorkload(w *workload, cause string, handOver bool) {
 
 // forget removes all state of a workload whose goroutine has ended.
 func (dp *Manager) forget(w *workload, cause string) {
-	dp.mu.Lock()
-	if dp.workloads[w.id] == w {
-		delete(dp.workloads, w.id)
-	}
-	maps.DeleteFunc(dp.byHost, func(_ int, other *workload) bool { return other == w })
-	dp.mu.Unlock()
+	dp.delete(w)
 	dp.index.Withdraw(w.id, identity.SourceCNI)
 	dp.hooks.Changed(w.id)
 	dp.refreshResolvers()
-	dp.forgetRecord(w)
-	for _, topic := range []string{"workload", "interfaces", "bound", "replies", "sets", "log", "watch", "answers", "names"} {
-		w.scope.Warn(topic, "")
-	}
+	dp.records.forget(w.id, w.cookie)
+	w.scope.ClearWarnings()
 	dp.UpdateNodeAddrs()
 	dp.log.Info("workload ended", "workload", w.String(), "reason", cause)
 	dp.ReconcilePeers("workload ended")
@@ -193,11 +168,17 @@ func (dp *Manager) sweepGuards() {
 	}
 }
 
+// nodeAddrs are the addresses of the node as the index has them, including the gateways of workloads.
+type nodeAddrs struct {
+	mu   sync.Mutex // orders their updates in the index
+	list []netip.Addr
+}
+
 // UpdateNodeAddrs publishes the addresses of the node to the index, including CNI gateways, which may be on a bridge that
 // is still down.
 func (dp *Manager) UpdateNodeAddrs() {
-	dp.nodeAddrsMu.Lock()
-	defer dp.nodeAddrsMu.Unlock()
+	dp.nodeAddrs.mu.Lock()
+	defer dp.nodeAddrs.mu.Unlock()
 	addrs := dp.host.Addrs()
 	for _, s := range dp.cfg.NodeSources {
 		addrs = append(addrs, s.Addrs()...)
@@ -206,8 +187,8 @@ func (dp *Manager) UpdateNodeAddrs() {
 		addrs = append(addrs, w.Record().Gateways...)
 	}
 	addrs = ordered.Addrs(addrs)
-	same := !dp.index.SetProxyAddrs(dp.host.ProxyAddrs()) && slices.Equal(addrs, dp.nodeAddrs)
-	dp.nodeAddrs = addrs
+	same := !dp.index.SetProxyAddrs(dp.host.ProxyAddrs()) && slices.Equal(addrs, dp.nodeAddrs.list)
+	dp.nodeAddrs.list = addrs
 	if !same {
 		dp.index.SetNode(addrs)
 		dp.ReconcilePeers("node addresses")

@@ -1,15 +1,11 @@
 package dataplane
 
 import (
-	"context"
-	"errors"
 	"fmt"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
-	"github.com/bulkhead-firewall/bulkhead/firewall"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/partial"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -17,13 +13,6 @@ import (
 // entriesHeadroom is the factor by which a workload may exceed maxEntries, so that operators get an alert before
 // any peer is refused.
 const entriesHeadroom = 2
-
-// Reasons why a policy is applied only in part.
-var (
-	errUnreadable = errors.New("it keeps its earlier rules, because a stored policy cannot be read")
-	errLimit      = errors.New("bound reached")
-	errDeferred   = errors.New("isolation is deferred until the Kubernetes API has listed pods, namespaces, Services and policies")
-)
 
 // Coverage describes how much of the cluster the identity index and the policies cover.
 type Coverage int32
@@ -44,79 +33,8 @@ func (dp *Manager) SetCoverage(c Coverage) {
 // Coverage returns the value of the last SetCoverage.
 func (dp *Manager) Coverage() Coverage { return Coverage(dp.coverage.Load()) }
 
-// constrain reduces spec to the part that can be applied without cutting allowed traffic. reduced is the reason if
-// it did. It may open the namespace.
-func (w *workload) constrain(ctx context.Context, g *nsHandle, spec *firewall.Spec, coverage Coverage) (reduced, err error) {
-	entries, limit := partial.Entries(spec.Sides), entriesHeadroom*w.dp.cfg.MaxEntries
-	now := w.dp.desired.Snapshot()
-	unreadable := now.UnreadableFor(w.id)
-	frozen := g.freeze.applies(w.adopted && unreadable != "", spec.Mode)
-	if spec.Mode == policy.Learn {
-		w.reportEntries(g, 0)
-		return nil, nil
-	}
-	w.reportEntries(g, entries)
-	// A container that starts now has no traffic to cut, and must not start unprotected.
-	deferred := coverage != Complete && w.wasRunning()
-	if !deferred && !frozen && entries <= limit {
-		return nil, nil
-	}
-	active, err := w.activeSides(ctx, g, spec.Mode)
-	if err != nil {
-		return nil, err
-	}
-	if deferred {
-		if sides := partial.Defer(spec.Sides, active, coverage == Stale); !sides.Equal(spec.Sides) {
-			spec.Sides, reduced = sides, errDeferred
-		}
-	}
-	if frozen {
-		onlyUnreadable := func(dir policy.Direction) bool { return now.OnlyUnreadable(now.View.Workload(w.id), dir) }
-		if sides := partial.Freeze(spec.Sides, active, onlyUnreadable); !sides.Equal(spec.Sides) {
-			spec.Sides, reduced = sides, fmt.Errorf("%w: %s", errUnreadable, unreadable)
-		}
-	}
-	if partial.Entries(spec.Sides) > limit {
-		spec.Sides, reduced = partial.Fit(spec.Sides, active, limit), w.limitError(entries)
-	}
-	if reduced != nil && !spec.Sides.Egress.Judged() && !spec.Sides.Ingress.Judged() {
-		spec.Mode = policy.Learn
-	}
-	return reduced, nil
-}
-
-// freeze tracks whether a workload still has the rules that it had when the daemon started with an unreadable policy.
-type freeze struct {
-	mode         policy.Mode
-	began, ended bool
-}
-
-// applies reports whether the rules are kept. A quarantine or another mode replaces them for good.
-func (f *freeze) applies(wanted bool, mode policy.Mode) bool {
-	f.ended = f.ended || !wanted || f.began && mode != f.mode
-	f.mode, f.began = mode, true
-	return !f.ended
-}
-
 // wasRunning reports whether the container started before this daemon could apply its rules.
 func (w *workload) wasRunning() bool { return w.adopted || !w.Record().StartSeen }
-
-// egressDeferred reports whether constrain will keep the active egress permissions instead of enforcing those of spec.
-func (w *workload) egressDeferred(ctx context.Context, g *nsHandle, spec firewall.Spec, coverage Coverage) bool {
-	if coverage == Complete || spec.Mode != policy.Enforce || !w.wasRunning() {
-		return false
-	}
-	active, err := w.activeSides(ctx, g, spec.Mode) // constrain returns the error
-	return err != nil || coverage == Partial || spec.Sides.Egress.Isolated && !active.Egress.Isolated
-}
-
-// activeSides returns the policy that the kernel applies in a mode. After a restart, only the kernel knows it.
-func (w *workload) activeSides(ctx context.Context, g *nsHandle, mode policy.Mode) (policy.Sides, error) {
-	if err := w.open(ctx, g, nil); err != nil {
-		return policy.Sides{}, err
-	}
-	return g.ns.ActiveSides(mode), nil
-}
 
 func (w *workload) limitError(entries int) error {
 	most := w.dp.cfg.MaxEntries

@@ -7,27 +7,19 @@
 package dataplane
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"log/slog"
-	"maps"
-	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/backends"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/logguard"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/probes"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/sources"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/tamper"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/netsetup"
@@ -45,7 +37,7 @@ const stopWait = 10 * time.Second
 
 // Manager owns the workloads of this node and the kernel resources that they share.
 //
-// Lock order: attaching, nodeAddrsMu, mu, then the lock of a workload.
+// Each part owns its state and its lock. Lock order: attaching, nodeAddrs, table, then a workload.
 type Manager struct {
 	cfg           *config.Config
 	log           *slog.Logger
@@ -56,45 +48,31 @@ type Manager struct {
 	health        *health.Status
 	host          *hostnet.Monitor
 	desired       *desired.State
-	env           env.Env
 	hooks         Hooks
 
-	// Set by Open.
-	lost       bool // the store lost its policies; existing rules stay as the kernel has them
-	backends   *backends.Node
-	hostGuards *firewall.Guards
-
-	lastHeartbeat time.Time // the last heartbeat of the previous daemon; set by Open
-
+	// The workloads.
+	table
 	attaching sync.Mutex // held while a workload is added, updated or removed
+	records   *records
+	nodeAddrs nodeAddrs
 
-	nodeAddrsMu sync.Mutex   // orders updates of the node addresses in the index
-	nodeAddrs   []netip.Addr // including the gateways of workloads
+	// The inputs of their rules.
+	coverage  atomic.Int32 // a Coverage
+	changes   changeTracker
+	protector sources.Protector
+	shared    sources.Identities
 
-	mu        sync.Mutex
-	workloads map[string]*workload // by container ID
-	byHost    map[int]*workload    // by ifindex of the host end of a veth
+	// The kernel; set by Open.
+	lost         bool // the store lost its policies; existing rules stay as the kernel has them
+	backends     *backends.Node
+	hostGuards   *firewall.Guards
+	holder       holderClient
+	left         shutdownState
+	largeUpdates turns
+	sweeps       chan struct{} // signals that a namespace is gone
 
-	copies     store.WorkloadCopies
-	unstored   unstored
-	namesDirty routine.Flusher
-	holder     holderClient
-	left       shutdownState
-	affected   affected
-	compilers  *policy.Pool
-	protector  sources.Protector
-	shared     sources.Identities
-	followed   followed
-	logs       logguard.Node
-	tampering  tamper.Node
-	probes     probes.Tracer
-	updates    prometheus.Histogram
-	coverage   atomic.Int32  // a Coverage
-	sweeps     chan struct{} // signals that a namespace is gone
-
-	largeUpdates chan struct{} // see awaitTurn
-
-	overflow, transactions atomic.Uint64 // see Counters
+	monitoring monitoring
+	metrics    metrics
 
 	routines sync.WaitGroup  // goroutines that end with their workload
 	life     context.Context // parent of the contexts of all workloads
@@ -117,19 +95,16 @@ func New(e env.Env, host *hostnet.Monitor, desired *desired.State, setup *netset
 	dp := &Manager{
 		cfg: e.Config, log: e.Log, now: e.Now, store: e.Store, index: e.Index,
 		netlinkErrors: e.NetlinkErrors, health: e.Health, host: host, desired: desired,
-		env:        e,
-		workloads:  map[string]*workload{},
-		byHost:     map[int]*workload{},
-		compilers:  policy.NewPool(),
-		copies:     store.CopiesBeside(e.Config.Socket),
-		unstored:   unstored{due: map[string]*store.Workload{}, some: make(chan struct{}, 1)},
-		namesDirty: routine.NewFlusher(),
-		sweeps:     make(chan struct{}, 1),
-		updates: telemetry.Duration("bulkhead_workload_update_duration_seconds",
-			"Time from a change that affects a workload (policy, mode, peers, interfaces) until its rules are in the kernel."),
+		records:      newRecords(e),
+		changes:      changeTracker{compilers: policy.NewPool()},
+		holder:       holderClient{path: e.Config.Holder, health: e.Health},
+		largeUpdates: make(turns, parallelLargeUpdates),
+		sweeps:       make(chan struct{}, 1),
+		monitoring:   monitoring{env: e, namesDirty: routine.NewFlusher()},
+		metrics:      newMetrics(),
 	}
-	dp.largeUpdates = make(chan struct{}, parallelLargeUpdates)
-	dp.tampering.Setup, dp.logs.IsProbe = setup, dp.probes.IsProbe
+	dp.monitoring.tampering.Setup = setup
+	dp.monitoring.logs.IsProbe = dp.monitoring.probes.IsProbe
 	dp.protector.MACs = dp.macsOf
 	dp.left.next.Rules = map[uint64][]byte{}
 	dp.life, dp.endLife = context.WithCancelCause(context.Background())
@@ -153,15 +128,16 @@ func (dp *Manager) Open(policiesLost bool) (_ func(), err error) {
 			release()
 		}
 	}()
-	dp.lost, dp.lastHeartbeat = policiesLost, dp.readHeartbeat()
-	if dp.logs.Readers, err = firewall.NewReaders(); err != nil {
+	dp.lost = policiesLost
+	dp.left.heartbeat = dp.readHeartbeat()
+	if dp.monitoring.logs.Readers, err = firewall.NewReaders(); err != nil {
 		return nil, err
 	}
-	opened = append(opened, dp.logs.Readers)
-	if dp.tampering.Watcher, err = firewall.NewWatcher(); err != nil {
+	opened = append(opened, dp.monitoring.logs.Readers)
+	if dp.monitoring.tampering.Watcher, err = firewall.NewWatcher(); err != nil {
 		return nil, err
 	}
-	opened = append(opened, dp.tampering.Watcher)
+	opened = append(opened, dp.monitoring.tampering.Watcher)
 	if err := dp.readShutdownState(); err != nil {
 		return nil, err
 	}
@@ -170,14 +146,14 @@ func (dp *Manager) Open(policiesLost bool) (_ func(), err error) {
 		return nil, err
 	}
 	opened = append(opened, dp.backends)
-	dp.openHolder()
+	dp.holder.open()
 	return release, nil
 }
 
 // Serve reads flow logs and namespace events and stores workloads until ctx ends. It must run from before Start until
 // after Stop.
 func (dp *Manager) Serve(ctx context.Context) {
-	routine.All(ctx, dp.routineWatcher, dp.routineLogs, dp.routineStore, dp.routineNames)
+	routine.All(ctx, dp.routineWatcher, dp.routineLogs, dp.records.routineStore, dp.routineNames)
 }
 
 // Run does the periodic checks and reads the logs of the node until ctx ends. Call it after Start.
@@ -187,19 +163,6 @@ func (dp *Manager) Run(ctx context.Context) error {
 
 // Go runs f on a goroutine that Stop waits for. f must return when the context of its workload ends.
 func (dp *Manager) Go(f func()) { dp.routines.Go(f) }
-
-func (dp *Manager) lookup(id string) *workload {
-	dp.mu.Lock()
-	defer dp.mu.Unlock()
-	return dp.workloads[id]
-}
-
-// Count returns the number of local workloads.
-func (dp *Manager) Count() int {
-	dp.mu.Lock()
-	defer dp.mu.Unlock()
-	return len(dp.workloads)
-}
 
 // Stop stops the goroutines of all workloads. Their rules stay active.
 func (dp *Manager) Stop() {
@@ -213,36 +176,6 @@ func (dp *Manager) Stop() {
 		return
 	}
 	dp.writeShutdownState()
-}
-
-// all returns the workloads sorted by ID.
-func (dp *Manager) all() []*workload {
-	dp.mu.Lock()
-	defer dp.mu.Unlock()
-	return slices.SortedFunc(maps.Values(dp.workloads), func(a, b *workload) int { return cmp.Compare(a.id, b.id) })
-}
-
-func (dp *Manager) find(name string) *workload {
-	for _, w := range dp.all() {
-		if w.id == name || w.String() == name {
-			return w
-		}
-	}
-	return nil
-}
-
-func (dp *Manager) ofPeer(p identity.Peer) *workload {
-	if p.Kind != identity.Pod || p.Workload == nil {
-		return nil
-	}
-	return dp.lookup(p.Workload.ID)
-}
-
-// workloadByIfindex returns the workload whose veth has its host's end at ifindex.
-func (dp *Manager) workloadByIfindex(ifindex int) *workload {
-	dp.mu.Lock()
-	defer dp.mu.Unlock()
-	return dp.byHost[ifindex]
 }
 
 // ServiceOf returns the service of a workload, or the zero value if it has ended.

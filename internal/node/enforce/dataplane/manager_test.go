@@ -38,7 +38,7 @@ func applyPolicy(t *testing.T, state *desired.State, text string) {
 func TestSlowDEL(t *testing.T) {
 	d := testManager(t)
 	w := &workload{dp: d, id: "web-1"}
-	d.workloads[w.id] = w
+	d.insert(w)
 	leaving := func() bool { return tamperOwner{w}.Attachment().Leaving }
 	if leaving() {
 		t.Error("the workload is leaving without a DEL")
@@ -52,9 +52,7 @@ func TestSlowDEL(t *testing.T) {
 		}
 		return nil
 	})
-	d.mu.Lock()
-	delete(d.workloads, w.id) // another DEL was first
-	d.mu.Unlock()
+	d.delete(w) // another DEL was first
 	d.attaching.Unlock()
 	<-done
 }

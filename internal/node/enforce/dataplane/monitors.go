@@ -19,6 +19,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/tamper"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/usage"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/procinfo"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -38,20 +39,29 @@ type Volume = usage.Volume
 // checkTries limits the readings of a ruleset that changes while it is read.
 const checkTries = 5
 
+// monitoring is the state that the monitors of all workloads share.
+type monitoring struct {
+	env        env.Env
+	logs       logguard.Node
+	tampering  tamper.Node
+	probes     probes.Tracer
+	namesDirty routine.Flusher
+}
+
 // createMonitors connects the monitors of a new workload.
 func (w *workload) createMonitors() {
 	dp := w.dp
-	w.scope = monitor.Scope{Env: &dp.env, Workload: w, Host: dp.host}
-	w.flowLog = logguard.New(w.scope, &dp.logs, w.onLog)
+	w.scope = monitor.NewScope(&dp.monitoring.env, w, dp.host)
+	w.flowLog = logguard.New(w.scope, &dp.monitoring.logs, w.onLog)
 	w.Inspector = sockets.New(w, w.flowLog.Reader)
-	w.names = names.New(w.scope, dp.namesDirty.Mark)
-	w.tamper = tamper.New(w.scope, &dp.tampering, tamperOwner{w})
+	w.names = names.New(w.scope, dp.monitoring.namesDirty.Mark)
+	w.tamper = tamper.New(w.scope, &dp.monitoring.tampering, tamperOwner{w})
 	w.usage = usage.New(w.scope, w.flowLog, usage.Sink{
 		Flow:     func(r flow.Record) { dp.Report(w.id, r) },
 		Sent:     func(v Volume) { dp.hooks.Sent(w, v) },
-		Overflow: func(n uint64) { dp.overflow.Add(n) },
+		Overflow: func(n uint64) { dp.metrics.overflow.Add(n) },
 	})
-	w.probes = probes.New(w.scope, &dp.probes)
+	w.probes = probes.New(w.scope, &dp.monitoring.probes)
 	w.monitors = []monitor.Monitor{w.probes, w.flowLog, w.usage, w.names, w.tamper} // the usage monitor recovers the flows that the log has missed
 }
 
@@ -96,7 +106,7 @@ func (dp *Manager) ForgetSockets() {
 
 // routineWatcher receives namespace events until ctx ends.
 func (dp *Manager) routineWatcher(ctx context.Context) {
-	if err := dp.tampering.Run(ctx); err != nil {
+	if err := dp.monitoring.tampering.Run(ctx); err != nil {
 		dp.log.Error("namespaces are not watched any more; the sweep goes on", "err", err)
 		dp.health.Warn("watcher", "changes in containers are detected only by the periodic check: "+err.Error())
 	}
@@ -116,7 +126,7 @@ func (w tamperOwner) Learning(me *identity.Workload) bool {
 func (w tamperOwner) CheckRules(sweep bool) *firewall.Drift {
 	read := w.handle.ns.Check
 	if sweep {
-		defer w.dp.awaitTurn(w.ctx, policy.Sides{}, w.Active().written())() // it may read all elements
+		defer w.dp.largeUpdates.await(w.ctx, policy.Sides{}, w.Active().written())() // it may read all elements
 		read = w.handle.ns.Sweep
 	}
 	drift, err := retryRead(read)

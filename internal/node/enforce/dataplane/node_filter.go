@@ -8,9 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
-	"github.com/bulkhead-firewall/bulkhead/internal/firewall/nodefilter"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/backends"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -56,19 +54,6 @@ func (dp *Manager) routineNodeRules(ctx context.Context) error {
 		dp.checkGuards()
 		dp.backends.Start()
 	}
-}
-
-// ingress describes the workload to the node filter.
-func (w *workload) ingress(state *desired.Snapshot, view *identity.View, spec firewall.Spec) nodefilter.Ingress {
-	record := w.Record()
-	in := nodefilter.Ingress{Spec: spec, Since: record.Since}
-	for _, p := range record.Published {
-		in.Published = append(in.Published, nodefilter.Port(p))
-	}
-	if spec.Mode != policy.Learn {
-		in.Self = state.Policies.Set.DeniedToItself(view, view.Workload(w.id))
-	}
-	return in
 }
 
 // Masqueraded reports whether a record shows the node in place of a masqueraded or proxied client, which is reported

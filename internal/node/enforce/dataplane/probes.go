@@ -50,11 +50,11 @@ func (dp *Manager) ExpectProbe(ctx context.Context, e Expected) error {
 
 // ProbeArrival ends the trace that ExpectProbe started, and returns its result.
 func (dp *Manager) ProbeArrival(ctx context.Context, e Expected) (firewall.Traced, error) {
-	return dp.probes.Arrival(ctx, e)
+	return dp.monitoring.probes.Arrival(ctx, e)
 }
 
 func (dp *Manager) registerProbe(p firewall.Probe, clientPort uint16) {
-	dp.probes.Register(p, clientPort, dp.now(), dp.index.View().Backends(identity.VIPKey{Addr: p.Server, Protocol: p.Protocol, Port: p.Port})...)
+	dp.monitoring.probes.Register(p, clientPort, dp.now(), dp.index.View().Backends(identity.VIPKey{Addr: p.Server, Protocol: p.Protocol, Port: p.Port})...)
 }
 
 // probeEndpoint returns the endpoint of a workload once a reconcile that is in progress has finished.

@@ -18,8 +18,9 @@ import (
 
 // shutdownState has the state that the previous daemon stored at its shutdown, and collects that of this daemon.
 type shutdownState struct {
-	untouched bool // nothing has written to the node's nftables since then; set before any goroutine starts
-	released  bool // an administrator has removed the rules since then; set before any goroutine starts
+	untouched bool      // nothing has written to the node's nftables since then; set before any goroutine starts
+	released  bool      // an administrator has removed the rules since then; set before any goroutine starts
+	heartbeat time.Time // the last one of the previous daemon; set before any goroutine starts
 
 	mu           sync.Mutex
 	former, next store.Shutdown
@@ -45,7 +46,7 @@ func (dp *Manager) readShutdownState() (err error) {
 	if !store.SameBoot(dp.left.former.Boot) {
 		dp.left.former = store.Shutdown{}
 	}
-	if dp.left.released = dp.copies.TakeReleased(); dp.left.released {
+	if dp.left.released = dp.records.copies.TakeReleased(); dp.left.released {
 		dp.log.Warn("applying the rules again that bulkheadd release removed")
 	}
 	dp.left.untouched = dp.hostGuards.Untouched(dp.left.former.Node)
@@ -101,12 +102,12 @@ func (dp *Manager) Restore() error {
 			dp.log.Info("workload ended", "workload", r.Namespace+"/"+r.Name, "reason", "its namespace is gone")
 			gone = append(gone, r.ID)
 			dp.ended(r)
-			dp.copies.Remove(r.Cookie)
+			dp.records.copies.Remove(r.Cookie)
 			continue
 		}
 		if r.Unstored {
 			r.Unstored = false
-			if err := dp.keep(r); err != nil {
+			if err := dp.records.keep(r); err != nil {
 				dp.log.Error("workload not stored", "workload", r.Namespace+"/"+r.Name, "err", err)
 			}
 		}
@@ -152,7 +153,7 @@ func (dp *Manager) keptWorkloads() []store.Workload {
 	if err != nil {
 		dp.log.Error("stored workloads lost", "err", err)
 	}
-	copies, err := dp.copies.List()
+	copies, err := dp.records.copies.List()
 	if err != nil {
 		dp.log.Error("copies of workloads not read", "err", err)
 	}

@@ -10,12 +10,16 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/holder"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/health"
 )
 
 // holderClient gives the holder a copy of the nftables socket of each workload. While the copy exists, the container
 // cannot change its rules, even if the daemon is down.
 type holderClient struct {
+	path   string         // of its socket
 	client *holder.Client // nil: none is configured
+	health *health.Status
+
 	mu     sync.Mutex
 	former map[string]*os.File // the sockets of the previous daemon, until their workloads take them over
 }
@@ -25,22 +29,48 @@ const HolderWait = 10 * time.Second
 
 func HolderKey(cookie uint64) string { return strconv.FormatUint(cookie, 10) }
 
-// openHolder fetches the sockets of the previous daemon.
-func (dp *Manager) openHolder() {
-	if dp.cfg.Holder == "" {
+// open fetches the sockets of the previous daemon.
+func (h *holderClient) open() {
+	if h.path == "" {
 		return
 	}
-	dp.holder.client = holder.New(dp.cfg.Holder)
+	h.client = holder.New(h.path)
 	var err error
-	if dp.holder.former, err = dp.holder.client.List(); err != nil {
-		dp.holder.former = map[string]*os.File{}
+	if h.former, err = h.client.List(); err != nil {
+		h.former = map[string]*os.File{}
 	}
-	dp.warnHolder(err)
+	h.warn(err)
 }
 
-func (dp *Manager) warnHolder(err error) {
-	dp.health.WarnIf("holder", err != nil && time.Since(dp.health.StartTime()) > HolderWait, "no holder at %s: while bulkheadd is down, root in a container with CAP_NET_ADMIN could remove the rules in its own namespace (guards stay active); run bulkheadd holder: %v",
-		dp.cfg.Holder, err)
+func (h *holderClient) warn(err error) {
+	missing := err != nil && time.Since(h.health.StartTime()) > HolderWait
+	h.health.WarnIf("holder", missing, "no holder at %s: while bulkheadd is down, root in a container with CAP_NET_ADMIN could "+
+		"remove the rules in its own namespace (guards stay active); run bulkheadd holder: %v", h.path, err)
+}
+
+// give copies a namespace's socket; send gives the copy to the holder.
+func (h *holderClient) give(cookie uint64, ns *firewall.Namespace) (send func()) {
+	if h.client == nil || ns == nil {
+		return func() {}
+	}
+	file, err := ns.Hold()
+	return func() {
+		if err == nil {
+			err = errors.Join(h.client.Keep(HolderKey(cookie), file), file.Close())
+		}
+		h.warn(err)
+	}
+}
+
+// drop notifies the holder that a namespace's rules are gone.
+func (h *holderClient) drop(cookie uint64) {
+	h.closeInherited(cookie)
+	if h.client == nil {
+		return
+	}
+	if err := h.client.Drop(HolderKey(cookie)); err != nil {
+		h.warn(err)
+	}
 }
 
 // routineHolder gives the sockets to every new holder as soon as it listens, until ctx ends.
@@ -49,7 +79,7 @@ func (dp *Manager) routineHolder(ctx context.Context) error {
 		return nil
 	}
 	dp.holder.client.Watch(ctx, func(err error) {
-		dp.warnHolder(err)
+		dp.holder.warn(err)
 		if err == nil {
 			dp.sweepHolder(ctx)
 		}
@@ -96,31 +126,6 @@ func (h *holderClient) closeInherited(cookie uint64) {
 	}
 }
 
-// giveToHolder copies a namespace's socket; send gives the copy to the holder.
-func (dp *Manager) giveToHolder(cookie uint64, ns *firewall.Namespace) (send func()) {
-	if dp.holder.client == nil || ns == nil {
-		return func() {}
-	}
-	file, err := ns.Hold()
-	return func() {
-		if err == nil {
-			err = errors.Join(dp.holder.client.Keep(HolderKey(cookie), file), file.Close())
-		}
-		dp.warnHolder(err)
-	}
-}
-
-// dropFromHolder notifies the holder that a namespace's rules are gone.
-func (dp *Manager) dropFromHolder(cookie uint64) {
-	dp.holder.closeInherited(cookie)
-	if dp.holder.client == nil {
-		return
-	}
-	if err := dp.holder.client.Drop(HolderKey(cookie)); err != nil {
-		dp.warnHolder(err)
-	}
-}
-
 // sweepHolder reconciles the holder with the workloads. It may have restarted, and a stale socket keeps a namespace
 // alive.
 func (dp *Manager) sweepHolder(ctx context.Context) {
@@ -128,7 +133,7 @@ func (dp *Manager) sweepHolder(ctx context.Context) {
 		return
 	}
 	sockets, err := dp.holder.client.List()
-	dp.warnHolder(err)
+	dp.holder.warn(err)
 	if err != nil {
 		return
 	}
@@ -141,14 +146,14 @@ func (dp *Manager) sweepHolder(ctx context.Context) {
 		}
 		// A workload that ends meanwhile has no socket to hold.
 		_ = w.withNamespace(ctx, func(ns *firewall.Namespace) error {
-			dp.giveToHolder(w.cookie, ns)()
+			dp.holder.give(w.cookie, ns)()
 			return nil
 		})
 	}
 	for name, f := range sockets {
 		_ = f.Close()
 		if err := dp.holder.client.Drop(name); err != nil {
-			dp.warnHolder(err)
+			dp.holder.warn(err)
 		}
 	}
 }

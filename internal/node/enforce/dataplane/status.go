@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -13,6 +14,18 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
+
+// metrics are the values that are counted as they occur. All others are read from the workloads.
+type metrics struct {
+	updates      prometheus.Histogram
+	transactions atomic.Uint64 // committed rule changes
+	overflow     atomic.Uint64 // see Counters
+}
+
+func newMetrics() metrics {
+	return metrics{updates: telemetry.Duration("bulkhead_workload_update_duration_seconds",
+		"Time from a change that affects a workload (policy, mode, peers, interfaces) until its rules are in the kernel.")}
+}
 
 // Describe adds the state of the rules to an API row.
 func (w *workload) Describe(row *api.Workload) {
@@ -95,7 +108,7 @@ func (dp *Manager) policyLag() float64 {
 // Collectors returns the metrics of the component.
 func (dp *Manager) Collectors() []prometheus.Collector {
 	return append(dp.fillCollectors(),
-		dp.updates,
+		dp.metrics.updates,
 		telemetry.Gauge("bulkhead_workloads", "Workloads of this node, by mode and protection: guarded (rules inside, guards outside), "+
 			"unguarded (an interface has no guard), pending (no rules yet), failed (the rules do not match policy).",
 			dp.readWorkloads, "mode", "protection"),
@@ -106,7 +119,7 @@ func (dp *Manager) Collectors() []prometheus.Collector {
 		telemetry.Gauge("bulkhead_policy_lag_seconds", "Age of the oldest change that a workload has not applied yet; 0 if there is none.",
 			telemetry.Single(dp.policyLag)),
 		telemetry.Counter("bulkhead_nftables_transactions_total", "Committed rule changes.",
-			telemetry.Single(dp.transactions.Load)),
+			telemetry.Single(dp.metrics.transactions.Load)),
 		telemetry.Counter("bulkhead_flow_log_records_total", "Messages read from the flow log of the kernel.",
 			telemetry.Single(func() uint64 { return dp.Counters().Records })),
 		telemetry.Counter("bulkhead_flow_log_rejected_total", "Flow log messages that were forged or malformed.",

@@ -40,7 +40,7 @@ func (w *workload) adoptDiscovered(g *nsHandle, before store.Workload, found, ow
 		g.relocate = true
 		return false
 	}
-	if err := w.dp.keep(r); err != nil {
+	if err := w.dp.records.keep(r); err != nil {
 		w.log.Warn("interface not stored", "err", err)
 	}
 	w.mu.Lock()

@@ -20,7 +20,7 @@ func TestChangesWakeSelectedWorkloads(t *testing.T) {
 	dp := testManager(t)
 	for _, app := range []string{"cart", "db", "web"} {
 		dp.index.Upsert(shopWorkload(0, app))
-		dp.workloads[app+"-0"] = &workload{dp: dp, id: app + "-0"}
+		dp.insert(&workload{dp: dp, id: app + "-0"})
 	}
 	apply := func(text string) func() { return func() { applyPolicy(t, dp.desired, text) } }
 	for _, step := range []struct {
@@ -45,7 +45,7 @@ func TestChangesWakeSelectedWorkloads(t *testing.T) {
 		var got []string
 		for _, w := range dp.outdated(dp.all()) {
 			got = append(got, w.id)
-			if _, err := w.desiredSpec(&w.handle, dp.desired.Snapshot(), dp.index.View()); err != nil {
+			if _, err := w.gatherFacts(&w.handle); err != nil {
 				t.Fatal(err)
 			}
 			w.inputs, w.behind = w.handle.inputs, time.Time{}
@@ -63,13 +63,13 @@ func TestOtherWorkloadChangesMode(t *testing.T) {
 	bare.Ownership, owned.Ownership = identity.ByLabels, identity.ByOwner
 	dp.index.Upsert(bare)
 	w := &workload{dp: dp, id: bare.ID}
-	dp.workloads[w.id] = w
+	dp.insert(w)
 	if _, err := dp.desired.Mirror(func(p *desired.Plan) {
 		p.ProposeLabels("shop", map[string]string{"": "enforce", "cart": "alert"}, &change.Options{})
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.desiredSpec(&w.handle, dp.desired.Snapshot(), dp.index.View()); err != nil {
+	if _, err := w.gatherFacts(&w.handle); err != nil {
 		t.Fatal(err)
 	}
 	w.inputs = w.handle.inputs

@@ -4,7 +4,9 @@
 package monitor
 
 import (
+	"fmt"
 	"log/slog"
+	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
@@ -59,6 +61,13 @@ type Scope struct {
 	*env.Env
 	Workload
 	Host *hostnet.Monitor
+
+	warned *sync.Map // the keys of the warnings that were set
+}
+
+// NewScope returns the scope of a workload.
+func NewScope(e *env.Env, w Workload, host *hostnet.Monitor) Scope {
+	return Scope{Env: e, Workload: w, Host: host, warned: new(sync.Map)}
 }
 
 // Log returns a logger that names the workload.
@@ -68,11 +77,28 @@ func (s Scope) Log() *slog.Logger { return s.Workload.Log() }
 func (s Scope) Identity() *identity.Workload { return s.Index.View().Workload(s.ID()) }
 
 // Warn sets a status warning about the workload, or clears it if text is empty.
-func (s Scope) Warn(topic, text string) { s.Health.Warn(topic+" "+s.ID(), text) }
+func (s Scope) Warn(topic, text string) {
+	key := topic + " " + s.ID()
+	if text != "" {
+		s.warned.Store(key, nil)
+	}
+	s.Health.Warn(key, text)
+}
 
 // WarnIf is [health.Status.WarnIf] for a warning about the workload.
 func (s Scope) WarnIf(topic string, condition bool, format string, args ...any) {
-	s.Health.WarnIf(topic+" "+s.ID(), condition, format, args...)
+	text := ""
+	if condition {
+		text = fmt.Sprintf(format, args...)
+	}
+	s.Warn(topic, text)
+}
+
+// ClearWarnings clears all warnings of a workload that has ended, whichever monitor set them.
+func (s Scope) ClearWarnings() {
+	for key := range s.warned.Range {
+		s.Health.Warn(key.(string), "")
+	}
 }
 
 // AlertTampering raises an alert about a change in the workload.

@@ -1,0 +1,94 @@
+package dataplane
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+)
+
+// apply makes spec the active rules, and opens the namespace if necessary.
+func (w *workload) apply(ctx context.Context, g *nsHandle, spec firewall.Spec, cause string) error {
+	if active := w.Active(); active.Valid && active.Spec.Equal(spec) {
+		g.backends.Finish(ctx, g.ns)
+		return nil
+	}
+	rules := g.ns.Compile(spec)
+	if err := w.open(ctx, g, rules); err != nil {
+		return err
+	}
+	if !g.watched {
+		g.watched = true
+		w.tamper.AlertMissingRules(g.ns, spec, w.dp.left.heartbeat)
+		defer w.startHolderAndWatch(g).Wait() // finish before the rules are reported as active
+	}
+	if spec.Redirected != g.redirected { // only an open namespace shows its NAT rules
+		spec.Redirected = g.redirected
+		rules = firewall.Compile(spec)
+	}
+	if err := w.names.Follow(ctx, g.ns, spec); err != nil {
+		return err
+	}
+	begin := time.Now()
+	changes, err := w.write(g, rules, &spec)
+	if err != nil {
+		return err
+	}
+	g.backends.Finish(ctx, g.ns)
+	w.setActive(g, spec)
+	if changes > 0 {
+		w.dp.metrics.transactions.Add(1)
+	}
+	w.log.Debug("rules applied", "reason", cause, "mode", spec.Mode.String(), "count", changes, "took", time.Since(begin))
+	return nil
+}
+
+// write writes the rules of spec to the kernel, which also closes the revoked connections. If it has to fall back to
+// other rules, it updates spec.
+func (w *workload) write(g *nsHandle, rules *firewall.Ruleset, spec *firewall.Spec) (changes int, err error) {
+	reader := w.flowLog.Reader()
+	reader.Emptied() // the sets may be flushed at any time until Apply returns
+	defer reader.Emptied()
+	changes, err = g.ns.Apply(rules)
+	if errors.Is(err, unix.E2BIG) {
+		return w.applyAtSockets(g, spec)
+	}
+	return changes, err
+}
+
+// applyAtSockets applies rules at the input and output hooks after a move to the boundary failed. A hook has 1,024
+// slots, which a container can fill. The next sweep retries.
+func (w *workload) applyAtSockets(g *nsHandle, spec *firewall.Spec) (changes int, err error) {
+	spec.Redirected = false
+	spec.Boundary = nil
+	if changes, err = g.ns.Apply(firewall.Compile(*spec)); err != nil {
+		return changes, err
+	}
+	g.redirected = false
+	g.hookFull = true
+	w.scope.AlertTampering(alert.Tampering{Time: w.dp.now(), Harmless: true,
+		What:   "an nftables hook has so many chains that Bulkhead's finds no place there",
+		Why:    "packets are filtered at the workload's sockets, by their translated ports; forwarded packets are filtered only by the guard",
+		Advice: "find out what creates them (nft list hooks, in the container's namespace), and stop that container"})
+	return changes, nil
+}
+
+// setActive records the rules that the kernel now has, and warns about their limitations.
+func (w *workload) setActive(g *nsHandle, spec firewall.Spec) {
+	w.mu.Lock()
+	w.state.Spec = spec
+	w.state.Valid = true
+	w.state.applied = w.dp.now()
+	w.mu.Unlock()
+	w.legacy.applied(g)
+	var texts []string
+	for _, l := range g.ns.Limitations() {
+		texts = append(texts, l.Text)
+	}
+	w.scope.WarnIf("interfaces", len(texts) > 0, "%s: %s", w, strings.Join(texts, "; "))
+}

@@ -1,0 +1,106 @@
+package dataplane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/partial"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Reasons why a policy is applied only in part.
+var (
+	errUnreadable = errors.New("it keeps its earlier rules, because a stored policy cannot be read")
+	errLimit      = errors.New("bound reached")
+	errDeferred   = errors.New("isolation is deferred until the Kubernetes API has listed pods, namespaces, Services and policies")
+)
+
+// constraints are the reasons why applying a workload's whole policy could cut allowed traffic. The zero value has none.
+type constraints struct {
+	coverage   Coverage                    // other than Complete: the isolation of a running workload is deferred
+	unreadable string                      // the stored policy for which the earlier rules are kept, if any
+	only       func(policy.Direction) bool // reports whether only unreadable policies isolate a direction
+	limit      int                         // of the entries
+	overLimit  error                       // the reason to give if the rules exceed limit; nil if they cannot
+
+	active policy.Sides // the policy that the kernel applies; read only if one of the above needs it
+}
+
+// gatherConstraints finds the constraints of a workload, and opens the namespace if there are any.
+func (w *workload) gatherConstraints(ctx context.Context, g *nsHandle, f *facts) (constraints, error) {
+	unreadable := f.state.UnreadableFor(w.id)
+	frozen := g.freeze.applies(w.adopted && unreadable != "", f.mode)
+	if f.mode == policy.Learn {
+		w.reportEntries(g, 0)
+		return constraints{}, nil
+	}
+	entries := partial.Entries(f.sides)
+	w.reportEntries(g, entries)
+	c := constraints{limit: entriesHeadroom * w.dp.cfg.MaxEntries}
+	// A container that starts now has no traffic to cut, and a quarantine does not depend on peers.
+	if f.wasRunning && !f.quarantined {
+		c.coverage = f.coverage
+	}
+	if frozen {
+		c.unreadable = unreadable
+		c.only = func(dir policy.Direction) bool { return f.state.OnlyUnreadable(f.me, dir) }
+	}
+	if c.coverage == Complete && !frozen && entries <= c.limit {
+		return constraints{}, nil
+	}
+	c.overLimit = w.limitError(entries)
+	if err := w.open(ctx, g, nil); err != nil { // after a restart, only the kernel knows the active policy
+		return constraints{}, err
+	}
+	c.active = g.ns.ActiveSides(f.mode)
+	return c, nil
+}
+
+// defersEgress reports whether constrain keeps the active egress permissions instead of enforcing those of spec.
+func (c constraints) defersEgress(spec firewall.Spec) bool {
+	if c.coverage == Complete || spec.Mode != policy.Enforce {
+		return false
+	}
+	return c.coverage == Partial || spec.Sides.Egress.Isolated && !c.active.Egress.Isolated
+}
+
+// constrain returns the part of spec that can be applied without cutting allowed traffic, and the reason if that is
+// not all of it.
+func (c constraints) constrain(spec firewall.Spec) (_ firewall.Spec, reduced error) {
+	reduce := func(sides policy.Sides, reason error) {
+		if !sides.Equal(spec.Sides) {
+			spec.Sides = sides
+			reduced = reason
+		}
+	}
+	if c.coverage != Complete {
+		reduce(partial.Defer(spec.Sides, c.active, c.coverage == Stale), errDeferred)
+	}
+	if c.unreadable != "" {
+		reduce(partial.Freeze(spec.Sides, c.active, c.only), fmt.Errorf("%w: %s", errUnreadable, c.unreadable))
+	}
+	if c.overLimit != nil && partial.Entries(spec.Sides) > c.limit {
+		spec.Sides = partial.Fit(spec.Sides, c.active, c.limit)
+		reduced = c.overLimit
+	}
+	if reduced != nil && !spec.Sides.Egress.Judged() && !spec.Sides.Ingress.Judged() {
+		spec.Mode = policy.Learn
+	}
+	return spec, reduced
+}
+
+// freeze tracks whether a workload still has the rules that it had when the daemon started with an unreadable policy.
+type freeze struct {
+	mode         policy.Mode
+	began, ended bool
+}
+
+// applies reports whether the rules are kept. A quarantine or another mode replaces them for good.
+func (f *freeze) applies(wanted bool, mode policy.Mode) bool {
+	f.ended = f.ended || !wanted || f.began && mode != f.mode
+	f.mode = mode
+	f.began = true
+	return !f.ended
+}

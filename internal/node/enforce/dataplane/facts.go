@@ -1,0 +1,97 @@
+package dataplane
+
+import (
+	"net/netip"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/sources"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet/topology"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// facts are all inputs of a workload's rules at one moment; [facts.spec] computes the rules from them.
+type facts struct {
+	// The desired state.
+	state       *desired.Snapshot
+	view        *identity.View
+	coverage    Coverage
+	me          *identity.Workload
+	policies    *policy.Set // those of the quarantine, if there is one
+	quarantined bool
+	mode        policy.Mode
+	sides       policy.Sides // with the deny actions
+	grant       policy.Grant
+	protected   *firewall.Protected
+
+	// The workload and its namespace.
+	record     store.Workload
+	wasRunning bool
+	opened     bool // the daemon has opened the namespace
+	interfaces []firewall.Interface
+	exempt     map[int]string // see exemptInterfaces
+	resolvers  []netip.Addr
+	layout     topology.Layout
+	forwarding bool // it changed a forwarding sysctl
+	sender     bool // its service has sent frames with a foreign source
+	redirected bool // NAT rules rewrite incoming packets
+	hookFull   bool // the rules could not move to the boundary
+
+	// The node.
+	dropUnreadAnswers bool
+	noQueue           bool
+	noCut             bool
+}
+
+// gatherFacts reads the inputs of the workload's rules, without calling the kernel.
+func (w *workload) gatherFacts(g *nsHandle) (*facts, error) {
+	f := &facts{
+		coverage:          w.dp.Coverage(), // before the state that it describes
+		record:            w.Record(),
+		wasRunning:        w.wasRunning(),
+		opened:            g.ns != nil,
+		exempt:            w.exemptInterfaces(),
+		resolvers:         w.Resolvers(),
+		layout:            w.currentLayout(),
+		forwarding:        g.layout.forwarding.Load(),
+		redirected:        g.redirected,
+		hookFull:          g.hookFull,
+		dropUnreadAnswers: w.dp.cfg.DropUnreadAnswers,
+		noQueue:           firewall.NoAnswerQueue(),
+		noCut:             firewall.NoCut(),
+	}
+	f.state = w.dp.desired.Snapshot()
+	f.view = w.dp.index.View()
+	if f.me = f.view.Workload(w.id); f.me == nil {
+		return nil, ErrWithdrawn
+	}
+	var err error
+	if f.interfaces, err = w.interfaces(); err != nil {
+		return nil, err
+	}
+	f.policies = f.state.SetOf(w.id)
+	f.quarantined = f.state.Quarantines[w.id] != nil
+	f.mode = f.state.ModeOf(resolve.PodPeer(f.me))
+	f.sides = desired.WithDenyActions(w.dp.cfg.OnDeny, w.sides(g, f.policies, f.view, f.me))
+	f.grant = sources.Granted(f.policies, f.view, f.me)
+	f.sender = w.dp.protector.IsSender(f.me.Service)
+	f.protected = w.dp.protector.For(f.view, f.state, f.me, f.expectsForeign())
+	g.inputs = f.inputs()
+	return f, nil
+}
+
+// inputs returns the facts that tell later whether the rules are still up to date.
+func (f *facts) inputs() *inputs {
+	return &inputs{
+		set:            f.policies,
+		me:             f.me,
+		generation:     f.view.Generation,
+		mode:           f.mode,
+		quarantined:    f.policies != f.state.Policies.Set,
+		expectsForeign: f.expectsForeign(),
+		protected:      f.protected,
+	}
+}

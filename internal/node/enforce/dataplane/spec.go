@@ -1,0 +1,108 @@
+package dataplane
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/nodefilter"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// spec returns the specification of the desired rules. Like the rest of this file, it is a pure function of the facts.
+func (f *facts) spec() firewall.Spec {
+	spec := firewall.Spec{
+		Mode:            f.mode,
+		Sides:           f.sides,
+		Interfaces:      f.interfacesWithOthers(),
+		Redirected:      f.redirected,
+		Sources:         f.grant.Sources,
+		Shared:          f.grant.Shared,
+		Protected:       f.protected,
+		Resolvers:       f.resolvers,
+		HostResolvers:   f.record.HostResolvers,
+		Hear:            true, // DNS responses name outside hosts and reveal DNS tunnels
+		AnswersClosed:   f.dropUnreadAnswers,
+		AnswersWatchdog: true,
+		NoQueue:         f.noQueue,
+		NoCut:           f.noCut,
+	}
+	if filtered := f.notExempt(); len(filtered) > 0 {
+		spec.Boundary = filtered
+		spec.Interfaces = slices.DeleteFunc(spec.Interfaces, f.isExempt) // they get no guard
+	} else if f.filtersAtBoundary() {
+		spec.Boundary = f.layout.External
+	}
+	spec.IPv6Later = f.startsWithout6(spec.Interfaces)
+	return spec
+}
+
+// interfacesWithOthers returns the interfaces, each with the addresses of the others. It omits an address that another
+// workload has on that network too.
+func (f *facts) interfacesWithOthers() []firewall.Interface {
+	out := slices.Clone(f.interfaces)
+	for i := range out {
+		for _, other := range slices.Concat(out[:i], out[i+1:]) {
+			for _, a := range other.Addrs {
+				if owner := f.view.OwnerFor(f.me, a); owner != nil && owner.ID == f.me.ID {
+					out[i].Others = append(out[i].Others, a)
+				}
+			}
+		}
+	}
+	return out
+}
+
+// notExempt returns the indexes of the interfaces that stay filtered if others are exempt from policy. It returns none
+// if no exemption applies: in a quarantine, and where the kernel cannot filter by interface.
+func (f *facts) notExempt() []int {
+	hasMachine := slices.ContainsFunc(f.interfaces, func(i firewall.Interface) bool { return i.Machine })
+	if len(f.exempt) == 0 || f.quarantined || f.hookFull || hasMachine {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(f.layout.External), func(index int) bool { return f.exempt[index] != "" })
+}
+
+func (f *facts) isExempt(i firewall.Interface) bool {
+	return slices.Contains(slices.Collect(maps.Values(f.exempt)), i.Name)
+}
+
+// filtersAtBoundary reports whether only the interfaces that lead out of the workload are filtered.
+func (f *facts) filtersAtBoundary() bool {
+	// The value of ip_forward does not identify a router with one interface: pods inherit it from the node.
+	forwards := len(f.grant.Sources) > 0 || f.mode != policy.Enforce && (f.forwarding || f.sender)
+	// Without rules on the node, the bridge or device that takes the frames must stay filtered.
+	exposed := slices.ContainsFunc(f.interfaces, func(i firewall.Interface) bool { return i.Machine && i.Host == "" })
+	return (f.layout.Internal || forwards) && !exposed && !f.hookFull
+}
+
+// expectsForeign reports whether a workload is set up like a gateway, a guest or the holder of a floating address.
+func (f *facts) expectsForeign() bool {
+	added := func(a netip.Addr) bool {
+		assigned := slices.ContainsFunc(f.interfaces, func(i firewall.Interface) bool { return slices.Contains(i.Addrs, a) })
+		return a.IsGlobalUnicast() && !assigned
+	}
+	granted := len(f.grant.Sources)+len(f.grant.Shared) > 0
+	return granted || f.forwarding || f.layout.Internal || len(f.layout.Bypassed) > 0 || slices.ContainsFunc(f.layout.Addrs, added)
+}
+
+// startsWithout6 reports whether these are the first rules of a workload that cannot have sent an IPv6 packet yet: its
+// container has not started, and it has no IPv6 address. The kernel's link-local address is still in duplicate address
+// detection (RFC 4862, section 5.4).
+func (f *facts) startsWithout6(interfaces []firewall.Interface) bool {
+	mayUse6 := func(i firewall.Interface) bool { return i.Machine || slices.ContainsFunc(i.Addrs, netip.Addr.Is6) }
+	return !f.opened && !f.wasRunning && len(f.sides.Egress.Names) == 0 && !slices.ContainsFunc(interfaces, mayUse6)
+}
+
+// ingress describes the workload to the node filter.
+func (f *facts) ingress(spec firewall.Spec) nodefilter.Ingress {
+	in := nodefilter.Ingress{Spec: spec, Since: f.record.Since}
+	for _, p := range f.record.Published {
+		in.Published = append(in.Published, nodefilter.Port(p))
+	}
+	if spec.Mode != policy.Learn {
+		in.Self = f.state.Policies.Set.DeniedToItself(f.view, f.me)
+	}
+	return in
+}
