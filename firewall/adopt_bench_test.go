@@ -3,6 +3,7 @@ package firewall
 import (
 	"testing"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/sample"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -12,7 +13,7 @@ import (
 func BenchmarkAdopt(b *testing.B) {
 	node := newTestNode(b)
 	w := node.workload(b)
-	e := manyEntries(25)
+	e := sample.Many(25)
 	sides := both(egress(e...), ingress(e...))
 	w.apply(b, policy.Enforce, sides)
 	held, err := w.ns.Hold()

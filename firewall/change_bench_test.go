@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/sample"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -33,7 +34,7 @@ func BenchmarkOnePeer(b *testing.B) {
 
 func benchOnePeer(b *testing.B, n int, dir policy.Direction) {
 	w := newTestNode(b).workload(b)
-	list := policy.ListOf(manyEntries(n)...)
+	list := policy.ListOf(sample.Many(n)...)
 	node := policy.ListOf(testEntry("10.77.0.1", identity.AnyProtocol, 0, 0))
 	sides := policy.Sides{Egress: policy.Side{Isolated: true, Entries: list}, Ingress: policy.Side{Isolated: true, Entries: node}}
 	side := &sides.Egress

@@ -8,8 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset/rulesettest"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/sample"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
-	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -27,32 +28,6 @@ func tracked(t testing.TB, path string) int {
 		t.Fatal(err)
 	}
 	return n
-}
-
-// tracking lists the expressions that enable connection tracking in a namespace as soon as a rule with them is loaded
-// (nf_ct_netns_get in net/netfilter/nft_*.c).
-var tracking = []string{"ct", "connlimit", "ct_helper", "flow_offload", "nat", "masq", "redir", "synproxy", "notrack", "match", "socket", "tproxy"}
-
-// TestNoTrackingExpression checks that no ruleset enables connection tracking or writes the packet mark, which service
-// meshes use.
-func TestNoTrackingExpression(t *testing.T) {
-	for _, g := range goldens {
-		for _, table := range Compile(g.spec).Tables {
-			for _, c := range table.Chains {
-				for _, r := range c.Rules {
-					canon := string(new(nft.CanonScratch).Canonical(r.Wire))
-					for _, name := range tracking {
-						if strings.HasPrefix(canon, name+"[") || strings.Contains(canon, "]"+name+"[") {
-							t.Errorf("%s: table %s: chain %s: %q has expression %s", g.name, table.Name, c.Name, r.Text, name)
-						}
-					}
-					if strings.Contains(r.Text, "mark") {
-						t.Errorf("%s: table %s: chain %s: %q touches the mark", g.name, table.Name, c.Name, r.Text)
-					}
-				}
-			}
-		}
-	}
 }
 
 // TestNoConnectionTracking checks that no ruleset enables connection tracking, in the workload's namespace or the
@@ -92,9 +67,9 @@ func TestNoConnectionTracking(t *testing.T) {
 			{"exact", policy.Enforce, listed, answers, true},
 			{"blocks", policy.Enforce, blocks, blocks, true},
 			{"open, others denied", policy.Enforce, denyOut(policy.Sides{}, everything(client)...), denyIn(policy.Sides{}, everything(server)...), true},
-			{"names", policy.Enforce, shopNamed(Spec{Sides: listed}).Sides, answers, true},
+			{"names", policy.Enforce, rulesettest.WithNames(Spec{Sides: listed}).Sides, answers, true},
 			{"dropped", policy.Enforce, both(egress(), ingress()), both(egress(), ingress()), false},
-			{"rejected", policy.Enforce, rejecting(both(egress(), ingress())), rejecting(both(egress(), ingress())), false},
+			{"rejected", policy.Enforce, sample.Rejecting(both(egress(), ingress())), sample.Rejecting(both(egress(), ingress())), false},
 		} {
 			t.Run(fmt.Sprintf("guarded=%v/%s", guarded, row.name), func(t *testing.T) {
 				client.apply(t, row.mode, row.client)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/sample"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -26,7 +27,7 @@ func emptySetsAreSmall(t *testing.T, older bool) {
 		w := node.workload(t)
 		w.open(t)
 		w.ns.features.resizes = w.ns.features.resizes && !older
-		if _, err := w.ns.Apply(Compile(w.spec(policy.Enforce, egress(manyEntries(10)...)))); err != nil {
+		if _, err := w.ns.Apply(Compile(w.spec(policy.Enforce, egress(sample.Many(10)...)))); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset/rulesettest"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kmod"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -170,11 +171,11 @@ func TestFallbackLoadsEveryRuleset(t *testing.T) {
 			w.useHooks(t, detour)
 			w.open(t)
 			for _, w.ifc.Machine = range []bool{false, true} {
-				for _, g := range goldens {
-					g.spec.Interfaces = []Interface{w.ifc}
-					_, err := w.ns.Apply(Compile(g.spec))
+				for _, g := range rulesettest.Goldens {
+					g.Spec.Interfaces = []Interface{w.ifc}
+					_, err := w.ns.Apply(Compile(g.Spec))
 					if err := errors.Join(err, w.ns.Check(), w.ns.standby.err); err != nil {
-						t.Errorf("%s, machine %v: %v", g.name, w.ifc.Machine, err)
+						t.Errorf("%s, machine %v: %v", g.Name, w.ifc.Machine, err)
 					}
 				}
 			}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/sample"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
@@ -143,18 +144,13 @@ func (w *testWorkload) apply(t testing.TB, mode policy.Mode, sides policy.Sides)
 	return n
 }
 
-// egress returns sides that isolate only egress, with the given entries. ingress does the same for ingress.
-func egress(e ...policy.Entry) policy.Sides {
-	return policy.Sides{Egress: policy.Side{Isolated: true, Entries: policy.ListOf(e...)}}
-}
-
-func ingress(e ...policy.Entry) policy.Sides {
-	return policy.Sides{Ingress: policy.Side{Isolated: true, Entries: policy.ListOf(e...)}}
-}
-
-func both(out, in policy.Sides) policy.Sides {
-	return policy.Sides{Egress: out.Egress, Ingress: in.Ingress}
-}
+// Short names for the builders of sides, which nearly every test uses.
+var (
+	testEntry = sample.Entry
+	egress    = sample.Egress
+	ingress   = sample.Ingress
+	both      = sample.Both
+)
 
 // allows returns the entries that allow all probes with one peer.
 func allows(w *testWorkload) []policy.Entry {

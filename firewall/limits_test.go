@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/sample"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -36,7 +37,7 @@ func TestManyPairs(t *testing.T) {
 	node := newTestNode(t)
 	w := node.workload(t)
 	w.open(t)
-	sides := egress(manyEntries(100_000)...)
+	sides := egress(sample.Many(100_000)...)
 	want := Compile(w.spec(policy.Enforce, sides))
 	in, at := generation(t, w.path), generation(t, node.path)
 	if _, err := w.ns.Apply(want); err != nil {
@@ -90,9 +91,9 @@ func TestSmallBuffers(t *testing.T) {
 	for i := range 3 {
 		w.open(t)
 		shrink()
-		w.apply(t, policy.Enforce, both(egress(manyEntries(3000+i)...), ingress(churn(i)...)))
+		w.apply(t, policy.Enforce, both(egress(sample.Many(3000+i)...), ingress(churn(i)...)))
 		w.ns.dirty = true // force a read of the active rules
-		w.apply(t, policy.Enforce, both(egress(manyEntries(2000+i)...), ingress(churn(i+1)...)))
+		w.apply(t, policy.Enforce, both(egress(sample.Many(2000+i)...), ingress(churn(i+1)...)))
 		if err := w.ns.Check(); err != nil {
 			t.Error(err)
 		}
@@ -129,7 +130,7 @@ func TestSignals(t *testing.T) {
 	}()
 	for i := range 40 {
 		w.ns.dirty = i%2 == 0 // force a read of the active rules
-		w.apply(t, policy.Enforce, both(egress(manyEntries(500+10*i)...), ingress(churn(i)...)))
+		w.apply(t, policy.Enforce, both(egress(sample.Many(500+10*i)...), ingress(churn(i)...)))
 		if err := w.ns.Check(); err != nil {
 			t.Error(err)
 		}

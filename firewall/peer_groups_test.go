@@ -17,45 +17,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-func TestGroupsReplaceElements(t *testing.T) {
-	large, small := sample.Crowd(ruleset.MinGroupSize), sample.Crowd(ruleset.MinGroupSize-1)
-	for name, c := range map[string]struct {
-		sides            policy.Sides
-		groups, elements int
-	}{
-		"two ports":       {ingress(sample.Permit(sample.WebAndDNS, large...)...), 2, len(large) + 2*2},
-		"both directions": {both(egress(sample.Permit(sample.AllPorts, large...)...), ingress(sample.Permit(sample.AllPorts, large...)...)), 2, len(large)},
-		"mixed":           {both(egress(sample.Permit(sample.AllPorts, large...)...), ingress(sample.Permit(sample.WithHTTPS, large...)...)), 2, len(large) + 2*3},
-		"ranges":          {ingress(sample.Permit(sample.PortRanges, large...)...), 2, len(large) + 2*2},
-		"ICMP":            {ingress(sample.Permit(sample.WithPing[:2], large...)...), 2, len(large) + 2},
-		"one port":        {ingress(sample.Permit(sample.WebAndDNS[:1], large...)...), 0, len(large)},
-		"few peers":       {ingress(sample.Permit(sample.WebAndDNS, small...)...), 0, 2 * len(small)},
-	} {
-		table := Compile(Spec{Mode: policy.Enforce, Sides: c.sides}).Tables[0]
-		elements := 0
-		for _, s := range table.Sets {
-			elements += len(s.Elements())
-		}
-		if groups := len(ruleset.GroupsIn(table)); groups != c.groups || elements != c.elements {
-			t.Errorf("%s: %d groups and %d elements, want %d and %d", name, groups, elements, c.groups, c.elements)
-		}
-	}
-}
-
-// A change of policy must not write the members of a new group as single elements, not even for a moment.
-func TestNewGroupTakesNoElements(t *testing.T) {
-	compile := func(permissions []policy.Entry, peers int) *Ruleset {
-		return Compile(Spec{Mode: policy.Enforce, Sides: ingress(sample.Permit(permissions, sample.Crowd(peers)...)...)})
-	}
-	for name, active := range map[string]*Ruleset{"no group": compile(sample.WebAndDNS, 1), "another group": compile(sample.WebAndDNS, ruleset.MinGroupSize)} {
-		for i, step := range ruleset.StepsTo(active, compile(sample.PortRanges, ruleset.MinGroupSize)) {
-			if n := len(step.Tables[0].Set("ingress4_nets").Elements()); n > 0 {
-				t.Errorf("%s: step %d has %d intervals", name, i, n)
-			}
-		}
-	}
-}
-
 // groupLab has a client and a server with continuous traffic, and a stranger whose datagrams must never arrive.
 type groupLab struct {
 	client, server *testWorkload

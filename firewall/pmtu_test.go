@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/sample"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -110,7 +111,7 @@ func TestNeighbours(t *testing.T) {
 		kerneltest.Run(t, "ip", "-n", name, "addr", "flush", "dev", "eth0")
 		kerneltest.In(t, w.path, "sysctl", "-qw", "net.ipv6.conf.all.accept_dad=1", "net.ipv6.conf.eth0.accept_dad=1")
 		w.ifc.Addrs = []netip.Addr{first.v4, first.v6} // both workloads claim the same addresses
-		w.apply(t, policy.Enforce, rejecting(both(egress(), ingress())))
+		w.apply(t, policy.Enforce, sample.Rejecting(both(egress(), ingress())))
 	}
 	capture := second.sniffer(t)
 	up := func(w *testWorkload) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/sample"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -17,7 +18,7 @@ import (
 func TestReadDuringResize(t *testing.T) {
 	t.Parallel()
 	node := newTestNode(t)
-	few, many := manyEntries(8), manyEntries(30000)
+	few, many := sample.Many(8), sample.Many(30000)
 	const manyOf4 = 22500 // a quarter is IPv6
 	for range 5 {
 		w := node.workload(t)
@@ -58,7 +59,7 @@ func TestReadDuringResize(t *testing.T) {
 func TestOversizedTableIsNotRead(t *testing.T) {
 	node := newTestNode(t)
 	w := node.workload(t)
-	sides := both(egress(manyEntries(10)...), ingress())
+	sides := both(egress(sample.Many(10)...), ingress())
 	w.apply(t, policy.Enforce, sides)
 	if err := w.ns.Close(); err != nil {
 		t.Fatal(err)

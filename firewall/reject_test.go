@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/sample"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -38,12 +39,12 @@ func TestReject(t *testing.T) {
 			client, server policy.Sides
 			reset          bool
 		}{
-			{"egress", rejecting(both(egress(), ingress())), policy.Sides{}, true},
-			{"egress denies", rejecting(denyOut(policy.Sides{}, everything(server)...)), policy.Sides{}, true},
-			{"ingress", policy.Sides{}, rejecting(both(egress(), ingress())), guarded},
-			{"ingress, egress open", policy.Sides{}, rejecting(ingress()), true},
-			{"ingress denies", policy.Sides{}, rejecting(denyIn(both(egress(), policy.Sides{}), everything(client)...)), guarded},
-			{"ingress, client isolated", both(egress(allows(server)...), ingress()), rejecting(both(egress(), ingress())), guarded},
+			{"egress", sample.Rejecting(both(egress(), ingress())), policy.Sides{}, true},
+			{"egress denies", sample.Rejecting(denyOut(policy.Sides{}, everything(server)...)), policy.Sides{}, true},
+			{"ingress", policy.Sides{}, sample.Rejecting(both(egress(), ingress())), guarded},
+			{"ingress, egress open", policy.Sides{}, sample.Rejecting(ingress()), true},
+			{"ingress denies", policy.Sides{}, sample.Rejecting(denyIn(both(egress(), policy.Sides{}), everything(client)...)), guarded},
+			{"ingress, client isolated", both(egress(allows(server)...), ingress()), sample.Rejecting(both(egress(), ingress())), guarded},
 		} {
 			t.Run(fmt.Sprintf("guarded=%v/%s", guarded, row.name), func(t *testing.T) {
 				client.apply(t, policy.Enforce, row.client)
@@ -110,7 +111,7 @@ func TestRejectIsBounded(t *testing.T) {
 	node := newTestNode(t)
 	client, server := node.workload(t), node.workload(t)
 	client.apply(t, policy.Enforce, policy.Sides{})
-	server.apply(t, policy.Enforce, rejecting(both(egress(), ingress())))
+	server.apply(t, policy.Enforce, sample.Rejecting(both(egress(), ingress())))
 	f := forger{t: t, from: client, to: server, mac: client.ifc.MAC, v4: client.v4, v6: client.v6}
 	const scanned = 2000
 	var scan [][]byte
@@ -223,7 +224,7 @@ func TestRejectOrDrop(t *testing.T) {
 	client.apply(t, policy.Enforce, egress())
 	to := netip.AddrPortFrom(server.v4, 80)
 	for range 3 {
-		client.apply(t, policy.Enforce, rejecting(egress()))
+		client.apply(t, policy.Enforce, sample.Rejecting(egress()))
 		if _, err := client.dial("tcp", to, kerneltest.Patience(true)); !errors.Is(err, unix.ECONNREFUSED) {
 			t.Errorf("Reject: %v", err)
 		}
@@ -232,7 +233,7 @@ func TestRejectOrDrop(t *testing.T) {
 		if _, err := client.dial("tcp", to, kerneltest.Patience(false)); !errors.As(err, &e) || !e.Timeout() {
 			t.Errorf("Drop: %v", err)
 		}
-		client.apply(t, policy.AlertMode, rejecting(egress()))
+		client.apply(t, policy.AlertMode, sample.Rejecting(egress()))
 		if !client.talks("tcp", to, kerneltest.Patience(true)) {
 			t.Error("mode alert rejects")
 		}

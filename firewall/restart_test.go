@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset/rulesettest"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/sample"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -166,17 +168,17 @@ func TestNamespaceGone(t *testing.T) {
 	w := &testWorkload{t: t, node: node, path: "/run/netns/" + filepath.Base(node.path) + "w"}
 	kerneltest.Run(t, "ip", "netns", "add", filepath.Base(w.path))
 	kerneltest.Run(t, "ip", "-n", filepath.Base(node.path), "link", "add", "gone0", "type", "veth", "peer", "name", "eth0", "netns", filepath.Base(w.path))
-	w.ifc = shopInterface("gone0")
-	w.apply(t, policy.Enforce, shopSides())
+	w.ifc = rulesettest.Interface("gone0")
+	w.apply(t, policy.Enforce, sample.Shop())
 	kerneltest.Run(t, "ip", "netns", "del", filepath.Base(w.path))
-	_, err := w.ns.Apply(Compile(w.spec(policy.Learn, shopSides())))
+	_, err := w.ns.Apply(Compile(w.spec(policy.Learn, sample.Shop())))
 	if !errors.Is(err, ErrGone) {
 		t.Errorf("Apply: %v; want ErrGone", err)
 	}
 	if err := w.ns.Check(); !errors.Is(err, ErrGone) {
 		t.Errorf("Check: %v; want ErrGone", err)
 	}
-	if _, err := w.ns.Cut(context.Background(), w.spec(policy.Enforce, shopSides())); !errors.Is(err, ErrGone) {
+	if _, err := w.ns.Cut(context.Background(), w.spec(policy.Enforce, sample.Shop())); !errors.Is(err, ErrGone) {
 		t.Errorf("Cut: %v; want ErrGone", err)
 	}
 	if err := w.ns.Remove(); err != nil {
@@ -213,7 +215,7 @@ func TestNoInterface(t *testing.T) {
 		w.ifc = good
 		row.make(&w.ifc)
 		ns := testOpen(t, Config{NetNS: w.path, Node: node.path, Interfaces: []Interface{w.ifc}})
-		_, err := ns.Apply(Compile(w.spec(policy.Enforce, shopSides())))
+		_, err := ns.Apply(Compile(w.spec(policy.Enforce, sample.Shop())))
 		if err == nil || !strings.Contains(err.Error(), row.want) {
 			t.Errorf("%s: %v; want %q", row.name, err, row.want)
 		}
@@ -231,7 +233,7 @@ func TestManyEntries(t *testing.T) {
 	client, server := node.workload(t), node.workload(t)
 	server.serve(t, 80, 53)
 	client.apply(t, policy.Learn, policy.Sides{})
-	entries := append(manyEntries(10000), allows(client)...)
+	entries := append(sample.Many(10000), allows(client)...)
 	start := time.Now()
 	server.apply(t, policy.Enforce, both(egress(entries...), ingress(entries...)))
 	t.Logf("10,000 entries on both sides, compiled and applied: %v", time.Since(start))
@@ -250,16 +252,4 @@ func TestManyEntries(t *testing.T) {
 		t.Error("revoking a permission changed nothing")
 	}
 	t.Logf("one entry less, compiled and applied: %v", time.Since(start))
-}
-
-func manyEntries(n int) []policy.Entry {
-	out := make([]policy.Entry, n)
-	for i := range out {
-		a := netip.AddrFrom4([4]byte{10, 100, byte(i >> 8), byte(i)})
-		if i%4 == 3 {
-			a = netip.AddrFrom16([16]byte{0: 0xfd, 1: 0x11, 14: byte(i >> 8), 15: byte(i)})
-		}
-		out[i] = policy.Entry{Peer: netip.PrefixFrom(a, a.BitLen()), Protocol: identity.TCP, Port: uint16(8080 + i>>16), EndPort: uint16(8080 + i>>16)}
-	}
-	return out
 }

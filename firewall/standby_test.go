@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset/rulesettest"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
@@ -115,7 +116,7 @@ func TestStandbyFollowsNames(t *testing.T) {
 	kernelWithout(t, "persist")
 	node := newTestNode(t)
 	w, before, after := node.workload(t), node.workload(t), node.workload(t)
-	sides := shopNamed(Spec{Sides: egress()}).Sides
+	sides := rulesettest.WithNames(Spec{Sides: egress()}).Sides
 	for _, peer := range []*testWorkload{before, after} { // the copy is created
 		peer.serve(t, 80, 0)
 		if w.ns == nil {

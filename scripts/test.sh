@@ -27,7 +27,7 @@ if [ "$how" = race ]; then
 else
   # These tests wait for much. Meanwhile what the others need is compiled, which say themselves what does not compile.
   [ -z "$with" ] || CGO_ENABLED=1 nice -n 19 go list -race -export -test $with >/dev/null 2>&1 &
-  [ -z "$with" ] || files=$(go list -f '{{range .TestGoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}' $with | xargs -r grep -lx '//go:build !race' || true)
+  [ -z "$with" ] || files=$(go list -f '{{range .TestGoFiles}}{{$.Dir}}/{{.}} {{end}}{{range .XTestGoFiles}}{{$.Dir}}/{{.}} {{end}}' $with | xargs -r grep -lx '//go:build !race' || true)
   [ -z "${files-}" ] || run -run "^($(sed -n 's/^func \(Test[A-Za-z0-9]*\)(t .*/\1/p' $files | paste -sd'|'))\$" $(dirname $files | sort -u) || failed=1
   [ -z "$without" ] || run $without || failed=1
   [ -z "$browser" ] || (cd test/ui && run ./...) || failed=1

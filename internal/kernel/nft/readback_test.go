@@ -1,4 +1,4 @@
-package firewall
+package nft_test
 
 import (
 	"testing"
@@ -6,13 +6,16 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset/rulesettest"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
 // FuzzReadBack parses arbitrary kernel replies. The parsers must not panic, and must distinguish Bulkhead's sets from
 // others.
 func FuzzReadBack(f *testing.F) {
-	table := Compile(goldens[2].spec).Tables[0]
+	table := ruleset.Compile(rulesettest.Goldens[2].Spec).Tables[0]
 	for _, s := range table.Sets {
 		b := nft.NewBatch()
 		b.NewSet(table, s, unix.NLM_F_CREATE, 1, "")
@@ -30,14 +33,14 @@ func FuzzReadBack(f *testing.F) {
 			t.Errorf("a key of no bytes: %v", s.Key)
 		}
 		for _, data := range netlink.Attributes(at) {
-			_ = Key{IPv6Addr, InetProto, InetService}.Text(Element{Key: string(data), End: string(data)})
+			_ = nft.Key{nft.IPv6Addr, nft.InetProto, nft.InetService}.Text(nft.Element{Key: string(data), End: string(data)})
 		}
 	})
 }
 
 // TestSetReadsBack checks that an encoded set definition decodes to the same definition.
 func TestSetReadsBack(t *testing.T) {
-	for _, table := range Compile(goldens[2].spec).Tables {
+	for _, table := range ruleset.Compile(rulesettest.Goldens[2].Spec).Tables {
 		for _, s := range table.Sets {
 			b := nft.NewBatch()
 			b.NewSet(table, s, unix.NLM_F_CREATE, 1, "")

@@ -1,4 +1,4 @@
-package firewall
+package ruleset
 
 import (
 	"os"
@@ -10,7 +10,7 @@ import (
 
 // Each block that docs/contributing/ruleset.md quotes must appear in the golden file that it names.
 func TestRulesetPage(t *testing.T) {
-	page, err := os.ReadFile("../docs/contributing/ruleset.md")
+	page, err := os.ReadFile("../../../docs/contributing/ruleset.md")
 	if err != nil {
 		t.Fatal(err)
 	}
