@@ -135,6 +135,7 @@ type Workload struct {
 	Addrs      []string          `json:"addrs"`
 	Labels     map[string]string `json:"labels"`
 
+	ServiceAccount  string            `json:"serviceAccount,omitempty"`
 	NamespaceLabels map[string]string `json:"namespaceLabels,omitempty"`
 	Ports           []string          `json:"ports,omitempty"` // that its containers declare: "http=TCP/80", "UDP/53"
 	HostNetwork     bool              `json:"hostNetwork,omitempty"`

@@ -225,6 +225,7 @@ func (ix *Index) completeLocked(r *record) Workload {
 		if len(w.NamespaceLabels) == 0 {
 			w.NamespaceLabels = d.namespaceLabels
 		}
+		w.ServiceAccount = cmp.Or(w.ServiceAccount, d.reported.ServiceAccount)
 		w.Operated = w.Operated || d.reported.Operated
 		w.Ownership = max(w.Ownership, d.reported.Ownership)
 		w.Unready = w.Unready || d.reported.Unready

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -24,6 +25,8 @@ type Remembered struct {
 	Name      string    `json:"name"`
 	Labels    Labels    `json:"labels,omitempty"` // the labels that all its workloads share
 	Last      time.Time `json:"last"`             // approximately when a workload was last reported
+
+	ServiceAccount string `json:"serviceAccount,omitempty"` // of its latest workload that had one
 }
 
 // Service returns the service's name.
@@ -80,10 +83,11 @@ func (m *registry) note(w *Workload, now time.Time, living func() map[Service]bo
 	}
 	m.noteOwner(w)
 	old := m.of(w.Service)
-	next := &Remembered{w.Service.Namespace, w.Service.Name, w.Labels, now}
+	next := &Remembered{Namespace: w.Service.Namespace, Name: w.Service.Name, Labels: w.Labels, Last: now, ServiceAccount: w.ServiceAccount}
 	if old != nil {
 		next.Labels = sharedLabels(old.Labels, w.Labels)
-		if len(next.Labels) == len(old.Labels) && maps.Equal(next.Labels, old.Labels) && now.Sub(old.Last) < rememberEvery {
+		next.ServiceAccount = cmp.Or(w.ServiceAccount, old.ServiceAccount)
+		if next.ServiceAccount == old.ServiceAccount && maps.Equal(next.Labels, old.Labels) && now.Sub(old.Last) < rememberEvery {
 			return
 		}
 	}
@@ -265,10 +269,20 @@ func (v *View) StandIn(s Service) *Workload {
 	if r == nil {
 		return nil
 	}
-	w := &Workload{ID: "stand-in:" + s.String(), Namespace: s.Namespace, Name: s.Name, Service: s, Labels: r.Labels,
-		NamespaceLabels: Labels{metadataName: s.Namespace}}
+	w := r.standIn()
+	w.NamespaceLabels = Labels{metadataName: s.Namespace}
 	if others := v.In(s.Namespace); len(others) > 0 {
 		w.NamespaceLabels = others[0].NamespaceLabels
 	}
 	return w
 }
+
+func (r *Remembered) standIn() *Workload {
+	return &Workload{
+		ID: "stand-in:" + r.Service().String(), Namespace: r.Namespace, Name: r.Name,
+		Service: r.Service(), ServiceAccount: r.ServiceAccount, Labels: r.Labels,
+	}
+}
+
+// NativeLabels is like [Workload.NativeLabels] for the labels that the service's workloads share.
+func (r *Remembered) NativeLabels() Labels { return r.standIn().NativeLabels() }

@@ -14,6 +14,10 @@ import (
 // owner instead (see [ServiceOf]), because the components of a chart often share the application's name.
 var DefaultLabelOrder = []string{"app.kubernetes.io/name", "app", "k8s-app", "name"}
 
+// ServiceNameLabel is the label with which a user names the service of a workload, in place of the name that Bulkhead
+// would derive.
+const ServiceNameLabel = "bulkhead.dev/service-name"
+
 // String returns "namespace/name".
 func (s Service) String() string { return s.Namespace + "/" + s.Name }
 
@@ -68,7 +72,11 @@ func ServiceOfPod(ns, pod string, owner Owner, l Labels, order []string) Service
 	return serviceNamed(ns, cmp.Or(name, baseName(pod)))
 }
 
+// configured returns the service that [ServiceNameLabel] or a label of the configured order names.
 func configured(ns string, l Labels, order []string) (Service, bool) {
+	if name := l[ServiceNameLabel]; name != "" {
+		return serviceNamed(ns, name), true
+	}
 	for _, key := range order {
 		if v := l[key]; v != "" {
 			return serviceNamed(ns, v), true

@@ -113,10 +113,10 @@ func areReplicas(a, b Backend) bool {
 	if x.HostNetwork || y.HostNetwork { // policies match these by address
 		return a.Port == b.Port && x.ID == y.ID
 	}
-	return a.Port == b.Port && maps.Equal(x.Labels, y.Labels)
+	return a.Port == b.Port && x.SameLabels(y)
 }
 
-// selectedBy returns the labels of the remembered services that s selects.
+// selectedBy returns the labels, including the derived ones, of the remembered services that s selects.
 func (m *registry) selectedBy(s *KubeService) (out []Labels) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -128,7 +128,7 @@ func (m *registry) selectedBy(s *KubeService) (out []Labels) {
 	}
 	slices.SortFunc(found, func(a, b *Remembered) int { return strings.Compare(a.Name, b.Name) })
 	for _, r := range found[:min(len(found), maxFormerBackends)] {
-		out = append(out, r.Labels)
+		out = append(out, r.NativeLabels())
 	}
 	return out
 }

@@ -175,6 +175,7 @@ func (p *snapshot) updateLists(changes []Change) {
 			for k, val := range w.Labels {
 				labels.note(listKey{k, val}, half)
 			}
+			labels.note(serviceListKey(LabelValue(w.Service.Name)), half)
 			if w.HostNetwork {
 				hosts.note(listKey{}, half)
 			}

@@ -43,6 +43,7 @@ type Workload struct {
 	Labels          Labels
 	NamespaceLabels Labels // always holds kubernetes.io/metadata.name
 	Service         Service
+	ServiceAccount  string       `json:",omitempty"` // of a pod; empty if unknown
 	Addrs           []netip.Addr // never IPv4-mapped, and without zones; empty once the workload has ended
 	Ports           []ContainerPort
 	HostPorts       []HostPort `json:",omitempty"`
@@ -76,6 +77,7 @@ type NodeInfo struct {
 // same reports whether two workloads are equal in all fields.
 func (w *Workload) same(o *Workload) bool {
 	return w.ID == o.ID && w.Namespace == o.Namespace && w.Name == o.Name && w.Node == o.Node && w.Service == o.Service &&
+		w.ServiceAccount == o.ServiceAccount &&
 		w.HostNetwork == o.HostNetwork && w.Local == o.Local && w.Source == o.Source && w.Since.Equal(o.Since) &&
 		w.Adopted == o.Adopted && w.Operated == o.Operated && w.Ownership == o.Ownership && w.Unready == o.Unready && slices.Equal(w.Addrs, o.Addrs) && slices.Equal(w.Ports, o.Ports) &&
 		slices.Equal(w.HostPorts, o.HostPorts) && maps.Equal(w.Networks, o.Networks) && maps.Equal(w.Labels, o.Labels) && maps.Equal(w.NamespaceLabels, o.NamespaceLabels)

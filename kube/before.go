@@ -30,8 +30,11 @@ func (inv *Inventory) As(other *Inventory) (*Inventory, bool) {
 	for i := range out.Workloads {
 		w := &out.Workloads[i]
 		was := cmp.Or(pods[w.Namespace+"/"+w.Name], services[w.Service.String()])
-		if was != nil && !(maps.Equal(was.Labels, w.Labels) && slices.Equal(was.Ports, w.Ports)) {
-			w.Labels, w.Ports, differs = was.Labels, was.Ports, true
+		if was != nil && !(maps.Equal(was.Labels, w.Labels) && was.ServiceAccount == w.ServiceAccount && slices.Equal(was.Ports, w.Ports)) {
+			w.Labels = was.Labels
+			w.ServiceAccount = was.ServiceAccount
+			w.Ports = was.Ports
+			differs = true
 		}
 		w.NamespaceLabels = out.Namespaces[w.Namespace]
 	}

@@ -15,6 +15,9 @@ import (
 // namespaceNameLabel is set on every namespace by Kubernetes itself (NamespaceDefaultLabelName).
 const namespaceNameLabel = corev1.LabelMetadataName
 
+// defaultServiceAccount is the service account that Kubernetes gives to a pod whose manifest names none.
+const defaultServiceAccount = "default"
+
 // Inventory describes a cluster as its manifests do. Workloads[i] is the identity of Pods[i]. Pods, Workloads and
 // Services are sorted by namespace and name.
 type Inventory struct {
@@ -71,7 +74,9 @@ func (inv *Inventory) finish() {
 		if inv.Namespaces[ns] == nil {
 			inv.Namespaces[ns] = namespaceLabels(ns, nil)
 		}
-		inv.Workloads = append(inv.Workloads, workload(&inv.Pods[i], inv.Namespaces[ns]))
+		w := workload(&inv.Pods[i], inv.Namespaces[ns])
+		w.ServiceAccount = cmp.Or(w.ServiceAccount, defaultServiceAccount)
+		inv.Workloads = append(inv.Workloads, w)
 	}
 }
 
@@ -111,6 +116,7 @@ func workload(p *corev1.Pod, ns identity.Labels) identity.Workload {
 		Labels:          identity.Labels(p.Labels),
 		NamespaceLabels: ns,
 		Service:         identity.ServiceOfPod(p.Namespace, p.Name, owner(p), identity.Labels(p.Labels), nil),
+		ServiceAccount:  cmp.Or(p.Spec.ServiceAccountName, p.Spec.DeprecatedServiceAccount),
 		HostNetwork:     p.Spec.HostNetwork,
 		Operated:        isOperator(owner(p).Kind),
 		Unready:         slices.ContainsFunc(p.Status.Conditions, notReady),

@@ -168,7 +168,7 @@ func (f *finder) change(c identity.Change) {
 		}
 	}
 	same := c.Before != nil && c.After != nil && sameReach(c.Before, c.After)
-	if same && maps.Equal(c.Before.Labels, c.After.Labels) && maps.Equal(c.Before.NamespaceLabels, c.After.NamespaceLabels) {
+	if same && c.Before.SameLabels(c.After) && maps.Equal(c.Before.NamespaceLabels, c.After.NamespaceLabels) {
 		return // no field that rules depend on has changed
 	}
 	for _, w := range []*identity.Workload{c.Before, c.After} {
@@ -264,7 +264,7 @@ func (f *finder) port(key identity.VIPKey) {
 	for _, b := range f.view.Backends(key) {
 		w := b.Workload
 		f.ids[w.ID] = true
-		if alike := last != nil && !w.HostNetwork && last.Namespace == w.Namespace && maps.Equal(last.Labels, w.Labels); alike {
+		if alike := last != nil && !w.HostNetwork && last.Namespace == w.Namespace && last.SameLabels(w); alike {
 			f.addressesBehind(w)
 			continue // replicas match the same selectors
 		}

@@ -4,8 +4,6 @@ import (
 	"net/netip"
 	"slices"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
@@ -249,10 +247,8 @@ func (p *peer) candidates(v *identity.View, subject *identity.Workload) []*ident
 		return best
 	}
 	for i := range p.pods.terms {
-		if t := &p.pods.terms[i]; t.op == metav1.LabelSelectorOpIn && len(t.values) == 1 {
-			if list := v.Labelled(t.key, t.values[0]); len(list) < len(best) {
-				best = list
-			}
+		if list, ok := p.pods.terms[i].candidates(v); ok && len(list) < len(best) {
+			best = list
 		}
 	}
 	return best

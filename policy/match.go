@@ -205,7 +205,7 @@ func (p *peer) namespace(subject *identity.Workload) string { return cmp.Or(p.ow
 func (p *peer) followsSubject() bool { return p.kind == PeerPods && p.spaces == nil && p.own == "" }
 
 func (p *peer) selected(subject, w *identity.Workload) bool {
-	if w == nil || w.HostNetwork || p.pods != nil && !p.pods.matches(w.Labels) {
+	if w == nil || w.HostNetwork || p.pods != nil && !p.pods.matchesPod(w) {
 		return false
 	}
 	if p.spaces == nil {

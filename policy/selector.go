@@ -17,9 +17,10 @@ import (
 type selector struct{ terms []term }
 
 type term struct {
-	key    string
-	op     metav1.LabelSelectorOperator
-	values []string
+	key     string
+	op      metav1.LabelSelectorOperator
+	values  []string
+	derived bool // the key is that of a derived label, and the policy sees those
 }
 
 // compileSelector compiles a selector that check has validated.
@@ -32,10 +33,10 @@ func compileSelector(s *metav1.LabelSelector) *selector {
 		// "matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is
 		// equivalent to an element of matchExpressions, whose key field is "key", the operator is
 		// "In", and the values array contains only "value"."
-		out.terms = append(out.terms, term{k, metav1.LabelSelectorOpIn, []string{s.MatchLabels[k]}})
+		out.terms = append(out.terms, term{key: k, op: metav1.LabelSelectorOpIn, values: []string{s.MatchLabels[k]}})
 	}
 	for _, e := range s.MatchExpressions {
-		out.terms = append(out.terms, term{e.Key, e.Operator, slices.Clone(e.Values)})
+		out.terms = append(out.terms, term{key: e.Key, op: e.Operator, values: slices.Clone(e.Values)})
 	}
 	return out
 }
@@ -51,10 +52,14 @@ func (s *selector) matches(l identity.Labels) bool {
 	return true
 }
 
-// matches reports whether labels satisfy the term. A missing label satisfies NotIn and DoesNotExist, as in
-// labels.Requirement.Matches of k8s.io/apimachinery. An unknown operator matches nothing.
 func (t *term) matches(l identity.Labels) bool {
 	value, has := l[t.key]
+	return t.admits(value, has)
+}
+
+// admits reports whether a label satisfies the term. A missing label satisfies NotIn and DoesNotExist, as in
+// labels.Requirement.Matches of k8s.io/apimachinery. An unknown operator matches nothing.
+func (t *term) admits(value string, has bool) bool {
 	switch t.op {
 	case metav1.LabelSelectorOpIn:
 		return has && slices.Contains(t.values, value)

@@ -237,10 +237,15 @@ func (l *links) eachSelectorPeer(w *identity.Workload, do func(link)) {
 	}
 	each(l.rest)
 	each(l.labels[labelLink{namespace: w.Namespace}])
-	for k, v := range w.Labels {
-		each(l.labels[labelLink{w.Namespace, k, v}])
-		each(l.labels[labelLink{"", k, v}])
+	withLabel := func(key, value string) {
+		each(l.labels[labelLink{w.Namespace, key, value}])
+		each(l.labels[labelLink{"", key, value}])
 	}
+	for k, v := range w.Labels {
+		withLabel(k, v)
+	}
+	withLabel(identity.ServiceLabel, identity.LabelValue(w.Service.Name))
+	withLabel(identity.ServiceAccountLabel, identity.LabelValue(w.ServiceAccount))
 	for k, v := range w.NamespaceLabels {
 		each(l.byNamespace[spaceLink{k, v}])
 	}

@@ -34,7 +34,7 @@ func (s *Set) selecting(w *identity.Workload, d Direction) []*compiled {
 	}
 	var out []*compiled
 	for _, c := range s.spaces[w.Namespace] {
-		if c.sideRules(d) != nil && c.selects.matches(w.Labels) {
+		if c.sideRules(d) != nil && c.selects.matchesPod(w) {
 			out = append(out, c)
 		}
 	}
@@ -61,7 +61,7 @@ func (s *Set) cluster(tier Tier, w *identity.Workload, d Direction) []*compiled 
 
 // selected reports whether the policy selects a workload.
 func (c *compiled) selected(w *identity.Workload) bool {
-	if w.HostNetwork || !c.selects.matches(w.Labels) {
+	if w.HostNetwork || !c.selects.matchesPod(w) {
 		return false
 	}
 	if c.spaces != nil {

@@ -119,7 +119,8 @@ type Service struct {
 	Name            string                   `json:"name"`
 	Mode            policy.Mode              `json:"mode"`
 	Replicas        int                      `json:"replicas"`
-	Labels          identity.Labels          `json:"labels,omitempty"` // that its present and past workloads share
+	Labels          identity.Labels          `json:"labels,omitempty"`         // that its present and past workloads share
+	ServiceAccount  string                   `json:"serviceAccount,omitempty"` // of its latest workload
 	NamespaceLabels identity.Labels          `json:"namespaceLabels,omitempty"`
 	Profile         *flow.Profile            `json:"profile,omitempty"`
 	Listening       []identity.ContainerPort `json:"listening,omitempty"`
@@ -133,16 +134,17 @@ func (s *Service) ID() identity.Service {
 
 // Workload has the fields of identity.Workload that policies depend on.
 type Workload struct {
-	Name        string                   `json:"name"`
-	Node        string                   `json:"node,omitempty"`
-	Labels      identity.Labels          `json:"labels,omitempty"`
-	Addrs       []netip.Addr             `json:"addrs,omitempty"`
-	Ports       []identity.ContainerPort `json:"ports,omitempty"`
-	Since       time.Time                `json:"since,omitzero"`
-	HostNetwork bool                     `json:"hostNetwork,omitempty"`
-	Operated    bool                     `json:"operated,omitempty"`
-	Unready     bool                     `json:"unready,omitempty"`
-	Unobserved  bool                     `json:"unobserved,omitempty"` // its node does not report connections
+	Name           string                   `json:"name"`
+	Node           string                   `json:"node,omitempty"`
+	Labels         identity.Labels          `json:"labels,omitempty"`
+	ServiceAccount string                   `json:"serviceAccount,omitempty"`
+	Addrs          []netip.Addr             `json:"addrs,omitempty"`
+	Ports          []identity.ContainerPort `json:"ports,omitempty"`
+	Since          time.Time                `json:"since,omitzero"`
+	HostNetwork    bool                     `json:"hostNetwork,omitempty"`
+	Operated       bool                     `json:"operated,omitempty"`
+	Unready        bool                     `json:"unready,omitempty"`
+	Unobserved     bool                     `json:"unobserved,omitempty"` // its node does not report connections
 }
 
 // Node is a node of the cluster.

@@ -126,6 +126,7 @@ type trimmed struct {
 	Metadata meta `json:"metadata"`
 	Spec     struct {
 		NodeName       string      `json:"nodeName,omitempty"` // Pod
+		ServiceAccount string      `json:"serviceAccountName,omitempty"`
 		HostNetwork    bool        `json:"hostNetwork,omitempty"`
 		Containers     []container `json:"containers,omitempty"`
 		InitContainers []container `json:"initContainers,omitempty"`
@@ -217,6 +218,7 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 	case Pods:
 		p := corev1.Pod{ObjectMeta: m}
 		p.Spec.NodeName, p.Spec.HostNetwork = t.Spec.NodeName, t.Spec.HostNetwork
+		p.Spec.ServiceAccountName = t.Spec.ServiceAccount
 		p.Spec.Containers, p.Spec.InitContainers = containers(t.Spec.Containers), containers(t.Spec.InitContainers)
 		p.Status.Phase, p.Status.PodIP, p.Status.PodIPs, p.Status.StartTime = t.Status.Phase, t.Status.PodIP, t.Status.PodIPs, t.Status.StartTime
 		o.Pod = kube.Workload(&p, order)
@@ -251,6 +253,8 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 // its controller is not ByLabels, because its name still identifies the service.
 func ownership(p *corev1.Pod, service identity.Service) identity.Ownership {
 	switch {
+	case p.Labels[identity.ServiceNameLabel] != "" && !strings.HasPrefix(p.Name, service.Name+"-"):
+		return identity.ByLabels
 	case metav1.GetControllerOf(p) != nil:
 		return identity.ByOwner
 	case identity.ServiceOf(p.Namespace, p.Name, nil, nil) != service:

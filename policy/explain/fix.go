@@ -43,7 +43,7 @@ func (a *explainer) fix(d policy.SideDecision) *Fix {
 func (a *explainer) selectsOthers(p *policy.Policy) bool {
 	s := &p.Spec.PodSelector
 	return len(s.MatchLabels)+len(s.MatchExpressions) == 0 || slices.ContainsFunc(a.view.In(a.subject.Namespace), func(w *identity.Workload) bool {
-		return w.Service != a.subject.Service && !w.HostNetwork && selects(s, w.Labels)
+		return w.Service != a.subject.Service && !w.HostNetwork && selects(s, p.PodLabels(w))
 	})
 }
 
@@ -220,7 +220,7 @@ func (a *explainer) selectsMore(p *policy.Policy, peer policy.Peer) bool {
 		among = a.view.In(p.Namespace)
 	}
 	return slices.ContainsFunc(among, func(w *identity.Workload) bool {
-		return w.Service != a.other().Workload.Service && !w.HostNetwork && selects(s, w.Labels) &&
+		return w.Service != a.other().Workload.Service && !w.HostNetwork && selects(s, p.PodLabels(w)) &&
 			(peer.NamespaceSelector == nil || selects(peer.NamespaceSelector, w.NamespaceLabels))
 	})
 }

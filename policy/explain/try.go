@@ -107,7 +107,7 @@ func (a *explainer) peer(p *policy.Policy, r policy.Rule, peer policy.Peer) stri
 		whose    string
 		labels   identity.Labels
 	}{
-		{peer.PodSelector, func(x *policy.Peer, l *metav1.LabelSelector) { x.PodSelector = l }, "label", a.otherName(), other.Labels},
+		{peer.PodSelector, func(x *policy.Peer, l *metav1.LabelSelector) { x.PodSelector = l }, "label", a.otherName(), p.PodLabels(other)},
 		{peer.NamespaceSelector, func(x *policy.Peer, l *metav1.LabelSelector) { x.NamespaceSelector = l }, "namespace label", space, other.NamespaceLabels},
 	} {
 		for _, less := range withoutOneTerm(s.selector) {
@@ -161,13 +161,13 @@ func (a *explainer) nearSubject(p *policy.Policy) []Rule {
 		return nil
 	}
 	for _, less := range withoutOneTerm(&p.Spec.PodSelector) {
-		if !selects(less.selector, a.subject.Labels) {
+		if !selects(less.selector, p.PodLabels(a.subject)) {
 			continue
 		}
 		for i, r := range p.Rules(a.dir) {
 			if r.Action == policy.ActionAllow && a.ruleMatches(p, r) {
 				return []Rule{{Rule: name(p, a.dir, i), Source: p.At(path(a.dir, i)), Action: r.Action.String(), Match: Near,
-					Why: fmt.Sprintf("would allow it, but its policy selects %s, and %s/%s has %s", less.asked, a.subject.Namespace, a.subject.Name, has(a.subject.Labels, less.key))}}
+					Why: fmt.Sprintf("would allow it, but its policy selects %s, and %s/%s has %s", less.asked, a.subject.Namespace, a.subject.Name, has(p.PodLabels(a.subject), less.key))}}
 			}
 		}
 	}

@@ -126,6 +126,16 @@ func (l labels) matches(have identity.Labels) bool {
 	return true
 }
 
+// matchesPod is like matches for a pod selector. It sees the derived labels; derivedLabels reports policies that cannot.
+func (l labels) matchesPod(w *identity.Workload) bool {
+	for k, c := range l {
+		if !c.admits(w.Label(k)) {
+			return false
+		}
+	}
+	return true
+}
+
 // contradiction returns a key for which the selector admits neither a value nor absence, or "".
 func (l labels) contradiction() string {
 	for _, k := range slices.Sorted(maps.Keys(l)) {
@@ -183,7 +193,7 @@ func (p pods) match(w *identity.Workload) bool {
 
 // matchWherever is like match, but also matches host-network workloads.
 func (p pods) matchWherever(w *identity.Workload) bool {
-	return p.spaces.matches(spaceLabels(w)) && p.own.matches(w.Labels)
+	return p.spaces.matches(spaceLabels(w)) && p.own.matchesPod(w)
 }
 
 func spaceLabels(w *identity.Workload) identity.Labels {

@@ -162,7 +162,11 @@ func (l *linter) candidates(p pods) []*identity.Workload {
 		try(l.view.In(c.values[0]))
 	}
 	for k, c := range p.own {
-		if c.single() {
+		switch {
+		case !c.single(), k == identity.ServiceAccountLabel:
+		case k == identity.ServiceLabel:
+			try(l.view.WithServiceLabel(c.values[0]))
+		default:
 			try(l.view.Labelled(k, c.values[0]))
 		}
 	}
@@ -305,7 +309,7 @@ func (l *linter) otherNamespaceHint(x policy.Peer, p *policy.Policy) string {
 	}
 	own := readLabels(x.PodSelector)
 	for _, w := range l.candidates(pods{own: own}) {
-		if !w.HostNetwork && own.matches(w.Labels) {
+		if !w.HostNetwork && own.matchesPod(w) {
 			return fmt.Sprintf(" of namespace %s; namespace %s has some, and a podSelector alone matches only the policy's own namespace: add namespaceSelector: {matchLabels: {%s: %s}} to the same list item",
 				p.Namespace, w.Namespace, nameLabel, w.Namespace)
 		}

@@ -26,7 +26,7 @@ func (l *linter) learnLabels() {
 	pods, spaces := map[string]map[string]bool{}, map[string]map[string]bool{}
 	names := map[string]bool{}
 	for _, w := range l.view.Workloads {
-		collect(pods, w.Labels)
+		collect(pods, w.NativeLabels())
 		if !names[w.Namespace] {
 			names[w.Namespace] = true
 			collect(spaces, spaceLabels(w))

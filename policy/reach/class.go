@@ -81,6 +81,9 @@ func behindOf(view *identity.View, services map[policy.ServiceRef]bool) map[*ide
 func (v *vocabulary) signature(w *identity.Workload, behind map[*identity.Workload][]string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%q %q", w.Namespace, w.Service.Name)
+	if v.podKeys[identity.ServiceAccountLabel] {
+		fmt.Fprintf(&b, " %q", w.ServiceAccount)
+	}
 	write := func(keys map[string]bool, labels identity.Labels) {
 		for _, k := range slices.Sorted(maps.Keys(keys)) {
 			if value, has := labels[k]; has {

@@ -2,7 +2,6 @@ package simulate
 
 import (
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 
@@ -19,7 +18,7 @@ func (e *Edge) Through(view *identity.View, service netip.AddrPort) {
 		if w.Unready || w.HostNetwork || b.Port != e.Port || w.Service.String() != e.Server {
 			continue
 		}
-		if !slices.ContainsFunc(e.Servers, func(p identity.Peer) bool { return p.Workload != nil && maps.Equal(p.Workload.Labels, w.Labels) }) {
+		if !slices.ContainsFunc(e.Servers, func(p identity.Peer) bool { return p.Workload != nil && p.Workload.SameLabels(w) }) {
 			e.Servers = append(slices.Clip(e.Servers), identity.Peer{Kind: identity.Pod, Addr: w.Addrs[0], Workload: w})
 		}
 	}

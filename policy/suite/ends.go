@@ -223,7 +223,7 @@ func (c *Cluster) labelled(namespace, selector string) ([]Member, error) {
 	}
 	var out []*identity.Workload
 	for _, w := range c.view.In(namespace) {
-		if s.Matches(labels.Set(w.Labels)) {
+		if s.Matches(labels.Set(w.NativeLabels())) {
 			out = append(out, w)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 )
 
@@ -96,6 +97,8 @@ func podOf(w *api.Workload) (*corev1.Pod, error) {
 	p := &corev1.Pod{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"}}
 	p.Namespace, p.Name, p.Labels = w.Namespace, w.Name, w.Labels
 	p.Spec.NodeName, p.Spec.HostNetwork = w.Node, w.HostNetwork
+	p.Spec.ServiceAccountName = w.ServiceAccount
+	keepService(p, w.Service)
 	c := corev1.Container{Name: "workload"}
 	for _, text := range w.Ports {
 		port, err := containerPort(text)
@@ -112,6 +115,14 @@ func podOf(w *api.Workload) (*corev1.Pod, error) {
 		p.Status.Phase = corev1.PodSucceeded // a workload without addresses must not get one assigned
 	}
 	return p, nil
+}
+
+// keepService gives a pod the listed service if its name and labels alone, without its owner, would lead to another.
+func keepService(p *corev1.Pod, listed string) {
+	service, err := identity.ParseService(listed)
+	if err == nil && service != identity.ServiceOfPod(p.Namespace, p.Name, identity.Owner{}, p.Labels, nil) {
+		metav1.SetMetaDataLabel(&p.ObjectMeta, identity.ServiceNameLabel, service.Name)
+	}
 }
 
 func serviceOf(namespace string, f *api.Front) (*corev1.Service, error) {

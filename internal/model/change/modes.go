@@ -131,7 +131,7 @@ func selectsByName(exists map[state.PolicyRef]state.Policy, s identity.Service, 
 		}
 		selects, err := metav1.LabelSelectorAsSelector(&p.Spec.PodSelector)
 		if err == nil && !slices.ContainsFunc(known, func(r *identity.Remembered) bool {
-			return r.Namespace == s.Namespace && selects.Matches(labels.Set(r.Labels))
+			return r.Namespace == s.Namespace && selects.Matches(labels.Set(r.NativeLabels()))
 		}) {
 			return true
 		}

@@ -1,7 +1,6 @@
 package resolve
 
 import (
-	"maps"
 	"net/netip"
 	"slices"
 
@@ -84,7 +83,7 @@ func servicePeers(view *identity.View, s identity.Service) []identity.Peer {
 // distinctLabels keeps one of the replicas that have the same labels.
 func distinctLabels(peers []identity.Peer) (out []identity.Peer) {
 	for _, p := range peers {
-		if !slices.ContainsFunc(out, func(o identity.Peer) bool { return maps.Equal(o.Workload.Labels, p.Workload.Labels) }) {
+		if !slices.ContainsFunc(out, func(o identity.Peer) bool { return o.Workload.SameLabels(p.Workload) }) {
 			out = append(out, p)
 		}
 	}

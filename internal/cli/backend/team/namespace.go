@@ -121,14 +121,14 @@ var anyNode = netip.MustParseAddr("127.0.0.1")
 
 func (n *namespace) addWorkloads(index *identity.Index, s *servicegraph.Service) {
 	if s.Labels != nil {
-		index.Hear(identity.Remembered{Namespace: s.Namespace, Name: s.Name, Labels: s.Labels, Last: n.now})
+		index.Hear(identity.Remembered{Namespace: s.Namespace, Name: s.Name, ServiceAccount: s.ServiceAccount, Labels: s.Labels, Last: n.now})
 	}
 	for _, w := range s.Workloads {
 		n.observers[w.Node] = !w.Unobserved
 		index.Upsert(identity.Workload{
 			ID: s.Namespace + "/" + w.Name, Namespace: s.Namespace, Name: w.Name, Service: s.ID(), Node: w.Node, Labels: w.Labels,
 			NamespaceLabels: s.NamespaceLabels, Addrs: w.Addrs, Ports: w.Ports, HostNetwork: w.HostNetwork, Operated: w.Operated,
-			Unready: w.Unready, Since: w.Since, Source: identity.SourceKube,
+			ServiceAccount: w.ServiceAccount, Unready: w.Unready, Since: w.Since, Source: identity.SourceKube,
 		})
 	}
 }

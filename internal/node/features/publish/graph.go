@@ -164,6 +164,7 @@ func (p *parts) service(svc identity.Service, namespace string) servicegraph.Ser
 	out := servicegraph.Service{Namespace: svc.Namespace, Name: svc.Name, Mode: p.modes.Of(svc), Replicas: len(p.members[svc])}
 	if r := p.View.Remembered(svc); r != nil {
 		out.Labels = r.Labels
+		out.ServiceAccount = r.ServiceAccount
 	}
 	if list := p.View.In(svc.Namespace); len(list) > 0 {
 		out.NamespaceLabels = list[0].NamespaceLabels
@@ -180,8 +181,10 @@ func (p *parts) service(svc identity.Service, namespace string) servicegraph.Ser
 	for i, w := range slices.Concat(p.services[svc], p.members[svc]) {
 		next := servicegraph.Workload{Name: w.Name, Node: w.Node, Labels: w.Labels, Addrs: w.Addrs, Ports: w.Ports, Since: w.Since,
 			HostNetwork: w.HostNetwork, Operated: w.Operated, Unready: w.Unready, Unobserved: !p.View.IsHere(w) && !p.observers[w.Node]}
+		next.ServiceAccount = w.ServiceAccount
 		represents := func(o servicegraph.Workload) bool {
-			return o.Name == w.Name || i >= len(p.services[svc]) && o.Unobserved == next.Unobserved && o.Unready == w.Unready && maps.Equal(o.Labels, w.Labels)
+			return o.Name == w.Name || i >= len(p.services[svc]) && o.Unobserved == next.Unobserved && o.Unready == w.Unready &&
+				o.ServiceAccount == w.ServiceAccount && maps.Equal(o.Labels, w.Labels)
 		}
 		isStandIn := p.View.Workload(w.ID) == nil
 		if len(out.Workloads) < maxLabelSets && !isStandIn && !slices.ContainsFunc(out.Workloads, represents) {

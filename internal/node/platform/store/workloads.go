@@ -22,6 +22,8 @@ type Workload struct {
 	RuntimeLabels identity.Labels `json:"runtimeLabels,omitempty"`
 	// Service is the name of its service when its pod object was deleted. Labels alone do not show the pod's owner.
 	Service string `json:"service,omitempty"`
+	// ServiceAccount is that of its pod object when that was deleted.
+	ServiceAccount string `json:"serviceAccount,omitempty"`
 	// AwaitsLabels names the runtime that has yet to report them, if any.
 	AwaitsLabels string `json:"awaitsLabels,omitempty"`
 

@@ -41,7 +41,9 @@ func (c *Member) routineEnded(ctx context.Context) error {
 func (c *Member) publishEnded() {
 	now := map[string][]byte{}
 	for _, r := range c.endedServices(maxEnded) {
-		value, err := encodeEndpoint(&identity.Workload{Namespace: r.Namespace, Name: r.Name, Service: r.Service(), Labels: r.Labels})
+		value, err := encodeEndpoint(&identity.Workload{
+			Namespace: r.Namespace, Name: r.Name, Service: r.Service(), ServiceAccount: r.ServiceAccount, Labels: r.Labels,
+		})
 		if err == nil {
 			now[endedKey+r.Service().String()] = value
 		}
@@ -116,5 +118,7 @@ func (c *Member) receiveEnded(owner, key string) {
 		c.log.Debug("service refused", "node", owner, "service", key, "err", err)
 		return
 	}
-	c.index.Hear(identity.Remembered{Namespace: w.Service.Namespace, Name: w.Service.Name, Labels: w.Labels, Last: c.now()})
+	c.index.Hear(identity.Remembered{
+		Namespace: w.Service.Namespace, Name: w.Service.Name, ServiceAccount: w.ServiceAccount, Labels: w.Labels, Last: c.now(),
+	})
 }

@@ -26,6 +26,7 @@ type endpoint struct {
 	Owned     bool              `cbor:"8,keyasint,omitempty"` // Service is derived from the pod's owner; earlier versions derived it from a label
 	Operated  bool              `cbor:"9,keyasint,omitempty"`
 	Published []publishedPort   `cbor:"10,keyasint,omitempty"`
+	Account   string            `cbor:"11,keyasint,omitempty"` // the service account
 }
 
 type endpointPort struct {
@@ -59,6 +60,7 @@ var endpointCodec = rpc.CBOR(cbor.DecOptions{MaxNestedLevels: 4, MaxArrayElement
 // encodeEndpoint encodes a local workload.
 func encodeEndpoint(w *identity.Workload) ([]byte, error) {
 	e := endpoint{Namespace: w.Namespace, Name: w.Name, Service: w.Service.Name, Labels: w.Labels, Owned: true, Operated: w.Operated}
+	e.Account = w.ServiceAccount
 	for k, v := range w.NamespaceLabels {
 		if k != spaceName {
 			if e.Space == nil {
@@ -101,6 +103,7 @@ func decodeEndpoint(owner, key string, value []byte) (identity.Workload, error) 
 	w := identity.Workload{
 		ID: endpointID(owner, key), Namespace: e.Namespace, Name: e.Name, Node: owner, Labels: e.Labels, Source: identity.SourceGossip, Operated: e.Operated,
 	}
+	w.ServiceAccount = e.Account
 	if e.Service != "" && e.Owned {
 		w.Service = identity.Service{Namespace: e.Namespace, Name: e.Service}
 	}
@@ -126,8 +129,9 @@ func (e *endpoint) check(key string) error {
 	if strings.Contains(key, "/") {
 		return fmt.Errorf("key %.80q: has a slash", key)
 	}
-	for what, text := range map[string]string{"key": key, "namespace": e.Namespace, "name": e.Name, "service": e.Service} {
-		if text == "" && what != "service" || len(text) > maxLabelText || strings.ContainsFunc(text, unicode.IsControl) {
+	for what, text := range map[string]string{"key": key, "namespace": e.Namespace, "name": e.Name, "service": e.Service, "account": e.Account} {
+		optional := what == "service" || what == "account"
+		if text == "" && !optional || len(text) > maxLabelText || strings.ContainsFunc(text, unicode.IsControl) {
 			return fmt.Errorf("%s %.80q: want 1 to %d bytes without control characters", what, text, maxLabelText)
 		}
 	}

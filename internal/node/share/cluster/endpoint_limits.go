@@ -19,6 +19,7 @@ const maxEndpointLabels = 40 << 10
 func (e *endpoint) limit() {
 	e.Namespace, e.Name = cmp.Or(plainText(e.Namespace), "?"), cmp.Or(plainText(e.Name), "?")
 	e.Service = plainText(e.Service)
+	e.Account = plainText(e.Account)
 	budget := maxEndpointLabels
 	e.Labels, e.Space = limitLabels(e.Labels, &budget), limitLabels(e.Space, &budget)
 	for i := range e.Ports {

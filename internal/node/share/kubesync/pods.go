@@ -94,7 +94,10 @@ func (k *API) keepLabels(pod string) {
 	k.dataplane.Update(w, "labels", func(r *store.Workload) bool {
 		me := k.index.View().Workload(w.ID())
 		if me != nil {
-			r.Labels, r.RuntimeLabels, r.Service = nil, maps.Clone(me.Labels), me.Service.Name
+			r.Labels = nil
+			r.RuntimeLabels = maps.Clone(me.Labels)
+			r.Service = me.Service.Name
+			r.ServiceAccount = me.ServiceAccount
 		}
 		return me != nil
 	})

@@ -66,7 +66,7 @@ func (s *Identities) Sync(set *policy.Set, index *identity.Index) {
 		}
 		index.Upsert(identity.Workload{ID: sharedPrefix + a.String(), Namespace: w.Namespace, Name: w.Service.Name + "@" + a.String(),
 			Node: w.Node, Labels: w.Labels, NamespaceLabels: w.NamespaceLabels, Service: w.Service, Ports: w.Ports,
-			Addrs: []netip.Addr{a}, Source: identity.SourceInventory})
+			ServiceAccount: w.ServiceAccount, Addrs: []netip.Addr{a}, Source: identity.SourceInventory})
 	}
 	s.entered = owners
 }

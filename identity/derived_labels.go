@@ -1,0 +1,85 @@
+package identity
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"strings"
+)
+
+// Bulkhead derives these labels for the pod selectors of its own policy kinds. They are computed from the fields of a
+// workload and are never stored in [Workload.Labels]. They therefore take no memory, a pod's own label with the same
+// key has no effect on them, and the selectors of NetworkPolicies and Services do not see them.
+const (
+	// ServiceLabel holds the name of the workload's service, without the namespace.
+	ServiceLabel = "bulkhead.dev/service"
+	// ServiceAccountLabel holds the name of a pod's service account. Workloads without one do not have it.
+	ServiceAccountLabel = "bulkhead.dev/service-account"
+)
+
+var derivedLabels = [...]string{ServiceLabel, ServiceAccountLabel}
+
+// IsDerivedLabel reports whether Bulkhead derives the label with this key.
+func IsDerivedLabel(key string) bool { return key == ServiceLabel || key == ServiceAccountLabel }
+
+// Label returns the value of a label as native policies see it: derived, or else the workload's own.
+func (w *Workload) Label(key string) (value string, has bool) {
+	switch key {
+	case ServiceLabel:
+		return LabelValue(w.Service.Name), w.Service.Name != ""
+	case ServiceAccountLabel:
+		return LabelValue(w.ServiceAccount), w.ServiceAccount != ""
+	}
+	value, has = w.Labels[key]
+	return value, has
+}
+
+// NativeLabels returns a new map with all labels that native policies see.
+func (w *Workload) NativeLabels() Labels {
+	out := make(Labels, len(w.Labels)+len(derivedLabels))
+	maps.Copy(out, w.Labels)
+	for _, key := range derivedLabels {
+		delete(out, key)
+		if value, has := w.Label(key); has {
+			out[key] = value
+		}
+	}
+	return out
+}
+
+// SameLabels reports whether two workloads have the same labels, both their own and the derived ones.
+func (w *Workload) SameLabels(o *Workload) bool {
+	return w.Service.Name == o.Service.Name && w.ServiceAccount == o.ServiceAccount && maps.Equal(w.Labels, o.Labels)
+}
+
+// maxLabelValue is the maximum length of a label's value in Kubernetes, in bytes.
+const maxLabelValue = 63
+
+// LabelValue returns the value of a derived label for the name of a service or service account. That is the name itself
+// if it is a valid label value. Otherwise it is the valid beginning of the name, followed by a hash of the whole.
+func LabelValue(name string) string {
+	valid := 0
+	for valid < len(name) && (isAlphanumeric(name[valid]) || valid > 0 && strings.IndexByte("-_.", name[valid]) >= 0) {
+		valid++
+	}
+	if name == "" || valid == len(name) && valid <= maxLabelValue && isAlphanumeric(name[valid-1]) {
+		return name
+	}
+	sum := sha256.Sum256([]byte(name))
+	suffix := fmt.Sprintf("-%x", sum[:6])
+	return strings.TrimPrefix(name[:min(valid, maxLabelValue-len(suffix))]+suffix, "-")
+}
+
+func isAlphanumeric(c byte) bool {
+	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
+}
+
+// serviceListKey is the key under which a view lists the workloads with a value of [ServiceLabel]. It is not a valid
+// label key, so it cannot collide with a pod's own label.
+func serviceListKey(value string) listKey { return listKey{" service", value} }
+
+// WithServiceLabel lists the workloads of all namespaces whose [ServiceLabel] has the value, sorted by ID.
+func (v *View) WithServiceLabel(value string) []*Workload {
+	x, _ := v.labels.Get(workloadList{listKey: serviceListKey(value)})
+	return x.workloads()
+}
