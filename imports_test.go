@@ -44,7 +44,7 @@ var groups = []group{
 		{"internal/model", with(model, "api", "kube", "internal/servicename", "internal/servicegraph")},
 		{"internal/servicegraph", with(model, "alert")},
 		{"internal/servicename", []string{"identity"}},
-		{"internal/policytools", with(model, "api", "kube", "internal/model")},
+		{"internal/policytools", with(model, "api", "kube", "internal/model", "internal/servicename")},
 	}},
 	{"The kernel", []layerRule{
 		{"firewall", with(model, "internal/firewall", "internal/kernel", "internal/protocol")},

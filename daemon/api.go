@@ -58,6 +58,11 @@ func (d *Daemon) Review(ctx context.Context) (api.Review, error) {
 	return d.node.Query.Review(ctx)
 }
 
+// Routes evaluates the calls that Ingresses and Gateway API routes declare.
+func (d *Daemon) Routes(ctx context.Context) (api.Routes, error) {
+	return d.node.Query.Routes(ctx)
+}
+
 // Decide accepts or refuses one held edge, or all of a client. A decision can be reversed and is shared with other
 // nodes.
 func (d *Daemon) Decide(ctx context.Context, r api.ReviewRequest) (api.Review, error) {

@@ -51,6 +51,11 @@ type AlertBackend interface {
 	AlertChange(ctx context.Context, r api.AlertChangeRequest) (api.AlertChange, error)
 }
 
+// routeLister is an optional extension of Backend that serves the routes of a Kubernetes cluster.
+type routeLister interface {
+	Routes(ctx context.Context) (api.Routes, error)
+}
+
 // AdoptBackend is an optional extension of Backend for containers that run without rules.
 type AdoptBackend interface {
 	Unprotected(ctx context.Context) ([]api.Unprotected, error)

@@ -57,6 +57,9 @@ func (s *Server) routes() *http.ServeMux {
 	if b, ok := b.(objectHistorian); ok {
 		m.HandleFunc("GET "+api.PathObjectHistory, plain(s, b.ObjectHistory))
 	}
+	if b, ok := b.(routeLister); ok {
+		m.HandleFunc("GET "+api.PathRoutes, plain(s, b.Routes))
+	}
 	if b, ok := b.(edgeForgetter); ok {
 		m.HandleFunc("POST "+api.PathEdgesForget, posted(s, b.ForgetEdges))
 	}

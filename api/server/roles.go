@@ -41,6 +41,7 @@ var roles = map[string]Role{
 	"GET " + api.PathAudit:        Viewer,
 	"GET " + api.PathAuditVerify:  Viewer,
 	"GET " + api.PathLearning:     Viewer,
+	"GET " + api.PathRoutes:       Viewer,
 	"GET " + api.PathReview:       Viewer,
 	"GET " + api.PathEdges:        Viewer,
 	"GET " + api.PathUnprotected:  Viewer,

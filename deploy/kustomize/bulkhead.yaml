@@ -2481,6 +2481,13 @@ rules:
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   verbs: [list]
+# Routes, whose controllers call their backends.
+- apiGroups: [networking.k8s.io]
+  resources: [ingresses, ingressclasses]
+  verbs: [list]
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gateways, gatewayclasses, referencegrants, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes]
+  verbs: [list]
 # Policies.
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
@@ -3051,6 +3058,14 @@ webhooks:
     apiVersions: [v1alpha1]
     resources: [policies, globalpolicies, addressgroups]
     operations: [CREATE, UPDATE, DELETE]
+  - apiGroups: [networking.k8s.io]
+    apiVersions: [v1]
+    resources: [ingresses]
+    operations: [CREATE, UPDATE]
+  - apiGroups: [gateway.networking.k8s.io]
+    apiVersions: ["*"]
+    resources: [httproutes, grpcroutes, tlsroutes, tcproutes, udproutes]
+    operations: [CREATE, UPDATE]
   matchConditions:
   # An unreachable webhook must not delay the deletion of a namespace.
   - name: not-a-collector

@@ -74,6 +74,8 @@ var collections = map[string]string{
 	"Namespace": "/api/v1/namespaces", "Node": "/api/v1/nodes", "Service": "/api/v1/services", "Pod": "/api/v1/pods",
 	"EndpointSlice": "/apis/discovery.k8s.io/v1/endpointslices", "NetworkPolicy": "/apis/networking.k8s.io/v1/networkpolicies",
 	"ClusterNetworkPolicy": "/apis/policy.networking.k8s.io/v1alpha2/clusternetworkpolicies", "Policy": "/apis/bulkhead.dev/v1alpha1/policies",
+	"Ingress": "/apis/networking.k8s.io/v1/ingresses", "IngressClass": "/apis/networking.k8s.io/v1/ingressclasses",
+	"Gateway": "/apis/gateway.networking.k8s.io/v1/gateways", "HTTPRoute": "/apis/gateway.networking.k8s.io/v1/httproutes",
 	"Event": "/api/v1/events", "Secret": "/api/v1/secrets", "CronJob": "/apis/batch/v1/cronjobs",
 	"DaemonSet": "/apis/apps/v1/daemonsets", "ClusterRoleBinding": "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings",
 	"Lease": "/apis/coordination.k8s.io/v1/leases", "ServiceGraph": nativeGroup + "/v1alpha1/servicegraphs",

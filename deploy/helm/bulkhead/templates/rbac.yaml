@@ -32,6 +32,13 @@ rules:
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   verbs: [list]
+# Routes, whose controllers call their backends.
+- apiGroups: [networking.k8s.io]
+  resources: [ingresses, ingressclasses]
+  verbs: [list]
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gateways, gatewayclasses, referencegrants, httproutes, grpcroutes, tlsroutes, tcproutes, udproutes]
+  verbs: [list]
 # Policies.
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]

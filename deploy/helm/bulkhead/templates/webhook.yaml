@@ -48,6 +48,14 @@ webhooks:
     apiVersions: [v1alpha1]
     resources: [policies, globalpolicies, addressgroups]
     operations: [CREATE, UPDATE, DELETE]
+  - apiGroups: [networking.k8s.io]
+    apiVersions: [v1]
+    resources: [ingresses]
+    operations: [CREATE, UPDATE]
+  - apiGroups: [gateway.networking.k8s.io]
+    apiVersions: ["*"]
+    resources: [httproutes, grpcroutes, tlsroutes, tcproutes, udproutes]
+    operations: [CREATE, UPDATE]
   {{- else }}
   rules:
   - apiGroups: [""]

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/routes"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/learned"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
@@ -52,6 +53,8 @@ type Manifests interface {
 	CronJobs(ctx context.Context) ([]identity.Workload, []declared.Reference, error)
 	// Webhooks returns the Services that the API server is configured to call.
 	Webhooks(ctx context.Context) ([]declared.Reference, error)
+	// Routes returns the Ingresses and Gateway API objects.
+	Routes(ctx context.Context) ([]routes.Object, error)
 }
 
 // Report adds the open connections and latest counters of local workloads to the graph, queues the graph's changes
@@ -112,6 +115,10 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	if err != nil {
 		out.Unread = append(out.Unread, "webhooks were not checked: "+err.Error())
 	}
+	routeObjects, err := ob.hooks.Manifests.Routes(ctx)
+	if err != nil {
+		out.Unread = append(out.Unread, "routes were not checked: "+err.Error())
+	}
 	var resolvers []netip.Addr
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
 		r := reports[node]
@@ -127,6 +134,7 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	}
 	out.View, out.Edges = ob.ClusterView(), slices.DeleteFunc(graph.Edges(), func(e flow.Edge) bool { return e.Unanswered() && e.Decision.At.IsZero() })
 	out.Unseen = declared.AddAPIServer(declared.Unseen(out.Edges, out.View, refs, jobs), out.Edges, out.View, webhooks)
+	out.Unseen = declared.AddRoutes(out.Unseen, out.Edges, routes.New(routeObjects, out.View, out.Edges).Routes())
 	ob.rememberAccepted(out.Edges, jobs)
 	return out
 }

@@ -35,6 +35,7 @@ type Options struct {
 	Shadows    *shadow.Tracker
 	Alerting   *alerting.Manager
 	Kubernetes *kubesync.API
+	Inventory  *kubesync.Inventory
 	Cluster    *cluster.Member
 	HTTP       *httpserve.Server
 	Protection *protection.Survey

@@ -8,6 +8,7 @@ import (
 
 	admissionv1 "k8s.io/api/admission/v1"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/routes"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -22,11 +23,15 @@ var collectors = []string{
 // request is an admission request that can affect traffic.
 type request struct {
 	operation admissionv1.Operation
-	object    *live.Object // the new version, or the deleted one
+	object    *live.Object   // the new version, or the deleted one
+	route     *routes.Object // if set, the other fields are not
 }
 
 // readChange returns nil for a request that needs no preview.
 func readChange(r *admissionv1.AdmissionRequest) (*request, error) {
+	if routes.Reads(r.Kind.Group, r.Kind.Kind) {
+		return readRoute(r)
+	}
 	kind := live.Kind(r.Resource.Resource)
 	if kind != live.Namespaces && !kind.HoldsPolicies() || r.SubResource != "" || slices.Contains(collectors, r.UserInfo.Username) {
 		return nil, nil
@@ -42,13 +47,13 @@ func readChange(r *admissionv1.AdmissionRequest) (*request, error) {
 	case after == nil && (before == nil || kind == live.Namespaces):
 		return nil, nil
 	case after == nil:
-		return &request{admissionv1.Delete, before}, nil
+		return &request{operation: admissionv1.Delete, object: before}, nil
 	case before == nil:
-		return &request{admissionv1.Create, after}, nil
+		return &request{operation: admissionv1.Create, object: after}, nil
 	case before.Policy == after.Policy && maps.Equal(before.Modes, after.Modes):
 		return nil, nil
 	}
-	return &request{admissionv1.Update, after}, nil
+	return &request{operation: admissionv1.Update, object: after}, nil
 }
 
 func readObject(kind live.Kind, raw json.RawMessage) (*live.Object, error) {

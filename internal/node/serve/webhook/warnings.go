@@ -35,6 +35,9 @@ const previewHint = "for a full preview, run: kubectl bulkhead policy diff -f FI
 
 // warnings previews a change.
 func (w *Webhook) warnings(ctx context.Context, c *request) []string {
+	if c.route != nil {
+		return w.routeWarnings(ctx, c.route)
+	}
 	if c.object.Kind == live.Namespaces && c.operation == admissionv1.Create {
 		return invalidModes(c.object)
 	}

@@ -1,5 +1,5 @@
-// Package webhook serves the admission webhook that previews changes to policies and mode labels as kubectl warnings.
-// It allows every request.
+// Package webhook serves the admission webhook that previews changes to policies, mode labels and routes as kubectl
+// warnings. It allows every request.
 package webhook
 
 import (

@@ -27,6 +27,7 @@ import (
 // caller calls the webhook as an API server does.
 type caller struct {
 	node       *node.Node
+	server     *livetest.Server
 	client     *http.Client
 	base, path string
 }
@@ -48,7 +49,7 @@ func start(t *testing.T, more ...string) *caller {
 	}
 	address, roots := freeAddress(t), x509.NewCertPool()
 	roots.AppendCertsFromPEM(data["tls.crt"])
-	c := &caller{base: "https://" + address, path: "/preview/" + string(data["token"]),
+	c := &caller{server: &server, base: "https://" + address, path: "/preview/" + string(data["token"]),
 		client: &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: host}}}}
 	c.node, _ = nodetest.Follow(t, t.TempDir(), livetest.Kubeconfig(t, server.Start(t, nil)), withWebhook("shop", address))
 	t.Cleanup(c.client.CloseIdleConnections)
@@ -74,6 +75,10 @@ func (c *caller) expect(t *testing.T, resource, before, after string, want ...st
 	t.Helper()
 	r := &admissionv1.AdmissionRequest{UID: "7"}
 	r.Resource.Resource = resource
+	if resource == "ingresses" {
+		r.Kind.Group = "networking.k8s.io"
+		r.Kind.Kind = "Ingress"
+	}
 	r.OldObject.Raw, _ = yaml.YAMLToJSON([]byte(before))
 	r.Object.Raw, _ = yaml.YAMLToJSON([]byte(after))
 	body, _ := json.Marshal(admissionv1.AdmissionReview{Request: r})

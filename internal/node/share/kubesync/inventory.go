@@ -37,7 +37,7 @@ type Inventory struct {
 	inventoryFiles  lastgood.Files[*kube.Inventory]
 	inventoryStamp  string // of the directory at the last reload
 
-	localPods, cronJobs, webhooks, conversions manifestCache
+	localPods, cronJobs, webhooks, conversions, routes manifestCache
 
 	publishing sync.Mutex // orders updates of the index, so that the latest wins
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/routes"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 )
 
@@ -27,6 +28,7 @@ const (
 type declarations struct {
 	workloads  []identity.Workload
 	references []declared.Reference
+	routes     []routes.Object
 }
 
 type manifestCache struct {
@@ -89,7 +91,9 @@ func (in *Inventory) declarations(ctx context.Context, cache *manifestCache, inF
 		pods, err := fetch(ctx)
 		return in.declarationsOf(pods), err
 	})
-	return declarations{append(out.workloads, listed.workloads...), append(out.references, listed.references...)}, err
+	out.workloads = append(out.workloads, listed.workloads...)
+	out.references = append(out.references, listed.references...)
+	return out, err
 }
 
 // Webhooks returns the Services of admission webhooks, APIServices and conversion webhooks.

@@ -1,0 +1,164 @@
+package routes
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+const (
+	gatewayLabel  = "gateway.networking.k8s.io/gateway-name" // on the pods that are deployed for a Gateway
+	nameLabel     = "app.kubernetes.io/name"
+	instanceLabel = "app.kubernetes.io/instance"
+)
+
+// candidates has one workload of each service that may be a controller.
+type candidates map[identity.Service]*identity.Workload
+
+func (c candidates) add(workloads ...*identity.Workload) {
+	for _, w := range workloads {
+		if c[w.Service] == nil && w.IsRunning() && !w.HostNetwork {
+			c[w.Service] = w
+		}
+	}
+}
+
+// controller returns a workload of the service that serves the routes of a parent, or nil.
+func (t *Table) controller(parent string) *identity.Workload {
+	w, found := t.controllers[parent]
+	if !found {
+		w = t.findController(parent)
+		t.controllers[parent] = w
+	}
+	return w
+}
+
+// findController starts with the services that the most reliable fact names, and narrows them by the others.
+func (t *Table) findController(parent string) *identity.Workload {
+	var left candidates
+	for _, fact := range []func(string) candidates{t.knownAs, t.labelledWith, t.atAddressOf, t.namedByClass, t.callingBackends} {
+		named := fact(parent)
+		if len(left) == 0 {
+			left = named
+		} else if both := intersect(left, named); len(both) > 0 {
+			left = both
+		}
+		if len(left) == 1 {
+			return slices.Collect(maps.Values(left))[0]
+		}
+	}
+	return nil
+}
+
+func intersect(a, b candidates) candidates {
+	out := maps.Clone(a)
+	maps.DeleteFunc(out, func(s identity.Service, _ *identity.Workload) bool { return b[s] == nil })
+	return out
+}
+
+func (t *Table) workloadsOf(s identity.Service) []*identity.Workload {
+	return slices.DeleteFunc(slices.Clone(t.view.In(s.Namespace)), func(w *identity.Workload) bool { return w.Service != s })
+}
+
+func (t *Table) knownAs(parent string) candidates {
+	out := candidates{}
+	if s, known := t.Known[parent]; known {
+		out.add(t.workloadsOf(s)...)
+	}
+	return out
+}
+
+// labelledWith returns the services in the namespace of a Gateway whose pods carry its name.
+func (t *Table) labelledWith(parent string) candidates {
+	out := candidates{}
+	gateway, isGateway := strings.CutPrefix(parent, "Gateway ")
+	namespace, name, _ := strings.Cut(gateway, "/")
+	for _, w := range t.view.In(namespace) {
+		if isGateway && name != "" && w.Labels[gatewayLabel] == name {
+			out.add(w)
+		}
+	}
+	return out
+}
+
+// atAddressOf returns the services behind the addresses that the controller has written into the status.
+func (t *Table) atAddressOf(parent string) candidates {
+	served := t.children[parent]
+	if o := t.objects[parent]; o != nil {
+		served = append(slices.Clip(served), o)
+	}
+	addrs := map[netip.Addr]bool{}
+	for _, o := range served {
+		for _, text := range o.addresses() {
+			if a, err := netip.ParseAddr(text); err == nil {
+				addrs[a] = true
+			}
+		}
+	}
+	out := candidates{}
+	for _, s := range t.view.Services {
+		if slices.ContainsFunc(s.Addrs, func(a netip.Addr) bool { return addrs[a] }) {
+			out.add(t.view.Behind(s.Namespace, s.Name)...)
+		}
+	}
+	return out
+}
+
+// namedByClass returns the services that were installed with the class, as its labels show. If it has none, it returns
+// those of the application that is named like the class, or in its controller field.
+func (t *Table) namedByClass(parent string) candidates {
+	if o := t.objects[parent]; o != nil && o.Kind == "Gateway" {
+		parent = "GatewayClass " + o.Spec.GatewayClassName
+	}
+	kind, name, _ := strings.Cut(parent, " ")
+	if !strings.HasSuffix(kind, "Class") {
+		return nil
+	}
+	class := cmp.Or(t.objects[parent], &Object{})
+	labels := class.Metadata.Labels
+	words := strings.FieldsFunc(class.Spec.Controller+"/"+class.Spec.ControllerName, func(r rune) bool { return r == '/' || r == '.' })
+	out := candidates{}
+	for _, w := range t.view.Workloads {
+		if labels[nameLabel] != "" {
+			if w.Labels[nameLabel] == labels[nameLabel] && w.Labels[instanceLabel] == labels[instanceLabel] {
+				out.add(w)
+			}
+		} else if app := w.Application().Name; len(words) == 0 && app == name || slices.Contains(words, app) {
+			out.add(w)
+		}
+	}
+	return out
+}
+
+// callingBackends returns the services that called the most backends of a parent by pod address. Other clients call
+// the address of the Service.
+func (t *Table) callingBackends(parent string) candidates {
+	ports := map[flow.Key]bool{}
+	for _, o := range t.children[parent] {
+		for _, b := range t.backends(o) {
+			ports[flow.Key{Server: flow.End{Kind: identity.Pod, Service: b.Server.Service}, Protocol: b.Protocol, Port: b.Port}] = true
+		}
+	}
+	called := map[identity.Service]int{}
+	most := 0
+	for i := range t.edges {
+		e := &t.edges[i]
+		byAddress := e.Client.Kind == identity.Pod && e.Client != e.Server && len(e.VIPs.Items) == 0
+		if byAddress && e.Count() > 0 && !e.Refused() && ports[flow.Key{Server: e.Server, Protocol: e.Protocol, Port: e.Port}] {
+			called[e.Client.Service]++
+			most = max(most, called[e.Client.Service])
+		}
+	}
+	out := candidates{}
+	for s, n := range called {
+		if n == most {
+			out.add(t.workloadsOf(s)...)
+		}
+	}
+	return out
+}

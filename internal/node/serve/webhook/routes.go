@@ -1,0 +1,87 @@
+package webhook
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"reflect"
+
+	admissionv1 "k8s.io/api/admission/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/routes"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// readRoute returns nil unless a request creates a route, or changes its class, parents or backends.
+func readRoute(r *admissionv1.AdmissionRequest) (*request, error) {
+	if r.SubResource != "" || len(r.Object.Raw) == 0 {
+		return nil, nil
+	}
+	var before, after routes.Object
+	if err := json.Unmarshal(r.Object.Raw, &after); err != nil {
+		return nil, fmt.Errorf("read the %s: %w", r.Kind.Kind, err)
+	}
+	unchanged := json.Unmarshal(r.OldObject.Raw, &before) == nil &&
+		reflect.DeepEqual(before.Spec, after.Spec) && before.Metadata.Annotations == after.Metadata.Annotations
+	if unchanged || !after.IsRoute() {
+		return nil, nil
+	}
+	return &request{route: &after}, nil
+}
+
+// routeWarnings names the backends that policies keep the controller of a route from reaching.
+func (w *Webhook) routeWarnings(ctx context.Context, o *routes.Object) []string {
+	objects, unread := w.query.Inventory.Routes(ctx)
+	now := w.desired.Snapshot().WithoutQuarantines()
+	var denials, notes []string
+	for _, r := range routes.New(objects, now.View, w.query.Observer.Edges()).Of(o) {
+		switch {
+		case r.Controller != nil:
+			denials = append(denials, deniedBackends(now, &r)...)
+		case !isolatesBackend(now, &r):
+		case unread != nil:
+			notes = append(notes, "Bulkhead did not check this route: "+unread.Error())
+		default:
+			notes = append(notes, r.UnknownController())
+		}
+	}
+	if len(denials) > maxDenials {
+		denials = append(denials[:maxDenials], fmt.Sprintf("and %d more denied backends", len(denials)-maxDenials))
+	}
+	if len(denials) > 0 {
+		command := "kubectl bulkhead protect -n " + quote.Shell(o.Metadata.Namespace) + " --routes --yes"
+		denials = append(denials, "to allow the routes of this namespace, run: "+command)
+	}
+	return append(denials, notes...)
+}
+
+func deniedBackends(now *state.State, r *routes.Route) (out []string) {
+	for _, b := range r.Backends {
+		c := policy.Connection{Client: resolve.PodPeer(r.Controller), Server: resolve.PodPeer(b.Server), Protocol: b.Protocol, Port: b.Port}
+		if now.Decide(c).Verdict != policy.Deny {
+			continue
+		}
+		text := fmt.Sprintf("Bulkhead would deny %s → %s %s", r.Controller.Service, b.Server.Service, flow.PortName(b.Protocol, b.Port))
+		if b.Port == 0 {
+			text = fmt.Sprintf("Bulkhead may deny %s → the future pods of the Service %s", r.Controller.Service, b.Service)
+		}
+		if now.Outcome(c) != policy.Deny {
+			text += " in mode enforce"
+		}
+		out = append(out, text)
+	}
+	return out
+}
+
+func isolatesBackend(now *state.State, r *routes.Route) bool {
+	for _, b := range r.Backends {
+		if len(now.Policies.Set.Selecting(b.Server, policy.Ingress)) > 0 {
+			return true
+		}
+	}
+	return false
+}
