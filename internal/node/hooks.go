@@ -4,16 +4,20 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/delivery"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/detectors"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/attach"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/netsetup"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
 )
 
 // connect sets up every call that runs against the import order.
-func (n *Node) connect() {
+func (n *Node) connect(e env.Env) {
+	beacons := &detectors.Beacons{Config: e.Config, Graph: n.Observer.Graph}
+
 	// A flow record travels from the dataplane to observe, alerting and delivery.
 	n.Dataplane.Connect(dataplane.Hooks{
 		Flow:            n.Attach.WithoutEarlyPackets(n.Observer.HandleRecord),
@@ -26,16 +30,23 @@ func (n *Node) connect() {
 			n.Attach.WorkloadChanged(id)
 			n.Cluster.WorkloadChanged(id)
 			n.Observer.WorkloadChanged(id)
+			if n.Index.View().Workload(id) == nil {
+				beacons.Forget(id)
+			}
 		},
 	})
 	n.Observer.Connect(observe.Hooks{
-		Cluster:          n.Cluster,
-		Manifests:        n.Inventory,
-		LearnOpen:        n.Attach.LearnOpen,
-		Counted:          n.Shadows.Count,
-		Report:           n.Alerting.Report,
-		ProtocolDetected: n.Alerting.ProtocolDetected,
-		Decided:          n.Alerting.AckDecided,
+		Cluster:   n.Cluster,
+		Manifests: n.Inventory,
+		LearnOpen: n.Attach.LearnOpen,
+		Counted:   n.Shadows.Count,
+		Report:    n.Alerting.Report,
+		Decided:   n.Alerting.AckDecided,
+		Detectors: []observe.Detector{
+			beacons,
+			detectors.NewHost{Config: e.Config, Graph: n.Observer.Graph},
+			&detectors.Protocols{Env: e, Dataplane: n.Dataplane, Observer: n.Observer, Detected: n.Alerting.ProtocolDetected},
+		},
 	})
 	n.Setup.Connect(netsetup.Hooks{IsNew: n.Observer.IsNew, TeachesItself: n.Observer.TeachesItself})
 	n.Alerting.Connect(alerting.Hooks{Preview: n.Query.ComparePlan, Sinks: []alert.Sink{n.Kubernetes}})

@@ -81,7 +81,7 @@ func New(cfg *config.Config, log *slog.Logger, now func() time.Time) *Node {
 	e := env.Env{Config: cfg, Log: log, Now: now, Store: n.Store, Index: n.Index, Alerts: n.Alerts, Health: n.Health,
 		Audit: n.Audit, Hub: n.Hub, NetlinkErrors: telemetry.NewNetlinkErrors()}
 	n.create(e)
-	n.connect()
+	n.connect(e)
 	n.registerMetrics(e.NetlinkErrors)
 	return n
 }

@@ -27,14 +27,15 @@ func (ob *Observer) HandleEnded(id string, r flow.Record) {
 
 // likelyBackends narrows the backends of a call to a Service to those that are ready and that it can have passed to, so
 // that no edge is learned for the others. A call that reaches a denied backend has a record of its own.
-func (ob *Observer) likelyBackends(view *identity.View, c *alert.Case) []identity.Backend {
+func (ob *Observer) likelyBackends(c *Call) []identity.Backend {
 	if !slices.ContainsFunc(c.Backends, func(b identity.Backend) bool {
 		return b.Workload.Service != c.Backends[0].Workload.Service || b.Port != c.Backends[0].Port
 	}) {
 		return c.Backends // they all share one edge
 	}
-	state, denied := ob.desired.Snapshot(), map[*identity.Workload]bool{}
-	for _, b := range state.At(view).DecideBackends(policy.Connection{Client: c.Client, Server: c.Server, Protocol: c.Record.Protocol, Port: c.Record.Port}) {
+	state := ob.desired.Snapshot().At(c.view)
+	denied := map[*identity.Workload]bool{}
+	for _, b := range state.DecideBackends(c.Connection()) {
 		denied[b.Server.Workload] = desired.Outcome(b.Decision, state.ModeOf(c.Client), state.ModeOf(b.Server)) != policy.Allow
 	}
 	ready := exceptUnlessAll(c.Backends, func(b identity.Backend) bool { return b.Workload.Unready })

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/learned"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
@@ -88,11 +87,4 @@ func (v *volumes) forget(gone func(identity.Service) bool) {
 			v.dirty = true
 		}
 	}
-}
-
-// forget removes the timings of a workload that has ended.
-func (b *beacons) forget(workload string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	maps.DeleteFunc(b.of, func(k beaconKey, _ *alert.Calls) bool { return k.workload == workload })
 }

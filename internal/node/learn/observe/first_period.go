@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -78,14 +77,14 @@ func (ob *Observer) TeachesItself(s identity.Service) bool {
 	return ob.desired.Snapshot().Modes.Of(s) == policy.AlertMode && !slices.ContainsFunc(ob.index.View().In(s.Namespace), taught)
 }
 
-// isUsual reports whether an allowed connection needs no alert although a locked baseline lacks its edge.
-func (ob *Observer) isUsual(c *alert.Case) bool {
-	h, k := ob.history.Load(), c.Sighting.Key
+// isUsual reports whether an allowed connection needs no alert although the locked baseline of a service lacks its edge.
+func (ob *Observer) isUsual(c *Call, k flow.Key, lackedBy identity.Service) bool {
+	h := ob.history.Load()
 	accepted, allowed := h.edges[edgeHash(k)]
 	if accepted || slices.ContainsFunc(h.pools, func(p flow.Pool) bool { return p.Contains(k) }) {
 		return true
 	}
-	if ob.Baseline.Taught(c.Baseline) {
+	if ob.Baseline.Taught(lackedBy) {
 		return false
 	}
 	_, aggregated := h.edges[edgeHash(k.Wide())]

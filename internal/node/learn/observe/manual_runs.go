@@ -27,9 +27,9 @@ type manualRun struct {
 	conn policy.Connection
 }
 
-// report passes a case on for alerting, unless it belongs to the manual first run of a CronJob that review asks for.
+// reportCase passes a case on for alerting, unless it belongs to the manual first run of a CronJob that review asks for.
 // The edges of such a run are offered in review instead.
-func (ob *Observer) report(c *alert.Case, conn policy.Connection) {
+func (ob *Observer) reportCase(c *alert.Case, conn policy.Connection) {
 	if ob.mayBeAdvisedRun(c) {
 		select {
 		case ob.manualRuns <- manualRun{*c, conn}: // the flow log must not wait for the API server

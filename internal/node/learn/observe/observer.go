@@ -1,4 +1,4 @@
-// Package observe turns flow records into the service graph and the baseline (flow_to_edge.go), and keeps suspicious
+// Package observe turns flow records into the service graph and the baseline (handle_record.go), and keeps suspicious
 // edges for review. It passes each evaluated record on to shadow policies and to alerting.
 package observe
 
@@ -55,8 +55,6 @@ type Observer struct {
 	retries         retries
 	manualRuns      chan manualRun
 	processes       procinfo.Finder
-	taps            taps
-	beacons         beacons
 	volumes         volumes
 	flows           feed.Feed[api.Flow]
 	counters        flowCounters
@@ -74,12 +72,12 @@ type Hooks struct {
 	Manifests Manifests
 	// LearnOpen passes the open connections of local workloads to HandleRecord, and describes any failures.
 	LearnOpen func() []string
+	// Detectors examine each record.
+	Detectors []Detector
 	// Counted receives each record that counts in the graph.
 	Counted func(Observation)
 	// Report receives each new or denied connection as a candidate for an alert.
 	Report func(c alert.Case, conn policy.Connection)
-	// ProtocolDetected receives the application protocol of an edge.
-	ProtocolDetected func(edge flow.Key, protocol string)
 	// Decided is called after held edges of a client were accepted or refused.
 	Decided func(client string)
 }
@@ -146,7 +144,6 @@ func (ob *Observer) WorkloadChanged(id string) {
 		ob.FollowMode(me.Service)
 	} else {
 		ob.routineSent.swap(id, 0)
-		ob.beacons.forget(id)
 		ob.markDirty()
 	}
 }

@@ -1,30 +1,28 @@
 package observe
 
 import (
-	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// findProcess adds the client process to a new, unusual or denied case. It runs immediately because many processes
-// are short-lived.
-func (ob *Observer) findProcess(c *alert.Case) {
+// findProcess returns the client process of a new, unfamiliar or denied connection, and adds it to the edge. It runs
+// immediately because many processes are short-lived.
+func (ob *Observer) findProcess(c *Call, l *Lesson) *flow.Process {
 	r := &c.Record
-	if r.Late || r.Repeat || r.Event != flow.NewConnection && r.Event != flow.Denied || r.Protocol != identity.TCP && r.Protocol != identity.UDP ||
-		r.ClientPort == 0 || r.Sensor != flow.InNamespace {
-		return
-	}
-	unusual := c.Sighting.New || r.Event == flow.Denied || r.Verdict != policy.Allow || !c.Known || c.NewHost
+	hasSocket := r.Sensor == flow.InNamespace && r.ClientPort != 0 && (r.Protocol == identity.TCP || r.Protocol == identity.UDP)
+	unusual := l.Sighting.New || l.Unfamiliar || l.Kind == flow.Denied || r.Verdict != policy.Allow
 	w := ob.dataplane.OfPeer(c.Client)
-	if !unusual || w == nil {
-		return
+	if r.Late || r.Repeat || !hasSocket || !unusual || w == nil {
+		return nil
 	}
-	if c.Process = ob.processes.Of(w.Record().NetNS, dialled(ob.index.View(), r)); c.Process != nil {
-		for _, k := range append([]flow.Key{c.Sighting.Key}, c.Sighting.More...) {
-			ob.Graph.OpenedBy(k, *c.Process)
+	process := ob.processes.Of(w.Record().NetNS, dialled(c.view, r))
+	if process != nil {
+		for _, k := range append([]flow.Key{l.Sighting.Key}, l.Sighting.More...) {
+			ob.Graph.OpenedBy(k, *process)
 		}
 	}
+	return process
 }
 
 // maxFronts limits the Services' addresses by which a client may have called a server.

@@ -3,7 +3,6 @@ package observe
 import (
 	"net/netip"
 
-	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -24,22 +23,30 @@ const (
 	deniedToEnded               // a pod has ended, and policy denied the connection while it ran
 )
 
-// nameEnds identifies the ends of a record as of the time of its packet. [flow.Naming] applies what becomes known later.
-func (ob *Observer) nameEnds(id string, view *identity.View, c *alert.Case) endsState {
-	r, self := &c.Record, c.Workload
-	client, server := view.ResolveClient(self, ob.nameAt(r.Client, r)), view.PeerFor(self, ob.nameAt(r.Server, r))
-	if ob.dataplane.Masqueraded(r, client) {
-		return reportedElsewhere
+// identify names the ends of a record as of the time of its packet. [flow.Naming] applies what becomes known later.
+func (ob *Observer) identify(id string, r flow.Record) Call {
+	view := ob.index.View()
+	c := Call{Record: r, Workload: view.Workload(id), id: id, reporter: ob.dataplane.Lookup(id), view: view}
+	client := view.ResolveClient(c.Workload, ob.nameAt(r.Client, &r))
+	server := view.PeerFor(c.Workload, ob.nameAt(r.Server, &r))
+	if ob.dataplane.Masqueraded(&r, client) {
+		return Call{ends: reportedElsewhere}
 	}
-	c.Client, server = reportingEnd(self, r, client, server)
-	state := ob.endedEnds(view, r, &c.Client, &server)
-	c.Server, c.Backends = resolveServer(view, r, c.Client, server)
-	c.Backends = ob.likelyBackends(view, c)
-	r.Unanswered = ob.unanswered(id, r, c.Client, c.Server)
-	if r.Direction == policy.Egress {
-		c.Names = ob.dataplane.NamesOf(id, r.Server)
+	c.Client, server = reportingEnd(c.Workload, &r, client, server)
+	c.ends = ob.endedEnds(view, &r, &c.Client, &server)
+	c.Server, c.Backends = resolveServer(view, &r, c.Client, server)
+	c.Backends = ob.likelyBackends(&c)
+	c.Record.Unanswered = ob.unanswered(&c)
+	c.reply = ob.classifyReply(&r, c.Client, c.Server)
+	if r.Direction == policy.Egress && c.reporter != nil {
+		c.names = c.reporter.DNSNames().Of(r.Server)
 	}
-	return state
+	return c
+}
+
+// unanswered reports whether an incoming connection found no listener, unless its edge was answered before.
+func (ob *Observer) unanswered(c *Call) bool {
+	return c.Record.Direction == policy.Ingress && c.reporter != nil && !ob.Graph.Answered(c.key()) && c.reporter.Unanswered(&c.Record)
 }
 
 // reportingEnd puts the workload that reported a record at its end, whatever address the packet claims.

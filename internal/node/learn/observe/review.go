@@ -11,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -118,16 +119,16 @@ func (ob *Observer) hasRule(view *identity.View, e *flow.Edge) bool {
 
 // nameLate names external hosts whose DNS response was processed after the connection.
 func (ob *Observer) nameLate() {
-	local := map[string]string{}
+	local := map[string]dataplane.Workload{}
 	for _, w := range ob.dataplane.Workloads() {
-		local[w.String()] = w.ID()
+		local[w.String()] = w
 	}
 	for _, e := range ob.Graph.Edges() {
 		if e.Server.Kind != identity.World || !e.Server.Addr.IsValid() || len(e.Names.Items) > 0 {
 			continue
 		}
 		for _, m := range e.Clients.Items {
-			for _, name := range slices.Concat(ob.lookups(local[m.What.String()], e.Server.Addr)...) {
+			for _, name := range slices.Concat(lookups(local[m.What.String()], e.Server.Addr)...) {
 				ob.Graph.NameHost(e.Key, name) // the first outside name moves the edge
 			}
 		}

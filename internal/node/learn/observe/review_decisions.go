@@ -128,7 +128,7 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 	out := api.Review{Held: []api.HeldEdge{}}
 	var changes []api.AuditChange
 	for _, e := range ob.Evidence(ctx).decidable(r) {
-		if !ob.decide(e.Key, decision) {
+		if !ob.recordDecision(e.Key, decision) {
 			return out, api.Errorf(api.Internal, "%s: the graph is full; the decision was not recorded", e.Key)
 		}
 		before := heldRow(&e)
@@ -163,14 +163,14 @@ func (ob *Observer) decision(ctx context.Context, accepted bool) flow.Decision {
 func (ob *Observer) Accept(ctx context.Context, keys []flow.Key) {
 	yes := ob.decision(ctx, true)
 	for _, k := range keys {
-		ob.decide(k, yes)
+		ob.recordDecision(k, yes)
 	}
 	ob.ReviewNow()
 	ob.markDirty()
 }
 
-// decide records a decision and reports whether the graph had room for it.
-func (ob *Observer) decide(k flow.Key, d flow.Decision) bool {
+// recordDecision records a decision and reports whether the graph had room for it.
+func (ob *Observer) recordDecision(k flow.Key, d flow.Decision) bool {
 	// The first entry of a baseline would make all other edges of its service new.
 	untaught := func(end flow.End) bool { return end.Kind == identity.Pod && !ob.Baseline.Taught(end.Service) }
 	if d.Accepted && !untaught(k.Client) && !untaught(k.Server) {

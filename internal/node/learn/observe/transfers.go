@@ -4,7 +4,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
@@ -17,20 +16,28 @@ const copyPhase = 15 * time.Minute
 // addTransfers adds the payload of connections to their edges. It returns the bytes that the workload has recently
 // sent in routine transfers: within its service, or over an allowed edge to a client that has just started.
 func (ob *Observer) addTransfers(me *identity.Workload, v dataplane.Volume) uint64 {
-	view, routine := ob.index.View(), uint64(0)
+	routine := uint64(0)
 	for _, t := range v.Transfers {
 		// A closed socket does not show which end opened it. Usage counts only for an existing edge, so try both.
 		for _, r := range []flow.Record{
 			{Direction: policy.Ingress, Client: t.Remote.Addr(), Server: t.Local.Addr(), Port: t.Local.Port()},
 			{Direction: policy.Egress, Client: t.Local.Addr(), Server: t.Remote.Addr(), Port: t.Remote.Port()},
 		} {
-			r.Time, r.Workload, r.Event, r.Protocol, r.Verdict, r.Bytes = ob.now(), me.ID, flow.Usage, identity.TCP, policy.Allow, t.Sent+t.Received
-			c := alert.Case{Record: r, Workload: me}
-			if ob.nameEnds(me.ID, view, &c) != running || !ob.observe(me.ID, &c, true) {
+			r.Time = ob.now()
+			r.Workload = me.ID
+			r.Event = flow.Usage
+			r.Protocol = identity.TCP
+			r.Verdict = policy.Allow
+			r.Bytes = t.Sent + t.Received
+			c := ob.identify(me.ID, r)
+			if c.ends != running {
 				continue
 			}
-			ob.markDirty()
-			e, _ := ob.Graph.Edge(c.Sighting.Key)
+			seen, counted := ob.addToGraph(&c, &Ruling{State: ob.desired.Snapshot()}) // bytes need no decision
+			if !counted {
+				continue
+			}
+			e, _ := ob.Graph.Edge(seen.Key)
 			newClient := r.Direction == policy.Ingress && c.Client.Workload != nil && r.Time.Sub(c.Client.Workload.Since) < copyPhase
 			if e.Allowed() && (e.Client == e.Server || newClient) {
 				routine += t.Sent

@@ -40,12 +40,6 @@ func passedBefore(e *flow.Edge, c *alert.Case) bool {
 	return e.Passed() > own
 }
 
-// answered reports whether the connection of a case passed and was not refused, according to its reporting end.
-func (ob *Observer) answered(id string, c *alert.Case) bool {
-	w := ob.dataplane.Lookup(id)
-	return w != nil && c.Server.Kind == identity.Pod && c.Outcome() != policy.Deny && w.Accepted(&c.Record)
-}
-
 // workedElsewhere indexes the edges of other nodes on which connections were answered.
 type workedElsewhere struct {
 	mu      sync.Mutex

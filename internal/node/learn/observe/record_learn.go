@@ -1,0 +1,120 @@
+package observe
+
+import (
+	"net/netip"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// learn adds a call to the graph and, if it is allowed, to the baselines of the services that are learning.
+func (ob *Observer) learn(c *Call, r *Ruling) Lesson {
+	l := Lesson{Kind: c.Record.Event, Sighting: flow.Sighting{Key: c.key()}}
+	if c.isEvidence() {
+		l.Sighting, l.counted = ob.addToGraph(c, r)
+	}
+	if l.Kind == flow.Usage && l.Sighting.New && l.Sighting.Key.Server.Name != "" {
+		l.Kind = flow.NewConnection
+	}
+	switch {
+	case l.Kind == flow.Usage && l.Sighting.New: // the port was opened since the first attempt
+		ob.Learn(l.Sighting, c.Record.Time)
+	case opens(l.Kind) && (l.counted || !c.Record.Late):
+		l.ClientMode = modeOfEnd(r.State, l.Sighting.Key.Client, c.Client)
+		l.ServerMode = modeOfEnd(r.State, l.Sighting.Key.Server, c.Server)
+		if l.counted {
+			l.LackedBy, l.Unfamiliar = ob.updateBaselines(c, l, outcome(c, r, &l))
+		}
+		l.Process = ob.findProcess(c, &l)
+	}
+	return l
+}
+
+// isEvidence reports whether a call belongs in the graph. Calls with ended pods and replies do not.
+func (c *Call) isEvidence() bool {
+	return c.ends == running && (c.reply == notReply || c.reply == possibleReply && c.Record.Unanswered)
+}
+
+// addToGraph adds a call to its edges, and reports whether it counts there.
+func (ob *Observer) addToGraph(c *Call, r *Ruling) (flow.Sighting, bool) {
+	allowed, denied := splitLookups(c, r.State)
+	seen, counted := ob.Graph.ObserveLookups(c.Record, c.Client, c.Server, c.Backends, allowed, denied)
+	if counted {
+		ob.markDirty()
+	}
+	return seen, counted
+}
+
+// splitLookups separates the lookups that policy denies from those of the same address that it allows. Anybody can
+// point a name at an allowed address, so a connection that passed is no evidence for such a name.
+func splitLookups(c *Call, state *desired.Snapshot) (allowed, denied [][]string) {
+	if len(c.names) == 0 {
+		return nil, nil
+	}
+	all := lookups(c.reporter, c.Record.Server)
+	if len(all) < 2 || c.Server.Kind != identity.World || c.Record.Verdict != policy.Allow {
+		return all, nil
+	}
+	conn := c.Connection()
+	for _, conn.Names = range all {
+		if state.DecideSide(conn, policy.Egress).Under(state.ModeOf(c.Client)) == policy.Allow {
+			allowed = append(allowed, conn.Names)
+		} else {
+			denied = append(denied, conn.Names)
+		}
+	}
+	if len(allowed) == 0 {
+		return all, nil
+	}
+	return allowed, denied
+}
+
+// lookups returns the names and aliases under which a workload, which may be nil, knows an address.
+func lookups(w dataplane.Workload, a netip.Addr) [][]string {
+	if w == nil {
+		return nil
+	}
+	return w.DNSNames().Lookups(a)
+}
+
+// modeOfEnd returns the mode at one end of an edge. It uses the edge, because a Service address has no mode.
+func modeOfEnd(state *desired.Snapshot, end flow.End, p identity.Peer) policy.Mode {
+	if state.QuarantinedPeer(p) != nil {
+		return policy.Enforce
+	}
+	return state.Modes.ModeOfEnd(end)
+}
+
+// updateBaselines adds an allowed connection to the baselines of both ends. It returns a service whose locked baseline
+// lacks the edge, if that makes the connection unusual.
+func (ob *Observer) updateBaselines(c *Call, l Lesson, outcome policy.Verdict) (lackedBy identity.Service, unfamiliar bool) {
+	r := &c.Record
+	if l.Kind == flow.NewConnection && !l.Sighting.Refused && !r.Unanswered && outcome == policy.Allow {
+		ob.Learn(l.Sighting, r.Time)
+	}
+	lackedBy, known := ob.Baseline.Knows(l.Sighting)
+	if known || ob.knownByAddress(r, l.Sighting) {
+		return identity.Service{}, false
+	}
+	usual := r.Verdict == policy.Allow && ob.isUsual(c, l.Sighting.Key, lackedBy)
+	return lackedBy, !usual
+}
+
+// knownByAddress reports whether the baselines have an edge as earlier versions learned it, with the addresses of other
+// nodes and of the API server.
+func (ob *Observer) knownByAddress(r *flow.Record, seen flow.Sighting) bool {
+	seen.Key.Client = byAddress(seen.Key.Client, r.Client)
+	seen.Key.Server = byAddress(seen.Key.Server, r.Server)
+	_, known := ob.Baseline.Knows(seen)
+	return known
+}
+
+func byAddress(end flow.End, a netip.Addr) flow.End {
+	if _, isNode := end.NodeName(); isNode || end.Kind == identity.Network && end.Name == identity.APIServerName {
+		return flow.End{Addr: a}
+	}
+	return end
+}
