@@ -38,7 +38,7 @@ func (s *suggester) peersOf(svc identity.Service, n need, dir policy.Direction) 
 	case identity.Node:
 		return s.networkPeer(policy.NetworkNode, s.view.NodeAddrs)
 	case identity.Resolver:
-		return s.networkPeer(policy.NetworkDNS, s.view.Resolvers)
+		return s.networkPeer(policy.NetworkDNS, s.resolversOf(svc))
 	case identity.Network:
 		prefixes := s.view.Networks[n.peer.Name]
 		switch {

@@ -75,7 +75,7 @@ func (s *suggester) isShared(e *Edge, dir policy.Direction) bool {
 // resolverPorts returns the ports on which a service answers the cluster's DNS queries.
 func (s *suggester) resolverPorts(svc identity.Service) (out []ports) {
 	for _, protocol := range []identity.Protocol{identity.TCP, identity.UDP} {
-		for _, a := range s.view.Resolvers {
+		for _, a := range s.view.KnownResolvers() {
 			for _, b := range s.view.Backends(identity.VIPKey{Addr: a, Protocol: protocol, Port: 53}) {
 				if b.Workload.Service == svc {
 					out = append(out, ports{protocol, b.Port})

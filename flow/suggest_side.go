@@ -98,19 +98,30 @@ func (s *suggester) builtIn(e *Edge, dir policy.Direction) bool {
 	if s.view.NoDNS || e.Port != 53 || e.Protocol != identity.UDP && e.Protocol != identity.TCP {
 		return false
 	}
-	if e.Server.Kind == identity.Resolver || e.Server.Kind == identity.Node && slices.ContainsFunc(s.view.NodeAddrs, s.isResolver) {
+	resolvers := s.resolversOf(e.Client.Service)
+	isOwn := func(a netip.Addr) bool { return slices.Contains(resolvers, a) }
+	if e.Server.Kind == identity.Resolver || e.Server.Kind == identity.Node && slices.ContainsFunc(s.view.NodeAddrs, isOwn) {
 		return true // Podman and Docker run a resolver on the node
 	}
-	return slices.ContainsFunc(e.VIPs.Items, func(it Seen[Dialled]) bool { return s.isResolver(it.What.Key.Addr) }) ||
-		slices.ContainsFunc(s.members[e.Server.Service], s.resolves)
+	return slices.ContainsFunc(e.VIPs.Items, func(it Seen[Dialled]) bool { return isOwn(it.What.Key.Addr) }) ||
+		slices.ContainsFunc(s.members[e.Server.Service], func(w *identity.Workload) bool { return slices.ContainsFunc(w.Addrs, isOwn) })
 }
 
 // resolves reports whether one of a workload's own addresses is that of a resolver.
 func (s *suggester) resolves(w *identity.Workload) bool {
-	return slices.ContainsFunc(w.Addrs, s.isResolver)
+	return slices.ContainsFunc(w.Addrs, s.view.IsKnownResolver)
 }
 
-func (s *suggester) isResolver(a netip.Addr) bool { return slices.Contains(s.view.Resolvers, a) }
+// resolversOf returns the resolvers of a service's workloads, or all known ones if none runs.
+func (s *suggester) resolversOf(svc identity.Service) (out []netip.Addr) {
+	if len(s.members[svc]) == 0 {
+		return s.view.KnownResolvers()
+	}
+	for _, w := range s.members[svc] {
+		out = append(out, s.view.ResolversOf(w)...)
+	}
+	return out
+}
 
 // canExpress reports whether the format supports the edge's protocol.
 func (s *suggester) canExpress(e *Edge) bool {

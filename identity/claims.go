@@ -211,6 +211,7 @@ func (ix *Index) nodeOf(r *record) string {
 func (ix *Index) completeLocked(r *record) Workload {
 	w := *r.reported
 	w.NamespaceLabels = r.namespaceLabels
+	w.Resolvers = ix.reportedResolversLocked(r)
 	named := w.Service != (Service{})
 	for _, d := range ix.groups[spaceName{w.Namespace, w.Name}] {
 		if d == r || !fromPodObject(d) || d.reported.Source >= r.reported.Source || !ix.samePod(r, d) {
@@ -264,7 +265,9 @@ func (ix *Index) publishLocked(r *record) {
 		published := w // the copy keeps w from escaping to the heap if nothing changed
 		r.published = &published
 	}
-	if w.NamespaceLabels = r.reported.NamespaceLabels; w.same(r.reported) {
+	w.NamespaceLabels = r.reported.NamespaceLabels
+	w.Resolvers = r.reported.Resolvers
+	if w.same(r.reported) {
 		r.reported = r.published
 	}
 	r.forceChange = false

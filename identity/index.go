@@ -63,6 +63,7 @@ type Index struct {
 	pending    pending              // changes since the last view was built
 	neighbours map[netip.Prefix]int // number of owned addresses in each neighbourhood of the last view
 
+	resolverUsers    resolverUsers // resolvers of the workloads in the last view
 	serviceTable     *serviceTable // index of the Services in the last view
 	podRanges        *podRanges    // pod ranges of the last view
 	servicesUnsorted bool          // services is not sorted by name, or has a duplicate name
@@ -80,15 +81,17 @@ type record struct {
 	forceChange bool      // the next view must list the workload as changed, even if it is equal
 	published   *Workload // the reported workload, completed from weaker sources; immutable
 
-	// namespaceLabels are the namespace labels that the source reported. They are kept here because
-	// reported may point to the same object as published, which has the effective labels.
+	// The namespace labels and resolvers that the source reported are kept here, because reported may
+	// point to the same object as published, which has the effective ones.
 	namespaceLabels Labels
+	resolvers       []netip.Addr
 }
 
 // lastReported reports whether w equals the workload that the source reported last.
 func (r *record) lastReported(w *Workload) bool {
 	last := *r.reported
 	last.NamespaceLabels = r.namespaceLabels
+	last.Resolvers = r.resolvers
 	return last.same(w)
 }
 
@@ -171,7 +174,9 @@ func (ix *Index) Upsert(w Workload) bool {
 	ix.sequence++
 	r.sequence = ix.sequence
 	before := r.reported
-	r.reported, r.namespaceLabels = &w, w.NamespaceLabels
+	r.reported = &w
+	r.namespaceLabels = w.NamespaceLabels
+	r.resolvers = w.Resolvers
 	touched := ix.updateClaimsLocked(r, before)
 	group := spaceName{w.Namespace, w.Name}
 	ix.groups[group] = append(ix.groups[group], r)
@@ -229,7 +234,9 @@ func (ix *Index) normalLocked(w Workload) Workload {
 	w.ServiceAccount = intern(w.ServiceAccount)
 	w.Labels = ix.interned.labelsOf(w.Labels)
 	w.NamespaceLabels = ix.interned.labelsOf(w.NamespaceLabels)
-	w.Ports, w.HostPorts = ix.interned.portsOf(w.Ports), slices.Clone(w.HostPorts)
+	w.Ports = ix.interned.portsOf(w.Ports)
+	w.HostPorts = slices.Clone(w.HostPorts)
+	w.Resolvers = ix.interned.addrsOf(w.Resolvers)
 	return w
 }
 
@@ -279,7 +286,7 @@ func (ix *Index) SetNode(addrs []netip.Addr) {
 	ix.pending.nodeAddrs = set(ix, &ix.nodeAddrs, normalAddrs(addrs)) || ix.pending.nodeAddrs
 }
 
-// SetResolvers replaces the resolvers of all local workloads.
+// SetResolvers replaces the configured resolvers, which every workload has besides its own.
 func (ix *Index) SetResolvers(addrs []netip.Addr) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()

@@ -3,6 +3,7 @@ package identity
 import (
 	"encoding/binary"
 	"maps"
+	"net/netip"
 	"slices"
 	"unique"
 )
@@ -10,15 +11,16 @@ import (
 // maxInterned limits the entries of each table. A full table is cleared.
 const maxInterned = 16_384
 
-// interned keeps one copy of the labels and ports that replicas and namespaces share. Its results must not be modified.
+// interned keeps one copy of the labels, ports and resolvers that replicas and namespaces share. Its results must not be modified.
 type interned struct {
 	labels map[string]Labels
 	ports  map[string][]ContainerPort
+	addrs  map[string][]netip.Addr
 	key    []byte // scratch buffer
 }
 
 func newInterned() interned {
-	return interned{labels: map[string]Labels{}, ports: map[string][]ContainerPort{}}
+	return interned{labels: map[string]Labels{}, ports: map[string][]ContainerPort{}, addrs: map[string][]netip.Addr{}}
 }
 
 func (in *interned) labelsOf(l Labels) Labels {
@@ -53,6 +55,19 @@ func (in *interned) portsOf(ports []ContainerPort) []ContainerPort {
 		in.key = binary.BigEndian.AppendUint16(in.key, p.Port)
 	}
 	return keep(in.ports, in.key, func() []ContainerPort { return slices.Clone(ports) })
+}
+
+// addrsOf returns at most maxAddrs addresses in canonical form. It keeps nil and empty lists distinct.
+func (in *interned) addrsOf(addrs []netip.Addr) []netip.Addr {
+	if addrs == nil {
+		return nil
+	}
+	addrs = addrs[:min(len(addrs), maxAddrs)]
+	in.key = in.key[:0]
+	for _, a := range addrs {
+		in.key = append(a.AppendTo(in.key), ' ')
+	}
+	return keep(in.addrs, in.key, func() []netip.Addr { return slices.Clip(normalAddrs(addrs)) })
 }
 
 func keep[T any](known map[string]T, key []byte, clone func() T) T {

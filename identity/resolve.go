@@ -37,9 +37,6 @@ type Destination struct {
 	Masquerades bool
 }
 
-// DNSPort is the port of resolvers (RFC 1035).
-const DNSPort = 53
-
 // Resolve returns the destination of a connection. One address can be a node, a Service, a resolver
 // or a metadata server, depending on the port. server comes from [View.Peer] or [Index.Name]. A nil
 // client means this node.
@@ -57,36 +54,40 @@ func (v *View) Resolve(client *Workload, server Peer, protocol Protocol, port ui
 		return d
 	}
 	switch {
-	case server.Kind != Node && server.Workload == nil && v.IsLookup(key):
+	case server.Kind != Node && server.Workload == nil && v.IsLookupBy(client, key):
 		server = Peer{Kind: Resolver, Addr: key.Addr}
 	case server.Kind == Resolver, server.Kind == VIP:
-		server = v.unowned(key.Addr)
+		server = v.unownedFor(client, key.Addr)
 	}
 	return Destination{Peer: server}
-}
-
-// IsLookup reports whether key is the DNS port of a resolver.
-func (v *View) IsLookup(key VIPKey) bool {
-	return key.Port == DNSPort && (key.Protocol == UDP || key.Protocol == TCP) && contains(v.Resolvers, key.Addr)
 }
 
 // IsMetadata reports whether an address belongs to the network "metadata".
 func (v *View) IsMetadata(a netip.Addr) bool { return inPrefixes(v.Networks[MetadataNetwork], a) }
 
 // ResolveClient identifies the client of a connection to a workload. Source addresses that the
-// Service proxy substitutes count as the node. server may be nil.
+// Service proxy substitutes count as the node. A role of a server, such as resolver, metadata server
+// or Service, never names a client. server may be nil.
 func (v *View) ResolveClient(server *Workload, client Peer) Peer {
 	client = v.PeerFor(server, client)
-	if server != nil && client.Workload == nil && (slices.Contains(v.ProxySources(server), client.Addr) || len(v.HairpinPorts(server, client.Addr)) > 0) {
-		return Peer{Kind: Node, Addr: client.Addr}
+	switch a := client.Addr; {
+	case client.Workload != nil || !a.IsValid():
+		return client
+	case server != nil && (slices.Contains(v.ProxySources(server), a) || len(v.HairpinPorts(server, a)) > 0):
+		return Peer{Kind: Node, Addr: a}
+	case client.Kind == Resolver, client.Kind == VIP, client.Network == MetadataNetwork:
+		return v.outside(a, MetadataNetwork)
 	}
 	return client
 }
 
-// unowned classifies an address that no workload owns, regardless of the port.
-func (v *View) unowned(addr netip.Addr) Peer {
+// unowned classifies an address that no workload owns, regardless of the port and of the client.
+func (v *View) unowned(addr netip.Addr) Peer { return v.unownedFor(nil, addr) }
+
+// unownedFor is like unowned, with the resolvers of a client.
+func (v *View) unownedFor(client *Workload, addr netip.Addr) Peer {
 	service, ofService := v.VIPNames[addr]
-	resolver := contains(v.Resolvers, addr)
+	resolver := v.IsResolverOf(client, addr)
 	switch node := v.NodeAt(addr); {
 	case contains(v.NodeAddrs, addr):
 		return Peer{Kind: Node, Addr: addr}
@@ -98,11 +99,17 @@ func (v *View) unowned(addr netip.Addr) Peer {
 		return Peer{Kind: Resolver, Addr: addr}
 	case ofService:
 		return Peer{Kind: VIP, Addr: addr, Network: service}
-	case slices.ContainsFunc(v.APIServer(), func(e Endpoint) bool { return e.Addr == addr }):
+	}
+	return v.outside(addr, "")
+}
+
+// outside classifies an address as the API server, a named network other than except, or the world.
+func (v *View) outside(addr netip.Addr, except string) Peer {
+	if slices.ContainsFunc(v.APIServer(), func(e Endpoint) bool { return e.Addr == addr }) {
 		return Peer{Kind: Network, Addr: addr, Network: APIServerName}
 	}
 	for _, n := range v.nets { // longest prefix first
-		if n.prefix.Contains(addr) {
+		if n.name != except && n.prefix.Contains(addr) {
 			return Peer{Kind: Network, Addr: addr, Network: n.name}
 		}
 	}

@@ -31,7 +31,7 @@ type View struct {
 	Workloads  []*Workload               // sorted by ID
 	VIPNames   map[netip.Addr]string     // the "namespace/name" of each Service address
 	NodeAddrs  []netip.Addr              // this node's own addresses, sorted
-	Resolvers  []netip.Addr              // the name servers in the resolv.conf of all local workloads, sorted
+	Resolvers  []netip.Addr              // the configured resolvers, sorted; see ResolversOf
 	Networks   map[string][]netip.Prefix // named networks
 	PodBlocks  []netip.Prefix            // the cluster's pod ranges, may be empty
 	Services   []KubeService             // all Services, in the order given
@@ -51,7 +51,8 @@ type View struct {
 	changeLog changeLog
 	registry  *registry
 
-	egressWorld []netip.Prefix // see WorldWithoutAPIServer
+	egressWorld       []netip.Prefix // see WorldWithoutAPIServer
+	reportedResolvers []netip.Addr   // the union of the workloads' own resolvers, sorted
 
 	endpoints      map[Service][]Endpoint // the endpoints of Services without a selector
 	podRanges      []netip.Prefix         // see PodRanges
@@ -67,10 +68,10 @@ type namedPrefix struct {
 	name   string
 }
 
-// Peer identifies an address regardless of the port; for a server, pass the result to [View.Resolve]. The first match
-// wins: a workload with its own network namespace, this node, another node, a resolver unless it is a metadata server,
-// a Service address, the API server, the named network with the longest prefix, the world. IPv4-mapped addresses are
-// unmapped and zones removed.
+// Peer identifies an address regardless of the port and of the other end; pass the result to [View.Resolve] or
+// [View.ResolveClient]. The first match wins: a workload with its own network namespace, this node, another node, a
+// configured resolver unless it is a metadata server, a Service address, the API server, the named network with the
+// longest prefix, the world. IPv4-mapped addresses are unmapped and zones removed.
 func (v *View) Peer(addr netip.Addr) Peer {
 	addr = Normal(addr)
 	if w := v.Owner(addr); w != nil {
@@ -168,13 +169,16 @@ func (w *Workload) isOn(network string) bool {
 	return false
 }
 
-// PeerFor resolves a peer again as seen from the subject's networks; see [View.OwnerFor].
+// PeerFor resolves a peer again with the subject's resolvers and networks; see [View.OwnerFor].
 func (v *View) PeerFor(subject *Workload, p Peer) Peer {
+	if p.Workload == nil && p.Kind != Node && v.IsResolverOf(subject, p.Addr) {
+		return v.unownedFor(subject, p.Addr)
+	}
 	if v.shared == 0 || subject == nil || p.Workload == nil || p.Workload == subject {
 		return p
 	}
 	if w := v.OwnerFor(subject, p.Addr); w == nil {
-		return v.unowned(p.Addr)
+		return v.unownedFor(subject, p.Addr)
 	} else if len(v.sharing(p.Addr)) > 1 {
 		p.Workload = w
 	}

@@ -54,7 +54,10 @@ func (ix *Index) snapshotLocked(last *View, p pending) *View {
 		for name := range ix.nodes {
 			p.nodes[name] = true
 		}
-		ix.neighbours, ix.serviceTable, ix.podRanges = map[netip.Prefix]int{}, newServiceTable(), newPodRanges()
+		ix.neighbours = map[netip.Prefix]int{}
+		ix.serviceTable = newServiceTable()
+		ix.podRanges = newPodRanges()
+		ix.resolverUsers = resolverUsers{}
 	}
 	v := new(View)
 	*v = *before
@@ -70,6 +73,7 @@ func (ix *Index) snapshotLocked(last *View, p pending) *View {
 	v.Workloads = merge(before.Workloads, d.Changes)
 	v.snapshot = before.snapshot.clone()
 	v.around = ix.updateNeighbourhoodsLocked(v, before, d.Changes)
+	v.reportedResolvers = ix.resolverUsers.update(d.Changes, before.reportedResolvers)
 	v.updateLists(d.Changes)
 	v.updateHostPorts(d.Changes)
 	d.VIPs = ix.serviceTable.updateBackends(&v.snapshot, d.Changes)

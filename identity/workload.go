@@ -59,6 +59,9 @@ type Workload struct {
 	// Networks maps each address to its network, if that is known. Isolated networks may use the
 	// same address. An address without a network is valid everywhere.
 	Networks map[netip.Addr]string
+	// Resolvers are the DNS servers that the runtime configured, sorted. Nil means that they were not reported; see
+	// [View.ResolversOf].
+	Resolvers []netip.Addr `json:",omitzero"`
 }
 
 // NodeInfo is the relevant part of a Node object.
@@ -80,6 +83,7 @@ func (w *Workload) same(o *Workload) bool {
 		w.ServiceAccount == o.ServiceAccount &&
 		w.HostNetwork == o.HostNetwork && w.Local == o.Local && w.Source == o.Source && w.Since.Equal(o.Since) &&
 		w.Adopted == o.Adopted && w.Operated == o.Operated && w.Ownership == o.Ownership && w.Unready == o.Unready && slices.Equal(w.Addrs, o.Addrs) && slices.Equal(w.Ports, o.Ports) &&
+		slices.Equal(w.Resolvers, o.Resolvers) && w.ResolversKnown() == o.ResolversKnown() &&
 		slices.Equal(w.HostPorts, o.HostPorts) && maps.Equal(w.Networks, o.Networks) && maps.Equal(w.Labels, o.Labels) && maps.Equal(w.NamespaceLabels, o.NamespaceLabels)
 }
 
@@ -90,7 +94,7 @@ const (
 	World    PeerKind = iota // an unknown address
 	Pod                      // a workload
 	Node                     // this node itself
-	Resolver                 // a resolver that is not a known workload
+	Resolver                 // a resolver of the client that is not a known workload
 	VIP                      // a Service address, or a node port or host port for which policy is evaluated against the backends
 	Network                  // a configured network, another node or the API server; see View.Network
 )

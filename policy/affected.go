@@ -14,6 +14,7 @@ type Affected struct {
 	all     bool
 	egress  bool                    // all workloads with egress rules are affected
 	nodes   bool                    // the addresses of another node changed
+	assumed bool                    // the resolvers that are assumed for workloads without known ones may have changed
 	ids     map[string]bool         // workloads that changed, or that share a Service with one that did
 	spaces  map[string][]selectedBy // affected namespaced policies, by namespace
 	cluster []selectedBy
@@ -43,6 +44,7 @@ func (s *Set) Affected(v *identity.View, d identity.Delta) *Affected {
 	a.set, a.view, a.empty = s, v, slices.Clone(d.EmptyPorts)
 	f := &finder{Affected: a, links: s.linked()}
 	for _, c := range slices.Concat(d.Changes, d.Interim) {
+		f.assumed = f.assumed || c.ChangesResolvers()
 		f.change(c)
 		f.hostPorts(c.Before)
 		f.hostPorts(c.After)
@@ -107,7 +109,7 @@ func (a *Affected) Includes(w *identity.Workload) bool {
 	if w.HostNetwork {
 		return false
 	}
-	if a.egress || a.nodes && !a.view.IsHere(w) {
+	if a.egress || a.nodes && !a.view.IsHere(w) || a.assumed && !w.ResolversKnown() {
 		return true
 	}
 	about := func(p selectedBy) bool { return p.selected(w) }
@@ -314,7 +316,7 @@ func (f *finder) addressesBehind(w *identity.Workload) {
 func (f *finder) addressBehind(a netip.Addr) {
 	f.eachBlockAround(f.view, a, f.markRule)
 	f.markRules(f.endpointsAt(a))
-	if !f.view.NoDNS && slices.Contains(f.view.Resolvers, a) {
+	if !f.view.NoDNS && f.view.IsKnownResolver(a) {
 		f.egress = true // the built-in rule for DNS applies to all isolated workloads
 	}
 }

@@ -105,10 +105,10 @@ func (b *builder) builtIn(l *orderedRules) {
 	case b.dir == Egress && !b.view.NoDNS && l.isolated():
 		b.at = precedence{rank: l.dnsRank(), rule: BuiltInDNS}
 		for _, p := range []identity.Protocol{identity.TCP, identity.UDP} {
-			for _, a := range b.view.Resolvers {
+			for _, a := range b.view.ResolversOf(b.subject) {
 				b.add(identity.Single(a), ports{protocol: p, low: dnsPort, high: dnsPort}, byName)
 			}
-			for _, r := range resolverPorts(b.view, p) {
+			for _, r := range resolverPorts(b.view, b.subject, p) {
 				b.add(identity.Single(r.addr), ports{protocol: p, low: r.port, high: r.port}, byName)
 			}
 		}

@@ -21,6 +21,9 @@ func (s *compiledSide) follow(from, to *identity.View, subject *identity.Workloa
 	if d.Whole || d.World && s.orderedRules.hasPeer((*peer).isWorld) || d.Cluster && s.orderedRules.hasPeer((*peer).isCluster) {
 		return nil, false
 	}
+	if !subject.ResolversKnown() && !slices.Equal(from.KnownResolvers(), to.KnownResolvers()) {
+		return nil, false
+	}
 	addrs := changedAddrs(d, s.orderedRules.dir, subject, older, newer)
 	if len(addrs) > 64 && len(addrs) > (s.Entries.Len()+s.Denied.Len())/4 {
 		return nil, false
@@ -38,6 +41,8 @@ func (l *orderedRules) hasPeer(is func(*peer) bool) (found bool) {
 }
 
 func (p *peer) isWorld() bool { return p.network == NetworkWorld }
+
+func (p *peer) isDNS() bool { return p.network == NetworkDNS }
 
 // isCluster reports whether the peer includes [identity.View.Cluster] and [identity.View.PodRanges].
 func (p *peer) isCluster() bool { return p.network == NetworkCluster || p.wholeCluster() }

@@ -255,8 +255,7 @@ func isResolver(q *query) bool {
 	if !q.other.Addr.IsValid() {
 		return q.other.Kind == identity.Resolver
 	}
-	_, found := slices.BinarySearchFunc(q.view.Resolvers, q.other.Addr, netip.Addr.Compare)
-	return found
+	return q.view.IsResolverOf(q.subject, q.other.Addr)
 }
 
 func inBlocks(blocks []netip.Prefix, a netip.Addr) bool {
@@ -295,7 +294,7 @@ func isDNS(q *query) bool {
 // behindResolver reports whether the other end is a backend of a resolver's Service, at its target port. Socket load
 // balancers send queries directly there.
 func behindResolver(q *query) bool {
-	return q.other.Workload != nil && slices.ContainsFunc(resolverPorts(q.view, q.protocol), func(r resolverPort) bool {
+	return q.other.Workload != nil && slices.ContainsFunc(resolverPorts(q.view, q.subject, q.protocol), func(r resolverPort) bool {
 		return r.addr == q.other.Addr && r.port == q.port
 	})
 }
@@ -306,8 +305,8 @@ type resolverPort struct {
 	port uint16
 }
 
-func resolverPorts(v *identity.View, protocol identity.Protocol) (out []resolverPort) {
-	for _, r := range v.Resolvers {
+func resolverPorts(v *identity.View, client *identity.Workload, protocol identity.Protocol) (out []resolverPort) {
+	for _, r := range v.ResolversOf(client) {
 		key := identity.VIPKey{Addr: r, Protocol: protocol, Port: dnsPort}
 		if !slices.Contains(v.PortsOf(r), key) {
 			continue

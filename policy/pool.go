@@ -3,6 +3,7 @@ package policy
 import (
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -74,6 +75,12 @@ func (l *orderedRules) replica(v *identity.View, w *identity.Workload) *identity
 	if !v.IsHere(w) {
 		out.Node = w.Node
 	}
+	if l.dir == Egress || l.hasPeer((*peer).isDNS) {
+		out.Resolvers = w.Resolvers
+	}
+	if out.Resolvers == nil && w.ResolversKnown() {
+		out.Resolvers = []netip.Addr{}
+	}
 	if l.hasPeer((*peer).followsSubject) {
 		out.Namespace = w.Namespace
 	}
@@ -95,6 +102,7 @@ func (l *orderedRules) classKey(replica *identity.Workload) string {
 	var b strings.Builder
 	networks := slices.Compact(slices.Sorted(maps.Values(replica.Networks)))
 	fmt.Fprintf(&b, "%d %q %q %q %#v", l.dir, replica.Namespace, replica.Node, networks, replica.Ports)
+	fmt.Fprint(&b, replica.ResolversKnown(), replica.Resolvers)
 	for _, c := range l.isolators {
 		fmt.Fprintf(&b, " %p", c)
 	}

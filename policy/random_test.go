@@ -282,6 +282,9 @@ func (d dice) workload(i int) identity.Workload {
 	for range 1 + d.IntN(2) {
 		w.Addrs = append(w.Addrs, d.addr())
 	}
+	if d.chance(60) {
+		w.Resolvers = append([]netip.Addr{}, d.addrs(2)...)
+	}
 	if d.chance(20) {
 		w.HostPorts = []identity.HostPort{{Protocol: identity.TCP, Port: d.portNumber(), Target: d.portNumber(), Published: d.chance(30)}}
 	}
@@ -379,7 +382,7 @@ func TestEntriesAgreeWithEvaluate(t *testing.T) {
 			probes = append(probes, a)
 		}
 		probes = append(probes, v.NodeAddrs...)
-		probes = append(probes, v.Resolvers...)
+		probes = append(probes, v.KnownResolvers()...)
 		probes = slices.Concat(probes, v.AddrsByNode()["n2"], v.APIServerSources(), identity.HairpinSources())
 		for range 25 {
 			probes = append(probes, d.addr())

@@ -137,9 +137,9 @@ func (b *builder) decideTargets(have *lookup, key identity.VIPKey, to identity.D
 	// The lookup cannot evaluate the subject itself or a target without an address. For a metadata resolver it holds
 	// only the final result, not the individual matches.
 	unlisted := func(t target) bool {
-		return !t.addr.IsValid() || slices.Contains(b.subject.Addrs, t.addr) || isMetadataResolver(b.view, t.addr)
+		return !t.addr.IsValid() || slices.Contains(b.subject.Addrs, t.addr) || isMetadataResolver(b.view, b.subject, t.addr)
 	}
-	if slices.ContainsFunc(list, unlisted) || isMetadataResolver(b.view, key.Addr) {
+	if slices.ContainsFunc(list, unlisted) || isMetadataResolver(b.view, b.subject, key.Addr) {
 		q := &query{view: b.view, dir: Egress, subject: b.subject, other: to.Peer, protocol: key.Protocol, port: key.Port}
 		for i, x := range b.orderedRules.backendResults(q, to) {
 			out[i] = x.decided()

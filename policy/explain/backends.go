@@ -53,7 +53,7 @@ func pathNote(c policy.Connection, to identity.Destination) string {
 
 // representative replaces a Service address with a backend that has the same decision as the Service.
 func representative(view *identity.View, set *policy.Set, c policy.Connection, d policy.Decision) policy.Connection {
-	if c.Destination(view).Kind != identity.VIP || c.Server.Kind == identity.Resolver {
+	if c.Destination(view).Kind != identity.VIP || view.PeerFor(c.Client.Workload, c.Server).Kind == identity.Resolver {
 		return c
 	}
 	backends := set.EvaluateBackends(view, c, nil)

@@ -141,7 +141,7 @@ func (l *linter) metadata(r *rule, path string, block netip.Prefix, p peer) {
 
 // noResolver reports a DNS name peer if no resolver is known.
 func (l *linter) noResolver(r *rule, path, name string) {
-	if l.view == nil || len(l.view.Resolvers) > 0 {
+	if l.view == nil || len(l.view.KnownResolvers()) > 0 {
 		return
 	}
 	l.add(r.of, path+".dnsName", checkNoResolver, "no resolver is known, so %s may never be allowed", name).

@@ -60,7 +60,7 @@ func (l *linter) mayResolve(p peer) bool {
 		if p.narrowed {
 			return false
 		}
-		return p.isWorld() || l.view != nil && slices.ContainsFunc(l.view.Resolvers, func(a netip.Addr) bool {
+		return p.isWorld() || l.view != nil && slices.ContainsFunc(l.view.KnownResolvers(), func(a netip.Addr) bool {
 			return slices.ContainsFunc(p.ranges, func(x netip.Prefix) bool { return x.Contains(a) })
 		})
 	}
@@ -78,7 +78,7 @@ func (l *linter) learnDNS() {
 	l.dnsPorts = dnsPorts
 	if l.view != nil {
 		var known []int32
-		for _, a := range l.view.Resolvers {
+		for _, a := range l.view.KnownResolvers() {
 			for _, b := range l.view.Backends(identity.VIPKey{Addr: a, Protocol: identity.UDP, Port: 53}) {
 				known = append(known, int32(b.Port))
 			}

@@ -36,7 +36,7 @@ func PeersOf(view *identity.View, end flow.End, seen flow.Earliest[flow.Member],
 	case identity.Node:
 		return addrPeers(identity.Peer{Kind: identity.Node}, view.NodeAddrs)
 	case identity.Resolver:
-		return addrPeers(identity.Peer{Kind: identity.Resolver}, view.Resolvers)
+		return addrPeers(identity.Peer{Kind: identity.Resolver}, view.KnownResolvers())
 	case identity.Network:
 		return networkPeers(view, end, hosts)
 	case identity.VIP:
@@ -92,8 +92,11 @@ func distinctLabels(peers []identity.Peer) (out []identity.Peer) {
 
 // ServersOf is [PeersOf] for the server of an edge.
 func ServersOf(view *identity.View, e *flow.Edge) []identity.Peer {
-	if p, runs := NodeResolver(view); runs && e.Server.Kind == identity.Node && e.Port == 53 {
-		return []identity.Peer{p}
+	if e.Server.Kind == identity.Node && e.Port == identity.DNSPort {
+		clients := PeersOf(view, e.Client, e.Clients, e.Addrs)
+		if p, runs := NodeResolver(view, firstWorkload(clients)); runs {
+			return []identity.Peer{p}
+		}
 	}
 	if node, ok := e.Server.NodeName(); ok && len(e.Addrs.Items) == 0 { // recorded by an older version
 		if a := APIServerAt(view, node, e.Protocol, e.Port); a.IsValid() {
@@ -128,15 +131,6 @@ func APIServerAt(view *identity.View, node string, protocol identity.Protocol, p
 	return netip.Addr{}
 }
 
-// NodeResolver returns the node as a peer with the address of a resolver that runs on it, such as Podman's.
-func NodeResolver(view *identity.View) (p identity.Peer, runs bool) {
-	i := slices.IndexFunc(view.NodeAddrs, func(a netip.Addr) bool { return slices.Contains(view.Resolvers, a) })
-	if i < 0 {
-		return identity.Peer{}, false
-	}
-	return identity.Peer{Kind: identity.Node, Addr: view.NodeAddrs[i]}, true
-}
-
 // addrPeers returns a peer with the first address, since policy treats all of them alike.
 func addrPeers(p identity.Peer, addrs []netip.Addr) []identity.Peer {
 	if len(addrs) == 0 {
@@ -164,7 +158,7 @@ func SeenEdge(view *identity.View, e *flow.Edge) simulate.Edge {
 		Protocol: e.Protocol, Port: e.Port, Count: e.Passed(), Denied: e.Denied(), First: e.First, Last: e.Last,
 		Names: e.NameList(),
 	}
-	if list := e.VIPs.Items; len(list) > 0 && slices.Contains(view.Resolvers, list[0].What.Key.Addr) { // rules about network dns count, too
+	if list := e.VIPs.Items; len(list) > 0 && view.IsResolverOf(firstWorkload(out.Clients), list[0].What.Key.Addr) { // rules about network dns count, too
 		out.Servers, out.Port = []identity.Peer{view.Peer(list[0].What.Key.Addr)}, list[0].What.Key.Port
 	} else if len(list) > 0 {
 		out.Through(view, netip.AddrPortFrom(list[0].What.Key.Addr, list[0].What.Key.Port))

@@ -30,7 +30,7 @@ func All(view *identity.View, name string) ([]identity.Peer, error) {
 	case "node":
 		return first(addrPeers(identity.Peer{Kind: identity.Node}, view.NodeAddrs), "this node has no address")
 	case "dns":
-		return first(addrPeers(identity.Peer{Kind: identity.Resolver}, view.Resolvers), "no resolver is known; name it under resolvers in the configuration")
+		return first(addrPeers(identity.Peer{Kind: identity.Resolver}, view.KnownResolvers()), "no resolver is known; name it under resolvers in the configuration")
 	case "world":
 		return []identity.Peer{{Kind: identity.World, Addr: SomeWorld}}, nil
 	}

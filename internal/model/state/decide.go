@@ -3,7 +3,6 @@ package state
 import (
 	"cmp"
 	"net/netip"
-	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
@@ -66,9 +65,11 @@ func (s *State) World() simulate.World {
 			if c.Client.Kind == identity.Node && c.Server.Workload != nil {
 				c.Client.Addr = netip.Addr{}
 			}
-			resolver := c.Port == 53 && slices.Contains(s.View.Resolvers, c.Server.Addr)
-			if c.Server.Kind == identity.Node && c.Client.Workload != nil && !resolver {
+			if c.Server.Kind == identity.Node && c.Client.Workload != nil {
 				c.Server.Addr = netip.Addr{}
+				if resolver, runs := resolve.NodeResolver(s.View, c.Client.Workload); runs && c.Port == identity.DNSPort {
+					c.Server = resolver
+				}
 			}
 			return s.Decide(c)
 		},
@@ -79,8 +80,9 @@ func (s *State) World() simulate.World {
 }
 
 // resolveNode gives a Node peer without an address that of the other end's node. If that is not known, it returns the
-// view from that node instead.
+// view from that node instead. A Resolver peer becomes a resolver of the client.
 func (s *State) resolveNode(c policy.Connection) (*identity.View, policy.Connection) {
+	c.Server = resolve.OwnResolver(s.View, c.Client.Workload, c.Server)
 	view, node, w := s.View, &c.Client, c.Server.Workload
 	if c.Server.Kind == identity.Node {
 		node, w = &c.Server, c.Client.Workload

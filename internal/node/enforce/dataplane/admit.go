@@ -113,6 +113,7 @@ func (dp *Manager) extend(w *workload, record store.Workload) error {
 	w.attached = time.Now()
 	w.mu.Unlock()
 	w.replace(now)
+	dp.host.NoticeGateways(record.Gateways)
 	dp.announce(w)
 	return nil
 }

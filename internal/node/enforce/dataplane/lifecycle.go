@@ -49,17 +49,7 @@ func (dp *Manager) announce(w *workload) {
 	r := w.Record()
 	dp.setHostEnds(w, r.Interfaces)
 	dp.index.Upsert(w.identity(dp.hooks.Listed(resolve.PodKey(r.Namespace, r.Name))))
-	dp.refreshResolvers()
 	dp.hooks.Changed(w.id)
-}
-
-// refreshResolvers publishes the resolvers of the configuration and of all workloads to the index.
-func (dp *Manager) refreshResolvers() {
-	all := slices.Clone(dp.cfg.Resolvers)
-	for _, w := range dp.all() {
-		all = append(all, w.Record().Resolvers...)
-	}
-	dp.index.SetResolvers(all)
 }
 
 // dropWorkload stops and removes a workload. With handOver its rules stay for the next owner of the namespace. The
@@ -79,10 +69,8 @@ func (dp *Manager) forget(w *workload, cause string) {
 	dp.delete(w)
 	dp.index.Withdraw(w.id, identity.SourceCNI)
 	dp.hooks.Changed(w.id)
-	dp.refreshResolvers()
 	dp.records.forget(w.id, w.cookie)
 	w.scope.ClearWarnings()
-	dp.UpdateNodeAddrs()
 	dp.log.Info("workload ended", "workload", w.String(), "reason", cause)
 	dp.ReconcilePeers("workload ended")
 }
@@ -107,8 +95,8 @@ func (dp *Manager) startWorkload(record store.Workload) *workload {
 	w.mu.Lock()
 	w.attached = time.Now()
 	w.mu.Unlock()
+	dp.host.NoticeGateways(record.Gateways)
 	dp.announce(w)
-	dp.UpdateNodeAddrs()
 	dp.runWorkload(w)
 	return w
 }
@@ -168,23 +156,19 @@ func (dp *Manager) sweepGuards() {
 	}
 }
 
-// nodeAddrs are the addresses of the node as the index has them, including the gateways of workloads.
+// nodeAddrs are the addresses of the node as the index has them.
 type nodeAddrs struct {
 	mu   sync.Mutex // orders their updates in the index
 	list []netip.Addr
 }
 
-// UpdateNodeAddrs publishes the addresses of the node to the index, including CNI gateways, which may be on a bridge that
-// is still down.
+// UpdateNodeAddrs publishes the addresses of the node to the index.
 func (dp *Manager) UpdateNodeAddrs() {
 	dp.nodeAddrs.mu.Lock()
 	defer dp.nodeAddrs.mu.Unlock()
 	addrs := dp.host.Addrs()
 	for _, s := range dp.cfg.NodeSources {
 		addrs = append(addrs, s.Addrs()...)
-	}
-	for _, w := range dp.all() {
-		addrs = append(addrs, w.Record().Gateways...)
 	}
 	addrs = ordered.Addrs(addrs)
 	same := !dp.index.SetProxyAddrs(dp.host.ProxyAddrs()) && slices.Equal(addrs, dp.nodeAddrs.list)

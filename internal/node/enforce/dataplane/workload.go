@@ -220,6 +220,7 @@ func (w *workload) identity(listed, inAPI bool) identity.Workload {
 	me := identity.Workload{
 		ID: r.ID, Namespace: r.Namespace, Name: r.Name, Node: w.dp.cfg.Node, Labels: r.Labels,
 		Addrs: store.AddrsOf(r.Interfaces), Local: true, Source: identity.SourceCNI, Since: r.Since, Adopted: !r.StartSeen && !r.JustStarted,
+		Resolvers: r.Resolvers,
 	}
 	for _, i := range r.Interfaces {
 		for _, a := range i.Addrs {

@@ -142,8 +142,23 @@ func (hn *Monitor) changesNode(e netlink.AddrUpdate) bool {
 	return err != nil || link.Attrs().MasterIndex == 0
 }
 
+// NoticeGateways reads the addresses of the node again if the gateways of a new interface are not among them. The
+// network plugin may just have given one to a bridge, and the first rules must admit the node at it. A gateway that the
+// kernel does not list is another machine.
+func (hn *Monitor) NoticeGateways(gateways []netip.Addr) {
+	known := hn.Addrs()
+	if !slices.ContainsFunc(gateways, func(a netip.Addr) bool { return !slices.Contains(known, a) }) {
+		return
+	}
+	if err := hn.RefreshAddrs(); err != nil { // the watch reads them too
+		hn.log.Warn("addresses of this node not read", "err", err)
+	}
+}
+
 // RefreshAddrs reads the addresses of the node and calls the hook.
 func (hn *Monitor) RefreshAddrs() error {
+	hn.refreshing.Lock()
+	defer hn.refreshing.Unlock()
 	addrs, proxy, err := nodeAddrs()
 	if err != nil {
 		return err

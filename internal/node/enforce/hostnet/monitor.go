@@ -25,6 +25,8 @@ type Monitor struct {
 	linkChanges atomic.Uint64             // number of link changes; 0 if unknown
 	redirects   tcRedirects
 
+	refreshing sync.Mutex // held while addresses are read and published, so that an older list cannot replace a newer one
+
 	mu         sync.Mutex
 	linkAddrs  []netip.Addr
 	proxyAddrs []netip.Addr

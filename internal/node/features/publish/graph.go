@@ -74,7 +74,7 @@ type parts struct {
 func (s *snapshot) assemble(svc identity.Service, edges []*edge) *servicegraph.Graph {
 	v := s.View
 	g := &servicegraph.Graph{Service: svc.Name, Mode: s.modes.Of(svc), Heartbeat: s.heartbeat,
-		Settings: servicegraph.Settings{Resolvers: v.Resolvers, PodBlocks: v.PodBlocks, NoNode: v.NoNode, NoDNS: v.NoDNS}}
+		Settings: servicegraph.Settings{Resolvers: v.KnownResolvers(), PodBlocks: v.PodBlocks, NoNode: v.NoNode, NoDNS: v.NoDNS}}
 	p := parts{snapshot: s, services: map[identity.Service][]*identity.Workload{svc: nil}, called: map[string]bool{}, nodes: map[string]bool{}}
 	p.addTracks(svc)
 	for _, e := range edges {

@@ -128,7 +128,7 @@ func (p *Publisher) updateSurvey(ctx context.Context, absent int) {
 // evidence combines the last survey with the current edges and workloads.
 func (p *Publisher) evidence() *observe.Evidence {
 	ev := *p.survey
-	ev.View = p.Observer.ClusterView()
+	ev.View = p.Index.View()
 	ev.Edges = slices.DeleteFunc(p.Observer.AllEdges().Edges(), func(e flow.Edge) bool { return e.Unanswered() && e.Decision.At.IsZero() })
 	return &ev
 }

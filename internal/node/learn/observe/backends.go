@@ -14,7 +14,7 @@ import (
 func (ob *Observer) HandleEnded(id string, r flow.Record) {
 	view, state := ob.index.View(), ob.desired.Snapshot()
 	c := alert.Case{Record: r, Workload: view.Workload(id)}
-	c.Client, c.Server = reportingEnd(c.Workload, &r, view.PeerFor(c.Workload, view.Peer(r.Client)), view.PeerFor(c.Workload, view.Peer(r.Server)))
+	c.Client, c.Server = reportingEnd(c.Workload, &r, view.ResolveClient(c.Workload, view.Peer(r.Client)), view.PeerFor(c.Workload, view.Peer(r.Server)))
 	c.Decision = state.At(view).Decide(policy.Connection{Client: c.Client, Server: c.Server, Protocol: r.Protocol, Port: r.Port})
 	c.Client, _ = ob.formerOwner(c.Client, &r)
 	c.Server, _ = ob.formerOwner(c.Server, &r)

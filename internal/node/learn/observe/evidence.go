@@ -22,9 +22,9 @@ import (
 type Report struct {
 	Services   []ServiceReport
 	References []declared.Reference
-	Resolvers  []netip.Addr
-	Gaps       []string // why the node's edges may be incomplete
-	Unread     string   // why declared dependencies may be missing
+	Resolvers  []netip.Addr // only versions before v0.5.0 read them
+	Gaps       []string     // why the node's edges may be incomplete
+	Unread     string       // why declared dependencies may be missing
 }
 
 // ServiceReport describes the local workloads of a service.
@@ -61,7 +61,7 @@ type Manifests interface {
 // for the cluster, and describes the workloads.
 func (ob *Observer) Report(ctx context.Context) Report {
 	view := ob.index.View()
-	out := Report{Resolvers: view.Resolvers, Gaps: ob.hooks.LearnOpen()}
+	out := Report{Resolvers: view.KnownResolvers(), Gaps: ob.hooks.LearnOpen()}
 	if err := ob.dataplane.ReadUsage(ctx); err != nil {
 		out.Gaps = append(out.Gaps, err.Error())
 	}
@@ -119,20 +119,18 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	if err != nil {
 		out.Unread = append(out.Unread, "routes were not checked: "+err.Error())
 	}
-	var resolvers []netip.Addr
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
 		r := reports[node]
 		out.add(node, &r)
-		refs, resolvers = append(refs, r.References...), append(resolvers, r.Resolvers...)
+		refs = append(refs, r.References...)
 	}
 	out.Gaps, out.Unread = abridged(out.Gaps), abridged(out.Unread)
-	ob.resolvers.Store(&resolvers)
 	ob.ReviewNow()
 	graph := ob.AllEdges()
 	if graph != ob.Graph && (graph.Saturated() || len(graph.Full()) > 0) {
 		out.Gaps = append(out.Gaps, "the cluster has more edges than one node can combine"+learned.ForgetHint)
 	}
-	out.View, out.Edges = ob.ClusterView(), slices.DeleteFunc(graph.Edges(), func(e flow.Edge) bool { return e.Unanswered() && e.Decision.At.IsZero() })
+	out.View, out.Edges = ob.index.View(), slices.DeleteFunc(graph.Edges(), func(e flow.Edge) bool { return e.Unanswered() && e.Decision.At.IsZero() })
 	out.Unseen = declared.AddAPIServer(declared.Unseen(out.Edges, out.View, refs, jobs), out.Edges, out.View, webhooks)
 	out.Unseen = declared.AddRoutes(out.Unseen, out.Edges, routes.New(routeObjects, out.View, out.Edges).Routes())
 	ob.rememberAccepted(out.Edges, jobs)
@@ -186,14 +184,4 @@ func (ev *Evidence) add(node string, r *Report) {
 	if r.Unread != "" {
 		ev.Unread = append(ev.Unread, "the pods of node "+node+" were not checked for declared dependencies: "+r.Unread)
 	}
-}
-
-// ClusterView returns the identities with the resolvers of all nodes, as of the last call of Evidence. A node
-// knows only those of its own workloads, and would take the DNS traffic of others for ordinary edges.
-func (ob *Observer) ClusterView() *identity.View {
-	view := *ob.index.View()
-	if others := ob.resolvers.Load(); others != nil {
-		view.Resolvers = ordered.Addrs(view.Resolvers, *others)
-	}
-	return &view
 }

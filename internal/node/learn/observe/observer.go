@@ -5,7 +5,6 @@ package observe
 import (
 	"context"
 	"log/slog"
-	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -62,8 +61,7 @@ type Observer struct {
 	formerStored    formerStored // guarded by review.storing
 	clock           int64        // last reading of the clock in Unix nanoseconds; used only by FollowClock
 
-	sharing   sync.Mutex                   // orders the changes that are passed to the cluster; taken after review.storing
-	resolvers atomic.Pointer[[]netip.Addr] // of all nodes
+	sharing sync.Mutex // orders the changes that are passed to the cluster; taken after review.storing
 }
 
 // Hooks are the calls into components that import this package. All are synchronous.

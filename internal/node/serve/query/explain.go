@@ -40,7 +40,7 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	decide := func(s *policy.Set, c policy.Connection) policy.Decision { return state.WithSet(s).Decide(c) }
 	c, note, err := explain.StandIn(len(clients), len(servers), func(i, j int) (policy.Connection, error) {
 		port, err := portOf(r, protocol, servers[j])
-		return policy.Connection{Client: clients[i], Server: servers[j], Protocol: protocol, Port: port, Names: q.Dataplane.NamesKnown(clients[i], servers[j])}, err
+		return q.connection(view, clients[i], servers[j], protocol, port), err
 	}, func(c policy.Connection) policy.Verdict { return decide(set, c).Verdict })
 	if err != nil {
 		return x, err
@@ -51,6 +51,9 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	}
 	if r.PortName != "" {
 		x.Notes = append(x.Notes, fmt.Sprintf("port %q of %s is %s", r.PortName, explain.NameOf(server), flow.PortName(protocol, c.Port)))
+	}
+	if w := client.Workload; w != nil && !w.HostNetwork && !w.ResolversKnown() && view.IsKnownResolver(server.Addr) {
+		x.Notes = append(x.Notes, fmt.Sprintf("no node has reported the resolvers of %s, so %s is assumed to be one", explain.NameOf(client), server.Addr))
 	}
 	if len(c.Names) > 0 {
 		x.Notes = append(x.Notes, fmt.Sprintf("%s knows %s as %s", r.Client, server.Addr, strings.Join(c.Names, ", ")))
@@ -72,6 +75,18 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	explainBackends(&x, state, view, c)
 	x.Seen = q.findEdge(view, c)
 	return x, nil
+}
+
+// connection describes a connection as a flow record would: each end as the other one sees it.
+func (q *Service) connection(view *identity.View, client, server identity.Peer, protocol identity.Protocol, port uint16) policy.Connection {
+	server = resolve.OwnResolver(view, client.Workload, server)
+	if server.Workload == nil && server.Kind != identity.VIP {
+		server = view.PeerFor(client.Workload, server)
+	}
+	if client.Workload == nil {
+		client = view.ResolveClient(server.Workload, client)
+	}
+	return policy.Connection{Client: client, Server: server, Protocol: protocol, Port: port, Names: q.Dataplane.NamesKnown(client, server)}
 }
 
 func explainSide(s policy.SideDecision, why explain.Side, p identity.Peer, m policy.Mode) api.ExplainSide {
@@ -123,7 +138,7 @@ func portOf(r api.ExplainRequest, protocol identity.Protocol, server identity.Pe
 // resolveServers resolves the server of a request, which may be a DNS name that the client has resolved.
 func (q *Service) resolveServers(view *identity.View, client identity.Peer, r api.ExplainRequest, notes *[]string) ([]identity.Peer, error) {
 	name := r.Server
-	if a, runs := resolve.NodeResolver(view); runs && name == "node" && r.Port == 53 {
+	if a, runs := resolve.NodeResolver(view, client.Workload); runs && name == "node" && r.Port == 53 {
 		return []identity.Peer{a}, nil
 	}
 	var addrs []netip.Addr

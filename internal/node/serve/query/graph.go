@@ -33,7 +33,7 @@ func (q *Service) Graph(ctx context.Context) (_ api.Graph, err error) {
 
 // graphOf returns the service graph evaluated against a state.
 func (q *Service) graphOf(edges []flow.Edge, s *desired.Snapshot) api.Graph {
-	view := q.Observer.ClusterView()
+	view := q.Index.View()
 	running := map[identity.Service]int{}
 	for _, w := range view.Workloads {
 		if w.IsRunning() && !sources.IsSharedAddress(w) || w.Local {

@@ -48,7 +48,7 @@ func (q *Service) Survey(ctx context.Context) *impact.Evidence {
 // Evidence adds this node's current knowledge of the traffic to a copy of a survey, which may be nil.
 func (q *Service) Evidence(survey *impact.Evidence) *impact.Evidence {
 	ev := *cmp.Or(survey, &impact.Evidence{})
-	ev.View, ev.Edges, ev.Frames = q.Observer.ClusterView(), q.Observer.Edges(), q.droppedFrames
+	ev.View, ev.Edges, ev.Frames = q.Index.View(), q.Observer.Edges(), q.droppedFrames
 	return &ev
 }
 

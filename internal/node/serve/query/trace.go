@@ -100,7 +100,7 @@ func (q *Service) probed(view *identity.View, r api.TraceRequest, notes *[]strin
 	if err != nil {
 		return c, err
 	}
-	c.Server = servers[0]
+	c.Server = resolve.OwnResolver(view, c.Client.Workload, servers[0])
 	if len(servers) > 1 {
 		*notes = append(*notes, fmt.Sprintf("%s is %d workloads; the packet goes to %s", r.Server, len(servers), explain.NameOf(c.Server)))
 	}

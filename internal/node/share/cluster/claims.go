@@ -127,7 +127,10 @@ func (c *Member) reportDisputes(list []gossip.Dispute) {
 // identityText is equal for workloads that policy cannot distinguish.
 func identityText(w *identity.Workload) string {
 	same := *w
-	same.Name, same.Addrs, same.HostPorts = "-", nil, nil
+	same.Name = "-"
+	same.Addrs = nil
+	same.HostPorts = nil
+	same.Resolvers = []netip.Addr{}
 	value, err := encodeEndpoint(&same)
 	if err != nil {
 		return w.ID // distinct from all other workloads

@@ -27,6 +27,7 @@ type endpoint struct {
 	Operated  bool              `cbor:"9,keyasint,omitempty"`
 	Published []publishedPort   `cbor:"10,keyasint,omitempty"`
 	Account   string            `cbor:"11,keyasint,omitempty"` // the service account
+	Resolvers *[][]byte         `cbor:"12,keyasint,omitempty"` // 4 or 16 bytes each; nil from versions that do not report them
 }
 
 type endpointPort struct {
@@ -82,6 +83,13 @@ func encodeEndpoint(w *identity.Workload) ([]byte, error) {
 			e.Published = append(e.Published, publishedPort{Addr: p.Addr.AsSlice(), Protocol: uint8(p.Protocol), Port: p.Port, Target: p.Target})
 		}
 	}
+	if w.ResolversKnown() {
+		resolvers := [][]byte{}
+		for _, a := range w.Resolvers {
+			resolvers = append(resolvers, a.AsSlice())
+		}
+		e.Resolvers = &resolvers
+	}
 	e.limit()
 	return endpointCodec.Marshal(&e)
 }
@@ -122,7 +130,22 @@ func decodeEndpoint(owner, key string, value []byte) (identity.Workload, error) 
 			w.HostPorts = append(w.HostPorts, identity.HostPort{Addr: a, Protocol: identity.Protocol(p.Protocol), Port: p.Port, Target: p.Target, Published: true})
 		}
 	}
+	w.Resolvers = e.resolvers()
 	return w, nil
+}
+
+// resolvers returns the valid resolvers, or nil if the sender does not report them.
+func (e *endpoint) resolvers() []netip.Addr {
+	if e.Resolvers == nil {
+		return nil
+	}
+	out := []netip.Addr{}
+	for _, raw := range *e.Resolvers {
+		if a, ok := netip.AddrFromSlice(raw); ok {
+			out = append(out, a)
+		}
+	}
+	return out
 }
 
 func (e *endpoint) check(key string) error {

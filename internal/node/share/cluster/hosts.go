@@ -65,12 +65,13 @@ func decodeHost(value []byte) (h host, err error) {
 
 // withoutHostLocal returns a local workload without the addresses that other members cannot reach. These are private
 // addresses on Docker's bridges, or behind a gateway that another member uses too. It also records the gateways.
-func (h *hosts) withoutHostLocal(w *identity.Workload, r store.Workload) *identity.Workload {
+// Only gateways among nodeAddrs count: members that share a router share its network.
+func (h *hosts) withoutHostLocal(w *identity.Workload, r store.Workload, nodeAddrs []netip.Addr) *identity.Workload {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	local := r.Engine != ""
 	for _, g := range r.Gateways {
-		if !g.IsPrivate() {
+		if !g.IsPrivate() || !slices.Contains(nodeAddrs, g) {
 			continue
 		}
 		if !slices.Contains(h.own, g) && len(h.own) < maxGateways {
@@ -116,7 +117,7 @@ func (h *hosts) set(owner string, now *host) (addrs map[string]netip.Addr, overl
 // asShared returns a local workload as other members should know it.
 func (c *Member) asShared(w *identity.Workload) *identity.Workload {
 	if local := c.dataplane.Lookup(w.ID); local != nil && c.cfg.Kubernetes == nil {
-		return c.hosts.withoutHostLocal(w, local.Record())
+		return c.hosts.withoutHostLocal(w, local.Record(), c.index.View().NodeAddrs)
 	}
 	return w
 }

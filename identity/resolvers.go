@@ -1,0 +1,112 @@
+package identity
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+)
+
+// DNSPort is the port of resolvers (RFC 1035).
+const DNSPort = 53
+
+// ResolversOf returns the sorted resolvers of a workload: its own and the configured ones. A nil workload has only the
+// configured ones. The caller must not modify the result.
+//
+// If no node has reported the workload's own, it returns [View.KnownResolvers]. No rules depend on that assumption,
+// because a node always knows the resolvers of its own workloads.
+func (v *View) ResolversOf(w *Workload) []netip.Addr {
+	switch {
+	case w != nil && !w.ResolversKnown():
+		return v.KnownResolvers()
+	case w == nil || len(w.Resolvers) == 0:
+		return v.Resolvers
+	case len(v.Resolvers) == 0:
+		return w.Resolvers
+	}
+	return normalAddrs(slices.Concat(v.Resolvers, w.Resolvers))
+}
+
+// IsResolverOf reports whether an address is among [View.ResolversOf]. It does not allocate.
+func (v *View) IsResolverOf(w *Workload, a netip.Addr) bool {
+	if w != nil && !w.ResolversKnown() {
+		return v.IsKnownResolver(a)
+	}
+	return contains(v.Resolvers, a) || contains(w.ownResolvers(), a)
+}
+
+// ResolversKnown reports whether the workload's node has reported its resolvers. That is not so if the workload has
+// ended, or if its node runs no daemon or one before v0.5.0.
+func (w *Workload) ResolversKnown() bool { return w.Local || w.Resolvers != nil }
+
+// KnownResolvers returns the sorted addresses that are a resolver of any workload. Any workload can add to them, so
+// they must not decide what another one may reach. The caller must not modify the result.
+func (v *View) KnownResolvers() []netip.Addr {
+	if len(v.Resolvers) == 0 {
+		return v.reportedResolvers
+	}
+	return normalAddrs(slices.Concat(v.Resolvers, v.reportedResolvers))
+}
+
+// IsKnownResolver reports whether an address is among [View.KnownResolvers]. It does not allocate.
+func (v *View) IsKnownResolver(a netip.Addr) bool {
+	return contains(v.Resolvers, a) || contains(v.reportedResolvers, a)
+}
+
+// IsLookup reports whether key is the DNS port of a configured resolver.
+func (v *View) IsLookup(key VIPKey) bool { return v.IsLookupBy(nil, key) }
+
+// IsLookupBy reports whether key is the DNS port of one of a client's resolvers.
+func (v *View) IsLookupBy(client *Workload, key VIPKey) bool {
+	return key.Port == DNSPort && (key.Protocol == UDP || key.Protocol == TCP) && v.IsResolverOf(client, key.Addr)
+}
+
+// ChangesResolvers reports whether the change adds or removes a resolver of the workload.
+func (c Change) ChangesResolvers() bool {
+	return !slices.Equal(c.Before.ownResolvers(), c.After.ownResolvers())
+}
+
+func (w *Workload) ownResolvers() []netip.Addr {
+	if w == nil {
+		return nil
+	}
+	return w.Resolvers
+}
+
+// resolverUsers counts the workloads of the latest view that have each resolver.
+type resolverUsers map[netip.Addr]int
+
+// update applies changed workloads and returns the sorted resolvers. before is the previous result.
+func (u resolverUsers) update(changes []Change, before []netip.Addr) []netip.Addr {
+	changed := false
+	for _, c := range changes {
+		for _, a := range c.After.ownResolvers() {
+			u[a]++
+			changed = changed || u[a] == 1
+		}
+		for _, a := range c.Before.ownResolvers() {
+			u[a]--
+			if u[a] == 0 {
+				delete(u, a)
+				changed = true
+			}
+		}
+	}
+	if !changed {
+		return before
+	}
+	return slices.SortedFunc(maps.Keys(u), netip.Addr.Compare)
+}
+
+// reportedResolversLocked returns the resolvers of a record. A Pod object has none, so it takes them from the report of
+// the pod's node.
+func (ix *Index) reportedResolversLocked(r *record) []netip.Addr {
+	if r.resolvers != nil || r.reported.Source != SourceKube {
+		return r.resolvers
+	}
+	for _, o := range ix.groups[spaceName{r.reported.Namespace, r.reported.Name}] {
+		if o.reported.Source == SourceGossip && o.resolvers != nil && ix.samePod(r, o) {
+			return o.resolvers
+		}
+	}
+	return nil
+}
