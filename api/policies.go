@@ -14,11 +14,18 @@ type Policy struct {
 	Applied   time.Time  `json:"applied"`
 	Expires   *time.Time `json:"expires,omitempty"` // when its next rule expires
 	Expired   []string   `json:"expired,omitempty"` // rules that have expired
+	Trial     string     `json:"trial,omitempty"`   // the service whose [Trial] it belongs to
 	Shadow    *Shadow    `json:"shadow,omitempty"`  // the counts of a shadow
 	YAML      string     `json:"yaml"`
 
 	Stats *PolicyStats `json:"stats,omitempty"` // the counts of an active policy
 	Force *PolicyForce `json:"force,omitempty"` // the nodes on which it is active, if several were queried
+}
+
+// Trial is a period during which a service may make calls that the lasting policies deny.
+type Trial struct {
+	Service string    `json:"service"`
+	Until   time.Time `json:"until"`
 }
 
 // File is the text of a file, with its name for messages.

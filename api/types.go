@@ -92,6 +92,7 @@ type Status struct {
 	Shadows      int            `json:"shadows,omitempty"`      // policies that are evaluated but not enforced
 	Pending      *Pending       `json:"pending,omitempty"`      // a change that waits for confirmation
 	Expiring     []string       `json:"expiring,omitempty"`     // rules that end within a week, and quarantines
+	Trials       []Trial        `json:"trials,omitempty"`       // that are running
 	Cluster      *Members       `json:"cluster,omitempty"`      // nil: the node is alone
 	Kubernetes   *Kubernetes    `json:"kubernetes,omitempty"`   // nil: no API server is configured
 	Unchained    string         `json:"unchained,omitempty"`    // why new containers start without rules; also among the warnings

@@ -73,6 +73,9 @@ func (a *app) printStatus(s api.Status) {
 	if p := s.Pending; p != nil {
 		fmt.Fprintf(a.Out, "pending    generation %d by %s is rolled back in %.0fs unless confirmed: bulkhead policy confirm\n", p.Generation, p.Who, p.Seconds)
 	}
+	for _, t := range s.Trials {
+		fmt.Fprintf(a.Out, "trial      %s may make new calls until %s (%s)\n", t.Service, cli.Date(t.Until), cli.Until(&t.Until))
+	}
 	for _, e := range s.Expiring {
 		fmt.Fprintf(a.Out, "expires    %s\n", e)
 	}

@@ -7,6 +7,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/trial"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -16,6 +17,7 @@ type Expiry struct {
 	Rule   string // "shop/cart egress[0] (migration)"
 	At     time.Time
 	Effect string // the effect of its expiry on traffic
+	Trial  string // the service whose trial ends with it, if any
 }
 
 // expiries lists the rules that end, or have ended, by time.
@@ -27,7 +29,13 @@ func expiries(byRef map[PolicyRef]Policy) []Expiry {
 				if r.Expires.IsZero() {
 					continue
 				}
-				e := Expiry{s, fmt.Sprintf("%s %s[%d]", &h.Policy, dir, i), r.Expires, "traffic that only this rule allowed is denied now"}
+				e := Expiry{
+					PolicyRef: s,
+					Rule:      fmt.Sprintf("%s %s[%d]", &h.Policy, dir, i),
+					At:        r.Expires,
+					Effect:    "traffic that only this rule allowed is denied now",
+					Trial:     trial.ServiceOf(&h.Policy),
+				}
 				if r.Action != policy.ActionAllow {
 					e.Effect = "traffic that only this rule denied is allowed now"
 				}

@@ -6,6 +6,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/trial"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -23,6 +24,7 @@ func (snap *Policies) Rows(view *identity.View, now time.Time) []api.Policy {
 		for _, service := range resolve.SortedServices(selects[ref]) {
 			row.Selects = append(row.Selects, service.String())
 		}
+		row.Trial = trial.ServiceOf(&p.Policy)
 		row.Expires, row.Expired = ExpiryOf(ends[ref], now)
 		if p.Isolates(policy.Ingress) {
 			row.Types = append(row.Types, "Ingress")

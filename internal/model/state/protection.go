@@ -131,10 +131,25 @@ func (t *Table) Of(w *identity.Workload) api.Protection {
 		return api.Protection{Status: api.ProtectionUnconfirmed, Reason: why}
 	case digest == 0:
 		return api.Protection{Status: api.ProtectionOpen, Reason: "no policy selects it"}
+	case !restricts(set, w):
+		return api.Protection{Status: api.ProtectionOpen, Reason: "its policies only allow, and do not isolate it"}
 	case mode != policy.Enforce:
 		return api.Protection{Status: api.ProtectionOpen, Reason: "mode " + mode.String() + " blocks nothing"}
 	}
 	return api.Protection{Status: api.ProtectionEnforced}
+}
+
+// restricts reports whether some policy can deny a connection of a workload.
+func restricts(set *policy.Set, w *identity.Workload) bool {
+	denies := func(r policy.Rule) bool { return r.Action == policy.ActionDeny }
+	for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
+		for _, p := range set.About(w, dir) {
+			if p.Isolates(dir) || slices.ContainsFunc(p.Rules(dir), denies) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (t *Table) whyUnconfirmed(w *identity.Workload, mode policy.Mode, digest uint64) string {

@@ -75,7 +75,7 @@ func (st *State) alertExpired(snap *Policies, now time.Time) {
 	from, to := snap.Ended(time.Unix(0, st.expiryChecked.Load())), snap.Ended(now)
 	for i := from; i < to; i++ {
 		e := snap.Expiries[i]
-		if e.Shadow {
+		if e.Shadow || e.Trial != "" { // a trial is meant to end
 			continue
 		}
 		st.alerts.Send(alert.Alert{
@@ -100,7 +100,7 @@ func (st *State) Expiring(snap *Policies) []string {
 	now := st.ExpiryNow()
 	var out []string
 	for _, e := range snap.Expiries[snap.Ended(now):] {
-		if left := e.At.Sub(now); !e.Shadow && left <= expiresSoon {
+		if left := e.At.Sub(now); !e.Shadow && e.Trial == "" && left <= expiresSoon {
 			out = append(out, fmt.Sprintf("rule %s of %s expires in %s, at %s", e.Rule, e.PolicyRef, days(left), e.At.UTC().Format(time.RFC3339)))
 		}
 	}

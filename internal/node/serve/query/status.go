@@ -37,6 +37,7 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 		Cluster:  q.Cluster.Summary(), Kubernetes: q.Kubernetes.Status(),
 	}
 	s.Emergency, s.Degraded, s.ClockUnsynchronized = q.Desired.EmergencyRow(), q.degraded(view), q.Cluster != nil && clockUnsynchronized()
+	s.Trials = snap.Trials(q.Desired.ExpiryNow())
 	for service := range services {
 		s.Modes[m.Of(service).String()]++
 	}

@@ -1,0 +1,109 @@
+// Package trial builds and recognizes the policies of a trial, during which one service may make calls that the lasting
+// policies deny.
+//
+// A trial consists of two ordinary policies whose only rule expires: one opens the egress of the service, and one opens
+// the ingress of its servers. It therefore needs no state or timer of its own, and Kubernetes RBAC decides who may start
+// one. The policies isolate nothing and have the last priority of their kind, so Deny rules take precedence.
+package trial
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Annotation marks the policies of a trial. Its value is the service, as NAMESPACE/NAME.
+const Annotation = "bulkhead.dev/trial"
+
+// MaxDuration is the longest trial.
+const MaxDuration = 7 * 24 * time.Hour
+
+// The last priorities of Policy and GlobalPolicy.
+const (
+	lastPriority       = 1000
+	lastGlobalPriority = 10000
+)
+
+// Trial permits the calls of a service for a limited time. The service need not exist yet.
+type Trial struct {
+	Service     identity.Service
+	Until       time.Time
+	ClusterWide bool // servers in all namespaces admit the service, not only those in its own
+}
+
+// Policies returns the policy for the service and the policy for its servers.
+func (t Trial) Policies() []policy.Policy {
+	pods := metav1.LabelSelector{MatchLabels: map[string]string{identity.ServiceLabel: identity.LabelValue(t.Service.Name)}}
+	namespace := &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: t.Service.Namespace}}
+	rule := policy.Rule{Name: "trial", Action: policy.ActionAllow, Expires: t.Until}
+
+	client := t.newPolicy("client", namespace)
+	client.Spec.PodSelector = pods
+	client.Spec.Egress = []policy.Rule{rule}
+
+	servers := t.newPolicy("servers", &metav1.LabelSelector{})
+	rule.Peers = []policy.Peer{{PodSelector: &pods, NamespaceSelector: namespace}}
+	servers.Spec.Ingress = []policy.Rule{rule}
+	return []policy.Policy{client, servers}
+}
+
+// newPolicy returns a policy without rules. namespaces applies only to a cluster-wide trial.
+func (t Trial) newPolicy(side string, namespaces *metav1.LabelSelector) policy.Policy {
+	p := policy.Policy{
+		Kind:        policy.KindPolicy,
+		Namespace:   t.Service.Namespace,
+		Name:        namePrefix(t.Service) + side,
+		Annotations: map[string]string{Annotation: t.Service.String()},
+		Spec:        policy.Spec{NoIsolation: true},
+	}
+	if t.ClusterWide {
+		p.Kind = policy.KindGlobalPolicy
+		p.Namespace = ""
+		p.Spec.NamespaceSelector = namespaces
+		p.Spec.Priority = lastGlobalPriority
+	}
+	return p
+}
+
+// maxNameLength limits the readable part of a policy's name, in bytes.
+const maxNameLength = 48
+
+var notInName = regexp.MustCompile(`[^a-z0-9]+`)
+
+// namePrefix returns a valid beginning of a policy's name that is unique to a service.
+func namePrefix(s identity.Service) string {
+	readable := notInName.ReplaceAllString(strings.ToLower(s.String()), "-")
+	readable = readable[:min(len(readable), maxNameLength)]
+	sum := sha256.Sum256([]byte(s.String()))
+	return fmt.Sprintf("trial-%s-%x-", strings.Trim(readable, "-"), sum[:3])
+}
+
+// Overrides reports whether a policy has Deny rules that are evaluated after those of the trial.
+func (t Trial) Overrides(p *policy.Policy) bool {
+	later := p.Spec.Tier == policy.BaselineTier || !t.ClusterWide && p.Spec.Priority > lastPriority
+	denies := func(r policy.Rule) bool { return r.Action == policy.ActionDeny }
+	return later && slices.ContainsFunc(slices.Concat(p.Spec.Ingress, p.Spec.Egress), denies)
+}
+
+// ServiceOf returns the service whose trial a policy belongs to, or "" if it is any other policy. A policy that has the
+// annotation but a lasting effect is not part of a trial, because outputs omit and `protect` deletes those that are.
+func ServiceOf(p *policy.Policy) string {
+	service := p.Annotations[Annotation]
+	if service == "" || p.Shadow || !p.Spec.NoIsolation {
+		return ""
+	}
+	rules := slices.Concat(p.Spec.Ingress, p.Spec.Egress)
+	if len(rules) != 1 || rules[0].Action != policy.ActionAllow || rules[0].Expires.IsZero() {
+		return ""
+	}
+	return service
+}
