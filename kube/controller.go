@@ -65,7 +65,7 @@ func (l *loader) controller(o object) error {
 	if err := l.decodeNamed(o, &c); err != nil {
 		return err
 	}
-	c.Namespace = cmp.Or(c.Namespace, corev1.NamespaceDefault)
+	c.Namespace = cmp.Or(c.Namespace, l.defaultNamespace, corev1.NamespaceDefault)
 	path := "spec.template."
 	if c.kind == "CronJob" {
 		c.Spec.podSpec, path = c.Spec.JobTemplate.Spec, "spec.jobTemplate.spec.template."

@@ -43,7 +43,7 @@ func (l *loader) endpoints(o object) error {
 	if name == "" || e.AddressType == "FQDN" {
 		return nil // it belongs to no Service, or has names instead of addresses
 	}
-	e.Namespace = cmp.Or(e.Namespace, corev1.NamespaceDefault)
+	e.Namespace = cmp.Or(e.Namespace, l.defaultNamespace, corev1.NamespaceDefault)
 	key := e.Namespace + "/" + name
 	list, invalid := e.list()
 	for _, x := range list {

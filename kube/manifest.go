@@ -87,6 +87,9 @@ type loader struct {
 	plain     bool  // see [manifest.Settle]
 
 	controllers map[string]controller // by kind, namespace and name
+
+	defaultNamespace string // see [Reader]
+	other            func(group, kind string, decode func(any) error) (bool, error)
 }
 
 func newLoader() *loader {
@@ -160,6 +163,11 @@ func (l *loader) take(o object) error {
 	case hasPodTemplate(o) && l.controller(o) == nil: // an object that does not decode as a controller is skipped
 		return nil
 	}
+	if l.other != nil {
+		if read, err := l.other(group, o.kind, func(into any) error { return l.decode(o, into) }); read {
+			return err
+		}
+	}
 	l.unread(o, group)
 	return nil
 }
@@ -231,9 +239,10 @@ func (l *loader) decode(o object, into any) error {
 	return nil
 }
 
-// decodeNamed is like decode for an object that must have a name.
+// decodeNamed is like decode for an object that must have a name. A generated name is represented by its prefix.
 func (l *loader) decodeNamed(o object, into metav1.Object) error {
 	err := l.decode(o, into)
+	into.SetName(cmp.Or(into.GetName(), strings.TrimRight(into.GetGenerateName(), "-")))
 	if err == nil && into.GetName() == "" {
 		return o.errorf(o.at("metadata"), "%s: metadata.name: missing", o.kind)
 	}
@@ -255,7 +264,7 @@ func (l *loader) pod(o object) error {
 	if err := l.decodeNamed(o, &p); err != nil {
 		return err
 	}
-	p.Namespace = cmp.Or(p.Namespace, corev1.NamespaceDefault)
+	p.Namespace = cmp.Or(p.Namespace, l.defaultNamespace, corev1.NamespaceDefault)
 	if err := checkPod(o, &p, ""); err != nil {
 		return err
 	}
@@ -320,7 +329,7 @@ func (l *loader) service(o object) error {
 	if err := l.decodeNamed(o, &s); err != nil {
 		return err
 	}
-	s.Namespace = cmp.Or(s.Namespace, corev1.NamespaceDefault)
+	s.Namespace = cmp.Or(s.Namespace, l.defaultNamespace, corev1.NamespaceDefault)
 	if s.Spec.ClusterIP == "" && len(s.Spec.ClusterIPs) == 0 && s.Spec.Type != corev1.ServiceTypeExternalName {
 		l.needsAddr[s.Namespace+"/"+s.Name] = true
 	}

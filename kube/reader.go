@@ -1,10 +1,17 @@
 package kube
 
 // Reader is like [ReadFiles] for files that are in memory.
-type Reader struct{ l *loader }
+type Reader struct {
+	// Namespace is that of the workloads and Services that name none. Empty means "default".
+	Namespace string
+	// Other, if set, receives the objects that the Reader would skip, and reports whether it has read them.
+	Other func(group, kind string, decode func(into any) error) (read bool, err error)
+
+	l *loader
+}
 
 // NewReader returns an empty Reader.
-func NewReader() *Reader { return &Reader{newLoader()} }
+func NewReader() *Reader { return &Reader{l: newLoader()} }
 
 // Holds reports which documents for other packages a file contains. A document with a misspelled
 // kind counts too, so that those packages can reject it.
@@ -16,6 +23,8 @@ type Holds struct {
 // Add reads one file. name is used in messages.
 func (r *Reader) Add(name string, data []byte) Holds {
 	r.l.holds = Holds{}
+	r.l.defaultNamespace = r.Namespace
+	r.l.other = r.Other
 	r.l.add(name, data)
 	return r.l.holds
 }

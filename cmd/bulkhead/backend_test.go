@@ -68,6 +68,8 @@ func (b *files) Workloads(context.Context) ([]api.Workload, error) {
 	return answer[[]api.Workload](b, "workloads")
 }
 
+func (b *files) Routes(context.Context) (api.Routes, error) { return answer[api.Routes](b, "routes") }
+
 func (b *files) Names(context.Context) ([]api.Name, error) {
 	return answer[[]api.Name](b, "names")
 }

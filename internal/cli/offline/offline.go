@@ -90,6 +90,15 @@ func parse(files []api.File) (*Input, error) {
 	return &Input{Set: set, Cluster: suite.NewCluster(view), Tests: tests, Partial: partial, Inventory: inv, CronJobs: cronJobs, Duplicates: duplicates}, conflicts
 }
 
+// Policies parses the policies of one file, and ignores its other objects and its signed orders.
+func Policies(f api.File) ([]policy.Policy, error) {
+	data, _, err := sign.Orders([]byte(f.Data))
+	if err != nil {
+		return nil, fmt.Errorf("%s:1: %w", f.Name, err)
+	}
+	return policy.ParseWithDuplicates(f.Name, data)
+}
+
 // join joins errors without duplicates. Both the policy and the inventory parser report invalid YAML.
 func join(errs []error) error {
 	seen := map[string]bool{}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 
@@ -33,6 +34,35 @@ func looksLikeExport(data []byte) bool {
 // IsExport reports whether data is valid JSON or YAML output of "bulkhead workloads".
 func IsExport(name string, data []byte) bool {
 	return looksLikeExport(data) && importWorkloads(kube.NewReader(), name, data) == nil
+}
+
+// Export parses the output of "bulkhead workloads". It returns false for other data.
+func Export(data []byte) (list []api.Workload, ok bool) {
+	ok = looksLikeExport(data) && yaml.UnmarshalStrict(data, &list) == nil
+	return list, ok
+}
+
+// Identities converts a list of workloads, and the Kubernetes Services that select them.
+func Identities(list []api.Workload) (workloads []identity.Workload, services []identity.KubeService, err error) {
+	for _, row := range list {
+		pod, err := podOf(&row)
+		if err != nil {
+			return nil, nil, fmt.Errorf("workload %s/%s: %w", row.Namespace, row.Name, err)
+		}
+		w := kube.Workload(pod, nil)
+		w.Labels = row.Labels
+		w.NamespaceLabels = row.NamespaceLabels
+		workloads = append(workloads, w)
+		for _, front := range row.Fronts {
+			object, err := serviceOf(row.Namespace, &front)
+			if err != nil {
+				return nil, nil, fmt.Errorf("the Service %s/%s: %w", row.Namespace, front.Name, err)
+			}
+			service, _ := kube.Service(object) // it has the valid fields
+			services = append(services, service)
+		}
+	}
+	return workloads, services, nil
 }
 
 // RejectListing returns an error if data is the output of "bulkhead policy get -o yaml" or -o json, which
@@ -95,7 +125,9 @@ func importWorkloads(in *kube.Reader, name string, data []byte) error {
 
 func podOf(w *api.Workload) (*corev1.Pod, error) {
 	p := &corev1.Pod{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"}}
-	p.Namespace, p.Name, p.Labels = w.Namespace, w.Name, w.Labels
+	p.Namespace = w.Namespace
+	p.Name = w.Name
+	p.Labels = maps.Clone(w.Labels)
 	p.Spec.NodeName, p.Spec.HostNetwork = w.Node, w.HostNetwork
 	p.Spec.ServiceAccountName = w.ServiceAccount
 	keepService(p, w.Service)

@@ -35,6 +35,10 @@ type simulation struct {
 
 	Risks      []string `json:"risks,omitempty"`
 	Incomplete []string `json:"incomplete,omitempty"`
+
+	Release *checkedRelease `json:"release,omitempty"`
+
+	releaseOnly bool // no policies were previewed
 }
 
 type unusedRule struct {
@@ -44,13 +48,18 @@ type unusedRule struct {
 	Action string `json:"action,omitempty"`
 }
 
+// simulateOptions are the flags of `policy simulate`.
+type simulateOptions struct {
+	paths, inForce []string
+	flows, out     string
+	only           bool
+}
+
 func (a *app) policySimulate() *cobra.Command {
-	var paths, inForce []string
-	var flows string
-	var only bool
+	var o simulateOptions
 	cmd := &cobra.Command{
 		Use:   "simulate -f FILE",
-		Short: "Evaluate proposed policies against recorded connections",
+		Short: "Check proposed policies, or a release, before they are applied",
 		Long: `Evaluate proposed policies against recorded connections, as if every service were in enforce mode. The output
 lists the edges that would break (be denied), those that would open (be newly allowed), unused rules, and risks:
 traffic that was never seen, is likely to occur, and would be denied.
@@ -58,48 +67,54 @@ traffic that was never seen, is likely to occur, and would be denied.
 By default, the daemon adds the files to the active policies, replacing those with the same name. Use --only
 to ignore previously applied policies.
 
-With --flows, no daemon is needed. FILE is the output of "bulkhead graph -o json" or "bulkhead flows -o json",
+If the files are a release, such as the output of "helm template" or "docker compose config", the output lists
+the declared calls and routes that would be denied, and the workloads that would lose their policy or be open.
+--out writes the missing rules. With --in-force, no daemon is needed.
+
+With --flows, no daemon is needed either. FILE is the output of "bulkhead graph -o json" or "bulkhead flows -o json",
 and -f provides the policies and the inventory (see "bulkhead policy verdicts"). Recorded edges are assumed to
 be allowed today, unless you pass the current policies with --in-force.
 
-Exits with 1 if an edge would break or the preview is incomplete.`,
-		Example: "  bulkhead policy simulate -f policies/\n  bulkhead policy simulate -f policies/ -f cluster.yaml --flows graph.json --only",
-		Args:    cli.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if flows == "" && len(inForce) > 0 {
-				return cli.Usage(cmd, "--in-force requires --flows")
-			}
-			if only && len(inForce) > 0 {
-				return cli.Usage(cmd, "--only cannot be combined with --in-force")
-			}
-			var out simulation
-			var err error
-			if flows == "" {
-				out, err = a.simulateLive(cmd.Context(), paths, only)
-			} else {
-				out, err = a.simulateRecorded(cmd.Context(), paths, inForce, flows)
-			}
-			if err != nil {
-				return err
-			}
-			a.Sanitize(&out)
-			return cmp.Or(a.Print(out, func() { a.printSimulation(out) }), cli.ExitIf(len(out.Breaks)+len(out.Incomplete) > 0, cli.ExitError))
-		},
+Exits with 1 if a call would break, a workload would lose its policy, or the preview is incomplete.`,
+		Example: `  bulkhead policy simulate -f policies/
+  helm template shop ./chart | bulkhead policy simulate -n shop -f - --out policies
+  docker compose config | bulkhead policy simulate -f - --in-force policies
+  bulkhead policy simulate -f policies/ -f cluster.yaml --flows graph.json --only`,
+		Args: cli.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.simulate(cmd, &o) },
 	}
-	a.RequiredFilesFlag(cmd, &paths)
+	a.RequiredFilesFlag(cmd, &o.paths)
 	f := cmd.Flags()
-	f.StringVar(&flows, "flows", "", "file of recorded edges or flows to use instead of the daemon; - for stdin")
-	f.StringSliceVar(&inForce, "in-force", nil, "with --flows, file or directory of the currently active policies")
-	f.BoolVar(&only, "only", false, "evaluate only the files and ignore previously applied policies")
+	f.StringVar(&o.flows, "flows", "", "file of recorded edges or flows to use instead of the daemon; - for stdin")
+	f.StringSliceVar(&o.inForce, "in-force", nil, "file or directory of the currently active policies, to use instead of the daemon")
+	f.BoolVar(&o.only, "only", false, "evaluate only the files and ignore previously applied policies")
+	f.StringVar(&o.out, "out", "", "add the rules that a release lacks to the policy files in this directory")
+	cli.Must(cmd.MarkFlagDirname("out"))
 	return cmd
 }
 
-// simulateLive requests a preview from the daemon.
-func (a *app) simulateLive(ctx context.Context, paths []string, only bool) (simulation, error) {
-	files, err := a.readProposed(paths)
-	if err != nil {
-		return simulation{}, cli.BadInput(err)
+func (a *app) simulate(cmd *cobra.Command, o *simulateOptions) (err error) {
+	var out simulation
+	switch {
+	case o.only && len(o.inForce) > 0:
+		return cli.Usage(cmd, "--only cannot be combined with --in-force")
+	case o.flows != "" && o.out != "":
+		return cli.Usage(cmd, "--out cannot be combined with --flows")
+	case o.flows != "":
+		out, err = a.simulateRecorded(cmd.Context(), o.paths, o.inForce, o.flows)
+	default:
+		out, err = a.simulateFiles(cmd.Context(), o)
 	}
+	if err != nil {
+		return err
+	}
+	fails := len(out.Breaks)+len(out.Incomplete) > 0 || out.Release != nil && out.Release.Fails()
+	a.Sanitize(&out)
+	return cmp.Or(a.Print(out, func() { a.printSimulation(out) }), cli.ExitIf(fails, cli.ExitError))
+}
+
+// simulateLive requests a preview from the daemon.
+func (a *app) simulateLive(ctx context.Context, files []api.File, only bool) (simulation, error) {
 	p, err := a.Client().Preview(ctx, api.ApplyRequest{Files: files, Prune: only, Kubernetes: only && a.Kube != nil})
 	if err != nil {
 		return simulation{}, err
@@ -208,6 +223,15 @@ func newSimulatedEdge(c *simulate.Change) cli.Edge {
 }
 
 func (a *app) printSimulation(s simulation) {
+	if !s.releaseOnly {
+		a.printEdges(s)
+	}
+	if s.Release != nil {
+		a.printRelease(s.Release)
+	}
+}
+
+func (a *app) printEdges(s simulation) {
 	for _, e := range s.Breaks {
 		a.PrintEdge("breaks", e)
 	}

@@ -3,7 +3,9 @@
 package allow
 
 import (
+	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -12,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
@@ -40,16 +43,29 @@ type Edit struct {
 	YAML      string // the policy with only this rule
 }
 
-// Apply returns the text that contains the policy, with the rule added. An empty text means that the policy is new.
+// Apply returns the text that contains the policy, with the rule added unless it is there. An empty
+// text means that the policy is new.
 func (e Edit) Apply(text string) (string, error) {
 	if text == "" {
 		return e.YAML, nil
+	}
+	key := keyIn(text, e.Key)
+	if extended, err := policyedit.Extend(text, key, e.YAML); err == nil && extended == text {
+		return text, nil
 	}
 	rules, err := policyedit.Rules([]byte(e.YAML), e.Direction)
 	if err != nil {
 		return "", err
 	}
-	return policyedit.Add(text, e.Key.Kind, e.Key.Namespace, e.Key.Name, e.Direction, string(rules))
+	return policyedit.Add(text, key.Kind, key.Namespace, key.Name, e.Direction, string(rules))
+}
+
+// keyIn returns the key under which a text has a policy. A file may leave the namespace to kubectl or Helm.
+func keyIn(text string, key policy.Key) policy.Key {
+	if _, err := policyedit.Add(text, key.Kind, key.Namespace, key.Name, "ingress", ""); errors.Is(err, policyedit.ErrNotFound) {
+		key.Namespace = policy.DefaultNamespace
+	}
+	return key
 }
 
 // Planner plans edits against one set of policies. It is not safe for concurrent use.
@@ -138,7 +154,11 @@ func (p *Planner) selector(w *identity.Workload) (metav1.LabelSelector, error) {
 
 // usesDerivedLabel reports whether a selector needs a label that only native policies see.
 func usesDerivedLabel(s *metav1.LabelSelector) bool {
-	return strings.Contains(metav1.FormatLabelSelector(s), "bulkhead.dev/")
+	keys := slices.Collect(maps.Keys(s.MatchLabels))
+	for _, e := range s.MatchExpressions {
+		keys = append(keys, e.Key)
+	}
+	return slices.ContainsFunc(keys, identity.IsDerivedLabel)
 }
 
 // notInName matches what the name of a Kubernetes object cannot contain.
@@ -148,7 +168,7 @@ var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 func (p *Planner) target(w *identity.Workload, d policy.Direction, nativeOnly bool) (policy.Policy, error) {
 	for _, own := range p.Set.Selecting(w, d) {
 		suitable := own.Kind == policy.KindPolicy || own.Kind == policy.KindNetworkPolicy && !nativeOnly
-		if suitable && p.editable(own, d) && !p.selectsOthers(own, w, d) {
+		if suitable && p.editable(own, d) && !p.selectsOthers(own, w) {
 			spec := policy.Spec{PodSelector: own.Spec.PodSelector}
 			return policy.Policy{Kind: own.Kind, Namespace: own.Namespace, Name: own.Name, Spec: spec}, nil
 		}
@@ -164,13 +184,15 @@ func (p *Planner) target(w *identity.Workload, d policy.Direction, nativeOnly bo
 
 // editable is false for a policy in flow style, into which no line can be inserted.
 func (p *Planner) editable(own *policy.Policy, d policy.Direction) bool {
-	_, err := policyedit.Add(own.Text, own.Kind, own.Namespace, own.Name, d.String(), "- {}\n")
+	key := keyIn(own.Text, own.Key())
+	_, err := policyedit.Add(own.Text, key.Kind, key.Namespace, key.Name, d.String(), "- {}\n")
 	return err == nil && (p.Fixed == nil || !p.Fixed(own))
 }
 
-func (p *Planner) selectsOthers(own *policy.Policy, w *identity.Workload, d policy.Direction) bool {
-	return SelectsAll(own) || slices.ContainsFunc(p.View.In(w.Namespace), func(other *identity.Workload) bool {
-		return other.Service != w.Service && slices.Contains(p.Set.Selecting(other, d), own)
+func (p *Planner) selectsOthers(own *policy.Policy, w *identity.Workload) bool {
+	selector, err := metav1.LabelSelectorAsSelector(&own.Spec.PodSelector)
+	return err != nil || SelectsAll(own) || slices.ContainsFunc(p.View.In(w.Namespace), func(other *identity.Workload) bool {
+		return other.Service != w.Service && selector.Matches(labels.Set(own.PodLabels(other)))
 	})
 }
 

@@ -1,0 +1,123 @@
+package policycmd
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/release"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
+)
+
+// checkedRelease is the part of a simulation that is about the workloads and routes in the files.
+type checkedRelease struct {
+	*release.Report
+	Written []string `json:"written,omitempty"` // files
+	Next    string   `json:"next,omitempty"`
+}
+
+// simulateFiles previews the policies in the files, and checks the release that they deploy.
+func (a *app) simulateFiles(ctx context.Context, o *simulateOptions) (simulation, error) {
+	manifests, err := a.readRelease(o.paths)
+	if err != nil {
+		return simulation{}, err
+	}
+	a.ReportSkipped(manifests.Inventory)
+	offline := len(o.inForce) > 0
+	if !manifests.Deploys() {
+		if offline {
+			return simulation{}, cli.Usage(nil, "--in-force requires --flows, or files with workloads or routes")
+		}
+		if len(manifests.PolicyFiles) == 0 {
+			a.Warn("%s: %v", strings.Join(o.paths, ", "), cli.ErrNoPolicies)
+		}
+		return a.simulateLive(ctx, manifests.PolicyFiles, o.only)
+	}
+	out := newSimulation(api.Preview{}, simulate.Report{})
+	out.releaseOnly = offline || len(manifests.PolicyFiles) == 0
+	if !out.releaseOnly {
+		if out, err = a.simulateLive(ctx, manifests.PolicyFiles, o.only); err != nil {
+			return out, err
+		}
+	}
+	out.Release, err = a.checkRelease(ctx, manifests, o)
+	return out, err
+}
+
+func (a *app) readRelease(paths []string) (*release.Manifests, error) {
+	files, err := a.ReadFiles(paths)
+	if err != nil {
+		return nil, cli.BadInput(err)
+	}
+	manifests, err := release.Read(files, a.Namespace())
+	if err != nil {
+		return nil, cli.BadInput(err)
+	}
+	return manifests, nil
+}
+
+func (a *app) worldBefore(ctx context.Context, inForce []string) (*release.World, error) {
+	if len(inForce) == 0 {
+		return release.FromDaemon(ctx, a.RawClient())
+	}
+	current, err := a.readRelease(inForce)
+	if err != nil {
+		return nil, err
+	}
+	return release.FromFiles(current)
+}
+
+func (a *app) checkRelease(ctx context.Context, manifests *release.Manifests, o *simulateOptions) (*checkedRelease, error) {
+	world, err := a.worldBefore(ctx, o.inForce)
+	if err != nil {
+		return nil, err
+	}
+	report, err := release.Check(manifests, world, release.Options{Only: o.only, Dir: o.out})
+	if err != nil {
+		return nil, cli.BadInput(err)
+	}
+	out := &checkedRelease{Report: report}
+	if report.Fixable() && o.out != "" {
+		out.Written, err = report.Write(o.out)
+		out.Next = a.Suggest("bulkhead policy apply -f " + quote.Shell(o.out))
+	}
+	return out, err
+}
+
+func (a *app) printRelease(r *checkedRelease) {
+	for _, d := range r.Denied {
+		port := " " + cli.PortOf(d.Protocol, d.Port)
+		if d.Port == 0 {
+			port = ""
+		}
+		fmt.Fprintf(a.Out, "%s  %s → %s%s\n         %s\n", a.Colorize("breaks"), d.Client, d.Server, port, d.Reason)
+		if d.Obstacle != "" {
+			fmt.Fprintf(a.Out, "         no rule can be written: %s\n", d.Obstacle)
+		}
+	}
+	for _, group := range []struct {
+		verb     string
+		findings []release.Finding
+	}{{"loses", r.Lost}, {"open", r.Open}, {"closed", r.Closed}} {
+		for _, f := range group.findings {
+			fmt.Fprintf(a.Out, "%s  %s: %s\n", group.verb, f.Service, f.Reason)
+		}
+	}
+	for _, note := range r.Notes {
+		fmt.Fprintf(a.Out, "note: %s\n", note)
+	}
+	for _, path := range r.Written {
+		fmt.Fprintf(a.Out, "wrote  %s\n", path)
+	}
+	fmt.Fprintf(a.Out, "%s checked, %s skipped: %s would be denied, %s, %d would be open\n",
+		cli.Plural(r.Workloads, "workload", "workloads"), cli.Plural(r.Skipped, "object", "objects"), cli.Plural(len(r.Denied), "call", "calls"),
+		cli.Plural(len(r.Lost), "workload would lose its policy", "workloads would lose their policy"), len(r.Open))
+	if r.Next != "" {
+		fmt.Fprintf(a.Out, "next: %s\n", r.Next)
+	} else if r.Fixable() {
+		fmt.Fprintln(a.Out, "to write the missing rules, add: --out DIRECTORY")
+	}
+}

@@ -1,0 +1,197 @@
+package release
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/allow"
+	"github.com/bulkhead-firewall/bulkhead/kube"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// standInPrefix begins the ID of a workload that is known only from the selector of a policy.
+const standInPrefix = "policy:"
+
+// firstFreeAddr begins the addresses of the workloads that do not run yet (RFC 2544).
+var firstFreeAddr = netip.MustParseAddr("198.18.0.1")
+
+// state is the workloads and policies before or after a release.
+type state struct {
+	set       *policy.Set
+	view      *identity.View
+	workloads map[identity.Service][]*identity.Workload
+}
+
+// content is the input of a state.
+type content struct {
+	policies   []policy.Policy
+	workloads  []identity.Workload
+	services   []identity.KubeService
+	namespaces map[string]identity.Labels
+	pods       []corev1.Pod
+}
+
+// deployed returns what a release adds to a world.
+func (m *Manifests) deployed(w *World) content {
+	c := content{policies: m.policies, workloads: slices.Clone(m.workloads), services: m.Inventory.Services, pods: m.pods}
+	for i := range c.workloads {
+		c.workloads[i].Addrs = nil // they were made up for the inventory
+	}
+	for _, p := range m.projects {
+		namespace := w.namespaceOf(p.Name)
+		c.services = slices.Concat(c.services, p.hosts(namespace))
+		for _, name := range slices.Sorted(maps.Keys(p.Services)) {
+			pod := p.pod(name, namespace)
+			c.pods = append(slices.Clip(c.pods), pod)
+			c.workloads = append(c.workloads, kube.Workload(&pod, nil))
+		}
+	}
+	c.namespaces = maps.Clone(m.Inventory.Namespaces)
+	maps.DeleteFunc(c.namespaces, func(_ string, labels identity.Labels) bool { return len(labels) <= 1 }) // only the name
+	return c
+}
+
+func (w *World) content() content {
+	c := content{policies: w.policies, workloads: w.workloads, services: w.services, pods: w.pods, namespaces: map[string]identity.Labels{}}
+	for _, workload := range w.workloads {
+		c.namespaces[workload.Namespace] = workload.NamespaceLabels
+	}
+	return c
+}
+
+// with returns the content in which the services and objects of a release replace those with the same name.
+func (c content) with(release content) content {
+	replaced := map[identity.Service]bool{}
+	for _, w := range release.workloads {
+		replaced[w.Service] = true
+	}
+	addrs := map[identity.Service][]netip.Addr{} // address rules then apply as they do now
+	out := content{
+		policies: slices.Concat(c.policies, release.policies), services: slices.Concat(c.services, release.services),
+		pods: slices.Clone(release.pods), namespaces: maps.Clone(c.namespaces),
+	}
+	for _, w := range c.workloads {
+		if replaced[w.Service] {
+			addrs[w.Service] = w.Addrs
+		} else {
+			out.workloads = append(out.workloads, w)
+		}
+	}
+	for _, w := range release.workloads {
+		w.Addrs = addrs[w.Service]
+		delete(addrs, w.Service)
+		out.workloads = append(out.workloads, w)
+	}
+	for i := range c.pods {
+		if !replaced[kube.Workload(&c.pods[i], nil).Service] {
+			out.pods = append(out.pods, c.pods[i])
+		}
+	}
+	for name, labels := range release.namespaces {
+		out.namespaces[name] = identity.Labels{}
+		maps.Copy(out.namespaces[name], c.namespaces[name])
+		maps.Copy(out.namespaces[name], labels)
+	}
+	return out
+}
+
+func newState(c content) (*state, error) {
+	set, err := policy.NewSet(lastOfEach(c.policies, func(p policy.Policy) any { return [2]any{p.Key(), p.Shadow} })...)
+	if err != nil {
+		return nil, err
+	}
+	s := &state{set: set.At(time.Now()), workloads: map[identity.Service][]*identity.Workload{}}
+	index := identity.NewIndex("")
+	index.SetNamespaceLabels(c.namespaces)
+	services := lastOfEach(c.services, func(s identity.KubeService) any { return nameOf(&s) })
+	slices.SortFunc(services, func(a, b identity.KubeService) int { return resolve.CompareServices(nameOf(&a), nameOf(&b)) })
+	index.SetServices(services)
+	free := firstFreeAddr
+	add := func(w identity.Workload) {
+		if len(w.Addrs) == 0 {
+			w.Addrs = []netip.Addr{free}
+			free = free.Next()
+		}
+		w.Source = identity.SourceInventory
+		index.Upsert(w)
+	}
+	for i, w := range c.workloads {
+		w.ID = strconv.Itoa(i)
+		add(w)
+	}
+	for _, w := range standIns(s.set, index.View()) {
+		add(w)
+	}
+	if n := index.Refused(); n > 0 {
+		return nil, fmt.Errorf("%d workloads, addresses or Services exceed the limits for one cluster", n)
+	}
+	s.view = index.View()
+	for _, w := range s.view.Workloads {
+		s.workloads[w.Service] = append(s.workloads[w.Service], w)
+	}
+	return s, nil
+}
+
+func nameOf(s *identity.KubeService) identity.Service {
+	return identity.Service{Namespace: s.Namespace, Name: s.Name}
+}
+
+// lastOfEach keeps the last item of each key.
+func lastOfEach[T any](list []T, key func(T) any) (out []T) {
+	at := map[any]int{}
+	for _, item := range list {
+		if i, found := at[key(item)]; found {
+			out[i] = item
+			continue
+		}
+		at[key(item)] = len(out)
+		out = append(out, item)
+	}
+	return out
+}
+
+// standIns returns a workload for each policy of one service that selects no known workload, such as that of a hook
+// between its runs. Generated policies are named after their service.
+func standIns(set *policy.Set, view *identity.View) (out []identity.Workload) {
+	used := map[*policy.Policy]bool{}
+	for _, w := range view.Workloads {
+		for _, p := range slices.Concat(set.Selecting(w, policy.Ingress), set.Selecting(w, policy.Egress)) {
+			used[p] = true
+		}
+	}
+	for _, p := range set.Policies() {
+		labels := identity.Labels(p.Spec.PodSelector.MatchLabels)
+		if used[p] || allow.SelectsAll(p) || len(labels) == 0 {
+			continue
+		}
+		service := identity.Service{Namespace: p.Namespace, Name: cmp.Or(labels[identity.ServiceLabel], p.Name)}
+		if labels[projectLabel] != "" && labels[serviceLabel] != "" {
+			service = identity.ServiceOfPod(p.Namespace, p.Name, identity.Owner{}, labels, nil)
+		}
+		if view.Remembered(service) == nil {
+			out = append(out, identity.Workload{
+				ID: standInPrefix + p.Key().String(), Namespace: p.Namespace, Name: service.Name, Service: service,
+				Labels: labels, ServiceAccount: labels[identity.ServiceAccountLabel],
+			})
+		}
+	}
+	return out
+}
+
+// own returns the policies that isolate a direction of a workload and were written for its service.
+func (s *state) own(w *identity.Workload, d policy.Direction) []*policy.Policy {
+	return slices.DeleteFunc(s.set.Selecting(w, d), allow.SelectsAll)
+}
+
+func (s *state) allows(c allow.Call) bool {
+	return s.set.Evaluate(s.view, c.Connection()).Verdict == policy.Allow
+}
