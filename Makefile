@@ -145,11 +145,12 @@ upgrade: ## an upgrade from v0.3.0 under traffic on every path; OLD_BIN=DIR has 
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) go test -tags grpcnotrace,upgrade ./test/netpol -run TestUpgrade -count=1 -timeout 30m -v \
 	  -old $(abspath $(or $(OLD_BIN),.cache/18300e4))
 
-docker: ## the .deb and a Compose estate on a systemd host: learning, enforcement, redeploy, restarts, reboot, removal (root)
+docker: ## the .deb and a Compose estate on a systemd host: learning, enforcement, redeploy, restarts, outages, removal, an upgrade from v0.4.0 (OLD_BIN=DIR) (root)
 	@scripts/need.sh test-system
 	@$(MAKE) --no-print-directory -s tools
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) go test -tags grpcnotrace,docker ./test/runtime -run 'TestDocker|TestCompose' -count=1 -timeout 30m
-	go test -C deploy/release -tags e2e,docker -run TestHostDocker -count=1 -timeout 30m -v .
+	@$(if $(OLD_BIN),,scripts/build-release.sh 3ae761d1 .cache/3ae761d1)
+	BULKHEAD_OLD_BIN=$(abspath $(or $(OLD_BIN),.cache/3ae761d1)) go test -C deploy/release -tags e2e,docker -run TestHostDocker -count=1 -timeout 30m -v .
 protect: ## from installation to an enforced namespace with `protect` on a real cluster of three nodes, then rollouts and an upgrade (root)
 	@scripts/need.sh test-system
 	@$(MAKE) --no-print-directory -s tools

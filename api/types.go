@@ -154,6 +154,9 @@ type Workload struct {
 	Start     *Start    `json:"start,omitempty"` // in a cluster: the nodes that knew it when it started
 	Applied   time.Time `json:"applied"`         // last transaction
 	Error     string    `json:"error,omitempty"`
+
+	Engine  string `json:"engine,omitempty"`  // "docker", or empty
+	Restart string `json:"restart,omitempty"` // for Docker: the command that restarts it and the containers that share its network
 }
 
 // Front is a Kubernetes Service in the namespace of the workloads that it selects.

@@ -24,6 +24,9 @@ type Container struct {
 	Resolvers   []string     // addresses; if nil, see [Resolvers]
 	Since       time.Time    // when it was created or started; zero if unknown
 
+	// NetworkMode is "none" or "container:ID" for a container to which its engine gave no network of its own.
+	NetworkMode string
+
 	Published     []PublishedPort // by Docker or Podman
 	HostResolvers []netip.Addr    // that Docker may query for it from the host's network namespace
 }

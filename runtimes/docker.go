@@ -20,7 +20,7 @@ type dockerd struct {
 	pid    atomic.Bool // dockerd had a pidfile when it last responded
 }
 
-// Docker reports the running containers of Docker, calls ready, and then reports each container that starts or ends,
+// Docker reports the running containers of Docker, calls ready, and then reports each [Change] of a container,
 // until dockerd stops. It returns immediately if there is no dockerd.
 func (s *Sources) Docker(ctx context.Context, ready func(), tell func(id string, c Change)) error {
 	d := s.docker
@@ -50,7 +50,8 @@ func (d *dockerd) hasPidfile() bool {
 	return err == nil
 }
 
-// DockerContainer returns a container of Docker, and whether it is running with a network namespace of its own.
+// DockerContainer returns a container of Docker, and whether it is running with a network namespace of its own. If it runs
+// without one, only Name and NetworkMode are set.
 func (s *Sources) DockerContainer(ctx context.Context, id string) (Container, bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerWait)
 	defer cancel()

@@ -107,12 +107,20 @@ func (e engine) container(ctx context.Context, id string) (c Container, ok bool,
 	}
 	mode, _, _ := strings.Cut(i.HostConfig.NetworkMode, ":")
 	unmanaged := e.name == "docker" && i.Config.Labels[podName] == "" && time.Since(i.State.StartedAt) > unmanagedWait
-	if !i.State.Running || i.State.Pid == 0 || mode == "container" || mode == "ns" || mode == "none" && !unmanaged {
+	connected := len(i.addrs()) > 0 // a container keeps the mode "none" when it is connected later
+	switch {
+	case !i.State.Running || i.State.Pid == 0:
 		return Container{}, false, nil
+	case mode == "container" || mode == "ns" || mode == "none" && !connected && !unmanaged:
+		return Container{Found: Found{Name: strings.TrimPrefix(i.Name, "/")}, NetworkMode: i.HostConfig.NetworkMode}, false, nil
 	}
 	c = i.describe(e.name, i.NetworkSettings.Ports)
 	c.ID, c.NetNS, c.HostNetwork = i.ID, fmt.Sprintf("/proc/%d/ns/net", i.State.Pid), mode == "host"
-	c.Addrs, c.Since = i.addrs(), i.State.StartedAt
+	c.Addrs = i.addrs()
+	c.Since = i.State.StartedAt
+	if mode == "none" && !connected {
+		c.NetworkMode = mode
+	}
 	return c, true, nil
 }
 
@@ -184,13 +192,14 @@ const (
 	Runs   Change = iota // it was already running
 	Starts               // it has just started
 	Ends
+	Connects // it was connected to a network
 )
 
-// follow reports the running containers, calls ready, and then reports each container that starts or ends. It returns
+// follow reports the running containers, calls ready, and then reports each [Change] of a container. It returns
 // when ctx ends or the engine stops.
 func (e engine) follow(ctx context.Context, ready func(), tell func(id string, c Change)) error {
-	changes := map[string]Change{"start": Starts, "die": Ends}
-	filters, err := json.Marshal(map[string][]string{"type": {"container"}, "event": slices.Collect(maps.Keys(changes))})
+	changes := map[string]Change{"start": Starts, "die": Ends, "connect": Connects}
+	filters, err := json.Marshal(map[string][]string{"type": {"container", "network"}, "event": slices.Collect(maps.Keys(changes))})
 	if err != nil {
 		return err
 	}
@@ -217,8 +226,12 @@ func (e engine) follow(ctx context.Context, ready func(), tell func(id string, c
 		if err := json.Unmarshal(lines.Bytes(), &one); err != nil {
 			return fmt.Errorf("%s: events: %w", e.name, err)
 		}
-		if change, known := changes[one.Action]; known && one.Actor.ID != "" {
-			tell(one.Actor.ID, change)
+		id := one.Actor.ID
+		if one.Type == "network" {
+			id = one.Actor.Attributes["container"]
+		}
+		if change, known := changes[one.Action]; known && id != "" {
+			tell(id, change)
 		}
 	}
 	return lines.Err()

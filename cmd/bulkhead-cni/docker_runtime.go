@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -10,7 +11,8 @@ import (
 )
 
 // dockerRuntime implements "bulkhead-cni docker-runtime", which Docker's runtime script calls before the real runtime.
-// It returns the exit code: 0 to continue, 1 if the container must not start, 2 for wrong usage.
+// It returns the exit code: 0 to continue, 1 if the container must not start, 2 for wrong usage, 3 for
+// [docker.ErrRestartLater].
 func dockerRuntime(args []string, stderr io.Writer) int {
 	c := cni.DefaultConfig()
 	flags := flag.NewFlagSet("bulkhead-cni docker-runtime [flags] -- RUNTIME ARGUMENTS", flag.ContinueOnError)
@@ -23,6 +25,9 @@ func dockerRuntime(args []string, stderr io.Writer) int {
 	}
 	if err := docker.Wrap(c, *dataRoot, flags.Args()); err != nil {
 		fmt.Fprintln(stderr, "bulkhead-cni:", err)
+		if errors.Is(err, docker.ErrRestartLater) {
+			return 3
+		}
 		return 1
 	}
 	return 0

@@ -22,10 +22,17 @@ func (o Options) dockerd() *docker.Daemon {
 }
 
 func (o Options) dockerInstaller(d *docker.Daemon) docker.Installer {
-	return docker.Installer{Daemon: d, StateDir: o.StateDir, DryRun: o.DryRun, Out: o.Out}
+	in := docker.Installer{Daemon: d, StateDir: o.StateDir, Socket: o.Socket, DryRun: o.DryRun, Out: o.Out}
+	switch {
+	case o.watching:
+		in.Scope = docker.OnlyScripts
+	case o.upgrade:
+		in.Scope = docker.NoNewRisks
+	}
+	return in
 }
 
-// withDocker registers Docker's runtime wrapper, and merges the outcome with that of the other runtimes. A host with
+// withDocker installs Docker's runtime wrapper, and merges the outcome with that of the other runtimes. A host with
 // Docker needs no CNI network.
 func (o Options) withDocker(ctx context.Context, h host, changed int, others error) (int, error) {
 	d := o.dockerd()
@@ -33,7 +40,7 @@ func (o Options) withDocker(ctx context.Context, h host, changed int, others err
 		return changed, others
 	}
 	withoutCNI := errors.Is(others, errNoNetwork) || errors.Is(others, fs.ErrNotExist) && !h.there(defaultBinDirs...)
-	if (o.upgrade || o.watching) && !d.Wrapped() { // it changes how containers start, so only the user adds it
+	if (o.upgrade || o.watching) && !d.Installed() { // it changes how containers start, so only the user adds it
 		if o.upgrade {
 			fmt.Fprintln(o.Out, "Docker was not changed; to filter the first packets of its containers, run: bulkhead-cni install")
 		}

@@ -53,8 +53,8 @@ func TestHostDocker(t *testing.T) {
 	e.eventually("a denied call after the removal", "grep denied /share/estate/log/delivered")
 	e.sh("systemctl restart docker")
 	e.serves("a restart of dockerd without Bulkhead")
-	if got := e.sh("docker info -f '{{.DefaultRuntime}}'"); got != "runc\n" {
-		t.Errorf("default runtime after the removal: %s; daemon.json was %s", got, settings)
+	if got := e.sh("cat /etc/docker/daemon.json; ls /usr/local/sbin"); got != settings {
+		t.Errorf("after the removal: %s; daemon.json was %s", got, settings)
 	}
 }
 
@@ -71,6 +71,9 @@ func composeAll(args string) (script string) {
 	return script
 }
 
+// writeSettings writes daemon.json from a template, as configuration management does.
+const writeSettings = `echo '{"exec-opts": ["native.cgroupdriver=cgroupfs"]}' >/etc/docker/daemon.json`
+
 type estate struct{ *host }
 
 // prepare starts Docker and the host's neighbours, and makes the image.
@@ -82,7 +85,7 @@ func (e estate) prepare() {
 	e.sh(`mkdir -p /share/estate/log /etc/docker; touch /share/estate/log/broken /share/estate/log/delivered
 		printf '[Unit]\nBefore=docker.service\n[Service]\nType=forking\nExecStart=/share/estate/networks.sh\n[Install]\nWantedBy=multi-user.target\n' >/etc/systemd/system/neighbours.service
 		echo 'DOCKER_OPTS="` + os.Getenv("DOCKERD_FLAGS") + `"' >/etc/default/docker
-		echo '{"exec-opts": ["native.cgroupdriver=cgroupfs"]}' >/etc/docker/daemon.json
+		` + writeSettings + `
 		systemctl enable -q --now neighbours containerd docker
 		mkdir -p /root/image/bin /root/image/tmp; cd /root/image; cp $(command -v busybox) bin
 		for a in $(busybox --list); do [ $a = busybox ] || ln -s busybox bin/$a; done

@@ -13,13 +13,13 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 const (
 	// maxFile limits the size of a file of Docker that is read, in bytes.
 	maxFile = 16 << 20
+	// maxScript limits the bytes that are read from a file of our own.
+	maxScript = 64 << 10
 	// maxResolvConf limits the bytes that are read from a resolv.conf.
 	maxResolvConf = 64 << 10
 	// maxLabelValue is the longest label that is sent to the daemon, in bytes. The daemon ignores longer ones.
@@ -28,26 +28,44 @@ const (
 
 // container is the state that dockerd stores for a container. The fields have the names that Docker's API uses.
 type container struct {
+	ID     string
 	Name   string // with a leading slash
 	Config struct {
 		Labels          map[string]string
 		NetworkDisabled bool
 	}
-	State      struct{ Running bool }
-	HostConfig struct {
-		Runtime, NetworkMode string
-		DNS                  []string `json:"Dns"`
-		PublishAllPorts      bool
-		PortBindings         json.RawMessage
+	State struct {
+		Running, Restarting bool
+		Error               string // why the last start failed
+	}
+	HasBeenStartedBefore, HasBeenManuallyStopped bool
+
+	NetworkSettings struct{ Networks map[string]struct{} }
+	HostConfig      struct {
+		Runtime, NetworkMode, PidMode, IpcMode string
+
+		Links           []string // "NAME:ALIAS"
+		RestartPolicy   restartPolicy
+		DNS             []string `json:"Dns"`
+		PublishAllPorts bool
+		PortBindings    json.RawMessage
 	}
 	ResolvConf string // the content of the container's resolv.conf
+
+	dir string
 }
 
-// readContainer reads a container's directory. Docker's API cannot be used, because it blocks while a container starts.
+type restartPolicy struct {
+	Name              string
+	MaximumRetryCount int // 0 means no limit
+}
+
+// readContainer reads a container's directory.
 func readContainer(dir string) (c container, err error) {
 	if err := readJSON(filepath.Join(dir, "config.v2.json"), &c); err != nil {
 		return c, err
 	}
+	c.dir = dir
 	maps.DeleteFunc(c.Config.Labels, func(_, value string) bool { return len(value) > maxLabelValue })
 	return c, readJSON(filepath.Join(dir, "hostconfig.json"), &c.HostConfig)
 }
@@ -77,30 +95,34 @@ func (c container) name() string { return strings.TrimPrefix(c.Name, "/") }
 // hasNetwork reports whether Docker gives the container a network of its own.
 func (c container) hasNetwork() bool {
 	mode, _, _ := strings.Cut(c.HostConfig.NetworkMode, ":")
-	return !c.Config.NetworkDisabled && !slices.Contains([]string{"host", "none", "container"}, mode)
+	switch {
+	case c.Config.NetworkDisabled || mode == "host" || mode == "container":
+		return false
+	case mode == "none": // it keeps this mode when it is connected to other networks
+		_, isolated := c.NetworkSettings.Networks["none"]
+		return !isolated && len(c.NetworkSettings.Networks) > 0
+	}
+	return true
 }
 
-// recreateCommand returns the command that replaces the container by a new one.
-func (c container) recreateCommand() string {
-	l := c.Config.Labels
-	if service := l["com.docker.swarm.service.name"]; service != "" {
-		return "docker service update --force " + quote.Shell(service)
-	}
-	project := l["com.docker.compose.project"]
-	if project == "" {
-		return "docker rm -f " + quote.Shell(c.name()) + ", then repeat its docker run"
-	}
-	command := "docker compose -p " + quote.Shell(project)
-	for file := range strings.SplitSeq(l["com.docker.compose.project.config_files"], ",") {
-		if file == "" {
-			continue
+// restarts reports whether the container's restart policy is in effect. It is not before the first successful start.
+func (c container) restarts() bool {
+	policy := c.HostConfig.RestartPolicy.Name
+	return policy != "" && policy != "no" && c.HasBeenStartedBefore && !c.HasBeenManuallyStopped
+}
+
+// needs reports whether the container only works while another one runs, because it shares a namespace or has a link.
+func (c container) needs(other container) bool {
+	is := func(ref string) bool { return ref == other.ID || strings.TrimPrefix(ref, "/") == other.name() }
+	for _, mode := range []string{c.HostConfig.NetworkMode, c.HostConfig.PidMode, c.HostConfig.IpcMode} {
+		if ref, shared := strings.CutPrefix(mode, "container:"); shared && is(ref) {
+			return true
 		}
-		if !filepath.IsAbs(file) {
-			file = filepath.Join(l["com.docker.compose.project.working_dir"], file)
-		}
-		command += " -f " + quote.Shell(file)
 	}
-	return command + " up -d --force-recreate"
+	return slices.ContainsFunc(c.HostConfig.Links, func(link string) bool {
+		ref, _, _ := strings.Cut(link, ":")
+		return is(ref)
+	})
 }
 
 func readJSON(file string, into any) error {

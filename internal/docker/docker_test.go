@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -40,35 +39,6 @@ func TestParseCall(t *testing.T) {
 	}
 }
 
-// TestScript checks that the previous default runtime keeps its arguments, and that only a refusal stops a container.
-func TestScript(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "it's here")
-	s := settings{"default-runtime": "gpu", "runtimes": map[string]any{"gpu": map[string]any{"path": "echo", "runtimeArgs": []any{"a  b"}}}}
-	wrapper, err := (&Daemon{}).scriptFor(s)
-	if err != nil {
-		t.Fatal(err)
-	}
-	program := filepath.Join(dir, "bulkhead-cni")
-	file := write(t, filepath.Join(dir, "script"), string(wrapper.text(program, "/data", cni.DefaultConfig())))
-	if got := readPrevious(file); got != "gpu" {
-		t.Errorf("previous runtime %q", got)
-	}
-	for _, tt := range []struct{ name, program, verb, want string }{
-		{"removed", "", "start", "a  b start id\n"},
-		{"accepted", "exit 0", "start", "a  b start id\n"},
-		{"refused", "exit 1", "start", ""},
-		{"older release", "exit 2", "start", "a  b start id\n"},
-		{"other command", "exit 1", "kill", "a  b kill id\n"},
-	} {
-		if tt.program != "" {
-			write(t, program, "#!/bin/sh\n"+tt.program)
-		}
-		if out, err := exec.Command(file, tt.verb, "id").Output(); string(out) != tt.want || (err != nil) != (tt.want == "") {
-			t.Errorf("%s: got %q, %v; want %q", tt.name, out, err, tt.want)
-		}
-	}
-}
-
 func TestUnsupportedSetups(t *testing.T) {
 	for name, tt := range map[string]struct {
 		args     []string
@@ -78,7 +48,7 @@ func TestUnsupportedSetups(t *testing.T) {
 		"snap": {args: []string{"--config-file", "/var/snap/docker/1/config/daemon.json"}},
 		"shim": {settings: settings{"default-runtime": "io.containerd.kata.v2"}},
 	} {
-		if _, err := (&Daemon{args: tt.args}).scriptFor(tt.settings); !errors.Is(err, ErrUnsupported) {
+		if err := (&host{Daemon: &Daemon{args: tt.args}, settings: tt.settings}).checkRegistrable(); !errors.Is(err, ErrUnsupported) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -108,8 +78,8 @@ func TestUninstallWhileStopped(t *testing.T) {
 		write(t, in.backupFile(), string(record))
 		write(t, dir+"/containers/1/config.v2.json", `{"Name":"/web"}`)
 		write(t, dir+"/containers/1/hostconfig.json", `{"Runtime":"`+tt.runtime+`"}`)
-		file := write(t, scriptFile(b.SettingsFile), string(script{runtime: []string{"runc"}}.text("/usr/bin/bulkhead-cni", dir, cni.DefaultConfig())))
-		if err := in.Uninstall(context.Background()); err != nil {
+		file := write(t, scriptFile(b.SettingsFile), string(registeredText(call{"/usr/bin/bulkhead-cni", dir, cni.DefaultConfig()}, "", []string{"runc"})))
+		if err := in.unregister(context.Background()); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
 		if got, _ := os.ReadFile(b.SettingsFile); string(got) != tt.want {
@@ -143,6 +113,16 @@ func TestPluginsStartWithoutRules(t *testing.T) {
 		write(t, filepath.Join(bundle, "config.json"), `{"linux": {"namespaces": [{"type": "network"}]}}`)
 		if _, own, err := readBundle(bundle, "id", t.TempDir()); own || (err == nil) != starts {
 			t.Errorf("%s: own network %v, error %v", namespace, own, err)
+		}
+	}
+}
+
+func TestReloadsSafely(t *testing.T) {
+	for version, want := range map[string]bool{
+		"20.10.24+dfsg1": true, "27.5.1": true, "28.0.0": false, "28.5.2": false, "29.2.1": false, "29.3.0": true, "30.0.0": true, "dev": false,
+	} {
+		if got := (info{ServerVersion: version}).reloadsSafely(); got != want {
+			t.Errorf("%s: got %v", version, got)
 		}
 	}
 }

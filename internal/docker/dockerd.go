@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -26,8 +27,8 @@ const (
 )
 
 const (
-	// infoWait limits one query of dockerd.
-	infoWait = 30 * time.Second
+	// requestWait limits one request to dockerd.
+	requestWait = 30 * time.Second
 	// reloadWait limits the wait for dockerd to apply its settings.
 	reloadWait = 30 * time.Second
 )
@@ -70,32 +71,16 @@ func (d *Daemon) flag(name string) string {
 
 func (d *Daemon) settingsFile() string { return cmp.Or(d.flag("--config-file"), defaultSettings) }
 
-// Wrapped reports whether daemon.json makes the wrapper the default runtime.
-func (d *Daemon) Wrapped() bool {
-	_, s, _ := readSettings(d.settingsFile()) // a damaged file has no settings
-	return s.defaultRuntime() == runtimeName
-}
-
-// scriptFile is the path of the script, which lies beside daemon.json.
-func scriptFile(settingsFile string) string {
-	return filepath.Join(filepath.Dir(settingsFile), "bulkhead-runtime")
-}
+func (d *Daemon) isSnap() bool { return strings.HasPrefix(d.settingsFile(), "/var/snap/") }
 
 // info is the response to GET /info.
-type info struct{ DefaultRuntime, DockerRootDir string }
+type info struct {
+	DefaultRuntime, DockerRootDir, ServerVersion string
+	Runtimes                                     map[string]any // as in daemon.json
+}
 
 func (d *Daemon) info(ctx context.Context) (i info, err error) {
-	client := http.Client{Timeout: infoWait, Transport: &http.Transport{
-		DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return (&net.Dialer{}).DialContext(ctx, "unix", defaultSocket)
-		},
-	}}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://docker/info", nil)
-	if err != nil {
-		return i, err
-	}
-	resp, err := client.Do(req)
+	resp, err := request(ctx, defaultSocket, http.MethodGet, "/info")
 	if err != nil {
 		return i, fmt.Errorf("query dockerd: %w", err)
 	}
@@ -106,15 +91,46 @@ func (d *Daemon) info(ctx context.Context) (i info, err error) {
 	return i, json.NewDecoder(io.LimitReader(resp.Body, maxFile)).Decode(&i)
 }
 
-// reload makes dockerd read daemon.json again, and waits until it has the given default runtime. Containers keep running.
-func (d *Daemon) reload(ctx context.Context, defaultRuntime string) error {
+// request calls Docker's API. The caller closes the body.
+func request(ctx context.Context, socket, method, path string) (*http.Response, error) {
+	client := http.Client{Timeout: requestWait, Transport: &http.Transport{
+		DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return (&net.Dialer{}).DialContext(ctx, "unix", socket)
+		},
+	}}
+	req, err := http.NewRequestWithContext(ctx, method, "http://docker"+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	return client.Do(req)
+}
+
+// reloadsSafely reports whether a reload is known to be harmless. From Docker 28.0 to 29.2 it loses the address of
+// host-gateway, and containers that use that name cannot start until dockerd restarts.
+func (i info) reloadsSafely() bool {
+	var major, minor int
+	if _, err := fmt.Sscanf(i.ServerVersion, "%d.%d", &major, &minor); err != nil {
+		return false
+	}
+	return major < 28 || major > 29 || major == 29 && minor > 2
+}
+
+var errNeedsRestart = errors.New("dockerd was not reloaded, because that can break host-gateway on this version; " +
+	"when its containers may restart, run: systemctl restart docker")
+
+// reload makes dockerd read daemon.json again, and waits until loaded holds. Containers keep running.
+func (d *Daemon) reload(ctx context.Context, active info, loaded func(info) bool) error {
+	if !active.reloadsSafely() {
+		return errNeedsRestart
+	}
 	if err := unix.Kill(d.pid, unix.SIGHUP); err != nil {
 		return fmt.Errorf("reload dockerd: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, reloadWait)
 	defer cancel()
 	for {
-		if i, err := d.info(ctx); err == nil && i.DefaultRuntime == defaultRuntime {
+		if i, err := d.info(ctx); err == nil && loaded(i) {
 			return nil
 		}
 		select {

@@ -1,58 +1,83 @@
 package docker
 
 import (
+	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/cni"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/atomicfile"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
-// script is the runtime that Docker calls.
-type script struct {
-	previous string   // default-runtime before the installation; empty if it was not set
-	runtime  []string // the real runtime and its arguments
+// call is how a script calls bulkhead-cni.
+type call struct {
+	program  string
+	dataRoot string
+	config   *cni.Config
 }
 
-const scriptHeader = `#!/bin/sh
-# Docker's runtime "bulkhead". Containers that were created with it cannot start without this file.
-# Previous default-runtime: %s
+// probeEnv makes a script print the variable's value when Docker's runtime is asked for its version.
+const probeEnv = "BULKHEAD_PROBE"
+
+// callBlock is everything in a script that refers to bulkhead-cni. BULKHEAD_CALLED keeps the wrapper from repeating a
+// call of the registered script.
+const callBlock = `if [ -x {program} ] && [ -z "$BULKHEAD_CALLED" ]; then
+  case " $* " in
+  *{docker}*" start "*)
+    export BULKHEAD_CALLED=1
+    {call} {runtime} "$@" </dev/null
+    case $? in
+    0) ;;
+    1) exit 1 ;;
+    3) exit 0 ;; # it was killed, and Docker restarts it
+    *) {crashed} ;;
+    esac ;;
+  *{docker}*" delete "*)
+    export BULKHEAD_CALLED=1
+    {call} {runtime} "$@" </dev/null ;;
+  *{docker}*" --version "*) [ -z "$` + probeEnv + `" ] || echo "$` + probeEnv + `" ;;
+  esac
+fi
 `
 
+// refuseAfterCrash applies the failure policy closed. Releases before v0.4.0 exit with 2, as a crashed Go program does,
+// but they lack the command and print their help.
+const refuseAfterCrash = `# bulkhead-cni crashed, unless it is a release without this command.
+      if grep -q docker-runtime {program} || ! {program} help >/dev/null 2>&1; then
+        for arg; do shift; [ "$arg" != start ] || arg=kill; set -- "$@" "$arg"; done
+        {runtime} "$@" KILL
+        exit 1
+      fi`
+
 var (
-	previousLine = regexp.MustCompile(`(?m)^# Previous default-runtime: (.*)$`)
 	// programLine matches the path of bulkhead-cni, unless it needs quotes.
 	programLine = regexp.MustCompile(`(?m)^if \[ -x (/\S+) \]`)
-	// wrapBlock matches everything that refers to bulkhead-cni.
+	// wrapBlock matches callBlock, also that of v0.4.0.
 	wrapBlock = regexp.MustCompile(`(?ms)^if \[ -x .*^fi\n`)
 )
 
-// text returns the script. Exit status 2 comes from a release that predates the docker-runtime command.
-func (s script) text(program, dataRoot string, c *cni.Config) []byte {
+// text returns the end of a script. runtime is the shell text that runs the real runtime, and docker is a part of the
+// arguments that only Docker's calls have.
+func (c call) text(runtime, docker string) string {
 	policy := "closed"
-	if c.Open {
+	crashed := refuseAfterCrash
+	if c.config.Open {
 		policy = "open"
+		crashed = ":"
 	}
-	runtime := shellWords(s.runtime...)
-	wrap := shellWords(program, "docker-runtime", "--socket", c.Socket, "--failure-policy", policy, "--data-root", dataRoot, "--")
-	return fmt.Appendf(nil, scriptHeader+`if [ -x %s ]; then
-  case " $* " in *" start "* | *" delete "*)
-    %s %s "$@" </dev/null || [ $? = 2 ] || exit 1
-  esac
-fi
-exec %s "$@"
-`, s.previous, quote.Script(program), wrap, runtime, runtime)
-}
-
-// readPrevious returns the default runtime that an installed script replaced.
-func readPrevious(file string) string {
-	text, _ := os.ReadFile(file) // without the script, Docker's own default applies
-	if m := previousLine.FindSubmatch(text); m != nil {
-		return string(m[1])
-	}
-	return ""
+	return strings.NewReplacer(
+		"{program}", quote.Script(c.program),
+		"{call}", shellWords(c.program, "docker-runtime", "--socket", c.config.Socket, "--failure-policy", policy, "--data-root", c.dataRoot, "--"),
+		"{docker}", quote.Script(docker),
+		"{runtime}", runtime,
+	).Replace(strings.Replace(callBlock, "{crashed}", crashed, 1) + "exec {runtime} \"$@\"\n")
 }
 
 func shellWords(words ...string) string {
@@ -61,4 +86,71 @@ func shellWords(words ...string) string {
 		quoted[i] = quote.Script(w)
 	}
 	return strings.Join(quoted, " ")
+}
+
+// checkScript returns an error unless a script calls a bulkhead-cni that exists.
+func checkScript(path string) error {
+	text, err := readFile(path, maxScript)
+	if err != nil {
+		return err
+	}
+	if !wrapBlock.Match(text) {
+		return fmt.Errorf("%s does not call bulkhead-cni", path)
+	}
+	if m := programLine.FindSubmatch(text); m != nil {
+		_, err = os.Stat(string(m[1]))
+	}
+	return err
+}
+
+// armed reports whether a script has the call of bulkhead-cni.
+func armed(path string) bool {
+	text, _ := readFile(path, maxScript) // a missing file has none
+	return wrapBlock.Match(text)
+}
+
+// hasText reports whether a script is up to date.
+func hasText(path string, text []byte) bool {
+	current, _ := readFile(path, maxScript) // a missing file differs
+	return bytes.Equal(current, text)
+}
+
+// errCannotRun means that a script could not be executed, or did not find the real runtime.
+var errCannotRun = errors.New("it cannot run Docker's runtime")
+
+// writeScript replaces a script after it has run the new one with the given PATH.
+func writeScript(ctx context.Context, path string, text []byte, searchPath string) error {
+	runs := func(file string) error {
+		if out, err := runVersion(ctx, []string{file}, "PATH="+searchPath); err != nil {
+			return fmt.Errorf("%w: %w %s", errCannotRun, err, bytes.TrimSpace(out))
+		}
+		return nil
+	}
+	err := os.MkdirAll(filepath.Dir(path), 0o755)
+	if err == nil {
+		err = atomicfile.Options{Check: runs}.Write(path, text, 0o755)
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w", path, err)
+	}
+	return nil
+}
+
+// runVersion asks a runtime for its version, as dockerd does. The shell finds the program in the PATH of env.
+func runVersion(ctx context.Context, command []string, env ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, runtimeWait)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "/bin/sh", append([]string{"-c", `exec "$@" --version`, "sh"}, command...)...)
+	cmd.Env = env
+	cmd.WaitDelay = killWait
+	return cmd.CombinedOutput()
+}
+
+// disarm leaves a script that only calls the real runtime. A missing script is no error.
+func disarm(path string) error {
+	text, err := readFile(path, maxScript)
+	if err != nil || !wrapBlock.Match(text) {
+		return nil
+	}
+	return atomicfile.Write(path, wrapBlock.ReplaceAll(text, nil), 0o755)
 }

@@ -101,6 +101,9 @@ func (s settings) register(script string) {
 }
 
 func (s settings) unregister() {
+	if !s.registered() {
+		return
+	}
 	if delete(s.runtimes(), runtimeName); len(s.runtimes()) == 0 {
 		delete(s, "runtimes")
 	}

@@ -1,8 +1,8 @@
 package docker
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -13,80 +13,102 @@ type Level int
 
 const (
 	OK      Level = iota
-	Warning       // containers get their rules after they start
-	Failure       // the installation is missing or damaged
+	Warning       // a risk, or a setup that cannot wait for rules
+	Failure       // containers do not start, or start without waiting for their rules
 )
 
-// Finding is one fact about the wrapper.
+// Finding is one fact about how Docker starts containers.
 type Finding struct {
 	Level        Level
 	Text, Remedy string
 }
 
-// Check reports whether Docker uses the wrapper, and which running containers bypass it.
+const (
+	installCommand = "bulkhead-cni install"
+	restartCommand = "systemctl restart docker, which restarts its containers too"
+)
+
+// Check reports whether Docker waits for rules, which containers bypass that, and which depend on daemon.json.
 func (d *Daemon) Check(ctx context.Context) []Finding {
-	const install = "bulkhead-cni install"
-	active, err := d.info(ctx)
+	h, err := d.inspect(ctx)
 	if err != nil {
 		return []Finding{{Warning, err.Error(), "run this command as root, and check that dockerd responds"}}
 	}
-	if active.DefaultRuntime != runtimeName {
-		_, s, err := readSettings(d.settingsFile())
-		if err == nil {
-			_, err = d.scriptFor(s)
-		}
-		if errors.Is(err, ErrUnsupported) {
-			text, remedy, _ := strings.Cut(err.Error(), "; ")
-			return []Finding{{Warning, text, remedy}}
-		}
-		return []Finding{{Warning, "Docker does not wait for rules, so the first packets of its containers are not filtered", install}}
-	}
-	path := scriptFile(d.settingsFile())
-	if err := checkScript(path); err != nil {
-		return []Finding{{Failure, err.Error(), install}}
-	}
-	out := []Finding{{OK, "Docker starts new containers through " + path, ""}}
-	all, err := readContainers(active.DockerRootDir)
+	all, err := readContainers(h.active.DockerRootDir)
 	if err != nil {
-		return append(out, Finding{Warning, "the runtimes of existing containers are not known: " + err.Error(), "run this command as root"})
+		return []Finding{{Warning, "the runtimes of Docker's containers are not known: " + err.Error(), "run this command as root"}}
 	}
-	return append(out, olderContainers(all)...)
-}
-
-// checkScript returns an error unless the script calls a program that exists.
-func checkScript(path string) error {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return fmt.Errorf("%w, so Docker cannot start containers", err)
-	}
-	if !wrapBlock.Match(text) {
-		return fmt.Errorf("%s does not call bulkhead-cni", path)
-	}
-	if m := programLine.FindSubmatch(text); m != nil {
-		if _, err := os.Stat(string(m[1])); err != nil {
-			return fmt.Errorf("%w, so Docker does not wait for rules", err)
+	waits := map[string]bool{}
+	runtimeWaits := func(name string) bool {
+		if _, known := waits[name]; !known {
+			waits[name] = name == runtimeName && checkScript(h.scriptFile()) == nil || h.reachesWrapper(ctx, h.command(name))
 		}
+		return waits[name]
 	}
-	return nil
-}
-
-// olderContainers returns one finding for each command that recreates containers with another runtime.
-func olderContainers(all []container) (out []Finding) {
-	var commands []string
-	names := map[string][]string{}
+	out := h.checkRegistration(all)
+	if !runtimeWaits(h.active.DefaultRuntime) {
+		return append(out, h.bypassed())
+	}
+	if h.active.DefaultRuntime == runtimeName {
+		text := fmt.Sprintf("Docker starts new containers through %s; "+registrationRisk, h.scriptFile(), h.settingsFile())
+		out = append(out, Finding{OK, text, ""})
+	} else {
+		out = append(out, Finding{OK, "Docker starts containers through " + wrapperFile, ""})
+	}
+	var bypassing []container
 	for _, c := range all {
-		if c.State.Running && c.hasNetwork() && c.HostConfig.Runtime != runtimeName {
-			command := c.recreateCommand()
-			if names[command] == nil {
-				commands = append(commands, command)
-			}
-			names[command] = append(names[command], c.name())
+		if c.State.Running && c.hasNetwork() && !runtimeWaits(c.HostConfig.Runtime) {
+			bypassing = append(bypassing, c)
 		}
 	}
-	for _, command := range commands {
-		text := fmt.Sprintf("%s: created before the installation or with another runtime, so the first packets after each start are not filtered",
-			strings.Join(names[command], ", "))
-		out = append(out, Finding{Warning, text, command})
+	const late = "created with a runtime that does not wait for rules, so the first packets after each start are not filtered"
+	return append(out, recreateFindings(Failure, late, bypassing, all)...)
+}
+
+// bypassed explains why the default runtime does not wait for rules.
+func (h *host) bypassed() Finding {
+	const text = "Docker does not wait for rules, so the first packets of its containers are not filtered"
+	obstacle := h.obstacle()
+	_, command := h.ownRuntime()
+	usable := obstacle == "" && !h.isSnap() && command != nil && !h.Installed() // as far as can be told without the wrapper
+	if err := h.checkRegistrable(); err != nil && !usable {
+		cause, remedy, _ := strings.Cut(err.Error(), "; ")
+		if h.Installed() {
+			return Finding{Failure, cause, remedy}
+		}
+		return Finding{Warning, cause, remedy}
 	}
-	return out
+	switch {
+	case h.settings.defaultRuntime() == runtimeName && h.active.DefaultRuntime != runtimeName:
+		return Finding{Failure, text + ": dockerd has not loaded " + h.settingsFile(), restartCommand}
+	case !h.Installed() && obstacle == "":
+		return Finding{Failure, text, installCommand}
+	}
+	cause := cmp.Or(obstacle, fmt.Sprintf("its default runtime %q does not reach bulkhead-cni", h.active.DefaultRuntime))
+	return Finding{Failure, text + ": " + cause, installCommand}
+}
+
+// checkRegistration reports the containers that depend on the registered script.
+func (h *host) checkRegistration(all []container) []Finding {
+	users := usersOfScript(all)
+	isDefault := h.active.DefaultRuntime == runtimeName
+	if len(users) == 0 && !isDefault {
+		return nil
+	}
+	affected := cmp.Or(names(users), "new containers") + `: cannot start without the runtime "bulkhead"`
+	if _, err := os.Stat(h.scriptFile()); err != nil {
+		return []Finding{{Failure, fmt.Sprintf("%s: %v", affected, err), installCommand}}
+	}
+	switch {
+	case !h.settings.registered():
+		return []Finding{{Failure, fmt.Sprintf("%s, whose entry in %s is missing", affected, h.settingsFile()),
+			installCommand + ", then start those that are down; add the entry to the tool that writes the file"}}
+	case h.active.Runtimes[runtimeName] == nil:
+		return []Finding{{Failure, affected + ", which dockerd has not loaded", restartCommand}}
+	case isDefault && h.settings.defaultRuntime() != runtimeName:
+		return []Finding{{Warning, fmt.Sprintf(registrationRisk+"; new containers get it until dockerd restarts", h.settingsFile()), restartCommand}}
+	case isDefault:
+		return nil
+	}
+	return recreateFindings(Warning, fmt.Sprintf(registrationRisk, h.settingsFile()), users, all)
 }

@@ -1,152 +1,106 @@
 package docker
 
 import (
+	"bytes"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
-	"os/exec"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
-	"strings"
-	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/cni"
+	"golang.org/x/sys/unix"
 )
 
-const (
-	// runtimeWait limits one call of the real runtime.
-	runtimeWait = 30 * time.Second
-	// killWait limits the wait for a refused container to end.
-	killWait = 2 * time.Second
-	// pluginNamespace is containerd's namespace for Docker's plugins, and the folder of their bundles. With
-	// userns-remap it has a suffix.
-	pluginNamespace = "plugins.moby"
-)
+// wrapperFile is in the first directory of systemd's PATH, which no package owns. Tests change it.
+var wrapperFile = "/usr/local/sbin/runc"
 
-// Wrap notifies the daemon of a call of the OCI runtime. argv is the whole command line of the real runtime, which the
-// caller runs afterwards unless Wrap fails. Before start, Wrap returns when the container's rules are active.
-func Wrap(c *cni.Config, dataRoot string, argv []string) error {
-	verb, rt := parseCall(argv)
-	switch verb {
-	case "start":
-		err := rt.attach(c, dataRoot)
-		if err != nil {
-			rt.kill()
-		}
-		return err
-	case "delete": // Docker releases the container's addresses only after this call
-		cni.HookEnd(c, rt.id)
+// wrapperMark begins the wrapper, and distinguishes it from a real runc.
+const wrapperMark = "#!/bin/sh\n# Bulkhead's runc wrapper."
+
+// wrapperHead finds the real runc at each call, because an upgrade may move it.
+const wrapperHead = wrapperMark + ` Docker's containers wait here for their rules; all other calls pass through.
+# Deleting this file stops no container, but their first packets are then not filtered.
+dirs=$PATH:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:
+while runc=${dirs%%:*}/runc; dirs=${dirs#*:}; [ "${runc#/}" = "$runc" ] || [ ! -f "$runc" ] || [ ! -x "$runc" ] ||
+  [ "$runc" -ef "$0" ] || [ "$runc" -ef {self} ]; do
+  [ -n "$dirs" ] || { echo "$0: found no other runc in PATH" >&2; exit 127; }
+done
+`
+
+// wrapperText returns the wrapper. It recognizes Docker by the state directory that dockerd passes to runc, which also
+// excludes rootless and nested daemons.
+func wrapperText(c call, execRoot string) []byte {
+	head := bytes.Replace([]byte(wrapperHead), []byte("{self}"), []byte(shellWords(wrapperFile)), 1)
+	return append(head, c.text(`"$runc"`, " --root "+runcRoot(execRoot)+"/")...)
+}
+
+// runcRoot is the parent of the state directories of all runtimes that dockerd runs through containerd's runc shim.
+func runcRoot(execRoot string) string { return filepath.Join(execRoot, "runtime-runc") }
+
+// hasWrapper reports whether the file at the wrapper's path is Bulkhead's.
+func hasWrapper() bool {
+	text, _ := readFile(wrapperFile, int64(len(wrapperMark))) // a missing file has no mark
+	return string(text) == wrapperMark
+}
+
+// obstacle returns why Docker's runtime runc cannot use the wrapper, or "".
+func (h *host) obstacle() string {
+	dir := filepath.Dir(wrapperFile)
+	if _, err := os.Lstat(wrapperFile); err == nil && !hasWrapper() {
+		return wrapperFile + " is another program"
 	}
+	if errors.Is(unix.Access(dir, unix.W_OK), unix.EROFS) && !hasWrapper() {
+		return dir + " is read-only"
+	}
+	for _, other := range filepath.SplitList(h.searchPath) {
+		if other == dir || sameFile(other, dir) {
+			return ""
+		}
+		if runc := filepath.Join(other, "runc"); filepath.IsAbs(runc) && unix.Access(runc, unix.X_OK) == nil {
+			return fmt.Sprintf("the PATH of containerd leads to %s before %s", runc, dir)
+		}
+	}
+	return "the PATH of containerd lacks " + dir
+}
+
+func sameFile(a, b string) bool {
+	first, err := os.Stat(a)
+	second, otherErr := os.Stat(b)
+	return err == nil && otherErr == nil && os.SameFile(first, second)
+}
+
+// reachesWrapper reports whether a runtime calls bulkhead-cni through the wrapper. It runs the runtime, because some,
+// such as NVIDIA's, call runc themselves.
+func (h *host) reachesWrapper(ctx context.Context, command []string) bool {
+	const answer = "reached Bulkhead's wrapper"
+	if command == nil {
+		return false
+	}
+	command = slices.Concat(command, []string{"--root", filepath.Join(runcRoot(h.execRoot), "moby")})
+	out, _ := runVersion(ctx, command, "PATH="+h.searchPath, probeEnv+"="+answer) // only the answer matters
+	return bytes.Contains(out, []byte(answer))
+}
+
+// removeWrapper deletes the wrapper, unless CRI-O may have stored its path: CRI-O searches the PATH only when it starts.
+func (in Installer) removeWrapper() error {
+	if !hasWrapper() {
+		return nil
+	}
+	if in.DryRun {
+		fmt.Fprintf(in.Out, "would remove %s\n", wrapperFile)
+		return nil
+	}
+	if _, err := os.Stat(crioSocket); !errors.Is(err, fs.ErrNotExist) {
+		fmt.Fprintf(in.Out, "%s stays, and only calls the real runc: CRI-O may use it; delete it while CRI-O is stopped\n", wrapperFile)
+		return disarm(wrapperFile)
+	}
+	if err := remove(wrapperFile); err != nil {
+		return err
+	}
+	fmt.Fprintf(in.Out, "%s: removed\n", wrapperFile)
 	return nil
 }
 
-// ociRuntime runs commands of the real runtime for one container.
-type ociRuntime struct {
-	command []string // the program and its global flags
-	id      string
-}
-
-// parseCall recognizes "RUNTIME [flags] start ID" and "RUNTIME [flags] delete [--force] ID".
-func parseCall(argv []string) (verb string, rt ociRuntime) {
-	if len(argv) < 3 {
-		return "", rt
-	}
-	rest := argv[:len(argv)-1]
-	if last := rest[len(rest)-1]; last == "--force" || last == "-f" {
-		rest = rest[:len(rest)-1]
-	}
-	if verb = rest[len(rest)-1]; len(rest) < 2 || verb != "start" && verb != "delete" {
-		return "", rt
-	}
-	return verb, ociRuntime{command: rest[:len(rest)-1], id: argv[len(argv)-1]}
-}
-
-// ociState is the output of the state command.
-//
-// Source: https://github.com/opencontainers/runtime-spec/blob/v1.2.0/runtime.md#state.
-type ociState struct {
-	Status, Bundle string
-	PID            int
-}
-
-func (rt ociRuntime) run(args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), runtimeWait)
-	defer cancel()
-	return exec.CommandContext(ctx, rt.command[0], slices.Concat(rt.command[1:], args)...).Output()
-}
-
-func (rt ociRuntime) state() (s ociState, err error) {
-	out, err := rt.run("state", rt.id)
-	if err == nil {
-		err = json.Unmarshal(out, &s)
-	}
-	if err != nil {
-		return s, fmt.Errorf("%s state: %w", rt.command[0], err)
-	}
-	return s, nil
-}
-
-// kill ends a container that must not start. Older versions of Docker cannot delete one whose process is waiting.
-func (rt ociRuntime) kill() {
-	_, _ = rt.run("kill", rt.id, "KILL") // the caller already has an error to report
-	for end := time.Now().Add(killWait); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if s, err := rt.state(); err != nil || s.Status == "stopped" {
-			return
-		}
-	}
-}
-
-func (rt ociRuntime) attach(c *cni.Config, dataRoot string) error {
-	state, err := rt.state()
-	var found container
-	var own bool
-	if err == nil {
-		found, own, err = readBundle(state.Bundle, rt.id, dataRoot)
-	}
-	switch {
-	case err != nil && c.Open:
-		return nil // the daemon adopts it when Docker reports its start
-	case err != nil || !own:
-		return err
-	}
-	details, err := json.Marshal(map[string]container{"docker": found})
-	if err != nil {
-		return err
-	}
-	return cni.HookStart(c, api.CNIRequest{ContainerID: rt.id, NetNS: fmt.Sprintf("/proc/%d/ns/net", state.PID), RuntimeConfig: details})
-}
-
-// readBundle describes the container of an OCI bundle. own is false if it has no network of its own.
-func readBundle(bundle, id, dataRoot string) (c container, own bool, err error) {
-	if strings.HasPrefix(filepath.Base(filepath.Dir(bundle)), pluginNamespace) {
-		return c, false, nil // a managed plugin uses the default runtime, but is no container of Docker
-	}
-	type namespace struct{ Type, Path string }
-	var spec struct {
-		Mounts []struct{ Destination, Source string }
-		Linux  struct{ Namespaces []namespace }
-	}
-	if err := readJSON(filepath.Join(bundle, "config.json"), &spec); err != nil {
-		return c, false, err
-	}
-	if !slices.ContainsFunc(spec.Linux.Namespaces, func(ns namespace) bool { return ns.Type == "network" }) {
-		return c, false, nil // on the host network
-	}
-	dir, resolvConf := filepath.Join(dataRoot, "containers", id), ""
-	for _, m := range spec.Mounts {
-		// The data root may have moved since the installation.
-		if parent := filepath.Dir(m.Source); filepath.Base(parent) == id && filepath.Base(filepath.Dir(parent)) == "containers" {
-			dir = parent
-		}
-		if m.Destination == "/etc/resolv.conf" {
-			resolvConf = m.Source
-		}
-	}
-	if c, err = readContainer(dir); err != nil {
-		return c, false, err
-	}
-	text, _ := readFile(resolvConf, maxResolvConf) // without one, the daemon reports that no resolver is known
-	c.ResolvConf = string(text)
-	return c, c.hasNetwork(), nil
-}
+const crioSocket = "/run/crio/crio.sock"

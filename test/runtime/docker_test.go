@@ -96,7 +96,8 @@ func TestDocker(t *testing.T) {
 	d.restarts(t)
 }
 
-// TestDockerWrapper follows a Docker host from bulkhead-cni install to uninstall. The node has its own /etc and /run.
+// TestDockerWrapper follows a Docker host from bulkhead-cni install to uninstall. The node has its own /etc, /run and
+// /usr/local/sbin.
 func TestDockerWrapper(t *testing.T) {
 	t.Parallel()
 	d := newDocker(t)
@@ -106,32 +107,31 @@ func TestDockerWrapper(t *testing.T) {
 	d.start("older", "bb:1", "/bin/sleep", "1000")
 
 	d.plugin("install", "--upgrade")
-	if got := d.run("cat", "/etc/docker/daemon.json"); got != strings.TrimSpace(original) {
-		t.Errorf("an upgrade changed daemon.json: %s", got)
+	if out, err := d.try(d.pluginArgs("status")...); err == nil || !strings.Contains(out, "does not wait for rules") {
+		t.Errorf("an upgrade added the wrapper: %s", out)
 	}
 	d.plugin("install")
 	if out := d.plugin("install"); !strings.Contains(out, "nothing was changed") {
 		t.Errorf("second installation: %s", out)
 	}
-	if out, _ := d.try(d.pluginArgs("status")...); !strings.Contains(out, "docker rm -f older") {
-		t.Errorf("status does not name the older container: %s", out)
-	}
+	d.plugin("status")
+	d.docker("restart", "-t", "0", "older")
+	d.wantStartSeen("older")
 	d.firstPackets(t)
 	d.hostResolver(t)
 	d.earlyCall(t)
 	d.projects(t)
+	d.connectedLater(t)
 	d.withoutDaemon(t)
 
 	d.plugin("uninstall")
 	d.stopDaemon()
 	d.docker("restart", "-t", "0", "good")
-	if runtime := d.docker("info", "-f", "{{.DefaultRuntime}}"); runtime != "runc" {
-		t.Errorf("default runtime after the uninstallation: %s", runtime)
+	if got := d.run("sh", "-c", "cat /etc/docker/daemon.json; find /etc/docker /usr/local/sbin -name 'bulkhead*' -o -name runc"); got != strings.TrimSpace(original) {
+		t.Errorf("left behind: %s", got)
 	}
-	d.docker(append([]string{"rm", "-f"}, strings.Fields(d.docker("ps", "-aq"))...)...)
-	d.plugin("uninstall")
-	if got := d.run("sh", "-c", "cat /etc/docker/daemon.json; ls /etc/docker/bulkhead* 2>/dev/null || true"); got != strings.TrimSpace(original) {
-		t.Errorf("left in /etc/docker: %s", got)
+	if strings.Contains(d.run("cat", d.process.log), "reload configuration") {
+		t.Error("dockerd was reloaded")
 	}
 }
 

@@ -72,7 +72,7 @@ func ownMounts(dir string) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("private mounts: %w", err)
 	}
-	for _, target := range []string{"/run", "/var/lib", "/dev/shm"} {
+	for _, target := range []string{"/run", "/var/lib", "/dev/shm", "/usr/local/sbin"} { // the last one gets Docker's runc wrapper
 		if err := unix.Mount("tmpfs", target, "tmpfs", 0, "mode=755"); err != nil {
 			return fmt.Errorf("tmpfs on %s: %w", target, err)
 		}

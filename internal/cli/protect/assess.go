@@ -124,38 +124,6 @@ func (f *facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
 	return out
 }
 
-// restart returns the command that restarts a workload of a service. The labels that controllers and engines add
-// identify its kind.
-func (f *facts) restart(service string, kubernetes bool) []string {
-	i := slices.IndexFunc(f.workloads, func(w api.Workload) bool { return w.Service == service })
-	if i < 0 {
-		return nil
-	}
-	w := f.workloads[i]
-	namespace, name := split(service)
-	kubectl := "kubectl -n " + quote.Shell(namespace)
-	for _, c := range []struct{ label, command string }{
-		{"pod-template-hash", kubectl + " rollout restart deployment/" + quote.Shell(name)},
-		{"statefulset.kubernetes.io/pod-name", kubectl + " rollout restart statefulset/" + quote.Shell(name)},
-		{"pod-template-generation", kubectl + " rollout restart daemonset/" + quote.Shell(name)},
-		{"PODMAN_SYSTEMD_UNIT", "systemctl restart " + quote.Shell(w.Labels["PODMAN_SYSTEMD_UNIT"])},
-		{"com.docker.swarm.service.name", "docker service update --force " + quote.Shell(w.Labels["com.docker.swarm.service.name"])},
-	} {
-		if w.Labels[c.label] != "" {
-			return []string{c.command}
-		}
-	}
-	switch {
-	case w.Operated:
-		return []string{kubectl + " delete pod " + quote.Shell(w.Name)}
-	case kubernetes: // unlike a deletion, this also brings back a pod that has no owner
-		return []string{fmt.Sprintf("%s get pod %s -o yaml | kubectl replace --force -f -", kubectl, quote.Shell(w.Name))}
-	case strings.Contains(w.NetNS, "/netns-"):
-		return []string{"podman restart " + quote.Shell(w.Name)}
-	}
-	return []string{"docker restart " + quote.Shell(w.Name)}
-}
-
 // enforcedNotes describes the limits of the protection of an enforced service.
 func (f *facts) enforcedNotes(m api.ServiceMode) []string {
 	name := quote.Shell(m.Service)

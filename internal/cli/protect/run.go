@@ -64,6 +64,7 @@ func Run(ctx context.Context, env *cli.Env, o Options) (*Report, error) {
 	if err := r.offerClosing(ctx); err != nil {
 		return nil, err
 	}
+	r.report.Notes = append(r.report.Notes, r.facts.lateStarts(r.report.Services)...)
 	r.conclude()
 	r.adaptCommands()
 	return r.report, env.Print(r.report, r.printConclusion)

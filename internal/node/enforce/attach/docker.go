@@ -39,7 +39,8 @@ const lateDocker = "Docker reports a container only after it starts, so the firs
 
 // dockerEvents is the state of Docker's event stream.
 type dockerEvents struct {
-	wake chan struct{}
+	wake        chan struct{}
+	networkless networkless
 
 	mu        sync.Mutex
 	connected time.Time              // when dockerd began to respond; zero while it does not
@@ -48,8 +49,9 @@ type dockerEvents struct {
 
 // dockerEvent is a container that has to be inspected.
 type dockerEvent struct {
-	started bool // false if it was running when the stream began
-	tries   int
+	started       bool // false if it was running when the stream began
+	onlyConnected bool // the only event was a new network, which every start has too
+	tries         int
 }
 
 func (d *dockerEvents) put(id string, e dockerEvent) {
@@ -59,7 +61,9 @@ func (d *dockerEvents) put(id string, e dockerEvent) {
 		d.queue = map[string]dockerEvent{}
 	}
 	if len(d.queue) < maxDockerQueue && e.tries < maxDockerTries {
-		e.started = e.started || d.queue[id].started
+		earlier, queued := d.queue[id]
+		e.started = e.started || earlier.started
+		e.onlyConnected = e.onlyConnected && (!queued || earlier.onlyConnected)
 		d.queue[id] = e
 	}
 }
@@ -76,6 +80,12 @@ func (d *dockerEvents) setConnected(t time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.connected = t
+}
+
+func (d *dockerEvents) isConnected() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return !d.connected.IsZero()
 }
 
 // DockerWasStarting reports whether dockerd did not respond yet at a time. While it starts, it renews the NAT rules of
@@ -105,12 +115,16 @@ func (h *Handler) followDocker(ctx context.Context) error {
 				return // ready follows
 			case runtimes.Starts:
 				h.docker.put(id, dockerEvent{started: true})
+			case runtimes.Connects:
+				h.docker.put(id, dockerEvent{onlyConnected: true})
 			case runtimes.Ends:
+				h.docker.networkless.set(id, runtimes.Container{})
 				h.removeEnded(ctx, id)
 			}
 			routine.Wake(h.docker.wake)
 		})
 		h.docker.setConnected(time.Time{})
+		h.docker.networkless.clear()
 		h.health.WarnIf("docker", err != nil, "new Docker containers get no rules unless they start through Bulkhead's runtime: %v", err)
 	})
 }
@@ -177,12 +191,19 @@ func (h *Handler) inspectQueued(ctx context.Context) (found map[string]runtimes.
 	found, events, failed = map[string]runtimes.Container{}, map[string]dockerEvent{}, map[string]dockerEvent{}
 	for range 2 {
 		for id, e := range h.docker.take() {
+			if e.onlyConnected && !h.docker.networkless.has(id) { // SyncNetworks follows the networks of workloads
+				continue
+			}
+			e.started = e.started || e.onlyConnected // its traffic begins now
 			events[id] = e
-			switch c, runs, err := h.runtimes.DockerContainer(ctx, id); {
-			case err != nil:
+			c, runs, err := h.runtimes.DockerContainer(ctx, id)
+			if err != nil {
 				h.log.Debug("Docker container not inspected", "workload", id, "err", err)
 				failed[id] = e
-			case runs:
+				continue
+			}
+			h.docker.networkless.set(id, c)
+			if runs {
 				found[id] = c
 			}
 		}

@@ -161,7 +161,9 @@ func (h *Handler) restartCommand(u api.Unprotected) string {
 	switch {
 	case u.Runtime == fromNomad:
 		return "nomad alloc stop -namespace " + u.Namespace + " " + u.ID
-	case u.Namespace == h.cfg.Namespace && slices.Contains([]string{fromPodman, fromDocker, fromNerdctl}, u.Runtime):
+	case u.Namespace == h.cfg.Namespace && u.Runtime == fromDocker:
+		return h.docker.networkless.restartCommand(u.ID, u.Name)
+	case u.Namespace == h.cfg.Namespace && slices.Contains([]string{fromPodman, fromNerdctl}, u.Runtime):
 		return u.Runtime + " restart " + u.Name
 	}
 	return fmt.Sprintf("kubectl delete pod --namespace %s %s", u.Namespace, u.Name)

@@ -46,6 +46,7 @@ func (q *Service) Workloads(ctx context.Context) ([]api.Workload, error) {
 		}
 		if mine := q.Dataplane.Lookup(w.ID); mine != nil {
 			mine.Describe(&row)
+			q.Attach.Describe(&row)
 			row.Start = q.Cluster.StartOf(w.ID)
 		}
 		out = append(out, row)

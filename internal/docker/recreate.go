@@ -1,0 +1,101 @@
+package docker
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+// Labels of Compose and Swarm.
+const (
+	projectLabel     = "com.docker.compose.project"
+	serviceLabel     = "com.docker.compose.service"
+	oneOffLabel      = "com.docker.compose.oneoff"
+	workingDirLabel  = "com.docker.compose.project.working_dir"
+	configFilesLabel = "com.docker.compose.project.config_files"
+	envFilesLabel    = "com.docker.compose.project.environment_file"
+	swarmLabel       = "com.docker.swarm.service.name"
+)
+
+// recreateByHand is the advice if the facts for a command are missing. A guessed one could lose settings or data.
+const recreateByHand = "recreate each in the way that created it; data outside of named volumes and bind mounts is lost"
+
+// recreateFindings returns a finding for each command that replaces some of the containers by new ones. all has every
+// container of the host.
+func recreateFindings(level Level, problem string, list, all []container) (out []Finding) {
+	groups := map[string][]container{} // by the part of the command that they share
+	for _, c := range list {
+		command := c.recreateCommand()
+		groups[command] = append(groups[command], c)
+	}
+	for _, command := range slices.Sorted(maps.Keys(groups)) {
+		group := groups[command]
+		if command != recreateByHand && group[0].Config.Labels[swarmLabel] == "" {
+			command = "with the shell variables that the project was started with: " + command + composeServices(group, all)
+		}
+		out = append(out, Finding{level, names(group) + ": " + problem, command})
+	}
+	return out
+}
+
+// recreateCommand returns the command that replaces a container, for Compose without the services.
+func (c container) recreateCommand() string {
+	l := c.Config.Labels
+	if service := l[swarmLabel]; service != "" {
+		return "docker service update --force " + quote.Shell(service)
+	}
+	dir := l[workingDirLabel]
+	configs, configsExist := fileFlags("-f", dir, l[configFilesLabel])
+	envs, envsExist := fileFlags("--env-file", dir, l[envFilesLabel])
+	if l[projectLabel] == "" || l[serviceLabel] == "" || l[oneOffLabel] == "True" || configs == "" || !configsExist || !envsExist {
+		return recreateByHand
+	}
+	return fmt.Sprintf("docker compose -p %s --project-directory %s%s%s up -d --force-recreate --no-deps",
+		quote.Shell(l[projectLabel]), quote.Shell(dir), envs, configs)
+}
+
+// fileFlags returns a flag for each file of a label, and whether all of them exist. They do not if Compose read its
+// standard input, or ran in a container.
+func fileFlags(flag, dir, label string) (flags string, exist bool) {
+	exist = filepath.IsAbs(dir)
+	for _, file := range strings.FieldsFunc(label, func(r rune) bool { return r == ',' }) {
+		if !filepath.IsAbs(file) {
+			file = filepath.Join(dir, file)
+		}
+		info, err := os.Stat(file)
+		exist = exist && err == nil && info.Mode().IsRegular()
+		flags += " " + flag + " " + quote.Shell(file)
+	}
+	return flags, exist
+}
+
+// composeServices returns the arguments that select the services of a project's containers. It adds the services that
+// would lose their network, and keeps the number of replicas.
+func composeServices(group, all []container) string {
+	project := group[0].Config.Labels[projectLabel]
+	replicas := map[string]int{}
+	selected := map[string]bool{}
+	for _, c := range all {
+		l := c.Config.Labels
+		if l[projectLabel] != project || l[oneOffLabel] == "True" {
+			continue
+		}
+		replicas[l[serviceLabel]]++
+		if slices.ContainsFunc(group, func(g container) bool { return g.ID == c.ID || c.State.Running && c.needs(g) }) {
+			selected[l[serviceLabel]] = true
+		}
+	}
+	var flags, services string
+	for _, service := range slices.Sorted(maps.Keys(selected)) {
+		if replicas[service] > 1 {
+			flags += " --scale " + quote.Shell(fmt.Sprintf("%s=%d", service, replicas[service]))
+		}
+		services += " " + quote.Shell(service)
+	}
+	return flags + " --" + services
+}

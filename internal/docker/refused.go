@@ -1,0 +1,107 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/files/atomicfile"
+)
+
+// Docker does not repeat a start that failed, whatever the restart policy. The wrapper therefore leaves a note for each
+// container that it refused only because bulkheadd was down. The note is named by the container's ID, and holds the path
+// of its directory. A container that is in Docker's restart loop also stays in it; see [ErrRestartLater].
+
+// backoffWait is how long after a refusal Docker's restart loop is left to itself. Its delay grows to a minute.
+const backoffWait = 10 * time.Second
+
+// refusedDir returns the directory of the notes, which lies beside the daemon's socket.
+func refusedDir(socket string) string { return socket + ".refused" }
+
+func noteRefused(socket, containerDir string) error {
+	dir := refusedDir(socket)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(dir), 0o755), os.MkdirAll(dir, 0o700)); err != nil {
+		return err
+	}
+	return atomicfile.Options{NoSync: true}.Write(filepath.Join(dir, filepath.Base(containerDir)), []byte(containerDir), 0o600)
+}
+
+// StartRefused starts the containers that Docker would have restarted if the bulkheadd at socket had been available,
+// and returns their names. Call it again later: it keeps the note of a container whose fate is still open.
+func StartRefused(ctx context.Context, dockerSocket, socket string) (started []string, err error) {
+	notes, _ := os.ReadDir(refusedDir(socket)) // it exists only after a refusal
+	r := restarter{socket: dockerSocket}
+	for _, note := range notes {
+		file := filepath.Join(refusedDir(socket), note.Name())
+		before, statErr := os.Stat(file)
+		dir, err := readFile(file, maxScript)
+		if statErr != nil || err != nil || filepath.Base(string(dir)) != note.Name() { // it is being written
+			continue
+		}
+		done := r.resume(ctx, string(dir), before.ModTime())
+		if after, err := os.Stat(file); done && err == nil && after.ModTime().Equal(before.ModTime()) { // unless it was refused again
+			r.errs = append(r.errs, remove(file))
+		}
+	}
+	return r.started, errors.Join(r.errs...)
+}
+
+// restarter starts containers through Docker's API, and collects the results.
+type restarter struct {
+	socket  string
+	started []string
+	errs    []error
+}
+
+// resume starts a refused container, and then those that could not start without it. It returns false if that has to be
+// repeated.
+func (r *restarter) resume(ctx context.Context, dir string, refused time.Time) (done bool) {
+	c, err := readContainer(dir)
+	if err != nil || !c.restarts() { // it was removed, stopped or updated meanwhile
+		return true
+	}
+	action := "/start"
+	if c.State.Restarting {
+		if time.Since(refused) < backoffWait {
+			return false
+		}
+		action = "/restart"
+	}
+	if !r.post(ctx, c, action) {
+		return false
+	}
+	if c, err = readContainer(dir); err != nil || !c.State.Running {
+		return true
+	}
+	all, err := readContainers(filepath.Dir(filepath.Dir(dir)))
+	r.errs = append(r.errs, err)
+	done = true
+	for _, other := range all {
+		if other.needs(c) && !other.State.Running && other.State.Error != "" {
+			done = r.resume(ctx, other.dir, refused) && done
+		}
+	}
+	return done
+}
+
+// post starts or restarts a container, and reports whether dockerd responded.
+func (r *restarter) post(ctx context.Context, c container, action string) bool {
+	resp, err := request(ctx, r.socket, http.MethodPost, "/containers/"+url.PathEscape(c.ID)+action)
+	if err != nil {
+		return false
+	}
+	defer resp.Body.Close()
+	switch resp.StatusCode {
+	case http.StatusNoContent:
+		r.started = append(r.started, c.name())
+	case http.StatusNotModified, http.StatusNotFound:
+	default:
+		r.errs = append(r.errs, fmt.Errorf("start the container %s: %s; docker inspect shows the reason", c.name(), resp.Status))
+	}
+	return true
+}

@@ -1,0 +1,91 @@
+package attach
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/docker"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/runtimes"
+)
+
+// networkless has the running containers of Docker that have no network of their own. They are no workloads, but one
+// may be connected later, or be cut off by the restart of another. It has at most maxDockerQueue entries.
+type networkless struct {
+	mu   sync.Mutex
+	byID map[string]runtimes.Container
+}
+
+// set adds a container, or removes it if its NetworkMode is empty.
+func (n *networkless) set(id string, c runtimes.Container) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	delete(n.byID, id)
+	if c.NetworkMode == "" || len(n.byID) >= maxDockerQueue {
+		return
+	}
+	if n.byID == nil {
+		n.byID = map[string]runtimes.Container{}
+	}
+	n.byID[id] = runtimes.Container{Found: runtimes.Found{Name: c.Name}, NetworkMode: c.NetworkMode}
+}
+
+func (n *networkless) has(id string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	_, found := n.byID[id]
+	return found
+}
+
+func (n *networkless) clear() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.byID = nil
+}
+
+// restartCommand returns the command that restarts a container, and then those that share its network: they would keep
+// the old namespace, which has no interfaces left.
+func (n *networkless) restartCommand(id, name string) string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	var sharers []string
+	for _, c := range n.byID {
+		if c.NetworkMode == "container:"+id || c.NetworkMode == "container:"+name {
+			sharers = append(sharers, quote.Shell(c.Name))
+		}
+	}
+	command := "docker restart " + quote.Shell(name)
+	if len(sharers) == 0 {
+		return command
+	}
+	slices.Sort(sharers)
+	return command + " && docker restart " + strings.Join(sharers, " ")
+}
+
+// Describe adds the facts about a workload's engine to an API row.
+func (h *Handler) Describe(row *api.Workload) {
+	if w := h.dataplane.Lookup(row.ID); w != nil && w.Record().Engine == fromDocker {
+		row.Engine = fromDocker
+		row.Restart = h.docker.networkless.restartCommand(row.ID, row.Name)
+	}
+}
+
+// routineRefused starts the containers that Docker could not restart while the daemon was down, until ctx ends.
+func (h *Handler) routineRefused(ctx context.Context) error {
+	return routine.Every(ctx, dockerEvery, func() {
+		if !h.docker.isConnected() || h.dataplane.Ready() != nil {
+			return
+		}
+		started, err := docker.StartRefused(ctx, h.cfg.Docker, h.cfg.Socket)
+		for _, name := range started {
+			h.log.Info("container started", "workload", name, "reason", "its restart was refused while the daemon was down")
+		}
+		if err != nil {
+			h.log.Error("refused container not started", "err", err)
+		}
+	})
+}
