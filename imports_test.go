@@ -38,10 +38,11 @@ var groups = []group{
 	{"The model", []layerRule{
 		{"identity", nil},
 		{"policy", []string{"identity", "internal/servicename"}},
-		{"flow", []string{"identity", "policy", "internal/servicename"}},
+		{"flow", []string{"identity", "policy", "api", "internal/proposal", "internal/servicename"}},
 		{"alert", with(model, "internal/aligned")},
 		{"api", nil},
 		{"internal/model", with(model, "api", "kube", "internal/servicename", "internal/servicegraph")},
+		{"internal/proposal", []string{"identity", "policy", "api"}},
 		{"internal/servicegraph", with(model, "alert")},
 		{"internal/servicename", []string{"identity"}},
 		{"internal/policytools", with(model, "api", "kube", "internal/model", "internal/servicename")},
@@ -73,7 +74,7 @@ var groups = []group{
 	{"The command line and the map", []layerRule{
 		{"cmd", []string{"cni", "daemon", "examples", "internal/cli", "internal/docker", "internal/holdercmd", "internal/lab", "internal/version"}},
 		{"internal/cli", with(model, "alert", "api", "cni", "kube", "web", "internal/docker", "internal/model", "internal/policytools",
-			"internal/redact", "internal/restclient", "internal/servicegraph", "internal/servicename", "internal/version")},
+			"internal/proposal", "internal/redact", "internal/restclient", "internal/servicegraph", "internal/servicename", "internal/version")},
 		{"internal/redact", []string{"alert"}},
 		{"web", []string{"api", "policy"}}, // the schema of policies, for the editor
 	}},

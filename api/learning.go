@@ -46,7 +46,7 @@ func (c *Client) Learning(ctx context.Context) (Learning, error) {
 type GenerateRequest struct {
 	Namespace, Service, Format string
 	OpenSilent                 bool // do not isolate a direction in which no connection was observed
-	ObservedOnly               bool // omit inferred rules
+	ObservedOnly               bool // write nothing wider than what was observed
 }
 
 // GenerateWith is Generate with all options.

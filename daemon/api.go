@@ -160,6 +160,11 @@ func (d *Daemon) GenerateWith(ctx context.Context, r api.GenerateRequest) (strin
 	return d.node.Query.Generate(ctx, r)
 }
 
+// Propose returns policies that allow the learned edges, with the reason for each rule.
+func (d *Daemon) Propose(ctx context.Context, r api.ProposalRequest) (api.Proposal, error) {
+	return d.node.Query.Propose(ctx, r)
+}
+
 // ForgetEdges removes the learned edges of a service or namespace from the cluster.
 func (d *Daemon) ForgetEdges(ctx context.Context, r api.ForgetRequest) (api.ForgetResult, error) {
 	return d.node.Observer.ForgetEdges(ctx, r)

@@ -32,3 +32,11 @@ func (g *Graph) Named(k Key, names []string, at time.Time) {
 //
 // Deprecated: use NewConnection.
 const Birth = NewConnection
+
+// Render formats suggestions as one YAML stream, with Notes as comments.
+//
+// Deprecated: use Propose, which also returns the reasons for the rules.
+func Render(list []Suggestion) ([]byte, error) {
+	p, err := Propose(list)
+	return []byte(p.YAML), err
+}

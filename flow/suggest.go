@@ -10,7 +10,9 @@ import (
 
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -33,9 +35,12 @@ type Options struct {
 	OpenSilent bool            // leave a direction without observed traffic open instead of closing it
 	Now        time.Time       // the end of the observation; default: when the last edge was seen
 
-	ObservedOnly bool                                          // infer nothing: no rules between members, port ranges, or future release tracks
+	ObservedOnly bool                                          // write nothing wider than what was observed
 	Listening    map[identity.Service][]identity.ContainerPort // ports on which the services' workloads listen
 	Notes        []string                                      // lines that are put at the beginning of the summary
+
+	Active  *policy.Set       // the policies and shadows that record earlier answers; may be nil
+	Answers map[string]string // the name of a choice by question ID; they replace those of Active
 
 	// Profiles must be set if the edges and the view cover only one namespace and its peers.
 	Profiles map[identity.Service]Profile
@@ -47,12 +52,17 @@ type Suggestion struct {
 	Service identity.Service // the first of the services; zero for the summary
 	Policy  *policy.Policy   // nil if there is no policy; Notes then gives the reason
 	Notes   []string
+
+	Rules     []api.ProposedRule // the reasons for the policy, for each of its services
+	Questions []api.Question     // the decisions about its services, answered or not
+
+	joined []identity.Service // the services after the first
 }
 
 // Suggest generates policies that allow the observed edges and little else. The result depends on
 // which edges are Allowed and on the known workloads. It does not depend on the order of the edges,
-// and uses counts and times only to recognize dynamic ports. Rules that go beyond observation have
-// a comment that begins with "Inferred".
+// and uses counts and times only to recognize dynamic ports. Every rule has a reason. A rule for
+// peers that were not observed needs the answer to a question, unless the evidence leaves no doubt.
 //
 // A service with traffic in only one direction is closed in the other, and the summary reports
 // that. A service gets no policy if it has no traffic or no labels can select it. No rules are
@@ -69,13 +79,14 @@ func Suggest(edges []Edge, v *identity.View, o Options) []Suggestion {
 		s.findTracks()
 	}
 	s.findDynamicPorts(allowed)
+	s.findNodePorts(allowed)
 	if o.Profiles != nil {
 		s.useProfiles()
 	}
 	var all []Suggestion
 	for _, svc := range s.services() {
-		if p, why := s.suggest(svc); p != nil {
-			all = append(all, Suggestion{Service: svc, Policy: p})
+		if x, why := s.suggest(svc); x != nil {
+			all = append(all, *x)
 		} else {
 			s.without = append(s.without, svc.String()+": "+why)
 		}
@@ -95,20 +106,22 @@ type suggester struct {
 	in, out map[identity.Service][]*Edge              // the allowed edges of each service
 	sharedServices
 	selectors
+	nodePorts
+	recorded  proposal.Answers // by the active policies
+	questions map[identity.Service][]question
 	declared  map[identity.Service]map[ports]bool
 	dynamic   map[*Edge]dynamicPort
 	standbyOf map[identity.Service][]identity.Service // for each idle release track, the active tracks that it may replace
 
-	begun     time.Time                               // when the first edge was seen
-	denied    map[identity.Service]bool               // services with connections that policy denies, in any mode
-	closed    map[policy.Direction][]identity.Service // directions without observed traffic
-	without   []string                                // services without a policy, and why
-	lost      []string                                // observed traffic that the format cannot express
-	fragile   []string                                // edges to addresses without a name
-	movable   []string                                // edges from private addresses
-	alerted   []string                                // edges that only mode alert lets pass
-	unsettled []string                                // edges whose port may change
-	held      int                                     // edges that await a decision
+	begun     time.Time                 // when the first edge was seen
+	denied    map[identity.Service]bool // services with connections that policy denies, in any mode
+	without   []string                  // services without a policy, and why
+	lost      []string                  // observed traffic that the format cannot express
+	fragile   []string                  // edges to addresses without a name
+	movable   []string                  // edges from private addresses
+	alerted   []string                  // edges that only mode alert lets pass
+	unsettled []string                  // edges whose port may change
+	held      int                       // edges that await a decision
 }
 
 func newSuggester(v *identity.View, o Options) *suggester {
@@ -116,11 +129,14 @@ func newSuggester(v *identity.View, o Options) *suggester {
 		view: v, Options: o, members: map[identity.Service][]*identity.Workload{}, declared: declaredPorts(v),
 		in: map[identity.Service][]*Edge{}, out: map[identity.Service][]*Edge{},
 		standbyOf: map[identity.Service][]identity.Service{},
-		closed:    map[policy.Direction][]identity.Service{}, denied: map[identity.Service]bool{},
+		questions: map[identity.Service][]question{}, denied: map[identity.Service]bool{},
 		selectors: selectors{
 			namespaces: map[string]*identity.Selectors{}, own: map[identity.Service]selector{},
 			behind: map[string]*trackGroup{}, tracks: map[identity.Service]*trackGroup{},
 		},
+	}
+	if o.Active != nil {
+		s.recorded = proposal.Recorded(slices.Concat(o.Active.Policies(), o.Active.Shadows())...)
 	}
 	for _, w := range v.Workloads {
 		if !w.HostNetwork {
@@ -185,7 +201,7 @@ func (s *suggester) isSelected(end End) bool {
 }
 
 // suggest returns the policy of one service, or the reason why it gets none.
-func (s *suggester) suggest(svc identity.Service) (p *policy.Policy, why string) {
+func (s *suggester) suggest(svc identity.Service) (x *Suggestion, why string) {
 	running, here := 0, 0 // both stay zero for a job that has ended
 	for _, w := range s.members[svc] {
 		if w.IsRunning() {
@@ -209,23 +225,28 @@ func (s *suggester) suggest(svc identity.Service) (p *policy.Policy, why string)
 	if !exact {
 		return nil, fmt.Sprintf("no labels distinguish its workloads from others of namespace %s; give them a label of their own, for example app=%s", svc.Namespace, svc.Name)
 	}
-	p = &policy.Policy{Kind: policy.KindPolicy, Namespace: svc.Namespace, Name: objectName(svc.Name)}
+	p := &policy.Policy{Kind: policy.KindPolicy, Namespace: svc.Namespace, Name: objectName(svc.Name)}
 	if s.Format == Kubernetes {
 		p.Kind = policy.KindNetworkPolicy
 	}
 	p.Spec.PodSelector = selector
+	x = &Suggestion{Service: svc, Policy: p}
 	for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
-		rules, silent, lost := s.side(svc, dir)
-		if silent {
-			if lost || s.OpenSilent || here < running {
-				continue // leave the direction open: it may have traffic that was not observed
+		side := s.side(svc, dir)
+		if side.silent {
+			if side.lost || s.OpenSilent || here < running {
+				x.Rules = append(x.Rules, describeOpen(svc, dir))
+				continue
 			}
-			s.closed[dir] = append(s.closed[dir], svc)
+			x.Rules = append(x.Rules, s.describeClosed(svc, dir))
 		}
+		x.Rules = append(x.Rules, side.proposed...)
 		if dir == policy.Ingress {
-			p.Spec.PolicyTypes, p.Spec.Ingress = append(p.Spec.PolicyTypes, networkingv1.PolicyTypeIngress), rules
+			p.Spec.PolicyTypes = append(p.Spec.PolicyTypes, networkingv1.PolicyTypeIngress)
+			p.Spec.Ingress = side.rules
 		} else {
-			p.Spec.PolicyTypes, p.Spec.Egress = append(p.Spec.PolicyTypes, networkingv1.PolicyTypeEgress), rules
+			p.Spec.PolicyTypes = append(p.Spec.PolicyTypes, networkingv1.PolicyTypeEgress)
+			p.Spec.Egress = side.rules
 		}
 	}
 	if len(p.Spec.PolicyTypes) == 0 {
@@ -234,7 +255,8 @@ func (s *suggester) suggest(svc identity.Service) (p *policy.Policy, why string)
 	if _, err := policy.NewSet(*p); err != nil {
 		return nil, "it cannot be written: " + clean(err.Error())
 	}
-	return p, ""
+	s.noteQuestions(x)
+	return x, ""
 }
 
 // isKnown reports whether the labels of a service's workloads are known.

@@ -15,14 +15,14 @@ const minJoinedPeers = 3
 
 // joinPolicies merges the policies of a namespace that have the same rules, such as those of shards
 // or similar jobs, if one selector can select all of their services. The result keeps the name of
-// the first.
+// the first. A policy that records answers or an open question stays on its own.
 func joinPolicies(list []Suggestion) []Suggestion {
 	var out []Suggestion
 	at, values := map[string]int{}, map[string][]string{}
 	for _, x := range list {
 		key, value := oneLabel(&x.Policy.Spec.PodSelector)
 		text := rulesText(x.Policy)
-		if key == "" || text == "" {
+		if key == "" || text == "" || len(x.Policy.Annotations)+len(x.Policy.Comment) > 0 {
 			out = append(out, x)
 			continue
 		}
@@ -30,7 +30,12 @@ func joinPolicies(list []Suggestion) []Suggestion {
 		if values[id] = append(values[id], value); len(values[id]) == 1 {
 			at[id] = len(out)
 			out = append(out, x)
+			continue
 		}
+		first := &out[at[id]]
+		first.Rules = append(first.Rules, x.Rules...)
+		first.Questions = append(first.Questions, x.Questions...)
+		first.joined = append(first.joined, x.Service)
 	}
 	for id, i := range at {
 		if spec := &out[i].Policy.Spec; len(values[id]) > 1 {

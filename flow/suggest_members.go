@@ -20,7 +20,7 @@ func (s *suggester) memberNeeds(svc identity.Service) (out []need) {
 		return nil
 	}
 	n := need{peer: End{Kind: identity.Pod, Service: svc}, selector: s.selectorsIn(svc.Namespace).Cluster(svc),
-		inferred: "members of a stateful set reach each other."}
+		reason: inferred("members", "members of a stateful set reach each other.")}
 	all := map[ports]bool{}
 	maps.Copy(all, s.declared[svc])
 	for _, p := range s.Listening[svc] {
@@ -38,7 +38,7 @@ func (s *suggester) memberNeeds(svc identity.Service) (out []need) {
 		out = append(out, n)
 	}
 	if dynamic.span != (portRange{}) {
-		dynamic.inferred = "members of a stateful set listen on a port that may change at each start."
+		dynamic.reason = inferred("member-ports", "members of a stateful set listen on a port that may change at each start.")
 		out = append(out, dynamic)
 	}
 	return out

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -15,12 +16,14 @@ var everyPod = End{Kind: identity.Pod}
 
 // need is a peer that must be allowed in one direction, with its ports. Rules are generated from needs.
 type need struct {
-	peer     End             // the zero End means any peer (ingress) or the internet (egress)
+	peer     End             // the zero End means every outside address
 	selector identity.Labels // if set, replaces the peer's own selector
 	explicit *policy.Peer    // if set, is written into the rule instead of peer
 	ports    []ports         // sorted; if both ports and span are empty, all ports
 	span     portRange       // a range of ports, used instead of the list
-	inferred string          // the reason for allowing more than was observed
+	reason   reason          // zero if it allows only what was observed
+	question string          // the ID of the question whose answer it implements
+	edges    []*Edge         // its evidence
 	fragile  bool            // see [Edge.Fragile]
 	addrs    []netip.Addr
 	vips     []netip.Addr
@@ -31,19 +34,26 @@ type ports struct {
 	port     uint16
 }
 
+func portOf(e *Edge) ports { return ports{e.Protocol, e.Port} }
+
+func (p ports) String() string { return PortName(p.protocol, p.port) }
+
 func (p ports) compare(o ports) int {
 	return cmp.Or(cmp.Compare(p.protocol, o.protocol), cmp.Compare(p.port, o.port))
 }
 
 // needKey identifies the need that an edge contributes to.
 type needKey struct {
-	peer            End
-	group, inferred string
-	span            portRange
+	peer     End
+	group    string
+	reason   reason
+	question string
+	span     portRange
 }
 
 func (k needKey) compare(o needKey) int {
-	return cmp.Or(cmp.Compare(k.inferred, o.inferred), k.peer.Compare(o.peer), cmp.Compare(k.group, o.group),
+	return cmp.Or(cmp.Compare(k.reason.inference(), o.reason.inference()), k.peer.Compare(o.peer), cmp.Compare(k.group, o.group),
+		cmp.Compare(k.reason.text, o.reason.text), cmp.Compare(k.question, o.question),
 		cmp.Compare(k.span.protocol, o.span.protocol), cmp.Compare(k.span.first, o.span.first), cmp.Compare(k.span.last, o.span.last))
 }
 
@@ -51,7 +61,7 @@ type needSet map[needKey]*need
 
 func (set needSet) add(k needKey, p ports) *need {
 	if set[k] == nil {
-		set[k] = &need{peer: k.peer, span: k.span, inferred: k.inferred}
+		set[k] = &need{peer: k.peer, span: k.span, reason: k.reason}
 	}
 	if k.span == (portRange{}) {
 		set[k].ports = append(set[k].ports, p)
@@ -59,81 +69,102 @@ func (set needSet) add(k needKey, p ports) *need {
 	return set[k]
 }
 
+// addNeed adds a need that has a peer, a reason, and either a list of ports or all of them.
+func (set needSet) addNeed(n need) {
+	k := needKey{peer: n.peer, reason: n.reason, question: n.question}
+	if have := set[k]; have != nil {
+		n.ports = slices.Concat(have.ports, n.ports)
+		n.edges = slices.Concat(have.edges, n.edges)
+	}
+	n.ports = slices.Clone(n.ports)
+	set[k] = &n
+}
+
 // needs groups the edges of one direction by peer. The result is sorted: services, named peers,
 // outside hosts, and then inferred needs.
 func (s *suggester) needs(svc identity.Service, dir policy.Direction) []need {
 	set := needSet{}
-	s.addEdges(set, svc, dir, "")
+	s.addEdges(set, svc, dir, reason{})
 	for _, live := range s.standbyOf[svc] {
-		s.addEdges(set, live, dir, "needed when the Service is switched to this track.")
+		s.addEdges(set, live, dir, inferred("standby", "needed when the Service is switched to this track."))
 	}
-	if dir == policy.Ingress {
-		for _, p := range s.resolverPorts(svc) {
-			set.add(needKey{peer: everyPod}, p)
-		}
+	s.addOtherPlacements(set, svc, dir)
+	if dir == policy.Ingress && !s.ObservedOnly {
+		s.addResolver(set, svc)
 	}
 	out := make([]need, 0, len(set))
 	for _, k := range slices.SortedFunc(maps.Keys(set), needKey.compare) {
 		n := set[k]
 		slices.SortFunc(n.ports, ports.compare)
-		if n.ports = slices.Compact(n.ports); dir == policy.Egress && n.peer == everyPod {
-			n.ports = nil
-		}
+		n.ports = slices.Compact(n.ports)
 		out = append(out, *n)
 	}
-	return withoutCovered(out, dir)
+	return withoutCovered(out)
 }
 
-func (s *suggester) addEdges(set needSet, svc identity.Service, dir policy.Direction, inferred string) {
-	few, nodes := s.fewOutside(svc, dir), s.nodeGroups(svc, dir)
+// addEdges adds the needs of a service's edges. why is set if another service inherits them.
+func (s *suggester) addEdges(set needSet, svc identity.Service, dir policy.Direction, why reason) {
+	few := s.fewOutside(svc, dir)
+	nodes := s.nodeGroups(svc, dir)
+	replaced := s.addAnswers(set, svc, dir)
 	for _, e := range s.edgesOf(svc, dir) {
-		if s.builtIn(e, dir) || !s.canExpress(e) {
+		if s.builtIn(e, dir) || !s.canExpress(e) || replaced[e] {
 			continue
 		}
-		p, dynamic := ports{e.Protocol, e.Port}, s.dynamic[e]
 		for _, end := range s.peerEnds(e, dir, few) {
 			if _, isNode := end.NodeName(); isNode {
-				end = nodes[p]
+				end = nodes[portOf(e)]
 			}
-			k := needKey{peer: end, span: dynamic.portRange, inferred: cmp.Or(inferred, dynamic.reason)}
-			if e.acceptedUnseen() && e.Client == apiServer {
-				k.inferred = "the API server is a declared client, or may have called it from the pod's own node."
-			} else if e.acceptedUnseen() {
-				k.inferred = "declared in a manifest and accepted in review."
-			}
-			var selector identity.Labels
-			if g := s.groupOf(e, end.Service, dir); g != nil {
-				k.peer.Service, k.group, selector = g.Services[0], g.id, g.Selector
-			}
-			n := set.add(k, p)
-			if p == (ports{identity.UDP, 53}) { // a truncated response is requested again over TCP
-				set.add(k, ports{identity.TCP, 53})
-			}
-			n.selector, n.addrs = selector, append(n.addrs, addrsOf(e, dir)...)
-			n.fragile = n.fragile || e.Fragile()
-			for _, it := range e.VIPs.Items {
-				n.vips = append(n.vips, it.What.Key.Addr)
-			}
+			dynamic := s.dynamic[e]
+			s.addEdge(set, needKey{peer: end, span: dynamic.portRange, reason: cmp.Or(unseenReason(e), why, dynamic.reason)}, e, dir)
 		}
 	}
 }
 
-// withoutCovered removes from each need the ports that a need for a broader peer already allows.
-func withoutCovered(needs []need, dir policy.Direction) []need {
-	wide := slices.DeleteFunc(slices.Clone(needs), func(n need) bool { return n.peer != End{} && n.peer != everyPod || n.span != portRange{} })
-	open := func(n need, p ports) bool {
-		return slices.ContainsFunc(wide, func(o need) bool {
-			wider := dir == policy.Ingress && o.peer == End{} && n.peer != End{} || o.peer == everyPod && n.peer.Kind == identity.Pod && n.peer != everyPod
-			return wider && (o.ports == nil || slices.Contains(o.ports, p))
-		})
+func (s *suggester) addEdge(set needSet, k needKey, e *Edge, dir policy.Direction) {
+	var selector identity.Labels
+	if g := s.groupOf(e, k.peer.Service, dir); g != nil {
+		k.peer.Service = g.Services[0]
+		k.group = g.id
+		selector = g.Selector
 	}
-	var out []need
+	n := set.add(k, portOf(e))
+	if portOf(e) == (ports{identity.UDP, 53}) && !s.ObservedOnly { // see longAnswers
+		set.add(k, ports{identity.TCP, 53})
+	}
+	n.selector = selector
+	n.edges = append(n.edges, e)
+	n.addrs = append(n.addrs, addrsOf(e, dir)...)
+	n.fragile = n.fragile || e.Fragile() || dir == policy.Ingress && k.peer.Addr.IsGlobalUnicast() && !isPublic(k.peer.Addr)
+	for _, it := range e.VIPs.Items {
+		n.vips = append(n.vips, it.What.Key.Addr)
+	}
+}
+
+// unseenReason returns the reason for an edge that is allowed although it was never used, and otherwise the zero value.
+func unseenReason(e *Edge) reason {
+	switch {
+	case !e.acceptedUnseen():
+		return reason{}
+	case e.Client == apiServer:
+		return inferred("api-server", "the API server is a declared client, or may have called it from the pod's own node.")
+	}
+	return reason{basis: api.BasisAccepted, name: "declared", text: "declared in a manifest and accepted in review."}
+}
+
+// withoutCovered removes from the needs for single services the ports that a need for every pod already allows.
+func withoutCovered(needs []need) (out []need) {
+	wide := slices.DeleteFunc(slices.Clone(needs), func(n need) bool { return n.peer != everyPod })
+	covered := func(p ports) bool {
+		return slices.ContainsFunc(wide, func(o need) bool { return len(o.ports) == 0 || slices.Contains(o.ports, p) })
+	}
 	for _, n := range needs {
-		all := len(n.ports) == 0
-		left := slices.DeleteFunc(slices.Clone(n.ports), func(p ports) bool { return open(n, p) })
-		if n.ports = left; all || len(left) > 0 {
-			out = append(out, n)
+		if n.peer.Kind == identity.Pod && n.peer != everyPod && len(n.ports) > 0 {
+			if n.ports = slices.DeleteFunc(slices.Clone(n.ports), covered); len(n.ports) == 0 {
+				continue
+			}
 		}
+		out = append(out, n)
 	}
 	return out
 }

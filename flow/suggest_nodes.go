@@ -56,7 +56,7 @@ func (s *suggester) nodeGroups(svc identity.Service, dir policy.Direction) map[p
 	return out
 }
 
-// nodePeer returns the policy peers for anyNode, controlPlane or apiServer, and a remark as peersOf does.
+// nodePeer returns the policy peers for anyNode, controlPlane or apiServer, and a remark as namedPeer does.
 func (s *suggester) nodePeer(end End, dir policy.Direction) ([]policy.Peer, string) {
 	peer, name := policy.Peer{NodeSelector: &metav1.LabelSelector{}}, "all nodes"
 	switch end {

@@ -24,14 +24,15 @@ func (s *suggester) operatorNeeds(svc identity.Service, dir policy.Direction, ob
 	}
 	for _, n := range observed {
 		instance := n.peer.Service
-		if n.peer.Kind != identity.Pod || instance == svc || len(n.ports) == 0 || n.inferred != "" || !s.isStateful(instance) {
+		if n.peer.Kind != identity.Pod || instance == svc || len(n.ports) == 0 || n.reason != (reason{}) || !s.isStateful(instance) {
 			continue
 		}
 		peer := policy.Peer{PodSelector: s.managedBy(instance, svc)}
 		if instance.Namespace != svc.Namespace {
 			peer.NamespaceSelector = &metav1.LabelSelector{}
 		}
-		next := need{peer: n.peer, explicit: &peer, ports: n.ports, inferred: "an operator reaches the instances that it creates later."}
+		next := need{peer: n.peer, explicit: &peer, ports: n.ports, edges: n.edges,
+			reason: inferred("operator", "an operator reaches the instances that it creates later.")}
 		same := func(o need) bool {
 			return reflect.DeepEqual(o.explicit, next.explicit) && slices.Equal(o.ports, next.ports)
 		}

@@ -17,21 +17,16 @@ import (
 // are treated as the whole internet.
 const maxListedAddresses = 8
 
-// peerEnds returns the peers that an edge needs a rule for, usually just its other end. A port with
-// clients from the internet is public, so it is opened to all. A host that the client looked up in
-// DNS is allowed by name.
+// peerEnds returns the peers that an edge needs a rule for, usually just its other end. Outside
+// clients are allowed by address. A host that the client looked up in DNS is allowed by name.
 func (s *suggester) peerEnds(e *Edge, dir policy.Direction, few func(*Edge) bool) []End {
 	end := peerEnd(e, dir)
 	switch {
-	case end.Kind == identity.Pod && s.isShared(e, dir):
-		return []End{everyPod}
 	case end.Kind != identity.World || s.outsideWorld(end):
 		return []End{end}
 	case dir == policy.Ingress:
-		if isPublic(end.Addr) || !few(e) {
-			return []End{{}}
-		}
-		return []End{end}
+		s.noteUnrecorded(e)
+		return hostEnds(s.clientAddrs(e))
 	}
 	if isOutsideName(end.Name) {
 		return []End{end}
@@ -48,7 +43,25 @@ func (s *suggester) peerEnds(e *Edge, dir policy.Direction, few func(*Edge) bool
 	if end.Addr.IsValid() && few(e) {
 		return []End{end}
 	}
+	if s.ObservedOnly {
+		s.noteUnrecorded(e)
+		return hostEnds(addrsOf(e, dir))
+	}
 	return []End{{}}
+}
+
+func hostEnds(addrs []netip.Addr) (out []End) {
+	for _, a := range addrs {
+		out = append(out, End{Kind: identity.World, Addr: a})
+	}
+	return out
+}
+
+// noteUnrecorded reports in the summary that a list of addresses cannot cover an edge.
+func (s *suggester) noteUnrecorded(e *Edge) {
+	if e.Addrs.More {
+		s.lost = append(s.lost, fmt.Sprintf("%s: only its first %d addresses were recorded", e.Key, len(e.Addrs.Items)))
+	}
 }
 
 // secondNames lists the edges to named hosts that may result from a lookup alone: all of their
@@ -115,15 +128,40 @@ func addrsOf(e *Edge, dir policy.Direction) (out []netip.Addr) {
 	return out
 }
 
+// outsidePeer is [suggester.peersOf] for outside hosts.
+func (s *suggester) outsidePeer(svc identity.Service, n need, dir policy.Direction) ([]policy.Peer, reason) {
+	switch {
+	case n.peer.Name != "":
+		return s.hostPeer(n)
+	case n.peer == End{} && dir == policy.Egress:
+		return s.internet(), wider("many-hosts", fmt.Sprintf("More than %d hosts without a name, so the whole internet.", maxListedAddresses))
+	case n.peer == End{} && s.Format == Kubernetes && len(s.view.PodBlocks) == 0:
+		return s.internet(), wider("no-pod-blocks", "Without podBlocks in the configuration, a NetworkPolicy cannot exclude pods from this rule.")
+	case n.peer == End{}:
+		return s.internet(), reason{}
+	}
+	host := blocks(hostPrefixes([]netip.Addr{n.peer.Addr}))
+	switch {
+	case !n.fragile:
+		return host, reason{}
+	case dir == policy.Ingress:
+		s.movable = append(s.movable, fmt.Sprintf("%s → %s", n.peer, svc))
+		return host, remark("Fragile: this rule breaks if a client gets another address, as load balancers do; consider its subnet.")
+	}
+	s.fragile = append(s.fragile, fmt.Sprintf("%s → %s", svc, n.peer))
+	return host, remark("Fragile: no DNS lookup was seen, so this rule breaks if the host moves.")
+}
+
 // hostPeer returns the peers for an outside host: its name, or its addresses if the format does not support names.
-func (s *suggester) hostPeer(n need) ([]policy.Peer, string) {
+func (s *suggester) hostPeer(n need) ([]policy.Peer, reason) {
 	if s.Format == Native {
-		return []policy.Peer{{DNSName: n.peer.Name}}, ""
+		return []policy.Peer{{DNSName: n.peer.Name}}, reason{}
 	}
-	if found := hostPrefixes(n.addrs); len(found) == 1 {
-		return blocks(found), fmt.Sprintf("%s, by its observed address, because NetworkPolicy does not support DNS names.", n.peer.Name)
+	if found := hostPrefixes(n.addrs); len(found) == 1 || s.ObservedOnly {
+		return blocks(found), remark(n.peer.Name + ", by its observed address, because NetworkPolicy does not support DNS names.")
 	}
-	return s.internet(), fmt.Sprintf("%s, whose address changes: NetworkPolicy does not support DNS names, so this is the whole internet.", n.peer.Name)
+	const why = ", whose address changes: NetworkPolicy does not support DNS names, so this is the whole internet."
+	return s.internet(), wider("no-dns-names", n.peer.Name+why)
 }
 
 // internet returns the peers for all addresses outside the cluster.

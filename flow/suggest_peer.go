@@ -16,62 +16,58 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// peersOf returns the policy peers for a need of svc, and a remark.
-//
-// If peers are returned, a remark describes how they exceed the observed traffic. If none are
-// returned, a remark explains why the need cannot be expressed, and no remark means that the rule
-// applies to all peers.
-func (s *suggester) peersOf(svc identity.Service, n need, dir policy.Direction) ([]policy.Peer, string) {
-	if n.explicit != nil {
-		return []policy.Peer{*n.explicit}, ""
+// peersOf returns the policy peers for a need of svc, and a reason if they differ from the observed
+// peer. If there are none, the reason's text explains why the need cannot be expressed.
+func (s *suggester) peersOf(svc identity.Service, n need, dir policy.Direction) ([]policy.Peer, reason) {
+	switch {
+	case n.explicit != nil:
+		return []policy.Peer{*n.explicit}, reason{}
+	case n.peer == everyPod:
+		return []policy.Peer{{NamespaceSelector: &metav1.LabelSelector{}}}, reason{}
+	case n.peer.Kind == identity.World:
+		return s.outsidePeer(svc, n, dir)
+	case n.peer.Kind == identity.Pod:
+		peers, text := s.servicePeer(svc, n)
+		if text != "" {
+			return peers, wider("shared-labels", text)
+		}
+		if len(n.selector) > 0 && n.reason == (reason{}) {
+			return peers, releaseTracks
+		}
+		return peers, reason{}
 	}
+	peers, text := s.namedPeer(svc, n, dir)
+	if isGroup := n.peer == anyNode || n.peer == controlPlane; isGroup && text == "" && n.reason == (reason{}) {
+		return peers, nodeGroup
+	}
+	return peers, remark(text)
+}
+
+// namedPeer returns the peers for a node, a resolver, a network or a Service without workloads, and a remark on them or
+// on their absence.
+func (s *suggester) namedPeer(svc identity.Service, n need, dir policy.Direction) ([]policy.Peer, string) {
 	switch n.peer.Kind {
-	case identity.Pod:
-		if n.peer != everyPod {
-			return s.servicePeer(svc, n)
-		}
-		remark := "Most services call it, so every pod may."
-		if dir == policy.Egress {
-			remark = "It calls most services, so it may call every pod."
-		}
-		return []policy.Peer{{NamespaceSelector: &metav1.LabelSelector{}}}, remark
 	case identity.Node:
 		return s.networkPeer(policy.NetworkNode, s.view.NodeAddrs)
 	case identity.Resolver:
 		return s.networkPeer(policy.NetworkDNS, s.resolversOf(svc))
-	case identity.Network:
-		prefixes := s.view.Networks[n.peer.Name]
-		switch {
-		case n.peer == anyNode || n.peer == controlPlane || n.peer == apiServer && len(prefixes) == 0:
-			return s.nodePeer(n.peer, dir)
-		case len(prefixes) == 0:
-			return nil, fmt.Sprintf("network %s is no longer configured", n.peer.Name)
-		case s.Format == Native:
-			return []policy.Peer{{Network: n.peer.Name}}, ""
-		}
-		return blocks(prefixes), ""
 	case identity.VIP:
 		return blocks(hostPrefixes(n.vips)), "The Service " + n.peer.Name + ", behind which no workload is known."
 	}
+	prefixes := s.view.Networks[n.peer.Name]
 	switch {
-	case n.peer.Name != "":
-		return s.hostPeer(n)
-	case n.peer.Addr.IsValid() && n.fragile && dir == policy.Ingress:
-		s.movable = append(s.movable, fmt.Sprintf("%s → %s", n.peer, svc))
-		return blocks(hostPrefixes([]netip.Addr{n.peer.Addr})), "Fragile: this rule breaks if a client gets another address, as load balancers do; consider its subnet."
-	case n.peer.Addr.IsValid() && n.fragile:
-		s.fragile = append(s.fragile, fmt.Sprintf("%s → %s", svc, n.peer))
-		return blocks(hostPrefixes([]netip.Addr{n.peer.Addr})), "Fragile: no DNS lookup was seen, so this rule breaks if the host moves."
-	case n.peer.Addr.IsValid():
-		return blocks(hostPrefixes([]netip.Addr{n.peer.Addr})), ""
-	case dir == policy.Ingress:
-		return nil, ""
+	case n.peer == anyNode || n.peer == controlPlane || n.peer == apiServer && len(prefixes) == 0:
+		return s.nodePeer(n.peer, dir)
+	case len(prefixes) == 0:
+		return nil, fmt.Sprintf("network %s is no longer configured", n.peer.Name)
+	case s.Format == Native:
+		return []policy.Peer{{Network: n.peer.Name}}, ""
 	}
-	return s.internet(), fmt.Sprintf("More than %d hosts without a name, so the whole internet.", maxListedAddresses)
+	return blocks(prefixes), ""
 }
 
-// servicePeer returns the policy peer that selects another service's workloads, and a remark as
-// peersOf does.
+// servicePeer returns the policy peer that selects another service's workloads, and a remark if it
+// selects more than those or is missing.
 func (s *suggester) servicePeer(svc identity.Service, n need) ([]policy.Peer, string) {
 	peer := n.peer.Service
 	if !s.isKnown(peer) {

@@ -21,7 +21,7 @@ type Profile struct {
 	Track  identity.Labels `json:"track,omitempty"`  // selector for this service and the release tracks that can replace it
 	Fronts []FrontTracks   `json:"fronts,omitempty"` // sorted by Service
 
-	CalledByMost []string `json:"calledByMost,omitempty"` // ports that most services call: "TCP/4317"
+	CalledByMost []string `json:"calledByMost,omitempty"` // ports that most services or several namespaces call: "TCP/4317"
 	CallsMost    bool     `json:"callsMost,omitempty"`
 }
 

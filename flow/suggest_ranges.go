@@ -24,8 +24,13 @@ type portRange struct {
 // dynamicPort is the range that replaces an edge's port, with the reason.
 type dynamicPort struct {
 	portRange
-	reason string
+	reason reason
 }
+
+var (
+	portPerTransfer = inferred("port-pool", "the port changes with each transfer; compare this range with the server's configuration.")
+	portPerStart    = inferred("ephemeral-port", "the server picks a new port at each start; declare the port if it is fixed.")
+)
 
 // findDynamicPorts finds the edges whose port changes between transfers or restarts, and those for
 // which that is not known yet.
@@ -69,7 +74,7 @@ func classifyPorts(edges []*Edge, v *identity.View, declared map[identity.Servic
 		var ephemeral []*Edge
 		for _, e := range list {
 			if i := slices.IndexFunc(pools, func(p Pool) bool { return p.Contains(e.Key) }); i >= 0 {
-				dynamic[e] = dynamicPort{portRange{e.Protocol, pools[i].First, pools[i].Last}, "the port changes with each transfer; compare this range with the server's configuration."}
+				dynamic[e] = dynamicPort{portRange{e.Protocol, pools[i].First, pools[i].Last}, portPerTransfer}
 			} else if e.Client.Kind == identity.Pod && len(e.Servers.Items) == 1 && isEphemeral(e.Port) && !fixed[target{e.Server, e.Protocol, e.Port}] {
 				ephemeral = append(ephemeral, e)
 			}
@@ -79,7 +84,7 @@ func classifyPorts(edges []*Edge, v *identity.View, declared map[identity.Servic
 			continue
 		}
 		for _, e := range ephemeral {
-			dynamic[e] = dynamicPort{portRange{e.Protocol, ephemeralFirst, ephemeralLast}, "the server picks a new port at each start; declare the port if it is fixed."}
+			dynamic[e] = dynamicPort{portRange{e.Protocol, ephemeralFirst, ephemeralLast}, portPerStart}
 		}
 	}
 	return dynamic, unsettled

@@ -27,8 +27,8 @@ func (s *suggester) replyNeeds(svc identity.Service, dir policy.Direction, obser
 				return p.hasTrackedReplies() || slices.ContainsFunc(observed, func(o need) bool { return o.peer == peer && slices.Contains(o.ports, p) })
 			})
 			if len(missing) > 0 {
-				out = append(out, need{peer: peer, selector: n.selector, vips: n.vips, ports: missing,
-					inferred: "a protocol without ports needs a rule for its replies."})
+				out = append(out, need{peer: peer, selector: n.selector, vips: n.vips, ports: missing, edges: n.edges,
+					reason: inferred("replies", "a protocol without ports needs a rule for its replies.")})
 			}
 		}
 	}

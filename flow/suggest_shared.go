@@ -1,17 +1,25 @@
 package flow
 
 import (
+	"fmt"
+	"maps"
+	"slices"
+
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // minSharedPeers is the minimum number of peers of a shared service.
 const minSharedPeers = 5
 
-// sharedServices are the services that any new service will also talk to: resolvers, metrics scrapers, ingress
-// controllers and trace collectors.
+// calledByMost explains a rule that admits every pod.
+const calledByMost = "Most services call it, so every pod may."
+
+// sharedServices are the services that any new service may also talk to, such as metrics scrapers and trace
+// collectors. Traffic only suggests that, so each of them leads to a question.
 type sharedServices struct {
-	servers map[servicePort]bool // ports that most clients call
+	servers map[servicePort]bool // ports that most clients or several namespaces call
 	clients map[identity.Service]bool
 }
 
@@ -22,7 +30,8 @@ type servicePort struct {
 }
 
 // findShared finds servers that more than half of all clients call, and clients that call more than half of all
-// servers. Such a client must also call another namespace, so that the front end of one application does not qualify.
+// servers. Both must also have a peer in another namespace, so that the database and the front end of one application
+// do not qualify. A server also qualifies if several namespaces call it.
 func (s *suggester) findShared() {
 	callers, calls, elsewhere := map[servicePort]set{}, map[identity.Service]set{}, map[identity.Service]bool{}
 	servers := 0
@@ -46,7 +55,9 @@ func (s *suggester) findShared() {
 	most := func(n, of int) bool { return n >= minSharedPeers && 2*n > of }
 	s.sharedServices = sharedServices{servers: map[servicePort]bool{}, clients: map[identity.Service]bool{}}
 	for d, by := range callers {
-		s.servers[d] = most(len(by), len(calls))
+		spaces := by.namespaces()
+		isLocal := slices.Equal(spaces, []string{d.service.Namespace})
+		s.servers[d] = !isLocal && most(len(by), len(calls)) || len(spaces) >= platformClients
 	}
 	for client, to := range calls {
 		s.clients[client] = elsewhere[client] && most(len(to), servers)
@@ -63,13 +74,48 @@ func (s set) with(svc identity.Service) set {
 	return s
 }
 
-// isShared reports whether an edge belongs to a shared service: a server that most services call, or a client that
-// calls most services.
-func (s *suggester) isShared(e *Edge, dir policy.Direction) bool {
-	if dir == policy.Ingress {
-		return s.servers[servicePort{e.Server.Service, ports{e.Protocol, e.Port}}]
+// namespaces returns the namespaces of the services, sorted.
+func (s set) namespaces() []string {
+	names := map[string]bool{}
+	for svc := range s {
+		names[svc.Namespace] = true
 	}
-	return s.clients[e.Client.Service]
+	return slices.Sorted(maps.Keys(names))
+}
+
+// askShared offers to open each shared port of a service to every pod.
+func (s *suggester) askShared(svc identity.Service) (out []question) {
+	shared := func(e *Edge) bool {
+		return e.Client.Kind == identity.Pod && s.servers[servicePort{svc, portOf(e)}] && s.canExpress(e)
+	}
+	for _, edges := range byPort(s.in[svc], shared) {
+		p := portOf(edges[0])
+		var clients set
+		for _, e := range edges {
+			clients = clients.with(e.Client.Service)
+		}
+		everyone := need{peer: everyPod, ports: []ports{p}, reason: wider("shared", calledByMost)}
+		out = append(out, question{
+			kind: "shared", port: p, dir: policy.Ingress, edges: edges,
+			text: fmt.Sprintf("May future workloads call %s of %s, as they would a collector? It is called by %d services of %s.",
+				p, svc, len(clients), count.List(clients.namespaces(), 5)),
+			choices: []choice{
+				{name: "observed", effect: "only these services"},
+				{name: "cluster", effect: "every pod of every namespace", replaces: true, needs: []need{everyone}},
+			},
+		})
+	}
+	return out
+}
+
+// addResolver opens a resolver to every pod. It must have answered a query, because any pod can name any address as
+// its resolver.
+func (s *suggester) addResolver(set needSet, svc identity.Service) {
+	dns := s.resolverPorts(svc)
+	queries := slices.DeleteFunc(slices.Clone(s.in[svc]), func(e *Edge) bool { return !slices.Contains(dns, portOf(e)) })
+	if len(queries) > 0 {
+		set.addNeed(need{peer: everyPod, ports: dns, edges: queries, reason: wider("resolver", calledByMost)})
+	}
 }
 
 // resolverPorts returns the ports on which a service answers the cluster's DNS queries.

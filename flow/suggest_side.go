@@ -6,61 +6,71 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
-	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
 // minRangePorts is the number of ports above which adjacent ones are merged into a range.
 const minRangePorts = 16
 
-// side returns the rules for one direction of a service. silent is true if no edge led to a rule, and lost is true if
-// an edge cannot be expressed in the format. If both are true, the direction must be left open.
-func (s *suggester) side(svc identity.Service, dir policy.Direction) (rules []policy.Rule, silent, lost bool) {
-	needs, members := s.needs(svc, dir), s.memberNeeds(svc)
+// side is one direction of a policy. If it is both silent and lost, it must be left open.
+type side struct {
+	rules    []policy.Rule
+	proposed []api.ProposedRule
+	silent   bool // no edge led to a rule
+	lost     bool // an edge cannot be expressed in the format
+}
+
+// side returns the rules for one direction of a service.
+func (s *suggester) side(svc identity.Service, dir policy.Direction) side {
+	needs := s.needs(svc, dir)
+	members := s.memberNeeds(svc)
 	others := s.withoutMembers(needs, members)
-	rules, lost = s.rules(svc, dir, others)
-	silent = len(rules) == 0 && len(others) == len(needs)
-	inferred, _ := s.rules(svc, dir, slices.Concat(members, s.replyNeeds(svc, dir, needs), s.operatorNeeds(svc, dir, needs)))
-	return append(rules, inferred...), silent, s.noteInexpressible(svc, dir) || lost
+	out := s.rules(svc, dir, others)
+	out.silent = len(out.rules) == 0 && len(others) == len(needs) && !s.deniesByAnswer(svc, dir)
+	more := s.rules(svc, dir, slices.Concat(members, s.replyNeeds(svc, dir, needs), s.operatorNeeds(svc, dir, needs)))
+	out.rules = append(out.rules, more.rules...)
+	out.proposed = append(out.proposed, more.proposed...)
+	out.lost = s.noteInexpressible(svc, dir) || out.lost
+	return out
 }
 
 // rules converts needs to rules, merging those that have the same ports and comment.
-func (s *suggester) rules(svc identity.Service, dir policy.Direction, needs []need) (rules []policy.Rule, lost bool) {
+func (s *suggester) rules(svc identity.Service, dir policy.Direction, needs []need) (out side) {
 	at := map[string]int{}
 	for _, n := range needs {
-		peers, remark := s.peersOf(svc, n, dir)
-		if peers == nil && remark != "" {
-			lost = true
-			s.lost = append(s.lost, fmt.Sprintf("%s of %s: %s", dir, svc, remark))
+		peers, why := s.peersOf(svc, n, dir)
+		if len(peers) == 0 {
+			out.lost = true
+			s.lost = append(s.lost, fmt.Sprintf("%s of %s: %s", dir, svc, why.text))
 			continue
 		}
-		id := fmt.Sprint(n.ports, n.span, n.inferred, remark, len(peers) > 0)
+		out.proposed = append(out.proposed, n.describe(svc, dir, why)...)
+		comment := slices.DeleteFunc([]string{n.reason.comment(), why.comment()}, func(line string) bool { return line == "" })
+		id := fmt.Sprint(n.ports, n.span, comment)
 		if i, found := at[id]; found {
-			rules[i].Peers = append(rules[i].Peers, peers...)
+			out.rules[i].Peers = append(out.rules[i].Peers, peers...)
 			continue
 		}
-		at[id] = len(rules)
-		rules = append(rules, n.rule(peers, remark))
+		at[id] = len(out.rules)
+		out.rules = append(out.rules, n.rule(peers, comment))
 	}
-	for i := range rules {
-		rules[i].Peers = joinPeers(rules[i].Peers)
+	for i := range out.rules {
+		out.rules[i].Peers = joinPeers(out.rules[i].Peers)
 	}
-	return rules, lost
+	return out
 }
 
-func (n *need) rule(peers []policy.Peer, remark string) policy.Rule {
+func (n *need) rule(peers []policy.Peer, comment []string) policy.Rule {
 	r := policy.Rule{Peers: peers, Ports: portsOf(n.ports)}
 	if n.span != (portRange{}) {
 		last := int32(n.span.last)
 		r.Ports = []policy.Port{policy.PortNumber(n.span.protocol, n.span.first)}
 		r.Ports[0].EndPort = &last
 	}
-	if n.inferred != "" {
-		r.Comment = append(r.Comment, simulate.InferredMark+n.inferred)
-	}
-	if remark != "" {
-		r.Comment = append(r.Comment, clean(remark))
+	if len(comment) > 0 {
+		r.Comment = comment
 	}
 	return r
 }

@@ -7,8 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
@@ -20,18 +22,7 @@ func (s *suggester) summary(list []Suggestion) []string {
 	if s.Format == Kubernetes && !s.view.NoDNS {
 		out = append(out, "Bulkhead allows DNS by default. Other engines need a rule for that: UDP and TCP port 53.")
 	}
-	for _, x := range []struct {
-		dir policy.Direction
-		why string
-	}{{policy.Egress, "Egress closed, never seen to call out"}, {policy.Ingress, "Ingress closed, never seen to be called"}} {
-		var names []string
-		for _, svc := range s.closed[x.dir] {
-			names = append(names, fmt.Sprintf("%s (watched %s)", svc, s.observedFor(svc)))
-		}
-		if len(names) > 0 {
-			out = append(out, fmt.Sprintf("%s: %s.", x.why, strings.Join(names, ", ")))
-		}
-	}
+	out = append(out, decisions(list)...)
 	if n := inferredRules(list); n > 0 {
 		out = append(out, fmt.Sprintf("Inferred rules, each marked with a comment: %d; --observed-only omits them.", n))
 	}
@@ -51,7 +42,7 @@ func (s *suggester) summary(list []Suggestion) []string {
 	for _, w := range s.without {
 		out = append(out, "No policy for "+w+".")
 	}
-	for _, l := range s.lost {
+	for _, l := range slices.Compact(s.lost) {
 		out = append(out, "Left out, "+l+".")
 	}
 	if s.Namespace == "" && s.Service == "" {
@@ -59,6 +50,34 @@ func (s *suggester) summary(list []Suggestion) []string {
 	}
 	for i := range out {
 		out[i] = clean(out[i])
+	}
+	return out
+}
+
+// decisions lists the open questions, the rules that are wider than observed, and the closed directions.
+func decisions(list []Suggestion) (out []string) {
+	var wide []string
+	closed := map[string][]string{}
+	for _, x := range list {
+		for _, q := range x.Questions {
+			if q.Open() {
+				out = append(out, fmt.Sprintf("Question: %s Only those are allowed until you generate with %s", q.Text, proposal.Flag(q)))
+			}
+		}
+		for _, r := range x.Rules {
+			if r.Basis == api.BasisClosed {
+				closed[r.Direction] = append(closed[r.Direction], fmt.Sprintf("%s (watched %s)", r.Service, r.Watched))
+			} else if r.Basis == api.BasisWider && r.Reason != api.ReasonOpen {
+				wide = append(wide, "Wider than observed: "+proposal.Line(r))
+			}
+		}
+	}
+	out = append(out, wide...)
+	if names := ordered.Union(closed[policy.Egress.String()]); len(names) > 0 {
+		out = append(out, "Egress closed, never seen to call out: "+strings.Join(names, ", ")+".")
+	}
+	if names := ordered.Union(closed[policy.Ingress.String()]); len(names) > 0 {
+		out = append(out, "Ingress closed, never seen to be called: "+strings.Join(names, ", ")+".")
 	}
 	return out
 }

@@ -161,25 +161,25 @@ func TestSuggest(t *testing.T) {
 			h.call("10.1.0.10", "198.51.100.1", identity.TCP, 80)
 		}, []string{"# More than 8 hosts without a name, so the whole internet.", "network: world", "port: 443", "cidr: 198.51.100.1/32", "port: 80"}, []string{"198.51.100.2/32"}},
 
-		{"a port with internet clients is open to all", Options{}, func(h *shopHistory) {
+		{"a published port is open to the outside, and not to other workloads", answer("published:shop/web:TCP/8080=outside"), func(h *shopHistory) {
 			h.pod("shop/web-1", "app=web", "10.1.0.10")
 			h.pod("shop/test-1", "app=test", "10.1.0.11")
 			h.call("203.0.113.5", "10.1.0.10", identity.TCP, 8080)
 			h.call("10.1.0.11", "10.1.0.10", identity.TCP, 8080)
 			h.call("10.1.0.11", "10.1.0.10", identity.TCP, 9090)
-		}, []string{"name: web", "app: test", "port: 9090", "- ports: [{protocol: TCP, port: 8080}]"}, []string{"203.0.113"}},
+		}, []string{"name: web", "app: test", "port: 8080", "port: 9090", "- {from: [{network: world}], ports: [{protocol: TCP, port: 8080}]}"}, []string{"203.0.113", "- ports:"}},
 
 		{"a host beside the cluster is not", Options{}, func(h *shopHistory) {
 			h.pod("shop/db-1", "app=db", "10.1.0.10")
 			h.call("172.16.3.4", "10.1.0.10", identity.TCP, 5432)
 		}, []string{"- {from: [{ipBlock: {cidr: 172.16.3.4/32}}], ports: [{protocol: TCP, port: 5432}]}"}, nil},
 
-		{"many of them open the port to all", Options{}, func(h *shopHistory) {
+		{"many of them do not open the port", Options{}, func(h *shopHistory) {
 			h.pod("shop/web-1", "app=web", "10.1.0.10")
 			for i := range 9 {
 				h.call(fmt.Sprintf("172.16.3.%d", i+1), "10.1.0.10", identity.TCP, 8080)
 			}
-		}, []string{"- ports: [{protocol: TCP, port: 8080}]"}, []string{"172.16"}},
+		}, []string{"cidr: 172.16.3.1/32", "cidr: 172.16.3.9/32", "# Question: Who may call TCP/8080 of shop/web"}, []string{"- ports:", "world"}},
 
 		{"what the world does not hold is written by itself", Options{}, func(h *shopHistory) {
 			h.pod("shop/web-1", "app=web", "10.1.0.10")
@@ -231,7 +231,7 @@ func TestSuggest(t *testing.T) {
 			h.call("10.1.0.11", nodeAddr, identity.UDP, 53)
 		}, []string{"name: web", "policyTypes: [Ingress, Egress]"}, []string{"port: 53"}},
 
-		{"what most services call, and what calls most services", Options{}, func(h *shopHistory) {
+		{"what most services call, and what calls most services", answer("scraper:monitoring/scraper=all", "shared:monitoring/traces:TCP/4317=cluster"), func(h *shopHistory) {
 			h.pod("monitoring/scraper-1", "app=scraper", "10.1.0.10")
 			h.pod("monitoring/traces-1", "app=traces", "10.1.0.11")
 			for i := range 6 {

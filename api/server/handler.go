@@ -60,6 +60,9 @@ func (s *Server) routes() *http.ServeMux {
 	if b, ok := b.(routeLister); ok {
 		m.HandleFunc("GET "+api.PathRoutes, plain(s, b.Routes))
 	}
+	if b, ok := b.(proposer); ok {
+		m.HandleFunc("POST "+api.PathProposal, posted(s, b.Propose))
+	}
 	if b, ok := b.(edgeForgetter); ok {
 		m.HandleFunc("POST "+api.PathEdgesForget, posted(s, b.ForgetEdges))
 	}
@@ -206,6 +209,11 @@ type openGenerator interface {
 // optionGenerator is a Backend that supports all options of generation.
 type optionGenerator interface {
 	GenerateWith(ctx context.Context, r api.GenerateRequest) (string, error)
+}
+
+// proposer is a Backend that gives the reasons for generated rules.
+type proposer interface {
+	Propose(ctx context.Context, r api.ProposalRequest) (api.Proposal, error)
 }
 
 // objectHistorian is a Backend that remembers changes in the Kubernetes API.

@@ -47,7 +47,8 @@ var roles = map[string]Role{
 	"GET " + api.PathUnprotected:  Viewer,
 	"GET " + api.PathCluster:      Viewer,
 	"GET " + api.PathClusterForce: Viewer,
-	"POST " + api.PathPreview:     Viewer, // these three change nothing
+	"POST " + api.PathPreview:     Viewer, // these four change nothing
+	"POST " + api.PathProposal:    Viewer,
 	"POST " + api.PathExplain:     Viewer,
 	"POST " + api.PathAlertChange: Viewer,
 

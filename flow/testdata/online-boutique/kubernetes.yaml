@@ -67,7 +67,9 @@ spec:
   podSelector: {matchLabels: {app: frontend}}
   policyTypes: [Ingress, Egress]
   ingress:
-  - ports: [{protocol: TCP, port: 8080}]
+  - {from: [{podSelector: {matchLabels: {app: loadgenerator}}}], ports: [{protocol: TCP, port: 8080}]}
+  # The port is open to the outside.
+  - {from: [{ipBlock: {cidr: 0.0.0.0/0, except: [10.1.0.0/16]}}], ports: [{protocol: TCP, port: 8080}]}
   egress:
   - {to: [{podSelector: {matchLabels: {app: adservice}}}], ports: [{protocol: TCP, port: 9555}]}
   - {to: [{podSelector: {matchLabels: {app: cartservice}}}], ports: [{protocol: TCP, port: 7070}]}
@@ -157,7 +159,9 @@ spec:
   - {from: [{namespaceSelector: {}}], ports: [{protocol: TCP, port: 53}, {protocol: UDP, port: 53}]}
 ---
 # Bulkhead allows DNS by default. Other engines need a rule for that: UDP and TCP port 53.
+# Wider than observed: every outside address → default/frontend TCP/8080. The port is open to the outside.
+# Wider than observed: every pod → kube-system/kube-dns TCP/53, UDP/53. Most services call it, so every pod may.
 # Egress closed, never seen to call out: default/currencyservice (watched 2h), default/emailservice (watched 2h), default/paymentservice (watched 2h), default/productcatalogservice (watched 2h), default/redis-cart (watched 2h), default/shippingservice (watched 2h), kube-system/kube-dns (watched 2h).
 # Ingress closed, never seen to be called: default/loadgenerator (watched 2h).
 # Left out, egress of default/adservice: a kubernetes policy cannot express ICMP/8.
-# Seen between services: 21 edges. Allowed beyond these: 1; one policy for each namespace would allow 105.
+# Seen between services: 21 edges. Allowed beyond these: 0; one policy for each namespace would allow 105.

@@ -70,7 +70,9 @@ spec:
   podSelector: {matchLabels: {app: frontend}}
   policyTypes: [Ingress, Egress]
   ingress:
-  - ports: [{protocol: TCP, port: 8080}]
+  - {from: [{podSelector: {matchLabels: {app: loadgenerator}}}], ports: [{protocol: TCP, port: 8080}]}
+  # The port is open to the outside.
+  - {from: [{network: world}], ports: [{protocol: TCP, port: 8080}]}
   egress:
   - {to: [{podSelector: {matchLabels: {app: adservice}}}], ports: [{protocol: TCP, port: 9555}]}
   - {to: [{podSelector: {matchLabels: {app: cartservice}}}], ports: [{protocol: TCP, port: 7070}]}
@@ -156,6 +158,8 @@ spec:
   # Most services call it, so every pod may.
   - {from: [{namespaceSelector: {}}], ports: [{protocol: TCP, port: 53}, {protocol: UDP, port: 53}]}
 ---
+# Wider than observed: every outside address → default/frontend TCP/8080. The port is open to the outside.
+# Wider than observed: every pod → kube-system/kube-dns TCP/53, UDP/53. Most services call it, so every pod may.
 # Egress closed, never seen to call out: default/currencyservice (watched 2h), default/emailservice (watched 2h), default/paymentservice (watched 2h), default/productcatalogservice (watched 2h), default/redis-cart (watched 2h), default/shippingservice (watched 2h), kube-system/kube-dns (watched 2h).
 # Ingress closed, never seen to be called: default/loadgenerator (watched 2h).
 # Fragile, allowed by address: default/adservice → 198.51.100.77. If the client uses a name, restart it and generate again.

@@ -218,6 +218,15 @@ func (b *Cluster) setMode(ctx context.Context, want api.ServiceMode) (api.Servic
 	return is, nil
 }
 
+// propose implements api.PathProposal.
+func (b *Cluster) propose(ctx context.Context, r api.ProposalRequest) (api.Proposal, error) {
+	p, err := b.daemon.Propose(ctx, r)
+	if graphs := b.graphs.Load(); graphs != nil {
+		return graphs.Propose(ctx, r)
+	}
+	return p, err
+}
+
 // alertChange implements api.PathAlertChange. A Cluster can apply the policies of the Kubernetes API like any others.
 func (b *Cluster) alertChange(ctx context.Context, r api.AlertChangeRequest) (api.AlertChange, error) {
 	out, err := b.daemon.AlertChange(ctx, r)

@@ -1,7 +1,9 @@
 package changecmd
 
 import (
+	"context"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,7 +14,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -22,6 +26,7 @@ var policyFormats = []string{"native", "kubernetes"}
 type generateOptions struct {
 	namespace, service, format, dir, evidence string
 	openSilent, observedOnly                  bool
+	answers                                   []string
 }
 
 func (a *app) policyGenerate() *cobra.Command {
@@ -32,6 +37,10 @@ func (a *app) policyGenerate() *cobra.Command {
 		Long: `Generate least-privilege policies from recorded connections. A service with no observed egress has all egress
 denied, and likewise for ingress. The final summary lists these services and how long they were observed.
 Use --open-silent to leave such directions unrestricted.
+
+The summary also lists rules that are wider than the observed traffic, and questions such as who may call a
+published port. Until --answer decides one, only the observed connections are allowed. The policy records the
+answer, and later runs read it from the active policies and from the files of --out.
 
 --with-evidence also generates tests for "bulkhead policy test". They expect observed connections to be
 allowed and others to be denied, so they catch edits that block or open traffic. With --out, the tests are
@@ -44,10 +53,12 @@ inventory.json in the same directory. Without --out, the tests are printed after
 	f.StringVar(&g.service, "service", "", "only this service")
 	f.StringVar(&g.format, "format", "native", "native, or kubernetes for networking.k8s.io/v1 NetworkPolicy")
 	f.BoolVar(&g.openSilent, "open-silent", false, "do not restrict a direction in which a service had no traffic")
-	f.BoolVar(&g.observedOnly, "observed-only", false, "omit inferred rules: between members of a stateful set, for port ranges, and for future release tracks")
+	f.BoolVar(&g.observedOnly, "observed-only", false, "write nothing wider than the observed traffic")
+	f.StringSliceVar(&g.answers, "answer", nil, "answer a question: QUESTION=CHOICE")
 	f.StringVar(&g.dir, "out", "", "write one file per policy to this directory (default: stdout)")
 	f.StringVar(&g.evidence, "with-evidence", "", "also generate policy tests from the observed traffic")
 	f.Lookup("with-evidence").NoOptDefVal = besidePolicies
+	cmd.MarkFlagsMutuallyExclusive("observed-only", "answer")
 	cli.Complete(cmd, "format", policyFormats...)
 	a.CompleteServices(cmd, "service")
 	cli.Must(cmd.MarkFlagDirname("out"))
@@ -70,9 +81,11 @@ func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 	if err := a.CheckScope(cmd.Context(), g.namespace, service); err != nil {
 		return err
 	}
-	text, err := a.Client().GenerateWith(cmd.Context(), api.GenerateRequest{
-		Namespace: g.namespace, Service: service, Format: g.format, OpenSilent: g.openSilent, ObservedOnly: g.observedOnly,
-	})
+	answers, err := proposal.Parse(g.answers)
+	if err != nil {
+		return cli.Usage(cmd, "--answer %v", err)
+	}
+	text, err := a.propose(cmd.Context(), g, service, answers)
 	if err != nil {
 		return err
 	}
@@ -94,6 +107,39 @@ func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 		return err
 	}
 	return a.writeEvidence(g.evidence, g.dir, tests, workloads)
+}
+
+// propose returns the generated policies as YAML, and warns of the required questions that have no answer.
+func (a *app) propose(ctx context.Context, g *generateOptions, service string, given proposal.Answers) (string, error) {
+	answers := proposal.Answers{}
+	if g.dir != "" {
+		names, err := policyedit.NewFileNames(g.dir)
+		if err != nil {
+			return "", err
+		}
+		answers = proposal.Recorded(names.Policies...)
+	}
+	maps.Copy(answers, given)
+	p, err := a.Client().Propose(ctx, api.ProposalRequest{
+		Namespace: g.namespace, Service: service, Format: g.format, OpenSilent: g.openSilent, ObservedOnly: g.observedOnly, Answers: answers,
+	})
+	if api.HasCode(err, api.NotFound) && len(answers) == 0 { // a daemon before v0.5.0
+		return a.Client().GenerateWith(ctx, api.GenerateRequest{
+			Namespace: g.namespace, Service: service, Format: g.format, OpenSilent: g.openSilent, ObservedOnly: g.observedOnly,
+		})
+	} else if err != nil {
+		return "", err
+	}
+	unasked, err := given.Check(p.Questions)
+	for _, id := range unasked {
+		a.Warn("the answer to %s has no effect: there is no such question", quote.Text(id))
+	}
+	for _, q := range p.Questions {
+		if q.Open() && q.Required && g.dir == "" && err == nil { // with --out, the summary is printed
+			a.Warn("%s Only those are allowed until you generate with %s", q.Text, proposal.Flag(q))
+		}
+	}
+	return p.YAML, err
 }
 
 // printPolicies prints the YAML unchanged, including comments. As JSON, it prints a list of documents.

@@ -85,7 +85,7 @@ func (r *run) closingStep(ctx context.Context) (*Step, error) {
 	}
 	step := &Step{Action: Close, State: Planned}
 	step.setChange(c)
-	p, err := r.client.Preview(ctx, c.request())
+	p, err := r.preview(ctx, c.request())
 	if err != nil {
 		return nil, err
 	}

@@ -8,12 +8,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 // Command returns the command "protect".
 func Command(env *cli.Env) *cobra.Command {
 	var o Options
+	var answers []string
 	cmd := &cobra.Command{
 		Use:   "protect [SERVICE... | --namespace NAMESPACE]",
 		Short: "Take services from learning to enforcement, one safe step at a time",
@@ -23,6 +25,10 @@ Each run shows where every service stands, and takes its next step after confirm
 policy in mode alert, adds the connections that you accepted, or enforces. Ready services do not wait for the
 others. Every blocker comes with the command that clears it, and every step with the command that undoes it.
 Without a terminal, the command only prints the plan unless you give --yes, which never decides a review.
+
+A step lists what it allows beyond the observed traffic, and the directions that it closes. Where the traffic cannot
+decide, such as who may call a published port, the command asks. Without a terminal it prints the question, which
+--answer answers. The policy records the answer.
 
 --accept proceeds despite a risk, for one service (RISK:SERVICE) or for all:
 
@@ -35,6 +41,7 @@ Without a terminal, the command only prints the plan unless you give --yes, whic
 The exit code is 0 if every service is enforced, and 4 if steps remain.`,
 		Example: `  bulkhead protect -n shop
   bulkhead protect shop/web shop/db --accept start:shop/db
+  bulkhead protect -n shop --answer published:shop/web:TCP/443=outside
   bulkhead protect -n shop --out policies --yes`,
 		ValidArgsFunction: env.OneOf(env.ServiceNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -46,6 +53,10 @@ The exit code is 0 if every service is enforced, and 4 if steps remain.`,
 				if named {
 					o.Accept[i] = risk + ":" + env.Qualified(service)
 				}
+			}
+			var err error
+			if o.Answers, err = proposal.Parse(answers); err != nil {
+				return cli.Usage(cmd, "--answer %v", err)
 			}
 			if o.Close && len(args) > 0 {
 				return cli.Usage(cmd, "--close applies to a whole namespace or project; omit the services")
@@ -65,6 +76,8 @@ The exit code is 0 if every service is enforced, and 4 if steps remain.`,
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&o.Accept, "accept", nil, "proceed despite these risks: RISK or RISK:SERVICE")
+	f.StringSliceVar(&answers, "answer", nil, "answer a question: QUESTION=CHOICE")
+	f.BoolVar(&o.Details, "details", false, "list every rule of a step with its evidence")
 	f.BoolVar(&o.Close, "close", false, "when all services are enforced, also isolate the namespace's future services")
 	f.StringVar(&o.Out, "out", "", "write the steps to files in this directory instead of applying them")
 	f.BoolVar(&o.Yes, "yes", false, "take the steps without confirmation")

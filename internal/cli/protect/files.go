@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 )
@@ -29,13 +30,47 @@ func (r *run) write(step *Step) error {
 		return err
 	}
 	for _, d := range c.docs {
-		if err := policyedit.WriteGenerated(out, names.Path(d.key), d.key.Namespace+"_"+d.key.Name+".yaml", &d.key, []byte(d.generated)); err != nil {
+		if err := d.write(out, names.Path(d.key)); err != nil {
 			return err
 		}
 	}
 	step.State = Written
 	r.report.Notes = append(r.report.Notes, r.activation(c))
 	return nil
+}
+
+// write merges a document into its file.
+func (d *document) write(out io.Writer, path string) error {
+	if d.revision == nil {
+		return policyedit.WriteGenerated(out, path, d.key.Namespace+"_"+d.key.Name+".yaml", &d.key, []byte(d.generated))
+	}
+	old, err := policyedit.ReadIfExists(path)
+	if err != nil {
+		return err
+	}
+	text := d.text
+	if old != nil {
+		if text, err = d.revision.Apply(string(old)); err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+	}
+	if err := policyedit.WriteFile(path, []byte(text)); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "wrote  %s\n", quote.Text(path))
+	return nil
+}
+
+// readAnswers reads the answers in the files of the output directory, which may not be applied yet.
+func (r *run) readAnswers() error {
+	if r.opts.Out == "" {
+		return nil
+	}
+	names, err := policyedit.NewFileNames(r.opts.Out)
+	if err == nil {
+		r.written = proposal.Recorded(names.Policies...)
+	}
+	return err
 }
 
 // activation describes how a written step takes effect. On a host, modes are not stored in files.

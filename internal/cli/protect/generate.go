@@ -2,46 +2,71 @@ package protect
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"slices"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
+	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// generate returns the generated policy of a service. Each request surveys all nodes, so one serves a whole namespace.
-// Only a service whose policy is missing from the response, or is merged with those of others, needs its own request.
-func (r *run) generate(ctx context.Context, service string) (docs []document, err error) {
-	namespace, name := split(service)
-	docs, known := r.generated[namespace]
-	if !known {
-		if docs, err = r.requestPolicies(ctx, api.GenerateRequest{Namespace: namespace}); err != nil {
-			return nil, err
-		}
-		r.generated[namespace] = docs
+// proposalKey identifies a request for a proposal.
+type proposalKey struct{ namespace, service, format string }
+
+// propose returns a proposal with the answers that are known so far. Each request surveys all nodes, so the result is
+// kept until another answer is given.
+func (r *run) propose(ctx context.Context, key proposalKey) (api.Proposal, error) {
+	if p, known := r.proposals[key]; known {
+		return p, nil
 	}
-	if i := slices.IndexFunc(docs, func(d document) bool { return d.key.Name == name && !d.shared }); i >= 0 {
-		return []document{docs[i]}, nil
+	request := api.ProposalRequest{Namespace: key.namespace, Service: key.service, Format: key.format, Answers: r.allAnswers()}
+	p, err := r.env.RawClient().Propose(ctx, request)
+	if api.HasCode(err, api.NotFound) {
+		return p, fmt.Errorf("the daemon does not give the reasons for generated rules (%w); upgrade it to the version of this program", err)
+	} else if err != nil {
+		return p, err
 	}
-	return r.requestPolicies(ctx, api.GenerateRequest{Service: service})
+	r.proposals[key] = p
+	return p, nil
 }
 
-func (r *run) requestPolicies(ctx context.Context, request api.GenerateRequest) (docs []document, err error) {
-	request.Format = "native"
-	text, err := r.env.RawClient().GenerateWith(ctx, request)
-	if err != nil {
-		return nil, err
-	}
-	for _, d := range manifest.Split([]byte(text)) {
-		list, err := policy.ParseAmong("generated", d.Text)
+// allAnswers returns the answers of this run, and those in the files of the output directory.
+func (r *run) allAnswers() proposal.Answers {
+	all := proposal.Answers{}
+	maps.Copy(all, r.written)
+	maps.Copy(all, r.opts.Answers)
+	return all
+}
+
+// questionsOf returns the generator's questions about a service, answered or not.
+func (r *run) questionsOf(ctx context.Context, service string) ([]api.Question, error) {
+	namespace, _ := split(service)
+	p, err := r.propose(ctx, proposalKey{namespace: namespace, format: "native"})
+	return slices.DeleteFunc(slices.Clone(p.Questions), func(q api.Question) bool { return q.Service != service }), err
+}
+
+// generate returns the generated native policy of a service, if it gets one.
+func (r *run) generate(ctx context.Context, service string) ([]document, error) {
+	return r.generateAs(ctx, service, "native")
+}
+
+// generateAs is like generate for any format. One request serves a whole namespace. Only a service whose policy is
+// merged with those of others needs its own.
+func (r *run) generateAs(ctx context.Context, service, format string) ([]document, error) {
+	namespace, _ := split(service)
+	for _, key := range []proposalKey{{namespace: namespace, format: format}, {service: service, format: format}} {
+		p, err := r.propose(ctx, key)
 		if err != nil {
 			return nil, err
 		}
-		if len(list) == 1 {
-			body := strings.TrimPrefix(string(d.Text), "---\n")
-			docs = append(docs, document{key: list[0].Key(), text: body, generated: body, shared: len(list[0].Spec.PodSelector.MatchExpressions) > 0})
+		i := slices.IndexFunc(p.Policies, func(p api.ProposedPolicy) bool { return slices.Contains(p.Services, service) })
+		if i < 0 {
+			break
+		}
+		if own := p.Policies[i]; len(own.Services) == 1 {
+			return []document{{key: policy.Key(own.PolicyName), text: own.YAML, generated: own.YAML, rules: own.Rules}}, nil
 		}
 	}
-	return docs, nil
+	return nil, nil
 }

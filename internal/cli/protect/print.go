@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
@@ -24,6 +25,7 @@ func (r *run) printf(format string, args ...any) {
 
 var nextWords = map[Action]string{
 	Update:    "add the accepted connections",
+	Revise:    "revise its policy",
 	Try:       "try its policy in mode alert",
 	TryShadow: "try its policy as a shadow",
 	Enforce:   "enforce",
@@ -96,6 +98,8 @@ func (r *run) printStep(step *Step) {
 	switch step.Action {
 	case Update:
 		text = "add the accepted connections to the policies of " + services
+	case Revise:
+		text = "revise the policies of " + services + " for your answers"
 	case Try:
 		if text = "set mode alert, which blocks nothing, for " + services; len(step.change.docs) > 0 {
 			text = fmt.Sprintf("apply %s in mode alert, which blocks nothing: %s", policies, services)
@@ -108,6 +112,7 @@ func (r *run) printStep(step *Step) {
 		text = fmt.Sprintf("close %s for future services, with the policy %s", r.opts.Namespace, step.change.docs[0].key.Name)
 	}
 	r.printf("\nstep  %s\n", text)
+	r.printRules(step, r.opts.Details)
 	for _, risk := range step.Risks {
 		r.printf("  risk: %s\n", risk)
 	}
@@ -129,6 +134,20 @@ func (r *run) printStep(step *Step) {
 		} else if len(accepted[risk]) > 0 {
 			r.printf("  accepted risk: %s, for %s\n", risk, list(accepted[risk]))
 		}
+	}
+}
+
+// printRules lists what a step removes, what it allows beyond the observed traffic, and which directions it closes.
+func (r *run) printRules(step *Step, details bool) {
+	for _, text := range step.Removes {
+		r.printf("  removed: %s\n", quote.Text(text))
+	}
+	lines, abridged := proposal.Describe(step.Rules, details)
+	for _, line := range lines {
+		r.printf("  %s\n", quote.Text(line))
+	}
+	if abridged && r.answers == nil {
+		r.printf("  to list each rule, add --details\n")
 	}
 }
 

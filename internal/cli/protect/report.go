@@ -1,8 +1,9 @@
 // Package protect implements "bulkhead protect", which takes services from learning to enforcement.
 //
 // It keeps no state and adds no operation to the daemon. Each run reads the facts through the API (facts.go), derives
-// the stage and the blockers of every service (assess.go), and takes the next step for the services without
-// blockers (steps.go), by applying it (run.go) or by writing it to files (files.go).
+// the stage and the blockers of every service (assess.go), asks what the evidence cannot decide (questions.go), and
+// takes the next step for the services without blockers (steps.go), by applying it (run.go) or by writing it
+// to files (files.go).
 package protect
 
 import (
@@ -24,11 +25,12 @@ const (
 
 // Report is the result of a run, and the JSON output of the command.
 type Report struct {
-	Done     bool       `json:"done"` // every service is enforced
-	Services []*Service `json:"services"`
-	Steps    []*Step    `json:"steps"`
-	Notes    []string   `json:"notes,omitempty"`
-	Next     string     `json:"next,omitempty"` // the command that continues
+	Done      bool           `json:"done"` // every service is enforced
+	Services  []*Service     `json:"services"`
+	Steps     []*Step        `json:"steps"`
+	Questions []api.Question `json:"questions,omitempty"` // that the steps depend on, answered or not
+	Notes     []string       `json:"notes,omitempty"`
+	Next      string         `json:"next,omitempty"` // the command that continues
 }
 
 // Service is the state of one service.
@@ -46,6 +48,7 @@ type Blocker struct {
 	Risk     string   `json:"risk,omitempty"` // one of Risks; empty if it cannot be accepted
 	Reason   string   `json:"reason"`
 	Commands []string `json:"commands,omitempty"` // any one of them clears it
+	Question string   `json:"question,omitempty"` // the ID of the question whose answer clears it
 }
 
 // The risks that a user can accept.
@@ -66,6 +69,7 @@ type Action string
 // The actions, in the order in which a run takes them.
 const (
 	Update    Action = "update"  // add accepted connections to active policies
+	Revise    Action = "revise"  // edit active policies for new answers
 	Try       Action = "alert"   // apply generated policies in mode alert
 	TryShadow Action = "shadow"  // apply generated policies as shadows
 	Enforce   Action = "enforce" // set mode enforce
@@ -85,12 +89,14 @@ const (
 
 // Step is one change, for all services that are ready for it.
 type Step struct {
-	Action   Action   `json:"action"`
-	State    State    `json:"state"`
-	Services []string `json:"services,omitempty"`
-	Policies string   `json:"policies,omitempty"` // YAML
-	Risks    []string `json:"risks,omitempty"`
-	Undo     string   `json:"undo,omitempty"` // a command
+	Action   Action             `json:"action"`
+	State    State              `json:"state"`
+	Services []string           `json:"services,omitempty"`
+	Policies string             `json:"policies,omitempty"` // YAML
+	Rules    []api.ProposedRule `json:"rules,omitempty"`    // what it allows and closes, and why
+	Removes  []string           `json:"removes,omitempty"`  // permissions of active policies
+	Risks    []string           `json:"risks,omitempty"`
+	Undo     string             `json:"undo,omitempty"` // a command
 
 	change change
 	breaks []api.PreviewRow // that the user has accepted

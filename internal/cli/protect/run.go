@@ -4,11 +4,13 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -23,6 +25,9 @@ type Options struct {
 	Yes    bool     // take the steps without confirmation
 	Close  bool     // close the namespace without an offer
 	Out    string   // write files to this directory instead of applying
+
+	Answers proposal.Answers // to questions, by their ID
+	Details bool             // print every rule of a step with its evidence
 }
 
 type run struct {
@@ -33,12 +38,20 @@ type run struct {
 	facts   *facts
 	report  *Report
 
-	generated map[string][]document // by namespace
+	proposals map[proposalKey]api.Proposal
+	written   proposal.Answers // in the files of the output directory
+	undecided bool             // a revision that the user wants needs a further answer
 }
 
 // Run shows the stages of the selected services and takes their next steps. It prints the report and returns it.
 func Run(ctx context.Context, env *cli.Env, o Options) (*Report, error) {
-	r := &run{env: env, client: env.Client(), opts: &o, generated: map[string][]document{}}
+	r := &run{env: env, client: env.Client(), opts: &o, proposals: map[proposalKey]api.Proposal{}}
+	given := o.Answers
+	o.Answers = proposal.Answers{} // a terminal adds to it
+	maps.Copy(o.Answers, given)
+	if err := r.readAnswers(); err != nil {
+		return nil, err
+	}
 	if env.Interactive && !o.Yes && r.env.PrintsText() {
 		r.answers = bufio.NewReader(env.In)
 	}
@@ -52,10 +65,14 @@ func Run(ctx context.Context, env *cli.Env, o Options) (*Report, error) {
 			return nil, err
 		}
 	}
+	if err := r.decide(ctx); err != nil {
+		return nil, err
+	}
 	if err := r.plan(ctx); err != nil {
 		return nil, err
 	}
 	r.printServices()
+	r.printOpenQuestions()
 	for _, step := range r.report.Steps {
 		if err := r.take(ctx, step); err != nil {
 			return nil, err
@@ -117,14 +134,17 @@ func (r *run) confirmed(step *Step) bool {
 	for r.answers != nil {
 		question := "Continue? [y/N]"
 		if step.Policies != "" {
-			question = "Continue? [y/N, or s to show the policies]"
+			question = "Continue? [y/N, d for the details, or s to show the policies]"
 		}
-		answer := r.ask(question)
-		if answer != "s" {
+		switch answer := r.ask(question); answer {
+		case "d":
+			r.printRules(step, true)
+		case "s":
+			for line := range strings.Lines(step.Policies) {
+				fmt.Fprintln(r.env.Out, "  "+quote.Text(strings.TrimSuffix(line, "\n")))
+			}
+		default:
 			return answer == "y" || answer == "yes"
-		}
-		for line := range strings.Lines(step.Policies) {
-			fmt.Fprintln(r.env.Out, "  "+quote.Text(strings.TrimSuffix(line, "\n")))
 		}
 	}
 	return r.opts.Yes
@@ -141,7 +161,7 @@ func (r *run) take(ctx context.Context, step *Step) error {
 	}
 	// The traffic and the policies may have changed while the user was reading.
 	request := step.change.request()
-	p, err := r.client.Preview(ctx, request)
+	p, err := r.preview(ctx, request)
 	if err != nil {
 		return err
 	}
@@ -198,7 +218,7 @@ func (r *run) advance(step *Step) {
 				s.Stage, s.Next = Shadow, Promote
 			case Enforce, Promote:
 				s.Stage, s.Next = Enforced, ""
-			case Update:
+			case Update, Revise:
 				s.Next = map[Stage]Action{Learning: Try, Alert: Enforce}[s.Stage]
 			}
 			if slices.Contains(step.change.services, s.Name) {
@@ -213,7 +233,7 @@ func (r *run) conclude() {
 	planned := slices.ContainsFunc(r.report.Steps, func(s *Step) bool { return s.State == Planned && (s.Action != Close || r.opts.Close) })
 	written := slices.ContainsFunc(r.report.Steps, func(s *Step) bool { return s.State == Written })
 	open := r.opts.Close && r.facts.team && !r.closed()
-	r.report.Done = !planned && !written && !open && !slices.ContainsFunc(r.report.Services, func(s *Service) bool { return !s.protected() })
+	r.report.Done = !planned && !written && !open && !r.undecided && !slices.ContainsFunc(r.report.Services, func(s *Service) bool { return !s.protected() })
 	switch {
 	case planned && r.answers == nil:
 		r.report.Next = r.command("--yes")
@@ -248,6 +268,9 @@ func (r *run) command(more ...string) string {
 	}
 	if len(r.opts.Accept) > 0 {
 		words = append(words, "--accept "+quote.Shell(strings.Join(r.opts.Accept, ",")))
+	}
+	for _, answer := range r.pendingAnswers() {
+		words = append(words, "--answer "+quote.Shell(answer))
 	}
 	if r.opts.Close && !slices.Contains(more, "--close") {
 		words = append(words, "--close")

@@ -17,7 +17,10 @@ type document struct {
 	key       policy.Key
 	text      string // to apply
 	generated string // to merge into a file, which may have manual edits
-	shared    bool   // its selector may list several services
+
+	rules    []api.ProposedRule   // the reasons for what it adds
+	removes  []string             // the permissions that it takes from an active policy
+	revision *policyedit.Revision // if set, files get this edit instead of generated
 }
 
 // change is the content of a step.
@@ -51,7 +54,7 @@ func (r *run) plan(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, action := range []Action{Update, Try, TryShadow, Enforce, Promote} {
+	for _, action := range []Action{Update, Revise, Try, TryShadow, Enforce, Promote} {
 		if err := r.planStep(ctx, action, docs); err != nil {
 			return err
 		}
@@ -64,6 +67,9 @@ func (r *run) documents(ctx context.Context, s *Service) ([]document, error) {
 	own := r.facts.own(s.Name)
 	if s.Next == "" || s.Next == Enforce || s.Next == Try && len(own) > 0 {
 		return nil, nil
+	}
+	if s.Next == Revise {
+		return r.revisions(ctx, s.Name)
 	}
 	docs, err := r.generate(ctx, s.Name)
 	switch {
@@ -119,11 +125,11 @@ func (r *run) planStep(ctx context.Context, action Action, docs map[string][]doc
 		if len(services) == 0 {
 			return nil
 		}
-		p, err := r.client.Preview(ctx, step.change.request())
+		p, err := r.preview(ctx, step.change.request())
 		if err != nil {
 			return err
 		}
-		if !r.blockHarmed(services, p, action == Enforce || action == Promote) {
+		if !r.blockHarmed(services, p, action == Enforce || action == Promote || action == Revise) {
 			step.Risks, step.breaks = r.risks(p, action), p.Breaks
 			r.report.Steps = append(r.report.Steps, step)
 			return nil
@@ -143,6 +149,9 @@ func (r *run) newStep(action Action, docs map[string][]document) (*Step, []*Serv
 		if c.mode != "" && c.mode != s.Mode && !r.facts.team {
 			c.services = append(c.services, s.Name)
 		}
+		if action == Enforce {
+			step.Rules = append(step.Rules, r.closedDirections(s.Name)...)
+		}
 		for _, d := range docs[s.Name] { // services may share a policy; the next run adds the rules of the second one
 			if !slices.ContainsFunc(c.docs, func(other document) bool { return other.key == d.key }) {
 				c.docs = append(c.docs, d)
@@ -157,8 +166,11 @@ func (s *Step) setChange(c change) {
 	var texts []string
 	for _, d := range c.docs {
 		texts = append(texts, strings.TrimRight(d.text, "\n")+"\n")
+		s.Rules = append(s.Rules, d.rules...)
+		s.Removes = append(s.Removes, d.removes...)
 	}
-	s.change, s.Policies = c, strings.Join(texts, "---\n")
+	s.change = c
+	s.Policies = strings.Join(texts, "---\n")
 }
 
 // blockHarmed blocks the services at the ends of the edges that a preview breaks, and all of them if a step that
@@ -183,6 +195,9 @@ func (r *run) blockHarmed(services []*Service, p api.Preview, enforces bool) (bl
 
 // risks returns the warnings to show before a step, in addition to the risks that were accepted.
 func (r *run) risks(p api.Preview, action Action) []string {
+	if action == Revise {
+		return []string{"the edit applies at once, in the present mode of each service"}
+	}
 	if action != Enforce && action != Promote && action != Close {
 		return nil
 	}

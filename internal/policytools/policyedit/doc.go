@@ -1,3 +1,3 @@
-// Package policyedit adds rules to policy files and merges regenerated policies, preserving comments, order and
+// Package policyedit edits the rules of policy files and merges regenerated policies, preserving comments, order and
 // layout.
 package policyedit

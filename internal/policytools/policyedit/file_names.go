@@ -17,6 +17,8 @@ type FileNames struct {
 	dir  string
 	of   map[policy.Key]string // policies of the folder
 	used map[string]bool
+
+	Policies []*policy.Policy // in the folder
 }
 
 // NewFileNames indexes the policies in dir, which need not exist.
@@ -41,6 +43,7 @@ func NewFileNames(dir string) (*FileNames, error) {
 		}
 		for _, p := range list {
 			n.of[p.Key()] = filepath.Base(f)
+			n.Policies = append(n.Policies, &p)
 		}
 	}
 	return n, nil

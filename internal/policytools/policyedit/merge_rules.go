@@ -122,9 +122,17 @@ func find(text []byte, key policy.Key) *policy.Policy {
 
 // rulesOf formats permissions as a list of rules, with one rule for each peer.
 func rulesOf(p policy.Policy, d policy.Direction, add []permission) (string, error) {
-	var rules []policy.Rule
+	text, err := policy.MarshalShort(*withRules(p, d, rulesByPeer(add)))
+	if err == nil {
+		text, err = Rules(text, d.String())
+	}
+	return string(text), err
+}
+
+// rulesByPeer returns one rule for each peer of the permissions.
+func rulesByPeer(list []permission) (rules []policy.Rule) {
 	at := map[string]int{}
-	for _, x := range add {
+	for _, x := range list {
 		peer := permission{peer: x.peer}.key()
 		i, known := at[peer]
 		if !known {
@@ -139,15 +147,5 @@ func rulesOf(p policy.Policy, d policy.Direction, add []permission) (string, err
 			rules[i].Ports = append(rules[i].Ports, *x.port)
 		}
 	}
-	p.Spec.Ingress, p.Spec.Egress = nil, nil
-	if d == policy.Ingress {
-		p.Spec.Ingress = rules
-	} else {
-		p.Spec.Egress = rules
-	}
-	text, err := policy.MarshalShort(p)
-	if err == nil {
-		text, err = Rules(text, d.String())
-	}
-	return string(text), err
+	return rules
 }

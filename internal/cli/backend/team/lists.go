@@ -110,14 +110,23 @@ func (n *namespace) policyRows() []api.Policy {
 
 // generate implements api.PathGenerate.
 func (g *Graphs) generate(ctx context.Context, q url.Values) (string, error) {
-	ofService, _, _ := strings.Cut(q.Get("service"), "/")
-	n, err := g.load(ctx, cmp.Or(ofService, q.Get("namespace"), g.Namespace()))
+	p, err := g.Propose(ctx, api.ProposalRequest{
+		Namespace: q.Get("namespace"), Service: q.Get("service"), Format: q.Get("format"),
+		OpenSilent: q.Get("open-silent") == "true", ObservedOnly: q.Get("observed-only") == "true",
+	})
+	return p.YAML, err
+}
+
+// Propose implements api.PathProposal.
+func (g *Graphs) Propose(ctx context.Context, r api.ProposalRequest) (api.Proposal, error) {
+	ofService, _, _ := strings.Cut(r.Service, "/")
+	n, err := g.load(ctx, cmp.Or(ofService, r.Namespace, g.Namespace()))
 	if err != nil {
-		return "", err
+		return api.Proposal{}, err
 	}
 	o := flow.Options{
-		Namespace: n.name, Service: q.Get("service"), Format: flow.Format(q.Get("format")), Nodes: n.observers, Now: n.now,
-		OpenSilent: q.Get("open-silent") == "true", ObservedOnly: q.Get("observed-only") == "true",
+		Namespace: n.name, Service: r.Service, Format: flow.Format(r.Format), Nodes: n.observers, Now: n.now,
+		OpenSilent: r.OpenSilent, ObservedOnly: r.ObservedOnly, Active: n.state.Policies.Set, Answers: r.Answers,
 		Listening: map[identity.Service][]identity.ContainerPort{}, Profiles: map[identity.Service]flow.Profile{},
 	}
 	for id, s := range n.services {
@@ -129,6 +138,5 @@ func (g *Graphs) generate(ctx context.Context, q url.Values) (string, error) {
 		o.Notes = append(o.Notes, "Incomplete: "+gap+".")
 	}
 	o.Notes = append(o.Notes, "Services without recorded connections get no policy.")
-	text, err := flow.Render(flow.Suggest(declared.WithInferred(n.edges, n.unseen), n.view, o))
-	return string(text), err
+	return flow.Propose(flow.Suggest(declared.WithInferred(n.edges, n.unseen), n.view, o))
 }

@@ -43,9 +43,9 @@ func TestAddAPIServer(t *testing.T) {
 		})
 		ix.Upsert(identity.Workload{ID: "hook-1", Namespace: "shop", Name: "hook-1", Node: tt.node, Service: hook, Labels: identity.Labels{"app": "hook"},
 			Addrs: []netip.Addr{addr("10.1.0.2")}, Local: true, Source: identity.SourceCNI})
-		text, err := flow.Render(flow.Suggest(WithInferred(tt.edges, AddAPIServer(nil, tt.edges, ix.View(), tt.hooks)), ix.View(), flow.Options{}))
-		if err != nil || strings.Contains(string(text), "apiServer: true") != tt.want {
-			t.Errorf("%s: want a rule for the API server: %t; got %v\n%s", tt.name, tt.want, err, text)
+		p, err := flow.Propose(flow.Suggest(WithInferred(tt.edges, AddAPIServer(nil, tt.edges, ix.View(), tt.hooks)), ix.View(), flow.Options{}))
+		if err != nil || strings.Contains(p.YAML, "apiServer: true") != tt.want {
+			t.Errorf("%s: want a rule for the API server: %t; got %v\n%s", tt.name, tt.want, err, p.YAML)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package query
 
 import (
 	"context"
-	"fmt"
 	"net/netip"
 	"slices"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 )
@@ -65,32 +63,6 @@ func markHosts(nodes []api.GraphNode, view *identity.View) {
 			n.Nodes = &[]string{view.NodeAt(addr)}
 		}
 	}
-}
-
-// Generate returns policies that allow the learned edges.
-func (q *Service) Generate(ctx context.Context, r api.GenerateRequest) (string, error) {
-	o := flow.Options{Namespace: r.Namespace, Service: r.Service, Format: flow.Format(r.Format), OpenSilent: r.OpenSilent, ObservedOnly: r.ObservedOnly,
-		Listening: map[identity.Service][]identity.ContainerPort{}}
-	ev := q.Observer.Evidence(ctx)
-	o.LabelOrder, o.Nodes, o.Now = q.Config.LabelOrder, q.Cluster.Observers(), q.Now()
-	for s, report := range ev.Services {
-		o.Listening[s] = report.Listening
-	}
-	for _, gap := range ev.Gaps {
-		o.Notes = append(o.Notes, "Incomplete: "+gap+".")
-	}
-	if text := q.Attach.DockerResolverWarning(); text != "" {
-		o.Notes = append(o.Notes, text+".")
-	}
-	if n := len(slices.DeleteFunc(slices.Clone(ev.Unseen), declared.Dependency.Inferred)); n > 0 && o.Service+o.Namespace == "" {
-		o.Notes = append(o.Notes, fmt.Sprintf("Declared but not seen, and not allowed: %d, see bulkhead review.", n))
-	}
-	suggestions := flow.Suggest(declared.WithInferred(ev.Edges, ev.Unseen), ev.View, o)
-	if err := q.mentionGrants(suggestions); err != nil {
-		return "", err
-	}
-	text, err := flow.Render(suggestions)
-	return string(text), err
 }
 
 // GraphAt returns the graph as it was at a time, evaluated against the policies and modes of that time. Its notes

@@ -57,6 +57,7 @@ type edgeTraits struct {
 	allowed, denied, would, early bool
 	decided                       int64
 	clients, servers, vips, times int
+	addrs                         int
 }
 
 func sharedOf(e *flow.Edge) sharedEdge {
@@ -68,7 +69,7 @@ func sharedOf(e *flow.Edge) sharedEdge {
 	}
 	return sharedEdge{count: e.Count() + e.WouldDeny() + e.Denied(), activity: e.Activity, last: e.Last, traits: edgeTraits{
 		allowed: e.Allowed(), denied: e.Denied() > 0, would: e.WouldDeny() > 0, early: e.Early, decided: e.Decision.At.UnixNano(),
-		clients: members(e.Clients), servers: members(e.Servers), vips: len(e.VIPs.Items), times: len(e.Times),
+		clients: members(e.Clients), servers: members(e.Servers), vips: len(e.VIPs.Items), times: len(e.Times), addrs: len(e.Addrs.Items),
 	}}
 }
 

@@ -1,0 +1,105 @@
+package flow
+
+import (
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// nodePorts describes the ports that nodes forward. What the ends of such a connection see depends on whether they run
+// on the entry node, so the edges of one placement do not cover the next.
+type nodePorts struct {
+	forwarded map[servicePort]bool        // ports whose clients may appear as the entry node
+	backends  map[ports][]servicePort     // by node port
+	external  map[identity.VIPKey]bool    // ports of load balancers and external addresses that forward in this way
+	callers   map[identity.Service][]need // for each server, the pods that called its node port on another node
+}
+
+var otherPlacement = inferred("node-port", "a call to a node port has other ends when a pod moves to or from that node.")
+
+// findNodePorts indexes the Services that nodes forward, and the calls to their node ports.
+func (s *suggester) findNodePorts(edges []*Edge) {
+	s.nodePorts = nodePorts{
+		forwarded: map[servicePort]bool{},
+		backends:  map[ports][]servicePort{},
+		external:  map[identity.VIPKey]bool{},
+		callers:   map[identity.Service][]need{},
+	}
+	for i := range s.view.Services {
+		for _, p := range s.view.Services[i].Ports {
+			s.addServicePort(&s.view.Services[i], p)
+		}
+	}
+	for _, e := range edges {
+		if _, toNode := e.Server.NodeName(); !toNode || e.Client.Kind != identity.Pod {
+			continue
+		}
+		for _, b := range s.backends[portOf(e)] {
+			n := need{peer: e.Client, ports: []ports{b.ports}, reason: otherPlacement, edges: []*Edge{e}}
+			s.callers[b.service] = append(s.callers[b.service], n)
+		}
+	}
+}
+
+func (s *suggester) addServicePort(ks *identity.KubeService, p identity.ServicePort) {
+	protocol := p.Protocol
+	if protocol == identity.AnyProtocol {
+		protocol = identity.TCP
+	}
+	for _, a := range ks.Addrs {
+		key := identity.VIPKey{Addr: a, Protocol: protocol, Port: p.Port}
+		isExternal := len(ks.ClusterIPs) > 0 && !slices.Contains(ks.ClusterIPs, a)
+		if p.NodePort == 0 && !isExternal {
+			continue
+		}
+		s.external[key] = isExternal && !ks.LocalTraffic
+		for _, b := range s.view.Backends(key) {
+			backend := servicePort{b.Workload.Service, ports{protocol, b.Port}}
+			s.forwarded[backend] = s.forwarded[backend] || !ks.LocalTraffic
+			if at := (ports{protocol, p.NodePort}); p.NodePort != 0 && !slices.Contains(s.backends[at], backend) {
+				s.backends[at] = append(s.backends[at], backend)
+			}
+		}
+	}
+}
+
+// mayBeForwarded reports whether the client of an edge is a node that forwards a port, or appears as one in another
+// placement.
+func (s *suggester) mayBeForwarded(e *Edge) bool {
+	if !s.forwarded[servicePort{e.Server.Service, portOf(e)}] {
+		return false
+	}
+	if e.Client.Kind == identity.Network {
+		return e.Client != apiServer
+	}
+	return e.Client.Kind == identity.Pod && slices.ContainsFunc(e.VIPs.Items, func(it Seen[Dialled]) bool {
+		return s.external[it.What.Key] || s.isNodePort(it.What.Key)
+	})
+}
+
+// isNodePort reports whether a client dialled a node port, and not a Service port with the same number.
+func (s *suggester) isNodePort(key identity.VIPKey) bool {
+	return len(s.backends[ports{key.Protocol, key.Port}]) > 0 && !slices.Contains(s.view.PortsOf(key.Addr), key)
+}
+
+// addOtherPlacements adds the needs that a pod's calls to node ports have once the pods run elsewhere. At its own node
+// the client calls the backend, and at another one that node. The server sees the client only if it runs on that node.
+func (s *suggester) addOtherPlacements(set needSet, svc identity.Service, dir policy.Direction) {
+	if s.ObservedOnly {
+		return
+	}
+	if dir == policy.Ingress {
+		for _, n := range s.callers[svc] {
+			set.addNeed(n)
+		}
+		return
+	}
+	for _, e := range s.out[svc] {
+		for _, it := range e.VIPs.Items {
+			if key := it.What.Key; s.isNodePort(key) {
+				set.addNeed(need{peer: anyNode, ports: []ports{{key.Protocol, key.Port}}, reason: otherPlacement, edges: []*Edge{e}})
+			}
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package flow
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// askPublished asks who may call each port that has clients outside the cluster. A few clients may be the only
+// intended ones, the first visitors of a public site, or scanners, and nothing in the traffic distinguishes these.
+func (s *suggester) askPublished(svc identity.Service) (out []question) {
+	published := func(e *Edge) bool { return s.canExpress(e) && (s.isFromOutside(e) || s.mayBeForwarded(e)) }
+	for _, edges := range byPort(s.in[svc], published) {
+		out = append(out, s.publishedPort(svc, edges))
+	}
+	return out
+}
+
+func (s *suggester) isFromOutside(e *Edge) bool {
+	return e.Client.Kind == identity.World && !s.outsideWorld(e.Client)
+}
+
+func (s *suggester) publishedPort(svc identity.Service, edges []*Edge) question {
+	p := portOf(edges[0])
+	clients := s.outsideClientsOf(edges)
+	q := question{
+		kind: "published", port: p, dir: policy.Ingress, required: true,
+		text: fmt.Sprintf("Who may call %s of %s from outside? It was called by %s.", p, svc, clients),
+		// A pod that calls a node port is evidence for the question, but keeps its own rule.
+		edges: slices.DeleteFunc(slices.Clone(edges), func(e *Edge) bool { return e.Client.Kind == identity.Pod }),
+	}
+	public := wider("published", "The port is open to the outside.")
+	outside := choice{name: "outside", effect: "every address outside the cluster, and no further workload", replaces: true}
+	outside.needs = []need{{ports: []ports{p}, addrs: clients.addrs, reason: public}}
+	nobody := choice{name: "nobody", effect: "no outside client, not even these", replaces: true}
+	switch {
+	case s.forwarded[servicePort{svc, p}]:
+		// Whether a client keeps its address depends on the node of the pod, so no list of addresses holds.
+		q.text += " Nodes forward its clients under their own address; to admit single addresses, set externalTrafficPolicy: Local."
+		outside.needs = append(outside.needs, need{peer: anyNode, ports: []ports{p}, reason: public})
+		nobody.effect = "nobody through a node port or load balancer, not even these"
+		q.choices = []choice{outside, nobody}
+	case clients.more:
+		q.choices = []choice{outside, nobody}
+	default:
+		q.choices = []choice{{name: "addresses", effect: "only these addresses"}, outside, nobody}
+	}
+	if clients.arePublic() {
+		q.assumed = outside.name
+	}
+	return q
+}
+
+// outsideClients are the clients of a published port.
+type outsideClients struct {
+	addrs  []netip.Addr // sorted
+	more   bool         // further addresses were not recorded
+	others []string     // nodes, named networks, and pods that used a node port
+}
+
+func (s *suggester) outsideClientsOf(edges []*Edge) (out outsideClients) {
+	for _, e := range edges {
+		if e.Client.Kind != identity.World {
+			out.others = append(out.others, e.Client.String())
+			continue
+		}
+		addrs := s.clientAddrs(e)
+		out.addrs = ordered.Addrs(out.addrs, addrs)
+		out.more = out.more || e.Addrs.More && len(addrs) == len(e.Addrs.Items)
+	}
+	return out
+}
+
+// clientAddrs returns the addresses of an edge's outside clients. One edge can stand for many of them. If policy has
+// denied some, only those that it allows are evidence.
+func (s *suggester) clientAddrs(e *Edge) []netip.Addr {
+	addrs := addrsOf(e, policy.Ingress)
+	server := s.view.StandIn(e.Server.Service)
+	if e.Client.Addr.IsValid() || e.Decision.Accepted || e.Denied()+e.WouldDeny() == 0 || s.Active == nil || server == nil {
+		return addrs
+	}
+	return slices.DeleteFunc(addrs, func(a netip.Addr) bool {
+		c := policy.Connection{
+			Client: identity.Peer{Kind: identity.World, Addr: a}, Server: identity.Peer{Kind: identity.Pod, Workload: server},
+			Protocol: e.Protocol, Port: e.Port,
+		}
+		return s.Active.EvaluateSide(s.view, c, policy.Ingress).Verdict != policy.Allow
+	})
+}
+
+// arePublic reports whether the clients show that the port is public: they come from more networks of the internet than
+// a policy would list, or have more addresses there than are recorded.
+func (c outsideClients) arePublic() bool {
+	networks := map[netip.Prefix]bool{}
+	for _, a := range c.addrs {
+		bits := 48
+		if a.Is4() {
+			bits = 24
+		}
+		if isPublic(a) {
+			networks[netip.PrefixFrom(a, bits).Masked()] = true
+		}
+	}
+	return len(networks) > maxListedAddresses || c.more && !slices.ContainsFunc(c.addrs, func(a netip.Addr) bool { return !isPublic(a) })
+}
+
+func (c outsideClients) String() string {
+	names := ordered.Union(c.others)
+	for _, a := range c.addrs {
+		names = append(names, a.String())
+	}
+	if c.more {
+		return fmt.Sprintf("more than %d addresses", len(c.addrs))
+	}
+	if len(names) == 0 {
+		return "clients whose addresses were not recorded"
+	}
+	return count.List(names, len(names))
+}

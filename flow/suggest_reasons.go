@@ -1,0 +1,172 @@
+package flow
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
+)
+
+// reason explains a rule. The comment in the YAML and the [api.ProposedRule] are both derived from it. The zero value
+// stands for observed traffic that needs no explanation.
+type reason struct {
+	basis       string // one of api.Basis*; empty for observed traffic
+	name        string // see api.ProposedRule.Reason
+	text        string
+	uncommented bool // the reason is so common that the YAML omits it
+}
+
+func inferred(name, text string) reason {
+	return reason{basis: api.BasisInferred, name: name, text: text}
+}
+
+func wider(name, text string) reason { return reason{basis: api.BasisWider, name: name, text: text} }
+
+// remark returns a reason that only explains how observed traffic is written.
+func remark(text string) reason { return reason{text: text} }
+
+// The reasons without a comment.
+var (
+	releaseTracks = reason{api.BasisInferred, "tracks", "a peer behind a Service includes its future release tracks.", true}
+	nodeGroup     = reason{api.BasisInferred, "nodes", "a node stands for all nodes of its role, because nodes are replaced.", true}
+	longAnswers   = reason{api.BasisInferred, "dns-over-tcp", "a truncated DNS response is requested again over TCP.", true}
+)
+
+// comment returns the line above the rule, or "".
+func (r reason) comment() string {
+	switch {
+	case r.uncommented:
+		return ""
+	case r.basis == api.BasisInferred || r.basis == api.BasisAccepted:
+		return simulate.InferredMark + r.text
+	}
+	return clean(r.text)
+}
+
+// inference returns the text of an inferred reason. Needs are sorted by it, so that inferred rules come last.
+func (r reason) inference() string {
+	if r.basis == api.BasisWider {
+		return ""
+	}
+	return r.text
+}
+
+// and combines two reasons for one rule. The basis that departs further from the observed traffic prevails.
+func (r reason) and(o reason) reason {
+	order := []string{"", api.BasisAccepted, api.BasisInferred, api.BasisWider}
+	if slices.Index(order, o.basis) > slices.Index(order, r.basis) {
+		r, o = o, r
+	}
+	r.text = strings.TrimSpace(r.sentence() + " " + o.sentence())
+	return r
+}
+
+// sentence returns the text as a sentence of its own. That of an inferred reason continues simulate.InferredMark.
+func (r reason) sentence() string {
+	if r.text == "" || r.basis != api.BasisInferred && r.basis != api.BasisAccepted {
+		return r.text
+	}
+	return strings.ToUpper(r.text[:1]) + r.text[1:]
+}
+
+// describe returns the proposed rules for a need. ofPeer is the reason that [suggester.peersOf] has returned.
+func (n *need) describe(svc identity.Service, dir policy.Direction, ofPeer reason) (out []api.ProposedRule) {
+	add := func(why reason, portNames []string, edges []*Edge) {
+		out = append(out, api.ProposedRule{
+			Service: svc.String(), Direction: dir.String(), Basis: why.basis, Reason: why.name, Text: why.sentence(),
+			Peer: n.peerName(), Ports: portNames, Evidence: connections(edges), Question: n.question,
+		})
+	}
+	why := n.reason.and(ofPeer)
+	if why.basis != "" {
+		add(why, n.portNames(), n.edges)
+		return out
+	}
+	byBasis := map[string]*need{api.BasisObserved: {}, api.BasisAccepted: {}, api.BasisInferred: {}}
+	for _, p := range n.ports {
+		edges := slices.DeleteFunc(slices.Clone(n.edges), func(e *Edge) bool { return portOf(e) != p })
+		part := byBasis[basisOf(edges)]
+		part.ports = append(part.ports, p)
+		part.edges = append(part.edges, edges...)
+	}
+	for _, why := range []reason{{basis: api.BasisObserved, text: why.text}, {basis: api.BasisAccepted, text: why.text}, longAnswers} {
+		if part := byBasis[why.basis]; len(part.ports) > 0 {
+			add(why, part.portNames(), part.edges)
+		}
+	}
+	return out
+}
+
+// basisOf returns the basis of one port of an observed need. Only the TCP port of DNS can lack an edge.
+func basisOf(edges []*Edge) string {
+	switch {
+	case len(edges) == 0:
+		return api.BasisInferred
+	case slices.ContainsFunc(edges, func(e *Edge) bool { return e.Decision.Accepted }):
+		return api.BasisAccepted
+	}
+	return api.BasisObserved
+}
+
+// describeClosed returns the proposed rule for a direction without traffic that the policy isolates.
+func (s *suggester) describeClosed(svc identity.Service, dir policy.Direction) api.ProposedRule {
+	text := "No outgoing connection was seen, so the first one will be denied."
+	if dir == policy.Ingress {
+		text = "No client was seen, so the first one will be denied."
+	}
+	return api.ProposedRule{
+		Service: svc.String(), Direction: dir.String(), Basis: api.BasisClosed, Reason: "silent", Text: text, Watched: s.observedFor(svc),
+	}
+}
+
+// describeOpen returns the proposed rule for a direction that the policy does not isolate.
+func describeOpen(svc identity.Service, dir policy.Direction) api.ProposedRule {
+	return api.ProposedRule{
+		Service: svc.String(), Direction: dir.String(), Basis: api.BasisWider, Reason: api.ReasonOpen, Peer: "every peer",
+		Text: "This direction stays open, because it may have traffic that was not observed or cannot be expressed.",
+	}
+}
+
+func connections(edges []*Edge) (out []api.Connection) {
+	for _, e := range edges {
+		out = append(out, api.Connection{Client: e.Client.String(), Server: e.Server.String(), Protocol: e.Protocol.String(), Port: e.Port})
+	}
+	return slices.Compact(out)
+}
+
+// peerName describes the peers that a need allows.
+func (n *need) peerName() string {
+	switch {
+	case n.explicit != nil && n.explicit.NamespaceSelector != nil:
+		return "pods with " + metav1.FormatLabelSelector(n.explicit.PodSelector) + " in every namespace"
+	case n.explicit != nil:
+		return "pods with " + metav1.FormatLabelSelector(n.explicit.PodSelector)
+	case len(n.selector) > 0:
+		return "pods with " + metav1.FormatLabelSelector(&metav1.LabelSelector{MatchLabels: n.selector}) + " in " + n.peer.Service.Namespace
+	case n.peer == everyPod:
+		return "every pod"
+	case n.peer == End{}:
+		return "every outside address"
+	case n.peer == anyNode:
+		return "every node"
+	case n.peer == controlPlane:
+		return "the control plane nodes"
+	}
+	return n.peer.String()
+}
+
+func (n *need) portNames() (out []string) {
+	if n.span != (portRange{}) {
+		return []string{fmt.Sprintf("%s-%d", PortName(n.span.protocol, n.span.first), n.span.last)}
+	}
+	for _, p := range n.ports {
+		out = append(out, p.String())
+	}
+	return out
+}

@@ -1,0 +1,47 @@
+package flow
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// askScraper offers the role of a scraper to a client that calls most services. The role widens only its egress: a
+// target with a policy must still admit it.
+func (s *suggester) askScraper(svc identity.Service) []question {
+	if !s.clients[svc] {
+		return nil
+	}
+	q := question{kind: "scraper", dir: policy.Egress}
+	var used []ports
+	var targets set
+	for _, edges := range byPort(s.out[svc], s.isScrape) {
+		q.edges = append(q.edges, edges...)
+		used = append(used, portOf(edges[0]))
+	}
+	if len(used) == 0 {
+		return nil
+	}
+	for _, e := range q.edges {
+		targets = targets.with(e.Server.Service)
+	}
+	slices.SortFunc(q.edges, func(a, b *Edge) int { return a.Key.Compare(b.Key) })
+	onPorts := need{peer: everyPod, ports: used, reason: wider("scraper", "It is a scraper, so it may call every pod on these ports.")}
+	anyPort := need{peer: everyPod, reason: wider("scraper", "It calls most services, so it may call every pod.")}
+	q.text = fmt.Sprintf("May %s call future workloads, as a scraper does? It calls %d services.", svc, len(targets))
+	q.choices = []choice{
+		{name: "observed", effect: "only these services"},
+		{name: "ports", effect: "every pod that admits it, on " + count.List(onPorts.portNames(), 10), replaces: true, needs: []need{onPorts}},
+		{name: "all", effect: "every pod that admits it, on all ports", replaces: true, needs: []need{anyPort}},
+	}
+	return []question{q}
+}
+
+// isScrape reports whether a scraper's rule for every pod would replace the rule of an edge.
+func (s *suggester) isScrape(e *Edge) bool {
+	_, isDynamic := s.dynamic[e]
+	return e.Server.Kind == identity.Pod && !s.builtIn(e, policy.Egress) && s.canExpress(e) && !isDynamic
+}

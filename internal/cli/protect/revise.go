@@ -1,0 +1,241 @@
+package protect
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// comparison is an active policy of a service beside the one that would be generated now.
+type comparison struct {
+	live     *policy.Policy
+	text     string // of live
+	proposed []policyedit.Permission
+	rules    []api.ProposedRule // the reasons for proposed
+}
+
+// decideRevision handles the questions about a service that has active policies. These are the user's decision, so the
+// generator's questions are raised only if the user wants them narrowed. A new answer makes a revision the next step.
+func (r *run) decideRevision(ctx context.Context, s *Service) error {
+	list, err := r.compare(ctx, s.Name)
+	if err != nil || s.Next == Update {
+		return err
+	}
+	var wide []policyedit.Permission
+	for _, c := range list {
+		wide = append(wide, c.wide()...)
+	}
+	if len(wide) > 0 {
+		q := wideQuestion(s.Name, wide)
+		if q.Answer = r.allAnswers()[q.ID]; q.Answer == "" && r.recorded(s.Name)[q.ID] == keepChoice {
+			q.Answer = keepChoice
+		}
+		if r.raise(q).Answer == narrowChoice {
+			if required, err := r.raiseAll(ctx, s.Name); err != nil || len(required) > 0 {
+				r.undecided = true
+				return err
+			}
+		}
+	}
+	docs, err := r.revisions(ctx, s.Name)
+	if len(docs) > 0 {
+		s.Next = Revise
+	}
+	return err
+}
+
+// recorded returns the answers in the active policies of a service.
+func (r *run) recorded(service string) proposal.Answers {
+	var list []*policy.Policy
+	for _, p := range r.facts.own(service) {
+		if parsed := parseOne(p.YAML); parsed != nil {
+			list = append(list, parsed)
+		}
+	}
+	return proposal.Recorded(list...).Of(service)
+}
+
+func parseOne(text string) *policy.Policy {
+	list, err := policy.Parse("policy", []byte(text))
+	if err != nil || len(list) != 1 {
+		return nil
+	}
+	return &list[0]
+}
+
+// compare returns the comparisons for those active policies of a service that a revision might change.
+func (r *run) compare(ctx context.Context, service string) (out []comparison, err error) {
+	for _, p := range r.facts.own(service) {
+		c := comparison{live: parseOne(p.YAML), text: p.YAML}
+		if c.live == nil || len(c.wide())+len(r.allAnswers().Of(service)) == 0 {
+			continue
+		}
+		format := "native"
+		if !c.live.Native() {
+			format = "kubernetes"
+		}
+		docs, err := r.generateAs(ctx, service, format)
+		if err != nil || len(docs) == 0 { // without evidence, there is nothing to narrow it to
+			return nil, err
+		}
+		if fresh := parseOne(docs[0].text); fresh != nil {
+			c.proposed = policyedit.Permissions(fresh)
+			c.rules = docs[0].rules
+			out = append(out, c)
+		}
+	}
+	return out, nil
+}
+
+// wide returns the broad permissions that would not be generated, in the directions that would be isolated.
+func (c *comparison) wide() []policyedit.Permission {
+	return slices.DeleteFunc(policyedit.Permissions(c.live), func(x policyedit.Permission) bool {
+		leftOpen := func(r api.ProposedRule) bool {
+			return r.Reason == api.ReasonOpen && r.Direction == x.Direction.String()
+		}
+		return broadPeer(x.Peer) == "" || x.In(c.proposed) || slices.ContainsFunc(c.rules, leftOpen)
+	})
+}
+
+// revisions returns the active policies of a service, edited for the answers that they do not record yet.
+func (r *run) revisions(ctx context.Context, service string) (docs []document, err error) {
+	list, err := r.compare(ctx, service)
+	if err != nil || len(list) == 0 {
+		return nil, err
+	}
+	questions, err := r.questionsOf(ctx, service)
+	if err != nil {
+		return nil, err
+	}
+	recorded := r.recorded(service)
+	questions = slices.DeleteFunc(questions, func(q api.Question) bool { return q.Answer == "" || q.Answer == recorded[q.ID] })
+	answers := proposal.Answers{}
+	for _, q := range questions {
+		answers[q.ID] = q.Answer
+	}
+	wideID := wideQuestion(service, nil).ID
+	choice := r.allAnswers()[wideID]
+	if choice == keepChoice && recorded[wideID] != keepChoice {
+		answers[wideID] = keepChoice
+	}
+	for _, c := range list {
+		revision := c.revision(questions, choice == narrowChoice)
+		if len(answers) > 0 {
+			all := proposal.Recorded(c.live)
+			maps.Copy(all, answers)
+			revision.Annotations = map[string]string{proposal.Annotation: all.AnnotationValue(c.live.Namespace)}
+		}
+		if len(revision.Remove)+len(revision.Add)+len(revision.Annotations) == 0 {
+			continue
+		}
+		text, err := revision.Apply(c.text)
+		if err != nil {
+			return nil, fmt.Errorf("revise the policy of %s: %w", service, err)
+		}
+		docs = append(docs, document{
+			key: revision.Key, text: text, revision: &revision, rules: c.reasons(revision.Add), removes: permissionTexts(service, revision.Remove),
+		})
+	}
+	return docs, nil
+}
+
+// revision returns the permissions to remove and add for newly answered questions. It removes the wide ones on their
+// ports, or all of them if narrow is set, and adds the generated ones on the ports that are affected.
+func (c *comparison) revision(answered []api.Question, narrow bool) policyedit.Revision {
+	out := policyedit.Revision{Key: c.live.Key()}
+	live := policyedit.Permissions(c.live)
+	wide := c.wide()
+	for _, x := range live {
+		about := func(q api.Question) bool { return isAbout(q, x) }
+		isWide := x.In(wide) && (narrow || slices.ContainsFunc(answered, about))
+		isRefused := isOutside(x.Peer) && !x.In(c.proposed) && slices.ContainsFunc(answered, func(q api.Question) bool { return denies(q) && about(q) })
+		if isWide || isRefused {
+			out.Remove = append(out.Remove, x)
+		}
+	}
+	for _, x := range c.proposed {
+		replaces := func(removed policyedit.Permission) bool {
+			return removed.Direction == x.Direction && overlap(removed.Port, x.Port)
+		}
+		needed := slices.ContainsFunc(out.Remove, replaces) || slices.ContainsFunc(answered, func(q api.Question) bool { return isAbout(q, x) })
+		if needed && c.live.Isolates(x.Direction) && !x.In(live) {
+			out.Add = append(out.Add, x)
+		}
+	}
+	return out
+}
+
+// reasons returns the proposed rules for the directions and ports of added permissions.
+func (c *comparison) reasons(added []policyedit.Permission) []api.ProposedRule {
+	return slices.DeleteFunc(slices.Clone(c.rules), func(r api.ProposedRule) bool {
+		return r.Peer == "" || !slices.ContainsFunc(added, func(x policyedit.Permission) bool {
+			isList := x.Port != nil && x.Port.Port != nil && x.Port.EndPort == nil && len(r.Ports) > 0
+			return x.Direction.String() == r.Direction && (!isList || slices.Contains(r.Ports, portText(x.Port)))
+		})
+	})
+}
+
+// isOutside reports whether a peer names clients that are not workloads.
+func isOutside(p *policy.Peer) bool {
+	return p != nil && (p.Kind() == policy.PeerIPBlock || p.Kind() == policy.PeerNetwork || p.Kind() == policy.PeerNodes)
+}
+
+// isAbout reports whether a permission has the direction and the port of a question's evidence.
+func isAbout(q api.Question, x policyedit.Permission) bool {
+	return slices.ContainsFunc(q.Evidence, func(c api.Connection) bool {
+		if q.Direction != x.Direction.String() {
+			return false
+		}
+		first, last := numbers(x.Port)
+		return x.Port == nil || protocolOf(x.Port) == c.Protocol && first <= int32(c.Port) && int32(c.Port) <= last
+	})
+}
+
+// overlap reports whether two ports may have a number in common. A nil port stands for all.
+func overlap(a, b *policy.Port) bool {
+	if a == nil || b == nil {
+		return true
+	}
+	aFirst, aLast := numbers(a)
+	bFirst, bLast := numbers(b)
+	return protocolOf(a) == protocolOf(b) && aFirst <= bLast && bFirst <= aLast
+}
+
+// numbers returns the range of numbers that a port may stand for. A name may stand for any.
+func numbers(p *policy.Port) (first, last int32) {
+	switch {
+	case p == nil || p.Port == nil || p.Port.Type == intstr.String:
+		return 0, 65535
+	case p.EndPort != nil:
+		return p.Port.IntVal, *p.EndPort
+	}
+	return p.Port.IntVal, p.Port.IntVal
+}
+
+// closedDirections returns a proposed rule for each direction in which the active policies of a service allow nothing.
+func (r *run) closedDirections(service string) (out []api.ProposedRule) {
+	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
+		isolated := false
+		allows := false
+		for _, p := range r.facts.selecting(service, func(p activePolicy) bool { return !p.shadow() }) {
+			if parsed := parseOne(p.YAML); parsed != nil {
+				isolated = isolated || parsed.Isolates(d)
+				allows = allows || slices.ContainsFunc(parsed.Rules(d), func(r policy.Rule) bool { return r.Action == policy.ActionAllow })
+			}
+		}
+		if isolated && !allows {
+			out = append(out, api.ProposedRule{
+				Service: service, Direction: d.String(), Basis: api.BasisClosed, Reason: "no-rule", Text: "No rule allows a connection in this direction.",
+			})
+		}
+	}
+	return out
+}

@@ -1,0 +1,52 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
+)
+
+// Generate returns policies that allow the learned edges, as YAML.
+func (q *Service) Generate(ctx context.Context, r api.GenerateRequest) (string, error) {
+	p, err := q.Propose(ctx, api.ProposalRequest{
+		Namespace: r.Namespace, Service: r.Service, Format: r.Format, OpenSilent: r.OpenSilent, ObservedOnly: r.ObservedOnly,
+	})
+	return p.YAML, err
+}
+
+// Propose returns policies that allow the learned edges, with the reason for each rule.
+func (q *Service) Propose(ctx context.Context, r api.ProposalRequest) (api.Proposal, error) {
+	format := flow.Format(r.Format)
+	if format != "" && format != flow.Native && format != flow.Kubernetes {
+		return api.Proposal{}, api.Errorf(api.BadRequest, "format %q: want native or kubernetes", r.Format)
+	}
+	ev := q.Observer.Evidence(ctx)
+	o := flow.Options{
+		Namespace: r.Namespace, Service: r.Service, Format: format, OpenSilent: r.OpenSilent, ObservedOnly: r.ObservedOnly,
+		LabelOrder: q.Config.LabelOrder, Nodes: q.Cluster.Observers(), Now: q.Now(),
+		Active: q.Desired.Snapshot().Policies.Set, Answers: r.Answers,
+		Listening: map[identity.Service][]identity.ContainerPort{},
+	}
+	for s, report := range ev.Services {
+		o.Listening[s] = report.Listening
+	}
+	for _, gap := range ev.Gaps {
+		o.Notes = append(o.Notes, "Incomplete: "+gap+".")
+	}
+	if text := q.Attach.DockerResolverWarning(); text != "" {
+		o.Notes = append(o.Notes, text+".")
+	}
+	if n := len(slices.DeleteFunc(slices.Clone(ev.Unseen), declared.Dependency.Inferred)); n > 0 && o.Service+o.Namespace == "" {
+		o.Notes = append(o.Notes, fmt.Sprintf("Declared but not seen, and not allowed: %d, see bulkhead review.", n))
+	}
+	suggestions := flow.Suggest(declared.WithInferred(ev.Edges, ev.Unseen), ev.View, o)
+	if err := q.mentionGrants(suggestions); err != nil {
+		return api.Proposal{}, err
+	}
+	return flow.Propose(suggestions)
+}

@@ -1,0 +1,116 @@
+// Package proposal has what the generator and the commands share about an [api.Proposal]: the answers to its
+// questions, and its description as text.
+//
+// An answer is recorded in an annotation of the policy that implements it. It therefore needs no store of its own: it
+// reaches every node with the policy, belongs to whoever may write that policy, and follows it into Git and through a
+// rollback.
+package proposal
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Annotation lists the answers for the services of a policy, as in "published:db:TCP/5432=nobody". Its IDs have no
+// namespace, so a policy cannot answer for a service of another one.
+const Annotation = "bulkhead.dev/answers"
+
+// Answers has the name of a choice for each question ID.
+type Answers map[string]string
+
+// ID returns the ID of a question. port is empty if the question is about the whole service.
+func ID(kind string, service identity.Service, port string) string {
+	return strings.TrimSuffix(kind+":"+service.String()+":"+port, ":")
+}
+
+// ServiceOf returns the service, as namespace/name, that a question ID is about.
+func ServiceOf(id string) string {
+	_, rest, _ := strings.Cut(id, ":")
+	service, _, _ := strings.Cut(rest, ":")
+	return service
+}
+
+// Parse reads answers in the form ID=CHOICE.
+func Parse(list []string) (Answers, error) {
+	out := Answers{}
+	for _, item := range list {
+		id, choice, _ := strings.Cut(item, "=")
+		if choice == "" || !strings.Contains(ServiceOf(id), "/") {
+			return nil, fmt.Errorf("%q: want QUESTION=CHOICE, such as published:shop/db:TCP/5432=nobody", item)
+		}
+		out[id] = choice
+	}
+	return out, nil
+}
+
+// Recorded returns the answers in the annotations of policies. Later policies take precedence.
+func Recorded(policies ...*policy.Policy) Answers {
+	out := Answers{}
+	for _, p := range policies {
+		for item := range strings.FieldsSeq(p.Annotations[Annotation]) {
+			kind, rest, _ := strings.Cut(item, ":")
+			if subject, choice, found := strings.Cut(rest, "="); found {
+				out[kind+":"+p.Namespace+"/"+subject] = choice
+			}
+		}
+	}
+	return out
+}
+
+// Of returns the answers that are about one service.
+func (a Answers) Of(service string) Answers {
+	out := Answers{}
+	for id, choice := range a {
+		if ServiceOf(id) == service {
+			out[id] = choice
+		}
+	}
+	return out
+}
+
+// List returns the answers in the form ID=CHOICE, sorted.
+func (a Answers) List() (out []string) {
+	for _, id := range slices.Sorted(maps.Keys(a)) {
+		out = append(out, id+"="+a[id])
+	}
+	return out
+}
+
+// AnnotationValue returns the value of [Annotation] for a policy in a namespace.
+func (a Answers) AnnotationValue(namespace string) string {
+	items := a.List()
+	for i, item := range items {
+		items[i] = strings.Replace(item, ":"+namespace+"/", ":", 1)
+	}
+	return strings.Join(items, " ")
+}
+
+// Check returns an error for an answer that is not a choice of its question. It also returns the IDs of the answers
+// that belong to none of the questions.
+func (a Answers) Check(questions []api.Question) (unasked []string, err error) {
+	for _, id := range slices.Sorted(maps.Keys(a)) {
+		i := slices.IndexFunc(questions, func(q api.Question) bool { return q.ID == id })
+		if i < 0 {
+			unasked = append(unasked, id)
+			continue
+		}
+		if names := ChoiceNames(questions[i]); !slices.Contains(names, a[id]) {
+			return nil, fmt.Errorf("answer %s=%s: want one of %s", id, a[id], strings.Join(names, ", "))
+		}
+	}
+	return unasked, nil
+}
+
+// ChoiceNames returns the valid answers to a question.
+func ChoiceNames(q api.Question) (out []string) {
+	for _, c := range q.Choices {
+		out = append(out, c.Name)
+	}
+	return out
+}

@@ -1,0 +1,103 @@
+package proposal
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+)
+
+// maxNamed is the number of services that a line names before it counts the others.
+const maxNamed = 8
+
+// listOrder has the bases in the order in which they are listed.
+var listOrder = []string{api.BasisWider, api.BasisAccepted, api.BasisInferred, api.BasisClosed, api.BasisObserved}
+
+// Describe returns lines that list what rules do beyond allowing the observed traffic. Wider and accepted rules get a
+// line each. Inferred rules and closed directions are grouped by their reason, and abridged reports whether that has
+// left something out. With details, every rule gets a line, followed by its evidence.
+func Describe(rules []api.ProposedRule, details bool) (lines []string, abridged bool) {
+	for _, basis := range listOrder {
+		of := slices.DeleteFunc(slices.Clone(rules), func(r api.ProposedRule) bool { return r.Basis != basis })
+		switch {
+		case details:
+			for _, r := range of {
+				lines = append(append(lines, basis+": "+Line(r)), evidence(r)...)
+			}
+		case basis == api.BasisWider || basis == api.BasisAccepted:
+			for _, r := range of {
+				lines = append(lines, basis+": "+Line(r))
+			}
+		case basis != api.BasisObserved:
+			lines = append(lines, grouped(of)...)
+			abridged = abridged || basis == api.BasisInferred && len(of) > 0 || len(of) > maxNamed
+		}
+	}
+	return lines, abridged
+}
+
+// Line describes one rule, as in "every pod → shop/collector TCP/4317. Most services call it, so every pod may."
+func Line(r api.ProposedRule) string {
+	if r.Watched != "" {
+		return fmt.Sprintf("%s of %s (watched %s). %s", r.Direction, r.Service, r.Watched, r.Text)
+	}
+	if r.Basis == api.BasisClosed {
+		return fmt.Sprintf("%s of %s. %s", r.Direction, r.Service, r.Text)
+	}
+	ends := r.Peer + " → " + r.Service
+	if r.Direction == "egress" {
+		ends = r.Service + " → " + r.Peer
+	}
+	line := ends + " " + cmp.Or(strings.Join(r.Ports, ", "), "on all ports")
+	if r.Text == "" {
+		return line
+	}
+	return line + ". " + r.Text
+}
+
+// evidence lists the edges of a rule that allows more than those.
+func evidence(r api.ProposedRule) (lines []string) {
+	if r.Basis == api.BasisObserved || r.Basis == api.BasisAccepted {
+		return nil
+	}
+	for _, c := range r.Evidence {
+		lines = append(lines, fmt.Sprintf("  because of %s → %s %s/%d", c.Client, c.Server, c.Protocol, c.Port))
+	}
+	return lines
+}
+
+// grouped returns one line for each reason of rules with the same basis.
+func grouped(rules []api.ProposedRule) (lines []string) {
+	var first []api.ProposedRule
+	services := map[string][]string{}
+	for _, r := range rules {
+		if services[groupOf(r)] == nil {
+			first = append(first, r)
+		}
+		services[groupOf(r)] = append(services[groupOf(r)], r.Service)
+	}
+	for _, r := range first {
+		names := count.List(ordered.Union(services[groupOf(r)]), maxNamed)
+		if r.Basis == api.BasisClosed {
+			names = r.Direction + " of " + names
+		}
+		lines = append(lines, fmt.Sprintf("%s: %s. %s", r.Basis, names, r.Text))
+	}
+	return lines
+}
+
+func groupOf(r api.ProposedRule) string {
+	if r.Basis == api.BasisClosed {
+		return r.Direction + r.Text
+	}
+	return r.Text
+}
+
+// Flag returns the argument that answers a question, with all of its choices.
+func Flag(q api.Question) string {
+	return "--answer " + q.ID + "=" + strings.Join(ChoiceNames(q), "|")
+}
