@@ -2,7 +2,6 @@ package flow
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -223,7 +222,7 @@ func (s *suggester) suggest(svc identity.Service) (x *Suggestion, why string) {
 	}
 	selector, exact := s.selectorOf(svc)
 	if !exact {
-		return nil, fmt.Sprintf("no labels distinguish its workloads from others of namespace %s; give them a label of their own, for example app=%s", svc.Namespace, svc.Name)
+		return nil, missingLabel(svc)
 	}
 	p := &policy.Policy{Kind: policy.KindPolicy, Namespace: svc.Namespace, Name: objectName(svc.Name)}
 	if s.Format == Kubernetes {

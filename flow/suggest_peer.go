@@ -77,6 +77,9 @@ func (s *suggester) servicePeer(svc identity.Service, n need) ([]policy.Peer, st
 	if len(n.selector) > 0 {
 		selector, exact = metav1.LabelSelector{MatchLabels: n.selector}, true
 	}
+	if !exact && len(selector.MatchLabels) == 0 {
+		return nil, missingLabel(peer)
+	}
 	p := policy.Peer{PodSelector: &selector}
 	if peer.Namespace != svc.Namespace {
 		p.NamespaceSelector = &metav1.LabelSelector{MatchLabels: map[string]string{"kubernetes.io/metadata.name": peer.Namespace}}
@@ -84,7 +87,7 @@ func (s *suggester) servicePeer(svc identity.Service, n need) ([]policy.Peer, st
 	if exact {
 		return []policy.Peer{p}, ""
 	}
-	return []policy.Peer{p}, fmt.Sprintf("Broader than observed: no labels distinguish %s from other workloads of namespace %s.", peer.Name, peer.Namespace)
+	return []policy.Peer{p}, "Broader than observed: " + missingLabel(peer) + "."
 }
 
 // networkPeer returns a named network in the native format, and the network's current addresses in

@@ -3,6 +3,7 @@ package flow
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -18,11 +19,24 @@ type Profile struct {
 	Selector metav1.LabelSelector `json:"selector"`
 	Inexact  bool                 `json:"inexact,omitempty"` // the selector also matches other services
 
+	Native *metav1.LabelSelector `json:"native,omitempty"` // the selector for native policies, if it differs
+	Doubt  string                `json:"doubt,omitempty"`  // see [identity.Selectors.Doubt]
+
 	Track  identity.Labels `json:"track,omitempty"`  // selector for this service and the release tracks that can replace it
 	Fronts []FrontTracks   `json:"fronts,omitempty"` // sorted by Service
 
 	CalledByMost []string `json:"calledByMost,omitempty"` // ports that most services or several namespaces call: "TCP/4317"
 	CallsMost    bool     `json:"callsMost,omitempty"`
+}
+
+func (p *Profile) selector(svc identity.Service) selector {
+	out := selector{plain: p.Selector, exact: !p.Inexact, native: p.Selector, doubt: p.Doubt}
+	if p.Native != nil {
+		out.native = *p.Native
+	} else if p.Inexact { // from a daemon of an earlier version
+		out.native = metav1.LabelSelector{MatchLabels: identity.Labels{identity.ServiceLabel: identity.LabelValue(svc.Name)}}
+	}
+	return out
 }
 
 // FrontTracks selects the present and future backends of a Service.
@@ -39,8 +53,11 @@ func Profiles(edges []Edge, v *identity.View, labelOrder []string) map[identity.
 	s.findTracks()
 	out := map[identity.Service]Profile{}
 	for _, svc := range s.services() {
-		selector, exact := s.selectorOf(svc)
-		p := Profile{Selector: selector, Inexact: !exact, CallsMost: s.clients[svc]}
+		own := s.selectorsOf(svc)
+		p := Profile{Selector: own.plain, Inexact: !own.exact, Doubt: own.doubt, CallsMost: s.clients[svc]}
+		if !reflect.DeepEqual(own.native, own.plain) {
+			p.Native = &own.native
+		}
 		if g := s.tracks[svc]; g != nil {
 			p.Track = g.Selector
 		}
@@ -80,7 +97,8 @@ func (s *suggester) useProfiles() {
 	}
 	for _, svc := range slices.SortedFunc(maps.Keys(s.Profiles), func(a, b identity.Service) int { return strings.Compare(a.Name, b.Name) }) {
 		p := s.Profiles[svc]
-		s.own[svc], s.clients[svc] = selector{p.Selector, !p.Inexact}, p.CallsMost
+		s.own[svc] = p.selector(svc)
+		s.clients[svc] = p.CallsMost
 		for _, e := range s.in[svc] {
 			s.servers[servicePort{svc, ports{e.Protocol, e.Port}}] = slices.Contains(p.CalledByMost, PortName(e.Protocol, e.Port))
 		}

@@ -264,13 +264,18 @@ func TestSuggest(t *testing.T) {
 			h.call("10.1.0.10", "198.51.100.7", identity.TCP, 443)
 		}, []string{"matchLabels:", "job: nightly"}, []string{"team"}},
 
-		{"services with the same labels get no policy, and a remark as peers", Options{}, func(h *shopHistory) {
-			h.pod("shop/one", "team=data", "10.1.0.10")
-			h.pod("shop/two", "team=data", "10.1.0.11")
+		{"services with the same labels are selected by their names", Options{}, sameLabels,
+			[]string{"bulkhead.dev/service: one"}, []string{"team: data", "No policy for shop/one"}},
+
+		{"a NetworkPolicy names the label that services with the same labels need", Options{Format: Kubernetes}, sameLabels,
+			[]string{"Broader than observed", "team: data", "# No policy for shop/one: no labels distinguish shop/one from other workloads " +
+				"in a NetworkPolicy; add the label bulkhead.dev/service-name=one to its pod template"}, []string{"bulkhead.dev/service:"}},
+
+		{"a NetworkPolicy does not open a server to its namespace for a client without labels", Options{Format: Kubernetes}, func(h *shopHistory) {
+			h.pod("shop/backup", "job-name=backup", "10.1.0.10")
 			h.pod("shop/db-1", "app=db", "10.1.0.12")
 			h.call("10.1.0.10", "10.1.0.12", identity.TCP, 5432)
-		}, []string{"# Broader than observed: no labels distinguish one from other workloads of namespace shop.", "team: data",
-			"# No policy for shop/one: no labels distinguish its workloads from others of namespace shop; give them a label of their own, for example app=one"}, nil},
+		}, []string{"bulkhead.dev/service-name=backup"}, []string{"podSelector: {}"}},
 
 		{"workloads of other nodes only", Options{Service: "shop/db"}, func(h *shopHistory) {
 			h.pod("shop/web-1", "app=web", "10.1.0.10")
@@ -491,7 +496,7 @@ func TestRandomHistories(t *testing.T) {
 		kube := parse(t, generate(t, replay(t, h.log, Limits{WorldAddrs: 12}).Edges(), h.view, Options{Format: Kubernetes}))
 		var records []event
 		for _, e := range h.log {
-			if e.record.Protocol.HasPorts() {
+			if e.record.Protocol.HasPorts() && !unlabelled(h.view, e.client) && !unlabelled(h.view, e.server) {
 				records = append(records, e)
 			}
 		}
@@ -500,6 +505,15 @@ func TestRandomHistories(t *testing.T) {
 			t.Fatalf("seed %d:\n%s", seed, first)
 		}
 	}
+}
+
+// unlabelled reports whether a peer's service has no common label, so that a NetworkPolicy must leave it out.
+func unlabelled(v *identity.View, p identity.Peer) bool {
+	if p.Workload == nil {
+		return false
+	}
+	selector, _ := v.SelectorOf(p.Workload.Service, nil)
+	return len(selector.MatchLabels) == 0
 }
 
 func randomHistory(seed uint64) *shopHistory {
@@ -570,4 +584,12 @@ func (h *shopHistory) refuseEdge(i int) {
 			}
 		}
 	}
+}
+
+// sameLabels lets one of two services with the same labels call a database.
+func sameLabels(h *shopHistory) {
+	h.pod("shop/one", "team=data", "10.1.0.10")
+	h.pod("shop/two", "team=data", "10.1.0.11")
+	h.pod("shop/db-1", "app=db", "10.1.0.12")
+	h.call("10.1.0.10", "10.1.0.12", identity.TCP, 5432)
 }

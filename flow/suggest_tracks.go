@@ -6,48 +6,14 @@ import (
 	"slices"
 	"strings"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
-
-// selector is the label selector of one service; see [identity.Selectors.Of].
-type selector struct {
-	metav1.LabelSelector
-	exact bool
-}
 
 // trackGroup holds the release tracks behind one Kubernetes Service, such as stable and canary.
 type trackGroup struct {
 	identity.Tracks
 	id string // equal for Services with the same generalized selector
-}
-
-// selectors caches label selectors, because every edge needs those of both ends.
-type selectors struct {
-	namespaces map[string]*identity.Selectors
-	own        map[identity.Service]selector
-	behind     map[string]*trackGroup           // by namespace/name of the Service
-	tracks     map[identity.Service]*trackGroup // the group of interchangeable services that each service belongs to
-}
-
-func (s *suggester) selectorsIn(namespace string) *identity.Selectors {
-	if s.namespaces[namespace] == nil {
-		s.namespaces[namespace] = s.view.Selectors(namespace, s.LabelOrder)
-	}
-	return s.namespaces[namespace]
-}
-
-// selectorOf returns the selector for a service's workloads. If no labels select exactly those, it returns all labels
-// that they share, and false.
-func (s *suggester) selectorOf(svc identity.Service) (metav1.LabelSelector, bool) {
-	sel, known := s.own[svc]
-	if !known {
-		sel.LabelSelector, sel.exact = s.selectorsIn(svc.Namespace).Of(svc)
-		s.own[svc] = sel
-	}
-	return sel.LabelSelector, sel.exact
 }
 
 // findTracks groups services by the Kubernetes Services in front of them. Services are
@@ -64,7 +30,7 @@ func (s *suggester) findTracks() {
 		idle := slices.ContainsFunc(g.Services, func(svc identity.Service) bool {
 			return !slices.ContainsFunc(s.in[svc], func(e *Edge) bool { return e.dialledAs(name) })
 		})
-		if g.Versions || len(g.Selector) == len(ks.Selector) {
+		if g.Versions || !g.Widened {
 			s.behind[name] = g
 		}
 		if !g.Versions && idle || slices.ContainsFunc(g.Services, s.isStateful) {
@@ -88,7 +54,7 @@ func (e *Edge) dialledAs(service string) bool {
 func (s *suggester) prepareStandbys(ks identity.KubeService, g *trackGroup) {
 	selected := func(svc identity.Service) bool { return slices.ContainsFunc(s.members[svc], ks.Selects) }
 	for _, standby := range g.Services {
-		if len(g.Selector) == len(ks.Selector) || selected(standby) || !s.isStandby(standby) {
+		if !g.Widened || selected(standby) || !s.isStandby(standby) {
 			continue
 		}
 		for _, live := range g.Services {
@@ -102,8 +68,7 @@ func (s *suggester) prepareStandbys(ks identity.KubeService, g *trackGroup) {
 // isStandby reports whether a service can be a standby track. A version with its own Service and clients cannot, unless
 // it is one half of a blue/green pair.
 func (s *suggester) isStandby(svc identity.Service) bool {
-	sel, _ := s.selectorOf(svc)
-	for _, v := range sel.MatchLabels {
+	for _, v := range s.selectorsOf(svc).plain.MatchLabels {
 		if v == "blue" || v == "green" {
 			return true
 		}

@@ -313,14 +313,14 @@ func (s *shop) checkSelector(t *testing.T, p *policy.Policy) {
 	}
 	services := map[string]bool{}
 	for _, w := range s.view.In(p.Namespace) {
-		if selector.Matches(labels.Set(w.Labels)) {
+		if selector.Matches(labels.Set(p.PodLabels(w))) {
 			services[w.Service.Name] = true
 		}
 	}
 	joined := len(p.Spec.PodSelector.MatchExpressions) > 0
 	for _, w := range s.view.In(p.Namespace) {
 		own := objectName(w.Service.Name) == p.Name
-		if selected := selector.Matches(labels.Set(w.Labels)); selected != services[w.Service.Name] || own && !selected || selected && !own && !joined {
+		if selected := selector.Matches(labels.Set(p.PodLabels(w))); selected != services[w.Service.Name] || own && !selected || selected && !own && !joined {
 			t.Errorf("policy %s selects %s: %v", p, w.Name, selected)
 		}
 	}

@@ -248,8 +248,16 @@ func (ix *Index) completeLocked(r *record) Workload {
 // owns.
 func (ix *Index) publishLocked(r *record) {
 	w := ix.completeLocked(r)
+	seen := sighting{Workload: &w}
+	if kept := ix.KeptService(&w); kept != w.Service {
+		seen.successor = w.Service.Name
+		w.Service = kept
+	}
+	if r.published != nil && r.published.Service == w.Service && r.published.Since.Equal(w.Since) {
+		seen.before = r.published.Labels
+	}
 	if !r.hidden {
-		ix.registry.note(&w, ix.now(), ix.living)
+		ix.registry.note(seen, ix.now(), ix.living)
 	}
 	w.NamespaceLabels = ix.namespaceLabels(w.Namespace, w.NamespaceLabels)
 	if !w.HostNetwork {

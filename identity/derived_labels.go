@@ -4,7 +4,10 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // Bulkhead derives these labels for the pod selectors of its own policy kinds. They are computed from the fields of a
@@ -21,6 +24,16 @@ var derivedLabels = [...]string{ServiceLabel, ServiceAccountLabel}
 
 // IsDerivedLabel reports whether Bulkhead derives the label with this key.
 func IsDerivedLabel(key string) bool { return key == ServiceLabel || key == ServiceAccountLabel }
+
+// UsesDerivedLabel reports whether a selector has a term with a derived label.
+func UsesDerivedLabel(s metav1.LabelSelector) bool {
+	for key := range s.MatchLabels {
+		if IsDerivedLabel(key) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(s.MatchExpressions, func(r metav1.LabelSelectorRequirement) bool { return IsDerivedLabel(r.Key) })
+}
 
 // Label returns the value of a label as native policies see it: derived, or else the workload's own.
 func (w *Workload) Label(key string) (value string, has bool) {

@@ -44,6 +44,7 @@ func (m *registry) forget(services []Service, living map[Service]bool) {
 }
 
 func (m *registry) deleteLocked(s Service) {
+	m.unindexTemplateLocked(m.spaces[s.Namespace][s.Name])
 	if delete(m.spaces[s.Namespace], s.Name); len(m.spaces[s.Namespace]) == 0 {
 		delete(m.spaces, s.Namespace)
 	}

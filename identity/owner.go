@@ -1,7 +1,6 @@
 package identity
 
 import (
-	"cmp"
 	"regexp"
 	"strings"
 )
@@ -61,7 +60,7 @@ func ownerFromLabels(name string, l Labels) string {
 			}
 		}
 	}
-	if job := cmp.Or(l["batch.kubernetes.io/job-name"], l["job-name"]); job != "" {
+	if job := jobName(l); job != "" {
 		return jobOwner(job, l)
 	}
 	if l["statefulset.kubernetes.io/pod-name"] == name {

@@ -27,6 +27,13 @@ type Remembered struct {
 	Last      time.Time `json:"last"`             // approximately when a workload was last reported
 
 	ServiceAccount string `json:"serviceAccount,omitempty"` // of its latest workload that had one
+
+	Varying     []string  `json:"varying,omitempty"`    // the sorted keys of the labels that differed between its workloads
+	LabelsSince time.Time `json:"labelsSince,omitzero"` // the start of the workload that last changed Labels
+	Runs        bool      `json:"runs,omitempty"`       // its workloads are runs, as those of a Job or a workflow are
+	Successor   string    `json:"successor,omitempty"`  // the service of its later runs; see [Index.KeptService]
+
+	template uint64 // the key in registry.byTemplate
 }
 
 // Service returns the service's name.
@@ -51,16 +58,18 @@ func application(ns string, l Labels) Service {
 
 // registry holds the services that an index has seen, up to a limit.
 type registry struct {
-	mu      sync.RWMutex
-	spaces  map[string]map[string]*Remembered // by namespace and name; the values are immutable
-	owned   sync.Map                          // set of the services that have a controller
-	size    int
-	evictAt int              // the size above which services are evicted
-	dirty   map[Service]bool // changed since the last call of Changed
+	mu         sync.RWMutex
+	spaces     map[string]map[string]*Remembered // by namespace and name; the values are immutable
+	owned      sync.Map                          // set of the services that have a controller
+	byTemplate map[uint64][]Service              // see [Index.Twins]
+	size       int
+	evictAt    int              // the size above which services are evicted
+	dirty      map[Service]bool // changed since the last call of Changed
 }
 
 func newRegistry() *registry {
-	return &registry{spaces: map[string]map[string]*Remembered{}, dirty: map[Service]bool{}, evictAt: maxRemembered}
+	return &registry{spaces: map[string]map[string]*Remembered{}, dirty: map[Service]bool{}, evictAt: maxRemembered,
+		byTemplate: map[uint64][]Service{}}
 }
 
 func (m *registry) of(s Service) *Remembered {
@@ -76,35 +85,38 @@ func (m *registry) in(namespace string) []*Remembered {
 	return slices.SortedFunc(maps.Values(m.spaces[namespace]), func(a, b *Remembered) int { return strings.Compare(a.Name, b.Name) })
 }
 
+// sighting is a workload that is being published.
+type sighting struct {
+	*Workload
+	before    Labels // its labels until now, if it was known in the same service
+	successor string // see Remembered.Successor
+}
+
 // note records a workload's service. living returns the services that have a workload.
-func (m *registry) note(w *Workload, now time.Time, living func() map[Service]bool) {
+func (m *registry) note(w sighting, now time.Time, living func() map[Service]bool) {
 	if w.HostNetwork || w.Service.Name == "" {
 		return // selectors never match host-network workloads
 	}
-	m.noteOwner(w)
+	m.noteOwner(w.Workload)
 	old := m.of(w.Service)
-	next := &Remembered{Namespace: w.Service.Namespace, Name: w.Service.Name, Labels: w.Labels, Last: now, ServiceAccount: w.ServiceAccount}
+	next := Remembered{Namespace: w.Service.Namespace, Name: w.Service.Name}
 	if old != nil {
-		next.Labels = sharedLabels(old.Labels, w.Labels)
-		next.ServiceAccount = cmp.Or(w.ServiceAccount, old.ServiceAccount)
-		if next.ServiceAccount == old.ServiceAccount && maps.Equal(next.Labels, old.Labels) && now.Sub(old.Last) < rememberEvery {
-			return
-		}
+		next = *old
 	}
-	m.put(next, living)
+	next.learnLabels(w.Workload, w.before, now)
+	next.ServiceAccount = cmp.Or(w.ServiceAccount, next.ServiceAccount)
+	next.Successor = cmp.Or(w.successor, next.Successor)
+	next.Runs = w.isRun()
+	if old == nil || !next.sameFacts(old) || now.Sub(old.Last) >= rememberEvery {
+		changed := next // the copy keeps next from escaping to the heap if nothing changed
+		changed.Last = now
+		m.put(&changed, living)
+	}
 }
 
-// sharedLabels returns the labels that a service's earlier workloads (old) share with a new one
-// (now). If now is empty, the new labels are unknown and it returns old. If no label is shared, the
-// service was relabeled and it returns now.
-func sharedLabels(old, now Labels) Labels {
-	if len(now) == 0 || len(old) > 0 && now.hasAll(old) {
-		return old
-	}
-	if shared := intersect(old, now); len(shared) > 0 {
-		return shared
-	}
-	return now
+func (r *Remembered) sameFacts(o *Remembered) bool {
+	return r.ServiceAccount == o.ServiceAccount && r.Successor == o.Successor && r.Runs == o.Runs &&
+		r.LabelsSince.Equal(o.LabelsSince) && slices.Equal(r.Varying, o.Varying) && maps.Equal(r.Labels, o.Labels)
 }
 
 func (m *registry) put(r *Remembered, living func() map[Service]bool) {
@@ -115,9 +127,12 @@ func (m *registry) put(r *Remembered, living func() map[Service]bool) {
 		space = map[string]*Remembered{}
 		m.spaces[r.Namespace] = space
 	}
-	if space[r.Name] == nil {
+	if old := space[r.Name]; old == nil {
 		m.size++
+	} else {
+		m.unindexTemplateLocked(old)
 	}
+	m.indexTemplateLocked(r)
 	space[r.Name] = r
 	m.dirty[r.Service()] = true
 	if m.size > m.evictAt {

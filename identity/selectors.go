@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -12,6 +13,21 @@ type Selectors struct {
 	order     []string
 	byService map[Service][]*labelSet
 	byLabel   map[listKey][]*labelSet
+	facts     map[Service]serviceFacts
+}
+
+// serviceFacts is what the present and past workloads of a service reveal, apart from the values of their labels.
+type serviceFacts struct {
+	keys       map[string]bool // of the labels that any of them had
+	varying    []string        // see Remembered.Varying
+	successor  string          // see Remembered.Successor
+	running    bool            // it has a workload
+	runs       bool            // see Remembered.Runs
+	controlled bool            // a controller replaces its workloads under one name
+}
+
+func (f serviceFacts) isJob() bool {
+	return f.keys["job-name"] || f.keys["batch.kubernetes.io/job-name"]
 }
 
 // labelSet holds either the labels of a service's running workloads or the labels shared by all its past workloads.
@@ -27,6 +43,7 @@ func (v *View) Selectors(namespace string, order []string) *Selectors {
 		order = DefaultLabelOrder
 	}
 	x := &Selectors{order: order, byService: map[Service][]*labelSet{}, byLabel: map[listKey][]*labelSet{}}
+	x.facts = map[Service]serviceFacts{}
 	for _, w := range v.In(namespace) {
 		sets := x.byService[w.Service]
 		if !w.HostNetwork && (len(sets) == 0 || !maps.Equal(sets[len(sets)-1].labels, w.Labels)) {
@@ -36,12 +53,36 @@ func (v *View) Selectors(namespace string, order []string) *Selectors {
 	if v.registry != nil {
 		for _, r := range v.registry.in(namespace) {
 			x.add(&labelSet{service: r.Service(), labels: r.Labels, remembered: true})
+			x.remember(r)
 		}
 	}
 	return x
 }
 
+func (x *Selectors) remember(r *Remembered) {
+	x.noteKeys(r.Service(), slices.Values(r.Varying), false)
+	facts := x.facts[r.Service()]
+	facts.varying = r.Varying
+	facts.successor = r.Successor
+	facts.runs = r.Runs || facts.isJob() && !facts.controlled
+	x.facts[r.Service()] = facts
+}
+
+func (x *Selectors) noteKeys(s Service, keys iter.Seq[string], running bool) {
+	facts := x.facts[s]
+	if facts.keys == nil {
+		facts.keys = map[string]bool{}
+	}
+	for key := range keys {
+		facts.keys[key] = true
+		facts.controlled = facts.controlled || isControllerLabel(key)
+	}
+	facts.running = facts.running || running
+	x.facts[s] = facts
+}
+
 func (x *Selectors) add(set *labelSet) {
+	x.noteKeys(set.service, maps.Keys(set.labels), !set.remembered)
 	x.byService[set.service] = append(x.byService[set.service], set)
 	if set.remembered && len(x.byService[set.service]) > 1 {
 		return // index only the running workloads of a service that has any
@@ -69,14 +110,18 @@ func (x *Selectors) matching(selector Labels) func(yield func(*labelSet) bool) {
 	}
 }
 
-// shared returns the labels that the present and past workloads of a service have in common.
+// shared returns the labels that the running workloads of a service have in common, except for those that differed
+// between its past workloads. If none runs, it returns the remembered labels.
 func (x *Selectors) shared(s Service) (shared Labels) {
 	for i, set := range x.byService[s] {
 		if i == 0 {
-			shared = set.labels
-		} else if common := intersect(shared, set.labels); len(common) > 0 || !set.remembered {
-			shared = common
+			shared = maps.Clone(set.labels)
+		} else if !set.remembered {
+			shared = intersect(shared, set.labels)
 		}
+	}
+	for _, key := range x.facts[s].varying {
+		delete(shared, key)
 	}
 	return shared
 }
@@ -93,45 +138,4 @@ func (x *Selectors) Cluster(s Service) Labels {
 		}
 	}
 	return out
-}
-
-// Tracks describes the services that a Kubernetes Service selects now or will select after the next canary or
-// blue/green release.
-type Tracks struct {
-	Selector Labels    // the Service's selector without release track labels
-	Services []Service // services whose workloads all match Selector, sorted
-	Versions bool      // the services' labels differ only in track, version and name
-}
-
-// Tracks generalizes the selector of a Service to all release tracks. The result is empty if the
-// selector depends on a role that changes at runtime.
-func (x *Selectors) Tracks(selector Labels) Tracks {
-	t := Tracks{Selector: Labels{}, Versions: true}
-	for k, v := range selector {
-		if runtimeRole(k, v) {
-			return Tracks{}
-		}
-		if !trackLabel(k, v) {
-			t.Selector[k] = v
-		}
-	}
-	matched := map[Service]bool{}
-	for set := range x.matching(t.Selector) {
-		matched[set.service] = true
-	}
-	var first Labels
-	for _, s := range slices.SortedFunc(maps.Keys(matched), func(a, b Service) int { return strings.Compare(a.Name, b.Name) }) {
-		labels := maps.Clone(x.shared(s))
-		if labels.hasAll(t.Selector) {
-			t.Services = append(t.Services, s)
-		}
-		maps.DeleteFunc(labels, func(k, v string) bool {
-			return t.Selector[k] != v && (v == s.Name && !slices.Contains(partLabels, k) || trackLabel(k, v) || perWorkload[k] || changingKey.MatchString(k))
-		})
-		if first == nil {
-			first = labels
-		}
-		t.Versions = t.Versions && maps.Equal(first, labels)
-	}
-	return t
 }

@@ -1,7 +1,6 @@
 package identity
 
 import (
-	"cmp"
 	"fmt"
 	"hash/fnv"
 	"regexp"
@@ -17,6 +16,10 @@ var DefaultLabelOrder = []string{"app.kubernetes.io/name", "app", "k8s-app", "na
 // ServiceNameLabel is the label with which a user names the service of a workload, in place of the name that Bulkhead
 // would derive.
 const ServiceNameLabel = "bulkhead.dev/service-name"
+
+// UnnamedLabel marks a container whose name the engine made up. Its value is the name of the image, by which such
+// containers are grouped into services.
+const UnnamedLabel = "bulkhead.dev/unnamed"
 
 // String returns "namespace/name".
 func (s Service) String() string { return s.Namespace + "/" + s.Name }
@@ -55,21 +58,14 @@ func ServiceOf(ns, name string, l Labels, order []string) Service {
 }
 
 // ServiceOfPod returns the service of a workload. The name comes from its owner, or else from its
-// stable labels, or else from its own name. The result does not depend on other workloads. The
-// owner may be omitted if labels identify it, as those of Kubernetes controllers, Compose and
+// stable labels, or else from its own name, without the parts that identify a run. The result does not depend on other
+// workloads. The owner may be omitted if labels identify it, as those of Kubernetes controllers, Compose and
 // systemd units do.
 func ServiceOfPod(ns, pod string, owner Owner, l Labels, order []string) Service {
 	if s, ok := configured(ns, l, order); ok {
 		return s
 	}
-	name := ownerName(pod, owner, l)
-	if name == "" {
-		name = ownerFromLabels(pod, l)
-	}
-	if name == "" {
-		name = nameFromLabels(pod, l)
-	}
-	return serviceNamed(ns, cmp.Or(name, baseName(pod)))
+	return serviceNamed(ns, lastingName(pod, owner, l))
 }
 
 // configured returns the service that [ServiceNameLabel] or a label of the configured order names.

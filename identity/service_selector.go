@@ -10,11 +10,11 @@ import (
 )
 
 // SelectorOf returns a selector for the current and future workloads of a service that matches no other service in the
-// namespace. It uses remembered labels if no workload runs. order lists the preferred labels; nil means
-// [DefaultLabelOrder].
+// namespace. It uses only the workloads' own labels, as a NetworkPolicy must, and remembered ones if no workload runs.
+// order lists the preferred labels; nil means [DefaultLabelOrder].
 //
-// If no such selector exists, exact is false and the selector has the labels that the workloads share. It is empty if
-// the service is unknown.
+// If no such selector exists, exact is false and the selector has the stable labels that the workloads share. It is empty
+// if there are none.
 func (v *View) SelectorOf(s Service, order []string) (sel metav1.LabelSelector, exact bool) {
 	return v.Selectors(s.Namespace, order).Of(s)
 }
@@ -22,11 +22,16 @@ func (v *View) SelectorOf(s Service, order []string) (sel metav1.LabelSelector, 
 // Of is like [View.SelectorOf] for a service of the indexed namespace.
 func (x *Selectors) Of(s Service) (sel metav1.LabelSelector, exact bool) {
 	c := x.newSearch(s)
-	// A service that has ended may run again, so first try to exclude ended services too.
-	for _, c.withEnded = range []bool{true, false} {
-		if sel, ok := c.choose(); ok {
+	if labels, ok := c.byStableLabels(); ok {
+		return metav1.LabelSelector{MatchLabels: labels}, true
+	}
+	for _, labels := range []Labels{c.namingLabels(), c.stable} {
+		if sel, ok := c.withExclusions(labels); ok {
 			return sel, true
 		}
+	}
+	if labels, ok := c.byNamedVersion(); ok {
+		return metav1.LabelSelector{MatchLabels: labels}, true
 	}
 	return metav1.LabelSelector{MatchLabels: c.stable}, false
 }
@@ -34,31 +39,49 @@ func (x *Selectors) Of(s Service) (sel metav1.LabelSelector, exact bool) {
 // selectorSearch holds the candidate labels for a service's selector.
 type selectorSearch struct {
 	*Selectors
-	service          Service
-	stable, changing map[string]string // the labels that all its workloads share; the changing ones identify a version, role or member
-	has              map[string]bool   // label keys that any of its workloads has
-	withEnded        bool              // the selector must also exclude services without a running workload
+	service Service
+	stable  Labels // the labels that all its workloads share and that outlast a release
+	version Labels // volatile labels whose value is part of the service's name, so that they last as long as the service
 }
 
 func (x *Selectors) newSearch(s Service) *selectorSearch {
-	c := &selectorSearch{Selectors: x, service: s, stable: map[string]string{}, changing: map[string]string{}, has: map[string]bool{}}
-	for _, set := range x.byService[s] {
-		for k := range set.labels {
-			c.has[k] = true
-		}
-	}
-	shared := x.shared(s)
-	for k, val := range shared {
-		namesMember := val != s.Name && baseName(val) == s.Name
-		switch {
-		case perWorkload[k], len(validation.IsQualifiedName(k)) > 0, len(validation.IsValidLabelValue(val)) > 0:
-		case (isVolatile(k, val) || ofImage(k, shared) || runtimeRole(k, val) || namesMember) && !slices.Contains(x.order, k):
-			c.changing[k] = val
-		default:
-			c.stable[k] = val
+	c := &selectorSearch{Selectors: x, service: s, stable: x.stableLabels(s), version: Labels{}}
+	for key, value := range x.shared(s) {
+		_, stable := c.stable[key]
+		if !stable && isCandidate(key, value) && isInName(value, s.Name) {
+			c.version[key] = value
 		}
 	}
 	return c
+}
+
+// isCandidate reports whether a label can be part of a selector at all.
+func isCandidate(key, value string) bool {
+	return !perWorkload[key] && !isPlacement(key) && !IsDerivedLabel(key) &&
+		len(validation.IsQualifiedName(key)) == 0 && len(validation.IsValidLabelValue(value)) == 0
+}
+
+// stableLabels returns the labels of a service that identify no version, role, member, run or node.
+func (x *Selectors) stableLabels(s Service) Labels {
+	shared := x.shared(s)
+	out := Labels{}
+	for key, value := range shared {
+		namesMember := value != s.Name && baseName(value) == s.Name
+		volatile := isVolatile(key, value) || ofImage(key, shared) || runtimeRole(key, value) || namesMember
+		if isCandidate(key, value) && !x.isOfRun(s, value) && (!volatile || slices.Contains(x.order, key)) {
+			out[key] = value
+		}
+	}
+	return out
+}
+
+// isOfRun reports whether the value of a label identifies one run or revision of a service.
+func (x *Selectors) isOfRun(s Service, value string) bool {
+	if x.facts[s].runs && namesRun(value, s.Name) {
+		return true
+	}
+	stem, _ := cutLastPart(value)
+	return stem == s.Name && revisedName(value, x.byService[s][0].labels) != ""
 }
 
 // ownerLabels returns the labels that distinguish this installation from other installations of the same software. They
@@ -90,47 +113,56 @@ func intersect(a, b Labels) Labels {
 	return out
 }
 
-// choose tries selectors from simplest to most complex: the label whose value is the service's name, the component
-// labels of charts, the smallest sufficient set of labels, labels with exclusions, and finally version labels.
-func (c *selectorSearch) choose() (metav1.LabelSelector, bool) {
-	name, order, named := c.service.Name, c.order, c.ownerLabels()
-	parts := slices.Concat(installationLabels, partLabels, composeLabels) // these labels are not enough alone, because other charts use the same values
-	for _, key := range append(slices.Clone(order), sortedKeys(c.stable)...) {
-		if c.stable[key] != name || slices.Contains(parts, key) {
-			continue
-		}
-		if named[key] = name; c.isUnique(named) {
-			return metav1.LabelSelector{MatchLabels: named}, true
+// byStableLabels tries selectors from simplest to most complex: the label whose value is the service's name, the labels
+// that name the application and its component, and the smallest sufficient set of labels.
+func (c *selectorSearch) byStableLabels() (Labels, bool) {
+	named := c.ownerLabels()
+	for _, key := range c.keysWithName() {
+		if named[key] = c.service.Name; c.isUnique(named) {
+			return named, true
 		}
 	}
-	for _, keys := range [][]string{order, installationLabels, partLabels, composeLabels} {
-		for _, key := range keys {
-			if val, ok := c.stable[key]; ok {
-				named[key] = val
-				if slices.Equal(keys, order) {
-					break // one application label is enough
-				}
-			}
-		}
-	}
-	if c.isUnique(named) {
-		return metav1.LabelSelector{MatchLabels: named}, true
+	if named = c.namingLabels(); c.isUnique(named) {
+		return named, true
 	}
 	if c.isUnique(c.stable) {
-		return metav1.LabelSelector{MatchLabels: c.minimize(c.stable, named)}, true
+		return c.minimize(c.stable, named), true
 	}
-	if sel, ok := c.withExclusions(named); ok {
-		return sel, true
-	}
-	if sel, ok := c.withExclusions(c.stable); ok {
-		return sel, true
-	}
+	return nil, false
+}
+
+// byNamedVersion selects one of several versions that run side by side, such as reviews-v2, by its version label.
+func (c *selectorSearch) byNamedVersion() (Labels, bool) {
 	all := maps.Clone(c.stable)
-	maps.Copy(all, c.changing)
-	if c.isUnique(all) {
-		return metav1.LabelSelector{MatchLabels: c.minimize(all, named)}, true
+	maps.Copy(all, c.version)
+	if !c.isUnique(all) {
+		return nil, false
 	}
-	return metav1.LabelSelector{}, false
+	return c.minimize(all, c.namingLabels()), true
+}
+
+// keysWithName returns the keys of the labels whose value is the service's name, in order of preference. It omits those
+// that are not enough alone, because other charts use the same values.
+func (c *selectorSearch) keysWithName() []string {
+	parts := slices.Concat(installationLabels, partLabels, composeLabels)
+	return slices.DeleteFunc(slices.Concat(c.order, sortedKeys(c.stable)), func(key string) bool {
+		return c.stable[key] != c.service.Name || slices.Contains(parts, key)
+	})
+}
+
+// namingLabels returns the labels that name the service, its application, its installation and its component.
+func (c *selectorSearch) namingLabels() Labels {
+	keys := slices.Concat(c.keysWithName(), installationLabels, partLabels, composeLabels)
+	if at := slices.IndexFunc(c.order, func(key string) bool { _, has := c.stable[key]; return has }); at >= 0 {
+		keys = append(keys, c.order[at]) // one application label is enough
+	}
+	named := c.ownerLabels()
+	for _, key := range keys {
+		if value, has := c.stable[key]; has {
+			named[key] = value
+		}
+	}
+	return named
 }
 
 // composeLabels are the labels by which Compose and Nomad distinguish services.
@@ -147,8 +179,11 @@ func (c *selectorSearch) isUnique(labels map[string]string) bool {
 	return len(labels) > 0
 }
 
+// excludes reports whether the selector must not match a set of labels. It may match the same application under another
+// name. A service that has ended counts, because it may run again.
 func (c *selectorSearch) excludes(set *labelSet) bool {
-	return set.service != c.service && (c.withEnded || !set.remembered)
+	other := set.service
+	return other != c.service && !c.mayBeRenamed(other) && !c.mayBeOtherRun(other)
 }
 
 func (l Labels) hasAll(want map[string]string) bool {
@@ -164,7 +199,7 @@ func (l Labels) hasAll(want map[string]string) bool {
 // labels. It keeps the labels in named.
 func (c *selectorSearch) minimize(labels, named map[string]string) map[string]string {
 	out := maps.Clone(labels)
-	for _, key := range append(sortedKeys(c.changing), sortedKeys(c.stable)...) {
+	for _, key := range append(sortedKeys(c.version), sortedKeys(c.stable)...) {
 		val, has := out[key]
 		if _, names := named[key]; !has || names {
 			continue
@@ -183,16 +218,33 @@ func (c *selectorSearch) withExclusions(labels map[string]string) (metav1.LabelS
 	if len(labels) == 0 {
 		return sel, false
 	}
+	var keys []string
 	for set := range c.matching(labels) {
-		o := set.labels
-		if !c.excludes(set) || slices.ContainsFunc(sel.MatchExpressions, func(x metav1.LabelSelectorRequirement) bool { _, has := o[x.Key]; return has }) {
+		if !c.excludes(set) || slices.ContainsFunc(keys, func(key string) bool { _, has := set.labels[key]; return has }) {
 			continue
 		}
-		at := slices.IndexFunc(sortedKeys(o), func(k string) bool { return !c.has[k] && isStable(k, o) })
-		if at < 0 {
+		key := c.keyOnlyIn(set)
+		if key == "" {
 			return sel, false
 		}
-		sel.MatchExpressions = append(sel.MatchExpressions, metav1.LabelSelectorRequirement{Key: sortedKeys(o)[at], Operator: metav1.LabelSelectorOpDoesNotExist})
+		if !slices.Contains(keys, key) {
+			keys = append(keys, key)
+			sel.MatchExpressions = append(sel.MatchExpressions, metav1.LabelSelectorRequirement{Key: key, Operator: metav1.LabelSelectorOpDoesNotExist})
+		}
 	}
 	return sel, true
+}
+
+// keyOnlyIn returns the key of a lasting label that another service has and this one never had, or "".
+func (c *selectorSearch) keyOnlyIn(set *labelSet) string {
+	own := c.facts[c.service]
+	for _, key := range sortedKeys(set.labels) {
+		if !own.keys[key] && isStable(key, set.labels) && isCandidate(key, set.labels[key]) {
+			return key
+		}
+	}
+	if its := c.facts[set.service]; its.keys["job-name"] && !its.controlled && !own.isJob() {
+		return "job-name"
+	}
+	return ""
 }

@@ -33,9 +33,24 @@ var (
 		"maintainer": true, "summary": true, "url": true, "usage": true, "vcs-ref": true, "vcs-type": true, "vendor": true}
 )
 
+// placementPrefixes begin the keys of labels that describe a pod's node. Kubernetes and admission webhooks copy them to the
+// pod when it is scheduled.
+var placementPrefixes = []string{
+	"topology.", "failure-domain.", "node.kubernetes.io/", "kubernetes.io/hostname", "kubernetes.io/arch", "kubernetes.io/os",
+}
+
+// isPlacement reports whether a label depends on where a pod runs.
+func isPlacement(key string) bool {
+	return slices.ContainsFunc(placementPrefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) }) ||
+		strings.HasSuffix(key, "/nodeName")
+}
+
+const releaseWords = `version|build|revision|commit|sha|hash|checksum|digest|chart|tag|image`
+
 // These patterns match label keys and values that change with each version.
 var (
-	changingKey   = regexp.MustCompile(`(?i)(^|[^a-z])(version|build|revision|commit|sha|hash|checksum|digest|date|time|timestamp|chart|tag|image|uid|id|generation|index|number)$`)
+	releaseKey    = regexp.MustCompile(`(?i)(^|[^a-z])(` + releaseWords + `)$`)
+	changingKey   = regexp.MustCompile(`(?i)(^|[^a-z])(` + releaseWords + `|date|time|timestamp|uid|id|generation|index|number)$`)
 	changingValue = regexp.MustCompile(`^([0-9][0-9._-]*|[vV][0-9][0-9A-Za-z._-]*|[0-9]+\.[0-9]+[0-9A-Za-z._-]*|[0-9a-f]{7,64}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$`)
 )
 

@@ -62,7 +62,7 @@ default/shop-0 of shop on node1, 2 addresses,
 default/shop-1 of shop on node1, 2 addresses, 
 default/web-0 of web on node1, 2 addresses, 
 default/web-1 of web on node1, 2 addresses, 
-x/old-3-abcde of old-3 on n1, 2 addresses, 
+x/old-3-abcde of old on n1, 2 addresses, 
 x/runs-6f9-abcde of runs on n1, 2 addresses, 
 `
 	if len(inv.Unread) != 1 || inv.Unread[0].Kind != "Fleet" {

@@ -88,7 +88,7 @@ func compile(p Policy) (*compiled, error) {
 
 // compileChecked compiles a policy for which check found no error.
 func compileChecked(p *Policy) *compiled {
-	c := &compiled{Policy: p, selects: compilePodSelector(p.Kind, &p.Spec.PodSelector)}
+	c := &compiled{Policy: p, selects: compilePodSelector(p, &p.Spec.PodSelector)}
 	if clusterScoped(p.Kind) {
 		c.spaces = &selector{}
 		c.grant, _ = parseGrant(p)
@@ -138,7 +138,7 @@ func compilePeer(p *Policy, x Peer) peer {
 	switch out.kind {
 	case PeerPods:
 		out.own = p.Namespace
-		out.pods = compilePodSelector(p.Kind, x.PodSelector)
+		out.pods = compilePodSelector(p, x.PodSelector)
 		out.spaces = compileSelector(x.NamespaceSelector)
 	case PeerIPBlock:
 		block, _ := parseCIDR(x.IPBlock.CIDR) // validated by check

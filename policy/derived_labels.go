@@ -6,23 +6,20 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// SeesDerivedLabels reports whether the pod selectors of a kind of policy match the labels that Bulkhead derives, such as
-// [identity.ServiceLabel]. The kinds that Kubernetes defines mean the same under every engine, so they see only a pod's
-// own labels.
-func SeesDerivedLabels(kind string) bool { return kind == KindPolicy || kind == KindGlobalPolicy }
-
-// PodLabels returns the labels of a workload that the policy's pod selectors see. The caller must not modify them.
+// PodLabels returns the labels of a workload that the policy's pod selectors see. Only the native kinds see
+// derived labels, such as [identity.ServiceLabel], because those of Kubernetes must mean the same under every engine. The
+// caller must not modify the result.
 func (p *Policy) PodLabels(w *identity.Workload) identity.Labels {
-	if SeesDerivedLabels(p.Kind) {
+	if p.Native() {
 		return w.NativeLabels()
 	}
 	return w.Labels
 }
 
-// compilePodSelector is like compileSelector for a pod selector in a policy of the given kind.
-func compilePodSelector(kind string, s *metav1.LabelSelector) *selector {
+// compilePodSelector is like compileSelector for a pod selector of a policy.
+func compilePodSelector(p *Policy, s *metav1.LabelSelector) *selector {
 	out := compileSelector(s)
-	if out == nil || !SeesDerivedLabels(kind) {
+	if out == nil || !p.Native() {
 		return out
 	}
 	for i := range out.terms {

@@ -31,8 +31,12 @@ type engine struct {
 type inspected struct {
 	ID     string `json:"Id"`
 	Name   string // with a leading slash
-	Config struct{ Labels map[string]string }
-	State  struct {
+	Config struct {
+		Labels map[string]string
+		Image  string
+		Env    []string
+	}
+	State struct {
 		Running   bool
 		Pid       int
 		StartedAt time.Time
@@ -43,6 +47,7 @@ type inspected struct {
 		NetworkMode     string
 		DNS             []string `json:"Dns"`
 		PublishAllPorts bool
+		AutoRemove      bool
 		PortBindings    portMap // as requested
 	}
 	NetworkSettings struct {
@@ -127,6 +132,8 @@ func (e engine) container(ctx context.Context, id string) (c Container, ok bool,
 // describe returns the facts that are known before the container starts.
 func (i *inspected) describe(engine string, ports portMap) Container {
 	c := Container{Found: Found{Labels: ofContainer(i.Config.Labels), Name: strings.TrimPrefix(i.Name, "/"), Source: engine}, Published: ports.list()}
+	c.NomadLabels = i.nomadLabels()
+	c.UnnamedImage = i.unnamedImage()
 	c.Resolvers, c.HostResolvers = i.resolvers()
 	return c
 }

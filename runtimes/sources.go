@@ -36,6 +36,10 @@ type Found struct {
 	Namespace string            // of the pod; empty if the runtime has no namespaces
 	Name      string            // of the pod or container; "" when it has none
 	Source    string            // the runtime, such as "containerd"; empty if none knows the container
+
+	// These fields identify a container whose name changes with each run.
+	NomadLabels  map[string]string // the job and group of a Nomad task
+	UnnamedImage string            // the image of a temporary container whose name Docker made up
 }
 
 // Sources are the runtimes of a node.

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -32,6 +33,8 @@ type container struct {
 	Name   string // with a leading slash
 	Config struct {
 		Labels          map[string]string
+		Image           string
+		Env             []string // only the variables that identify a task of Nomad
 		NetworkDisabled bool
 	}
 	State struct {
@@ -48,6 +51,7 @@ type container struct {
 		RestartPolicy   restartPolicy
 		DNS             []string `json:"Dns"`
 		PublishAllPorts bool
+		AutoRemove      bool
 		PortBindings    json.RawMessage
 	}
 	ResolvConf string // the content of the container's resolv.conf
@@ -60,6 +64,9 @@ type restartPolicy struct {
 	MaximumRetryCount int // 0 means no limit
 }
 
+// nomadIdentity matches the environment variables that are sent to the daemon. Others may hold secrets.
+var nomadIdentity = regexp.MustCompile(`^NOMAD_(JOB_ID|GROUP_NAME|ALLOC_ID)=.{1,256}$`)
+
 // readContainer reads a container's directory.
 func readContainer(dir string) (c container, err error) {
 	if err := readJSON(filepath.Join(dir, "config.v2.json"), &c); err != nil {
@@ -67,6 +74,7 @@ func readContainer(dir string) (c container, err error) {
 	}
 	c.dir = dir
 	maps.DeleteFunc(c.Config.Labels, func(_, value string) bool { return len(value) > maxLabelValue })
+	c.Config.Env = slices.DeleteFunc(c.Config.Env, func(entry string) bool { return !nomadIdentity.MatchString(entry) })
 	return c, readJSON(filepath.Join(dir, "hostconfig.json"), &c.HostConfig)
 }
 

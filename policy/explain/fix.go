@@ -51,21 +51,25 @@ func (a *explainer) selectsOthers(p *policy.Policy) bool {
 // if their kinds cannot express it, as with ICMP.
 func (a *explainer) addPolicy() *Fix {
 	selector := a.selectorOf(a.subject)
-	if a.selectsOthers(&policy.Policy{Spec: policy.Spec{PodSelector: selector}}) { // the new policy would also isolate the other services
-		return &Fix{Text: fmt.Sprintf("give %s a label that no other service has, and allow it in a policy that selects that label", a.subject.Service)}
-	}
 	for _, p := range a.set.Selecting(a.subject, a.dir) {
 		out := policy.Policy{Kind: policy.KindPolicy, Namespace: a.subject.Namespace, Name: a.connectionName()}
-		if p.Kind == policy.KindNetworkPolicy && a.c.Protocol.HasPorts() {
+		out.Spec = policy.Spec{PodSelector: selector}
+		if p.Kind == policy.KindNetworkPolicy && a.c.Protocol.HasPorts() && !a.needsDerivedLabel() {
 			out.Kind = p.Kind
 		}
-		out.Spec = policy.Spec{PodSelector: selector}
 		a.allowOnly(&out)
 		if a.allows(out) {
 			return &Fix{Text: fmt.Sprintf("add a policy beside %s", p.Key()), YAML: document(out)}
 		}
 	}
 	return nil
+}
+
+// needsDerivedLabel reports whether only a native policy can select one of the two ends.
+func (a *explainer) needsDerivedLabel() bool {
+	return slices.ContainsFunc([]*identity.Workload{a.subject, a.other().Workload}, func(w *identity.Workload) bool {
+		return w != nil && !w.HostNetwork && identity.UsesDerivedLabel(a.selectorOf(w))
+	})
 }
 
 // notInNames matches the characters that Kubernetes does not allow in names. Service names from
@@ -300,14 +304,12 @@ func HostPeer(v *identity.View, a netip.Addr, port uint16) (policy.Peer, bool) {
 	return policy.Peer{NodeSelector: &metav1.LabelSelector{}}, node
 }
 
-// selectorOf returns the selector of a workload's service, or the closest one if no labels
-// distinguish it.
+// selectorOf returns the selector of a workload's service in a native policy, or the labels of a workload without one.
 func (a *explainer) selectorOf(w *identity.Workload) metav1.LabelSelector {
-	s, _ := a.view.SelectorOf(w.Service, nil)
-	if len(s.MatchLabels) == 0 {
-		s.MatchLabels = maps.Clone(w.Labels)
+	if a.view.Remembered(w.Service) == nil && len(w.Labels) > 0 {
+		return metav1.LabelSelector{MatchLabels: maps.Clone(w.Labels)}
 	}
-	return s
+	return a.view.NativeSelectorOf(w.Service, nil)
 }
 
 func portYAML(p policy.Port) map[string]any {

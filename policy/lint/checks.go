@@ -37,6 +37,7 @@ const (
 	checkNobody        = "peer-matches-nothing"
 	checkNoNamespace   = "namespace-matches-nothing"
 	checkTypo          = "label-typo"
+	checkDerived       = "derived-label"
 	checkHostNetwork   = "host-network-only"
 	checkNetwork       = "unknown-network"
 	checkService       = "unknown-service"
@@ -97,6 +98,9 @@ var kinds = []Kind{
 		"Correct the labels. A namespace's name is its label kubernetes.io/metadata.name."},
 	{checkTypo, Warning, false, "A label that looks mistyped", "No workload has the label, but a similar one is in use. Without an inventory this is only a note, based on the labels in the other policies.",
 		"Write the label that is in use. In an exclusion (NotIn) a mistyped value excludes nothing."},
+	{checkDerived, Warning, false, "A Kubernetes policy selects by a derived label",
+		"Only Policy and GlobalPolicy see the labels that Bulkhead derives. In other kinds the key refers to a label that any pod can set.",
+		"Use a Policy, or select a label of the pod template."},
 	{checkHostNetwork, Warning, true, "Only workloads on the host's network match", "They share their node's addresses, so a policy cannot distinguish them from the node.",
 		"Use `nodes` or `network: node` in the native kind, elsewhere an ipBlock of the nodes' addresses."},
 	{checkNetwork, Warning, false, "A network that is not configured", "The peer matches nothing unless the daemon's configuration defines the network.",

@@ -70,6 +70,7 @@ func Check(s *policy.Set, v *identity.View, o Options) []Finding {
 	l.order()
 	l.onDenyConflicts(s)
 	l.labelTypos()
+	l.derivedLabels()
 	l.recorded(s)
 	l.nodePortBypass(s)
 	l.discountMissing()

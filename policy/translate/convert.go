@@ -53,6 +53,8 @@ func Convert(p *policy.Policy, kind string) Result {
 		c.out = append(c.out, c.withComments(*p))
 	case nativeOnly:
 		c.lose("kind", fmt.Sprintf("%s has no equivalent of %s", kind, p.Kind), "nothing was written")
+	case p.Native() != (kind == policy.KindPolicy) && len(derivedLabelPaths(p)) > 0:
+		c.loseDerivedLabels(kind)
 	case p.Spec.NoIsolation:
 		c.lose("spec.isolate", kind+" has no namespaced rules that do not isolate", "nothing was written")
 	case kind == policy.KindClusterNetworkPolicy && clusterWide(p):

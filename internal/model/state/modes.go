@@ -20,6 +20,7 @@ type Config struct {
 type Catalog interface {
 	Remembered(identity.Service) *identity.Remembered
 	Services() []*identity.Remembered
+	Twins(identity.Service) []identity.Service
 	IsStray(*identity.Workload) bool
 }
 
@@ -56,7 +57,7 @@ const (
 	FromLabel              // of the namespace
 	FromAnnotation         // of the namespace, for the service or its application
 	FromAll                // a command for all services
-	FromApplication        // a command for the service's application
+	FromApplication        // a command for the service's application, or for a service with the same labels
 	FromService            // a command for the service
 )
 
@@ -74,7 +75,7 @@ func (m *Modes) Resolve(s identity.Service) Resolved {
 	if mode, set := m.Own[m.Follows(s)]; set {
 		return Resolved{mode, FromApplication}
 	}
-	return m.inherited(s)
+	return m.withTwinCommands(s, m.inherited(s))
 }
 
 // inherited returns the mode of a service if no command names it or its application.
@@ -102,10 +103,10 @@ func (m *Modes) declared(s identity.Service) Resolved {
 	}
 	if r := m.catalog.Remembered(s); r != nil {
 		if mode, set := labels[r.Application().Name]; set && mode > out.Mode {
-			return Resolved{mode, FromAnnotation}
+			out = Resolved{mode, FromAnnotation}
 		}
 	}
-	return out
+	return m.withTwinAnnotations(s, out)
 }
 
 // Of returns the mode of a service.

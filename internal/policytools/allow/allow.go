@@ -5,7 +5,6 @@ package allow
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -103,14 +102,8 @@ func (p *Planner) edit(c Call, d policy.Direction, reason string) (Edit, error) 
 	if d == policy.Ingress {
 		subject, other = other, subject
 	}
-	peer, err := p.peer(other, subject.Namespace)
-	if err != nil {
-		return Edit{}, err
-	}
-	target, err := p.target(subject, d, usesDerivedLabel(peer.PodSelector))
-	if err != nil {
-		return Edit{}, err
-	}
+	peer := p.peer(other, subject.Namespace)
+	target := p.target(subject, d, identity.UsesDerivedLabel(*peer.PodSelector))
 	rules := []policy.Rule{{
 		Peers: []policy.Peer{peer}, Ports: []policy.Port{policy.PortNumber(c.Protocol, c.Port)}, Comment: []string{quote.Text(reason)},
 	}}
@@ -125,19 +118,19 @@ func (p *Planner) edit(c Call, d policy.Direction, reason string) (Edit, error) 
 	return Edit{Key: target.Key(), Direction: d.String(), YAML: string(text)}, err
 }
 
-func (p *Planner) peer(w *identity.Workload, from string) (policy.Peer, error) {
-	pods, err := p.selector(w)
+func (p *Planner) peer(w *identity.Workload, from string) policy.Peer {
+	pods := p.selector(w)
 	peer := policy.Peer{PodSelector: &pods}
 	if w.Namespace != from {
 		peer.NamespaceSelector = &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: w.Namespace}}
 	}
-	return peer, err
+	return peer
 }
 
 // selector selects the service of a workload, or the labels of a stand-in for an unknown service.
-func (p *Planner) selector(w *identity.Workload) (metav1.LabelSelector, error) {
+func (p *Planner) selector(w *identity.Workload) metav1.LabelSelector {
 	if p.View.Remembered(w.Service) == nil && len(w.Labels) > 0 {
-		return metav1.LabelSelector{MatchLabels: w.Labels}, nil
+		return metav1.LabelSelector{MatchLabels: w.Labels}
 	}
 	if p.selectors == nil {
 		p.selectors = map[string]*identity.Selectors{}
@@ -145,41 +138,28 @@ func (p *Planner) selector(w *identity.Workload) (metav1.LabelSelector, error) {
 	if p.selectors[w.Namespace] == nil {
 		p.selectors[w.Namespace] = p.View.Selectors(w.Namespace, p.LabelOrder)
 	}
-	selector, exact := p.selectors[w.Namespace].Of(w.Service)
-	if !exact {
-		return selector, fmt.Errorf("no labels distinguish %s from other workloads; give its pods a label of their own", w.Service)
-	}
-	return selector, nil
-}
-
-// usesDerivedLabel reports whether a selector needs a label that only native policies see.
-func usesDerivedLabel(s *metav1.LabelSelector) bool {
-	keys := slices.Collect(maps.Keys(s.MatchLabels))
-	for _, e := range s.MatchExpressions {
-		keys = append(keys, e.Key)
-	}
-	return slices.ContainsFunc(keys, identity.IsDerivedLabel)
+	return p.selectors[w.Namespace].Native(w.Service)
 }
 
 // notInName matches what the name of a Kubernetes object cannot contain.
 var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 
 // target returns, without rules, a policy that selects only the service of w, or else a new one.
-func (p *Planner) target(w *identity.Workload, d policy.Direction, nativeOnly bool) (policy.Policy, error) {
+func (p *Planner) target(w *identity.Workload, d policy.Direction, nativeOnly bool) policy.Policy {
 	for _, own := range p.Set.Selecting(w, d) {
 		suitable := own.Kind == policy.KindPolicy || own.Kind == policy.KindNetworkPolicy && !nativeOnly
 		if suitable && p.editable(own, d) && !p.selectsOthers(own, w) {
 			spec := policy.Spec{PodSelector: own.Spec.PodSelector}
-			return policy.Policy{Kind: own.Kind, Namespace: own.Namespace, Name: own.Name, Spec: spec}, nil
+			return policy.Policy{Kind: own.Kind, Namespace: own.Namespace, Name: own.Name, Spec: spec}
 		}
 	}
-	selector, err := p.selector(w)
+	selector := p.selector(w)
 	name := strings.Trim(notInName.ReplaceAllString(strings.ToLower(w.Service.Name), "-")+"-"+d.String(), "-")
 	out := policy.Policy{Kind: policy.KindPolicy, Namespace: w.Namespace, Name: name, Spec: policy.Spec{PodSelector: selector}}
 	for n := 2; slices.ContainsFunc(p.Set.Policies(), func(other *policy.Policy) bool { return other.Key() == out.Key() }); n++ {
 		out.Name = name + "-" + strconv.Itoa(n)
 	}
-	return out, err
+	return out
 }
 
 // editable is false for a policy in flow style, into which no line can be inserted.

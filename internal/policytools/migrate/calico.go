@@ -58,10 +58,8 @@ const hostPolicy = "this is a policy for host endpoints; Bulkhead does not filte
 
 func (c *Converter) calicoSubjects(spec value) []term {
 	o := spec.object
-	if v := spec.get("serviceAccountSelector"); v.filled() && v.text() != "all()" {
-		v.report(NotConvertible, "selecting by service account is not supported; select the pods by label")
-	}
 	terms := narrow([]term{inNamespace(o.Namespace)}, spec, "selector")
+	terms = narrowByAccount(terms, spec.get("serviceAccountSelector"))
 	switch v := spec.get("namespaceSelector"); {
 	case o.Namespace == "" || !v.filled():
 		terms = narrow(terms, spec, "namespaceSelector")

@@ -40,13 +40,48 @@ func entityTerms(terms []term, v value) []term {
 	for _, field := range []string{"namespaceSelector", "selector", "notSelector"} {
 		terms = narrow(terms, v, field)
 	}
-	if v.get("serviceAccounts").filled() {
-		terms = slices.Clone(terms)
-		for i, t := range terms {
-			terms[i] = append(slices.Clip(t), requirement{key: serviceAccountKey + " name or label", op: opExists})
+	accounts := v.get("serviceAccounts")
+	if !accounts.filled() {
+		return terms
+	}
+	accounts.only("names", "selector")
+	account := requirement{key: serviceAccountKey, op: opExists}
+	for _, name := range accounts.get("names").items() {
+		account.op = opIn
+		account.values = append(account.values, name.text())
+	}
+	terms = slices.Clone(terms)
+	for i, t := range terms {
+		terms[i] = append(slices.Clip(t), account)
+	}
+	return narrowByAccount(terms, accounts.get("selector"))
+}
+
+// narrowByAccount is like narrow for a selector of service accounts. Calico gives each account a label with its name.
+func narrowByAccount(terms []term, v value) []term {
+	if !v.filled() {
+		return terms
+	}
+	more, err := parseSelector(v.text(), false, false)
+	for i, t := range more {
+		more[i] = term{{key: serviceAccountKey, op: opExists}}
+		for _, r := range t {
+			if r.key == "projectcalico.org/name" {
+				r.key = serviceAccountKey
+			} else {
+				r.key = serviceAccountLabelPrefix + r.key
+			}
+			more[i] = append(more[i], r)
 		}
 	}
-	return terms
+	if err == nil {
+		more, err = both(terms, more)
+	}
+	if err != nil {
+		v.invalid("%s", err)
+		return terms
+	}
+	return more
 }
 
 // calicoPeers converts the remote end of a rule. All of its conditions must match.

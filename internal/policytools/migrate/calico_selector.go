@@ -186,10 +186,10 @@ func (p *selectorParser) key(label string) string {
 		return namespaceName
 	case namespace:
 		return namespacePrefix + label
-	case label == "projectcalico.org/serviceaccount":
+	case label == "projectcalico.org/serviceaccount", label == "pcsa.projectcalico.org/name":
 		return serviceAccountKey
 	case strings.HasPrefix(label, "pcsa."):
-		return serviceAccountKey + " label " + label
+		return serviceAccountLabelPrefix + strings.TrimPrefix(label, "pcsa.")
 	}
 	return label
 }

@@ -138,8 +138,18 @@ var calicoCases = []testCase{
 		Stricter, "-world shop/web UDP/1",
 	},
 	{
-		"service accounts are ignored on request",
-		shop("a", `ingress: [{action: Allow, source: {serviceAccounts: {names: [x]}}}]`),
+		"peers are selected by the names of service accounts",
+		shop("a", `ingress: [{action: Allow, source: {serviceAccounts: {names: [db, x]}}}]`),
+		Exact, "+shop/db shop/web TCP/1, -shop/web shop/db TCP/1, -ops/db shop/web TCP/1",
+	},
+	{
+		"subjects are selected by the name of their service account",
+		shop("a", `serviceAccountSelector: "projectcalico.org/name == 'web'", types: [Ingress]`),
+		Exact, "-shop/db shop/web TCP/1, +shop/web shop/db TCP/1",
+	},
+	{
+		"labels of service accounts are ignored on request",
+		shop("a", `ingress: [{action: Allow, source: {serviceAccounts: {selector: "role == 'x'"}}}]`),
 		Looser, "+shop/db shop/web TCP/1, -ops/db shop/web TCP/1",
 	},
 	{

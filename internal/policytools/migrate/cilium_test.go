@@ -14,7 +14,7 @@ func clusterwide(spec string) string {
 var (
 	cidrGroup   = doc("cilium.io/v2", "CiliumCIDRGroup", "name: office, labels: {site: hq}", "externalCIDRs: [198.51.100.0/24, 10.0.0.0/8]")
 	httpFilter  = web(`ingress: [{toPorts: [{ports: [{port: "80", protocol: TCP}], rules: {http: [{method: GET}]}}]}]`)
-	denyAccount = web(`ingress: [{fromEntities: [all]}], ingressDeny: [{fromEndpoints: [{matchLabels: {io.cilium.k8s.policy.serviceaccount: x}}]}]`)
+	denyCluster = web(`ingress: [{fromEntities: [all]}], ingressDeny: [{fromEndpoints: [{matchLabels: {io.cilium.k8s.policy.cluster: x}}]}]`)
 )
 
 // "Layer 3" cites sections of Documentation/security/policy/layer3.rst in github.com/cilium/cilium.
@@ -191,13 +191,18 @@ var ciliumCases = []testCase{
 		Looser, "+shop/db shop/web TCP/80, -shop/db shop/web TCP/81",
 	},
 	{
+		"Kubernetes, ServiceAccounts: a peer is selected by its account",
+		web(`ingress: [{fromEndpoints: [{matchLabels: {io.cilium.k8s.policy.serviceaccount: db}}]}]`),
+		Exact, "+shop/db shop/web TCP/1, -ops/db shop/web TCP/1",
+	},
+	{
 		"an unsupported Deny is widened",
-		denyAccount,
+		denyCluster,
 		Stricter, "-shop/db shop/web TCP/1, +ops/db shop/web TCP/1",
 	},
 	{
 		"an unsupported Deny is dropped on request",
-		denyAccount,
+		denyCluster,
 		Looser, "+shop/db shop/web TCP/1",
 	},
 	{

@@ -8,6 +8,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -31,10 +32,11 @@ const (
 
 // These keys contain a space, so they cannot collide with real labels.
 const (
-	namespacePrefix   = "namespace "
-	namespaceName     = namespacePrefix + "kubernetes.io/metadata.name"
-	serviceAccountKey = "service account"
-	clusterKey        = "cluster name"
+	namespacePrefix           = "namespace "
+	namespaceName             = namespacePrefix + "kubernetes.io/metadata.name"
+	serviceAccountKey         = "service account"
+	serviceAccountLabelPrefix = serviceAccountKey + " label "
+	clusterKey                = "cluster name"
 )
 
 func (r requirement) matches(labels map[string]string) bool {
@@ -55,7 +57,7 @@ func (r requirement) matches(labels map[string]string) bool {
 // unsupported explains why a label selector cannot express the requirement, or returns "".
 func (r requirement) unsupported() string {
 	switch {
-	case strings.HasPrefix(r.key, serviceAccountKey) || r.key == clusterKey:
+	case strings.HasPrefix(r.key, serviceAccountLabelPrefix) || r.key == clusterKey:
 		return "selecting by " + r.key + " is not supported"
 	case r.op != opExists && r.op != opIn:
 		return fmt.Sprintf("the operator %q is not supported", r.op)
@@ -128,6 +130,10 @@ func (t term) selectors() (pods, namespaces *metav1.LabelSelector) {
 		if ok {
 			s = namespaces
 		}
+		if key == serviceAccountKey {
+			key = identity.ServiceAccountLabel
+			r.values = labelValues(r.values)
+		}
 		if _, taken := s.MatchLabels[key]; !taken && r.op == opIn && !r.not && len(r.values) == 1 {
 			metav1.AddLabelToSelector(s, key, r.values[0])
 			continue
@@ -139,6 +145,13 @@ func (t term) selectors() (pods, namespaces *metav1.LabelSelector) {
 		}
 	}
 	return pods, namespaces
+}
+
+func labelValues(names []string) (out []string) {
+	for _, name := range names {
+		out = append(out, identity.LabelValue(name))
+	}
+	return out
 }
 
 var selectorOperators = map[metav1.LabelSelectorOperator]requirement{

@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
 
 const (
@@ -19,13 +20,38 @@ const (
 
 // withNameLabel adds nameLabel to the labels of a container whose service is named after the container.
 func (h *Handler) withNameLabel(namespace, name string, labels identity.Labels) identity.Labels {
-	service := identity.ServiceOfPod(namespace, name, identity.Owner{}, labels, h.cfg.LabelOrder)
-	named := slices.ContainsFunc(identity.DefaultLabelOrder, func(key string) bool { return labels[key] != "" && key != "name" })
-	if named || servicename.Project(labels) != "" || labels["PODMAN_SYSTEMD_UNIT"] != "" ||
-		slices.Contains(slices.Collect(maps.Values(labels)), service.Name) {
+	service, byLabels := h.serviceOf(namespace, name, labels)
+	if byLabels {
 		return labels
 	}
 	return withLabel(labels, nameLabel, service.Name)
+}
+
+// withLastingLabels adds labels that identify a container whose name changes with each run. A container keeps an identity
+// that its own labels give it, or that it had under an earlier version.
+func (h *Handler) withLastingLabels(namespace, name string, found runtimes.Found) identity.Labels {
+	service, byLabels := h.serviceOf(namespace, name, found.Labels)
+	if byLabels || service.Name == name && h.index.Remembered(service) != nil {
+		return found.Labels
+	}
+	if found.UnnamedImage != "" {
+		labels := withLabel(found.Labels, identity.UnnamedLabel, identity.LabelValue(found.UnnamedImage))
+		return withLabel(labels, identity.ServiceNameLabel, identity.LabelValue("unnamed-"+found.UnnamedImage))
+	}
+	labels := found.Labels
+	for key, value := range found.NomadLabels {
+		labels = withLabel(labels, key, value)
+	}
+	return labels
+}
+
+// serviceOf returns the service of a container, and whether its labels determine that.
+func (h *Handler) serviceOf(namespace, name string, labels identity.Labels) (service identity.Service, byLabels bool) {
+	service = identity.ServiceOfPod(namespace, name, identity.Owner{}, labels, h.cfg.LabelOrder)
+	service = h.index.KeptService(&identity.Workload{Namespace: namespace, Name: name, Labels: labels, Service: service})
+	named := slices.ContainsFunc(identity.DefaultLabelOrder, func(key string) bool { return labels[key] != "" && key != "name" })
+	return service, named || servicename.Project(labels) != "" || labels["PODMAN_SYSTEMD_UNIT"] != "" ||
+		slices.Contains(slices.Collect(maps.Values(labels)), service.Name)
 }
 
 // projectClaims remembers the project of each service name, also while its first workload is still being added.

@@ -45,6 +45,7 @@ func (h *Handler) nameByRuntime(record *store.Workload, req api.CNIRequest, foun
 	if found.Source == "store" || found.Name == "" {
 		return
 	}
+	record.RuntimeLabels = h.withLastingLabels(record.Namespace, record.Name, found)
 	record.RuntimeLabels = h.withDistinctService(record.Namespace, record.Name, record.RuntimeLabels)
 	if found.Namespace == "" { // not a pod of Kubernetes
 		record.RuntimeLabels = h.withNameLabel(record.Namespace, record.Name, record.RuntimeLabels)

@@ -38,6 +38,11 @@ func (ob *Observer) forgetServices(jobs map[identity.Service]bool) {
 	for s := range ob.desired.Snapshot().Modes.Own {
 		used[s] = true
 	}
+	for namespace, annotated := range ob.desired.Snapshot().Modes.Labels { // a renamed service may depend on them for its mode
+		for name := range annotated {
+			used[identity.Service{Namespace: namespace, Name: name}] = true
+		}
+	}
 	for _, w := range view.Workloads {
 		used[w.Service] = true
 	}

@@ -199,8 +199,8 @@ func (c *alertChange) allow(dir policy.Direction, w *identity.Workload, other id
 		Spec: policy.Spec{PodSelector: c.selecting(w)}}
 	isNew := true
 	for _, p := range c.set.Selecting(w, dir) {
-		supportsPort := p.Kind == policy.KindPolicy || p.Kind == policy.KindNetworkPolicy && e.Protocol.HasPorts()
-		if supportsPort && !c.selectsOthers(p, w, dir) && takesRules(p, dir) {
+		suitable := p.Kind == policy.KindPolicy || p.Kind == policy.KindNetworkPolicy && c.fitsNetworkPolicy(other, e)
+		if suitable && !c.selectsOthers(p, w, dir) && takesRules(p, dir) {
 			to, isNew = *p, false
 			break
 		}
@@ -249,12 +249,15 @@ func (c *alertChange) add(to policy.Policy, isNew bool, dir policy.Direction, r 
 	p.rules = append(p.rules, r)
 }
 
-// selecting selects the workloads of a service.
+// selecting selects the workloads of a service in a native policy, as generated policies do.
 func (c *alertChange) selecting(w *identity.Workload) metav1.LabelSelector {
-	if s, _ := c.view.SelectorOf(w.Service, nil); len(s.MatchLabels)+len(s.MatchExpressions) > 0 {
-		return s
-	}
-	return metav1.LabelSelector{MatchLabels: w.Labels}
+	return c.view.NativeSelectorOf(w.Service, nil)
+}
+
+// fitsNetworkPolicy reports whether a NetworkPolicy can express a rule for the other end of an edge.
+func (c *alertChange) fitsNetworkPolicy(other identity.Peer, e alert.Edge) bool {
+	w := other.Workload
+	return e.Protocol.HasPorts() && (w == nil || w.HostNetwork || !identity.UsesDerivedLabel(c.selecting(w)))
 }
 
 // peerRule returns a peer for the other end that the kind of the policy supports.

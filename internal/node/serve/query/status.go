@@ -57,6 +57,7 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 	s.Warnings = append(s.Warnings, q.Delivery.Warnings()...)
 	s.Warnings = append(s.Warnings, q.HTTP.CertificateWarnings()...)
 	s.Warnings = append(s.Warnings, store.AuditFailure(q.Store)...)
+	s.Warnings = append(s.Warnings, state.At(view).OrphanedPolicies(q.Now())...)
 	lost := slices.Sorted(maps.Values(m.LostModes(view)))
 	s.Warnings = append(s.Warnings, lost[:min(len(lost), desired.MaxReported)]...)
 	s.Unprotected = q.Attach.LastUnprotected()

@@ -115,14 +115,7 @@ func (s *sender) propose(view *identity.View, active policy.Grant) api.Grant {
 
 // writePolicy sets the policy of a grant. Its name depends on its content, so it never replaces an earlier grant.
 func writePolicy(view *identity.View, w *identity.Workload, g *api.Grant) error {
-	pods, _ := view.SelectorOf(w.Service, nil)
-	if len(pods.MatchLabels)+len(pods.MatchExpressions) == 0 {
-		pods = metav1.LabelSelector{MatchLabels: w.Labels}
-	}
-	if len(pods.MatchLabels)+len(pods.MatchExpressions) == 0 {
-		g.Notes = append(g.Notes, "its workloads have no labels, so a grant would apply to the whole namespace; label them")
-		return nil
-	}
+	pods := view.NativeSelectorOf(w.Service, nil)
 	sum := sha256.Sum256(fmt.Append(nil, g.Service, g.Sources, g.Shared))
 	g.Policy = fmt.Sprintf("addresses-%s-%s-%x", w.Namespace, w.Service.Name, sum[:3])
 	if len(validation.IsDNS1123Subdomain(g.Policy)) > 0 {

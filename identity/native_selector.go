@@ -1,0 +1,118 @@
+package identity
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// NativeSelectorOf is like [Selectors.Native] for a single service.
+func (v *View) NativeSelectorOf(s Service, order []string) metav1.LabelSelector {
+	return v.Selectors(s.Namespace, order).Native(s)
+}
+
+// Native returns the selector of a service for a policy that sees derived labels. It uses the workloads' own labels if
+// they identify the service, and [ServiceLabel] if they are missing, shared with another service, or volatile.
+func (x *Selectors) Native(s Service) metav1.LabelSelector {
+	c := x.newSearch(s)
+	if own, ok := c.nativeLabels(); ok {
+		return metav1.LabelSelector{MatchLabels: own}
+	}
+	if successor := x.facts[s].successor; successor != "" {
+		return metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{
+			{Key: ServiceLabel, Operator: metav1.LabelSelectorOpIn, Values: []string{LabelValue(successor), LabelValue(s.Name)}},
+		}}
+	}
+	return metav1.LabelSelector{MatchLabels: Labels{ServiceLabel: LabelValue(s.Name)}}
+}
+
+// nativeLabels returns the service's own labels if they are a better selector than its name.
+func (c *selectorSearch) nativeLabels() (Labels, bool) {
+	own, ok := c.byStableLabels()
+	if !ok {
+		own, ok = c.byNamedVersion()
+	}
+	if !ok || !c.facts[c.service].runs || c.hasDoubtfulName() {
+		return own, ok
+	}
+	// An engine gives the same labels to all that it runs, so those of a run are unique only by chance, unless they name it.
+	namesApplication := slices.ContainsFunc(c.order, func(key string) bool { return own[key] != "" })
+	return own, namesApplication || hasLabelValue(c.service.Name, own)
+}
+
+// Doubt explains why the result of [Selectors.Native] may not cover exactly the future workloads of a service, and what
+// to change. It returns "" if there is no such reason.
+func (x *Selectors) Doubt(s Service) string {
+	c := x.newSearch(s)
+	if image := x.shared(s)[UnnamedLabel]; image != "" {
+		return fmt.Sprintf("its containers have no name, so it stands for every unnamed container of image %s; "+
+			"start them with --name, or with the label %s=NAME", image, ServiceNameLabel)
+	}
+	if _, ok := c.nativeLabels(); !c.hasDoubtfulName() || ok && !c.hasOtherRun() {
+		return ""
+	}
+	stem, last := cutLastPart(s.Name)
+	return fmt.Sprintf("%q in its name may identify a single run; if so, set the label %s=%s in its pod template",
+		last, ServiceNameLabel, LabelValue(stem))
+}
+
+// hasDoubtfulName reports whether the name of the service may be that of one run.
+func (c *selectorSearch) hasDoubtfulName() bool {
+	_, last := cutLastPart(c.service.Name)
+	facts := c.facts[c.service]
+	return mayBeRandom(last) && !facts.controlled && facts.successor == "" && !facts.keys[ServiceNameLabel]
+}
+
+func mayBeRandom(part string) bool {
+	return len(part) >= minGenerated && strings.ContainsAny(part, "0123456789") && !realWords["-"+part]
+}
+
+func (c *selectorSearch) hasOtherRun() bool {
+	for set := range c.matching(c.stable) {
+		if set.service != c.service && c.mayBeOtherRun(set.service) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayBeOtherRun reports whether two services have the same stable labels, and names that may be those of two runs.
+func (c *selectorSearch) mayBeOtherRun(other Service) bool {
+	return c.differsInRandomPart(other) && maps.Equal(c.stable, c.stableLabels(other))
+}
+
+func (c *selectorSearch) differsInRandomPart(other Service) bool {
+	if c.facts[c.service].controlled || c.facts[other].controlled {
+		return false
+	}
+	ownStem, own := cutLastPart(c.service.Name)
+	otherStem, its := cutLastPart(other.Name)
+	switch {
+	case ownStem == other.Name:
+		return mayBeRandom(own) && c.facts[other].runs
+	case otherStem == c.service.Name:
+		return mayBeRandom(its) && c.facts[c.service].runs
+	}
+	const numbered = 3 // parts that begin alike, such as shard1 and shard2, are not random
+	return ownStem == otherStem && len(own) == len(its) && (mayBeRandom(own) || mayBeRandom(its)) && own[:numbered] != its[:numbered]
+}
+
+// mayBeRenamed reports whether one of two long-running services may have replaced the other: at most one runs, and their
+// templates have the same labels.
+func (c *selectorSearch) mayBeRenamed(other Service) bool {
+	own := c.facts[c.service]
+	its := c.facts[other]
+	if own.runs || its.runs || own.running && its.running {
+		return false
+	}
+	return maps.Equal(c.templateLabels(c.service), c.templateLabels(other))
+}
+
+func (x *Selectors) templateLabels(s Service) Labels {
+	out := x.shared(s)
+	maps.DeleteFunc(out, func(key, value string) bool { return !isCandidate(key, value) })
+	return out
+}

@@ -1,0 +1,96 @@
+package identity
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// maxVarying limits Remembered.Varying.
+const maxVarying = 256
+
+// learnLabels updates the labels of a service with those of one of its workloads. before has the labels that the same
+// workload had until now, if any.
+//
+// A label that differs between workloads is dropped for good. A label that a new workload adds is adopted, because it
+// comes from a changed template. If the application's labels are renamed, learning starts again.
+func (r *Remembered) learnLabels(w *Workload, before Labels, now time.Time) {
+	if len(w.Labels) == 0 { // they are not known yet
+		return
+	}
+	started := w.Since
+	if started.IsZero() {
+		started = now
+	}
+	isOlder := started.Before(r.LabelsSince)
+	if !isOlder && areRenamed(r.Labels, w.Labels) {
+		r.Labels = w.Labels
+		r.Varying = nil
+		r.LabelsSince = started
+		return
+	}
+	var added, varying []string
+	for key, value := range r.Labels {
+		if own, has := w.Labels[key]; has && own != value || !has && !isOlder {
+			varying = append(varying, key)
+		}
+	}
+	for key := range w.Labels {
+		_, known := r.Labels[key]
+		_, had := before[key]
+		switch {
+		case known, isOlder, slices.Contains(r.Varying, key):
+		case len(before) > 0 && !had: // set at runtime, so the next workload starts without it
+			varying = append(varying, key)
+		case r.LabelsSince.IsZero(): // an earlier version or another node dropped it without recording that
+			varying = append(varying, key)
+		default:
+			added = append(added, key)
+		}
+	}
+	if !isOlder && (len(added)+len(varying) > 0 || r.LabelsSince.IsZero()) {
+		r.LabelsSince = started
+	}
+	r.changeLabels(w.Labels, added, varying)
+}
+
+// changeLabels copies the added labels from a workload's, and marks others as varying. It modifies no shared data.
+func (r *Remembered) changeLabels(from Labels, added, varying []string) {
+	if len(added)+len(varying) == 0 {
+		return
+	}
+	r.Labels = maps.Clone(r.Labels)
+	if r.Labels == nil {
+		r.Labels = Labels{}
+	}
+	for _, key := range varying {
+		delete(r.Labels, key)
+	}
+	all := slices.Concat(r.Varying, varying)
+	r.Varying = all[:min(len(all), maxVarying)]
+	slices.Sort(r.Varying)
+	if len(all) >= maxVarying { // an added label may be one that could not be recorded
+		return
+	}
+	for _, key := range added {
+		r.Labels[key] = from[key]
+	}
+}
+
+// areRenamed reports whether new labels lack a key that named the application or its installation, or have nothing in
+// common with the old ones.
+func areRenamed(old, now Labels) bool {
+	for _, keys := range [][]string{DefaultLabelOrder, installationLabels} {
+		for _, key := range keys {
+			if old[key] != "" && now[key] == "" {
+				return true
+			}
+		}
+	}
+	for key, value := range old {
+		if own, has := now[key]; has && own == value {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,67 @@
+package identity
+
+import (
+	"hash/fnv"
+	"slices"
+	"strings"
+)
+
+// Twins lists the other long-running services of a namespace whose pod templates have the same lasting labels as those of
+// s, so that a selector of their own labels matches both. A renamed Deployment is a twin of the old one.
+func (ix *Index) Twins(s Service) []Service {
+	m := ix.registry
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	r := m.spaces[s.Namespace][s.Name]
+	if r == nil || len(m.byTemplate[r.template]) < 2 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(m.byTemplate[r.template]), func(o Service) bool { return o == s })
+}
+
+// maxTwins limits the services that are indexed for one template.
+const maxTwins = 64
+
+// templateHash returns a hash of the namespace and of the labels that outlast a release. It is zero for runs, and for a
+// service whose labels neither name an application nor serve as the selector of a controller.
+func (r *Remembered) templateHash() uint64 {
+	controlled := hasControllerLabels(r.Labels) || slices.ContainsFunc(r.Varying, isControllerLabel)
+	if r.Runs || !controlled && r.Application().Name == "" {
+		return 0
+	}
+	h := fnv.New64a()
+	h.Write([]byte(r.Namespace))
+	lasting := false
+	for _, key := range sortedKeys(r.Labels) {
+		value := r.Labels[key]
+		if isCandidate(key, value) && (isStable(key, r.Labels) || isInName(value, r.Name)) {
+			h.Write([]byte("\x00" + key + "=" + value))
+			lasting = true
+		}
+	}
+	if !lasting {
+		return 0
+	}
+	return h.Sum64()
+}
+
+// isInName reports whether the value of a label is part of a service's name, as "v2" is of "reviews-v2".
+func isInName(value, service string) bool {
+	return hasParts(service, strings.ReplaceAll(value, ".", "-"))
+}
+
+func (m *registry) indexTemplateLocked(r *Remembered) {
+	r.template = r.templateHash()
+	if r.template != 0 && len(m.byTemplate[r.template]) < maxTwins {
+		m.byTemplate[r.template] = append(m.byTemplate[r.template], r.Service())
+	}
+}
+
+func (m *registry) unindexTemplateLocked(r *Remembered) {
+	left := slices.DeleteFunc(m.byTemplate[r.template], func(s Service) bool { return s == r.Service() })
+	if len(left) == 0 {
+		delete(m.byTemplate, r.template)
+	} else {
+		m.byTemplate[r.template] = left
+	}
+}
