@@ -507,13 +507,18 @@ func TestRandomHistories(t *testing.T) {
 	}
 }
 
-// unlabelled reports whether a peer's service has no common label, so that a NetworkPolicy must leave it out.
+// unlabelled reports whether a peer leads to a service without a common label, which a NetworkPolicy must leave out.
 func unlabelled(v *identity.View, p identity.Peer) bool {
-	if p.Workload == nil {
+	workloads := []*identity.Workload{p.Workload}
+	if namespace, name, _ := strings.Cut(p.Network, "/"); p.Kind == identity.VIP {
+		workloads = v.Behind(namespace, name)
+	} else if p.Workload == nil {
 		return false
 	}
-	selector, _ := v.SelectorOf(p.Workload.Service, nil)
-	return len(selector.MatchLabels) == 0
+	return slices.ContainsFunc(workloads, func(w *identity.Workload) bool {
+		selector, _ := v.SelectorOf(w.Service, nil)
+		return len(selector.MatchLabels) == 0
+	})
 }
 
 func randomHistory(seed uint64) *shopHistory {
