@@ -31,6 +31,9 @@ func (a *app) simulateFiles(ctx context.Context, o *simulateOptions) (simulation
 		if offline {
 			return simulation{}, cli.Usage(nil, "--in-force requires --flows, or files with workloads or routes")
 		}
+		if o.out != "" {
+			a.Warn("this command ignores --out, because the files have no workloads or routes")
+		}
 		if len(manifests.PolicyFiles) == 0 {
 			a.Warn("%s: %v", strings.Join(o.paths, ", "), cli.ErrNoPolicies)
 		}
@@ -67,7 +70,11 @@ func (a *app) worldBefore(ctx context.Context, inForce []string) (*release.World
 	if err != nil {
 		return nil, err
 	}
-	return release.FromFiles(current)
+	world, err := release.FromFiles(current)
+	if err != nil {
+		return nil, cli.BadInput(err)
+	}
+	return world, nil
 }
 
 func (a *app) checkRelease(ctx context.Context, manifests *release.Manifests, o *simulateOptions) (*checkedRelease, error) {

@@ -62,13 +62,15 @@ type checker struct {
 // Check evaluates a release in a world.
 func Check(m *Manifests, w *World, o Options) (*Report, error) {
 	now := w.content()
-	release := m.deployed(w)
+	release, err := m.deployed(w)
+	if err != nil {
+		return nil, err
+	}
 	next := now.with(release)
 	if o.Only {
 		next.policies = release.policies
 	}
 	c := &checker{world: w, report: newReport(m, w), reported: map[api.Dependency]bool{}}
-	var err error
 	if c.before, err = newState(now); err != nil {
 		return nil, err
 	}
@@ -76,7 +78,7 @@ func Check(m *Manifests, w *World, o Options) (*Report, error) {
 		return nil, err
 	}
 	c.planner = allow.Planner{Set: c.after.set, View: c.after.view, Fixed: func(p *policy.Policy) bool {
-		rendered := slices.ContainsFunc(m.policies, func(own policy.Policy) bool { return own.Key() == p.Key() })
+		rendered := slices.ContainsFunc(release.policies, func(own policy.Policy) bool { return own.Key() == p.Key() })
 		return rendered && fileIn(o.Dir, p) == "" // the next release would undo an edit of a copy
 	}}
 	for _, p := range c.after.set.Policies() {

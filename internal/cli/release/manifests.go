@@ -28,7 +28,7 @@ type Manifests struct {
 	pods       []corev1.Pod // one of each controller, with the values of ConfigMaps in its environment
 	workloads  []identity.Workload
 	listed     []api.Workload // from the output of "bulkhead workloads"
-	policies   []policy.Policy
+	namespace  string         // of the objects that name none
 	routes     []routes.Object
 	projects   []project
 	configMaps map[identity.Service]map[string]string
@@ -55,9 +55,7 @@ func Read(files []api.File, namespace string) (*Manifests, error) {
 	if err := errors.Join(append(errs, err)...); err != nil {
 		return nil, err
 	}
-	if err := m.readPolicies(reader.Namespace); err != nil {
-		return nil, err
-	}
+	m.namespace = reader.Namespace
 	return m, m.readWorkloads()
 }
 
@@ -100,7 +98,8 @@ func (m *Manifests) takeObject(group, kind, namespace string, decode func(any) e
 	return false, nil
 }
 
-func (m *Manifests) readPolicies(namespace string) error {
+// policies parses the policies in the files.
+func (m *Manifests) policies() (out []policy.Policy, err error) {
 	unplaced := map[string]bool{} // the policies that name no namespace, by file, kind and name
 	for _, d := range m.Inventory.Policies {
 		unplaced[d.File+" "+d.Kind+" "+d.Name] = !strings.Contains(d.Name, "/")
@@ -111,12 +110,12 @@ func (m *Manifests) readPolicies(namespace string) error {
 		errs = append(errs, err)
 		for _, p := range list {
 			if p.Namespace != "" && unplaced[f.Name+" "+p.Kind+" "+p.Name] {
-				p.Namespace = namespace
+				p.Namespace = m.namespace
 			}
-			m.policies = append(m.policies, p)
+			out = append(out, p)
 		}
 	}
-	return errors.Join(errs...)
+	return out, errors.Join(errs...)
 }
 
 // readWorkloads keeps one pod of each controller.

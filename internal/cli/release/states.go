@@ -41,8 +41,9 @@ type content struct {
 }
 
 // deployed returns what a release adds to a world.
-func (m *Manifests) deployed(w *World) content {
-	c := content{policies: m.policies, workloads: slices.Clone(m.workloads), services: m.Inventory.Services, pods: m.pods}
+func (m *Manifests) deployed(w *World) (content, error) {
+	policies, err := m.policies()
+	c := content{policies: policies, workloads: slices.Clone(m.workloads), services: m.Inventory.Services, pods: m.pods}
 	for i := range c.workloads {
 		c.workloads[i].Addrs = nil // they were made up for the inventory
 	}
@@ -57,7 +58,7 @@ func (m *Manifests) deployed(w *World) content {
 	}
 	c.namespaces = maps.Clone(m.Inventory.Namespaces)
 	maps.DeleteFunc(c.namespaces, func(_ string, labels identity.Labels) bool { return len(labels) <= 1 }) // only the name
-	return c
+	return c, err
 }
 
 func (w *World) content() content {

@@ -28,9 +28,13 @@ type World struct {
 
 // FromFiles returns the world that policy files describe, and the manifests or the list of workloads among them.
 func FromFiles(m *Manifests) (*World, error) {
+	policies, err := m.policies()
+	if err != nil {
+		return nil, err
+	}
 	workloads, services, err := offline.Identities(m.listed)
 	w := &World{
-		policies: m.policies, pods: m.pods, routes: m.routes,
+		policies: policies, pods: m.pods, routes: m.routes,
 		workloads: append(workloads, m.workloads...), services: append(services, m.Inventory.Services...),
 	}
 	if len(w.workloads) == 0 {
