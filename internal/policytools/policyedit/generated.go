@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/rogpeppe/go-internal/diff"
@@ -21,10 +22,31 @@ import (
 // three-way merge.
 const generatedFolder = ".generated"
 
+// baseSuffix ends the names in generatedFolder, so that "kubectl apply -R" and GitOps tools do not take them for
+// manifests.
+const baseSuffix = ".base"
+
+// renameBases gives baseSuffix to the files that earlier versions wrote without it.
+func renameBases(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		if path := filepath.Join(dir, e.Name()); !e.IsDir() && slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(path)) {
+			err = errors.Join(err, os.Rename(path, path+baseSuffix))
+		}
+	}
+	return err
+}
+
 // WriteGenerated writes fresh to path, preserving manual edits, and prints the outcome and a diff to out. name
 // identifies the merge base even if the file was renamed. key is nil if the file is not a policy.
 func WriteGenerated(out io.Writer, path, name string, key *policy.Key, fresh []byte) error {
-	last := filepath.Join(filepath.Dir(path), generatedFolder, name)
+	last := filepath.Join(filepath.Dir(path), generatedFolder, name+baseSuffix)
+	if err := renameBases(filepath.Dir(last)); err != nil {
+		return err
+	}
 	base, err := ReadIfExists(last)
 	if err != nil {
 		return err
