@@ -64,6 +64,7 @@ Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied, 4 protect 
 			if err := cli.NoEmptyArgs(cmd, args); err != nil {
 				return err
 			}
+			a.warnOfIgnoredFlags(cmd)
 			return a.CheckGlobals(cmd)
 		},
 	}
