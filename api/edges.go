@@ -13,6 +13,9 @@ const PathEdges = "/v1/edges"
 type ImportRequest struct {
 	Name string `json:"name"` // of the file, for messages
 	Data string `json:"data"`
+
+	// Map imports only the edges of these namespaces or projects, under new names. The key "" stands for the only one.
+	Map *map[string]string `json:"map,omitempty"`
 }
 
 // ImportResult counts the imported edges.
@@ -21,6 +24,15 @@ type ImportResult struct {
 	Edges   int    `json:"edges"`
 	New     int    `json:"new"`
 	Refused int    `json:"refused"` // skipped, because a service has reached its edge limit
+
+	Mapped *ImportMapped `json:"mapped,omitempty"`
+}
+
+// ImportMapped describes the result of [ImportRequest.Map].
+type ImportMapped struct {
+	Targets []string `json:"targets"`          // the new namespaces or projects
+	Shared  []string `json:"shared,omitempty"` // other services whose policies must allow calls from or to them
+	Notes   []string `json:"notes,omitempty"`
 }
 
 // ExportEdges returns the learned edges as JSON lines.

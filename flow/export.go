@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
 // An export consists of JSON lines: an ExportHeader, and then one edge per line. A reader accepts every version up to
@@ -27,6 +29,9 @@ type ExportHeader struct {
 	Node     string    `json:"node,omitempty"`
 	Exported time.Time `json:"exported"`
 	Edges    int       `json:"edges"`
+
+	// Services has the labels of the services in the edges. It is a pointer so that the header stays comparable.
+	Services *[]identity.Remembered `json:"services,omitempty"`
 }
 
 // Export writes a header and the edges. It includes everything that [Review] needs: attempts at

@@ -11,6 +11,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/migrate"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/relocate"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -25,7 +26,7 @@ type converted struct {
 }
 
 func (a *app) policyConvert() *cobra.Command {
-	var paths, ingress []string
+	var paths, ingress, pairs []string
 	var options migrate.Options
 	var to string
 	names := slices.Sorted(maps.Keys(translate.Targets))
@@ -41,6 +42,9 @@ Cilium and Calico policies convert to the native kinds. Pass all of a cluster's 
 CIDR groups, network sets and inventory. Each is reported as exact, version-dependent, stricter, looser, not
 convertible or invalid. Unsupported conditions make a policy stricter, unless --allow-looser is set.
 
+--map turns the policies of one namespace or Compose project into those of another. A shared service that names
+the source as a peer gets a second policy for the target. If the files have only one, --namespace names the target.
+
 Exit codes: 0 exact conversion, 1 lossy conversion, 2 invalid usage or input, or no policies.`,
 		Example: "  bulkhead policy convert -R -f cilium/ > policies.yaml\n  bulkhead policy convert -f policies/ --to networkpolicy > networkpolicies.yaml",
 		Args:    cli.NoArgs,
@@ -53,18 +57,23 @@ Exit codes: 0 exact conversion, 1 lossy conversion, 2 invalid usage or input, or
 			if options.Ingress, err = parsePods(ingress); err != nil {
 				return cli.Usage(cmd, "--ingress-pods %v", err)
 			}
-			return a.convert(paths, kind, options)
+			mapping, err := a.Mapping(cmd, pairs)
+			if err != nil {
+				return err
+			}
+			return a.convert(paths, kind, options, mapping)
 		},
 	}
 	a.RequiredFilesFlag(cmd, &paths)
 	cmd.Flags().StringVar(&to, "to", "native", "target kind: "+strings.Join(names, ", "))
 	cmd.Flags().BoolVar(&options.AllowLooser, "allow-looser", false, "approximate unsupported Cilium and Calico conditions by allowing more instead of less")
 	cmd.Flags().StringArrayVar(&ingress, "ingress-pods", nil, "pods that replace Cilium's ingress entity, as NAMESPACE/KEY=VALUE[,...]; may be repeated")
+	cli.MapFlag(cmd, &pairs)
 	cli.Complete(cmd, "to", names...)
 	return cmd
 }
 
-func (a *app) convert(paths []string, kind string, options migrate.Options) error {
+func (a *app) convert(paths []string, kind string, options migrate.Options, mapping relocate.Map) error {
 	files, readErr := a.ReadFiles(paths)
 	off, err := a.parseRepository(paths, files)
 	invalid := errors.Join(readErr, err)
@@ -99,10 +108,28 @@ func (a *app) convert(paths []string, kind string, options migrate.Options) erro
 			return err
 		}
 	}
+	if out, err = a.relocated(out, mapping); err != nil {
+		return err
+	}
 	if err := a.printConverted(&c, out); err != nil {
 		return err
 	}
 	return c.outcome(kind, invalid)
+}
+
+// relocated maps policies to other namespaces or projects, if a mapping is given.
+func (a *app) relocated(list []policy.Policy, mapping relocate.Map) ([]policy.Policy, error) {
+	if len(mapping) == 0 {
+		return list, nil
+	}
+	list, notes, err := mapping.Policies(list)
+	if err != nil {
+		return nil, cli.BadInput(fmt.Errorf("policy convert: %w", err))
+	}
+	for _, note := range notes {
+		a.Warn("%s", note)
+	}
+	return list, nil
 }
 
 // outcome returns the error that determines the exit code.

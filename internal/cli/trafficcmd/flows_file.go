@@ -43,27 +43,61 @@ individual connections.`,
 }
 
 func (a *app) flowsImport() *cobra.Command {
-	return &cobra.Command{
-		Use:     "import FILE",
-		Short:   "Import edges that another cluster learned",
-		Long:    "Import edges that another cluster learned. Use - to read stdin. The import is atomic, and importing the same\nfile again has no effect.",
-		Example: "  bulkhead flows import staging.jsonl && bulkhead policy generate",
-		Args:    cli.ArgCount("FILE", 1),
+	var pairs []string
+	cmd := &cobra.Command{
+		Use:   "import FILE",
+		Short: "Import edges that another cluster or environment learned",
+		Long: `Import edges that another cluster or environment learned. Use - to read stdin. The import is atomic, and importing
+the same file again has no effect.
+
+--map imports only the edges of a namespace or Compose project, for another that need not run yet. Its calls from
+and to shared services count as accepted. If the file has only one, --namespace names the target.`,
+		Example: "  bulkhead flows import staging.jsonl && bulkhead policy generate\n" +
+			"  bulkhead flows export | bulkhead flows import - --map staging=production",
+		Args: cli.ArgCount("FILE", 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			names, err := a.Mapping(cmd, pairs)
+			if err != nil {
+				return err
+			}
 			data, err := a.ReadInput(args[0], math.MaxInt64) // the daemon has the limit
 			if err != nil {
 				return fmt.Errorf("import flows: %w", err)
 			}
-			r, err := a.Client().ImportEdges(cmd.Context(), api.ImportRequest{Name: args[0], Data: string(data)})
+			request := api.ImportRequest{Name: args[0], Data: string(data)}
+			if len(names) > 0 {
+				request.Map = (*map[string]string)(&names)
+			}
+			r, err := a.Client().ImportEdges(cmd.Context(), request)
 			if err != nil {
 				return err
 			}
-			return a.Print(r, func() {
-				fmt.Fprintf(a.Out, "%s from node %s, %d of them new\n", cli.Plural(r.Edges, "edge", "edges"), quote.Text(r.Node), r.New)
-				if r.Refused > 0 {
-					fmt.Fprintf(a.Out, "skipped %s: a service has reached its edge limit\n", cli.Plural(r.Refused, "edge", "edges"))
-				}
-			})
+			return a.Print(r, func() { a.printImport(r) })
 		},
+	}
+	cli.MapFlag(cmd, &pairs)
+	return cmd
+}
+
+func (a *app) printImport(r api.ImportResult) {
+	fmt.Fprintf(a.Out, "%s from node %s, %d of them new\n", cli.Plural(r.Edges, "edge", "edges"), quote.Text(r.Node), r.New)
+	if r.Refused > 0 {
+		fmt.Fprintf(a.Out, "skipped %s: a service has reached its edge limit\n", cli.Plural(r.Refused, "edge", "edges"))
+	}
+	if r.Mapped == nil {
+		return
+	}
+	for _, note := range r.Mapped.Notes {
+		fmt.Fprintf(a.Out, "note: %s\n", note)
+	}
+	if len(r.Mapped.Shared) > 0 {
+		command := "bulkhead protect"
+		for _, service := range r.Mapped.Shared {
+			command += " " + quote.Shell(service)
+		}
+		fmt.Fprintf(a.Out, "next: %s\n", command)
+	}
+	for _, target := range r.Mapped.Targets {
+		fmt.Fprintf(a.Out, "next: bulkhead protect -n %s --accept start,traffic\n", quote.Shell(target))
 	}
 }

@@ -55,6 +55,8 @@ type Manifests interface {
 	Webhooks(ctx context.Context) ([]declared.Reference, error)
 	// Routes returns the Ingresses and Gateway API objects.
 	Routes(ctx context.Context) ([]routes.Object, error)
+	// LacksNamespace reports whether the Kubernetes API is known not to have a namespace.
+	LacksNamespace(name string) bool
 }
 
 // Report adds the open connections and latest counters of local workloads to the graph, queues the graph's changes
@@ -131,6 +133,7 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 		out.Gaps = append(out.Gaps, "the cluster has more edges than one node can combine"+learned.ForgetHint)
 	}
 	out.View, out.Edges = ob.index.View(), slices.DeleteFunc(graph.Edges(), func(e flow.Edge) bool { return e.Unanswered() && e.Decision.At.IsZero() })
+	out.Edges = ob.withoutDeleted(out.Edges)
 	out.Unseen = declared.AddAPIServer(declared.Unseen(out.Edges, out.View, refs, jobs), out.Edges, out.View, webhooks)
 	out.Unseen = declared.AddRoutes(out.Unseen, out.Edges, routes.New(routeObjects, out.View, out.Edges).Routes())
 	ob.rememberAccepted(out.Edges, jobs)

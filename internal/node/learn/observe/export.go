@@ -1,13 +1,19 @@
 package observe
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/relocate"
 	"github.com/bulkhead-firewall/bulkhead/internal/version"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // ExportEdges returns the learned edges of the cluster as a file for another cluster.
@@ -15,8 +21,35 @@ func (ob *Observer) ExportEdges(ctx context.Context) (string, error) {
 	ob.hooks.Cluster.Survey(ctx)
 	ob.ReviewNow()
 	var out strings.Builder
-	err := flow.Export(&out, flow.ExportHeader{Program: version.Release(), Node: ob.cfg.Node, Exported: ob.now().UTC()}, ob.AllEdges().Edges())
+	edges := ob.AllEdges().Edges()
+	header := flow.ExportHeader{Program: version.Release(), Node: ob.cfg.Node, Exported: ob.now().UTC(), Services: ob.servicesOf(edges)}
+	err := flow.Export(&out, header, edges)
 	return out.String(), err
+}
+
+// maxExportedServices limits the services in the header of an export, in bytes. Readers accept a line of 1 MiB.
+const maxExportedServices = 900 << 10
+
+// servicesOf describes the services at the ends of edges, so that another cluster can select them before they run.
+func (ob *Observer) servicesOf(edges []flow.Edge) *[]identity.Remembered {
+	out := []identity.Remembered{}
+	listed := map[identity.Service]bool{}
+	size := 0
+	for i := range edges {
+		for _, s := range []identity.Service{edges[i].Client.Service, edges[i].Server.Service} {
+			r := ob.index.Remembered(s)
+			if r == nil || listed[s] {
+				continue
+			}
+			listed[s] = true
+			text, _ := json.Marshal(r) // strings and times always encode
+			if size += len(text) + 1; size > maxExportedServices {
+				return &out
+			}
+			out = append(out, *r)
+		}
+	}
+	return &out
 }
 
 // ImportEdges adds the edges that another cluster learned to the graph and the baseline.
@@ -25,11 +58,18 @@ func (ob *Observer) ImportEdges(ctx context.Context, r api.ImportRequest) (api.I
 	if err != nil {
 		return api.ImportResult{}, api.Errorf(api.BadRequest, "%v; nothing was changed", err)
 	}
+	var mapped relocate.Learned
+	if r.Map != nil {
+		if mapped, err = ob.mapEdges(*r.Map, header, edges); err != nil {
+			return api.ImportResult{}, api.Errorf(api.BadRequest, "%s: %v; nothing was changed", r.Name, err)
+		}
+		edges = mapped.Edges
+	}
 	if ob.Readmit(edges) {
 		defer ob.hooks.Cluster.OfferEdges(ctx)
 	}
 	added, refused := ob.Graph.Import(edges)
-	ob.ReviewNow()
+	ob.Accept(ctx, slices.DeleteFunc(slices.Clone(mapped.Shared), ob.isDecided))
 	now := ob.now()
 	for i := range edges {
 		if e, there := ob.Graph.Edge(edges[i].Key); there && e.Allowed() {
@@ -40,5 +80,57 @@ func (ob *Observer) ImportEdges(ctx context.Context, r api.ImportRequest) (api.I
 		return api.ImportResult{}, api.Errorf(api.Internal, "the import is active but not stored yet; see bulkhead status")
 	}
 	ob.audit.Record(ctx, "import edges", api.AuditChange{Name: r.Name, After: fmt.Sprintf("%d edges of %s, %d of them new", len(edges), header.Node, added)})
-	return api.ImportResult{Node: header.Node, Edges: len(edges), New: added, Refused: refused}, nil
+	return api.ImportResult{Node: header.Node, Edges: len(edges), New: added, Refused: refused, Mapped: ob.mappedRow(mapped)}, nil
+}
+
+func (ob *Observer) isDecided(k flow.Key) bool {
+	e, _ := ob.Graph.Edge(k)
+	return !e.Decision.At.IsZero()
+}
+
+// mapEdges maps the edges of an export, and remembers the labels that the new services will have.
+func (ob *Observer) mapEdges(names relocate.Map, header flow.ExportHeader, edges []flow.Edge) (relocate.Learned, error) {
+	exported := map[identity.Service]*identity.Remembered{}
+	if header.Services != nil {
+		for _, r := range *header.Services {
+			exported[r.Service()] = &r
+		}
+	}
+	mapped, err := names.Edges(edges, func(s identity.Service) *identity.Remembered { return cmp.Or(exported[s], ob.index.Remembered(s)) })
+	for _, r := range mapped.Services {
+		r.Last = ob.now()
+		ob.index.Hear(r)
+	}
+	return mapped, err
+}
+
+func (ob *Observer) mappedRow(mapped relocate.Learned) *api.ImportMapped {
+	if len(mapped.Targets) == 0 {
+		return nil
+	}
+	out := &api.ImportMapped{Targets: mapped.Targets}
+	isNew := map[identity.Service]bool{}
+	for _, r := range mapped.Services {
+		isNew[r.Service()] = true
+		if r.Namespace != ob.cfg.Namespace && ob.hooks.Manifests.LacksNamespace(r.Namespace) {
+			out.Notes = append(out.Notes, "the namespace "+r.Namespace+" does not exist; its edges apply once you create it")
+		}
+	}
+	for _, k := range mapped.Shared {
+		for _, s := range []identity.Service{k.Client.Service, k.Server.Service} {
+			if !isNew[s] && len(ob.isolating(s)) > 0 {
+				out.Shared = append(out.Shared, s.String())
+			}
+		}
+	}
+	out.Shared = slices.Compact(slices.Sorted(slices.Values(out.Shared)))
+	out.Notes = slices.Compact(slices.Sorted(slices.Values(out.Notes)))
+	return out
+}
+
+// isolating returns the policies that isolate a service in either direction.
+func (ob *Observer) isolating(s identity.Service) []*policy.Policy {
+	now := ob.desired.Snapshot()
+	w := now.View.StandIn(s)
+	return slices.Concat(now.Policies.Set.Selecting(w, policy.Ingress), now.Policies.Set.Selecting(w, policy.Egress))
 }

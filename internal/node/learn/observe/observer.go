@@ -150,7 +150,8 @@ func (ob *Observer) WorkloadChanged(id string) {
 // workloads.
 func (ob *Observer) Edges() []flow.Edge {
 	ob.ReviewNow()
-	return slices.DeleteFunc(ob.AllEdges().Edges(), func(e flow.Edge) bool { return e.Unanswered() || e.Last.IsZero() })
+	answered := slices.DeleteFunc(ob.AllEdges().Edges(), func(e flow.Edge) bool { return e.Unanswered() || e.Last.IsZero() })
+	return ob.withoutDeleted(answered)
 }
 
 // CurrentEdges is like Edges, without the services that ended long ago.

@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/routes"
 	"github.com/bulkhead-firewall/bulkhead/kube"
+	"github.com/bulkhead-firewall/bulkhead/kube/live"
 )
 
 const (
@@ -112,6 +113,13 @@ func (in *Inventory) Webhooks(ctx context.Context) ([]declared.Reference, error)
 	hooks, err1 := in.webhooks.get(ctx, manifestsAge, manifestsWait, from(in.kubernetes.source.Webhooks))
 	conversions, err2 := in.conversions.get(ctx, definitionsAge, definitionsWait, from(in.kubernetes.source.ConversionWebhooks))
 	return slices.Concat(hooks.references, conversions.references), cmp.Or(err1, err2)
+}
+
+// LacksNamespace reports whether the Kubernetes API is known not to have a namespace. Every cluster has the namespace
+// default, so nothing is known while that is missing.
+func (in *Inventory) LacksNamespace(name string) bool {
+	k := in.kubernetes
+	return k != nil && k.object(live.Namespaces, "", name) == nil && k.object(live.Namespaces, "", corev1.NamespaceDefault) != nil
 }
 
 // get returns the cached result, and fetches it again if it is older than age. An error is not kept beyond manifestsAge.

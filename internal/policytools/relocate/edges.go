@@ -1,0 +1,116 @@
+package relocate
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+)
+
+// Learned is a mapped set of edges.
+type Learned struct {
+	Edges    []flow.Edge
+	Services []identity.Remembered // the new services, with the labels that their workloads will have
+	Shared   []flow.Key            // the allowed edges between a new service and a shared one
+	Targets  []string              // the new namespaces and projects, sorted
+}
+
+// Edges returns the edges of the source environment as edges of the target. It omits those that end in the target
+// already, so that nothing connects the two. describe returns what is known of a service, or nil.
+func (m Map) Edges(edges []flow.Edge, describe func(identity.Service) *identity.Remembered) (Learned, error) {
+	projectOf := func(s identity.Service) string {
+		if r := describe(s); r != nil {
+			return servicename.Project(r.Labels)
+		}
+		return ""
+	}
+	found := newPlaces()
+	for i := range edges {
+		for _, end := range []flow.End{edges[i].Client, edges[i].Server} {
+			if end.Kind == identity.Pod {
+				found.add(end.Service.Namespace, projectOf(end.Service))
+			}
+		}
+	}
+	names, err := m.resolve(found)
+	if err != nil || len(names.namespaces)+len(names.projects) == 0 {
+		return Learned{Edges: edges}, err
+	}
+	x := edgeMapper{mapper: names, describe: describe, projectOf: projectOf, services: map[identity.Service]bool{}}
+	x.out.Targets = slices.Compact(slices.Sorted(maps.Values(m)))
+	for _, e := range edges {
+		x.add(e)
+	}
+	return x.out, nil
+}
+
+type edgeMapper struct {
+	*mapper
+	describe  func(identity.Service) *identity.Remembered
+	projectOf func(identity.Service) string
+	services  map[identity.Service]bool // that are in out
+	out       Learned
+}
+
+func (x *edgeMapper) add(e flow.Edge) {
+	if x.inTarget(e.Client) || x.inTarget(e.Server) {
+		return
+	}
+	client := x.end(e.Client)
+	server := x.end(e.Server)
+	if client == e.Client && server == e.Server {
+		return
+	}
+	shared := client == e.Client && client.Kind == identity.Pod || server == e.Server && server.Kind == identity.Pod
+	if client != e.Client {
+		e.Clients = flow.Earliest[flow.Member]{More: e.Clients.More}
+	}
+	if server != e.Server {
+		e.Servers = flow.Earliest[flow.Member]{More: e.Servers.More}
+		e.VIPs = flow.Earliest[flow.Dialled]{}
+	}
+	e.Client = client
+	e.Server = server
+	x.out.Edges = append(x.out.Edges, e)
+	if shared && e.Allowed() {
+		x.out.Shared = append(x.out.Shared, e.Key)
+	}
+}
+
+func (x *edgeMapper) inTarget(end flow.End) bool {
+	return end.Kind == identity.Pod &&
+		(slices.Contains(x.out.Targets, end.Service.Namespace) || slices.Contains(x.out.Targets, x.projectOf(end.Service)))
+}
+
+func (x *edgeMapper) end(end flow.End) flow.End {
+	if namespace, name, _ := strings.Cut(end.Name, "/"); end.Kind == identity.VIP && x.namespaces[namespace] != "" {
+		end.Name = x.namespaces[namespace] + "/" + name
+	}
+	if end.Kind != identity.Pod {
+		return end
+	}
+	old := end.Service
+	if to := x.namespaces[old.Namespace]; to != "" {
+		end.Service.Namespace = to
+	} else if x.projects[x.projectOf(old)] != "" {
+		end.Service.Name, _ = x.prefixed(old.Name)
+	}
+	if r := x.describe(old); r != nil && end.Service != old && !x.services[end.Service] {
+		x.services[end.Service] = true
+		x.out.Services = append(x.out.Services, x.service(*r, end.Service))
+	}
+	return end
+}
+
+func (x *edgeMapper) service(r identity.Remembered, name identity.Service) identity.Remembered {
+	r.Namespace = name.Namespace
+	r.Name = name.Name
+	r.Labels = maps.Clone(r.Labels)
+	for key, value := range r.Labels {
+		r.Labels[key] = x.label(key, value)
+	}
+	return r
+}

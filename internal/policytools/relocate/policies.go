@@ -1,0 +1,148 @@
+package relocate
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+var directions = []policy.Direction{policy.Ingress, policy.Egress}
+
+// Policies replaces the policies of the source environment by those of the target, which do not admit the source. Other
+// policies stay as they are. If one names the source as a peer, a second policy gives the target the same rules. The
+// notes name what cannot be mapped.
+func (m Map) Policies(list []policy.Policy) (out []policy.Policy, notes []string, err error) {
+	found := newPlaces()
+	for _, p := range list {
+		if p.Namespace != "" {
+			found.add(p.Namespace, servicename.Project(p.Spec.PodSelector.MatchLabels))
+		}
+	}
+	names, err := m.resolve(found)
+	if err != nil {
+		return nil, nil, err
+	}
+	x := policyMapper{mapper: names, suffix: "-" + objectName(slices.Min(slices.Collect(maps.Values(m))))}
+	for _, p := range list {
+		if moved, ok := x.moved(p); ok {
+			out = append(out, moved)
+			continue
+		}
+		out = append(out, p)
+		if extra, ok := x.supplement(p); ok {
+			out = append(out, extra)
+		}
+	}
+	return out, slices.Compact(x.notes), nil
+}
+
+type policyMapper struct {
+	*mapper
+	suffix string // of a name that would otherwise stay the same
+	notes  []string
+}
+
+func objectName(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", "-")) }
+
+// moved returns the policy of the target, if p selects workloads of the source.
+func (x *policyMapper) moved(p policy.Policy) (policy.Policy, bool) {
+	out := p
+	out.Spec.PodSelector = *x.pods(&p.Spec.PodSelector)
+	out.Spec.NamespaceSelector = x.spaces(p.Spec.NamespaceSelector)
+	if to := x.namespaces[p.Namespace]; to != "" {
+		out.Namespace = to
+	} else if reflect.DeepEqual(out.Spec, p.Spec) {
+		return p, false
+	} else {
+		out.Name = x.renamed(p.Name)
+	}
+	for _, d := range directions {
+		rules := slices.Clone(p.Rules(d))
+		for i, r := range rules {
+			rules[i].Peers = nil
+			for _, peer := range r.Peers {
+				mapped := x.peer(peer)
+				if d == policy.Ingress && r.Action == policy.ActionAllow {
+					mapped = x.withoutSource(mapped)
+				}
+				rules[i].Peers = append(rules[i].Peers, mapped)
+			}
+		}
+		setRules(&out, d, rules)
+	}
+	x.noteLabels(&p)
+	return out, true
+}
+
+func (x *policyMapper) renamed(name string) string {
+	for _, from := range slices.Backward(slices.Sorted(maps.Keys(x.projects))) {
+		if rest, ok := strings.CutPrefix(name, objectName(from)+"-"); ok {
+			return objectName(x.projects[from]) + "-" + rest
+		}
+	}
+	return name + x.suffix
+}
+
+// supplement returns a policy with the rules of p that name the source, for the target. It isolates no other direction.
+func (x *policyMapper) supplement(p policy.Policy) (policy.Policy, bool) {
+	out := p
+	out.Name += x.suffix
+	out.Spec.PolicyTypes = nil
+	for _, d := range directions {
+		var rules []policy.Rule
+		for _, r := range p.Rules(d) {
+			peers := r.Peers
+			r.Peers = nil
+			for _, peer := range peers {
+				if mapped := x.peer(peer); !reflect.DeepEqual(mapped, peer) {
+					r.Peers = append(r.Peers, mapped)
+				}
+			}
+			if len(r.Peers) > 0 && (p.Isolates(d) || p.Kind != policy.KindNetworkPolicy) {
+				rules = append(rules, r)
+			}
+		}
+		setRules(&out, d, rules)
+		if len(rules) > 0 && p.Isolates(d) {
+			out.Spec.PolicyTypes = append(out.Spec.PolicyTypes, policyTypes[d])
+		}
+	}
+	x.noteLabels(&p)
+	return out, len(out.Spec.Ingress)+len(out.Spec.Egress) > 0
+}
+
+var policyTypes = map[policy.Direction]networkingv1.PolicyType{
+	policy.Ingress: networkingv1.PolicyTypeIngress, policy.Egress: networkingv1.PolicyTypeEgress,
+}
+
+func setRules(p *policy.Policy, d policy.Direction, rules []policy.Rule) {
+	if d == policy.Ingress {
+		p.Spec.Ingress = rules
+	} else {
+		p.Spec.Egress = rules
+	}
+}
+
+// noteLabels notes a policy that selects namespaces by another label than their name.
+func (x *policyMapper) noteLabels(p *policy.Policy) {
+	selectors := []*metav1.LabelSelector{p.Spec.NamespaceSelector}
+	for _, r := range slices.Concat(p.Spec.Ingress, p.Spec.Egress) {
+		for _, peer := range r.Peers {
+			selectors = append(selectors, peer.NamespaceSelector)
+		}
+	}
+	for _, s := range selectors {
+		if len(x.namespaces) > 0 && mentions(s, func(key string) bool { return key != corev1.LabelMetadataName }) {
+			x.notes = append(x.notes, fmt.Sprintf("%s selects namespaces by a label, which is not mapped; check that it fits the target", p.Key()))
+		}
+	}
+}

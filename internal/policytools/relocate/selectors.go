@@ -1,0 +1,93 @@
+package relocate
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// composeProject is the label by which a peer for all containers excludes a project.
+const composeProject = "com.docker.compose.project"
+
+func (m *mapper) peer(p policy.Peer) policy.Peer {
+	p.PodSelector = m.pods(p.PodSelector)
+	p.NamespaceSelector = m.spaces(p.NamespaceSelector)
+	if s := p.Service; s != nil {
+		p.Service = &policy.ServiceRef{Name: s.Name, Namespace: cmp.Or(m.namespaces[s.Namespace], s.Namespace)}
+	}
+	return p
+}
+
+func (m *mapper) pods(s *metav1.LabelSelector) *metav1.LabelSelector { return mapValues(s, m.label) }
+
+func (m *mapper) spaces(s *metav1.LabelSelector) *metav1.LabelSelector {
+	return mapValues(s, func(key, value string) string {
+		if key == corev1.LabelMetadataName {
+			return cmp.Or(m.namespaces[value], value)
+		}
+		return value
+	})
+}
+
+// mapValues returns a copy of a selector that requires the mapped values. What it excluded stays excluded.
+func mapValues(s *metav1.LabelSelector, mapped func(key, value string) string) *metav1.LabelSelector {
+	if s == nil {
+		return nil
+	}
+	out := s.DeepCopy()
+	for key, value := range out.MatchLabels {
+		out.MatchLabels[key] = mapped(key, value)
+	}
+	for _, e := range out.MatchExpressions {
+		for i, value := range e.Values {
+			if e.Operator == metav1.LabelSelectorOpIn {
+				e.Values[i] = mapped(e.Key, value)
+			}
+		}
+	}
+	return out
+}
+
+// withoutSource excludes the source from a peer that is not limited to certain namespaces or projects.
+func (m *mapper) withoutSource(p policy.Peer) policy.Peer {
+	isName := func(key string) bool { return key == corev1.LabelMetadataName }
+	if p.NamespaceSelector != nil && len(m.namespaces) > 0 && !limits(p.NamespaceSelector, isName) {
+		p.NamespaceSelector = excluding(p.NamespaceSelector, corev1.LabelMetadataName, m.namespaces)
+	}
+	namesProject := func(key string) bool { return isProjectLabel(key) || key == identity.ServiceLabel }
+	if p.Kind() == policy.PeerPods && len(m.projects) > 0 && !limits(p.PodSelector, namesProject) {
+		p.PodSelector = excluding(p.PodSelector, composeProject, m.projects)
+	}
+	return p
+}
+
+func excluding(s *metav1.LabelSelector, key string, sources Map) *metav1.LabelSelector {
+	out := cmp.Or(s.DeepCopy(), &metav1.LabelSelector{})
+	out.MatchExpressions = append(out.MatchExpressions,
+		metav1.LabelSelectorRequirement{Key: key, Operator: metav1.LabelSelectorOpNotIn, Values: slices.Sorted(maps.Keys(sources))})
+	return out
+}
+
+// mentions reports whether a selector has a key that satisfies a condition.
+func mentions(s *metav1.LabelSelector, wanted func(key string) bool) bool {
+	return s != nil && (slices.ContainsFunc(slices.Collect(maps.Keys(s.MatchLabels)), wanted) ||
+		slices.ContainsFunc(s.MatchExpressions, func(e metav1.LabelSelectorRequirement) bool { return wanted(e.Key) }))
+}
+
+// limits is like mentions, but counts only the requirements that list the permitted values.
+func limits(s *metav1.LabelSelector, wanted func(key string) bool) bool {
+	if s == nil {
+		return false
+	}
+	listed := s.DeepCopy()
+	listed.MatchExpressions = slices.DeleteFunc(listed.MatchExpressions, func(e metav1.LabelSelectorRequirement) bool {
+		return e.Operator != metav1.LabelSelectorOpIn
+	})
+	return mentions(listed, wanted)
+}
