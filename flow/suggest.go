@@ -38,6 +38,8 @@ type Options struct {
 	Listening    map[identity.Service][]identity.ContainerPort // ports on which the services' workloads listen
 	Notes        []string                                      // lines that are put at the beginning of the summary
 
+	RouteParents map[identity.Service][]string // the IngressClasses and Gateways that each controller serves
+
 	Active  *policy.Set       // the policies and shadows that record earlier answers; may be nil
 	Answers map[string]string // the name of a choice by question ID; they replace those of Active
 

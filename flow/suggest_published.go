@@ -14,11 +14,15 @@ import (
 // askPublished asks who may call each port that has clients outside the cluster. A few clients may be the only
 // intended ones, the first visitors of a public site, or scanners, and nothing in the traffic distinguishes these.
 func (s *suggester) askPublished(svc identity.Service) (out []question) {
-	published := func(e *Edge) bool { return s.canExpress(e) && (s.isFromOutside(e) || s.mayBeForwarded(e)) }
-	for _, edges := range byPort(s.in[svc], published) {
+	for _, edges := range byPort(s.in[svc], s.isPublished) {
 		out = append(out, s.publishedPort(svc, edges))
 	}
 	return out
+}
+
+// isPublished reports whether the client of an edge may be outside the cluster.
+func (s *suggester) isPublished(e *Edge) bool {
+	return s.canExpress(e) && (s.isFromOutside(e) || s.mayBeForwarded(e))
 }
 
 func (s *suggester) isFromOutside(e *Edge) bool {

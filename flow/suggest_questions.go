@@ -17,6 +17,7 @@ var questionKinds = []func(*suggester, identity.Service) []question{
 	(*suggester).askPublished,
 	(*suggester).askShared,
 	(*suggester).askScraper,
+	(*suggester).askProxy,
 }
 
 // question is a decision about some edges of one service. Until it is answered, they get their usual rules.

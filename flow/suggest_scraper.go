@@ -12,13 +12,13 @@ import (
 // askScraper offers the role of a scraper to a client that calls most services. The role widens only its egress: a
 // target with a policy must still admit it.
 func (s *suggester) askScraper(svc identity.Service) []question {
-	if !s.clients[svc] {
+	if !s.clients[svc] || s.signOfProxy(svc) != "" {
 		return nil
 	}
 	q := question{kind: "scraper", dir: policy.Egress}
 	var used []ports
 	var targets set
-	for _, edges := range byPort(s.out[svc], s.isScrape) {
+	for _, edges := range byPort(s.out[svc], s.isPodCall) {
 		q.edges = append(q.edges, edges...)
 		used = append(used, portOf(edges[0]))
 	}
@@ -40,8 +40,8 @@ func (s *suggester) askScraper(svc identity.Service) []question {
 	return []question{q}
 }
 
-// isScrape reports whether a scraper's rule for every pod would replace the rule of an edge.
-func (s *suggester) isScrape(e *Edge) bool {
+// isPodCall reports whether an egress rule for every pod would replace the rule of an edge.
+func (s *suggester) isPodCall(e *Edge) bool {
 	_, isDynamic := s.dynamic[e]
 	return e.Server.Kind == identity.Pod && !s.builtIn(e, policy.Egress) && s.canExpress(e) && !isDynamic
 }

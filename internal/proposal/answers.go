@@ -21,6 +21,9 @@ import (
 // namespace, so a policy cannot answer for a service of another one.
 const Annotation = "bulkhead.dev/answers"
 
+// Proxy is the kind of the question whether a service may call future backends.
+const Proxy = "proxy"
+
 // Answers has the name of a choice for each question ID.
 type Answers map[string]string
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 const (
@@ -30,6 +31,12 @@ func overridden(m api.ServiceMode) []Blocker {
 	return []Blocker{{Reason: "its mode is still " + m.Mode + "; another setting may override the step", Commands: []string{"bulkhead mode"}}}
 }
 
+// has reports whether a policy is active, or is a shadow.
+func (f *facts) has(key policy.Key, shadow bool) bool {
+	return slices.ContainsFunc(f.policies, func(p activePolicy) bool { return p.key() == key && p.shadow() == shadow }) ||
+		slices.ContainsFunc(f.trials, func(p api.Policy) bool { return activePolicy{Policy: p}.key() == key })
+}
+
 // awaitActive waits until the nodes report a step as active, so that the next run or a script sees its result. A
 // service whose rules remain unconfirmed gets a blocker.
 func (r *run) awaitActive(ctx context.Context, step *Step) error {
@@ -42,7 +49,7 @@ func (r *run) awaitActive(ctx context.Context, step *Step) error {
 			return err
 		}
 		pending := slices.ContainsFunc(step.change.docs, func(d document) bool {
-			return !slices.ContainsFunc(now.policies, func(p activePolicy) bool { return p.key() == d.key && p.shadow() == step.change.shadow })
+			return !now.has(d.key, step.change.shadow)
 		})
 		for _, s := range r.report.Services {
 			i := slices.IndexFunc(now.modes, func(m api.ServiceMode) bool { return m.Service == s.Name })

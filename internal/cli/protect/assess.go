@@ -73,7 +73,7 @@ func (f *facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 	case enforces && (len(active) > 0 || f.team):
 		// Mode alert would suspend the policies that are enforced now, or the user cannot set it.
 		if next = TryShadow; o.Out != "" {
-			next = Promote // the review of the commit takes the place of the trial
+			next = Promote // the review of the commit takes the place of the shadow
 		}
 	case own && m.Mode == alertMode:
 		stage, next = Alert, Enforce

@@ -29,6 +29,8 @@ spec:
 func (r *run) offerClosing(ctx context.Context) error {
 	name := r.opts.Namespace
 	switch {
+	case r.opts.All && name == "":
+		return r.offerClosingAll(ctx)
 	case name == "" || r.closed() || slices.ContainsFunc(r.report.Services, needsSteps):
 		return nil
 	case r.facts.team:

@@ -14,6 +14,7 @@ import (
 type facts struct {
 	modes     []api.ServiceMode
 	policies  []activePolicy
+	trials    []api.Policy // which are not among the policies
 	graph     api.Graph
 	team      bool // the user cannot reach the daemons, so the following fields are empty and modes cannot be set
 	learning  map[string]api.ServiceLearning
@@ -64,7 +65,11 @@ func (f *facts) loadPolicies(ctx context.Context, c *api.Client) (err error) {
 	}
 	policies, err := c.Policies(ctx)
 	for _, p := range policies {
-		f.policies = append(f.policies, activePolicyOf(p))
+		if p.Trial != "" {
+			f.trials = append(f.trials, p)
+		} else {
+			f.policies = append(f.policies, activePolicyOf(p))
+		}
 	}
 	return err
 }

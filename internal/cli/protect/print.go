@@ -48,6 +48,7 @@ func (r *run) printServices() {
 	}
 	r.env.Table("SERVICE STAGE NEXT", rows)
 	r.printBlockers()
+	r.printRestarts()
 }
 
 // printBlockers prints each blocker once, with the services that it blocks.
@@ -59,6 +60,9 @@ func (r *run) printBlockers() {
 	var groups []*group
 	for _, s := range r.report.Services {
 		for _, b := range s.Blockers {
+			if isRestart(b) {
+				b.Commands = nil // see printRestarts
+			}
 			i := slices.IndexFunc(groups, func(g *group) bool { return g.Reason == b.Reason && slices.Equal(g.Commands, b.Commands) })
 			if i < 0 {
 				i, groups = len(groups), append(groups, &group{Blocker: b})
@@ -108,11 +112,18 @@ func (r *run) printStep(step *Step) {
 		text = fmt.Sprintf("apply %s as shadows, which block nothing: %s", policies, services)
 	case Enforce, Promote:
 		text = "enforce the policies of " + services
+	case StartTrial:
+		text = fmt.Sprintf("let %s make new calls until %s (%s)", services, cli.Date(*step.Until), cli.Until(step.Until))
+	case EndTrial:
+		text = "delete the expired policies of the trial of " + services
 	case Close:
 		text = fmt.Sprintf("close %s for future services, with the policy %s", r.opts.Namespace, step.change.docs[0].key.Name)
 	}
 	r.printf("\nstep  %s\n", text)
 	r.printRules(step, r.opts.Details)
+	for _, line := range step.Scope {
+		r.printf("  scope: %s\n", line)
+	}
 	for _, risk := range step.Risks {
 		r.printf("  risk: %s\n", risk)
 	}
@@ -152,10 +163,7 @@ func (r *run) printRules(step *Step, details bool) {
 }
 
 func (r *run) printConclusion() {
-	r.printf("\n")
-	for _, note := range slices.Compact(r.report.Notes) {
-		fmt.Fprintf(r.env.Out, "note: %s\n", note)
-	}
+	r.printNotes()
 	enforced, onTrial := 0, false
 	for _, s := range r.report.Services {
 		if s.protected() {
@@ -169,8 +177,19 @@ func (r *run) printConclusion() {
 	}
 	fmt.Fprintf(r.env.Out, "%d of %s enforced\n", enforced, cli.Plural(len(r.report.Services), "service is", "services are"))
 	if onTrial {
-		r.printf("let the application run through its rare jobs, so that the trial finds what is missing\n")
+		r.printf("let the application run through its rare jobs, so that alerts show what is missing\n")
 	}
+	r.printNext()
+}
+
+func (r *run) printNotes() {
+	r.printf("\n")
+	for _, note := range slices.Compact(r.report.Notes) {
+		fmt.Fprintf(r.env.Out, "note: %s\n", note)
+	}
+}
+
+func (r *run) printNext() {
 	if r.report.Next != "" {
 		fmt.Fprintf(r.env.Out, "next: %s\n", r.report.Next)
 	}

@@ -66,6 +66,9 @@ func (r *run) raiseAll(ctx context.Context, service string) (required []api.Ques
 
 // raise asks an open question if there is a terminal, and adds it to the report. It returns it with its answer.
 func (r *run) raise(q api.Question) api.Question {
+	if i := slices.IndexFunc(r.report.Questions, func(raised api.Question) bool { return raised.ID == q.ID }); i >= 0 {
+		return r.report.Questions[i]
+	}
 	if q.Open() && r.answers != nil {
 		r.printQuestion(q)
 		if q.Answer = r.askChoice(q); q.Answer != "" {

@@ -8,6 +8,7 @@ package protect
 
 import (
 	"slices"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
@@ -17,7 +18,7 @@ type Stage string
 
 // The stages, in order. A service passes through either Alert or Shadow.
 const (
-	Learning Stage = "learning" // it has no policy on trial yet
+	Learning Stage = "learning" // its policy has not been tried yet
 	Alert    Stage = "alert"    // its policy is active and only raises alerts
 	Shadow   Stage = "shadow"   // its policy is a shadow, because its mode must remain enforce
 	Enforced Stage = "enforced"
@@ -29,6 +30,7 @@ type Report struct {
 	Services  []*Service     `json:"services"`
 	Steps     []*Step        `json:"steps"`
 	Questions []api.Question `json:"questions,omitempty"` // that the steps depend on, answered or not
+	Restarts  []Restart      `json:"restarts,omitempty"`  // that the blockers need
 	Notes     []string       `json:"notes,omitempty"`
 	Next      string         `json:"next,omitempty"` // the command that continues
 }
@@ -75,6 +77,9 @@ const (
 	Enforce   Action = "enforce" // set mode enforce
 	Promote   Action = "promote" // replace shadows by active policies
 	Close     Action = "close"   // deny everything that no policy of the namespace allows
+
+	StartTrial Action = "trial"     // let services make new calls for a limited time
+	EndTrial   Action = "end-trial" // delete the policies of trials that have ended
 )
 
 // State is the outcome of a step.
@@ -96,7 +101,9 @@ type Step struct {
 	Rules    []api.ProposedRule `json:"rules,omitempty"`    // what it allows and closes, and why
 	Removes  []string           `json:"removes,omitempty"`  // permissions of active policies
 	Risks    []string           `json:"risks,omitempty"`
-	Undo     string             `json:"undo,omitempty"` // a command
+	Until    *time.Time         `json:"until,omitempty"` // the end of a trial
+	Scope    []string           `json:"scope,omitempty"` // what a trial opens
+	Undo     string             `json:"undo,omitempty"`  // a command
 
 	change change
 	breaks []api.PreviewRow // that the user has accepted

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/util/intstr"
 
@@ -25,8 +26,14 @@ type comparison struct {
 // decideRevision handles the questions about a service that has active policies. These are the user's decision, so the
 // generator's questions are raised only if the user wants them narrowed. A new answer makes a revision the next step.
 func (r *run) decideRevision(ctx context.Context, s *Service) error {
+	if s.Next == Update {
+		return nil
+	}
+	if err := r.raiseProxy(ctx, s.Name); err != nil {
+		return err
+	}
 	list, err := r.compare(ctx, s.Name)
-	if err != nil || s.Next == Update {
+	if err != nil {
 		return err
 	}
 	var wide []policyedit.Permission
@@ -48,6 +55,18 @@ func (r *run) decideRevision(ctx context.Context, s *Service) error {
 	docs, err := r.revisions(ctx, s.Name)
 	if len(docs) > 0 {
 		s.Next = Revise
+	}
+	return err
+}
+
+// raiseProxy raises the open question whether a service is a proxy. Unlike the others, it matters to a policy that is
+// right today, because the next route will be denied.
+func (r *run) raiseProxy(ctx context.Context, service string) error {
+	questions, err := r.questionsOf(ctx, service)
+	for _, q := range questions {
+		if q.Open() && strings.HasPrefix(q.ID, proposal.Proxy+":") {
+			r.raise(q)
+		}
 	}
 	return err
 }
@@ -190,6 +209,9 @@ func isOutside(p *policy.Peer) bool {
 
 // isAbout reports whether a permission has the direction and the port of a question's evidence.
 func isAbout(q api.Question, x policyedit.Permission) bool {
+	if len(q.Evidence) == 0 { // a proxy without backends
+		return q.Direction == x.Direction.String() && x.Port == nil
+	}
 	return slices.ContainsFunc(q.Evidence, func(c api.Connection) bool {
 		if q.Direction != x.Direction.String() {
 			return false

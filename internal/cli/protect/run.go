@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
@@ -18,6 +19,7 @@ import (
 type Options struct {
 	Selects    func(service string) bool
 	Namespace  string // if the run covers all of it
+	All        bool   // the run covers all namespaces
 	Scope      string // the arguments that select these services, for the commands that are printed
 	Kubernetes bool   // policies and modes are objects of the Kubernetes API
 
@@ -28,6 +30,9 @@ type Options struct {
 
 	Answers proposal.Answers // to questions, by their ID
 	Details bool             // print every rule of a step with its evidence
+
+	Trial         time.Duration // if set, the run only starts a trial
+	TrialServices []string      // namespace/name or project/name; they need not exist
 }
 
 type run struct {
@@ -55,6 +60,10 @@ func Run(ctx context.Context, env *cli.Env, o Options) (*Report, error) {
 	if env.Interactive && !o.Yes && r.env.PrintsText() {
 		r.answers = bufio.NewReader(env.In)
 	}
+	if o.Trial > 0 {
+		err := r.startTrial(ctx)
+		return r.report, err
+	}
 	if err := r.refresh(ctx); err != nil {
 		return nil, err
 	}
@@ -71,6 +80,9 @@ func Run(ctx context.Context, env *cli.Env, o Options) (*Report, error) {
 	if err := r.plan(ctx); err != nil {
 		return nil, err
 	}
+	r.planTrials()
+	r.planRestarts(ctx)
+	r.noteSystemNamespace()
 	r.printServices()
 	r.printOpenQuestions()
 	for _, step := range r.report.Steps {
@@ -175,7 +187,12 @@ func (r *run) take(ctx context.Context, step *Step) error {
 	if err != nil {
 		return err
 	}
-	step.State, step.Undo = Applied, r.undo(ctx, step, result)
+	step.State = Applied
+	if step.Action == EndTrial { // the policies had no effect, so there is nothing to undo
+		r.printf("  applied\n")
+		return nil
+	}
+	step.Undo = r.undo(ctx, step, result)
 	r.printf("  applied; undo: %s\n", step.Undo)
 	if err := r.deleteShadows(ctx, step); err != nil {
 		return err
@@ -230,7 +247,9 @@ func (r *run) advance(step *Step) {
 
 // conclude sets whether the run is done, and the command that continues.
 func (r *run) conclude() {
-	planned := slices.ContainsFunc(r.report.Steps, func(s *Step) bool { return s.State == Planned && (s.Action != Close || r.opts.Close) })
+	planned := slices.ContainsFunc(r.report.Steps, func(s *Step) bool {
+		return s.State == Planned && (s.Action != Close || r.opts.Close) && s.Action != EndTrial
+	})
 	written := slices.ContainsFunc(r.report.Steps, func(s *Step) bool { return s.State == Written })
 	open := r.opts.Close && r.facts.team && !r.closed()
 	r.report.Done = !planned && !written && !open && !r.undecided && !slices.ContainsFunc(r.report.Services, func(s *Service) bool { return !s.protected() })

@@ -30,10 +30,15 @@ type change struct {
 	services  []string // whose mode changes
 	namespace string   // whose own mode changes
 	shadow    bool
+	deletes   []api.PolicyName // instead of the other fields
 }
 
 func (c change) request() api.ApplyRequest {
 	r := api.ApplyRequest{Shadow: c.shadow, Message: "bulkhead protect"}
+	if len(c.deletes) > 0 {
+		r.Do = api.DoDelete
+		r.Names = c.deletes
+	}
 	for _, d := range c.docs {
 		r.Files = append(r.Files, api.File{Name: d.key.Namespace + "-" + d.key.Name + ".yaml", Data: d.text})
 	}
@@ -204,7 +209,7 @@ func (r *run) risks(p api.Preview, action Action) []string {
 	out := slices.Clone(p.Risks)
 	if r.facts.team {
 		out = append(out, p.Warnings...)
-		out = append(out, "your role cannot check that the services are ready; a connection that the trial did not see will be denied, so first restart each service and run its jobs")
+		out = append(out, "your role cannot check that the services are ready; a connection that was not seen will be denied, so first restart each service and run its jobs")
 	}
 	var learning []string
 	for _, s := range r.report.Services {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -16,7 +17,7 @@ import (
 // undo returns the command that reverts a step, also after later steps. In Kubernetes the daemons keep the history only
 // in memory and teams cannot read it, so the command names the objects wherever that is possible.
 func (r *run) undo(ctx context.Context, step *Step, result api.ApplyResult) string {
-	if !result.Kubernetes {
+	if !result.Kubernetes && step.Action != StartTrial { // the end of a trial must keep the later steps
 		return fmt.Sprintf("bulkhead policy rollback %d", result.Generation-1)
 	}
 	c := step.change
@@ -30,7 +31,7 @@ func (r *run) undo(ctx context.Context, step *Step, result api.ApplyResult) stri
 			command += " --shadow"
 		}
 		for _, d := range c.docs {
-			command += " " + quote.Shell(d.key.Kind+"/"+d.key.Namespace+"/"+d.key.Name)
+			command += " " + quote.Shell(path.Join(d.key.Kind, d.key.Namespace, d.key.Name))
 		}
 		commands = append(commands, command+" --yes")
 	}

@@ -100,6 +100,16 @@ func (t *Table) Controllers() map[string]identity.Service {
 	return out
 }
 
+// Parents returns the IngressClasses and Gateways of each controller, sorted.
+func (t *Table) Parents() map[identity.Service][]string {
+	out := map[identity.Service][]string{}
+	controllers := t.Controllers()
+	for _, name := range slices.Sorted(maps.Keys(controllers)) {
+		out[controllers[name]] = append(out[controllers[name]], name)
+	}
+	return out
+}
+
 // parents omits the Services to which the routes of a mesh attach, because no controller makes those calls.
 func (t *Table) parents(o *Object) (out []string) {
 	if o.Kind == "Ingress" {

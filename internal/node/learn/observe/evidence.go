@@ -37,12 +37,13 @@ type ServiceReport struct {
 
 // Evidence is everything that the cluster has observed, as of one moment.
 type Evidence struct {
-	View     *identity.View
-	Edges    []flow.Edge // including decisions on edges without traffic
-	Services map[identity.Service]ServiceReport
-	Unseen   []declared.Dependency
-	Gaps     []string // why edges may be missing, sorted
-	Unread   []string // why Unseen may be incomplete
+	View         *identity.View
+	Edges        []flow.Edge // including decisions on edges without traffic
+	Services     map[identity.Service]ServiceReport
+	Unseen       []declared.Dependency
+	RouteParents map[identity.Service][]string // the IngressClasses and Gateways that each controller serves, sorted
+	Gaps         []string                      // why edges may be missing, sorted
+	Unread       []string                      // why Unseen may be incomplete
 }
 
 // Manifests provides pod specifications. Results may be cached, and are partial if there is an error.
@@ -135,7 +136,9 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	out.View, out.Edges = ob.index.View(), slices.DeleteFunc(graph.Edges(), func(e flow.Edge) bool { return e.Unanswered() && e.Decision.At.IsZero() })
 	out.Edges = ob.withoutDeleted(out.Edges)
 	out.Unseen = declared.AddAPIServer(declared.Unseen(out.Edges, out.View, refs, jobs), out.Edges, out.View, webhooks)
-	out.Unseen = declared.AddRoutes(out.Unseen, out.Edges, routes.New(routeObjects, out.View, out.Edges).Routes())
+	table := routes.New(routeObjects, out.View, out.Edges)
+	out.Unseen = declared.AddRoutes(out.Unseen, out.Edges, table.Routes())
+	out.RouteParents = table.Parents()
 	ob.rememberAccepted(out.Edges, jobs)
 	return out
 }

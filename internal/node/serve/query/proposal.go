@@ -29,7 +29,7 @@ func (q *Service) Propose(ctx context.Context, r api.ProposalRequest) (api.Propo
 	o := flow.Options{
 		Namespace: r.Namespace, Service: r.Service, Format: format, OpenSilent: r.OpenSilent, ObservedOnly: r.ObservedOnly,
 		LabelOrder: q.Config.LabelOrder, Nodes: q.Cluster.Observers(), Now: q.Now(),
-		Active: q.Desired.Snapshot().Policies.Set, Answers: r.Answers,
+		Active: q.Desired.Snapshot().Policies.Set, Answers: r.Answers, RouteParents: ev.RouteParents,
 		Listening: map[identity.Service][]identity.ContainerPort{},
 	}
 	for s, report := range ev.Services {

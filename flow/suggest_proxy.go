@@ -1,0 +1,56 @@
+package flow
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// askProxy offers the role of a proxy, whose backends change with its routes. The role widens only its egress: a
+// backend with a policy must still admit it, so each team changes only its own policy.
+func (s *suggester) askProxy(svc identity.Service) []question {
+	sign := s.signOfProxy(svc)
+	if sign == "" {
+		return nil
+	}
+	const effect = "every workload that admits it, on all ports; workloads without a policy admit it too"
+	backends := need{peer: everyPod, reason: wider(proposal.Proxy, "It is a proxy, so it may call "+effect+".")}
+	return []question{{
+		kind:  proposal.Proxy,
+		dir:   policy.Egress,
+		text:  fmt.Sprintf("Is %s a proxy that may call future backends? %s Until you answer, new backends will be denied.", svc, sign),
+		edges: slices.DeleteFunc(slices.Clone(s.out[svc]), func(e *Edge) bool { return !s.isPodCall(e) }),
+		choices: []choice{
+			{name: "observed", effect: "only its present backends; each new one needs a change of its policy"},
+			{name: "all", effect: effect, replaces: true, needs: []need{backends}},
+		},
+	}}
+}
+
+// signOfProxy returns a sentence with the reason to ask whether a service is a proxy, or "" if there is none. The user
+// may give the role to any service.
+func (s *suggester) signOfProxy(svc identity.Service) string {
+	if parents := s.RouteParents[svc]; len(parents) > 0 {
+		return "It serves the routes of " + count.List(parents, 3) + "."
+	}
+	published := slices.ContainsFunc(s.in[svc], s.isPublished)
+	for _, e := range s.out[svc] {
+		if published && s.isPodCall(e) && !s.sameApplication(svc, e.Server.Service) {
+			return fmt.Sprintf("It has outside clients, and calls %s of another application.", e.Server.Service)
+		}
+	}
+	if id := proposal.ID(proposal.Proxy, svc, ""); s.Answers[id] != "" || s.recorded[id] != "" {
+		return "Only an answer names it as one."
+	}
+	return ""
+}
+
+// sameApplication reports whether two services share their namespace and their Compose project.
+func (s *suggester) sameApplication(a, b identity.Service) bool {
+	return a.Namespace == b.Namespace && servicename.ProjectOf(s.view, a) == servicename.ProjectOf(s.view, b)
+}

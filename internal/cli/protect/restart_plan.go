@@ -1,0 +1,93 @@
+package protect
+
+import (
+	"context"
+	"net/url"
+	"slices"
+	"strings"
+
+	appsv1 "k8s.io/api/apps/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+// Restart is a restart that some blocker needs.
+type Restart struct {
+	Service  string `json:"service"`
+	Command  string `json:"command"`
+	Downtime bool   `json:"downtime"` // the service may be unavailable meanwhile
+}
+
+// planRestarts collects the restarts that the blockers need, so that the user can run them together.
+func (r *run) planRestarts(ctx context.Context) {
+	needed := map[string]bool{}
+	for _, s := range r.report.Services {
+		for _, b := range s.Blockers {
+			if isRestart(b) {
+				needed[b.Commands[0]] = true
+			}
+		}
+	}
+	for _, m := range r.facts.modes {
+		if commands := r.facts.restart(m.Service, r.opts.Kubernetes); len(commands) > 0 && needed[commands[0]] {
+			delete(needed, commands[0])
+			r.report.Restarts = append(r.report.Restarts, Restart{Service: m.Service, Command: commands[0], Downtime: r.causesDowntime(ctx, m.Service)})
+		}
+	}
+}
+
+func isRestart(b Blocker) bool { return b.Risk == riskStart && len(b.Commands) > 0 }
+
+// causesDowntime reports whether a restart may leave a service without a running workload. In doubt, it may.
+func (r *run) causesDowntime(ctx context.Context, service string) bool {
+	workloads := slices.DeleteFunc(slices.Clone(r.facts.workloads), func(w api.Workload) bool { return w.Service != service })
+	switch labels := workloads[0].Labels; {
+	case labels[appsv1.DefaultDeploymentUniqueLabelKey] != "" && r.env.Kube != nil:
+		namespace, name := split(service)
+		var d appsv1.Deployment
+		err := r.env.Kube.Get(ctx, "/apis/apps/v1/namespaces/"+namespace+"/deployments/"+url.PathEscape(name), &d)
+		return err != nil || stopsAllPods(&d)
+	case labels["pod-template-generation"] != "": // the clients of a DaemonSet depend on the pod of their own node
+		return true
+	}
+	return len(workloads) == 1
+}
+
+// stopsAllPods reports whether the strategy of a Deployment may stop its last pod before a new one is ready.
+func stopsAllPods(d *appsv1.Deployment) bool {
+	rolling := d.Spec.Strategy.RollingUpdate
+	if rolling == nil || d.Spec.Replicas == nil {
+		return true
+	}
+	replicas := int(*d.Spec.Replicas)
+	unavailable, err := intstr.GetScaledValueFromIntOrPercent(rolling.MaxUnavailable, replicas, false)
+	if err != nil {
+		return true
+	}
+	if surge, _ := intstr.GetScaledValueFromIntOrPercent(rolling.MaxSurge, replicas, true); surge == 0 {
+		unavailable = max(unavailable, 1) // as in the Deployment controller
+	}
+	return unavailable >= replicas
+}
+
+// printRestarts prints one command for the restarts without downtime, and one for the others.
+func (r *run) printRestarts() {
+	for _, downtime := range []bool{false, true} {
+		var services, commands []string
+		for _, restart := range r.report.Restarts {
+			if restart.Downtime == downtime {
+				services = append(services, restart.Service)
+				commands = append(commands, restart.Command)
+			}
+		}
+		if len(services) == 0 {
+			continue
+		}
+		effect := "without downtime"
+		if downtime {
+			effect = "with downtime"
+		}
+		r.printf("\nrestart  %s: %s\n  run: %s\n", effect, strings.Join(services, ", "), strings.Join(commands, " && "))
+	}
+}

@@ -1,0 +1,65 @@
+package protect
+
+import (
+	"strings"
+	"testing"
+
+	appsv1 "k8s.io/api/apps/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+)
+
+func TestStopsAllPods(t *testing.T) {
+	for spec, want := range map[string]bool{
+		"{replicas: 1, strategy: {rollingUpdate: {maxUnavailable: 25%, maxSurge: 25%}}}":  false,
+		"{replicas: 3, strategy: {type: Recreate}}":                                       true,
+		"{replicas: 1, strategy: {rollingUpdate: {maxUnavailable: 1, maxSurge: 1}}}":      true,
+		"{replicas: 2, strategy: {rollingUpdate: {maxUnavailable: 1, maxSurge: 0}}}":      false,
+		"{replicas: 1, strategy: {rollingUpdate: {maxUnavailable: 25%, maxSurge: 0}}}":    true,
+		"{replicas: 4, strategy: {rollingUpdate: {maxUnavailable: 100%, maxSurge: 25%}}}": true,
+	} {
+		var d appsv1.Deployment
+		if err := yaml.UnmarshalStrict([]byte(spec), &d.Spec); err != nil {
+			t.Fatal(err)
+		}
+		if got := stopsAllPods(&d); got != want {
+			t.Errorf("%s: got %v", spec, got)
+		}
+	}
+}
+
+func TestRestartsArePrintedTogether(t *testing.T) {
+	f := &facts{}
+	report := &Report{}
+	for _, w := range []api.Workload{{Name: "a-1", Service: "default/a"}, {Name: "b-1", Service: "default/b"},
+		{Name: "c-1", Service: "default/c"}, {Name: "c-2", Service: "default/c"}} {
+		f.workloads = append(f.workloads, w)
+	}
+	for _, name := range []string{"default/a", "default/b", "default/c"} {
+		f.modes = append(f.modes, api.ServiceMode{Service: name})
+		blocker := Blocker{Risk: riskStart, Reason: "its start was not seen", Commands: f.restart(name, false)}
+		report.Services = append(report.Services, &Service{Name: name, Blockers: []Blocker{blocker}})
+	}
+	var out strings.Builder
+	env := cli.NewEnv(nil, &out, &out)
+	env.Output = "table"
+	r := &run{env: env, opts: &Options{Scope: " -A"}, facts: f, report: report}
+	r.planRestarts(t.Context())
+	r.printBlockers()
+	r.printRestarts()
+	const want = `
+blocked  default/a, default/b, default/c: its start was not seen
+  to accept the risk: bulkhead protect -A --accept start:default/a,start:default/b,start:default/c
+
+restart  without downtime: default/c
+  run: docker restart c-1
+
+restart  with downtime: default/a, default/b
+  run: docker restart a-1 && docker restart b-1
+`
+	if out.String() != want {
+		t.Errorf("got:%swant:%s", &out, want)
+	}
+}
