@@ -66,7 +66,7 @@ func (n Naming) end(end End, e *Edge) End {
 	if end.Kind != identity.World || !end.Addr.IsValid() {
 		return end
 	}
-	if p := n.owner(end.Addr, e); p.Kind == identity.Pod {
+	if p := n.Owner(end.Addr, e); p.Kind == identity.Pod {
 		return EndOf(p)
 	}
 	if n.History != nil {
@@ -75,8 +75,9 @@ func (n Naming) end(end End, e *Edge) End {
 	return hostAt(n.View, end.Addr)
 }
 
-// owner returns the workload that had an address while an edge was in use. A later owner does not inherit the edge.
-func (n Naming) owner(a netip.Addr, e *Edge) identity.Peer {
+// Owner returns the workload that had an address while an edge was in use, or the zero value. A later owner does not
+// inherit the edge.
+func (n Naming) Owner(a netip.Addr, e *Edge) identity.Peer {
 	if n.History != nil {
 		latest := e.First.Add(identityDelay)
 		if p := n.History.NameWithin(a, e.First, latest); p.Kind == identity.Pod && p.Workload.Since.Before(latest) {

@@ -57,6 +57,7 @@ type Index struct {
 	podBlocks  []netip.Prefix
 	nodes      map[string]NodeInfo
 	noBuiltIn  [2]bool              // whether the built-in rules for the node and for DNS are disabled
+	partial    bool                 // see [View.Partial]
 	view       atomic.Pointer[View] // the current view; nil if it must be rebuilt
 
 	last       *View                // the latest view that was built
@@ -317,6 +318,13 @@ func (ix *Index) SetBuiltIns(node, dns bool) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
 	ix.noteSettingChanged(set(ix, &ix.noBuiltIn, [2]bool{!node, !dns}))
+}
+
+// SetPartial sets [View.Partial].
+func (ix *Index) SetPartial(partial bool) {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	set(ix, &ix.partial, partial)
 }
 
 // noteSettingChanged marks the next view for a full update if changed is true. It is used for resolvers, networks, pod blocks and

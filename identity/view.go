@@ -38,6 +38,7 @@ type View struct {
 	Nodes      map[string]NodeInfo       // Node objects by name
 	NoNode     bool                      // the built-in rule for traffic from the node is disabled
 	NoDNS      bool                      // the built-in rule for DNS queries is disabled
+	Partial    bool                      // the first list of pods is still being read, so a missing workload may exist
 
 	snapshot
 	keys      []VIPKey                // see VIPKeys

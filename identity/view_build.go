@@ -64,6 +64,7 @@ func (ix *Index) snapshotLocked(last *View, p pending) *View {
 	v.Generation, v.Node, v.registry, v.changeLog = ix.generation, ix.node, ix.registry, changeLog{sinceCache: &sinceCache{}}
 	v.Resolvers, v.Networks, v.PodBlocks, v.NoNode, v.NoDNS = ix.resolvers, ix.networks, ix.podBlocks, ix.noBuiltIn[0], ix.noBuiltIn[1]
 	v.Services, v.servicesSorted, v.Nodes = ix.services, !ix.servicesUnsorted, ix.nodes
+	v.Partial = ix.partial
 	v.hostNamespace = nil
 	if _, exists := ix.spaces[hostNamespace]; exists {
 		v.hostNamespace = ix.namespaceLabels(hostNamespace, nil)

@@ -49,10 +49,12 @@ func (p *Plan) promote(r *api.ApplyRequest, o *Options) error {
 	return err
 }
 
-// Promoting returns a copy of a finished plan in which a shadow is also promoted. It is valid only for previews.
-func (p *Plan) Promoting(key policy.Key) *Plan {
-	next, after := *p, *p.After
-	after.Set, next.After = p.After.Promoted(state.PolicyRef{Key: key, Shadow: true}), &after
+// Promoting returns a copy of a finished plan in which shadows are also promoted. It is valid only for previews.
+func (p *Plan) Promoting(shadows ...state.PolicyRef) *Plan {
+	after := *p.After
+	after.Set = p.After.Promoted(shadows...)
+	next := *p
+	next.After = &after
 	return &next
 }
 

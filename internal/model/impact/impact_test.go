@@ -202,3 +202,21 @@ func TestVerdictOfEdge(t *testing.T) {
 		}
 	}
 }
+
+// An edge to an address belongs to the workload that had the address then, in previews and in generated policies.
+func TestLaterOwnerDoesNotInheritEdge(t *testing.T) {
+	s := shopState(t, api.ApplyRequest{})
+	p := planOf(t, s, api.ApplyRequest{Files: cartAdmits("web"), Mode: "enforce"})
+	for last, inherited := range map[time.Time]bool{started.Add(-7 * 24 * time.Hour): false, started.Add(time.Minute): true} {
+		e := callToCart("old")
+		e.Server = flow.End{Addr: netip.MustParseAddr("10.0.0.1")}
+		e.First = last
+		e.Last = last
+		edges := []flow.Edge{e}
+		breaks := len(Of(p, &Evidence{View: s.View, Edges: edges}, "").Breaks) > 0
+		generated := flow.Resolve(edges, s.View)[0].Server.Kind == identity.Pod
+		if breaks != inherited || generated != inherited {
+			t.Errorf("last used at %v: cart has it in the preview: %v, in the generator: %v; want %v", last, breaks, generated, inherited)
+		}
+	}
+}

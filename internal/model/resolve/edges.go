@@ -12,9 +12,14 @@ import (
 // NamedMembers is the number of workloads per end of an edge that nodes share.
 const NamedMembers = 4
 
-// PeersOf returns peers that represent one end of an edge. For a service these are the observed workloads if all
+// ClientsOf returns peers that represent the client of an edge.
+func ClientsOf(view *identity.View, e *flow.Edge) []identity.Peer {
+	return peersOf(view, e, e.Client, e.Clients)
+}
+
+// peersOf returns peers that represent one end of an edge. For a service these are the observed workloads if all
 // of them are known and still exist, else its current ones, else a stand-in.
-func PeersOf(view *identity.View, end flow.End, seen flow.Earliest[flow.Member], hosts flow.Earliest[netip.Addr]) []identity.Peer {
+func peersOf(view *identity.View, e *flow.Edge, end flow.End, seen flow.Earliest[flow.Member]) []identity.Peer {
 	switch end.Kind {
 	case identity.Pod:
 		var out []identity.Peer
@@ -38,18 +43,18 @@ func PeersOf(view *identity.View, end flow.End, seen flow.Earliest[flow.Member],
 	case identity.Resolver:
 		return addrPeers(identity.Peer{Kind: identity.Resolver}, view.KnownResolvers())
 	case identity.Network:
-		return networkPeers(view, end, hosts)
+		return networkPeers(view, end, e.Addrs)
 	case identity.VIP:
 		return addrPeers(identity.Peer{Kind: identity.VIP, Network: end.Name}, SortedVIPs(view, end.Name))
 	}
 	if end.Addr.IsValid() {
-		if w := view.Owner(end.Addr); w != nil { // its node joined later
-			return []identity.Peer{{Kind: identity.Pod, Workload: w, Addr: end.Addr}}
+		if owner := (flow.Naming{View: view}).Owner(end.Addr, e); owner.Kind == identity.Pod { // its node joined later
+			return []identity.Peer{owner}
 		}
 		return []identity.Peer{{Kind: identity.World, Addr: end.Addr}}
 	}
 	var out []identity.Peer
-	for _, a := range hosts.Items {
+	for _, a := range e.Addrs.Items {
 		out = append(out, identity.Peer{Kind: identity.World, Addr: a.What})
 	}
 	if len(out) == 0 { // an unowned address represents all outside hosts
@@ -90,10 +95,10 @@ func distinctLabels(peers []identity.Peer) (out []identity.Peer) {
 	return out
 }
 
-// ServersOf is [PeersOf] for the server of an edge.
+// ServersOf is [ClientsOf] for the server of an edge.
 func ServersOf(view *identity.View, e *flow.Edge) []identity.Peer {
 	if e.Server.Kind == identity.Node && e.Port == identity.DNSPort {
-		clients := PeersOf(view, e.Client, e.Clients, e.Addrs)
+		clients := ClientsOf(view, e)
 		if p, runs := NodeResolver(view, firstWorkload(clients)); runs {
 			return []identity.Peer{p}
 		}
@@ -103,7 +108,7 @@ func ServersOf(view *identity.View, e *flow.Edge) []identity.Peer {
 			return []identity.Peer{{Kind: identity.Network, Network: e.Server.Name, Addr: a}}
 		}
 	}
-	return PeersOf(view, e.Server, e.Servers, e.Addrs)
+	return peersOf(view, e, e.Server, e.Servers)
 }
 
 // networkPeers returns the recorded addresses that still belong to a named network or another node, or else its first.
@@ -154,7 +159,7 @@ func SortedVIPs(view *identity.View, name string) []netip.Addr {
 // SeenEdge converts a learned edge for package simulate.
 func SeenEdge(view *identity.View, e *flow.Edge) simulate.Edge {
 	out := simulate.Edge{
-		Client: e.Client.String(), Server: e.Server.String(), Clients: PeersOf(view, e.Client, e.Clients, e.Addrs), Servers: ServersOf(view, e),
+		Client: e.Client.String(), Server: e.Server.String(), Clients: ClientsOf(view, e), Servers: ServersOf(view, e),
 		Protocol: e.Protocol, Port: e.Port, Count: e.Passed(), Denied: e.Denied(), First: e.First, Last: e.Last,
 		Names: e.NameList(),
 	}

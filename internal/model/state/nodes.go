@@ -3,7 +3,8 @@ package state
 import "github.com/bulkhead-firewall/bulkhead/identity"
 
 // NodesWithoutDaemon returns the other Kubernetes nodes that are not meant to run a daemon, each with the reason.
-// A node that is down keeps its pods of the chart, so it is not among them.
+// A node that is down keeps its pods of the chart, so it is not among them. A partial view may lack those pods,
+// so it shows no node as excluded by the chart.
 func NodesWithoutDaemon(view *identity.View) map[string]string {
 	out := map[string]string{}
 	if len(view.Nodes) == 0 {
@@ -24,7 +25,7 @@ func NodesWithoutDaemon(view *identity.View) map[string]string {
 			out[name] = "is a Fargate node"
 		case node.Labels["type"] == "virtual-kubelet":
 			out[name] = "is a virtual node"
-		case selected[view.Node] && !selected[name]:
+		case !view.Partial && selected[view.Node] && !selected[name]:
 			out[name] = "is excluded by the chart's nodeSelector, affinity or tolerations"
 		}
 	}

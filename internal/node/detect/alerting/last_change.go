@@ -38,7 +38,7 @@ func (am *Manager) RememberChange(p *desired.Plan) {
 		return // loading the state at startup is not a change
 	}
 	now, older := am.now(), am.recentChanges()
-	c := lastChange{before: evaluated{p.Before, p.ModesBefore}, began: now, alertIDs: sync.OnceValue(am.alertIDs)}
+	c := lastChange{before: evaluated{policies: p.Before, modes: p.ModesBefore}, began: now, alertIDs: sync.OnceValue(am.alertIDs)}
 	c.objects, c.name = am.describeChange(p, now)
 	if c.objects != "" && len(older) > 0 && older[0].objects == c.objects && now.Sub(older[0].began) < oneChange {
 		c, older = *older[0], older[1:]
@@ -90,12 +90,12 @@ func (am *Manager) passedUntil(c *alert.Case, conn policy.Connection) string {
 	if len(changes) == 0 || is == policy.Allow || c.Worked.IsZero() || changes[0].blocked(c.Decision) {
 		return ""
 	}
-	state, view := am.desired.Snapshot(), am.index.View()
-	if (evaluated{state.Policies, state.Modes}).outcome(view, conn) != is { // a quarantine denies it
+	current := am.desired.Snapshot().WithoutQuarantines()
+	if current.Outcome(conn) != is { // a quarantine denies it
 		return ""
 	}
 	for _, change := range changes {
-		if !c.Worked.After(change.ended) && change.before.outcome(view, conn) > is {
+		if !c.Worked.After(change.ended) && change.before.restoredIn(current).Outcome(conn) > is {
 			return change.name
 		}
 	}

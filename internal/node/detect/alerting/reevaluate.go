@@ -1,10 +1,11 @@
 package alerting
 
 import (
+	"maps"
+
 	"github.com/bulkhead-firewall/bulkhead/alert"
-	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/explain"
 )
@@ -12,21 +13,34 @@ import (
 // maxServersEvaluated limits the workloads of a service for which the connection of an alert is evaluated.
 const maxServersEvaluated = 16
 
-// evaluated is the state against which alerts were last evaluated.
+// evaluated has the parts of an earlier state that users change. It omits the view, which is large.
 type evaluated struct {
-	rules *desired.Policies
-	modes *desired.Modes
+	policies    *state.Policies
+	modes       *state.Modes
+	quarantines state.Quarantines
 }
 
-// Reevaluate marks the connections in alerts that pass after a change of policies or modes.
+func (e *evaluated) equal(o *evaluated) bool {
+	return e.policies == o.policies && e.modes == o.modes && maps.Equal(e.quarantines, o.quarantines)
+}
+
+// restoredIn returns the current state with the earlier parts.
+func (e *evaluated) restoredIn(current *state.State) *state.State {
+	earlier := current.With(e.policies, e.modes)
+	earlier.Quarantines = e.quarantines
+	return earlier
+}
+
+// Reevaluate marks the connections in alerts that pass after a change of policies, modes or quarantines.
 func (am *Manager) Reevaluate() {
-	state := am.desired.Snapshot()
-	is := evaluated{state.Policies, state.Modes}
-	was := am.evaluatedWith.Swap(&is)
-	if was == nil || *was == is {
+	is := am.desired.Snapshot()
+	current := &evaluated{is.Policies, is.Modes, is.Quarantines}
+	previous := am.evaluatedWith.Swap(current)
+	if previous == nil || previous.equal(current) {
 		return
 	}
-	view := am.index.View()
+	was := previous.restoredIn(is)
+	view := is.View
 	am.alerts.List.Reconsider(func(a *alert.Alert, e alert.Edge) bool {
 		clients, err1 := resolve.All(view, EndOfAlert(a))
 		servers, err2 := resolve.Servers(view, e.Server, e.Port)
@@ -35,15 +49,11 @@ func (am *Manager) Reevaluate() {
 		}
 		c, _, err := explain.StandIn(1, min(len(servers), maxServersEvaluated), func(_, i int) (policy.Connection, error) {
 			return ConnectionOf(clients[0], servers[i], e), nil
-		}, func(c policy.Connection) policy.Verdict { return is.outcome(view, c) })
+		}, is.Outcome)
 		if err != nil {
 			return false
 		}
 		// A connection that policy also allowed before had another cause, such as a late reply or an expired name.
-		return is.outcome(view, c) > e.Verdict && (!e.Passed.IsZero() || was.outcome(view, c) <= e.Verdict)
+		return is.Outcome(c) > e.Verdict && (!e.Passed.IsZero() || was.Outcome(c) <= e.Verdict)
 	})
-}
-
-func (j evaluated) outcome(view *identity.View, c policy.Connection) policy.Verdict {
-	return (&desired.Snapshot{Policies: j.rules, Modes: j.modes, View: view}).Outcome(c)
 }

@@ -148,7 +148,7 @@ func (tr *Tracker) evaluateShadows(snap *desired.Policies, view *identity.View, 
 	if len(of) == 0 {
 		return
 	}
-	would := (&state.State{Policies: snap, View: view}).WithSet(snap.Shadows.Set).DecideSide(c, r.Direction)
+	would := tr.stateAt(view).WithSet(snap.Shadows.Set).DecideSide(c, r.Direction)
 	t := comparison{key: store.ShadowKey{Key: key, AtServer: r.Direction == policy.Ingress}, time: r.Time, count: max(r.Count, 1), now: is.Verdict, then: would.Verdict,
 		reason: would.Reason, service: self.Service, since: self.Since,
 		example: peerText(c.Client) + " → " + peerText(c.Server), startSeen: tr.startSeen(self.ID)}
@@ -157,6 +157,11 @@ func (tr *Tracker) evaluateShadows(snap *desired.Policies, view *identity.View, 
 		a.Node, a.Time = tr.cfg.Node, r.Time
 		tr.alerts.Send(a)
 	}
+}
+
+// stateAt returns the state in which shadows are evaluated. It has no quarantines, because a shadow outlasts them.
+func (tr *Tracker) stateAt(view *identity.View) *state.State {
+	return tr.desired.Snapshot().At(view).WithoutQuarantines()
 }
 
 func (tr *Tracker) startSeen(id string) bool {

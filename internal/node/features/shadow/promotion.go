@@ -13,13 +13,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
-	"github.com/bulkhead-firewall/bulkhead/policy"
-	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
 const (
@@ -177,18 +177,38 @@ func (u *use) unseenPhases() []string {
 }
 
 // stillDenied lists the edges seen since the shadows were applied that promoting only these shadows would deny. It
-// evaluates the recorded and the given edges against the current policies.
+// previews the promotion with the recorded and the given edges.
 func (c *Counts) stillDenied(snap *desired.Policies, of []store.PolicyRef, edges []flow.Edge) []string {
-	tr := c.tr
 	denies := func(at store.PolicyRef) bool { e := c.evidence(at); return e != nil && e.Denied > 0 }
 	if len(edges) == 0 && !slices.ContainsFunc(of, denies) {
 		return nil
 	}
-	view := tr.index.View()
-	var seen []simulate.Edge
-	kept := map[flow.Key]bool{}
-	first := tr.now()
 	var out []string
+	for _, at := range of {
+		if e := c.evidence(at); e != nil && e.Beyond > 0 {
+			out = append(out, fmt.Sprintf("%d differences were not recorded individually because the limit was reached", e.Beyond))
+		}
+	}
+	base := c.tr.stateAt(c.tr.index.View())
+	plan := change.New(base.With(snap, base.Modes), snap.Time)
+	if err := plan.Finish(); err != nil {
+		return append(out, err.Error())
+	}
+	preview := impact.Of(plan.Promoting(of...), &impact.Evidence{View: base.View, Edges: c.edgesSince(of, edges)}, "")
+	for _, row := range slices.Concat(preview.Breaks, preview.Denies) {
+		if !row.Already {
+			last := row.Last.UTC().Format(time.RFC3339)
+			out = append(out, fmt.Sprintf("it would deny %s (x%d, last at %s): %s", apirow.NameOfRow(&row.Edge), row.Count, last, row.Reason))
+		}
+	}
+	return out
+}
+
+// edgesSince returns the edges that the shadows would have denied, followed by the other learned edges that were used
+// since the first of the shadows was applied.
+func (c *Counts) edgesSince(of []store.PolicyRef, learned []flow.Edge) (out []flow.Edge) {
+	recorded := map[flow.Key]int{} // indexes into out
+	first := c.tr.now()
 	for _, at := range of {
 		e := c.evidence(at)
 		if e == nil {
@@ -196,30 +216,18 @@ func (c *Counts) stillDenied(snap *desired.Policies, of []store.PolicyRef, edges
 		}
 		first = ordered.Earlier(first, e.Since)
 		for _, x := range e.Edges {
-			if !x.Opened && !kept[x.Key] {
-				kept[x.Key] = true
-				s := resolve.SeenEdge(view, &flow.Edge{Key: x.Key})
-				s.Count, s.Last = x.Count, x.Last
-				seen = append(seen, s)
+			if _, listed := recorded[x.Key]; !listed && !x.Opened {
+				recorded[x.Key] = len(out)
+				out = append(out, flow.Edge{Key: x.Key, First: x.First, Last: x.Last, AtServer: flow.Tally{Allowed: x.Count}})
 			}
 		}
-		if e.Beyond > 0 {
-			out = append(out, fmt.Sprintf("%d differences were not recorded individually because the limit was reached", e.Beyond))
-		}
 	}
-	for i := range edges {
-		if e := &edges[i]; e.Allowed() && e.Last.After(first) && !kept[e.Key] {
-			seen = append(seen, resolve.SeenEdge(view, e))
+	for _, e := range learned {
+		if i, listed := recorded[e.Key]; listed {
+			out[i].Decision = e.Decision
+		} else if e.Allowed() && e.Last.After(first) {
+			out = append(out, e)
 		}
-	}
-	base := tr.desired.Snapshot().At(view).WithoutQuarantines() // a shadow outlasts any quarantine
-	now, then := base.WithSet(snap.Set).World(), base.WithSet(snap.Promoted(of...)).World()
-	report := simulate.Compare(&now, then, seen)
-	for _, c := range slices.Concat(report.Breaks, report.Denies) {
-		if c.Before == policy.Deny {
-			continue // the active policies already deny it
-		}
-		out = append(out, fmt.Sprintf("it would deny %s (x%d, last at %s): %s", apirow.NameOfEdge(&c.Edge), c.Count, c.Last.UTC().Format(time.RFC3339), c.Reason))
 	}
 	return out
 }

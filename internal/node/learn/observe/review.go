@@ -109,7 +109,8 @@ func (ob *Observer) reviewLocked() {
 
 // hasRule reports whether a rule of the current policies allows an edge.
 func (ob *Observer) hasRule(view *identity.View, e *flow.Edge) bool {
-	clients, servers := resolve.PeersOf(view, e.Client, e.Clients, e.Addrs), resolve.ServersOf(view, e)
+	clients := resolve.ClientsOf(view, e)
+	servers := resolve.ServersOf(view, e)
 	if len(clients) == 0 || len(servers) == 0 {
 		return false
 	}

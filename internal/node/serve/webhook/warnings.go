@@ -17,6 +17,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/share/kubesync"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/kube"
@@ -49,7 +50,7 @@ func (w *Webhook) warnings(ctx context.Context, c *request) []string {
 	notes := limited(p.Result.Warnings, maxOthers, "warnings")
 	p.Result.Warnings = nil
 	if shadow {
-		return append(notes, w.effects(ctx, c, p.Promoting(c.key()), "once promoted, would")...)
+		return append(notes, w.effects(ctx, c, p.Promoting(state.PolicyRef{Key: c.key(), Shadow: true}), "once promoted, would")...)
 	}
 	return append(notes, w.effects(ctx, c, &p, "would")...)
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/learned"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
@@ -86,11 +85,7 @@ func (c *Member) retired() func(node string) bool {
 	return func(node string) bool { return c.kubernetes.RemovedNode(c.cfg.Node, node) || noDaemon()[node] != "" }
 }
 
-// nodesWithoutDaemon returns [state.NodesWithoutDaemon], or nil while pods of the chart may be missing from the view.
 func (c *Member) nodesWithoutDaemon() map[string]string {
-	if c.dataplane.Coverage() == dataplane.Partial {
-		return nil
-	}
 	return state.NodesWithoutDaemon(c.index.View())
 }
 

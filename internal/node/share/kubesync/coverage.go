@@ -19,11 +19,17 @@ const coveragePoll = 100 * time.Millisecond
 func (k *API) restoreCoverage() error {
 	err := store.ReadValue(k.store, store.PartialCache, &k.partialCache)
 	if err != nil || k.partialCache || k.index.Count(identity.SourceKube)+len(k.objects) == 0 {
-		k.dataplane.SetCoverage(dataplane.Partial)
+		k.setCoverage(dataplane.Partial)
 	} else {
-		k.dataplane.SetCoverage(dataplane.Stale)
+		k.setCoverage(dataplane.Stale)
 	}
 	return err
+}
+
+// setCoverage reports the coverage to the readers of the view and to the dataplane.
+func (k *API) setCoverage(c dataplane.Coverage) {
+	k.index.SetPartial(c == dataplane.Partial)
+	k.dataplane.SetCoverage(c)
 }
 
 // routineCoverage ends when the view is complete.
@@ -47,7 +53,7 @@ func (k *API) updateCoverage() bool {
 		complete = complete || s.Asked && !s.Reached
 	}
 	if complete {
-		k.dataplane.SetCoverage(dataplane.Complete)
+		k.setCoverage(dataplane.Complete)
 	}
 	return complete
 }
