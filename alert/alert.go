@@ -79,6 +79,7 @@ type Alert struct {
 	Verdict  policy.Verdict    `json:"verdict"`            // deny: it was stopped; alert: let through, policy would deny; allow: let through
 	Reason   string            `json:"reason"`             // explanation of the event
 	Breaks   string            `json:"breaks,omitempty"`   // violated policy or baseline: "policy default/cartservice", "baseline default/cartservice"
+	Violated string            `json:"violated,omitempty"` // name of the first policy or the baseline in breaks: "default/cartservice"
 	Advice   string            `json:"advice,omitempty"`   // recommended action
 	Count    uint64            `json:"count"`              // number of events, at least 1
 	First    time.Time         `json:"first"`              // time of the first event

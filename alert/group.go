@@ -83,7 +83,8 @@ func hashOf(text string, length int) string {
 // is exceeded.
 func (a Alert) overflow(after int) Alert {
 	a.Reason += fmt.Sprintf("; more than %d distinct events of this kind occurred within a minute, so further ones are only counted", after)
-	a.cause, a.Breaks = fmt.Sprintf("the rest, %s: %s", a.Severity, a.why), ""
+	a.cause = fmt.Sprintf("the rest, %s: %s", a.Severity, a.why)
+	a.Breaks, a.Violated = "", ""
 	a.Server, a.Protocol, a.Port = Party{}, 0, 0
 	return a
 }

@@ -16,7 +16,9 @@ func (a *Alert) mergeEvent(o *Alert) {
 	a.First, a.Last = ordered.Earlier(a.First, o.First), ordered.Later(a.Last, o.Last)
 	a.Verdict = max(a.Verdict, o.Verdict) // if some connections passed and others were stopped, report that they passed
 	if o.Severity.rank() > a.Severity.rank() {
-		a.Severity, a.Kind, a.Technique, a.Breaks = o.Severity, o.Kind, o.Technique, o.Breaks
+		a.Severity = o.Severity
+		a.Kind, a.Technique = o.Kind, o.Technique
+		a.Breaks, a.Violated = o.Breaks, o.Violated
 	}
 	d := a.Details
 	for _, w := range append([]string{o.Client.Workload}, o.Details.Workloads...) {

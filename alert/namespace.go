@@ -43,13 +43,14 @@ func (a *Alert) SeenFrom(namespace string) (Alert, bool) {
 
 	// Keep the reason only if it reveals nothing about other namespaces: it may quote any policy of either end, and any
 	// edge of the alert.
-	_, policy, _ := strings.Cut(a.Breaks, " ")
-	single := a.isConnection() && len(details.Edges) <= 1 && own(policy)
+	violated := cmp.Or(a.Violated, legacyViolated(a.Breaks))
+	single := a.isConnection() && len(details.Edges) <= 1 && own(violated)
 	internal := own(a.Client.Service) && !foreign(a.Server.Service) && a.Kind != PortScan && len(edges) == len(details.Edges) &&
 		!slices.ContainsFunc(edges, func(e Edge) bool { return foreign(e.Client) || foreign(e.Server) })
 	switch {
 	case details.ClientID == "" && (single || internal):
-		out.Reason, out.Breaks = a.Reason, a.Breaks
+		out.Reason = a.Reason
+		out.Breaks, out.Violated = a.Breaks, a.Violated
 	case a.isConnection() || a.Kind == PortScan:
 		out.Reason = TitleOf(&out)
 	default:

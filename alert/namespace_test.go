@@ -24,6 +24,10 @@ func TestSeenFrom(t *testing.T) {
 	}
 	scan := denied("other/scanner", "", "secret", "secret/a", "shop/db")
 	scan.Kind = PortScan
+	own := denied("other/web", "in other words", "why", "shop/db")
+	own.Violated = "shop/db"
+	foreign := denied("other/web", "not shop/db", "secret", "shop/db")
+	foreign.Violated = "other/web"
 	for _, tt := range []struct {
 		name   string
 		alert  Alert
@@ -34,6 +38,8 @@ func TestSeenFrom(t *testing.T) {
 		{"the server's policy", denied("shop/web", "policy other/db", "secret", "other/db"), "shop/web → other/db TCP/80: stopped"},
 		{"the client's policy", denied("other/web", "rule other/web egress[0]", "secret", "shop/db"), "other/web → shop/db TCP/80: stopped"},
 		{"one of several", denied("other/web", "policy shop/db", "secret", "secret/a", "shop/db"), "other/web → shop/db TCP/80: stopped"},
+		{"own policy by field", own, "why"},
+		{"foreign policy by field", foreign, "other/web → shop/db TCP/80: stopped"},
 		{"scan", scan, "other/scanner scans TCP/80 of shop/db"},
 		{"unrelated", denied("other/web", "", "secret", "shopping/db"), ""},
 	} {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"path"
 	"slices"
 	"strings"
 
@@ -116,9 +117,7 @@ func denied(c *Case) Alert {
 		a.Advice = "no action is needed unless it continues; in that case, run: " + explain(k)
 		return a
 	}
-	if a.Breaks = formatPolicies(side.Policies); side.Rule != "" {
-		a.Breaks = "rule " + side.Rule
-	}
+	a.Breaks, a.Violated = violation(side)
 	a.Reason = fmt.Sprintf("%s tried %s and %s: %s", a.Client.name(), a.target(k), end, side.Reason)
 	if side.Note != "" && !strings.Contains(side.Reason, side.Note) {
 		a.Reason += "; policy note: " + side.Note
@@ -155,6 +154,17 @@ func formatPolicies(names []string) string {
 	return "policies " + count.List(names, 3)
 }
 
+// violation returns the fields Breaks and Violated for a denial.
+func violation(side policy.SideDecision) (text, name string) {
+	switch {
+	case side.Rule != "":
+		return "rule " + side.Rule, path.Join(side.By.Namespace, side.By.Name)
+	case len(side.Policies) > 0:
+		return formatPolicies(side.Policies), side.Policies[0]
+	}
+	return "", ""
+}
+
 // newEdge returns the alert for a connection that no policy denies and that a baseline lacks.
 func newEdge(c *Case) Alert {
 	a, k := connection(c)
@@ -162,7 +172,8 @@ func newEdge(c *Case) Alert {
 	if flow.IsMetadata(k.Server) {
 		a.Severity = High
 	}
-	a.Breaks = "baseline " + c.Baseline.String()
+	a.Violated = c.Baseline.String()
+	a.Breaks = "baseline " + a.Violated
 	a.Reason = fmt.Sprintf("%s called %s, which %s never did during learning; no policy denies it and it was let through",
 		a.Client.name(), a.target(k), k.Client)
 	if k.Client.Kind != identity.Pod || c.Baseline != k.Client.Service {

@@ -36,6 +36,9 @@ func TestSeverityAndNote(t *testing.T) {
 		if a.Severity != c.want || a.Verdict != c.verdict {
 			t.Errorf("%+v: severity %s, verdict %s", c, a.Severity, a.Verdict)
 		}
+		if a.Violated != "shop/no-ssh" {
+			t.Errorf("violated %q", a.Violated)
+		}
 		if a.Breaks != "rule shop/no-ssh egress[0]" || !strings.HasPrefix(a.Advice, "if this is expected, narrow rule shop/no-ssh egress[0], which denies it") {
 			t.Errorf("breaks %q, advice %q", a.Breaks, a.Advice)
 		}

@@ -130,6 +130,8 @@ type Preview struct {
 	Enforced   bool     `json:"enforced,omitempty"`   // the change can drop packets as soon as it is applied
 	Risks      []string `json:"risks,omitempty"`      // traffic that was never seen, is likely to occur, and would be denied
 
+	ModeServices []string `json:"modeServices,omitempty"` // the single services that Modes describes, such as "shop/cart"
+
 	Token string `json:"token,omitempty"` // for ApplyRequest.Token
 }
 

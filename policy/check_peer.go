@@ -156,8 +156,8 @@ func (c *checker) dnsName(path string, r Rule, name string) {
 	}
 }
 
-// hostBits returns a warning for each CIDR that has host bits set.
-func hostBits(p *Policy) []string {
+// HostBitWarnings returns the part of [Policy.Warnings] that is about CIDRs with host bits.
+func (p *Policy) HostBitWarnings() []string {
 	var out []string
 	see := func(path, text string) {
 		if cidr, err := netip.ParsePrefix(text); err == nil && cidr != cidr.Masked() {

@@ -289,7 +289,7 @@ func (f *file) policy(d *document, n *yaml.Node, text string, r documentTarget) 
 		}
 		f.addAt(d, at, "%s%s", b.what, placeholderHint(at))
 	}
-	p.Warnings = append(p.Warnings, hostBits(&p)...)
+	p.Warnings = append(p.Warnings, p.HostBitWarnings()...)
 	if p.Blank = dec.blank; !clusterScoped(p.Kind) && dec.nodes["spec.podSelector"] == nil {
 		p.Blank = append(p.Blank, "spec.podSelector")
 	}

@@ -50,6 +50,8 @@ type Finding struct {
 	Fix      string   `json:"fix,omitempty"` // the suggested correction
 	Old      string   `json:"old,omitempty"` // the value to replace, if the fix is a simple replacement
 	New      string   `json:"new,omitempty"` // its replacement
+
+	Service string `json:"-"` // service-port: the Service that the message names, such as "shop/cart"
 }
 
 // Place returns the position of the finding, such as "shop.yaml:14:9", or the policy's key if it
@@ -68,6 +70,9 @@ func (f Finding) Place() string {
 func (f Finding) String() string {
 	return fmt.Sprintf("%s: %s: %s (%s)", f.Place(), f.Severity, f.text(), f.Check)
 }
+
+// Brief is like [Finding.String], but omits the severity.
+func (f Finding) Brief() string { return fmt.Sprintf("%s: %s (%s)", f.Place(), f.text(), f.Check) }
 
 // text returns the message followed by the fix.
 func (f Finding) text() string {

@@ -43,8 +43,9 @@ func (l *linter) apiServerPort(r *rule, p ports, path string) bool {
 	}
 	for _, e := range l.view.APIServer() {
 		if own := (ports{protocol: e.Protocol, low: int32(e.Port), high: int32(e.Port)}); !own.within(r.ports) {
-			l.add(r.of, path, checkServicePort, "%d is the port of Service default/kubernetes; the API server listens on %d", p.low, e.Port).
-				fix("write port: %d", e.Port).replace(fmt.Sprint(p.low), fmt.Sprint(e.Port))
+			f := l.add(r.of, path, checkServicePort, "%d is the port of Service default/kubernetes; the API server listens on %d", p.low, e.Port)
+			f.Service = "default/kubernetes"
+			f.fix("write port: %d", e.Port).replace(fmt.Sprint(p.low), fmt.Sprint(e.Port))
 			return true
 		}
 	}

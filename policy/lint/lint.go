@@ -224,8 +224,12 @@ func inDays(d time.Duration) string {
 
 // converted reports the parser's warnings, except for host bits, which have their own check.
 func (l *linter) converted(p *policy.Policy) {
+	if len(p.Warnings) == 0 {
+		return
+	}
+	hostBits := p.HostBitWarnings()
 	for _, w := range p.Warnings {
-		if !strings.Contains(w, "host bits") {
+		if !slices.Contains(hostBits, w) {
 			l.add(p, "kind", checkConverted, "%s", w)
 		}
 	}

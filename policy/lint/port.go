@@ -151,6 +151,7 @@ func (l *linter) servicePort(r *rule, x policy.Port, p ports, path string, serve
 		}
 		slices.Sort(targets)
 		f := l.add(r.of, path, checkServicePort, "%d is the port of Service %s; its pods listen on %s", p.low, l.view.VIPNames[key.Addr], strings.Join(targets, ", "))
+		f.Service = l.view.VIPNames[key.Addr]
 		f.fix("write port: %s", targets[0])
 		if len(targets) == 1 {
 			f.replace(fmt.Sprint(p.low), targets[0])

@@ -67,13 +67,10 @@ func (b *Cluster) selected(ctx context.Context, p *plan, mode string) ([]string,
 	}
 	r.Mode = mode
 	preview, err := b.daemon.Preview(ctx, r)
-	var services []string
-	for _, change := range preview.Modes { // "shop/cart: learn → enforce"
-		if service, _, _ := strings.Cut(change, ": "); strings.Contains(service, "/") && !strings.Contains(service, " ") {
-			services = append(services, service)
-		}
+	if preview.ModeServices == nil {
+		return legacyModeServices(preview.Modes), err
 	}
-	return services, err
+	return preview.ModeServices, err
 }
 
 // planAllModes labels every namespace that has services, and removes their exceptions. It leaves kube-system alone,

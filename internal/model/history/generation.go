@@ -39,6 +39,7 @@ type Generation struct {
 	UID     *uint32   `json:"uid,omitempty"`
 	PID     int32     `json:"pid,omitempty"`
 	Cause   string    `json:"cause"`
+	Reverts bool      `json:"reverts,omitempty"` // it restores an earlier state
 	Message string    `json:"message,omitempty"`
 	State   string    `json:"state,omitempty"`
 	Files   []string  `json:"files,omitempty"`

@@ -3,8 +3,6 @@ package history
 import (
 	"cmp"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -76,7 +74,7 @@ func (l Log) Rollback(n *uint64) (*Past, error) {
 		return nil, api.Errorf(api.NotFound, "nothing was ever changed: there is nothing to roll back")
 	}
 	was := &Past{Generation: last.Number - 1}
-	if slices.ContainsFunc([]string{CauseRollback, CauseDeclined, CauseDeadline}, func(cause string) bool { return strings.HasPrefix(last.Cause, cause) }) {
+	if last.Reverts || legacyReverts(last.Cause) {
 		was.Warnings = []string{fmt.Sprintf("generation %d was itself a rollback (%s), so this restores the change that it reverted; to go further back, specify a generation from bulkhead policy history", last.Number, last.Cause)}
 	}
 	return was, was.revert(last)

@@ -74,6 +74,7 @@ func WithReport(p *change.Plan, ev *Evidence, namespace string) (api.Preview, si
 	out.Token, out.Breaks = token, append(out.Breaks, slices.DeleteFunc(frames, c.isForeign)...)
 
 	out.Created, out.Changed, out.Removed, out.Modes = p.Result.Created, p.Result.Changed, p.Result.Removed, p.Result.Modes
+	out.ModeServices = servicesWithNewMode(p)
 	out.Warnings, out.Opened = Unisolated(p)
 	out.Warnings, out.Incomplete = slices.Concat(out.Warnings, p.Result.Warnings, c.notReady()), ev.Gaps
 	if CanDeny(p) {

@@ -126,6 +126,11 @@ func TestPreviewOfEvidence(t *testing.T) {
 	old := []flow.Edge{callToCart("old")}
 	broken := preview(Evidence{Edges: old}, "")
 
+	t.Run("it names the services that get a mode", func(t *testing.T) {
+		if !slices.Equal(broken.ModeServices, []string{"shop/cart"}) {
+			t.Errorf("services %q for the modes %q", broken.ModeServices, broken.Modes)
+		}
+	})
 	t.Run("a refused edge does not break", func(t *testing.T) {
 		refused := callToCart("old")
 		refused.Decision.At = started

@@ -23,6 +23,16 @@ func startsEnforcing(p *change.Plan) func(identity.Service) bool {
 	}
 }
 
+// servicesWithNewMode names the single services whose mode a plan changes.
+func servicesWithNewMode(p *change.Plan) (names []string) {
+	for _, e := range state.ModeEffects(p.ModesBefore, p.Modes) {
+		if e.Subject.Name != "" {
+			names = append(names, e.Subject.String())
+		}
+	}
+	return names
+}
+
 // anyService tests the services of a namespace, or of all if that is empty: those that run, those with their own mode,
 // and one with the default mode.
 func anyService(p *change.Plan, namespace string, test func(identity.Service) bool) bool {

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -158,46 +157,6 @@ func DiffModes(before, after *Modes) (out []ModeChange) {
 	for _, s := range Keys(before, after) {
 		if was, is := before.Setting(s), after.Setting(s); !EqualModes(was, is) {
 			out = append(out, ModeChange{s, was, is})
-		}
-	}
-	return out
-}
-
-// DescribeModes returns a line such as "shop/cart: learn → enforce" for each changed setting, label or annotation
-// that changes an effective mode.
-func DescribeModes(before, after *Modes) (out []string) {
-	describe := func(subject string, was, is policy.Mode) {
-		if was != is {
-			out = append(out, fmt.Sprintf("%s: %s → %s", subject, was, is))
-		}
-	}
-	for _, c := range DiffModes(before, after) {
-		if c.Service == All {
-			describe("all other services", before.Default, after.Default)
-		} else if !IsMembership(c.Service) {
-			describe(c.Key(), before.Of(c.Service), after.Of(c.Service))
-		}
-	}
-	// A mode for all services hides the declared ones, so setting or removing it changes those that differ.
-	hidden := before.DefaultSet != after.DefaultSet
-	for _, namespace := range sortedKeys(after.cfg.Namespaces, nil) {
-		if _, labeled := after.Labels[namespace][""]; hidden && !labeled {
-			describe("namespace "+namespace, before.defaultOf(namespace), after.defaultOf(namespace))
-		}
-	}
-	for _, namespace := range sortedKeys(before.Labels, after.Labels) {
-		was, is := before.Labels[namespace], after.Labels[namespace]
-		if !hidden && maps.Equal(was, is) {
-			continue
-		}
-		for _, name := range sortedKeys(was, is) {
-			s, subject := identity.Service{Namespace: namespace, Name: name}, namespace+"/"+name
-			if name == "" {
-				subject = "namespace " + namespace
-			}
-			if name == "" || EqualModes(before.OwnOf(s), after.OwnOf(s)) { // otherwise it is described above
-				describe(subject, before.Of(s), after.Of(s))
-			}
 		}
 	}
 	return out

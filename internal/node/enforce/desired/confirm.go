@@ -50,7 +50,9 @@ func (st *State) Confirm(ctx context.Context, r api.ConfirmRequest) (api.Pending
 // planUndo reverts the pending change.
 func (st *State) planUndo(pending *store.Pending, cause string) (*Plan, error) {
 	p := st.newPlan(fmt.Sprintf("%s: generation %d", cause, pending.Generation))
-	p.Change.Pending, p.Change.Settled = new(*store.Pending), map[uint64]string{pending.Generation: history.StateRolledBack}
+	p.reverts = true
+	p.Change.Pending = new(*store.Pending)
+	p.Change.Settled = map[uint64]string{pending.Generation: history.StateRolledBack}
 	return p, st.history().Undo(&p.Plan, pending.Generation)
 }
 

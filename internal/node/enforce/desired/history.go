@@ -39,6 +39,7 @@ func (st *State) planRollback(r api.ApplyRequest) (*Plan, error) {
 		return nil, err
 	}
 	p.Cause = fmt.Sprintf("%s to %d", history.CauseRollback, was.Generation)
+	p.reverts = true
 	left, err := st.history().Restore(&p.Plan, was)
 	if len(left) > 0 && !r.KeepFiles {
 		return nil, api.Errorf(api.Conflict, "%s; policies in policyDir are defined by their files: edit the files, or use --keep-files to leave them unchanged",

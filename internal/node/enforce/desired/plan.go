@@ -28,6 +28,7 @@ const maxFileNames = 20
 type Plan struct {
 	change.Plan
 	Cause   string
+	reverts bool // it restores an earlier state
 	Message string
 	files   []string      // as the caller named them
 	confirm time.Duration // 0: no confirmation is required
@@ -92,7 +93,8 @@ func (p *Plan) finish() (err error) {
 	}
 	modes := p.diffModes()
 	if len(changes)+len(modes) > 0 {
-		c.Generation = &store.Generation{Time: p.At, Cause: p.Cause, Message: p.Message, Files: p.files, Changes: changes, Modes: modes}
+		c.Generation = &store.Generation{Time: p.At, Cause: p.Cause, Reverts: p.reverts, Message: p.Message,
+			Files: p.files, Changes: changes, Modes: modes}
 	}
 	dropped, _ := partition(p.unreadable, p.replaces)
 	p.After, err = p.After.WithoutStandIns(dropped)

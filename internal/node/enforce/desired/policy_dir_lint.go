@@ -2,7 +2,6 @@ package desired
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -35,7 +34,7 @@ func (st *State) PolicyDirWarnings(snap *Policies, view *identity.View) []string
 		for _, f := range lint.Check(set, view, lint.Options{Strict: true, Bound: 1}) { // rules are not compared
 			selectsNothing := f.Check == "selects-nothing" && f.Severity == lint.Warning
 			if (selectsNothing || slices.Contains(TypoChecks, f.Check)) && len(is.found) < MaxReported {
-				is.found = append(is.found, strings.Replace(f.String(), ": warning: ", ": ", 1)) // the status already lists it as a warning
+				is.found = append(is.found, f.Brief()) // the status already lists it as a warning
 			}
 		}
 	}

@@ -150,7 +150,11 @@ func (st *State) storeModes(m *Modes) error {
 	ctx, p, u := context.Background(), st.newPlan(CauseCluster), st.unstored.Load()
 	p.ModesBefore, p.Modes = st.storedModes.Load(), m
 	if u != nil && u.plan.Modes.Switch.Same(m.Switch) {
-		ctx, p.Cause, p.Message, p.Records = u.caller, u.plan.Cause, u.plan.Message, u.plan.Records
+		ctx = u.caller
+		p.Cause = u.plan.Cause
+		p.reverts = u.plan.reverts
+		p.Message = u.plan.Message
+		p.Records = u.plan.Records
 	} else if rec, known := st.replicated().get(SwitchID); known {
 		p.Remote, p.who, p.Records = true, rec.Node, []gossip.Record{rec}
 	}

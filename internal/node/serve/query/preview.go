@@ -3,7 +3,6 @@ package query
 import (
 	"cmp"
 	"context"
-	"strings"
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -68,7 +67,7 @@ func (q *Service) lint(p *desired.Plan) (out []string) {
 		}
 		public := touched[f.Policy] && q.opensUnusedPort(p.After.Full, f) // this may be caused by an extra "- "
 		if touched[f.Policy] && (f.Severity != lint.Note || public) && len(out) < change.MaxWarnings {
-			out = append(out, strings.Replace(f.String(), ": "+f.Severity.String()+": ", ": ", 1)) // the finding is reported as a warning
+			out = append(out, f.Brief()) // the finding is reported as a warning
 		}
 	}
 	return out

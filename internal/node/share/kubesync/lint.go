@@ -98,7 +98,7 @@ func visibleIn(namespace string, f *lint.Finding, view *identity.View) bool {
 	case namespace == "" || f.Check == "never-matches":
 		return true
 	case f.Check == "service-port":
-		return strings.Contains(f.Message, " Service "+namespace+"/") || strings.Contains(f.Message, " Service default/kubernetes;")
+		return strings.HasPrefix(f.Service, namespace+"/") || f.Service == "default/kubernetes"
 	case f.Check == "unknown-port-name" && strings.HasPrefix(f.Path, "spec.ingress"):
 		return true
 	}

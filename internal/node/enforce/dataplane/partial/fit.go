@@ -3,7 +3,6 @@ package partial
 import (
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -102,7 +101,7 @@ func split(want, active policy.List) (s selection) {
 			hosts = slices.Collect(active.Within(e.Peer))
 		}
 		switch {
-		case strings.HasPrefix(e.Rule, "built-in "):
+		case e.Rule == policy.BuiltInNode, e.Rule == policy.BuiltInDNS, e.Rule == policy.BuiltInSelf:
 			s.kept = append(s.kept, e)
 			s.builtIn++
 		case slices.ContainsFunc(hosts, overlaps) || slices.ContainsFunc(blocks, overlaps):

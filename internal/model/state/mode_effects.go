@@ -1,0 +1,70 @@
+package state
+
+import (
+	"fmt"
+	"maps"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// ModeEffect is a change of an effective mode.
+type ModeEffect struct {
+	Subject       identity.Service // a service, a namespace if the name is empty, or [All]
+	Before, After policy.Mode
+}
+
+// String returns, for example, "shop/cart: learn → enforce".
+func (e ModeEffect) String() string {
+	subject := e.Subject.String()
+	if e.Subject == All {
+		subject = "all other services"
+	} else if e.Subject.Name == "" {
+		subject = "namespace " + e.Subject.Namespace
+	}
+	return fmt.Sprintf("%s: %s → %s", subject, e.Before, e.After)
+}
+
+// ModeEffects lists the changed settings, labels and annotations that change an effective mode.
+func ModeEffects(before, after *Modes) (out []ModeEffect) {
+	add := func(subject identity.Service, was, is policy.Mode) {
+		if was != is {
+			out = append(out, ModeEffect{subject, was, is})
+		}
+	}
+	for _, c := range DiffModes(before, after) {
+		if c.Service == All {
+			add(All, before.Default, after.Default)
+		} else if !IsMembership(c.Service) {
+			add(c.Service, before.Of(c.Service), after.Of(c.Service))
+		}
+	}
+	// A mode for all services hides the declared ones, so setting or removing it changes those that differ.
+	hidden := before.DefaultSet != after.DefaultSet
+	for _, namespace := range sortedKeys(after.cfg.Namespaces, nil) {
+		if _, labeled := after.Labels[namespace][""]; hidden && !labeled {
+			add(identity.Service{Namespace: namespace}, before.defaultOf(namespace), after.defaultOf(namespace))
+		}
+	}
+	for _, namespace := range sortedKeys(before.Labels, after.Labels) {
+		was, is := before.Labels[namespace], after.Labels[namespace]
+		if !hidden && maps.Equal(was, is) {
+			continue
+		}
+		for _, name := range sortedKeys(was, is) {
+			s := identity.Service{Namespace: namespace, Name: name}
+			if name == "" || EqualModes(before.OwnOf(s), after.OwnOf(s)) { // otherwise it is listed above
+				add(s, before.Of(s), after.Of(s))
+			}
+		}
+	}
+	return out
+}
+
+// DescribeModes returns the text of each of the [ModeEffects].
+func DescribeModes(before, after *Modes) (out []string) {
+	for _, e := range ModeEffects(before, after) {
+		out = append(out, e.String())
+	}
+	return out
+}
