@@ -55,7 +55,7 @@ func (c *Member) routineSharedAlerts(ctx context.Context) error {
 		}
 		_, err := c.State.Write(gossip.Endpoints, list...)
 		c.health.WarnIf("cluster alerts", err != nil, "cannot share this node's alerts with other nodes: %v", err)
-		c.markDirty()
+		c.journal.markDirty()
 	}
 	for pending := c.alerts.List.HasNews(); routine.Wait(ctx, aligned.Tick(sharedAlertsEvery)); {
 		share()

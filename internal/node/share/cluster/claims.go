@@ -16,6 +16,8 @@ import (
 
 // claims decides which node owns each claimed address; see [gossip.Claims].
 type claims struct {
+	reporter
+
 	mu   sync.Mutex
 	list *gossip.Claims
 	seen map[gossip.Dispute]*disputeSeen
@@ -33,76 +35,79 @@ const (
 	maxDisputeAlerts = 20
 )
 
-func newClaims(self string, blocks []netip.Prefix) claims {
-	list := gossip.NewClaims(self)
-	list.SetBlocks(self, blocks, time.Time{})
-	return claims{list: list, seen: map[gossip.Dispute]*disputeSeen{}}
+func newClaims(r reporter, blocks []netip.Prefix) *claims {
+	list := gossip.NewClaims(r.node)
+	list.SetBlocks(r.node, blocks, time.Time{})
+	return &claims{reporter: r, list: list, seen: map[gossip.Dispute]*disputeSeen{}}
 }
 
 // grant records the addresses that a node claims for a workload and returns those that are granted.
-func (c *Member) grant(owner, key string, w *identity.Workload) []netip.Addr {
-	c.claims.mu.Lock()
-	defer c.claims.mu.Unlock()
-	if err := c.claims.list.Set(owner, key, w.Addrs, identityText(w)); err != nil {
-		c.clusterAlarm(gossip.Alarm{Node: owner, Kind: gossip.AlarmFull, What: err.Error()})
+func (cl *claims) grant(owner, key string, w *identity.Workload) []netip.Addr {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	if err := cl.list.Set(owner, key, w.Addrs, identityText(w)); err != nil {
+		cl.clusterAlarm(gossip.Alarm{Node: owner, Kind: gossip.AlarmFull, What: err.Error()})
 	}
-	return c.claims.list.Held(gossip.Ref{Node: owner, Key: key})
+	return cl.list.Held(gossip.Ref{Node: owner, Key: key})
 }
 
 // ungrant withdraws the claims for a workload.
-func (c *Member) ungrant(owner, key string) {
-	c.claims.mu.Lock()
-	defer c.claims.mu.Unlock()
-	_ = c.claims.list.Set(owner, key, nil, "") // an empty claim never exceeds the limit
+func (cl *claims) ungrant(owner, key string) {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	_ = cl.list.Set(owner, key, nil, "") // an empty claim never exceeds the limit
 }
 
 // grantBlocks records the ranges that a node declares.
-func (c *Member) grantBlocks(owner string) {
+func (cl *claims) grantBlocks(state *gossip.State, owner string) {
 	var blocks []netip.Prefix
-	if value, exists := c.State.Entry(owner, gossip.Endpoints, gossip.BlocksKey); exists {
+	if value, exists := state.Entry(owner, gossip.Endpoints, gossip.BlocksKey); exists {
 		var err error
 		if blocks, err = gossip.DecodeBlocks(value); err != nil {
-			c.clusterAlarm(gossip.Alarm{Node: owner, Kind: gossip.AlarmMalformed, What: err.Error()})
+			cl.clusterAlarm(gossip.Alarm{Node: owner, Kind: gossip.AlarmMalformed, What: err.Error()})
 			return // the previous ranges stay in effect
 		}
 	}
-	c.claims.mu.Lock()
-	defer c.claims.mu.Unlock()
-	c.claims.list.SetBlocks(owner, blocks, c.now())
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	cl.list.SetBlocks(owner, blocks, cl.now())
 }
 
-// regrant returns the workloads that gained or lost addresses because of other claims.
-func (c *Member) regrant() []gossip.Ref {
-	c.claims.mu.Lock()
-	defer c.claims.mu.Unlock()
-	return c.claims.list.TakeChanged()
+// takeChanged returns the workloads that gained or lost addresses because of other claims.
+func (cl *claims) takeChanged() []gossip.Ref {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	return cl.list.TakeChanged()
 }
 
-// checkClaims records which nodes are alive and reports disputed claims.
-func (c *Member) checkClaims(alive map[string]bool, owners []string) {
-	c.claims.mu.Lock()
-	defer c.claims.mu.Unlock()
-	for _, node := range c.claims.list.Nodes() {
-		if node != c.cfg.Node && !slices.Contains(owners, node) {
-			c.claims.list.Forget(node)
+// check records which nodes are alive and reports disputed claims.
+func (cl *claims) check(alive map[string]bool, owners []string) {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	for _, node := range cl.list.Nodes() {
+		if node != cl.node && !slices.Contains(owners, node) {
+			cl.list.Forget(node)
 		}
 	}
 	for _, owner := range owners {
-		c.claims.list.Alive(owner, alive[owner] || owner == c.cfg.Node)
+		cl.list.Alive(owner, alive[owner] || owner == cl.node)
 	}
-	c.reportDisputes(c.claims.list.Disputes())
+	cl.reportDisputesLocked(cl.list.Disputes())
 }
 
-func (c *Member) reportDisputes(list []gossip.Dispute) {
-	now, reported := c.now(), 0
+func (cl *claims) reportDisputesLocked(list []gossip.Dispute) {
+	now := cl.now()
+	reported := 0
 	still := map[gossip.Dispute]*disputeSeen{}
 	for _, x := range list {
-		seen := c.claims.seen[x]
+		seen := cl.seen[x]
 		if seen == nil {
 			seen = &disputeSeen{since: now}
 		}
 		still[x] = seen
-		if x.Passing && now.Sub(seen.since) < moveWait || !seen.reported.IsZero() && now.Sub(seen.reported) < disputeEvery || reported == maxDisputeAlerts {
+		moving := x.Passing && now.Sub(seen.since) < moveWait
+		recent := !seen.reported.IsZero() && now.Sub(seen.reported) < disputeEvery
+		if moving || recent || reported == maxDisputeAlerts {
 			continue
 		}
 		reported++
@@ -111,9 +116,9 @@ func (c *Member) reportDisputes(list []gossip.Dispute) {
 		if x.Key != "" {
 			what = fmt.Sprintf("it claims an address for its workload %q: %s", x.Key, x.What)
 		}
-		c.alerts.Send(alert.Misconduct{Time: now, Other: x.Node, What: what, Mistaken: true}.Alert(c.cfg.Node))
+		cl.alerts.Send(alert.Misconduct{Time: now, Other: x.Node, What: what, Mistaken: true}.Alert(cl.node))
 	}
-	c.claims.seen = still
+	cl.seen = still
 	text := ""
 	for _, x := range list {
 		if !still[x].reported.IsZero() {
@@ -121,7 +126,7 @@ func (c *Member) reportDisputes(list []gossip.Dispute) {
 			break
 		}
 	}
-	c.health.Warn("cluster claims", text)
+	cl.health.Warn("cluster claims", text)
 }
 
 // identityText is equal for workloads that policy cannot distinguish.

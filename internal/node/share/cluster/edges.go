@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,7 +18,6 @@ import (
 // allowed or denied connection, doubles its count, or is active and older than edgesRefresh.
 
 const (
-
 	// edgeBatch limits the edges published in one interval, so that a burst does not delay endpoints and policies.
 	edgeBatch = 64
 	// edgesRefresh is the interval at which an active edge is published again.
@@ -32,16 +29,23 @@ const (
 	maxSharedKey = 512
 )
 
-// edges tracks the edges that this node publishes and those that it has received.
-type edges struct {
-	mu            sync.Mutex
-	shared        map[string]sharedEdge // by key; limited by maxSharedEdges
-	due           map[string]flow.Edge  // changed edges; limited by the size of the graph
-	gone          map[string]bool
-	remote        []flow.Edge
-	remoteVersion string // the versions of the node states from which known was built
+// ownEdges tracks the edges that this node publishes.
+type ownEdges struct {
+	reporter
+	observer *observe.Observer
+	journal  *journal
+
+	mu     sync.Mutex
+	shared map[string]sharedEdge // by key; limited by maxSharedEdges
+	due    map[string]flow.Edge  // changed edges; limited by the size of the graph
+	gone   map[string]bool
 
 	overflowed atomic.Bool // edges were archived, and other nodes were not notified yet
+}
+
+func newOwnEdges(r reporter, observer *observe.Observer, j *journal) *ownEdges {
+	return &ownEdges{reporter: r, observer: observer, journal: j,
+		shared: map[string]sharedEdge{}, due: map[string]flow.Edge{}, gone: map[string]bool{}}
 }
 
 // sharedEdge is the published state of an edge.
@@ -82,69 +86,73 @@ func (t sharedEdge) needsUpdate(e *flow.Edge) bool {
 
 // ShareEdges queues changed and removed local edges for publication.
 func (c *Member) ShareEdges(changed []flow.Edge, removed []flow.Key) {
-	if c == nil {
-		return
+	if c != nil {
+		c.edges.queue(changed, removed)
 	}
-	c.edges.mu.Lock()
-	defer c.edges.mu.Unlock()
+}
+
+func (s *ownEdges) queue(changed []flow.Edge, removed []flow.Key) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, k := range removed {
-		delete(c.edges.due, k.ID())
-		c.edges.gone[k.ID()] = true
+		delete(s.due, k.ID())
+		s.gone[k.ID()] = true
 	}
 	for i := range changed {
 		id := changed[i].Key.ID()
-		delete(c.edges.gone, id)
+		delete(s.gone, id)
 		if changed[i].Unanswered() && changed[i].AtClient.Heard != 0 {
 			// Do not publish a scan between local workloads, because it would displace real edges.
-			delete(c.edges.due, id)
-			if _, published := c.edges.shared[id]; published {
-				c.edges.gone[id] = true
+			delete(s.due, id)
+			if _, published := s.shared[id]; published {
+				s.gone[id] = true
 			}
 			continue
 		}
-		if t, published := c.edges.shared[id]; !published || t.needsUpdate(&changed[i]) {
-			c.edges.due[id] = changed[i]
+		if t, published := s.shared[id]; !published || t.needsUpdate(&changed[i]) {
+			s.due[id] = changed[i]
 		}
 	}
 }
 
 // routineEdges publishes edges until ctx ends.
 func (c *Member) routineEdges(ctx context.Context) error {
-	return routine.Every(ctx, observe.EdgeShareInterval, func() { c.publishEdges(edgeBatch) })
+	return routine.Every(ctx, observe.EdgeShareInterval, func() { c.edges.publish(c.State, edgeBatch) })
 }
 
-// openEdges reconciles the published edges with the restored graph.
-func (c *Member) openEdges() {
-	c.ShareEdges(c.observer.Graph.Edges(), nil)
-	c.edges.mu.Lock()
-	defer c.edges.mu.Unlock()
-	for _, e := range c.State.Entries(c.cfg.Node, gossip.Edges) {
-		if _, still := c.edges.due[e.Key]; !still {
-			c.edges.gone[e.Key], c.edges.shared[e.Key] = true, sharedEdge{}
+// restore reconciles the published edges with the restored graph.
+func (s *ownEdges) restore(state *gossip.State) {
+	s.queue(s.observer.Graph.Edges(), nil)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range state.Entries(s.node, gossip.Edges) {
+		if _, still := s.due[e.Key]; !still {
+			s.gone[e.Key] = true
+			s.shared[e.Key] = sharedEdge{}
 		} else if was, err := flow.DecodeEdge(e.Value); err == nil {
-			c.edges.shared[e.Key] = sharedOf(&was)
+			s.shared[e.Key] = sharedOf(&was)
 		}
 	}
 }
 
-// publishEdges publishes up to limit queued changes, and archives the edges that cannot be published.
-func (c *Member) publishEdges(limit int) {
-	c.edges.mu.Lock()
-	defer c.edges.mu.Unlock()
-	list, overflow := c.edges.takeLocked(limit)
+// publish publishes up to limit queued changes, and archives the edges that cannot be published.
+func (s *ownEdges) publish(state *gossip.State, limit int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	list, overflow := s.takeLocked(limit)
 	if len(list) > 0 {
-		if _, err := c.State.Write(gossip.Edges, list...); err != nil {
-			c.log.Warn("edges archived instead of published", "err", err)
-			overflow = append(overflow, c.decodeEdges(list)...)
+		if _, err := state.Write(gossip.Edges, list...); err != nil {
+			s.log.Warn("edges archived instead of published", "err", err)
+			overflow = append(overflow, decodeEdges(list, s.observer, s.log)...)
 		}
-		c.markDirty()
+		s.journal.markDirty()
 	}
-	if c.observer.Merge(overflow) {
-		c.edges.overflowed.Store(true)
+	if s.observer.Merge(overflow) {
+		s.overflowed.Store(true)
 	}
 }
 
-func (s *edges) takeLocked(limit int) (list []gossip.Entry, overflow []flow.Edge) {
+func (s *ownEdges) takeLocked(limit int) (list []gossip.Entry, overflow []flow.Edge) {
 	for id := range s.gone {
 		delete(s.gone, id)
 		if _, shared := s.shared[id]; shared {
@@ -169,66 +177,4 @@ func (s *edges) takeLocked(limit int) (list []gossip.Entry, overflow []flow.Edge
 		}
 	}
 	return list, overflow
-}
-
-// RemoteEdges returns the edges of other nodes. The caller must not modify them.
-func (c *Member) RemoteEdges() []flow.Edge {
-	if c == nil {
-		return nil
-	}
-	var versions strings.Builder
-	var owners []string
-	for _, h := range c.State.Heads() {
-		if h.Kind == gossip.Edges && h.Owner != c.cfg.Node {
-			fmt.Fprintf(&versions, "%q %d.%d\n", h.Owner, h.Version.Epoch, h.Version.Seq)
-			owners = append(owners, h.Owner)
-		}
-	}
-	c.archiveDeparted()
-	fmt.Fprint(&versions, c.observer.ArchiveVersion())
-	c.edges.mu.Lock()
-	defer c.edges.mu.Unlock()
-	if c.edges.remoteVersion == versions.String() {
-		return c.edges.remote
-	}
-	merged := flow.NewGraph(learned.ClusterLimits)
-	for _, owner := range owners {
-		merged.Restore(c.decodeEdges(c.State.Entries(owner, gossip.Edges)))
-	}
-	c.edges.remote, c.edges.remoteVersion = merged.Edges(), versions.String()
-	return c.edges.remote
-}
-
-// decodeEdges skips invalid and obsolete edges.
-func (c *Member) decodeEdges(entries []gossip.Entry) (out []flow.Edge) {
-	for _, entry := range entries {
-		if e, err := flow.DecodeEdge(entry.Value); err != nil || e.Key.ID() != entry.Key {
-			c.log.Debug("edge refused", "edge", entry.Key, "err", err)
-		} else if c.observer.Accepts(&e) {
-			out = append(out, e)
-		}
-	}
-	return out
-}
-
-// RemoteEdgesVersion returns a value that changes with the edges of other nodes.
-func (c *Member) RemoteEdgesVersion() string {
-	if c == nil {
-		return ""
-	}
-	c.edges.mu.Lock()
-	defer c.edges.mu.Unlock()
-	return c.edges.remoteVersion
-}
-
-// Observers returns the other nodes that publish observations.
-func (c *Member) Observers() map[string]bool {
-	if c == nil {
-		return nil
-	}
-	out := map[string]bool{}
-	for _, owner := range c.State.Owners() {
-		out[owner] = owner != c.cfg.Node
-	}
-	return out
 }

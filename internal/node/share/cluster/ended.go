@@ -76,7 +76,7 @@ func (c *Member) replaceEntries(prefix string, now map[string][]byte) (int, erro
 		return 0, nil
 	}
 	_, err := c.State.Write(gossip.Endpoints, list...)
-	c.markDirty()
+	c.journal.markDirty()
 	return len(list), err
 }
 

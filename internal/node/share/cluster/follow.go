@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
@@ -19,31 +20,47 @@ const (
 	refollow = 2 * time.Second
 )
 
-// enqueue queues replicated keys to be followed.
-func (c *Member) enqueue(ids ...gossip.ID) {
+// keyQueue has the replicated keys that have yet to be applied.
+type keyQueue struct {
+	filled chan struct{} // size 1: keys were added
+
+	mu  sync.Mutex
+	ids map[gossip.ID]struct{}
+}
+
+func newKeyQueue() *keyQueue {
+	return &keyQueue{filled: make(chan struct{}, 1), ids: map[gossip.ID]struct{}{}}
+}
+
+func (q *keyQueue) add(ids ...gossip.ID) {
 	if len(ids) == 0 {
 		return
 	}
-	c.mu.Lock()
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	for _, id := range ids {
-		c.queue[id] = struct{}{}
+		q.ids[id] = struct{}{}
 	}
-	c.mu.Unlock()
-	routine.Wake(c.queued)
+	routine.Wake(q.filled)
+}
+
+// take empties the queue and returns its keys, sorted.
+func (q *keyQueue) take() []gossip.ID {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	ids := slices.SortedFunc(maps.Keys(q.ids), desired.CompareIDs)
+	clear(q.ids)
+	return ids
 }
 
 // routineReplicatedKeys applies the policies and modes of other nodes until ctx ends.
 func (c *Member) routineReplicatedKeys(ctx context.Context) error {
-	for wait := gatherKeys; routine.Wait(ctx, c.queued) && routine.Sleep(ctx, wait); {
-		c.mu.Lock()
-		ids := slices.SortedFunc(maps.Keys(c.queue), desired.CompareIDs)
-		clear(c.queue)
-		c.mu.Unlock()
+	for wait := gatherKeys; routine.Wait(ctx, c.queue.filled) && routine.Sleep(ctx, wait); {
 		wait = gatherKeys
-		now, later := c.splitComplete(ids)
-		c.enqueue(later...)
+		now, later := c.partial.splitComplete(c.State, c.queue.take())
+		c.queue.add(later...)
 		if !c.follow(ctx, now) {
-			c.enqueue(now...)
+			c.queue.add(now...)
 			wait = refollow
 		}
 	}
@@ -66,7 +83,7 @@ func (c *Member) follow(ctx context.Context, ids []gossip.ID) bool {
 			}
 		}
 		return records
-	}, c.refuse)
-	c.reportRefused()
+	}, c.refusals.note)
+	c.refusals.report()
 	return stored
 }

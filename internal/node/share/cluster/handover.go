@@ -41,16 +41,19 @@ func (d *departures) add(entries []gossip.Entry) {
 	d.entries = append(d.entries, entries...)
 }
 
-// archiveDeparted returns when the edges of all nodes forgotten so far are in the archive.
-func (c *Member) archiveDeparted() {
-	d := &c.departures
-	d.archiving.Lock()
-	defer d.archiving.Unlock()
+func (d *departures) take() []gossip.Entry {
 	d.mu.Lock()
+	defer d.mu.Unlock()
 	entries := d.entries
 	d.entries = nil
-	d.mu.Unlock()
-	c.observer.Merge(c.decodeEdges(entries))
+	return entries
+}
+
+// archiveDeparted returns when the edges of all nodes forgotten so far are in the archive.
+func (c *Member) archiveDeparted() {
+	c.departures.archiving.Lock()
+	defer c.departures.archiving.Unlock()
+	c.observer.Merge(decodeEdges(c.departures.take(), c.observer, c.log))
 }
 
 // archiveAbsent archives the edges of nodes that are down, except those that a peer has: a peer that never met

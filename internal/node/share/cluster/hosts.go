@@ -114,6 +114,13 @@ func (h *hosts) set(owner string, now *host) (addrs map[string]netip.Addr, overl
 	return addrs, slices.ContainsFunc(gateways, func(g netip.Addr) bool { return slices.Contains(h.own, g) })
 }
 
+// ownGateways returns the gateways of this node, sorted.
+func (h *hosts) ownGateways() []netip.Addr {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.SortedFunc(slices.Values(h.own), netip.Addr.Compare)
+}
+
 // asShared returns a local workload as other members should know it.
 func (c *Member) asShared(w *identity.Workload) *identity.Workload {
 	if local := c.dataplane.Lookup(w.ID); local != nil && c.cfg.Kubernetes == nil {
@@ -127,10 +134,7 @@ func (c *Member) hostEntries() []gossip.Entry {
 	if c.cfg.Kubernetes != nil {
 		return nil
 	}
-	own := host{addr: c.member(c.cfg.Node).Address.Addr()}
-	c.hosts.mu.Lock()
-	own.gateways = slices.SortedFunc(slices.Values(c.hosts.own), netip.Addr.Compare)
-	c.hosts.mu.Unlock()
+	own := host{addr: c.member(c.cfg.Node).Address.Addr(), gateways: c.hosts.ownGateways()}
 	value, err := own.encode()
 	if err != nil {
 		return nil
@@ -144,7 +148,7 @@ func (c *Member) receiveHost(owner string) {
 		return
 	}
 	var now *host
-	if value, exists := c.State.Entry(owner, gossip.Endpoints, hostKey); exists && !c.isExpired(owner) {
+	if value, exists := c.State.Entry(owner, gossip.Endpoints, hostKey); exists && !c.absences.isExpired(owner) {
 		if h, err := decodeHost(value); err != nil {
 			c.clusterAlarm(gossip.Alarm{Node: owner, Kind: gossip.AlarmMalformed, What: "description of its host: " + err.Error()})
 		} else {

@@ -33,7 +33,7 @@ func (c *Member) followAll(ctx context.Context) {
 		c.log.Error("existing local state not sent to the cluster", "err", err)
 	}
 	if !c.follow(ctx, list) {
-		c.enqueue(list...)
+		c.queue.add(list...)
 	}
 }
 

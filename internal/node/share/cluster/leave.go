@@ -31,7 +31,7 @@ func (c *Member) Stop() {
 	if c.leaving.Load() && c.life.Err() == nil {
 		c.OfferEdges(c.life)
 	}
-	c.storeState(true) // earlier releases do not read the journal
+	c.journal.write(c.State, true) // earlier releases do not read the journal
 	c.cancel()
 	c.tasks.Wait()
 	end := c.Close

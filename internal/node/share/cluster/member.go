@@ -5,13 +5,11 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
@@ -24,24 +22,22 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/health"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/share/kubesync"
 	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
 
-// Member is this node as a member of a cluster.
+// Member is this node as a member of a cluster. It connects the gossip state with the other components. Each of its
+// parts owns its state and lock.
 type Member struct {
 	*gossip.Cluster
+	reporter
 
 	cfg        *config.Config
-	log        *slog.Logger
-	now        func() time.Time
+	settings   config.Cluster
 	store      *store.Store
 	index      *identity.Index
-	alerts     *alerting.Pipeline
-	health     *health.Status
 	audit      *auditing.Log
 	desired    *desired.State
 	setup      *netsetup.Baseline
@@ -51,56 +47,63 @@ type Member struct {
 	inventory  *kubesync.Inventory
 	hub        *fanout.Hub
 	calls      calls
-	settings   config.Cluster
+	journal    *journal
 
-	changed chan struct{} // size 1: the state has unsaved changes
-	journal journal
-	queued  chan struct{} // size 1: queue is not empty
+	// Workloads and nodes.
+	announced  atomic.Bool // this node's own endpoints are published
+	publishing sync.Mutex  // held while they are read and published, so that updates keep their order
+	applying   sync.Mutex  // held while changes of other nodes are applied to the index
+	claims     *claims
+	absences   *absences
+	hosts      hosts
+	starts     starts
+	excluded   []string          // see noteExcluded; used only by routineCluster
+	newKeys    chan gossip.Alarm // of known nodes that present another key
 
+	// Policies and modes.
+	queue        *keyQueue
+	partial      partialChanges
+	refusals     *refusals
+	rollout      *rollout
+	propagation  convergence
 	modesChanged chan struct{} // size 1: a mode or the emergency switch was received
 
-	mu      sync.Mutex
-	open    bool                   // this node's own endpoints are published
-	expired map[string]bool        // nodes that have been dead for longer than the grace period, whose endpoints are ignored
-	absent  map[string]time.Time   // since when each node with endpoints has not been a live member
-	queue   map[gossip.ID]struct{} // replicated keys that have yet to be applied
-	refused map[gossip.ID]refusedRecord
-	alerted map[gossip.ID]gossip.Timestamp // the writes that have already raised an alert
-	rollout rollout
-	claims  claims
+	// Learned edges.
+	edges      *ownEdges
+	remote     remoteEdges
+	departures departures
 
-	leaving atomic.Bool // the node leaves the cluster when it is stopped
-
-	propagation convergence
-	starts      starts
-	hosts       hosts
-	edges       edges
-	departures  departures
-	partial     map[string]partialChange // by writer; used only by routineReplicatedKeys
-	excluded    []string                 // see noteExcluded; used only by routineCluster
-	applying    sync.Mutex               // held while changes of other nodes are applied to the index
-	life        context.Context
-	cancel      context.CancelFunc
-	tasks       sync.WaitGroup    // requests in progress
-	ready       chan struct{}     // closed when this node can serve requests
-	newKeys     chan gossip.Alarm // of known nodes that present another key
+	ready   chan struct{} // closed when this node can serve requests
+	life    context.Context
+	cancel  context.CancelFunc
+	tasks   sync.WaitGroup // requests in progress
+	leaving atomic.Bool    // the node leaves the cluster when it is stopped
 }
 
 // New creates the Member, or returns nil if none is configured.
-func New(e env.Env, alerts *alerting.Pipeline, desired *desired.State, setup *netsetup.Baseline, dp *dataplane.Manager, observer *observe.Observer, kubernetes *kubesync.API, inventory *kubesync.Inventory) *Member {
+func New(e env.Env, alerts *alerting.Pipeline, desired *desired.State, setup *netsetup.Baseline, dp *dataplane.Manager,
+	observer *observe.Observer, kubernetes *kubesync.API, inventory *kubesync.Inventory) *Member {
 	if e.Config.Cluster == nil {
 		return nil
 	}
+	r := reporter{node: e.Config.Node, now: e.Now, log: e.Log, health: e.Health, alerts: alerts}
+	j := &journal{reporter: r, store: e.Store, dirty: make(chan struct{}, 1)}
 	c := &Member{
-		cfg: e.Config, log: e.Log, now: e.Now, store: e.Store, index: e.Index, alerts: alerts, health: e.Health,
-		audit: e.Audit, desired: desired, setup: setup, dataplane: dp, observer: observer, kubernetes: kubernetes, inventory: inventory, hub: e.Hub,
-		changed: make(chan struct{}, 1), queued: make(chan struct{}, 1), modesChanged: make(chan struct{}, 1),
-		expired: map[string]bool{}, absent: map[string]time.Time{}, queue: map[gossip.ID]struct{}{},
-		refused: map[gossip.ID]refusedRecord{}, alerted: map[gossip.ID]gossip.Timestamp{},
-		rollout: newRollout(), claims: newClaims(e.Config.Node, e.Config.Cluster.NodePodBlocks), ready: make(chan struct{}), newKeys: make(chan gossip.Alarm, 16),
-		partial:  map[string]partialChange{},
-		edges:    edges{shared: map[string]sharedEdge{}, due: map[string]flow.Edge{}, gone: map[string]bool{}},
-		settings: *e.Config.Cluster, starts: starts{of: map[string]*start{}},
+		reporter: r, cfg: e.Config, settings: *e.Config.Cluster, store: e.Store, index: e.Index, audit: e.Audit, hub: e.Hub,
+		desired: desired, setup: setup, dataplane: dp, observer: observer, kubernetes: kubernetes, inventory: inventory,
+
+		journal:      j,
+		claims:       newClaims(r, e.Config.Cluster.NodePodBlocks),
+		absences:     newAbsences(),
+		starts:       starts{of: map[string]*start{}},
+		newKeys:      make(chan gossip.Alarm, 16),
+		queue:        newKeyQueue(),
+		partial:      partialChanges{reporter: r, byWriter: map[string]partialChange{}},
+		refusals:     newRefusals(r),
+		rollout:      newRollout(),
+		modesChanged: make(chan struct{}, 1),
+		edges:        newOwnEdges(r, observer, j),
+		ready:        make(chan struct{}),
 	}
 	c.registerCalls()
 	return c
@@ -159,7 +162,7 @@ func (c *Member) CatchUp(ctx context.Context) {
 	}
 	c.applyChanges()
 	c.followAll(ctx)
-	c.openEdges()
+	c.edges.restore(c.State)
 	close(c.ready)
 }
 
@@ -232,7 +235,7 @@ func (c *Member) applyChanges() {
 	if len(changes) == 0 {
 		return
 	}
-	c.markDirty()
+	c.journal.markDirty()
 	var endpoints []gossip.Change
 	var keys []gossip.ID
 	for _, x := range changes {
@@ -245,7 +248,7 @@ func (c *Member) applyChanges() {
 	}
 	c.noteModes(keys)
 	c.receiveEndpoints(endpoints)
-	c.enqueue(keys...)
+	c.queue.add(keys...)
 }
 
 // Run exchanges changes with the other nodes until ctx ends.
@@ -253,5 +256,7 @@ func (c *Member) Run(ctx context.Context) error {
 	if c == nil {
 		return nil
 	}
-	return routine.Group(ctx, c.routineCluster, c.routineReplicatedKeys, c.routineSwitch, c.routineEdges, c.routineHandover, c.routineEnded, c.routineSetup, c.routineSharedAlerts, c.routineSnapshot)
+	routineJournal := func(ctx context.Context) error { return c.journal.run(ctx, c.State) }
+	return routine.Group(ctx, c.routineCluster, c.routineReplicatedKeys, c.routineSwitch, c.routineEdges, c.routineHandover,
+		c.routineEnded, c.routineSetup, c.routineSharedAlerts, routineJournal)
 }

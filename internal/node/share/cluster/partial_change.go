@@ -25,6 +25,12 @@ type partialChange struct {
 	since time.Time
 }
 
+// partialChanges has the incomplete changes of other nodes. Only routineReplicatedKeys uses it.
+type partialChanges struct {
+	reporter
+	byWriter map[string]partialChange
+}
+
 // groupWrites drafts the record that lists the parts of a change. It returns false if none is needed.
 func (c *Member) groupWrites(list []gossip.Record) (gossip.Record, bool, error) {
 	if len(list) < 2 || len(list) > maxGrouped {
@@ -38,18 +44,17 @@ func (c *Member) groupWrites(list []gossip.Record) (gossip.Record, bool, error) 
 	return rec, err == nil, err
 }
 
-// splitComplete separates keys that can be applied now from parts of incomplete changes. Only one goroutine calls
-// it.
-func (c *Member) splitComplete(ids []gossip.ID) (now, later []gossip.ID) {
+// splitComplete separates keys that can be applied now from parts of incomplete changes.
+func (p *partialChanges) splitComplete(state *gossip.State, ids []gossip.ID) (now, later []gossip.ID) {
 	for _, id := range ids {
 		if id.Class == classChange {
-			c.notePartialChange(id)
+			p.note(state, id)
 		}
 	}
 	incomplete := map[gossip.ID]bool{}
-	for node, o := range c.partial {
-		if c.arrived(o.parts) || time.Since(o.since) > partialWait {
-			delete(c.partial, node)
+	for node, o := range p.byWriter {
+		if arrived(state, o.parts) || time.Since(o.since) > partialWait {
+			delete(p.byWriter, node)
 			continue
 		}
 		for _, w := range o.parts {
@@ -66,24 +71,24 @@ func (c *Member) splitComplete(ids []gossip.ID) (now, later []gossip.ID) {
 	return now, later
 }
 
-// notePartialChange records the parts of the latest change of a node.
-func (c *Member) notePartialChange(id gossip.ID) {
-	rec, known := c.State.Get(id.Class, id.Key)
+// note records the parts of the latest change of a node.
+func (p *partialChanges) note(state *gossip.State, id gossip.ID) {
+	rec, known := state.Get(id.Class, id.Key)
 	if !known {
 		return
 	}
 	var parts []writeTime
 	if err := compact.Unmarshal(rec.Value, &parts); err != nil || len(parts) > maxGrouped {
-		c.clusterAlarm(gossip.Alarm{Node: rec.Node, Kind: gossip.AlarmMalformed, What: fmt.Sprintf("its latest change is not readable: %v", err)})
+		p.clusterAlarm(gossip.Alarm{Node: rec.Node, Kind: gossip.AlarmMalformed, What: fmt.Sprintf("its latest change is not readable: %v", err)})
 		return
 	}
-	c.partial[id.Key] = partialChange{parts, time.Now()}
+	p.byWriter[id.Key] = partialChange{parts, time.Now()}
 }
 
 // arrived reports whether the writes, or later ones, have been received.
-func (c *Member) arrived(list []writeTime) bool {
+func arrived(state *gossip.State, list []writeTime) bool {
 	for _, w := range list {
-		if rec, known := c.State.Look(w.Class, w.Key); !known || rec.Time < gossip.Timestamp(w.Time) {
+		if rec, known := state.Look(w.Class, w.Key); !known || rec.Time < gossip.Timestamp(w.Time) {
 			return false
 		}
 	}

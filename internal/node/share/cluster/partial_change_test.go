@@ -54,7 +54,7 @@ func TestWhole(t *testing.T) {
 		for _, rec := range list {
 			ids = append(ids, rec.ID())
 		}
-		x, y := c.splitComplete(ids)
+		x, y := c.partial.splitComplete(c.State, ids)
 		return len(x), len(y)
 	}
 	if now, later := come(bound, two, other); now != 2 || later != 1 {
@@ -71,10 +71,10 @@ func TestWhole(t *testing.T) {
 	if now, later := come(again, next); now != 1 || later != 1 {
 		t.Errorf("a part is lost: %d now, %d later", now, later)
 	}
-	o := c.partial["writer"]
+	o := c.partial.byWriter["writer"]
 	o.since = time.Now().Add(-2 * partialWait)
-	c.partial["writer"] = o
-	if now, later := c.splitComplete([]gossip.ID{next.ID()}); len(now) != 1 || len(later) != 0 {
+	c.partial.byWriter["writer"] = o
+	if now, later := c.partial.splitComplete(c.State, []gossip.ID{next.ID()}); len(now) != 1 || len(later) != 0 {
 		t.Errorf("a lost part holds the others up for ever: %d now, %d later", len(now), len(later))
 	}
 	if _, ok, _ := writer.groupWrites([]gossip.Record{one}); ok {

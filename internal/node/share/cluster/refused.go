@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
@@ -13,15 +14,28 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// refuse records why a record cannot be applied here, or clears that if err is nil.
-func (c *Member) refuse(rec gossip.Record, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+// refusals has the replicated keys that this node cannot apply.
+type refusals struct {
+	reporter
+
+	mu      sync.Mutex
+	records map[gossip.ID]refusedRecord
+	alerted map[gossip.ID]gossip.Timestamp // the writes that have already raised an alert
+}
+
+func newRefusals(r reporter) *refusals {
+	return &refusals{reporter: r, records: map[gossip.ID]refusedRecord{}, alerted: map[gossip.ID]gossip.Timestamp{}}
+}
+
+// note records why a record cannot be applied here, or clears that if err is nil.
+func (rs *refusals) note(rec gossip.Record, err error) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
 	if err == nil {
-		delete(c.refused, rec.ID())
+		delete(rs.records, rec.ID())
 		return
 	}
-	c.refused[rec.ID()] = refusedRecord{rec.Node, rec.Time, err}
+	rs.records[rec.ID()] = refusedRecord{rec.Node, rec.Time, err}
 }
 
 // refusedRecord is a replicated key that this node cannot apply.
@@ -31,35 +45,56 @@ type refusedRecord struct {
 	err  error
 }
 
-// reportRefused lists rejected records in the status and raises one alert for each.
-func (c *Member) reportRefused() {
-	c.mu.Lock()
+// report lists rejected records in the status and raises one alert for each.
+func (rs *refusals) report() {
+	rs.mu.Lock()
 	var errs []error
 	var fresh []refusedRecord
-	for _, id := range slices.SortedFunc(maps.Keys(c.refused), desired.CompareIDs) {
-		r := c.refused[id]
+	for _, id := range slices.SortedFunc(maps.Keys(rs.records), desired.CompareIDs) {
+		r := rs.records[id]
 		errs = append(errs, fmt.Errorf("cluster: %s of node %s: %w", id.Class, r.node, r.err))
-		if c.alerted[id] != r.time {
-			c.alerted[id] = r.time
+		if rs.alerted[id] != r.time {
+			rs.alerted[id] = r.time
 			fresh = append(fresh, r)
 		}
 	}
-	maps.DeleteFunc(c.alerted, func(id gossip.ID, _ gossip.Timestamp) bool { _, still := c.refused[id]; return !still })
-	c.health.SetErrors(complaintsCluster, errs) // under the lock, so that the latest list wins
-	c.mu.Unlock()
+	maps.DeleteFunc(rs.alerted, func(id gossip.ID, _ gossip.Timestamp) bool { _, still := rs.records[id]; return !still })
+	rs.health.SetErrors(complaintsCluster, errs) // under the lock, so that the latest list wins
+	rs.mu.Unlock()
 	for _, r := range fresh {
-		c.alerts.Send(c.refusal(r))
+		rs.alerts.Send(rs.alertFor(r))
 	}
+}
+
+// reason returns why a write was rejected, or nil.
+func (rs *refusals) reason(id gossip.ID, written gossip.Timestamp) error {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if r := rs.records[id]; r.time == written {
+		return r.err
+	}
+	return nil
+}
+
+// rows describes the rejected records for the status of the cluster.
+func (rs *refusals) rows() (out []string) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for _, id := range slices.SortedFunc(maps.Keys(rs.records), desired.CompareIDs) {
+		r := rs.records[id]
+		out = append(out, fmt.Sprintf("%s of node %s: %v", id.Key, r.node, r.err))
+	}
+	return out
 }
 
 // complaintsCluster is the status key of rejected records.
 const complaintsCluster = "cluster"
 
-// refusal returns the alert for a rejected record.
-func (c *Member) refusal(r refusedRecord) alert.Alert {
-	now := c.now()
+// alertFor returns the alert for a rejected record.
+func (rs *refusals) alertFor(r refusedRecord) alert.Alert {
+	now := rs.now()
 	return alert.Alert{
-		Kind: alert.Cluster, Severity: alert.Medium, Verdict: policy.Alert, Time: now, First: now, Last: now, Count: 1, Node: c.cfg.Node,
+		Kind: alert.Cluster, Severity: alert.Medium, Verdict: policy.Alert, Time: now, First: now, Last: now, Count: 1, Node: rs.node,
 		Client: alert.Party{Service: "node"},
 		Reason: fmt.Sprintf("a change from node %s is not active here: %v", r.node, r.err),
 		Advice: "run the same version of bulkheadd on all nodes, and see bulkhead cluster status",
@@ -81,10 +116,4 @@ func (c *Member) checkTrust(members []gossip.Member) {
 			count.Of(len(differ), "node has", "nodes have"), differ[0])
 	}
 	c.health.Warn("cluster trust", text)
-}
-
-// clusterAlarm raises an alert for a misbehaving member.
-func (c *Member) clusterAlarm(a gossip.Alarm) {
-	c.alerts.Send(alert.Misconduct{Time: c.now(), Other: a.Node, What: a.What, Count: uint64(a.More) + 1,
-		Mistaken: a.Kind == gossip.AlarmNameClash || a.Kind == gossip.AlarmImpostor || a.Kind == gossip.AlarmFull}.Alert(c.cfg.Node))
 }

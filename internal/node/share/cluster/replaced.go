@@ -30,11 +30,15 @@ func (c *Member) onAlarm(a gossip.Alarm) {
 // isReplaced reports whether the member of that name is dead, and since its death the Node object was created or the
 // chart has excluded the node and included it again.
 func (c *Member) isReplaced(node string) bool {
-	made, m := c.kubernetes.NodeCreated(node), c.member(node)
+	made := c.kubernetes.NodeCreated(node)
+	m := c.member(node)
 	if made.IsZero() || c.State.KeyOf(node) == nil || m.Status == gossip.Alive {
 		return false
 	}
-	return made.After(c.absentSince(node, m.Since, c.now())) || slices.Contains(c.excluded, node) && c.nodesWithoutDaemon()[node] == ""
+	if made.After(c.absences.since(node, m.Since, c.now())) {
+		return true
+	}
+	return slices.Contains(c.excluded, node) && c.nodesWithoutDaemon()[node] == ""
 }
 
 // noteExcluded records the absent members that the chart excludes, until they are alive again. The list is stored,

@@ -47,11 +47,11 @@ func (c *Member) Publish(list []gossip.Record) {
 	}
 	err := c.State.Put(list...)
 	c.health.WarnIf("cluster registers", err != nil, "cannot send a local change to other nodes: %v", err)
-	c.markDirty()
+	c.journal.markDirty()
 	for _, rec := range list {
-		c.refuse(rec, nil) // this node can always apply its own writes
+		c.refusals.note(rec, nil) // this node can always apply its own writes
 	}
-	c.reportRefused()
+	c.refusals.report()
 	c.push(list)
 	c.measure(list, time.Now())
 }

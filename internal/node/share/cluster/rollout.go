@@ -21,24 +21,46 @@ type rollout struct {
 	moved   chan struct{}                  // closed at the next change
 }
 
-func newRollout() rollout {
-	return rollout{at: map[gossip.ID]gossip.Timestamp{}, moved: make(chan struct{})}
+func newRollout() *rollout {
+	return &rollout{at: map[gossip.ID]gossip.Timestamp{}, moved: make(chan struct{})}
+}
+
+func (r *rollout) mark(writes []gossip.Record, settled bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, rec := range writes {
+		r.at[rec.ID()] = rec.Time
+	}
+	r.settled = settled
+	close(r.moved)
+	r.moved = make(chan struct{})
+}
+
+// nextChange returns a channel that is closed at the next call of mark.
+func (r *rollout) nextChange() <-chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.moved
+}
+
+func (r *rollout) isActive(rec gossip.Record) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	at, marked := r.at[rec.ID()]
+	return marked && at == rec.Time
+}
+
+func (r *rollout) isSettled() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.settled
 }
 
 // MarkActive records that writes are active on this node; settled means in all of its workloads.
 func (c *Member) MarkActive(writes []gossip.Record, settled bool) {
-	if c == nil {
-		return
+	if c != nil {
+		c.rollout.mark(writes, settled)
 	}
-	f := &c.rollout
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, rec := range writes {
-		f.at[rec.ID()] = rec.Time
-	}
-	f.settled = settled
-	close(f.moved)
-	f.moved = make(chan struct{})
 }
 
 // activeRequest asks a node whether, and when, writes are active there.
@@ -88,12 +110,11 @@ func (c *Member) onActive(ctx context.Context, _ string, q activeRequest) (activ
 	ctx, cancel := context.WithTimeout(ctx, desired.SyncTimeout)
 	defer cancel()
 	for {
-		c.rollout.mu.Lock()
-		moved := c.rollout.moved
-		c.rollout.mu.Unlock()
+		moved := c.rollout.nextChange()
 		a := c.missingWrites(q.List)
 		if !q.Wait || len(a.Lack) == len(a.Refused) {
-			a.Workloads, a.Of = c.upToDate(ctx), c.dataplane.Count()
+			a.Workloads = c.upToDate(ctx)
+			a.Of = c.dataplane.Count()
 			return a, nil
 		}
 		select {
@@ -112,30 +133,22 @@ func (c *Member) missingWrites(list []writeTime) activeResponse {
 	// The masks of a switch change nothing here, and applying them may have to wait for another change.
 	switched := slices.ContainsFunc(list, func(w writeTime) bool { return w.Class == desired.ClassSwitch })
 	for i, w := range list {
-		id := gossip.ID{Class: w.Class, Key: w.Key}
+		written := gossip.Timestamp(w.Time)
 		rec, known := c.State.Look(w.Class, w.Key)
-		c.rollout.mu.Lock()
-		at, took := c.rollout.at[id]
-		c.rollout.mu.Unlock()
-		if known && rec.Time >= gossip.Timestamp(w.Time) && (took && at == rec.Time || switched && c.desired.Reflects(rec)) {
+		if known && rec.Time >= written && (c.rollout.isActive(rec) || switched && c.desired.Reflects(rec)) {
 			continue
 		}
 		a.Lack = append(a.Lack, uint32(i))
-		c.mu.Lock()
-		if r, refused := c.refused[id]; refused && r.time == gossip.Timestamp(w.Time) {
-			a.Refused = append(a.Refused, r.err.Error())
+		if err := c.refusals.reason(gossip.ID{Class: w.Class, Key: w.Key}, written); err != nil {
+			a.Refused = append(a.Refused, err.Error())
 		}
-		c.mu.Unlock()
 	}
 	return a
 }
 
 // upToDate returns how many workloads have applied the active state, and synchronizes them if some had not.
 func (c *Member) upToDate(ctx context.Context) int {
-	c.rollout.mu.Lock()
-	settled := c.rollout.settled
-	c.rollout.mu.Unlock()
-	if settled {
+	if c.rollout.isSettled() {
 		return c.dataplane.Count()
 	}
 	return c.dataplane.Sync(ctx, "cluster asks")

@@ -37,6 +37,27 @@ type starts struct {
 	of map[string]*start // by ID of a local workload
 }
 
+func (ss *starts) add(w dataplane.Workload, s *start) {
+	ss.total.Add(1)
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	if w.Context().Err() == nil { // otherwise WorkloadChanged would never remove it
+		ss.of[w.ID()] = s
+	}
+}
+
+func (ss *starts) remove(id string) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	delete(ss.of, id)
+}
+
+func (ss *starts) row(id string) *api.Start {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	return ss.of[id].row()
+}
+
 // start tracks which nodes know one new workload.
 type start struct {
 	began time.Time
@@ -56,12 +77,7 @@ func (c *Member) NotifyNodes(w dataplane.Workload, before uint64) (wait func(con
 	s := &start{began: time.Now(), nodes: c.peerNodes(w, before), known: map[string]time.Time{}, all: make(chan struct{})}
 	message, version := c.State.Latest(gossip.Endpoints)
 	q := syncRequest{Message: message, Epoch: version.Epoch, Seq: version.Seq, Wait: uint64(startFollow / time.Millisecond)}
-	c.starts.mu.Lock()
-	if w.Context().Err() == nil { // otherwise WorkloadChanged would never remove it
-		c.starts.of[w.ID()] = s
-	}
-	c.starts.mu.Unlock()
-	c.starts.total.Add(1)
+	c.starts.add(w, s)
 	if len(s.nodes) == 0 {
 		return func(context.Context) {}
 	}
@@ -162,7 +178,5 @@ func (c *Member) StartOf(id string) *api.Start {
 	if c == nil {
 		return nil
 	}
-	c.starts.mu.Lock()
-	defer c.starts.mu.Unlock()
-	return c.starts.of[id].row()
+	return c.starts.row(id)
 }

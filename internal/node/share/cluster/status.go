@@ -6,7 +6,6 @@ import (
 	"crypto/ed25519"
 	"encoding/hex"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -70,14 +69,8 @@ func (c *Member) ClusterStatus(ctx context.Context) (api.ClusterStatus, error) {
 	out := api.ClusterStatus{
 		Name: c.settings.Name, Node: c.cfg.Node, Fingerprint: fingerprint(c.State.KeyOf(c.cfg.Node)), Encrypted: c.EncryptsWith(),
 		Registers: c.State.RegistersHash(), Books: c.nodeStates(), Members: c.members(), Convergence: c.propagation.row(), StartWait: c.starts.spans.row(),
-		Counters: c.counters(),
+		Counters: c.counters(), Refused: c.refusals.rows(),
 	}
-	c.mu.Lock()
-	for _, id := range slices.SortedFunc(maps.Keys(c.refused), desired.CompareIDs) {
-		r := c.refused[id]
-		out.Refused = append(out.Refused, fmt.Sprintf("%s of node %s: %v", id.Key, r.node, r.err))
-	}
-	c.mu.Unlock()
 	c.queryPositions(ctx, out.Members)
 	return out, nil
 }

@@ -120,7 +120,7 @@ func (c *Member) onEdges(ctx context.Context, from string, q edgesRequest) (r ed
 	if q.Report {
 		r.Report = c.observer.Report(ctx)
 	}
-	c.publishEdges(math.MaxInt)
+	c.edges.publish(c.State, math.MaxInt)
 	c.archiveAbsent(q.Absent)
 	r.Version, r.Archive = c.State.Version(c.cfg.Node, gossip.Edges), c.observer.ArchiveSummary()
 	r.Messages, err = c.State.Receive(from, q.Want)

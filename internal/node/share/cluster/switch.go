@@ -68,9 +68,9 @@ func (c *Member) writeMasks() {
 	if err := c.State.Put(list...); err != nil {
 		c.log.Warn("nodes of earlier releases may not follow the emergency switch", "err", err)
 	}
-	c.markDirty()
+	c.journal.markDirty()
 	for _, rec := range list {
-		c.enqueue(rec.ID())
+		c.queue.add(rec.ID())
 	}
 }
 

@@ -1,0 +1,81 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+)
+
+const (
+	// minJournal is the size in bytes up to which the journal grows even if the snapshot is smaller.
+	minJournal = 1 << 20
+	// retryShare is the ratio of idle time to writing time after a failure. Each attempt encodes the whole state.
+	retryShare = 20
+)
+
+// journal stores the gossip state. A snapshot replaces the stored increments once they are as large as the last
+// snapshot, so that the bytes written stay proportional to the changes.
+type journal struct {
+	reporter
+	store *store.Store
+	dirty chan struct{} // size 1: the state has unsaved changes
+
+	mu        sync.Mutex // held during a write
+	remaining int        // bytes left; if there are none, the next write is a snapshot
+}
+
+// markDirty schedules a write of the cluster state.
+func (j *journal) markDirty() { routine.Wake(j.dirty) }
+
+// run stores the cluster's state after it changed, until ctx ends. Stop writes the last changes.
+func (j *journal) run(ctx context.Context, state *gossip.State) error {
+	for routine.Wait(ctx, j.dirty) && routine.Wait(ctx, aligned.Tick(routine.FlushEvery)) {
+		if begin := time.Now(); !j.write(state, false) {
+			j.markDirty()
+			routine.Sleep(ctx, retryShare*time.Since(begin))
+		}
+	}
+	return nil
+}
+
+// acknowledgedWrites lists the stored local writes that the gossip state contains or has superseded.
+func (j *journal) acknowledgedWrites(state *gossip.State) ([]gossip.Record, error) {
+	writes, err := j.store.Said()
+	return slices.DeleteFunc(writes, func(rec gossip.Record) bool {
+		now, known := state.Look(rec.Class, rec.Key)
+		return !known || now.Time < rec.Time
+	}), err
+}
+
+// write writes the changes of the cluster state, or all of it, and reports whether that succeeded.
+func (j *journal) write(state *gossip.State, whole bool) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	covered, err := j.acknowledgedWrites(state)
+	if err != nil {
+		j.log.Error("writes to the cluster not read back", "err", err) // they stay
+	}
+	var data []byte
+	if whole || j.remaining <= 0 {
+		if data, err = state.Checkpoint(); err == nil {
+			err = j.store.PutSnapshot(data, covered)
+		}
+		j.remaining = max(len(data), minJournal)
+	} else {
+		if data, err = state.Increment(); err == nil {
+			err = store.AppendIncrement(j.store, data, covered)
+		}
+		j.remaining -= len(data)
+	}
+	if err != nil {
+		j.remaining = 0
+	}
+	j.health.WarnIf("cluster state", err != nil, "the state of other nodes is not stored: %v; it must be fetched again after a restart", err)
+	return err == nil
+}
