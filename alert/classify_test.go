@@ -321,7 +321,7 @@ func TestOneLine(t *testing.T) {
 	}
 	want := `{"time":"2026-03-02T08:00:00Z","kind":"denied","severity":"medium",` +
 		`"client":{"service":"shop/evil","workload":"shop/evil-1","ip":"10.1.0.13"},"server":{"service":"shop/db","workload":"shop/db-1","ip":"10.1.0.11"},` +
-		`"protocol":"TCP","port":22,"verdict":"deny","reason":"…","breaks":"policy shop/db","advice":"…",` +
+		`"protocol":"TCP","port":22,"verdict":"deny","reason":"…","breaks":"policy shop/db","violated":"shop/db","advice":"…",` +
 		`"count":1,"first":"2026-03-02T08:00:00Z","last":"2026-03-02T08:00:00Z","node":"node-a"}`
 	if string(data) != want {
 		t.Errorf("got\n%s\nwant\n%s", data, want)

@@ -29,8 +29,9 @@ func TestSeverityAndNote(t *testing.T) {
 		}
 		// The end is not isolated, but a Deny rule still applies.
 		a := denied(&Case{
-			Record:     flow.Record{Event: flow.NewConnection, Verdict: c.verdict, Protocol: identity.TCP, Port: 22},
-			Decision:   policy.Decision{Egress: policy.SideDecision{Rule: "shop/no-ssh egress[0]", Reason: "shop/no-ssh egress[0] denies it", Severity: c.severity, Note: "nobody logs in from here"}, Ingress: policy.SideDecision{Verdict: policy.Allow}},
+			Record: flow.Record{Event: flow.NewConnection, Verdict: c.verdict, Protocol: identity.TCP, Port: 22},
+			Decision: policy.Decision{Egress: policy.SideDecision{By: policy.Key{Namespace: "shop", Name: "no-ssh"},
+				Rule: "shop/no-ssh egress[0]", Reason: "shop/no-ssh egress[0] denies it", Severity: c.severity, Note: "nobody logs in from here"}, Ingress: policy.SideDecision{Verdict: policy.Allow}},
 			ClientMode: mode,
 		})
 		if a.Severity != c.want || a.Verdict != c.verdict {
