@@ -32,7 +32,7 @@ var dist embed.FS
 var paths = []string{
 	api.PathStatus, api.PathWorkloads, api.PathFlows, api.PathGraph, api.PathPolicies, api.PathGenerate, api.PathPreview,
 	api.PathHistory, api.PathConfirm, api.PathModes, api.PathAlerts, api.PathAlertMark, api.PathAlertChange, api.PathExplain,
-	api.PathLearning, api.PathReview,
+	api.PathLearning, api.PathReview, api.PathProposal,
 }
 
 // contentPolicy lets nothing in but what the page itself brings, and no text become markup or code.

@@ -1,12 +1,13 @@
 // Policies as text: generated, opened, dropped in or written, previewed on the map while one types.
 
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { get, text, type File, type Mode, type Policy } from './api';
+import { get, type File, type Mode, type Policy } from './api';
 import { Change } from './Change';
 import type { Code } from './code';
 import { download } from './download';
 import { useAnswer } from './live';
 import { Panel, Told } from './Panel';
+import { generated, Reasons } from './Proposal';
 import type { Actions } from './navigation';
 
 interface Props {
@@ -22,8 +23,8 @@ export function EditorPanel({ file, generation, onEdit, actions }: Props) {
   const chosen = useRef<HTMLInputElement>(null);
   const code = useRef<Code>(undefined);
   const generate = () =>
-    text('generate').then(
-      (yaml) => (onEdit({ name: 'generated.yaml', data: yaml }), setError(undefined)),
+    generated('generated.yaml', {}).then(
+      (f) => (onEdit(f), setError(undefined)),
       (e: Error) => setError(e.message),
     );
   return (
@@ -45,6 +46,7 @@ export function EditorPanel({ file, generation, onEdit, actions }: Props) {
       <Told error={error} />
       <p>{file.name || 'YAML'} <span class="hint">(or drop a file on the page)</span></p>
       {file.of && <Overtaken file={file} of={file.of} generation={generation} onEdit={onEdit} />}
+      {file.generated && <Reasons file={file} onEdit={onEdit} />}
       <CodeField code={code} file={file} onEdit={onEdit} />
       {file.data.trim() && (
         <>

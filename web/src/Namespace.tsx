@@ -1,13 +1,14 @@
 // One namespace: its mode, its services and its generated policies.
 
 import { useState } from 'preact/hooks';
-import { text, type ApplyRequest, type Mode } from './api';
+import { type ApplyRequest, type Mode } from './api';
 import { Change } from './Change';
 import type { Live } from './live';
 import { namespaceOf } from './model';
 import { commonMode, ModeButtons, ServiceRows } from './Modes';
 import type { Actions } from './navigation';
 import { Panel, Told } from './Panel';
+import { generated } from './Proposal';
 import { show } from './text';
 
 export function NamespacePanel({ name, live, actions }: { name: string; live: Live; actions: Actions }) {
@@ -17,8 +18,8 @@ export function NamespacePanel({ name, live, actions }: { name: string; live: Li
   const labeled = live.status.kubernetes !== undefined;
   const request = (mode: Mode): ApplyRequest => (labeled ? { modeLabels: [{ namespace: name, mode }] } : { mode, services: services.map((n) => n.name) });
   const generate = () =>
-    text(`generate?namespace=${encodeURIComponent(name)}`).then(
-      (data) => actions.go({ at: 'change' }, { name: `${name}.yaml`, data }),
+    generated(`${name}.yaml`, { namespace: name }).then(
+      (file) => actions.go({ at: 'change' }, file),
       (e: Error) => setError(e.message),
     );
   return (

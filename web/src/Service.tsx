@@ -1,7 +1,7 @@
 // One service: its mode, how far learning has come, who calls it and whom it calls, its policy.
 
 import { useState } from 'preact/hooks';
-import { get, text, type Edge, type GraphNode, type Learning, type Mode, type Policy, type Workload } from './api';
+import { get, type Edge, type GraphNode, type Learning, type Mode, type Policy, type Workload } from './api';
 import { Change } from './Change';
 import { download } from './download';
 import type { Live } from './live';
@@ -10,6 +10,7 @@ import { marks } from './Map';
 import { hostOf, stateOf } from './model';
 import { ModeButtons, modes } from './Modes';
 import { Panel, Told } from './Panel';
+import { generated } from './Proposal';
 import { AlertLines, waits } from './Alerts';
 import type { Actions } from './navigation';
 import { ago, count, named, port, short, show } from './text';
@@ -116,11 +117,7 @@ function Neighbours({ of, title, edges, end, actions }: { of: string; title: str
 function Policies({ name, generation, actions }: { name: string; generation: number; actions: Actions }) {
   const { value, error } = useAnswer(() => get<Policy[]>('policies'), [generation]);
   const own = value?.filter((p) => p.selects.includes(name)) ?? [];
-  const [namespace, service] = [name.slice(0, name.indexOf('/')), name.slice(name.indexOf('/') + 1)];
-  const generate = async () => {
-    const yaml = await text(`generate?namespace=${encodeURIComponent(namespace)}&service=${encodeURIComponent(service)}`);
-    actions.go({ at: 'change' }, { name: `${service}.yaml`, data: yaml });
-  };
+  const generate = async () => actions.go({ at: 'change' }, await generated(`${name.slice(name.indexOf('/') + 1)}.yaml`, { service: name }));
   return (
     <section>
       <h2>Policy</h2>

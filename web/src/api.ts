@@ -36,6 +36,7 @@ export interface Preview extends wire.Preview {
 
 export interface File extends wire.File {
   of?: wire.Policy; // the active policy when the editor opened this file
+  generated?: { request: wire.ProposalRequest; proposal: wire.Proposal }; // if the text began as a proposal
 }
 
 /** Refused is an error response, with the daemon's message. */
@@ -67,5 +68,4 @@ async function call(method: string, path: string, body?: unknown, headers?: Reco
 }
 
 export const get = async <T>(path: string, headers?: Record<string, string>): Promise<T> => (await call('GET', path, undefined, headers)).json();
-export const text = async (path: string): Promise<string> => (await call('GET', path)).text();
 export const send = async <T>(path: string, body: unknown): Promise<T> => (await call('POST', path, body)).json();
