@@ -41,6 +41,8 @@ type AlertChange struct {
 	Notes []string     `json:"notes,omitempty"` // cases that need a manual change
 	Files []File       `json:"files,omitempty"` // the complete policies to apply, except those of policyDir
 
+	Reasons []ProposedRule `json:"reasons,omitempty"` // what each Allow rule permits
+
 	Objects []File `json:"objects,omitempty"` // like Files, for the policies of the Kubernetes API
 }
 

@@ -30,7 +30,9 @@ func Describe(rules []api.ProposedRule, details bool) (lines []string, abridged 
 			}
 		case basis == api.BasisWider || basis == api.BasisAccepted:
 			for _, r := range of {
-				lines = append(lines, basis+": "+Line(r))
+				if line := basis + ": " + Line(r); !slices.Contains(lines, line) { // both ends may have a rule for one connection
+					lines = append(lines, line)
+				}
 			}
 		case basis != api.BasisObserved:
 			lines = append(lines, grouped(of)...)

@@ -16,6 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/changecmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -105,6 +106,10 @@ func (a *app) printAdditions(plan api.AlertChange) {
 		for line := range strings.Lines(r.YAML) {
 			fmt.Fprint(a.Out, "+ "+line)
 		}
+	}
+	reasons, _ := proposal.Describe(plan.Reasons, false)
+	for _, line := range reasons {
+		fmt.Fprintln(a.Out, line)
 	}
 	for _, l := range plan.Learn {
 		fmt.Fprintf(a.Out, "add to the baseline: %s\n", quote.Text(l))

@@ -205,7 +205,9 @@ func (c *alertChange) allow(dir policy.Direction, w *identity.Workload, other id
 			break
 		}
 	}
-	c.add(to, isNew, dir, policy.Rule{Peers: []policy.Peer{c.peerRule(&to, dir, other, e)}, Ports: []policy.Port{policy.PortNumber(e.Protocol, e.Port)}})
+	peer := c.peerRule(&to, dir, other, e)
+	c.add(to, isNew, dir, policy.Rule{Peers: []policy.Peer{peer}, Ports: []policy.Port{policy.PortNumber(e.Protocol, e.Port)}})
+	c.explain(dir, w, other, peer, e)
 }
 
 // selectsOthers reports whether a policy also selects other services.
