@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
 // exitNotYet is the exit code of "bulkhead protect" while steps remain.
@@ -25,7 +27,7 @@ func (s *stage) protect(ctx context.Context, t *teller) (done bool, err error) {
 		args := []string{"protect", "-n", namespace, "--accept", "traffic", "--yes"}
 		t.command("bulkhead " + strings.Join(args, " "))
 		out, err := s.cli(ctx, args...)
-		if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && exit.ExitCode() == exitNotYet {
+		if stepsRemain(err) {
 			done = false
 		} else if err != nil {
 			return false, err
@@ -38,8 +40,37 @@ func (s *stage) protect(ctx context.Context, t *teller) (done bool, err error) {
 	return done, nil
 }
 
+// shopFront is the answer to the question about the port that the shoppers call.
+const shopFront = "published:default/frontend:TCP/8080=outside"
+
+// answer takes the step that has waited for the decision on who may call the shop's published port.
+func (s *stage) answer(ctx context.Context, t *teller) error {
+	before, err := s.client.Policies(ctx)
+	if err != nil {
+		return err
+	}
+	args := []string{"protect", "default/frontend", "--accept", "traffic", "--yes", "--answer", shopFront}
+	t.command("bulkhead " + strings.Join(args, " "))
+	out, err := s.cli(ctx, args...)
+	if !stepsRemain(err) {
+		return fmt.Errorf("protect did not try the policy of frontend: %v\n%s", err, out)
+	}
+	t.quote(out, 12)
+	guessed := slices.ContainsFunc(before, func(p api.Policy) bool { return p.Name == "frontend" })
+	t.promise(!guessed, "a published port", "opened only after an answer")
+	return nil
+}
+
+func stepsRemain(err error) bool {
+	var exit *exec.ExitError
+	return errors.As(err, &exit) && exit.ExitCode() == exitNotYet
+}
+
 func actAlert(ctx context.Context, s *stage, t *teller) error {
 	if _, err := s.protect(ctx, t); err != nil {
+		return err
+	}
+	if err := s.answer(ctx, t); err != nil {
 		return err
 	}
 	t.command("bulkhead policy get " + friendService)

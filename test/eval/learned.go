@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -109,11 +110,15 @@ func (w *testbed) compare() (c comparison, err error) {
 // generate writes policies into a folder and counts what a reader has to read.
 func (w *testbed) generate(folder string) (dir string, lines, comments, reviews int, err error) {
 	dir = filepath.Join(w.dir, folder)
-	text, err := w.cli("policy", "generate")
+	answers, err := w.answers()
 	if err != nil {
 		return dir, 0, 0, 0, err
 	}
-	if _, err = w.cli("policy", "generate", "--out", dir); err != nil {
+	text, err := w.cli(slices.Concat([]string{"policy", "generate"}, answers)...)
+	if err != nil {
+		return dir, 0, 0, 0, err
+	}
+	if _, err = w.cli(slices.Concat([]string{"policy", "generate", "--out", dir}, answers)...); err != nil {
 		return dir, 0, 0, 0, err
 	}
 	for _, l := range strings.Split(text, "\n") {
@@ -123,6 +128,19 @@ func (w *testbed) generate(folder string) (dir string, lines, comments, reviews 
 		}
 	}
 	return dir, lines, comments, strings.Count(text, "REVIEW"), os.WriteFile(filepath.Join(w.dir, folder+".yaml"), []byte(text), 0o644)
+}
+
+// openQuestion matches a question in the summary of generated policies: its ID and its kind.
+var openQuestion = regexp.MustCompile(`(?m)^# Question: .* --answer ((\w+):\S+)=`)
+
+// answers returns the arguments with which a shop's owner would answer the questions of the generator.
+func (w *testbed) answers() (args []string, err error) {
+	choices := map[string]string{"published": "outside", "shared": "cluster", "scraper": "ports"}
+	text, err := w.cli("policy", "generate")
+	for _, m := range openQuestion.FindAllStringSubmatch(text, -1) {
+		args = append(args, "--answer="+m[1]+"="+choices[m[2]])
+	}
+	return args, err
 }
 
 type probe struct {

@@ -154,6 +154,11 @@ func (c *course) written() error {
 	}
 	c.policies = policies
 	r.put("policy: lines (comments)", "%d (%d), %.1f s", lines, comments, time.Since(at).Seconds())
+	answers, err := w.answers()
+	if err != nil {
+		return err
+	}
+	r.put("questions", "%d", len(answers))
 	m, err := w.matrix(policies)
 	if err != nil {
 		return err
