@@ -28,18 +28,26 @@ type shop struct {
 
 func newShop(t *testing.T, mode string, more ...string) *shop {
 	roottest.Need(t)
-	remove, err := lab.Programs()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(remove)
 	manifests := strings.Join(more, "")
 	for _, service := range []string{"shop/web", "shop/api", "shop/db", "other/tool"} {
 		namespace, name, _ := strings.Cut(service, "/")
 		manifests += fmt.Sprintf("---\n{apiVersion: v1, kind: Pod, metadata: {name: %s-1, namespace: %s, labels: {app: %[1]s}}, "+
 			"spec: {containers: [{name: c, ports: [{containerPort: 80}, {containerPort: 81}]}]}}\n", name, namespace)
 	}
-	l, err := lab.Up(t.Context(), lab.Options{Manifests: manifests, Mode: mode})
+	s := upShop(t, lab.Options{Manifests: manifests, Mode: mode})
+	s.expect("web api 80 allow", "api db 80 allow")
+	s.await("bulkhead graph", "→ shop/api TCP/80", "→ shop/db TCP/80")
+	return s
+}
+
+// upShop starts a lab, whose first daemon the commands use.
+func upShop(t *testing.T, o lab.Options) *shop {
+	remove, err := lab.Programs()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(remove)
+	l, err := lab.Up(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,10 +57,7 @@ func newShop(t *testing.T, mode string, more ...string) *shop {
 		}
 	})
 	t.Setenv("BULKHEAD_SOCKET", l.Socket())
-	s := &shop{l, t, t.TempDir()}
-	s.expect("web api 80 allow", "api db 80 allow")
-	s.await("bulkhead graph", "→ shop/api TCP/80", "→ shop/db TCP/80")
-	return s
+	return &shop{l, t, t.TempDir()}
 }
 
 // expect makes connections, each written as "CLIENT SERVER PORT VERDICT".

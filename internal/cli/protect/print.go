@@ -47,6 +47,7 @@ func (r *run) printServices() {
 		rows = append(rows, []string{s.Name, string(s.Stage), next})
 	}
 	r.env.Table("SERVICE STAGE NEXT", rows)
+	r.printOpenQuestions()
 	r.printBlockers()
 	r.printRestarts()
 }

@@ -31,6 +31,7 @@ func (r *run) decide(ctx context.Context) error {
 	unasked, err := r.opts.Answers.Check(all)
 	for _, id := range unasked {
 		r.report.Notes = append(r.report.Notes, fmt.Sprintf("the answer to %s has no effect: there is no such question", quote.Text(id)))
+		delete(r.opts.Answers, id)
 	}
 	return err
 }

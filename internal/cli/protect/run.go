@@ -84,7 +84,6 @@ func Run(ctx context.Context, env *cli.Env, o Options) (*Report, error) {
 	r.planRestarts(ctx)
 	r.noteSystemNamespace()
 	r.printServices()
-	r.printOpenQuestions()
 	for _, step := range r.report.Steps {
 		if err := r.take(ctx, step); err != nil {
 			return nil, err

@@ -1,0 +1,205 @@
+package protect_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/protect"
+)
+
+const published = "published:shop/db:TCP/5432"
+
+var (
+	apiCall      = call{"shop/api", "shop/db", 5432}
+	firstVisitor = call{"198.51.100.66", "shop/db", 5432}
+	nextVisitor  = call{"203.0.113.7", "shop/db", 5432}
+	strangerCall = call{"staging/api", "shop/db", 5432}
+)
+
+// newShop returns a scene in which shop/api and the given clients have called shop/db.
+func newShop(t *testing.T, calls ...call) *scene {
+	s := newScene(t, "shop/api", "shop/db", "staging/api")
+	for _, c := range append(calls, apiCall) {
+		if _, running := s.addrs[c.client]; !running && strings.Contains(c.client, "/") {
+			s.start(c.client)
+		}
+		s.dial(c)
+	}
+	return s
+}
+
+// protect runs the command for namespace shop. Its output must contain each of want, and none of those after a "!".
+func (s *scene) protect(input, args string, want ...string) string {
+	s.t.Helper()
+	out, err := s.run(input, strings.Fields("-n shop "+args)...)
+	out += fmt.Sprintf("error: %v", err)
+	for _, part := range want {
+		text, unwanted := strings.CutPrefix(part, "!")
+		if strings.Contains(out, text) == unwanted {
+			s.t.Fatalf("protect %s: want %q in:\n%s", args, part, out)
+		}
+	}
+	return out
+}
+
+const finished = "error: <nil>"
+
+func TestStepsNameClosedDirections(t *testing.T) {
+	s := newShop(t)
+	s.protect("", "--yes", "closed: egress of shop/db.", "closed: ingress of shop/api.", "!question", "!observed:")
+	s.protect("", "--yes", "enforce the policies", "closed: egress of shop/db.", "closed: ingress of shop/api.", finished)
+}
+
+func TestEqualReasonsAreGrouped(t *testing.T) {
+	var calls []call
+	for i := range 50 {
+		calls = append(calls, call{fmt.Sprint("shop/job-", i), "shop/db", 5432})
+	}
+	s := newShop(t, calls...)
+	if out := s.protect("", "", "and 43 more. No client was seen", "--details", "!question"); strings.Count(out, "closed:") != 2 {
+		t.Errorf("want one line for each direction:\n%s", out)
+	}
+	s.protect("", "--details", "closed: ingress of shop/job-49 (watched", "observed: shop/job-49 → shop/db TCP/5432")
+	s.protect("d\nn\n", "", "closed: ingress of shop/job-49 (watched", "!applied")
+}
+
+func TestPublishedPort(t *testing.T) {
+	for choice, allowed := range map[string][]call{"addresses": {firstVisitor}, "outside": {firstVisitor, nextVisitor}, "nobody": nil} {
+		t.Run(choice, func(t *testing.T) {
+			s := newShop(t, firstVisitor)
+			s.protect("", "--yes", "question  Who may call TCP/5432 of shop/db", "198.51.100.66")
+			out := s.protect("", "--yes", "1 of 2 services are enforced", "!"+finished)
+			answer := regexp.MustCompile(`--answer '?(\S+=` + choice + `)`).FindStringSubmatch(out)
+			if answer == nil {
+				t.Fatalf("no command for the choice:\n%s", out)
+			}
+			s.protect("", "--answer "+answer[1], "!applied", "next: bulkhead protect -n shop --accept traffic,start --answer")
+			out = s.protect("", "--yes --answer "+answer[1], "applied", "!question", "!--answer")
+			if listed := strings.Contains(out, "wider: every outside address → shop/db TCP/5432"); listed != (choice == "outside") {
+				t.Errorf("the wider rule is listed: %v\n%s", listed, out)
+			}
+			s.protect("", "--yes", "2 of 2 services are enforced", "!question", finished)
+			s.expect(true, append(allowed, apiCall)...)
+			s.expect(false, slices.DeleteFunc([]call{firstVisitor, nextVisitor, strangerCall}, func(c call) bool { return slices.Contains(allowed, c) })...)
+		})
+	}
+}
+
+func TestQuestionOnTerminal(t *testing.T) {
+	s := newShop(t, firstVisitor)
+	s.protect("\nn\n", "", "addresses, outside, nobody, or Enter", "needs an answer")
+	s.protect("everyone\noutside\ny\n", "", "apply 2 generated policies", "applied")
+	s.protect("y\nn\n", "", "!question", "2 of 2 services are enforced")
+	s.expect(true, nextVisitor)
+}
+
+func TestBadAnswers(t *testing.T) {
+	s := newShop(t, firstVisitor)
+	s.protect("", "--yes --answer "+published+"=all", "want one of addresses, outside, nobody", "!applied")
+	s.protect("", "--yes --answer outside", "want QUESTION=CHOICE", "!applied")
+	s.protect("", "--answer published:shop/db:TCP/543=outside", "TCP/543 has no effect", "needs an answer")
+}
+
+// TestAnswerIsChanged also covers a question that blocks nothing and is answered after enforcement.
+func TestAnswerIsChanged(t *testing.T) {
+	const shared = "shared:shop/db:TCP/5432"
+	s := newShop(t, firstVisitor, call{"a/x", "shop/db", 5432}, call{"b/x", "shop/db", 5432})
+	s.protect("", "--yes --answer "+published+"=addresses", "to answer:", shared+"=CHOICE", "apply 2 generated policies")
+	s.protect("", "--yes", finished)
+	s.expect(false, strangerCall, nextVisitor)
+
+	s.protect("", "--yes --answer "+shared+"=cluster", "revise the policies of shop/db", "wider: every pod → shop/db TCP/5432", finished)
+	s.expect(true, strangerCall, firstVisitor)
+	s.protect("", "--yes --answer "+shared+"=cluster", "!step", "!question", finished)
+	s.protect("", "--yes --answer "+shared+"=observed", "removed: every pod → shop/db TCP/5432", finished)
+	s.protect("", "--yes --answer "+published+"=nobody", "removed: 198.51.100.66/32 → shop/db TCP/5432", finished)
+	s.expect(false, strangerCall, firstVisitor)
+	s.expect(true, apiCall)
+}
+
+// widePolicy is what earlier releases generated, with a rule that a user has added.
+const widePolicy = `apiVersion: bulkhead.dev/v1alpha1
+kind: Policy
+metadata: {name: db, namespace: shop}
+spec:
+  podSelector: {matchLabels: {app: db}}
+  policyTypes: [Ingress, Egress]
+  ingress:
+  - ports: [{protocol: TCP, port: 5432}]
+  # For backups.
+  - {from: [{ipBlock: {cidr: 192.0.2.0/24}}], ports: [{protocol: TCP, port: 22}]}
+  - {from: [{namespaceSelector: {}}, {ipBlock: {cidr: 192.0.2.9/32}}], ports: [{protocol: TCP, port: 9187}]}
+`
+
+func newWideShop(t *testing.T) *scene {
+	s := newShop(t, firstVisitor)
+	s.apply("enforce", widePolicy)
+	s.protect("", "--yes")
+	s.protect("", "--yes", "wider than the evidence", "every address and every pod → shop/db TCP/5432; every pod → shop/db TCP/9187", finished)
+	s.expect(true, strangerCall, nextVisitor)
+	return s
+}
+
+func TestNarrow(t *testing.T) {
+	s := newWideShop(t)
+	s.protect("", "--yes --answer wide:shop/db=narrow", "Who may call TCP/5432", "!step", "!"+finished)
+	s.protect("narrow\nnobody\ny\nn\n", "", "removed: every pod → shop/db TCP/9187", "applied")
+	s.expect(true, apiCall, call{"192.0.2.5", "shop/db", 22}, call{"192.0.2.9", "shop/db", 9187})
+	s.expect(false, strangerCall, firstVisitor, call{"staging/api", "shop/db", 9187})
+	s.protect("", "--yes", "!question", "!step", finished)
+}
+
+func TestKeep(t *testing.T) {
+	s := newWideShop(t)
+	s.protect("", "--yes --answer wide:shop/db=keep", "applied", "!removed")
+	s.protect("", "--yes", "!question", "!step", finished)
+	s.expect(true, strangerCall, nextVisitor)
+}
+
+func TestAnswersInFiles(t *testing.T) {
+	read := func(path string) string {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+	dir := t.TempDir()
+	file := filepath.Join(dir, "shop-db.yaml")
+	s := newShop(t, firstVisitor)
+	s.protect("", "--yes --out "+dir+" --answer "+published+"=outside", "wider: every outside address", "wrote")
+	s.protect("", "--yes --out "+dir, "!question", "unchanged  "+file)
+	s.apply("alert", read(file))
+	s.expect(true, nextVisitor)
+
+	s = newWideShop(t)
+	s.check(os.WriteFile(file, []byte("kind: ConfigMap\napiVersion: v1\nmetadata:   {name: other}\n---\n"+widePolicy), 0o644))
+	s.protect("", "--yes --out "+dir+" --answer wide:shop/db=narrow,"+published+"=addresses", "wrote")
+	s.expect(true, nextVisitor)
+	if text := read(file); !strings.Contains(text, "# For backups.") || !strings.Contains(text, "metadata:   {name: other}") {
+		t.Errorf("the file has lost a comment or a document:\n%s", text)
+	}
+	s.apply("enforce", read(file))
+	s.expect(true, apiCall, firstVisitor)
+	s.expect(false, nextVisitor, strangerCall)
+}
+
+func TestReportAsJSON(t *testing.T) {
+	s := newShop(t, firstVisitor)
+	out, _ := s.run("", "-n", "shop", "-o", "json", "--answer", published+"=outside")
+	var report protect.Report
+	s.check(json.Unmarshal([]byte(out), &report))
+	isWider := func(r api.ProposedRule) bool {
+		return r.Basis == api.BasisWider && r.Question == published && len(r.Evidence) == 1
+	}
+	if len(report.Questions) != 1 || report.Questions[0].Answer != "outside" || !slices.ContainsFunc(report.Steps[0].Rules, isWider) {
+		t.Errorf("the report lacks the question or its rule:\n%s", out)
+	}
+}

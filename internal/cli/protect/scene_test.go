@@ -1,0 +1,190 @@
+package protect_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/api/server"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/protect"
+	"github.com/bulkhead-firewall/bulkhead/internal/node"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/serve/query"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// scene is a node without a kernel, and its API. Connections get the verdicts that its rules would give them.
+type scene struct {
+	*node.Node
+	t      *testing.T
+	socket string
+	client *api.Client
+	addrs  map[string]netip.Addr // by service
+	clock  atomic.Int64          // Unix seconds
+}
+
+// backend serves the calls that protect makes.
+type backend struct {
+	*query.Service
+	unimplemented
+	observer *observe.Observer
+	node     *node.Node
+}
+
+type unimplemented struct {
+	server.Backend
+	server.LearningBackend
+}
+
+func (b backend) Generate(ctx context.Context, namespace, service, format string) (string, error) {
+	return b.Service.Generate(ctx, api.GenerateRequest{Namespace: namespace, Service: service, Format: format})
+}
+
+func (b backend) Learning(ctx context.Context) (api.Learning, error) { return b.observer.Learning(ctx) }
+
+func (b backend) Decide(ctx context.Context, r api.ReviewRequest) (api.Review, error) {
+	return b.observer.Decide(ctx, r)
+}
+
+func (b backend) Alerts(ctx context.Context, kind string, limit int) ([]json.RawMessage, error) {
+	return b.node.Alerting.Alerts(ctx, kind, limit)
+}
+
+func newScene(t *testing.T, services ...string) *scene {
+	s := &scene{t: t, addrs: map[string]netip.Addr{}}
+	s.clock.Store(time.Now().Add(-time.Hour).Unix())
+	s.Node = nodetest.Open(t, t.TempDir(), s.now)
+	for _, service := range services {
+		s.start(service)
+	}
+	dir, err := os.MkdirTemp("", "api") // the path of t.TempDir can be too long for a socket
+	s.check(err)
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	s.socket = filepath.Join(dir, "api.sock")
+	b := backend{Service: s.Query, observer: s.Observer, node: s.Node}
+	served, err := server.Open(server.Config{Socket: s.socket, Log: slog.New(slog.DiscardHandler)}, b)
+	s.check(err)
+	nodetest.Run(t, func(ctx context.Context) { _ = served.Run(ctx) })
+	s.client = api.NewClient(s.socket)
+	t.Cleanup(s.client.Close)
+	return s
+}
+
+func (s *scene) now() time.Time { return time.Unix(s.clock.Load(), 0) }
+
+func (s *scene) check(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// start starts a workload of "namespace/name".
+func (s *scene) start(service string) {
+	id, err := identity.ParseService(service)
+	s.check(err)
+	s.addrs[service] = netip.AddrFrom4([4]byte{10, 88, 0, byte(2 + len(s.addrs))})
+	s.Index.Upsert(identity.Workload{
+		ID: service, Namespace: id.Namespace, Name: id.Name + "-1", Service: id, Labels: identity.Labels{"app": id.Name},
+		Addrs: []netip.Addr{s.addrs[service]}, Local: true, Source: identity.SourceCNI, Since: s.now(),
+	})
+}
+
+// call is a TCP connection. Each end is a service or an outside address.
+type call struct {
+	client, server string
+	port           uint16
+}
+
+func (c call) String() string { return fmt.Sprintf("%s → %s TCP/%d", c.client, c.server, c.port) }
+
+func (s *scene) connection(c call) policy.Connection {
+	peer := func(end string) identity.Peer {
+		a, isService := s.addrs[end]
+		if !isService {
+			a = netip.MustParseAddr(end)
+		}
+		return s.Index.View().Peer(a)
+	}
+	return policy.Connection{Client: peer(c.client), Server: peer(c.server), Protocol: identity.TCP, Port: c.port}
+}
+
+// decide returns the decision of the active policies, whatever the modes are.
+func (s *scene) decide(c call) policy.Decision {
+	return s.Desired.Snapshot().Policies.Set.Evaluate(s.Index.View(), s.connection(c))
+}
+
+// dial reports a connection at each end that it reaches, and returns whether it passed.
+func (s *scene) dial(c call) bool {
+	s.clock.Add(1)
+	conn := s.connection(c)
+	decision := s.decide(c)
+	for _, end := range []struct {
+		dir  policy.Direction
+		peer identity.Peer
+	}{{policy.Egress, conn.Client}, {policy.Ingress, conn.Server}} {
+		if end.peer.Workload == nil {
+			continue
+		}
+		r := flow.Record{
+			Time: s.now(), Event: flow.NewConnection, Workload: end.peer.Workload.ID, Direction: end.dir, Count: 1,
+			Client: conn.Client.Addr, Server: conn.Server.Addr, Protocol: identity.TCP, Port: c.port,
+			Verdict: decision.Side(end.dir).Under(s.Desired.Snapshot().ModeOf(end.peer)),
+		}
+		if r.Verdict == policy.Deny {
+			r.Event = flow.Denied
+		}
+		s.Observer.HandleRecord(r.Workload, r)
+		if r.Verdict == policy.Deny {
+			return false
+		}
+	}
+	return true
+}
+
+// expect verifies whether the active policies allow calls.
+func (s *scene) expect(allowed bool, calls ...call) {
+	s.t.Helper()
+	for _, c := range calls {
+		if got := s.decide(c).Verdict == policy.Allow; got != allowed {
+			s.t.Errorf("%s: allowed is %v", c, got)
+		}
+	}
+}
+
+func (s *scene) apply(mode, policies string) {
+	s.t.Helper()
+	_, err := s.client.Apply(s.t.Context(), api.ApplyRequest{Mode: mode, Files: []api.File{{Name: "test.yaml", Data: policies}}})
+	s.check(err)
+}
+
+// run runs "bulkhead protect" and returns its output and its error. Unless input is empty, it runs as if on a terminal.
+func (s *scene) run(input string, args ...string) (string, error) {
+	var out bytes.Buffer
+	env := cli.NewEnv(strings.NewReader(input), &out, &out)
+	env.Interactive = input != ""
+	root := &cobra.Command{Use: "bulkhead", SilenceErrors: true, SilenceUsage: true}
+	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return env.CheckGlobals(cmd) }
+	env.GlobalFlags(root)
+	root.AddCommand(protect.Command(env))
+	cli.Namespaced(root, "protect")
+	root.SetArgs(append([]string{"protect", "--socket", s.socket, "--accept", "traffic,start"}, args...))
+	err := root.ExecuteContext(s.t.Context())
+	return out.String(), err
+}

@@ -1,0 +1,110 @@
+package protect
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/tcptest"
+)
+
+// forwardedServices publishes site through a node port and a load balancer, and admin through a node port.
+const forwardedServices = `---
+{apiVersion: v1, kind: Service, metadata: {name: site, namespace: shop}, status: {loadBalancer: {ingress: [{ip: 192.0.2.80}]}},
+ spec: {type: LoadBalancer, clusterIPs: [10.96.0.8], selector: {app: site}, ports: [{port: 80, nodePort: 30080}]}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: admin, namespace: shop},
+ spec: {type: NodePort, clusterIPs: [10.96.0.9], selector: {app: admin}, ports: [{port: 80, nodePort: 30081}]}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: api, namespace: shop},
+ spec: {type: NodePort, clusterIPs: [10.96.0.10], selector: {app: api}, ports: [{port: 80, nodePort: 30082}]}}
+`
+
+// placed returns a lab with two nodes. nodes has the number of the node for each of site, admin, api, near, far,
+// inner and stranger.
+func placed(t *testing.T, nodes, mode, policies string) *shop {
+	manifests := forwardedServices + "---\n" + policies
+	for i, name := range []string{"site", "admin", "api", "near", "far", "inner", "stranger"} {
+		manifests += fmt.Sprintf("---\n{apiVersion: v1, kind: Pod, metadata: {name: %s-1, namespace: shop, labels: {app: %[1]s}}, "+
+			"spec: {nodeName: n%c, containers: [{name: c, ports: [{containerPort: 80}]}]}}\n", name, nodes[i])
+	}
+	return upShop(t, lab.Options{Manifests: manifests, Mode: mode})
+}
+
+// reaches makes a connection to an address or to a port of a node, such as "n1:30080".
+func (s *shop) reaches(client, server string) (reached bool) {
+	s.t.Helper()
+	host, port, _ := strings.Cut(server, ":")
+	if n := s.Node(host); n != nil {
+		server = net.JoinHostPort(n.Addrs[0].String(), port)
+	}
+	var local net.Addr
+	if a, err := netip.ParseAddr(client); err == nil {
+		if err := s.AddOutside(s.t.Context(), a); err != nil {
+			s.t.Fatal(err)
+		}
+		client = "outside"
+		local = &net.TCPAddr{IP: a.AsSlice()}
+	}
+	err := s.Inside(client, func() error {
+		c, err := tcptest.Dial(server, local)
+		if reached = err == nil; reached {
+			return c.Close()
+		}
+		return nil
+	})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return reached
+}
+
+// TestRescheduling generates policies, moves the pods, and repeats every learned call.
+func TestRescheduling(t *testing.T) {
+	roottest.Need(t)
+	const visitor = "203.0.113.9"
+	calls := [][2]string{
+		{visitor, "n1:30080"},             // to a pod on another node
+		{"shop/near-1", "n1:30082"},       // at its own node, to a pod on that node
+		{"shop/far-1", "n1:30080"},        // at another node, which forwards it
+		{"shop/inner-1", "192.0.2.80:80"}, // through the load balancer's address
+		{"shop/inner-1", "10.96.0.9:80"},  // through a cluster IP
+		{visitor, "n2:30081"},             // to a pod on another node; the answer below denies it
+	}
+	var policies string
+	t.Run("learn", func(t *testing.T) {
+		s := placed(t, "2111221", "learn", "")
+		for _, c := range calls {
+			if !s.reaches(c[0], c[1]) {
+				t.Fatalf("%s does not reach %s without policies", c[0], c[1])
+			}
+		}
+		s.await("bulkhead policy generate", "name: site", "name: admin", "name: api", "name: near", "name: far", "name: inner")
+		command := "bulkhead policy generate 2>/dev/null"
+		for _, m := range regexp.MustCompile(`# Question: .* --answer (\S+)=`).FindAllStringSubmatch(s.run(0, command), -1) {
+			choice := "outside"
+			if strings.Contains(m[1], "shop/admin") {
+				choice = "nobody"
+			}
+			command += " --answer " + m[1] + "=" + choice
+		}
+		policies = s.run(0, command)
+	})
+	for _, nodes := range []string{"1222112", "1111112", "2222221"} {
+		t.Run(nodes, func(t *testing.T) {
+			s := placed(t, nodes, "enforce", policies)
+			denied := [][2]string{calls[len(calls)-1], {visitor, "n1:30081"}, {"shop/stranger-1", "10.96.0.8:80"}}
+			for _, c := range slices.Concat(calls[:len(calls)-1], denied) {
+				if got := s.reaches(c[0], c[1]); got == slices.Contains(denied, c) {
+					t.Errorf("%s → %s: reached is %v", c[0], c[1], got)
+				}
+			}
+		})
+	}
+}
