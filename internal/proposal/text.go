@@ -8,18 +8,14 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
-
-// maxNamed is the number of services that a line names before it counts the others.
-const maxNamed = 8
 
 // listOrder has the bases in the order in which they are listed.
 var listOrder = []string{api.BasisWider, api.BasisAccepted, api.BasisInferred, api.BasisClosed, api.BasisObserved}
 
 // Describe returns lines that list what rules do beyond allowing the observed traffic. Wider and accepted rules get a
 // line each. Inferred rules and closed directions are grouped by their reason, and abridged reports whether that has
-// left something out. With details, every rule gets a line, followed by its evidence.
+// left out peers and ports. With details, every rule gets a line, followed by its evidence.
 func Describe(rules []api.ProposedRule, details bool) (lines []string, abridged bool) {
 	for _, basis := range listOrder {
 		of := slices.DeleteFunc(slices.Clone(rules), func(r api.ProposedRule) bool { return r.Basis != basis })
@@ -36,7 +32,7 @@ func Describe(rules []api.ProposedRule, details bool) (lines []string, abridged 
 			}
 		case basis != api.BasisObserved:
 			lines = append(lines, grouped(of)...)
-			abridged = abridged || basis == api.BasisInferred && len(of) > 0 || len(of) > maxNamed
+			abridged = abridged || basis == api.BasisInferred && len(of) > 0
 		}
 	}
 	return lines, abridged
@@ -83,7 +79,7 @@ func grouped(rules []api.ProposedRule) (lines []string) {
 		services[groupOf(r)] = append(services[groupOf(r)], r.Service)
 	}
 	for _, r := range first {
-		names := count.List(ordered.Union(services[groupOf(r)]), maxNamed)
+		names := strings.Join(ordered.Union(services[groupOf(r)]), ", ")
 		if r.Basis == api.BasisClosed {
 			names = r.Direction + " of " + names
 		}

@@ -63,7 +63,7 @@ func TestEqualReasonsAreGrouped(t *testing.T) {
 		calls = append(calls, call{fmt.Sprint("shop/job-", i), "shop/db", 5432})
 	}
 	s := newShop(t, calls...)
-	if out := s.protect("", "", "and 43 more. No client was seen", "--details", "!question"); strings.Count(out, "closed:") != 2 {
+	if out := s.protect("", "", "shop/job-8, shop/job-9. No client was seen", "!question"); strings.Count(out, "closed:") != 2 {
 		t.Errorf("want one line for each direction:\n%s", out)
 	}
 	s.protect("", "--details", "closed: ingress of shop/job-49 (watched", "observed: shop/job-49 → shop/db TCP/5432")
