@@ -333,8 +333,9 @@ func TestChainOpen(t *testing.T) {
 		!strings.Contains(list[0].Cause, "no such file or directory") || list[0].Time.IsZero() {
 		t.Errorf("journalled: %s", compact(list[0]))
 	}
-	// CHECK still fails without the daemon.
-	wantCode(t, c.cni.CheckNetworkList(context.Background(), c.list, a), types.ErrTryAgainLater)
+	if err := c.cni.CheckNetworkList(context.Background(), c.list, a); err != nil {
+		t.Errorf("CHECK without the daemon: %v", err)
+	}
 	if err := c.del(a); err != nil {
 		t.Error(err)
 	}

@@ -78,7 +78,7 @@ func daemonError(command string, err error, c *Config) *types.Error {
 	switch {
 	case command == "STATUS":
 		code = codeUnavailable
-	case command == "CHECK" && (e.Code == api.Conflict || e.Code == api.NotFound):
+	case command == "CHECK":
 		// The specification's code for an unknown container would mean that no DEL is needed, but earlier plugins have
 		// state to remove.
 		code = codeDiffers
@@ -91,7 +91,6 @@ func daemonError(command string, err error, c *Config) *types.Error {
 // consequence has, for each command, the end of the error message when the daemon is unavailable.
 var consequence = map[string]string{
 	"ADD":    "the container would start without its rules; try again later",
-	"CHECK":  "the active rules cannot be checked; try again later",
 	"GC":     "nothing was cleaned; try again later",
 	"STATUS": "no container can be added",
 }

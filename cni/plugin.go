@@ -110,14 +110,18 @@ func startWithoutRules(ctx context.Context, c *Config, req api.CNIRequest, cause
 }
 
 // Check has the daemon compare the rules in the kernel with the desired ones. It returns code 101 if they differ or the
-// container is unknown, and otherwise the errors of [Add].
+// container is unknown. If the daemon is unavailable or cannot tell, Check succeeds: rules outlive the daemon, and after
+// any error Nomad destroys the network of a running allocation.
 func Check(args *skel.CmdArgs) error {
 	c, req, e := attachment("CHECK", args)
 	if e != nil {
 		return e
 	}
-	if err := callWithTimeout(c, req); err != nil {
+	switch err := callWithTimeout(c, req); {
+	case api.HasCode(err, api.Conflict) || api.HasCode(err, api.NotFound):
 		return daemonError("CHECK", err, c)
+	case err != nil:
+		fmt.Fprintf(os.Stderr, "bulkhead-cni: the rules of %s/%s were not checked: %v\n", args.ContainerID, args.IfName, err)
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ type Container struct {
 	// NetworkMode is "none" or "container:ID" for a container to which its engine gave no network of its own.
 	NetworkMode string
 
-	Published     []PublishedPort // by Docker or Podman
+	Published     []PublishedPort // by Docker, Podman or Nomad
 	HostResolvers []netip.Addr    // that Docker may query for it from the host's network namespace
 }
 

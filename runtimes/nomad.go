@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/fsnotify/fsnotify"
@@ -39,6 +40,27 @@ func NomadAllocation(args map[string]string) (found Found, ok bool) {
 	return Found{Labels: labels, Namespace: args["NOMAD_NAMESPACE"], Name: group + "-" + id[:min(len(id), 8)], Source: "nomad"}, true
 }
 
+// PortMappings returns the host ports in the runtimeConfig of a CNI request.
+//
+// Source: https://www.cni.dev/docs/conventions/#well-known-capabilities.
+func PortMappings(runtimeConfig []byte) []PublishedPort {
+	var sent struct {
+		PortMappings []struct {
+			HostIP, Protocol        string
+			HostPort, ContainerPort int
+		}
+	}
+	if json.Unmarshal(runtimeConfig, &sent) != nil {
+		return nil
+	}
+	ports := portMap{}
+	for _, m := range sent.PortMappings {
+		key := strconv.Itoa(m.ContainerPort) + "/" + strings.ToLower(m.Protocol)
+		ports[key] = append(ports[key], binding{m.HostIP, strconv.Itoa(m.HostPort)})
+	}
+	return ports.list()
+}
+
 // nomadAllocations lists the allocations that have a network and whose ID is not known.
 func nomadAllocations(known func(id string) bool) (out []Container) {
 	files, _ := os.ReadDir(cniResults) // most hosts have no such directory
@@ -54,8 +76,9 @@ func nomadAllocations(known func(id string) bool) (out []Container) {
 
 func readAllocation(file, id string) (c Container, ok bool) {
 	var cached struct {
-		NetNS   string
-		CNIArgs [][2]string
+		NetNS          string
+		CNIArgs        [][2]string
+		CapabilityArgs json.RawMessage
 	}
 	text, err := readPlain(file, maxCached)
 	if err != nil || json.Unmarshal(text, &cached) != nil {
@@ -70,6 +93,7 @@ func readAllocation(file, id string) (c Container, ok bool) {
 		return c, false
 	}
 	c = Container{ID: id, NetNS: cached.NetNS, Since: info.ModTime(), Resolvers: texts(HostResolvers())}
+	c.Published = PortMappings(cached.CapabilityArgs)
 	c.Found, ok = NomadAllocation(args)
 	return c, ok
 }

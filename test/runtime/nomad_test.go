@@ -26,12 +26,7 @@ consul {
   server_auto_join = false
   client_auto_join = false
 }
-server {
-  enabled          = true
-  bootstrap_expect = 1
-}
 client {
-  enabled           = true
   servers           = ["127.0.0.1"]
   network_interface = "out"
   cpu_total_compute = 4000
@@ -142,21 +137,40 @@ func TestNomadDocker(t *testing.T) {
 	d.wantQuiet()
 }
 
-// runNomad starts an agent and a job, which learns.
-func (n *node) runNomad(job string) {
+// runNomad starts a server, a client agent and a job, which learns. It returns the client agent.
+func (n *node) runNomad(job string) *process {
 	if _, err := n.api.SetMode(n.t.Context(), api.ServiceMode{Service: "*", Mode: "learn"}); err != nil {
 		n.t.Fatal(err)
 	}
-	// The agent sees no cgroups, because it would create groups that outlive the test. It shares its other mounts.
 	n.run("mount", "--make-rshared", "/")
-	const start = "mount --make-rprivate /sys; umount -l /sys/fs/cgroup; exec nomad agent -config $0"
-	agent := n.spawn("nomad", "unshare", "--mount", "--propagation", "unchanged", "sh", "-ec", start, n.write("nomad.hcl", strings.ReplaceAll(nomadConfig, "DIR", n.dir)))
-	n.awaitReady(agent, func() error {
-		out, err := n.try("nomad", "node", "status", "-address", "http://127.0.0.1:4646")
-		if !strings.Contains(out, "ready") {
+	config := n.write("nomad.hcl", strings.ReplaceAll(nomadConfig, "DIR", n.dir))
+	server := n.spawn("nomad-server", "nomad", "agent", "-config", config, "-server", "-bootstrap-expect", "1", "-data-dir", n.path("server"))
+	n.awaitNomad(server, "active", "operator", "root", "keyring", "list")
+	agent := n.startNomad()
+	n.submit(job)
+	return agent
+}
+
+func (n *node) submit(job string) {
+	n.run("nomad", "job", "run", "-address", "http://127.0.0.1:4646", "-detach", n.write("job.nomad", job))
+}
+
+func (n *node) startNomad() *process {
+	// The agent sees no cgroups, because it would create groups that outlive the test. It shares its other mounts.
+	const start = "mount --make-rprivate /sys; umount -l /sys/fs/cgroup; exec nomad agent -client -config $0 -config $1"
+	ports := n.write("ports.hcl", "ports { http = 4656 }")
+	agent := n.spawn("nomad", "unshare", "--mount", "--propagation", "unchanged", "sh", "-ec", start, n.path("nomad.hcl"), ports)
+	n.awaitNomad(agent, "ready", "node", "status")
+	return agent
+}
+
+// awaitNomad waits until a query of the server prints a word.
+func (n *node) awaitNomad(p *process, word string, query ...string) {
+	n.awaitReady(p, func() error {
+		out, err := n.try(slices.Concat([]string{"nomad"}, query, []string{"-address", "http://127.0.0.1:4646"})...)
+		if !strings.Contains(out, word) {
 			return fmt.Errorf("%s (%v)", out, err)
 		}
 		return nil
 	})
-	n.run("nomad", "job", "run", "-address", "http://127.0.0.1:4646", "-detach", n.write("store.nomad", job))
 }

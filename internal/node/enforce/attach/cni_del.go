@@ -3,10 +3,12 @@ package attach
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 )
@@ -44,10 +46,15 @@ func (h *Handler) cniCheck(ctx context.Context, req api.CNIRequest) error {
 	if req.IfName != "" && !w.HasInterface(req.IfName) {
 		return apirow.Errorf(api.NotFound, "workload %s: interface %s was never added", w, req.IfName)
 	}
-	if err := h.dataplane.Verify(ctx, w); err != nil {
+	var drift *firewall.Drift
+	switch err := h.dataplane.Verify(ctx, w); {
+	case err == nil:
+		return nil
+	case errors.As(err, &drift) || ctx.Err() == nil && !w.Active().Valid:
 		return apirow.Errorf(api.Conflict, "workload %s: %w", w, err)
+	default: // its last rules may well be active
+		return apirow.Errorf(api.Internal, "workload %s: %w", w, err)
 	}
-	return nil
 }
 
 // cniGC removes the attachments to network that are not in valid.

@@ -19,6 +19,7 @@ func (a *attachment) complete() (err error) {
 		a.container, a.Resolvers = c, c.Resolvers
 	} else if found, ok := runtimes.NomadAllocation(a.Args); ok {
 		a.container.Found = found
+		a.container.Published = runtimes.PortMappings(a.RuntimeConfig)
 		if len(a.Resolvers) == 0 {
 			for _, r := range runtimes.HostResolvers() {
 				a.Resolvers = append(a.Resolvers, r.String())
@@ -58,15 +59,18 @@ func globalAddrs(path string) (out []netip.Addr, err error) {
 	return out, err
 }
 
-// describeByEngine copies the fields that only Docker reports to a record.
+// describeByEngine copies the fields that only Docker and Nomad report to a record.
 func describeByEngine(r *store.Workload, c runtimes.Container) {
-	if c.Source != fromDocker {
+	if c.Source != fromDocker && c.Source != fromNomad {
 		return
 	}
-	r.Engine, r.Published = fromDocker, nil
+	if c.Source == fromDocker {
+		r.Engine = fromDocker
+	}
 	if len(r.HostResolvers) == 0 && hasRawSockets() { // only once, because the running container can change its resolv.conf
 		r.HostResolvers = c.HostResolvers
 	}
+	r.Published = nil
 	for _, p := range c.Published {
 		if protocol, err := identity.ParseProtocol(strings.ToUpper(p.Protocol)); err == nil {
 			r.Published = append(r.Published, store.PublishedPort{Host: p.Host, Protocol: protocol, Port: p.Port})

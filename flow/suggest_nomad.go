@@ -1,0 +1,40 @@
+package flow
+
+import "github.com/bulkhead-firewall/bulkhead/identity"
+
+// Nomad draws the ports of each allocation from this range (the defaults of min_dynamic_port and max_dynamic_port).
+const nomadFirst, nomadLast = 20000, 32000
+
+// scheduledPorts returns the edges to ports that Nomad chose. A task listens on such a port unless its job maps the port
+// to a fixed one. A static port looks the same until a second allocation has used it.
+func scheduledPorts(edges []*Edge, v *identity.View) (out []*Edge) {
+	type group struct {
+		service  identity.Service
+		protocol identity.Protocol
+	}
+	inRange := func(port uint16) bool { return nomadFirst <= port && port <= nomadLast }
+	scheduled := map[group]bool{}
+	mappedTo := map[identity.Service]map[uint16]bool{}
+	for _, w := range v.Workloads {
+		if w.Labels["com.hashicorp.nomad.task_group_name"] == "" {
+			continue
+		}
+		for _, p := range w.HostPorts {
+			switch {
+			case p.Port == p.Target && inRange(p.Port):
+				scheduled[group{w.Service, p.Protocol}] = true
+			case mappedTo[w.Service] == nil:
+				mappedTo[w.Service] = map[uint16]bool{p.Target: true}
+			default:
+				mappedTo[w.Service][p.Target] = true
+			}
+		}
+	}
+	for _, e := range edges {
+		service := e.Server.Service
+		if scheduled[group{service, e.Protocol}] && inRange(e.Port) && !mappedTo[service][e.Port] && len(e.Servers.Items) <= 1 {
+			out = append(out, e)
+		}
+	}
+	return out
+}
