@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"k8s.io/client-go/tools/remotecommand"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/probe"
 )
 
 // Exec runs a command in a container and returns the beginning of its output, even if it fails.
@@ -26,14 +28,15 @@ func (c *Client) Exec(ctx context.Context, namespace, pod, container string, com
 }
 
 // Installation returns the image of the daemons and some of the nodes on which they run, ready ones first.
-func (c *Client) Installation(ctx context.Context) (image string, nodes []string, err error) {
+func (c *Client) Installation(ctx context.Context) (image probe.Image, nodes []string, err error) {
 	pods, err := c.daemonPods(ctx, "")
 	if err != nil {
-		return "", nil, err
+		return image, nil, err
 	}
+	image = probe.Image{Namespace: pods[0].Namespace, PullSecrets: pods[0].Spec.ImagePullSecrets}
 	for _, container := range pods[0].Spec.Containers {
 		if container.Name == daemonContainer {
-			image = container.Image
+			image.Name = container.Image
 		}
 	}
 	for _, pod := range pods {

@@ -32,7 +32,7 @@ const (
 type deployment struct {
 	Options
 	namespace string
-	image     string
+	image     Image
 	nodes     []node
 
 	serverAddrs []netip.Addr
@@ -62,7 +62,8 @@ func (d *deployment) locate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if d.image, names = image, names[:min(len(names), 2)]; len(d.Nodes) > 0 {
+	d.image = image
+	if names = names[:min(len(names), 2)]; len(d.Nodes) > 0 {
 		names = d.Nodes
 	}
 	for _, name := range names {
@@ -114,6 +115,7 @@ func (d *deployment) start(ctx context.Context) error {
 	if err := d.createServices(ctx); err != nil {
 		return err
 	}
+	d.copyPullSecrets(ctx)
 	// Pods are refused until a controller has created the service account.
 	if err := poll(ctx, startTimeout, func() bool { return d.get(ctx, d.path("serviceaccounts/default"), nil) == nil }); err != nil {
 		return fmt.Errorf("wait for the service account of namespace %s: %w", d.namespace, err)

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/utils/ptr"
@@ -20,16 +21,21 @@ const (
 func clientPod(node int) string { return "client-" + strconv.Itoa(node+1) }
 
 // newPod returns a pod that meets the restricted security standard. Its node has the image, because it runs the daemon.
-func newPod(name, role, node, image string, args ...string) *corev1.Pod {
+func newPod(name, role, node string, image Image, args ...string) *corev1.Pod {
 	return &corev1.Pod{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"},
 		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"app": role, "sidecar.istio.io/inject": "false"}},
 		Spec: corev1.PodSpec{
 			NodeName: node, RestartPolicy: corev1.RestartPolicyNever, Tolerations: []corev1.Toleration{{Operator: corev1.TolerationOpExists}},
 			AutomountServiceAccountToken: ptr.To(false), TerminationGracePeriodSeconds: ptr.To[int64](1), ActiveDeadlineSeconds: ptr.To[int64](podLifetime),
+			ImagePullSecrets: image.PullSecrets,
 			Containers: []corev1.Container{{
-				Name: container, Image: image, ImagePullPolicy: corev1.PullIfNotPresent, Command: append([]string{"bulkhead", AgentCommand}, args...),
+				Name: container, Image: image.Name, ImagePullPolicy: corev1.PullIfNotPresent, Command: append([]string{"bulkhead", AgentCommand}, args...),
 				TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError,
+				Resources: corev1.ResourceRequirements{ // admission policies often require them; a booked node refuses large requests
+					Requests: corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("1m"), corev1.ResourceMemory: resource.MustParse("16Mi")},
+					Limits:   corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("1"), corev1.ResourceMemory: resource.MustParse("128Mi")},
+				},
 				SecurityContext: &corev1.SecurityContext{
 					RunAsNonRoot: ptr.To(true), RunAsUser: ptr.To[int64](nonRootUser), AllowPrivilegeEscalation: ptr.To(false), ReadOnlyRootFilesystem: ptr.To(true),
 					Capabilities:   &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}},
@@ -42,7 +48,7 @@ func newPod(name, role, node, image string, args ...string) *corev1.Pod {
 
 // newServer returns the server's pod. It stays ready if the kubelet's probes are blocked, so that this failure does
 // not affect the paths through its Services.
-func newServer(node, image string, hostPort int32) *corev1.Pod {
+func newServer(node string, image Image, hostPort int32) *corev1.Pod {
 	pod := newPod(serverPod, "server", node, image, "serve")
 	c := &pod.Spec.Containers[0]
 	c.Ports = []corev1.ContainerPort{

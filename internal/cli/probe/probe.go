@@ -37,7 +37,7 @@ type Cluster interface {
 	// Exec runs a command in a container and returns its output.
 	Exec(ctx context.Context, namespace, pod, container string, command ...string) ([]byte, error)
 	// Installation returns the daemons' image and some of their nodes, at least one.
-	Installation(ctx context.Context) (image string, nodes []string, err error)
+	Installation(ctx context.Context) (image Image, nodes []string, err error)
 	// DaemonOn reports whether a daemon runs on a node, and whether its pod is ready.
 	DaemonOn(ctx context.Context, node string) (runs, ready bool, err error)
 }
@@ -71,7 +71,7 @@ func Run(ctx context.Context, o Options) (report *Report, err error) {
 		err = errors.Join(err, d.remove(ctx))
 	}()
 	o.Progress("starting pods in namespace " + d.namespace)
-	report = &Report{Image: d.image, Paths: []Path{}, Findings: []Finding{}}
+	report = &Report{Image: d.image.Name, Paths: []Path{}, Findings: []Finding{}}
 	for _, n := range d.nodes {
 		report.Nodes = append(report.Nodes, n.name)
 	}

@@ -31,11 +31,13 @@ type installation struct {
 	billed    bool            // a cloud provider has created a load balancer
 	denies    map[string]bool // by policy
 	pods      map[string]*corev1.Pod
+	secrets   []*corev1.Secret // in the probe's namespace
 	removed   []string
 }
 
-func (i *installation) Installation(context.Context) (string, []string, error) {
-	return "bulkhead:1", []string{"n1", "n2", "n3"}, nil
+func (i *installation) Installation(context.Context) (Image, []string, error) {
+	image := Image{Name: "bulkhead:1", Namespace: "system", PullSecrets: []corev1.LocalObjectReference{{Name: "registry"}, {Name: "unreadable"}}}
+	return image, []string{"n1", "n2", "n3"}, nil
 }
 
 func (i *installation) DaemonOn(_ context.Context, node string) (runs, ready bool, err error) {
@@ -52,6 +54,10 @@ func (i *installation) Do(ctx context.Context, r restclient.Request, out any) er
 		answer = corev1.Node{Status: corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: "192.0.2." + name[1:]}}}}
 	case name == "namespaces":
 		answer = object{"metadata": object{"name": "bulkhead-probe-1"}}
+	case r.Path == "/api/v1/namespaces/system/secrets/registry":
+		answer = corev1.Secret{Type: corev1.SecretTypeDockerConfigJson, Data: map[string][]byte{corev1.DockerConfigJsonKey: []byte("{}")}}
+	case name == "secrets":
+		i.secrets = append(i.secrets, r.Body.(*corev1.Secret))
 	case !strings.Contains(r.Path, "/namespaces/bulkhead-probe-1"):
 		return errors.New("outside of the namespace: " + r.Path)
 	case r.Method == http.MethodDelete:
@@ -89,6 +95,12 @@ func (i *installation) Do(ctx context.Context, r restclient.Request, out any) er
 
 func (i *installation) start(pod *corev1.Pod) error {
 	c := pod.Spec.Containers[0]
+	if refs := pod.Spec.ImagePullSecrets; len(refs) != 1 || len(i.secrets) != 1 || i.secrets[0].Name != refs[0].Name || len(i.secrets[0].Data) == 0 {
+		return errors.New("pull access denied")
+	}
+	if c.Resources.Requests.Cpu().IsZero() || c.Resources.Requests.Memory().IsZero() {
+		return errors.New("must specify requests")
+	}
 	if i.Restricted && len(c.Ports) > 0 && c.Ports[0].HostPort != 0 {
 		return errors.New("violates PodSecurity")
 	}
