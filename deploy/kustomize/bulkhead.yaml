@@ -682,7 +682,7 @@ spec:
                             properties:
                               name:
                                 description: of the Service
-                                pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                                 type: string
                               namespace:
                                 description: 'empty: the policy''s own'
@@ -1020,7 +1020,7 @@ spec:
                             properties:
                               name:
                                 description: of the Service
-                                pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                                 type: string
                               namespace:
                                 description: 'empty: the policy''s own'
@@ -1853,7 +1853,7 @@ spec:
                             properties:
                               name:
                                 description: of the Service
-                                pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                                 type: string
                               namespace:
                                 description: 'empty: the policy''s own'
@@ -2191,7 +2191,7 @@ spec:
                             properties:
                               name:
                                 description: of the Service
-                                pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                                 type: string
                               namespace:
                                 description: 'empty: the policy''s own'

@@ -156,7 +156,7 @@ var overrides = map[string]*jsonschema.Schema{
 	"nativePort.endPort":                number(0, 65535),
 	"IPBlock.cidr":                      pattern(`^[0-9a-fA-F:.]+/[0-9]{1,3}$`),
 	"IPBlock.except":                    {Type: "array", Items: pattern(`^[0-9a-fA-F:.]+/[0-9]{1,3}$`)},
-	"ServiceRef.name":                   pattern(`^[a-z]([-a-z0-9]*[a-z0-9])?$`),
+	"ServiceRef.name":                   pattern(dnsLabel),
 	"ServiceRef.namespace":              pattern(dnsLabel),
 	"LabelSelectorRequirement.operator": words("In", "NotIn", "Exists", "DoesNotExist"),
 }

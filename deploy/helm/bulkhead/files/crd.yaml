@@ -470,7 +470,7 @@ spec:
                             properties:
                               name:
                                 description: of the Service
-                                pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                                 type: string
                               namespace:
                                 description: 'empty: the policy''s own'
@@ -808,7 +808,7 @@ spec:
                             properties:
                               name:
                                 description: of the Service
-                                pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                                 type: string
                               namespace:
                                 description: 'empty: the policy''s own'
