@@ -3,7 +3,9 @@
 package main
 
 import (
+	"os"
 	"runtime"
+	"strings"
 	"testing"
 )
 
@@ -30,4 +32,22 @@ func uninstall(w *workstation) {
 		w.t.Errorf("left after helm uninstall: %s", out)
 	}
 	w.run("kubectl get crd -o name | grep bulkhead.dev | xargs kubectl delete; kubectl delete namespace bulkhead-system")
+	clearModes(w)
+}
+
+// clearModes runs the commands of the removal guide that delete modes from Namespaces.
+func clearModes(w *workstation) {
+	w.run("kubectl label --overwrite namespace default bulkhead.dev/mode=enforce")
+	w.run("kubectl annotate --overwrite namespace default mode.bulkhead.dev/web=enforce mode.bulkhead.dev/db=alert example.com/kept=yes")
+	page, err := os.ReadFile("../../docs/guides/kubernetes.md")
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	_, commands, _ := strings.Cut(string(page), "kubectl delete namespace bulkhead-system\n")
+	commands, _, _ = strings.Cut(commands, "```")
+	w.run(commands)
+	out := w.run("kubectl get namespace -o jsonpath='{.items[*].metadata.labels} {.items[*].metadata.annotations}'")
+	if strings.Contains(out, "bulkhead.dev/mode") || strings.Contains(out, "mode.bulkhead.dev") || !strings.Contains(out, "example.com/kept") {
+		w.t.Errorf("labels and annotations after the removal: %s", out)
+	}
 }
