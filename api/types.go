@@ -101,6 +101,8 @@ type Status struct {
 	Unprotected  []Unprotected  `json:"unprotected,omitempty"`  // containers that ran without rules at the last check
 	Role         string         `json:"role,omitempty"`         // of the caller: viewer, operator or root
 
+	CNIPluginMissing bool `json:"cniPluginMissing,omitempty"` // none of CNIBinDirs has bulkhead-cni
+
 	Time                time.Time      `json:"time,omitzero"`                 // by the clock of the node
 	Protection          map[string]int `json:"protection,omitempty"`          // running workloads by Protection.Status
 	Emergency           *Emergency     `json:"emergency,omitempty"`           // nil: the emergency switch is off

@@ -3,8 +3,11 @@ package runtimes
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 
 	cri "k8s.io/cri-api/pkg/apis/runtime/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/files/unixsocket"
 )
 
 // LoadedCNI is the CNI configuration that a runtime uses for new pods.
@@ -12,6 +15,7 @@ type LoadedCNI struct {
 	Dir     string   // the configuration directory
 	BinDirs []string // the plugin directories
 	Plugins []string // types, in order; empty if no network is loaded
+	Root    string   // a path to the runtime's root directory; empty if its process is not visible
 }
 
 // LoadedCNI queries the CRI runtimes. It returns nil if none reports its configuration; only containerd does.
@@ -46,6 +50,9 @@ func (r podRuntime) loadedCNI(ctx context.Context) *LoadedCNI {
 		return nil
 	}
 	loaded := &LoadedCNI{Dir: config.PluginConfDir, BinDirs: config.PluginDirs}
+	if pid, err := unixsocket.Listener(r.socket); err == nil {
+		loaded.Root = fmt.Sprintf("/proc/%d/root", pid)
+	}
 	for _, network := range config.Networks {
 		for _, p := range network.Config.Plugins {
 			if p.Network.Type != "loopback" {

@@ -199,7 +199,17 @@ func (c *conflist) hasSettings(e section) bool {
 	if json.Unmarshal(c.element(c.ours()), &has) != nil {
 		return false
 	}
-	return (e.Socket == "" || e.Socket == has.Socket) && (e.FailurePolicy == "" || e.FailurePolicy == has.FailurePolicy)
+	return (e.Socket == "" || e.Socket == has.Socket) && (e.FailurePolicy == "" || e.FailurePolicy == has.FailurePolicy) &&
+		e.Capabilities[portMappings] == has.Capabilities[portMappings]
+}
+
+// portMappings is the capability through which Nomad passes the host ports of an allocation.
+const portMappings = "portMappings"
+
+// hasCapability reports whether the list has this plugin's element, and that asks for a capability.
+func (c *conflist) hasCapability(name string) bool {
+	var has section
+	return c.ours() >= 0 && json.Unmarshal(c.element(c.ours()), &has) == nil && has.Capabilities[name]
 }
 
 // element returns the text of the i-th plugin.

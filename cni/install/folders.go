@@ -18,6 +18,9 @@ const defaultConfDir = "/etc/cni/net.d"
 // nomadConfDir is the directory of Nomad's network configurations. Nomad chooses a network for each job.
 const nomadConfDir = "/opt/cni/config"
 
+// nomadSettingsDir shows that Nomad is installed, also if it reads its networks from another directory.
+const nomadSettingsDir = "/etc/nomad.d"
+
 // defaultBinDirs are the plugin directories of containerd and of distributions' Podman. The first that exists is used.
 var defaultBinDirs = []string{"/opt/cni/bin", "/usr/libexec/cni", "/usr/lib/cni"}
 

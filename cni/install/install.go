@@ -144,6 +144,10 @@ func (o Options) installIn(ctx context.Context, h host, f folders) (changed int,
 			err = errors.Join(err, chainErr)
 		}
 	}
+	if errors.Is(err, errPluginNotFound) { // no container could start
+		_, unchainErr := o.unchain(h, f)
+		err = errors.Join(err, unchainErr)
+	}
 	return changed, err
 }
 
@@ -187,7 +191,14 @@ func (o Options) chain(ctx context.Context, h host, n network) (bool, error) {
 		}
 		copies = append(copies, bin)
 	}
-	if in && n.list.hasSettings(o.section()) && bytes.Equal(unchainDelegates(n.list.text), n.list.text) {
+	if err := o.checkPluginFound(ctx, h, n); err != nil {
+		return false, err
+	}
+	section := o.section()
+	if h.mayServeNomad(n) {
+		section.Capabilities[portMappings] = true
+	}
+	if in && n.list.hasSettings(section) && bytes.Equal(unchainDelegates(n.list.text), n.list.text) {
 		return false, nil
 	}
 	list := n.list
@@ -196,7 +207,7 @@ func (o Options) chain(ctx context.Context, h host, n network) (bool, error) {
 			return false, fmt.Errorf("%s: without our element: %w; nothing was changed there", n.file, err)
 		}
 	}
-	after := unchainDelegates(list.with(o.section()))
+	after := unchainDelegates(list.with(section))
 	if _, err := parseConflist(after); err != nil {
 		return false, fmt.Errorf("%s: with our element: %w; nothing was changed there", n.file, err)
 	}

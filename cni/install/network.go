@@ -138,3 +138,8 @@ func (o Options) listFor(h host, file string, single *conflist) (string, *confli
 	}
 	return to, single
 }
+
+// mayServeNomad reports whether Nomad may use a network, or the user has asked for its capability.
+func (h host) mayServeNomad(n network) bool {
+	return n.conf == nomadConfDir || h.there(nomadSettingsDir) || n.list.hasCapability(portMappings)
+}

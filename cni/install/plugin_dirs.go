@@ -2,7 +2,9 @@ package install
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -10,47 +12,66 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// checkBinDir verifies that the runtime looks for plugins in the --bin-dir directory. Otherwise no container could
-// start once the list names the plugin. It uses the directories that the runtime reports. If there are none, it accepts
-// a directory that is in the runtime's configuration files or that contains another plugin of the list, and
-// that of an existing installation.
+// checkBinDir returns an error if the runtime is known to look for plugins elsewhere than in the --bin-dir directory. No
+// container could then start once the list names the plugin. It prints a warning if nothing confirms the directory.
 func (o Options) checkBinDir(ctx context.Context, h host, n network) error {
 	if o.BinDir == "" {
 		return nil
 	}
-	dir := filepath.Clean(o.BinDir)
-	hasPlugin := slices.ContainsFunc(n.list.plugins, func(p element) bool { return p.kind != pluginName && h.there(filepath.Join(dir, p.kind)) })
-	isDir := func(other string) bool { return filepath.Clean(other) == dir }
-	reported := o.reportedBinDirs(ctx, h, n)
-	cause := fmt.Sprintf("it has none of the plugins of %s (%s)", n.file, n.list.kinds())
-	switch {
-	case slices.ContainsFunc(reported, isDir):
-		return nil
-	case len(reported) > 0:
-		cause = "the runtime uses " + strings.Join(reported, " and ")
-	case hasPlugin || slices.ContainsFunc(h.configuredBinDirs(n.conf), isDir):
-		return nil
-	case !h.kept(o.StateDir).record().Since.IsZero(): // an existing installation is known to work, and must also chain new networks
-		return nil
+	isBinDir := func(dir string) bool { return h.sameDir(dir, o.BinDir) }
+	known := o.runtimeStatus(ctx, h, n).CNIBinDirs
+	if len(known) == 0 {
+		hasPlugin := func(p element) bool { return p.kind != pluginName && h.there(filepath.Join(o.BinDir, p.kind)) }
+		installed := !h.kept(o.StateDir).record().Since.IsZero() // so it is known to work, and must also chain new networks
+		if installed || slices.ContainsFunc(n.list.plugins, hasPlugin) {
+			return nil
+		}
+		known = h.configuredBinDirs(n.conf)
 	}
-	return fmt.Errorf("the runtime would not find bulkhead-cni in %s: %s; nothing was changed; correct --bin-dir, or the chart value host.cniBin", dir, cause)
+	switch {
+	case len(known) == 0:
+		fmt.Fprintf(o.Out, "warning: %s has none of the plugins of %s (%s); if the runtime looks elsewhere, no container will start\n",
+			filepath.Clean(o.BinDir), n.file, n.list.kinds())
+	case !slices.ContainsFunc(known, isBinDir):
+		return fmt.Errorf("the runtime would not find bulkhead-cni in %s: the runtime uses %s; nothing was changed; %s",
+			filepath.Clean(o.BinDir), strings.Join(known, " and "), correctBinDir)
+	}
+	return nil
 }
 
-// reportedBinDirs returns the plugin directories that the daemon has read from the runtime of a network, if any.
-func (o Options) reportedBinDirs(ctx context.Context, h host, n network) []string {
+const correctBinDir = "correct --bin-dir, or the chart value host.cniBin"
+
+// errPluginNotFound means that the runtime does not see the copy that the installer has made. An upgrade of the runtime
+// can move its directory, or the link that leads to it.
+var errPluginNotFound = errors.New("the runtime does not find bulkhead-cni")
+
+// checkPluginFound asks the daemon whether the runtime finds the copied plugin.
+func (o Options) checkPluginFound(ctx context.Context, h host, n network) error {
+	if o.BinDir == "" || o.DryRun {
+		return nil
+	}
+	if s := o.runtimeStatus(ctx, h, n); s.CNIPluginMissing {
+		return fmt.Errorf("%w in %s, so it stays out of the chain; %s; if a link there has changed, restart the installer's pod",
+			errPluginNotFound, strings.Join(s.CNIBinDirs, " and "), correctBinDir)
+	}
+	return nil
+}
+
+// runtimeStatus returns the daemon's status if it describes the runtime of a network, and otherwise the zero value.
+func (o Options) runtimeStatus(ctx context.Context, h host, n network) api.Status {
 	socket, err := h.at(o.Socket)
 	if err != nil || isOfNerdctl(n.file) {
-		return nil
+		return api.Status{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, daemonWait)
 	defer cancel()
 	client := api.NewClient(socket)
 	defer client.Close()
 	s, err := client.Status(ctx)
-	if err != nil || filepath.Clean(s.CNIConfDir) != filepath.Clean(n.conf) {
-		return nil
+	if err != nil || s.CNIConfDir == "" || !h.sameDir(s.CNIConfDir, n.conf) {
+		return api.Status{}
 	}
-	return s.CNIBinDirs
+	return s
 }
 
 // configuredBinDirs returns the plugin directories of the runtimes whose configuration files name confDir.
@@ -58,9 +79,19 @@ func (h host) configuredBinDirs(confDir string) (dirs []string) {
 	found, _ := h.configuredFolders() // unreadable files are ignored
 	for _, f := range found {
 		f = folders{conf: defaultConfDir, bins: defaultBinDirs[:1]}.or(f)
-		if filepath.Clean(f.conf) == filepath.Clean(confDir) {
+		if h.sameDir(f.conf, confDir) {
 			dirs = append(dirs, f.bins...)
 		}
 	}
 	return dirs
+}
+
+// sameDir reports whether two paths of the node are equal, or lead to the same directory.
+func (h host) sameDir(a, b string) bool {
+	stat := func(path string) os.FileInfo {
+		at, _ := h.at(path)
+		info, _ := os.Stat(at) // nil differs from every file
+		return info
+	}
+	return filepath.Clean(a) == filepath.Clean(b) || os.SameFile(stat(a), stat(b))
 }

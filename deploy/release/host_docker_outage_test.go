@@ -31,7 +31,7 @@ func TestHostDockerKeepsRunning(t *testing.T) {
 	e.allRun("the loss of the wrapper", "after")
 
 	e.bootBroken()
-	e.sh("ctr run --rm --cgroup '' --rootfs /root/image other /bin/true") // another user of runc
+	e.sh("ctr run --rm --cpu-shares 0 --rootfs /root/image other /bin/true") // another user of runc
 	e.sh("rm /etc/bulkhead/bulkheadd.yaml")
 	e.allRun("the repair", "before", "after", "gateway")
 

@@ -3,14 +3,12 @@ package docker
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
 
-	"golang.org/x/sys/unix"
+	"github.com/bulkhead-firewall/bulkhead/internal/files/unixsocket"
 )
 
 // Defaults of dockerd.
@@ -58,30 +56,11 @@ func (h *host) containerd() int {
 		sockets = []string{strings.TrimPrefix(configured, "unix://")}
 	}
 	for _, socket := range sockets {
-		if pid, err := listenerOf(socket); err == nil && pid > 0 {
+		if pid, err := unixsocket.Listener(socket); err == nil {
 			return pid
 		}
 	}
 	return h.pid
-}
-
-// listenerOf returns the process that listens on a Unix socket.
-func listenerOf(socket string) (int, error) {
-	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: socket})
-	if err != nil {
-		return 0, err
-	}
-	defer conn.Close()
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return 0, err
-	}
-	var peer *unix.Ucred
-	controlErr := raw.Control(func(fd uintptr) { peer, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
-	if err = errors.Join(controlErr, err); err != nil {
-		return 0, err
-	}
-	return int(peer.Pid), nil
 }
 
 // pathOf returns the PATH with which a process was started.

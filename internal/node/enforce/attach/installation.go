@@ -31,7 +31,7 @@ func (h *Handler) newChainMonitor() *chain.Monitor {
 func (h *Handler) Chain() (confDir, problem string) { return h.chain.ConfDir, h.chain.Problem() }
 
 // PluginDirs returns the directories in which the runtime looks for plugins, if it reports them.
-func (h *Handler) PluginDirs(ctx context.Context) []string { return h.chain.BinDirs(ctx) }
+func (h *Handler) PluginDirs(ctx context.Context) chain.PluginDirs { return h.chain.PluginDirs(ctx) }
 
 // installedAt returns when Bulkhead was installed in the cluster or on this node, whichever is earlier. It is zero if
 // neither is known.

@@ -62,7 +62,9 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 	s.Warnings = append(s.Warnings, lost[:min(len(lost), desired.MaxReported)]...)
 	s.Unprotected = q.Attach.LastUnprotected()
 	s.CNIConfDir, s.Unchained = q.Attach.Chain()
-	s.CNIBinDirs = q.Attach.PluginDirs(ctx)
+	plugins := q.Attach.PluginDirs(ctx)
+	s.CNIBinDirs = plugins.Dirs
+	s.CNIPluginMissing = plugins.Missing
 	return s, nil
 }
 

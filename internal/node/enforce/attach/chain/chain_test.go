@@ -2,6 +2,7 @@ package chain
 
 import (
 	"context"
+	"errors"
 	"os"
 	"slices"
 	"strings"
@@ -91,4 +92,33 @@ func TestMonitor(t *testing.T) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	})
+}
+
+func TestDirectoriesOfTheRuntime(t *testing.T) {
+	root := t.TempDir()
+	err := os.CopyFS(root, fstest.MapFS{"snap/7/bin/bulkhead-cni": {}, "snap/7/net/10.conflist": {}, "snap/8/bin/ptp": {}})
+	if err = errors.Join(err, os.Symlink("/snap/7", root+"/snap/current")); err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range []struct {
+		name, binDir, plugins, want string
+		missing                     bool
+	}{
+		{"through a link", "/snap/7/bin", "ptp bulkhead-cni", "", false},
+		{"not chained yet", "/snap/7/bin", "ptp", "the runtime calls only ptp", false},
+		{"moved", "/snap/8/bin", "ptp bulkhead-cni", "new pods cannot start", true},
+		{"moved and unchained", "/snap/8/bin", "ptp", "start without rules: the runtime looks for plugins in /snap/8/bin", true},
+		{"not visible", "/hidden", "ptp bulkhead-cni", "may not start", false},
+	} {
+		m := Monitor{Node: Node{StateDir: t.TempDir(), ConfDir: "/snap/current/net", BinDir: "/snap/current/bin"}}
+		m.Loaded = func(context.Context) *runtimes.LoadedCNI {
+			return &runtimes.LoadedCNI{Root: root, Dir: "/snap/7/net", BinDirs: []string{tt.binDir}, Plugins: strings.Fields(tt.plugins)}
+		}
+		if got := m.check(t.Context()); !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
+			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
+		}
+		if got := m.PluginDirs(t.Context()); got.Missing != tt.missing {
+			t.Errorf("%s: got %+v", tt.name, got)
+		}
+	}
 }

@@ -4,7 +4,6 @@ package chain
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -22,13 +21,13 @@ type Node struct {
 	Loaded  func(context.Context) *runtimes.LoadedCNI
 }
 
-// check returns why new containers start without rules, or "" if they get them.
+// check returns why new containers do not start or start without rules, or "" if they get them.
 func (n Node) check(ctx context.Context) string {
 	var problem string
 	if n.ConfDir == "" {
 		problem = strings.Join(install.Gaps(n.StateDir), "; ")
-	} else if cause := n.checkPodNetwork(ctx); cause != "" {
-		problem = "bulkhead-cni is not chained, so new pods start without rules: " + cause
+	} else {
+		problem = n.checkPodNetwork(ctx)
 	}
 	if problem == "" {
 		return ""
@@ -41,16 +40,41 @@ func (n Node) check(ctx context.Context) string {
 
 // checkPodNetwork checks the configuration that the runtime has loaded, or else that in the files.
 func (n Node) checkPodNetwork(ctx context.Context) string {
-	loaded := n.Loaded(ctx)
-	switch {
+	var cause string
+	switch loaded := n.load(ctx); {
 	case loaded == nil:
-		return n.checkFiles(ctx)
-	case n.BinDir != "" && len(loaded.BinDirs) > 0 && !slices.ContainsFunc(loaded.BinDirs, func(dir string) bool { return filepath.Clean(dir) == filepath.Clean(n.BinDir) }):
-		return fmt.Sprintf("the runtime looks for plugins in %s, not %s; check the chart values host.cniConf and host.cniBin", strings.Join(loaded.BinDirs, " and "), n.BinDir)
-	case slices.Contains(loaded.Plugins, "bulkhead-cni"):
+		cause = n.checkFiles(ctx)
+	case !slices.Contains(loaded.Plugins, pluginName):
+		cause = n.whyUnchained(loaded)
+	case lacksPlugin(loaded):
+		return fmt.Sprintf("new pods cannot start until the installer has repaired the chain: it names bulkhead-cni, which is not in %s; %s",
+			strings.Join(loaded.BinDirs, " or "), checkValues)
+	case n.hasOtherBinDir(loaded):
+		return fmt.Sprintf("bulkhead-cni is chained, but %s, so new pods may not start or call an outdated plugin; %s",
+			n.otherBinDir(loaded), checkValues)
+	}
+	if cause == "" {
 		return ""
-	case filepath.Clean(loaded.Dir) != filepath.Clean(n.ConfDir):
-		return fmt.Sprintf("the runtime reads %s, not %s; check the chart values host.cniConf and host.cniBin", loaded.Dir, n.ConfDir)
+	}
+	return "bulkhead-cni is not chained, so new pods start without rules: " + cause
+}
+
+const checkValues = "check the chart values host.cniConf and host.cniBin"
+
+func (n Node) hasOtherBinDir(loaded *runtimes.LoadedCNI) bool {
+	return n.BinDir != "" && len(loaded.BinDirs) > 0 && !slices.Contains(loaded.BinDirs, n.BinDir)
+}
+
+func (n Node) otherBinDir(loaded *runtimes.LoadedCNI) string {
+	return fmt.Sprintf("the runtime looks for plugins in %s, not %s", strings.Join(loaded.BinDirs, " and "), n.BinDir)
+}
+
+func (n Node) whyUnchained(loaded *runtimes.LoadedCNI) string {
+	switch {
+	case n.hasOtherBinDir(loaded):
+		return n.otherBinDir(loaded) + "; " + checkValues
+	case loaded.Dir != n.ConfDir:
+		return fmt.Sprintf("the runtime reads %s, not %s; %s", loaded.Dir, n.ConfDir, checkValues)
 	case len(loaded.Plugins) == 0:
 		return "the runtime has loaded no network from " + loaded.Dir
 	}

@@ -26,20 +26,19 @@ type Monitor struct {
 	binDirs atomic.Pointer[[]string]
 }
 
-// BinDirs returns the directories in which the runtime looks for plugins, or nil if it does not report them. The
-// installer needs them before it chains the plugin, which may be before the first check.
-func (m *Monitor) BinDirs(ctx context.Context) []string {
+// PluginDirs describes the runtime's plugin directories. While the node has a problem the answer is fresh, because the
+// installer needs it before it chains the plugin, which may be before the first check.
+func (m *Monitor) PluginDirs(ctx context.Context) (p PluginDirs) {
 	if dirs := m.binDirs.Load(); dirs != nil && m.Problem() == "" {
-		return *dirs
+		return PluginDirs{Dirs: *dirs}
 	}
-	var dirs []string
 	if m.ConfDir != "" {
-		if loaded := m.Loaded(ctx); loaded != nil {
-			dirs = loaded.BinDirs
+		if loaded := m.load(ctx); loaded != nil {
+			p = PluginDirs{loaded.BinDirs, lacksPlugin(loaded)}
 		}
 	}
-	m.binDirs.Store(&dirs)
-	return dirs
+	m.binDirs.Store(&p.Dirs)
+	return p
 }
 
 // Problem returns why new containers start without rules, or "" if they get them.

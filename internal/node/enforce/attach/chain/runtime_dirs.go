@@ -1,0 +1,63 @@
+package chain
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	securejoin "github.com/cyphar/filepath-securejoin"
+
+	"github.com/bulkhead-firewall/bulkhead/runtimes"
+)
+
+const pluginName = "bulkhead-cni"
+
+// PluginDirs are the directories in which the runtime looks for plugins.
+type PluginDirs struct {
+	Dirs    []string // nil if the runtime does not report them
+	Missing bool     // it is certain that none of them has bulkhead-cni
+}
+
+// load queries the runtime. Directories that are the configured ones under another name get the configured name:
+// MicroK8s names them by its snap's revision, and the chart through the link "current".
+func (n Node) load(ctx context.Context) *runtimes.LoadedCNI {
+	reported := n.Loaded(ctx)
+	if reported == nil {
+		return nil
+	}
+	loaded := *reported
+	loaded.Dir = preferName(loaded.Root, loaded.Dir, n.ConfDir)
+	loaded.BinDirs = nil
+	for _, dir := range reported.BinDirs {
+		loaded.BinDirs = append(loaded.BinDirs, preferName(loaded.Root, dir, n.BinDir))
+	}
+	return &loaded
+}
+
+// preferName returns name if it leads to dir in the file system at root, and otherwise dir.
+func preferName(root, dir, name string) string {
+	a, err := securejoin.SecureJoin(root, dir)
+	b, otherErr := securejoin.SecureJoin(root, name)
+	if name != "" && (filepath.Clean(dir) == filepath.Clean(name) || err == nil && otherErr == nil && a == b) {
+		return name
+	}
+	return dir
+}
+
+// lacksPlugin reports whether the runtime cannot find bulkhead-cni. The daemon may be unable to see the runtime's
+// files, so the answer counts only if one of the directories exists.
+func lacksPlugin(loaded *runtimes.LoadedCNI) bool {
+	stat := func(path string) error {
+		path, err := securejoin.SecureJoin(loaded.Root, path)
+		if err == nil {
+			_, err = os.Stat(path)
+		}
+		return err
+	}
+	exists := func(dir string) bool { return stat(dir) == nil }
+	mayHavePlugin := func(dir string) bool { return !errors.Is(stat(filepath.Join(dir, pluginName)), fs.ErrNotExist) }
+	return loaded.Root != "" && slices.ContainsFunc(loaded.BinDirs, exists) && !slices.ContainsFunc(loaded.BinDirs, mayHavePlugin)
+}
