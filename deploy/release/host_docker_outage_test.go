@@ -13,6 +13,7 @@ import (
 
 // TestHostDockerKeepsRunning checks after each event that every container runs that would run without Bulkhead.
 func TestHostDockerKeepsRunning(t *testing.T) {
+	t.Parallel()
 	e := estate{boot(t)}
 	e.prepare()
 	e.sh(runSleeper("before") + runSleeper("sidecar", "--network container:before"))
@@ -45,6 +46,7 @@ func TestHostDockerKeepsRunning(t *testing.T) {
 
 // TestHostDockerUpgrade upgrades from v0.4.0, whose containers name the runtime bulkhead. BULKHEAD_OLD_BIN has its programs.
 func TestHostDockerUpgrade(t *testing.T) {
+	t.Parallel()
 	e := estate{boot(t)}
 	e.prepare()
 	if err := os.CopyFS(filepath.Join(e.dir, "share/old"), os.DirFS(os.Getenv("BULKHEAD_OLD_BIN"))); err != nil {
