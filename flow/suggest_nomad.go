@@ -5,6 +5,9 @@ import "github.com/bulkhead-firewall/bulkhead/identity"
 // Nomad draws the ports of each allocation from this range (the defaults of min_dynamic_port and max_dynamic_port).
 const nomadFirst, nomadLast = 20000, 32000
 
+var portPerAllocation = inferred("nomad-port",
+	"Nomad picks a new port for each allocation; map it to a fixed one with `to`, unless it is static.")
+
 // scheduledPorts returns the edges to ports that Nomad chose. A task listens on such a port unless its job maps the port
 // to a fixed one. A static port looks the same until a second allocation has used it.
 func scheduledPorts(edges []*Edge, v *identity.View) (out []*Edge) {

@@ -38,8 +38,7 @@ func (s *suggester) findDynamicPorts(edges []*Edge) {
 	var unsettled []*Edge
 	s.dynamic, unsettled = classifyPorts(edges, s.view, s.declared)
 	for _, e := range scheduledPorts(edges, s.view) {
-		const reason = "Nomad picks a new port for each allocation; map it to a fixed one with `to`, unless it is static."
-		s.dynamic[e] = dynamicPort{portRange{e.Protocol, nomadFirst, nomadLast}, reason}
+		s.dynamic[e] = dynamicPort{portRange{e.Protocol, nomadFirst, nomadLast}, portPerAllocation}
 	}
 	if s.ObservedOnly {
 		clear(s.dynamic)
