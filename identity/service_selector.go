@@ -117,6 +117,9 @@ func intersect(a, b Labels) Labels {
 // that name the application and its component, and the smallest sufficient set of labels.
 func (c *selectorSearch) byStableLabels() (Labels, bool) {
 	named := c.ownerLabels()
+	if component := partLabels[0]; len(named) == 0 && c.stable[component] == c.service.Name {
+		named[component] = c.service.Name // without an installation label, the name alone also matches other charts of this software
+	}
 	for _, key := range c.keysWithName() {
 		if named[key] = c.service.Name; c.isUnique(named) {
 			return named, true

@@ -120,6 +120,9 @@ var namespaces = map[string][]entry{
 		{deployment("reviews-v1", "app=reviews version=v1"), "reviews-v1", "app=reviews,version=v1", "app=reviews,version=v1"},
 		{deployment("reviews-v2", "app=reviews version=v2"), "reviews-v2", "app=reviews,version=v2", "app=reviews,version=v2"},
 	},
+	"a component that is named after its software": {
+		{deployment("queue", "@name=queue @component=queue"), "queue", "@component=queue,@name=queue", "@component=queue,@name=queue"},
+	},
 	"workflows": {
 		{kind: podOf("report-RUN-query-1837465020", "report-RUN", "flows.example.io/workflow=report-RUN"), service: "report"},
 		{kind: podOf("sync-RUN-main", "sync-RUN", "flows.example.io/workflow=sync-RUN", "1767225600", "1767312000", "1767398400"), service: "sync"},
