@@ -9,7 +9,11 @@ func (ix *Index) KeptService(w *Workload) Service {
 	}
 	for _, owner := range possibleOwners(w) {
 		former := serviceNamed(w.Namespace, nameOfRun(w.Name, owner, w.Labels))
-		if former == w.Service || ix.registry.of(former) == nil {
+		if former == w.Service {
+			continue
+		}
+		// A service without labels has that name only because the workload's labels were not known yet.
+		if r := ix.registry.of(former); r == nil || len(r.Labels) == 0 && len(w.Labels) > 0 {
 			continue
 		}
 		if serviceNamed(w.Namespace, lastingName(w.Name, owner, w.Labels)) == w.Service {

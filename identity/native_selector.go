@@ -105,7 +105,7 @@ func (c *selectorSearch) differsInRandomPart(other Service) bool {
 func (c *selectorSearch) mayBeRenamed(other Service) bool {
 	own := c.facts[c.service]
 	its := c.facts[other]
-	if own.runs || its.runs || own.running && its.running {
+	if !own.controlled || !its.controlled || own.runs || its.runs || own.running && its.running {
 		return false
 	}
 	return maps.Equal(c.templateLabels(c.service), c.templateLabels(other))

@@ -77,6 +77,19 @@ func (r *Remembered) changeLabels(from Labels, added, varying []string) {
 	}
 }
 
+// PortableLabels returns the labels for a record that has no place for Varying, such as gossip's. The varying labels that
+// reveal the kind of controller are included with a placeholder. No selector uses their values.
+func (r *Remembered) PortableLabels() Labels {
+	out := Labels{}
+	maps.Copy(out, r.Labels)
+	for _, key := range r.Varying {
+		if perWorkload[key] && (isControllerLabel(key) || key == "job-name") {
+			out[key] = "varies"
+		}
+	}
+	return out
+}
+
 // areRenamed reports whether new labels lack a key that named the application or its installation, or have nothing in
 // common with the old ones.
 func areRenamed(old, now Labels) bool {

@@ -9,17 +9,11 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// SelectorOf returns a selector for the current and future workloads of a service that matches no other service in the
+// Of returns a selector for the current and future workloads of a service that matches no other service in the
 // namespace. It uses only the workloads' own labels, as a NetworkPolicy must, and remembered ones if no workload runs.
-// order lists the preferred labels; nil means [DefaultLabelOrder].
 //
 // If no such selector exists, exact is false and the selector has the stable labels that the workloads share. It is empty
 // if there are none.
-func (v *View) SelectorOf(s Service, order []string) (sel metav1.LabelSelector, exact bool) {
-	return v.Selectors(s.Namespace, order).Of(s)
-}
-
-// Of is like [View.SelectorOf] for a service of the indexed namespace.
 func (x *Selectors) Of(s Service) (sel metav1.LabelSelector, exact bool) {
 	c := x.newSearch(s)
 	if labels, ok := c.byStableLabels(); ok {
@@ -48,11 +42,17 @@ func (x *Selectors) newSearch(s Service) *selectorSearch {
 	c := &selectorSearch{Selectors: x, service: s, stable: x.stableLabels(s), version: Labels{}}
 	for key, value := range x.shared(s) {
 		_, stable := c.stable[key]
-		if !stable && isCandidate(key, value) && isInName(value, s.Name) {
+		if !stable && isCandidate(key, value) && isInName(key, value, s.Name) {
 			c.version[key] = value
 		}
 	}
 	return c
+}
+
+// isInName reports whether a label is part of a service's name, as version=v2 is of reviews-v2, and shard=0 of db-shard0.
+func isInName(key, value, service string) bool {
+	value = strings.ReplaceAll(value, ".", "-")
+	return hasParts(service, value) || hasParts(service, key[strings.LastIndexByte(key, '/')+1:]+value)
 }
 
 // isCandidate reports whether a label can be part of a selector at all.

@@ -3,7 +3,6 @@ package identity
 import (
 	"hash/fnv"
 	"slices"
-	"strings"
 )
 
 // Twins lists the other long-running services of a namespace whose pod templates have the same lasting labels as those of
@@ -22,11 +21,11 @@ func (ix *Index) Twins(s Service) []Service {
 // maxTwins limits the services that are indexed for one template.
 const maxTwins = 64
 
-// templateHash returns a hash of the namespace and of the labels that outlast a release. It is zero for runs, and for a
-// service whose labels neither name an application nor serve as the selector of a controller.
+// templateHash returns a hash of the namespace and of the labels that outlast a release. It is zero unless a
+// controller of long-running workloads selects the service by such labels.
 func (r *Remembered) templateHash() uint64 {
 	controlled := hasControllerLabels(r.Labels) || slices.ContainsFunc(r.Varying, isControllerLabel)
-	if r.Runs || !controlled && r.Application().Name == "" {
+	if r.Runs || !controlled {
 		return 0
 	}
 	h := fnv.New64a()
@@ -34,7 +33,7 @@ func (r *Remembered) templateHash() uint64 {
 	lasting := false
 	for _, key := range sortedKeys(r.Labels) {
 		value := r.Labels[key]
-		if isCandidate(key, value) && (isStable(key, r.Labels) || isInName(value, r.Name)) {
+		if isCandidate(key, value) && (isStable(key, r.Labels) || isInName(key, value, r.Name)) {
 			h.Write([]byte("\x00" + key + "=" + value))
 			lasting = true
 		}
@@ -43,11 +42,6 @@ func (r *Remembered) templateHash() uint64 {
 		return 0
 	}
 	return h.Sum64()
-}
-
-// isInName reports whether the value of a label is part of a service's name, as "v2" is of "reviews-v2".
-func isInName(value, service string) bool {
-	return hasParts(service, strings.ReplaceAll(value, ".", "-"))
 }
 
 func (m *registry) indexTemplateLocked(r *Remembered) {

@@ -123,6 +123,10 @@ var namespaces = map[string][]entry{
 	"a component that is named after its software": {
 		{deployment("queue", "@name=queue @component=queue"), "queue", "@component=queue,@name=queue", "@component=queue,@name=queue"},
 	},
+	"shards": {
+		{deployment("db-shard0", "app=db shard=0"), "db-shard0", "app=db,shard=0", "app=db,shard=0"},
+		{deployment("db-shard1", "app=db shard=1"), "db-shard1", "app=db,shard=1", "app=db,shard=1"},
+	},
 	"workflows": {
 		{kind: podOf("report-RUN-query-1837465020", "report-RUN", "flows.example.io/workflow=report-RUN"), service: "report"},
 		{kind: podOf("sync-RUN-main", "sync-RUN", "flows.example.io/workflow=sync-RUN", "1767225600", "1767312000", "1767398400"), service: "sync"},
@@ -274,8 +278,8 @@ func TestKeptService(t *testing.T) {
 		"hello-00001-deployment": deployment("hello-RUN-deployment", "revision=hello-RUN service-id=hello", "00001", "00002"),
 	} {
 		ix := NewIndex("n1")
-		ix.Remember([]Remembered{{Namespace: "shop", Name: stored}})
 		running := k.workload(0)
+		ix.Remember([]Remembered{{Namespace: "shop", Name: stored, Labels: running.Labels}})
 		next := k.workload(1)
 		ix.Upsert(running)
 		if got := ix.View().Workload(running.ID).Service.Name; got != stored {
@@ -314,5 +318,26 @@ func TestLabelValue(t *testing.T) {
 			t.Errorf("%q: value %q", name, value)
 		}
 		seen[value] = true
+	}
+}
+
+// A node that only hears of an ended service can tell a Job from a renamed Deployment.
+func TestPortableLabels(t *testing.T) {
+	there := NewIndex("n1")
+	for run := range 2 {
+		there.Upsert(cronJob("cleanup", "app=web").workload(run))
+		there.Upsert(deployment("old", "app=web").workload(run))
+	}
+	here := NewIndex("n2")
+	for _, r := range there.Services() {
+		here.Hear(Remembered{Namespace: r.Namespace, Name: r.Name, Labels: r.PortableLabels()})
+	}
+	renamed := deployment("new", "app=web").workload(0)
+	here.Upsert(renamed)
+	if got := here.Twins(renamed.Service); len(got) != 1 || got[0].Name != "old" {
+		t.Errorf("twins: %v", got)
+	}
+	if got := selectorText(t, here.View().NativeSelectorOf(Service{"shop", "cleanup"}, nil)); got != ServiceLabel+"=cleanup" {
+		t.Errorf("the Job is selected by %s", got)
 	}
 }

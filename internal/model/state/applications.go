@@ -82,7 +82,8 @@ func (m *Modes) IgnoredApplication(s identity.Service) string {
 }
 
 // LostModes returns a warning for each running service that has a weaker mode than another release of the same
-// program, as after a blue/green deployment. Giving the service its own mode clears the warning.
+// program, as after a blue/green deployment, or that only borrows its mode.
+// Giving the service its own mode clears the warning.
 func (m *Modes) LostModes(view *identity.View) map[identity.Service]string {
 	strictest := map[identity.Program]identity.Service{}
 	for _, s := range m.Named() {
@@ -97,10 +98,13 @@ func (m *Modes) LostModes(view *identity.View) map[identity.Service]string {
 	out, checked := map[identity.Service]string{}, map[identity.Service]bool{}
 	for _, w := range view.Workloads {
 		s := w.Service
-		if len(strictest) == 0 || checked[s] {
+		if checked[s] {
 			continue
 		}
 		checked[s] = true
+		if text := m.borrowedMode(s); text != "" {
+			out[s] = text
+		}
 		_, annotated := m.Labels[s.Namespace][s.Name]
 		if r := m.catalog.Remembered(s); r != nil && m.OwnOf(s) == nil && !annotated {
 			if other, ok := strictest[r.Program()]; ok && m.Of(other) > m.Of(s) {

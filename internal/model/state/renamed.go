@@ -36,6 +36,22 @@ func (m *Modes) withTwinAnnotations(s identity.Service, own Resolved) Resolved {
 	return own
 }
 
+// borrowedMode returns a warning if a service has its mode only because of a twin, or "". A node that joins after the twin
+// has ended may never learn of it.
+func (m *Modes) borrowedMode(s identity.Service) string {
+	mode := m.Of(s)
+	_, annotated := m.Labels[s.Namespace][s.Name]
+	if annotated || m.OwnOf(s) != nil || m.OwnOf(m.Follows(s)) != nil || mode <= m.defaultOf(s.Namespace) {
+		return ""
+	}
+	for _, twin := range m.catalog.Twins(s) {
+		if _, annotated := m.Labels[s.Namespace][twin.Name]; (annotated || m.OwnOf(twin) != nil) && m.Of(twin) == mode {
+			return fmt.Sprintf("%s is in mode %s because it has the labels of %s; make that permanent: bulkhead mode %[1]s %[2]s", s, mode, twin)
+		}
+	}
+	return ""
+}
+
 // OrphanedPolicies returns a warning for each policy that selects no workload while an enforced service of its namespace
 // lacks a policy, as after a change of labels or a rename. A policy for a service that may run again is not reported.
 func (s *State) OrphanedPolicies(now time.Time) (out []string) {

@@ -26,9 +26,9 @@ func TestRenamedServiceKeepsItsMode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			ix := identity.NewIndex("n1")
-			old := startPod(ix, "a", "shop-web", identity.Labels{"app": "web", "chart": "shop-1.0"})
-			renamed := startPod(ix, "b", "shop-frontend", identity.Labels{"app": "web", "chart": "shop-2.0"})
-			sibling := startPod(ix, "c", "shop-admin", identity.Labels{"app": "web", "tier": "admin"})
+			old := startPod(ix, "a", "shop-web", identity.Labels{"app": "web", "chart": "shop-1.0", "pod-template-hash": "a"})
+			renamed := startPod(ix, "b", "shop-frontend", identity.Labels{"app": "web", "chart": "shop-2.0", "pod-template-hash": "b"})
+			sibling := startPod(ix, "c", "shop-admin", identity.Labels{"app": "web", "tier": "admin", "pod-template-hash": "c"})
 			job := startPod(ix, "d", "shop-hook", identity.Labels{"app": "web", "job-name": "shop-hook"})
 			ix.Withdraw("a", identity.SourceCNI)
 			m := NewModes(Config{Default: policy.AlertMode}, ix)
@@ -43,6 +43,9 @@ func TestRenamedServiceKeepsItsMode(t *testing.T) {
 			want(renamed, policy.AlertMode)
 			set(m, old, policy.Enforce)
 			want(renamed, policy.Enforce)
+			if got := m.LostModes(ix.View())[renamed]; !strings.Contains(got, "bulkhead mode shop/shop-frontend enforce") {
+				t.Errorf("the warning about the borrowed mode: %q", got)
+			}
 			want(sibling, policy.AlertMode)
 			want(job, policy.AlertMode)
 			set(m, renamed, policy.Learn)

@@ -66,7 +66,8 @@ func (p *Publisher) lostEdges(o *servicegraph.Object, lacking func(*flow.Edge) b
 	}
 	for _, s := range o.Graph.Services {
 		if len(out) > 0 && len(s.Labels) > 0 {
-			p.Index.Hear(identity.Remembered{Namespace: s.Namespace, Name: s.Name, Labels: s.Labels, Last: o.Graph.Updated})
+			p.Index.Hear(identity.Remembered{Namespace: s.Namespace, Name: s.Name, Labels: s.Labels, Last: o.Graph.Updated,
+				ServiceAccount: s.ServiceAccount})
 		}
 	}
 	return out

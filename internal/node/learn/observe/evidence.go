@@ -175,7 +175,8 @@ func (ob *Observer) rememberAccepted(edges []flow.Edge, jobs []identity.Workload
 	}
 	for _, w := range jobs {
 		if accepted[w.Service] {
-			ob.index.Hear(identity.Remembered{Namespace: w.Namespace, Name: w.Service.Name, Labels: w.Labels, Last: ob.now()})
+			ob.index.Hear(identity.Remembered{Namespace: w.Namespace, Name: w.Service.Name, Labels: w.Labels, Last: ob.now(),
+				ServiceAccount: w.ServiceAccount})
 		}
 	}
 }

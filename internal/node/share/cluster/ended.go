@@ -42,7 +42,7 @@ func (c *Member) publishEnded() {
 	now := map[string][]byte{}
 	for _, r := range c.endedServices(maxEnded) {
 		value, err := encodeEndpoint(&identity.Workload{
-			Namespace: r.Namespace, Name: r.Name, Service: r.Service(), ServiceAccount: r.ServiceAccount, Labels: r.Labels,
+			Namespace: r.Namespace, Name: r.Name, Service: r.Service(), ServiceAccount: r.ServiceAccount, Labels: r.PortableLabels(),
 		})
 		if err == nil {
 			now[endedKey+r.Service().String()] = value

@@ -1,0 +1,8 @@
+package identity
+
+import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+// SelectorOf is like [Selectors.Of] for a single service. order lists the preferred labels; nil means [DefaultLabelOrder].
+func (v *View) SelectorOf(s Service, order []string) (sel metav1.LabelSelector, exact bool) {
+	return v.Selectors(s.Namespace, order).Of(s)
+}
