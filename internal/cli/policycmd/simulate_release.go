@@ -3,12 +3,14 @@ package policycmd
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/release"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
@@ -17,6 +19,8 @@ type checkedRelease struct {
 	*release.Report
 	Written []string `json:"written,omitempty"` // files
 	Next    string   `json:"next,omitempty"`
+
+	wrote bool // the directory has the missing rules now
 }
 
 // simulateFiles previews the policies in the files, and checks the release that they deploy.
@@ -89,9 +93,23 @@ func (a *app) checkRelease(ctx context.Context, manifests *release.Manifests, o 
 	out := &checkedRelease{Report: report}
 	if report.Fixable() && o.out != "" {
 		out.Written, err = report.Write(o.out)
-		out.Next = a.Suggest("bulkhead policy apply -f " + quote.Shell(o.out))
+		out.wrote = true
+		out.Next = a.applyCommand(o.out)
 	}
 	return out, err
+}
+
+// applyCommand returns the command that applies a directory, or "" if a policy in it leaves the namespace to the user.
+func (a *app) applyCommand(dir string) string {
+	written, err := a.readRelease([]string{dir})
+	unplaced := func(d kube.Document) bool { return !strings.Contains(d.Name, "/") }
+	switch {
+	case err != nil || a.Namespace() != "" && slices.ContainsFunc(written.Inventory.Policies, unplaced):
+		return ""
+	case a.Kube != nil:
+		return "kubectl apply -f " + quote.Shell(dir)
+	}
+	return "bulkhead policy apply -f " + quote.Shell(dir)
 }
 
 func (a *app) printRelease(r *checkedRelease) {
@@ -124,7 +142,7 @@ func (a *app) printRelease(r *checkedRelease) {
 		cli.Plural(len(r.Lost), "workload would lose its policy", "workloads would lose their policy"), len(r.Open))
 	if r.Next != "" {
 		fmt.Fprintf(a.Out, "next: %s\n", r.Next)
-	} else if r.Fixable() {
+	} else if r.Fixable() && !r.wrote {
 		fmt.Fprintln(a.Out, "to write the missing rules, add: --out DIRECTORY")
 	}
 }

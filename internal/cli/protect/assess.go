@@ -31,6 +31,7 @@ func assess(f *facts, o *Options) *Report {
 			}
 		} else {
 			s.Blockers, r.Notes = inactive(m), append(r.Notes, f.enforcedNotes(m)...)
+			r.Notes = append(r.Notes, f.unseenNotes(m)...)
 		}
 		r.Services = append(r.Services, s)
 	}
@@ -107,6 +108,7 @@ func (f *facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
 		run := fmt.Sprintf("kubectl -n %s create job %s --from=cronjob/%s", quote.Shell(namespace), quote.Shell(name+declared.ManualSuffix), quote.Shell(name))
 		return []Blocker{{Risk: riskJob, Reason: "no connection of this CronJob was seen; run it once", Commands: []string{run}}}
 	}
+	out = f.unseenBlockers(m)
 	l := f.learning[m.Service]
 	if !l.StartSeen && (m.Workloads > 0 || l.EnoughTraffic) { // a stopped service with little traffic has another remedy below
 		out = append(out, Blocker{Risk: riskStart, Reason: "its start was not seen, so connections that it only makes then are missing", Commands: f.restart(m.Service, o.Kubernetes)})

@@ -18,6 +18,7 @@ import (
 func Command(env *cli.Env) *cobra.Command {
 	var o Options
 	var answers []string
+	var routes, prune bool
 	cmd := &cobra.Command{
 		Use:   "protect [SERVICE... | --namespace NAMESPACE | -A]",
 		Short: "Take services from learning to enforcement, one safe step at a time",
@@ -65,6 +66,9 @@ The exit code is 0 if every service is enforced, and 4 if steps remain.`,
 			if o.Answers, err = proposal.Parse(answers); err != nil {
 				return cli.Usage(cmd, "--answer %v", err)
 			}
+			if o.Only, err = chooseOffer(routes, prune, &o, env.Kube != nil); err != nil {
+				return cli.Usage(cmd, "%v", err)
+			}
 			if err := checkScope(cmd, env, &o, args); err != nil {
 				return err
 			}
@@ -83,6 +87,8 @@ The exit code is 0 if every service is enforced, and 4 if steps remain.`,
 	f.StringSliceVar(&answers, "answer", nil, "answer a question: QUESTION=CHOICE")
 	f.BoolVar(&o.Details, "details", false, "list every rule of a step with its evidence")
 	f.BoolVar(&o.Close, "close", false, "when all services are enforced, also isolate the namespace's future services")
+	f.BoolVar(&routes, "routes", false, "only allow the calls that Ingresses and Gateway API routes declare")
+	f.BoolVar(&prune, "prune", false, "only remove the rules for namespaces that do not exist")
 	f.StringVar(&o.Out, "out", "", "write the steps to files in this directory instead of applying them")
 	f.DurationVar(&o.Trial, "trial", 0, "let the named services make new calls for this long (1s to 168h)")
 	f.BoolVar(&o.Yes, "yes", false, "take the steps without confirmation")

@@ -21,6 +21,7 @@ type facts struct {
 	review    api.Review
 	workloads []api.Workload
 	emergency bool
+	unseen    map[string]unseenServices // by Compose project
 }
 
 // activePolicy is a policy or a shadow.
@@ -54,6 +55,7 @@ func load(ctx context.Context, c *api.Client) (*facts, error) {
 	if f.workloads, err = c.Workloads(ctx); err != nil {
 		return nil, err
 	}
+	f.unseen = f.findUnseen()
 	status, err := c.Status(ctx)
 	f.emergency = status.Emergency != nil
 	return f, err

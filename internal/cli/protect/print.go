@@ -117,6 +117,10 @@ func (r *run) printStep(step *Step) {
 		text = fmt.Sprintf("let %s make new calls until %s (%s)", services, cli.Date(*step.Until), cli.Until(step.Until))
 	case EndTrial:
 		text = "delete the expired policies of the trial of " + services
+	case Routes:
+		text = "allow the declared routes in " + policyNames(step.change.docs)
+	case Prune:
+		text = "remove the rules for namespaces that do not exist from " + policyNames(step.change.docs)
 	case Close:
 		text = fmt.Sprintf("close %s for future services, with the policy %s", r.opts.Namespace, step.change.docs[0].key.Name)
 	}

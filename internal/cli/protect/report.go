@@ -77,6 +77,8 @@ const (
 	Enforce   Action = "enforce" // set mode enforce
 	Promote   Action = "promote" // replace shadows by active policies
 	Close     Action = "close"   // deny everything that no policy of the namespace allows
+	Routes    Action = "routes"  // allow the calls that Ingresses and Gateway API routes declare
+	Prune     Action = "prune"   // remove the rules for namespaces that do not exist
 
 	StartTrial Action = "trial"     // let services make new calls for a limited time
 	EndTrial   Action = "end-trial" // delete the policies of trials that have ended

@@ -27,6 +27,7 @@ type Options struct {
 	Yes    bool     // take the steps without confirmation
 	Close  bool     // close the namespace without an offer
 	Out    string   // write files to this directory instead of applying
+	Only   Action   // take only this offered step
 
 	Answers proposal.Answers // to questions, by their ID
 	Details bool             // print every rule of a step with its evidence
@@ -64,6 +65,10 @@ func Run(ctx context.Context, env *cli.Env, o Options) (*Report, error) {
 		err := r.startTrial(ctx)
 		return r.report, err
 	}
+	if o.Only != "" {
+		err := r.takeOnly(ctx)
+		return r.report, err
+	}
 	if err := r.refresh(ctx); err != nil {
 		return nil, err
 	}
@@ -88,6 +93,9 @@ func Run(ctx context.Context, env *cli.Env, o Options) (*Report, error) {
 		if err := r.take(ctx, step); err != nil {
 			return nil, err
 		}
+	}
+	if err := r.makeOffers(ctx); err != nil {
+		return nil, err
 	}
 	if err := r.offerClosing(ctx); err != nil {
 		return nil, err

@@ -21,7 +21,7 @@ func (r *run) undo(ctx context.Context, step *Step, result api.ApplyResult) stri
 		return fmt.Sprintf("bulkhead policy rollback %d", result.Generation-1)
 	}
 	c := step.change
-	if step.Action == Update || step.Action == Revise {
+	if slices.Contains([]Action{Update, Revise, Routes, Prune}, step.Action) {
 		return r.rollback(ctx, c.docs)
 	}
 	var commands []string

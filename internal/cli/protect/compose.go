@@ -1,0 +1,133 @@
+package protect
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"sigs.k8s.io/yaml"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+// Labels that Compose sets on containers.
+const (
+	composeProject   = "com.docker.compose.project"
+	composeService   = "com.docker.compose.service"
+	composeDependsOn = "com.docker.compose.depends_on" // SERVICE:CONDITION:RESTART,...
+	composeFiles     = "com.docker.compose.project.config_files"
+	composeDirectory = "com.docker.compose.project.working_dir"
+)
+
+// maxComposeFile limits the size of a Compose file that is read, in bytes.
+const maxComposeFile = 4 << 20
+
+// recreateProject also starts services whose containers were removed. The user runs it like any deployment, because only
+// they know its directory and variables.
+const recreateProject = "docker compose up -d --force-recreate"
+
+// unseenServices are the services of a Compose project that never ran under Bulkhead, such as a migration that ended
+// before the installation. Their calls would be denied at the next deployment.
+type unseenServices []string
+
+// findUnseen compares the known services of each project with those that its containers depend on, and with those in
+// its files if they are readable here.
+func (f *facts) findUnseen() map[string]unseenServices {
+	containers := map[string][]api.Workload{}
+	for _, w := range f.workloads {
+		if project := w.Labels[composeProject]; project != "" {
+			containers[project] = append(containers[project], w)
+		}
+	}
+	out := map[string]unseenServices{}
+	for project, list := range containers {
+		starts := servicesInFiles(list[0].Labels)
+		for _, w := range list {
+			for entry := range strings.SplitSeq(w.Labels[composeDependsOn], ",") {
+				name, _, _ := strings.Cut(entry, ":")
+				if _, inFiles := starts[name]; name != "" && !inFiles {
+					starts[name] = true
+				}
+			}
+		}
+		maps.DeleteFunc(starts, func(name string, does bool) bool { return !does || f.hasSeen(project, name, list) })
+		if len(starts) > 0 {
+			out[project] = slices.Sorted(maps.Keys(starts))
+		}
+	}
+	return out
+}
+
+func (f *facts) hasSeen(project, name string, containers []api.Workload) bool {
+	return slices.ContainsFunc(containers, func(w api.Workload) bool { return w.Labels[composeService] == name }) ||
+		slices.ContainsFunc(f.modes, func(m api.ServiceMode) bool {
+			_, service := split(m.Service)
+			return m.Project == project && (service == project+"-"+name || service == project+"."+name)
+		})
+}
+
+// servicesInFiles reports for each service in a project's files whether "up" starts it with a network of its own.
+func servicesInFiles(labels map[string]string) map[string]bool {
+	starts := map[string]bool{}
+	for path := range strings.SplitSeq(labels[composeFiles], ",") {
+		if !filepath.IsAbs(path) {
+			path = filepath.Join(labels[composeDirectory], path)
+		}
+		var file struct {
+			Services map[string]struct {
+				Profiles    []string
+				NetworkMode string `json:"network_mode"`
+				Scale       any
+				Deploy      struct{ Replicas any }
+			}
+		}
+		if yaml.Unmarshal(readSmall(path), &file) != nil {
+			continue
+		}
+		for name, s := range file.Services {
+			mode, _, _ := strings.Cut(s.NetworkMode, ":")
+			idle := len(s.Profiles) > 0 || fmt.Sprint(s.Scale) == "0" || fmt.Sprint(s.Deploy.Replicas) == "0"
+			earlier, found := starts[name]
+			starts[name] = (earlier || !found) && !idle && !slices.Contains([]string{"host", "none", "service", "container"}, mode)
+		}
+	}
+	return starts
+}
+
+// readSmall returns nil unless path is a readable regular file of a reasonable size.
+func readSmall(path string) []byte {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxComposeFile {
+		return nil
+	}
+	data, _ := os.ReadFile(path)
+	return data
+}
+
+// unseenBlockers returns a blocker if the project of a service has services that were never seen.
+func (f *facts) unseenBlockers(m api.ServiceMode) []Blocker {
+	unseen, found := f.unseen[m.Project]
+	if !found {
+		return nil
+	}
+	restart := "docker compose -p " + quote.Shell(m.Project) + " restart"
+	for _, name := range unseen {
+		restart += " " + quote.Shell(name)
+	}
+	return []Blocker{{Risk: riskJob, Reason: unseen.describe(m.Project), Commands: []string{restart, recreateProject}}}
+}
+
+// unseenNotes describes the same for a service that is enforced already.
+func (f *facts) unseenNotes(m api.ServiceMode) []string {
+	if unseen, found := f.unseen[m.Project]; found {
+		return []string{unseen.describe(m.Project) + "; check them with: docker compose config | bulkhead policy simulate -f -"}
+	}
+	return nil
+}
+
+func (u unseenServices) describe(project string) string {
+	return quote.Text(fmt.Sprintf("the project %s has services that were never seen, so their calls would be denied: %s", project, list(u)))
+}

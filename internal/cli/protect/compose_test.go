@@ -1,0 +1,53 @@
+package protect
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+func TestUnseenComposeServices(t *testing.T) {
+	dir := t.TempDir()
+	const file = `
+x-base: &base {image: a}
+services:
+  web: *base
+  seed: {<<: *base}
+  migrate: {}
+  debug: {profiles: [tools]}
+  agent: {network_mode: host}
+  spare: {deploy: {replicas: 0}}`
+	if err := os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte(file), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	web := api.ServiceMode{Service: "default/mig-web", Project: "mig", Workloads: 1}
+	for name, row := range map[string]struct {
+		file  string
+		ended []api.ServiceMode
+		want  []string
+	}{
+		"only the labels": {"missing.yaml", nil, []string{"migrate"}},
+		"with the file":   {"compose.yaml", nil, []string{"migrate", "seed"}},
+		"after a run":     {"missing.yaml", []api.ServiceMode{{Service: "default/mig-migrate", Project: "mig"}}, nil},
+	} {
+		f := &facts{modes: append(row.ended, web), workloads: []api.Workload{{Service: web.Service, Labels: map[string]string{
+			composeProject: "mig", composeService: "web", composeDirectory: dir, composeFiles: row.file,
+			composeDependsOn: "migrate:service_completed_successfully:false",
+		}}}}
+		f.unseen = f.findUnseen()
+		if got := f.unseen["mig"]; !slices.Equal(got, row.want) {
+			t.Errorf("%s: got %q, want %q", name, got, row.want)
+		}
+		report := assess(f, &Options{Selects: func(string) bool { return true }, Accept: []string{riskStart, riskTraffic}})
+		blocked := slices.ContainsFunc(report.Services[0].Blockers, func(b Blocker) bool {
+			return strings.Contains(b.Reason, "migrate") && b.Commands[0] == "docker compose -p mig restart "+strings.Join(row.want, " ")
+		})
+		if blocked != (row.want != nil) {
+			t.Errorf("%s: got the blockers %+v", name, report.Services[0].Blockers)
+		}
+	}
+}

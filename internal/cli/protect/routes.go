@@ -1,0 +1,126 @@
+package protect
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/allow"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// routeCall is a call from the controller of a route to one of its backends.
+type routeCall struct {
+	api.Edge
+	route   string // its kind and name
+	backend api.RouteBackend
+}
+
+// routeCalls returns the calls of the routes that concern the run, except those that were refused, and notes on the
+// routes that could not be checked.
+func (r *run) routeCalls(ctx context.Context) (calls []routeCall, notes []string, err error) {
+	list, err := r.env.RawClient().Routes(ctx)
+	if api.HasCode(err, api.NotFound) {
+		return nil, []string{"routes were not checked, because the daemons are older than this program"}, nil
+	}
+	notes = list.Notes
+	for _, route := range list.Routes {
+		for _, b := range route.Backends {
+			e := api.Edge{Client: route.Controller, Server: b.Server, Protocol: b.Protocol, Port: b.Port}
+			switch {
+			case b.Refused || route.Namespace != r.opts.Namespace && !r.opts.Selects(e.Server) && !r.opts.Selects(e.Client):
+			case route.Controller == "":
+				notes = append(notes, quote.Text(route.Note))
+			case !slices.ContainsFunc(calls, func(c routeCall) bool { return sameEdge(c.Edge, e) }):
+				calls = append(calls, routeCall{Edge: e, route: route.Kind + " " + route.Namespace + "/" + route.Name, backend: b})
+			}
+		}
+	}
+	slices.Sort(notes)
+	return calls, slices.Compact(notes), err
+}
+
+// routesStep adds the rules that the routes lack, at both ends.
+func (r *run) routesStep(ctx context.Context) (*Step, string, error) {
+	calls, notes, err := r.routeCalls(ctx)
+	if err != nil {
+		return nil, "", err
+	}
+	step := &Step{Action: Routes, State: Planned}
+	var c change
+	for _, call := range calls {
+		if call.backend.Obstacle != "" {
+			notes = append(notes, quote.Text(fmt.Sprintf("policies deny the %s: %s", call.route, call.backend.Obstacle)))
+		}
+		for _, rule := range call.backend.Rules {
+			if err := r.addRule(&c, rule); err != nil {
+				return nil, "", err
+			}
+		}
+		if len(call.backend.Rules) > 0 {
+			step.Rules = append(step.Rules, api.ProposedRule{
+				Service: call.Server, Direction: policy.Ingress.String(), Basis: api.BasisAccepted, Reason: "route",
+				Text: "Declared by the " + call.route + ".", Peer: call.Client, Ports: []string{cli.PortOf(call.Protocol, call.Port)},
+			})
+		}
+	}
+	r.report.Notes = append(r.report.Notes, notes...)
+	r.undecided = r.undecided || r.opts.Only == Routes && len(notes) > 0
+	if len(c.docs) == 0 {
+		return nil, "", nil
+	}
+	step.setChange(c)
+	return step, "policies deny " + cli.Plural(len(step.Rules), "backend of a route", "backends of routes"), nil
+}
+
+// addRule adds a rule to the document of its policy, which begins as the active policy if there is one.
+func (r *run) addRule(c *change, rule api.RouteRule) error {
+	key := policy.Key(rule.PolicyName)
+	i := slices.IndexFunc(c.docs, func(d document) bool { return d.key == key })
+	if i < 0 {
+		i = len(c.docs)
+		c.docs = append(c.docs, document{key: key, revision: &policyedit.Revision{Key: key}})
+		if at := slices.IndexFunc(r.facts.policies, func(p activePolicy) bool { return p.key() == key && !p.shadow() }); at >= 0 {
+			c.docs[i].text = r.facts.policies[at].YAML
+		}
+	}
+	d := &c.docs[i]
+	added, err := policy.Parse(key.String(), []byte(rule.YAML))
+	if err != nil {
+		return err
+	}
+	for _, p := range added {
+		d.revision.Add = append(d.revision.Add, policyedit.Permissions(&p)...)
+	}
+	d.text, err = allow.Edit{Key: key, Direction: rule.Direction, YAML: rule.YAML}.Apply(d.text)
+	return err
+}
+
+// acceptRoutes accepts the calls of routes that were not seen yet, so that they block no service and enter the policies
+// that are generated later.
+func (r *run) acceptRoutes(ctx context.Context) error {
+	calls, _, err := r.routeCalls(ctx)
+	if err != nil {
+		return err
+	}
+	review, err := r.env.RawClient().Review(ctx)
+	if err != nil {
+		return err
+	}
+	for _, d := range review.Unseen {
+		e := api.Edge{Client: d.Client, Server: d.Server, Protocol: d.Protocol, Port: d.Port}
+		if !slices.ContainsFunc(calls, func(c routeCall) bool { return sameEdge(c.Edge, e) }) {
+			continue
+		}
+		request := api.ReviewRequest{Decision: "accept", Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port}
+		if _, err := r.client.Decide(ctx, request); err != nil && !api.HasCode(err, api.NotFound) { // it may have traffic by now
+			return err
+		}
+		r.printf("accepted  %s; undo: bulkhead review refuse %s\n", quote.Text(edgeText(e)), edgeArgs(e))
+	}
+	return nil
+}
