@@ -14,7 +14,7 @@ import (
 type offer struct {
 	flag string
 	// plan returns nil if there is nothing to edit. summary says in a few words why the step is needed.
-	plan func(*run, context.Context) (step *Step, summary string, err error)
+	plan func(*run, context.Context, []activePolicy) (step *Step, summary string, err error)
 }
 
 var offers = map[Action]offer{
@@ -64,11 +64,11 @@ func (r *run) makeOffers(ctx context.Context) error {
 
 // planOffer reads the policies again, because earlier steps may have changed them.
 func (r *run) planOffer(ctx context.Context, action Action) (*Step, string, error) {
-	r.facts.policies = nil
-	if err := r.facts.loadPolicies(ctx, r.env.RawClient()); err != nil { // a route has ends in other namespaces
+	var now facts
+	if err := now.loadPolicies(ctx, r.env.RawClient()); err != nil { // a route has ends in other namespaces
 		return nil, "", err
 	}
-	return offers[action].plan(r, ctx)
+	return offers[action].plan(r, ctx, now.policies)
 }
 
 func (r *run) offerCommand(action Action) string {

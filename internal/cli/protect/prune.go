@@ -18,7 +18,7 @@ import (
 
 // pruneStep removes the permissions of the run's services that name only namespaces that do not exist. Whoever creates
 // such a namespace again would get them.
-func (r *run) pruneStep(ctx context.Context) (*Step, string, error) {
+func (r *run) pruneStep(ctx context.Context, active []activePolicy) (*Step, string, error) {
 	missing := map[string]bool{}
 	isMissing := func(namespace string) bool {
 		if _, known := missing[namespace]; !known { // a namespace that the user may not read counts as present
@@ -28,7 +28,7 @@ func (r *run) pruneStep(ctx context.Context) (*Step, string, error) {
 		return missing[namespace]
 	}
 	var c change
-	for _, p := range r.facts.policies {
+	for _, p := range active {
 		concerned := p.Namespace != "" && (p.Namespace == r.opts.Namespace || slices.ContainsFunc(p.Selects, r.opts.Selects))
 		if !concerned || p.shadow() || p.Source != state.SourceKubernetes {
 			continue

@@ -45,7 +45,7 @@ func (r *run) routeCalls(ctx context.Context) (calls []routeCall, notes []string
 }
 
 // routesStep adds the rules that the routes lack, at both ends.
-func (r *run) routesStep(ctx context.Context) (*Step, string, error) {
+func (r *run) routesStep(ctx context.Context, active []activePolicy) (*Step, string, error) {
 	calls, notes, err := r.routeCalls(ctx)
 	if err != nil {
 		return nil, "", err
@@ -57,7 +57,7 @@ func (r *run) routesStep(ctx context.Context) (*Step, string, error) {
 			notes = append(notes, quote.Text(fmt.Sprintf("policies deny the %s: %s", call.route, call.backend.Obstacle)))
 		}
 		for _, rule := range call.backend.Rules {
-			if err := r.addRule(&c, rule); err != nil {
+			if err := c.addRule(rule, active); err != nil {
 				return nil, "", err
 			}
 		}
@@ -78,14 +78,14 @@ func (r *run) routesStep(ctx context.Context) (*Step, string, error) {
 }
 
 // addRule adds a rule to the document of its policy, which begins as the active policy if there is one.
-func (r *run) addRule(c *change, rule api.RouteRule) error {
+func (c *change) addRule(rule api.RouteRule, active []activePolicy) error {
 	key := policy.Key(rule.PolicyName)
 	i := slices.IndexFunc(c.docs, func(d document) bool { return d.key == key })
 	if i < 0 {
 		i = len(c.docs)
 		c.docs = append(c.docs, document{key: key, revision: &policyedit.Revision{Key: key}})
-		if at := slices.IndexFunc(r.facts.policies, func(p activePolicy) bool { return p.key() == key && !p.shadow() }); at >= 0 {
-			c.docs[i].text = r.facts.policies[at].YAML
+		if at := slices.IndexFunc(active, func(p activePolicy) bool { return p.key() == key && !p.shadow() }); at >= 0 {
+			c.docs[i].text = active[at].YAML
 		}
 	}
 	d := &c.docs[i]
