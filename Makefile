@@ -94,10 +94,15 @@ slow: ## the slowest tests of the last `make test`
 	@scripts/need.sh build
 	@cat .cache/test-norace.json .cache/test.json | go run $(GOTESTSUM) tool slowest --threshold 3s
 
-bench: ## CPU ratios against no rules, in the same interleaved run (root)
+# The folder is named by the commit, so that a branch as the baseline is built again when it moves.
+BASELINE_BIN   = .cache/$(shell git rev-parse --short=7 '$(BASELINE)^{commit}' 2>/dev/null)
+BUILD_BASELINE = $(if $(BASELINE),scripts/build-release.sh '$(BASELINE)' $(BASELINE_BIN))
+
+bench: ## CPU ratios against no rules, in the same interleaved run; BASELINE=COMMIT compares with that build (root)
 	@scripts/need.sh bench
 	@$(MAKE) --no-print-directory -s tools
-	@BULKHEAD_BIN=$(BIN) go run ./test/bench -plot docs/images/rules-cost.png
+	@$(BUILD_BASELINE)
+	@BULKHEAD_BIN=$(BIN) go run ./test/bench $(if $(BASELINE),-baseline $(BASELINE_BIN),-plot docs/images/rules-cost.png)
 
 bench-policy: ## cost of adding one workload, by number of workloads and policies: table, docs/images/policy-cost.svg
 	@scripts/need.sh build
@@ -111,11 +116,12 @@ bench-cluster: ## how long a change takes to reach all nodes: real ones with los
 	@go run ./test/bench/swarm -nodes 10000 -loss 0 -changes 30
 	@go test -run '^$$' -bench 'ColdStart|EndpointMemory' -benchtime 1x ./gossip ./internal/node/share/cluster | grep -E '/op|/endpoint'
 
-bench-scale: ## memory, CPU time and disk writes of a node in clusters of up to 50,000 pods; CASES="prod large" (root)
+bench-scale: ## memory, CPU time and disk writes of a node in clusters of up to 50,000 pods; CASES="prod large", BASELINE=COMMIT, PAIRS=3 (root)
 	@scripts/need.sh demo
 	@$(MAKE) --no-print-directory -s tools
-	@BULKHEAD_BIN=$(BIN) go run ./test/scale $(CASES)
-	@$(if $(CASES),,BULKHEAD_BIN=$(BIN) go run ./test/bench -only adds -adds 40)
+	@$(BUILD_BASELINE)
+	@BULKHEAD_BIN=$(BIN) go run ./test/scale $(if $(BASELINE),-baseline $(BASELINE_BIN) $(if $(PAIRS),-pairs $(PAIRS))) $(CASES)
+	@$(if $(CASES)$(BASELINE),,BULKHEAD_BIN=$(BIN) go run ./test/bench -only adds -adds 40)
 
 eval: ## learning, policies and alerts on six shops whose true graph is known: a table, 4 minutes a shop; SHOPS=DIR, FLAGS=-quick (root)
 	@scripts/need.sh test

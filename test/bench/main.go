@@ -33,6 +33,7 @@ type options struct {
 	idle         time.Duration
 	only         []string
 	plot         string
+	baseline     string
 	kinds        regexp.Regexp // matches their names
 	loads        string        // a part of their names; empty: all
 	sizes        []int
@@ -52,6 +53,7 @@ func main() {
 	flag.StringVar(&o.plot, "plot", "", "PNG of the rivals' curves")
 	flag.TextVar(&o.kinds, "kinds", regexp.MustCompile(""), "only the rules whose name and number of pairs match this `expression`")
 	flag.StringVar(&o.loads, "loads", "", "only the traffic whose name contains this")
+	flag.StringVar(&o.baseline, "baseline", "", "only compare with the bulkheadd and bulkhead-cni in this `folder`")
 	flag.Parse()
 	o.only = strings.Split(*only, ",")
 	for _, name := range o.only {
@@ -83,6 +85,9 @@ func numbers(name, list string) (out []int) {
 }
 
 func run(ctx context.Context, o options) error {
+	if o.baseline != "" {
+		return benchBaseline(ctx, o)
+	}
 	// ADDs first: they need both cores and programs of their own.
 	for _, part := range []struct {
 		name string

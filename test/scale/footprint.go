@@ -50,6 +50,7 @@ func measureFootprint() {
 		}
 		peak = max(peak, total)
 	}
+	record("memory of all processes: `narrow`, 30 local pods of 500", mean[0]+mean[1]+mean[2]+mean[3], "MiB")
 	row("memory of all processes: `narrow`, 30 local pods of 500",
 		"daemon %.1f + holder %.1f + cleanup %.1f + CNI watcher %.1f = %.1f MiB, at most %.1f", mean[0], mean[1], mean[2], mean[3], mean[0]+mean[1]+mean[2]+mean[3], peak)
 }

@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -23,6 +25,7 @@ const (
 	envDir       = "BULKHEAD_SCALE_DIR"        // for the daemon's state and log
 	envCgroup    = "BULKHEAD_SCALE_CGROUP"     // for the daemon; empty if there is none
 	envCPUCgroup = "BULKHEAD_SCALE_CPU_CGROUP" // in which a case may create others; empty if there is none
+	envBaseline  = "BULKHEAD_SCALE_BASELINE"   // the folder of another daemon and plugin; may be empty
 	envBin       = "BULKHEAD_BIN"
 )
 
@@ -35,15 +38,15 @@ func init() { runtime.LockOSThread() }
 
 func isIsolated() bool { return os.Getenv(envDir) != "" && os.Getpid() == 1 }
 
-// runIsolated runs a case as the first process of new namespaces.
-func runIsolated(ctx context.Context, name string) error {
+// runIsolated runs a case as the first process of new namespaces, which writes its rows to out.
+func runIsolated(ctx context.Context, name, baseline string, out io.Writer) ([]sample, error) {
 	bin, err := lab.FindBin("")
 	if err != nil {
-		return err
+		return nil, err
 	}
 	dir, err := os.MkdirTemp("/var/tmp", "bulkhead-scale-") // /tmp is often a tmpfs, whose writes are not counted
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer os.RemoveAll(dir)
 	cgroup, cpu := makeCgroup("memory", filepath.Base(dir)), makeCgroup("cpu", filepath.Base(dir))
@@ -53,10 +56,20 @@ func runIsolated(ctx context.Context, name string) error {
 		check(os.WriteFile(filepath.Join(cgroup, "memory.limit_in_bytes"), fmt.Append(nil, memoryLimit), 0))
 	}
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", name)
-	cmd.Env = append(os.Environ(), envDir+"="+dir, envCgroup+"="+cgroup, envCPUCgroup+"="+cpu, envBin+"="+bin)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.Env = append(os.Environ(), envDir+"="+dir, envCgroup+"="+cgroup, envCPUCgroup+"="+cpu, envBin+"="+bin, envBaseline+"="+baseline)
+	samples, err := os.Create(filepath.Join(dir, "samples"))
+	if err != nil {
+		return nil, err
+	}
+	defer samples.Close()
+	cmd.Stdout = out
+	cmd.Stderr = os.Stderr
+	cmd.ExtraFiles = []*os.File{samples}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWPID, Unshareflags: unix.CLONE_NEWNS, Pdeathsig: unix.SIGKILL}
-	return cmd.Run()
+	if err := cmd.Run(); err != nil {
+		return nil, err
+	}
+	return readSamples(io.NewSectionReader(samples, 0, math.MaxInt64))
 }
 
 // makeCgroup creates a cgroup below that of this process. It returns "" without cgroup v1, because in v2 a
@@ -93,8 +106,7 @@ func setUpIsolation() {
 	check(netlink.LinkSetUp(lo))
 	check(netlink.AddrAdd(lo, must(netlink.ParseAddr(gateway+"/32"))))
 	for _, block := range []string{remoteBlock, stranger + "/32"} {
-		check(netlink.RouteAdd(&netlink.Route{LinkIndex: lo.Attrs().Index, Dst: must(netlink.ParseIPNet(block)),
-			Type: unix.RTN_LOCAL, Table: unix.RT_TABLE_LOCAL, Scope: netlink.SCOPE_HOST}))
+		check(netlink.RouteAdd(localRoute(lo, block)))
 	}
 	// A real node translates addresses, which makes the daemon filter masqueraded clients too.
 	c := must(nftables.New())
@@ -103,6 +115,17 @@ func setUpIsolation() {
 	check(c.Flush())
 }
 
-func program(name string) string { return filepath.Join(os.Getenv(envBin), name) }
+// localRoute delivers a block to the node.
+func localRoute(lo netlink.Link, block string) *netlink.Route {
+	return &netlink.Route{LinkIndex: lo.Attrs().Index, Dst: must(netlink.ParseIPNet(block)),
+		Type: unix.RTN_LOCAL, Table: unix.RT_TABLE_LOCAL, Scope: netlink.SCOPE_HOST}
+}
+
+func program(name string) string {
+	if baseline := os.Getenv(envBaseline); baseline != "" && (name == "bulkheadd" || name == "bulkhead-cni") {
+		return filepath.Join(baseline, name)
+	}
+	return filepath.Join(os.Getenv(envBin), name)
+}
 
 func workFile(name string) string { return filepath.Join(os.Getenv(envDir), name) }

@@ -4,15 +4,17 @@
 // objects in a simulated API server. Each case runs in network, mount and PID namespaces of its own, so nothing
 // leaves the machine and nothing outlives the case.
 //
-// Usage: scale [CASE]...
+// Usage: scale [-baseline FOLDER [-pairs N]] [CASE]...
 package main
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"log"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"syscall"
 )
@@ -45,19 +47,42 @@ var namedCases = []testCase{
 func main() {
 	log.SetFlags(0)
 	log.SetPrefix("scale: ")
-	selected := selectCases(os.Args[1:])
+	baseline := flag.String("baseline", "", "compare with the bulkheadd and bulkhead-cni in this `folder`")
+	pairs := flag.Int("pairs", 3, "runs of each build in a comparison")
+	flag.Parse()
 	if isIsolated() {
 		setUpIsolation()
-		selected[0].run()
+		selectCases(flag.Args())[0].run()
 		return
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	fmt.Println("| measurement | result |\n|---|---|")
+	if *baseline == "" {
+		runEach(flag.Args(), "| measurement | result |\n|---|---|", func(name string) error {
+			log.Printf("running %s", name)
+			_, err := runIsolated(ctx, name, "", os.Stdout)
+			return err
+		})
+		return
+	}
+	names := flag.Args()
+	if len(names) == 0 {
+		names = comparableCases[:3]
+	}
+	if *pairs < 1 || slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(comparableCases, name) }) {
+		log.Fatalf("a comparison needs at least one pair, and cases of %v", comparableCases)
+	}
+	const header = "| measurement | baseline | this checkout | median ratio (lowest–highest) |\n|---|---|---|---|"
+	runEach(names, header, func(name string) error { return compareCase(ctx, name, must(filepath.Abs(*baseline)), *pairs) })
+}
+
+// runEach runs cases, and exits with an error afterwards if one failed.
+func runEach(names []string, header string, run func(name string) error) {
+	selected := selectCases(names)
+	fmt.Println(header)
 	failed := false
 	for _, c := range selected {
-		log.Printf("running %s", c.name)
-		if err := runIsolated(ctx, c.name); err != nil {
+		if err := run(c.name); err != nil {
 			row("case "+c.name, "failed: %v", err)
 			failed = true
 		}

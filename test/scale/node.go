@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -59,9 +60,18 @@ func newNode(c *cluster, mode string) *node {
 	return n
 }
 
+// startHolder starts the holder as the chart does. Before v0.4.0 the plugin has no such command and exits.
 func (n *node) startHolder() {
-	n.holder = n.spawn("bulkhead-cni", "holder", "--socket", holderSocket)
-	n.await("the holder", func() bool { _, err := os.Stat(holderSocket); return err == nil })
+	for _, name := range []string{"bulkhead-cni", "bulkheadd"} {
+		holder := n.spawn(name, "holder", "--socket", holderSocket)
+		var exited atomic.Bool
+		go func() { _ = holder.Wait(); exited.Store(true) }()
+		n.await("the holder", func() bool { _, err := os.Stat(holderSocket); return err == nil || exited.Load() })
+		if n.holder = holder; !exited.Load() {
+			return
+		}
+	}
+	log.Fatal("the holder does not start")
 }
 
 // spawn starts a program without the caller's environment, so that GOGC and the like do not change the figures.

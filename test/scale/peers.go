@@ -10,7 +10,7 @@ func measureSize(pods, local int) {
 	n := startNode(newCluster(pods), "enforce")
 	n.addPods(local)
 	n.apply(tenPeers)
-	row(fmt.Sprintf("peak RSS + kernel memory: `narrow`, %d local pods of %s", local, thousands(pods)), "%s", n.peakAndKernel())
+	n.reportMemory(fmt.Sprintf("`narrow`, %d local pods of %s", local, thousands(pods)))
 }
 
 // measurePeers measures a wide policy in a cluster of 5,000 pods.
@@ -19,10 +19,12 @@ func measurePeers(s shape, local int) {
 	n.addPods(local)
 	n.apply(s)
 	title := fmt.Sprintf("`%s`, %d local pods of 5,000", s.name, local)
-	churn, unrelated := n.churnCost(), n.unrelatedCost()
-	row("peak RSS + kernel memory: "+title, "%s", n.peakAndKernel())
+	churn := n.churnCost(title)
+	unrelated := n.unrelatedCost(title)
+	n.reportMemory(title)
 	row("CPU per replaced peer: "+title, "%s", churn)
 	row("CPU for an unrelated object: "+title, "%s", unrelated)
+	row("CPU for an ADD: "+title, "%s", recordCPU("CPU for an ADD: "+title, n.addCost()))
 }
 
 // measurePodRanges measures the widest policy in a cluster whose Node objects have the ranges of their pods.
@@ -32,8 +34,8 @@ func measurePodRanges() {
 	n.apply(allNamespaces)
 	const title = "`all` with pod ranges, 110 local pods of 5,000"
 	churn := n.medianCost(func() { n.cluster.replacePod(n.cluster.next() % homePods) })
-	row("peak RSS + kernel memory: "+title, "%s", n.peakAndKernel())
-	row("CPU per replaced peer: "+title, "%s", ms(churn))
+	n.reportMemory(title)
+	row("CPU per replaced peer: "+title, "%s", recordCPU("CPU per replaced peer: "+title, churn))
 }
 
 // measureLarge measures a cluster of 50,000 pods.
@@ -55,14 +57,15 @@ func measureLarge() {
 	n.apply(tenPeers)
 	narrow := n.addCost()
 	n.apply(prodNamespaces)
-	churn, unrelated := n.churnCost(), n.unrelatedCost()
-	row("peak RSS + kernel memory: `prod`, "+title, "%s", n.peakAndKernel())
+	churn := n.churnCost("`prod`, " + title)
+	unrelated := n.unrelatedCost("`prod`, " + title)
+	n.reportMemory("`prod`, " + title)
 	row("CPU per replaced peer: `prod`, "+title, "%s", churn)
 	row("CPU for an unrelated object: `prod`, "+title, "%s", unrelated)
 
 	n.config["podBlocks"] = []string{podBlock}
 	n.restart()
-	row("peak RSS + kernel memory: restart under `prod`, "+title, "%s", n.peakAndKernel())
+	n.reportMemory("restart under `prod`, " + title)
 	n.apply(allNamespaces)
 	blocks := n.addCost()
 	row("CPU for an ADD: `all` with `podBlocks`, "+title, "%s, %.1f× the %s of `narrow`", ms(blocks), blocks.Seconds()/narrow.Seconds(), ms(narrow))
@@ -70,7 +73,7 @@ func measureLarge() {
 
 // churnCost replaces peers of all local pods, and compares the daemon's CPU time with the floor for the same number
 // of transactions. The floor is measured between the replacements, under the same load.
-func (n *node) churnCost() string {
+func (n *node) churnCost(title string) string {
 	const replaced = 15
 	floor, before := newFloor(len(n.pods)+1, homePods), n.transactions()
 	var daemon, transaction []time.Duration
@@ -81,14 +84,16 @@ func (n *node) churnCost() string {
 	count := (n.transactions() - before + replaced/2) / replaced
 	kernel := median(transaction) * time.Duration(count)
 	n.verify()
-	return fmt.Sprintf("%s, %.1f× the kernel's %s for %d transactions", ms(median(daemon)), median(daemon).Seconds()/kernel.Seconds(), ms(kernel), count)
+	cpu := recordCPU("CPU per replaced peer: "+title, median(daemon))
+	return fmt.Sprintf("%s, %.1f× the kernel's %s for %d transactions", cpu, median(daemon).Seconds()/kernel.Seconds(), ms(kernel), count)
 }
 
-func (n *node) unrelatedCost() string {
+func (n *node) unrelatedCost(title string) string {
 	c := n.cluster
 	service := n.medianCost(func() { i := c.next(); c.put(serviceObject("team21", fmt.Sprint("new", i), i)) })
 	node := n.medianCost(func() { i := c.next(); c.put(nodeObject(fmt.Sprint("new", i), i)) })
-	return fmt.Sprintf("Service %s, Node %s", ms(service), ms(node))
+	return fmt.Sprintf("Service %s, Node %s",
+		recordCPU("CPU for an unrelated Service: "+title, service), recordCPU("CPU for an unrelated Node: "+title, node))
 }
 
 // addCost measures the start of a pod, and removes the new pods afterwards.

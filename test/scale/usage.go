@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"log"
 	"os"
@@ -51,9 +52,12 @@ func (n *node) kernelMiB() float64 {
 	return figure("/proc/meminfo", "SUnreclaim:")/1024 - n.kernelBefore
 }
 
-func (n *node) peakAndKernel() string {
-	peak, kernel := n.peakMiB(), n.kernelMiB()
-	return fmt.Sprintf("%.0f + %.0f = %.0f MiB", peak, kernel, peak+kernel)
+func (n *node) reportMemory(title string) {
+	peak := n.peakMiB()
+	kernel := n.kernelMiB()
+	row("peak RSS + kernel memory: "+title, "%.0f + %.0f = %.0f MiB", peak, kernel, peak+kernel)
+	record("peak RSS: "+title, peak, "MiB")
+	record("kernel memory: "+title, kernel, "MiB")
 }
 
 func readClock(id int32) time.Duration {
@@ -102,9 +106,15 @@ func (n *node) medianCost(action func()) time.Duration {
 	return median(samples)
 }
 
-func median(samples []time.Duration) time.Duration {
+func median[T cmp.Ordered](samples []T) T {
 	slices.Sort(samples)
 	return samples[len(samples)/2]
 }
 
 func ms(d time.Duration) string { return fmt.Sprintf("%.1f ms", d.Seconds()*1000) }
+
+// recordCPU records a CPU time for a comparison, and formats it.
+func recordCPU(name string, d time.Duration) string {
+	record(name, d.Seconds()*1000, "ms")
+	return ms(d)
+}
