@@ -302,19 +302,7 @@ func (b *builder) blocks(blocks []netip.Prefix, r *rule) {
 	if b.only.IsValid() {
 		listed = containing(blocks, b.only)
 	}
-	for _, p := range listed {
-		if len(r.ports) == 0 {
-			b.add(p, everyPort, byAddress)
-		}
-		for _, x := range r.ports {
-			switch {
-			case x.name == "":
-				b.add(p, x, byAddress)
-			case b.dir == Ingress:
-				b.namedPort(p, b.subject, x, byAddress)
-			}
-		}
-	}
+	b.blockPorts(listed, r)
 	if !r.byPortName() || len(blocks) == 0 {
 		return
 	}
@@ -331,6 +319,23 @@ func (b *builder) blocks(blocks []netip.Prefix, r *rule) {
 				if x.name != "" {
 					b.namedPort(identity.Single(a), w, x, byName)
 				}
+			}
+		}
+	}
+}
+
+// blockPorts adds blocks with those of the rule's ports that do not depend on the peer.
+func (b *builder) blockPorts(blocks []netip.Prefix, r *rule) {
+	for _, p := range blocks {
+		if len(r.ports) == 0 {
+			b.add(p, everyPort, byAddress)
+		}
+		for _, x := range r.ports {
+			switch {
+			case x.name == "":
+				b.add(p, x, byAddress)
+			case b.dir == Ingress:
+				b.namedPort(p, b.subject, x, byAddress)
 			}
 		}
 	}

@@ -51,6 +51,11 @@ func newSet(list []*compiled) *Set {
 	slices.SortFunc(list, func(a, b *compiled) int { return compareKeys(a.Key(), b.Key()) })
 	markTwins(list)
 	resolveGroups(list)
+	return indexed(list)
+}
+
+// indexed returns the set of policies that are sorted by key and have their final names and groups.
+func indexed(list []*compiled) *Set {
 	s := &Set{policies: make([]*compiled, 0, len(list)), spaces: map[string][]*compiled{}}
 	for _, c := range list {
 		switch {
