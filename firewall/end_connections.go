@@ -136,20 +136,43 @@ func (ns *Namespace) reportEnded(ended []sockdiag.Socket, listening map[uint16]b
 // OnEnded function; the caller must record them.
 func (ns *Namespace) EndConnections(ctx context.Context, match func(local, remote netip.AddrPort) bool) error {
 	return ns.locked(func() error {
-		if ns.features.noCut {
-			return nil
-		}
-		d, err := sockdiag.Open(ns.file, ns.path)
-		if err != nil {
-			return err
-		}
-		defer d.Close()
-		sockets, err := d.TCP()
-		if err == nil {
-			_, err = ns.destroy(ctx, d, slices.DeleteFunc(sockets.Open, func(s sockdiag.Socket) bool { return !match(s.Local, s.Remote) }))
-		}
+		_, _, err := ns.endMatching(ctx, func(s sockdiag.Socket, _ bool) bool { return match(s.Local, s.Remote) })
 		return err
 	})
+}
+
+// EndDenied closes and reports the TCP connections that a filter outside the namespace denies. As for [Namespace.Cut],
+// a connection whose local port has a listener counts as ingress. port is the server's.
+func (ns *Namespace) EndDenied(ctx context.Context, denies func(d policy.Direction, peer netip.Addr, port uint16) bool) error {
+	return ns.locked(func() error {
+		ended, listening, err := ns.endMatching(ctx, func(s sockdiag.Socket, listens bool) bool {
+			if listens {
+				return denies(policy.Ingress, s.Remote.Addr(), s.Local.Port())
+			}
+			return denies(policy.Egress, s.Remote.Addr(), s.Remote.Port())
+		})
+		ns.reportEnded(ended, listening)
+		return err
+	})
+}
+
+// endMatching closes the matching TCP connections, and returns them with the ports that have a listener.
+func (ns *Namespace) endMatching(ctx context.Context, match func(s sockdiag.Socket, listens bool) bool) ([]sockdiag.Socket, map[uint16]bool, error) {
+	if ns.features.noCut {
+		return nil, nil, nil
+	}
+	d, err := sockdiag.Open(ns.file, ns.path)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer d.Close()
+	sockets, err := d.TCP()
+	if err != nil {
+		return nil, nil, err
+	}
+	matching := slices.DeleteFunc(sockets.Open, func(s sockdiag.Socket) bool { return !match(s, sockets.Listening[s.Local.Port()]) })
+	ended, err := ns.destroy(ctx, d, matching)
+	return ended, sockets.Listening, err
 }
 
 // destroy closes the listed sockets and returns those that it closed, even after an error.

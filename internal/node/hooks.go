@@ -59,6 +59,7 @@ func (n *Node) connect(e env.Env) {
 		Edges:          n.Observer.Edges,
 		CheckPromotion: n.Shadows.CheckPromotion,
 		Overridden:     n.Kubernetes.Overridden,
+		NodeSees:       n.Dataplane.NodeSees,
 		Applied:        n.Tracing.Export,
 	})
 	n.Desired.Subscribe(n.Alerting.RememberChange)

@@ -85,11 +85,14 @@ func (r *trial) rounds(end time.Time) {
 		if r.crowded && i%4 == 0 {
 			list = append(list, widePolicies(r.t)...)
 		}
+		if i%2 == 1 {
+			list = append(list, r.d.blocklist(r.t)...)
+		}
 		text, err := policy.MarshalAll(list)
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		if err := r.kernel.set(r.t.Context(), string(text)); err != nil {
+		if err := r.kernel.set(r.t.Context(), withLargeGroups(r.t, list)); err != nil {
 			r.t.Fatalf("%v\n%s", err, text)
 		}
 		r.round(list, string(text), 0)

@@ -1,10 +1,12 @@
-// Package nodefilter applies the policies of local workloads where only the node knows both ends of a connection.
+// Package nodefilter applies the policies of local workloads where only the node knows both ends of a connection, or
+// where a copy for each workload would cost too much.
 //
-// A [Filter] has three tables in the node's namespace. Each exists only while it is needed:
+// A [Filter] has four tables in the node's namespace. Each exists only while it is needed:
 //
 //	masquerade*.go  ingress policy for clients whose address the node replaces with its own
 //	published.go    ingress policy for clients of a proxy that listens on a port of the node
 //	backends.go     egress policy for the backend that a Service address is translated to
+//	groups*.go      Deny rules for large AddressGroups, which the node keeps once for all workloads
 //
 // The tables stay active while no daemon runs. The next Filter inherits their rules, and keeps those of an address or
 // a port until a workload claims it or [Filter.Prune] discards it.

@@ -20,6 +20,7 @@ type Filter struct {
 	masquerade masquerade
 	backends   keyedTable[netip.Addr] // the table for Service backends, keyed by client address
 	published  keyedTable[slot]
+	groups     groups
 	noNATAt    uint32 // the last generation of the node's ruleset that was found to have no NAT chain; zero if unknown
 }
 
@@ -35,16 +36,18 @@ func New(cfg Config) *Filter {
 	return &Filter{
 		kernel:    kernel{cfg.Socket, cfg.TableFlags},
 		workloads: newWorkloads(),
+		groups:    newGroups(!cfg.NoReject),
 		backends:  newKeyedTable[netip.Addr]("filter Service backends", backendTable(!cfg.NoReject)),
 		published: newKeyedTable[slot]("filter published ports", publishedTable(!cfg.NoReject)),
 	}
 }
 
-// Inherit takes over the rules that a previous daemon left for Service backends and published ports. Call it first.
+// Inherit takes over the rules that a previous daemon left for Service backends, published ports and groups. Call it
+// first.
 func (f *Filter) Inherit() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return errors.Join(f.backends.inherit(f.kernel, firstAddr), f.published.inherit(f.kernel, slotOf))
+	return errors.Join(f.backends.inherit(f.kernel, firstAddr), f.published.inherit(f.kernel, slotOf), f.groups.inherit(f.kernel))
 }
 
 // Start activates the table for masqueraded clients, or restores it if it was lost. Until then [Filter.PutIngress] only
@@ -81,14 +84,14 @@ func (f *Filter) PutEgress(id string, rules ...Egress) error {
 
 // Remove removes all rules of a workload. Its addresses and ports return to any older workload that claims them.
 func (f *Filter) Remove(id string) error {
-	return f.update(func() {
+	return errors.Join(f.PutDenials(id, nil, nil), f.update(func() {
 		w := f.workloads.get(id)
 		before := w.ingress
 		f.refreshBackends(f.workloads.setEgress(w, nil))
 		f.updateClaimants(w, f.workloads.setIngress(w, Ingress{}))
 		delete(f.workloads.byID, id)
 		f.republish(before.Published)
-	})
+	}))
 }
 
 // updateClaimants updates the rules of a workload, and of the others that claim one of the changed addresses.
@@ -146,6 +149,7 @@ func (f *Filter) Prune(keep func(netip.Addr) bool, keepPorts bool) error {
 	f.backends.dropInherited(func(a netip.Addr) bool { return !keep(a) })
 	f.published.dropInherited(func(slot) bool { return !keepPorts })
 	return errors.Join(f.backends.flush(f.kernel), f.published.flush(f.kernel),
+		f.groups.release(f.kernel, func(a netip.Addr) bool { return !keep(a) }),
 		f.masquerade.release(f.kernel, func(a netip.Addr) bool { return f.workloads.claimed(a) || !keep(a) }))
 }
 

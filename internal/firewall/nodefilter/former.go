@@ -13,18 +13,18 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// formerTable is a superseded masquerade table that still filters for some addresses, typically that of a previous
-// daemon. In every Bulkhead version, workloadsSet and classMap select the addresses that the table filters, so only those
-// sets are read.
+// formerTable is a superseded table for masqueraded clients or groups that still filters for some addresses, typically
+// that of a previous daemon. In every Bulkhead version, workloadsSet and classMap select the addresses that the table
+// filters, so only those sets are read.
 type formerTable struct {
 	table *nft.Table
 	addrs map[netip.Addr][]*nft.Set // the sets that list each address
 }
 
-// takeFormerTables takes ownership of all masquerade tables.
-func takeFormerTables(k kernel) (tables []formerTable, err error) {
+// takeFormerTables takes ownership of all tables whose names begin with prefix.
+func takeFormerTables(k kernel, prefix string) (tables []formerTable, err error) {
 	err = k.EachTable(nft.FamilyINet, func(f nft.Family, name string, _ uint32) {
-		if f == nft.FamilyINet && strings.HasPrefix(name, MasqueradeTable) {
+		if f == nft.FamilyINet && strings.HasPrefix(name, prefix) {
 			tables = append(tables, formerTable{&nft.Table{Place: nft.AtNode, Family: f, Name: name}, map[netip.Addr][]*nft.Set{}})
 		}
 	})
@@ -86,11 +86,21 @@ func (t formerTable) release(k kernel, match func(netip.Addr) bool) (deleted boo
 	return true, nil
 }
 
-// freeName returns the first name for a masquerade table that is not in use.
-func freeName(former []formerTable) string {
-	name := MasqueradeTable
+// releaseFormer removes the matching addresses from tables, and returns those that still exist.
+func releaseFormer(k kernel, tables []formerTable, match func(netip.Addr) bool) (rest []formerTable, err error) {
+	rest = slices.DeleteFunc(tables, func(t formerTable) bool {
+		deleted, failed := t.release(k, match)
+		err = errors.Join(err, failed)
+		return deleted
+	})
+	return rest, err
+}
+
+// freeName returns the first name with a prefix that is not in use.
+func freeName(prefix string, former []formerTable) string {
+	name := prefix
 	for n := 2; slices.ContainsFunc(former, func(t formerTable) bool { return t.table.Name == name }); n++ {
-		name = fmt.Sprintf("%s-%d", MasqueradeTable, n)
+		name = fmt.Sprintf("%s-%d", prefix, n)
 	}
 	return name
 }

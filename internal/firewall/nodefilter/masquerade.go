@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
@@ -43,10 +42,10 @@ type pendingPlans struct {
 func (m *masquerade) start(k kernel, workloads map[string]*workload) (err error) {
 	m.flush(k)
 	m.layout, m.counters = nil, nil
-	if m.former, err = takeFormerTables(k); err != nil {
+	if m.former, err = takeFormerTables(k, MasqueradeTable); err != nil {
 		return fmt.Errorf("filter masqueraded clients: %w", err)
 	}
-	l := newMasqueradeLayout(masqueradeTable(freeName(m.former)))
+	l := newMasqueradeLayout(masqueradeTable(freeName(MasqueradeTable, m.former)))
 	for id, w := range workloads {
 		if len(w.addrs) > 0 {
 			l.put(id, masqueraded(w.spec))
@@ -102,12 +101,7 @@ func (m *masquerade) release(k kernel, match func(netip.Addr) bool) (err error) 
 	if m.flush(k); m.layout == nil {
 		return nil
 	}
-	m.former = slices.DeleteFunc(m.former, func(t formerTable) bool {
-		deleted, failed := t.release(k, match)
-		err = errors.Join(err, failed)
-		return deleted
-	})
-	if err != nil {
+	if m.former, err = releaseFormer(k, m.former, match); err != nil {
 		return fmt.Errorf("remove former rules for masqueraded clients: %w", err)
 	}
 	return nil

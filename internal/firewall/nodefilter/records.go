@@ -111,6 +111,12 @@ func (w *workload) ingressRecord(r flow.Record, h hit) flow.Record {
 func (f *Filter) Read() (records []flow.Record, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	addClient := func(h hit) {
+		r := decodeFlow(h.key)
+		if w := f.workloads.owner(r.Server); w != nil {
+			records = append(records, w.ingressRecord(r, h))
+		}
+	}
 	err = errors.Join(
 		f.backends.read(f.kernel, func(h hit) { records = append(records, backendRecord(h)) }),
 		f.published.read(f.kernel, func(h hit) {
@@ -120,12 +126,8 @@ func (f *Filter) Read() (records []flow.Record, err error) {
 				records = append(records, b.w.ingressRecord(r, h))
 			}
 		}),
-		f.masquerade.read(f.kernel, func(h hit) {
-			r := decodeFlow(h.key)
-			if w := f.workloads.owner(r.Server); w != nil {
-				records = append(records, w.ingressRecord(r, h))
-			}
-		}))
+		f.masquerade.read(f.kernel, addClient),
+		f.groups.read(f.kernel, addClient))
 	return records, err
 }
 

@@ -46,10 +46,10 @@ func (w chainBuilder) acceptedRules(add addFunc) {
 		}
 		add("the local port is reused for an outgoing connection", TCPOpens(), k.deleteFrom(set))
 	} else {
-		add("", tcpLater(), k.In(set), k.Refresh(set, 0))
+		add("", TCPLater(), k.In(set), k.Refresh(set, 0))
 	}
 	if w.filtersAccepted() {
-		add("", tcpLater(), k.In(set), JumpTo(w.name("_accepted")))
+		add("", TCPLater(), k.In(set), JumpTo(w.name("_accepted")))
 	}
 }
 

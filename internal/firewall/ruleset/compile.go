@@ -224,7 +224,7 @@ func baseChain(spec Spec, d policy.Direction) *nft.Chain {
 	}
 	local := !spec.machine && !spec.atBoundary() // the chain sees loopback traffic
 	if spec.newConnectionsOnly(d) {
-		c.Add("evaluated at SYN", tcpLater(), Accept())
+		c.Add("evaluated at SYN", TCPLater(), Accept())
 	}
 	if spec.machine {
 		c.Add("", nft.Clause{Text: "meta protocol arp", Exprs: []expr.Any{load(expr.MetaKeyPROTOCOL), Equal(0x08, 0x06)}}, Accept())

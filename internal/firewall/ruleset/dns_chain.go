@@ -54,9 +54,9 @@ func answersChain(spec Spec) *nft.Chain {
 		c.Add("", udp(), request.In(SpillPrefix+clients), from, wait)
 		c.Add("", udp(), portKey(Port(false, "udp")).In(nftnames.PortsPrefix+clients), from, wait)
 		if spec.newConnectionsOnly(policy.Ingress) {
-			c.Add("", tcpLater(), from, wait)
+			c.Add("", TCPLater(), from, wait)
 		} else {
-			addEach(s.exact(spec, policy.Egress, s.pairAt(true, true, "tcp"), tcpLater(), from), wait, c.Add)
+			addEach(s.exact(spec, policy.Egress, s.pairAt(true, true, "tcp"), TCPLater(), from), wait, c.Add)
 		}
 	}
 	return c

@@ -93,7 +93,7 @@ func (g guard) allowMasqueradedReplies(t *nft.Table, in, out string) {
 			first = moreFragments()
 		}
 		for _, to := range s.toEach(g.ifc.Gateways) {
-			replies.Add("masqueraded", to, tcpLater(), portKey(true, "tcp").In(tcpPorts), portKey(true, "tcp").Refresh(tcpPorts, 0), Accept())
+			replies.Add("masqueraded", to, TCPLater(), portKey(true, "tcp").In(tcpPorts), portKey(true, "tcp").Refresh(tcpPorts, 0), Accept())
 			if t.Set(s.fragments().Name) != nil {
 				replies.Add("masqueraded", to, first, udp(), portKey(true, "udp").In(udpPorts), s.packet().Refresh(s.fragments().Name, 0))
 			}

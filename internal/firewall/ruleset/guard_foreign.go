@@ -157,7 +157,7 @@ func (s Family) dropProtected(c *nft.Chain) {
 
 func (s Family) dropToNodes(c *nft.Chain) {
 	toNode := s.Key(s.Addr(false)).In("nodes" + s.Digit())
-	c.Add("", toNode, tcpLater(), GoTo("foreign"))
+	c.Add("", toNode, TCPLater(), GoTo("foreign"))
 	c.Add("", toNode, GoTo("forged"))
 }
 

@@ -52,7 +52,7 @@ type response struct {
 }
 
 func responses() []response {
-	return []response{{"tcp", tcpLater()}, {"udp", udp()}, {"sctp", sctpLater("@th,96,8 != 0x1")}}
+	return []response{{"tcp", TCPLater()}, {"udp", udp()}, {"sctp", sctpLater("@th,96,8 != 0x1")}}
 }
 
 // exactResponseRules add the rules that match a response to a peer that has an exact ingress permission for the

@@ -2,6 +2,7 @@ package ruleset
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"time"
 
@@ -94,6 +95,18 @@ func (s Family) Key(fields ...Field) Lookup {
 		k.text += f.Text
 		k.exprs = append(k.exprs, f.Load(register(at)))
 		at += f.Size
+	}
+	return k
+}
+
+// Prefix is a key of the source or destination address with all but its first bits cleared. Only packets of the family
+// may reach its rule.
+func (s Family) Prefix(source bool, bits int) Lookup {
+	k := s.known().Key(s.Addr(source))
+	if size := s.AddrPart().Padded(); bits < 8*size {
+		mask := net.CIDRMask(bits, 8*size)
+		k.text += " & " + net.IP(mask).String()
+		k.exprs = append(k.exprs, Mask(mask...))
 	}
 	return k
 }

@@ -130,13 +130,13 @@ func tcpFlags(text string, mask, value byte, op expr.CmpOp) nft.Clause {
 		&expr.Cmp{Op: op, Register: 1, Data: []byte{value}}}}
 }
 
-// TCPOpens matches the first segment of a connection, and tcpLater all others. Neither matches a later fragment or a
+// TCPOpens matches the first segment of a connection, and TCPLater all others. Neither matches a later fragment or a
 // truncated header.
 func TCPOpens() nft.Clause {
 	return tcpFlags("tcp flags syn / syn,ack", tcpSYN|tcpACK, tcpSYN, expr.CmpOpEq)
 }
 
-func tcpLater() nft.Clause {
+func TCPLater() nft.Clause {
 	return tcpFlags("tcp flags != syn / syn,ack", tcpSYN|tcpACK, tcpSYN, expr.CmpOpNeq)
 }
 

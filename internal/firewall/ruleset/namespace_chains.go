@@ -125,7 +125,7 @@ func (w chainBuilder) chains() []*nft.Chain {
 func (w chainBuilder) policyChain() *nft.Chain {
 	c := &nft.Chain{Name: w.name("")}
 	if !w.spec.newConnectionsOnly(w.dir) {
-		c.Add("", tcpLater(), GoTo(w.name("_pair")))
+		c.Add("", TCPLater(), GoTo(w.name("_pair")))
 	}
 	addEach(w.exactRequests(), GoTo(w.name("_seen")), c.Add)
 	w.responseRules(c.Add)

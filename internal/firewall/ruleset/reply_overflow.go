@@ -120,10 +120,10 @@ func (w chainBuilder) spillChain() *nft.Chain {
 // as soon as they fit, so that the port's record can expire.
 func (s Family) rememberTCP(add addFunc, k Lookup) {
 	served, local := "served"+s.Digit(), portKey(Port(false, "tcp"))
-	add("", tcpLater(), k.In(served), k.Refresh(served, ReplyAllowedTime), Accept())
-	add("", tcpLater(), local.NotIn(s.ServedPorts()), Accept())
-	add("", tcpLater(), k.Refresh(served, ReplyAllowedTime), Accept())
-	add("", tcpLater(), local.Refresh(s.ServedPorts(), ReplyAllowedTime), Accept())
+	add("", TCPLater(), k.In(served), k.Refresh(served, ReplyAllowedTime), Accept())
+	add("", TCPLater(), local.NotIn(s.ServedPorts()), Accept())
+	add("", TCPLater(), k.Refresh(served, ReplyAllowedTime), Accept())
+	add("", TCPLater(), local.Refresh(s.ServedPorts(), ReplyAllowedTime), Accept())
 	add("", TCPOpens(), k.addTo(served, SynTime))
 	add("", TCPOpens(), k.NotIn(served), local.addTo(s.ServedPorts(), SynTime))
 }

@@ -70,7 +70,7 @@ func (w chainBuilder) pingChain() *nft.Chain {
 // wideChain records incoming connections without an exact permission, so that their responses pass.
 func (w chainBuilder) wideChain() *nft.Chain {
 	c := &nft.Chain{Name: w.name("_wide")}
-	addEach(w.exactResponses("tcp", tcpLater()), Accept(), commented("response from a server", c.Add))
+	addEach(w.exactResponses("tcp", TCPLater()), Accept(), commented("response from a server", c.Add))
 	w.rememberTCP(c.Add, w.fromClient("tcp"))
 	w.rememberSCTP(c.Add, w.fromClient("sctp"))
 	c.Add("", sctpLater("meta l4proto sctp @th,96,8 != 0x1"), Accept())

@@ -50,6 +50,12 @@ func (t *Trace) summarize(events []traceEvent) Traced {
 			out.Backend = e.dest
 		}
 	}
+	if out.Node.Fate == Dropped && strings.HasPrefix(out.Node.Table, nft.FamilyINet.String()+" "+nodefilter.GroupTable) {
+		// The node applies this part of the client's policy.
+		out.Steps[AtClient] = out.Node
+		out.Steps[AtClientGuard] = Step{}
+		out.Node = Step{}
+	}
 	out.BackendDenied = out.Node.Fate == Dropped && out.Node.Table == nft.FamilyINet.String()+" "+nodefilter.BackendTable
 	return out
 }

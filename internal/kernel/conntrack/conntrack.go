@@ -1,4 +1,4 @@
-// Package conntrack lists and deletes the connections that the node has translated.
+// Package conntrack lists and deletes the connections that the node tracks.
 //
 // It decodes only the two address tuples and discards other entries as they arrive, because a node may track a million
 // connections. Source: uapi/linux/netfilter/nfnetlink_conntrack.h.
@@ -30,7 +30,7 @@ const (
 	tcpTimeWait, tcpClose                                    = 7, 8            // enum tcp_conntrack
 )
 
-// Connection is an open connection with a translated source or destination.
+// Connection is an open connection.
 type Connection struct {
 	Protocol uint8
 	Client   netip.AddrPort
@@ -42,14 +42,24 @@ type Connection struct {
 }
 
 // Translated calls f for each translated connection of the caller's network namespace.
-func Translated(f func(Connection)) error {
+func Translated(f func(Connection)) error { return list(Connection.translated, f) }
+
+// TCP calls f for each TCP connection of the caller's network namespace.
+func TCP(f func(Connection)) error {
+	return list(func(c Connection) bool { return c.Protocol == unix.IPPROTO_TCP }, f)
+}
+
+// translated compares the tuples, because IPVS does not set the DNAT status bit.
+func (c Connection) translated() bool { return c.Dialed != c.Backend || c.Client != c.Source }
+
+func list(wanted func(Connection) bool, f func(Connection)) error {
 	fd, err := open()
 	if err != nil {
 		return err
 	}
 	defer unix.Close(fd)
 	err = netlink.List(fd, msgGet, make([]byte, headerSize), 1, func(m netlink.Message) {
-		if c, ok := decode(m.Body); ok {
+		if c, ok := decode(m.Body, wanted); ok {
 			f(c)
 		}
 	})
@@ -93,9 +103,8 @@ func open() (int, error) {
 	return fd, nil
 }
 
-// decode parses a conntrack entry. It returns false if the connection is closed or not translated. It compares the
-// tuples to find out, because IPVS does not set the DNAT status bit.
-func decode(body []byte) (c Connection, ok bool) {
+// decode parses a conntrack entry. It returns false if the connection is closed or not wanted.
+func decode(body []byte, wanted func(Connection) bool) (c Connection, ok bool) {
 	if len(body) < headerSize {
 		return c, false
 	}
@@ -103,7 +112,7 @@ func decode(body []byte) (c Connection, ok bool) {
 	original := nft.Find(attrs, attrOriginal)
 	c.Protocol, c.Client, c.Dialed = decodeTuple(original)
 	_, c.Backend, c.Source = decodeTuple(nft.Find(attrs, attrReply))
-	if c.Dialed == c.Backend && c.Client == c.Source || !c.Client.IsValid() || !c.Dialed.IsValid() || !c.Backend.IsValid() {
+	if !wanted(c) || !c.Client.IsValid() || !c.Dialed.IsValid() || !c.Backend.IsValid() {
 		return c, false
 	}
 	if state := nft.Find(nft.Find(nft.Find(attrs, attrProtoInfo), infoTCP), infoTCPState); len(state) == 1 && (state[0] == tcpTimeWait || state[0] == tcpClose) {

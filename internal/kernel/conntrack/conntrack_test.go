@@ -28,11 +28,11 @@ func entry(dialed netip.AddrPort, state byte) []byte {
 }
 
 func TestDecode(t *testing.T) {
-	if c, ok := decode(entry(service, established)); !ok || c != (Connection{6, client, service, backend, client, c.key}) {
+	if c, ok := decode(entry(service, established), Connection.translated); !ok || c != (Connection{6, client, service, backend, client, c.key}) {
 		t.Errorf("translated: %+v, %t", c, ok)
 	}
 	for name, b := range map[string][]byte{"direct": entry(backend, established), "closed": entry(service, tcpTimeWait), "truncated": entry(service, established)[:60]} {
-		if c, ok := decode(b); ok {
+		if c, ok := decode(b, Connection.translated); ok {
 			t.Errorf("%s: %+v", name, c)
 		}
 	}
@@ -42,7 +42,7 @@ func TestDecode(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	f.Add(entry(service, established))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if c, ok := decode(b); ok {
+		if c, ok := decode(b, Connection.translated); ok {
 			if _, src, dst := decodeTuple(nft.Find([]byte(c.key[headerSize:]), attrOriginal)); src != c.Client || dst != c.Dialed {
 				t.Errorf("the key of %+v is for %s → %s", c, src, dst)
 			}

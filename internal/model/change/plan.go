@@ -33,11 +33,13 @@ type Plan struct {
 	Modes       *state.Modes
 	Relabeled   []string        // namespaces whose mode label or annotations change
 	Given       []policy.Policy // the policies in the files of the request
+	NodeSees    state.NodeSees  // for the cost of large AddressGroups; nil if unknown
 
-	// Finish sets After and Diff, and completes Result.
-	After  *state.Policies
-	Diff   []state.PolicyChange
-	Result api.ApplyResult
+	// Finish sets After, Diff and Exhausts, and completes Result.
+	Exhausts error // why the plan needs more memory than a node may use; the caller decides whether to refuse it
+	After    *state.Policies
+	Diff     []state.PolicyChange
+	Result   api.ApplyResult
 
 	base *state.State
 }
@@ -57,6 +59,9 @@ func (p *Plan) Finish() (err error) {
 	}
 	if len(p.Diff) > 0 {
 		p.Result.Warnings = append(p.Result.Warnings, p.After.NewGroupWarnings(p.Before)...)
+	}
+	if len(p.Diff) > 0 || p.Modes != p.ModesBefore {
+		p.estimateCopies()
 	}
 	for _, x := range p.Diff {
 		list := &p.Result.Changed

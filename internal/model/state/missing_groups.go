@@ -44,9 +44,9 @@ func (snap *Policies) missingGroupsOf(p *policy.Policy) string {
 	return fmt.Sprintf("missing AddressGroup %s: %s; apply the group or correct the name", strings.Join(slices.Compact(names), ", "), effect)
 }
 
-// GroupWarnings lists the missing and the oversized AddressGroups for the status.
+// GroupWarnings lists the missing AddressGroups for the status.
 func (snap *Policies) GroupWarnings() []string {
-	return append(listByPolicy(snap.MissingGroups()), listByPolicy(snap.largeGroups())...)
+	return listByPolicy(snap.MissingGroups())
 }
 
 func listByPolicy(messages map[PolicyRef]string) (out []string) {
@@ -57,15 +57,12 @@ func listByPolicy(messages map[PolicyRef]string) (out []string) {
 	return out
 }
 
-// NewGroupWarnings lists the missing AddressGroups of the policies that have changed or lost their group since before,
-// and the oversized groups that have changed.
+// NewGroupWarnings lists the missing AddressGroups of the policies that have changed or lost their group since before.
 func (snap *Policies) NewGroupWarnings(before *Policies) []string {
 	missing := snap.MissingGroups()
 	maps.DeleteFunc(missing, func(ref PolicyRef, text string) bool {
 		old := before.ByRef[ref]
 		return old.Same(snap.ByRef[ref]) && before.missingGroupsOf(&old.Policy) == text
 	})
-	large := snap.largeGroups()
-	maps.DeleteFunc(large, func(ref PolicyRef, _ string) bool { return before.ByRef[ref].Same(snap.ByRef[ref]) })
-	return append(listByPolicy(missing), listByPolicy(large)...)
+	return listByPolicy(missing)
 }

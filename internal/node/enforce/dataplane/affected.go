@@ -26,6 +26,7 @@ type changeTracker struct {
 type basis struct {
 	mu         sync.Mutex
 	set        *policy.Set // nil: never
+	compiled   *policy.Set // set without the addresses that the node denies
 	generation uint64      // of the view
 	compiler   *policy.Compiler
 	sides      policy.Sides
@@ -33,8 +34,8 @@ type basis struct {
 }
 
 // sides returns the compiled policy of the workload. It updates it only if the policies changed or an identity change
-// can affect the workload.
-func (w *workload) sides(g *nsHandle, set *policy.Set, view *identity.View, me *identity.Workload) policy.Sides {
+// can affect the workload. compiled is the part of set that the workload's own rules enforce.
+func (w *workload) sides(g *nsHandle, set, compiled *policy.Set, view *identity.View, me *identity.Workload) policy.Sides {
 	b := &g.basis
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -42,15 +43,19 @@ func (w *workload) sides(g *nsHandle, set *policy.Set, view *identity.View, me *
 		b.compiler = w.dp.changes.compilers.Compiler()
 		w.basis.Store(b)
 	}
-	if b.skip(w.untouched.Load()); b.set == set && view.Generation < b.generation {
+	b.skip(w.untouched.Load())
+	same := b.set == set && b.compiled == compiled
+	if same && view.Generation < b.generation {
 		return b.sides // the sides are the same in all skipped views
 	}
-	if b.set != set || w.dp.changes.affected.since(set, view, b.generation).Includes(me) {
-		b.sides, _ = b.compiler.Sides(set, view, me)
+	if !same || w.dp.changes.affected.since(set, view, b.generation).Includes(me) {
+		b.sides, _ = b.compiler.Sides(compiled, view, me)
 	} else {
 		b.compiler.Skip(view)
 	}
-	b.set, b.generation = set, view.Generation
+	b.set = set
+	b.compiled = compiled
+	b.generation = view.Generation
 	return b.sides
 }
 

@@ -39,7 +39,7 @@ func TestConcerned(t *testing.T) {
 	d.insert(w)
 	d.index.Upsert(shopWorkload(0, "cart"))
 	g := &nsHandle{}
-	look := func() policy.Sides { v := d.index.View(); return w.sides(g, set, v, v.Workload(w.id)) }
+	look := func() policy.Sides { v := d.index.View(); return w.sides(g, set, set, v, v.Workload(w.id)) }
 	if got := d.affectedWorkloads(math.MaxUint64); len(got) != 1 {
 		t.Fatalf("%d workloads are told at first, want 1", len(got))
 	}
@@ -76,7 +76,7 @@ func TestSidesFollowChanges(t *testing.T) {
 	g := &nsHandle{}
 	look := func() policy.Sides {
 		v := d.index.View()
-		got := w.sides(g, set, v, v.Workload(w.id))
+		got := w.sides(g, set, set, v, v.Workload(w.id))
 		if want := set.Entries(v, v.Workload(w.id)); !got.Equal(want) {
 			t.Fatalf("sides are %+v, want %+v", got, want)
 		}
@@ -131,7 +131,7 @@ func TestSidesOfConcurrentWorkloads(t *testing.T) {
 				}
 				v := d.index.View()
 				runtime.Gosched()
-				if got, want := w.sides(g, set, v, v.Workload(w.id)), set.Entries(v, v.Workload(w.id)); !got.Equal(want) {
+				if got, want := w.sides(g, set, set, v, v.Workload(w.id)), set.Entries(v, v.Workload(w.id)); !got.Equal(want) {
 					t.Errorf("%s: sides are %+v, want %+v", w.id, got, want)
 					return
 				}

@@ -24,7 +24,9 @@ type constraints struct {
 	only       func(policy.Direction) bool // reports whether only unreadable policies isolate a direction
 	limit      int                         // of the entries
 	overLimit  error                       // the reason to give if the rules exceed limit; nil if they cannot
+	exhausts   error                       // not nil: copies of large groups would exhaust the node, so the active rules stay
 
+	mode   policy.Mode  // of active
 	active policy.Sides // the policy that the kernel applies; read only if one of the above needs it
 }
 
@@ -38,7 +40,7 @@ func (w *workload) gatherConstraints(ctx context.Context, g *nsHandle, f *facts)
 	}
 	entries := partial.Entries(f.sides)
 	w.reportEntries(g, entries)
-	c := constraints{limit: entriesHeadroom * w.dp.cfg.MaxEntries}
+	c := constraints{limit: entriesHeadroom * w.dp.cfg.MaxEntries, exhausts: w.exhausts(f), mode: f.mode}
 	// A container that starts now has no traffic to cut, and a quarantine does not depend on peers.
 	if f.wasRunning && !f.quarantined {
 		c.coverage = f.coverage
@@ -47,15 +49,23 @@ func (w *workload) gatherConstraints(ctx context.Context, g *nsHandle, f *facts)
 		c.unreadable = unreadable
 		c.only = func(dir policy.Direction) bool { return f.state.OnlyUnreadable(f.me, dir) }
 	}
-	if c.coverage == Complete && !frozen && entries <= c.limit {
+	if c.coverage == Complete && !frozen && entries <= c.limit && c.exhausts == nil {
 		return constraints{}, nil
 	}
 	c.overLimit = w.limitError(entries)
 	if err := w.open(ctx, g, nil); err != nil { // after a restart, only the kernel knows the active policy
 		return constraints{}, err
 	}
-	c.active = g.ns.ActiveSides(f.mode)
+	if active := w.Active(); c.exhausts != nil && active.Valid {
+		c.mode = active.Spec.Mode
+	}
+	c.active = g.ns.ActiveSides(c.mode)
 	return c, nil
+}
+
+// keepsActive reports whether constrain may keep active rules that the desired ones lack.
+func (c constraints) keepsActive() bool {
+	return c.coverage == Partial || c.unreadable != "" || c.exhausts != nil
 }
 
 // defersEgress reports whether constrain keeps the active egress permissions instead of enforcing those of spec.
@@ -69,6 +79,11 @@ func (c constraints) defersEgress(spec firewall.Spec) bool {
 // constrain returns the part of spec that can be applied without cutting allowed traffic, and the reason if that is
 // not all of it.
 func (c constraints) constrain(spec firewall.Spec) (_ firewall.Spec, reduced error) {
+	if c.exhausts != nil {
+		spec.Mode = c.mode
+		spec.Sides = partial.Freeze(spec.Sides, c.active, func(policy.Direction) bool { return true })
+		return spec, c.exhausts
+	}
 	reduce := func(sides policy.Sides, reason error) {
 		if !sides.Equal(spec.Sides) {
 			spec.Sides = sides

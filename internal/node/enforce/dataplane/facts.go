@@ -18,12 +18,14 @@ type facts struct {
 	// The desired state.
 	state       *desired.Snapshot
 	view        *identity.View
+	split       *policy.GroupSplit
 	coverage    Coverage
 	me          *identity.Workload
 	policies    *policy.Set // those of the quarantine, if there is one
 	quarantined bool
 	mode        policy.Mode
-	sides       policy.Sides // with the deny actions
+	groups      policy.Placement
+	sides       policy.Sides // of groups.Set, with the deny actions
 	grant       policy.Grant
 	protected   *firewall.Protected
 
@@ -46,7 +48,7 @@ type facts struct {
 	noCut             bool
 }
 
-// gatherFacts reads the inputs of the workload's rules, without calling the kernel.
+// gatherFacts reads the inputs of the workload's rules.
 func (w *workload) gatherFacts(g *nsHandle) (*facts, error) {
 	f := &facts{
 		coverage:          w.dp.Coverage(), // before the state that it describes
@@ -63,8 +65,7 @@ func (w *workload) gatherFacts(g *nsHandle) (*facts, error) {
 		noQueue:           firewall.NoAnswerQueue(),
 		noCut:             firewall.NoCut(),
 	}
-	f.state = w.dp.desired.Snapshot()
-	f.view = w.dp.index.View()
+	f.state, f.view, f.split = w.dp.current()
 	if f.me = f.view.Workload(w.id); f.me == nil {
 		return nil, ErrWithdrawn
 	}
@@ -75,7 +76,8 @@ func (w *workload) gatherFacts(g *nsHandle) (*facts, error) {
 	f.policies = f.state.SetOf(w.id)
 	f.quarantined = f.state.Quarantines[w.id] != nil
 	f.mode = f.state.ModeOf(resolve.PodPeer(f.me))
-	f.sides = desired.WithDenyActions(w.dp.cfg.OnDeny, w.sides(g, f.policies, f.view, f.me))
+	f.groups = w.dp.placeGroups(f, f.me)
+	f.sides = desired.WithDenyActions(w.dp.cfg.OnDeny, w.sides(g, f.policies, f.groups.Set, f.view, f.me))
 	f.grant = sources.Granted(f.policies, f.view, f.me)
 	f.sender = w.dp.protector.IsSender(f.me.Service)
 	f.protected = w.dp.protector.For(f.view, f.state, f.me, f.expectsForeign())

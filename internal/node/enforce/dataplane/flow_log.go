@@ -114,8 +114,14 @@ func (dp *Manager) Report(id string, r flow.Record) {
 	if dp.monitoring.probes.IsProbe(&r) {
 		return
 	}
-	if w := dp.lookup(id); w != nil && r.Direction == policy.Egress {
-		w.names.Use(r.Server)
+	report := true
+	if w := dp.lookup(id); w != nil {
+		if r.Direction == policy.Egress {
+			w.names.Use(r.Server)
+		}
+		r, report = w.withSharedDenials(r)
 	}
-	dp.hooks.Flow(id, r)
+	if report {
+		dp.hooks.Flow(id, r)
+	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/backends"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
@@ -59,6 +60,7 @@ type Manager struct {
 	// The inputs of their rules.
 	coverage  atomic.Int32 // a Coverage
 	changes   changeTracker
+	groups    groupSplit
 	protector sources.Protector
 	shared    sources.Identities
 
@@ -97,6 +99,7 @@ func New(e env.Env, host *hostnet.Monitor, desired *desired.State, setup *netset
 		netlinkErrors: e.NetlinkErrors, health: e.Health, host: host, desired: desired,
 		records:      newRecords(e),
 		changes:      changeTracker{compilers: policy.NewPool()},
+		groups:       groupSplit{latest: policy.NewGroupSplit(state.LargeGroup)},
 		holder:       holderClient{path: e.Config.Holder, health: e.Health},
 		largeUpdates: make(turns, parallelLargeUpdates),
 		sweeps:       make(chan struct{}, 1),

@@ -32,6 +32,9 @@ func (dp *Manager) SendProbe(ctx context.Context, client, server identity.Peer, 
 		traced, err = dp.backends.Trace(ctx, t, p)
 		return err
 	})
+	if w := dp.ofPeer(client); w != nil && w.alertsShared(p) && traced.Steps[firewall.AtClient].Fate == firewall.Passed {
+		traced.Steps[firewall.AtClient].Alerted = true
+	}
 	return port, traced, err
 }
 

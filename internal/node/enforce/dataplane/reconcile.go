@@ -1,10 +1,12 @@
 package dataplane
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/telemetry"
@@ -27,15 +29,34 @@ func (w *workload) reconcile(ctx context.Context, g *nsHandle, cause string) err
 	if err != nil {
 		return err
 	}
-	if !limits.defersEgress(spec) {
-		spec.Sides.Egress = g.backends.Prepare(f.policies, f.view, spec)
+	if err := w.prepareNode(g, f, limits, &spec); err != nil {
+		return err
 	}
 	spec, reduced := limits.constrain(spec)
 	g.backends.Serve(f.ingress(spec))
 	if err := w.apply(ctx, g, spec, cause); err != nil {
 		return err
 	}
-	return reduced
+	if limits.keepsActive() {
+		return reduced
+	}
+	return cmp.Or(w.settleDenials(ctx, g, f), reduced)
+}
+
+// prepareNode adds the rules on the node that spec relies on, and allows the draining Service ports in spec.
+func (w *workload) prepareNode(g *nsHandle, f *facts, limits constraints, spec *firewall.Spec) error {
+	if limits.exhausts != nil {
+		return nil
+	}
+	if limits.coverage != Partial { // otherwise a CIDR may contain pods that are not known yet
+		if err := w.addDenials(g, f, *spec); err != nil {
+			return err
+		}
+	}
+	if !limits.defersEgress(*spec) {
+		spec.Sides.Egress = g.backends.Prepare(f.groups.Set, f.view, *spec)
+	}
+	return nil
 }
 
 // serve reconciles once for all waiting requests and returns a retry timer if that failed.

@@ -65,11 +65,13 @@ type workload struct {
 
 	legacy       legacyWatch
 	untouched    atomic.Pointer[untouched]
-	basis        atomic.Pointer[basis] // nil until the first compilation
-	needsPolling atomic.Bool           // the goroutine has something to check every second
-	inode        atomic.Uint64         // of the namespace; 0 until it is open
-	rewirings    atomic.Int32          // network changes about which the engine is being queried
-	leaving      atomic.Int32          // DELs that wait for their turn; the runtime may continue meanwhile
+	basis        atomic.Pointer[basis]         // nil until the first compilation
+	denials      atomic.Pointer[sharedDenials] // nil before the first reconcile
+	copies       atomic.Int64                  // CIDRs of large groups in the active rules
+	needsPolling atomic.Bool                   // the goroutine has something to check every second
+	inode        atomic.Uint64                 // of the namespace; 0 until it is open
+	rewirings    atomic.Int32                  // network changes about which the engine is being queried
+	leaving      atomic.Int32                  // DELs that wait for their turn; the runtime may continue meanwhile
 
 	mu       sync.Mutex
 	record   store.Workload
@@ -85,7 +87,8 @@ type workload struct {
 	formed   time.Time               // when the kernel last changed the addresses that it generates
 	rewired  time.Time               // when an ADD or DEL last changed the interfaces
 
-	layout topology.Layout
+	layout     topology.Layout
+	hookChecks map[int]hookCheck // by the index of the host end
 }
 
 // activeRules describes the rules in the namespace of a workload.

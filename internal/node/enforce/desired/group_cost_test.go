@@ -2,11 +2,13 @@ package desired_test
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
 )
@@ -20,37 +22,46 @@ func groupOf(name string, cidrs int) []api.File {
 	return []api.File{{Name: "group.yaml", Data: text.String()}}
 }
 
-// TestGroupSize checks that a large group is accepted, and that its preview, its change and the status name its cost.
-func TestGroupSize(t *testing.T) {
+// TestGroupCost checks that previews state the cost of copies, and that a change is refused if a node cannot bear it.
+func TestGroupCost(t *testing.T) {
 	t.Parallel()
-	const limit = state.MaxGroupCIDRs
 	now := time.Now()
 	d := nodetest.New(t, t.TempDir(), &now)
-	warns := func(warnings []string) bool {
-		return strings.Contains(strings.Join(warnings, "\n"), "a full node bears")
+	const pods = 128
+	for i := range pods {
+		name := fmt.Sprint("feed-", i)
+		d.Index.Upsert(identity.Workload{ID: name, Namespace: "shop", Name: name, Node: "other", Source: identity.SourceGossip,
+			Service: identity.Service{Namespace: "shop", Name: "web"}, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 77, 1, byte(i + 1)})}})
 	}
+	rule := func(action string, cidrs int, mode string) api.ApplyRequest {
+		text := "{apiVersion: bulkhead.dev/v1alpha1, kind: GlobalPolicy, metadata: {name: feed}, " +
+			"spec: {namespaceSelector: {}, egress: [{action: " + action + ", to: [{addressGroup: a}]}]}}"
+		files := append(groupOf("a", cidrs), api.File{Name: "policy.yaml", Data: text})
+		return api.ApplyRequest{Files: files, Mode: mode, Services: []string{"shop/web"}}
+	}
+	const limit = state.MaxCopies / pods
 	for _, step := range []struct {
-		name           string
-		request        api.ApplyRequest
-		change, status bool
+		name    string
+		request api.ApplyRequest
+		warning string
+		refused bool
 	}{
-		{"at the limit", api.ApplyRequest{Files: groupOf("a", limit)}, false, false},
-		{"beyond it", api.ApplyRequest{Files: groupOf("a", limit+1)}, true, true},
-		{"another group", api.ApplyRequest{Files: groupOf("b", 1)}, false, true},
-		{"within it again", api.ApplyRequest{Files: groupOf("a", limit)}, false, false},
+		{"a shared Deny", rule("Deny", 2*limit, "enforce"), "", false},
+		{"a small group", rule("Allow", state.LargeGroup-1, "enforce"), "", false},
+		{"copies up to the limit", rule("Allow", limit, "enforce"), "about 512 MiB", false},
+		{"beyond it", rule("Allow", limit+1, "enforce"), "will be refused", true},
+		{"beyond it while learning", rule("Allow", 2*limit, "learn"), "about 1024 MiB", false},
+		{"then enforced", api.ApplyRequest{Mode: "enforce", Services: []string{"shop/web"}}, "will be refused", true},
 	} {
-		if p, err := d.Query.Preview(t.Context(), step.request); err != nil || warns(p.Warnings) != step.change {
-			t.Errorf("%s: warnings of the preview: %q, %v", step.name, p.Warnings, err)
+		p, err := d.Query.Preview(t.Context(), step.request)
+		got := strings.Join(p.Warnings, "\n")
+		if err != nil || !strings.Contains(got, step.warning) || step.warning == "" && strings.Contains(got, "copies") {
+			t.Errorf("%s: warnings of the preview: %q, %v", step.name, got, err)
 		}
-		result, err := d.Query.Apply(t.Context(), step.request)
-		if err != nil {
-			t.Fatalf("%s: %v", step.name, err)
-		}
-		if warns(result.Warnings) != step.change {
-			t.Errorf("%s: warnings of the change: %q", step.name, result.Warnings)
-		}
-		if s, err := d.Query.Status(t.Context()); err != nil || warns(s.Warnings) != step.status {
-			t.Errorf("%s: warnings of the status: %q, %v", step.name, s.Warnings, err)
+		before := d.Desired.Snapshot().Generation
+		_, err = d.Query.Apply(t.Context(), step.request)
+		if unchanged := d.Desired.Snapshot().Generation == before; (err != nil) != step.refused || unchanged != step.refused {
+			t.Errorf("%s: %v; unchanged: %v", step.name, err, unchanged)
 		}
 	}
 }

@@ -54,8 +54,10 @@ type Plan struct {
 
 // newPlan returns a plan that changes nothing. A caller that applies it holds the change lock until then.
 func (st *State) newPlan(cause string) *Plan {
-	return &Plan{Plan: change.New(st.Snapshot(), st.ExpiryNow()), Cause: cause, Began: time.Now(), overridden: st.hooks.Overridden,
+	p := &Plan{Plan: change.New(st.Snapshot(), st.ExpiryNow()), Cause: cause, Began: time.Now(), overridden: st.hooks.Overridden,
 		unreadable: st.current.Load().Unreadable}
+	p.NodeSees = st.hooks.NodeSees
+	return p
 }
 
 // finish computes the difference from the current state and the store transaction. It fails if the policies are

@@ -78,6 +78,8 @@ type Hooks struct {
 	// CheckPromotion returns an error unless the evidence of the shadows supports their promotion. If after is not
 	// zero it returns their evidence and what it lacks instead.
 	CheckPromotion func(policies *Policies, shadows []store.PolicyRef, after uint64) (evidence map[store.PolicyRef]*store.Evidence, missing []string, err error)
+	// NodeSees decides whether a local workload needs its own copies of large AddressGroups.
+	NodeSees state.NodeSees
 	// Overridden returns the policies of the Kubernetes API that another source overrides.
 	Overridden func() map[store.PolicyRef]policy.Policy
 	// Applied is called when the workloads have applied a plan, or the wait for them has timed out.

@@ -51,6 +51,7 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 	s.Warnings = append(s.Warnings, q.Kubernetes.ModeWarnings()...)
 	s.Warnings = append(s.Warnings, withoutDaemon(view)...)
 	s.Warnings = append(s.Warnings, snap.GroupWarnings()...)
+	s.Warnings = append(s.Warnings, q.Dataplane.GroupWarnings()...)
 	s.Warnings = append(s.Warnings, q.Desired.PolicyDirWarnings(snap, view)...)
 	s.Warnings = append(s.Warnings, q.Kubernetes.LintWarnings()...)
 	s.Warnings = append(s.Warnings, q.losses(s.Counters)...)

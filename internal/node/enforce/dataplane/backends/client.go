@@ -37,7 +37,8 @@ type Client struct {
 	unfinished      bool                   // the filter has both of them
 	denied          []conntrack.Connection // for Finish to end
 
-	server server
+	server  server
+	denials denials
 }
 
 // Client returns the state for a workload. A workload that has not started yet has no connections to evaluate.

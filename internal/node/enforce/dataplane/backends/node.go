@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
@@ -42,6 +43,9 @@ type Node struct {
 	filter  *nodefilter.Filter
 	reading sync.Mutex // held while the filter's records are read, and during a trace
 
+	grouped groupListing
+	tracked atomic.Bool // the node tracked connections before it had a shared group
+
 	mu       sync.Mutex
 	listed   listing
 	listedAt time.Time // when the listing began
@@ -63,6 +67,9 @@ func (n *Node) Close() error { return n.filter.Close() }
 func (n *Node) Start() {
 	if needed, err := n.filter.Translates(); err == nil && needed { // after an error, the next call tries again
 		n.warn("masquerade", "masqueraded clients are treated as the node", n.filter.Start())
+		if _, writes := n.filter.SharedGroups(); writes == 0 {
+			n.tracked.Store(true)
+		}
 	}
 }
 
@@ -97,6 +104,7 @@ func (n *Node) Run(ctx context.Context) error {
 		n.reading.Lock()
 		n.report(n.filter.Read())
 		n.reading.Unlock()
+		n.grouped.forget()
 		n.mu.Lock()
 		n.listed, n.listedAt = listing{}, time.Time{} // it may be large
 		n.mu.Unlock()

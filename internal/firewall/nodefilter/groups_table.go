@@ -1,0 +1,279 @@
+package nodefilter
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables/expr"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// GroupTable is the name of the table for large AddressGroups. While another table has it, a new one gets a suffix.
+const GroupTable = nftnames.GuardPrefix + "shared-address-groups"
+
+// A packet of a workload passes these chains, here for IPv4 and an egress denial:
+//
+//	prerouting → sent4 → HASH_request4 → HASH_request4_match → drop or reject
+//	             one rule for   one lookup for each  the exceptions,
+//	             each denial    prefix length        then the ports
+//
+// Every packet of a client is evaluated, so a revoked connection carries no more data. Only packets for a member of the
+// group reach the exceptions. A hash set for each prefix length changes in constant time; an interval set does not.
+
+// shortHash returns a name for some values.
+func shortHash(values ...any) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%#v", values))
+	return fmt.Sprintf("%x", sum[:8])
+}
+
+// cidrSet is the set of the CIDRs of a group that have one family and length.
+type cidrSet struct {
+	*nft.Set
+	v6   bool
+	bits int
+}
+
+// cidrSets returns the sets of a group, in a fixed order.
+func cidrSets(g *policy.SharedGroup) (out []cidrSet) {
+	var keys [2][129]ruleset.KeyBuilder
+	for _, p := range g.CIDRs {
+		k := &keys[0][p.Bits()]
+		if p.Addr().Is6() {
+			k = &keys[1][p.Bits()]
+		}
+		k.Addr(p.Addr())
+		k.Done()
+	}
+	for i, s := range ruleset.Families {
+		for bits := range keys[i] {
+			if members := keys[i][bits].Keys(false); members != nil {
+				name := fmt.Sprintf("group%s_%s_%d", s.Digit(), shortHash(g.Name), bits)
+				out = append(out, cidrSet{&nft.Set{Name: name, Key: nft.Key{s.AddrPart()}, Members: members}, s.V6, bits})
+			}
+		}
+	}
+	return out
+}
+
+// denial is a SharedDenial that any number of workloads have.
+type denial struct {
+	policy.SharedDenial
+	name   string
+	chains []*nft.Chain // nil if they must be built
+}
+
+// denialName identifies a denial by everything except the contents of its group.
+func denialName(d *policy.SharedDenial) string {
+	return d.Direction.String() + "_" + shortHash(d.Group.Name, d.OnDeny, fmt.Sprint(d.Ports, d.Except, d.Answered))
+}
+
+// packets are the packets of a denied connection in one direction and family.
+type packets struct {
+	ruleset.Family
+	*denial
+	response bool // from the server; only datagrams are evaluated, because TCP connections are closed
+}
+
+func (d *denial) allPackets() (out []packets) {
+	for _, s := range ruleset.Families {
+		out = append(out, packets{s, d, false}, packets{s, d, true})
+	}
+	return out
+}
+
+// sent reports whether the workload sends the packets.
+func (p packets) sent() bool { return (p.Direction == policy.Egress) != p.response }
+
+func (p packets) chainName() string {
+	if p.response {
+		return p.name + "_response" + p.Digit()
+	}
+	return p.name + "_request" + p.Digit()
+}
+
+// dispatch returns the rule that leads the packets of the denial's workloads to its chain.
+func (p packets) dispatch() *nft.Rule {
+	own := p.Key(p.Addr(p.sent())).In(p.name + "_" + workloadsSet + p.Digit())
+	if p.response {
+		return nft.NewRule("", ruleset.IsL4(identity.UDP), ctReply(), own, ruleset.JumpTo(p.chainName()))
+	}
+	return nft.NewRule("AddressGroup "+p.Group.Name[:min(len(p.Group.Name), 100)], own, ruleset.JumpTo(p.chainName()))
+}
+
+func (p packets) buildChains(sets []cidrSet) []*nft.Chain {
+	lookup := &nft.Chain{Name: p.chainName()}
+	match := &nft.Chain{Name: lookup.Name + "_match"}
+	if !p.response {
+		lookup.Add("response", ruleset.TCPLater(), ctReply(), ruleset.Return())
+		p.otherTrafficRules(match)
+	}
+	for _, set := range sets {
+		if set.v6 == p.V6 {
+			lookup.Add("", p.Prefix(!p.sent(), set.bits).In(set.Name), ruleset.GoTo(match.Name))
+		}
+	}
+	p.addEntries(match, p.Except, p.response, ruleset.Return())
+	p.addEntries(match, p.Ports, p.response, p.verdict())
+	return []*nft.Chain{lookup, match}
+}
+
+// otherTrafficRules pass the packets to a member of the group that are no requests.
+func (p packets) otherTrafficRules(c *nft.Chain) {
+	p.AlwaysRules(c.Add)
+	c.Add("closes a revoked connection", ruleset.TCPReset(), ctEstablished(), ruleset.Return())
+	c.Add("response", ruleset.IsNotL4(identity.TCP), ruleset.IsNotL4(identity.UDP), ctReply(), ruleset.Return())
+	p.addEntries(c, p.Answered, true, ruleset.IsL4(identity.UDP), ctReply(), ruleset.Return())
+}
+
+func (p packets) verdict() nft.Clause {
+	if p.response {
+		return ruleset.Drop()
+	}
+	return ruleset.GoTo(denyChainName(p.Direction, p.OnDeny == policy.Reject, p.Family))
+}
+
+// addEntries adds a rule for each entry of the family. If fromServer is set, its ports are source ports.
+func (p packets) addEntries(c *nft.Chain, entries []policy.Entry, fromServer bool, rest ...nft.Clause) {
+	for _, e := range entries {
+		if e.Peer.Addr().Is6() != p.V6 {
+			continue
+		}
+		var clauses []nft.Clause
+		if e.Peer.Bits() > 0 {
+			clauses = append(clauses, p.Prefix(!p.sent(), e.Peer.Bits()).Is(e.Peer.Addr().String(), e.Peer.Addr().AsSlice()))
+		}
+		c.Add("", slices.Concat(clauses, p.portClauses(e, fromServer), rest)...)
+	}
+}
+
+func (p packets) portClauses(e policy.Entry, fromServer bool) []nft.Clause {
+	switch {
+	case e.Protocol == identity.AnyProtocol:
+		return nil
+	case e.Port == 0 && e.EndPort == 65535:
+		return []nft.Clause{ruleset.IsL4(e.Protocol)}
+	case e.Protocol.IsICMP():
+		return []nft.Clause{p.ICMPType(byte(e.Port), byte(min(e.EndPort, 255)))}
+	}
+	port := ruleset.Port(fromServer, "th")
+	from := binary.BigEndian.AppendUint16(nil, e.Port)
+	to := binary.BigEndian.AppendUint16(nil, e.EndPort)
+	return []nft.Clause{ruleset.IsL4(e.Protocol), {
+		Text:  port.Text + " " + nft.NumberRange(int(e.Port), int(e.EndPort), nil),
+		Exprs: []expr.Any{port.Load(1), &expr.Range{Op: expr.CmpOpEq, Register: 1, FromData: from, ToData: to}},
+	}}
+}
+
+func denyChainName(d policy.Direction, reject bool, s ruleset.Family) string {
+	if reject {
+		return "reject_" + d.String() + s.Digit()
+	}
+	return "drop_" + d.String() + s.Digit()
+}
+
+// denyChain ends a denied request. The workload's own rules have already logged one that it sent.
+func denyChain(d policy.Direction, reject bool, s ruleset.Family) *nft.Chain {
+	c := &nft.Chain{Name: denyChainName(d, reject, s)}
+	if d == policy.Ingress {
+		c.Add("", s.Key(s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"), s.Addr(true)).Refresh(refusedSet+s.Digit(), 0))
+	}
+	if reject {
+		c.Add("", ruleset.IsL4(identity.TCP), ruleset.TCPLater(), ruleset.Drop()) // only its workload may end an open connection
+		c.Add("", ruleset.GoTo(rejectChain().Name))
+	} else {
+		c.Add("", ruleset.Drop())
+	}
+	return c
+}
+
+// groupFrame returns the parts of the table that depend on no denial, without the chains for dispatching.
+func groupFrame(canReject bool) *nft.Table {
+	t := &nft.Table{Place: nft.AtNode, Family: nft.FamilyINet}
+	prerouting := &nft.Chain{Name: "prerouting", Hook: &nft.Hook{Number: nft.HookPrerouting, Priority: beforeDestNAT}}
+	forward := &nft.Chain{Name: "forward", Hook: &nft.Hook{Number: nft.HookForward}}
+	output := &nft.Chain{Name: "output", Hook: &nft.Hook{Number: nft.HookOutput}} // IPVS forwards through this hook
+	t.Chains = []*nft.Chain{prerouting, forward, output}
+	for _, s := range ruleset.Families {
+		t.Sets = append(t.Sets, recordSet(refusedSet+s.Digit(), flowKey(s), "server . protocol . port . client"))
+		prerouting.Add("", s.Key(s.Addr(true)).In(workloadsSet+s.Digit()), ruleset.GoTo(dispatchChainName(true, s)))
+		for _, c := range []*nft.Chain{forward, output} {
+			c.Add("", s.Key(s.Addr(false)).In(workloadsSet+s.Digit()), ruleset.GoTo(dispatchChainName(false, s)))
+		}
+		for _, d := range ruleset.Directions {
+			t.Chains = append(t.Chains, denyChain(d, false, s))
+			if canReject {
+				t.Chains = append(t.Chains, denyChain(d, true, s))
+			}
+		}
+	}
+	if canReject {
+		t.Chains = append(t.Chains, rejectChain())
+	}
+	return t
+}
+
+func dispatchChainName(sent bool, s ruleset.Family) string {
+	if sent {
+		return "sent" + s.Digit()
+	}
+	return "received" + s.Digit()
+}
+
+// addrSets returns a set of addresses for each family.
+func addrSets(name string, addrs []netip.Addr) (out []*nft.Set) {
+	for _, s := range ruleset.Families {
+		var keys ruleset.KeyBuilder
+		for _, a := range addrs {
+			if a.Is6() == s.V6 {
+				keys.Addr(a)
+				keys.Done()
+			}
+		}
+		out = append(out, &nft.Set{Name: name + s.Digit(), Key: nft.Key{s.AddrPart()}, Members: keys.Keys(false)})
+	}
+	return out
+}
+
+// build returns the table for the current users.
+func (g *groups) build(name string) *nft.Table {
+	t := &nft.Table{Place: nft.AtNode, Family: nft.FamilyINet, Name: name, Chains: slices.Clone(g.frame.Chains)}
+	t.Sets = slices.Concat(g.frame.Sets, addrSets(workloadsSet, slices.Collect(maps.Keys(g.users))))
+	for _, list := range g.lists {
+		for _, set := range list.sets {
+			t.Sets = append(t.Sets, set.Set)
+		}
+	}
+	dispatch := map[string]*nft.Chain{}
+	for _, s := range ruleset.Families {
+		for _, sent := range []bool{true, false} {
+			c := &nft.Chain{Name: dispatchChainName(sent, s)}
+			dispatch[c.Name] = c
+			t.Chains = append(t.Chains, c)
+		}
+	}
+	addrs := g.addrsByDenial()
+	for _, name := range slices.Sorted(maps.Keys(g.denials)) {
+		d := g.denials[name]
+		t.Sets = append(t.Sets, addrSets(name+"_"+workloadsSet, addrs[name])...)
+		build := d.chains == nil
+		for _, p := range d.allPackets() {
+			c := dispatch[dispatchChainName(p.sent(), p.Family)]
+			c.Rules = append(c.Rules, p.dispatch())
+			if build {
+				d.chains = append(d.chains, p.buildChains(g.lists[d.Group.Name].sets)...)
+			}
+		}
+		t.Chains = append(t.Chains, d.chains...)
+	}
+	t.Sort()
+	return t
+}

@@ -1,0 +1,88 @@
+package state
+
+import (
+	"fmt"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Limits of AddressGroups. A copy of a CIDR in the rules of one workload takes about 1 KiB of kernel memory.
+const (
+	// LargeGroup is the number of CIDRs from which a node keeps a denied group once, and copies count.
+	LargeGroup = 256
+	// NotableCopies is the number of copies on one node from which previews and the status state their cost.
+	NotableCopies = 32 << 10
+	// MaxCopies is the number of copies on one node beyond which a change is refused.
+	MaxCopies = 512 << 10
+)
+
+// NodeSees reports whether its node can filter a direction of a workload.
+type NodeSees func(*identity.Workload, policy.Direction) bool
+
+// Copies counts the CIDRs of large groups in the rules of the workloads of one node.
+type Copies struct {
+	Node string
+	N    int
+}
+
+func (c Copies) String() string {
+	return fmt.Sprintf("workloads on node %s need their own copies of large AddressGroups, which take about %d MiB of kernel memory "+
+		"(limit %d MiB); select fewer workloads, or use Deny rules that the node can share "+
+		"(not after an Allow for a dnsName, on macvlan, or on a bridge without br_netfilter)", c.Node, c.N>>10, MaxCopies>>10)
+}
+
+// PlaceGroups returns where the large groups of a workload are enforced in a mode. Only enforcement needs the node's
+// rules: in alert mode the daemon evaluates the flow log, and in learn mode no rules have entries.
+func PlaceGroups(split *policy.GroupSplit, v *identity.View, w *identity.Workload, mode policy.Mode, sees NodeSees) policy.Placement {
+	at := split.Place(v, w, func(d policy.Direction) bool { return mode != policy.Enforce || sees(w, d) })
+	if mode == policy.Learn {
+		return policy.Placement{Set: at.Set}
+	}
+	return at
+}
+
+// MostCopies returns the copies of the node that has the most, under the modes of the state and if every workload
+// enforced. It takes one replica for all workloads of a service on other nodes, and assumes that those nodes can filter.
+func (s *State) MostCopies(sees NodeSees) (now, enforced Copies) {
+	if s.View == nil {
+		return now, enforced
+	}
+	split := policy.NewGroupSplit(LargeGroup).Next(s.Policies.Set, s.View)
+	if !split.HasLargeGroups() {
+		return now, enforced
+	}
+	seesLocal := func(w *identity.Workload, d policy.Direction) bool { return !w.Local || sees == nil || sees(w, d) }
+	remote := map[identity.Service]int{}
+	byNode := map[string][2]int{}
+	for _, w := range s.View.Workloads {
+		if w.HostNetwork || len(w.Addrs) == 0 {
+			continue
+		}
+		n, known := remote[w.Service]
+		if !known || w.Local {
+			n = PlaceGroups(split, s.View, w, policy.Enforce, seesLocal).Copies
+		}
+		if !w.Local {
+			remote[w.Service] = n
+		}
+		if n == 0 {
+			continue
+		}
+		node := s.View.NodeNameOf(w)
+		sum := byNode[node]
+		sum[0] += PlaceGroups(split, s.View, w, s.ModeOf(identity.Peer{Kind: identity.Pod, Workload: w}), seesLocal).Copies
+		sum[1] += n
+		byNode[node] = sum
+		now = now.orMore(Copies{node, sum[0]})
+		enforced = enforced.orMore(Copies{node, sum[1]})
+	}
+	return now, enforced
+}
+
+func (c Copies) orMore(o Copies) Copies {
+	if o.N > c.N {
+		return o
+	}
+	return c
+}
