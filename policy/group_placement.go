@@ -166,15 +166,24 @@ func (p *placer) blocksOf(r *rule) (out []netip.Prefix) {
 		case PeerIPBlock, PeerAddressGroup:
 			out = append(out, x.prefixes...)
 		case PeerNetwork:
-			if x.isWorld() {
-				out = append(out, x.externalBlocks(p.view)...)
-			} else {
-				out = append(out, p.view.Networks[x.network]...)
-			}
+			out = append(out, p.networkBlocks(x)...)
 		case PeerPods, PeerService, PeerDNSName, PeerNodes, PeerAPIServer, PeerNone:
 		}
 	}
 	return out
+}
+
+func (p *placer) networkBlocks(x *peer) (out []netip.Prefix) {
+	switch x.network {
+	case NetworkWorld:
+		return x.externalBlocks(p.view)
+	case NetworkDNS:
+		for _, a := range p.view.ResolversOf(p.subject) {
+			out = append(out, identity.Single(a))
+		}
+		return out
+	}
+	return p.view.Networks[x.network]
 }
 
 // entries combines blocks with the ports of a rule.

@@ -19,7 +19,7 @@ func roles(v *identity.View) iter.Seq[netip.Prefix] {
 	return func(yield func(netip.Prefix) bool) {
 		r := roleVisitor{view: v, yield: yield}
 		r.blocks(slices.Concat(unrouted, v.Cluster(), v.PodRanges(), v.PodBlocks, v.Networks[NetworkMetadata]))
-		r.addrs(slices.Concat(v.NodeAddrs, v.Resolvers, v.APIServerSources(), identity.HairpinSources())...)
+		r.addrs(slices.Concat(v.NodeAddrs, v.APIServerSources(), identity.HairpinSources())...)
 		r.endpoints(v.APIServer())
 		for _, addrs := range v.AddrsByNode() {
 			r.addrs(addrs...)

@@ -15,6 +15,9 @@ import (
 // The node sees only addresses and ports. A CIDR that contains a pod, a node, a Service or another address with a role
 // is "local": it stays in the rules of the workloads, where selectors, backends and built-in rules apply to it.
 
+// maxLate limits the CIDRs that are exceptions because they became local after their group was split.
+const maxLate = maxExceptions / 4
+
 // SharedGroup is the part of a large AddressGroup that a node keeps once. It is immutable.
 type SharedGroup struct {
 	Name    string
@@ -63,17 +66,25 @@ func (sp *GroupSplit) Next(s *Set, v *identity.View) *GroupSplit {
 		next.findGroups()
 	}
 	for name, g := range next.groups {
-		if g.shared == nil {
-			next.version++
-			next.groups[name] = splitMembers(name, next.version, g.members, v)
-		} else {
-			next.groups[name] = g.follow(rolesSince(v, sp.generation))
+		if g.shared != nil {
+			g = g.follow(rolesSince(v, sp.generation))
 		}
+		if g.shared == nil || len(g.late) > maxLate {
+			next.version++
+			g = splitMembers(name, next.version, g.members, v)
+		}
+		next.groups[name] = g
 	}
 	if s != sp.set || !maps.Equal(next.groups, sp.groups) {
 		next.reduce()
 	}
 	return &next
+}
+
+// SplitAgain reports whether a group was divided differently since an earlier split of the same policies. The rules of
+// every workload must then follow.
+func (sp *GroupSplit) SplitAgain(earlier *GroupSplit) bool {
+	return sp.set == earlier.set && sp.version != earlier.version
 }
 
 // findGroups lists the large groups of Deny rules. Those that have changed are not split yet.

@@ -123,6 +123,26 @@ func TestSplitFollowsChanges(t *testing.T) {
 	}
 }
 
+// A group stays shared however many of its CIDRs get pods.
+func TestSplitStartsOver(t *testing.T) {
+	index := identity.NewIndex("n1")
+	web := addPod(index, "web", "10.0.0.1")
+	var cidrs []string
+	for i := range 2 * maxExceptions {
+		cidrs = append(cidrs, fmt.Sprintf("2001:db8::%x/128", i))
+	}
+	s := blocklistWith(t, "{sameNamespace: true}", cidrs...)
+	first := NewGroupSplit(2).Next(s, index.View())
+	split := first
+	for i := range maxExceptions + 1 {
+		addPod(index, fmt.Sprint("db", i), fmt.Sprintf("2001:db8::%x", i))
+		split = split.Next(s, index.View())
+	}
+	if at := split.Place(index.View(), web, always); len(at.Denials) != 1 || at.Copies != maxExceptions+1 || !split.SplitAgain(first) {
+		t.Errorf("%d denials and %d copies", len(at.Denials), at.Copies)
+	}
+}
+
 func TestPlacementCopies(t *testing.T) {
 	index := identity.NewIndex("n1")
 	web := addPod(index, "web", "10.0.0.1")

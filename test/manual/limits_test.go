@@ -25,6 +25,7 @@ var limits = []struct{ dir, name, unit, what, then string }{
 	{"policy", "maxNodes", "", "values of one policy", "refused"},
 	{"internal/model", "MaxPolicyBytes", "bytes", "policies of one request", "refused"},
 	{"internal/model", "MaxPolicies", "", "policies and shadows of a node", "refused"},
+	{"internal/model", "MaxCopies", "", "CIDRs of [large groups](policy.md#address-groups) that the workloads of a node copy", "refused"},
 	{"internal/node", "maxGenerations", "", "generations of the history", "the oldest is removed"},
 	{"internal/node", "maxHistory", "bytes", "size of the history", "the oldest generation is removed"},
 	{"internal/node", "maxObjectChanges", "", "changes in the Kubernetes API that can be undone", "the oldest is forgotten"},

@@ -12,9 +12,9 @@ const (
 	// LargeGroup is the number of CIDRs from which a node keeps a denied group once, and copies count.
 	LargeGroup = 256
 	// NotableCopies is the number of copies on one node from which previews and the status state their cost.
-	NotableCopies = 32 << 10
+	NotableCopies = 32_768
 	// MaxCopies is the number of copies on one node beyond which a change is refused.
-	MaxCopies = 512 << 10
+	MaxCopies = 524_288
 )
 
 // NodeSees reports whether its node can filter a direction of a workload.

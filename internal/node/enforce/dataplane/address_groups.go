@@ -35,8 +35,12 @@ func (dp *Manager) current() (*desired.Snapshot, *identity.View, *policy.GroupSp
 	defer dp.groups.mu.Unlock()
 	now := dp.desired.Snapshot()
 	view := dp.index.View()
-	dp.groups.latest = dp.groups.latest.Next(now.Policies.Set, view)
-	return now, view, dp.groups.latest
+	split := dp.groups.latest.Next(now.Policies.Set, view)
+	if split.SplitAgain(dp.groups.latest) {
+		dp.ReconcileAll("address groups")
+	}
+	dp.groups.latest = split
+	return now, view, split
 }
 
 // placeGroups returns where the large groups of a local workload are enforced.
