@@ -34,6 +34,7 @@ func TestEndpoint(t *testing.T) {
 	want := w
 	want.ID, want.Node, want.Source, want.Local = "node-2/c1", "node-2", identity.SourceGossip, false
 	want.Addrs, want.NamespaceLabels = w.Addrs[:2], identity.Labels{"team": "a"}
+	want.Resolvers = []netip.Addr{} // known to be none, unlike nil
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v %v\nwant %+v", got, err, want)
 	}
