@@ -172,7 +172,7 @@ const begin = "{ bulkhead policy confirm || true; } && rm -rf * && cp -r \"$ROOT
 const script = `set -u
 mount --make-rprivate /
 mkdir -p /usr/share/containers
-for d in /etc /opt /usr/share/containers; do mkdir -p "$W$d"; cp -a $d/. "$W$d/"; mount --bind "$W$d" $d; done
+for d in /etc /opt /usr/local/sbin /usr/share/containers; do mkdir -p "$W$d"; cp -a $d/. "$W$d/"; mount --bind "$W$d" $d; done
 mkdir -p "$W/state" "$W/run/bulkhead" "$W/run/bulkhead-lab" /opt/cni/bin /etc/cni/net.d /etc/bulkhead
 ln -s "$BULKHEAD_SOCKET" "$W/run/bulkhead/api.sock"
 mount --bind /run/bulkhead-lab "$W/run/bulkhead-lab"
