@@ -106,7 +106,8 @@ func (in Installer) startRefused(ctx context.Context) {
 	if in.Daemon == nil || in.DryRun {
 		return
 	}
-	started, err := StartRefused(ctx, defaultSocket, in.Socket)
+	r := restarter{socket: defaultSocket} // without patience, because nobody will try again
+	started, err := r.resumeAll(ctx, in.Socket)
 	for _, name := range started {
 		fmt.Fprintf(in.Out, "started the container %s, which was refused while bulkheadd was down\n", name)
 	}

@@ -34,8 +34,20 @@ func noteRefused(socket, containerDir string) error {
 // StartRefused starts the containers that Docker would have restarted if the bulkheadd at socket had been available,
 // and returns their names. Call it again later: it keeps the note of a container whose fate is still open.
 func StartRefused(ctx context.Context, dockerSocket, socket string) (started []string, err error) {
+	r := restarter{socket: dockerSocket, patience: backoffWait}
+	return r.resumeAll(ctx, socket)
+}
+
+// restarter starts containers through Docker's API, and collects the results.
+type restarter struct {
+	socket   string
+	patience time.Duration // see backoffWait
+	started  []string
+	errs     []error
+}
+
+func (r *restarter) resumeAll(ctx context.Context, socket string) (started []string, err error) {
 	notes, _ := os.ReadDir(refusedDir(socket)) // it exists only after a refusal
-	r := restarter{socket: dockerSocket}
 	for _, note := range notes {
 		file := filepath.Join(refusedDir(socket), note.Name())
 		before, statErr := os.Stat(file)
@@ -51,13 +63,6 @@ func StartRefused(ctx context.Context, dockerSocket, socket string) (started []s
 	return r.started, errors.Join(r.errs...)
 }
 
-// restarter starts containers through Docker's API, and collects the results.
-type restarter struct {
-	socket  string
-	started []string
-	errs    []error
-}
-
 // resume starts a refused container, and then those that could not start without it. It returns false if that has to be
 // repeated.
 func (r *restarter) resume(ctx context.Context, dir string, refused time.Time) (done bool) {
@@ -67,7 +72,7 @@ func (r *restarter) resume(ctx context.Context, dir string, refused time.Time) (
 	}
 	action := "/start"
 	if c.State.Restarting {
-		if time.Since(refused) < backoffWait {
+		if time.Since(refused) < r.patience {
 			return false
 		}
 		action = "/restart"
@@ -77,6 +82,9 @@ func (r *restarter) resume(ctx context.Context, dir string, refused time.Time) (
 	}
 	if c, err = readContainer(dir); err != nil || !c.State.Running {
 		return true
+	}
+	if c.State.Restarting && action == "/start" { // it entered the restart loop meanwhile
+		return false
 	}
 	all, err := readContainers(filepath.Dir(filepath.Dir(dir)))
 	r.errs = append(r.errs, err)

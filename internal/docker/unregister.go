@@ -114,7 +114,7 @@ func (in Installer) restoreSettings(ctx context.Context, b backup) (changed bool
 		err = writeSettings(b.SettingsFile, after)
 	}
 	if changed = !s.equal(before); changed && err == nil {
-		fmt.Fprintf(in.Out, "%s: restored the default runtime\n", b.SettingsFile)
+		fmt.Fprintf(in.Out, "%s: restored\n", b.SettingsFile)
 	}
 	return changed, users, err
 }
