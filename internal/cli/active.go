@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // AddActiveNodes queries on how many nodes each policy is active, and stores that in the policies. It returns false if
@@ -92,4 +93,20 @@ func (env *Env) NodesStatus(ctx context.Context) (api.Status, error) {
 	s, coverage, err := Gather(ctx, env, env.Client().Status)
 	s.Missing = coverage.Missing
 	return s, err
+}
+
+// ActivePolicies parses the active policies from the daemon's list.
+func ActivePolicies(all []api.Policy) (*policy.Set, error) {
+	var list []policy.Policy
+	for _, p := range all {
+		if p.Mode == policy.ModeShadow {
+			continue
+		}
+		read, err := policy.Parse(p.Kind+"/"+PolicyName(p), []byte(p.YAML))
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, read...)
+	}
+	return policy.NewSet(list...)
 }

@@ -36,7 +36,7 @@ func (a *app) lint(ctx context.Context, f *lintFlags) (found []lint.Finding, pol
 	if len(f.paths) > 0 || f.flows != "" {
 		return a.lintFiles(f, o)
 	}
-	set, err := activePolicies(active)
+	set, err := cli.ActivePolicies(active)
 	if err != nil {
 		return nil, 0, err
 	}

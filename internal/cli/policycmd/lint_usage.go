@@ -53,19 +53,3 @@ func uncounted(all []api.Policy, coverage api.Coverage) error {
 	}
 	return nil
 }
-
-// activePolicies parses the active policies from the daemon's list.
-func activePolicies(all []api.Policy) (*policy.Set, error) {
-	var list []policy.Policy
-	for _, p := range all {
-		if p.Mode == policy.ModeShadow {
-			continue
-		}
-		read, err := policy.Parse(p.Kind+"/"+cli.PolicyName(p), []byte(p.YAML))
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, read...)
-	}
-	return policy.NewSet(list...)
-}

@@ -1,0 +1,170 @@
+package upgradecheck
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// The causes of a finding.
+const (
+	causeResolver = "resolver of another workload"
+	causeGateway  = "gateway that is not the node"
+)
+
+// finding is a recorded connection that policy denies after the upgrade.
+type finding struct {
+	Client   string `json:"client"`
+	Server   string `json:"server"`
+	Protocol string `json:"protocol"`
+	Port     uint16 `json:"port"`
+	Node     string `json:"node"`
+	Cause    string `json:"cause"`
+	// Certain is false if the record lacks the address, or if the resolvers of the workload are not known.
+	Certain bool `json:"certain"`
+}
+
+// node is what a node of an earlier release shares between its workloads.
+type node struct {
+	name      string
+	rules     map[*identity.Workload]oldRules
+	resolvers []netip.Addr // of all its workloads
+	addrs     []netip.Addr // that count as the node
+	gateways  []netip.Addr // those of addrs that belong to other machines
+
+	before, after *identity.View
+}
+
+// call is a recorded connection at one of its ends. It had one of the peers' addresses.
+type call struct {
+	subject  *identity.Workload
+	dir      policy.Direction
+	peers    []netip.Addr
+	protocol string
+	port     uint16
+}
+
+// check evaluates the recorded connections of a node with and without the shared permissions. It returns the findings, sorted.
+func (n *node) check(set *policy.Set, view *identity.View, edges []api.Edge, flows []api.Flow) []finding {
+	n.before = view.On(n.name, n.addrs)
+	n.after = view.On(n.name, slices.DeleteFunc(slices.Clone(n.addrs), n.isGateway))
+	certain := map[finding]bool{}
+	for _, c := range slices.Concat(n.callsOfEdges(edges), n.callsOfFlows(flows)) {
+		found, all := n.closed(set, c)
+		for _, f := range found {
+			certain[f] = certain[f] || all
+		}
+	}
+	out := slices.SortedFunc(maps.Keys(certain), func(a, b finding) int {
+		return cmp.Or(cmp.Compare(a.Client, b.Client), cmp.Compare(a.Server, b.Server), cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Port, b.Port))
+	})
+	for i, f := range out {
+		out[i].Certain = certain[f]
+	}
+	return out
+}
+
+func (n *node) isGateway(a netip.Addr) bool { return slices.Contains(n.gateways, a) }
+
+// closed returns a finding for each peer of a call that was allowed and will be denied. certain is set if the call cannot
+// have had another peer.
+func (n *node) closed(set *policy.Set, c call) (out []finding, certain bool) {
+	own := n.rules[c.subject]
+	certain = true
+	for _, a := range c.peers {
+		if !c.allowed(set, n.before, ordered.Addrs(n.resolvers, own.resolvers), a) {
+			continue
+		}
+		if c.allowed(set, n.after, own.resolvers, a) {
+			certain = false
+			continue
+		}
+		f := finding{Client: c.subject.Service.String(), Server: a.String(), Protocol: c.protocol, Port: c.port, Node: n.name, Cause: causeGateway}
+		if c.dir == policy.Ingress {
+			f.Client, f.Server = f.Server, f.Client
+		}
+		if !n.isGateway(a) || c.dir == policy.Egress && c.port == identity.DNSPort {
+			f.Cause = causeResolver
+			certain = certain && own.resolversKnown
+		}
+		out = append(out, f)
+	}
+	return out, certain
+}
+
+// allowed evaluates the call with one peer, for a subject with the given resolvers.
+func (c call) allowed(set *policy.Set, view *identity.View, resolvers []netip.Addr, peer netip.Addr) bool {
+	protocol, _ := identity.ParseProtocol(c.protocol) // a daemon wrote it
+	subject := *c.subject
+	subject.Resolvers = append([]netip.Addr{}, ordered.Addrs(resolvers)...)
+	conn := policy.Connection{Client: identity.Peer{Kind: identity.Pod, Workload: &subject}, Server: view.Peer(peer), Protocol: protocol, Port: c.port}
+	if c.dir == policy.Ingress {
+		conn.Client, conn.Server = conn.Server, conn.Client
+	}
+	return set.EvaluateSide(view, conn, c.dir).Verdict == policy.Allow
+}
+
+// callsOfFlows returns the recent connections of the node's workloads, which have exact addresses.
+func (n *node) callsOfFlows(flows []api.Flow) (out []call) {
+	for _, f := range flows {
+		c := call{dir: policy.Egress, protocol: f.Protocol, port: f.Port}
+		peer := f.ServerIP
+		if f.Direction == policy.Ingress.String() {
+			c.dir = policy.Ingress
+			peer = f.ClientIP
+		}
+		a, err := netip.ParseAddr(peer)
+		if err != nil || f.Node != n.name || f.Verdict != policy.Allow.String() {
+			continue
+		}
+		c.peers = []netip.Addr{a}
+		for w := range n.rules {
+			if c.subject = w; w.Namespace+"/"+w.Name == f.Workload {
+				out = append(out, c)
+			}
+		}
+	}
+	return out
+}
+
+// callsOfEdges returns the learned connections of the services that run on the node.
+func (n *node) callsOfEdges(edges []api.Edge) (out []call) {
+	members := map[string][]*identity.Workload{}
+	for w := range n.rules {
+		members[w.Service.String()] = append(members[w.Service.String()], w)
+	}
+	for _, e := range edges {
+		if e.Count == 0 {
+			continue
+		}
+		for _, w := range members[e.Server] {
+			out = append(out, call{w, policy.Ingress, n.addrsOf(e.Client), e.Protocol, e.Port})
+		}
+		for _, w := range members[e.Client] {
+			c := call{w, policy.Egress, n.addrsOf(e.Server), e.Protocol, e.Port}
+			if vip, err := netip.ParseAddrPort(e.VIP); err == nil {
+				c.peers = []netip.Addr{vip.Addr()}
+				c.port = vip.Port()
+			}
+			out = append(out, c)
+		}
+	}
+	return out
+}
+
+// addrsOf returns the shared addresses that the end of an edge can stand for.
+func (n *node) addrsOf(end string) []netip.Addr {
+	if end == identity.Node.String() {
+		return n.addrs
+	}
+	return slices.DeleteFunc(slices.Clone(n.resolvers), func(a netip.Addr) bool {
+		p := n.before.Peer(a)
+		return p.String() != end && (p.Kind != identity.World || end != identity.Resolver.String())
+	})
+}
