@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
@@ -21,6 +22,9 @@ const (
 	// the network is there.
 	resolversWait  = 30 * time.Second
 	resolversEvery = 200 * time.Millisecond
+	// A container's first query can follow that write within a tenth of a second, so a new workload is polled more often.
+	startingFor   = 2 * time.Second
+	startingEvery = 20 * time.Millisecond
 	// nomadResolversWait is the same for Nomad, which pulls a task's image first. It is its default limit for that.
 	nomadResolversWait = 5 * time.Minute
 )
@@ -44,8 +48,9 @@ func findResolvers(record *store.Workload, source string) (wait time.Duration) {
 
 // unresolved has the workloads whose runtime has not written their resolvers yet, each with the end of its wait.
 type unresolved struct {
-	mu sync.Mutex
-	of map[dataplane.Workload]time.Time
+	mu    sync.Mutex
+	of    map[dataplane.Workload]time.Time
+	added chan struct{} // size 1
 }
 
 // awaitResolvers polls for the resolvers until they exist, the workload ends or the wait is over. One goroutine
@@ -56,24 +61,40 @@ func (h *Handler) awaitResolvers(w dataplane.Workload, wait time.Duration) {
 	first := len(h.unresolved.of) == 0
 	if first {
 		h.unresolved.of = map[dataplane.Workload]time.Time{}
+		h.unresolved.added = make(chan struct{}, 1)
 	}
 	h.unresolved.of[w] = time.Now().Add(wait)
+	added := h.unresolved.added
+	routine.Wake(added)
 	if first {
-		h.dataplane.Go(h.routineResolvers)
+		h.dataplane.Go(func() { h.routineResolvers(added) })
 	}
 }
 
 // routineResolvers polls until no workload is waiting.
-func (h *Handler) routineResolvers() {
+func (h *Handler) routineResolvers(added <-chan struct{}) {
 	tick := time.NewTicker(resolversEvery)
 	defer tick.Stop()
-	for n := 0; ; n++ {
-		<-tick.C
+	var soon <-chan time.Time
+	for n := 0; ; {
+		regular := false
+		select {
+		case <-tick.C:
+			regular = true
+			n++
+		case <-added:
+		case <-soon:
+		}
+		soon = nil
 		h.unresolved.mu.Lock()
 		waiting := maps.Clone(h.unresolved.of)
 		h.unresolved.mu.Unlock()
 		for w, end := range waiting {
-			due := time.Since(w.Attached()) < resolversWait || n%10 == 0 // most allocations never get a file
+			age := time.Since(w.Attached())
+			if age < startingFor && soon == nil {
+				soon = time.After(startingEvery)
+			}
+			due := age < startingFor || regular && (age < resolversWait || n%10 == 0) // most allocations never get a file
 			if w.Context().Err() != nil || time.Now().After(end) || due && h.applyResolvers(w) {
 				continue
 			}
