@@ -19,13 +19,14 @@ type currentOwner struct {
 // updateClaimsLocked updates r's claims from r.reported. Unchanged claims keep their state, even if
 // they were lost. It returns the addresses whose owner may have changed.
 func (ix *Index) updateClaimsLocked(r *record, before *Workload) []netip.Addr {
-	restated := !r.reported.Since.Equal(before.Since) || r.reported.HostNetwork != before.HostNetwork || !maps.Equal(r.reported.Networks, before.Networks)
-	if restated || !slices.Equal(r.reported.Addrs, before.Addrs) {
+	restated := !r.reported.Since.Equal(before.Since) || r.reported.HostNetwork != before.HostNetwork
+	if restated || !slices.Equal(r.reported.Addrs, before.Addrs) || !maps.Equal(r.reported.Networks, before.Networks) {
 		r.superseded = false
 	}
 	var touched []netip.Addr
 	for _, a := range r.claimed() {
-		if r.reported.HostNetwork || restated || !slices.Contains(r.reported.Addrs, a) {
+		if r.reported.HostNetwork || restated || !slices.Contains(r.reported.Addrs, a) || r.network(a) != before.Networks[a] {
+			ix.passOnLocked(r, a)
 			ix.unclaimLocked(r, a)
 			touched = append(touched, a)
 		}
@@ -33,15 +34,11 @@ func (ix *Index) updateClaimsLocked(r *record, before *Workload) []netip.Addr {
 	if r.reported.HostNetwork {
 		return touched // the addresses belong to the node
 	}
-	since := r.reported.Since
-	if since.IsZero() {
-		since = ix.now()
-	}
 	for _, a := range r.reported.Addrs {
 		if r.claim(a) != nil {
 			continue
 		}
-		r.claims = append(r.claims, addrClaim{addr: a, since: since})
+		r.claims = append(r.claims, addrClaim{addr: a, since: ix.acquiredLocked(r, before, a)})
 		ix.resolveConflictsLocked(r, a)
 		ix.claims[a] = append(ix.claims[a], r)
 		touched = append(touched, a)
@@ -49,8 +46,20 @@ func (ix *Index) updateClaimsLocked(r *record, before *Workload) []netip.Addr {
 	return touched
 }
 
+// acquiredLocked returns when a record acquired an address. Since is the start of the workload, so it does not apply to
+// an address that a known workload gets later, from another network or in a new sandbox.
+func (ix *Index) acquiredLocked(r *record, before *Workload, a netip.Addr) time.Time {
+	since := r.reported.Since
+	added := before.ID != "" && !slices.Contains(before.Addrs, a)
+	if since.IsZero() || added && since.Before(ix.now()) {
+		return ix.now()
+	}
+	return since
+}
+
 // resolveConflictsLocked marks the claims that r's new claim supersedes as lost. The new claim is
-// itself lost if an equal or stronger source acquired the address later.
+// itself lost if an equal or stronger source acquired the address later. Owners from before the daemon's start do not
+// count, because it is not known when a running workload acquired its addresses then.
 func (ix *Index) resolveConflictsLocked(r *record, a netip.Addr) {
 	mine := r.claim(a)
 	for _, o := range ix.claims[a] {
@@ -64,7 +73,7 @@ func (ix *Index) resolveConflictsLocked(r *record, a netip.Addr) {
 		}
 	}
 	for _, t := range ix.past.of(a) {
-		if t.workload.Source >= r.reported.Source && t.from.After(mine.since) && !isolated(r.network(a), t.network) {
+		if !t.restored && t.workload.Source >= r.reported.Source && t.from.After(mine.since) && !isolated(r.network(a), t.network) {
 			mine.lost = true
 		}
 	}
@@ -102,10 +111,11 @@ func removeRecord[K comparable](m map[K][]*record, key K, r *record) {
 }
 
 // ownerLocked returns the record that owns an address. The strongest source wins, and then the latest claim.
-func (ix *Index) ownerLocked(a netip.Addr) *record {
+// The contradicted records are ignored.
+func (ix *Index) ownerLocked(a netip.Addr, contradicted []*record) *record {
 	var best *record
 	for _, r := range ix.claims[a] {
-		if r.superseded || r.hidden || r.claim(a).lost {
+		if r.superseded || r.hidden || r.claim(a).lost || slices.Contains(contradicted, r) {
 			continue
 		}
 		if best == nil || stronger(r, best, a) {
@@ -132,7 +142,7 @@ func (ix *Index) updateOwnersLocked(addrs []netip.Addr) {
 	stale := map[*record]bool{}
 	for _, a := range slices.Compact(addrs) {
 		old, had := ix.owners[a]
-		next := ix.ownerLocked(a)
+		next := ix.ownerLocked(a, ix.followLiveReportLocked(a))
 		if claims := ix.claims[a]; len(claims) > 1 { // other claimants may own the address within their own networks
 			for _, r := range claims {
 				stale[r] = true
@@ -159,6 +169,7 @@ func (ix *Index) updateOwnersLocked(addrs []netip.Addr) {
 			ix.owners[a] = currentOwner{record: next, workload: next.published, from: next.claim(a).since}
 			stale[next] = true
 		}
+		ix.noteOwnerLocked(a)
 	}
 	for r := range stale {
 		ix.publishLocked(r)
@@ -181,6 +192,8 @@ func (ix *Index) mergeLocked(name spaceName) []netip.Addr {
 		r.superseded = r.superseded || r.hidden
 		if r.hidden != was {
 			touched = append(touched, r.claimed()...)
+		} else if r.reported.Source == SourceGossip { // it is a live report only while the pod has an object
+			touched = append(touched, ix.contestedLocked(r)...)
 		}
 	}
 	for _, r := range group {

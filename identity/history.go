@@ -17,6 +17,7 @@ type ownership struct {
 	workload    *Workload
 	from, until time.Time
 	network     string
+	restored    bool   // from the store
 	serial      uint64 // the value of history.added after this entry was added
 }
 
@@ -69,7 +70,7 @@ func (ix *Index) RestoreFormerOwners(list []FormerOwner) {
 	ix.past.restored = ix.now()
 	for i := range list {
 		f := &list[i]
-		ix.past.add(f.Addr, ownership{workload: &f.Workload, from: f.From, until: f.Until})
+		ix.past.add(f.Addr, ownership{workload: &f.Workload, from: f.From, until: f.Until, restored: true})
 	}
 }
 

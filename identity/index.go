@@ -31,7 +31,8 @@ const (
 //
 // Each address has one owner: the strongest source that claims it, and among equal sources the
 // latest. A claim that has lost to another stays lost unless it is repeated with a later Since, so
-// a late DEL, a reordered event or a stale object changes nothing.
+// a late DEL, a reordered event or a stale object changes nothing. The exception is a Pod object that
+// the running daemon of its node contradicts; see [Index.SetLiveNodes].
 type Index struct {
 	node string
 	now  func() time.Time
@@ -46,9 +47,11 @@ type Index struct {
 	claims     map[netip.Addr][]*record // all claims, including lost ones
 	owners     map[netip.Addr]currentOwner
 	past       history
-	interned   interned          // data that workloads share
-	registry   *registry         // the known services, including those that have ended
-	spaces     map[string]Labels // namespace labels
+	reused     map[netip.Addr]bool // addresses that may be stale backends
+	liveNodes  map[string]bool     // see SetLiveNodes
+	interned   interned            // data that workloads share
+	registry   *registry           // the known services, including those that have ended
+	spaces     map[string]Labels   // namespace labels
 	services   []KubeService
 	nodeAddrs  []netip.Addr
 	proxyAddrs []netip.Addr

@@ -28,10 +28,12 @@ func (p HostPort) listensOn(a netip.Addr) bool {
 	return !p.Addr.IsValid() || p.Addr.IsUnspecified() || Normal(p.Addr) == a
 }
 
-// nodePortTable holds the node ports of all Services. It is immutable.
+// nodePortTable holds the node ports and traffic policies of all Services. It is immutable.
 type nodePortTable struct {
 	byPort  map[VIPKey]nodePort // keyed with the unspecified address of each family
 	targets map[VIPKey]bool     // the set of Service ports that have a node port
+
+	internalLocal map[netip.Addr]bool // the cluster IPs with internalTrafficPolicy Local
 }
 
 type nodePort struct {
@@ -50,9 +52,14 @@ func onAnyNode(key VIPKey) VIPKey {
 }
 
 func newNodePortTable(services []KubeService) nodePortTable {
-	t := nodePortTable{map[VIPKey]nodePort{}, map[VIPKey]bool{}}
+	t := nodePortTable{map[VIPKey]nodePort{}, map[VIPKey]bool{}, map[netip.Addr]bool{}}
 	for i := range services {
 		s := &services[i]
+		for _, a := range s.clusterIPs() {
+			if s.InternalLocal {
+				t.internalLocal[a] = true
+			}
+		}
 		for _, p := range s.Ports {
 			for _, a := range s.clusterIPs() {
 				if p.NodePort == 0 {
@@ -163,9 +170,14 @@ func (v *View) resolveNodePort(client *Workload, key VIPKey) (d Destination, fou
 		d.Path, d.Service, d.Backends = ViaHostPort, backends[0].Workload.Service.String(), backends
 		d.Remote = d.Remote && !(published && contains(v.hosts[d.Node], key.Addr))
 	} else if p, ok := v.nodePorts.byPort[onAnyNode(key)]; ok {
-		d.Path, d.Service, d.Backends, d.Masquerades = ViaNodePort, v.VIPNames[p.target.Addr], v.serviceBackends(p.target), !p.local
-		if p.local && (d.Remote || client == nil || client.HostNetwork) { // kube-proxy exempts the node's own pods from externalTrafficPolicy Local
-			d.Backends = slices.DeleteFunc(slices.Clone(d.Backends), func(b Backend) bool { return b.Known() && v.NodeNameOf(b.Workload) != d.Node })
+		d.Path = ViaNodePort
+		d.Service = v.ServiceAt(p.target)
+		d.Backends = v.serviceBackends(p.target)
+		// kube-proxy exempts the node's own pods from externalTrafficPolicy Local, and also the node, which it masquerades.
+		external := d.Remote || client == nil
+		d.Masquerades = !p.local || !external && client.HostNetwork
+		if p.local && external {
+			d.Backends = v.backendsOn(d.Node, d.Backends)
 		}
 	} else {
 		return Destination{}, false

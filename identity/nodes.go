@@ -50,8 +50,9 @@ func (v *View) hostOf(w *Workload) string {
 	return w.Node
 }
 
-// hostAddrs returns the addresses of the named nodes, taken from their Node objects and their
-// host-network workloads. It omits unknown nodes.
+// hostAddrs returns the addresses of the named nodes. It omits unknown nodes. It includes the addresses of host-network
+// workloads. Those from the Kubernetes API count only if a node has no others, because a Pod object keeps an address that
+// its node has lost.
 func (v *View) hostAddrs(names map[string]bool) map[string][]netip.Addr {
 	hosts := map[string][]netip.Addr{}
 	for name := range names {
@@ -62,10 +63,15 @@ func (v *View) hostAddrs(names map[string]bool) map[string][]netip.Addr {
 	if names[v.Node] {
 		hosts[v.Node] = append(hosts[v.Node], v.NodeAddrs...)
 	}
+	inferred := map[string][]netip.Addr{}
 	for _, w := range v.hostNetwork {
-		if name := v.hostOf(w); names[name] && (w.Node != "" || w.Local) {
-			hosts[name] = append(hosts[name], w.Addrs...)
+		name := v.hostOf(w)
+		if names[name] && (w.Node != "" || w.Local) && (w.Source != SourceKube || len(hosts[name]) == 0) {
+			inferred[name] = append(inferred[name], w.Addrs...)
 		}
+	}
+	for name, addrs := range inferred {
+		hosts[name] = append(hosts[name], addrs...)
 	}
 	return hosts
 }

@@ -46,9 +46,8 @@ func (v *View) Resolve(client *Workload, server Peer, protocol Protocol, port ui
 	if w := server.Workload; w != nil && !w.HostNetwork || !key.Addr.IsValid() || v.Owner(key.Addr) != nil {
 		return Destination{Peer: server}
 	}
-	name, ofService := v.VIPNames[key.Addr]
-	if ofService && (len(v.NodesAt(key.Addr)) == 0 || v.isServicePort(key)) {
-		return Destination{Peer: Peer{Kind: VIP, Addr: key.Addr, Network: name}, Path: ServiceAddress, Service: name, Backends: v.serviceBackends(key)}
+	if _, ofService := v.VIPNames[key.Addr]; ofService && (len(v.NodesAt(key.Addr)) == 0 || v.isServicePort(key)) {
+		return v.resolveService(client, key)
 	}
 	if d, found := v.resolveNodePort(client, key); found {
 		return d
@@ -60,6 +59,25 @@ func (v *View) Resolve(client *Workload, server Peer, protocol Protocol, port ui
 		server = v.unownedFor(client, key.Addr)
 	}
 	return Destination{Peer: server}
+}
+
+// resolveService resolves a port of a Service address.
+func (v *View) resolveService(client *Workload, key VIPKey) Destination {
+	name := v.ServiceAt(key)
+	d := Destination{Peer: Peer{Kind: VIP, Addr: key.Addr, Network: name}, Path: ServiceAddress, Service: name, Backends: v.serviceBackends(key)}
+	if client != nil && v.nodePorts.internalLocal[key.Addr] {
+		// Without a backend on its node the proxy drops the connection. Policy is then evaluated for all backends, so
+		// that the attempt does not count as a denial.
+		if own := v.backendsOn(v.NodeNameOf(client), d.Backends); len(own) > 0 {
+			d.Backends = own
+		}
+	}
+	return d
+}
+
+// backendsOn returns the backends that may run on a node. The node of an endpoint address is not known.
+func (v *View) backendsOn(node string, backends []Backend) []Backend {
+	return slices.DeleteFunc(slices.Clone(backends), func(b Backend) bool { return b.Known() && v.NodeNameOf(b.Workload) != node })
 }
 
 // IsMetadata reports whether an address belongs to the network "metadata".

@@ -85,7 +85,7 @@ func (ix *Index) trackEmptyLocked(v, before *View, keys []VIPKey) (changed []*Em
 
 // formerBackends returns the backends that have left a port, the most recent first.
 func (v *View) formerBackends(before *View, key VIPKey) []Backend {
-	if before.VIPNames[key.Addr] != v.VIPNames[key.Addr] {
+	if before.ServiceAt(key) != v.ServiceAt(key) {
 		return nil // the address was assigned to another Service
 	}
 	x, _ := before.former.Get(portBackends{key: key})

@@ -84,7 +84,12 @@ func (u *serviceUpdate) finish() (keys []VIPKey) {
 	keys = sortedVIPs(keys)
 	for _, key := range keys {
 		u.backends = appendBackends(u.backends, v.serviceBackends(key))
-		if s, port := u.table.owner(key); s == nil {
+		delete(v.portServices, key)
+		s, port := u.table.owner(key)
+		if s != nil && len(u.table.byAddr[key.Addr]) > 1 {
+			v.portServices[key] = s.name()
+		}
+		if s == nil {
 			v.setBackends(key, nil)
 			v.fronts.Delete(front{key.Addr, key})
 		} else {
@@ -131,7 +136,9 @@ func (ix *Index) updateServicesLocked(v *View, p pending, d *Delta) bool {
 		return false
 	}
 	u := serviceUpdate{table: ix.serviceTable, view: v}
-	v.VIPNames, v.endpoints = maps.Clone(v.VIPNames), maps.Clone(v.endpoints)
+	v.VIPNames = maps.Clone(v.VIPNames)
+	v.endpoints = maps.Clone(v.endpoints)
+	v.portServices = maps.Clone(v.portServices)
 	if p.allServices {
 		for name := range ix.serviceTable.byName {
 			u.replace(name, nil)

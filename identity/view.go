@@ -29,7 +29,7 @@ type View struct {
 	Generation uint64
 	Node       string                    // this node's name
 	Workloads  []*Workload               // sorted by ID
-	VIPNames   map[netip.Addr]string     // the "namespace/name" of each Service address
+	VIPNames   map[netip.Addr]string     // the "namespace/name" of the first Service with each address; see ServiceAt
 	NodeAddrs  []netip.Addr              // this node's own addresses, sorted
 	Resolvers  []netip.Addr              // the configured resolvers, sorted; see ResolversOf
 	Networks   map[string][]netip.Prefix // named networks
@@ -60,8 +60,10 @@ type View struct {
 	usedRanges     []netip.Prefix         // like podRanges, but also set in a small cluster
 	serviceBlocks  []netip.Prefix         // see serviceRanges
 	nodePorts      nodePortTable
-	hostNamespace  Labels // see HostNamespace
-	servicesSorted bool   // Services is sorted by name
+	stale          []StaleBackend
+	portServices   map[VIPKey]Service // the Service of each port, for the addresses that several Services share
+	hostNamespace  Labels             // see HostNamespace
+	servicesSorted bool               // Services is sorted by name
 }
 
 type namedPrefix struct {
@@ -114,6 +116,15 @@ func portRange(keys []VIPKey, a netip.Addr) (from, to int) {
 	for to = from; to < len(keys) && keys[to].Addr == a; to++ {
 	}
 	return from, to
+}
+
+// ServiceAt returns the namespace/name of the Service that has a port. Services can share an external address, each with
+// its own ports. For a port that none has, it returns the first Service with the address, or "".
+func (v *View) ServiceAt(key VIPKey) string {
+	if name, shared := v.portServices[key]; shared {
+		return name.String()
+	}
+	return v.VIPNames[key.Addr]
 }
 
 // KubeService returns the Service with the given name, or nil.
@@ -289,8 +300,7 @@ func contains(sorted []netip.Addr, a netip.Addr) bool {
 // IsHere reports whether a workload runs on the view's node. A workload whose node is unknown is assumed to run here.
 func (v *View) IsHere(w *Workload) bool { return w.Local || w.Node == "" || w.Node == v.Node }
 
-// NodeOf returns the known addresses of a workload's node, sorted. They include those of its
-// host-network workloads.
+// NodeOf returns the known addresses of a workload's node, sorted.
 func (v *View) NodeOf(w *Workload) []netip.Addr { return v.hosts[v.NodeNameOf(w)] }
 
 // NodesWith returns the sorted addresses of the nodes whose labels match. A node without an object has no labels.

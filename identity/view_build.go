@@ -30,6 +30,7 @@ type pending struct {
 	nodes     map[string]bool
 
 	allServices bool
+	reused      bool // the set of reused addresses, or the owner of one, changed
 	nodeAddrs   bool // the addresses of this node's interfaces changed
 	whole       bool // resolvers, networks, pod blocks or built-in rules changed
 }
@@ -40,7 +41,8 @@ func (p *pending) touch(id string) { mark(&p.workloads, id) }
 func emptyView() *View {
 	return &View{
 		snapshot: newSnapshot(), VIPNames: map[netip.Addr]string{}, endpoints: map[Service][]Endpoint{}, hosts: map[string][]netip.Addr{},
-		nodes: nodeTable{map[string][]netip.Addr{}, map[netip.Addr][]string{}, map[netip.Addr][]string{}},
+		portServices: map[VIPKey]Service{},
+		nodes:        nodeTable{map[string][]netip.Addr{}, map[netip.Addr][]string{}, map[netip.Addr][]string{}},
 	}
 }
 
@@ -82,6 +84,9 @@ func (ix *Index) snapshotLocked(last *View, p pending) *View {
 		v.serviceBlocks, v.nodePorts = serviceRanges(v.Services), newNodePortTable(v.Services)
 	}
 	d.EmptyPorts = ix.trackEmptyLocked(v, before, d.VIPs)
+	if p.reused || len(ix.reused) > 0 && (p.allServices || len(p.services) > 0) {
+		ix.updateStaleLocked(v, &d)
+	}
 	if p.nodeAddrs || p.allServices || len(p.services) > 0 {
 		v.NodeAddrs, v.proxied = ix.splitNodeAddrsLocked()
 		v.proxiedChanges(before, &d)

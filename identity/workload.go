@@ -136,6 +136,10 @@ type KubeService struct {
 	ClusterIPs []netip.Addr // the subset of Addrs that the cluster allocated, which no host can own
 	// LocalTraffic is externalTrafficPolicy Local: a node port leads only to the backends of that node.
 	LocalTraffic bool `json:",omitempty"`
+	// InternalLocal is internalTrafficPolicy Local: a cluster IP leads only to the backends of the client's node.
+	InternalLocal bool `json:",omitempty"`
+	// Affinity is sessionAffinity ClientIP: the proxy keeps sending a client to the same backend.
+	Affinity bool `json:",omitempty"`
 }
 
 // Endpoint is an address and port in an EndpointSlice or Endpoints object.

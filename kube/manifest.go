@@ -359,6 +359,8 @@ func (o object) fieldErrors(name string, invalid []fieldError) error {
 func serviceOf(s *corev1.Service) (out identity.KubeService, invalid []fieldError) {
 	out = identity.KubeService{Namespace: s.Namespace, Name: s.Name, Selector: identity.Labels(s.Spec.Selector),
 		LocalTraffic: s.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal}
+	out.InternalLocal = s.Spec.InternalTrafficPolicy != nil && *s.Spec.InternalTrafficPolicy == corev1.ServiceInternalTrafficPolicyLocal
+	out.Affinity = s.Spec.SessionAffinity == corev1.ServiceAffinityClientIP
 	for path, ip := range serviceAddrs(s) {
 		a, err := parseAddr(ip)
 		if err != nil {

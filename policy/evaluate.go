@@ -2,6 +2,7 @@ package policy
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -147,7 +148,12 @@ func (s *Set) egress(v *identity.View, c Connection) SideDecision {
 
 // Destination resolves the server of the connection, seen from the client's node.
 func (c Connection) Destination(v *identity.View) identity.Destination {
-	return v.Resolve(c.Client.Workload, c.Server, c.Protocol, c.Port)
+	client := c.Client.Workload
+	// The proxy treats a node like its host-network workloads.
+	if node, other := identity.NodeName(c.Client.Network); client == nil && (other || c.Client.Kind == identity.Node) {
+		client = &identity.Workload{Node: node, HostNetwork: true, Resolvers: []netip.Addr{}}
+	}
+	return v.Resolve(client, c.Server, c.Protocol, c.Port)
 }
 
 func (s *Set) ingress(v *identity.View, c Connection) SideDecision {

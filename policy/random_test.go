@@ -309,6 +309,7 @@ func (d dice) service(i int) identity.KubeService {
 		}
 		s.Ports = append(s.Ports, p)
 	}
+	s.InternalLocal = d.chance(20)
 	return s
 }
 

@@ -70,7 +70,7 @@ func (b *builder) emptyPort(have *lookup, e *identity.EmptyPort) {
 	case ok && hasUnready:
 		b.port(have, key)
 	case ok:
-		b.addPort(key, b.view.VIPNames[key.Addr], x.decided())
+		b.addPort(key, b.view.ServiceAt(key), x.decided())
 	}
 }
 

@@ -89,6 +89,11 @@ func serviceChains(b *strings.Builder, family string, i int, v VIP, n *Node, loc
 				fmt.Fprintf(b, "\t\t%s saddr %s %s\n", family, a, oneOf(all))
 			}
 		}
+		for _, a := range n.Known {
+			if a.Is4() == v.Addr.Is4() {
+				fmt.Fprintf(b, "\t\t%s saddr %s meta mark set %s %s\n", family, a, masqueradeMark, oneOf(all))
+			}
+		}
 		all = onNode
 	}
 	fmt.Fprintf(b, "\t\t%s\n\t}\n", oneOf(all))

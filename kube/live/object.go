@@ -138,7 +138,9 @@ type trimmed struct {
 		ExternalIPs []string             `json:"externalIPs,omitempty"`
 		Ports       []corev1.ServicePort `json:"ports,omitempty"`
 
-		ExternalTrafficPolicy corev1.ServiceExternalTrafficPolicy `json:"externalTrafficPolicy,omitempty"`
+		ExternalTrafficPolicy corev1.ServiceExternalTrafficPolicy  `json:"externalTrafficPolicy,omitempty"`
+		InternalTrafficPolicy *corev1.ServiceInternalTrafficPolicy `json:"internalTrafficPolicy,omitempty"`
+		SessionAffinity       corev1.ServiceAffinity               `json:"sessionAffinity,omitempty"`
 
 		PodCIDR  string   `json:"podCIDR,omitempty"` // Node
 		PodCIDRs []string `json:"podCIDRs,omitempty"`
@@ -237,6 +239,8 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 		s.Spec.Type, s.Spec.Selector, s.Spec.Ports = t.Spec.Type, t.Spec.Selector, t.Spec.Ports
 		s.Spec.ClusterIP, s.Spec.ClusterIPs, s.Spec.ExternalIPs = t.Spec.ClusterIP, t.Spec.ClusterIPs, t.Spec.ExternalIPs
 		s.Spec.ExternalTrafficPolicy = t.Spec.ExternalTrafficPolicy
+		s.Spec.InternalTrafficPolicy = t.Spec.InternalTrafficPolicy
+		s.Spec.SessionAffinity = t.Spec.SessionAffinity
 		if t.Status.LoadBalancer != nil {
 			s.Status.LoadBalancer = *t.Status.LoadBalancer
 		}

@@ -37,7 +37,28 @@ func BackendsNote(view *identity.View, c policy.Connection, backends []policy.Ba
 	if allowed < len(backends) {
 		service += fmt.Sprintf(", %d of %d backends allowed", allowed, len(backends))
 	}
-	return fmt.Sprintf("%sbehind service %s: %s", path, service, strings.Join(names, ", "))
+	note := fmt.Sprintf("%sbehind service %s: %s", path, service, strings.Join(names, ", "))
+	return note + proxyNote(view, c, to, 0 < allowed && allowed < len(backends))
+}
+
+// proxyNote returns the suffix of the note that says how the Service's settings limit the choice of a backend.
+func proxyNote(view *identity.View, c policy.Connection, to identity.Destination, partlyDenied bool) (note string) {
+	name, _ := identity.ParseService(to.Service) // no Service has the zero name
+	s := view.KubeService(name)
+	if s == nil || to.Path == identity.ViaHostPort {
+		return ""
+	}
+	if s.InternalLocal && c.Client.Workload != nil && slices.Contains(s.ClusterIPs, to.Addr) {
+		node := view.NodeNameOf(c.Client.Workload)
+		note = fmt.Sprintf("; with internalTrafficPolicy Local, only the backends on node %s receive this client", node)
+		if !slices.ContainsFunc(to.Backends, func(b identity.Backend) bool { return !b.Known() || view.NodeNameOf(b.Workload) == node }) {
+			note += ", and it has none, so the proxy drops the connection"
+		}
+	}
+	if s.Affinity && partlyDenied {
+		note += "; with sessionAffinity ClientIP, a client that is sent to a denied backend stays there, so allow all backends"
+	}
+	return note
 }
 
 // pathNote returns the prefix of the note for a connection to a node port or host port, or "" for other connections.

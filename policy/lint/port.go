@@ -150,8 +150,9 @@ func (l *linter) servicePort(r *rule, x policy.Port, p ports, path string, serve
 			continue
 		}
 		slices.Sort(targets)
-		f := l.add(r.of, path, checkServicePort, "%d is the port of Service %s; its pods listen on %s", p.low, l.view.VIPNames[key.Addr], strings.Join(targets, ", "))
-		f.Service = l.view.VIPNames[key.Addr]
+		service := l.view.ServiceAt(key)
+		f := l.add(r.of, path, checkServicePort, "%d is the port of Service %s; its pods listen on %s", p.low, service, strings.Join(targets, ", "))
+		f.Service = service
 		f.fix("write port: %s", targets[0])
 		if len(targets) == 1 {
 			f.replace(fmt.Sprint(p.low), targets[0])

@@ -327,10 +327,9 @@ func (c *Cluster) portNamed(server Member, to netip.Addr, name string, protocol 
 	if w := server.Workload; w != nil {
 		return w.PortNamed(name, protocol)
 	}
-	service := c.view.VIPNames[to]
 	for i := range c.view.Services {
 		s := &c.view.Services[i]
-		if s.Namespace+"/"+s.Name != service {
+		if !slices.Contains(s.Addrs, to) {
 			continue
 		}
 		for _, p := range s.Ports {

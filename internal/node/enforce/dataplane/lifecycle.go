@@ -123,6 +123,9 @@ func (dp *Manager) routineSweep(ctx context.Context) error {
 		case <-dp.sweeps:
 			routine.Sleep(ctx, time.Second) // the kernel deletes a namespace asynchronously
 		}
+		if dp.index.ExpireStaleBackends() {
+			dp.ReconcilePeers("former backends expired")
+		}
 		dp.sweepGuards()
 		dp.sweepHolder(ctx)
 	}

@@ -118,6 +118,8 @@ func TestHandleRecord(t *testing.T) {
 		{"frames at the guard", "enforce", restricted,
 			records{egress(cart, 81, dropped, spoofed, atGuard, from(outside)), egress(cart, 81, dropped, raw, atGuard)}},
 		{"a retry to an ended pod", "alert", nil, records{egress(ended, 5432)}},
+		{"a dropped retry to an ended pod", "enforce", []string{strings.NewReplacer("cart", "db", "80", "5432").Replace(webToCart)},
+			records{egress(ended, 5432, dropped)}},
 		{"a denied call to an ended pod", "enforce", restricted, records{egress(ended, 5432, dropped)}},
 		{"a reply from another port", "learn", nil,
 			records{egress(cart, 69, udpFrom(40000)), egress(web, 40000, udpFrom(50000), from(cart), func(r *flow.Record) { r.Direction = policy.Ingress })}},

@@ -19,7 +19,7 @@ type endsState uint8
 const (
 	running           endsState = iota
 	reportedElsewhere           // the node reports the flow, with its original client
-	retryToEnded                // a pod has ended, and policy allowed the connection while it ran
+	retryToEnded                // a pod has ended or left its address, and policy allowed the connection while it ran
 	deniedToEnded               // a pod has ended, and policy denied the connection while it ran
 )
 
@@ -34,6 +34,10 @@ func (ob *Observer) identify(id string, r flow.Record) Call {
 	}
 	c.Client, server = reportingEnd(c.Workload, &r, client, server)
 	c.ends = ob.endedEnds(view, &r, &c.Client, &server)
+	if former, misdirected := ob.meantFor(view, &r, c.Client, server); misdirected && c.ends == running {
+		server = former
+		c.ends = retryToEnded
+	}
 	c.Server, c.Backends = resolveServer(view, &r, c.Client, server)
 	c.Backends = ob.likelyBackends(&c)
 	c.Record.Unanswered = ob.unanswered(&c)

@@ -15,7 +15,7 @@ func (ob *Observer) report(e *Event, found Findings) {
 	if e.counted {
 		ob.hooks.Counted(e.observation())
 	}
-	if e.Record.Event != flow.Usage {
+	if e.Record.Event != flow.Usage && e.ends != retryToEnded {
 		ob.count(&e.Record)
 	}
 	for _, a := range found.Alerts {

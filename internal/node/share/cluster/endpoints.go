@@ -36,6 +36,9 @@ func (c *Member) receiveEndpoints(changes []gossip.Change) {
 			changed = c.receiveEndpoint(view, x.Owner, x.Key) || changed
 		}
 	}
+	if slices.ContainsFunc(changes, func(x gossip.Change) bool { return !c.index.IsLive(x.Owner) }) { // it may just have joined
+		changed = c.index.SetLiveNodes(aliveNodes(c.Members())) || changed
+	}
 	if c.applyRegranted(view) || changed {
 		c.dataplane.ReconcilePeers("cluster")
 	}
@@ -87,16 +90,16 @@ func (c *Member) checkMembers() (absent []string) {
 	defer c.applying.Unlock()
 	now := c.now()
 	since := map[string]time.Time{}
-	alive := map[string]bool{}
 	members := c.Members()
+	alive := aliveNodes(members)
 	c.checkTrust(members)
 	for _, m := range members {
-		alive[m.Node] = m.Status == gossip.Alive
 		since[m.Node] = m.Since
 	}
 	owners := c.State.Owners()
 	c.claims.check(alive, owners)
-	if c.applyRegranted(c.index.View()) {
+	reowned := c.index.SetLiveNodes(alive)
+	if c.applyRegranted(c.index.View()) || reowned {
 		c.dataplane.ReconcilePeers("cluster: claims")
 	}
 	for _, owner := range owners {
@@ -112,6 +115,14 @@ func (c *Member) checkMembers() (absent []string) {
 		}
 	}
 	return absent
+}
+
+func aliveNodes(members []gossip.Member) map[string]bool {
+	alive := map[string]bool{}
+	for _, m := range members {
+		alive[m.Node] = m.Status == gossip.Alive
+	}
+	return alive
 }
 
 func (c *Member) addEndpoints(owner string) {

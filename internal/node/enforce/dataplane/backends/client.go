@@ -52,6 +52,9 @@ func (n *Node) Client(id string, started bool, names func(netip.Addr) []string) 
 func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spec) policy.Side {
 	e := evaluator{set, view, view.Workload(c.id), c.names}
 	egress := spec.Sides.Egress
+	if spec.Mode != policy.Learn {
+		egress.DeniedBackends = e.deniedBackends(egress)
+	}
 	enforcing := spec.Mode == policy.Enforce && egress.Judged()
 	c.hadServices = c.hadServices || len(view.VIPKeys())+len(view.PortHosts(e.client)) > 0
 	c.recheck = enforcing && c.hadServices && !c.unstarted && (c.recheck || !c.enforcing || c.revokes(egress))
@@ -72,10 +75,11 @@ func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spe
 			c.want(rules)
 		}
 	}
-	if len(rules.Draining) > 0 {
-		egress = set.EgressAdmitting(view, e.client, rules.Draining)
-		egress.OnDeny = spec.Sides.Egress.OnDeny
+	if len(rules.Draining) == 0 {
+		return spec.Sides.Egress
 	}
+	egress = set.EgressAdmitting(view, e.client, rules.Draining)
+	egress.OnDeny = spec.Sides.Egress.OnDeny
 	return egress
 }
 

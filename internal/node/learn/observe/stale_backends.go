@@ -1,0 +1,31 @@
+package observe
+
+import (
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// meantFor returns the former backend for which a Service proxy meant a connection that it sent to the next owner of
+// the address. That is assumed if the client is known to call the former backend on this port, may do so, and has not
+// called the current owner before. A client's own record of an allowed call is never misdirected, because it has the
+// address that the client dialed.
+func (ob *Observer) meantFor(view *identity.View, r *flow.Record, client, server identity.Peer) (_ identity.Peer, misdirected bool) {
+	w := view.FormerBackend(r.Server, r.Protocol, r.Port)
+	if w == nil || r.Event == flow.Spoof || r.Event == flow.Raw || r.Direction == policy.Egress && r.Verdict == policy.Allow {
+		return server, false
+	}
+	calls := func(p identity.Peer) bool {
+		e, known := ob.Graph.Edge(flow.Key{Client: flow.EndOf(client), Server: flow.EndOf(p), Protocol: r.Protocol, Port: r.Port})
+		return known && e.Passed() > 0
+	}
+	former := identity.Peer{Kind: identity.Pod, Addr: r.Server, Workload: w}
+	if !calls(former) || calls(server) {
+		return server, false
+	}
+	conn := policy.Connection{Client: client, Server: former, Protocol: r.Protocol, Port: r.Port}
+	if ob.desired.Snapshot().At(view).Decide(conn).Verdict != policy.Allow {
+		return server, false
+	}
+	return former, true
+}
