@@ -18,11 +18,12 @@ type NodeStatus struct {
 	ClockUnsynchronized bool          `json:"clockUnsynchronized,omitempty"`
 	Emergency           *Emergency    `json:"emergency,omitempty"`
 	Kubernetes          *Kubernetes   `json:"kubernetes,omitempty"`
+	OtherEngines        []OtherEngine `json:"otherEngines,omitempty"`
 }
 
 // OfNode converts the status of one node.
 func (s Status) OfNode() NodeStatus {
 	return NodeStatus{Node: s.Node, Version: s.Version, Kernel: s.Kernel, Started: s.Started, Workloads: s.Workloads, Policies: s.Policies,
 		Warnings: s.Warnings, PolicyErrors: s.PolicyErrors, Unchained: s.Unchained, Unprotected: s.Unprotected, Degraded: s.Degraded,
-		ClockUnsynchronized: s.ClockUnsynchronized, Emergency: s.Emergency, Kubernetes: s.Kubernetes}
+		ClockUnsynchronized: s.ClockUnsynchronized, Emergency: s.Emergency, Kubernetes: s.Kubernetes, OtherEngines: s.OtherEngines}
 }

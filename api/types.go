@@ -108,8 +108,9 @@ type Status struct {
 	Emergency           *Emergency     `json:"emergency,omitempty"`           // nil: the emergency switch is off
 	Degraded            []Workload     `json:"degraded,omitempty"`            // workloads with an error or without a guard; limited for each node
 	ClockUnsynchronized bool           `json:"clockUnsynchronized,omitempty"` // of a cluster member
-	Nodes               []NodeStatus   `json:"nodes,omitempty"`               // in the scope of several nodes: each that answered, by name
-	Missing             []MissingNode  `json:"missing,omitempty"`             // the nodes that did not answer
+	OtherEngines        []OtherEngine  `json:"otherEngines,omitempty"`
+	Nodes               []NodeStatus   `json:"nodes,omitempty"`   // in the scope of several nodes: each that answered, by name
+	Missing             []MissingNode  `json:"missing,omitempty"` // the nodes that did not answer
 }
 
 // Counters has totals since the daemon started.
@@ -309,6 +310,8 @@ type Explanation struct {
 	Notes   []string    `json:"notes,omitempty"` // about Service backends, named ports and protection
 
 	Unconfirmed bool `json:"unconfirmed,omitempty"` // a node has not confirmed its rules, so the packet may have another fate; see the notes
+
+	OtherEngines []OtherEngine `json:"otherEngines,omitempty"` // that deny a connection which Bulkhead lets pass; see the notes
 }
 
 // ExplainSide is the decision at one end of a connection.

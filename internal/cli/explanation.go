@@ -18,6 +18,13 @@ func (env *Env) printExplanation(x api.Explanation, port string) {
 	if x.Unconfirmed {
 		verdict = "unknown; " + env.Colorize(x.Verdict) + " once the rules are confirmed"
 	}
+	for _, e := range x.OtherEngines {
+		if e.Assumed {
+			verdict += ", but " + e.Name + " may deny it"
+		} else {
+			verdict += ", but " + e.Name + " denies it"
+		}
+	}
 	fmt.Fprintf(env.Out, "%s → %s %s: %s\n", x.Client, x.Server, port, verdict)
 	if x.Policy != x.Verdict && (x.Egress.Protection.Status == api.ProtectionNone || x.Ingress.Protection.Status == api.ProtectionNone) {
 		fmt.Fprintf(env.Out, "the policy verdict is %s, but a workload without rules denies nothing\n", env.Colorize(x.Policy))

@@ -169,6 +169,7 @@ func (d *doctor) node(s api.NodeStatus) {
 			d.report(checkWarn, "kubernetes", "", "%s", w)
 		}
 	}
+	d.otherEngines(s.OtherEngines)
 	if s.ClockUnsynchronized {
 		d.unsynchronizedClock()
 	}

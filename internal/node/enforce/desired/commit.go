@@ -36,7 +36,7 @@ func (st *State) Update(ctx context.Context, cause string, edit func(*Plan) erro
 // Apply commits and applies an API request, unless check rejects its plan. It also returns the records that
 // were sent to the cluster.
 func (st *State) Apply(ctx context.Context, r api.ApplyRequest, check func(*Plan) error) (api.ApplyResult, []gossip.Record, error) {
-	if isSwitch(r) {
+	if IsSwitch(r) {
 		return st.switchOn(ctx, r)
 	}
 	st.change.Lock()

@@ -212,7 +212,11 @@ func (p *Plan) stamp() {
 // Written returns the node and time of a replicated change. The node is empty for a local change.
 func (p *Plan) Written() (node string, at time.Time) {
 	for _, rec := range p.Records {
-		if (rec.Class == ClassPolicy || rec.Class == ClassMode || rec.Class == ClassSwitch) && (node == "" || rec.Time.Time().Before(at)) {
+		if rec.Class == ClassSwitch { // the mode records that it rewrites keep their time
+			return rec.Node, rec.Time.Time()
+		}
+		undated := rec.Time.Time().Unix() == 0 // the switch made it for a default that nobody had set
+		if (rec.Class == ClassPolicy || rec.Class == ClassMode) && !undated && (node == "" || rec.Time.Time().Before(at)) {
 			node, at = rec.Node, rec.Time.Time()
 		}
 	}

@@ -28,8 +28,8 @@ type unstoredSwitch struct {
 	plan   *Plan
 }
 
-// isSwitch reports whether a request only turns the emergency switch on. No check can reject such a request.
-func isSwitch(r api.ApplyRequest) bool {
+// IsSwitch reports whether a request only turns the emergency switch on. No check can reject such a request.
+func IsSwitch(r api.ApplyRequest) bool {
 	return r.Do == api.DoApply && r.Mode == policy.Learn.String() && slices.Contains(r.Services, AllServices) &&
 		len(r.Files) == 0 && !r.Prune && r.ConfirmWithin == ""
 }

@@ -11,6 +11,7 @@ import (
 // calls are the queries that nodes serve for each other. Their names are part of the protocol.
 type calls struct {
 	status   *fanout.Call[struct{}, api.Status]
+	engines  *fanout.Call[struct{}, []api.OtherEngine]
 	flows    *fanout.Call[flowsRequest, flowsResponse]
 	counters *fanout.Call[struct{}, []edgeCounters]
 	rules    *fanout.Call[rulesRequest, string]
@@ -24,6 +25,7 @@ type calls struct {
 func (q *Service) registerCalls() {
 	q.calls = calls{
 		status:   fanout.Register(q.Hub, "status", q.localStatus),
+		engines:  fanout.Register(q.Hub, "other-engines", q.localEngines),
 		flows:    fanout.Register(q.Hub, "flows", q.localFlows),
 		counters: fanout.Register(q.Hub, "edge-counters", q.localCounters),
 		rules:    fanout.Register(q.Hub, "rules", q.localRules),

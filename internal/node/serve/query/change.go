@@ -29,6 +29,9 @@ func (q *Service) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 		out.Nodes = q.await(ctx, r.Wait, awaited, begin)
 		out.Warnings = append(out.Warnings, q.Cluster.Overwritten(writes)...)
 	}
+	if err == nil {
+		out.Warnings = append(out.Warnings, q.switchWarnings(ctx, r)...)
+	}
 	return out, err
 }
 
@@ -117,7 +120,7 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 			}
 		}
 	}
-	is.Warnings = slices.Concat(result.Warnings, is.Warnings, does.Warnings)
+	is.Warnings = slices.Concat(result.Warnings, is.Warnings, does.Warnings, q.switchWarnings(ctx, r))
 	for _, b := range does.Breaks {
 		is.Warnings = append(is.Warnings, fmt.Sprintf("%s was seen and is denied now: %s", apirow.NameOfRow(&b.Edge), b.Reason))
 	}

@@ -73,6 +73,7 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	}
 	explainProtection(&x, table, c)
 	explainBackends(&x, state, view, c)
+	q.explainOtherEngines(ctx, &x, state, c)
 	x.Seen = q.findEdge(view, c)
 	return x, nil
 }
@@ -80,7 +81,9 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 // connection describes a connection as a flow record would: each end as the other one sees it.
 func (q *Service) connection(view *identity.View, client, server identity.Peer, protocol identity.Protocol, port uint16) policy.Connection {
 	server = resolve.OwnResolver(view, client.Workload, server)
-	if server.Workload == nil && server.Kind != identity.VIP {
+	if server.Kind == identity.VIP {
+		server.Network = view.ServiceAt(identity.VIPKey{Addr: server.Addr, Protocol: protocol, Port: port})
+	} else if server.Workload == nil {
 		server = view.PeerFor(client.Workload, server)
 	}
 	if client.Workload == nil {

@@ -66,6 +66,7 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 	plugins := q.Attach.PluginDirs(ctx)
 	s.CNIBinDirs = plugins.Dirs
 	s.CNIPluginMissing = plugins.Missing
+	s.OtherEngines, _ = q.localEngines(ctx, struct{}{}) // it logs its errors
 	return s, nil
 }
 

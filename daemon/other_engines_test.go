@@ -1,0 +1,46 @@
+package daemon
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+// TestOtherEngine verifies that the status, the emergency switch and explain name an engine that runs only on another node.
+func TestOtherEngine(t *testing.T) {
+	t.Parallel()
+	l := newClusterLab(t, 2)
+	server := l.serveClusterAPI()
+	friend, bad, cart := l.nodes[0].routed("friend-1"), l.nodes[0].routed("bad-1"), l.nodes[1].routed("cart-1")
+	server.Apply(t, strings.Join([]string{onlyFriends, friend.runningObject(2020), bad.runningObject(2020), cart.runningObject(2020)}, "\n---\n"))
+	a, b := l.start(0), l.start(1)
+	a.cni(friend.sandbox())
+	a.cni(bad.sandbox())
+	b.cni(cart.sandbox())
+	a.awaitReport(cart)
+	warned := func() bool {
+		r := a.do(api.ApplyRequest{Mode: "learn", Services: []string{"*"}, Wait: "8s"})
+		return slices.ContainsFunc(r.Warnings, func(w string) bool { return strings.Contains(w, "may still be blocked: kube-router") })
+	}
+	denying := func(client *pod) []api.OtherEngine {
+		x, err := a.client.Explain(ctx, api.ExplainRequest{Client: "shop/" + client.name, Server: "shop/cart", Protocol: "TCP", Port: 8080})
+		cart.n.must(err)
+		return x.OtherEngines
+	}
+	if warned() || len(denying(bad)) > 0 {
+		t.Error("an engine is reported although there is none")
+	}
+
+	cart.n.in(cart.n.name, "nft", "add table ip filter; add chain ip filter KUBE-POD-FW-CART")
+	if !warned() {
+		t.Error("the emergency switch does not warn")
+	}
+	if list := denying(bad); len(list) != 1 || len(denying(friend)) > 0 {
+		t.Errorf("engines that deny bad: %v, friend: %v", list, denying(friend))
+	}
+	if s, err := b.client.Status(ctx); err != nil || len(s.OtherEngines) != 1 || s.OtherEngines[0].Policies != 1 {
+		t.Errorf("status: %+v, %v", s.OtherEngines, err)
+	}
+}
