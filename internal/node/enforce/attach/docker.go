@@ -116,6 +116,7 @@ func (h *Handler) followDocker(ctx context.Context) error {
 			case runtimes.Starts:
 				h.docker.put(id, dockerEvent{started: true})
 			case runtimes.Connects:
+				h.dataplane.NoteRewired(id)
 				h.docker.put(id, dockerEvent{onlyConnected: true})
 			case runtimes.Ends:
 				h.docker.networkless.set(id, runtimes.Container{})

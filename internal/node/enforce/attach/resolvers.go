@@ -23,8 +23,8 @@ const (
 	resolversWait  = 30 * time.Second
 	resolversEvery = 200 * time.Millisecond
 	// A container's first query can follow that write within a tenth of a second, so a new workload is polled more often.
-	startingFor   = 2 * time.Second
-	startingEvery = 20 * time.Millisecond
+	earlyResolversFor   = 2 * time.Second
+	earlyResolversEvery = 20 * time.Millisecond
 	// nomadResolversWait is the same for Nomad, which pulls a task's image first. It is its default limit for that.
 	nomadResolversWait = 5 * time.Minute
 )
@@ -91,10 +91,10 @@ func (h *Handler) routineResolvers(added <-chan struct{}) {
 		h.unresolved.mu.Unlock()
 		for w, end := range waiting {
 			age := time.Since(w.Attached())
-			if age < startingFor && soon == nil {
-				soon = time.After(startingEvery)
+			if age < earlyResolversFor && soon == nil {
+				soon = time.After(earlyResolversEvery)
 			}
-			due := age < startingFor || regular && (age < resolversWait || n%10 == 0) // most allocations never get a file
+			due := age < earlyResolversFor || regular && (age < resolversWait || n%10 == 0) // most allocations never get a file
 			if w.Context().Err() != nil || time.Now().After(end) || due && h.applyResolvers(w) {
 				continue
 			}

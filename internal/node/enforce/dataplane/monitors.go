@@ -163,7 +163,7 @@ func (w tamperOwner) Attachment() tamper.Attachment {
 	defer w.mu.Unlock()
 	return tamper.Attachment{
 		Interfaces: w.record.Interfaces, Announced: announcedInterfaces(w.record), Places: w.places, Found: maps.Clone(w.found),
-		Attached: w.attached, Rewired: w.rewired, Leaving: w.leaving.Load() > 0,
+		Attached: w.attached, Rewired: w.rewired, Leaving: w.leaving.Load() > 0, Querying: w.rewirings.Load() > 0,
 		Initial: w.handle.initial, Links: w.handle.links, Inspected: !w.handle.inspected.IsZero(), Outdated: w.handle.relocate,
 	}
 }

@@ -90,3 +90,12 @@ func (w *workload) mergeDiscoveredInterfaces(before store.Workload, found, annou
 func hasInterface(r store.Workload, name string, found bool) bool {
 	return slices.ContainsFunc(r.Interfaces, func(i store.Interface) bool { return i.Name == name && i.Found == found })
 }
+
+// NoteRewired records that the engine has changed the networks of a container, which may be undone before it is inspected.
+func (dp *Manager) NoteRewired(id string) {
+	if w := dp.lookup(id); w != nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.rewired = time.Now()
+	}
+}

@@ -85,7 +85,7 @@ type workload struct {
 	found    map[string]time.Time    // when each interface without an ADD was discovered
 	attached time.Time               // time of the last ADD; zero if it was before this daemon started
 	formed   time.Time               // when the kernel last changed the addresses that it generates
-	rewired  time.Time               // when an ADD or DEL last changed the interfaces
+	rewired  time.Time               // when an ADD, a DEL or the engine last changed the interfaces
 
 	layout     topology.Layout
 	hookChecks map[int]hookCheck // by the index of the host end

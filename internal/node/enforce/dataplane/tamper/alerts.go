@@ -40,15 +40,22 @@ func (d *Detector) checkSetup(at Attachment, e firewall.Event) (netsetup.Result,
 	return d.node.Setup.Check(netsetup.Pod{ID: me.ID, Service: me.Service, Started: d.scope.Record().Since, Learning: d.owner.Learning(me)}, e)
 }
 
-// alertUnguarded raises one alert for each interface that cannot have a guard, unless the runtime made it.
+// alertUnguarded raises one alert for each interface that cannot have a guard, unless the runtime made it. An
+// interface that the runtime may still announce is checked again later.
 func (d *Detector) alertUnguarded(limitations []firewall.Limitation) {
-	for _, l := range limitations {
+	decided := slices.DeleteFunc(slices.Clone(limitations), func(l firewall.Limitation) bool {
+		at := d.owner.Attachment()
+		found, discovered := at.Found[l.Unguarded]
+		return discovered && at.undecided(found) && !slices.Contains(d.warned, l)
+	})
+	d.awaitsInterface = len(decided) < len(limitations)
+	for _, l := range decided {
 		if !slices.Contains(d.warned, l) && !d.isRuntimeInterface(l.Unguarded) {
 			d.scope.AlertTampering(alert.Tampering{Time: d.scope.Now(), What: l.Text, Harmless: true, Severity: alert.Medium,
 				Advice: "use a network whose interfaces are veth pairs (bridge, ptp), or drop CAP_NET_RAW and CAP_NET_ADMIN in this workload"})
 		}
 	}
-	d.warned = limitations
+	d.warned = decided
 }
 
 // isRuntimeInterface reports whether the runtime made an interface.

@@ -12,6 +12,9 @@ import (
 // first. It is guarded meanwhile.
 const UnannouncedWait = 3 * time.Second
 
+// engineWait is how long an event waits for a container engine that is slow to answer.
+const engineWait = 30 * time.Second
+
 // dockerTables are the tables in which Docker redirects 127.0.0.11 to its resolver, inside the container.
 var dockerTables = []string{"ip nat", "ip6 nat", "ip docker-dns"}
 
@@ -26,7 +29,8 @@ type Attachment struct {
 	Links      []int                // the indexes in the namespace
 
 	Attached  time.Time // the last ADD; zero if that was before this daemon started
-	Rewired   time.Time // the last change of Interfaces by an ADD or DEL
+	Rewired   time.Time // the last change of Interfaces by an ADD or DEL, or the last one that the engine reported
+	Querying  bool      // the engine has yet to say which networks the workload has
 	Leaving   bool      // a DEL is waiting, and the runtime may continue meanwhile
 	Inspected bool      // Places and Links have been read
 	Outdated  bool      // the last inspection found changes that Interfaces does not have yet
@@ -79,6 +83,11 @@ func (at Attachment) reflects(e firewall.Event) bool {
 		return e.Kind == firewall.EventAddress && slices.Contains(i.Formed, e.Addr) ||
 			e.Kind == firewall.EventLink && e.MAC != "" && e.MAC == i.MAC && time.Since(at.Attached) < 2*UnannouncedWait
 	})
+}
+
+// undecided reports whether an ADD or the engine may still account for a change at the given time.
+func (at Attachment) undecided(t time.Time) bool {
+	return time.Since(t) < UnannouncedWait || at.Querying && time.Since(t) < engineWait
 }
 
 // gone reports whether an event is about an interface that has left the namespace.

@@ -15,3 +15,14 @@ func TestWaitingDELExplainsRemovals(t *testing.T) {
 		}
 	}
 }
+
+func TestChangesWaitForTheEngine(t *testing.T) {
+	for _, test := range []struct {
+		age            time.Duration
+		querying, want bool
+	}{{0, false, true}, {UnannouncedWait, false, false}, {UnannouncedWait, true, true}, {engineWait, true, false}} {
+		if got := (Attachment{Querying: test.querying}).undecided(time.Now().Add(-test.age)); got != test.want {
+			t.Errorf("%+v: undecided: %t", test, got)
+		}
+	}
+}

@@ -128,13 +128,17 @@ func (d *Detector) awaitAnnouncement(at Attachment, e firewall.Event, byEngine b
 
 // alertUnannounced raises alerts for deferred events that no ADD or DEL explained in time.
 func (d *Detector) alertUnannounced() {
-	for len(d.unannounced) > 0 && time.Since(d.unannounced[0].Time) >= UnannouncedWait {
-		n, at := d.unannounced[0], d.owner.Attachment()
+	for len(d.unannounced) > 0 {
+		n := d.unannounced[0]
+		at := d.owner.Attachment()
+		if at.undecided(n.Time) {
+			return
+		}
 		d.unannounced = d.unannounced[1:]
 		if n.Came && at.gone(n.Event) { // the host has removed the interface again
 			continue
 		}
-		if slices.EqualFunc(n.had, at.Announced, SameInterface) {
+		if slices.EqualFunc(n.had, at.Announced, SameInterface) && !at.Rewired.After(n.Time) {
 			d.alertEvent(at, n.Event, true)
 		}
 	}

@@ -84,6 +84,8 @@ type Detector struct {
 	unannounced []unannounced         // oldest first
 	warned      []firewall.Limitation // those that have raised an alert
 	queue       queue
+
+	awaitsInterface bool // an interface without a guard may still be announced
 }
 
 // New returns a Detector that receives events after [Detector.Watch].
@@ -112,8 +114,8 @@ func (d *Detector) Watch(ns *firewall.Namespace) error {
 	return nil
 }
 
-// Waiting reports whether events are waiting for an ADD, which needs a poll every second.
-func (d *Detector) Waiting() bool { return len(d.unannounced) > 0 }
+// Waiting reports whether events or interfaces are waiting for an ADD, which needs a poll every second.
+func (d *Detector) Waiting() bool { return len(d.unannounced) > 0 || d.awaitsInterface }
 
 // Applied raises alerts for interfaces without a guard, and for tables that another process took while they had no
 // owner.
@@ -133,6 +135,9 @@ func (d *Detector) Poll(ns *firewall.Namespace, due monitor.Due) {
 	}
 	if due&monitor.Second != 0 {
 		d.alertUnannounced()
+		if d.awaitsInterface {
+			d.alertUnguarded(ns.Limitations())
+		}
 	}
 	if due&monitor.Counters != 0 && (d.watch != nil || d.Watch(ns) == nil) {
 		if err := d.watch.Look(); err != nil { // mainly for sysctls
