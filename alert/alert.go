@@ -88,7 +88,7 @@ type Alert struct {
 	Node     string            `json:"node"`               // node that observed the event
 
 	Title     string   `json:"title,omitempty"`     // short summary for a pager: "shop/web → shop/db TCP/5432: stopped"
-	ID        string   `json:"id,omitempty"`        // short ID shared by all alerts of one client, except for outages; stable across nodes and restarts
+	ID        string   `json:"id,omitempty"`        // short ID shared by the alerts of one client, except for outages and later episodes; stable across nodes and restarts
 	Technique string   `json:"technique,omitempty"` // possible MITRE ATT&CK technique, such as "T1046"
 	Details   *Details `json:"details,omitempty"`   // the aggregated events and the alert's state
 
@@ -112,6 +112,7 @@ type Details struct {
 	Muted     time.Time `json:"muted,omitzero"`      // time at which the mute ends
 
 	Cause     string     `json:"cause,omitempty"`     // denied: the change of policies or modes that cut these connections
+	Episode   string     `json:"episode,omitempty"`   // the connection that began it, after earlier alerts of the client had gone quiet
 	Changes   []string   `json:"changes,omitempty"`   // tamper: the changes that can be allowed for the service
 	Responses []Response `json:"responses,omitempty"` // automatic responses
 
@@ -144,7 +145,10 @@ type Edge struct {
 	AppProtocol string `json:"appProtocol,omitempty"` // application protocol: "TLS", "PostgreSQL"
 	Until       string `json:"until,omitempty"`       // the change that caused the denial, and the command to roll it back
 
-	closed bool // the edge was allowed for a while and is denied again, but no connection has been denied yet
+	Clients []netip.Addr `json:"clients,omitempty"` // the first outside clients
+
+	admitted []netip.Addr // those of Clients that are allowed by now
+	closed   bool         // the edge was allowed for a while and is denied again, but no connection has been denied yet
 
 	by [3]uint64 // connection counts, indexed by the policy.Direction of the reporting end (0 if unknown)
 }

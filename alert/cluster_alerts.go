@@ -56,16 +56,21 @@ type sharedState struct {
 	with           string
 	evidenceGrowth int
 	frames         int
+	clients        int // outside clients of all edges
 }
 
 func sharedStateOf(r *entry) sharedState {
-	a, passed := &r.Alert, 0
-	for _, e := range a.Details.Edges {
+	a := &r.Alert
+	d := a.Details
+	s := sharedState{count: a.Count, edges: len(d.Edges), waits: !r.due.IsZero(), severity: a.Severity, last: a.Last, sent: r.Sent,
+		acked: d.Acked, muted: d.Muted, responses: len(d.Responses), with: r.With, evidenceGrowth: r.evidenceGrowth, frames: len(d.Frames)}
+	for _, e := range d.Edges {
+		s.clients += len(e.Clients)
 		if !e.Passed.IsZero() {
-			passed++
+			s.passed++
 		}
 	}
-	return sharedState{a.Count, len(a.Details.Edges), passed, !r.due.IsZero(), a.Severity, a.Last, r.Sent, a.Details.Acked, a.Details.Muted, len(a.Details.Responses), r.With, r.evidenceGrowth, len(a.Details.Frames)}
+	return s
 }
 
 // needsSharing reports whether an alert that was last shared in state t must be shared again in
@@ -139,6 +144,7 @@ func (r *entry) shared() Shared {
 	}
 	for i := range d.Edges {
 		d.Edges[i].Reason = ""
+		d.Edges[i].Clients = d.Edges[i].Clients[:min(len(d.Edges[i].Clients), max(1, maxOutsideClients/len(d.Edges)))]
 		s.By = append(s.By, d.Edges[i].by)
 	}
 	return s

@@ -254,10 +254,14 @@ func TestEscalationAfterAck(t *testing.T) {
 	f.pass(time.Hour)
 	acked("the same goes on", true)
 	f.see(0, sample("shop/web", "shop/cart", 22))
-	if got := f.pass(time.Hour); got != "denied shop/web ×3 edges 2" {
+	if got := f.pass(time.Hour); got != "denied shop/web ×1" {
 		t.Errorf("sent %q", got)
 	}
-	acked("one more", false)
+	for _, n := range f.nodes {
+		if list := n.List(); len(list) != 2 || list[0].Details.Acked.IsZero() || !list[1].Details.Acked.IsZero() || list[0].ID == list[1].ID {
+			t.Errorf("one more: node %s lists %s, want the acknowledged alert and a new one", n.Node, short(list))
+		}
+	}
 }
 
 // A node does not repeat an alert that another node has sent, unless it has new edges or its
@@ -269,7 +273,7 @@ func TestNoDuplicateFromOtherNode(t *testing.T) {
 		t.Errorf("the first: %q", got)
 	}
 	f.see(0, sample("shop/web", "shop/db", 22))
-	if got := f.pass(time.Hour); got != "" {
+	if got := f.pass(10 * time.Minute); got != "" {
 		t.Errorf("the same on another node: %q", got)
 	}
 	f.see(0, sample("shop/web", "shop/cart", 22))

@@ -12,8 +12,8 @@ import (
 
 // Folder deduplicates alerts. The connections of all pods of a service are aggregated into one
 // alert for servers inside the cluster, and one alert per port for outside hosts. Connections that
-// a change of policies or modes has blocked form a separate alert. Other alerts are grouped by
-// service and cause.
+// a change of policies or modes has blocked form a separate alert, and so do those that follow after
+// 15 minutes without a new one. Other alerts are grouped by service and cause.
 //
 // An alert for a connection is delayed until no event has arrived for Settle, but by at most twice
 // Settle, so that the new connections of a rollout arrive in one notification. Repeats are then
@@ -92,6 +92,9 @@ func (f *Folder) Add(a Alert, from policy.Direction) []Alert {
 	if cause := f.causeLocked(&a); cause != "" {
 		a = a.clone()
 		a.Details.Cause = cause
+	}
+	if episode := f.episodeLocked(&a, now); episode != "" {
+		a = a.inEpisode(episode)
 	}
 	a.ID = a.ownID()
 	a.Technique = techniqueOf(&a)
@@ -180,7 +183,7 @@ func (f *Folder) exceedsBurstLocked(a *Alert, now time.Time) bool {
 // absorbIntoScanLocked removes the edges that belong to a scan from the client's connection alerts.
 func (f *Folder) absorbIntoScanLocked(scan *Alert) {
 	for key, r := range f.entries {
-		if r.Alert.ID != scan.ID || !r.Alert.isConnection() {
+		if actor(&r.Alert) != actor(scan) || r.Alert.Details.Cause != "" || !r.Alert.isConnection() {
 			continue
 		}
 		d := r.Alert.Details
@@ -198,7 +201,8 @@ func (r *entry) add(a Alert, from policy.Direction) {
 	now := &r.Alert
 	if now.First.IsZero() {
 		*now = a
-		now.Count, now.Details = 0, &Details{Cause: a.Details.Cause}
+		now.Count = 0
+		now.Details = &Details{Cause: a.Details.Cause, Episode: a.Details.Episode}
 	}
 	d := now.Details
 	now.mergeEvent(&a)

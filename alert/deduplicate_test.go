@@ -297,7 +297,7 @@ func TestAlertStorm(t *testing.T) {
 func TestOutageIsSentImmediately(t *testing.T) {
 	b := newTestFolder()
 	for _, port := range []uint16{1, 2, 3} {
-		b.see(time.Hour, sample("shop/web", "shop/old", port))
+		b.see(12*time.Minute, sample("shop/web", "shop/old", port))
 	}
 	cut := func(port uint16, change string) Alert {
 		a := sample("shop/web", "shop/db", port)
@@ -309,8 +309,8 @@ func TestOutageIsSentImmediately(t *testing.T) {
 		add  []Alert
 		want string
 	}{
-		{"another denial", []Alert{sample("shop/web", "shop/old", 4)}, "denied shop/web ×4 edges 4"},
-		{"the next one waits for company", []Alert{sample("shop/web", "shop/old", 5)}, ""},
+		{"another denial waits for company", []Alert{sample("shop/web", "shop/old", 4)}, ""},
+		{"so does the next one", []Alert{sample("shop/web", "shop/old", 5)}, ""},
 		{"a change cuts two off", []Alert{cut(80, "generation 7"), cut(443, "generation 7")}, "denied shop/web ×2 edges 2"},
 		{"and a third one later", []Alert{cut(22, "generation 7")}, ""},
 		{"so does the next change", []Alert{cut(25, "generation 8")}, "denied shop/web ×1"},

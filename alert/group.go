@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/base32"
 	"fmt"
+	"net/netip"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -43,6 +44,9 @@ func keyOf(a *Alert) string {
 		if a.Details != nil && a.Details.Cause != "" {
 			parts = append(parts, a.Details.Cause)
 		}
+		if a.Details != nil && a.Details.Episode != "" {
+			parts = append(parts, a.Details.Episode)
+		}
 		switch {
 		case a.Server.Service == metadata:
 			parts = append(parts, metadata)
@@ -68,8 +72,8 @@ func idOf(actor string) string { return hashOf(actor, 6) }
 
 // ownID returns the ID of an alert that is not part of an incident.
 func (a *Alert) ownID() string {
-	if a.Details != nil && a.Details.Cause != "" {
-		return idOf(actor(a) + "\n" + a.Details.Cause)
+	if d := a.Details; d != nil && d.Cause+d.Episode != "" {
+		return idOf(actor(a) + "\n" + d.Cause + d.Episode)
 	}
 	return idOf(actor(a))
 }
@@ -95,6 +99,9 @@ func edgeOf(a *Alert) Edge {
 		Count: a.Count, First: a.First, Last: a.Last, Reason: a.Reason, Known: a.known, Until: a.until, Process: a.Client.Process}
 	if e.Server == "world" && a.Server.Addr.IsValid() {
 		e.Server = a.Server.Addr.String()
+	}
+	if a.Client.Service == "world" && a.Client.Addr.IsValid() {
+		e.Clients = []netip.Addr{a.Client.Addr}
 	}
 	return e
 }

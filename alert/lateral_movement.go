@@ -151,7 +151,7 @@ func (f *Folder) originsLocked() map[string]origin {
 // incident returns the ID of the incident that an alert belongs to, or its own ID.
 func (a *Alert) incident(origins map[string]origin) string {
 	id, service := a.ownID(), a.Client.Service
-	if id != idOf(actor(a)) {
+	if a.Details != nil && a.Details.Cause != "" {
 		return id // an outage alert is never part of an incident
 	}
 	for range maxChain {

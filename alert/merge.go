@@ -90,6 +90,7 @@ func (d *Details) join(e Edge) {
 	is.First, is.Last, is.Verdict = ordered.Earlier(is.First, e.First), ordered.Later(is.Last, e.Last), max(is.Verdict, e.Verdict)
 	is.AppProtocol, is.Until = cmp.Or(is.AppProtocol, e.AppProtocol), cmp.Or(e.Until, is.Until)
 	is.Process = preferRunning(is.Process, e.Process)
+	is.addClients(e.Clients)
 }
 
 // mayBeRollout reports whether an alert is about new connections of the kind that a rollout causes.

@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -23,7 +24,7 @@ func (f *Folder) Reconsider(passes func(*Alert, Edge) bool) {
 		}
 		for i := range r.Alert.Details.Edges {
 			e := &r.Alert.Details.Edges[i]
-			switch is := passes(&r.Alert, *e); {
+			switch is := e.reconsider(&r.Alert, passes); {
 			case is && e.Passed.IsZero():
 				e.Passed, r.dirty = f.Now(), true
 				f.markStaleLocked()
@@ -33,6 +34,25 @@ func (f *Folder) Reconsider(passes func(*Alert, Edge) bool) {
 			}
 		}
 	}
+}
+
+// reconsider reports whether an edge passes. One with outside clients does if all of them do.
+func (e *Edge) reconsider(a *Alert, passes func(*Alert, Edge) bool) bool {
+	if len(e.Clients) < 2 {
+		return passes(a, *e)
+	}
+	var admitted []netip.Addr
+	for _, client := range e.Clients {
+		one := e.from(client)
+		if slices.Contains(e.admitted, client) {
+			one.Passed = e.Last // passes treats an edge that has passed before differently
+		}
+		if passes(a, one) {
+			admitted = append(admitted, client)
+		}
+	}
+	e.admitted = admitted
+	return len(admitted) == len(e.Clients)
 }
 
 // causeLocked returns the policy or mode change that blocked the connection of an alert, or "".

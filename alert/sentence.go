@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -25,7 +26,7 @@ func (a Alert) clone() Alert {
 func (a Alert) forDelivery() Alert {
 	a = a.clone()
 	current := a.Details.current()
-	if a.isConnection() && len(current) > 1 {
+	if a.isConnection() && (len(current) > 1 || len(current) == 1 && len(current[0].Clients) > 1) {
 		a.Reason = summaryReason(&a)
 	} else if a.isConnection() && len(a.Details.Edges) > 1 {
 		a.Reason = cmp.Or(current[0].Reason, a.Reason)
@@ -60,7 +61,7 @@ func (a *Alert) remedies() string {
 		return "to check them, and allow the expected ones: bulkhead alerts show " + a.ID
 	case n > 1:
 		return "if these are expected: " + allow + block
-	case len(a.Details.Edges) > 1:
+	case len(a.Details.Edges) > 1, n == 1 && len(a.Details.Edges[0].Clients) > 1:
 		return "if this is expected: " + allow + block
 	case isRule && (strings.HasPrefix(rule, "add") || strings.HasPrefix(rule, "allow")):
 		return "if this is expected: " + allow + ", or " + rule
@@ -77,7 +78,7 @@ func (d *Details) current() []Edge {
 	return d.Edges
 }
 
-// summaryReason returns the reason of an alert with more than one edge, such as "shop/web 2.4 wants
+// summaryReason returns the reason of an alert with several edges or clients, such as "shop/web 2.4 wants
 // 3 new edges since 14:02 UTC: shop/db on TCP/5432, …; all were stopped".
 func summaryReason(a *Alert) string {
 	d, edges := a.Details, a.Details.current()
@@ -97,7 +98,10 @@ func summaryReason(a *Alert) string {
 	if more := len(names) - maxNamed; more > 1 {
 		names = append(names[:maxNamed], fmt.Sprintf("%d more", more))
 	}
-	list := strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
+	list := names[len(names)-1]
+	if len(names) > 1 {
+		list = strings.Join(names[:len(names)-1], ", ") + " and " + list
+	}
 	since := a.First.Local().Format("15:04 MST")
 	who := strings.TrimSpace(a.Client.Service + " " + d.Version)
 	if a.Kind == NewDestination {
@@ -114,7 +118,8 @@ func summaryReason(a *Alert) string {
 	}
 	switch {
 	case a.Client.Service == "world":
-		return fmt.Sprintf("outside hosts tried %d ports of %s since %s: %s; %s", len(edges), a.Server.Service, since, list, became)
+		ports := count.Of(len(edges), "port", "ports")
+		return fmt.Sprintf("%s tried %s of %s since %s: %s; %s", outsideClients(edges), ports, a.Server.Service, since, list, became)
 	case known:
 		return fmt.Sprintf("%s uses %d edges that policy denies since %s: %s; %s", who, len(edges), since, list, became)
 	}

@@ -13,8 +13,8 @@ import (
 const maxPinned = maxNamed + 1
 
 // Subjects lists the parts of an alert that "bulkhead alerts allow" can still allow: connections ("shop/db:TCP/5432"),
-// source addresses ("source:10.0.0.9") and changes of the network setup ("change:4kq2zt"). A command that names its
-// subjects does not affect events that are added to the alert later.
+// their first outside client ("from:198.51.100.7"), source addresses ("source:10.0.0.9") and changes of the network setup
+// ("change:4kq2zt"). A command that names its subjects does not affect events that are added to the alert later.
 func (a *Alert) Subjects() (out []string) {
 	if a.Details == nil {
 		return nil
@@ -27,6 +27,9 @@ func (a *Alert) Subjects() (out []string) {
 	if a.allowable() {
 		for _, e := range a.Details.current() {
 			add(e.subject(serverName(e)))
+		}
+		if edges := a.Details.current(); len(edges) > 0 && len(edges[0].Clients) > 0 {
+			add(clientSubject(edges[0].deniedClients()[0]))
 		}
 	}
 	for _, f := range a.Details.Frames {
@@ -41,6 +44,7 @@ func (a *Alert) Subjects() (out []string) {
 }
 
 // Only returns a copy of the alert with just the named subjects. The name of a server stands for all of its ports.
+// Each edge of the copy has at most one outside client.
 func (a *Alert) Only(subjects ...string) Alert {
 	if a.Details == nil {
 		return *a
@@ -50,9 +54,14 @@ func (a *Alert) Only(subjects ...string) Alert {
 		return !slices.ContainsFunc(names, func(name string) bool { return name != "" && slices.Contains(subjects, name) })
 	}
 	d := out.Details
-	d.Edges = slices.DeleteFunc(d.Edges, func(e Edge) bool {
-		return !a.allowable() || omitted(e.Server, e.Name, e.subject(e.Server), e.subject(serverName(e)))
-	})
+	d.Edges = nil
+	onlyClients := !slices.ContainsFunc(subjects, func(s string) bool { return !isClientSubject(s) })
+	for _, e := range a.Details.Edges {
+		named := len(subjects) > 0 && onlyClients || !omitted(e.Server, e.Name, e.subject(e.Server), e.subject(serverName(e)))
+		if a.allowable() && named {
+			d.Edges = append(d.Edges, e.byClient(subjects)...)
+		}
+	}
 	d.Frames = slices.DeleteFunc(d.Frames, func(f Frame) bool { return omitted(f.subject()) })
 	d.Changes = slices.DeleteFunc(slices.Clone(d.Changes), func(change string) bool { return omitted(changeSubject(change)) })
 	return out

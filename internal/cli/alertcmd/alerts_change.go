@@ -32,6 +32,7 @@ func (a *app) alertChange(allow bool) *cobra.Command {
 		Short: short,
 		Long: short + `. Name servers, or servers and ports, to limit the change to those connections.
 The command in an alert's advice names them, so it does not affect events that join the alert later.
+Of several outside clients, only the first is covered; name others with from:ADDRESS.
 
 The command shows the new rules and asks for confirmation. With -f, it also adds them to your policy files,
 preserving comments and layout. With --confirm-within, the change is rolled back unless it is confirmed in time.

@@ -3,7 +3,9 @@ package alertcmd
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
@@ -19,8 +21,8 @@ type event struct {
 	kind   alert.Kind
 }
 
-// printTimeline prints when each connection and each other event first occurred. If there are several clients, it names
-// them.
+// printTimeline prints when each connection and each other event first occurred. It names the clients if they differ
+// from the service of the first alert.
 func (a *app) printTimeline(list []alert.Alert) {
 	var events []event
 	seen := map[string]bool{}
@@ -32,7 +34,7 @@ func (a *app) printTimeline(list []alert.Alert) {
 		}
 	}
 	slices.SortStableFunc(events, func(a, b event) int { return a.at.Compare(b.at) })
-	several := slices.ContainsFunc(events, func(e event) bool { return e.client != events[0].client })
+	several := slices.ContainsFunc(events, func(e event) bool { return e.client != list[0].Client.Service })
 	header := "FIRST KIND SERVER PORT VERDICT COUNT"
 	if several {
 		header = "FIRST KIND CLIENT SERVER PORT VERDICT COUNT"
@@ -54,8 +56,12 @@ func eventsOf(al *alert.Alert, seen map[string]bool) (out []event) {
 	if al.Details == nil || len(al.Details.Edges) == 0 {
 		return []event{{al.First, al.Client.Service, []string{nameParty(al.Server), alertPort(*al), al.Verdict.String(), fmt.Sprint(al.Count)}, al.Kind}}
 	}
+	open := slices.ContainsFunc(al.Details.Edges, func(e alert.Edge) bool { return e.Passed.IsZero() })
 	for _, e := range al.Details.Edges {
-		client := cmp.Or(e.Client, al.Client.Service)
+		if open && !e.Passed.IsZero() {
+			continue
+		}
+		client := cmp.Or(e.Client, strings.Join(cli.Names(e.Clients, netip.Addr.String), ","), al.Client.Service)
 		key := fmt.Sprintln(client, e.Server, e.Protocol, e.Port)
 		if al.Kind == alert.LateralMovement && seen[key] {
 			continue

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -54,12 +55,33 @@ func ConnectionOf(client, server identity.Peer, e alert.Edge) policy.Connection 
 	return c
 }
 
-// EndOfAlert returns the name by which the client of an alert can be resolved.
-func EndOfAlert(a *alert.Alert) string {
+// ClientOf returns the name by which the client of an alert's edge can be resolved. Of several outside clients, that is
+// the first.
+func ClientOf(a *alert.Alert, e alert.Edge) string {
+	if len(e.Clients) > 0 {
+		return e.Clients[0].String()
+	}
 	if a.Client.Service == "world" && a.Client.Addr.IsValid() {
 		return a.Client.Addr.String()
 	}
 	return a.Client.Service
+}
+
+// Peers resolves an end of an alert. If another node reported an address of this node, that address is external
+// to its workloads. port is 0 for the client.
+func Peers(view *identity.View, name string, port uint16) ([]identity.Peer, error) {
+	list, err := resolve.Servers(view, name, port)
+	if s, bad := identity.ParseService(name); bad == nil && (err != nil || list[0].Kind == identity.VIP) {
+		if w := view.StandIn(s); w != nil { // a finished job, or a service that is scaled to zero
+			return []identity.Peer{resolve.PodPeer(w)}, nil
+		}
+	}
+	for i := range list {
+		if list[i].Kind == identity.Node && name != "node" {
+			list[i].Kind = identity.World
+		}
+	}
+	return list, err
 }
 
 // EdgesOf returns the connections of an alert, if it has any.
@@ -74,13 +96,12 @@ func EdgesOf(a *alert.Alert) []alert.Edge {
 func edgeOfAlert(known []flow.Edge, a *alert.Alert, e alert.Edge) (found *flow.Edge) {
 	for i := range known {
 		x := &known[i]
-		client, server := x.Client.String(), x.Server.String()
-		if x.Client.Kind == identity.World {
-			client = "world"
-		}
+		server := x.Server.String()
 		switch {
-		case client != a.Client.Service || x.Protocol != e.Protocol || x.Port != e.Port:
-		case x.Client.Addr.IsValid() && a.Client.Addr.IsValid() && x.Client.Addr != a.Client.Addr: // another outside client
+		case x.Protocol != e.Protocol || x.Port != e.Port:
+		case x.Client == flow.End{} && a.Client.Service == "world" && server == e.Server:
+			found = x
+		case x.Client.String() != ClientOf(a, e):
 		case server == e.Server, e.Name != "" && server == e.Name:
 			return x
 		case x.Server.Kind == identity.World && slices.ContainsFunc(x.Addrs.Items, func(s flow.Seen[netip.Addr]) bool { return s.What.String() == e.Server }):

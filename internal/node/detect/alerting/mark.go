@@ -9,7 +9,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
-	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -87,9 +86,6 @@ func (am *Manager) learnAlerts(ctx context.Context, list []alert.Alert) {
 
 // acceptable reports whether accepting a learned edge generates a rule for the alert's connection and no broader one.
 func (am *Manager) acceptable(learned *flow.Edge, e alert.Edge) bool {
-	if e.Verdict != policy.Allow && learned.Client.Kind == identity.World && !learned.Fragile() {
-		return false // a generated rule for a public client would admit all clients
-	}
 	for _, end := range []flow.End{learned.Client, learned.Server} {
 		if e.Verdict != policy.Allow && end == (flow.End{}) || end.Addr.IsValid() && am.index.LastOwner(end.Addr, e.Last) != nil {
 			return false

@@ -21,7 +21,8 @@ func TestAllowingAnOutsideClientAcceptsNoOther(t *testing.T) {
 	if got := edgeOfAlert(known, &a, e); got != &known[1] {
 		t.Errorf("edge %v, want that of %s", got, a.Client.Addr)
 	}
-	if new(Manager).acceptable(&known[0], e) {
-		t.Error("a denied public client is acceptable")
+	everybody := flow.Edge{Key: known[0].Wide()}
+	if new(Manager).acceptable(&everybody, e) {
+		t.Error("the edge of all outside clients is acceptable")
 	}
 }

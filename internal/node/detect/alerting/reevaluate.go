@@ -4,7 +4,6 @@ import (
 	"maps"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/explain"
@@ -42,8 +41,8 @@ func (am *Manager) Reevaluate() {
 	was := previous.restoredIn(is)
 	view := is.View
 	am.alerts.List.Reconsider(func(a *alert.Alert, e alert.Edge) bool {
-		clients, err1 := resolve.All(view, EndOfAlert(a))
-		servers, err2 := resolve.Servers(view, e.Server, e.Port)
+		clients, err1 := Peers(view, ClientOf(a, e), 0)
+		servers, err2 := Peers(view, e.Server, e.Port)
 		if err1 != nil || err2 != nil {
 			return false
 		}

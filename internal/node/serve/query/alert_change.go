@@ -14,7 +14,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
@@ -116,10 +115,10 @@ func (c *alertChange) note(format string, args ...any) {
 
 // edge adds the rules that one connection needs at each end.
 func (c *alertChange) edge(a *alert.Alert, e alert.Edge, allow bool) {
-	clients, err1 := c.all(alerting.EndOfAlert(a), 0)
-	servers, err2 := c.all(e.Server, e.Port)
-	name := fmt.Sprintf("%s → %s %s/%d", a.Client.Service, e.Server, e.Protocol, e.Port)
-	for _, end := range []string{alerting.EndOfAlert(a), e.Server} {
+	clients, err1 := alerting.Peers(c.view, alerting.ClientOf(a, e), 0)
+	servers, err2 := alerting.Peers(c.view, e.Server, e.Port)
+	name := fmt.Sprintf("%s → %s %s/%d", alerting.ClientOf(a, e), e.Server, e.Protocol, e.Port)
+	for _, end := range []string{alerting.ClientOf(a, e), e.Server} {
 		if addr, err := netip.ParseAddr(end); err == nil {
 			if w := c.index.LastOwner(addr, e.Last); w != nil {
 				c.note("%s: %s was the address of %s/%s, which has terminated; a rule for it would apply to its next owner", name, addr, w.Namespace, w.Name)
@@ -174,23 +173,6 @@ func (c *alertChange) edge(a *alert.Alert, e alert.Edge, allow bool) {
 			c.allow(end.dir, end.subject.Workload, end.other, e)
 		}
 	}
-}
-
-// all resolves an end of an alert. If another node reported an address of this node, that address is external
-// to its workloads. port is 0 for the client.
-func (c *alertChange) all(name string, port uint16) ([]identity.Peer, error) {
-	list, err := resolve.Servers(c.view, name, port)
-	if s, bad := identity.ParseService(name); bad == nil && (err != nil || list[0].Kind == identity.VIP) {
-		if w := c.view.StandIn(s); w != nil { // a finished job, or a service that is scaled to zero
-			return []identity.Peer{resolve.PodPeer(w)}, nil
-		}
-	}
-	for i := range list {
-		if list[i].Kind == identity.Node && name != "node" {
-			list[i].Kind = identity.World
-		}
-	}
-	return list, err
 }
 
 // allow adds a rule to a policy that selects only this service, or to a new one.

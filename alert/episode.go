@@ -1,0 +1,97 @@
+package alert
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+)
+
+// An ID covers the connections that a user has seen together, because "bulkhead alerts allow ID" allows all of them. A
+// new connection therefore joins the alerts of its client only while they are still growing and nobody has dealt with
+// them. Otherwise it begins a new episode, which has its own ID. The episode is named after that connection, so that the
+// nodes at both of its ends derive the same ID.
+
+// episodeGap is how long after its latest new connection an alert has gone quiet. It covers a rollout.
+const episodeGap = 15 * time.Minute
+
+// episodeLocked returns the episode of an alert about a connection. The first one of a client is "".
+func (f *Folder) episodeLocked(a *Alert, now time.Time) string {
+	if !a.allowable() || a.Details.Cause != "" {
+		return ""
+	}
+	e := edgeOf(a)
+	var latest *Alert
+	for _, o := range f.connectionAlertsLocked(actor(a)) {
+		if slices.ContainsFunc(o.Details.Edges, e.continues) {
+			return o.Details.Episode
+		}
+		if latest == nil || o.grown().After(latest.grown()) {
+			latest = o
+		}
+	}
+	switch {
+	case latest == nil:
+		return ""
+	case latest.Details.Muted.After(now), a.Last.Sub(latest.grown()) < episodeGap && !latest.settled():
+		return latest.Details.Episode
+	case len(e.Clients) > 0:
+		return e.subject(serverName(e)) + " " + clientSubject(e.Clients[0])
+	}
+	return e.subject(serverName(e))
+}
+
+// connectionAlertsLocked returns the alerts of all nodes about the connections of a client, except for outages.
+func (f *Folder) connectionAlertsLocked(client string) (out []*Alert) {
+	add := func(o *Alert) {
+		if o.allowable() && o.Details.Cause == "" && actor(o) == client {
+			out = append(out, o)
+		}
+	}
+	for _, r := range f.entries {
+		add(&r.Alert)
+	}
+	for _, nodes := range f.remote {
+		for _, h := range nodes {
+			add(&h.Alert)
+		}
+	}
+	// If nodes have put a connection into different episodes, its events go to the earliest one.
+	slices.SortFunc(out, func(a, b *Alert) int { return a.First.Compare(b.First) })
+	return out
+}
+
+// continues reports whether e is a further event of o. A new outside client does not continue a connection that is allowed by now.
+func (e Edge) continues(o Edge) bool {
+	newClient := len(e.Clients) > 0 && len(o.Clients) > 0 && !slices.Contains(o.Clients, e.Clients[0])
+	return e.same(o) && (o.Passed.IsZero() || !newClient)
+}
+
+// grown returns when the latest connection joined the alert.
+func (a *Alert) grown() time.Time {
+	if a.Details.More > 0 {
+		return a.Last
+	}
+	at := a.First
+	for _, e := range a.Details.Edges {
+		at = ordered.Later(at, e.First)
+	}
+	return at
+}
+
+// settled reports whether the alert was acknowledged, or all of its connections are allowed by now.
+func (a *Alert) settled() bool {
+	edges := a.Details.Edges
+	allowed := len(edges) > 0 && !slices.ContainsFunc(edges, func(e Edge) bool { return e.Passed.IsZero() })
+	return allowed || !a.Details.Acked.IsZero() && !a.Time.After(a.Details.Acked)
+}
+
+// inEpisode returns a copy of the alert that belongs to an episode.
+func (a Alert) inEpisode(episode string) Alert {
+	first := a.ownID()
+	a = a.clone()
+	a.Details.Episode = episode
+	a.Advice = strings.ReplaceAll(a.Advice, " "+first, " "+a.ownID())
+	return a
+}
